@@ -68,7 +68,7 @@ void cmd_cluster_flushslot(struct call *call) {
         return;
     }
     if (!may_flush(call, (unsigned)slot)) return;
-    if (call->keyspace->unit.journal) journal_slot(call->keyspace, (unsigned)slot);
+    if (call->keyspace->unit.journaled) journal_slot(call->keyspace, (unsigned)slot);
     unit_journal_none(call);
     slot_set_add(&slots, (unsigned)slot);
     flush_slots(call, &slots);

@@ -24,27 +24,39 @@ struct unit_observer {
     uint32_t wanted;
     void (*changed)(void *owner, const struct change *change);
     void (*emptied)(void *owner); /* a whole database went, or became another; NULL: not wanted */
+    struct unit_observer *next;   /* set by unit_observe */
 };
-#define UNIT_OBSERVERS_MAX 4
 
-/* Who takes the records: the append-only file's journal, and the stream that replicas follow. Gets each as a
- * command, with the database it belongs to, and returns its own position behind it. MULTI and EXEC arrive as
- * records of their own, of no database (-1). */
+/* A receiver of journal records. It gets each as a command, with the database it belongs to. It returns its
+ * own position behind the record if replies wait for that position, and otherwise 0. */
 struct journal_sink {
     void *owner;
     uint64_t (*append)(void *owner, int db_index, const struct slice *argv, int argc);
 };
 
+/* Which records a sink gets. The first two kinds get those that unit_route sends there, and MULTI and EXEC as
+ * records of their own, of no database (-1). */
+enum sink_kind {
+    SINK_FILE,   /* as the append-only file; its position is journal_position */
+    SINK_STREAM, /* as replicas; its position is stream_position */
+    SINK_TAP,    /* every record at once as it is made, without MULTI or EXEC: for a slot move */
+    SINK_KINDS
+};
+
+struct sink_list {
+    const struct journal_sink **sinks; /* the array is owned, the sinks are borrowed */
+    size_t count;
+};
+
 struct unit {
-    uint64_t dirty;      /* changes by the command under way */
-    bool in_exec;        /* between unit_exec_begin and _end */
-    bool exec_journaled; /* with MULTI */
-    uint8_t observer_count;
-    uint32_t wanted;                                     /* what all observers want together */
-    struct unit_observer *observers[UNIT_OBSERVERS_MAX]; /* borrowed */
-    const struct journal_sink *journal;             /* any of the next three; NULL: nobody takes records */
-    const struct journal_sink *file, *stream, *tap; /* borrowed; NULL: there is none */
-    uint64_t journal_position, stream_position;     /* what they returned last */
+    uint64_t dirty;                  /* changes by the command under way */
+    bool in_exec;                    /* between unit_exec_begin and _end */
+    bool exec_journaled;             /* with MULTI */
+    uint32_t wanted;                 /* what all observers want together */
+    struct unit_observer *observers; /* a list; borrowed */
+    bool journaled; /* handlers must write their records: there is a sink, or keys are borrowed */
+    struct sink_list sinks[SINK_KINDS];
+    uint64_t journal_position, stream_position; /* behind the latest record */
     /* records of the command under way, filled only when somebody listens */
     struct buf keys;    /* bytes of the keys, each followed by its subkeys */
     struct buf subkeys; /* for the next event of a hash */

@@ -45,7 +45,7 @@ static bool on_key(void *owner, const struct rdb_key *key, struct rdb_in *in) {
     }
     access_init_entry(ks, key->entry);
     access_set(ks, key->entry, key->idle_s, key->frequency);
-    if (ks->unit.file || ks->unit.stream)
+    if (unit_is_propagated(&ks->unit))
         value_put_replacement(&(struct command_writer){.emit = journal_command, .owner = d}, key->entry);
     keyspace_arrive(d->db, hash, ENTRY_ABSENT, key->entry, ARRIVAL_LOADED);
     ks->dirty++;

@@ -408,7 +408,7 @@ void migration_update(struct migration *m) {
     send_report(m);
     measure_pause(m);
     bool copies = m->export || m->import.state != IMPORT_IDLE, was_busy = m->busy;
-    unit_set_tap(ks, copies ? &m->tap : NULL);
+    unit_attach(ks, SINK_TAP, &m->tap, copies);
     evict_exempt(ks, &m->buffers,
                  (m->export ? export_buffer_bytes(m->export) : 0) + import_buffer_bytes(&m->import));
     m->busy = pins_busy || takes_part(m) || copies || m->dropping || m->moving || m->frozen_id ||
@@ -528,7 +528,7 @@ static bool migration_stop(void *self) {
     struct migration *m = self;
     if (!m->started) return true;
     if (m->export) export_destroy(&m->export);
-    unit_set_tap(m->parts.keyspace, NULL);
+    unit_attach(m->parts.keyspace, SINK_TAP, &m->tap, false);
     io_timer_cancel(m->parts.io, &m->tick);
     io_timer_cancel(m->parts.io, &m->save);
     m->busy = false;

@@ -161,7 +161,7 @@ static void world_init(struct world *w, bool slotted) {
     for (int db = 0; db < w->keyspace_conf.databases; db++)
         must(keyspace_database(&w->primary.keyspace, db) && keyspace_database(&w->replica.keyspace, db));
     w->journal = (struct journal_sink){w, replay};
-    unit_set_journal(&w->primary.keyspace, &w->journal);
+    unit_attach(&w->primary.keyspace, SINK_FILE, &w->journal, true);
     w->empty_bytes = w->account.used;
 }
 

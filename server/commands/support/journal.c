@@ -12,7 +12,7 @@ static void flush(struct journal_elements *j) {
 }
 
 void journal_element(struct journal_elements *j, struct slice element) {
-    if (j->call->keyspace->unit.journal == NULL) return;
+    if (!j->call->keyspace->unit.journaled) return;
     buf_append_slice(&j->bytes, element);
     j->ends[j->count++] = j->bytes.len;
     if (j->count == JOURNAL_ELEMENTS_MAX) flush(j);

@@ -52,7 +52,7 @@ bool slot_drop_step(struct slot_drop *drop, struct keyspace *ks, const struct sl
         for (; drop->db_index < ks->databases_end; drop->db_index++, drop->cursor = 0) {
             struct database *db = ks->databases[drop->db_index];
             if (db == NULL || db->slots->counts[drop->slot] == 0) continue;
-            if (ks->unit.file || ks->unit.stream || db->slots->counts[drop->slot] < BATCH_KEYS)
+            if (unit_is_propagated(&ks->unit) || db->slots->counts[drop->slot] < BATCH_KEYS)
                 drop_batch(drop, db);
             else
                 drop_table(drop, db);

@@ -105,7 +105,7 @@ static void journal_gone(struct gone_fields *g) {
 static void note_gone(void *arg, struct slice field) {
     struct gone_fields *g = arg;
     unit_subkey(&g->keyspace->unit, field);
-    if (g->keyspace->unit.journal == NULL) return;
+    if (!g->keyspace->unit.journaled) return;
     buf_append_slice(&g->bytes, field);
     g->ends[g->count++] = g->bytes.len;
     if (g->count == RECORD_FIELDS_MAX) journal_gone(g);

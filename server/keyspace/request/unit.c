@@ -31,36 +31,55 @@ struct unit_change {
 
 void unit_observers_changed(struct keyspace *ks) {
     ks->unit.wanted = ks->borrowed ? UINT32_MAX : 0; /* the owners of the keys may want any event */
-    for (unsigned i = 0; i < ks->unit.observer_count; i++)
-        ks->unit.wanted |= ks->unit.observers[i]->wanted;
+    for (const struct unit_observer *o = ks->unit.observers; o; o = o->next)
+        ks->unit.wanted |= o->wanted;
 }
 
 void unit_observe(struct keyspace *ks, struct unit_observer *observer) {
-    must(ks->unit.observer_count < UNIT_OBSERVERS_MAX);
-    ks->unit.observers[ks->unit.observer_count++] = observer;
+    struct unit_observer **end = &ks->unit.observers;
+    for (; *end; end = &(*end)->next)
+        must(*end != observer);
+    observer->next = NULL;
+    *end = observer;
     unit_observers_changed(ks);
 }
 
 static void update_journal(struct keyspace *ks) {
-    static const struct journal_sink for_borrowed_keys; /* only makes handlers write their records */
     struct unit *u = &ks->unit;
-    u->journal = u->file ? u->file : u->stream ? u->stream : u->tap;
-    if (u->journal == NULL && ks->borrowed) u->journal = &for_borrowed_keys;
+    u->journaled = unit_is_propagated(u) || u->sinks[SINK_TAP].count || ks->borrowed;
 }
 
-void unit_set_journal(struct keyspace *ks, const struct journal_sink *sink) {
-    ks->unit.file = sink;
+void unit_attach(struct keyspace *ks, enum sink_kind kind, const struct journal_sink *sink, bool attached) {
+    struct sink_list *list = &ks->unit.sinks[kind];
+    size_t at = 0;
+    while (at < list->count && list->sinks[at] != sink)
+        at++;
+    if (attached == (at < list->count)) return;
+    if (attached) {
+        list->sinks = mem_realloc(list->sinks, (list->count + 1) * sizeof(const struct journal_sink *));
+        list->sinks[list->count++] = sink;
+    } else {
+        list->sinks[at] = list->sinks[--list->count];
+    }
     update_journal(ks);
 }
 
-void unit_set_stream(struct keyspace *ks, const struct journal_sink *sink) {
-    ks->unit.stream = sink;
+struct sink_list unit_suspend_sinks(struct keyspace *ks, enum sink_kind kind) {
+    struct sink_list suspended = ks->unit.sinks[kind];
+    ks->unit.sinks[kind] = (struct sink_list){0};
+    update_journal(ks);
+    return suspended;
+}
+
+void unit_resume_sinks(struct keyspace *ks, enum sink_kind kind, struct sink_list suspended) {
+    mem_free(ks->unit.sinks[kind].sinks);
+    ks->unit.sinks[kind] = suspended;
     update_journal(ks);
 }
 
-void unit_set_tap(struct keyspace *ks, const struct journal_sink *sink) {
-    ks->unit.tap = sink;
-    update_journal(ks);
+void unit_detach_all(struct keyspace *ks) {
+    for (enum sink_kind kind = 0; kind < SINK_KINDS; kind++)
+        mem_free(unit_suspend_sinks(ks, kind).sinks);
 }
 
 void unit_set_borrowed(struct keyspace *ks, struct borrowed_keys *keys) {
@@ -118,10 +137,8 @@ void unit_changed_too(struct keyspace *ks, struct database *db, struct slice key
 }
 
 void unit_emptied(struct keyspace *ks) {
-    const struct unit *u = &ks->unit;
-    for (unsigned i = 0; i < u->observer_count; i++)
-        if (u->observers[i]->wanted && u->observers[i]->emptied)
-            u->observers[i]->emptied(u->observers[i]->owner);
+    for (const struct unit_observer *o = ks->unit.observers; o; o = o->next)
+        if (o->wanted && o->emptied) o->emptied(o->owner);
 }
 
 void unit_event(struct keyspace *ks, struct database *db, struct slice key, uint32_t class,
@@ -183,7 +200,7 @@ static void each_record(struct keyspace *ks, const struct buf *records, int db_i
 
 void unit_journal(struct call *call, const struct slice *argv, int argc) {
     struct unit *u = &call->keyspace->unit;
-    if (u->journal == NULL) return;
+    if (!u->journaled) return;
     u->replaced = true;
     u->record_count++;
     put_record(&u->records, argv, argc);
@@ -191,7 +208,7 @@ void unit_journal(struct call *call, const struct slice *argv, int argc) {
 
 void unit_note_element(struct keyspace *ks, struct slice element) {
     struct unit *u = &ks->unit;
-    if (likely(u->tap == NULL && ks->borrowed == NULL)) return;
+    if (likely(u->sinks[SINK_TAP].count == 0 && ks->borrowed == NULL)) return;
     buf_clear(&u->element);
     buf_append_slice(&u->element, element);
     u->has_element = true;
@@ -208,12 +225,19 @@ void unit_journal_none(struct call *call) {
     call->keyspace->unit.replaced = true;
 }
 
+static inline void append_to(const struct sink_list *list, uint64_t *position, int db_index,
+                             const struct slice *argv, int argc) {
+    for (size_t i = 0; i < list->count; i++) {
+        uint64_t behind = list->sinks[i]->append(list->sinks[i]->owner, db_index, argv, argc);
+        if (position && behind) *position = behind;
+    }
+}
+
 static void append(struct keyspace *ks, int db_index, const struct slice *argv, int argc) {
     struct unit *u = &ks->unit;
-    if (u->file && likely(!u->not_to_file))
-        u->journal_position = u->file->append(u->file->owner, db_index, argv, argc);
-    if (u->stream && likely(!u->not_to_stream))
-        u->stream_position = u->stream->append(u->stream->owner, db_index, argv, argc);
+    if (likely(!u->not_to_file)) append_to(&u->sinks[SINK_FILE], &u->journal_position, db_index, argv, argc);
+    if (likely(!u->not_to_stream))
+        append_to(&u->sinks[SINK_STREAM], &u->stream_position, db_index, argv, argc);
 }
 
 /* MULTI or EXEC, where there are several records between them. */
@@ -295,7 +319,7 @@ static void emit(struct keyspace *ks, int db_index, const struct slice *argv, in
     if (unlikely(ks->borrowed != NULL) &&
         ks->borrowed->take_record(ks->borrowed->owner, db_index, argv, argc))
         return;
-    if (unlikely(u->tap != NULL)) u->tap->append(u->tap->owner, db_index, argv, argc);
+    append_to(&u->sinks[SINK_TAP], NULL, db_index, argv, argc);
     if (unlikely(u->not_to_file && u->not_to_stream)) return;
     if (u->in_exec && !u->exec_journaled) {
         if (hold(u, db_index, argv, argc)) return;
@@ -321,7 +345,7 @@ static void emit_command(struct keyspace *ks, const struct call *call) {
 }
 
 void unit_journal_before(struct keyspace *ks, struct database *db, const struct slice *argv, int argc) {
-    if (ks->unit.journal) emit(ks, db->number, argv, argc);
+    if (ks->unit.journaled) emit(ks, db->number, argv, argc);
 }
 
 /* --- the end of a command --- */
@@ -332,9 +356,8 @@ static void hand_out_changes(struct unit *u) {
         const char *key = u->keys.ptr + c->key_at;
         struct change change = {
             c->db, {key, c->key_len}, c->class, c->event, {key + c->key_len, c->subkeys_len}};
-        for (unsigned o = 0; o < u->observer_count; o++)
-            if (u->observers[o]->wanted & (c->class | NOTIFY_ANY_CHANGE))
-                u->observers[o]->changed(u->observers[o]->owner, &change);
+        for (const struct unit_observer *o = u->observers; o; o = o->next)
+            if (o->wanted & (c->class | NOTIFY_ANY_CHANGE)) o->changed(o->owner, &change);
     }
     u->change_count = 0;
     buf_recycle(&u->keys);
@@ -347,7 +370,7 @@ static void hand_out_changes(struct unit *u) {
 void unit_end(struct keyspace *ks, struct call *call) {
     struct unit *u = &ks->unit;
     ks->dirty += u->dirty;
-    if (unlikely(u->journal != NULL) && call) {
+    if (unlikely(u->journaled) && call) {
         bool together = u->record_count > 1 && !u->in_exec;
         if (u->dirty) keyspace_note_level(ks, call->spec->feature_level);
         if (together) unit_exec_begin(ks);
@@ -376,7 +399,7 @@ void unit_exec_begin(struct keyspace *ks) {
 void unit_exec_end(struct keyspace *ks) {
     struct unit *u = &ks->unit;
     u->in_exec = false;
-    if (u->journal) {
+    if (u->journaled) {
         if (u->held.len) begin_transaction(ks, false);
         if (u->exec_journaled) append_bracket(ks, SLICE("EXEC"));
     }
@@ -384,6 +407,7 @@ void unit_exec_end(struct keyspace *ks) {
 }
 
 void unit_deinit(struct keyspace *ks) {
+    unit_detach_all(ks);
     buf_deinit(&ks->unit.keys);
     buf_deinit(&ks->unit.subkeys);
     buf_deinit(&ks->unit.records);

@@ -15,11 +15,16 @@ struct effect_sink;
 
 void unit_observe(struct keyspace *ks, struct unit_observer *observer); /* borrowed for good */
 void unit_observers_changed(struct keyspace *ks); /* after an observer changed `wanted` */
-void unit_set_journal(struct keyspace *ks, const struct journal_sink *sink); /* the file's */
-void unit_set_stream(struct keyspace *ks, const struct journal_sink *sink);
-/* For a slot move. The tap gets every record as it is made, whatever unit_route says, and no MULTI or EXEC.
- * Its result is ignored. */
-void unit_set_tap(struct keyspace *ks, const struct journal_sink *sink);
+/* Adds the sink, or removes it. Does nothing if that is so already. */
+void unit_attach(struct keyspace *ks, enum sink_kind kind, const struct journal_sink *sink, bool attached);
+void unit_detach_all(struct keyspace *ks);
+/* Takes the sinks of a kind away for a moment. Resuming replaces any that were attached meanwhile. */
+struct sink_list unit_suspend_sinks(struct keyspace *ks, enum sink_kind kind);
+void unit_resume_sinks(struct keyspace *ks, enum sink_kind kind, struct sink_list suspended);
+/* Whether records reach a file or a replica. */
+static inline bool unit_is_propagated(const struct unit *u) {
+    return u->sinks[SINK_FILE].count || u->sinks[SINK_STREAM].count;
+}
 
 /* Called by the functions of keys.h; `key` is copied where it must live on. */
 void unit_changed(struct keyspace *ks, struct database *db, struct slice key, uint32_t class,

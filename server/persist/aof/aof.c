@@ -99,7 +99,7 @@ static uint64_t append(void *owner, int db_index, const struct slice *argv, int 
 
 static void listen(struct aof *a, bool on) {
     a->journaling = on;
-    unit_set_journal(a->parts.keyspace, on ? &a->sink : NULL);
+    unit_attach(a->parts.keyspace, SINK_FILE, &a->sink, on);
 }
 
 /* --- promises --- */
@@ -502,10 +502,9 @@ bool aof_load_some(struct aof *a) {
     if (a->load == NULL && !begin_reload(a)) return false;
     /* With DEBUG LOADAOF there may be replicas, which have had these commands already. */
     struct keyspace *ks = a->parts.keyspace;
-    const struct journal_sink *stream = ks->unit.stream;
-    unit_set_stream(ks, NULL);
+    struct sink_list streams = unit_suspend_sinks(ks, SINK_STREAM);
     enum aof_load_state state = aof_load_step(a->load);
-    unit_set_stream(ks, stream);
+    unit_resume_sinks(ks, SINK_STREAM, streams);
     if (state == AOF_LOAD_MORE) return true;
     if (state != AOF_LOAD_WAITS) loaded(a, state);
     return false;

@@ -62,7 +62,7 @@ void repl_stream_append_control(struct repl_stream *s, const struct slice *argv,
 
 static void update_sink(struct repl_stream *s) {
     bool primary = s->active && !s->follows;
-    unit_set_stream(s->keyspace, primary ? &s->sink : NULL);
+    unit_attach(s->keyspace, SINK_STREAM, &s->sink, primary);
     s->keyspace->unit.stream_position = s->applied;
 }
 

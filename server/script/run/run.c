@@ -200,8 +200,7 @@ void runner_kill(struct runner *r, struct call *call, bool eval) {
 }
 
 void runner_abandon(struct runner *r) {
-    unit_set_journal(r->parts.keyspace, NULL);
-    unit_set_stream(r->parts.keyspace, NULL);
+    unit_detach_all(r->parts.keyspace);
     r->killed = r->abandoned = true;
     exec_stop_listening(r->parts.exec);
 }

@@ -54,7 +54,7 @@ void fixture_open(struct command_fixture *f) {
     f->observer = (struct unit_observer){.owner = f, .wanted = NOTIFY_ALL, .changed = note_event};
     unit_observe(&f->keyspace, &f->observer);
     f->journal = (struct journal_sink){f, note_record};
-    unit_set_journal(&f->keyspace, &f->journal);
+    unit_attach(&f->keyspace, SINK_FILE, &f->journal, true);
 }
 
 void fixture_close(struct command_fixture *f) {

@@ -272,7 +272,7 @@ static void what_a_woken_one_does_comes_behind_its_waker(void **state) {
     struct rig *r = *state;
     struct journal journal = {0};
     struct journal_sink sink = {&journal, append};
-    unit_set_journal(&r->e.keyspace, &sink);
+    unit_attach(&r->e.keyspace, SINK_FILE, &sink, true);
     waits(r, 0, "BZPOPMAX a 0");
     waits(r, 1, "BZMPOP 0 2 b a MIN COUNT 7");
     engine_run(&r->e, "ZADD a 1 x 2 y 3 z");
@@ -284,7 +284,7 @@ static void a_woken_one_waits_for_its_wakers_position(void **state) {
     struct rig *r = *state;
     struct journal journal = {0};
     struct journal_sink sink = {&journal, append};
-    unit_set_journal(&r->e.keyspace, &sink);
+    unit_attach(&r->e.keyspace, SINK_FILE, &sink, true);
     struct commit_gate *gate = exec_commit_gate(r->e.exec);
     commit_gate_promise(gate, true);
     waits(r, 0, "BZPOPMIN s a 0");

@@ -32,7 +32,7 @@ static int rig_up(void **state) {
     struct rig *r = mem_zalloc(sizeof(*r));
     engine_init(&r->e);
     r->sink = (struct journal_sink){&r->journal, append};
-    unit_set_journal(&r->e.keyspace, &r->sink);
+    unit_attach(&r->e.keyspace, SINK_FILE, &r->sink, true);
     *state = r;
     return 0;
 }
@@ -149,6 +149,61 @@ static void a_large_command_leaves_no_memory_behind(void **state) {
     assert_true(engine_used(&r->e) - before < 200000);
     mem_free(names);
     mem_free(argv);
+}
+
+/* A sink that no reply waits for. */
+static uint64_t append_without_position(void *owner, int db_index, const struct slice *argv, int argc) {
+    append(owner, db_index, argv, argc);
+    return 0;
+}
+
+static void each_sink_gets_the_records_of_its_kind(void **state) {
+    struct rig *r = *state;
+    struct keyspace *ks = &r->e.keyspace;
+    struct journal journals[SINK_KINDS] = {0};
+    struct journal_sink sinks[SINK_KINDS];
+    for (enum sink_kind kind = 0; kind < SINK_KINDS; kind++) {
+        sinks[kind] = (struct journal_sink){&journals[kind], append_without_position};
+        unit_attach(ks, kind, &sinks[kind], true);
+        unit_attach(ks, kind, &sinks[kind], true);
+    }
+    engine_run(&r->e, "MULTI");
+    engine_run(&r->e, "INCR a");
+    engine_run(&r->e, "INCR b");
+    engine_run(&r->e, "EXEC");
+    unit_route(ks, false, true);
+    engine_run(&r->e, "INCR c");
+    unit_route(ks, true, true);
+    unit_attach(ks, SINK_FILE, &r->sink, false);
+    engine_run(&r->e, "INCR d");
+    expect_journal(r, "MULTI;0|INCR a;0|INCR b;EXEC;");
+    assert_int_equal(ks->unit.journal_position, r->journal.position);
+    assert_string_equal(buf_cstr(&journals[SINK_FILE].text), "MULTI;0|INCR a;0|INCR b;EXEC;0|INCR d;");
+    assert_string_equal(buf_cstr(&journals[SINK_STREAM].text),
+                        "MULTI;0|INCR a;0|INCR b;EXEC;0|INCR c;0|INCR d;");
+    assert_string_equal(buf_cstr(&journals[SINK_TAP].text), "0|INCR a;0|INCR b;0|INCR c;0|INCR d;");
+    unit_detach_all(ks);
+    assert_false(ks->unit.journaled);
+    for (enum sink_kind kind = 0; kind < SINK_KINDS; kind++)
+        buf_deinit(&journals[kind].text);
+}
+
+static void count_change(void *owner, const struct change *change) {
+    ++*(unsigned *)owner;
+}
+
+static void any_number_of_observers_hear_of_a_change(void **state) {
+    enum { OBSERVERS = 20 };
+    static struct unit_observer observers[OBSERVERS];
+    struct rig *r = *state;
+    unsigned heard = 0;
+    for (int i = 0; i < OBSERVERS; i++) {
+        observers[i] =
+            (struct unit_observer){&heard, i % 2 ? NOTIFY_STRING : NOTIFY_LIST, .changed = count_change};
+        unit_observe(&r->e.keyspace, &observers[i]);
+    }
+    engine_run(&r->e, "SET a 1");
+    assert_int_equal(heard, OBSERVERS / 2);
 }
 
 /* --- a gate that refuses writes --- */
@@ -331,6 +386,8 @@ int main(void) {
         cmocka_unit_test_setup_teardown(a_long_first_record_begins_a_transaction, rig_up, rig_down),
         cmocka_unit_test_setup_teardown(a_due_key_is_deleted_in_the_journal_first, rig_up, rig_down),
         cmocka_unit_test_setup_teardown(a_large_command_leaves_no_memory_behind, rig_up, rig_down),
+        cmocka_unit_test_setup_teardown(each_sink_gets_the_records_of_its_kind, rig_up, rig_down),
+        cmocka_unit_test_setup_teardown(any_number_of_observers_hear_of_a_change, rig_up, rig_down),
         cmocka_unit_test_setup_teardown(gates_refuse, rig_up, rig_down),
         cmocka_unit_test(the_gate_remembers_each_key),
         cmocka_unit_test(other_keys_of_a_cell_delay_nobody),

@@ -23,7 +23,7 @@ static int setup(void **state) {
         SLICE("rename-command set put\nrename-command flushall \"\"\nrename-command object Thing\n");
     assert_true(conf_load_text(e.conf, NULL, "x", text, &message));
     engine_restart_exec(&e);
-    unit_set_journal(&e.keyspace, &sink);
+    unit_attach(&e.keyspace, SINK_FILE, &sink, true);
     buf_deinit(&message);
     return 0;
 }

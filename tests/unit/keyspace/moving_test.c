@@ -120,7 +120,7 @@ static void only_hidden_slots_are_dropped(void **state) {
     for (int journaled = 0; journaled < 2; journaled++) {
         fill(&f->e, 1000, "");
         engine_run(&f->e, "MOVE {a}1 2");
-        unit_set_journal(ks, journaled ? &f->sink : NULL);
+        unit_attach(ks, SINK_FILE, &f->sink, journaled);
         f->entries = 0;
         assert_true(walk_begin(ks, &sink));
         struct slot_drop drop = {0};
@@ -155,7 +155,7 @@ static void a_walk_covers_one_slot_in_all_databases(void **state) {
 static void the_mark_travels_in_the_journal(void **state) {
     struct fixture *f = *state;
     struct keyspace *ks = &f->e.keyspace;
-    unit_set_journal(ks, &f->sink);
+    unit_attach(ks, SINK_FILE, &f->sink, true);
     state_register(ks, &move_mark_state, ks);
     move_mark_write(ks,
                     &(struct move_mark){

@@ -61,7 +61,7 @@ static void assert_saved(struct fixture *f, const char *expected) {
 static void changes_are_journaled_as_ping(void **state) {
     struct fixture *f = *state;
     const struct txn_key keys[] = {{0, SLICE("a b")}, {12, SLICE("")}};
-    unit_set_journal(f->ks, &f->sink);
+    unit_attach(f->ks, SINK_FILE, &f->sink, true);
     const struct txn_record *lock = txn_lock(f->ks, SLICE("t1"), SLICE("x:y"), keys, 2, true);
     txn_record_drop(f->ks,
                     txn_lock(f->ks, SLICE("reads"), SLICE(""), &(struct txn_key){1, SLICE("c")}, 1, false));
@@ -80,7 +80,7 @@ static void changes_are_journaled_as_ping(void **state) {
 
 static void replayed_records_are_kept_and_passed_on(void **state) {
     struct fixture *f = *state;
-    unit_set_journal(f->ks, &f->sink);
+    unit_attach(f->ks, SINK_FILE, &f->sink, true);
     state_replay(f->ks, SLICE("torc-txn lock 2:t1 1:p 1:3 1:k 1:3 1:k"), true);
     state_replay(f->ks, SLICE("torc-txn commit 2:t2 2:ab"), true);
     assert_string_equal(buf_cstr(&f->journal),

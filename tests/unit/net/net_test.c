@@ -61,7 +61,7 @@ static void large_arguments(void **state) {
 }
 
 static void promise(struct world *w) {
-    unit_set_journal(&w->server->keyspace, &w->sink);
+    unit_attach(&w->server->keyspace, SINK_FILE, &w->sink, true);
     commit_gate_promise(exec_commit_gate(w->server->exec), true);
 }
 

@@ -248,7 +248,7 @@ static void journals_replay_to_the_same_state(void **state) {
         struct recorder recorder = {.db = -1};
         struct journal_sink sink = {&recorder, record};
         engine_init(&a);
-        unit_set_journal(&a.keyspace, &sink);
+        unit_attach(&a.keyspace, SINK_FILE, &sink, true);
         bool in_multi = false;
         for (int i = 0; i < 400; i++) {
             struct buf line = {0};
@@ -266,7 +266,7 @@ static void journals_replay_to_the_same_state(void **state) {
         keyspace_set_now(&b.keyspace, a.keyspace.now_ms); /* much has become due since */
         replay(&b, buf_slice(&recorder.bytes));
         expect_same(&a, &b, &recorder.bytes);
-        unit_set_journal(&a.keyspace, NULL);
+        unit_detach_all(&a.keyspace);
         expect_same_rest(&a, &b);
         engine_deinit(&b);
         engine_deinit(&a);

@@ -67,8 +67,8 @@ static void start(struct server *s, struct buf *events) {
     s->context = work_context_create(&s->engine.keyspace, s->engine.exec, &s->engine.pool);
     s->events = events;
     s->observer = (struct unit_observer){
-        s, NOTIFY_ALL | NOTIFY_NEW | NOTIFY_OVERWRITTEN | NOTIFY_TYPE_CHANGED | NOTIFY_SUBKEYS, note_event,
-        NULL};
+        s, NOTIFY_ALL | NOTIFY_NEW | NOTIFY_OVERWRITTEN | NOTIFY_TYPE_CHANGED | NOTIFY_SUBKEYS,
+        .changed = note_event};
     if (events) unit_observe(&s->engine.keyspace, &s->observer);
 }
 
@@ -88,7 +88,7 @@ static int up(void **state) {
         start(s->replica = &f->replicas[i], NULL);
         s->replica->engine.keyspace.expire_on_access = false;
         s->journal = (struct journal_sink){s, replicate};
-        unit_set_stream(&s->engine.keyspace, &s->journal);
+        unit_attach(&s->engine.keyspace, SINK_STREAM, &s->journal, true);
     }
     return 0;
 }

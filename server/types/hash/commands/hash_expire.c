@@ -179,7 +179,7 @@ static bool may_set(const struct entry *e, const struct hash_request *r) {
 }
 
 static void journal_values(struct call *call, const struct entry *e, const struct hash_request *r) {
-    if (call->keyspace->unit.journal == NULL) return;
+    if (!call->keyspace->unit.journaled) return;
     struct record record;
     record_open(&record, call, SLICE("HSET"), 2 * r->fields.count);
     for (size_t i = 0; i < 2 * r->fields.count; i++)

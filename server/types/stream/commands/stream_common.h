@@ -77,7 +77,7 @@ static inline int64_t stream_idle_ms(const struct call *call, int64_t when_ms) {
 /* --- the journal: nothing is done where nobody reads it --- */
 
 static inline bool stream_is_journaled(const struct call *call) {
-    return call->keyspace->unit.journal != NULL;
+    return call->keyspace->unit.journaled;
 }
 /* Text of an id, for records. */
 struct stream_id_text {

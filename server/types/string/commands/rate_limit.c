@@ -94,7 +94,7 @@ static void store(struct call *call, const struct limit *l, struct key_ref *ref)
     }
     key_changed(call, ref, NOTIFY_STRING, "set");
 
-    if (call->keyspace->unit.journal == NULL) return;
+    if (!call->keyspace->unit.journaled) return;
     char digits[NUM_INT64_CHARS_MAX];
     if (is_number) bytes = (struct slice){digits, num_format_int64(digits, number)};
     string_journal_set(call, ref->name, bytes, deadline_ms);

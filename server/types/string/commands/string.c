@@ -48,7 +48,7 @@ static void put_value(struct call *call, struct key_ref *ref, struct slice value
 
 /* As it was sent, but for the words GET. */
 static void journal_without_get(struct call *call) {
-    if (call->keyspace->unit.journal == NULL) return;
+    if (!call->keyspace->unit.journaled) return;
     struct slice *argv = mem_alloc((size_t)call->argc * sizeof(*argv));
     int argc = 0;
     argv[argc++] = journal_name(call);

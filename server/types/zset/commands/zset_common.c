@@ -133,7 +133,7 @@ void zset_limits_ranks(const struct entry *e, const struct zset_limits *limits, 
 /* --- storing --- */
 
 void zset_journal_result(struct call *call, const struct zset_build *b) {
-    if (call->keyspace->unit.journal == NULL) return;
+    if (!call->keyspace->unit.journaled) return;
     if (key_read(call, 1, KEY_NO_TOUCH | KEY_NO_STATS))
         unit_journal(call, (struct slice[]){SLICE("DEL"), call->argv[1]}, 2);
     _Static_assert(JOURNAL_ELEMENTS_MAX % 2 == 0, "a score and its member stay in one record");
