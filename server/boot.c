@@ -3,7 +3,7 @@
  *
  *      server_configure ─► server_start ─► server_turn, repeatedly (turn.c) ─► server_destroy
  *
- * registrations.c has the list of modules, through which they add options, commands, INFO and their steps. */
+ * modules.c has the list of modules, through which they add options, commands, INFO and their steps. */
 #include "common/base/version.h"
 #include "common/conf/conf_posix.h"
 #include "common/io/io_file.h"

@@ -44,7 +44,7 @@
 #include "server/transaction/transaction.h"
 #include "server/transfer/transfer.h"
 
-/* registrations.c's. All arrays are owned. */
+/* modules.c's. All arrays are owned. */
 struct modules {
     struct module_entry {
         const struct module *module;

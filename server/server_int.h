@@ -4,7 +4,7 @@
 
 #include "server/server.h"
 
-/* --- registrations.c --- */
+/* --- modules.c --- */
 
 /* Registers the options of all modules in s->conf. */
 void server_register_options(struct server *s);
