@@ -79,7 +79,7 @@ static struct exec_verdict check_subscribed(void *owner, struct call *call) {
 
 /* A sentinel or server that asks for data is an ordinary client from then on. */
 static struct exec_verdict note_data_access(void *owner, struct call *call) {
-    if (call_touches_data(call)) call->session->flags &= ~(uint32_t)SESSION_PEER;
+    if (call_touches_data(call)) call->session->flags &= ~(uint64_t)SESSION_PEER;
     return EXEC_PASS;
 }
 
