@@ -36,7 +36,7 @@ class Certificates:
     def client_options(self):
         """For redis.Redis."""
         return {"ssl": True, "ssl_ca_certs": self.path("ca.crt"), "ssl_certfile": self.path("node.crt"),
-                "ssl_keyfile": self.path("node.key")}
+                "ssl_keyfile": self.path("node.key"), "ssl_check_hostname": False}
 
     def cli_options(self):
         """For redis-cli and torc-ctl."""
