@@ -18,8 +18,9 @@ PYTHON ?= python3
 PREFIX ?= /usr/local
 OUT := build/$(BUILD)
 GEN := $(OUT)/gen
-# Where deps/pinned puts the versions of programs that the checks expect, if the system has others.
+# Where deps/pinned puts the versions of tools that the checks expect, if the system has others.
 export PATH := $(CURDIR)/build/pinned/bin:$(PATH)
+export PYTHONPATH := $(CURDIR)/build/pinned/usr/lib/python3/dist-packages$(if $(PYTHONPATH),:$(PYTHONPATH))
 
 .DEFAULT_GOAL := all
 .DELETE_ON_ERROR:
