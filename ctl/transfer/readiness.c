@@ -4,31 +4,17 @@
 #include "common/conf/conf_words.h"
 #include "common/metrics/info_text.h"
 #include "ctl/core/progress.h"
+#include "server/value/type.h"
 #include <stdio.h>
 #include <stdlib.h>
 
 #define KEY_CHARS 40
 
-/* What target.c and values.c send. KEY stands for a key that only a user with all keys may write. */
-static const char *const needed[] = {"FLUSHALL SYNC",
-                                     "FUNCTION FLUSH",
-                                     "FUNCTION LOAD x",
-                                     "FUNCTION RESTORE x",
-                                     "SCRIPT LOAD x",
-                                     "RESTORE KEY 0 x",
-                                     "UNLINK KEY",
-                                     "APPEND KEY x",
-                                     "PEXPIREAT KEY 1",
-                                     "RPUSH KEY x",
-                                     "SADD KEY x",
-                                     "HMSET KEY x x",
-                                     "ZADD KEY 1 x",
-                                     "XADD KEY 1 x x",
-                                     "XSETID KEY 1",
-                                     "XCLAIM KEY x x 0 1",
-                                     "HPEXPIREAT KEY 1 FIELDS 1 x",
-                                     "WAIT 0 1",
-                                     "WAITAOF 0 0 1"};
+/* What target.c and values.c send for any type. KEY stands for a key that only a user with all keys may
+ * write. */
+static const char *const needed[] = {
+    "FLUSHALL SYNC",   "FUNCTION FLUSH", "FUNCTION LOAD x", "FUNCTION RESTORE x", "SCRIPT LOAD x",
+    "RESTORE KEY 0 x", "UNLINK KEY",     "PEXPIREAT KEY 1", "WAIT 0 1",           "WAITAOF 0 0 1"};
 
 static bool refuses(struct shards *s, const struct shard *sh, const char *command) {
     return ctl_error(s->ctl, "%s refuses %.*s, which is needed: %s", sh->place->address,
@@ -48,6 +34,14 @@ static bool try_command(struct shards *s, struct shard *sh, const char *command,
            refuses(s, sh, command);
 }
 
+/* A server that lacks a type need not accept its commands. */
+static bool try_type(struct shards *s, struct shard *sh, const struct type_table *type, const char *key) {
+    if (type->feature_level > shard_number(sh, "feature_level_usable")) return true;
+    for (const char *const *example = type->commands.examples; *example; example++)
+        if (!try_command(s, sh, *example, key)) return false;
+    return true;
+}
+
 static bool try_commands(struct shards *s, struct shard *sh) {
     struct ctl_link *link = &sh->link;
     char key[KEY_CHARS];
@@ -62,6 +56,8 @@ static bool try_commands(struct shards *s, struct shard *sh) {
     if (!ctl_is_ok(link, ctl_command(link, "MULTI", NULL))) return refuses(s, sh, "MULTI");
     for (size_t i = 0; i < sizeof(needed) / sizeof(needed[0]); i++)
         if (!try_command(s, sh, needed[i], key)) return false; /* closing the connection discards the queue */
+    for (size_t i = 0; i < VALUE_TYPES; i++)
+        if (!try_type(s, sh, type_tables[i], key)) return false;
     return ctl_is_ok(link, ctl_command(link, "DISCARD", NULL)) || refuses(s, sh, "DISCARD");
 }
 

@@ -139,7 +139,12 @@ struct command_ops {
     void (*take_apart)(struct command_writer *w, struct entry *e);
     /* With TRAIT_ELEMENT_DEADLINES: commands that give the elements their deadlines. */
     void (*deadlines)(struct command_writer *w, const struct entry *e);
+    /* An example of each command of value_take_apart, with KEY for the key; NULL ends the list. torc-ctl
+     * tries whether a server accepts them, before a restore deletes anything. */
+    const char *const *examples;
 };
+
+#define COMMAND_EXAMPLES(...) ((const char *const[]){__VA_ARGS__, NULL})
 
 /* --- digests --- */
 

@@ -192,7 +192,7 @@ const struct type_table zset_type = {
     .pieces = pieces,
     .walk = {sizeof(struct walk), value_is_tree, walk_of, walk_begin, walk_step, .end = walk_end},
     .rdb = &zset_rdb,
-    .commands = {.piece = commands_piece},
+    .commands = {.piece = commands_piece, .examples = COMMAND_EXAMPLES("ZADD KEY 1 x")},
     .digest = {digest_piece, redis_digest_piece, 3},
     .sort = {zset_count, sort_range, .ordered = true},
     .excerpt = excerpt,

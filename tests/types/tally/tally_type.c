@@ -161,6 +161,6 @@ const struct type_table tally_type = {
     .pieces = pieces,
     .walk = {sizeof(struct tally_walk), walk_can, walk_of, walk_begin, walk_step, walk_copied, walk_end},
     .rdb = &tally_rdb,
-    .commands = {.piece = commands_piece},
+    .commands = {.piece = commands_piece, .examples = COMMAND_EXAMPLES("TALLY.ADD KEY 1 1")},
     .digest = {.piece = digest_piece},
 };
