@@ -18,9 +18,11 @@
  * phases itself, key by key. And loading a file waits for an urgent round when it exceeds the limit.
  *
  * Values also arrive while clients are served: from a primary, a restore or a slot move. Near the limit each
- * is compressed at once, if there is a dictionary. All leave a debt, which urgent rounds pay when memory has
- * grown close to the limit, for whatever reason. Until then no key is evicted. Instead of a grace, writes
- * wait while memory is over the limit, but only as long as the round promises to free some. */
+ * is compressed at once, if there is a dictionary. A better dictionary may be possible, so their bytes are
+ * counted as a debt. With a debt, urgent rounds begin when memory has grown further. If memory passes the
+ * limit before they end, writes wait and no key is evicted, but only while the sweep frees memory at a useful
+ * rate.
+ */
 #include "server/compression/compression.h"
 #include "common/base/clock.h"
 #include "common/base/log.h"
@@ -56,12 +58,13 @@
 #define LOAD_KEYS_PER_BUCKET 4 /* so that older keys are compressed as fast as new ones come */
 #define LOAD_DRAWS_PER_KEY   4
 
-#define URGENT_PERCENT       80 /* of the limit; a load that ends below it needs no urgent round */
-#define URGENT_GAIN_MIN      0.98
-#define URGENT_REPEAT_SHARE  64 /* a round that frees one part in so many is worth another */
-#define URGENT_GROWTH_SHARE  8  /* memory may grow by this part between rounds, and during the last ones */
-#define ARRIVAL_GROWTH_SHARE 32 /* a debt is paid when memory has grown by this part */
-#define BARREN_VISITS        100000 /* a sweep that changes none of so many keys is not waited for */
+#define URGENT_PERCENT         80 /* of the limit; a load that ends below it needs no urgent round */
+#define URGENT_GAIN_MIN        0.98
+#define URGENT_REPEAT_SHARE    64 /* a round that frees one part in so many is worth another */
+#define URGENT_GROWTH_SHARE    8  /* memory may grow by this part between rounds, and during the last ones */
+#define ARRIVAL_GROWTH_SHARE   32 /* after arrivals, a round is due when memory has grown by this part */
+#define WAITED_VISITS_MIN      20000 /* writes wait for so many visits of a sweep, whatever it frees */
+#define WAITED_BYTES_PER_VISIT 4     /* and for one more for so many bytes that it has freed */
 
 static const struct conf_choice modes[] = {
     {"auto", COMPRESSION_AUTO}, {"yes", COMPRESSION_YES}, {"no", COMPRESSION_NO}, {NULL, 0}};
@@ -174,6 +177,7 @@ static void sweep_or_rest(struct compression *c) {
         return;
     }
     c->sweep = (struct sweep){0};
+    c->urgent.freed_bytes = 0;
     c->phase = COMPRESSION_SWEEPING;
 }
 
@@ -243,7 +247,10 @@ static void sweep(struct compression *c) {
                                 .retry = !c->swept,
                                 .at_once = c->urgent.running,
                                 .may_grow = !c->urgent.running && !memory_is_above(c, 90)};
-    if (sweep_step(&c->sweep, c->parts.keyspace, &rules)) return;
+    int64_t before = c->parts.keyspace->account->used;
+    bool more = sweep_step(&c->sweep, c->parts.keyspace, &rules);
+    c->urgent.freed_bytes += before - c->parts.keyspace->account->used;
+    if (more) return;
 
     drop_unused(c);
     bool short_of_memory = has_retired(c) && !rules.may_grow;
@@ -368,7 +375,9 @@ static bool has_debt(const struct compression *c) {
 static void watch_memory(struct compression *c) {
     struct keyspace *ks = c->parts.keyspace;
     int64_t near = percent_of_limit(c, URGENT_PERCENT);
-    if (counted_bytes(ks) < c->urgent.least_bytes) c->urgent.least_bytes = counted_bytes(ks);
+    /* Memory that only swings must not start a training on each rise. */
+    int64_t low = now_us(c) < c->train_after_us ? c->urgent.least_bytes / 2 : c->urgent.least_bytes;
+    if (counted_bytes(ks) < low) c->urgent.least_bytes = counted_bytes(ks);
     int64_t from = near > c->urgent.least_bytes ? near : c->urgent.least_bytes;
     c->urgent.due_bytes = from + from / ARRIVAL_GROWTH_SHARE;
     /* Eviction may wait for the rounds only if they are due before memory reaches the limit. */
@@ -389,6 +398,12 @@ static void end_urgent_rounds(struct compression *c) {
     if (!loaded) evict_ask(ks);
 }
 
+static bool is_worth_waiting_for(const struct compression *c) {
+    if (c->urgent.loaded || c->urgent.limit_changed) return false;
+    return c->phase != COMPRESSION_SWEEPING ||
+           (int64_t)c->sweep.visited <= WAITED_VISITS_MIN + c->urgent.freed_bytes / WAITED_BYTES_PER_VISIT;
+}
+
 /* Begins the next urgent round, or ends them. */
 static void follow_load(struct compression *c) {
     if (!c->urgent.pending || is_loading(c)) return;
@@ -396,8 +411,7 @@ static void follow_load(struct compression *c) {
         begin_urgent_round(c);
     else if (!c->urgent.running)
         end_urgent_rounds(c);
-    bool barren = c->phase == COMPRESSION_SWEEPING && c->sweep.visited - c->sweep.changed_at > BARREN_VISITS;
-    c->parts.keyspace->compression_makes_room = c->urgent.pending && !c->urgent.loaded && !barren;
+    c->parts.keyspace->compression_makes_room = c->urgent.pending && is_worth_waiting_for(c);
 }
 
 static bool debt_is_due(const struct compression *c) {
@@ -446,7 +460,7 @@ static void compression_run_slice(struct compression *c) {
     watch_memory(c);
     if (debt_is_due(c)) {
         c->urgent.pending = true;
-        c->urgent.tried = false;
+        c->urgent.tried = c->urgent.limit_changed = false;
         c->urgent.debt_bytes = 0;
     }
     follow_load(c);
@@ -485,6 +499,8 @@ static void on_flush(void *owner, const struct database *db) {
 static void on_limit_changed(void *owner) {
     struct compression *c = owner;
     c->urgent.debt_bytes = 0;
+    c->urgent.limit_changed = true;
+    c->parts.keyspace->compression_makes_room = false;
     watch_memory(c);
 }
 

@@ -85,6 +85,8 @@ struct compression {
         bool loaded;         /* those keys came from a file or a full sync, not while clients were served */
         bool running;        /* the current round is urgent */
         bool tried;          /* a round has begun since the latest key was loaded */
+        bool limit_changed;  /* since the latest arrivals; writes then do not wait */
+        int64_t freed_bytes; /* by the current sweep */
         int64_t used_bytes;  /* at the start of the round, or at its end while loading */
         size_t grace_bytes;  /* that do not count towards maxmemory while `pending` */
         int64_t least_bytes; /* of counted memory, since the latest of these rounds */

@@ -48,9 +48,7 @@ static void visit_bucket(struct sweep *sweep, const struct table *t, const struc
     for (struct bucket *b = table_bucket(t, sweep->bucket++); b; b = bucket_next(b))
         for (unsigned slots = bucket_occupied(b); slots; slots &= slots - 1) {
             sweep->visited++;
-            if (!sweep_entry((struct table_pos){b, (unsigned)__builtin_ctz(slots)}, rules)) continue;
-            sweep->changed++;
-            sweep->changed_at = sweep->visited;
+            sweep->changed += sweep_entry((struct table_pos){b, (unsigned)__builtin_ctz(slots)}, rules);
         }
 }
 

@@ -18,7 +18,6 @@ struct sweep {
     uint32_t table;
     size_t bucket;
     uint64_t visited, changed; /* keys so far */
-    uint64_t changed_at;       /* `visited` at the latest change */
 };
 
 /* Visits one bucket. Returns false at the end of the keyspace, or of the database. */
