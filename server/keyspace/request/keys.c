@@ -142,8 +142,10 @@ bool key_expire_inside(struct keyspace *ks, struct database *db, struct entry_at
 
 /* A read on a replica hides the elements that are due by its clock. For the primary's commands they still
  * exist, since it may have renewed them in time. */
-static void unhide_elements(struct entry *e) {
+static void unhide_elements(struct keyspace *ks, const struct key_ref *ref) {
+    struct entry *e = ref->at.entry;
     struct expiry_step x = {.now_ms = 0, .exact = true};
+    before_change(ks, ref->db, entry_key(e), ref->at);
     struct entry *same = type_of(e)->expiry.expire(e, &x);
     must(same == e && x.count == 0);
 }
@@ -152,7 +154,7 @@ static void unhide_elements(struct entry *e) {
  * so. A read leaves it where it is while everything is paused. */
 static void expire_if_due(struct keyspace *ks, struct key_ref *ref, bool to_read) {
     if (!ks->expire_on_access) {
-        if (ks->follows && entry_elements_expire(ref->at.entry)) unhide_elements(ref->at.entry);
+        if (ks->follows && entry_elements_expire(ref->at.entry)) unhide_elements(ks, ref);
         return;
     }
     bool deletes =
