@@ -7,7 +7,6 @@
 
 #define SMALL_EFFORT  64 /* of value_effort */
 #define STEP_ELEMENTS 128
-#define STEP_NODES    4 /* of a list or stream */
 #define STEP_BYTES    ((size_t)64 << 10)
 
 /* --- writing --- */
@@ -57,8 +56,7 @@ enum rdb_status payload_read_step(struct payload_reader *r, struct entry **out) 
     size_t left = r->bytes.len - RDB_FOOTER_LEN - r->at, window = left < r->window ? left : r->window;
     struct rdb_in in;
     rdb_in_init(&in, (struct slice){r->bytes.ptr + r->at, window}, left - window);
-    enum rdb_status status =
-        rdb_value_step(&r->value, &in, r->value.type == RDB_LIST_QUICKLIST_2 ? STEP_NODES : STEP_ELEMENTS);
+    enum rdb_status status = rdb_value_step(&r->value, &in, STEP_ELEMENTS);
     r->at += window - rdb_in_left(&in);
     bool stuck =
         status == RDB_SHORT && rdb_in_left(&in) == window; /* one element is larger than the window */

@@ -127,9 +127,11 @@ static bool read_node(struct rdb_value *v, struct rdb_in *in) {
 }
 
 /* A node counts as one element of the budget. */
+#define NODE_COST 32 /* in elements of the budget */
+
 static enum rdb_status read_nodes(struct rdb_value *v, struct rdb_in *in, size_t budget) {
     if (!rdb_read_count(v, &counted, in)) return in->status;
-    for (; v->left && budget; v->left--, budget--) {
+    for (; v->left && budget; v->left--, budget -= budget < NODE_COST ? budget : NODE_COST) {
         const uint8_t *start = in->at;
         if (!read_node(v, in)) return rdb_in_rewind(in, start);
     }
