@@ -10,6 +10,8 @@
 #include "server/transaction/payload.h"
 #include "server/transaction/work_int.h"
 #include "server/value/rdb_dump.h"
+#include "server/value/type.h"
+#include "server/value/value_commands.h"
 
 #define SHOWN_BYTES_MAX 64
 
@@ -99,10 +101,24 @@ static void put_payload(struct work *w, const struct work_key *key, const struct
     fields_put_bytes(writes, payload);
 }
 
+struct own_key {
+    struct work *work;
+    const struct work_key *key;
+};
+
+static void put_own_record(void *owner, const struct slice *argv, int argc) {
+    const struct own_key *own = owner;
+    put_record(own->work, own->key, argv, argc);
+}
+
 static void put_value(struct work *w, const struct work_key *key) {
     const struct entry *e = value_of(w, key);
     if (e == NULL) {
         put_record(w, key, (struct slice[]){SLICE("UNLINK"), key->id.name}, 2);
+    } else if (key->part == OWN_PART && type_of(e)->commands.set) {
+        struct command_writer commands = {.emit = put_own_record, .owner = &(struct own_key){w, key}};
+        value_put_replacement(&commands, e);
+        command_writer_deinit(&commands);
     } else if (key->payload.len) {
         put_payload(w, key, e, key->payload);
     } else {
