@@ -88,6 +88,7 @@ static enum hook_rank first_holder(const struct exec *x, const struct call *call
     while (!hook_set_is_empty(hooks)) {
         const struct exec_hook *hook = hook_at(x, hook_set_take(&hooks));
         if (likely(!hook_is_active(hook))) continue;
+        if (!hook_set_has(hooks_of(x, call->session, call->spec), hook->rank)) continue;
         struct call probe = *call;
         probe.flags |= CALL_PROBE;
         if (hook->admit(hook->owner, &probe).action == EXEC_ACTION_HOLD) return hook->rank;
@@ -96,9 +97,8 @@ static enum hook_rank first_holder(const struct exec *x, const struct call *call
 }
 
 bool exec_will_hold(const struct exec *x, const struct call *call) {
-    struct hook_set holds = hook_set_intersection(hooks_of(x, call->session, call->spec), x->hooks.holds);
     if (call_is_never_held(call) || (call->flags & CALL_AGAIN) || multi_queues(call)) return false;
-    return first_holder(x, call, holds) != HOOK_NONE;
+    return first_holder(x, call, x->hooks.holds) != HOOK_NONE;
 }
 
 bool hold_skips_blocked(struct exec *x, const struct call *call) {
