@@ -438,7 +438,6 @@ const struct state_kind eval_loaded_state = {
     .load = take_loaded,
     .replay = replay_loaded,
     .command = {"SCRIPT", "LOAD"},
-    .not_in_aof_base = true,
     .copy_record = "#script",
     .copy_suffix = "1",
 };

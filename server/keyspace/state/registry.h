@@ -46,7 +46,6 @@ struct state_kind {
      * has `message_head` (may be NULL) before the text. */
     const char *command[STATE_WORDS_MAX - 1];
     const char *message_head;
-    bool not_in_aof_base;
 
     /* --- slot moves --- */
     /* Each item goes to the target as the record `<copy_record> <text> [<copy_suffix>]`, and is rebuilt

@@ -269,7 +269,7 @@ static void rested(struct io_timer *timer) {
 static void put_state(void *file, const struct state_kind *kind, struct slice text) {
     struct slice argv[STATE_WORDS_MAX];
     struct buf room = {0};
-    int argc = kind->not_in_aof_base ? 0 : state_command(kind, text, argv, &room);
+    int argc = state_command(kind, text, argv, &room);
     if (argc) aof_put_command(&((struct aof_base_file *)file)->open, argv, argc);
     buf_deinit(&room);
 }
