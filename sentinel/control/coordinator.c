@@ -207,6 +207,13 @@ static bool has_live_replica(const struct controller *c, const struct watched_gr
     return false;
 }
 
+/* Whether a member has yet to report the group's current epoch. */
+static bool is_settling(const struct controller *c, const struct watched_group *w) {
+    for (unsigned i = 0; i < w->member_count; i++)
+        if (!w->members[i]->down && is_in_earlier_epoch(w->members[i], watch_record_group(c, w))) return true;
+    return false;
+}
+
 bool controller_failover(struct controller *c, const char *group, enum failover_kind kind, const char *target,
                          int64_t now_us, struct buf *why) {
     struct watched_group *w = watch_group(c, group);
@@ -218,7 +225,8 @@ bool controller_failover(struct controller *c, const char *group, enum failover_
     else if (w->failover && kind != FAILOVER_FORCED) /* FORCED replaces a stuck one */
         reason = "a failover of this group is in progress";
     else if (kind == FAILOVER_PLANNED && !has_candidate(c, w, target))
-        reason = target ? "that member is down or does not have all data" : "no replica has all data";
+        reason = is_settling(c, w) ? "the group's latest failover has not ended yet; try again in a second"
+                 : target ? "that member is down or does not have all data" : "no replica has all data";
     else if (kind == FAILOVER_FORCED && !watch_primary(c, w)->down &&
              watch_primary(c, w)->observed.state == MEMBER_LEADING && !has_live_replica(c, w))
         reason = "every replica is down";
