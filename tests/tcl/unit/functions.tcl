@@ -71,6 +71,16 @@ start_server {tags {scripting functions}} {
         r config set appendonly no
     } {OK} {needs:debug external:skip torc}
 
+    test "A loaded script is kept by an append-only file whose base is commands" {
+        set digest [r script load {return 'in the base'}]
+        r config set aof-use-rdb-preamble no appendonly yes
+        waitForBgrewriteaof r
+        r config rewrite
+        restart_server 0 true false
+        r config set appendonly no aof-use-rdb-preamble yes
+        r evalsha $digest 0
+    } {in the base} {external:skip torc}
+
     test "DUMP and RESTORE" {
         r function flush
         r function load [library kept {return 'kept'}]
