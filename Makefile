@@ -227,6 +227,9 @@ $(OUT)/libtorc-sentinel.a: $(call obj,$(SENTINEL_SRC))
 
 $(OUT)/torc-server: $(call obj,server/main.c) $(SERVER_LIB) $(COMMON_LIB)
 	$(call link)
+# The server with the bugs that the matrix test must find (tests/matrix/README.md).
+$(OUT)/torc-server-planted: $(call obj,server/main.c tests/matrix/planted/planted.c) $(SERVER_LIB) $(COMMON_LIB)
+	$(call link,-Wl$(,)--wrap=keyspace_arrive)
 $(OUT)/torc-proxy: $(call obj,proxy/main.c) $(PROXY_LIB) $(COMMON_LIB)
 	$(call link,$(PROXY_LIBS))
 $(OUT)/torc-sentinel: $(call obj,sentinel/main.c) $(SENTINEL_LIB) $(COMMON_LIB)

@@ -104,6 +104,8 @@ def pytest_files() -> list[Step]:
             continue
         name = folder if subject == folder else folder + "-" + subject
         options, programs = (" --build build/debug", PROGRAMS) if folder in ("matrix", "levels") else ("", RELEASE)
+        if name == "matrix-planted":
+            programs += ("build-planted",)
         make_step = busy if name.startswith(BUSY_FILES) else waits
         steps.append(make_step(name, "pytest-3 %s -m 'not soak'%s" % (path, options), programs + fixture_needs(path)))
     return sorted(steps, key=lambda step: not step.name.startswith(LONG_FILES))
@@ -146,6 +148,7 @@ TEST_FULL = [
     BUILD_PEERS,
     BUILD_RELEASED,
     BUILD_PROGRAMS,
+    build("planted", "debug", "build/debug/torc-server-planted", PROGRAMS),
     build("asan", "asan", "unit-programs programs build/asan/tests/sim/failover/failover_test"),
     BUILD_SIMS,
     build("fuzz-sources", "fuzz", FUZZ_OBJECTS, tool="clang"),  # running the fuzzers takes a fifth build, so the soak does that

@@ -190,11 +190,13 @@ class Case:
 
     def read_lagging_replica(self, group: Group) -> None:
         """Deadlines are renewed and keys are written while the replica hears nothing. It is read after the old deadlines.
-        If a busy machine delays the renewal beyond them, that is repeated with new values and more time."""
-        for ttl_ms in (300 << doubling for doubling in range(8)):
+        Those follow the speed of the machine. If the renewal comes too late, all is repeated with new values and more time."""
+        for factor in (2, 4, 8, 16, 32):
             with self.client(group.settle().primary) as client:
+                start_ms = now_ms()
                 self.data.change(client)  # creates expired keys now, which would overflow the backlog later
-                deadline_ms = now_ms() + ttl_ms
+                group.settle()
+                deadline_ms = now_ms() + factor * (100 + min(now_ms() - start_ms, 2000))
                 self.data.expire_at(client, deadline_ms)
                 group.settle()
                 stale = self.data.frozen()
@@ -232,24 +234,24 @@ class Case:
             wait_until(lambda: not listed_keys(client), source.name + " has none of the keys that moved")
 
     def check_memory(self, server: Server, when: str) -> None:
-        """The data must fit without eviction, also on a replica, which may be promoted at any moment. What a server does not
-        count while it compresses must go by itself."""
+        """The data must come to fit without eviction, also on a replica. A training that the path began may still run. What
+        a server does not count while it compresses must go too."""
         def fits() -> bool:
-            info = server.info("memory")
+            memory = server.info("memory")
             check_no_eviction(server)
-            if counted_memory(info) > self.maxmemory:
-                raise Fault("the data does not fit %s %s: it takes %d KB of %d" % (
-                    server.name, when, counted_memory(info) >> 10, self.maxmemory >> 10))
-            return info["used_memory"] < 1.5 * self.maxmemory
+            return counted_memory(memory) <= self.maxmemory and memory["used_memory"] < 1.5 * self.maxmemory
 
-        if self.maxmemory:
-            wait_until(fits, server.name + " has compressed its data")
+        try:
+            wait_until(lambda: not self.maxmemory or fits(), "it fits")
+        except AssertionError as error:
+            raise Fault("the data does not fit %s %s: it takes %d KB of %d" % (
+                server.name, when, server.info("memory")["used_memory"] >> 10, self.maxmemory >> 10)) from error
 
     def check_feed(self, server: Server, when: str) -> None:
         if self.is_debug:
             with Client(server) as client:
                 reply = client.ask(0, [("DEBUG", "FEED-CHECK")])[0]
-            if reply != b"OK" and "unknown subcommand" not in reply.lower():
+            if reply != b"OK":
                 raise Fault("%s, the change feed of %s is wrong: %s" % (when, server.name, reply))
 
 

@@ -47,7 +47,6 @@ QUICK: dict[Path, set[Condition]] = {
     files.aof_rewrite_commands: {WRITES},
     replication.full_sync: {WRITES, EXPIRING},
     shards.slot_move: {WRITES},
-    shards.transaction_writes: set(),
     tools.backup_restore: set(),
 }
 

@@ -3,7 +3,7 @@ import random
 
 from matrix.row import AWKWARD, FAR_MS, Command, Row, Value, batches, pairs, text
 
-NODES = ("--stream-node-max-entries", 10)  # so that a stream of little data has many nodes
+NODES = ("--stream-node-max-entries", 4)  # so that a stream of little data has many nodes
 DELIVERED_MS = 1700000000000
 
 

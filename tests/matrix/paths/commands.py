@@ -6,8 +6,13 @@ from . import freeze
 
 
 def client_write(case: Case) -> Group:
-    """The replica comes afterwards."""
-    primary = case.fill(case.server())
+    """The data is written twice, because the second server needs its maxmemory before the first key. That one may not evict,
+    since a cache evicts rather than compress what clients write. The replica comes afterwards."""
+    case.fill(case.server()).stop()
+    primary = case.server("--maxmemory-policy", "noeviction")
+    case.writer = lambda: case.client(primary)
+    with case.writer() as client:
+        case.data.create(client)
     case.begin()
     case.meanwhile()
     case.check_server(primary, "after the writes")

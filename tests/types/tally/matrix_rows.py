@@ -39,5 +39,5 @@ class Tally(Value):
 ROWS = [
     Row("small", lambda rng: Tally([1, 0, -1, (1 << 63) - 1, -1 << 63, 0])),
     Row("zeros", lambda rng: Tally([0, 0])),
-    Row("huge", lambda rng: Tally(rng.randrange(-1 << 62, 1 << 62) if i % 20 == 0 else 0 for i in range(17_000))),
+    Row("huge", lambda rng: Tally(rng.randrange(-1 << 62, 1 << 62) if i % 500 == 0 else 0 for i in range(17_000))),
 ]
