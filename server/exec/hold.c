@@ -83,12 +83,15 @@ struct exec_verdict exec_hold_commands(const struct call *call, exec_command_tes
 
 /* --- whether a call would be held --- */
 
-/* The first of these hooks that would hold the call, or HOOK_NONE. */
+/* The first of these hooks that would hold the call, or HOOK_NONE. These questions also come between
+ * batches, so a hook counts even if it was inactive at the last look. */
 static enum hook_rank first_holder(const struct exec *x, const struct call *call, struct hook_set hooks) {
     while (!hook_set_is_empty(hooks)) {
         const struct exec_hook *hook = hook_at(x, hook_set_take(&hooks));
         if (likely(!hook_is_active(hook))) continue;
-        if (!hook_set_has(hooks_of(x, call->session, call->spec), hook->rank)) continue;
+        struct hook_set concerned =
+            hook_set_union(x->hooks.unlimited, hooks_of(x, call->session, call->spec));
+        if (!hook_set_has(concerned, hook->rank)) continue;
         struct call probe = *call;
         probe.flags |= CALL_PROBE;
         if (hook->admit(hook->owner, &probe).action == EXEC_ACTION_HOLD) return hook->rank;
@@ -98,7 +101,9 @@ static enum hook_rank first_holder(const struct exec *x, const struct call *call
 
 bool exec_will_hold(const struct exec *x, const struct call *call) {
     if (call_is_never_held(call) || (call->flags & CALL_AGAIN) || multi_queues(call)) return false;
-    return first_holder(x, call, x->hooks.holds) != HOOK_NONE;
+    /* Only those that dispatch is going to ask. */
+    struct hook_set holds = hook_set_intersection(hooks_of(x, call->session, call->spec), x->hooks.holds);
+    return first_holder(x, call, holds) != HOOK_NONE;
 }
 
 bool hold_skips_blocked(struct exec *x, const struct call *call) {

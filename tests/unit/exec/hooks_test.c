@@ -289,6 +289,18 @@ static void transactions_learn_what_other_holds_stop(void **state) {
     assert_true(exec_holds_all(x));
 }
 
+/* A lease can end in a turn that has no batch. */
+static void transactions_see_a_hold_that_began_since_the_last_batch(void **state) {
+    struct rig *r = *state;
+    struct judge *hold = add(r, 'h', (struct exec_hook){.rank = HOOK_UNCONFIRMED_PRIMARY});
+    hold->verdict = EXEC_HOLD;
+    hold->inactive = true;
+    EXPECT(r, "SET k 1", "+OK\r\n", "");
+    hold->inactive = false;
+    assert_true(exec_holds_all(r->e.exec));
+    assert_true(exec_holds_key(r->e.exec, r->clients[0].db, SLICE("k")));
+}
+
 /* --- events --- */
 
 #define TRACER(name, letter)                                                                                 \
@@ -349,6 +361,8 @@ int main(void) {
         cmocka_unit_test_setup_teardown(replication_meets_few_hooks, rig_up, rig_down),
         cmocka_unit_test_setup_teardown(scripts_ask_only_gates, rig_up, rig_down),
         cmocka_unit_test_setup_teardown(transactions_learn_what_other_holds_stop, rig_up, rig_down),
+        cmocka_unit_test_setup_teardown(transactions_see_a_hold_that_began_since_the_last_batch, rig_up,
+                                        rig_down),
         cmocka_unit_test_setup_teardown(observers_get_the_events_that_they_want, rig_up, rig_down),
         cmocka_unit_test_setup_teardown(a_share_of_the_commands_is_sampled, rig_up, rig_down),
     };
