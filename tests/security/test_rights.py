@@ -41,7 +41,9 @@ def test_every_own_command_has_documented_rights(sandbox, kind, heading):
     """A new command needs a row in docs/reference/rights.md, or in redis_commands.txt if Redis or Valkey has it too."""
     connection = getattr(sandbox, kind)().connect()
     known = set(re.sub("#.*", "", (HERE / "redis_commands.txt").read_text()).split())
-    own = {name: arity for name, arity in all_commands(connection).items() if name not in known}
+    test_types = {folder.name for folder in (HERE.parent / "types").iterdir()}  # only debug builds have them
+    own = {name: arity for name, arity in all_commands(connection).items()
+           if name not in known and name.split(".")[0] not in test_types}
     categories = [name.decode() for name in connection.run("ACL", "CAT")]
     granted = {name: {c for c in categories if is_granted(connection, ["+@" + c], name, arity)} for name, arity in own.items()}
     assert granted == documented(heading)
