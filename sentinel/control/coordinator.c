@@ -226,7 +226,8 @@ bool controller_failover(struct controller *c, const char *group, enum failover_
         reason = "a failover of this group is in progress";
     else if (kind == FAILOVER_PLANNED && !has_candidate(c, w, target))
         reason = is_settling(c, w) ? "the group's latest failover has not ended yet; try again in a second"
-                 : target ? "that member is down or does not have all data" : "no replica has all data";
+                 : target          ? "that member is down or does not have all data"
+                                   : "no replica has all data";
     else if (kind == FAILOVER_FORCED && !watch_primary(c, w)->down &&
              watch_primary(c, w)->observed.state == MEMBER_LEADING && !has_live_replica(c, w))
         reason = "every replica is down";
