@@ -104,10 +104,9 @@ def pytest_files() -> list[Step]:
             continue
         name = folder if subject == folder else folder + "-" + subject
         options, programs = (" --build build/debug", PROGRAMS) if folder in ("matrix", "levels") else ("", RELEASE)
-        if name == "matrix-planted":
-            programs += ("build-planted",)
+        planted = ("build-planted",) if name == "matrix-planted" else ()
         make_step = busy if name.startswith(BUSY_FILES) else waits
-        steps.append(make_step(name, "pytest-3 %s -m 'not soak'%s" % (path, options), programs + fixture_needs(path)))
+        steps.append(make_step(name, "pytest-3 %s -m 'not soak'%s" % (path, options), programs + planted + fixture_needs(path)))
     return sorted(steps, key=lambda step: not step.name.startswith(LONG_FILES))
 
 
