@@ -175,11 +175,13 @@ static uint64_t with_headroom(uint64_t bytes) {
 }
 
 static uint64_t memory_needed(struct shard *sh, uint64_t key_bytes) {
-    return shard_number(sh, "used_memory_startup") + with_headroom(key_bytes);
+    return shard_number(sh, "used_memory_startup") + shard_number(sh, "mem_replication_backlog") +
+           with_headroom(key_bytes);
 }
 
 /* Whether the data is too large for a shard as it is, and each shard compresses what arrives. Releases that
- * do so state a feature level. */
+ * do so state a feature level. A shard must have room for the strings of its first training, and for the
+ * commands in flight. */
 static bool needs_compression(struct target *t, const struct survey *s) {
     bool too_large = false;
     for (unsigned i = 0; i < t->shards.count; i++) {
@@ -188,8 +190,9 @@ static bool needs_compression(struct target *t, const struct survey *s) {
         if (!info_text_has(info, "feature_level") || slice_is(state, "off") ||
             slice_is(state, "restricted-users"))
             return false;
-        too_large |=
-            shard_number(sh, "maxmemory") && memory_needed(sh, s->memory[i]) > shard_number(sh, "maxmemory");
+        uint64_t limit = shard_number(sh, "maxmemory");
+        if (limit && memory_needed(sh, 0) + HEADROOM_BYTES_MAX > limit) return false;
+        too_large |= limit && memory_needed(sh, s->memory[i]) > limit;
     }
     return too_large;
 }
