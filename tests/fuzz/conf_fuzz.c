@@ -56,7 +56,8 @@ struct server_side {
 static void side_init(struct server_side *side) {
     side->logger = (struct logger){.sink = drop_log};
     side->conf = conf_create("Torc", &side->logger);
-    compat_options_register(&side->compat, side->conf, &door);
+    side->compat = (struct compat_options){.files = &door};
+    compat_options_register(&side->compat, side->conf);
     resp_pool_init(&side->pool);
 }
 static void side_deinit(struct server_side *side) {
