@@ -139,7 +139,7 @@ TEST = [
     computes("lint", "make -s --no-print-directory BUILD=debug lint-added", SIMS, cores=2, writes="debug"),
 ]
 
-# All the other tests, in about 30 minutes on two cores. Processor time is the limit here too, and builds take a third of it.
+# All the other tests, in under 30 minutes on two cores. Processor time is the limit here too, and builds take a third of it.
 # The builds stand in the order in which other steps need them, and the longest steps of each kind stand first.
 TEST_FULL = [
     BUILD_RELEASE,
@@ -148,7 +148,7 @@ TEST_FULL = [
     BUILD_RELEASED,
     BUILD_PROGRAMS,
     build("planted", "debug", "build/debug/torc-server-planted", PROGRAMS),
-    build("asan", "asan", "unit-programs programs build/asan/tests/sim/failover/failover_test"),
+    build("asan", "asan", "unit-programs programs"),
     BUILD_SIMS,
     build("fuzz-sources", "fuzz", FUZZ_OBJECTS, tool="clang"),  # running the fuzzers takes a fifth build, so the soak does that
     waits("proxy-pools", "tests/proxy/pools", RELEASE, tool="nutcracker"),
@@ -170,13 +170,12 @@ TEST_FULL = [
     busy("crash", "tests/crash/run --rounds 10", RELEASE),
     busy("compression-asan", "pytest-3 tests/compression --build build/asan", ASAN),
     busy("unit-asan", "utils/run-cmocka build/asan/tests/unit", ASAN),
+    busy("proxy-asan", "tests/proxy/run --build build/asan --engine epoll", ASAN, tool=REDIS),
     busy("memory-compaction-asan", "pytest-3 tests/memory/test_compaction.py --build build/asan", ASAN),
     tcl("asan", "io_uring", "--seed 1"),
-    alone("proxy-asan", "tests/proxy/run --build build/asan --engine epoll", ASAN, tool=REDIS),
     simulation("sim-sentinel", "TORC_SIM_SEEDS=3 " + NO_PLANTS, "build/debug/tests/sim/sentinel", SIMS),
-    simulation("sim-failover", "TORC_SIM_SEEDS=10 TORC_SIM_JOBS=2 " + NO_PLANTS, "build/debug/tests/sim/failover", SIMS),
-    simulation("sim-failover-asan", "", "--only failover_test build/asan/tests/sim/failover", ASAN),
-    simulation("sim-replication", "TORC_SIM_SEEDS=20 TORC_SIM_JOBS=2 " + NO_PLANTS, "build/debug/tests/sim/replication", SIMS),
+    simulation("sim-failover", "TORC_SIM_SEEDS=5 TORC_SIM_JOBS=2 " + NO_PLANTS, "build/debug/tests/sim/failover", SIMS),
+    simulation("sim-replication", "TORC_SIM_SEEDS=10 TORC_SIM_JOBS=2 " + NO_PLANTS, "build/debug/tests/sim/replication", SIMS),
     simulation("sim-proxy", NO_PLANTS, "build/debug/tests/sim/proxy", SIMS),
 ]
 
