@@ -16,8 +16,8 @@ static const char usage_tail[] =
     "A sentinel is host:port (default 127.0.0.1:26379). --yes skips confirmations, and --dry-run shows a\n"
     "change without making it. For TLS, use --tls with --cacert file, --cert file, --key file as in\n"
     "redis-cli. If the servers have a password, give --server-password and --server-user; create passes\n"
-    "them to each sentinel. For top, backup, restore, import and verify, --server host:port names a server\n"
-    "without sentinels, and --group name picks one of several groups that have no slots.\n";
+    "them to each sentinel. For top, backup, restore, import, abandon and verify, --server host:port names\n"
+    "a server without sentinels, and --group name picks one of several groups that have no slots.\n";
 
 static void print_forms(const struct ctl_command *command, FILE *out) {
     for (const char *line = command->usage; *line;) {

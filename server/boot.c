@@ -224,6 +224,14 @@ static bool start_cluster(struct server *s) {
     return cluster_start(s->cluster, &parts);
 }
 
+static const char *operation_obstacle(void *owner, enum operation wanted) {
+    return claims_obstacle(&((const struct server *)owner)->claims, wanted);
+}
+
+static const char *unfinished_operation(void *owner) {
+    return claims_unfinished(&((const struct server *)owner)->claims);
+}
+
 static void start_migration(struct server *s) {
     struct migration_parts parts = {.io = s->io,
                                     .log = &s->log,
@@ -237,6 +245,8 @@ static void start_migration(struct server *s) {
                                     .pool = &s->pool,
                                     .tls = &s->tls,
                                     .credentials = credentials,
+                                    .obstacle = operation_obstacle,
+                                    .unfinished = unfinished_operation,
                                     .owner = s,
                                     .measured = s->loop.measured};
     migration_start(&s->migration, &parts);
@@ -525,8 +535,9 @@ bool server_start(struct server *s, const struct server_setup *setup) {
     s->config.loading = &s->persist.loading;
     init_aof(s);
     memory_gate_register(&s->memory_gate, s->exec, &s->keyspace, s->loop.measured);
-    data_transfer_init(&s->transfer,
-                       &(struct data_transfer_parts){s->io, s->exec, &s->keyspace, s->conf, &s->persist});
+    claims_init(&s->claims, &(struct claims_parts){s->io, &s->log, &s->keyspace, &s->guard});
+    data_transfer_init(&s->transfer, &(struct data_transfer_parts){s->io, s->exec, &s->keyspace, s->conf,
+                                                                   &s->persist, &s->claims});
     log_greeting(s);
     if (!net_listen(s->net) || !start_metrics(s) || !start_view(s)) return false;
     title_set(&s->title, s->conf, setup->program ? setup->program : "torc-server");
@@ -574,6 +585,7 @@ void server_destroy(struct server **server) {
         scripts_deinit(&s->scripts);
         aof_deinit(&s->aof);
         exec_destroy(&s->exec);
+        claims_deinit(&s->claims);
         lock_queue_destroy(&s->lock_queue);
         safe_waits_destroy(&s->safe_waits);
         compactor_deinit(&s->compactor);

@@ -70,6 +70,7 @@ static void list_modules(struct server *s) {
         {&metrics_module, &s->metrics},
         {&view_module, s->view},
         {&data_transfer_module, &s->transfer},
+        {&claims_module, &s->claims},
         {&config_module, &s->config},
         {&compat_module, &s->compat},
     };
@@ -109,6 +110,7 @@ static void register_state(struct server *s) {
     state_register(ks, &txn_records_state, ks);
     state_register(ks, &eval_loaded_state, &s->scripts.eval);
     state_register(ks, &eval_cached_state, &s->scripts.eval);
+    state_register(ks, &claims_mark_state, &s->claims);
 }
 
 static void reset_stats(void *owner) {

@@ -94,6 +94,7 @@ struct server {
     struct safe_waits *safe_waits;
     struct shared shared;
     struct data_transfer transfer;
+    struct claims claims;
     struct scripts scripts;
     struct pubsub *pubsub;
     struct acl *acl;

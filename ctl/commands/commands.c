@@ -67,6 +67,8 @@ const struct ctl_command ctl_commands[] = {
      "  --source-user, --source-password\tthe source's login\n"
      "  --source-tls\tTLS to the source, with --source-cacert, --source-cert, --source-key\n"
      "  --no-follow, --no-compare\tend after the copy; skip the comparison at the end\n"},
+    {"abandon", ctl_abandon, 0, 0, CTL_HAS_DRY_RUN | CTL_HAS_SERVER,
+     "abandon\tgive up an interrupted restore or import, and accept the data as it is\n"},
     {"verify", ctl_verify, 0, -1, CTL_HAS_SERVER,
      "verify [--repair]\tcompare each replica with its primary; name, or repair, the keys that differ\n"
      "  [--every seconds]\trepeat it with this pause, until interrupted\n"

@@ -75,10 +75,11 @@ static bool take_record(struct shards *s, struct layout *l, const struct record 
     const struct record_group *only = r->group_count == 1 ? r->groups : NULL;
     bool sharded = false;
     l->version = r->version;
-    l->move_id = r->move.id;
+    l->move_id = s->holds_moves ? s->layout.move_id : r->move.id;
     if (r->group_count == 0)
         return ctl_error(s->ctl, "the sentinels know no server; run 'torc-ctl create' first");
-    if (move_is_active(&r->move) || r->releaser) return slots_are_moving(s);
+    bool is_held = s->holds_moves && r->move.state == MOVE_COPY;
+    if ((move_is_active(&r->move) && !is_held) || r->releaser) return slots_are_moving(s);
     for (unsigned i = 0; i < r->group_count; i++)
         sharded |= r->groups[i].slots > 0;
     if (s->spec.group) {

@@ -52,7 +52,8 @@ struct shards {
     uint16_t owner[SLOTS_COUNT]; /* an index into `all`, or SLOT_MAP_NONE */
     struct pins pins;            /* on which all primaries agree */
     int64_t pinged_us;
-    bool transient; /* the last failure may end by itself, as a failover or a slot move does */
+    bool holds_moves; /* operation_claim keeps any slot move from copying keys */
+    bool transient;   /* the last failure may end by itself, as a failover or a slot move does */
 };
 
 /* All functions that return false have called ctl_error. Call shards_close also after a failure. */

@@ -59,6 +59,9 @@ health_group_check check_member_logins;
 /* copies.c */
 health_group_check check_copies;
 
+/* --- operations.c --- */
+health_deployment_check check_operations;
+
 /* --- shared.c --- */
 health_group_check check_shared;
 

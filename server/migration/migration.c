@@ -172,6 +172,21 @@ static void drop_returned_keys(struct migration *m) {
     set_dropping(m, DROP_MOVED_KEYS, move_of(m)->id, &slots);
 }
 
+/* A copy waits for a running operation, which has a claim on every source. Incomplete data makes it fail,
+ * because the restore that completes the data cannot begin while the plan runs. */
+static void yield_to_operations(struct migration *m) {
+    const char *running = m->parts.obstacle(m->parts.owner, OPERATION_MOVE);
+    const char *unfinished = m->parts.unfinished(m->parts.owner);
+    if (running == NULL && unfinished == NULL) return;
+    m->may_send = false;
+    m->report.phase = running ? PHASE_WAITING : PHASE_REFUSED;
+    if (running)
+        snprintf(m->report.reason, sizeof(m->report.reason), "%s is running", running);
+    else
+        snprintf(m->report.reason, sizeof(m->report.reason),
+                 "its data is incomplete, because %s has not finished; see 'torc-ctl check'", unfinished);
+}
+
 /* Returns whether the slots are frozen or kept. */
 static bool update_source(struct migration *m, uint64_t stored_version) {
     const struct guard *g = m->parts.guard;
@@ -218,6 +233,8 @@ static bool update_source(struct migration *m, uint64_t stored_version) {
             m->report.keys_total = m->drop_total;
         }
     }
+    if (step.may_send && move->state == MOVE_COPY && m->export == NULL && step.frozen_id == 0)
+        yield_to_operations(m);
     return step.frozen_id || step.keep;
 }
 

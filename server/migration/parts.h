@@ -3,6 +3,7 @@
 #define TORC_MIGRATION_PARTS_H
 
 #include "common/base/budget.h"
+#include "common/record/operations.h"
 #include "server/guard/guard.h"
 
 /* All borrowed. */
@@ -20,6 +21,10 @@ struct migration_parts {
     struct tls_options *tls;
     /* The user and password with which this server logs in to others; either may be empty. */
     void (*credentials)(void *owner, const char **user, struct slice *password);
+    /* These return a noun such as "a restore", or NULL: a running operation that excludes `wanted`; the
+     * operation that has left the data incomplete. */
+    const char *(*obstacle)(void *owner, enum operation wanted);
+    const char *(*unfinished)(void *owner);
     void *owner;
     bool measured; /* false in a simulation, where no time passes within a turn */
 };

@@ -195,6 +195,14 @@ static void refuse_missing_database(struct pinning *p) {
              p->parts->keyspace->conf.databases - 1);
 }
 
+/* While the record has the change, no further operation that excludes it can claim this server. */
+static void refuse_beside_operation(struct pinning *p) {
+    const char *running = p->parts->obstacle(p->parts->owner, OPERATION_PIN);
+    if (running == NULL) return;
+    p->report.verdict = PIN_REFUSED;
+    snprintf(p->report.reason, sizeof(p->report.reason), "is busy, because %s is running", running);
+}
+
 /* Keys that refused an earlier attempt may have been deleted since. */
 static void check_change(struct pinning *p, const struct record *r) {
     struct pins wanted = r->pins;
@@ -204,6 +212,7 @@ static void check_change(struct pinning *p, const struct record *r) {
     if (!p->changing && pin_change_apply(&r->pin_change, &wanted, &why)) begin(p, &wanted);
     if (p->changing && !r->pin_change.removes && r->pin_change.pin.db >= p->parts->keyspace->conf.databases)
         refuse_missing_database(p);
+    if (p->changing) refuse_beside_operation(p);
     check_locks(p, true);
     buf_deinit(&why);
 }

@@ -125,6 +125,10 @@ char *net_session_addr(const struct session *s, char *out) {
     return client_addr(client_of(s), true, out);
 }
 
+void net_session_keepalive(struct session *s, unsigned idle_s) {
+    io_stream_keepalive(&client_of(s)->stream, idle_s);
+}
+
 size_t net_session_unsent(const struct session *s) {
     return client_output_bytes(client_of(s));
 }

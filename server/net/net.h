@@ -120,6 +120,8 @@ bool net_session_is_client(const struct session *s);
 /* "127.0.0.1:50000" and the name, "" if it has none; for client sessions only. `out` has IO_ADDR_TEXT_MAX
  * bytes. */
 char *net_session_addr(const struct session *s, char *out);
+/* Makes the kernel probe the connection after so much silence, whatever tcp-keepalive says. */
+void net_session_keepalive(struct session *s, unsigned idle_s);
 size_t net_session_unsent(const struct session *s); /* bytes of its output */
 const char *net_session_name(const struct session *s);
 /* The client's line as CLIENT LIST shows it, without line end. */

@@ -1,10 +1,11 @@
-/* The TRANSFER command. */
+/* The TRANSFER command, except for the subcommands in claims.c. */
 #ifndef TORC_TRANSFER_TRANSFER_H
 #define TORC_TRANSFER_TRANSFER_H
 
 #include "common/conf/conf.h"
 #include "common/io/io.h"
 #include "server/exec/exec.h"
+#include "server/transfer/claims.h"
 
 struct persist;
 
@@ -14,6 +15,7 @@ struct data_transfer_parts {
     struct keyspace *keyspace;
     struct conf *conf;
     const struct persist *persist;
+    struct claims *claims;
 };
 
 struct data_transfer {

@@ -327,6 +327,38 @@ TRANSFER IMPORT 2
   route       refused
   reply       simple "OK"
 
+TRANSFER CLAIM 3
+  status      built
+  summary     Announce a long operation while this connection lasts, unless another one excludes it
+  since       7.2.0
+  flags       admin noscript no_multi stale internal
+  complexity  O(N) where N is the number of running operations
+  route       refused
+  args
+    operation string
+  reply       simple "OK"
+
+TRANSFER MARK 4
+  status      built
+  summary     Mark the data as incomplete
+  since       7.2.0
+  flags       admin noscript no_multi may_replicate internal
+  complexity  O(1)
+  route       refused
+  args
+    operation string
+    description string
+  reply       simple "OK"
+
+TRANSFER UNMARK 2
+  status      built
+  summary     Remove the mark of incomplete data
+  since       7.2.0
+  flags       admin noscript no_multi may_replicate internal
+  complexity  O(1)
+  route       refused
+  reply       int 0..1
+
 TRANSFER OPTIONS -3
   status      built
   summary     Which of these options are set for a whole deployment

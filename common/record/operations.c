@@ -1,0 +1,40 @@
+/* The table of long operations. docs/operations/long-operations.md shows it, and tests/operations holds the
+ * programs to that page.
+ *
+ * An operation waits only for one that ends by itself and leaves the keys as they were. Slot moves and pins
+ * exclude each other in the sentinels' record, and a server cannot make a pin wait. */
+#include "common/record/operations.h"
+#include "common/metrics/info_text.h"
+
+/* The columns: backup, restore, partial restore, import, verify, move, pin, upgrade. */
+const struct operation_kind operation_kinds[OPERATION_COUNT] = {
+    [OPERATION_BACKUP] = {"backup", "a backup", "y---y-y-", .needs_complete_data = true},
+    [OPERATION_RESTORE] = {"restore", "a restore", "w---y-w-", .marks = true, .replaces_all = true},
+    [OPERATION_RESTORE_PART] = {"partial-restore", "a partial restore", "w---y-w-", .marks = true},
+    [OPERATION_IMPORT] = {"import", "an import", "w---y-w-", .marks = true, .replaces_all = true},
+    [OPERATION_VERIFY] = {"verify", "a verification", "yyyyyyy-"},
+    [OPERATION_MOVE] = {"move", "a slot move", "w---y-w-", .needs_complete_data = true},
+    [OPERATION_PIN] = {"pin", "a change of pins", "y---y---"},
+    [OPERATION_UPGRADE] = {"upgrade", "an upgrade", "w---w-w-", .needs_complete_data = true},
+};
+
+bool operation_parse(struct slice name, enum operation *out) {
+    for (enum operation what = 0; what < OPERATION_COUNT; what++) {
+        if (!slice_is(name, operation_kinds[what].name)) continue;
+        *out = what;
+        return true;
+    }
+    return false;
+}
+
+void operation_mark_describe(struct slice description, struct buf *out) {
+    for (size_t i = 0; i < description.len; i++)
+        buf_append_char(out, (unsigned char)description.ptr[i] < ' ' ? ' ' : description.ptr[i]);
+}
+
+/* An operation of a later release counts as a restore. */
+bool operation_mark_read(struct slice info, struct operation_mark *mark) {
+    *mark = (struct operation_mark){OPERATION_RESTORE, info_text_field(info, "data_incomplete_description")};
+    (void)operation_parse(info_text_field(info, "data_incomplete_operation"), &mark->what);
+    return info_text_int(info, "data_incomplete") != 0;
+}
