@@ -15,9 +15,6 @@ static bool plan_rebalance(struct reshard *r) {
     for (unsigned i = 0; i < r->count; i++) {
         bool takes_part = reshard_shares_keys(r, i) || reshard_has_weight(r, i) || is_empty_shard(r, i);
         r->roles[i].gives = r->roles[i].takes = takes_part;
-        if (!takes_part && r->view.record.groups[i].slots)
-            ctl_say(r->ctl, "%s is reserved for its one slot. Name it in --weights to include it.\n",
-                    reshard_name(r, i));
     }
     return reshard_balance(r);
 }

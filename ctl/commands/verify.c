@@ -12,6 +12,7 @@
 #include "ctl/commands/commands.h"
 #include "ctl/commands/verify_trees.h"
 #include "ctl/core/view.h"
+#include "ctl/transfer/operation.h"
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -116,6 +117,23 @@ static void report_result(const struct comparison *x, const struct copy *replica
     json_print(&j);
 }
 
+/* `replica` is NULL for a whole group. */
+static void report_left_out(const struct comparison *x, const char *replica, const char *reason) {
+    struct json j = {0};
+    if (replica)
+        ctl_say(x->ctl, "%s: the replica %s is left out, because it %s.\n", x->name, replica, reason);
+    else
+        ctl_say(x->ctl, "%s %s.\n", x->name, reason);
+    if (!x->ctl->json) return;
+    json_open(&j, NULL, '{');
+    json_string(&j, "event", "left_out");
+    json_string(&j, "group", x->name);
+    if (replica) json_string(&j, "replica", replica);
+    json_string(&j, "reason", reason);
+    json_close(&j, '}');
+    json_print(&j);
+}
+
 /* On a schedule, a result is valid until the next but one is due. */
 static void record(const struct verification *v, struct copy *copy, const char *result) {
     char keys[NUM_INT64_CHARS_MAX], valid[NUM_INT64_CHARS_MAX];
@@ -181,11 +199,40 @@ static bool run_round(struct verification *v, struct comparison *x, int round) {
     return repaired;
 }
 
+/* Appends the addresses of the replicas in the text of INFO. Tools such as a backup have no port. */
+static void list_replicas(struct slice info, struct texts *out) {
+    for (struct slice name, value; info_text_next(&info, &name, &value);) {
+        char address[COPY_ADDRESS_MAX];
+        struct slice ip = info_text_item(value, "ip");
+        int64_t port = info_text_number(info_text_item(value, "port"));
+        if (info_text_index(name, "slave") < 0 || ip.len == 0 || port <= 0) continue;
+        snprintf(address, sizeof(address), "%.*s:%" PRId64, slice_shown(ip), ip.ptr, port);
+        texts_add(out, slice_of(address), 0);
+    }
+}
+
+static void name_chained_replicas(const struct comparison *x, struct copy *replica) {
+    struct texts chained = {0};
+    if (replica->error[0]) return;
+    list_replicas(ctl_reply_bytes(ctl_command(&replica->link, "INFO", "replication", NULL)), &chained);
+    for (size_t i = 0; i < chained.count; i++)
+        report_left_out(x, chained.items[i].bytes, "follows another replica");
+    texts_clear(&chained);
+}
+
+/* A refusal concerns only this group and this pass. */
+static void claim(struct ctl *c, struct copy *primary) {
+    if (primary->error[0] || operation_claim_link(c, &primary->link, primary->address, OPERATION_VERIFY))
+        return;
+    copy_fail(primary, "%s", c->error);
+    c->error[0] = '\0';
+}
+
 static void verify_copies(struct verification *v, struct comparison *x) {
     struct copy *primary = x->copies, *end = x->copies + x->count;
     unsigned unproved = v->unproved;
     if (x->count == 1) {
-        ctl_say(v->ctl, "%s has no replica.\n", x->name);
+        report_left_out(x, NULL, "has no replica");
         return;
     }
     for (struct copy *copy = primary; copy < end; copy++) {
@@ -193,6 +240,7 @@ static void verify_copies(struct verification *v, struct comparison *x) {
         if (!ctl_link_reach(&copy->link, copy->address, CTL_GIVE_UP_MS))
             copy_fail(copy, "%s", copy->link.why);
     }
+    claim(v->ctl, primary);
     for (int round = 1; run_round(v, x, round);)
         round++;
     for (struct copy *replica = primary + 1; replica < end; replica++) {
@@ -200,6 +248,7 @@ static void verify_copies(struct verification *v, struct comparison *x) {
             copy_fail(replica, "its primary %.80s: %.200s", primary->address, primary->error);
         record(v, replica, result_of(replica));
         report_result(x, replica);
+        name_chained_replicas(x, replica);
         ++*(replica->error[0] || copy_differs(replica) ? &v->unproved : &v->equal);
     }
     /* This replaces a result from the primary's time as a replica. */
@@ -224,26 +273,48 @@ static void add_copy(struct comparison *x, const char *host, unsigned port) {
 
 /* --- all groups --- */
 
+static void verify_group(struct verification *v, const struct record_group *g) {
+    struct comparison x = comparison_for(v, g->name, g->member_count);
+    add_copy(&x, record_primary(g)->host, record_primary(g)->port);
+    for (const struct record_member *m = g->members; m < g->members + g->member_count; m++)
+        if (m != record_primary(g)) add_copy(&x, m->host, m->port);
+    verify_copies(v, &x);
+    mem_free(x.copies);
+}
+
+/* Returns NULL if all that are asked for are done. */
+static const struct record_group *next_group(const struct ctl *c, const struct record *r,
+                                             const struct texts *done) {
+    for (unsigned i = 0; i < r->group_count; i++) {
+        const char *name = r->groups[i].name;
+        if ((c->group == NULL || strcmp(c->group, name) == 0) && !texts_find(done, slice_of(name)))
+            return &r->groups[i];
+    }
+    return NULL;
+}
+
+/* A pass may take hours, in which groups fail over, come and go. So it reads the record before each group. */
 static int verify_deployment(struct verification *v) {
     struct ctl *c = v->ctl;
-    struct view view;
+    struct texts done = {0};
     int code = 0;
-    if (!ctl_connect_sentinel(c)) return ctl_no_sentinel(c);
-    if (!view_fetch(&view, &c->link))
-        code = ctl_fail("the record cannot be read", c->link.why);
-    else if (c->group && record_group(&view.record, slice_of(c->group)) == NULL)
-        code = ctl_fail(c->group, "there is no such group; 'torc-ctl status' lists them");
-    for (unsigned i = 0; code == 0 && i < view.record.group_count; i++) {
-        const struct record_group *g = &view.record.groups[i];
-        if (c->group && strcmp(c->group, g->name) != 0) continue;
-        struct comparison x = comparison_for(v, g->name, g->member_count);
-        add_copy(&x, record_primary(g)->host, record_primary(g)->port);
-        for (const struct record_member *m = g->members; m < g->members + g->member_count; m++)
-            if (m != record_primary(g)) add_copy(&x, m->host, m->port);
-        verify_copies(v, &x);
-        mem_free(x.copies);
+    for (bool goes_on = true; goes_on;) {
+        struct view view = {0};
+        if (!ctl_connect_sentinel(c))
+            code = ctl_no_sentinel(c);
+        else if (!view_fetch(&view, &c->link))
+            code = ctl_fail("the record cannot be read", c->link.why);
+        const struct record_group *g = code ? NULL : next_group(c, &view.record, &done);
+        if (g) {
+            texts_add(&done, slice_of(g->name), 0);
+            verify_group(v, g);
+        }
+        goes_on = g && c->group == NULL;
+        view_deinit(&view);
     }
-    view_deinit(&view);
+    if (code == 0 && c->group && done.count == 0)
+        code = ctl_fail(c->group, "there is no such group; 'torc-ctl status' lists them");
+    texts_clear(&done);
     return code;
 }
 
@@ -251,7 +322,7 @@ static int verify_deployment(struct verification *v) {
 static int verify_server(struct verification *v) {
     const char *address = v->ctl->server;
     struct ctl_link link;
-    struct buf info = {0};
+    struct texts replicas = {0};
     ctl_server_link_init(v->ctl, &link);
     const struct buf *reply = ctl_link_reach(&link, address, CTL_GIVE_UP_MS)
                                   ? ctl_command(&link, "INFO", "replication", NULL)
@@ -260,23 +331,16 @@ static int verify_server(struct verification *v) {
                : info_text_is(buf_slice(reply), "role", "slave")
                    ? ctl_fail(address, "it is a replica; name its primary")
                    : 0;
-    if (code == 0) buf_append_slice(&info, buf_slice(reply));
+    if (code == 0) list_replicas(buf_slice(reply), &replicas);
     ctl_link_deinit(&link);
     if (code) return code;
-    unsigned replicas = (uint16_t)info_text_int(buf_slice(&info), "connected_slaves");
-    struct comparison x = comparison_for(v, address, (size_t)replicas + 1);
+    struct comparison x = comparison_for(v, address, replicas.count + 1);
     snprintf(x.copies[x.count++].address, COPY_ADDRESS_MAX, "%s", address);
-    for (unsigned i = 0; i < replicas; i++) {
-        char name[24], host[256];
-        snprintf(name, sizeof(name), "slave%u", i);
-        struct slice replica = info_text_field(buf_slice(&info), name), ip = info_text_item(replica, "ip");
-        int64_t port = info_text_number(info_text_item(replica, "port"));
-        snprintf(host, sizeof(host), "%.*s", slice_shown(ip), ip.ptr);
-        if (ip.len && port > 0) add_copy(&x, host, (unsigned)port); /* tools such as a backup have no port */
-    }
+    for (size_t i = 0; i < replicas.count; i++)
+        snprintf(x.copies[x.count++].address, COPY_ADDRESS_MAX, "%s", replicas.items[i].bytes);
     verify_copies(v, &x);
     mem_free(x.copies);
-    buf_deinit(&info);
+    texts_clear(&replicas);
     return 0;
 }
 

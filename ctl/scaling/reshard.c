@@ -5,6 +5,7 @@
 #include "common/base/num.h"
 #include "common/metrics/info_text.h"
 #include "ctl/scaling/follow.h"
+#include "ctl/transfer/operation.h"
 #include <stdio.h>
 
 #define SAMPLE_DEFAULT_S 3
@@ -131,8 +132,9 @@ bool reshard_shares_keys(const struct reshard *r, unsigned shard) {
 
 /* --- planning --- */
 
-/* The sentinels check every member when the plan starts. This check comes before a group is created. */
-static bool check_cluster_mode(struct reshard *r) {
+/* The sentinels check every member when the plan starts, and each source waits for other long operations.
+ * This check comes before a group is created. Its claims end with it, so the question blocks no backup. */
+static bool check_primaries(struct reshard *r) {
     const struct record *record = &r->view.record;
     struct ctl_link l;
     struct buf info = {0};
@@ -145,7 +147,8 @@ static bool check_cluster_mode(struct reshard *r) {
         ok = usage_fetch_info(r->ctl, &l, usage_address(primary->host, primary->port, address), "cluster",
                               &info) &&
              (info_text_int(buf_slice(&info), "cluster_enabled") ||
-              needs_cluster_mode(r->ctl, record, record->groups[i].name));
+              needs_cluster_mode(r->ctl, record, record->groups[i].name)) &&
+             operation_claim_link(r->ctl, &l, address, OPERATION_MOVE);
     }
     buf_deinit(&info);
     ctl_link_deinit(&l);
@@ -154,7 +157,7 @@ static bool check_cluster_mode(struct reshard *r) {
 
 static bool read_usage(struct reshard *r) {
     const struct record *record = &r->view.record;
-    if (!check_cluster_mode(r) || !usage_read_data(r->usage, r->ctl, record, r->measured)) return false;
+    if (!check_primaries(r) || !usage_read_data(r->usage, r->ctl, record, r->measured)) return false;
     if (r->measure != RESHARD_BY_LOAD) return true;
     ctl_say(r->ctl, "Measuring the load for %lld s.\n", (long long)r->sample_s);
     if (!usage_read_load(r->usage, r->ctl, record, r->measured, r->sample_s)) return false;
@@ -178,6 +181,14 @@ static bool apply_weights(struct reshard *r) {
     return true;
 }
 
+static void say_left_out(const struct reshard *r, unsigned shard) {
+    if (r->view.record.groups[shard].slots)
+        ctl_say(r->ctl, "%s is reserved for its one slot. Name it in --weights to include it.\n",
+                reshard_name(r, shard));
+    else
+        ctl_say(r->ctl, "%s has no slots, and is left out.\n", reshard_name(r, shard));
+}
+
 bool reshard_balance(struct reshard *r) {
     const double *const costs[] = {NULL, r->usage->bytes, r->usage->requests};
     const struct balance_request request = {.shards = r->roles,
@@ -185,8 +196,10 @@ bool reshard_balance(struct reshard *r) {
                                             .cost = costs[r->measure],
                                             .tolerance = r->measure == RESHARD_BY_LOAD ? LOAD_TOLERANCE
                                                                                        : MEMORY_TOLERANCE};
-    for (unsigned i = 0; i < r->count; i++)
+    for (unsigned i = 0; i < r->count; i++) {
         r->measured[i] = r->roles[i].gives || r->roles[i].takes;
+        if (!r->measured[i]) say_left_out(r, i);
+    }
     if (!apply_weights(r) || !read_usage(r)) return false;
     return balance_slots(&request, r->owner) || ctl_error(r->ctl, "no shard is left to take the slots");
 }

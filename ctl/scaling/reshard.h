@@ -56,7 +56,7 @@ bool reshard_shares_keys(const struct reshard *r, unsigned shard);
 /* Whether --weights names the shard. */
 bool reshard_has_weight(const struct reshard *r, unsigned shard);
 
-/* Applies --weights to `roles`, measures the shards that take part, and plans `owner`. */
+/* Applies --weights to `roles`, measures the shards that take part, names the others, and plans `owner`. */
 bool reshard_balance(struct reshard *r);
 /* For a caller that has set `owner` itself: measures the shards that gain or lose slots. */
 bool reshard_measure(struct reshard *r);
