@@ -85,7 +85,7 @@ def test_functions_and_large_values_are_repaired_by_a_sync(sandbox, change):
 
 def test_nothing_is_called_equal_without_proof(sandbox):
     primary = sandbox.server()
-    assert verify(sandbox, primary) == (1, [])
+    assert verify(sandbox, primary) == (1, [{"event": "left_out", "group": primary.address, "reason": "has no replica"}])
     replica = sandbox.server()
     replica.follow(primary)
     assert verify(sandbox, replica) == (1, [])
