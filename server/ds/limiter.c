@@ -13,6 +13,16 @@ static int64_t scale(int64_t a, int64_t b, int64_t c) {
     return (int64_t)(__extension__(__int128) a * b / c);
 }
 
+static bool bring_forward(int64_t *time, int64_t latest) {
+    if (*time <= latest) return false;
+    *time = latest;
+    return true;
+}
+
+bool limiter_fit_fixed_window(const struct limiter_request *r, struct fixed_window *w) {
+    return bring_forward(&w->end_ms, r->now_ms + r->period_ms);
+}
+
 struct limiter_decision limiter_fixed_window(const struct limiter_request *r, struct fixed_window *w) {
     if (w->end_ms <= r->now_ms) *w = (struct fixed_window){0, r->now_ms + r->period_ms};
     int64_t left_ms = w->end_ms - r->now_ms;
@@ -24,6 +34,15 @@ struct limiter_decision limiter_fixed_window(const struct limiter_request *r, st
     w->count += r->cost;
     d.after = (struct limiter_level){d.before.remaining - r->cost, left_ms};
     return d;
+}
+
+bool limiter_fit_sliding_window(const struct limiter_request *r, struct sliding_window *w,
+                                int64_t *kept_until_ms) {
+    bool has_moved = bring_forward(&w->start_ms, r->now_ms);
+    int64_t needed_until_ms = w->start_ms + 2 * r->period_ms;
+    if (!has_moved && needed_until_ms <= *kept_until_ms) return false;
+    *kept_until_ms = needed_until_ms;
+    return true;
 }
 
 static void slide(const struct limiter_request *r, struct sliding_window *w) {
@@ -41,8 +60,8 @@ static int64_t faded_after_ms(const struct limiter_request *r, int64_t previous,
 
 struct limiter_decision limiter_sliding_window(const struct limiter_request *r, struct sliding_window *w) {
     slide(r, w);
-    int64_t age_ms = r->now_ms - w->start_ms; /* negative if the clock was set back */
-    int64_t weight = w->previous ? w->previous - scale(w->previous, at_least_zero(age_ms), r->period_ms) : 0;
+    int64_t age_ms = r->now_ms - w->start_ms;
+    int64_t weight = w->previous ? w->previous - scale(w->previous, age_ms, r->period_ms) : 0;
     int64_t periods = w->current ? 2 : w->previous ? 1 : 0;
     struct limiter_decision d = {
         .before = {at_least_zero(r->limit - w->current - weight), periods * r->period_ms - age_ms}};
@@ -63,12 +82,16 @@ static int64_t ms_of(int64_t ns) {
     return ns / NS_PER_MS + (ns % NS_PER_MS != 0);
 }
 
+/* A bucket cannot be emptier than empty. */
+bool limiter_fit_bucket(const struct limiter_request *r, int64_t *full_ns) {
+    return bring_forward(full_ns, r->now_ms * NS_PER_MS + r->limit * r->interval_ns);
+}
+
 struct limiter_decision limiter_bucket(const struct limiter_request *r, int64_t *full_ns) {
     int64_t now_ns = r->now_ms * NS_PER_MS, capacity_ns = r->limit * r->interval_ns;
     int64_t used_ns = at_least_zero(*full_ns - now_ns);
     struct limiter_decision d = {
-        .before = {used_ns ? at_least_zero(capacity_ns - used_ns) / r->interval_ns : r->limit,
-                   ms_of(used_ns)}};
+        .before = {used_ns ? (capacity_ns - used_ns) / r->interval_ns : r->limit, ms_of(used_ns)}};
     if (r->cost > d.before.remaining) {
         d.retry_ms =
             r->cost > r->limit ? LIMITER_NEVER : ms_of(used_ns - (r->limit - r->cost) * r->interval_ns);

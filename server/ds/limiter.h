@@ -1,5 +1,10 @@
 /* The arithmetic of rate limits. Each function decides one request from a limit's state and the time, and
- * returns the state that follows if the request is allowed. */
+ * returns the state that follows if the request is allowed.
+ *
+ * A state does not say under which limit and period it was made, or by whose clock. So before a decision it
+ * is fitted to the request: whatever lies further ahead than the request's own period allows is brought
+ * forward. The fit functions return true if they have changed the state. It must then be stored even if the
+ * request is refused, or each retry would begin the same wait again. */
 #ifndef TORC_DS_LIMITER_H
 #define TORC_DS_LIMITER_H
 
@@ -32,6 +37,7 @@ struct limiter_decision {
 struct fixed_window {
     int64_t count, end_ms;
 };
+bool limiter_fit_fixed_window(const struct limiter_request *r, struct fixed_window *w);
 struct limiter_decision limiter_fixed_window(const struct limiter_request *r, struct fixed_window *w);
 
 /* Counts of two adjacent windows. The previous one counts with the part of it that lies within the last
@@ -39,10 +45,14 @@ struct limiter_decision limiter_fixed_window(const struct limiter_request *r, st
 struct sliding_window {
     int64_t start_ms, current, previous;
 };
+/* `kept_until_ms` is the end of the stored state's life, which a longer period extends. */
+bool limiter_fit_sliding_window(const struct limiter_request *r, struct sliding_window *w,
+                                int64_t *kept_until_ms);
 struct limiter_decision limiter_sliding_window(const struct limiter_request *r, struct sliding_window *w);
 
 /* The generic cell rate algorithm (GCRA). Its state is the time at which a token bucket is full again, which
  * is also the time at which a leaky bucket is empty. 0: no requests yet. */
+bool limiter_fit_bucket(const struct limiter_request *r, int64_t *full_ns);
 struct limiter_decision limiter_bucket(const struct limiter_request *r, int64_t *full_ns);
 
 #endif

@@ -1,9 +1,11 @@
 """Rate limits through the proxy, across shards and after a failover. Periods are so long that nothing refills."""
+import struct
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from lib import Deployment, wait_until
+from lib import ROOT, Deployment, wait_until
+from lib.repair import wait_until_caught_up
 from lib.scaling import CLUSTER_MODE
 from lib.shards import start_shards, transactions_across
 from lib.transactions import key_on
@@ -55,3 +57,33 @@ def test_limits_hold_after_a_restart(sandbox):
     server.restart()
     for algorithm in ALGORITHMS:
         assert server.run("RATELIMIT", 1, algorithm, algorithm, 3, YEAR_MS, "COST", 2)[:3] == [0, 3, 1]
+
+
+def test_a_primary_whose_clock_is_behind_locks_no_user_out(sandbox):
+    offset_file = sandbox.folder / "clock"
+    offset_file.write_bytes(struct.pack("q", -86400))
+    library = sandbox.preload_library(ROOT / "tests" / "failover" / "clock.c")
+    primary, replica = sandbox.server(), sandbox.server(env={"LD_PRELOAD": library, "TORC_TEST_CLOCK": str(offset_file)})
+    replica.follow(primary)
+    for algorithm in ALGORITHMS:
+        assert primary.run("RATELIMIT", 1, algorithm, algorithm, 3, 600_000, "COST", 3)[0] == 1
+    wait_until_caught_up(primary, replica)
+    primary.kill()
+    replica.run("REPLICAOF", "NO", "ONE")
+    for algorithm in ALGORITHMS:
+        allowed, _, _, retry_s, _, _ = replica.run("RATELIMIT", 1, algorithm, algorithm, 3, 600_000)
+        assert not allowed and retry_s <= 800 and replica.run("TTL", algorithm) <= 1200, algorithm
+
+
+def test_a_changed_plan_holds_across_an_upgrade_and_a_rollback(sandbox, released):
+    server = sandbox.server("--appendonly", "yes", program=released / "torc-server")
+    for algorithm in ALGORITHMS:
+        assert server.run("RATELIMIT", 1, algorithm, algorithm, 100, YEAR_MS, "COST", 100)[0] == 1
+    for program in (sandbox.program("torc-server"), released / "torc-server"):
+        server.stop()
+        server.program = str(program)
+        server.start()
+        wait_until(lambda: not server.info("persistence")["loading"], "it has loaded its files")
+        for algorithm in ALGORITHMS:
+            allowed, _, _, retry_s, _, _ = server.run("RATELIMIT", 1, algorithm, algorithm, 10, 3_600_000)
+            assert not allowed and retry_s <= 7200, algorithm

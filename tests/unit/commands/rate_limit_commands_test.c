@@ -2,6 +2,8 @@
  * and that finds every waiting time by trying one millisecond after another. */
 #include "tests/unit/commands/command_fixture.h"
 #include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
 
 #define START_MS  INT64_C(1800000000000)
 #define STEPS     150
@@ -198,6 +200,86 @@ static void test_extremes(void **state) {
     assert_memory_equal(fixture_run(&f, "CL.THROTTLE late 0 1 1"), "*5\n:1\n", 6);
 }
 
+/* --- changes of the plan and of the clock --- */
+
+#define DAY_MS 86400000
+
+struct verdict {
+    bool allowed;
+    int64_t remaining, wait_ms;
+};
+
+static struct verdict ask(int algorithm, int limit, int period_ms, int cost) {
+    const char *at = fixture_run(&f, "RATELIMIT 1 k%d %s %d %d COST %d", algorithm, names[algorithm], limit,
+                                 period_ms, cost);
+    int64_t numbers[6];
+    for (int i = 0; i < 6; i++) {
+        at = strchr(at, ':');
+        assert_non_null(at);
+        numbers[i] = strtoll(++at, NULL, 10);
+    }
+    return (struct verdict){numbers[0] != 0, numbers[2], numbers[5]};
+}
+
+/* Whatever came before, a wait is bounded by the present plan, and is neither too short nor too long. */
+static void test_waits_follow_plan_and_clock(void **state) {
+    static const int limits[] = {1, 5, 100, 1000}, periods_ms[] = {1000, 60000, DAY_MS};
+    struct rng rng = test_rng();
+    int64_t now_ms = 0;
+    for (int round = 0; round < 2000; round++) {
+        int algorithm = round % ALGORITHMS, limit = limits[rng_below(&rng, 4)];
+        int period_ms = periods_ms[rng_below(&rng, 3)], cost = 1 + (int)rng_below(&rng, (uint64_t)limit);
+        if (rng_below(&rng, 3) == 0) set_time(now_ms -= (int64_t)rng_below(&rng, DAY_MS));
+        struct verdict v = ask(algorithm, limit, period_ms, cost);
+        if (v.allowed) continue;
+        assert_in_range(v.wait_ms, 1,
+                        algorithm >= TOKEN     ? cost * (period_ms / limit)
+                        : algorithm == SLIDING ? 2 * period_ms
+                                               : period_ms);
+        set_time(now_ms += v.wait_ms - 1);
+        assert_false(ask(algorithm, limit, period_ms, cost).allowed);
+        set_time(++now_ms);
+        assert_true(ask(algorithm, limit, period_ms, cost).allowed);
+    }
+}
+
+static void test_better_plan(void **state) {
+    for (int i = 0; i < ALGORITHMS; i++) {
+        set_time(0);
+        assert_true(ask(i, 100, DAY_MS, 100).allowed);
+        assert_int_equal(ask(i, 1000, 60000, 0).remaining, i < TOKEN ? 900 : 0);
+        set_time(120000);
+        assert_true(ask(i, 1000, 60000, 1000).allowed);
+    }
+}
+
+/* The old plan's state would have expired after two seconds. */
+static void test_worse_plan(void **state) {
+    for (int i = 0; i < ALGORITHMS; i++) {
+        int allowed = 0;
+        set_time(0);
+        assert_true(ask(i, 1000, 1000, 1000).allowed);
+        for (int64_t ms = 0; ms < 10000; ms += 100) {
+            set_time(ms);
+            allowed += ask(i, 10, DAY_MS, 1).allowed;
+        }
+        assert_int_equal(allowed, i == SLIDING ? 0 : 10);
+    }
+}
+
+static void test_refusal_stores_the_fitted_state_once(void **state) {
+    fixture_run(&f, "CL.THROTTLE user 99 100 86400 100");
+    forget_told();
+    expect_reply(&f, "*5\n:1\n:10\n:0\n:6\n:60\n", "CL.THROTTLE user 9 10 60");
+    expect_told("set user", 1, "SET user 1800000060000000000 PXAT 1800000060000");
+    expect_reply(&f, "*5\n:1\n:10\n:0\n:6\n:60\n", "CL.THROTTLE user 9 10 60");
+    expect_told("", 0, "");
+
+    expect_reply(&f, "*6\n:0\n:1\n:0\n:1\n:1\n:1000\n",
+                 "RATELIMIT 2 user TOKEN-BUCKET 1 1000 tenant FIXED-WINDOW 5 1000");
+    expect_told("set user", 1, "SET user 1800000001000000000 PXAT 1800000001000");
+}
+
 static void test_bad_arguments(void **state) {
     expect_reply(&f, "-ERR numkeys must be an integer from 1 to 16\n", "RATELIMIT 17 k FIXED-WINDOW 1 1");
     expect_reply(&f, SYNTAX, "RATELIMIT 2 k FIXED-WINDOW 1 1");
@@ -216,8 +298,10 @@ static void test_bad_arguments(void **state) {
 
 int main(void) {
 #define ONE(test) IN_FORM(test, usual)
-    const struct CMUnitTest tests[] = {ONE(test_random_histories), ONE(test_throttle),
-                                       ONE(test_all_or_nothing),   ONE(test_other_data_is_kept),
-                                       ONE(test_extremes),         ONE(test_bad_arguments)};
+    const struct CMUnitTest tests[] = {
+        ONE(test_random_histories),   ONE(test_throttle),   ONE(test_all_or_nothing),
+        ONE(test_other_data_is_kept), ONE(test_extremes),   ONE(test_waits_follow_plan_and_clock),
+        ONE(test_better_plan),        ONE(test_worse_plan), ONE(test_refusal_stores_the_fitted_state_once),
+        ONE(test_bad_arguments)};
     return cmocka_run_group_tests_name("commands/rate_limit", tests, NULL, NULL);
 }

@@ -1,7 +1,7 @@
 /* RATELIMIT, and CL.THROTTLE of the redis-cell module.
  *
- *      each limit: read its key ─► decide ─► all allow? ─► yes: store every key
- *                                                          no:  nothing changes
+ *      each limit: read its key ─► fit ─► decide ─► all allow? ─► yes: store every key
+ *                                                                 no:  store those that the fit has changed
  *
  * A limit's state is a string that expires when the limit is whole again, and the journal gets it as a SET.
  * So files, replicas, slot moves and transactions across shards know nothing of rate limits.
@@ -21,16 +21,22 @@ _Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "a sliding window is s
 
 enum algorithm { FIXED_WINDOW, SLIDING_WINDOW, TOKEN_BUCKET, LEAKY_BUCKET };
 
-struct limit {
-    int key_arg;
-    enum algorithm algorithm;
-    struct limiter_request request;
-    struct limiter_decision decision;
+struct state {
     union {
         struct fixed_window fixed;
         struct sliding_window sliding;
         int64_t full_ns;
     };
+    int64_t deadline_ms; /* of its key */
+};
+
+struct limit {
+    int key_arg;
+    enum algorithm algorithm;
+    struct limiter_request request;
+    struct limiter_decision decision;
+    struct state before, after; /* without and with the request's cost */
+    bool was_fitted;            /* `before` differs from what is stored */
 };
 
 static bool fail(struct call *call, const char *error) {
@@ -52,38 +58,58 @@ static bool load_sliding_window(const struct entry *e, struct sliding_window *w)
 }
 
 /* A key without a deadline is the application's own data, which must not be overwritten. */
-static bool load(const struct entry *e, struct limit *l) {
-    l->sliding = (struct sliding_window){0};
+static bool load(const struct entry *e, enum algorithm algorithm, struct state *s) {
+    *s = (struct state){.sliding = {0}};
     if (e == NULL) return true;
-    if (entry_deadline(e) == ENTRY_NO_DEADLINE) return false;
-    switch (l->algorithm) {
+    s->deadline_ms = entry_deadline(e);
+    if (s->deadline_ms == ENTRY_NO_DEADLINE) return false;
+    switch (algorithm) {
     case FIXED_WINDOW:
-        l->fixed.end_ms = entry_deadline(e);
-        return string_int64(e, &l->fixed.count) && is_count(l->fixed.count);
-    case SLIDING_WINDOW: return load_sliding_window(e, &l->sliding);
+        s->fixed.end_ms = s->deadline_ms;
+        return string_int64(e, &s->fixed.count) && is_count(s->fixed.count);
+    case SLIDING_WINDOW: return load_sliding_window(e, &s->sliding);
     case TOKEN_BUCKET:
     case LEAKY_BUCKET: break;
     }
-    return string_int64(e, &l->full_ns) && l->full_ns > LIMITER_MAX; /* a time, not a counter */
+    return string_int64(e, &s->full_ns) && s->full_ns > LIMITER_MAX; /* a time, not a counter */
+}
+
+/* Adapts a stored state to a changed plan, or to a clock that is behind the one that stored it. */
+static bool fit(const struct limiter_request *r, enum algorithm algorithm, struct state *s) {
+    switch (algorithm) {
+    case FIXED_WINDOW:
+        if (!limiter_fit_fixed_window(r, &s->fixed)) return false;
+        s->deadline_ms = s->fixed.end_ms;
+        return true;
+    case SLIDING_WINDOW: return limiter_fit_sliding_window(r, &s->sliding, &s->deadline_ms);
+    case TOKEN_BUCKET:
+    case LEAKY_BUCKET: break;
+    }
+    if (!limiter_fit_bucket(r, &s->full_ns)) return false;
+    s->deadline_ms = (s->full_ns + NS_PER_MS - 1) / NS_PER_MS;
+    return true;
 }
 
 /* Leaves the key open in `ref`. */
 static bool decide(struct call *call, struct limit *l, struct key_ref *ref) {
     if (!key_open_typed(call, l->key_arg, VALUE_STRING, ref)) return false;
-    if (!load(key_entry(ref), l))
+    if (!load(key_entry(ref), l->algorithm, &l->before))
         return fail(call, "WRONGTYPE Key does not hold a rate limit of this algorithm; use another key");
-    l->decision = l->algorithm == FIXED_WINDOW     ? limiter_fixed_window(&l->request, &l->fixed)
-                  : l->algorithm == SLIDING_WINDOW ? limiter_sliding_window(&l->request, &l->sliding)
-                                                   : limiter_bucket(&l->request, &l->full_ns);
+    l->was_fitted = key_entry(ref) && fit(&l->request, l->algorithm, &l->before);
+    l->after = l->before;
+    l->decision = l->algorithm == FIXED_WINDOW     ? limiter_fixed_window(&l->request, &l->after.fixed)
+                  : l->algorithm == SLIDING_WINDOW ? limiter_sliding_window(&l->request, &l->after.sliding)
+                                                   : limiter_bucket(&l->request, &l->after.full_ns);
+    l->after.deadline_ms = call->now_ms + l->decision.after.reset_ms;
     return true;
 }
 
-static void store(struct call *call, const struct limit *l, struct key_ref *ref) {
+static void store(struct call *call, enum algorithm algorithm, const struct state *s, struct key_ref *ref) {
     struct entry *e = key_entry(ref);
-    struct slice bytes = {(const char *)&l->sliding, sizeof(l->sliding)};
-    bool is_number = l->algorithm != SLIDING_WINDOW;
-    int64_t number = l->algorithm == FIXED_WINDOW ? l->fixed.count : l->full_ns;
-    int64_t deadline_ms = call->now_ms + l->decision.after.reset_ms;
+    struct slice bytes = {(const char *)&s->sliding, sizeof(s->sliding)};
+    bool is_number = algorithm != SLIDING_WINDOW;
+    int64_t number = algorithm == FIXED_WINDOW ? s->fixed.count : s->full_ns;
+    int64_t deadline_ms = s->deadline_ms;
     if (e == NULL) {
         key_store(call, ref,
                   is_number ? string_create_int(ref->name, number, deadline_ms)
@@ -131,9 +157,10 @@ static bool apply(struct call *call, struct limit *limits, int count, struct out
     *out = (struct outcome){d->retry_ms == 0, tightest->request.limit, charges ? d->after : d->before,
                             d->retry_ms, delay_ms};
 
-    for (int i = 0; charges && i < count; i++) {
-        if (count > 1) key_open(call, limits[i].key_arg, &ref);
-        store(call, &limits[i], &ref);
+    for (const struct limit *l = limits; l < limits + count; l++) {
+        if (!charges && !l->was_fitted) continue;
+        if (count > 1) key_open(call, l->key_arg, &ref);
+        store(call, l->algorithm, charges ? &l->after : &l->before, &ref);
     }
     return true;
 }
