@@ -1,4 +1,4 @@
-/* Between command.c and the generated command_table.c; nobody else includes it. */
+/* Between command.c, copies.c and the generated command_table.c; nobody else includes it. */
 #ifndef TORC_COMMANDS_COMMAND_INT_H
 #define TORC_COMMANDS_COMMAND_INT_H
 
@@ -17,6 +17,7 @@ struct command_hash_slot {
 };
 
 extern const struct command_spec command_specs[];
+extern const uint8_t command_copies_rules[]; /* enum copies_rule, by id */
 extern const uint16_t command_hash_displace[COMMAND_HASH_BUCKETS];
 extern const struct command_hash_slot command_hash_slots[COMMAND_HASH_SLOTS];
 

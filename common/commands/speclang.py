@@ -53,7 +53,7 @@ class Command:
         self.group, self.acl = group, acl
         self.flags, self.tips, self.history, self.keys, self.arguments = [], [], [], [], []
         self.since = self.summary = self.complexity = self.deprecated = self.replaced_by = None
-        self.route = self.reply = self.status = None
+        self.route = self.reply = self.status = self.copies = None
         self.syscmd = False
         self.level = 0
         self.extractor = "none"
@@ -232,6 +232,10 @@ class Reader:
             self.error(where, "unknown route %r; known: %s" % (text, " ".join(known)))
             return
         self.command.route = (word, kind)
+
+    def do_copies(self, where, text):
+        if self.choose(where, [text], "copies", "rule for copies"):
+            self.command.copies = text
 
     def do_extract(self, where, text):
         if text not in EXTRACTORS:

@@ -11,6 +11,7 @@ COPY -3
   key         RO access at 1
   key         OW update at 2
   route       one-slot
+  copies      same
   effect      values
   database    after DB from 3
   across      copies_value
@@ -34,6 +35,7 @@ DEL -2
   key         RM delete at 1 to -1
   needs       nothing
   route       split:sum
+  copies      same
   effect      values
   args
     key+ key @0
@@ -78,6 +80,7 @@ EXPIRE -3
   key         RW update at 1
   needs       deadline
   route       one-slot
+  copies      timed
   args
     key key @0
     seconds integer
@@ -98,6 +101,7 @@ EXPIREAT -3
   key         RW update at 1
   needs       deadline
   route       one-slot
+  copies      same
   args
     key key @0
     unix-time-seconds unix-time
@@ -180,6 +184,7 @@ MOVE 3
   complexity  O(1)
   key         RW access update at 1
   route       one-slot
+  copies      same
   database    at 2
   across      copies_value
   args
@@ -263,6 +268,7 @@ PERSIST 2
   key         RW update at 1
   needs       deadline
   route       one-slot
+  copies      same
   args
     key key @0
   reply       int 0..1
@@ -277,6 +283,7 @@ PEXPIRE -3
   key         RW update at 1
   needs       deadline
   route       one-slot
+  copies      timed
   args
     key key @0
     milliseconds integer
@@ -297,6 +304,7 @@ PEXPIREAT -3
   key         RW update at 1
   needs       deadline
   route       one-slot
+  copies      same
   args
     key key @0
     unix-time-milliseconds unix-time
@@ -352,6 +360,7 @@ RENAME 3
   key         RW access delete at 1
   key         OW update at 2
   route       one-slot
+  copies      same
   effect      values
   across      copies_value
   args
@@ -370,6 +379,7 @@ RENAMENX 3
   key         RW access delete at 1
   key         OW insert at 2
   route       one-slot
+  copies      same
   effect      values
   across      copies_value
   args
@@ -393,6 +403,7 @@ RESTORE -4
   history     5.0.0 Added the `IDLETIME` and `FREQ` options.
   key         OW update at 1
   route       one-slot
+  copies      timed
   args
     key key @0
     ttl integer
@@ -437,6 +448,7 @@ SORT -2
               anywhere in the argument array
   extract     sort
   route       one-slot
+  copies      values
   effect      values
   args
     key key @0
@@ -529,6 +541,7 @@ UNLINK -2
   key         RM delete at 1 to -1
   needs       nothing
   route       split:sum
+  copies      same
   effect      values
   args
     key+ key @0

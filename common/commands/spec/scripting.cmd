@@ -10,6 +10,7 @@ EVAL -3
   key         RW access update at 2 count 0 first 1
   note        We cannot tell how the keys will be used so we assume the worst, RW and UPDATE
   route       one-slot
+  copies      script
   args
     script string
     numkeys integer
@@ -41,6 +42,7 @@ EVALSHA -3
   complexity  Depends on the script that is executed.
   key         RW access update at 2 count 0 first 1
   route       one-slot
+  copies      script
   args
     sha1 string
     numkeys integer
@@ -72,6 +74,7 @@ FCALL -3
   key         RW access update at 2 count 0 first 1
   note        We cannot tell how the keys will be used so we assume the worst, RW and UPDATE
   route       one-slot
+  copies      script
   args
     function string
     numkeys integer

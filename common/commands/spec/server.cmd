@@ -817,6 +817,7 @@ RESTORE-ASKING -4
   syscmd
   key         OW update at 1
   route       one-slot
+  copies      timed
   args
     key key @0
     ttl integer

@@ -47,6 +47,7 @@ MISTAKES = [
     ("update at 1", "update in 1", 9, "key FLAGS at N"),
     ("RW access", "RX access", 9, "unknown key flag 'RX'"),
     ("route one-slot", "route one-slot:sum", 10, "unknown route"),
+    ("route one-slot", "route one-slot\n  copies alike", 11, "unknown rule for copies 'alike'"),
     ("key key @0", "key key @1", 12, "there is no key line number 1"),
     ("value+ string", "value+ text", 13, "NAME TYPE expected"),
     ("value+ string", "value+ string A B", 13, "unexpected 'B'"),
@@ -90,6 +91,22 @@ def read(text):
         return reader
 
 
+def has_relative_time(arguments):
+    return any(a.name in ("seconds", "milliseconds", "ttl") and a.token != "BLOCK" or has_relative_time(a.children) for a in arguments)
+
+
+def copies_mistake(c):
+    """A write that a pool passes on must say what can make its copies differ."""
+    writes = "write" in c.flags or ("may_replicate" in c.flags and "scripting" in c.acl)
+    if not writes or not c.keys or c.route[0] == "refused":
+        return None
+    if c.copies is None:
+        return "needs a `copies` line (common/commands/README.md)"
+    if c.copies in ("same", "timed", "ex_px") and "nondeterministic_output" in c.tips:
+        return "chooses something by itself, as its tips say"
+    return "takes a relative time" if c.copies == "same" and has_relative_time(c.arguments) else None
+
+
 def main():
     passed = failed = 0
 
@@ -118,6 +135,9 @@ def main():
         expect(repr(new), found, errors)
     errors = read(GOOD + GOOD).errors
     expect("declared twice", any("is declared at" in e for e in errors), errors)
+    expect("a write without a `copies` line", copies_mistake(command), "it passes")
+    mistakes = ["%s: %s %s" % (c.where, c.name, copies_mistake(c)) for c in gen.load()[0] if copies_mistake(c)]
+    expect("rules for copies", not mistakes, mistakes)
     print("%d passed, %d failed" % (passed, failed))
     return 1 if failed else 0
 

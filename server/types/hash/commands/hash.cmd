@@ -10,6 +10,7 @@ HDEL -3
   history     2.4.0 Accepts multiple `field` arguments.
   key         RW delete at 1
   route       one-slot
+  copies      same
   args
     key key @0
     field+ string
@@ -36,6 +37,7 @@ HEXPIRE -6
   complexity  O(N) where N is the number of specified fields
   key         RW update at 1
   route       one-slot
+  copies      timed
   args
     key key @0
     seconds integer
@@ -57,6 +59,7 @@ HEXPIREAT -6
   complexity  O(N) where N is the number of specified fields
   key         RW update at 1
   route       one-slot
+  copies      same
   args
     key key @0
     unix-time-seconds unix-time
@@ -119,6 +122,7 @@ HGETDEL -5
   complexity  O(N) where N is the number of specified fields
   key         RW access delete at 1
   route       one-slot
+  copies      same
   args
     key key @0
     fields block FIELDS
@@ -135,6 +139,7 @@ HGETEX -5
   key         RW access update at 1
   note        RW and UPDATE because it changes the TTL
   route       one-slot
+  copies      ex_px
   args
     key key @0
     expiration? oneof
@@ -156,6 +161,7 @@ HINCRBY 4
   complexity  O(1)
   key         RW access update at 1
   route       one-slot
+  copies      same
   args
     key key @0
     field string
@@ -170,6 +176,7 @@ HINCRBYFLOAT 4
   complexity  O(1)
   key         RW access update at 1
   route       one-slot
+  copies      same
   args
     key key @0
     field string
@@ -223,6 +230,7 @@ HMSET -4
   deprecated  4.0.0 `HSET` with multiple field-value pairs
   key         RW update at 1
   route       one-slot
+  copies      same
   args
     key key @0
     data+ block
@@ -238,6 +246,7 @@ HPERSIST -5
   complexity  O(N) where N is the number of specified fields
   key         RW update at 1
   route       one-slot
+  copies      same
   args
     key key @0
     fields block FIELDS
@@ -253,6 +262,7 @@ HPEXPIRE -6
   complexity  O(N) where N is the number of specified fields
   key         RW update at 1
   route       one-slot
+  copies      timed
   args
     key key @0
     milliseconds integer
@@ -274,6 +284,7 @@ HPEXPIREAT -6
   complexity  O(N) where N is the number of specified fields
   key         RW update at 1
   route       one-slot
+  copies      same
   args
     key key @0
     unix-time-milliseconds unix-time
@@ -362,6 +373,7 @@ HSET -4
   history     4.0.0 Accepts multiple `field` and `value` arguments.
   key         RW update at 1
   route       one-slot
+  copies      same
   args
     key key @0
     data+ block
@@ -377,6 +389,7 @@ HSETEX -6
   complexity  O(N) where N is the number of fields being set.
   key         RW update at 1
   route       one-slot
+  copies      ex_px
   args
     key key @0
     key-condition? oneof
@@ -406,6 +419,7 @@ HSETNX 4
   complexity  O(1)
   key         RW insert at 1
   route       one-slot
+  copies      same
   args
     key key @0
     field string

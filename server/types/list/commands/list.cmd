@@ -12,6 +12,7 @@ BLMOVE 6
   key         RW insert at 2
   needs       nothing
   route       private:blocking
+  copies      same
   effect      rewritten
   args
     source key @0
@@ -35,6 +36,7 @@ BLMPOP -5
   key         RW access delete at 2 count 0 first 1
   needs       end LEFT at keys+1 count at keys+3
   route       private:blocking
+  copies      same
   effect      rewritten
   args
     timeout double
@@ -56,6 +58,7 @@ BLPOP -3
   key         RW access delete at 1 to -2
   needs       first
   route       private:blocking
+  copies      same
   effect      rewritten
   args
     key+ key @0
@@ -72,6 +75,7 @@ BRPOP -3
   key         RW access delete at 1 to -2
   needs       last
   route       private:blocking
+  copies      same
   effect      rewritten
   args
     key+ key @0
@@ -91,6 +95,7 @@ BRPOPLPUSH 4
   key         RW insert at 2
   needs       nothing
   route       private:blocking
+  copies      same
   effect      rewritten
   args
     source key @0
@@ -122,6 +127,7 @@ LINSERT 5
               O(1) and inserting somewhere on the right end (tail) is O(N).
   key         RW insert at 1
   route       one-slot
+  copies      same
   args
     key key @0
     where oneof
@@ -154,6 +160,7 @@ LMOVE 5
   key         RW insert at 2
   needs       nothing
   route       one-slot
+  copies      same
   effect      LPOP $1 if $3 is LEFT
   effect      RPOP $1 if $3 is RIGHT
   effect      LPUSH $2 $element if $4 is LEFT
@@ -179,6 +186,7 @@ LMPOP -4
   key         RW access delete at 1 count 0 first 1
   needs       end LEFT at keys+1 count at keys+3
   route       one-slot
+  copies      same
   effect      rewritten
   args
     numkeys integer
@@ -199,6 +207,7 @@ LPOP -2
   key         RW access delete at 1
   needs       first count at 2
   route       one-slot
+  copies      same
   args
     key key @0
     count? integer since=6.2.0
@@ -233,6 +242,7 @@ LPUSH -3
   key         RW insert at 1
   needs       nothing
   route       one-slot
+  copies      same
   across      reply_needs_value
   args
     key key @0
@@ -250,6 +260,7 @@ LPUSHX -3
   key         RW insert at 1
   needs       nothing
   route       one-slot
+  copies      same
   across      reply_needs_value
   args
     key key @0
@@ -280,6 +291,7 @@ LREM 4
   complexity  O(N+M) where N is the length of the list and M is the number of elements removed.
   key         RW delete at 1
   route       one-slot
+  copies      same
   args
     key key @0
     count integer
@@ -295,6 +307,7 @@ LSET 4
               of the list is O(1).
   key         RW update at 1
   route       one-slot
+  copies      same
   args
     key key @0
     index integer
@@ -309,6 +322,7 @@ LTRIM 4
   complexity  O(N) where N is the number of elements to be removed by the operation.
   key         RW delete at 1
   route       one-slot
+  copies      same
   args
     key key @0
     start integer
@@ -325,6 +339,7 @@ RPOP -2
   key         RW access delete at 1
   needs       last count at 2
   route       one-slot
+  copies      same
   args
     key key @0
     count? integer since=6.2.0
@@ -342,6 +357,7 @@ RPOPLPUSH 3
   key         RW insert at 2
   needs       nothing
   route       one-slot
+  copies      same
   effect      RPOP $1
   effect      LPUSH $2 $element
   args
@@ -360,6 +376,7 @@ RPUSH -3
   key         RW insert at 1
   needs       nothing
   route       one-slot
+  copies      same
   across      reply_needs_value
   args
     key key @0
@@ -377,6 +394,7 @@ RPUSHX -3
   key         RW insert at 1
   needs       nothing
   route       one-slot
+  copies      same
   across      reply_needs_value
   args
     key key @0

@@ -12,6 +12,7 @@ SADD -3
   key         RW insert at 1
   needs       members from 2
   route       one-slot
+  copies      same
   args
     key key @0
     member+ string
@@ -51,6 +52,7 @@ SDIFFSTORE -3
   key         OW update at 1
   key         RO access at 2 to -1
   route       one-slot
+  copies      same
   effect      values
   args
     destination key @0
@@ -97,6 +99,7 @@ SINTERSTORE -3
   needs       nothing
   key         RO access at 2 to -1
   route       one-slot
+  copies      same
   effect      values
   args
     destination key @0
@@ -153,6 +156,7 @@ SMOVE 4
   key         RW insert at 2
   needs       members from 3
   route       one-slot
+  copies      same
   effect      SREM $1 $3
   effect      SADD $2 $3
   args
@@ -172,6 +176,7 @@ SPOP -2
   history     3.2.0 Added the `count` argument.
   key         RW access delete at 1
   route       one-slot
+  copies      refused
   args
     key key @0
     count? integer since=3.2.0
@@ -203,6 +208,7 @@ SREM -3
   key         RW delete at 1
   needs       members from 2
   route       one-slot
+  copies      same
   args
     key key @0
     member+ string
@@ -247,6 +253,7 @@ SUNIONSTORE -3
   key         OW update at 1
   key         RO access at 2 to -1
   route       one-slot
+  copies      same
   effect      values
   args
     destination key @0

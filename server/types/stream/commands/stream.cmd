@@ -9,6 +9,7 @@ XACK -4
   complexity  O(1) for each message ID processed.
   key         RW update at 1
   route       one-slot
+  copies      same
   across      keeps_members
   args
     key key @0
@@ -24,6 +25,7 @@ XACKDEL -6
   complexity  O(1) for each id, and for each group under DELREF and ACKED.
   key         RW update delete at 1
   route       one-slot
+  copies      same
   across      keeps_members
   args
     key key @0
@@ -51,6 +53,7 @@ XADD -5
   key         RW update at 1
   note        UPDATE instead of INSERT because of the optional trimming feature
   route       one-slot
+  copies      xadd
   across      keeps_members
   args
     key key @0
@@ -92,6 +95,7 @@ XAUTOCLAIM -6
               cleared from the PEL
   key         RW delete at 1
   route       one-slot
+  copies      reply
   across      keeps_members
   args
     key key @0
@@ -111,6 +115,7 @@ XCFGSET -2
   complexity  O(1)
   key         RW update at 1
   route       one-slot
+  copies      same
   across      keeps_members
   args
     key key @0
@@ -127,6 +132,7 @@ XCLAIM -6
   complexity  O(log N) with N being the number of messages in the PEL of the consumer group.
   key         RW update at 1
   route       one-slot
+  copies      reply
   across      keeps_members
   args
     key key @0
@@ -150,6 +156,7 @@ XDEL -3
   complexity  O(1) for each single item to delete in the stream, regardless of the stream size.
   key         RW delete at 1
   route       one-slot
+  copies      same
   across      keeps_members
   args
     key key @0
@@ -164,6 +171,7 @@ XDELEX -5
   complexity  O(1) for each id, and for each group under DELREF and ACKED.
   key         RW delete at 1
   route       one-slot
+  copies      same
   across      keeps_members
   args
     key key @0
@@ -191,6 +199,7 @@ XGROUP CREATE -5
   history     7.0.0 Added the `entries_read` named argument.
   key         RW insert at 2
   route       one-slot
+  copies      same
   args
     key key @0
     group string
@@ -209,6 +218,7 @@ XGROUP CREATECONSUMER 5
   complexity  O(1)
   key         RW insert at 2
   route       one-slot
+  copies      timed
   args
     key key @0
     group string
@@ -223,6 +233,7 @@ XGROUP DELCONSUMER 5
   complexity  O(1)
   key         RW delete at 2
   route       one-slot
+  copies      same
   args
     key key @0
     group string
@@ -237,6 +248,7 @@ XGROUP DESTROY 4
   complexity  O(N) where N is the number of entries in the group's pending entries list (PEL).
   key         RW delete at 2
   route       one-slot
+  copies      same
   args
     key key @0
     group string
@@ -260,6 +272,7 @@ XGROUP SETID -5
   history     7.0.0 Added the optional `entries_read` argument.
   key         RW update at 2
   route       one-slot
+  copies      same
   args
     key key @0
     group string
@@ -277,6 +290,7 @@ XIDMPRECORD 5
   complexity  O(1)
   key         RW update at 1
   route       one-slot
+  copies      timed
   across      keeps_members
   args
     key key @0
@@ -378,6 +392,7 @@ XNACK -7
   complexity  O(1) for each id.
   key         RW update at 1
   route       one-slot
+  copies      same
   across      keeps_members
   args
     key key @0
@@ -464,6 +479,7 @@ XREADGROUP -7
               order to serve the N clients blocked on the stream getting new data.
   key         RO access after STREAMS from 4 to -1 limit 2
   route       private:block-option
+  copies      reply
   split       keyed checks GROUP
   effect      rewritten
   across      keeps_members
@@ -508,6 +524,7 @@ XSETID -3
   history     7.0.0 Added the `entries_added` and `max_deleted_entry_id` arguments.
   key         RW update at 1
   route       one-slot
+  copies      same
   across      keeps_members
   args
     key key @0
@@ -529,6 +546,7 @@ XTRIM -4
   history     8.2.0 Added the `KEEPREF`, `DELREF` and `ACKED` options.
   key         RW delete at 1
   route       one-slot
+  copies      reply
   across      keeps_members
   args
     key key @0

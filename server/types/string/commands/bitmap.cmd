@@ -31,6 +31,7 @@ BITFIELD -2
   note        This command allows both access and modification of the key
   extract     bitfield
   route       one-slot
+  copies      same
   args
     key key @0
     operation* oneof
@@ -78,6 +79,7 @@ BITOP -4
   key         OW update at 2
   key         RO access at 3 to -1
   route       one-slot
+  copies      same
   effect      values
   args
     operation oneof
@@ -135,6 +137,7 @@ SETBIT 4
   complexity  O(1)
   key         RW access update at 1
   route       one-slot
+  copies      same
   args
     key key @0
     offset integer

@@ -9,6 +9,7 @@ PFADD -2
   complexity  O(1) to add every element.
   key         RW insert at 1
   route       one-slot
+  copies      same
   args
     key key @0
     element* string
@@ -39,6 +40,7 @@ PFDEBUG 3
   syscmd
   key         RW access at 2
   route       one-slot
+  copies      same
   args
     subcommand string
     key key @0
@@ -53,6 +55,7 @@ PFMERGE -2
   key         RW access insert at 1
   key         RO access at 2 to -1
   route       one-slot
+  copies      same
   effect      values
   args
     destkey key @0

@@ -11,6 +11,7 @@ APPEND 3
               Redis will double the free space available on every reallocation.
   key         RW insert at 1
   route       one-slot
+  copies      same
   args
     key key @0
     value string
@@ -24,6 +25,7 @@ DECR 2
   complexity  O(1)
   key         RW access update at 1
   route       one-slot
+  copies      same
   args
     key key @0
   reply       int
@@ -36,6 +38,7 @@ DECRBY 3
   complexity  O(1)
   key         RW access update at 1
   route       one-slot
+  copies      same
   args
     key key @0
     decrement integer
@@ -50,6 +53,7 @@ DELEX -2
   key         RW delete variable_flags at 1
   extract     delex
   route       one-slot
+  copies      same
   args
     key key @0
     condition? oneof
@@ -67,6 +71,7 @@ DELIFEQ 3
   complexity  O(N) where N is the length of the value.
   key         RM delete at 1
   route       one-slot
+  copies      same
   args
     key key @0
     value string
@@ -104,6 +109,7 @@ GETDEL 2
   complexity  O(1)
   key         RW access delete at 1
   route       one-slot
+  copies      same
   args
     key key @0
   reply       bulk | null
@@ -117,6 +123,7 @@ GETEX -2
   key         RW access update at 1
   note        RW and UPDATE because it changes the TTL
   route       one-slot
+  copies      ex_px
   args
     key key @0
     expiration? oneof
@@ -152,6 +159,7 @@ GETSET 3
   deprecated  6.2.0 `SET` with the `!GET` argument
   key         RW access update at 1
   route       one-slot
+  copies      same
   args
     key key @0
     value string
@@ -165,6 +173,7 @@ INCR 2
   complexity  O(1)
   key         RW access update at 1
   route       one-slot
+  copies      same
   args
     key key @0
   reply       int
@@ -177,6 +186,7 @@ INCRBY 3
   complexity  O(1)
   key         RW access update at 1
   route       one-slot
+  copies      same
   args
     key key @0
     increment integer
@@ -190,6 +200,7 @@ INCRBYFLOAT 3
   complexity  O(1)
   key         RW access update at 1
   route       one-slot
+  copies      same
   args
     key key @0
     increment double
@@ -203,6 +214,7 @@ INCREX -2
   complexity  O(1)
   key         RW access update at 1
   route       one-slot
+  copies      ex_px
   args
     key key @0
     increment? oneof
@@ -260,6 +272,7 @@ MSET -3
   complexity  O(N) where N is the number of keys to set.
   key         OW update at 1 to -1 step 2
   route       split:ok
+  copies      same
   effect      values
   args
     data+ block
@@ -276,6 +289,7 @@ MSETEX -4
   complexity  O(N) where N is the number of keys to set.
   key         OW update at 1 count 0 first 1 step 2
   route       split:min
+  copies      ex_px
   effect      values
   args
     numkeys integer
@@ -301,6 +315,7 @@ MSETNX -3
   complexity  O(N) where N is the number of keys to set.
   key         OW insert at 1 to -1 step 2
   route       one-slot
+  copies      same
   effect      values
   args
     data+ block
@@ -317,6 +332,7 @@ PSETEX 4
   deprecated  2.6.12 `SET` with the `PX` argument
   key         OW update at 1
   route       one-slot
+  copies      timed
   args
     key key @0
     milliseconds integer
@@ -338,6 +354,7 @@ SET -3
   note        RW and ACCESS due to the optional `GET` argument
   extract     set
   route       one-slot
+  copies      ex_px
   across      loses_encoding
   args
     key key @0
@@ -367,6 +384,7 @@ SETEX 4
   deprecated  2.6.12 `SET` with the `EX` argument
   key         OW update at 1
   route       one-slot
+  copies      timed
   args
     key key @0
     seconds integer
@@ -382,6 +400,7 @@ SETNX 3
   deprecated  2.6.12 `SET` with the `NX` argument
   key         OW insert at 1
   route       one-slot
+  copies      same
   args
     key key @0
     value string
@@ -397,6 +416,7 @@ SETRANGE 4
               O(M) with M being the length of the value argument.
   key         RW update at 1
   route       one-slot
+  copies      same
   args
     key key @0
     offset integer
@@ -441,6 +461,7 @@ RATELIMIT -6
   complexity  O(N) where N is the number of limits, at most 16.
   key         RW access update at 1 count 0 first 1 step 4
   route       one-slot
+  copies      values
   effect      values
   args
     numkeys integer
@@ -465,6 +486,7 @@ CL.THROTTLE -5
   complexity  O(1)
   key         RW access update at 1
   route       one-slot
+  copies      values
   args
     key key @0
     max-burst integer

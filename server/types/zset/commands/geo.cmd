@@ -10,6 +10,7 @@ GEOADD -5
   history     6.2.0 Added the `CH`, `NX` and `XX` options.
   key         RW update at 1
   route       one-slot
+  copies      same
   args
     key key @0
     condition? oneof since=6.2.0
@@ -81,6 +82,7 @@ GEORADIUS -6
   key         OW update after STORE from 6
   key         OW update after STOREDIST from 6
   route       one-slot
+  copies      same
   effect      values
   args
     key key @0
@@ -151,6 +153,7 @@ GEORADIUSBYMEMBER -5
   key         OW update after STORE from 5
   key         OW update after STOREDIST from 5
   route       one-slot
+  copies      same
   effect      values
   args
     key key @0
@@ -265,6 +268,7 @@ GEOSEARCHSTORE -8
   key         OW update at 1
   key         RO access at 2
   route       one-slot
+  copies      same
   effect      values
   args
     destination key @0

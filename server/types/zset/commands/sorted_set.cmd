@@ -11,6 +11,7 @@ BZMPOP -5
   key         RW access delete at 2 count 0 first 1
   needs       end MIN at keys+1 count at keys+3
   route       private:blocking
+  copies      same
   effect      rewritten
   args
     timeout double
@@ -32,6 +33,7 @@ BZPOPMAX -3
   key         RW access delete at 1 to -2
   needs       last
   route       private:blocking
+  copies      same
   effect      rewritten
   args
     key+ key @0
@@ -48,6 +50,7 @@ BZPOPMIN -3
   key         RW access delete at 1 to -2
   needs       first
   route       private:blocking
+  copies      same
   effect      rewritten
   args
     key+ key @0
@@ -65,6 +68,7 @@ ZADD -4
   history     6.2.0 Added the `GT` and `LT` options.
   key         RW update at 1
   route       one-slot
+  copies      same
   args
     key key @0
     condition? oneof since=3.0.2
@@ -131,6 +135,7 @@ ZDIFFSTORE -4
   key         OW update at 1
   key         RO access at 2 count 0 first 1
   route       one-slot
+  copies      same
   effect      values
   args
     destination key @0
@@ -146,6 +151,7 @@ ZINCRBY 4
   complexity  O(log(N)) where N is the number of elements in the sorted set.
   key         RW access update at 1
   route       one-slot
+  copies      same
   args
     key key @0
     increment integer
@@ -202,6 +208,7 @@ ZINTERSTORE -4
   key         OW update at 1
   key         RO access at 2 count 0 first 1
   route       one-slot
+  copies      same
   effect      values
   args
     destination key @0
@@ -239,6 +246,7 @@ ZMPOP -4
   key         RW access delete at 1 count 0 first 1
   needs       end MIN at keys+1 count at keys+3
   route       one-slot
+  copies      same
   effect      rewritten
   args
     numkeys integer
@@ -272,6 +280,7 @@ ZPOPMAX -2
   key         RW access delete at 1
   needs       last count at 2
   route       one-slot
+  copies      same
   args
     key key @0
     count? integer
@@ -287,6 +296,7 @@ ZPOPMIN -2
   key         RW access delete at 1
   needs       first count at 2
   route       one-slot
+  copies      same
   args
     key key @0
     count? integer
@@ -384,6 +394,7 @@ ZRANGESTORE -5
   key         OW update at 1
   key         RO access at 2
   route       one-slot
+  copies      same
   effect      values
   args
     dst key @0
@@ -424,6 +435,7 @@ ZREM -3
   history     2.4.0 Accepts multiple elements.
   key         RW delete at 1
   route       one-slot
+  copies      same
   args
     key key @0
     member+ string
@@ -438,6 +450,7 @@ ZREMRANGEBYLEX 4
               elements removed by the operation.
   key         RW delete at 1
   route       one-slot
+  copies      same
   args
     key key @0
     min string
@@ -453,6 +466,7 @@ ZREMRANGEBYRANK 4
               elements removed by the operation.
   key         RW delete at 1
   route       one-slot
+  copies      same
   args
     key key @0
     start integer
@@ -468,6 +482,7 @@ ZREMRANGEBYSCORE 4
               elements removed by the operation.
   key         RW delete at 1
   route       one-slot
+  copies      same
   args
     key key @0
     min double
@@ -612,6 +627,7 @@ ZUNIONSTORE -4
   key         OW update at 1
   key         RO access at 2 count 0 first 1
   route       one-slot
+  copies      same
   effect      values
   args
     destination key @0
