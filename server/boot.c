@@ -178,7 +178,8 @@ static void drop_uplink(void *owner) {
 static bool take_capability(void *owner, struct call *call) {
     struct server *s = owner;
     return position_take_capability(&s->migration, call) ||
-           transactions_take_capability(&s->transactions, call);
+           transactions_take_capability(&s->transactions, call) ||
+           write_digests_take_capability(&s->scripts.runner.digests, call);
 }
 
 static const char *role_of(void *owner) {

@@ -43,6 +43,7 @@ void runner_deinit(struct runner *r) {
     mem_free(r->argv);
     buf_deinit(&r->digits);
     buf_deinit(&r->reply);
+    write_digests_deinit(&r->digests);
 }
 
 /* --- flags --- */
@@ -398,6 +399,8 @@ int run_command(lua_State *L, bool raise) {
     struct resp_writer *reply = &r->session.reply;
     reply->limit_mb = reply_limit_mb(r->vm);
     exec_inner_run(&r->inner, &call);
+    if (unlikely(r->digests.running != NULL) && call.spec->flags & COMMAND_WRITE)
+        write_digests_add(&r->digests, &call);
     lua_settop(L, 0); /* the arguments may have left no stack space for the reply */
     if (unlikely(resp_writer_overflowed(reply))) return fail_oversized_reply(r, L, raise);
     bool failed = reply->first->bytes[0] == '-';
@@ -585,6 +588,7 @@ void run_script(struct runner *r, struct call *call, const struct script_request
                                         .script = call,
                                         .keys = call->argv + q->first_key,
                                         .key_count = q->key_count};
+    write_digests_begin(&r->digests, call->session);
     s->reply.proto = 2;
     s->flags =
         SESSION_INTERNAL |

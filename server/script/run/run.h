@@ -13,6 +13,7 @@
 #include "server/exec/inner.h"
 #include "server/script/lua/vm.h"
 #include "server/script/run/shard_rules.h"
+#include "server/script/run/write_digests.h"
 
 /* The flags that a script or function declares. */
 enum script_flag {
@@ -84,6 +85,7 @@ struct runner {
     int argv_cap;
     struct buf digits, reply;
     struct shard_rules rules; /* set only for the script of a proxy */
+    struct write_digests digests;
 };
 
 void runner_init(struct runner *r, const struct run_parts *parts);
