@@ -19,6 +19,7 @@
 #define HINT_OVERHEAD 96                        /* charged for a hint, besides two copies of its key */
 #define CONFLICTS_MAX 3
 #define FENCE_US      250000
+#define REPAIRED_US   1000000 /* by then, all threads have read the events of a repair */
 
 #define LOAD(field)         __atomic_load_n(&(field), __ATOMIC_SEQ_CST)
 #define STORE(field, value) __atomic_store_n(&(field), value, __ATOMIC_SEQ_CST)
@@ -40,13 +41,22 @@ struct server_hints {
     struct hints_status status;
     struct map by_key;
     struct link queue;
+    uint64_t dbs;  /* in which it has had hints since it last had none (hints_db_bit) */
     bool is_stale; /* counted in hints.stale_servers */
     bool warned;   /* the log has said that it reports no run id */
 };
 
+/* All fields are atomic. */
 struct stripe {
-    uint64_t writes;         /* atomic */
-    int64_t fenced_until_us; /* atomic */
+    uint64_t writes;
+    uint64_t last_mark; /* hints_mark_comparison */
+    int64_t fenced_until_us;
+};
+
+/* Of the keys of one stripe. Both fields are atomic. */
+struct last_repair {
+    int64_t until_us;
+    uint64_t key_hash; /* 0: several keys */
 };
 
 struct hints {
@@ -58,7 +68,9 @@ struct hints {
     int64_t fenced_until_us;            /* the latest of all stripes */
     uint64_t counters[HINTS_COUNTERS];
     uint64_t flushes; /* like stripe.writes */
+    uint64_t takeovers;
     struct stripe stripes[STRIPES];
+    struct last_repair last_repairs[STRIPES][HINTS_REPAIR_KINDS][ROUTER_COPIES_MAX];
 };
 
 /* --- the table --- */
@@ -118,7 +130,10 @@ static void remove_hint(struct hints *h, struct server_hints *r, struct hint *hi
     else
         r->status.bytes -= cost_of(hint->len);
     mem_free(hint);
-    if (r->by_key.count == 0) map_shrink(&r->by_key);
+    if (r->by_key.count == 0) {
+        map_shrink(&r->by_key);
+        r->dbs = 0;
+    }
     publish(h, r);
 }
 
@@ -233,6 +248,22 @@ unsigned hints_current(struct thread *t, const struct homes *homes, struct hint_
     return current;
 }
 
+bool hints_may_be_stale(struct thread *t, uint64_t server, struct slice name) {
+    if (hints_are_clear(t)) return false;
+    struct buf key = {0};
+    struct hints *h = lock(t);
+    const struct server_hints *r = hints_of(t, server);
+    bool may_be_stale = r->status.untrusted || r->dbs == HINTS_ALL_DBS;
+    for (uint64_t dbs = r->dbs; dbs && !may_be_stale; dbs &= dbs - 1) {
+        buf_clear(&key);
+        hints_encode_key(&key, __builtin_ctzll(dbs), name);
+        may_be_stale = map_get(&r->by_key, buf_slice(&key)) != NULL;
+    }
+    io_lock_release(&h->lock);
+    buf_deinit(&key);
+    return may_be_stale;
+}
+
 /* --- writes --- */
 
 static struct stripe *stripe_of(struct hints *h, struct slice key) {
@@ -263,6 +294,24 @@ void hints_write_ends(struct thread *t, struct hint_keys keys) {
     count_write(table(t), keys, UINT64_MAX);
 }
 
+/* Differs for each key, and after each write that begins in its stripe. */
+static uint64_t present_mark(struct thread *t, struct slice key) {
+    return upstream_hash(key) + (hints_version(t, (struct hint_keys){&key, 1}) >> 32);
+}
+
+uint64_t hints_mark_comparison(struct thread *t, struct slice key) {
+    uint64_t mark = present_mark(t, key);
+    STORE(stripe_of(table(t), key)->last_mark, mark);
+    return mark;
+}
+
+enum hints_successor hints_successor(struct thread *t, struct slice key, uint64_t mark) {
+    uint64_t present = present_mark(t, key);
+    if (present == mark) return HINTS_SUCCESSOR_NONE;
+    return present == LOAD(stripe_of(table(t), key)->last_mark) ? HINTS_SUCCESSOR_COMPARES
+                                                                : HINTS_SUCCESSOR_OTHER;
+}
+
 static void distrust(struct hints *h, struct server_hints *r) {
     if (r->distrusted_at == 0) r->distrusted_at = ++h->clock;
     r->status.generation++;
@@ -290,6 +339,9 @@ static void add(struct thread *t, uint64_t server, struct slice key, bool from_r
     memcpy(hint->key, key.ptr, key.len);
     list_append(&r->queue, &hint->link);
     map_put(&r->by_key, key, hint);
+    int db;
+    hints_decode_key(key, &db);
+    r->dbs |= hints_db_bit(db);
     if (from_rebuild)
         r->status.from_rebuild++;
     else
@@ -408,6 +460,42 @@ bool hints_are_fenced(struct thread *t, struct hint_keys keys) {
     for (unsigned i = 0; i < keys.count; i++)
         if (LOAD(stripe_of(table(t), keys.of[i])->fenced_until_us) > io_now_us(t->io)) return true;
     return false;
+}
+
+/* --- events and invalidations --- */
+
+void hints_note_repair(struct thread *t, struct slice key, unsigned home, enum hints_repair kind) {
+    uint64_t hash = upstream_hash(key);
+    struct last_repair *last = &table(t)->last_repairs[hash % STRIPES][kind][home];
+    bool has_other_key = LOAD(last->until_us) > io_now_us(t->io) && LOAD(last->key_hash) != hash;
+    STORE(last->key_hash, has_other_key ? 0 : hash);
+    STORE(last->until_us, io_now_us(t->io) + REPAIRED_US);
+}
+
+unsigned hints_without_repaired(struct thread *t, struct slice key, unsigned homes, enum hints_repair kind) {
+    uint64_t hash = upstream_hash(key);
+    const struct last_repair *last = table(t)->last_repairs[hash % STRIPES][kind];
+    unsigned left = 0, oldest = 0;
+    int64_t oldest_us = INT64_MAX;
+    for (unsigned i = 0; i < ROUTER_COPIES_MAX; i++) {
+        if (!(homes >> i & 1)) continue;
+        int64_t until_us = LOAD(last[i].until_us);
+        uint64_t repaired = LOAD(last[i].key_hash);
+        if (until_us <= io_now_us(t->io) || (repaired && repaired != hash)) left |= 1u << i;
+        if (until_us >= oldest_us) continue;
+        oldest_us = until_us;
+        oldest = 1u << i;
+    }
+    return left ? left : oldest;
+}
+
+void hints_note_takeover(struct thread *t) {
+    ADD(table(t)->takeovers, 1);
+}
+
+uint64_t hints_takeovers(struct thread *t) {
+    const struct hints *h = LOAD(t->crew->hints);
+    return h ? LOAD(h->takeovers) : 0;
 }
 
 /* --- repair --- */

@@ -79,6 +79,9 @@ struct hints_status hints_status(struct thread *t, uint64_t server);
 /* Returns the mask of the servers that are current for all the keys. */
 unsigned hints_current(struct thread *t, const struct homes *homes, struct hint_keys keys);
 
+/* The same question for one server and a key name in any database. */
+bool hints_may_be_stale(struct thread *t, uint64_t server, struct slice name);
+
 /* --- writes --- */
 
 /* A write runs between these two, and adds its hints before the second. Without keys it is a flush. They take
@@ -91,6 +94,12 @@ uint64_t hints_version(struct thread *t, struct hint_keys keys);
 static inline bool hints_version_is_idle(uint64_t version) {
     return (uint32_t)version == 0;
 }
+
+/* A write that has begun, and will compare the key's copies (copy_check.h), says so. With the result it can
+ * later ask what the last write is that has begun since. */
+uint64_t hints_mark_comparison(struct thread *t, struct slice key);
+enum hints_successor { HINTS_SUCCESSOR_NONE, HINTS_SUCCESSOR_COMPARES, HINTS_SUCCESSOR_OTHER };
+enum hints_successor hints_successor(struct thread *t, struct slice key, uint64_t mark);
 
 /* Gives the servers in `stale` a hint for each key, except for a key's last current copy. Returns
  * hints_current. */
@@ -111,6 +120,18 @@ void hints_note_run_id(const struct upstream *u, struct slice reply);
 /* True if writes to one of the keys have to wait for a replay. */
 bool hints_have_fences(struct thread *t);
 bool hints_are_fenced(struct thread *t, struct hint_keys keys);
+
+/* --- events and invalidations --- */
+
+enum hints_repair { HINTS_RESTORED, HINTS_DELETED, HINTS_REPAIR_KINDS };
+/* A repair writes to the copy on this one of the key's homes. */
+void hints_note_repair(struct thread *t, struct slice key, unsigned home, enum hints_repair kind);
+/* Takes the homes out of a mask that may have had such a repair of the key in the last second. If that is all
+ * of them, the one with the oldest repair stays. */
+unsigned hints_without_repaired(struct thread *t, struct slice key, unsigned homes, enum hints_repair kind);
+/* Counts the writes that failed on the copy which served the key's reads, and succeeded on another. */
+void hints_note_takeover(struct thread *t);
+uint64_t hints_takeovers(struct thread *t);
 
 /* --- repair, on the first thread --- */
 

@@ -123,7 +123,8 @@ size_t subscriber_counts_names(const struct subscriber_counts *a, char mark) {
 
 bool subscriber_counts_is_event(struct slice channel) {
     return channel.len > 8 &&
-           (memcmp(channel.ptr, "__keyspa", 8) == 0 || memcmp(channel.ptr, "__keyeve", 8) == 0);
+           (memcmp(channel.ptr, "__keyspa", 8) == 0 || memcmp(channel.ptr, "__keyeve", 8) == 0 ||
+            memcmp(channel.ptr, "__subkey", 8) == 0);
 }
 
 struct subscriber_sum subscriber_counts_get(struct subscriber_counts *a, char mark, struct slice name) {

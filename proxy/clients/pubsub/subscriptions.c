@@ -14,7 +14,8 @@
  * slot goes. Then redirect_find_owner finds the new owner, and the map that comes of it moves the channel.
  *
  * Around a slot move a channel is on a second feed too: a sharded one at the target before the move, and an
- * ordinary one at the source after it (channel_moves.h). */
+ * ordinary one at the source after it (channel_moves.h). In a pool with copies, events come over several
+ * feeds (copy_events.h). */
 #include "proxy/clients/pubsub/subscriptions.h"
 #include "commands/command_ids.h"
 #include "common/base/map.h"
@@ -24,6 +25,7 @@
 #include "common/resp/resp_reply.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/clients/pubsub/channel_moves.h"
+#include "proxy/clients/pubsub/copy_events.h"
 #include "proxy/clients/pubsub/subscriber_counts.h"
 #include "proxy/clients/routing/redirect.h"
 #include "proxy/servers/backend.h"
@@ -44,7 +46,7 @@ struct channel {
     enum kind kind;
     struct link members;
     struct upstream *owner;        /* NULL: everywhere, or nobody owns the slot */
-    const struct upstream *second; /* the other side of its slot's move, or NULL; only compared */
+    const struct upstream *second; /* the other side of a move, a substitute, or NULL; only compared */
     uint64_t epoch;                /* servers.epoch at which it was subscribed */
     const struct upstream *sender; /* of a sharded one: where its last message came from; only compared */
     struct buf waiting;            /* messages from another server, which must not overtake those */
@@ -76,6 +78,7 @@ struct subscriptions {
     struct map_listener listener;
     struct map channels;
     struct channel_moves moves;
+    struct copy_events copy_events;
     bool broken;  /* a feed was lost */
     bool moved;   /* a sharded channel was refused because its slot is somewhere else */
     bool refused; /* or for another reason */
@@ -96,6 +99,7 @@ struct subscriptions *subscriptions_create(struct clients *clients) {
     channel_moves_init(&s->moves);
     servers_listen(s->servers, &s->listener);
     map_init(&s->channels, (uint64_t)io_wall_us(t->io) * (t->index + 1u));
+    copy_events_init(&s->copy_events, s->servers, s->channels.seed);
     return s;
 }
 
@@ -104,6 +108,7 @@ void subscriptions_destroy(struct subscriptions **subscriptions) {
     must(s->channels.count == 0);
     map_deinit(&s->channels);
     channel_moves_deinit(&s->moves);
+    copy_events_deinit(&s->copy_events);
     buf_deinit(&s->key);
     mem_free_sized(s, sizeof(*s));
     *subscriptions = NULL;
@@ -193,6 +198,7 @@ static struct backend *feed_of(struct subscriptions *s, struct upstream *u) {
         return NULL;
     }
     ask_for_gossip(u);
+    copy_events_forget(&s->copy_events, u);
     size_t cursor = 0;
     struct slice key;
     void *value;
@@ -235,7 +241,7 @@ static void choose_servers(struct subscriptions *s, struct channel *ch) {
     const struct topology *map = s->servers->map;
     if (ch->everywhere) return;
     ch->owner = owner_of_name(s, name_of(ch));
-    ch->second = NULL;
+    ch->second = s->servers->router.copies > 1 ? copy_events_substitute(&s->copy_events, name_of(ch)) : NULL;
     if (!map->has_migrated) return;
     unsigned slot = slots_of_key(name_of(ch));
     if (ch->kind == KIND_CHANNEL)
@@ -326,6 +332,7 @@ static void deliver_waiting(struct subscriptions *s);
 
 void subscriptions_tend(struct subscriptions *s) {
     if (channel_moves_tend(&s->moves, io_now_us(s->thread->io), deliver_withheld, s)) relocate_channels(s);
+    if (copy_events_tend(&s->copy_events)) relocate_channels(s);
     if (s->channels.count == 0) return;
     deliver_waiting(s);
     send_scouts(s);
@@ -376,6 +383,8 @@ static void deliver(const struct channel *ch, struct slice message) {
 static bool is_echo(struct subscriptions *s, const struct upstream *u, const struct channel *ch,
                     struct slice channel, struct slice message) {
     bool migrates = s->servers->map->has_migrated;
+    if (unlikely(s->servers->router.copies > 1))
+        return copy_events_is_surplus(&s->copy_events, u, channel, message);
     if (ch->kind == KIND_SHARDED || !(migrates || (ch->kind == KIND_PATTERN && u->gossips))) return false;
     if (subscriber_counts_is_event(channel)) return false;
     bool is_owner = u == (ch->everywhere ? owner_of_name(s, channel) : ch->owner);

@@ -3,6 +3,7 @@
 #include "proxy/commands/fanout/copies.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
+#include "common/commands/copies.h"
 #include "proxy/commands/fanout/copy_request.h"
 #include "proxy/commands/fanout/gather.h"
 
@@ -12,28 +13,11 @@ static bool refuse(struct client *c, const struct command_spec *spec, const char
     return true;
 }
 
-/* XADD key [NOMKSTREAM] [MAXLEN …] *: the id comes first that begins with a digit or is a star. */
-static bool takes_own_id(const struct slice *argv, int argc) {
-    for (int i = 2; i < argc; i++) {
-        if (slice_is(argv[i], "*")) return true;
-        if (argv[i].len > 2 && memcmp(argv[i].ptr + argv[i].len - 2, "-*", 2) == 0) return true;
-        if (slice_is(argv[i], "nomkstream") || slice_is(argv[i], "~") || slice_is(argv[i], "=")) continue;
-        if (!slice_is(argv[i], "maxlen") && !slice_is(argv[i], "minid") && !slice_is(argv[i], "limit"))
-            return false;
-        if (i + 1 < argc && (slice_is(argv[i + 1], "~") || slice_is(argv[i + 1], "="))) i++;
-        i++; /* its number */
-    }
-    return false;
-}
-
-static bool differs_by_server(const struct command_spec *spec, const struct slice *argv, int argc) {
-    return spec->id == CMD_SPOP || (spec->id == CMD_XADD && takes_own_id(argv, argc));
-}
-
 bool copies_take(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc,
                  uint32_t place) {
     if (!copy_request_is_needed(c, spec, place)) return false;
-    if (differs_by_server(spec, argv, argc)) return refuse(c, spec, "each copy would choose for itself");
+    if (command_copies_rule(spec, argv, argc) == COPIES_REFUSED)
+        return refuse(c, spec, "each copy would choose for itself");
     gather_copies(c, spec, argv, argc, place);
     c->thread->stats.forwarded++;
     return true;

@@ -7,6 +7,8 @@
  *      flush   goes to all servers; one that misses it is distrusted
  *
  * Replies are compared only if no other write overlapped, because copies may see writes at different times.
+ * A write whose effect depends on the server (common/commands/copies.h) is always compared: by its replies or
+ * by copy_check.h, and by the times at which they came.
  *
  * While all homes of a key are ejected, the next servers stand in. A write then leaves hints for the homes
  * and the stand-ins, so that the key is deleted from all of them when a home returns. */
@@ -16,12 +18,16 @@
 #include "common/base/num.h"
 #include "common/commands/across.h"
 #include "common/resp/resp_reply.h"
+#include "proxy/commands/fanout/copy_check.h"
 #include "proxy/commands/fanout/merge.h"
 #include "proxy/servers/tracking/tracking_conns.h"
+
+#define SPREAD_MAX_US 250000 /* by so much the copies of a relative time may differ */
 
 struct copy {
     struct buf reply; /* empty: it was not asked, or has not replied yet */
     uint64_t server;
+    int64_t replied_us;
     bool sent;
     bool failed; /* the reply is the proxy's own error */
 };
@@ -35,8 +41,14 @@ struct copy_request {
     uint64_t version; /* of the keys, if no other write overlaps; 0: one does */
     uint64_t epoch;   /* servers.epoch when it was routed */
     uint64_t dbs;     /* that a flush changes */
+    enum copies_rule rule;
+    struct copy_check *check; /* owned; NULL: the write needs no probes */
+    int db;                   /* this, `proto` and `conns_id` select the client's connections */
+    uint8_t proto;
+    uint64_t conns_id;
     unsigned quorum, left, count;
-    bool writes;
+    unsigned reference; /* the copy whose reply the client gets, once it is settled */
+    bool writes, is_settled;
     struct copy copies[];
 };
 
@@ -172,6 +184,56 @@ static void repair_differences(const struct copy_request *q, unsigned best) {
     if (!q->writes) hints_count(t, HINTS_READ_REPAIRS);
 }
 
+/* --- writes whose effect depends on the server --- */
+
+static void end_one(struct copy_request *q);
+
+static void on_overwritten(struct request *r) {
+    struct copy_request *q = r->owner;
+    if (r->flags & REQUEST_FAILED) keep_late(q->commands, r, q->copies[r->part].server);
+    if (merge_is_error(&r->reply)) hints_add(q->commands->thread, &q->homes, 1u << r->part, q->keys);
+    end_one(q);
+}
+
+/* Returns false if the copy needs a hint instead. */
+static bool overwrite(struct copy_request *q, unsigned copy, unsigned best) {
+    struct servers *s = q->commands->servers;
+    enum copy_remedy remedy = copy_check_remedy(q->check, best);
+    if (remedy != COPY_REMEDY_OVERWRITE || q->epoch != s->epoch) return remedy == COPY_REMEDY_NONE;
+    struct backend *b =
+        backend_for_client(servers_upstream(s, q->homes.shard[copy]), q->db, q->proto, q->conns_id, NULL);
+    if (b) q->left += copy_check_overwrite(q->check, copy, best, b, on_overwritten, q);
+    return b != NULL;
+}
+
+static unsigned late_copies(const struct copy_request *q, unsigned alike) {
+    int64_t first_us = INT64_MAX;
+    unsigned late = 0;
+    for (unsigned i = 0; i < q->count; i++)
+        if (alike >> i & 1 && q->copies[i].replied_us < first_us) first_us = q->copies[i].replied_us;
+    for (unsigned i = 0; i < q->count; i++)
+        if (alike >> i & 1 && q->copies[i].replied_us - first_us > SPREAD_MAX_US) late |= 1u << i;
+    return late;
+}
+
+/* `alike` are the copies that have run the write. A script may have written before its error. */
+static void equalize(struct copy_request *q, unsigned best, unsigned alike) {
+    struct thread *t = q->commands->thread;
+    unsigned differing = 0, late = late_copies(q, alike);
+    if (grade(q, best) < (q->rule == COPIES_SCRIPT ? 2 : 3)) return;
+    for (unsigned i = 0; i < q->count; i++) {
+        if (i == best || !(alike >> i & 1)) continue;
+        bool differs = q->check ? copy_check_differs(q->check, i, best) && !overwrite(q, i, best)
+                                : q->rule == COPIES_REPLY && !slice_eq(buf_slice(&q->copies[i].reply),
+                                                                       buf_slice(&q->copies[best].reply));
+        if (differs) differing |= 1u << i;
+    }
+    if (differing) hints_add(t, &q->homes, differing, q->keys);
+    if (late) hints_add(t, &q->homes, late, q->keys);
+}
+
+/* --- MGET --- */
+
 /* Takes the next element of an array, or its header. */
 static struct slice take_token(struct slice *rest) {
     const char *start = rest->ptr, *at = start;
@@ -246,6 +308,13 @@ static void hint_new_homes(const struct copy_request *q) {
     }
 }
 
+/* True if a copy before the reference was sent the write, and has not taken it. */
+static bool was_taken_over(const struct copy_request *q, unsigned best) {
+    for (unsigned i = 0; i < best; i++)
+        if (q->copies[i].sent) return true;
+    return false;
+}
+
 static unsigned settle_keys(struct copy_request *q) {
     struct thread *t = q->commands->thread;
     unsigned best = reference_of(q), alike = 1u << best, all = (1u << q->count) - 1;
@@ -255,6 +324,8 @@ static unsigned settle_keys(struct copy_request *q) {
     if (q->writes && best_grade == 3) t->stats.copies_missed += (unsigned)__builtin_popcount(all & ~alike);
     if (q->writes && q->homes.count) alike &= hints_add(t, &q->homes, all & ~alike, q->keys);
     if (q->writes && q->homes.count && q->epoch != q->commands->servers->epoch) hint_new_homes(q);
+    if (q->writes && was_taken_over(q, best)) hints_note_takeover(t);
+    if (q->rule != COPIES_SAME) equalize(q, best, alike);
     if (best_grade < 3) return best;
     if (q->spec->id == CMD_MGET && q->homes.count)
         vote_per_key(q, best);
@@ -281,6 +352,7 @@ static unsigned settle_flush(const struct copy_request *q) {
 static void destroy(struct copy_request *q) {
     for (unsigned i = 0; i < q->count; i++)
         buf_deinit(&q->copies[i].reply);
+    copy_check_destroy(&q->check);
     mem_free(q->keys.of);
     mem_free(q);
 }
@@ -296,8 +368,17 @@ static void finish(struct copy_request *q, unsigned copy) {
 
 static void end_one(struct copy_request *q) {
     if (--q->left) return;
-    if (q->part) finish(q, q->dbs ? settle_flush(q) : settle_keys(q));
+    if (q->part && !q->is_settled) {
+        q->is_settled = true;
+        q->reference = q->dbs ? settle_flush(q) : settle_keys(q);
+        if (q->left) return; /* values are being overwritten */
+    }
+    if (q->part) finish(q, q->reference);
     destroy(q);
+}
+
+static void on_probed(void *q) {
+    end_one(q);
 }
 
 static void on_reply(struct request *r) {
@@ -305,6 +386,7 @@ static void on_reply(struct request *r) {
     struct copy *copy = &q->copies[r->part];
     copy->reply = r->reply;
     copy->failed = r->flags & REQUEST_FAILED;
+    copy->replied_us = io_now_us(q->commands->thread->io);
     r->reply = (struct buf){0};
     if (q->writes && copy->failed) keep_late(q->commands, r, copy->server);
     if (q->part && !q->writes && q->quorum == 1 && grade(q, r->part) == 3) answer(q, r->part);
@@ -319,6 +401,9 @@ static struct copy_request *create(struct client *c, struct request *part, unsig
     q->part = part;
     q->epoch = c->servers->epoch;
     q->spec = part->spec;
+    q->db = c->db;
+    q->proto = c->out.writer.proto;
+    q->conns_id = c->conns_id;
     q->writes = copy_request_writes(part->spec);
     q->quorum =
         (unsigned)(q->writes ? c->thread->conf->pool_write_quorum : c->thread->conf->pool_read_quorum);
@@ -352,6 +437,7 @@ static void send_copy(struct copy_request *q, struct client *c, unsigned i, stru
     q->copies[i].sent = true;
     if (q->writes) c->wrote |= b->upstream->bit;
     backend_send_words(b, r, argv, argc);
+    if (q->check) q->left += copy_check_send(q->check, i, b, on_probed, q);
 }
 
 static void run_flush(struct client *c, struct request *part, const struct slice *argv, int argc) {
@@ -431,6 +517,10 @@ void copy_request_run(struct client *c, struct request *part, const struct slice
     /* Skipped copies get their hints now, because the client's next read may be sent before this reply. */
     if (q->writes && has_homes && asked != all) hints_add(c->thread, &homes, all & ~asked, keys);
     if (q->writes && stands_in) hint_stand_ins(q, router);
+    if (q->writes && has_homes && __builtin_popcount(asked) > 1) {
+        q->rule = command_copies_rule(q->spec, argv, argc);
+        q->check = copy_check_create(c->thread, q->rule, keys, &q->commands->keys);
+    }
     for (unsigned i = 0; i < q->count; i++)
         if (backends[i]) send_copy(q, c, i, backends[i], argv, argc);
     end_one(q);

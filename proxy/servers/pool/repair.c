@@ -147,6 +147,9 @@ static void on_written(struct request *r) {
         hints_note_late(t, server, true);
         hints_note_late(t, server, false);
     }
+    for (unsigned i = 0; i < replay->homes.count; i++)
+        if (replay->homes.server[i] == server)
+            hints_note_repair(t, key, i, r->reply.ptr[0] == ':' ? HINTS_DELETED : HINTS_RESTORED);
     if (r->reply.ptr[0] == '-') {
         report_error(target, buf_slice(&r->reply));
     } else if (hints_resolve(t, server, key, replay->version, &replay->homes, replay->given_up)) {

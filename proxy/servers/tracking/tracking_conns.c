@@ -4,10 +4,15 @@
  *
  * Once a second the invalidation connection sends CLUSTER SLOTS, or PING outside cluster mode. This
  * detects a connection that died silently. It also detects a slot that moved without any key, which sends
- * no invalidation although clients may have cached that a key does not exist. */
+ * no invalidation although clients may have cached that a key does not exist.
+ *
+ * In a pool with copies, each copy reports a change to BCAST sets. Only the one that serves the key's reads
+ * counts: after an earlier report, a client could still read the old value there. If a write fails on that
+ * copy, the others' reports have been dropped already, so the invalidations count as lost. */
 #include "proxy/servers/tracking/tracking_conns.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "proxy/servers/hints.h"
 #include <stdio.h>
 
 #define POLL_US 1000000
@@ -44,13 +49,58 @@ static void report_lost(struct tracking_conns *tc, const struct upstream *u) {
     if (tc->ops) tc->ops->invalidations_lost(tc, u);
 }
 
+static bool is_broadcast(const struct tracking_conns *tc) {
+    return !tc->carries_requests || tc->everywhere;
+}
+
+/* True if a copy ahead of `from` serves the key's reads, and reports its changes. */
+static bool is_spare_copy(const struct tracking_conns *tc, const struct upstream *from, struct slice key) {
+    struct servers *s = tc->servers;
+    uint16_t shards[ROUTER_COPIES_MAX];
+    unsigned count = router_owners(&s->router, router_place(&s->router, key), shards);
+    for (unsigned i = 0; i < count; i++) {
+        const struct upstream *u = servers_upstream(s, shards[i]);
+        if (u == from) return false;
+        const struct inval_conn *inval_conn = inval_conn_at(tc, u);
+        if (inval_conn && inval_conn->ready && !upstream_is_down(u) &&
+            !hints_may_be_stale(s->thread, hints_server_id(u->shard), key))
+            return true;
+    }
+    return false;
+}
+
+/* `keys` is the content of the push's array. */
+static void pass_on_without_spares(struct tracking_conns *tc, const struct upstream *from,
+                                   struct slice keys) {
+    struct buf kept = {0}, push = {0};
+    struct resp_token key;
+    size_t count = 0;
+    for (const char *at = keys.ptr, *start = at; resp_token_next(&at, keys.ptr + keys.len, &key);
+         start = at) {
+        if (is_spare_copy(tc, from, key.text)) continue;
+        buf_append(&kept, start, (size_t)(at - start));
+        count++;
+    }
+    if (count == 0) return;
+    buf_printf(&push, ">2\r\n$10\r\ninvalidate\r\n*%zu\r\n", count);
+    buf_append_slice(&push, buf_slice(&kept));
+    tc->ops->invalidated(tc, buf_slice(&push));
+    buf_deinit(&kept);
+    buf_deinit(&push);
+}
+
 static void pushed(struct backend *b, struct slice message) {
     const struct inval_conn *inval_conn = b->owner;
     const char *at = message.ptr, *end = message.ptr + message.len;
-    struct resp_token head, what;
+    struct tracking_conns *tc = inval_conn->conns;
+    struct resp_token head, what, keys;
     if (!resp_token_next(&at, end, &head) || !resp_token_next(&at, end, &what)) return;
-    if (slice_eq(what.text, SLICE("invalidate")) && inval_conn->conns->ops)
-        inval_conn->conns->ops->invalidated(inval_conn->conns, message);
+    if (!slice_eq(what.text, SLICE("invalidate")) || tc->ops == NULL) return;
+    if (unlikely(tc->servers->router.copies > 1) && is_broadcast(tc) && resp_token_next(&at, end, &keys) &&
+        !keys.null)
+        pass_on_without_spares(tc, b->upstream, (struct slice){at, (size_t)(end - at)});
+    else
+        tc->ops->invalidated(tc, message);
 }
 
 static void broken(struct backend *b) {
@@ -218,6 +268,7 @@ struct tracking_conns *tracking_conns_create(struct servers *s, const struct tra
     struct tracking_conns *tc = mem_zalloc(sizeof(*tc));
     tc->number = ++s->last_conns_id;
     tc->opened_us = INT64_MIN / 2;
+    tc->takeovers = hints_takeovers(s->thread);
     tc->servers = s;
     tc->ops = ops;
     tc->owner = owner;
@@ -317,7 +368,7 @@ static void report_unconnected(struct tracking_conns *tc) {
 }
 
 static void poll_inval_conns(struct tracking_conns *tc) {
-    if (!tc->carries_requests || tc->everywhere) report_unconnected(tc);
+    if (is_broadcast(tc)) report_unconnected(tc);
     LIST_FOR(at, next, &tc->inval_conns) {
         struct inval_conn *inval_conn = LIST_OWNER(at, struct inval_conn, in_set);
         if (!inval_conn->ready || inval_conn->asked) continue;
@@ -369,6 +420,12 @@ static void report_untracked_reads(struct tracking_conns *tc) {
     tc->untracked_reads = false;
 }
 
+static void report_takeovers(struct tracking_conns *tc) {
+    uint64_t takeovers = hints_takeovers(tc->servers->thread);
+    if (takeovers != tc->takeovers) report_lost(tc, NULL);
+    tc->takeovers = takeovers;
+}
+
 void tracking_conns_tend(struct servers *s, int64_t now_us) {
     LIST_FOR(at, next, &s->tracking_conns) {
         struct tracking_conns *tc = LIST_OWNER(at, struct tracking_conns, all);
@@ -383,6 +440,7 @@ void tracking_conns_tend(struct servers *s, int64_t now_us) {
         }
         ensure_inval_conns(tc, opens);
         report_untracked_reads(tc);
+        report_takeovers(tc);
         if (now_us - tc->asked_us < POLL_US) continue;
         tc->asked_us = now_us;
         poll_inval_conns(tc);

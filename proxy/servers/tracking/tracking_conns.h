@@ -44,6 +44,7 @@ struct tracking_conns {
     bool untracked_reads; /* a read went to a server without an invalidation connection */
     bool redirected;      /* a read went to another server than the map names */
     int64_t opened_us, asked_us;
+    uint64_t takeovers;                    /* hints_takeovers at the last tick */
     char refusal[TOPOLOGY_TEXT_MAX + 200]; /* why a server cannot track; "": none has refused */
 };
 
