@@ -12,7 +12,7 @@ from lib import Sandbox
 from .case import Case, Condition
 from .client import Fault
 from .groups import Group
-from .paths import commands, files, replication, shards, tools
+from .paths import commands, files, pools, replication, shards, tools
 
 Path = Callable[[Case], Group]
 COMPRESSED, FULL, EXPIRING, WRITES, RESTRICTED, RESTART, LAGGING, FAILOVER = Condition
@@ -36,6 +36,7 @@ PATHS: dict[Path, set[Condition]] = {
     shards.slot_move: {COMPRESSED, RESTRICTED, FAILOVER},
     shards.transaction_lends: {COMPRESSED, RESTART},
     shards.transaction_writes: {COMPRESSED, FAILOVER},
+    pools.pool_repair: {COMPRESSED, WRITES, RESTRICTED},
     tools.backup_restore: {COMPRESSED},
     tools.import_file: {COMPRESSED},
     tools.import_server: {COMPRESSED},
