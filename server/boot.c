@@ -540,6 +540,7 @@ bool server_start(struct server *s, const struct server_setup *setup) {
     data_transfer_init(&s->transfer, &(struct data_transfer_parts){s->io, s->exec, &s->keyspace, s->conf,
                                                                    &s->persist, &s->claims});
     log_greeting(s);
+    backup_schedule_open(&s->backups, s->io, &s->log, (const char *const *)&s->compat.dir, port_of(s));
     if (!net_listen(s->net) || !start_metrics(s) || !start_view(s)) return false;
     title_set(&s->title, s->conf, setup->program ? setup->program : "torc-server");
     oom_start(&s->oom, s->io, &s->log);
@@ -578,6 +579,7 @@ void server_destroy(struct server **server) {
     guard_deinit(&s->guard);
     shared_deinit(&s->shared);
     data_transfer_deinit(&s->transfer);
+    backup_schedule_deinit(&s->backups);
     while (s->persist.io && !persist_close(&s->persist))
         io_turn(s->io, -1);
     persist_deinit(&s->persist);

@@ -71,6 +71,7 @@ static void list_modules(struct server *s) {
         {&view_module, s->view},
         {&data_transfer_module, &s->transfer},
         {&claims_module, &s->claims},
+        {&backup_schedule_module, &s->backups},
         {&config_module, &s->config},
         {&compat_module, &s->compat},
     };

@@ -42,6 +42,7 @@
 #include "server/transaction/lock_queue.h"
 #include "server/transaction/safe.h"
 #include "server/transaction/transaction.h"
+#include "server/transfer/schedule.h"
 #include "server/transfer/transfer.h"
 
 /* modules.c's. All arrays are owned. */
@@ -95,6 +96,7 @@ struct server {
     struct shared shared;
     struct data_transfer transfer;
     struct claims claims;
+    struct backup_schedule backups;
     struct scripts scripts;
     struct pubsub *pubsub;
     struct acl *acl;

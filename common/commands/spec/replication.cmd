@@ -296,6 +296,29 @@ TRANSFER HELP 2
   route       refused
   reply       array of simple
 
+TRANSFER SCHEDULE 3
+  status      built
+  summary     Exchange what is known of scheduled backups
+  since       7.2.0
+  flags       admin noscript no_multi loading stale internal
+  complexity  O(1)
+  route       refused
+  args
+    report string
+  reply       bulk
+
+TRANSFER LEASE 4
+  status      built
+  summary     Let only this connection take the next scheduled backup
+  since       7.2.0
+  flags       admin noscript no_multi loading stale internal
+  complexity  O(1)
+  route       refused
+  args
+    milliseconds integer
+    pause integer
+  reply       int 0..1
+
 TRANSFER DRAIN 3
   status      built
   summary     Stop transactions across shards until this connection's snapshot; count unfinished ones
