@@ -17,7 +17,8 @@ static const char usage_tail[] =
     "change without making it. For TLS, use --tls with --cacert file, --cert file, --key file as in\n"
     "redis-cli. If the servers have a password, give --server-password and --server-user; create passes\n"
     "them to each sentinel. For top, backup, restore, import, abandon and verify, --server host:port names\n"
-    "a server without sentinels, and --group name picks one of several groups that have no slots.\n";
+    "a server without sentinels, and --group name picks one of several groups that have no slots.\n"
+    "The variables REDISCLI_AUTH and TORC_SERVER_PASSWORD keep the two passwords off the command line.\n";
 
 static void print_forms(const struct ctl_command *command, FILE *out) {
     for (const char *line = command->usage; *line;) {
@@ -100,7 +101,9 @@ static int run(struct ctl *c, const struct ctl_command *command, int count, char
 }
 
 int main(int argc, char **argv) {
-    struct ctl c = {.sentinels = "127.0.0.1:26379", .link.login.password = getenv("REDISCLI_AUTH")};
+    struct ctl c = {.sentinels = "127.0.0.1:26379",
+                    .link.login.password = getenv("REDISCLI_AUTH"),
+                    .server_login.password = getenv("TORC_SERVER_PASSWORD")};
     struct command_line line = {0};
     bool understood = read_command_line(&c, &line, argc, argv);
     const struct ctl_command *command = line.command;

@@ -26,6 +26,12 @@ static bool check_file(const struct backup_file *file, const char *folder, bool 
     return ok;
 }
 
+static bool has_kind(const struct backup_manifest *manifest, enum backup_kind kind) {
+    for (unsigned i = 0; i < manifest->count; i++)
+        if (manifest->files[i].kind == kind && manifest->files[i].bytes) return true;
+    return false;
+}
+
 bool check_backup(const char *path, bool describe) {
     struct backup_manifest manifest = {0};
     struct buf folder = {0}, error = {0};
@@ -39,6 +45,8 @@ bool check_backup(const char *path, bool describe) {
         ok &= check_file(&manifest.files[i], buf_cstr(&folder), describe);
         keys += manifest.files[i].keys;
     }
+    if (ok && !has_kind(&manifest, BACKUP_USERS)) puts("The backup has no users.");
+    if (ok && !has_kind(&manifest, BACKUP_OPTIONS)) puts("The backup has no options.");
     if (ok)
         printf("The backup is complete and sound: %llu keys.\n", (unsigned long long)keys);
     else

@@ -1,246 +1,96 @@
-/* `torc-ctl backup`: fetches a snapshot of each primary, all of the same point in time.
- *
- *      TRANSFER DRAIN on all, until all reply 0 ─► TRANSFER HOLD on all ─► all have replied
- *                                  ─► PSYNC on all ─► each begins its snapshot, and serves again
- *
- * After DRAIN, each transaction across shards is applied on all of its shards or on none. When the last reply
- * to HOLD arrives, no shard runs commands, and each snapshot shows its shard as of that moment. A server
- * closes the connection if its hold runs out before its snapshot begins. That, a failover and a slot move
- * make the attempt start over. */
-#include "common/base/mem.h"
+/* `torc-ctl backup`: reads the options, and takes one backup or runs the schedule (ctl/backup). */
+#include "common/backup/report.h"
+#include "common/base/num.h"
+#include "ctl/backup/schedule.h"
+#include "ctl/backup/take.h"
 #include "ctl/commands/commands.h"
-#include "ctl/core/progress.h"
-#include "ctl/transfer/backup_folder.h"
-#include "ctl/transfer/settings.h"
-#include "ctl/transfer/sync_link.h"
 #include "ctl/transfer/target.h"
-#include <stdio.h>
+#include <time.h>
 
-#define ATTEMPTS_MAX   10
-#define RETRY_MS       500
-#define HOLD_FIRST_MS  250 /* later attempts allow more */
-#define HOLD_MAX_MS    1000
-#define HOLD_REPLY_US  2000000
-#define BUSY_TRIES_MAX 6000 /* ten minutes */
-#define IDLE_US        20000
+#define KEEP_DEFAULT      7
+#define KEEP_MAX          100000
+#define TIMEOUT_DEFAULT_S 3600
 
-struct attempt {
-    struct ctl *ctl;
-    struct backup_folder *folder;
-    struct shards shards;
-    struct sync_link *links;
-    int hold_ms;
-    unsigned unanswered; /* requests to drain or hold */
-    bool has_commits;    /* a primary has replied that it has unfinished transactions */
-    uint64_t created_s;
+struct schedule_options {
+    char *every, *at, *keep, *command, *timeout;
 };
 
-/* --- the point in time --- */
-
-static bool is_saving(struct shards *s) {
-    for (struct shard *sh = s->all; sh < s->all + s->count; sh++)
-        if (shard_number(sh, "rdb_bgsave_in_progress") || shard_number(sh, "aof_rewrite_in_progress"))
-            return true;
-    return false;
+static bool refuse(const char *option, const char *why) {
+    return !ctl_fail(option, why);
 }
 
-/* A server takes one snapshot at a time, and clients must not wait for another one to end. */
-static bool await_idle(struct attempt *a) {
-    for (int tries = 0; is_saving(&a->shards); tries++) {
-        if (tries == 0) ctl_say(a->ctl, "Waiting for a snapshot or rewrite that is under way.\n");
-        if (tries == BUSY_TRIES_MAX)
-            return ctl_error(a->ctl,
-                             "for ten minutes, some primary was always busy with a snapshot or rewrite");
-        ctl_sleep(&a->ctl->link, CTL_POLL_MS);
-        if (!shards_refresh(&a->shards)) return false;
-    }
+/* Each of the parsers leaves its result alone if `text` is NULL. */
+static bool parse_duration(const char *option, const char *text, int64_t *seconds) {
+    static const char units[] = "smhd";
+    static const int64_t unit_s[] = {1, 60, 3600, 86400};
+    if (text == NULL) return true;
+    size_t len = strlen(text);
+    const char *unit = len ? strchr(units, text[len - 1]) : NULL;
+    int64_t number, factor = unit ? unit_s[unit - units] : 1;
+    if (!num_parse_int64(text, len - (unit != NULL), &number) || number < 1 ||
+        number > BACKUP_INTERVAL_MAX_S / factor)
+        return refuse(option, "give a time such as 90s, 15m, 6h or 1d, of at most a year");
+    *seconds = number * factor;
     return true;
 }
 
-static void on_held(void *owner, struct slice reply) {
-    struct attempt *a = owner;
-    a->unanswered--;
-    if (reply.ptr && reply.ptr[0] != '-') return;
-    if (a->ctl->error[0] == '\0')
-        a->shards.transient = !resp_is_error(reply, "ERR") && !resp_is_error(reply, "NOPERM");
-    if (reply.ptr == NULL)
-        ctl_error(a->ctl, "the connection to a primary was lost");
-    else if (resp_is_error(reply, "ERR unknown"))
-        ctl_error(a->ctl,
-                  "a primary runs Redis or an older release, which cannot take part in one point in time");
-    else
-        ctl_error(a->ctl, "a primary cannot hold its clients: %.*s", slice_shown(reply) - 3, reply.ptr + 1);
+static bool parse_time_of_day(const char *text, int64_t *seconds) {
+    struct tm parts = {0};
+    if (text == NULL) return true;
+    const char *end = strptime(text, "%H:%M", &parts);
+    *seconds = (int64_t)parts.tm_hour * 3600 + (int64_t)parts.tm_min * 60;
+    return (end && *end == '\0') || refuse("--at", "give a time of day in UTC, such as 03:30");
 }
 
-/* A primary that does not know DRAIN has no transactions across shards. */
-static void on_drained(void *owner, struct slice reply) {
-    struct attempt *a = owner;
-    a->has_commits |= reply.ptr && reply.ptr[0] == ':' && !slice_eq(reply, SLICE(":0\r\n"));
-    on_held(a, reply.ptr && resp_is_error(reply, "ERR unknown") ? SLICE(":0\r\n") : reply);
+static bool parse_keep(const char *text, int64_t *keep) {
+    return text == NULL || (num_parse_int64(text, strlen(text), keep) && *keep >= 1 && *keep <= KEEP_MAX) ||
+           refuse("--keep", "give a number from 1 to 100000");
 }
 
-static bool ask_all(struct attempt *a, const char *subcommand,
-                    void (*on_reply)(void *owner, struct slice reply)) {
-    struct io *io = a->ctl->link.io;
-    char limit[16];
-    snprintf(limit, sizeof(limit), "%d", a->hold_ms);
-    for (unsigned i = 0; i < a->shards.count; i++) {
-        a->unanswered++;
-        if (a->links[i].link.up)
-            resp_client_send(&a->links[i].link.conn, on_reply, a, "TRANSFER", subcommand, limit, NULL);
-        else
-            on_held(a, (struct slice){0});
-    }
-    for (int64_t until_us = io_now_us(io) + HOLD_REPLY_US; a->unanswered && !a->ctl->error[0];
-         io_turn(io, IDLE_US)) {
-        if (io_now_us(io) < until_us) continue;
-        a->shards.transient = true;
-        return ctl_error(a->ctl, "a primary does not answer");
-    }
-    return a->ctl->error[0] == '\0';
+static int schedule(struct ctl *c, const char *folder, const struct schedule_options *o) {
+    struct backup_plan plan = {
+        .folder = folder, .command = o->command, .keep = KEEP_DEFAULT, .timeout_s = TIMEOUT_DEFAULT_S};
+    if (!parse_duration("--every", o->every, &plan.interval_s) ||
+        !parse_duration("--timeout", o->timeout, &plan.timeout_s) ||
+        !parse_time_of_day(o->at, &plan.offset_s) || !parse_keep(o->keep, &plan.keep))
+        return CTL_USAGE;
+    backup_schedule_run(c, &plan);
+    return ctl_fail("backups cannot be scheduled", c->error);
 }
 
-/* A primary whose transactions do not finish within the limit closes the connection. */
-static bool drain_all(struct attempt *a) {
-    for (bool first = true; first || a->has_commits; first = false) {
-        if (!first) ctl_sleep(&a->ctl->link, 1);
-        bool had_commits = a->has_commits;
-        a->has_commits = false;
-        if (ask_all(a, "DRAIN", on_drained)) continue;
-        if (!had_commits || !a->shards.transient) return false;
-        a->ctl->error[0] = '\0';
-        return ctl_error(a->ctl, "a transaction across shards does not finish; 'torc-ctl check' says why");
-    }
-    return true;
+static int unschedule(struct ctl *c) {
+    if (!backup_schedule_end(c)) return ctl_fail("not all members have forgotten the schedule", c->error);
+    ctl_say(c, "The members expect no more backups, until a scheduler reports to them.\n");
+    return 0;
 }
 
-static bool begin_snapshots(struct attempt *a) {
-    unsigned count = a->shards.count;
-    if (count > 1 && !(await_idle(a) && drain_all(a) && ask_all(a, "HOLD", on_held))) return false;
-    sync_links_request(a->links, count);
-    while (!sync_links_reached(a->links, count, SYNC_BEGUN)) {
-        io_turn(a->ctl->link.io, IDLE_US);
-        shards_keep_alive(&a->shards);
-        if (!sync_links_step(a->links, count, SYNC_BEGUN)) return false;
-    }
-    a->created_s = (uint64_t)io_wall_us(a->ctl->link.io) / 1000000;
-    return shards_are_unchanged(&a->shards);
+static int take_one(struct ctl *c, const char *folder) {
+    struct backup b = {.path = folder, .group = c->group, .names_other_groups = !c->server && !c->group};
+    if (!backup_take(c, &b)) return ctl_fail("no backup was made", c->error);
+    if (!c->dry_run) transfer_report(c, "Saved", b.keys);
+    return 0;
 }
 
-/* --- the files --- */
-
-static bool receive_snapshots(struct attempt *a) {
-    struct io *io = a->ctl->link.io;
-    struct progress progress;
-    unsigned count = a->shards.count;
-    uint64_t total = shards_key_count(&a->shards);
-    bool ok = true, complete = false;
-    progress_begin(&progress, a->ctl, "Saving", PROGRESS_KEYS, 0, total, io_now_us(io));
-    while (ok && !complete) {
-        io_turn(io, sync_links_have_input(a->links, count) ? 0 : IDLE_US);
-        ok = sync_links_step(a->links, count, SYNC_COMPLETE);
-        complete = sync_links_reached(a->links, count, SYNC_COMPLETE);
-        uint64_t done = sync_links_counts(a->links, count).keys;
-        progress_update(&progress, done, complete || done > total ? done : total, io_now_us(io));
-    }
-    progress_end(&progress, io_now_us(io));
-    return ok;
-}
-
-static bool save_data(struct attempt *a) {
-    struct backup_output *outputs = mem_zalloc(a->shards.count * sizeof(*outputs));
-    unsigned begun = 0;
-    bool ok = true;
-    for (; ok && begun < a->shards.count; begun++) {
-        ok = backup_output_begin(&outputs[begun], a->folder, BACKUP_DATA, begun + 1);
-        a->links[begun].rdb.conf.sink =
-            (struct key_sink){.owner = &outputs[begun], .bytes = backup_output_write};
-    }
-    ok = ok && begin_snapshots(a) && receive_snapshots(a);
-    for (unsigned i = 0; i < begun; i++) {
-        struct backup_file *file = &outputs[i].file;
-        file->keys = a->links[i].rdb.counts.keys;
-        file->slots = a->shards.all[i].place->slots;
-        memcpy(file->group, a->shards.all[i].place->name, sizeof(file->group));
-        ok = backup_output_end(&outputs[i], ok);
-    }
-    mem_free(outputs);
-    return ok;
-}
-
-static bool save_text(struct attempt *a, enum backup_kind kind, const struct buf *text) {
-    struct backup_output output;
-    bool ok =
-        backup_output_begin(&output, a->folder, kind, 0) && backup_output_write(&output, buf_slice(text));
-    return backup_output_end(&output, ok);
-}
-
-/* The backup is made nevertheless, because its keys are sound. */
-static void warn_of_libraries(struct attempt *a) {
-    struct library_survey survey = {0};
-    library_survey_ask(&survey, &a->shards);
-    if (!library_survey_is_uniform(&survey))
-        fprintf(stderr,
-                "Warning: %s. Load the same libraries on all shards. Restoring this backup %s "
-                "--functions-from.\n",
-                survey.conflict[0] ? survey.conflict : "the shards have different function libraries",
-                survey.conflict[0] ? "needs" : "may need");
-    library_survey_deinit(&survey);
-}
-
-static bool save(struct attempt *a) {
-    struct buf users = {0}, options = {0};
-    bool ok = settings_fetch_users(&a->shards, &users) && settings_fetch_options(&a->shards, &options) &&
-              backup_folder_begin(a->folder) &&
-              sync_links_open(&a->links, &a->shards, false, &(struct key_sink){0}) && save_data(a) &&
-              save_text(a, BACKUP_USERS, &users) && save_text(a, BACKUP_OPTIONS, &options) &&
-              backup_folder_commit(a->folder, a->created_s);
-    if (ok) {
-        struct key_counts counts = sync_links_counts(a->links, a->shards.count);
-        if (options.len == 0)
-            ctl_say(
-                a->ctl,
-                "Note: the server runs Redis or an older release, so its options are not in the backup.\n");
-        warn_of_libraries(a);
-        key_counts_say(a->ctl, &counts);
-        transfer_report(a->ctl, "Saved", counts.keys);
-    }
-    sync_links_close(&a->links, a->shards.count);
-    buf_deinit(&users);
-    buf_deinit(&options);
-    return ok;
-}
-
-static bool show_plan(struct attempt *a) {
-    char keys[PROGRESS_TEXT_MAX];
-    ctl_say(a->ctl, "About %s would be saved to %s, from:\n",
-            progress_amount(PROGRESS_KEYS, shards_key_count(&a->shards), keys), a->folder->path);
-    for (unsigned i = 0; i < a->shards.count; i++)
-        ctl_say(a->ctl, "  %s  %s\n", a->shards.all[i].place->name, a->shards.all[i].place->address);
-    return !ctl_confirm(a->ctl);
-}
-
-static bool save_with_retries(struct ctl *c, struct backup_folder *folder) {
-    for (int number = 1;; number++) {
-        struct attempt a = {.ctl = c,
-                            .folder = folder,
-                            .hold_ms =
-                                number * HOLD_FIRST_MS < HOLD_MAX_MS ? number * HOLD_FIRST_MS : HOLD_MAX_MS};
-        bool ok = shards_open(&a.shards, c, NULL) && (c->dry_run ? show_plan(&a) : save(&a));
-        bool again = !ok && a.shards.transient && number < ATTEMPTS_MAX;
-        shards_close(&a.shards);
-        if (!again) return ok;
-        ctl_say(c, "Starting again: %s.\n", c->error);
-        c->error[0] = '\0';
-        ctl_sleep(&c->link, RETRY_MS);
-    }
+static bool options_agree(const struct ctl *c, const struct schedule_options *o, bool ends) {
+    if (!o->every && (o->at || o->keep || o->command || o->timeout))
+        return refuse("backup", "--at, --keep, --command and --timeout need --every");
+    if (o->command && o->command[0] == '\0') return refuse("--command", "it is empty");
+    if (c->server && c->group) return refuse("--group", "it is for sentinels, not for --server");
+    if (c->dry_run && (o->every || ends)) return refuse("backup", "a schedule has no --dry-run");
+    return !(o->every && ends);
 }
 
 int ctl_backup(struct ctl *c, int count, char **words) {
-    struct backup_folder folder;
-    const struct ctl_option options[] = {{0}};
-    if (!ctl_take_options(options, &count, words) || count != 1) return CTL_USAGE;
-    bool ok = backup_folder_open(&folder, c, words[0]) && save_with_retries(c, &folder);
-    backup_folder_close(&folder);
-    return ok ? 0 : ctl_fail("no backup was made", c->error);
+    struct schedule_options o = {0};
+    bool ends = false;
+    const struct ctl_option options[] = {{"--every", .value = &o.every},
+                                         {"--at", .value = &o.at},
+                                         {"--keep", .value = &o.keep},
+                                         {"--command", .value = &o.command},
+                                         {"--timeout", .value = &o.timeout},
+                                         {"--unschedule", .flag = &ends},
+                                         {0}};
+    if (!ctl_take_options(options, &count, words) || count != (ends ? 0 : 1) || !options_agree(c, &o, ends))
+        return CTL_USAGE;
+    return ends ? unschedule(c) : o.every ? schedule(c, words[0], &o) : take_one(c, words[0]);
 }

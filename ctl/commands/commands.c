@@ -57,7 +57,13 @@ const struct ctl_command ctl_commands[] = {
      "config set option value …\tset options on all members\n"
      "config get option\tprint each member's value\n"},
     {"backup", ctl_backup, 1, -1, CTL_HAS_DRY_RUN | CTL_HAS_SERVER,
-     "backup folder\tsave data, users and options, at one point in time across all shards\n"},
+     "backup folder\tsave data, users and options, at one point in time across all shards\n"
+     "backup folder --every time\tkeep running, and take verified backups of all groups; a time is like 6h "
+     "or 1d\n"
+     "  [--at hh:mm] [--keep number]\ttheir time of day in UTC; how many stay, by default 7\n"
+     "  [--command text] [--timeout time]\ta shell command that copies $TORC_BACKUP elsewhere; its limit, by "
+     "default 1h\n"
+     "backup --unschedule\tmake the servers expect no more scheduled backups\n"},
     {"restore", ctl_restore, 1, -1, CTL_HAS_DRY_RUN | CTL_HAS_SERVER,
      "restore folder [--data-only]\treplace all data by a backup, from any number of shards\n"
      "  --functions-from file\ttake only the function libraries of this RDB file; also for import\n"},

@@ -150,6 +150,7 @@ bool backup_output_write(void *output, struct slice bytes) {
 bool backup_output_end(struct backup_output *o, bool keep) {
     backup_sum_end(&o->sum, o->file.sum);
     if (keep && fsync(o->fd) < 0) keep = disk_error(o->folder, o->file.name);
+    if (keep) posix_fadvise(o->fd, 0, 0, POSIX_FADV_DONTNEED); /* a verification must read the disk */
     if (o->fd >= 0 && close(o->fd) < 0 && keep) keep = disk_error(o->folder, o->file.name);
     if (keep) backup_manifest_add(&o->folder->manifest, &o->file);
     return keep;

@@ -18,11 +18,25 @@ static const char *const own_defaults[] = {"maxmemory 0", "appendonly no", "appe
 
 /* --- fetching --- */
 
+/* Whether the server will never answer this command. Then link->why says so. */
+static bool is_refused(struct ctl_link *link, const struct buf *reply, const char *command,
+                       const char *if_unknown) {
+    bool is_unknown = reply && resp_is_error(buf_slice(reply), "ERR unknown");
+    if (!is_unknown && !(reply && resp_is_error(buf_slice(reply), "NOPERM"))) return false;
+    if (is_unknown)
+        snprintf(link->why, sizeof(link->why), "%s", if_unknown);
+    else
+        snprintf(link->why, sizeof(link->why), "the user may not run %s", command);
+    return true;
+}
+
 bool settings_fetch_users(struct shards *s, struct buf *out) {
     struct ctl_link *link = &s->all->link;
     struct texts lines = {0};
-    if (!ctl_is_ok(link, ctl_command(link, "ACL", "LIST", NULL))) return shard_error(s, s->all);
-    ctl_read_strings(&link->reply, &lines);
+    const struct buf *reply = ctl_command(link, "ACL", "LIST", NULL);
+    if (is_refused(link, reply, "ACL LIST", "ACL is disabled or renamed on the server")) return true;
+    if (!ctl_is_ok(link, reply)) return shard_error(s, s->all);
+    ctl_read_strings(reply, &lines);
     for (size_t i = 0; i < lines.count; i++)
         buf_printf(out, "%s\n", lines.items[i].bytes);
     texts_clear(&lines);
@@ -32,16 +46,19 @@ bool settings_fetch_users(struct shards *s, struct buf *out) {
 bool settings_fetch_options(struct shards *s, struct buf *out) {
     struct ctl_link *link = &s->all->link;
     struct texts pairs = {0}, words = {0}, shared = {0};
-    if (!ctl_is_ok(link, ctl_command(link, "CONFIG", "GET", "*", NULL))) return shard_error(s, s->all);
-    ctl_read_strings(&link->reply, &pairs);
+    const struct buf *reply = ctl_command(link, "CONFIG", "GET", "*", NULL);
+    if (is_refused(link, reply, "CONFIG GET", "CONFIG is disabled or renamed on the server")) return true;
+    if (!ctl_is_ok(link, reply)) return shard_error(s, s->all);
+    ctl_read_strings(reply, &pairs);
     texts_add(&words, SLICE("TRANSFER"), 0);
     texts_add(&words, SLICE("OPTIONS"), 0);
     for (size_t i = 0; i < pairs.count; i += 2)
         texts_add(&words, text_slice(&pairs.items[i]), 0);
-    const struct buf *reply = ctl_command_texts(link, &words, 0);
-    bool is_unknown = reply && resp_is_error(buf_slice(reply), "ERR unknown");
-    bool ok = is_unknown || ctl_is_ok(link, reply) || shard_error(s, s->all);
-    if (ok) ctl_read_strings(reply, &shared);
+    reply = ctl_command_texts(link, &words, 0);
+    bool is_missing =
+        is_refused(link, reply, "TRANSFER OPTIONS", "the server runs Redis or an older release");
+    bool ok = is_missing || ctl_is_ok(link, reply) || shard_error(s, s->all);
+    if (ok && !is_missing) ctl_read_strings(reply, &shared);
     for (size_t i = 0; i + 1 < pairs.count; i += 2) {
         if (texts_find(&shared, text_slice(&pairs.items[i])) == NULL) continue;
         buf_printf(out, "%s ", pairs.items[i].bytes);

@@ -5,8 +5,8 @@
 
 #include "ctl/transfer/shards.h"
 
-/* Append the lines of the first shard. On failure they call ctl_error. Redis and older releases have no lines
- * of options. */
+/* Append the lines of the first shard. On failure they call ctl_error. It is no failure if the server has
+ * disabled or forbidden the command, or lacks it: they append nothing, and s->all->link.why says why. */
 bool settings_fetch_users(struct shards *s, struct buf *out);
 bool settings_fetch_options(struct shards *s, struct buf *out);
 
