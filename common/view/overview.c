@@ -2,6 +2,7 @@
  * replies. A server without sentinels is shown as one shard, with the replicas and problems that its INFO
  * names. */
 #include "common/view/overview.h"
+#include "common/backup/report.h"
 #include "common/base/mem.h"
 #include "common/metrics/info_text.h"
 #include "common/view/printable.h"
@@ -234,6 +235,15 @@ static void add_failovers(struct overview *o, const struct poller *p) {
             text_of(o, resp_field(row, "to").text)};
 }
 
+static void add_printable(struct overview *o, const struct findings *found) {
+    for (unsigned i = 0; i < found->count; i++) {
+        const struct finding *f = &found->all[i];
+        findings_add(&o->findings, f->kind, text_of(o, slice_of(f->group)), "%s",
+                     text_of(o, slice_of(f->text)));
+        findings_fix(&o->findings, "%s", text_of(o, slice_of(f->fix)));
+    }
+}
+
 static void add_findings(struct overview *o, const struct poller *p) {
     struct findings found = {0};
     if (p->state == POLLER_DOWN) {
@@ -242,11 +252,7 @@ static void add_findings(struct overview *o, const struct poller *p) {
                      text_of(o, slice_of(p->why)));
         findings_fix(&o->findings, "Start it, or ask another sentinel.");
     } else if (poller_reply(p, QUERY_HEALTH).len && findings_read(&found, poller_reply(p, QUERY_HEALTH))) {
-        for (const struct finding *f = found.all; f < found.all + found.count; f++) {
-            findings_add(&o->findings, f->kind, text_of(o, slice_of(f->group)), "%s",
-                         text_of(o, slice_of(f->text)));
-            findings_fix(&o->findings, "%s", text_of(o, slice_of(f->fix)));
-        }
+        add_printable(o, &found);
     } else {
         o->unchecked = refusal_of(o, p, QUERY_HEALTH);
         if (o->unchecked[0] == '\0') o->unchecked = "The sentinel has not answered yet.";
@@ -319,6 +325,15 @@ static void check_server(struct overview *o, const struct overview_server *s, st
                      "Sentinels manage this server. Their view shows the whole deployment.");
 }
 
+static void check_backups(struct overview *o, struct slice info) {
+    struct backup_report report;
+    struct findings found = {0};
+    backup_report_parse(&report, info, 0);
+    backup_report_findings(&report, 0, "this server", NULL, &found);
+    add_printable(o, &found);
+    findings_deinit(&found);
+}
+
 static void describe_single(struct overview *o, const struct collected_server *s) {
     struct slice info = collected_info(s), value;
     struct overview_shard *shard = &o->shards[o->shard_count++];
@@ -344,6 +359,7 @@ static void describe_single(struct overview *o, const struct collected_server *s
     }
     add_lists(o, s, shard->name, true);
     check_server(o, &shard->servers[0], info);
+    check_backups(o, info);
 }
 
 void overview_init(struct overview *o, const struct collector *c) {

@@ -56,6 +56,10 @@ void check_unrecorded(const struct health *h, const struct group_settings *g, st
 health_deployment_check check_sentinel_logins;
 health_group_check check_member_logins;
 
+/* --- backups.c --- */
+health_deployment_check check_shard_backups;
+health_group_check check_group_backups;
+
 /* copies.c */
 health_group_check check_copies;
 

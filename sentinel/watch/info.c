@@ -73,6 +73,7 @@ void server_info_parse(struct server_info *s, struct slice text, int64_t now_us)
     for (struct slice rest = text, name, value; info_text_next(&rest, &name, &value);)
         take_field(s, name, value, now_us);
     if (s->role == ROLE_PRIMARY) s->primary = (struct host_port){0};
+    s->parsed_us = now_us;
     buf_clear(&s->text);
     buf_append_slice(&s->text, text);
 }

@@ -15,7 +15,8 @@ struct host_port {
 };
 
 struct server_info {
-    struct buf text; /* the whole reply, for SENTINEL INFO-CACHE */
+    struct buf text;   /* the whole reply, for SENTINEL INFO-CACHE */
+    int64_t parsed_us; /* when it arrived */
     enum server_role role;
     int64_t role_us; /* when this role was first reported */
     char run_id[41];

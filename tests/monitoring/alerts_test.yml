@@ -280,3 +280,47 @@ tests:
     input_series:
       - {series: 'torc_tls_server_cert_expires_in_seconds{job="torc-server",instance="a"}', values: 2592000x30}
     alert_rule_test: [{eval_time: 30m, alertname: TorcCertificateExpires, exp_alerts: []}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'torc_backup_age_seconds{job="torc-server",instance="a"}', values: 5400+60x30}
+      - {series: 'torc_backup_max_age_seconds{job="torc-server",instance="a"}', values: 5400x30}
+      - {series: 'redis_instance_info{job="torc-server",instance="a",role="master"}', values: 1x30}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: TorcBackupOverdue
+        exp_alerts:
+          - exp_labels: {job: torc-server, instance: a, severity: critical}
+            exp_annotations:
+              summary: a has had no good backup for 2h 0m 0s.
+              runbook: docs/operations/alerts.md#torcbackupoverdue
+  - interval: 1m
+    input_series:
+      - {series: 'torc_backup_age_seconds{job="torc-server",instance="a"}', values: 3000+60x30}
+      - {series: 'torc_backup_max_age_seconds{job="torc-server",instance="a"}', values: 5400x30}
+      - {series: 'redis_instance_info{job="torc-server",instance="a",role="master"}', values: 1x30}
+    alert_rule_test: [{eval_time: 30m, alertname: TorcBackupOverdue, exp_alerts: []}]
+  - interval: 1m
+    input_series:
+      - {series: 'torc_backup_age_seconds{job="torc-server",instance="a"}', values: 5400+60x30}
+      - {series: 'torc_backup_max_age_seconds{job="torc-server",instance="a"}', values: 5400x30}
+      - {series: 'redis_instance_info{job="torc-server",instance="a",role="slave"}', values: 1x30}
+    alert_rule_test: [{eval_time: 30m, alertname: TorcBackupOverdue, exp_alerts: []}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'torc_backup_status{job="torc-server",instance="a"}', values: 0x30}
+      - {series: 'redis_instance_info{job="torc-server",instance="a",role="master"}', values: 1x30}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: TorcBackupFails
+        exp_alerts:
+          - exp_labels: {job: torc-server, instance: a, severity: warning}
+            exp_annotations:
+              summary: The scheduled backups of a fail.
+              runbook: docs/operations/alerts.md#torcbackupfails
+  - interval: 1m
+    input_series:
+      - {series: 'torc_backup_status{job="torc-server",instance="a"}', values: 1x24 0x5}
+      - {series: 'redis_instance_info{job="torc-server",instance="a",role="master"}', values: 1x30}
+    alert_rule_test: [{eval_time: 30m, alertname: TorcBackupFails, exp_alerts: []}]

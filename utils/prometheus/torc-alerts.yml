@@ -96,6 +96,24 @@ groups:
           summary: '{{ $labels.instance }} cannot write its data to disk.'
           runbook: docs/operations/alerts.md#torcpersistencefails
 
+      - alert: TorcBackupOverdue
+        expr: >-
+          torc_backup_age_seconds > torc_backup_max_age_seconds
+          and on (job, instance) redis_instance_info{role="master"}
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} has had no good backup for {{ $value | humanizeDuration }}.'
+          runbook: docs/operations/alerts.md#torcbackupoverdue
+
+      - alert: TorcBackupFails
+        expr: torc_backup_status == 0 and on (job, instance) redis_instance_info{role="master"}
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The scheduled backups of {{ $labels.instance }} fail.'
+          runbook: docs/operations/alerts.md#torcbackupfails
+
       - alert: TorcClientsNearLimit
         expr: redis_connected_clients / redis_config_maxclients > 0.9
         for: 5m
