@@ -9,6 +9,7 @@ from lib.debian_tree import output
 from lib.releases import FIRST_RELEASE
 
 UNITS = ["torc-%s%s.service" % (kind, instance) for kind in ("server", "sentinel", "proxy") for instance in ("", "@one")]
+UNITS.append("torc-backup.service")
 PROGRAMS = ["torc-server", "torc-sentinel", "torc-proxy", "torc-ctl", "torc-check"]
 TLS = "--tls --cacert /etc/torc/ca.crt --cert /etc/torc/node.crt --key /etc/torc/node.key"
 TLS_OPTIONS = "'tls-cert-file /etc/torc/node.crt' 'tls-key-file /etc/torc/node.key' 'tls-ca-cert-file /etc/torc/ca.crt'"
@@ -156,6 +157,20 @@ def test_errors_in_the_configuration_are_shown(machine):
     proxy = unit_property(machine, "torc-proxy", "MainPID")
     assert machine.run("echo 'requirepas x' >> /etc/torc/proxy.conf; systemctl reload torc-proxy || echo refused").endswith("refused")
     assert unit_property(machine, "torc-proxy", "MainPID") == proxy
+
+
+def test_scheduled_backups_under_their_unit(machine):
+    install(machine)
+    machine.run("""
+        echo 'requirepass secret' >> /etc/torc/redis.conf
+        printf '%s\\n' '#!/bin/sh' 'torc-check "$TORC_BACKUP"' > /usr/local/bin/copy-backup
+        chmod 755 /usr/local/bin/copy-backup
+        printf '%s\\n' 'OPTIONS=--server 127.0.0.1:6379 --every 1d --command /usr/local/bin/copy-backup' REDISCLI_AUTH=secret \\
+            > /etc/default/torc-backup
+        chmod 600 /etc/default/torc-backup
+        systemctl enable --now torc-server torc-backup""")
+    machine.wait_for("REDISCLI_AUTH=secret redis-cli INFO persistence | grep 'backup_last_good:.*:/var/lib/torc/backups/server-'")
+    assert_confined(machine, "torc-backup")
 
 
 def test_upgrades_keep_the_data(machine):
