@@ -148,6 +148,29 @@ def test_a_scheduler_that_cannot_write_leaves_the_work_to_another(sandbox, rng):
     assert not backups(sandbox, folder="small")
 
 
+def test_a_full_disk(sandbox, network, rng):
+    """The last good backup stays, also with --keep 1."""
+    server, disk = sandbox.server(), sandbox.server(start=False)
+    network.mount_small_disk(disk)
+    folder = disk.folder.relative_to(sandbox.folder)
+    schedule(sandbox, server, "--every", 1, "--keep", 1, folder=folder)
+    wait_for_report(server, "last_good")
+    server.client().set("large", rng.randbytes(2_000_000))
+    wait_for_report(server, "failure", "shard-1.rdb: No space left on device")
+    (backup,) = backups(sandbox, folder=folder)
+    assert run_tool(sandbox, "torc-check", backup).status == 0
+
+
+def test_an_unfinished_restore_is_not_saved(sandbox):
+    server = sandbox.server()
+    server.run("TRANSFER", "MARK", "restore", "torc-ctl restore folder")
+    schedule(sandbox, server, "--every", 1)
+    wait_for_report(server, "failure", "incomplete")
+    assert not backups(sandbox)
+    server.run("TRANSFER", "UNMARK")
+    wait_for_report(server, "last_good")
+
+
 def test_a_file_that_was_damaged_on_the_disk_is_not_good(sandbox):
     server = sandbox.server("--rdb-key-save-delay", 100000)
     server.client().mset({i: os.urandom(1000) for i in range(1000)})
@@ -201,8 +224,8 @@ def test_two_schedulers_of_a_deployment(sandbox):
     deployment.order("create", "jo/bs=" + jobs.address)
     wait_until(lambda: jobs.client().set("job", 1), "the group serves")
     command = 'cd %s; set=${TORC_BACKUP_NAME%%%%-2*}; mkdir $set || touch clash; sleep 0.3; rmdir $set' % sandbox.folder
-    first, second = (schedule(sandbox, deployment, "--every", "3s", "--keep", 100, "--command", command, folder=name)
-                     for name in ("first", "second"))
+    schedulers = [schedule(sandbox, deployment, "--every", "3s", "--keep", 100, "--command", command, folder=name)
+                  for name in ("first", "second")]
 
     def planned_times(pattern):
         names = [backup.name for folder in ("first", "second") for backup in backups(sandbox, pattern, folder)]
@@ -216,7 +239,7 @@ def test_two_schedulers_of_a_deployment(sandbox):
 
     old = deployment.primary("one")
     deployment.hand_over("one")
-    for process in (first, deployment.sentinels[0], old):
+    for process in (schedulers[0], deployment.sentinels[0], old):
         process.kill()
     enough = len(backups(sandbox, "shards-*", "second")) + 2
     wait_until(lambda: len(backups(sandbox, "shards-*", "second")) >= enough, "the other scheduler carries on")
