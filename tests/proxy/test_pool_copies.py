@@ -255,7 +255,8 @@ def test_a_script_reaches_subscribers_while_the_first_server_is_rebuilt(sandbox)
         pool.c.run("PUBLISH", "{k}news", "direct")
         assert c.read()[2] == b"direct"
 
-    first.run("ACL", "SETUSER", "default", "-scan")  # the rebuild cannot end
+    pool.c.run("SET", "{k}", 1)
+    first.run("ACL", "SETUSER", "default", "-scan")  # the rebuild cannot end, because the server has a key
     pool.c.run("DEBUG", "POOL-REBUILD", next(name for name, server in pool.servers.items() if server is first))
     wait_until(lambda: second.run("PUBSUB", "CHANNELS"), "the proxy has subscribed at the second copy")
     assert_each_comes_once()
