@@ -539,7 +539,10 @@ struct controller_answer controller_member_observed(struct controller *c, const 
 
 void controller_set_priority(struct controller *c, const char *member_id, unsigned priority) {
     struct watched_member *m = map_get(&c->members, slice_of(member_id));
-    if (m) m->observed.priority = priority;
+    if (m == NULL) return;
+    m->observed.priority = priority;
+    if (c->groups[m->group].failover)
+        failover_member_priority(c->groups[m->group].failover, member_id, priority);
 }
 
 void controller_member_lost(struct controller *c, const char *member_id, int64_t now_us) {

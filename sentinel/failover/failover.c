@@ -327,6 +327,7 @@ static int64_t step_catch_up(struct failover *f, int64_t now_us) {
         if (m == p || !m->reported || m->data.completeness != DATA_COMPLETE ||
             rule_compare(&m->data, &p->data) < 0)
             continue;
+        if (m->priority == 0 && f->target[0] == '\0') continue;
         if (chosen == NULL || is_better(f, m, &m->data, chosen, &chosen->data)) chosen = m;
     }
     f->any_priority = now_us >= f->phase_us + HANDOVER_TIMEOUT_US / 2;
@@ -525,6 +526,11 @@ void failover_member_observed(struct failover *f, const char *id, const struct o
     observe(m, observed);
     if (is_awaited(f, m) && !awaited) m->request_due = true;
     advance(f, now_us);
+}
+
+void failover_member_priority(struct failover *f, const char *id, unsigned priority) {
+    struct failover_member *m = member_of(f, id);
+    if (m) m->priority = priority;
 }
 
 void failover_record(struct failover *f, const struct record *r, int64_t now_us) {

@@ -67,6 +67,8 @@ void failover_member_detached(struct failover *f, const char *id, const struct m
 /* Call whenever a member's state is observed. */
 void failover_member_observed(struct failover *f, const char *id, const struct observed_state *observed,
                               int64_t now_us);
+/* Call with the replica-priority of each INFO, which is newer than what the last heartbeat came with. */
+void failover_member_priority(struct failover *f, const char *id, unsigned priority);
 /* Call with each new record. The record, not the result of the proposal, decides whether the failover has
  * ended. */
 void failover_record(struct failover *f, const struct record *r, int64_t now_us);

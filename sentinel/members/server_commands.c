@@ -119,6 +119,10 @@ static void send_guard_command(struct monitored *mon, const char *word, const st
 
 void monitored_send_fence(struct monitored *mon, const struct record_group *g, const struct record_member *m,
                           uint64_t epoch) {
+    /* The last INFO may be ten seconds old. This one arrives before the fence is confirmed, so the choice of
+     * the new primary sees the current replica-priority. */
+    struct server *s = reachable_member(mon, m);
+    if (s && m != record_primary(g)) server_refresh_info(s);
     send_guard_command(mon, "REFUSE", g, m, epoch, on_fenced);
 }
 

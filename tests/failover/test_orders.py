@@ -81,6 +81,18 @@ def test_handover_respects_replica_priority(deployment):
         assert replicas[winner].address + " is the primary now" in deployment.order("failover", GROUP)
 
 
+def test_handover_sees_a_replica_priority_that_was_just_set(sandbox):
+    """The sentinel's last INFO names the other replica as the best."""
+    deployment = Deployment(sandbox, sentinels=1, tolerant=True).start(info_period_ms=100)
+    excluded, other = deployment.replicas()
+    excluded.run("CONFIG", "SET", "replica-priority", 1)
+    wait_until(lambda: 1 in [r["slave-priority"] for r in deployment.sentinel().sentinel_slaves(GROUP)], "the sentinel knows it")
+    settle(deployment)
+    deployment.sentinels[0].run("SENTINEL", "DEBUG", "INFO-PERIOD", 60000)
+    excluded.run("CONFIG", "SET", "replica-priority", 0)
+    assert deployment.hand_over() is other
+
+
 def test_handover_to_a_lagging_replica_can_be_aborted(deployment):
     """torc-ctl shows the lag of a paused replica, and FAILOVER ABORT leaves the primary in place."""
     old, epoch, candidate = deployment.primary(), deployment.epoch(), deployment.replicas()[0]
