@@ -115,6 +115,9 @@ static void on_info(void *owner, struct slice reply) {
     if (text.type != '$' && text.type != '=') return;
     s->info_us = now_of(s);
     server_info_parse(&s->info, text.text, s->info_us);
+    /* A clone changes its deployment while the connection stays open. */
+    struct slice deployment = server_info_field(&s->info, "guard_deployment");
+    if (deployment.len) s->reported_deployment = record_parse_deployment(deployment);
     if (!s->leaving) s->watch->ops->on_info_parsed(s);
 }
 

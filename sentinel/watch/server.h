@@ -87,7 +87,7 @@ struct server {
     enum server_kind kind;
     char id[SENTINEL_ID_LEN + 1];              /* member id in the record; "": not a member */
     char reported_id[SENTINEL_ID_LEN + 1];     /* member id that a Torc server reports; "": none */
-    uint64_t reported_deployment;              /* from GUARD STATUS; 0: it belongs to none, or does not say */
+    uint64_t reported_deployment;              /* from GUARD STATUS or INFO; 0: none, or it does not say */
     char reported_run_id[SENTINEL_ID_LEN + 1]; /* run id of the process that reported it */
     bool dropped;                              /* it reports that it was removed from its group */
     /* GUARD STATUS was answered on the current connection. An address can pass to another server, so the

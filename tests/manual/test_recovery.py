@@ -72,6 +72,7 @@ def test_a_clone_gets_a_new_id(sandbox):
         node.start()
     follow(sandbox, "Clone a deployment", clone.sentinels, CLONES=" ".join(server.address for server in clone.servers))
     clone.wait_until_healthy()
+    clone.wait_until_check_passes()
     assert clone.primary().retrying_client().get("key") == b"value"
     wait_until(lambda: clone.ctl("config", "set", "lfu-log-factor", 9).status == 0, "the clone shares options")
     server = clone.replicas()[0]
