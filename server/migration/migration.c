@@ -247,6 +247,8 @@ static void begin_import(struct migration *m) {
     mark.copy_id = move->id;
     mark.complete = false;
     mark.slots = move->slots;
+    /* A group without slots has missed the changes of the functions. The source sends the current ones. */
+    if (m->parts.guard->group->slots == 0) state_leave_deployment(m->parts.keyspace);
     write_mark(m, &mark);
     import_begin(&m->import);
     log_notice(m->parts.log, "Slot move %" PRIu64 ": fetching %u slots from '%s'", move->id,

@@ -54,7 +54,7 @@ struct state_kind {
     /* Whether the target takes an item; NULL: always. A new shard has had no slots, and so has missed the
      * changes that the others got. */
     bool (*accepts)(void *owner, struct slice text, bool is_new_shard);
-    /* The command that removes all items, from a shard that has given away its last slot. None: they stay. */
+    /* The command that removes all items, from a shard that has no slots. None: they stay. */
     const char *removal[STATE_WORDS_MAX];
 };
 
