@@ -66,6 +66,10 @@ health_group_check check_copies;
 /* --- operations.c --- */
 health_deployment_check check_operations;
 
+/* --- safeguards.c --- */
+health_deployment_check check_shard_safeguards;
+health_group_check check_member_safeguards;
+
 /* --- shared.c --- */
 health_group_check check_shared;
 

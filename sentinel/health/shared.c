@@ -24,8 +24,10 @@ static void check_can_share(const struct health *h, const char *group, const str
                             struct findings *out) {
     bool in_use = h->monitored->relay.value.count > 0;
     if (s->shared.state == SHARED_COPY_DENIED) {
-        findings_add(out, in_use ? FINDING_PROBLEM : FINDING_NOTICE, group,
-                     "%s:%u does not let the sentinels share users and options.", s->host, s->port);
+        findings_add(
+            out, in_use ? FINDING_PROBLEM : FINDING_NOTICE, group,
+            "%s:%u does not let the sentinels share users and options, so its users are not compared either.",
+            s->host, s->port);
         findings_fix(
             out,
             "There, run 'ACL SETUSER %s +guard +acl|setuser +acl|deluser +acl|list +config|set', and do "

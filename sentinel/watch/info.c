@@ -74,6 +74,7 @@ void server_info_parse(struct server_info *s, struct slice text, int64_t now_us)
         take_field(s, name, value, now_us);
     if (s->role == ROLE_PRIMARY) s->primary = (struct host_port){0};
     s->parsed_us = now_us;
+    safeguards_read(&s->safeguards, text);
     buf_clear(&s->text);
     buf_append_slice(&s->text, text);
 }

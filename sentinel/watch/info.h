@@ -4,6 +4,7 @@
 
 #include "common/base/buf.h"
 #include "common/net/lookup.h"
+#include "common/record/safeguards.h"
 
 enum server_role { ROLE_UNKNOWN, ROLE_PRIMARY, ROLE_REPLICA };
 const char *server_role_name(enum server_role role); /* Redis's words: "master", "slave" */
@@ -27,6 +28,7 @@ struct server_info {
     uint64_t offset;
     struct host_port *replicas; /* owned */
     unsigned replica_count;
+    struct safeguards safeguards;
 };
 
 void server_info_init(struct server_info *s);

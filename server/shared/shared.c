@@ -1,4 +1,5 @@
 /* Applies the shared value to the server's users and options, and keeps it on the disk (see shared.h). */
+#include "common/metrics/info.h"
 #include "server/acl/shared_users.h"
 #include "server/shared/options.h"
 #include "server/shared/shared_int.h"
@@ -158,8 +159,24 @@ static void bind_commands(void *self, struct exec *exec) {
     exec_bind(exec, shared_bindings, self);
 }
 
+static void write_info(struct buf *out, void *module) {
+    const struct shared *sh = module;
+    if (sh->value.count == 0) return;
+    buf_printf(out, "shared_file_status:%s\r\n",
+               sh->store.busy || sh->unwritten ? "writing"
+               : sh->store.error               ? "err"
+                                               : "ok");
+}
+
+static void register_info(void *self, struct info_registry *registry) {
+    static const struct info_section section = {"persistence", "Persistence", INFO_DEFAULT,
+                                                INFO_RANK_PERSISTENCE + 71, write_info};
+    info_register(registry, &section, self);
+}
+
 const struct module shared_module = {
     .bind = bind_commands,
+    .info = register_info,
     .session_gone = shared_waiters_session_gone,
     .stop = shared_stop,
     .stop_phase = STOP_WRITERS,

@@ -2,8 +2,10 @@
  * forks, modules, I/O threads, resized reply buffers. */
 #include "server/observe/info/info_sections.h"
 #include "common/base/clock.h"
+#include "common/base/crc.h"
 #include "common/base/num.h"
 #include "common/net/tls.h"
+#include "common/record/safeguards.h"
 #include "common/service/process.h"
 #include "server/cluster/cluster.h"
 #include "server/keyspace/background/compactor.h"
@@ -162,6 +164,24 @@ static void write_memory(struct buf *out, void *module) {
     put_u64(out, "lazyfreed_objects", reaper_freed(ks->reaper) - sys->freed_at_reset);
 }
 
+/* --- what sentinels and torc-ctl compare between servers --- */
+
+static void write_safeguards(struct buf *out, void *module) {
+    struct system *sys = module;
+    struct buf value = {0};
+    put_u64(out, safeguard_specs[SAFEGUARD_LIBRARIES].field, sys->persist->functions.digest);
+    for (enum safeguard i = SAFEGUARD_FIRST_OPTION; i < SAFEGUARD_COUNT; i++) {
+        const struct safeguard_spec *spec = &safeguard_specs[i];
+        buf_clear(&value);
+        conf_print(sys->conf, spec->name, &value);
+        if (spec->is_digest)
+            put_u64(out, spec->field, value.len ? (uint32_t)crc64(0, value.ptr, value.len) : 0);
+        else
+            LINE(out, "%s:%s\r\n", spec->field, buf_cstr(&value));
+    }
+    buf_deinit(&value);
+}
+
 /* --- modules: there are none --- */
 
 static void write_modules_forks(struct buf *out, void *module) {
@@ -267,6 +287,7 @@ void info_sections_register(void *sys, struct info_registry *registry) {
         {"clients", "Clients", INFO_DEFAULT, INFO_RANK_CLIENTS + 10, write_clients},
         {"memory", "Memory", INFO_DEFAULT, INFO_RANK_MEMORY, write_memory},
         {"persistence", "Persistence", INFO_DEFAULT, INFO_RANK_PERSISTENCE + 1, write_modules_forks},
+        {"persistence", "Persistence", INFO_DEFAULT, INFO_RANK_PERSISTENCE + 70, write_safeguards},
         {"stats", "Stats", INFO_DEFAULT, INFO_RANK_STATS + 10, write_stats},
         {"stats", "Stats", INFO_DEFAULT, INFO_RANK_STATS + 40, write_stats_data},
         {"stats", "Stats", INFO_DEFAULT, INFO_RANK_STATS + 60, write_chain},

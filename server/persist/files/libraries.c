@@ -22,6 +22,10 @@ static struct slice name_of(struct slice text) {
     return (struct slice){from, (size_t)(at - from)};
 }
 
+static uint32_t digest_of(struct slice text) {
+    return (uint32_t)crc64(0, text.ptr, text.len);
+}
+
 static void set_position(struct libraries *l, size_t i) {
     map_put(&l->positions, name_of(l->list[i]), (void *)(uintptr_t)(i + 1));
 }
@@ -35,6 +39,7 @@ bool libraries_remove(struct libraries *l, struct slice text) {
     size_t position = (uintptr_t)map_remove(&l->positions, name_of(text));
     if (position == 0) return false;
     size_t i = position - 1;
+    l->digest -= digest_of(l->list[i]);
     mem_free((char *)l->list[i].ptr);
     l->list[i] = l->list[--l->count];
     if (i < l->count) set_position(l, i);
@@ -47,6 +52,7 @@ bool libraries_add(struct libraries *l, struct slice text) {
     l->list = mem_realloc(l->list, (l->count + 1) * sizeof(*l->list));
     l->list[l->count++] = (struct slice){mem_strndup(text.ptr, text.len), text.len};
     set_position(l, l->count - 1);
+    l->digest += digest_of(text);
     l->generation++;
     return replaced;
 }
@@ -63,6 +69,7 @@ void libraries_take(struct libraries *l, struct libraries *from) {
     libraries_clear(l);
     l->list = from->list;
     l->count = from->count;
+    l->digest = from->digest;
     l->positions = from->positions;
     *from = (struct libraries){0};
 }

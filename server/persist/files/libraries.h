@@ -10,6 +10,7 @@ struct libraries {
     struct slice *list; /* owned, and so are the texts */
     size_t count;
     struct map positions; /* by name: the index in `list`, plus one */
+    uint32_t digest;      /* of all texts, in any order */
     uint64_t generation;  /* incremented by every change */
 };
 
