@@ -6,6 +6,8 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #define SYNTAX_COLUMNS 36
 
@@ -51,10 +53,11 @@ static const struct ctl_command *find_command(const char *name) {
 struct command_line {
     const struct ctl_command *command; /* NULL: none was given */
     int count;                         /* of the command's own words, which are moved to the front of argv */
-    bool help, version;
+    const char *unknown;               /* a word before the command that is neither an option nor a command */
+    bool help, short_help, version;
 };
 
-static bool read_command_line(struct ctl *c, struct command_line *line, int argc, char **argv) {
+static void read_command_line(struct ctl *c, struct command_line *line, int argc, char **argv) {
     struct tls_conf *tls = &c->link.tls.conf;
     const struct ctl_option options[] = {
         {"-s", .value = &c->sentinels},
@@ -72,7 +75,7 @@ static bool read_command_line(struct ctl *c, struct command_line *line, int argc
         {"--yes", .flag = &c->yes},
         {"--dry-run", .flag = &c->dry_run},
         {"--help", .flag = &line->help},
-        {"-h", .flag = &line->help},
+        {"-h", .flag = &line->short_help},
         {"--version", .flag = &line->version},
         {"-v", .flag = &line->version},
         {0},
@@ -86,10 +89,28 @@ static bool read_command_line(struct ctl *c, struct command_line *line, int argc
             argv[line->count++] = argv[at];
         else
             line->command = find_command(argv[at]);
-        if (line->command == NULL) return false;
+        if (line->command == NULL) {
+            line->unknown = argv[at];
+            return;
+        }
         at++;
     }
-    return true;
+}
+
+/* Returns why these options cannot all be obeyed, or NULL. In redis-cli, -h names the host, and in many tools
+ * -v asks for details: a script that uses them so must not succeed by printing a text. */
+static const char *why_not_obeyed(const struct ctl *c, const struct command_line *line) {
+    const struct tls_conf *tls = &c->link.tls.conf;
+    if (line->short_help && (line->unknown || line->count))
+        return "-h prints the help; name the sentinels with -s host:port, or a server with --server "
+               "host:port";
+    if (line->version && (line->unknown || line->command)) return "-v and --version take no command";
+    if (!c->link.use_tls && (tls->ca_file || tls->client_cert_file || tls->client_key_file))
+        return "--cacert, --cert and --key need --tls";
+    if (c->link.login.user && c->link.login.password == NULL) return "--user needs -a";
+    if (c->server_login.user && c->server_login.password == NULL)
+        return "--server-user needs --server-password";
+    return ctl_is_list(c->sentinels) ? NULL : "-s takes host:port,host:port, without an empty item";
 }
 
 static int run(struct ctl *c, const struct ctl_command *command, int count, char **words) {
@@ -100,24 +121,28 @@ static int run(struct ctl *c, const struct ctl_command *command, int count, char
     return code == CTL_USAGE ? print_usage(command, code) : code;
 }
 
-int main(int argc, char **argv) {
+static int run_command_line(int argc, char **argv) {
     struct ctl c = {.sentinels = "127.0.0.1:26379",
                     .link.login.password = getenv("REDISCLI_AUTH"),
                     .server_login.password = getenv("TORC_SERVER_PASSWORD")};
     struct command_line line = {0};
-    bool understood = read_command_line(&c, &line, argc, argv);
+    read_command_line(&c, &line, argc, argv);
     const struct ctl_command *command = line.command;
-    const struct tls_conf *tls = &c.link.tls.conf;
+    const char *objection = why_not_obeyed(&c, &line);
+    if (objection) {
+        fprintf(stderr, "torc-ctl: %s\n", objection);
+        return CTL_USAGE;
+    }
+    if (line.unknown) {
+        ctl_fail(line.unknown, "this is neither a command nor an option with its value");
+        return print_usage(NULL, CTL_USAGE);
+    }
     if (line.version) {
         printf("torc-ctl %s sha=%s:%d\n", TORC_VERSION, version_commit(), version_is_dirty());
         return 0;
     }
-    if (line.help) return print_usage(command, 0);
-    if (!c.link.use_tls && (tls->ca_file || tls->client_cert_file || tls->client_key_file)) {
-        fputs("torc-ctl: --cacert, --cert and --key need --tls\n", stderr);
-        return CTL_USAGE;
-    }
-    if (!understood || command == NULL || line.count < command->words_min ||
+    if (line.help || line.short_help) return print_usage(command, 0);
+    if (command == NULL || line.count < command->words_min ||
         (command->words_max >= 0 && line.count > command->words_max))
         return print_usage(command, CTL_USAGE);
     if (c.dry_run && !(command->flags & CTL_HAS_DRY_RUN)) {
@@ -132,4 +157,16 @@ int main(int argc, char **argv) {
     setvbuf(stdout, NULL, _IOLBF, 0); /* show each announcement before waiting, even in a pipe */
     setvbuf(stdin, NULL, _IONBF, 0);  /* a question reads no more than its answer */
     return run(&c, command, line.count, argv);
+}
+
+/* The output may be all that a command is run for, as with `export > file`. The reader of a pipe may stop
+ * early on purpose, as `grep -q` does, and has an exit code of its own. */
+int main(int argc, char **argv) {
+    struct stat output;
+    bool is_pipe = fstat(STDOUT_FILENO, &output) == 0 && S_ISFIFO(output.st_mode);
+    int code = run_command_line(argc, argv);
+    bool lost_output = ferror(stdout) != 0;
+    if ((fclose(stdout) == 0 && !lost_output) || is_pipe) return code;
+    ctl_fail("standard output", "it could not be written in full. A change that the command has made stays");
+    return code ? code : 1;
 }

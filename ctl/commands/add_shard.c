@@ -1,14 +1,14 @@
 /* `torc-ctl add-shard`: makes a group of running servers, and moves its share of the slots to it.
  *
- * Before any slot moves, its replicas follow, and it has the `acks` and the failover settings of the other
- * shards. A group that exists already is completed, so the command can be repeated after a failure or a
- * cancel. */
+ * Before any slot moves, its replicas follow, it has the `acks` and the failover settings of the other
+ * shards, and it protects its data as they do (ctl/scaling/newcomers.h). A group that exists already is
+ * completed, so the command can be repeated after a failure or a cancel. */
 #include "common/base/num.h"
 #include "common/metrics/info_text.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/create.h"
 #include "ctl/commands/managed.h"
-#include "ctl/scaling/reshard.h"
+#include "ctl/scaling/newcomers.h"
 #include <stdio.h>
 
 #define SAY_AFTER_TRIES 10
@@ -247,7 +247,7 @@ static bool prepare_group(struct new_shard *s) {
         !wait_until_ready(s, s->acks))
         return ctl_error(c, "%s is not ready, and no slot has moved: %s. The command can be repeated",
                          s->name, c->link.why);
-    ctl_mark_managed(&c->link, &c->server_login, s->members);
+    ctl_mark_managed(c, s->members);
     if (created) ctl_say(c, "Created %s.\n", s->name);
     return true;
 }
@@ -256,8 +256,9 @@ static int confirm_and_run(struct new_shard *s) {
     struct reshard *r = &s->reshard;
     show_group(s);
     reshard_show(r);
+    newcomers_show(r, s->members);
     if (!ctl_confirm(r->ctl)) return ctl_declined(r->ctl);
-    if (!prepare_group(s)) return 1;
+    if (!prepare_group(s) || !newcomers_are_equal(r)) return 1;
     return reshard_slot_count(r) ? reshard_run(r) : 0;
 }
 
@@ -273,7 +274,7 @@ int ctl_add_shard(struct ctl *c, int count, char **words) {
     if (!ctl_take_options(options, &count, words) || count != 1 || !reshard_read_options(&s.reshard, c))
         return CTL_USAGE;
     char *equals = strchr(words[0], '=');
-    if (equals == NULL || equals[1] == '\0' || equals[1] == ',' || strstr(equals, ",,") ||
+    if (equals == NULL || !ctl_is_list(equals + 1) ||
         !record_is_name((struct slice){words[0], (size_t)(equals - words[0])}))
         ctl_error(c, "a shard is name=host:port,host:port, its primary first");
     if (acks && (!num_parse_int64(acks, strlen(acks), &s.acks) || s.acks < 0))

@@ -5,6 +5,7 @@
 #include "ctl/commands/commands.h"
 #include "ctl/commands/create_layout.h"
 #include "ctl/commands/managed.h"
+#include "ctl/core/differences.h"
 #include "ctl/core/view.h"
 #include <stdio.h>
 
@@ -16,20 +17,21 @@ struct plan {
 
 static bool read_plan(struct plan *p, const char *word) {
     const char *equals = strchr(word, '=');
-    if (equals == NULL || equals == word || (size_t)(equals - word) > RECORD_NAME_MAX || equals[1] == '\0')
+    if (equals == NULL || equals == word || (size_t)(equals - word) > RECORD_NAME_MAX ||
+        !ctl_is_list(equals + 1))
         return false;
     snprintf(p->name, sizeof(p->name), "%.*s", (int)(equals - word), word);
     p->members = equals + 1;
     return true;
 }
 
-static void show_plan(struct plan *p) {
+static void show_plan(const struct ctl *c, struct plan *p) {
     const char *rest = p->members;
     char at[SLOT_MAP_HOST_MAX + 16];
-    printf("%s%s%s\n", p->name, p->slots.len ? ": slots " : "", buf_cstr(&p->slots));
+    ctl_say(c, "%s%s%s\n", p->name, p->slots.len ? ": slots " : "", buf_cstr(&p->slots));
     for (bool first = true; ctl_next_item(&rest, at, sizeof(at)); first = false)
-        printf("  %s  %s%s\n", first ? "primary" : "replica", at,
-               first ? "" : "  its current data will be replaced");
+        ctl_say(c, "  %s  %s%s\n", first ? "primary" : "replica", at,
+                first ? "" : "  its current data will be replaced");
 }
 
 static unsigned count_sentinels(const struct ctl *c) {
@@ -154,32 +156,84 @@ static bool assign_slots(struct ctl *c, struct plan *plans, int count) {
     return ok;
 }
 
-int ctl_create(struct ctl *c, int count, char **words) {
-    struct plan *plans = mem_zalloc(((size_t)count + 1) * sizeof(*plans));
-    int code = 1, made = 0;
-    bool adds_to_others = count > 1 && has_other_groups(c, count, words);
-    if (count == 0) ctl_fail("create", "give at least one group, such as one=10.0.0.1:6379,10.0.0.2:6379");
+/* Whether the server is a member of the group, perhaps under another address. */
+static bool is_member(const struct ctl *c, const struct record_group *g, const char *at) {
+    char host[SLOT_MAP_HOST_MAX + 1];
+    uint16_t port;
+    struct ctl_link l;
+    struct buf id = {0};
+    if (slot_map_parse_address(slice_of(at), host, &port) && record_member_at(g, host, port)) return true;
+    ctl_server_link_init(c, &l);
+    const struct buf *reply =
+        ctl_link_reach(&l, at, CTL_GIVE_UP_MS) ? ctl_command(&l, "GUARD", "STATUS", NULL) : NULL;
+    bool member = record_member(g, slice_of(ctl_field(ctl_reply_bytes(reply), "member-id", &id))) != NULL;
+    buf_deinit(&id);
+    ctl_link_deinit(&l);
+    return member;
+}
+
+/* The command may be repeated, but it cannot give an existing group another primary. */
+static bool is_name_free(struct ctl *c, const struct plan *p) {
+    struct view v = {0};
+    const char *rest = p->members;
+    char primary[SLOT_MAP_HOST_MAX + 16];
+    ctl_next_item(&rest, primary, sizeof(primary));
+    const struct record_group *g =
+        view_fetch(&v, &c->link) ? record_group(&v.record, slice_of(p->name)) : NULL;
+    bool is_free = g == NULL || is_member(c, g, primary);
+    view_deinit(&v);
+    return is_free;
+}
+
+static bool read_plans(struct ctl *c, struct plan *plans, int count, char **words) {
+    bool connected = ctl_connect_sentinel(c);
     for (int i = 0; i < count; i++) {
-        if (!read_plan(&plans[i], words[i])) {
-            ctl_fail(words[i], "a group is name=host:port,host:port, its primary first");
-            goto end;
-        }
+        const char *why_not = NULL;
+        if (!read_plan(&plans[i], words[i]))
+            why_not = "a group is name=host:port,host:port, its primary first";
+        else if (connected && !is_name_free(c, &plans[i]))
+            why_not = "a group of this name exists, with other servers; add replicas with 'torc-ctl add'";
+        for (int k = 0; k < i; k++)
+            if (strcmp(plans[k].name, plans[i].name) == 0) why_not = "this group is named twice";
+        if (why_not) return !ctl_fail(words[i], why_not);
     }
-    if (count == 0 || (count > 1 && !adds_to_others && !assign_slots(c, plans, count))) goto end;
+    return true;
+}
+
+static void show_differences(const struct ctl *c, const struct plan *plans, int count) {
+    const struct listed_group first = {.name = plans[0].name, .members = plans[0].members};
+    struct findings found = {0};
     for (int i = 0; i < count; i++)
-        show_plan(&plans[i]);
-    if (!ctl_confirm(c)) {
-        code = ctl_declined(c);
-        goto end;
-    }
-    while (made < count && make_group(c, &plans[made])) {
-        printf("Created %s.\n", plans[made].name);
-        made++;
-    }
-    code = made < count ? ctl_fail(plans[made].name, c->link.why) : 0;
+        differences_find(c, &(struct listed_group){.name = plans[i].name, .members = plans[i].members},
+                         i > 0 && plans[i].slots.len ? &first : NULL, &found);
+    differences_report(c, &found);
+}
+
+static int make_groups(struct ctl *c, struct plan *plans, int count) {
+    int made = 0;
+    while (made < count && make_group(c, &plans[made]))
+        ctl_say(c, "Created %s.\n", plans[made++].name);
+    int code = made < count ? ctl_fail(plans[made].name, c->link.why) : 0;
     for (int i = 0; i < made; i++)
-        ctl_mark_managed(&c->link, &c->server_login, plans[i].members);
-end:
+        ctl_mark_managed(c, plans[i].members);
+    for (int i = 0; made == count && i < count; i++)
+        code |= !ctl_await_members(c, plans[i].name, plans[i].members, false);
+    if (code == 0 && c->json) ctl_print_event("done", NULL);
+    return code;
+}
+
+int ctl_create(struct ctl *c, int count, char **words) {
+    if (count == 0)
+        return ctl_fail("create", "give at least one group, such as one=10.0.0.1:6379,10.0.0.2:6379");
+    struct plan *plans = mem_zalloc((size_t)count * sizeof(*plans));
+    int code = 1;
+    if (read_plans(c, plans, count, words) &&
+        (count == 1 || has_other_groups(c, count, words) || assign_slots(c, plans, count))) {
+        for (int i = 0; i < count; i++)
+            show_plan(c, &plans[i]);
+        show_differences(c, plans, count);
+        code = ctl_confirm(c) ? make_groups(c, plans, count) : ctl_declined(c);
+    }
     for (int i = 0; i < count; i++)
         buf_deinit(&plans[i].slots);
     mem_free(plans);

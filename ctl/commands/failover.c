@@ -31,12 +31,13 @@ int ctl_failover(struct ctl *c, int count, char **words) {
     struct primary_info old, now;
     if (!fetch_primary(c, group, &old)) return ctl_fail(group, c->link.why);
     if (forced)
-        printf("The most up-to-date server of %s will become its primary. Writes that only unreachable "
-               "servers have are "
-               "lost for good, even if they were acknowledged.\n",
-               group);
+        ctl_say(c,
+                "The most up-to-date server of %s will become its primary. Writes that only unreachable "
+                "servers have are "
+                "lost for good, even if they were acknowledged.\n",
+                group);
     else
-        printf("A replica will replace %s, the primary of %s.\n", old.at, group);
+        ctl_say(c, "A replica will replace %s, the primary of %s.\n", old.at, group);
     if (forced && !ctl_confirm(c)) return 1;
     if (!ctl_is_ok(&c->link,
                    ctl_command(&c->link, "SENTINEL", "FAILOVER", group, forced ? "FORCE" : NULL, NULL)))
@@ -50,6 +51,7 @@ int ctl_failover(struct ctl *c, int count, char **words) {
     }
     if (!forced && strcmp(now.at, old.at) == 0)
         return ctl_fail(group, "no replica caught up in time, so the primary stays");
-    printf("%s is the primary now.\n", now.at);
-    return 0;
+    char sentence[sizeof(now.at) + 32];
+    snprintf(sentence, sizeof(sentence), "%s is the primary now.", now.at);
+    return ctl_done(c, sentence);
 }

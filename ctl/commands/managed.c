@@ -2,11 +2,14 @@
 #include "ctl/commands/managed.h"
 #include "common/record/record.h"
 #include "common/slots/slot_map.h"
+#include "ctl/core/view.h"
 #include <stdio.h>
 
-#define POLL_MS   20
-#define TRIES_MAX 150
-#define REACH_MS  1000 /* a server that is down may be added too */
+#define POLL_MS        20
+#define TRIES_MAX      150
+#define REACH_MS       1000 /* a server that is down may be added too */
+#define SYNC_POLL_MS   1000
+#define DOWN_TRIES_MAX 50 /* for a sentinel to connect to a new member */
 
 static bool wait_for_record(struct ctl_link *l) {
     for (int tries = 0; tries < TRIES_MAX; tries++) {
@@ -22,7 +25,7 @@ static bool wait_for_record(struct ctl_link *l) {
     return false;
 }
 
-static void mark(struct ctl_link *l, const char *at) {
+static void mark(const struct ctl *c, struct ctl_link *l, const char *at) {
     if (ctl_link_open(l, at) && wait_for_record(l) &&
         ctl_is_ok(l, ctl_command(l, "CONFIG", "SET", "sentinel-managed", "yes", NULL))) {
         if (ctl_is_ok(l, ctl_command(l, "CONFIG", "REWRITE", NULL))) return;
@@ -34,7 +37,8 @@ static void mark(struct ctl_link *l, const char *at) {
     }
     if (strstr(l->why, "unknown command 'GUARD'") || strstr(l->why, "Unknown option"))
         return; /* Redis, or an older Torc */
-    printf(
+    ctl_say(
+        c,
         "Note: add 'sentinel-managed yes' to the configuration of %s, so that it serves nobody if it loses "
         "its folder (%s).\n",
         at, l->why);
@@ -70,14 +74,57 @@ bool ctl_is_foreign(struct ctl_link *l, const struct resp_credentials *server_lo
     return foreign;
 }
 
-void ctl_mark_managed(struct ctl_link *l, const struct resp_credentials *server_login,
-                      const char *addresses) {
-    struct resp_credentials sentinel_login = l->login;
+void ctl_mark_managed(const struct ctl *c, const char *addresses) {
+    struct ctl_link l;
     char at[SLOT_MAP_HOST_MAX + 16];
-    l->login = *server_login;
-    for (size_t len; (len = strcspn(addresses, ",")) > 0; addresses += len + (addresses[len] == ',')) {
-        snprintf(at, sizeof(at), "%.*s", (int)len, addresses);
-        if (!is_marked(l, at)) mark(l, at);
+    ctl_server_link_init(c, &l);
+    while (ctl_next_item(&addresses, at, sizeof(at)))
+        if (!is_marked(&l, at)) mark(c, &l, at);
+    ctl_link_deinit(&l);
+}
+
+/* Leaves `out` unknown if the record has the member under another address. */
+static bool observe_member(struct ctl_link *l, const char *group, const char *at, bool refresh,
+                           struct member_view *out) {
+    struct view v;
+    char host[SLOT_MAP_HOST_MAX + 1];
+    uint16_t port;
+    bool ok = view_fetch(&v, l) && (refresh ? view_check(&v, l) : view_observe(&v, l));
+    const struct record_group *g = ok ? record_group(&v.record, slice_of(group)) : NULL;
+    const struct record_member *m =
+        g && slot_map_parse_address(slice_of(at), host, &port) ? record_member_at(g, host, port) : NULL;
+    size_t index = m ? (size_t)(m - g->members) : 0;
+    for (const struct record_group *earlier = v.record.groups; m && earlier < g; earlier++)
+        index += earlier->member_count;
+    *out = m ? v.members[index] : (struct member_view){0};
+    view_deinit(&v);
+    return ok;
+}
+
+/* A full sync may take as long as it needs. */
+static bool await_member(struct ctl *c, const char *group, const char *at, bool synced) {
+    struct member_view m;
+    bool announced = false;
+    for (int tries = 0;; tries += !m.syncs) {
+        if (!observe_member(&c->link, group, at, synced, &m)) return !ctl_fail(at, c->link.why);
+        if (!m.down && !(synced && m.condition[0])) return true;
+        if (tries >= (m.down ? DOWN_TRIES_MAX : CTL_TRIES_MAX)) break;
+        if (m.syncs && !announced) ctl_say(c, "Waiting until %s has copied the data.\n", at);
+        announced |= m.syncs;
+        ctl_sleep(&c->link, m.syncs ? SYNC_POLL_MS : CTL_POLL_MS);
     }
-    l->login = sentinel_login;
+    fprintf(
+        stderr,
+        "torc-ctl: %s: it is recorded as a member of %s, but does not work yet (%s). See 'torc-ctl status', "
+        "or undo this with 'torc-ctl remove %s %s'\n",
+        at, group, m.down ? "it does not answer" : m.condition, group, at);
+    return false;
+}
+
+bool ctl_await_members(struct ctl *c, const char *group, const char *addresses, bool synced) {
+    char at[SLOT_MAP_HOST_MAX + 16];
+    bool ok = true;
+    while (ctl_next_item(&addresses, at, sizeof(at)))
+        ok &= await_member(c, group, at, synced);
+    return ok;
 }

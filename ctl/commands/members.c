@@ -3,6 +3,7 @@
 #include "common/metrics/info_text.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/managed.h"
+#include "ctl/core/differences.h"
 #include "ctl/core/view.h"
 #include <stdio.h>
 
@@ -60,10 +61,7 @@ static int make_change(struct ctl *c, const struct group_change *change) {
     for (int tries = 0; tries < CTL_TRIES_MAX; tries++) {
         state = fetch_state(c, change, &epoch);
         if (state == CHANGE_FAILED) return ctl_fail(what, c->link.why);
-        if (state == CHANGE_IN_FORCE) {
-            puts("Done.");
-            return 0;
-        }
+        if (state == CHANGE_IN_FORCE) return ctl_done(c, "Done.");
         if (state == CHANGE_CANCELLED) {
             if (epoch == sent_epoch || epoch == 0)
                 return ctl_fail(what, "another change has replaced this one");
@@ -91,6 +89,24 @@ static bool lacks_pins(struct ctl *c, const char *at) {
     return lacks;
 }
 
+/* The new replica has the shared users and options by now. */
+static void report_differences(struct ctl *c, const char *group, const char *at) {
+    struct view v;
+    struct buf members = {0};
+    struct findings found = {0};
+    const struct record_group *g = view_fetch(&v, &c->link) ? record_group(&v.record, slice_of(group)) : NULL;
+    if (g) {
+        differences_list_members(g, &members);
+        members.len = strcspn(buf_cstr(&members), ","); /* the primary */
+        buf_printf(&members, ",%s", at);
+        differences_find(c, &(struct listed_group){.name = group, .members = buf_cstr(&members)}, NULL,
+                         &found);
+    }
+    differences_report(c, &found);
+    buf_deinit(&members);
+    view_deinit(&v);
+}
+
 int ctl_add(struct ctl *c, int count, char **words) {
     const char *group = words[0], *at = words[1];
     struct view v;
@@ -103,13 +119,14 @@ int ctl_add(struct ctl *c, int count, char **words) {
                         "the deployment has pins, so it needs a release with pins and 'cluster-enabled yes'");
     if (ctl_is_foreign(&c->link, &c->server_login, at, deployment) || !ctl_connect_sentinel(c))
         return ctl_fail(at, c->link.why);
-    printf("%s will become a replica of %s. Its current data will be replaced by the group's data.\n", at,
-           group);
+    ctl_say(c, "%s will become a replica of %s. Its current data will be replaced by the group's data.\n", at,
+            group);
     if (!ctl_confirm(c)) return ctl_declined(c);
     if (!ctl_send_with_address(c, "ADD", group, at, NULL)) return ctl_fail(at, c->link.why);
-    ctl_mark_managed(&c->link, &c->server_login, at);
-    puts("Done.");
-    return 0;
+    ctl_mark_managed(c, at);
+    if (!ctl_await_members(c, group, at, true)) return 1;
+    report_differences(c, group, at);
+    return ctl_done(c, "Done.");
 }
 
 /* REMOVE is for an older sentinel, where it concerns the whole deployment, and for a group that never reached
@@ -123,10 +140,14 @@ static const struct buf *remove_group(struct ctl *c, const char *group) {
 
 int ctl_remove(struct ctl *c, int count, char **words) {
     const char *group = words[0], *at = count == 2 ? words[1] : NULL;
+    uint64_t epoch;
+    /* The sentinels take the removal of a stranger for a repetition, and a mistyped address would succeed. */
+    if (at && fetch_state(c, &(struct group_change){group, .address = at}, &epoch) == CHANGE_IN_FORCE)
+        return ctl_fail(at, "it is no member of that group; 'torc-ctl status' lists the members");
     if (at)
-        printf("%s will be removed from %s; it keeps running.\n", at, group);
+        ctl_say(c, "%s will be removed from %s; it keeps running.\n", at, group);
     else
-        printf("%s will no longer be monitored; its servers keep running.\n", group);
+        ctl_say(c, "%s will no longer be monitored; its servers keep running.\n", group);
     if (!ctl_confirm(c)) return ctl_declined(c);
     if (at == NULL) return ctl_report(c, group, remove_group(c, group));
     return make_change(c, &(struct group_change){group, .address = at});
@@ -134,6 +155,6 @@ int ctl_remove(struct ctl *c, int count, char **words) {
 
 int ctl_acks(struct ctl *c, int count, char **words) {
     const char *group = words[0], *number = words[1];
-    printf("Writes to %s are acknowledged when %s of its replicas have them.\n", group, number);
+    ctl_say(c, "Writes to %s are acknowledged when %s of its replicas have them.\n", group, number);
     return make_change(c, &(struct group_change){group, .acks = number});
 }

@@ -42,7 +42,7 @@ static bool find_sentinels(struct ctl *c, struct sentinels *found) {
         snprintf(at, ADDRESS_MAX, "%.*s", (int)len, rest);
         rest += len + (rest[len] == ',');
         if (!ctl_link_open(&c->link, at) || !fetch_record(&c->link, &r)) {
-            printf("The sentinel at %s is left out: %s\n", at, c->link.why);
+            ctl_say(c, "The sentinel at %s is left out: %s\n", at, c->link.why);
             continue;
         }
         if (record_compare(&r, &newest) > 0) {
@@ -66,7 +66,8 @@ static bool state_is(struct plan *p, const char *state) {
 }
 
 /* Polls until the sentinel is idle or the time is up. */
-static bool await_plan(struct ctl_link *l, struct plan *p) {
+static bool await_plan(struct ctl *c, struct plan *p) {
+    struct ctl_link *l = &c->link;
     bool announced = false;
     for (int64_t until_us = io_now_us(l->io) + TIMEOUT_US; io_now_us(l->io) < until_us;
          ctl_sleep(l, POLL_MS)) {
@@ -77,7 +78,8 @@ static bool await_plan(struct ctl_link *l, struct plan *p) {
         ctl_field(buf_slice(reply), "digest", &p->digest);
         if (!state_is(p, "surveying") && !state_is(p, "waiting") && !state_is(p, "promising")) break;
         if (!announced && state_is(p, "waiting"))
-            puts("Waiting until the servers have heard no majority of their sentinels for ten seconds.");
+            ctl_say(c,
+                    "Waiting until the servers have heard no majority of their sentinels for ten seconds.\n");
         announced |= state_is(p, "waiting");
     }
     return true;
@@ -95,8 +97,8 @@ static bool make_plan(struct ctl *c, bool new_id, int count, char **addresses, s
                                 login->password ? login->password : ""};
     for (int i = 0; i < 6 + count; i++)
         words[i] = slice_of(i < 6 ? head[i] : addresses[i - 6]);
-    bool answered = ctl_is_ok(&c->link, ctl_command_argv(&c->link, words, 6 + (unsigned)count)) &&
-                    await_plan(&c->link, p);
+    bool answered =
+        ctl_is_ok(&c->link, ctl_command_argv(&c->link, words, 6 + (unsigned)count)) && await_plan(c, p);
     mem_free(words);
     if (answered && state_is(p, "ready")) return true;
     if (!answered) {
@@ -106,7 +108,7 @@ static bool make_plan(struct ctl *c, bool new_id, int count, char **addresses, s
              "changed; "
              "'torc-ctl check' tells what is wrong");
     } else {
-        fputs(buf_cstr(&p->text), stdout);
+        ctl_say(c, "%s", buf_cstr(&p->text));
         fail("the register cannot be rebuilt from these servers. Nothing was changed");
     }
     return false;
@@ -120,15 +122,16 @@ static bool rebuild(struct ctl *c, bool new_id, int count, char **addresses) {
     bool ok = make_plan(c, new_id, count, addresses, &p);
     if (ok) {
         snprintf(digest, sizeof(digest), "%s", buf_cstr(&p.digest));
-        printf("The sentinels' register will be rebuilt from these servers%s. Each group stops for one "
-               "failover.\n%s",
-               new_id ? ", as a new deployment" : "", buf_cstr(&p.text));
+        ctl_say(c,
+                "The sentinels' register will be rebuilt from these servers%s. Each group stops for one "
+                "failover.\n%s",
+                new_id ? ", as a new deployment" : "", buf_cstr(&p.text));
         ok = ctl_confirm(c) && (c->yes || make_plan(c, new_id, count, addresses, &p));
     }
     if (ok) {
         bool answered =
             ctl_is_ok(&c->link, ctl_command(&c->link, "SENTINEL", "RECOVER", "START", digest, NULL)) &&
-            await_plan(&c->link, &p);
+            await_plan(c, &p);
         ok = answered && state_is(&p, "done");
         if (!ok)
             fail(answered ? "the servers changed meanwhile, or one did not promise. Run the command again"
@@ -196,19 +199,22 @@ static int finish(struct ctl *c, const struct sentinels *found, const struct rec
         !await_record(&c->link, rebuilt, all_failed_over))
         return fail("the register is rebuilt, but a group has no primary yet; 'torc-ctl status' shows what "
                     "is missing");
-    printf("Recovered, with %u sentinel%s.%s\n", found->count, found->count == 1 ? "" : "s",
-           found->count < 3 ? " Start more until there are three; they join by themselves." : "");
+    ctl_say(c, "Recovered, with %u sentinel%s.%s\n", found->count, found->count == 1 ? "" : "s",
+            found->count < 3 ? " Start more until there are three; they join by themselves." : "");
+    if (code == 0 && c->json) ctl_print_event("done", NULL);
     return code;
 }
 
 int ctl_recover(struct ctl *c, int count, char **words) {
-    bool new_id = count && strcmp(words[0], "--new-id") == 0;
+    bool new_id = false;
+    const struct ctl_option options[] = {{"--new-id", .flag = &new_id}, {0}};
     struct sentinels found = {0};
     struct record rebuilt = {0};
-    if (new_id && count == 1) return fail("--new-id needs the address of every cloned server");
+    if (!ctl_take_options(options, &count, words)) return CTL_USAGE;
+    if (new_id && count == 0) return fail("--new-id needs the address of every cloned server");
     if (!find_sentinels(c, &found))
         return fail("no sentinel answers. Start at least one; an empty one will do");
-    if (!rebuild(c, new_id, count - new_id, words + new_id)) return 1;
+    if (!rebuild(c, new_id, count, words)) return 1;
     int code = fetch_record(&c->link, &rebuilt) ? finish(c, &found, &rebuilt) : fail(c->link.why);
     record_deinit(&rebuilt);
     return code;

@@ -19,7 +19,7 @@ static bool may_give_slots(struct ctl *c, const char *group, const char *ranges,
     const struct resp_credentials *login = c->server_login.password ? &c->server_login : &c->link.login;
     bool ok = view_fetch(&v, &c->link);
     if (ok) ctl_slots_find_risks(&c->link, login, buf_slice(&v.text), group, ranges, &risks);
-    fputs(buf_cstr(&risks), stdout);
+    ctl_say(c, "%s", buf_cstr(&risks));
     if (ok && risks.len && !forced) {
         snprintf(c->link.why, sizeof(c->link.why),
                  "clients could no longer reach those keys; 'torc-ctl move' moves slots with their keys, and "
@@ -37,16 +37,15 @@ int ctl_slots(struct ctl *c, int count, char **words) {
     if (!ctl_take_options(options, &count, words) || count != 2) return CTL_USAGE;
     const char *group = words[0], *ranges = words[1];
     if (!may_give_slots(c, group, ranges, forced || c->yes)) return ctl_fail(group, c->link.why);
-    printf("%s owns the slots '%s', and no others. Keys stay where they are.\n", group, ranges);
+    ctl_say(c, "%s owns the slots '%s', and no others. Keys stay where they are.\n", group, ranges);
     if (!ctl_is_ok(&c->link, ctl_command(&c->link, "SENTINEL", "SLOTS", group, ranges, NULL)))
         return ctl_fail(group, c->link.why);
     for (int tries = 0; !slots_are_released(c); tries++) {
         if (tries == CTL_RELEASE_TRIES_MAX) {
-            puts("Recorded. A former owner has not released its slots yet; 'status' tells which.");
+            ctl_say(c, "Recorded. A former owner has not released its slots yet; 'status' tells which.\n");
             return 0;
         }
         ctl_sleep(&c->link, CTL_POLL_MS);
     }
-    puts("Done.");
-    return 0;
+    return ctl_done(c, "Done.");
 }

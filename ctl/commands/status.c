@@ -30,7 +30,10 @@ int ctl_check(struct ctl *c, int count, char **words) {
 int ctl_export(struct ctl *c, int count, char **words) {
     struct view v;
     bool ok = view_fetch(&v, &c->link);
-    if (ok) fwrite(v.text.ptr, 1, v.text.len, stdout);
+    if (ok && c->json)
+        ctl_print_event("record", buf_cstr(&v.text));
+    else if (ok)
+        fwrite(v.text.ptr, 1, v.text.len, stdout);
     view_deinit(&v);
     return ok ? 0 : ctl_fail("the record cannot be read", c->link.why);
 }

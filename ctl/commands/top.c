@@ -151,7 +151,7 @@ static int run(struct top *t, uint64_t count) {
         accepted = show_repeatedly(t, count);
         if (t->is_interactive) leave_screen(t);
     }
-    if (accepted) return 0;
+    if (accepted) return count && interrupted ? ctl_fail("top", "it was interrupted") : 0;
     return ctl_fail("cannot log in", collector_login(t->collector) == LOGIN_REJECTED_BY_SENTINEL
                                          ? "the sentinel rejects the login (-a, --user)"
                                          : "the servers reject the login (--server-password, --server-user)");

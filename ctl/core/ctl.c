@@ -1,6 +1,7 @@
 /* What all commands share. With --json, standard output holds only JSON, so sentences go to standard error.
  */
 #include "ctl/core/ctl.h"
+#include "common/base/json.h"
 #include "common/metrics/info_text.h"
 #include "common/slots/slot_map.h"
 #include <stdio.h>
@@ -18,6 +19,10 @@ bool ctl_next_item(const char **rest, char *out, size_t size) {
     snprintf(out, size, "%.*s", (int)len, *rest);
     *rest += len + ((*rest)[len] == ',');
     return true;
+}
+
+bool ctl_is_list(const char *list) {
+    return list[0] != '\0' && list[0] != ',' && strstr(list, ",,") == NULL;
 }
 
 /* Connects to the first sentinel that has a majority, or else to the first that answers.
@@ -49,7 +54,10 @@ bool ctl_connect_sentinel(struct ctl *c) {
 }
 
 int ctl_no_sentinel(const struct ctl *c) {
-    return ctl_fail(c->link.login_rejected ? "cannot log in" : "no sentinel answers", c->link.why);
+    if (c->link.login_rejected) return ctl_fail("cannot log in", c->link.why);
+    fprintf(stderr, "torc-ctl: no sentinel answers: %s (tried %s; -s names others)\n", c->link.why,
+            c->sentinels);
+    return 1;
 }
 
 void ctl_server_link_init(const struct ctl *c, struct ctl_link *l) {
@@ -82,7 +90,11 @@ bool ctl_confirm(const struct ctl *c) {
     }
     if (c->yes) return true;
     ctl_say(c, "Continue? [y/N] ");
-    return fgets(answer, sizeof(answer), stdin) && (answer[0] == 'y' || answer[0] == 'Y');
+    bool answered = fgets(answer, sizeof(answer), stdin) != NULL;
+    if (answered && (answer[0] == 'y' || answer[0] == 'Y')) return true;
+    ctl_say(c, answered ? "Nothing was changed.\n"
+                        : "\nThe input has ended, so nothing was changed; --yes skips the question.\n");
+    return false;
 }
 
 int ctl_declined(const struct ctl *c) {
@@ -101,10 +113,24 @@ bool ctl_send_with_address(struct ctl *c, const char *word, const char *group, c
     return ctl_is_ok(&c->link, ctl_command(&c->link, "SENTINEL", word, group, host, digits, more, NULL));
 }
 
+void ctl_print_event(const char *event, const char *text) {
+    struct json j = {0};
+    json_open(&j, NULL, '{');
+    json_string(&j, "event", event);
+    if (text) json_string(&j, "text", text);
+    json_close(&j, '}');
+    json_print(&j);
+}
+
+int ctl_done(const struct ctl *c, const char *sentence) {
+    ctl_say(c, "%s\n", sentence);
+    if (c->json) ctl_print_event("done", NULL);
+    return 0;
+}
+
 int ctl_report(struct ctl *c, const char *what, const struct buf *reply) {
     if (!ctl_is_ok(&c->link, reply)) return ctl_fail(what, c->link.why);
-    puts("Done.");
-    return 0;
+    return ctl_done(c, "Done.");
 }
 
 static const struct ctl_option *find_option(const struct ctl_option *options, const char *word) {
@@ -125,11 +151,18 @@ int ctl_take_option(const struct ctl_option *options, int count, char **words) {
 
 bool ctl_take_options(const struct ctl_option *options, int *count, char **words) {
     int kept = 0;
+    uint64_t given = 0; /* a bit for each option with a value */
     for (int i = 0; i < *count;) {
+        const struct ctl_option *option = find_option(options, words[i]);
+        uint64_t bit = option && option->value ? UINT64_C(1) << (option - options) : 0;
+        if (given & bit) {
+            ctl_fail(words[i], "it is given twice");
+            return false;
+        }
+        given |= bit;
         int taken = ctl_take_option(options, *count - i, words + i);
         if (taken == 0 && strncmp(words[i], "--", 2) == 0) {
-            ctl_fail(words[i],
-                     find_option(options, words[i]) ? "it needs a value" : "the command has no such option");
+            ctl_fail(words[i], option ? "it needs a value" : "the command has no such option");
             return false;
         }
         if (taken == 0) words[kept++] = words[i++];

@@ -35,6 +35,11 @@ void ctl_say(const struct ctl *c, const char *format, ...) __attribute__((format
 bool ctl_confirm(const struct ctl *c);
 /* The exit code after ctl_confirm returned false: 0 for a dry run, otherwise 1. */
 int ctl_declined(const struct ctl *c);
+/* Prints the last sentence of a change that has succeeded, and with --json the event `done`. Returns the exit
+ * code 0. */
+int ctl_done(const struct ctl *c, const char *sentence);
+/* Prints a line of JSON with the members `event` and, unless it is NULL, `text`. */
+void ctl_print_event(const char *event, const char *text);
 /* Prints "Done." or the error of a reply on c->link, and returns the exit code. */
 int ctl_report(struct ctl *c, const char *what, const struct buf *reply);
 
@@ -50,10 +55,12 @@ struct ctl_option {
 /* Applies the option at words[0]. Returns the number of words used, or 0 if it is none of `options`. */
 int ctl_take_option(const struct ctl_option *options, int count, char **words);
 /* Applies the options among `words` and removes them. Prints an error and returns false if another word
- * begins with "--". */
+ * begins with "--", or if an option gets two values. */
 bool ctl_take_options(const struct ctl_option *options, int *count, char **words);
 /* Copies the next item of a comma-separated list to `out`. Returns false at the end. */
 bool ctl_next_item(const char **rest, char *out, size_t size);
+/* Whether ctl_next_item finds at least one item in the list, and does not stop early at an empty one. */
+bool ctl_is_list(const char *list);
 
 /* --- connections --- */
 

@@ -58,11 +58,12 @@ static void read_member(struct member_view *m, struct slice server, int64_t prim
     bool linked = strcmp(ctl_field(server, "master-link-status", &text), "ok") == 0;
     int64_t offset = number_field(server, "slave-repl-offset");
     m->known = true;
+    m->syncs = !is_down(server) && number_field(server, "master-sync-in-progress");
     if (ctl_field(server, "condition", &text)[0])
         condition = buf_cstr(&text);
     else if (is_down(server))
         m->down = true;
-    else if (number_field(server, "master-sync-in-progress"))
+    else if (m->syncs)
         condition = "full sync in progress";
     else if (m->away && !linked)
         condition = "needs a full sync";
@@ -110,7 +111,7 @@ static bool fetch_sentinels(struct view *v, struct ctl_link *l) {
     return true;
 }
 
-static bool fetch_observed_states(struct view *v, struct ctl_link *l) {
+bool view_observe(struct view *v, struct ctl_link *l) {
     unsigned members = 0, at_member = 0;
     for (unsigned i = 0; i < v->record.group_count; i++)
         members += v->record.groups[i].member_count;
@@ -160,11 +161,11 @@ bool view_check(struct view *v, struct ctl_link *l) {
     const struct buf *reply = ctl_command(l, "SENTINEL", "HEALTH", NULL);
     if (reply == NULL) return false;
     if (resp_is_error(buf_slice(reply), "ERR unknown subcommand")) {
-        if (!fetch_observed_states(v, l)) return false;
+        if (!view_observe(v, l)) return false;
         check_without_proof(v);
         return true;
     }
-    if (findings_read(&v->findings, buf_slice(reply))) return fetch_observed_states(v, l);
+    if (findings_read(&v->findings, buf_slice(reply))) return view_observe(v, l);
     snprintf(l->why, sizeof(l->why), "SENTINEL HEALTH was answered with: %.*s",
              slice_shown(buf_slice(reply)) - 2, reply->ptr);
     return false;

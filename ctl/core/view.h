@@ -12,6 +12,7 @@ struct member_view {
     bool primary, away;
     bool known;         /* the sentinel has described it; otherwise the fields below are unset */
     bool down;          /* it does not answer */
+    bool syncs;         /* a full sync is in progress */
     char condition[48]; /* what else keeps it from working, in words; "": nothing */
     int64_t lag_bytes;  /* the difference of the last reported offsets; -1 unless it is a linked replica */
 };
@@ -31,6 +32,8 @@ bool view_fetch(struct view *v, struct ctl_link *l);
 /* Adds the findings and the observed states to a fetched view. It waits for a probe round, which takes up to
  * a second. */
 bool view_check(struct view *v, struct ctl_link *l);
+/* Adds only the observed states, without waiting. */
+bool view_observe(struct view *v, struct ctl_link *l);
 void view_deinit(struct view *v);
 void view_print(const struct view *v, struct buf *out);
 void view_print_json(const struct view *v); /* to standard output */

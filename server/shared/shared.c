@@ -170,7 +170,7 @@ static void write_info(struct buf *out, void *module) {
 
 static void register_info(void *self, struct info_registry *registry) {
     static const struct info_section section = {"persistence", "Persistence", INFO_DEFAULT,
-                                                INFO_RANK_PERSISTENCE + 71, write_info};
+                                                INFO_RANK_PERSISTENCE + 61, write_info};
     info_register(registry, &section, self);
 }
 

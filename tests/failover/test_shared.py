@@ -47,6 +47,11 @@ def order(deployment, *words):
     return deployment.order("--server-password", PASSWORD, *words)
 
 
+def make_change_without(deployment, absent, *words):
+    status, output = deployment.ctl("--server-password", PASSWORD, *words)
+    assert status == 1 and absent.address in output and "in force on only 1 of 2 members" in output and "Done" not in output, output
+
+
 def users(server):
     return set(server.run("ACL", "USERS"))
 
@@ -135,12 +140,12 @@ def test_changes_that_crossed_are_merged(deployment):
     make_changes(deployment)
     first, second = deployment.primary(), deployment.replicas()[0]
     second.stop()
-    order(deployment, "user", "set", "early", "on")
+    make_change_without(deployment, second, "user", "set", "early", "on")
     for node in deployment.sentinels + [first]:
         node.kill()
     for node in deployment.sentinels + [second]:
         node.start()
-    order(deployment, "user", "set", "late", "on")
+    make_change_without(deployment, first, "user", "set", "late", "on")
     first.start()
     wait_until(lambda: users(first) == users(second) == {"default", "shop", "early", "late"}, "both have both users")
 

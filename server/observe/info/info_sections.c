@@ -287,7 +287,7 @@ void info_sections_register(void *sys, struct info_registry *registry) {
         {"clients", "Clients", INFO_DEFAULT, INFO_RANK_CLIENTS + 10, write_clients},
         {"memory", "Memory", INFO_DEFAULT, INFO_RANK_MEMORY, write_memory},
         {"persistence", "Persistence", INFO_DEFAULT, INFO_RANK_PERSISTENCE + 1, write_modules_forks},
-        {"persistence", "Persistence", INFO_DEFAULT, INFO_RANK_PERSISTENCE + 70, write_safeguards},
+        {"persistence", "Persistence", INFO_DEFAULT, INFO_RANK_PERSISTENCE + 60, write_safeguards},
         {"stats", "Stats", INFO_DEFAULT, INFO_RANK_STATS + 10, write_stats},
         {"stats", "Stats", INFO_DEFAULT, INFO_RANK_STATS + 40, write_stats_data},
         {"stats", "Stats", INFO_DEFAULT, INFO_RANK_STATS + 60, write_chain},
