@@ -150,9 +150,10 @@ static enum outcome await_append_only_file(const struct ctl *c, struct member_li
         int64_t failures = info_text_int(info, "aof_rewrites_consecutive_failures");
         bool rewrites =
             info_text_int(info, "aof_rewrite_in_progress") || info_text_int(info, "aof_rewrite_scheduled");
+        bool has_error = info_text_is(info, "aof_last_write_status", "err") ||
+                         info_text_is(info, "aof_last_bgrewrite_status", "err");
         if (tries == 0) failures_before = failures;
-        if (failures > failures_before + 1 || info_text_is(info, "aof_last_write_status", "err") ||
-            (!rewrites && info_text_is(info, "aof_last_bgrewrite_status", "err")))
+        if (rewrites ? failures > failures_before + 1 : has_error)
             return explain(l, FAILED, "it cannot write its append-only file, and keeps trying; see its log");
         if (!info_text_int(info, "aof_enabled"))
             return explain(l, FAILED, "its append-only file was turned off meanwhile");
