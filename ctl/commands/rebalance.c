@@ -1,7 +1,15 @@
 /* `torc-ctl rebalance`, `remove-shard` and `move`: they differ in which shards give and take slots. */
 #include "common/metrics/info_text.h"
 #include "ctl/commands/commands.h"
-#include "ctl/scaling/reshard.h"
+#include "ctl/scaling/newcomers.h"
+
+static int confirm_and_run(struct reshard *r) {
+    reshard_show(r);
+    if (reshard_slot_count(r) == 0 && r->remove == NULL) return 0;
+    newcomers_show(r, NULL);
+    if (!newcomers_are_equal(r)) return 1;
+    return ctl_confirm(r->ctl) ? reshard_run(r) : ctl_declined(r->ctl);
+}
 
 /* A group without slots may be an empty shard, or an unsharded group that the same sentinels manage. */
 static bool is_empty_shard(struct reshard *r, unsigned shard) {
@@ -26,7 +34,7 @@ int ctl_rebalance(struct ctl *c, int count, char **words) {
     if (!ctl_take_options(options, &count, words) || count != 0 || !reshard_read_options(&r, c))
         return CTL_USAGE;
     bool planned = reshard_open(&r, NULL) && plan_rebalance(&r);
-    return reshard_close(&r, "rebalance", planned ? reshard_confirm_and_run(&r) : 1);
+    return reshard_close(&r, "rebalance", planned ? confirm_and_run(&r) : 1);
 }
 
 static bool plan_removal(struct reshard *r, const char *group) {
@@ -46,7 +54,7 @@ int ctl_remove_shard(struct ctl *c, int count, char **words) {
     if (!ctl_take_options(options, &count, words) || count != 1 || !reshard_read_options(&r, c))
         return CTL_USAGE;
     bool planned = reshard_open(&r, NULL) && plan_removal(&r, words[0]);
-    return reshard_close(&r, "remove-shard", planned ? reshard_confirm_and_run(&r) : 1);
+    return reshard_close(&r, "remove-shard", planned ? confirm_and_run(&r) : 1);
 }
 
 static bool plan_move(struct reshard *r, const char *group, const struct slot_set *slots) {
@@ -70,5 +78,5 @@ int ctl_move(struct ctl *c, int count, char **words) {
     bool planned = reshard_open(&r, NULL);
     if (planned && key) slot_set_add(&slots, pins_slot(&r.view.record.pins, 0, slice_of(key)));
     planned = planned && plan_move(&r, words[0], &slots);
-    return reshard_close(&r, "move", planned ? reshard_confirm_and_run(&r) : 1);
+    return reshard_close(&r, "move", planned ? confirm_and_run(&r) : 1);
 }

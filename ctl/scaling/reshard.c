@@ -5,7 +5,6 @@
 #include "common/base/num.h"
 #include "common/metrics/info_text.h"
 #include "ctl/scaling/follow.h"
-#include "ctl/scaling/newcomers.h"
 #include "ctl/transfer/operation.h"
 #include <stdio.h>
 
@@ -312,12 +311,4 @@ int reshard_run(struct reshard *r) {
         return 0;
     }
     return !follow_to_the_end(r->ctl, &p, r->usage);
-}
-
-int reshard_confirm_and_run(struct reshard *r) {
-    reshard_show(r);
-    if (reshard_slot_count(r) == 0 && r->remove == NULL) return 0;
-    newcomers_show(r, NULL);
-    if (!newcomers_are_equal(r)) return 1;
-    return ctl_confirm(r->ctl) ? reshard_run(r) : ctl_declined(r->ctl);
 }

@@ -66,7 +66,5 @@ unsigned reshard_slot_count(const struct reshard *r);
 void reshard_show(const struct reshard *r);
 /* Hands the plan to the sentinels and follows it. Returns the exit code. */
 int reshard_run(struct reshard *r);
-/* reshard_show, the question, and reshard_run if anything has to be done. */
-int reshard_confirm_and_run(struct reshard *r);
 
 #endif
