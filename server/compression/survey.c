@@ -1,31 +1,31 @@
-/* See survey.h. Every key has the same chance, also those of hidden slots: they take memory too. */
+/* See survey.h. Every key has the same chance, also those of hidden slots and of a full sync: they take
+ * memory too. */
 #include "server/compression/survey.h"
+#include "server/keyspace/background/shadow.h"
 #include "server/types/string/string.h"
 
 /* Sets *key_count to the keys of all databases. Returns NULL if there are none. */
 static struct database *draw_database(struct keyspace *ks, size_t *key_count) {
     struct database *drawn = NULL;
     *key_count = 0;
-    for (int i = 0; i < ks->databases_end; i++) {
-        size_t count = ks->databases[i] ? database_count(ks->databases[i]) : 0;
+    for (size_t i = 0, end = stored_databases_end(ks); i < end; i++) {
+        struct database *db = stored_database(ks, i);
+        size_t count = db ? database_count(db) : 0;
         *key_count += count;
-        if (count && rng_below(&ks->rng, *key_count) < count) drawn = ks->databases[i];
+        if (count && rng_below(&ks->rng, *key_count) < count) drawn = db;
     }
     return drawn;
 }
 
-void survey_draw(struct survey *survey, struct keyspace *ks, struct database *db, struct training *training) {
+void survey_draw(struct survey *survey, struct keyspace *ks, struct training *training) {
     survey->draws++;
-    if (db)
-        survey->key_count = database_count(db);
-    else
-        db = draw_database(ks, &survey->key_count);
-    if (survey->key_count == 0) return;
+    struct database *db = draw_database(ks, &survey->key_count);
+    if (db == NULL) return;
     const struct entry *e = table_random(&database_draw_table(db)->table, &ks->rng);
-    if (!string_may_compress(e)) return;
+    bool compressed = entry_encoding(e) == ENC_COMPRESSED;
+    if (!string_may_compress(e) || (survey->only_compressed && !compressed)) return;
 
     size_t len = string_len(e);
-    bool compressed = entry_encoding(e) == ENC_COMPRESSED;
     survey->candidate_bytes += len;
     survey->databases |= survey_database_bit(db);
     if (compressed || e->flags & ENTRY_INCOMPRESSIBLE) {

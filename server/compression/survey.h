@@ -7,6 +7,7 @@
 
 /* A zeroed one is empty. A candidate is a string that string_may_compress accepts. */
 struct survey {
+    bool only_compressed; /* other strings are no candidates */
     size_t draws;
     size_t key_count;                 /* among which the latest key was drawn */
     size_t candidate_bytes;           /* before compression */
@@ -19,9 +20,8 @@ static inline uint64_t survey_database_bit(const struct database *db) {
     return (uint64_t)1 << db->number % 64;
 }
 
-/* Draws one key from `db`, or from all databases if that is NULL. A candidate also becomes a sample of
- * `training`, unless that is NULL. */
-void survey_draw(struct survey *survey, struct keyspace *ks, struct database *db, struct training *training);
+/* Draws one key. A candidate also becomes a sample of `training`, unless that is NULL. */
+void survey_draw(struct survey *survey, struct keyspace *ks, struct training *training);
 /* The bytes of all candidates among the keys, before compression. */
 size_t survey_total_bytes(const struct survey *survey);
 

@@ -7,6 +7,7 @@
  * A table that grows or shrinks meanwhile may show an entry twice or not at all; the next sweep makes up for
  * it. */
 #include "server/compression/sweep.h"
+#include "server/keyspace/background/shadow.h"
 #include "server/types/string/string.h"
 
 /* Returns the entry in its new form, or NULL if it stays as it is. */
@@ -15,7 +16,8 @@ static struct entry *reform(struct entry *e, const struct sweep_rules *rules) {
     bool compressed = entry_encoding(e) == ENC_COMPRESSED;
     if (compressed) {
         if (compressed_dictionary(e) == dictionary) return NULL;
-    } else if (dictionary == NULL || (e->flags & ENTRY_INCOMPRESSIBLE && !rules->retry)) {
+    } else if (dictionary == NULL || rules->only_compressed ||
+               (e->flags & ENTRY_INCOMPRESSIBLE && !rules->retry)) {
         return NULL;
     } else if (!(e->flags & ENTRY_UNWRITTEN) && !rules->at_once) {
         e->flags |= ENTRY_UNWRITTEN;
@@ -52,7 +54,7 @@ static void visit_bucket(struct sweep *sweep, const struct table *t, const struc
         }
 }
 
-bool sweep_step_database(struct sweep *sweep, struct database *db, const struct sweep_rules *rules) {
+static bool step_in_database(struct sweep *sweep, struct database *db, const struct sweep_rules *rules) {
     if (sweep->table >= db->table_count) return false;
     const struct table *t = &db->tables[sweep->table].table;
     if (sweep->bucket < t->buckets.count) {
@@ -65,10 +67,10 @@ bool sweep_step_database(struct sweep *sweep, struct database *db, const struct 
 }
 
 bool sweep_step(struct sweep *sweep, struct keyspace *ks, const struct sweep_rules *rules) {
-    if (sweep->db_index >= ks->databases_end) return false;
-    struct database *db = ks->databases[sweep->db_index];
-    if (db == NULL || !sweep_step_database(sweep, db, rules)) {
-        sweep->db_index++;
+    if (sweep->position >= stored_databases_end(ks)) return false;
+    struct database *db = stored_database(ks, sweep->position);
+    if (db == NULL || !step_in_database(sweep, db, rules)) {
+        sweep->position++;
         sweep->table = 0;
         sweep->bucket = 0;
     }

@@ -64,7 +64,7 @@ struct table_pos keyspace_arrive(struct database *db, uint64_t hash, struct entr
         return pos;
     }
     feed_close(db, entry_key(entry));
-    if (how == ARRIVAL_LOADED && ks->compressor) ks->compressor->loaded(ks->compressor->owner, db, &pos);
+    if (how == ARRIVAL_LOADED && ks->compressor) ks->compressor->loaded(ks->compressor->owner, &pos);
     return pos;
 }
 

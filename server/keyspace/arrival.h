@@ -17,7 +17,7 @@ enum arrival {
     ARRIVAL_WRITTEN, /* a client wrote it */
     ARRIVAL_COPIED,  /* another server or a file had it */
     /* These come between commands, for a key that is absent, and keep their access bits. */
-    ARRIVAL_LOADED, /* in bulk; any string of the database may move during the call */
+    ARRIVAL_LOADED, /* in bulk; any string may move during the call */
     ARRIVAL_MOVED,  /* it was in another table of this server */
 };
 

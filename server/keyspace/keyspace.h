@@ -120,12 +120,16 @@ struct keyspace_compressor {
     void *owner;
     void (*flushed)(void *owner, const struct database *db);
     void (*limit_changed)(void *owner); /* maxmemory */
-    /* A key has arrived in bulk. Any string of the database may move during the call. */
-    void (*loaded)(void *owner, struct database *db, const struct table_pos *pos);
+    /* A key has arrived in bulk. Any string may move during the call. */
+    void (*loaded)(void *owner, const struct table_pos *pos);
     /* A command has stored a value while more than `compress_above` is in use. If this accepts it, `arrived`
      * follows when the command has ended, and may move the key's entry. */
     bool (*accepts)(void *owner, const struct entry *entry);
     void (*arrived)(void *owner, const struct table_pos *pos);
+    /* How much more it could save, if another server saved `known_bytes` on the same strings. */
+    int64_t (*could_save)(void *owner, int64_t known_bytes);
+    /* What MEMORY USAGE adds to the size of a compressed string, to hide how well it compresses. */
+    size_t (*hidden_savings)(void *owner, const struct entry *entry);
 };
 
 /* See feed.h. */
@@ -182,9 +186,12 @@ struct keyspace {
     bool paused; /* CLIENT PAUSE: nothing is expired or evicted meanwhile; what is due is absent all the same
                   */
     const struct keyspace_compressor *compressor; /* borrowed; NULL: none */
-    struct buf arrived;            /* arrival.c's: keys to compress when the command has ended */
-    bool compression_makes_room;   /* so an excess over maxmemory causes neither eviction nor errors yet */
-    struct slot_set slots_leaving; /* see keyspace_set_leaving */
+    struct buf arrived;              /* arrival.c's: keys to compress when the command has ended */
+    bool compression_makes_room;     /* so an excess over maxmemory causes neither eviction nor errors yet */
+    size_t compression_margin;       /* bytes above maxmemory that cause neither, see server/compression */
+    int64_t replication_waits_above; /* see evict_delays_replication */
+    struct shadow *shadow;           /* borrowed: the one that is being filled or merged; NULL: none */
+    struct slot_set slots_leaving;   /* see keyspace_set_leaving */
     struct move_mark move_mark;
     struct txn_table txn;
     struct state_entry *states; /* owned: the registry of state that is not keys (state/registry.h) */

@@ -15,7 +15,7 @@ void keyspace_init(struct keyspace *ks, const struct keyspace_conf *conf, struct
     memset(ks, 0, sizeof(*ks));
     ks->conf = kept;
     ks->account = account;
-    ks->compress_above = INT64_MAX;
+    ks->compress_above = ks->replication_waits_above = INT64_MAX;
     if (seed)
         rng_seed(&ks->rng, *seed);
     else

@@ -47,6 +47,7 @@ static bool on_key(void *owner, const struct rdb_key *key, struct rdb_in *in) {
     access_set(ks, key->entry, key->idle_s, key->frequency);
     if (unit_is_propagated(&ks->unit))
         value_put_replacement(&(struct command_writer){.emit = journal_command, .owner = d}, key->entry);
+    d->plain_bytes += value_memory(key->entry, 1);
     keyspace_arrive(d->db, hash, ENTRY_ABSENT, key->entry, ARRIVAL_LOADED);
     ks->dirty++;
     d->keys++;

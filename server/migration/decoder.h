@@ -13,9 +13,10 @@ struct decoder {
     bool is_new_shard; /* the target has had no slots before this move */
     struct buf input;  /* [at, len) is not applied yet */
     size_t at;
-    bool starved;     /* there is nothing to do until more input comes */
-    uint64_t applied; /* the stream's offset at `at` */
-    uint64_t keys;    /* in #keys records */
+    bool starved;         /* there is nothing to do until more input comes */
+    uint64_t applied;     /* the stream's offset at `at` */
+    uint64_t keys;        /* in #keys records */
+    uint64_t plain_bytes; /* the memory of the keys in bulk, before compression */
     struct resp_parser parser;
     struct resp_arena arena;
     struct session session;

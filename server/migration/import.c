@@ -17,9 +17,10 @@
 #define PAUSE_US        1000
 #define LONG_PAUSE_US   10000 /* after IDLE_ROUNDS replies without data */
 #define IDLE_ROUNDS     20
-#define CONNECT_US      5000000  /* for all attempts to connect */
-#define REPLY_US        30000000 /* the source may be running a long command */
-#define EVICTION_MARGIN 20       /* a target that evicts may exceed maxmemory by one part in this many */
+#define CONNECT_US      5000000   /* for all attempts to connect */
+#define REPLY_US        30000000  /* the source may be running a long command */
+#define SURPLUS_US      600000000 /* after a longer pause, a move belongs to another plan */
+#define EVICTION_MARGIN 20        /* a target that evicts may exceed maxmemory by one part in this many */
 
 static __attribute__((format(printf, 3, 4))) void end_as(struct import *im, enum import_state state,
                                                          const char *format, ...) {
@@ -46,12 +47,18 @@ static bool may_refuse(const struct import *im) {
     return im->move.state == MOVE_COPY;
 }
 
+/* What compression has yet to save on the keys of the plan's earlier moves. */
+static int64_t reclaimable_bytes(const struct import *im) {
+    const struct keyspace_compressor *compressor = im->parts->keyspace->compressor;
+    return compressor ? compressor->could_save(compressor->owner, im->surplus_bytes) : 0;
+}
+
 static bool fits(struct import *im) {
     const struct keyspace *ks = im->parts->keyspace;
     uint64_t machine = memory_limit_bytes(im->parts->io), limit = machine - machine / 16;
     bool by_option = ks->conf.maxmemory && ks->conf.maxmemory < limit;
     if (by_option) limit = ks->conf.maxmemory;
-    int64_t used = ks->account->used - (int64_t)evict_uncounted_bytes(ks);
+    int64_t used = ks->account->used - (int64_t)evict_uncounted_bytes(ks) - reclaimable_bytes(im);
     uint64_t room = used < 0 ? limit : (uint64_t)used < limit ? limit - (uint64_t)used : 0;
     if (im->bytes_total <= room || !may_refuse(im)) return true;
     char needed[32], available[32];
@@ -263,10 +270,13 @@ static void check_end(struct import *im) {
     must(im->state == IMPORT_FETCHING && im->has_end && !im->decoder.error[0]);
     bool same_digest =
         copy_digest_result(&im->digest, im->parts->keyspace, &im->move.slots) == im->final_digest;
-    if (rule_copy_is_complete(im->decoder.applied, im->final_offset, same_digest))
-        im->state = IMPORT_COMPLETE;
-    else
+    if (!rule_copy_is_complete(im->decoder.applied, im->final_offset, same_digest)) {
         end_as(im, IMPORT_FAILED, "the target's copy differs from the source's data");
+        return;
+    }
+    im->state = IMPORT_COMPLETE;
+    im->surplus_bytes += (int64_t)im->decoder.plain_bytes - (int64_t)im->bytes_total;
+    im->completed_us = io_now_us(im->parts->io);
 }
 
 static bool wants_request(const struct import *im) {
@@ -343,6 +353,7 @@ void import_begin(struct import *im) {
     const struct guard *guard = im->parts->guard;
     must(im->state == IMPORT_IDLE && im->requests == 0);
     im->state = IMPORT_CLEARING;
+    if (io_now_us(im->parts->io) - im->completed_us > SURPLUS_US) im->surplus_bytes = 0;
     im->move = guard->record.move;
     im->source_epoch = source_group(im)->epoch;
     im->began_at = safety_present_point(guard);

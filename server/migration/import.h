@@ -26,6 +26,8 @@ struct import {
     struct resp_client link;
     struct io_timer pause; /* while it is set, nothing is sent */
     enum import_state state;
+    /* By how much recent moves exceeded their estimates, because their source had compressed them. */
+    int64_t surplus_bytes, completed_us;
     /* The rest belongs to one attempt. */
     struct move move;
     uint64_t source_epoch;

@@ -258,17 +258,16 @@ def test_data_that_does_not_fit_after_all_is_evicted(sandbox, rng):
     wait_until(lambda: server.info("memory")["used_memory"] < 6.5 * 2**20, "keys are evicted")
 
 
-def test_a_restricted_user_brings_warnings_before_and_after_a_restart(sandbox, sessions):
-    user = ("app", "on", "nopass", "~app:*")
-    server = start(sandbox, "--maxmemory", "7mb", "--user", *user)
+def test_turning_it_off_brings_warnings_before_and_after_a_restart(sandbox, sessions):
+    server = start(sandbox, "--maxmemory", "7mb", *OFF)
     server.run("CONFIG", "SET", "maxmemory", 0, "string-compression", "yes")
     store(server, sessions)
     wait_for(server, "strings", compressible(sessions))
-    server.run("CONFIG", "SET", "maxmemory", "7mb", "string-compression", "auto")
+    server.run("CONFIG", "SET", "maxmemory", "7mb", "string-compression", "no")
     wait_until(lambda: "can then evict keys" in server.log(), "the log warns beforehand")
     server.run("SAVE")
     server.restart()
-    wait_until(lambda: "not compressed, because a user is restricted" in server.log(), "the log warns at the start")
+    wait_until(lambda: "String compression is off. Raise maxmemory" in server.log(), "the log warns at the start")
     assert figure(server, "strings") == 0
 
 

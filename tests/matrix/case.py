@@ -100,7 +100,7 @@ class Case:
             options += ["--appendonly", "yes", "--auto-aof-rewrite-percentage", 0]
         if Condition.RESTRICTED in self.conditions:
             options += [word for name, rules in USERS.items() for word in ("--user", name, "on", *rules)]
-            options += ["--masteruser", "member", "--masterauth", PASSWORD, "--string-compression", "yes"]
+            options += ["--masteruser", "member", "--masterauth", PASSWORD]
         return options + (["--string-compression", "no"] if Condition.FULL in self.conditions else [])
 
     def server(self, *options: object, start: bool = True) -> Server:
@@ -163,8 +163,10 @@ class Case:
         if Condition.FULL not in self.conditions:
             count = sum(key.row.compresses for key in self.data.keys)
             groups.set_compression_period(server, 10)
+            server.run("CONFIG", "SET", "string-compression", "yes")  # as if restricted users had come later
             wait_until(lambda: server.info("memory")["compression_strings"] >= count, server.name + " has compressed the strings")
             groups.set_compression_period(server)
+            server.run("CONFIG", "SET", "string-compression", "auto")
         set_maxmemory(server, self.maxmemory)
 
     def begin(self) -> None:

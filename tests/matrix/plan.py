@@ -20,7 +20,7 @@ COMPRESSED, FULL, EXPIRING, WRITES, RESTRICTED, RESTART, LAGGING, FAILOVER = Con
 # A path has two cases: one with these conditions, and one with all the others.
 PATHS: dict[Path, set[Condition]] = {
     commands.client_write: {COMPRESSED, WRITES, EXPIRING, LAGGING},
-    commands.dump_restore: {COMPRESSED, RESTRICTED, FAILOVER},
+    commands.dump_restore: {COMPRESSED, FAILOVER},
     commands.migrate: {COMPRESSED, WRITES, RESTART},
     files.snapshot: {COMPRESSED, WRITES, RESTRICTED},
     files.snapshot_reload: {COMPRESSED, FAILOVER},
@@ -36,7 +36,7 @@ PATHS: dict[Path, set[Condition]] = {
     shards.slot_move: {COMPRESSED, RESTRICTED, FAILOVER},
     shards.transaction_lends: {COMPRESSED, RESTART},
     shards.transaction_writes: {COMPRESSED, FAILOVER},
-    pools.pool_repair: {COMPRESSED, WRITES, RESTRICTED},
+    pools.pool_repair: {COMPRESSED, WRITES},
     tools.backup_restore: {COMPRESSED},
     tools.import_file: {COMPRESSED},
     tools.import_server: {COMPRESSED},

@@ -37,15 +37,23 @@ static size_t transient_bytes(const struct keyspace *ks) {
            ks->exempt_bytes;
 }
 
-static uint64_t present_excess(const struct keyspace *ks) {
+int64_t evict_lasting_bytes(const struct keyspace *ks) {
+    return ks->account->used - (int64_t)transient_bytes(ks);
+}
+
+static uint64_t excess_beyond(const struct keyspace *ks, size_t margin) {
     if (ks->conf.maxmemory == 0) return 0;
-    int64_t used = ks->account->used - (int64_t)transient_bytes(ks);
+    int64_t used = evict_lasting_bytes(ks) - (int64_t)margin;
     if (used < 0 || (uint64_t)used <= ks->conf.maxmemory) return 0;
     return (uint64_t)used - ks->conf.maxmemory;
 }
 
+static uint64_t present_excess(const struct keyspace *ks) {
+    return excess_beyond(ks, ks->compression_margin);
+}
+
 size_t evict_uncounted_bytes(const struct keyspace *ks) {
-    return transient_bytes(ks) + (ks->compression_makes_room ? present_excess(ks) : 0);
+    return transient_bytes(ks) + excess_beyond(ks, 0) - (ks->compression_makes_room ? 0 : present_excess(ks));
 }
 
 uint64_t evict_excess(const struct keyspace *ks) {

@@ -21,13 +21,21 @@ static inline void evict_exempt(struct keyspace *ks, struct evict_exemption *exe
     ks->exempt_bytes += bytes - exemption->bytes;
     exemption->bytes = bytes;
 }
-/* All exemptions, with what the reaper has yet to free and what a snapshot keeps or has copied. */
+/* Used memory without all exemptions, what the reaper has yet to free, and what a snapshot keeps or has
+ * copied. */
+int64_t evict_lasting_bytes(const struct keyspace *ks);
+/* The rest of used memory, and the excess over the limit that is left to compression. */
 size_t evict_uncounted_bytes(const struct keyspace *ks);
 /* Bytes above the limit; 0: none, or no limit. */
 uint64_t evict_excess(const struct keyspace *ks);
 /* Whether memory is over the limit, but compression is about to make room. Meanwhile the excess is not
  * counted, and whatever needs memory has to wait. */
 bool evict_awaits_compression(const struct keyspace *ks);
+/* The same for a replica, which has to leave its primary's stream or snapshot unread meanwhile. */
+static inline bool evict_delays_replication(const struct keyspace *ks) {
+    return unlikely(ks->replication_waits_above != INT64_MAX) &&
+           evict_lasting_bytes(ks) > ks->replication_waits_above;
+}
 
 enum evict_result {
     EVICT_ROOM,    /* there is room */

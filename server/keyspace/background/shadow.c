@@ -17,7 +17,8 @@ struct shadow {
     struct pins pins;
     struct buf *states; /* owned; for each entry of the registry, the length and the text of each item */
     int count;
-    int merge_db; /* where shadow_merge_step goes on */
+    int databases_end; /* behind the highest one that was made */
+    int merge_db;      /* where shadow_merge_step goes on */
     uint32_t merge_table;
     uint64_t merge_cursor;
     struct database *databases[]; /* owned; NULL: not used yet */
@@ -29,6 +30,7 @@ struct shadow *shadow_create(struct keyspace *ks) {
     shadow->keyspace = ks;
     shadow->states = mem_zalloc((ks->state_count + 1) * sizeof(*shadow->states));
     shadow->count = ks->conf.databases;
+    ks->shadow = shadow;
     return shadow;
 }
 
@@ -39,7 +41,18 @@ struct database *shadow_database(struct shadow *shadow, int64_t index) {
     *db = database_create(shadow->keyspace, shadow->count + (int)index);
     (*db)->number = (int)index;
     (*db)->pins = &shadow->pins;
+    if (index >= shadow->databases_end) shadow->databases_end = (int)index + 1;
     return *db;
+}
+
+size_t stored_databases_end(const struct keyspace *ks) {
+    int shadow_end = ks->shadow ? ks->shadow->databases_end : 0;
+    return 2 * (size_t)(shadow_end > ks->databases_end ? shadow_end : ks->databases_end);
+}
+
+struct database *stored_database(const struct keyspace *ks, size_t position) {
+    if (position % 2) return ks->databases[position / 2];
+    return ks->shadow ? ks->shadow->databases[position / 2] : NULL;
 }
 
 struct pins *shadow_pins(struct shadow *shadow) {
@@ -98,6 +111,7 @@ void shadow_discard(struct shadow **shadow) {
     }
     for (size_t i = 0; i < (*shadow)->keyspace->state_count; i++)
         buf_deinit(&(*shadow)->states[i]);
+    if ((*shadow)->keyspace->shadow == *shadow) (*shadow)->keyspace->shadow = NULL;
     mem_free((*shadow)->states);
     mem_free(*shadow);
     *shadow = NULL;

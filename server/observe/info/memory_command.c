@@ -45,7 +45,10 @@ static void cmd_memory_usage(struct call *call) {
         resp_null(call->reply);
         return;
     }
-    resp_int(call->reply, (int64_t)(value_memory(e, (size_t)samples) + table_share(call->db, call->argv[2])));
+    const struct keyspace_compressor *compressor = call->keyspace->compressor;
+    size_t bytes = value_memory(e, (size_t)samples) + table_share(call->db, call->argv[2]);
+    if (compressor) bytes += compressor->hidden_savings(compressor->owner, e);
+    resp_int(call->reply, (int64_t)bytes);
 }
 
 /* --- STATS --- */

@@ -267,6 +267,7 @@ void apply_run(struct apply *a, int64_t budget_us) {
         parse_batch(a, batch);
         if (batch->count) run(a, batch, until);
         resp_arena_reset(&a->arena);
-    } while (!a->broken && !a->error.stops && clock_cycles() < until);
+    } while (!a->broken && !a->error.stops && clock_cycles() < until &&
+             !evict_delays_replication(a->parts.keyspace));
     mem_free_sized(batch, sizeof(*batch));
 }

@@ -6,6 +6,7 @@
 #include "common/resp/resp_parser.h"
 #include "server/exec/exec.h"
 #include "server/exec/replay_error.h"
+#include "server/keyspace/background/evict.h"
 #include "server/persist/persist.h"
 #include "server/repl/core/repl_stream.h"
 #include "server/repl/verify/verify.h"
@@ -49,7 +50,8 @@ void apply_end(struct apply *a);
 void apply_run(struct apply *a, int64_t budget_us);
 static inline bool apply_has_work(const struct apply *a) {
     bool waits = a->broken || a->error.stops || exec_is_paused(a->parts.exec);
-    return !waits && (!a->starved || a->taken != a->parts.stream->backlog.end);
+    return !waits && (!a->starved || a->taken != a->parts.stream->backlog.end) &&
+           !evict_delays_replication(a->parts.keyspace);
 }
 
 #endif

@@ -329,13 +329,14 @@ void uplink_load_turn(struct uplink *u, int64_t until_us) {
         send_leaves(u);
     else if (has_received_all(u))
         merge_snapshot(u, until_us);
-    else if (u->state == UPLINK_LOADING)
+    else if (u->state == UPLINK_LOADING && !evict_delays_replication(u->parts.keyspace))
         u->load_has_work = load(u, until_us);
 }
 
 bool uplink_load_has_work(const struct uplink *u) {
     if (u->state != UPLINK_LOADING) return can_send_leaves(u);
     if (has_received_all(u)) return merge_can_step(u->merge);
+    if (evict_delays_replication(u->parts.keyspace)) return false;
     return u->discarded.failing || (u->awaits_save ? !u->discarded.wanted : u->load_has_work);
 }
 
