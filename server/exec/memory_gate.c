@@ -24,6 +24,9 @@
 
 #define LARGE_WRITE_BYTES 4096 /* of arguments; a smaller write evicts enough by itself */
 
+#define IMPORT_RESERVE_SHARE 8 /* of maxmemory, besides the bytes */
+#define IMPORT_RESERVE_BYTES ((uint64_t)8 << 20)
+
 static bool limited(void *owner) {
     return ((const struct memory_gate *)owner)->keyspace->conf.maxmemory != 0;
 }
@@ -57,6 +60,14 @@ static bool needs_memory(const struct call *call) {
     }
 }
 
+/* A restore has deleted the old keys, so it must not fail just before its end. A full cache needs room for
+ * its keys and for the commands that bring them. */
+static bool is_in_import_reserve(const struct call *call) {
+    const struct keyspace *ks = call->keyspace;
+    return ks->has_importer && (call->session->flags & SESSION_IMPORTS) &&
+           evict_excess(ks) <= ks->conf.maxmemory / IMPORT_RESERVE_SHARE + IMPORT_RESERVE_BYTES;
+}
+
 static struct exec_verdict check(void *owner, struct call *call) {
     struct memory_gate *gate = owner;
     struct keyspace *ks = gate->keyspace;
@@ -75,7 +86,7 @@ static struct exec_verdict check(void *owner, struct call *call) {
         latency_note(ks->latency, "eviction-cycle",
                      (int64_t)((double)(clock_cycles() - start) / clock_cycles_per_us()));
     if (result != EVICT_ROOM) evict_ask(ks);
-    if (result != EVICT_FAILED || !needs_memory(call)) return EXEC_PASS;
+    if (result != EVICT_FAILED || !needs_memory(call) || is_in_import_reserve(call)) return EXEC_PASS;
     return exec_refusal("OOM command not allowed when used memory > 'maxmemory'.");
 }
 

@@ -77,8 +77,8 @@ static void cmd_migrate(struct call *call) {
 }
 
 const struct command_binding persist_bindings[] = {
-    {CMD_MIGRATE, cmd_migrate},   {CMD_SAVE, cmd_save}, {CMD_BGSAVE, cmd_bgsave},
-    {CMD_LASTSAVE, cmd_lastsave}, COMMAND_BINDINGS_END,
+    {CMD_MIGRATE, cmd_migrate},   {CMD_SAVE, cmd_save},          {CMD_BGSAVE, cmd_bgsave},
+    {CMD_LASTSAVE, cmd_lastsave}, {CMD_TRANSFER_SAVE, cmd_save}, COMMAND_BINDINGS_END,
 };
 
 /* --- INFO --- */

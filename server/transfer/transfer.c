@@ -14,7 +14,15 @@
  * then neither expired nor evicted. There is one such connection at most, so two restores cannot mix.
  *
  * TRANSFER OPTIONS <name> …
- *      Replies with those of the names that are options of a whole deployment. */
+ *      Replies with those of the names that are options of a whole deployment.
+ *
+ * TRANSFER LIMITS, TRANSFER SAVE
+ *      CONFIG GET of the sizes and save points, and SAVE. A restore needs them also where an operator has
+ * disabled those commands.
+ *
+ * TRANSFER SYNC
+ *      Begins a sync of the append-only file. With `appendfsync no`, WAITAOF would otherwise never see one.
+ */
 #include "server/transfer/transfer.h"
 #include "commands/command_ids.h"
 #include "common/commands/describe.h"
@@ -108,6 +116,18 @@ static void cmd_transfer_options(struct call *call) {
         if (is_deployment_option(conf, call->argv[i])) resp_bulk_slice(call->reply, call->argv[i]);
 }
 
+static void cmd_transfer_limits(struct call *call) {
+    const struct slice patterns[] = {SLICE("save"),
+                                     SLICE("maxmemory"),
+                                     SLICE("proto-max-bulk-len"),
+                                     SLICE("client-query-buffer-limit"),
+                                     SLICE("*-max-listpack-*"),
+                                     SLICE("set-max-intset-entries"),
+                                     SLICE("list-compress-depth")};
+    conf_get_reply(((const struct data_transfer *)call->module)->parts.conf, patterns,
+                   sizeof(patterns) / sizeof(*patterns), call->reply);
+}
+
 static void cmd_transfer_help(struct call *call) {
     describe_help(call->reply, call->argv[0], command_by_id(call->spec->parent));
 }
@@ -138,9 +158,13 @@ void data_transfer_deinit(struct data_transfer *t) {
 
 static void bind_commands(void *self, struct exec *exec) {
     static const struct command_binding bindings[] = {
-        {CMD_TRANSFER_DRAIN, cmd_transfer_drain},     {CMD_TRANSFER_HELP, cmd_transfer_help},
-        {CMD_TRANSFER_HOLD, cmd_transfer_hold},       {CMD_TRANSFER_IMPORT, cmd_transfer_import},
-        {CMD_TRANSFER_OPTIONS, cmd_transfer_options}, COMMAND_BINDINGS_END,
+        {CMD_TRANSFER_DRAIN, cmd_transfer_drain},
+        {CMD_TRANSFER_HELP, cmd_transfer_help},
+        {CMD_TRANSFER_HOLD, cmd_transfer_hold},
+        {CMD_TRANSFER_IMPORT, cmd_transfer_import},
+        {CMD_TRANSFER_OPTIONS, cmd_transfer_options},
+        {CMD_TRANSFER_LIMITS, cmd_transfer_limits},
+        COMMAND_BINDINGS_END,
     };
     exec_bind(exec, bindings, self);
 }

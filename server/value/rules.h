@@ -28,7 +28,7 @@ struct value_rules {
 
 /* For tools, which read files without a server's options. */
 static inline struct value_rules value_rules_for_tools(const struct hash_secret *secret, int64_t now_ms) {
-    static const struct value_limits limits = {.hash_max_listpack_entries = 128,
+    static const struct value_limits limits = {.hash_max_listpack_entries = 512,
                                                .hash_max_listpack_value = 64,
                                                .set_max_intset_entries = 512,
                                                .set_max_listpack_entries = 128,

@@ -382,6 +382,33 @@ TRANSFER UNMARK 2
   route       refused
   reply       int 0..1
 
+TRANSFER LIMITS 2
+  status      built
+  summary     The options that decide whether data fits this server and reaches its disk
+  since       7.2.0
+  flags       admin noscript loading stale internal
+  complexity  O(1)
+  route       refused
+  reply       map of bulk -> bulk
+
+TRANSFER SAVE 2
+  status      built
+  summary     Save the restored data to disk and wait for it
+  since       7.2.0
+  flags       admin noscript no_async_loading no_multi internal
+  complexity  O(N) where N is the total number of keys in all databases
+  route       refused
+  reply       simple "OK"
+
+TRANSFER SYNC 2
+  status      built
+  summary     Begin to sync the append-only file, whatever appendfsync says
+  since       7.2.0
+  flags       admin noscript no_multi internal
+  complexity  O(1)
+  route       refused
+  reply       simple "OK"
+
 TRANSFER OPTIONS -3
   status      built
   summary     Which of these options are set for a whole deployment

@@ -740,7 +740,15 @@ static void cmd_bgrewriteaof(struct call *call) {
                                  : "Background append only file rewriting scheduled");
 }
 
-const struct command_binding aof_bindings[] = {{CMD_BGREWRITEAOF, cmd_bgrewriteaof}, COMMAND_BINDINGS_END};
+/* WAITAOF tells when the sync has ended. A first rewrite ends with a sync of its own. */
+static void cmd_transfer_sync(struct call *call) {
+    struct aof *a = call->module;
+    if (a->state == AOF_ON && a->published) journal_ask_sync(&a->journal, a->journal.appended);
+    resp_ok(call->reply);
+}
+
+const struct command_binding aof_bindings[] = {
+    {CMD_BGREWRITEAOF, cmd_bgrewriteaof}, {CMD_TRANSFER_SYNC, cmd_transfer_sync}, COMMAND_BINDINGS_END};
 
 /* --- the module --- */
 
