@@ -190,8 +190,8 @@ static bool confirm_member(const struct ctl *c, struct member_link *member, enum
     return outcome == IN_FORCE || outcome == DENIED;
 }
 
-int member_links_confirm(const struct member_links *m, struct member_link *origin,
-                         const struct shared_change *change) {
+bool member_links_await(const struct member_links *m, struct member_link *origin,
+                        const struct shared_change *change, bool *is_verified) {
     struct buf wanted = {0};
     enum outcome *outcomes = mem_alloc(m->count * sizeof(*outcomes));
     enum outcome at_origin = read_values(&origin->link, change, &wanted);
@@ -211,11 +211,19 @@ int member_links_confirm(const struct member_links *m, struct member_link *origi
     }
     buf_deinit(&wanted);
     mem_free(outcomes);
-    if (lacking == 0) return ctl_done(m->ctl, denied ? "The sentinels have passed the change on." : "Done.");
+    *is_verified = denied == 0;
+    if (lacking == 0) return true;
     fprintf(
         stderr,
         "torc-ctl: the change is made, but it is in force on only %zu of %zu members. Repeat this command "
         "when the others work\n",
         m->count - lacking, m->count);
-    return 1;
+    return false;
+}
+
+int member_links_confirm(const struct member_links *m, struct member_link *origin,
+                         const struct shared_change *change) {
+    bool is_verified;
+    if (!member_links_await(m, origin, change, &is_verified)) return 1;
+    return ctl_done(m->ctl, is_verified ? "Done." : "The sentinels have passed the change on.");
 }

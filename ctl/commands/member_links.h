@@ -39,7 +39,10 @@ struct shared_change {
 };
 
 /* Waits until all members have what `origin` has, and have stored it. With `appendonly yes`, that includes
- * the first rewrite. Prints the outcome, and returns the exit code. */
+ * the first rewrite. Prints each failure. *is_verified is false if the login may not read the change. */
+bool member_links_await(const struct member_links *m, struct member_link *origin,
+                        const struct shared_change *change, bool *is_verified);
+/* The same as a command's last step. Prints the outcome, and returns the exit code. */
 int member_links_confirm(const struct member_links *m, struct member_link *origin,
                          const struct shared_change *change);
 
