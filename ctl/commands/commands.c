@@ -66,7 +66,10 @@ const struct ctl_command ctl_commands[] = {
      "backup --unschedule\tmake the servers expect no more scheduled backups\n"},
     {"restore", ctl_restore, 1, -1, CTL_HAS_DRY_RUN | CTL_HAS_SERVER,
      "restore folder [--data-only]\treplace all data by a backup, from any number of shards\n"
-     "  --functions-from file\ttake only the function libraries of this RDB file; also for import\n"},
+     "  --functions-from file\ttake only the function libraries of this RDB file; also for import\n"
+     "restore folder --match pattern\trestore only these keys, while the deployment serves clients\n"
+     "  --db number, --prefix text\tonly keys of this database; put the text before each name\n"
+     "  --replace\toverwrite keys that exist; otherwise they stay\n"},
     {"import", ctl_import, 1, -1, CTL_HAS_DRY_RUN | CTL_HAS_SERVER,
      "import file.rdb …\treplace all data by that of RDB files\n"
      "import host:port\tcopy a running Redis or Valkey, or its whole cluster, and follow it\n"

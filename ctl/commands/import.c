@@ -51,7 +51,7 @@ static int load_files(struct import *im, const struct data_file *files, unsigned
     if (!target_empty(t) || !target_load(t, "Importing", files, count) ||
         (summary && !compare_with_summary(t, summary)) || !target_finish(t))
         return 1;
-    transfer_report(im->ctl, "Imported", counts.keys);
+    target_report(&im->target, "Imported", counts.keys);
     return 0;
 }
 
@@ -219,7 +219,7 @@ static void report(struct import *im) {
                 (unsigned long long)f->counts.cross_slot);
     if (f->counts.writes)
         ctl_say(im->ctl, "Note: the source still gets writes. From now on they are not imported.\n");
-    transfer_report(im->ctl, "Imported", shards_key_count(&im->target.shards));
+    target_report(&im->target, "Imported", shards_key_count(&im->target.shards));
 }
 
 static int import_servers(struct import *im, char *address) {
@@ -270,9 +270,9 @@ int ctl_import(struct ctl *c, int count, char **words) {
         ctl_fail("import", "--source-cacert, --source-cert and --source-key need --source-tls");
         return CTL_USAGE;
     }
-    int code = !target_open(&im.target, c) ? 1
-               : is_address(words[0])      ? import_servers(&im, words[0])
-                                           : import_files(&im, count, words);
+    int code = !target_open(&im.target, c, OPERATION_IMPORT) ? 1
+               : is_address(words[0])                        ? import_servers(&im, words[0])
+                                                             : import_files(&im, count, words);
     follower_close(&im.follower);
     shards_close(&im.sources);
     buf_deinit(&im.typed);

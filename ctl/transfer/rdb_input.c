@@ -2,6 +2,7 @@
  * verifies the file's checksum. */
 #include "ctl/transfer/rdb_input.h"
 #include "common/base/crc.h"
+#include "common/base/glob.h"
 #include "common/base/mem.h"
 #include "server/persist/files/script_store.h"
 #include "server/rdb/rdb_format.h"
@@ -19,20 +20,44 @@ static bool on_database(void *owner, uint64_t index, struct rdb_in *in) {
     return index <= INT32_MAX || rdb_fail(in, "a database has an impossible number");
 }
 
-static bool on_key(void *owner, const struct rdb_key *key, struct rdb_in *in) {
-    struct rdb_input *r = owner;
+static bool is_chosen(const struct key_choice *choice, const struct rdb_key *key) {
+    struct slice name = entry_key(key->entry);
+    return (choice->db < 0 || choice->db == key->db_index) &&
+           (choice->pattern == NULL ||
+            glob_match(choice->pattern, strlen(choice->pattern), name.ptr, name.len, false));
+}
+
+static struct entry *with_prefix(struct entry *e, const char *prefix) {
+    struct buf name = {0};
+    buf_append_str(&name, prefix);
+    buf_append_slice(&name, entry_key(e));
+    e = entry_rename(e, buf_slice(&name));
+    buf_deinit(&name);
+    return e;
+}
+
+/* May replace key->entry. */
+static bool take_key(struct rdb_input *r, struct rdb_key *key) {
     const struct rdb_input_conf *conf = &r->conf;
-    bool ok = true;
+    if (conf->choice && !is_chosen(conf->choice, key)) return true;
     if (conf->slots &&
         !slot_set_has(conf->slots, pins_slot(&r->counts.pins, key->db_index, entry_key(key->entry)))) {
         r->counts.foreign++;
-    } else if (conf->expired_before_ms && entry_due(key->entry, conf->expired_before_ms)) {
-        r->counts.expired++;
-    } else {
-        r->counts.keys++;
-        ok = conf->sink.key == NULL || conf->sink.key(conf->sink.owner, key);
+        return true;
     }
-    value_free(key->entry);
+    if (conf->expired_before_ms && entry_due(key->entry, conf->expired_before_ms)) {
+        r->counts.expired++;
+        return true;
+    }
+    r->counts.keys++;
+    if (conf->choice && conf->choice->prefix) key->entry = with_prefix(key->entry, conf->choice->prefix);
+    return conf->sink.key == NULL || conf->sink.key(conf->sink.owner, key);
+}
+
+static bool on_key(void *owner, const struct rdb_key *read, struct rdb_in *in) {
+    struct rdb_key key = *read;
+    bool ok = take_key(owner, &key);
+    value_free(key.entry);
     return ok || rdb_fail(in, "the sink has failed");
 }
 
@@ -63,6 +88,7 @@ void rdb_input_init(struct rdb_input *r, struct ctl *c, const struct rdb_input_c
     rng_seed(&rng, (uint64_t)now_us);
     hash_secret_draw(&r->secret, &rng);
     r->rules = value_rules_for_tools(&r->secret, now_us / 1000);
+    if (conf->limits) r->rules.limits = conf->limits;
     r->records_sink = (struct rdb_sink){.owner = r,
                                         .database = on_database,
                                         .key = on_key,

@@ -23,11 +23,20 @@ struct key_counts {
     struct pins pins; /* by which their server placed them */
 };
 
+/* Which keys are read, and under which names. The strings are borrowed. */
+struct key_choice {
+    const char *pattern; /* as for KEYS; NULL: any name */
+    int db;              /* -1: any */
+    const char *prefix;  /* that is put before each name, or NULL */
+};
+
 struct rdb_input_conf {
     const char *name; /* borrowed; for messages */
     struct key_sink sink;
-    const struct slot_set *slots; /* borrowed; NULL: all */
-    int64_t expired_before_ms;    /* 0: no key counts as expired */
+    const struct slot_set *slots;      /* borrowed; NULL: all */
+    int64_t expired_before_ms;         /* 0: no key counts as expired */
+    const struct value_limits *limits; /* borrowed; they choose the encodings. NULL: the defaults */
+    const struct key_choice *choice;   /* borrowed; NULL: all keys */
 };
 
 struct rdb_input {

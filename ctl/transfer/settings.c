@@ -5,7 +5,7 @@
 #include "ctl/transfer/settings.h"
 #include "common/base/mem.h"
 #include "common/conf/conf_words.h"
-#include "ctl/transfer/readiness.h"
+#include "ctl/transfer/room.h"
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -142,14 +142,58 @@ static uint64_t fewest_replicas(struct shards *s) {
     return fewest;
 }
 
+/* The highest number after "replicas" in the option `promise`. Sets *needs_sync if it has "synced". */
+static uint64_t replicas_promised(const struct text *line, bool *needs_sync) {
+    struct texts words = {0};
+    uint64_t most = 0;
+    struct conf_line parts;
+    if (!conf_line_split(text_slice(line), &parts)) return 0;
+    for (int i = 1; i < parts.count; i++)
+        split(parts.word[i], ' ', &words);
+    conf_line_deinit(&parts);
+    for (size_t i = 0; i + 1 < words.count;) { /* words[i] is a pattern */
+        bool is_count = slice_is(text_slice(&words.items[i + 1]), "replicas") && i + 2 < words.count;
+        uint64_t count = is_count ? strtoull(words.items[i + 2].bytes, NULL, 10) : 0;
+        if (count > most) most = count;
+        *needs_sync |= !is_count;
+        i += 2 + is_count;
+    }
+    texts_clear(&words);
+    return most;
+}
+
 /* Why the target cannot take an option's line, or NULL. `memory` is that of the fullest shard. */
-static const char *obstacle_to(const struct text *line, struct shards *s, uint64_t memory) {
+static const char *obstacle_to(const struct text *line, const struct settings_plan *plan, struct shards *s,
+                               uint64_t memory) {
     struct slice name = name_in(line, false);
-    uint64_t value = strtoull(line->bytes + name.len, NULL, 10);
-    if (slice_is(name, "maxmemory") && value && value < memory) return "the keys need more memory";
-    if (slice_is(name, "min-replicas-to-write") && value > fewest_replicas(s))
-        return "the target has too few replicas";
+    uint64_t value = strtoull(line->bytes + name.len, NULL, 10), replicas = 0;
+    bool needs_sync = false;
+    if (slice_is(name, "maxmemory") && !room_is_enough(value, memory)) return "the keys need more memory";
+    if (slice_is(name, "min-replicas-to-write") || slice_is(name, "min-replicas-ack")) replicas = value;
+    if (slice_is(name, "promise")) replicas = replicas_promised(line, &needs_sync);
+    if (replicas > fewest_replicas(s)) return "the target has too few replicas";
+    if (needs_sync && !plan->has_append_only_file) return "the target has no append-only file";
     return NULL;
+}
+
+/* Whether the option decides how much memory keys take. It is then put into *limits. */
+static bool take_size_option(const struct text *line, struct server_limits *limits) {
+    struct slice name = name_in(line, false);
+    return name.len < line->len && !slice_is(name, "proto-max-bulk-len") &&
+           !slice_is(name, "client-query-buffer-limit") &&
+           server_limits_set(limits, name, slice_of(name.ptr + name.len + 1));
+}
+
+void settings_foresee(struct target *t, struct slice options, bool has_fewer_shards) {
+    struct ctl_link *link = &t->shards.all->link;
+    struct texts lines = {0};
+    if (!t->limits.has_reserve || !ctl_is_ok(link, ctl_command(link, "CONFIG", "GET", "maxmemory", NULL)))
+        return;
+    split(options, '\n', &lines);
+    for (size_t i = 0; i < lines.count; i++)
+        take_size_option(&lines.items[i], &t->limits);
+    if (has_fewer_shards) t->limits.maxmemory = 0;
+    texts_clear(&lines);
 }
 
 static void say_not_set(const struct ctl *c, const struct text *line, const char *obstacle) {
@@ -159,10 +203,12 @@ static void say_not_set(const struct ctl *c, const struct text *line, const char
 static void plan_options(struct settings_plan *plan, struct shards *s, const struct texts *wanted,
                          const struct texts *actual, struct settings_fit fit) {
     const struct ctl *c = s->ctl;
+    plan->has_append_only_file =
+        texts_find(wanted, SLICE("appendonly yes")) || texts_find(actual, SLICE("appendonly yes"));
     for (const struct text *line = wanted->items; line < wanted->items + wanted->count; line++) {
         const struct text *now = find_named(actual, name_in(line, false), false);
         if (now && strcmp(now->bytes, line->bytes) == 0) continue;
-        const char *obstacle = obstacle_to(line, s, fit.memory);
+        const char *obstacle = obstacle_to(line, plan, s, fit.memory);
         if (now == NULL) {
             ctl_say(c, "The target does not have the backup's option '%s'.\n", line->bytes);
         } else if (is_targets_own(now, fit.has_fewer_shards)) {
@@ -171,24 +217,35 @@ static void plan_options(struct settings_plan *plan, struct shards *s, const str
             say_not_set(c, line, obstacle);
         } else {
             ctl_say(c, "The option '%s' will become '%s'.\n", now->bytes, line->bytes);
-            texts_add(&plan->options, text_slice(line), 0);
+            bool is_first = fit.has_reserve && take_size_option(line, &(struct server_limits){0});
+            texts_add(is_first ? &plan->first_options : &plan->options, text_slice(line), 0);
         }
     }
+}
+
+/* A deployment always has users and options, so no lines mean that it does not tell them. */
+static bool can_restore(struct shards *s, const char *what, struct slice wanted, const struct buf *actual) {
+    if (wanted.len == 0)
+        ctl_say(s->ctl, "The backup has no %s, so those of the target stay.\n", what);
+    else if (actual->len == 0)
+        ctl_say(s->ctl, "The backup's %s are left out: %s.\n", what, s->all->link.why);
+    return wanted.len && actual->len;
 }
 
 bool settings_plan(struct settings_plan *plan, struct shards *s, struct slice users, struct slice options,
                    struct settings_fit fit) {
     struct buf users_now = {0}, options_now = {0};
     struct texts wanted = {0}, actual = {0};
-    bool ok = settings_fetch_users(s, &users_now) && settings_fetch_options(s, &options_now);
+    bool ok = settings_fetch_users(s, &users_now);
     split(users, '\n', &wanted);
     split(buf_slice(&users_now), '\n', &actual);
-    ok = ok && plan_users(plan, s, &wanted, &actual);
+    if (ok && can_restore(s, "users", users, &users_now)) ok = plan_users(plan, s, &wanted, &actual);
     texts_clear(&wanted);
     texts_clear(&actual);
+    ok = ok && settings_fetch_options(s, &options_now);
     split(options, '\n', &wanted);
     split(buf_slice(&options_now), '\n', &actual);
-    if (ok) plan_options(plan, s, &wanted, &actual, fit);
+    if (ok && can_restore(s, "options", options, &options_now)) plan_options(plan, s, &wanted, &actual, fit);
     texts_clear(&wanted);
     texts_clear(&actual);
     buf_deinit(&users_now);
@@ -197,6 +254,7 @@ bool settings_plan(struct settings_plan *plan, struct shards *s, struct slice us
 }
 
 void settings_plan_deinit(struct settings_plan *plan) {
+    texts_clear(&plan->first_options);
     texts_clear(&plan->users);
     texts_clear(&plan->options);
 }
@@ -268,27 +326,33 @@ static bool set_user(struct shards *s, const struct text *line, bool *unshared) 
 static uint64_t most_memory_used(struct shards *s) {
     uint64_t most = 0;
     for (struct shard *sh = s->all; sh < s->all + s->count; sh++)
-        if (readiness_memory_used(sh) > most) most = readiness_memory_used(sh);
+        if (room_used(sh) > most) most = room_used(sh);
     return most;
 }
 
-unsigned settings_apply(const struct settings_plan *plan, struct shards *s) {
+unsigned settings_apply_first(struct settings_plan *plan, struct shards *s) {
     unsigned failures = 0;
-    bool unshared = false;
+    for (size_t i = 0; i < plan->first_options.count; i++)
+        failures += !set_option(s, &plan->first_options.items[i], &plan->unshared);
+    return failures;
+}
+
+unsigned settings_apply(struct settings_plan *plan, struct shards *s) {
+    unsigned failures = 0;
     /* Other options may need the append-only file, so it is turned on first. */
     const struct text *appendonly = find_named(&plan->options, SLICE("appendonly"), false);
-    if (appendonly) failures += !set_option(s, appendonly, &unshared);
+    if (appendonly) failures += !set_option(s, appendonly, &plan->unshared);
     for (size_t i = 0; i < plan->options.count; i++) {
         const struct text *line = &plan->options.items[i];
-        const char *obstacle = obstacle_to(line, s, most_memory_used(s));
+        const char *obstacle = obstacle_to(line, plan, s, most_memory_used(s));
         if (obstacle)
             say_not_set(s->ctl, line, obstacle);
         else if (line != appendonly)
-            failures += !set_option(s, line, &unshared);
+            failures += !set_option(s, line, &plan->unshared);
     }
     for (size_t i = 0; i < plan->users.count; i++)
-        failures += !set_user(s, &plan->users.items[i], &unshared);
-    if (unshared)
+        failures += !set_user(s, &plan->users.items[i], &plan->unshared);
+    if (plan->unshared)
         ctl_say(s->ctl, "Note: no sentinels share these users and options. To keep them after a restart, run "
                         "CONFIG REWRITE, and ACL SAVE if there is an ACL file.\n");
     return failures;

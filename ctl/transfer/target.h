@@ -2,25 +2,37 @@
  *
  *      target_open ─► target_survey ─► target_confirm ─► target_empty ─► target_load, or a sink of its writer ─► target_finish
  *
- * Nothing changes before target_empty. All functions that return false have called ctl_error, except
- * target_confirm. */
+ * Nothing changes before target_empty. A restore of a part has target_begin in its place. All functions that
+ * return false have called ctl_error, except target_confirm. */
 #ifndef TORC_CTL_TARGET_H
 #define TORC_CTL_TARGET_H
 
 #include "ctl/transfer/library_survey.h"
+#include "ctl/transfer/operation.h"
+#include "ctl/transfer/part.h"
+#include "ctl/transfer/server_limits.h"
 #include "ctl/transfer/summary.h"
-#include "ctl/transfer/writer.h"
 
 struct target {
     struct ctl *ctl;
+    enum operation operation;
+    struct buf description; /* the command that finishes the work after an interruption */
     struct shards shards;
     struct writer writer;
-    int64_t began_ms;     /* keys of files that expired before this are left out */
-    char *functions_from; /* the only file whose libraries count, or NULL; set it after target_open */
-    struct library_survey libraries; /* of the data */
-    uint64_t keys_expected;          /* of the files */
-    uint64_t memory_expected;        /* an estimate for the fullest shard */
-    bool changed;
+    int64_t began_ms; /* keys of files that expired before this are left out */
+    /* The lowest sizes of all shards, and the encodings of the first. `maxmemory` is one that the shards
+     * without their own will get, or 0. */
+    struct server_limits limits;
+    /* Set these after target_open. */
+    char *functions_from; /* the only file whose libraries count, or NULL */
+    struct part *part;    /* borrowed; NULL: all data is replaced */
+    /* The survey finds these. */
+    struct library_survey libraries;
+    uint64_t keys_expected;
+    uint64_t keys_existing;   /* of a part */
+    uint64_t memory_expected; /* of the fullest shard */
+    enum { TARGET_UNCHANGED, TARGET_INCOMPLETE, TARGET_COMPLETE } state;
+    bool on_disk; /* after target_finish: the data would survive a power cut */
 };
 
 struct data_file {
@@ -29,9 +41,14 @@ struct data_file {
     uint64_t bytes;
 };
 
-bool target_open(struct target *t, struct ctl *c);
+bool target_open(struct target *t, struct ctl *c, enum operation operation);
+/* Adds a word to t->description, quoted for a shell, unless it is NULL. `option` may be NULL, or goes before
+ * it. */
+void target_describe(struct target *t, const char *option, const char *value);
 /* Prints the command's error if there is one, with the state that the target is in. Returns the exit code. */
 int target_close(struct target *t, const char *command);
+
+/* --- survey.c --- */
 
 /* Reads the files completely, and checks that they agree and fit the target's limits. `summary` may be
  * NULL. */
@@ -43,16 +60,24 @@ bool target_survey_libraries(struct target *t, struct shards *sources);
 bool target_has_database(struct target *t, int db);
 /* Tells the operator which pins of the data the target lacks. */
 void target_say_missing_pins(struct target *t, const struct pins *pins);
+bool target_load(struct target *t, const char *label, const struct data_file *files, unsigned count);
+
+/* --- target.c --- */
+
 /* Says what will be deleted, and asks. */
 bool target_confirm(struct target *t);
-/* Deletes all keys and functions. Until target_close the target neither expires nor evicts keys. */
+/* Marks the data as incomplete until target_finish. */
+bool target_begin(struct target *t);
+/* The same, and deletes all keys and functions. Until target_close the target neither expires nor evicts
+ * keys. */
 bool target_empty(struct target *t);
-bool target_load(struct target *t, const char *label, const struct data_file *files, unsigned count);
-/* Waits for replicas and append-only files, and checks that no failover or slot move has happened, that no
- * key of the files is missing, and that none will be evicted. */
+/* Checks that no failover or slot move has happened, that no key of the files is missing, and that the keys
+ * fit. Then waits until the replicas and the disks have the data. */
 bool target_finish(struct target *t);
 
 /* Prints the last line of a command that succeeded. */
 void transfer_report(const struct ctl *c, const char *verb, uint64_t keys);
+/* The same after target_finish. It says if the data is only in memory. */
+void target_report(const struct target *t, const char *verb, uint64_t keys);
 
 #endif

@@ -7,29 +7,32 @@
 
 #define SMALL_BYTES_MAX ((size_t)128 << 10) /* of a value in memory */
 
-/* `deadline_ms` 0: none. */
-static bool send_restore(struct writer *w, const struct rdb_key *key, int64_t deadline_ms) {
-    struct buf payload = {0};
-    struct slice name = entry_key(key->entry);
-    char deadline[NUM_INT64_CHARS_MAX], use[NUM_INT64_CHARS_MAX];
-    bool has_idle = key->idle_s >= 0, has_use = has_idle || key->frequency >= 0;
-    dump_write(key->entry, RDB_VERSION_SETS, false, &payload);
-    const struct slice argv[] = {SLICE("RESTORE"),
-                                 name,
-                                 command_number(deadline, deadline_ms),
-                                 buf_slice(&payload),
-                                 SLICE("REPLACE"),
-                                 SLICE("ABSTTL"),
-                                 slice_of(has_idle ? "IDLETIME" : "FREQ"),
-                                 command_number(use, has_idle ? key->idle_s : key->frequency)};
-    bool ok = writer_send(w, key->db_index, name, argv, has_use ? 8 : 6);
-    buf_deinit(&payload);
-    return ok;
+bool values_is_small(const struct entry *e) {
+    return value_memory(e, 0) <= SMALL_BYTES_MAX;
 }
 
 /* 0 would mean no deadline to RESTORE. */
 static int64_t deadline_of(const struct entry *e) {
     return !entry_expires(e) ? 0 : entry_deadline(e) > 0 ? entry_deadline(e) : 1;
+}
+
+bool values_send_small(struct writer *w, const struct rdb_key *key, bool replaces,
+                       const struct writer_listener *listener) {
+    struct buf payload = {0};
+    struct slice name = entry_key(key->entry);
+    char deadline[NUM_INT64_CHARS_MAX], use[NUM_INT64_CHARS_MAX];
+    dump_write(key->entry, RDB_VERSION_SETS, false, &payload);
+    struct slice argv[8] = {SLICE("RESTORE"), name, command_number(deadline, deadline_of(key->entry)),
+                            buf_slice(&payload), SLICE("ABSTTL")};
+    unsigned argc = 5;
+    if (replaces) argv[argc++] = SLICE("REPLACE");
+    if (key->idle_s >= 0 || key->frequency >= 0) {
+        argv[argc++] = slice_of(key->idle_s >= 0 ? "IDLETIME" : "FREQ");
+        argv[argc++] = command_number(use, key->idle_s >= 0 ? key->idle_s : key->frequency);
+    }
+    bool ok = writer_ask(w, key->db_index, name, listener, argv, argc);
+    buf_deinit(&payload);
+    return ok;
 }
 
 struct large_key {
@@ -45,7 +48,7 @@ static void send_command(void *owner, const struct slice *argv, int argc) {
 
 static bool send_key(void *owner, const struct rdb_key *key) {
     struct entry *e = key->entry;
-    if (value_memory(e, 0) <= SMALL_BYTES_MAX) return send_restore(owner, key, deadline_of(e));
+    if (values_is_small(e)) return values_send_small(owner, key, true, NULL);
     struct large_key large = {owner, key->db_index, true};
     struct command_writer commands = {.emit = send_command, .owner = &large};
     COMMAND_PUT(&commands, SLICE("UNLINK"), entry_key(e));

@@ -8,4 +8,10 @@
 /* A sink that sends each key to its owner, and functions and scripts to all shards. `w` is borrowed. */
 struct key_sink values_sink(struct writer *w);
 
+/* Whether the value travels as one RESTORE. */
+bool values_is_small(const struct entry *e);
+/* Sends that RESTORE. `listener` may be NULL. */
+bool values_send_small(struct writer *w, const struct rdb_key *key, bool replaces,
+                       const struct writer_listener *listener);
+
 #endif

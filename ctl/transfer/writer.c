@@ -15,12 +15,14 @@ struct pending {
     char name[NAME_SHOWN_MAX + 1], key[KEY_SHOWN_MAX + 1];
     size_t bytes;
     bool keeps_reply;
+    struct writer_listener listener;
 };
 
 struct writer_pipe {
     struct ctl *ctl;
     struct shard *shard;
-    int db; /* selected */
+    unsigned index; /* of the shard */
+    int db;         /* selected */
     struct pending ring[PENDING_MAX];
     unsigned first, count;
     size_t bytes;
@@ -32,6 +34,7 @@ void writer_init(struct writer *w, struct shards *to) {
     *w = (struct writer){.to = to, .pipes = mem_zalloc(to->count * sizeof(*w->pipes))};
     for (unsigned i = 0; i < to->count; i++) {
         w->pipes[i].ctl = to->ctl;
+        w->pipes[i].index = i;
         w->pipes[i].shard = &to->all[i];
     }
 }
@@ -55,6 +58,8 @@ static void on_reply(void *owner, struct slice reply) {
     if (reply.ptr == NULL) return; /* wait_for reports the lost connection */
     if (command->keeps_reply) buf_append_slice(&p->reply, reply);
     if (command->keeps_reply && p->is_trying) return;
+    const struct writer_listener *listener = &command->listener;
+    if (listener->take && listener->take(listener->owner, p->index, listener->note, reply)) return;
     /* Each shard of a source cluster sends the deletion of a library. */
     if (reply.ptr[0] != '-' || resp_is_error(reply, "ERR Library not found")) return;
     ctl_error(p->ctl, "%s refused %s%s%s%s: %.*s", p->shard->place->address, command->name,
@@ -93,6 +98,7 @@ static bool put(struct writer_pipe *p, struct slice key, const struct slice *arg
     copy_shown(command->name, NAME_SHOWN_MAX, argv[0]);
     copy_shown(command->key, KEY_SHOWN_MAX, key);
     command->keeps_reply = keeps_reply;
+    command->listener = (struct writer_listener){0};
     command->bytes = 0;
     for (unsigned i = 0; i < argc; i++)
         command->bytes += argv[i].len;
@@ -123,10 +129,17 @@ static bool measure(struct writer *w, const struct slice *argv, unsigned argc) {
     return true;
 }
 
-bool writer_send(struct writer *w, int db, struct slice key, const struct slice *argv, unsigned argc) {
+bool writer_ask(struct writer *w, int db, struct slice key, const struct writer_listener *listener,
+                const struct slice *argv, unsigned argc) {
     if (w->pipes == NULL) return measure(w, argv, argc);
     struct writer_pipe *p = pipe_of(w, db, key);
-    return select_database(p, db) && put(p, key, argv, argc, false);
+    if (!select_database(p, db) || !put(p, key, argv, argc, false)) return false;
+    if (listener) p->ring[(p->first + p->count - 1) % PENDING_MAX].listener = *listener;
+    return true;
+}
+
+bool writer_send(struct writer *w, int db, struct slice key, const struct slice *argv, unsigned argc) {
+    return writer_ask(w, db, key, NULL, argv, argc);
 }
 
 bool writer_send_to_all(struct writer *w, int db, const struct slice *argv, unsigned argc) {

@@ -19,11 +19,22 @@ struct writer {
     size_t longest_word, longest_command;
 };
 
+/* Gets the reply to one command, from within the event loop. `take` returns false for an error reply that it
+ * does not expect. */
+struct writer_listener {
+    void *owner;
+    bool (*take)(void *owner, unsigned shard, uint64_t note, struct slice reply);
+    uint64_t note;
+};
+
 void writer_init(struct writer *w, struct shards *to);
 void writer_deinit(struct writer *w); /* closes the connections that still await replies */
 
 /* Sends a command to the owner of `key`. */
 bool writer_send(struct writer *w, int db, struct slice key, const struct slice *argv, unsigned argc);
+/* The same with a listener, which is copied and may be NULL. */
+bool writer_ask(struct writer *w, int db, struct slice key, const struct writer_listener *listener,
+                const struct slice *argv, unsigned argc);
 bool writer_send_to_all(struct writer *w, int db, const struct slice *argv, unsigned argc);
 /* Like writer_send, but waits for the reply. It is valid until the next call for that shard, and NULL after
  * an error. */

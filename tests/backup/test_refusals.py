@@ -57,16 +57,6 @@ def test_the_backups_maxmemory_evicts_nothing(sandbox):
     assert status == 1 and "would need about" in output and "Nothing was changed" in output, output
 
 
-def test_a_full_cache_is_not_emptied_for_a_backup_that_barely_fits(sandbox, rng):
-    """The restore's own commands take memory too."""
-    server, folder = sandbox.server("--maxmemory", "12mb", "--maxmemory-policy", "allkeys-lru"), sandbox.folder / "backup"
-    for first in range(0, 2000, 20):
-        run_all(server.client(), [("HSET", i, "page", rng.randbytes(8000)) for i in range(first, first + 20)])
-    succeed(sandbox, server, "backup", folder)
-    status, output = ctl(sandbox, server, "restore", folder)
-    assert status == 0 or "Nothing was changed" in output, output
-
-
 def test_missing_keys_are_no_success(sandbox):
     """The restore waits for a stopped replica, and meanwhile another client deletes a key."""
     folder, target, replica = backup_of(sandbox, small_commands(2)), sandbox.server(), sandbox.server()
@@ -146,12 +136,6 @@ def test_one_key_in_two_files(sandbox):
     files, target = [file_of(sandbox, [("SET", key, 1)]) for key in ("{a}1", "{a}2", "{a}1")], sandbox.server()
     assert_refused(sandbox, target, ["import", *files], "the key '{a}1' of database 0 is in both %s and %s" % (files[0], files[2]))
     assert "Imported 2 keys" in succeed(sandbox, target, "import", *files[:2])
-
-
-def test_a_lone_server_stays_writable(sandbox):
-    folder, target = backup_of(sandbox, [("SET", "a", 1), ("CONFIG", "SET", "min-replicas-to-write", 1)]), sandbox.server()
-    assert "too few replicas" in succeed(sandbox, target, "restore", folder)
-    assert target.client().set("b", 1)
 
 
 def test_a_primary_dies_during_a_backup(sandbox):

@@ -66,9 +66,7 @@ class KnownFault:
     reason: str
 
 
-KNOWN_FAULTS = [
-    KnownFault(tools.backup_restore, RESTART, "after a restart, .* differs", "a restore leaves empty snapshots until a save point"),
-]
+KNOWN_FAULTS: list[KnownFault] = []
 
 
 @dataclasses.dataclass(frozen=True)

@@ -1,0 +1,14 @@
+/* Brings what torc-ctl has written to the primaries onto their replicas and onto the disks. */
+#ifndef TORC_CTL_COPIES_H
+#define TORC_CTL_COPIES_H
+
+#include "ctl/transfer/shards.h"
+
+/* Both return false after ctl_error. A replica that fails is named, and is no error. */
+bool copies_await_replicas(struct shards *s, bool *caught_up);
+/* Syncs each member's append-only file, or else saves its snapshot if it has save points. Sets *on_disk to
+ * whether each shard has a member that would come back with the data after a power cut. Replicas count for
+ * that only if they have `caught_up`. */
+bool copies_persist(struct shards *s, bool caught_up, bool *on_disk);
+
+#endif

@@ -1,0 +1,20 @@
+/* The memory that keys would take on each shard of a target, counted with the server's own structures. */
+#ifndef TORC_CTL_FOOTPRINT_H
+#define TORC_CTL_FOOTPRINT_H
+
+#include "ctl/transfer/shards.h"
+#include "server/value/entry.h"
+
+struct footprint;
+
+struct footprint *footprint_create(const struct shards *to); /* `to` is borrowed */
+void footprint_destroy(struct footprint **f);
+
+/* Counts a key whose entry and value take `bytes`. */
+void footprint_add(struct footprint *f, int db, const struct entry *e, uint64_t bytes);
+/* Counts a key that joins the tables which the shard already has. */
+void footprint_add_to_shard(struct footprint *f, unsigned shard, uint64_t bytes);
+/* The shard's keys with their hash tables and indexes of deadlines. */
+uint64_t footprint_of(const struct footprint *f, unsigned shard);
+
+#endif

@@ -1,0 +1,105 @@
+/* A large value is built under a temporary name in the same slot, and then renamed. The temporary key has a
+ * TTL, so that an interrupted restore leaves nothing for long. That TTL is also a proof: a key that was
+ * evicted on the way, and made anew by the next piece, has none. */
+#include "ctl/transfer/part.h"
+#include "ctl/transfer/values.h"
+#include "server/value/value_commands.h"
+#include <stdio.h>
+
+#define TEMPORARY_TTL_S "3600"
+#define CLOCK_SKEW_MS   1000
+
+static bool count_restore(void *owner, unsigned shard, uint64_t note, struct slice reply) {
+    struct part *p = owner;
+    p->written += reply.ptr[0] != '-';
+    p->kept += resp_is_error(reply, "BUSYKEY");
+    return reply.ptr[0] != '-' || resp_is_error(reply, "BUSYKEY");
+}
+
+/* `is_due`: the key may have reached its deadline just before. */
+static bool count_rename(void *owner, unsigned shard, uint64_t is_due, struct slice reply) {
+    struct part *p = owner;
+    if (reply.ptr[0] == '-' && !(is_due && resp_is_error(reply, "ERR no such key"))) return false;
+    ++*(slice_eq(reply, SLICE(":0\r\n")) ? &p->kept : &p->written);
+    return true;
+}
+
+struct building {
+    struct writer *writer;
+    int db;
+    struct slice name; /* the real one, which chooses the shard and appears in errors */
+    struct slice temporary;
+    uint64_t pieces;
+    bool ok;
+};
+
+static void put(struct building *b, const struct slice *argv, unsigned argc) {
+    b->ok = b->ok && writer_send(b->writer, b->db, b->name, argv, argc);
+}
+
+/* `condition` is NX for a key without a TTL, and XX for a key with one. */
+static void renew_ttl(struct building *b, const char *condition) {
+    if (!b->ok) return;
+    const struct buf *reply =
+        writer_call(b->writer, b->db, b->name,
+                    WORDS(SLICE("EXPIRE"), b->temporary, SLICE(TEMPORARY_TTL_S), slice_of(condition)));
+    b->ok =
+        reply && (slice_eq(buf_slice(reply), SLICE(":1\r\n")) ||
+                  ctl_error(b->writer->to->ctl,
+                            "the key '%.*s' was evicted or deleted while it was written. Make room for it",
+                            slice_shown(b->name), b->name.ptr));
+}
+
+static void put_piece(void *building, const struct slice *argv, int argc) {
+    struct building *b = building;
+    put(b, argv, (unsigned)argc);
+    if (b->pieces++ == 0) renew_ttl(b, "NX");
+}
+
+static void build(struct building *b, const struct entry *e) {
+    struct entry *copy = value_copy(e, b->temporary, ENTRY_NO_DEADLINE);
+    struct command_writer commands = {.emit = put_piece, .owner = b};
+    char digits[NUM_INT64_CHARS_MAX];
+    put(b, WORDS(SLICE("UNLINK"), b->temporary));
+    value_take_apart(&commands, copy);
+    command_writer_deinit(&commands);
+    value_free(copy);
+    renew_ttl(b, "XX");
+    if (entry_expires(e))
+        put(b, WORDS(SLICE("PEXPIREAT"), b->temporary, command_number(digits, entry_deadline(e))));
+    else
+        put(b, WORDS(SLICE("PERSIST"), b->temporary));
+}
+
+static bool send_large(struct part *p, int db, const struct entry *e) {
+    const struct shards *to = p->writer->to;
+    struct slice name = entry_key(e);
+    const struct buf *exists = writer_call(p->writer, db, name, WORDS(SLICE("EXISTS"), name));
+    if (exists == NULL) return false;
+    if (!p->replaces && slice_eq(buf_slice(exists), SLICE(":1\r\n"))) {
+        p->kept++;
+        return true;
+    }
+    char tag[SLOTS_TAG_CHARS], temporary[32];
+    snprintf(temporary, sizeof(temporary), "{%s}torc-restore",
+             slots_tag_for(pins_slot(&to->pins, db, name), tag));
+    struct building b = {p->writer, db, name, slice_of(temporary), .ok = true};
+    build(&b, e);
+    bool is_due = entry_due(e, io_wall_us(to->ctl->link.io) / 1000 + CLOCK_SKEW_MS);
+    b.ok = b.ok && writer_ask(p->writer, db, name, &(struct writer_listener){p, count_rename, is_due},
+                              WORDS(slice_of(p->replaces ? "RENAME" : "RENAMENX"), b.temporary, name));
+    put(&b, WORDS(SLICE("UNLINK"), b.temporary));
+    return b.ok;
+}
+
+/* The keys count as just used, or a full cache would evict them first. */
+static bool send_key(void *owner, const struct rdb_key *key) {
+    struct part *p = owner;
+    if (!values_is_small(key->entry)) return send_large(p, key->db_index, key->entry);
+    struct rdb_key used = {key->db_index, key->entry, -1, -1};
+    return values_send_small(p->writer, &used, p->replaces, &(struct writer_listener){p, count_restore, 0});
+}
+
+struct key_sink part_sink(struct part *p) {
+    return (struct key_sink){.owner = p, .key = send_key};
+}

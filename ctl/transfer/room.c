@@ -1,0 +1,140 @@
+/* A restore cannot run out of memory once this check has passed: the check allows 1/32 above maxmemory, and a
+ * server accepts a restore's commands up to 1/8 and 8 MB above it (server/exec/memory_gate.c). An older
+ * release has no such reserve, so there the keys must leave some room. */
+#include "ctl/transfer/room.h"
+#include "ctl/core/progress.h"
+
+#define TOLERANCE_SHARE 32
+#define TOLERANCE_BYTES ((uint64_t)256 << 10)
+#define HEADROOM_SHARE  8
+#define HEADROOM_BYTES                                                                                       \
+    ((uint64_t)4 << 20)    /* for the commands in flight, or the strings of a first training */
+#define SETTLED_US 3000000 /* compression has ended if it frees nothing for so long */
+
+bool room_is_enough(uint64_t limit, uint64_t bytes) {
+    return limit == 0 || bytes <= limit + limit / TOLERANCE_SHARE + TOLERANCE_BYTES;
+}
+
+uint64_t room_used(struct shard *sh) {
+    uint64_t used = shard_number(sh, "used_memory"),
+             uncounted = shard_number(sh, "mem_not_counted_for_evict");
+    return used > uncounted ? used - uncounted : 0;
+}
+
+static bool evicts(struct shard *sh) {
+    return !info_text_is(buf_slice(&sh->info), "maxmemory_policy", "noeviction");
+}
+
+static bool is_in_state(struct shard *sh, const char *state) {
+    return info_text_is(buf_slice(&sh->info), "compression_state", state);
+}
+
+/* With a restricted user, only a whole copy is compressed. The keys of a part are a client's writes. */
+static bool compresses(const struct target *t, struct shard *sh) {
+    return !is_in_state(sh, "off") && !(t->part && is_in_state(sh, "restricted-users"));
+}
+
+/* What the shard uses without any key. The keys fill the backlog on their way to the replicas. */
+static uint64_t used_when_empty(struct shard *sh) {
+    uint64_t backlog = shard_number(sh, "mem_replication_backlog"),
+             full = shard_number(sh, "repl_backlog_active") * shard_number(sh, "repl_backlog_size");
+    return shard_number(sh, "used_memory_startup") + shard_number(sh, "mem_clients_normal") +
+           (backlog > full ? backlog : full);
+}
+
+/* What the shard will use with the keys, without those that it may evict for them. */
+static uint64_t needed(struct target *t, const struct footprint *keys, unsigned shard) {
+    struct shard *sh = &t->shards.all[shard];
+    uint64_t bytes = footprint_of(keys, shard);
+    if (t->part) return bytes + (evicts(sh) ? used_when_empty(sh) : room_used(sh));
+    if (!t->limits.has_reserve)
+        bytes += bytes / HEADROOM_SHARE < HEADROOM_BYTES ? bytes / HEADROOM_SHARE : HEADROOM_BYTES;
+    return used_when_empty(sh) + bytes;
+}
+
+bool room_needs_compression(struct target *t, const struct footprint *keys) {
+    bool too_large = false;
+    for (unsigned i = 0; i < t->shards.count; i++) {
+        struct shard *sh = &t->shards.all[i];
+        uint64_t own = shard_number(sh, "maxmemory"), limit = own ? own : t->limits.maxmemory;
+        if (!t->limits.has_reserve || !compresses(t, sh)) return false;
+        if (limit && used_when_empty(sh) + HEADROOM_BYTES > limit) return false;
+        too_large |= limit && needed(t, keys, i) > limit;
+    }
+    return too_large;
+}
+
+static const char *remedy(const struct target *t, struct shard *sh) {
+    if (!t->limits.has_reserve)
+        return "That includes a margin, which this release needs. Upgrade it, or raise maxmemory";
+    return compresses(t, sh)
+               ? "Raise maxmemory, or add a shard"
+               : "It does not compress strings. Raise maxmemory, or set string-compression to yes";
+}
+
+bool room_check(struct target *t, const struct footprint *keys) {
+    for (unsigned i = 0; i < t->shards.count; i++) {
+        struct shard *sh = &t->shards.all[i];
+        char amount[PROGRESS_TEXT_MAX], allowed[PROGRESS_TEXT_MAX];
+        uint64_t limit = shard_number(sh, "maxmemory"), bytes = needed(t, keys, i);
+        bool is_strict = t->part || !t->limits.has_reserve;
+        if (bytes > t->memory_expected) t->memory_expected = bytes;
+        if (limit == 0) continue;
+        progress_amount(PROGRESS_BYTES, limit, allowed);
+        if (is_strict ? bytes > limit : !room_is_enough(limit, bytes))
+            return ctl_error(t->ctl, "%s would need about %s, but its maxmemory is %s. %s",
+                             sh->place->address, progress_amount(PROGRESS_BYTES, bytes, amount), allowed,
+                             remedy(t, sh));
+        if (t->part && evicts(sh)) bytes = room_used(sh) + footprint_of(keys, i);
+        if (bytes > limit)
+            ctl_say(t->ctl,
+                    "Note: %s will be full. It needs about %s, and its maxmemory is %s, so it may %s.\n",
+                    sh->place->address, progress_amount(PROGRESS_BYTES, bytes, amount), allowed,
+                    evicts(sh) ? "evict some keys" : "refuse writes");
+    }
+    return true;
+}
+
+/* The bytes above maxmemory that compression may still free, over all shards. */
+static uint64_t compressible_excess(struct shards *s) {
+    uint64_t excess = 0;
+    for (struct shard *sh = s->all; sh < s->all + s->count; sh++) {
+        uint64_t limit = shard_number(sh, "maxmemory"), used = shard_number(sh, "used_memory");
+        if (limit && used > limit &&
+            shard_number(sh, "compression_dictionaries") + is_in_state(sh, "training"))
+            excess += used - limit;
+    }
+    return excess;
+}
+
+bool room_await_compression(struct target *t) {
+    struct shards *s = &t->shards;
+    struct ctl_link *link = &s->ctl->link;
+    uint64_t least = UINT64_MAX;
+    for (int64_t until_us = INT64_MAX; shards_refresh(s); ctl_sleep(link, CTL_POLL_MS)) {
+        uint64_t excess = compressible_excess(s);
+        if (excess < least) {
+            least = excess;
+            until_us = io_now_us(link->io) + SETTLED_US;
+        }
+        if (excess == 0 || io_now_us(link->io) > until_us) return true;
+    }
+    return false;
+}
+
+bool room_check_result(struct target *t) {
+    struct shards *s = &t->shards;
+    for (struct shard *sh = s->all; sh < s->all + s->count; sh++) {
+        char amount[PROGRESS_TEXT_MAX], allowed[PROGRESS_TEXT_MAX];
+        uint64_t limit = shard_number(sh, "maxmemory"), used = room_used(sh);
+        if (limit == 0 || used <= limit) continue;
+        progress_amount(PROGRESS_BYTES, limit, allowed);
+        if (evicts(sh) && !room_is_enough(limit, used))
+            return ctl_error(s->ctl, "%s uses %s, but its maxmemory is %s, so it will evict keys",
+                             sh->place->address, progress_amount(PROGRESS_BYTES, used, amount), allowed);
+        ctl_say(s->ctl, "Note: %s has all its keys, and is %s above its maxmemory of %s. It may now %s.\n",
+                sh->place->address, progress_amount(PROGRESS_BYTES, used - limit, amount), allowed,
+                evicts(sh) ? "evict that much" : "refuse writes");
+    }
+    return true;
+}

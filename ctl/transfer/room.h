@@ -1,0 +1,25 @@
+/* Whether data fits the target's maxmemory: proved before the target changes, and checked again afterwards.
+ */
+#ifndef TORC_CTL_ROOM_H
+#define TORC_CTL_ROOM_H
+
+#include "ctl/transfer/footprint.h"
+#include "ctl/transfer/target.h"
+
+/* The same keys never take exactly the same memory twice. So that a full cache fits where it came from, a
+ * limit may be missed by a little. */
+bool room_is_enough(uint64_t limit, uint64_t bytes);
+/* What counts towards the shard's maxmemory, as of its latest INFO. */
+uint64_t room_used(struct shard *sh);
+
+/* Whether the keys are too large for a shard as they are, and the target would compress them. */
+bool room_needs_compression(struct target *t, const struct footprint *keys);
+/* Refuses keys that do not fit, tells the operator of a shard that will be full, and sets
+ * t->memory_expected. */
+bool room_check(struct target *t, const struct footprint *keys);
+/* Waits while a shard is above its limit and compression frees memory there. Refreshes the shards' INFO. */
+bool room_await_compression(struct target *t);
+/* Fails if a shard is too far above its limit to keep its keys. */
+bool room_check_result(struct target *t);
+
+#endif

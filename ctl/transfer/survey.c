@@ -1,0 +1,280 @@
+/* Files are read twice: once to prove that they are sound and fit, and once to send their keys. Files that
+ * share slots are read a third time, to find keys that they share. Data that fits only compressed
+ * takes two more passes. */
+#include "common/base/mem.h"
+#include "ctl/core/progress.h"
+#include "ctl/transfer/room.h"
+#include "ctl/transfer/savings.h"
+#include "ctl/transfer/target.h"
+#include "ctl/transfer/values.h"
+#include "server/value/value.h"
+#include <stdio.h>
+
+#define KEY_SHOWN_MAX 80
+
+/* One pass over the files. */
+struct pass {
+    struct target *target;
+    struct key_sink next;
+    struct progress progress;
+    const struct data_file *file; /* that is being read */
+    struct survey *survey;        /* NULL in the later passes */
+};
+
+/* What the first pass finds out. */
+struct survey {
+    struct target *target;
+    struct footprint *memory; /* owned */
+    struct savings *savings;  /* owned; NULL: strings count at their full size */
+    int db_max;
+    const struct data_file *file_of_slot[SLOTS_COUNT]; /* the latest with a key in it */
+    struct slot_set shared_slots;                      /* with keys in several files */
+};
+
+static int shown_len(struct slice key) {
+    return key.len < KEY_SHOWN_MAX ? (int)key.len : KEY_SHOWN_MAX;
+}
+
+static bool is_within(const struct pass *p, struct slice key, size_t bytes, uint64_t limit,
+                      const char *option) {
+    return bytes <= limit ||
+           ctl_error(p->target->ctl, "the key '%.*s' needs %s to be at least %zu, but the target has %llu",
+                     shown_len(key), key.ptr, option, bytes, (unsigned long long)limit);
+}
+
+/* Measures the commands that would carry the key. That may change a stream, so it is the key's last use. */
+static bool check_lengths(const struct pass *p, const struct rdb_key *key) {
+    struct writer measuring = {0};
+    struct key_sink sink = values_sink(&measuring);
+    if (type_of(key->entry)->byte_length) /* the limit also applies to the sum of its pieces */
+        measuring.longest_word = type_of(key->entry)->byte_length(key->entry);
+    struct slice name = entry_key(key->entry);
+    return sink.key(sink.owner, key) &&
+           is_within(p, name, measuring.longest_word, p->target->limits.word_max, "proto-max-bulk-len") &&
+           is_within(p, name, measuring.longest_command, p->target->limits.command_max,
+                     "client-query-buffer-limit");
+}
+
+/* `bytes` are those of the key. A key that is replaced may be much smaller, so it counts as freeing nothing.
+ */
+static bool count_if_missing(void *survey, unsigned shard, uint64_t bytes, struct slice reply) {
+    struct survey *s = survey;
+    bool exists = slice_eq(reply, SLICE(":1\r\n"));
+    s->target->keys_existing += exists;
+    if (!exists || s->target->part->replaces) footprint_add_to_shard(s->memory, shard, bytes);
+    return reply.ptr[0] == ':';
+}
+
+static bool count_key(void *survey, const struct rdb_key *key) {
+    struct survey *s = survey;
+    struct slice name = entry_key(key->entry);
+    uint64_t bytes = value_memory(key->entry, 0) - (s->savings ? savings_of(s->savings, key->entry) : 0);
+    if (s->target->part)
+        return writer_ask(&s->target->writer, key->db_index, name,
+                          &(struct writer_listener){s, count_if_missing, bytes},
+                          WORDS(SLICE("EXISTS"), name));
+    footprint_add(s->memory, key->db_index, key->entry, bytes);
+    return true;
+}
+
+static bool survey_key(const struct pass *p, const struct rdb_key *key) {
+    struct survey *s = p->survey;
+    const struct server_limits *limits = &p->target->limits;
+    unsigned slot = pins_slot(&p->target->shards.pins, key->db_index, entry_key(key->entry));
+    uint64_t bytes = value_memory(key->entry, 0);
+    if (key->db_index > s->db_max) s->db_max = key->db_index;
+    if (s->file_of_slot[slot] && s->file_of_slot[slot] != p->file) slot_set_add(&s->shared_slots, slot);
+    s->file_of_slot[slot] = p->file;
+    return count_key(s, key) &&
+           ((bytes <= limits->word_max && bytes <= limits->command_max) || check_lengths(p, key));
+}
+
+static bool pass_key(void *owner, const struct rdb_key *key) {
+    const struct pass *p = owner;
+    return (p->next.key == NULL || p->next.key(p->next.owner, key)) &&
+           (p->survey == NULL || survey_key(p, key));
+}
+
+/* --functions-from names a file by its path, or by the last part of that. */
+static bool gives_functions(const struct target *t, const struct data_file *file) {
+    const char *slash = strrchr(file->path, '/');
+    return t->functions_from == NULL || strcmp(t->functions_from, file->path) == 0 ||
+           (slash && strcmp(t->functions_from, slash + 1) == 0);
+}
+
+static bool pass_function(void *owner, struct slice library) {
+    const struct pass *p = owner;
+    if (!gives_functions(p->target, p->file)) return true;
+    if (p->survey && !p->target->part) library_survey_add(&p->target->libraries, p->file->path, library);
+    return p->next.function == NULL || p->next.function(p->next.owner, library);
+}
+
+static bool pass_script(void *owner, struct slice text) {
+    const struct pass *p = owner;
+    return p->next.script == NULL || p->next.script(p->next.owner, text);
+}
+
+static bool pass_bytes(void *owner, struct slice bytes) {
+    struct pass *p = owner;
+    struct io *io = p->target->ctl->link.io;
+    io_turn(io, 0);
+    shards_keep_alive(&p->target->shards);
+    progress_update(&p->progress, p->progress.done + bytes.len, p->progress.total, io_now_us(io));
+    return true;
+}
+
+static bool read_files(struct pass *p, const char *label, const struct data_file *files, unsigned count,
+                       struct key_counts *counts) {
+    struct ctl *c = p->target->ctl;
+    uint64_t total = 0;
+    bool ok = true;
+    for (unsigned i = 0; i < count; i++)
+        total += files[i].bytes;
+    progress_begin(&p->progress, c, label, PROGRESS_BYTES, 0, total, io_now_us(c->link.io));
+    for (unsigned i = 0; ok && i < count; i++) {
+        struct rdb_input_conf conf = {files[i].path,
+                                      {p, pass_key, pass_function, pass_script, pass_bytes},
+                                      files[i].slots,
+                                      p->target->began_ms,
+                                      &p->target->limits.values,
+                                      p->target->part ? &p->target->part->choice : NULL};
+        p->file = &files[i];
+        ok = rdb_input_file(c, &conf, counts);
+    }
+    ok = ok && writer_drain(&p->target->writer);
+    progress_end(&p->progress, io_now_us(c->link.io));
+    return ok;
+}
+
+bool target_has_database(struct target *t, int db) {
+    char digits[16];
+    snprintf(digits, sizeof(digits), "%d", db);
+    for (struct shard *sh = t->shards.all; sh < t->shards.all + t->shards.count; sh++)
+        if (!ctl_is_ok(&sh->link, ctl_command(&sh->link, "SELECT", digits, NULL)) ||
+            !ctl_is_ok(&sh->link, ctl_command(&sh->link, "SELECT", "0", NULL)))
+            return ctl_error(
+                t->ctl,
+                "the data has keys in database %d, which %s cannot select (%s). Check its option 'databases'",
+                db, sh->place->address, sh->link.why);
+    return true;
+}
+
+/* --- memory --- */
+
+static bool sample_key(void *survey, const struct rdb_key *key) {
+    savings_sample(((struct survey *)survey)->savings, key->entry);
+    return true;
+}
+
+/* Counts all keys anew, at the size that the target compresses them to. */
+static bool count_compressed(struct survey *s, const struct data_file *files, unsigned count) {
+    struct target *t = s->target;
+    struct pass p = {.target = t, .next = {.owner = s, .key = sample_key}};
+    s->savings = savings_create((uint64_t)t->began_ms);
+    bool ok = read_files(&p, "Sampling strings", files, count, &(struct key_counts){0});
+    if (ok && savings_train(s->savings, t->ctl->link.io)) {
+        footprint_destroy(&s->memory);
+        s->memory = footprint_create(&t->shards);
+        t->keys_existing = 0;
+        p.next.key = count_key;
+        ok = read_files(&p, "Measuring compression", files, count, &(struct key_counts){0});
+    }
+    savings_destroy(&s->savings);
+    return ok;
+}
+
+static bool check_memory(struct survey *s, const struct data_file *files, unsigned count) {
+    return (!room_needs_compression(s->target, s->memory) || count_compressed(s, files, count)) &&
+           room_check(s->target, s->memory);
+}
+
+/* --- functions, duplicates and pins --- */
+
+static bool check_libraries(struct target *t, const char *remedy) {
+    if (t->libraries.conflict[0]) return ctl_error(t->ctl, "%s. %s", t->libraries.conflict, remedy);
+    if (!library_survey_is_uniform(&t->libraries))
+        ctl_say(
+            t->ctl,
+            "Note: the source's shards have different function libraries. Each shard gets all of them.\n");
+    return true;
+}
+
+bool target_survey_libraries(struct target *t, struct shards *sources) {
+    library_survey_ask(&t->libraries, sources);
+    return check_libraries(t, "Load the same code on all shards of the source");
+}
+
+/* The pass that looks for a key in two files. */
+struct duplicates {
+    struct pass pass;
+    const struct slot_set *slots;
+    struct map paths; /* by database and key */
+    struct buf name;
+};
+
+static bool check_duplicate(void *owner, const struct rdb_key *key) {
+    struct duplicates *d = owner;
+    struct slice name = entry_key(key->entry);
+    if (!slot_set_has(d->slots, pins_slot(&d->pass.target->shards.pins, key->db_index, name))) return true;
+    buf_clear(&d->name);
+    buf_append(&d->name, &key->db_index, sizeof(key->db_index));
+    buf_append_slice(&d->name, name);
+    const char *other = map_put(&d->paths, buf_slice(&d->name), (void *)(uintptr_t)d->pass.file->path);
+    return other == NULL ||
+           ctl_error(d->pass.target->ctl, "the key '%.*s' of database %d is in both %s and %s",
+                     shown_len(name), name.ptr, key->db_index, other, d->pass.file->path);
+}
+
+static bool check_duplicates(struct target *t, const struct data_file *files, unsigned count,
+                             const struct slot_set *slots) {
+    if (slot_set_count(slots) == 0) return true;
+    struct duplicates d = {.pass = {.target = t, .next = {.owner = &d, .key = check_duplicate}},
+                           .slots = slots};
+    struct key_counts counts = {0};
+    map_init(&d.paths, (uint64_t)t->began_ms);
+    bool ok = read_files(&d.pass, "Checking for duplicates", files, count, &counts);
+    map_deinit(&d.paths);
+    buf_deinit(&d.name);
+    return ok;
+}
+
+void target_say_missing_pins(struct target *t, const struct pins *pins) {
+    for (const struct pin *pin = pins->all; t->shards.count > 1 && pin < pins->all + pins->count; pin++) {
+        if (pins_has(&t->shards.pins, pin)) continue;
+        struct buf argument = {0};
+        pin_print_argument(pin, &argument);
+        ctl_say(t->ctl,
+                "Note: %s was pinned, but its keys will spread over the shards. To keep them together, run "
+                "torc-ctl pin %s first.\n",
+                pin->name, buf_cstr(&argument));
+        buf_deinit(&argument);
+    }
+}
+
+bool target_survey(struct target *t, const struct data_file *files, unsigned count, struct summary *summary,
+                   struct key_counts *counts) {
+    for (unsigned i = 0; i < count; i++)
+        t->libraries.sources += gives_functions(t, &files[i]);
+    if (t->libraries.sources == 0)
+        return ctl_error(t->ctl, "--functions-from must name one of the RDB files, such as %s", files->path);
+    struct survey *s = mem_zalloc(sizeof(*s));
+    struct pass p = {.target = t, .survey = s};
+    s->target = t;
+    s->memory = footprint_create(&t->shards);
+    if (summary) p.next = summary_sink(summary);
+    bool ok = read_files(&p, "Checking", files, count, counts) &&
+              (t->part || target_has_database(t, s->db_max)) && check_memory(s, files, count) &&
+              (t->part || (check_libraries(t, "Choose one file's libraries with --functions-from") &&
+                           check_duplicates(t, files, count, &s->shared_slots)));
+    if (ok) target_say_missing_pins(t, &counts->pins);
+    t->keys_expected = counts->keys;
+    footprint_destroy(&s->memory);
+    mem_free(s);
+    return ok;
+}
+
+bool target_load(struct target *t, const char *label, const struct data_file *files, unsigned count) {
+    struct pass p = {.target = t, .next = t->part ? part_sink(t->part) : values_sink(&t->writer)};
+    struct key_counts counts = {0};
+    return read_files(&p, label, files, count, &counts) && room_await_compression(t);
+}

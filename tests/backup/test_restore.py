@@ -1,0 +1,209 @@
+"""A backup can be restored wherever its data fits, whole or in part, and "Restored" survives a power cut."""
+import json
+import random
+import resource
+import threading
+
+import pytest
+
+from lib import wait_until
+from lib.datasets import (FAR_MS, LIBRARY, contents, large_commands, primaries, run_all, run_tool, sharded, small_commands)
+from lib.sessions import session
+
+SAVE_POINTS = ("--save", "3600 1")
+MB = 1 << 20
+
+
+def ctl(sandbox, server, *words):
+    return run_tool(sandbox, "torc-ctl", "--yes", "--server", server.address, *words)
+
+
+def succeed(sandbox, server, *words):
+    status, output = ctl(sandbox, server, *words)
+    assert status == 0, output
+    return output
+
+
+def backup_of(sandbox, server, commands=()):
+    folder = sandbox.folder / "backup"
+    run_all(server.client(), list(commands))
+    succeed(sandbox, server, "backup", folder)
+    return folder
+
+
+def fill(server, commands_for):
+    """Writes until the server evicts or refuses."""
+    client = server.client()
+    for number in range(1_000_000):
+        pipeline = client.pipeline(transaction=False)
+        for command in commands_for(number):
+            pipeline.execute_command(*command)
+        if any(isinstance(reply, Exception) for reply in pipeline.execute(raise_on_error=False)) or \
+                client.info("stats")["evicted_keys"]:
+            return
+
+
+SHAPES = {
+    "pages": lambda rng, n: [("HSET", "page:%d:%d" % (n, i), "body", rng.randbytes(8000)) for i in range(10)],
+    "tokens": lambda rng, n: [("SET", "token:%d:%d" % (n, i), rng.randbytes(30), "EX", 9999) for i in range(500)],
+    "profiles": lambda rng, n: [("HSET", "user:%d" % n, *(word for i in range(300) for word in (i, rng.randbytes(40))))],
+    "boards": lambda rng, n: [("ZADD", "board:%d" % (n // 20), *(word for _ in range(500) for word in (rng.random(), rng.randbytes(40))))],
+}
+
+
+@pytest.mark.parametrize("shape, policy, cluster", [("pages", "allkeys-lru", "no"), ("tokens", "noeviction", "yes"),
+                                                    ("profiles", "noeviction", "no"), ("boards", "noeviction", "no")])
+def test_a_full_server_takes_its_own_backup(sandbox, rng, shape, policy, cluster):
+    deployment = sharded(sandbox, 1, options=("--cluster-enabled", cluster, "--maxmemory", "16mb", "--maxmemory-policy", policy))
+    server, folder = deployment.servers[0], sandbox.folder / "backup"
+    fill(server, lambda number: SHAPES[shape](rng, number))
+    saved = deployment.order("backup", folder).splitlines()[-1]
+    assert deployment.order("restore", folder).splitlines()[-1].startswith(saved.replace("Saved", "Restored"))
+    assert server.run("DBSIZE") == int(saved.split()[1])
+
+
+def test_a_new_server_gets_the_limit_and_the_encodings_before_the_keys(sandbox, rng):
+    """Without either, the keys would take several times the memory, and the limit would be left out. They fit only
+    compressed, which a restricted user does not prevent."""
+    source, target = sandbox.server("--hash-max-listpack-entries", 2000), sandbox.server()
+    run_all(source.client(), [("HSET", "counts:%d" % n, *(word for i in range(1000) for word in (i, i))) for n in range(100)] +
+            [("SET", "session:%d" % i, session(rng)) for i in range(30_000)] + [("CONFIG", "SET", "maxmemory", "16mb")])
+    target.run("ACL", "SETUSER", "app", "on", "nopass", "~app:*", "+@all")
+    succeed(sandbox, target, "restore", backup_of(sandbox, source))
+    assert target.run("DBSIZE") == 30_100 and target.connect().run("OBJECT", "ENCODING", "counts:0") == b"listpack"
+    assert target.info("memory")["maxmemory"] == 16 * MB
+
+
+@pytest.mark.parametrize("options", [SAVE_POINTS, ("--appendonly", "yes", "--appendfsync", "no"),
+                                     (*SAVE_POINTS, "--rename-command", "CONFIG", "", "--rename-command", "SAVE", "")],
+                         ids=["snapshots", "aof", "hardened"])
+def test_restored_data_is_on_the_disk_of_each_member(sandbox, options):
+    source, primary, replica = sandbox.server(), sandbox.server(*options), sandbox.server(*options)
+    folder = backup_of(sandbox, source, small_commands(20))
+    replica.follow(primary)
+    output = succeed(sandbox, primary, "restore", folder, "--json", *(() if "CONFIG" in options else ("--data-only",)))
+    assert {"event": "done", "keys": 160, "on_disk": True} in [json.loads(line) for line in output.splitlines() if line.startswith("{")]
+    assert ("options are left out" in output) == ("CONFIG" in options)
+    for server in (replica, primary):
+        server.kill()
+    for server in (replica, primary):
+        server.start()
+        assert contents([server]) == contents([source]) and not server.info("everything")["data_incomplete"]
+
+
+def test_data_that_is_not_on_disk_is_not_called_so(sandbox, rng):
+    folder = backup_of(sandbox, sandbox.server(), [("SET", i, rng.randbytes(1000)) for i in range(2000)])
+    assert "Restored 2000 keys. They are in memory only" in succeed(sandbox, sandbox.server(), "restore", folder)
+    target = sandbox.server(*SAVE_POINTS)
+    resource.prlimit(target.pid, resource.RLIMIT_FSIZE, (MB, MB))
+    status, output = ctl(sandbox, target, "restore", folder)
+    target.kill()
+    assert status == 1 and "could not write it to its disk" in output and "Restored" not in output, output
+
+
+@pytest.mark.parametrize("option, value", [("min-replicas-to-write", 1), ("min-replicas-ack", 1), ("promise", "b replicas 1")])
+def test_a_lone_server_stays_writable(sandbox, option, value):
+    target = sandbox.server()
+    folder = backup_of(sandbox, sandbox.server(), [("SET", "a", 1), ("CONFIG", "SET", option, value)])
+    assert "too few replicas" in succeed(sandbox, target, "restore", folder)
+    assert target.client().set("b", 1)
+
+
+def test_some_keys_return_and_the_others_stay(sandbox):
+    deployment, folder = sharded(sandbox, 2), sandbox.folder / "backup"
+    client, servers = deployment.proxy.client(), primaries(deployment)
+    run_all(client, small_commands(10) + large_commands() + [("FUNCTION", "LOAD", LIBRARY)])
+    before = contents(servers)
+    deployment.order("backup", folder)
+    run_all(client, [("DEL", key) for key in before if key.startswith((b"large:", b"list:"))] +
+            [("SET", "large:set", "newer"), ("SET", "list:1", "newer"), ("DEL", "hash:1"), ("FUNCTION", "FLUSH")])
+    after = contents(servers)
+
+    assert "exist in the target: 2. They stay" in deployment.order("restore", folder, "--match", "l[ai]*", "--dry-run")
+    assert contents(servers) == after
+    output = deployment.order("restore", folder, "--match", "l[ai]*")
+    assert "left out: 2" in output and "Restored 14 keys" in output
+    del before[b"hash:1"]
+    assert contents(servers) == {**before, **after} and not servers[0].run("FUNCTION", "LIST")
+
+    assert "Restored 16 keys" in deployment.order("restore", folder, "--match", "l[ai]*", "--replace")
+    assert contents(servers) == before
+    deployment.order("restore", folder, "--match", "large:*", "--prefix", "old:")
+    assert contents(servers) == {**before, **{b"old:" + key: value for key, value in before.items() if key.startswith(b"large:")}}
+    assert client.pexpiretime("old:large:hash") == FAR_MS
+
+
+def test_one_database_returns(sandbox):
+    server = sandbox.server()
+    folder = backup_of(sandbox, server, [("SET", "a", 0), ("SELECT", 3), ("SET", "a", 3), ("RPUSH", "b", *range(50_000))])
+    before = contents([server], 3)
+    server.client().flushall()
+    succeed(sandbox, server, "restore", folder, "--db", 3)
+    assert contents([server], 3) == before and server.run("DBSIZE") == 0
+
+
+def test_a_part_that_cannot_be_restored_changes_nothing(sandbox, rng):
+    folder = backup_of(sandbox, sandbox.server(), [("SET", "page:%d" % i, rng.randbytes(10_000)) for i in range(400)])
+    target = sandbox.server("--maxmemory", "8mb")
+    target.run("SETRANGE", "mine", 4 * MB, "x")
+    for words, code, message in [(("--match", "pages:*"), 1, "no key to restore"), (("--match", "page:*"), 1, "would need about"),
+                                 (("--db", "x"), 2, "number of a database"), (("--replace",), 2, "--replace needs"),
+                                 (("--prefix", ""), 2, "is empty")]:
+        status, output = ctl(sandbox, target, "restore", folder, *words)
+        assert status == code and message in output and target.run("KEYS", "*") == ["mine"], output
+
+
+def test_a_large_value_that_is_evicted_on_its_way_does_not_appear(sandbox):
+    """Here a client deletes the temporary key, as eviction would."""
+    server = sandbox.server("--notify-keyspace-events", "El")
+    folder = backup_of(sandbox, server, [("RPUSH", "jobs", *range(100_000))] * 10)
+    server.run("DEL", "jobs")
+    events = server.client().pubsub()
+    events.subscribe("__keyevent@0__:rpush")
+    assert events.get_message(timeout=10)["type"] == "subscribe"
+    restore = sandbox.spawn("ctl", sandbox.program("torc-ctl"), "--yes", "--server", server.address, "restore", folder, "--db", 0)
+    deleted = server.client().delete(next(events.listen())["data"])
+    assert (restore.wait(), server.run("LLEN", "jobs")) == ((1, 0) if deleted else (0, 1_000_000)), restore.log()
+
+
+@pytest.mark.soak
+def test_a_full_cache_of_a_million_sessions(sandbox):
+    """It is backed up under load, flushed, and restored with every key, in the memory that the sizing page states."""
+    limit, rng = 72 * MB, random.Random(1)
+    deployment, folder = sharded(sandbox, 3, options=("--cluster-enabled", "yes", "--maxmemory", limit, "--maxmemory-policy", "allkeys-lru",
+                                                      *SAVE_POINTS)), sandbox.folder / "backup"
+    servers, client, stop = primaries(deployment), deployment.proxy.client(), threading.Event()
+
+    def write(first):
+        run_all(client, [("SET", "session:%08d" % i, session(rng), "EX", 86400) for i in range(first, first + 1000)])
+
+    def has_room():
+        memory = [server.info("memory") for server in servers]
+        return all(m["used_memory"] < limit * 0.99 or m["compression_strings"] > server.run("DBSIZE") - 2000
+                   for m, server in zip(memory, servers))
+
+    def load():
+        while not stop.is_set():
+            write(rng.randrange(written))
+
+    written = 0
+    while not all(server.info("stats")["evicted_keys"] for server in servers) or client.dbsize() < 1_000_000:
+        assert written < 3_000_000, "the cache holds only %d sessions" % client.dbsize()
+        wait_until(has_room, "compression has made room", timeout_s=120)
+        write(written)
+        written += 1000
+    writer = threading.Thread(target=load)
+    writer.start()
+    try:
+        saved = int(deployment.order("backup", folder).splitlines()[-1].split()[1])
+    finally:
+        stop.set()
+        writer.join()
+    client.flushall()
+    assert "Restored %d keys." % saved in deployment.order("restore", folder)
+    assert client.dbsize() == saved >= 990_000
+    for server in servers:
+        with open("/proc/%d/status" % server.pid, encoding="ascii") as status:
+            peak = next(int(line.split()[1]) << 10 for line in status if line.startswith("VmHWM"))
+        print("%d keys, peak %.1f MB, used %s" % (server.run("DBSIZE"), peak / MB, server.info("memory")["used_memory_human"]))
+        assert peak <= limit * 4 // 3
