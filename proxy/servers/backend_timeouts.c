@@ -65,9 +65,10 @@ static void expire(struct backend *b, int64_t now_us, int64_t timeout_us) {
         backend_close(b, u->down_why);
         return;
     }
-    /* A blocked read may stay on a replica that answers its health checks: it receives the same writes. */
-    bool may_stay = b->retired && backend_blocks(b, b->first) && (b->first->spec->flags & COMMAND_READONLY) &&
-                    u->latency_us;
+    /* A blocked read may stay on a replica that answers its health checks: it receives the same writes. A
+     * blocked write waits there for its refusal, which comes late if the server's disk is slow. */
+    bool may_stay = b->retired && backend_blocks(b, b->first) && u->latency_us &&
+                    ((b->first->spec->flags & COMMAND_READONLY) || now_us - u->demoted_us <= timeout_us);
     if (b->retired && !may_stay && is_given_up(u, b->first, now_us)) {
         backend_close(b, "it was replaced");
         return;
