@@ -8,9 +8,10 @@
 #include "server/compression/training.h"
 #include "server/types/string/string.h"
 
-#define SAMPLES      2500
-#define MARGIN_SHARE 32 /* the server's dictionary comes from other samples, and may do worse by this part   \
-                         */
+#define SAMPLES 2500
+#define MARGIN_SHARE                                                                                         \
+    32 /* the server's dictionary comes from other samples, and may do worse by this part                    \
+        */
 
 struct savings {
     struct rng rng;

@@ -152,7 +152,8 @@ static bool passes_identity_check(struct backend *b, struct slice reply) {
         return true;
     }
     upstream_note_down(u, why);
-    if (result == IDENTITY_OTHER_ROLE) u->down_until_us = io_now_us(u->thread->io) + OTHER_ROLE_US;
+    u->awaits_role = result == IDENTITY_OTHER_ROLE;
+    if (u->awaits_role) u->down_until_us = io_now_us(u->thread->io) + OTHER_ROLE_US;
     backend_close(b, why);
     return false;
 }

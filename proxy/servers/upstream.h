@@ -73,6 +73,7 @@ struct upstream {
     int64_t down_until_us;     /* 0: not known to be down */
     unsigned failures;         /* consecutive failed connection attempts */
     char down_why[160];
+    bool awaits_role; /* it is down only because it has yet to take the role that the sentinels gave it */
 
     /* Coordinating connections (backend.h). */
     struct link spare_coordinating; /* the idle ones, last used first */

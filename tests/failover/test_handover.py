@@ -1,5 +1,6 @@
 """A planned handover gives the proxy's clients no error, and makes no server sync in full."""
 import concurrent.futures
+import queue
 import threading
 
 import pytest
@@ -41,6 +42,20 @@ def hand_over_while(deployment, work, threads):
 def test_transactions_run_once(deployment):
     count = hand_over_while(deployment, lambda client: client.pipeline().incr("n").get("n").execute(), 6)
     assert int(deployment.proxy.client().get("n")) == count
+
+
+def test_watches_see_no_error(deployment):
+    """The proxy may know the new primary before that server does."""
+    def watch(_):
+        connection = connections.get()
+        assert connection.run("WATCH", "n") == b"OK"
+        connection.run("UNWATCH")
+        connections.put(connection)
+
+    connections = queue.SimpleQueue()
+    for _ in range(4):
+        connections.put(deployment.proxy.connect())
+    assert hand_over_while(deployment, watch, 4) > 0
 
 
 def test_blocked_clients_keep_waiting(deployment):

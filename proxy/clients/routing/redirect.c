@@ -3,6 +3,7 @@
  * with a copy of its bytes. Requests on private connections take no part in probing: their client has
  * nothing queued behind them, and they may block forever. */
 #include "proxy/clients/routing/redirect.h"
+#include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "proxy/clients/private.h"
@@ -340,6 +341,18 @@ void redirect_resume(struct thread *t, struct retry *detained) {
     resend(t, detained);
 }
 
+/* A WATCH that meets a handover succeeds, and its EXEC returns null as if the keys had changed. */
+static bool watches_in_vain(struct backend *b, struct request *r) {
+    if (!b->upstream->awaits_role || r->client == NULL || r->spec == NULL || r->spec->id != CMD_WATCH)
+        return false;
+    r->client->flags |= CLIENT_LOST;
+    buf_clear(&r->reply);
+    buf_append_str(&r->reply, "+OK\r\n");
+    request_answer(b->upstream->thread, r);
+    request_let_go(b->upstream->thread, r);
+    return true;
+}
+
 /* A read can be retried elsewhere. Any other request is retried only if none of its bytes were sent. */
 bool redirect_lost(struct backend *b, struct request *r) {
     if (b->retired && backend_blocks(b, r) && (r->spec->flags & COMMAND_READONLY) &&
@@ -347,7 +360,8 @@ bool redirect_lost(struct backend *b, struct request *r) {
         r->moved_us = 0;
         return waits_for_primary(b, r);
     }
-    return reads_ask_other(b, r) || (r->text_at >= b->out.given && waits_for_primary(b, r));
+    return watches_in_vain(b, r) || reads_ask_other(b, r) ||
+           (r->text_at >= b->out.given && waits_for_primary(b, r));
 }
 
 static void writes(struct request *r, uint64_t bit) {

@@ -484,7 +484,7 @@ static void run_watch(struct client *c, const struct command_spec *spec, const s
     }
     struct upstream *u = places.first < 0 ? NULL : servers_owner(c->servers, (uint32_t)places.first);
     struct backend *b = u ? private_take(c, u) : NULL;
-    if (b == NULL) {
+    if (b == NULL && !(u && u->awaits_role)) {
         reply_error(c, "CLUSTERDOWN the shard of the watched keys is down");
         if (!c->transaction->watches) transaction_drop(c);
         return;
@@ -492,6 +492,11 @@ static void run_watch(struct client *c, const struct command_spec *spec, const s
     struct transaction *t = transaction_of(c);
     t->watches = true;
     t->places = all;
+    if (b == NULL) { /* a handover: EXEC returns null */
+        c->flags |= CLIENT_LOST;
+        reply_ok(c);
+        return;
+    }
     struct request *r = client_request(c, spec);
     r->place = (uint32_t)places.first;
     if (places.spans) r->flags |= REQUEST_NEEDS_SHARE;

@@ -91,6 +91,15 @@ static void end_part(struct command *command) {
     mem_free_sized(command, sizeof(*command));
 }
 
+static struct upstream *owner_of(const struct client *c, struct slice key) {
+    return servers_owner(c->servers, router_key_place(&c->servers->router, c->db, key));
+}
+
+/* A handover is no error: EXEC returns null. */
+static bool meets_handover(const struct upstream *u) {
+    return u && u->awaits_role;
+}
+
 static void on_watched(struct request *r) {
     struct command *command = r->owner;
     struct client *c = command->whole->client;
@@ -98,7 +107,8 @@ static void on_watched(struct request *r) {
         c->flags |= CLIENT_LOST;
         if (resp_is_error(buf_slice(&r->reply), "MOVED"))
             redirect_find_key_owner(c->clients, c->db, command->keys[r->part]);
-        else if (command->whole->reply.len == 0)
+        else if (command->whole->reply.len == 0 &&
+                 !(r->flags & REQUEST_FAILED && meets_handover(owner_of(c, command->keys[r->part]))))
             buf_append_slice(&command->whole->reply, buf_slice(&r->reply));
     }
     end_part(command);
@@ -111,11 +121,13 @@ void watches_add(struct watches **w, struct client *c, const struct command_spec
     *command = (struct command){c->clients, deferred_create(c, spec), slices_copy(argv + 1, argc - 1), 1};
     command->whole->flags |= REQUEST_RUNS_ALONE;
     for (int i = 1; i < argc; i++) {
-        struct upstream *u = servers_owner(c->servers, router_key_place(&c->servers->router, c->db, argv[i]));
+        struct upstream *u = owner_of(c, argv[i]);
         struct backend *b = u ? connection_to(w, c, u) : NULL;
         if (b == NULL) {
             c->flags |= CLIENT_LOST;
-            buf_append_str(&command->whole->reply, "-CLUSTERDOWN the shard of the watched keys is down\r\n");
+            if (!meets_handover(u))
+                buf_append_str(&command->whole->reply,
+                               "-CLUSTERDOWN the shard of the watched keys is down\r\n");
             break;
         }
         struct request *r = request_new(c->thread, NULL, on_watched, command);
