@@ -30,8 +30,8 @@ static bool is_in_state(struct shard *sh, const char *state) {
 }
 
 /* With a restricted user, only a whole copy is compressed. The keys of a part are a client's writes. */
-static bool compresses(const struct target *t, struct shard *sh) {
-    return !is_in_state(sh, "off") && !(t->part && is_in_state(sh, "restricted-users"));
+static bool compresses(const struct room *r, struct shard *sh) {
+    return !is_in_state(sh, "off") && !(r->is_part && is_in_state(sh, "restricted-users"));
 }
 
 /* What the shard uses without any key. The keys fill the backlog on their way to the replicas. */
@@ -43,51 +43,51 @@ static uint64_t used_when_empty(struct shard *sh) {
 }
 
 /* What the shard will use with the keys, without those that it may evict for them. */
-static uint64_t needed(struct target *t, const struct footprint *keys, unsigned shard) {
-    struct shard *sh = &t->shards.all[shard];
+static uint64_t needed(const struct room *r, const struct footprint *keys, unsigned shard) {
+    struct shard *sh = &r->shards->all[shard];
     uint64_t bytes = footprint_of(keys, shard);
-    if (t->part) return bytes + (evicts(sh) ? used_when_empty(sh) : room_used(sh));
-    if (!t->limits.has_reserve)
+    if (r->is_part) return bytes + (evicts(sh) ? used_when_empty(sh) : room_used(sh));
+    if (!r->limits->has_reserve)
         bytes += bytes / HEADROOM_SHARE < HEADROOM_BYTES ? bytes / HEADROOM_SHARE : HEADROOM_BYTES;
     return used_when_empty(sh) + bytes;
 }
 
-bool room_needs_compression(struct target *t, const struct footprint *keys) {
+bool room_needs_compression(const struct room *r, const struct footprint *keys) {
     bool too_large = false;
-    for (unsigned i = 0; i < t->shards.count; i++) {
-        struct shard *sh = &t->shards.all[i];
-        uint64_t own = shard_number(sh, "maxmemory"), limit = own ? own : t->limits.maxmemory;
-        if (!t->limits.has_reserve || !compresses(t, sh)) return false;
+    for (unsigned i = 0; i < r->shards->count; i++) {
+        struct shard *sh = &r->shards->all[i];
+        uint64_t own = shard_number(sh, "maxmemory"), limit = own ? own : r->limits->maxmemory;
+        if (!r->limits->has_reserve || !compresses(r, sh)) return false;
         if (limit && used_when_empty(sh) + HEADROOM_BYTES > limit) return false;
-        too_large |= limit && needed(t, keys, i) > limit;
+        too_large |= limit && needed(r, keys, i) > limit;
     }
     return too_large;
 }
 
-static const char *remedy(const struct target *t, struct shard *sh) {
-    if (!t->limits.has_reserve)
+static const char *remedy(const struct room *r, struct shard *sh) {
+    if (!r->limits->has_reserve)
         return "That includes a margin, which this release needs. Upgrade it, or raise maxmemory";
-    return compresses(t, sh)
+    return compresses(r, sh)
                ? "Raise maxmemory, or add a shard"
                : "It does not compress strings. Raise maxmemory, or set string-compression to yes";
 }
 
-bool room_check(struct target *t, const struct footprint *keys) {
-    for (unsigned i = 0; i < t->shards.count; i++) {
-        struct shard *sh = &t->shards.all[i];
+bool room_check(const struct room *r, const struct footprint *keys, uint64_t *most) {
+    for (unsigned i = 0; i < r->shards->count; i++) {
+        struct shard *sh = &r->shards->all[i];
         char amount[PROGRESS_TEXT_MAX], allowed[PROGRESS_TEXT_MAX];
-        uint64_t limit = shard_number(sh, "maxmemory"), bytes = needed(t, keys, i);
-        bool is_strict = t->part || !t->limits.has_reserve;
-        if (bytes > t->memory_expected) t->memory_expected = bytes;
+        uint64_t limit = shard_number(sh, "maxmemory"), bytes = needed(r, keys, i);
+        bool is_strict = r->is_part || !r->limits->has_reserve;
+        if (bytes > *most) *most = bytes;
         if (limit == 0) continue;
         progress_amount(PROGRESS_BYTES, limit, allowed);
         if (is_strict ? bytes > limit : !room_is_enough(limit, bytes))
-            return ctl_error(t->ctl, "%s would need about %s, but its maxmemory is %s. %s",
+            return ctl_error(r->shards->ctl, "%s would need about %s, but its maxmemory is %s. %s",
                              sh->place->address, progress_amount(PROGRESS_BYTES, bytes, amount), allowed,
-                             remedy(t, sh));
-        if (t->part && evicts(sh)) bytes = room_used(sh) + footprint_of(keys, i);
+                             remedy(r, sh));
+        if (r->is_part && evicts(sh)) bytes = room_used(sh) + footprint_of(keys, i);
         if (bytes > limit)
-            ctl_say(t->ctl,
+            ctl_say(r->shards->ctl,
                     "Note: %s will be full. It needs about %s, and its maxmemory is %s, so it may %s.\n",
                     sh->place->address, progress_amount(PROGRESS_BYTES, bytes, amount), allowed,
                     evicts(sh) ? "evict some keys" : "refuse writes");
@@ -107,8 +107,7 @@ static uint64_t compressible_excess(struct shards *s) {
     return excess;
 }
 
-bool room_await_compression(struct target *t) {
-    struct shards *s = &t->shards;
+bool room_await_compression(struct shards *s) {
     struct ctl_link *link = &s->ctl->link;
     uint64_t least = UINT64_MAX;
     for (int64_t until_us = INT64_MAX; shards_refresh(s); ctl_sleep(link, CTL_POLL_MS)) {
@@ -122,8 +121,7 @@ bool room_await_compression(struct target *t) {
     return false;
 }
 
-bool room_check_result(struct target *t) {
-    struct shards *s = &t->shards;
+bool room_check_result(struct shards *s) {
     for (struct shard *sh = s->all; sh < s->all + s->count; sh++) {
         char amount[PROGRESS_TEXT_MAX], allowed[PROGRESS_TEXT_MAX];
         uint64_t limit = shard_number(sh, "maxmemory"), used = room_used(sh);

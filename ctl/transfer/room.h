@@ -4,7 +4,13 @@
 #define TORC_CTL_ROOM_H
 
 #include "ctl/transfer/footprint.h"
-#include "ctl/transfer/target.h"
+#include "ctl/transfer/server_limits.h"
+
+struct room {
+    struct shards *shards;              /* borrowed, as is the next */
+    const struct server_limits *limits; /* as in struct target */
+    bool is_part;                       /* the keys join those that the shards have */
+};
 
 /* The same keys never take exactly the same memory twice. So that a full cache fits where it came from, a
  * limit may be missed by a little. */
@@ -13,13 +19,13 @@ bool room_is_enough(uint64_t limit, uint64_t bytes);
 uint64_t room_used(struct shard *sh);
 
 /* Whether the keys are too large for a shard as they are, and the target would compress them. */
-bool room_needs_compression(struct target *t, const struct footprint *keys);
-/* Refuses keys that do not fit, tells the operator of a shard that will be full, and sets
- * t->memory_expected. */
-bool room_check(struct target *t, const struct footprint *keys);
+bool room_needs_compression(const struct room *r, const struct footprint *keys);
+/* Refuses keys that do not fit, tells the operator of a shard that will be full, and sets *most to what the
+ * fullest needs. */
+bool room_check(const struct room *r, const struct footprint *keys, uint64_t *most);
 /* Waits while a shard is above its limit and compression frees memory there. Refreshes the shards' INFO. */
-bool room_await_compression(struct target *t);
+bool room_await_compression(struct shards *s);
 /* Fails if a shard is too far above its limit to keep its keys. */
-bool room_check_result(struct target *t);
+bool room_check_result(struct shards *s);
 
 #endif

@@ -184,8 +184,10 @@ static bool count_compressed(struct survey *s, const struct data_file *files, un
 }
 
 static bool check_memory(struct survey *s, const struct data_file *files, unsigned count) {
-    return (!room_needs_compression(s->target, s->memory) || count_compressed(s, files, count)) &&
-           room_check(s->target, s->memory);
+    struct target *t = s->target;
+    struct room room = {&t->shards, &t->limits, t->part != NULL};
+    return (!room_needs_compression(&room, s->memory) || count_compressed(s, files, count)) &&
+           room_check(&room, s->memory, &t->memory_expected);
 }
 
 /* --- functions, duplicates and pins --- */
@@ -276,5 +278,5 @@ bool target_survey(struct target *t, const struct data_file *files, unsigned cou
 bool target_load(struct target *t, const char *label, const struct data_file *files, unsigned count) {
     struct pass p = {.target = t, .next = t->part ? part_sink(t->part) : values_sink(&t->writer)};
     struct key_counts counts = {0};
-    return read_files(&p, label, files, count, &counts) && room_await_compression(t);
+    return read_files(&p, label, files, count, &counts) && room_await_compression(&t->shards);
 }

@@ -138,8 +138,8 @@ static bool has_all_keys(struct target *t) {
 bool target_finish(struct target *t) {
     struct shards *s = &t->shards;
     bool caught_up;
-    if (!writer_drain(&t->writer) || !room_await_compression(t) || !copies_await_replicas(s, &caught_up) ||
-        !shards_are_unchanged(s) || !has_all_keys(t) || (!t->part && !room_check_result(t)) ||
+    if (!writer_drain(&t->writer) || !room_await_compression(s) || !copies_await_replicas(s, &caught_up) ||
+        !shards_are_unchanged(s) || !has_all_keys(t) || (!t->part && !room_check_result(s)) ||
         !operation_finish(s, t->operation))
         return false;
     t->state = TARGET_COMPLETE;
