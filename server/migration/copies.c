@@ -14,7 +14,7 @@ static struct journal *journal_of(const struct migration_parts *parts) {
 }
 
 static bool answers(const struct migration_parts *parts, const struct replica *replica) {
-    return replica->state == REPLICA_ONLINE && io_now_us(parts->io) - replica->acked_us < SILENT_US;
+    return replica_is_online_server(replica) && io_now_us(parts->io) - replica->acked_us < SILENT_US;
 }
 
 /* The offset that all linked replicas that still answer have acknowledged. */

@@ -48,7 +48,7 @@ static bool is_at(const struct failover *f, const struct replica *replica, const
 static struct replica *find(struct failover *f, const char *host, int port) {
     LIST_FOR(at, next, &f->parts.replicas->all) {
         struct replica *replica = LIST_OWNER(at, struct replica, link);
-        if (replica->state != REPLICA_HANDSHAKE && is_at(f, replica, host, port)) return replica;
+        if (replica_is_server(replica) && is_at(f, replica, host, port)) return replica;
     }
     return NULL;
 }
@@ -74,7 +74,7 @@ static void wait_for_target(struct failover *f) {
     }
     LIST_FOR(at, next, &f->parts.replicas->all) {
         const struct replica *replica = LIST_OWNER(at, struct replica, link);
-        if (replica->state != REPLICA_ONLINE || replica->acked != f->parts.stream->applied) continue;
+        if (!replica_is_online_server(replica) || replica->acked != f->parts.stream->applied) continue;
         if (f->host && !is_at(f, replica, f->host, f->port)) continue;
         replica_host(f->parts.replicas, replica, host);
         hand_over(f, host, replica->port);
@@ -132,7 +132,7 @@ static bool parse(struct call *call, struct request *q) {
 static const char *check_request(struct failover *f, const struct request *q, const char *host) {
     if (f->state != FAILOVER_NONE) return "ERR FAILOVER already in progress.";
     if (f->parts.keyspace->follows) return "ERR FAILOVER is not valid when server is a replica.";
-    if (f->parts.replicas->count == 0) return "ERR FAILOVER requires connected replicas.";
+    if (replicas_count_servers(f->parts.replicas) == 0) return "ERR FAILOVER requires connected replicas.";
     if (q->force && (q->timeout_ms == 0 || q->host == NULL))
         return "ERR FAILOVER with force option requires both a timeout and target HOST and IP.";
     if (q->host == NULL) return NULL;

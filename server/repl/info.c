@@ -68,13 +68,13 @@ static void write_replication(struct buf *out, void *module) {
     if (repl_is_replica(r)) write_uplink(r, out);
     discarded_write_info(&r->uplink.discarded, out);
     verify_write_info(&r->verify, out);
-    LINE("connected_slaves:%u\r\n", r->replicas.count);
+    LINE("connected_slaves:%u\r\n", replicas_count_servers(&r->replicas));
     LINE("replicas_waiting_psync:0\r\n"); /* a full sync has no second connection */
     if (r->conf.min_to_write && r->conf.max_lag_s)
         LINE("min_slaves_good_slaves:%u\r\n", replicas_good(&r->replicas, r->conf.max_lag_s));
     LIST_FOR(at, next, &r->replicas.all) {
         const struct replica *replica = LIST_OWNER(at, struct replica, link);
-        if (replica->state != REPLICA_HANDSHAKE) write_replica(r, replica, number++, out);
+        if (replica_is_server(replica)) write_replica(r, replica, number++, out);
     }
     LINE("feature_level:%d\r\nfeature_level_usable:%u\r\nfeature_level_data:%u\r\n", FEATURE_LEVEL_CURRENT,
          replica_levels_usable(&r->levels), replica_levels_of_data(&r->levels));
@@ -134,7 +134,7 @@ static void write_replicas(const struct repl *r, struct resp_writer *w) {
     size_t count = 0;
     LIST_FOR(at, next, &r->replicas.all) {
         const struct replica *replica = LIST_OWNER(at, struct replica, link);
-        if (replica->state != REPLICA_ONLINE) continue;
+        if (!replica_is_online_server(replica)) continue;
         resp_array(w, 3);
         resp_bulk_cstr(w, replica_host(&r->replicas, replica, host));
         resp_bulk_int(w, replica->port);

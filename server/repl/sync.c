@@ -159,6 +159,11 @@ static bool handle_option(struct call *call, int at) {
         replica->no_delay = number;
         return true;
     }
+    if (slice_is(name, "tool")) {
+        if (!call_int64_range(call, at + 1, 0, 1, &number, NULL)) return false;
+        replica->is_tool = number;
+        return true;
+    }
     if (slice_is(name, "member")) return parse_member(call, replica, value);
     if (slice_is(name, "group")) return check_group(call, r, value) && check_replica(call, r, replica, NULL);
     struct generation generation;

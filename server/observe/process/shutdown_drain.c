@@ -19,7 +19,7 @@ void shutdown_drain_deinit(struct shutdown_drain *d) {
 }
 
 static bool is_lagging(const struct shutdown_drain *d, const struct replica *replica) {
-    return replica->state != REPLICA_HANDSHAKE && replica->acked != d->replicas->parts.stream->applied;
+    return replica_is_server(replica) && replica->acked != d->replicas->parts.stream->applied;
 }
 
 static unsigned count_lagging(const struct shutdown_drain *d) {
@@ -34,7 +34,7 @@ static unsigned count_lagging(const struct shutdown_drain *d) {
  * there is a new primary. The wait also ends once all replicas and sentinels have gone. */
 static bool handover_is_done(struct shutdown_drain *d) {
     if (d->handed_over_us == 0 && d->keyspace->follows) d->handed_over_us = io_now_us(d->io);
-    bool alone = d->replicas->count == 0 && BOARD_GET(d->guard->heartbeat.board.watchers) == 0;
+    bool alone = replicas_count_servers(d->replicas) == 0 && BOARD_GET(d->guard->heartbeat.board.watchers) == 0;
     if (d->handed_over_us == 0 && alone) return true;
     return d->handed_over_us && io_now_us(d->io) - d->handed_over_us >= LINGER_US;
 }
@@ -86,9 +86,9 @@ void shutdown_drain_end(struct shutdown_drain *d, const char *error) {
 }
 
 void shutdown_drain_log(const struct shutdown_drain *d) {
-    unsigned lagging = count_lagging(d);
+    unsigned lagging = count_lagging(d), count = replicas_count_servers(d->replicas);
     uint64_t end = d->replicas->parts.stream->applied;
-    if (d->keyspace->follows || d->replicas->count == 0) return;
+    if (d->keyspace->follows || count == 0) return;
     LIST_FOR(at, next, &d->replicas->all) {
         const struct replica *replica = LIST_OWNER(at, struct replica, link);
         char name[IO_ADDR_TEXT_MAX + 16];
@@ -98,6 +98,5 @@ void shutdown_drain_log(const struct shutdown_drain *d) {
                    (long long)(io_now_us(d->io) - replica->acked_us) / 1000000,
                    replica_state_name(replica->state));
     }
-    log_notice(d->log, "%u of %u replicas are in sync when shutting down.", d->replicas->count - lagging,
-               d->replicas->count);
+    log_notice(d->log, "%u of %u replicas are in sync when shutting down.", count - lagging, count);
 }

@@ -175,18 +175,26 @@ void replicas_disconnect(struct replicas *r) {
 
 /* --- queries --- */
 
+unsigned replicas_count_servers(const struct replicas *r) {
+    unsigned count = 0;
+    LIST_FOR(at, next, &r->all) {
+        count += replica_is_server(LIST_OWNER(at, struct replica, link));
+    }
+    return count;
+}
+
 unsigned replicas_count_acked(const struct replicas *r, uint64_t offset, bool durable) {
     unsigned count = 0;
     LIST_FOR(at, next, &r->all) {
         const struct replica *replica = LIST_OWNER(at, struct replica, link);
-        if (replica->state != REPLICA_ONLINE) continue;
+        if (!replica_is_online_server(replica)) continue;
         count += (durable ? replica->durable : replica->acked) >= offset;
     }
     return count;
 }
 
 bool replica_counts_in_quorum(const struct replicas *r, const struct replica *replica) {
-    if (replica->state != REPLICA_ONLINE) return false;
+    if (!replica_is_online_server(replica)) return false;
     return r->counts == NULL || r->counts(r->counts_owner, replica);
 }
 
@@ -215,7 +223,7 @@ unsigned replicas_good(const struct replicas *r, int max_lag_s) {
     int64_t now_us = io_now_us(r->parts.io);
     LIST_FOR(at, next, &r->all) {
         const struct replica *replica = LIST_OWNER(at, struct replica, link);
-        count += replica->state == REPLICA_ONLINE && (now_us - replica->acked_us) / 1000000 <= max_lag_s;
+        count += replica_is_online_server(replica) && (now_us - replica->acked_us) / 1000000 <= max_lag_s;
     }
     return count;
 }

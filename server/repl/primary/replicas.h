@@ -45,7 +45,16 @@ struct replica {
     /* The feature level that it has stated, and the lowest one among it and the replicas behind it. */
     unsigned level, chain_level;
     bool no_delay; /* its snapshot does not wait for more replicas */
+    bool is_tool;  /* a backup or an import: it keeps no copy, so it is not listed, counted or promoted */
 };
+
+/* Whether it is a server that replicates this one, or has asked to. */
+static inline bool replica_is_server(const struct replica *replica) {
+    return replica->state != REPLICA_HANDSHAKE && !replica->is_tool;
+}
+static inline bool replica_is_online_server(const struct replica *replica) {
+    return replica->state == REPLICA_ONLINE && !replica->is_tool;
+}
 
 struct replicas_parts {
     struct io *io;
@@ -93,6 +102,8 @@ void replicas_force_acks(struct replicas *r);
 /* Disconnects all replicas. They reconnect, and so learn of a new replication id. */
 void replicas_disconnect(struct replicas *r);
 
+/* How many replicas are connected, without tools. */
+unsigned replicas_count_servers(const struct replicas *r);
 /* How many online replicas have acknowledged `offset`; if `durable`, as synced to their disks. */
 unsigned replicas_count_acked(const struct replicas *r, uint64_t offset, bool durable);
 /* Whether the replica is online, and its acknowledgements count towards the quorum. */
