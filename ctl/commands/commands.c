@@ -75,6 +75,10 @@ const struct ctl_command ctl_commands[] = {
      "import host:port\tcopy a running Redis or Valkey, or its whole cluster, and follow it\n"
      "  --source-user, --source-password\tthe source's login\n"
      "  --source-tls\tTLS to the source, with --source-cacert, --source-cert, --source-key\n"
+     "  --scan\tread it with SCAN and DUMP, for a hosted service that refuses PSYNC\n"
+     "  --quiet-for seconds\tthe time without writes that a cutover demands; 0: none\n"
+     "  --source-timeout seconds\thow long to wait for a source that is away (60)\n"
+     "  --count-as-replica\taccept that the source's min-replicas-to-write counts the import\n"
      "  --no-follow, --no-compare\tend after the copy; skip the comparison at the end\n"},
     {"abandon", ctl_abandon, 0, 0, CTL_HAS_DRY_RUN | CTL_HAS_SERVER,
      "abandon\tgive up an interrupted restore or import, and accept the data as it is\n"},

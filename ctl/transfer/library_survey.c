@@ -34,18 +34,20 @@ static void add_listed(struct library_survey *s, const char *source, const struc
     }
 }
 
+bool library_survey_ask_one(struct library_survey *s, struct shard *sh) {
+    const struct buf *reply = ctl_command(&sh->link, "FUNCTION", "LIST", "WITHCODE", NULL);
+    if (!ctl_is_ok(&sh->link, reply)) return false;
+    s->sources++;
+    add_listed(s, sh->place->address, reply);
+    return true;
+}
+
 void library_survey_ask(struct library_survey *s, struct shards *shards) {
-    for (struct shard *sh = shards->all; shards->count > 1 && sh < shards->all + shards->count; sh++) {
-        const struct buf *reply = ctl_command(&sh->link, "FUNCTION", "LIST", "WITHCODE", NULL);
-        if (!ctl_is_ok(&sh->link, reply)) {
+    for (struct shard *sh = shards->all; shards->count > 1 && sh < shards->all + shards->count; sh++)
+        if (!library_survey_ask_one(s, sh))
             ctl_say(shards->ctl,
                     "Note: the function libraries of %s are not compared with the other shards': %s\n",
                     sh->place->address, sh->link.why);
-            continue;
-        }
-        s->sources++;
-        add_listed(s, sh->place->address, reply);
-    }
 }
 
 bool library_survey_is_uniform(const struct library_survey *s) {

@@ -16,6 +16,8 @@ struct library_survey {
 
 void library_survey_deinit(struct library_survey *s);
 void library_survey_add(struct library_survey *s, const char *source, struct slice text);
+/* Adds the libraries of one running shard. On failure, sets sh->link.why. */
+bool library_survey_ask_one(struct library_survey *s, struct shard *sh);
 /* Adds the libraries of running shards, if there are several. Tells the operator if one refuses to list them.
  */
 void library_survey_ask(struct library_survey *s, struct shards *shards);

@@ -3,15 +3,33 @@
  * reported, which is never inside a transaction. */
 #include "ctl/transfer/replay.h"
 #include "commands/command_ids.h"
+#include "common/base/hash.h"
 #include "common/base/num.h"
 #include "ctl/transfer/cross_slot.h"
 #include "server/persist/files/script_store.h"
+#include <stdio.h>
 
 #define NAME_SHOWN_MAX 64
 
 static bool refuse(const struct replay *r, struct slice name, const char *why) {
     return ctl_error(r->writer->to->ctl, "%s ran %.*s, which cannot be applied: %s", r->source->address,
                      name.len < NAME_SHOWN_MAX ? (int)name.len : NAME_SHOWN_MAX, name.ptr, why);
+}
+
+static void count_write(struct replay *r, struct slice command, struct slice key) {
+    char *out = r->counts->last_write;
+    int len = snprintf(out, sizeof(r->counts->last_write), "%.*s%s%.*s", slice_shown(command), command.ptr,
+                       key.len ? " " : "", key.len < NAME_SHOWN_MAX ? (int)key.len : NAME_SHOWN_MAX, key.ptr);
+    for (int i = 0; i < len && out[i]; i++)
+        if ((unsigned char)out[i] < ' ') out[i] = '?';
+    r->counts->writes++;
+}
+
+/* When the last field of a hash expires, a DEL may follow its HDEL. The source counts only the field. */
+static void count_deletion(struct replay *r, unsigned id, const struct slice *argv, unsigned argc) {
+    uint64_t key = XXH3_64bits(argv[1].ptr, argv[1].len);
+    r->deletions += id == CMD_HDEL ? argc - 2 : argc - 1 - (key == r->hdel_key);
+    r->hdel_key = id == CMD_HDEL ? key : 0;
 }
 
 static const struct command_spec *find_spec(const struct slice *argv, unsigned argc) {
@@ -38,7 +56,7 @@ static bool replay_ping(struct replay *r, const struct slice *argv, unsigned arg
 
 /* Each shard of a source cluster sends the same change of the functions, so it must be harmless to repeat. */
 static bool replay_function(struct replay *r, unsigned id, const struct slice *argv, unsigned argc) {
-    r->counts->writes++;
+    count_write(r, argv[0], argv[1]);
     if (id == CMD_FUNCTION_LOAD)
         return writer_send_to_all(r->writer, WRITER_ANY_DB,
                                   WORDS(argv[0], argv[1], SLICE("REPLACE"), argv[argc - 1]));
@@ -49,7 +67,7 @@ static bool replay_function(struct replay *r, unsigned id, const struct slice *a
 }
 
 static bool replay_whole_database(struct replay *r, const struct slice *argv, unsigned argc) {
-    r->counts->writes++;
+    count_write(r, argv[0], SLICE(""));
     if (!r->is_only_source) return refuse(r, argv[0], "it concerns only that shard's part of the keys");
     return writer_send_to_all(r->writer, r->db, argv, argc);
 }
@@ -91,10 +109,13 @@ static bool replay_write(struct replay *r, const struct command_spec *spec, cons
                          unsigned argc) {
     struct key_refs keys;
     key_refs_init(&keys);
-    r->counts->writes += spec->id != CMD_DEL && spec->id != CMD_UNLINK && spec->id != CMD_HDEL;
     bool ok = command_keys(spec, argv, (int)argc, &keys) == KEYS_OK && keys.count > 0
                   ? route(r, &(struct keyed_command){spec->id, r->db, argv, argc, &keys})
                   : refuse(r, argv[0], "it names no keys, so its shard is unknown");
+    if (spec->id == CMD_DEL || spec->id == CMD_UNLINK || spec->id == CMD_HDEL)
+        count_deletion(r, spec->id, argv, argc);
+    else if (ok)
+        count_write(r, argv[0], argv[keys.refs[0].pos]);
     key_refs_deinit(&keys);
     return ok;
 }
@@ -102,6 +123,9 @@ static bool replay_write(struct replay *r, const struct command_spec *spec, cons
 bool replay_command(void *replay, const struct slice *argv, unsigned argc) {
     struct replay *r = replay;
     const struct command_spec *spec = find_spec(argv, argc);
+    if (slice_is(argv[0], "trimslots") ||
+        (argc > 1 && slice_is(argv[0], "cluster") && slice_is(argv[1], "syncslots")))
+        return refuse(r, argv[0], "the source has moved slots, or is moving them");
     if (spec == NULL) return refuse(r, argv[0], "Torc does not have this command");
     switch (spec->id) {
     case CMD_MULTI:

@@ -7,6 +7,7 @@
 struct replay_counts {
     uint64_t
         writes; /* commands that changed data, other than the deletions that expiry and eviction cause too */
+    char last_write[96]; /* the latest of them, for the operator */
     uint64_t cross_slot; /* commands with keys in several slots, which the target would not accept from a
                             client as they are */
     uint64_t messages;   /* published messages, which are not data and are not forwarded */
@@ -19,6 +20,8 @@ struct replay {
     struct replay_counts *counts;
     bool is_only_source;
     int db;
+    uint64_t deletions; /* keys and hash fields that DEL, UNLINK and HDEL have named */
+    uint64_t hdel_key;  /* a hash of the key if the latest write was HDEL; otherwise 0 */
 };
 
 /* `replay` is a struct replay. Calls ctl_error with the command's name if it cannot be applied. */

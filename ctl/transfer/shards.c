@@ -1,5 +1,5 @@
-/* The layout comes from the sentinels' record, or from CLUSTER NODES of one server. It is read once to find
- * the primaries, and again afterwards to prove that it held in between. */
+/* The layout comes from the sentinels' record, or from CLUSTER NODES, on which all nodes must agree. It is
+ * read once to find the primaries, and again afterwards to prove that it held in between. */
 #include "ctl/transfer/shards.h"
 #include "common/base/mem.h"
 #include "common/conf/conf_words.h"
@@ -9,7 +9,8 @@
 #include <stdlib.h>
 
 #define PING_INTERVAL_US 500000
-#define NODE_SLOTS_WORD  8 /* in a line of CLUSTER NODES */
+#define NODE_EPOCH_WORD  6 /* in a line of CLUSTER NODES */
+#define NODE_SLOTS_WORD  8
 
 static void layout_deinit(struct layout *l) {
     mem_free(l->places);
@@ -25,7 +26,7 @@ static struct shard_place *add_place(struct layout *l, const char *name, const c
     return p;
 }
 
-static void format_address(char out[SHARD_ADDRESS_MAX], const char *host, unsigned port) {
+void shard_format_address(char out[SHARD_ADDRESS_MAX], const char *host, unsigned port) {
     snprintf(out, SHARD_ADDRESS_MAX, strchr(host, ':') ? "[%.255s]:%u" : "%.255s:%u", host, port);
 }
 
@@ -60,11 +61,11 @@ static void add_group(struct layout *l, const struct record *r, unsigned index, 
     const struct record_group *g = &r->groups[index];
     char address[SHARD_ADDRESS_MAX];
     for (unsigned k = 0; k < g->member_count; k++) {
-        format_address(address, g->members[k].host, g->members[k].port);
+        shard_format_address(address, g->members[k].host, g->members[k].port);
         texts_add(&l->members, slice_of(address), 0);
     }
     if (!has_all_slots && g->slots == 0) return;
-    format_address(address, record_primary(g)->host, record_primary(g)->port);
+    shard_format_address(address, record_primary(g)->host, record_primary(g)->port);
     struct shard_place *p = add_place(l, g->name, address);
     p->epoch = g->epoch;
     for (unsigned slot = 0; slot < SLOTS_COUNT; slot++)
@@ -121,33 +122,97 @@ static bool read_record(struct shards *s, struct layout *l) {
 
 /* `word` is "host:port@bus-port…", with an IPv6 host in no brackets. A node that is alone does not know its
  * host. */
-static void read_node_address(const struct shards *s, const char *word, char out[SHARD_ADDRESS_MAX]) {
+static void read_node_address(const char *asked, const char *word, char out[SHARD_ADDRESS_MAX]) {
     char host[SHARD_ADDRESS_MAX];
     snprintf(host, sizeof(host), "%.*s", (int)strcspn(word, "@,"), word);
     char *colon = strrchr(host, ':');
     if (colon == NULL || colon == host) {
-        snprintf(out, SHARD_ADDRESS_MAX, "%s", s->spec.server);
+        snprintf(out, SHARD_ADDRESS_MAX, "%s", asked);
         return;
     }
     *colon = '\0';
-    format_address(out, host, (unsigned)strtoul(colon + 1, NULL, 10));
+    shard_format_address(out, host, (unsigned)strtoul(colon + 1, NULL, 10));
 }
 
-static bool take_node(struct shards *s, struct layout *l, const struct conf_line *node) {
+static void take_node(struct node_view *v, const char *asked, const struct conf_line *node) {
     char address[SHARD_ADDRESS_MAX];
-    if (node->count < NODE_SLOTS_WORD) return true;
-    read_node_address(s, node->word[1].ptr, address);
-    texts_add(&l->members, slice_of(address), 0);
-    if (node->count == NODE_SLOTS_WORD || !strstr(node->word[2].ptr, "master")) return true;
-    struct shard_place *p = add_place(l, node->word[0].ptr, address);
+    struct slot_set slots = {0};
+    if (node->count < NODE_SLOTS_WORD || strstr(node->word[2].ptr, "noaddr")) return;
+    bool is_primary = strstr(node->word[2].ptr, "master") != NULL;
+    read_node_address(asked, node->word[1].ptr, address);
+    texts_add(&v->layout.members, slice_of(address), 0);
     for (int i = NODE_SLOTS_WORD; i < node->count; i++) {
         struct slice range = node->word[i];
         unsigned first, last;
-        if (!slots_next_range(&range, &first, &last)) return slots_are_moving(s); /* "[slot->-node]" */
+        if (!slots_next_range(&range, &first, &last)) { /* "[slot->-node]" or "[slot-<-node]" */
+            v->open_slot = (uint16_t)strtoul(node->word[i].ptr + 1, NULL, 10);
+            continue;
+        }
         while (first <= last)
-            slot_set_add(&p->slots, first++);
+            slot_set_add(&slots, first++);
+    }
+    if (strstr(node->word[2].ptr, "myself")) {
+        snprintf(v->name, sizeof(v->name), "%s", node->word[0].ptr);
+        v->is_primary = is_primary;
+        v->slots = slots;
+    }
+    if (!is_primary || slot_set_count(&slots) == 0) return;
+    struct shard_place *p = add_place(&v->layout, node->word[0].ptr, address);
+    p->config_epoch = strtoull(node->word[NODE_EPOCH_WORD].ptr, NULL, 10);
+    p->slots = slots;
+}
+
+bool node_view_fetch(struct node_view *v, struct ctl_link *link, const char *address) {
+    *v = (struct node_view){.open_slot = -1};
+    if (!ctl_is_ok(link, ctl_command(link, "CLUSTER", "NODES", NULL))) return false;
+    for (const char *at = buf_cstr(&link->reply); (at = strchr(at, '\n')) != NULL;) {
+        struct conf_line node;
+        at++;
+        if (!conf_line_split((struct slice){at, strcspn(at, "\r\n")}, &node)) continue;
+        take_node(v, address, &node);
+        conf_line_deinit(&node);
     }
     return true;
+}
+
+void node_view_deinit(struct node_view *v) {
+    layout_deinit(&v->layout);
+}
+
+bool shards_check_view(struct shards *s, const struct layout *known, const struct node_view *v,
+                       const char *address) {
+    bool has_moved = false;
+    for (const struct shard_place *p = known->places; p < known->places + known->count; p++)
+        has_moved |= v->is_primary && strcmp(p->name, v->name) == 0 &&
+                     memcmp(&p->slots, &v->slots, sizeof(p->slots)) != 0;
+    if (v->open_slot < 0 && !has_moved) return true;
+    s->transient = true;
+    if (v->open_slot >= 0)
+        return ctl_error(
+            s->ctl,
+            "slots are moving between shards: slot %d is open on %s. Wait until that has ended, or "
+            "finish an interrupted move with 'redis-cli --cluster fix'",
+            v->open_slot, address);
+    return ctl_error(s->ctl, "%s has moved slots from or to %s; wait until that has ended",
+                     s->spec.source_access ? "the source" : "the cluster", address);
+}
+
+static bool owns_slots(const struct layout *l, const char *address) {
+    for (unsigned i = 0; i < l->count; i++)
+        if (strcmp(l->places[i].address, address) == 0) return true;
+    return false;
+}
+
+/* A node without slots need not answer: clients get there only if an owner has an open slot. */
+static bool ask_member(struct shards *s, const struct layout *l, struct ctl_link *link, const char *address) {
+    struct node_view v = {0};
+    bool is_needed = owns_slots(l, address);
+    bool ok = ctl_link_reach(link, address, is_needed ? CTL_GIVE_UP_MS : SHARD_BYSTANDER_MS) &&
+                      node_view_fetch(&v, link, address)
+                  ? shards_check_view(s, l, &v, address)
+                  : !is_needed || link_error(s, link, address);
+    node_view_deinit(&v);
+    return ok;
 }
 
 static int by_first_slot(const void *a, const void *b) {
@@ -156,19 +221,15 @@ static int by_first_slot(const void *a, const void *b) {
 }
 
 static bool read_nodes(struct shards *s, struct layout *l, struct ctl_link *link) {
-    if (!ctl_is_ok(link, ctl_command(link, "CLUSTER", "NODES", NULL)))
-        return link_error(s, link, s->spec.server);
-    bool ok = true;
-    for (const char *at = buf_cstr(&link->reply); ok && (at = strchr(at, '\n')) != NULL;) {
-        struct conf_line node;
-        at++;
-        if (!conf_line_split((struct slice){at, strcspn(at, "\r\n")}, &node)) continue;
-        ok = take_node(s, l, &node);
-        conf_line_deinit(&node);
-    }
-    if (ok && l->count == 0)
+    struct node_view v;
+    bool ok = node_view_fetch(&v, link, s->spec.server);
+    *l = v.layout;
+    if (!ok) return link_error(s, link, s->spec.server);
+    if (l->count == 0)
         return ctl_error(s->ctl, "%s is in cluster mode, but no slot has an owner", s->spec.server);
-    if (ok) qsort(l->places, l->count, sizeof(*l->places), by_first_slot);
+    qsort(l->places, l->count, sizeof(*l->places), by_first_slot);
+    for (size_t i = 0; ok && i < l->members.count; i++)
+        ok = ask_member(s, l, link, l->members.items[i].bytes);
     return ok;
 }
 
@@ -186,8 +247,12 @@ static bool ask_server(struct shards *s, struct layout *l, struct ctl_link *link
     if (!s->spec.source_access && is_managed(link))
         return ctl_error(s->ctl, "sentinels manage %s; name them with -s instead of --server", address);
     if (!ctl_is_ok(link, ctl_command(link, "INFO", NULL))) return link_error(s, link, address);
-    if (!info_text_has(buf_slice(&link->reply), "master_repl_offset"))
-        return ctl_error(s->ctl, "%s is not a server; a proxy or a sentinel will not do", address);
+    /* A hosted service may be a proxy. One of Torc's could lead to the target. */
+    bool is_hosted = s->spec.source_access && ctl_reply_contains(&link->reply, "# Keyspace") &&
+                     !ctl_reply_contains(&link->reply, "torc_");
+    if (!info_text_has(buf_slice(&link->reply), "master_repl_offset") && !(is_hosted && s->spec.is_scanned))
+        return ctl_error(s->ctl, "%s is not a server; a proxy or a sentinel will not do%s", address,
+                         is_hosted ? ". Import a hosted service with --scan" : "");
     if (info_text_int(buf_slice(&link->reply), "cluster_enabled")) return read_nodes(s, l, link);
     memset(&add_place(l, "server", address)->slots, 0xff, sizeof(struct slot_set));
     texts_add(&l->members, slice_of(address), 0);
@@ -241,7 +306,7 @@ static bool read_pins(struct shards *s, struct shard *sh, struct pins *pins) {
     return ok;
 }
 
-static bool pins_are_unchanged(struct shards *s) {
+bool shards_check_pins(struct shards *s) {
     for (struct shard *sh = s->all; sh < s->all + s->count; sh++) {
         struct pins pins;
         if (!read_pins(s, sh, &pins)) return false;
@@ -273,7 +338,7 @@ bool shards_open(struct shards *s, struct ctl *c, const struct shards_spec *spec
         ctl_info_field(buf_slice(&sh->info), "run_id", sh->run_id, sizeof(sh->run_id));
         sh->cluster_mode = shard_number(sh, "cluster_enabled");
     }
-    return s->count == 0 || (read_pins(s, s->all, &s->pins) && pins_are_unchanged(s));
+    return s->count == 0 || (read_pins(s, s->all, &s->pins) && shards_check_pins(s));
 }
 
 void shards_close(struct shards *s) {
@@ -286,13 +351,18 @@ void shards_close(struct shards *s) {
     *s = (struct shards){0};
 }
 
+uint64_t shard_key_count(struct shard *sh) {
+    uint64_t keys = 0;
+    struct slice rest = buf_slice(&sh->info), counts;
+    for (int db; info_text_next_database(&rest, &db, &counts);)
+        keys += (uint64_t)info_text_number(info_text_item(counts, "keys"));
+    return keys;
+}
+
 uint64_t shards_key_count(struct shards *s) {
     uint64_t keys = 0;
-    for (unsigned i = 0; i < s->count; i++) {
-        struct slice rest = buf_slice(&s->all[i].info), counts;
-        for (int db; info_text_next_database(&rest, &db, &counts);)
-            keys += (uint64_t)info_text_number(info_text_item(counts, "keys"));
-    }
+    for (unsigned i = 0; i < s->count; i++)
+        keys += shard_key_count(&s->all[i]);
     return keys;
 }
 
@@ -311,8 +381,7 @@ static bool layouts_are_equal(const struct layout *a, const struct layout *b) {
 
 static bool layout_has_changed(struct shards *s) {
     s->transient = true;
-    return ctl_error(s->ctl, "a failover or a slot move happened meanwhile%s",
-                     s->spec.source_access ? " at the source" : "");
+    return ctl_error(s->ctl, "a failover or a slot move happened meanwhile");
 }
 
 /* A managed server answers DBSIZE only under its lease, so no successor had taken over by then. Raises
@@ -335,7 +404,7 @@ bool shards_are_unchanged(struct shards *s) {
     uint64_t version = 0;
     for (unsigned i = 0; s->layout.version && i < s->count; i++)
         if (!is_still_leading(s, &s->all[i], &version)) return false;
-    if (!shards_refresh(s) || !pins_are_unchanged(s)) return false;
+    if (!shards_refresh(s) || !shards_check_pins(s)) return false;
     for (int tries = 0; tries < CTL_RELEASE_TRIES_MAX; tries++) {
         struct layout now = {0};
         bool ok = read_layout(s, &now) && (layouts_are_equal(&s->layout, &now) || layout_has_changed(s));

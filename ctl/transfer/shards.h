@@ -9,8 +9,9 @@
 #include "common/slots/slot_map.h"
 #include "ctl/core/ctl.h"
 
-#define SHARD_ADDRESS_MAX (SLOT_MAP_HOST_MAX + 16)
-#define SHARD_ID_LEN      40
+#define SHARD_ADDRESS_MAX  (SLOT_MAP_HOST_MAX + 16)
+#define SHARD_ID_LEN       40
+#define SHARD_BYSTANDER_MS 1000 /* to reach a server that is asked, but not needed */
 
 /* Where to find the shards. */
 struct shards_spec {
@@ -18,12 +19,14 @@ struct shards_spec {
     char *group;  /* one of several groups without slots, or NULL */
     /* Borrowed; the login and TLS options of a source. NULL: the shards are torc-ctl's own servers. */
     const struct ctl_link *source_access;
+    bool is_scanned; /* only ordinary commands are needed, so the server may hide its replication state */
 };
 
 struct shard_place {
     char name[SLOT_MAP_NAME_MAX + 1];
     char address[SHARD_ADDRESS_MAX];
     uint64_t epoch;        /* 0 without sentinels */
+    uint64_t config_epoch; /* from CLUSTER NODES; a successor has a higher one */
     struct slot_set slots; /* all of them if it is not sharded */
 };
 
@@ -33,6 +36,15 @@ struct layout {
     struct texts members; /* the addresses of all known servers */
     uint64_t version;     /* of the record; 0 without sentinels */
     uint64_t move_id;     /* of the latest slot move */
+};
+
+/* What one node of a cluster says. Only the node itself tells of its open slots. */
+struct node_view {
+    struct layout layout;
+    char name[SLOT_MAP_NAME_MAX + 1];
+    bool is_primary;
+    struct slot_set slots;
+    int open_slot; /* one that is migrating or importing; -1: none */
 };
 
 struct shard {
@@ -72,6 +84,19 @@ bool shards_refresh(struct shards *s);
 bool shards_are_unchanged(struct shards *s);
 /* The number of keys in all databases, as of the latest INFO. */
 uint64_t shards_key_count(struct shards *s);
+uint64_t shard_key_count(struct shard *sh);
+
+/* Sends CLUSTER NODES. On failure it only sets link->why. Call node_view_deinit also then. */
+bool node_view_fetch(struct node_view *v, struct ctl_link *link, const char *address);
+void node_view_deinit(struct node_view *v);
+/* Checks that the node has no open slot, and that it has the slots that `known` gives it, if it is still a
+ * primary. */
+bool shards_check_view(struct shards *s, const struct layout *known, const struct node_view *v,
+                       const char *address);
+/* Checks that all primaries have the pins of shards_open, as of their latest INFO. */
+bool shards_check_pins(struct shards *s);
+/* Writes "host:port", with an IPv6 host in brackets. */
+void shard_format_address(char out[SHARD_ADDRESS_MAX], const char *host, unsigned port);
 
 /* Reports the reason in sh->link.why, and returns false. */
 bool shard_error(struct shards *s, const struct shard *sh);

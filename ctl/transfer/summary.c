@@ -45,6 +45,17 @@ static bool have_equal_libraries(const struct summary *a, const struct summary *
     return a->libraries.count == b->libraries.count;
 }
 
+void summary_say_equal(const struct ctl *c, uint64_t keys) {
+    ctl_say(c, "Source and target are equal: %llu keys.\n", (unsigned long long)keys);
+    if (!c->json) return;
+    struct json j = {0};
+    json_open(&j, NULL, '{');
+    json_string(&j, "event", "equal");
+    json_int(&j, "keys", (int64_t)keys);
+    json_close(&j, '}');
+    json_print(&j);
+}
+
 bool summary_compare(struct ctl *c, const struct summary *source, const struct summary *target) {
     struct buf shown = {0};
     unsigned differing = 0;
@@ -62,13 +73,6 @@ bool summary_compare(struct ctl *c, const struct summary *source, const struct s
     if (differing) return false;
     if (!have_equal_libraries(source, target))
         return ctl_error(c, "the keys are equal, but the function libraries differ");
-    ctl_say(c, "Source and target are equal: %llu keys.\n", (unsigned long long)source->keys);
-    if (!c->json) return true;
-    struct json j = {0};
-    json_open(&j, NULL, '{');
-    json_string(&j, "event", "equal");
-    json_int(&j, "keys", (int64_t)source->keys);
-    json_close(&j, '}');
-    json_print(&j);
+    summary_say_equal(c, source->keys);
     return true;
 }

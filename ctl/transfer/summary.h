@@ -20,5 +20,6 @@ void summary_destroy(struct summary **s); /* accepts NULL in *s */
 struct key_sink summary_sink(struct summary *s);
 /* Tells the operator that they are equal, or calls ctl_error with where they differ. */
 bool summary_compare(struct ctl *c, const struct summary *source, const struct summary *target);
+void summary_say_equal(const struct ctl *c, uint64_t keys);
 
 #endif

@@ -4,10 +4,15 @@
  *      +FULLRESYNC <id> <offset>    $EOF:<mark> snapshot <mark>         the stream, after the first ACK
  *
  * Receiving pauses while too much is unhandled, so a slow target slows the source's sending instead of
- * filling memory here. */
+ * filling memory here.
+ *
+ * Torc is told that this is a tool, and then ignores it as a replica. Other servers get the offset 0 in each
+ * ACK, which satisfies neither WAIT nor FAILOVER, and a port that Redis Sentinel does not accept. They still
+ * count a link that follows for min-replicas-to-write; source.c deals with that. */
 #include "ctl/transfer/sync_link.h"
 #include "common/base/list.h"
 #include "common/base/mem.h"
+#include "common/base/panic.h"
 #include "common/commands/feature_level.h"
 #include "common/metrics/info_text.h"
 #include <stdio.h>
@@ -17,8 +22,7 @@
 #define SILENCE_US      60000000
 #define ACK_INTERVAL_US 100000
 #define LINE_MAX_LEN    256
-#define RESUME_TRIES    10
-#define RESUME_PAUSE_MS 300
+#define RESUME_US       5000000
 #define VALKEY_VERSION  "9.0.0" /* Valkey sends TTLs of hash fields only to replicas of this version */
 
 static struct ctl *ctl_of(const struct sync_link *l) {
@@ -66,10 +70,15 @@ static bool take_line(struct sync_link *l, char line[LINE_MAX_LEN]) {
 }
 
 /* For a link without unhandled bytes. */
-static bool is_lost(struct sync_link *l) {
+static bool has_ended(struct sync_link *l) {
     if (l->link.up && io_now_us(l->link.io) - l->heard_us < SILENCE_US) return false;
     if (l->link.up) snprintf(l->link.why, sizeof(l->link.why), "nothing arrived for a minute");
     return true;
+}
+
+/* Whether an error reply would be the same later. */
+static bool is_refusal(const char *line) {
+    return strncmp(line, "-ERR", 4) == 0 || strncmp(line, "-NOPERM", 7) == 0;
 }
 
 /* --- connecting --- */
@@ -84,7 +93,9 @@ static bool shake_hands(struct sync_link *l) {
         return false;
     /* Torc would answer that version with Valkey's format, which lacks some state of streams. */
     bool is_torc = info_text_has(buf_slice(&l->shard->info), "torc_version");
-    return (is_torc || ctl_command(link, "REPLCONF", "version", VALKEY_VERSION, NULL)) &&
+    return (is_torc ? ctl_command(link, "REPLCONF", "tool", "1", NULL) != NULL
+                    : ctl_command(link, "REPLCONF", "version", VALKEY_VERSION, NULL) &&
+                          ctl_command(link, "REPLCONF", "listening-port", "-1", NULL)) &&
            ctl_command(link, "REPLCONF", "no-delay", "1", NULL) &&
            (l->follows || ctl_command(link, "REPLCONF", "rdb-only", "1", NULL));
 }
@@ -143,17 +154,25 @@ void sync_links_request(struct sync_link *links, unsigned count) {
 
 /* --- the snapshot --- */
 
+/* While a stream is empty, FAILOVER takes even the offset 0 for a complete copy. A WAIT that cannot be
+ * satisfied puts a request for ACKs into the stream. Its reply does not matter. */
+static void advance_stream(struct sync_link *l) {
+    struct ctl_link *control = &l->shard->link;
+    if (l->follows && control->up) resp_client_send(&control->conn, NULL, NULL, "WAIT", "1000000", "1", NULL);
+}
+
 static bool read_reply(struct sync_link *l) {
     char line[LINE_MAX_LEN];
     const size_t id_at = strlen("+FULLRESYNC ");
     if (!take_line(l, line)) return true;
     if (strncmp(line, "+FULLRESYNC ", id_at) != 0 || strlen(line) < id_at + SHARD_ID_LEN + 2) {
-        l->shards->transient = strncmp(line, "-ERR", 4) != 0 && strncmp(line, "-NOPERM", 7) != 0;
+        l->shards->transient = !is_refusal(line);
         return ctl_error(ctl_of(l), "%s refuses PSYNC: %s", address_of(l), line + (line[0] == '-'));
     }
     memcpy(l->id, line + id_at, SHARD_ID_LEN);
     l->offset = strtoull(line + id_at + SHARD_ID_LEN + 1, NULL, 10);
     l->state = SYNC_BEGUN;
+    if (l->offset == 0) advance_stream(l);
     return true;
 }
 
@@ -190,7 +209,7 @@ static bool read_mark(struct sync_link *l) {
 static bool step(struct sync_link *l, enum sync_state until) {
     static bool (*const readers[])(struct sync_link *) = {read_reply, read_length, read_snapshot, read_mark};
     if (l->state >= until) return true;
-    bool has_more = take_arrived(l), had_ended = !has_more && is_lost(l);
+    bool has_more = take_arrived(l), had_ended = !has_more && has_ended(l);
     for (enum sync_state state = l->state; state < until && state == l->state; state++)
         if (!readers[state](l)) return false;
     if (l->state >= until || !had_ended) return true;
@@ -226,42 +245,62 @@ struct key_counts sync_links_counts(const struct sync_link *links, unsigned coun
 
 /* --- the stream --- */
 
+void sync_link_drop(struct sync_link *l, const char *why) {
+    resp_client_close(&l->link.conn);
+    snprintf(l->link.why, sizeof(l->link.why), "%s", why);
+    l->link.up = false;
+    l->is_lost = true;
+}
+
 /* Asks for the stream from `offset` on. Returns false if no reply arrives. */
 static bool ask_to_continue(struct sync_link *l, char line[LINE_MAX_LEN]) {
     char offset[24];
-    if (!shake_hands(l)) return false;
     buf_clear(&l->arrived);
     buf_clear(&l->input);
     l->at = 0;
+    resp_parser_deinit(&l->parser);
+    reset_parser(l);
     snprintf(offset, sizeof(offset), "%llu", (unsigned long long)l->offset + 1);
     send_psync(l, l->id, offset);
-    while (take_arrived(l) || !is_lost(l)) {
+    for (int64_t until_us = l->heard_us + RESUME_US; take_arrived(l) || l->link.up;) {
         if (take_line(l, line)) return true;
+        if (io_now_us(l->link.io) > until_us) sync_link_drop(l, "PSYNC gets no reply");
         io_turn(l->link.io, ACK_INTERVAL_US);
     }
     return false;
 }
 
-static bool resume(struct sync_link *l) {
-    char line[LINE_MAX_LEN] = "", why[sizeof(l->link.why)];
-    memcpy(why, l->link.why, sizeof(why));
-    resp_parser_deinit(&l->parser);
-    reset_parser(l);
-    for (int tries = 0; tries < RESUME_TRIES && !ask_to_continue(l, line); tries++)
-        ctl_sleep(&l->link, RESUME_PAUSE_MS);
-    if (strncmp(line, "+CONTINUE", 9) != 0)
-        return ctl_error(ctl_of(l),
-                         "the replication stream of %s broke (%s) and cannot be continued. If the source is "
-                         "busy, raise its client-output-buffer-limit for replicas and its repl-backlog-size",
-                         address_of(l), why);
-    if (line[9] == ' ') snprintf(l->id, sizeof(l->id), "%.*s", SHARD_ID_LEN, line + 10);
-    return true;
+/* A server that cannot continue may hold back its reply until it can begin a snapshot. */
+static bool lacks_history(struct sync_link *l) {
+    struct slice info = buf_slice(&l->shard->info);
+    bool knows_id = info_text_is(info, "master_replid", l->id) ||
+                    (info_text_is(info, "master_replid2", l->id) &&
+                     info_text_int(info, "second_repl_offset") > (int64_t)l->offset);
+    return !knows_id || shard_number(l->shard, "repl_backlog_first_byte_offset") > l->offset + 1;
+}
+
+enum sync_resumption sync_link_resume(struct sync_link *l) {
+    char line[LINE_MAX_LEN];
+    must(l->is_lost);
+    if (lacks_history(l)) return SYNC_NO_HISTORY;
+    if (!shake_hands(l)) {
+        snprintf(line, sizeof(line), "-%s", l->link.why);
+    } else if (!ask_to_continue(l, line)) {
+        return SYNC_NOT_NOW;
+    }
+    if (strncmp(line, "+CONTINUE", 9) == 0) {
+        if (line[9] == ' ') snprintf(l->id, sizeof(l->id), "%.*s", SHARD_ID_LEN, line + 10);
+        l->is_lost = false;
+        return SYNC_RESUMED;
+    }
+    sync_link_drop(l, line + 1);
+    return line[0] == '+' ? SYNC_NO_HISTORY : is_refusal(line) ? SYNC_REFUSED : SYNC_NOT_NOW;
 }
 
 bool sync_link_follow(struct sync_link *l, uint64_t limit,
                       bool (*on_command)(void *owner, const struct slice *argv, unsigned argc), void *owner) {
-    if (l->offset >= limit) return true;
-    bool had_ended = !take_arrived(l) && is_lost(l);
+    if (l->is_lost || l->offset >= limit) return true;
+    bool had_ended = !take_arrived(l) && has_ended(l);
     while (l->offset < limit) {
         struct resp_command command;
         struct slice rest = unparsed(l);
@@ -272,18 +311,20 @@ bool sync_link_follow(struct sync_link *l, uint64_t limit,
                              l->parser.error);
         l->at += used;
         l->offset += used;
-        if (result == RESP_MORE) return !had_ended || resume(l);
+        if (result == RESP_MORE) {
+            l->is_lost = had_ended;
+            return true;
+        }
         if (!on_command(owner, command.argv, command.argc)) return false;
         resp_arena_reset(&l->arena);
     }
     return true;
 }
 
-void sync_link_acknowledge(struct sync_link *l) {
-    char offset[24];
+void sync_link_keep_alive(struct sync_link *l) {
     int64_t now_us = io_now_us(l->link.io);
-    if (!l->link.up || l->state != SYNC_COMPLETE || now_us - l->acked_us < ACK_INTERVAL_US) return;
+    if (!l->link.up || l->is_lost || l->state != SYNC_COMPLETE || now_us - l->acked_us < ACK_INTERVAL_US)
+        return;
     l->acked_us = now_us;
-    snprintf(offset, sizeof(offset), "%llu", (unsigned long long)l->offset);
-    resp_client_send(&l->link.conn, NULL, NULL, "REPLCONF", "ACK", offset, NULL);
+    resp_client_send(&l->link.conn, NULL, NULL, "REPLCONF", "ACK", "0", NULL);
 }

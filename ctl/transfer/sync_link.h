@@ -1,5 +1,5 @@
-/* A connection on which torc-ctl acts as a replica of Torc, Redis or Valkey: it receives a snapshot, and then
- * optionally the replication stream.
+/* A connection on which torc-ctl receives a snapshot of Torc, Redis or Valkey, and then optionally the
+ * replication stream. It acknowledges no write, so that the server takes it for no copy of its data.
  *
  *      sync_link_open ─► sync_link_request ─► REQUESTED ─► BEGUN ─► SNAPSHOT ─► MARK ─► COMPLETE */
 #ifndef TORC_CTL_SYNC_LINK_H
@@ -20,9 +20,10 @@ enum sync_state {
 
 struct sync_link {
     struct shards *shards;
-    const struct shard *shard;
+    struct shard *shard;
     struct ctl_link link;
     bool follows; /* it wants the stream too */
+    bool is_lost; /* the stream has ended, and all that had arrived is handled */
     enum sync_state state;
     char id[SHARD_ID_LEN + 1]; /* the replication id */
     uint64_t offset;           /* in the stream, behind the last command that was taken */
@@ -53,10 +54,21 @@ bool sync_links_have_input(const struct sync_link *links,
 struct key_counts sync_links_counts(const struct sync_link *links, unsigned count);
 
 /* In SYNC_COMPLETE: passes the stream's commands that have arrived to `on_command`, up to offset `limit`. A
- * broken connection is resumed if the source still has the missing part. */
+ * broken connection is no failure, but sets is_lost. */
 bool sync_link_follow(struct sync_link *l, uint64_t limit,
                       bool (*on_command)(void *owner, const struct slice *argv, unsigned argc), void *owner);
-/* Tells the source that everything up to `offset` is applied. It sends at most ten messages a second. */
-void sync_link_acknowledge(struct sync_link *l);
+/* Call it often. Shows the server that the link is alive, at most ten times a second. */
+void sync_link_keep_alive(struct sync_link *l);
+/* Closes the connection, and sets is_lost. */
+void sync_link_drop(struct sync_link *l, const char *why);
+
+enum sync_resumption {
+    SYNC_RESUMED,
+    SYNC_NOT_NOW,   /* link.why has the reason, as for the next */
+    SYNC_REFUSED,   /* the server no longer allows replication */
+    SYNC_NO_HISTORY /* it lacks the stream from `offset` on */
+};
+/* Connects a lost link to its shard's present address, and asks for the rest of the stream. */
+enum sync_resumption sync_link_resume(struct sync_link *l);
 
 #endif

@@ -34,7 +34,8 @@ static unsigned count_lagging(const struct shutdown_drain *d) {
  * there is a new primary. The wait also ends once all replicas and sentinels have gone. */
 static bool handover_is_done(struct shutdown_drain *d) {
     if (d->handed_over_us == 0 && d->keyspace->follows) d->handed_over_us = io_now_us(d->io);
-    bool alone = replicas_count_servers(d->replicas) == 0 && BOARD_GET(d->guard->heartbeat.board.watchers) == 0;
+    bool alone =
+        replicas_count_servers(d->replicas) == 0 && BOARD_GET(d->guard->heartbeat.board.watchers) == 0;
     if (d->handed_over_us == 0 && alone) return true;
     return d->handed_over_us && io_now_us(d->io) - d->handed_over_us >= LINGER_US;
 }
