@@ -1,33 +1,18 @@
 """torc-ctl import."""
 import itertools
 import signal
-import subprocess
 import threading
 
 import pytest
 
-from lib import Certificates, wait_until
+from lib import Certificates, imports, wait_until
 from lib.datasets import (FAR_MS, LIBRARY, PeerCluster, contents, large_commands, run_all, run_tool, sharded, small_commands,
                           wait_for_output)
+from lib.imports import cut_over, type_line
 
 
 def start_import(sandbox, *words):
-    """Returns when it follows the source."""
-    process = sandbox.spawn("import", sandbox.program("torc-ctl"), "--yes", "import", *words, stdin=subprocess.PIPE)
-    sandbox.on_close(process.popen.stdin.close)
-    wait_for_output(process, "Lag: ")
-    return process
-
-
-def type_line(process, line):
-    process.popen.stdin.write(line.encode() + b"\n")
-    process.popen.stdin.flush()
-
-
-def cut_over(process):
-    type_line(process, "cutover")
-    assert process.wait() == 0, process.log()
-    assert "are equal" in process.log()
+    return imports.start_import(sandbox, *words, "--quiet-for", 1)
 
 
 class Load(threading.Thread):
@@ -175,6 +160,14 @@ def test_the_target_is_not_its_own_source(sandbox):
         status, output = run_tool(sandbox, "torc-ctl", "--yes", "--server", server.address, "import", source.address)
         assert status == 1 and "of the target itself" in output
     assert server.run("DBSIZE") == 1
+
+
+def test_a_score_of_minus_zero(sandbox, redis8):
+    source, target = sandbox.server(program=redis8.server), sandbox.server()
+    source.run("ZADD", "board", *(word for i in range(1, 9000) for word in (i, i)), "-0.0", "player")
+    for method in ([], ["--scan"]):
+        status, output = run_tool(sandbox, "torc-ctl", "--yes", "--server", target.address, "import", source.address, "--no-follow", *method)
+        assert status == 0 and "are equal" in output, output
 
 
 def test_a_file(sandbox, redis8):

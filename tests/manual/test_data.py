@@ -41,6 +41,7 @@ def test_import(sandbox, redis_server):
     run_all(source.client(), small_commands(10) + [("SAVE",), ("SET", "later", 1)])
     assert "are equal: 81 keys" in follow(operator, "importing.md", "From a running server or cluster", answer="y\ncutover\n")
     assert contents(deployment.servers) == contents([source])
+    assert "are equal: 81 keys" in follow(operator, "importing.md", "From a hosted service", answer="y\ncutover\n")
     assert "are equal: 80 keys" in follow(operator, "importing.md", "From RDB files", answer="y\n")
     assert deployment.proxy.client().dbsize() == 80
 

@@ -40,6 +40,7 @@ PATHS: dict[Path, set[Condition]] = {
     tools.backup_restore: {COMPRESSED},
     tools.import_file: {COMPRESSED},
     tools.import_server: {COMPRESSED},
+    tools.import_scan: {COMPRESSED},
 }
 
 # These have a third case, in `make test`.

@@ -49,24 +49,44 @@ def import_file(case: Case) -> Group:
     return group
 
 
+def start_import(case: Case, source: Server, group: Group, user: str, *options: str) -> Process:
+    login = case.login(user)
+    return case.start_ctl("--server", group.primary.address, "import", source.address, "--quiet-for", 1, *options,
+                          *(("--source-user", login[0], "--source-password", login[1]) if login else ()))
+
+
+def cut_over(case: Case, tool: Process) -> None:
+    """The source gets no more writes, so the first cutover must succeed."""
+    tool.signal(signal.SIGUSR1)
+    wait_until(lambda: not tool.is_running() or "still gets writes" in tool.log(), "the cutover has ended")
+    assert not tool.is_running(), tool.log()
+    case.finish(tool)
+
+
 def import_server(case: Case) -> Group:
-    """Writes come during the copy, and while the import follows. The cutover is repeated while keys still expire."""
+    """Writes come during the copy, and while the import follows."""
     source = case.fill(case.server())
     group = case.group()
-    login = case.login("importer")
     groups.wait_for_files(source)
     case.begin()
     with walks_held(source):
-        tool = case.start_ctl("--server", group.primary.address, "import", source.address,
-                              *(("--source-user", login[0], "--source-password", login[1]) if login else ()))
+        tool = start_import(case, source, group, "importer")
         wait_for_snapshot(case, tool, source)
         case.meanwhile()
     case.meanwhile(lambda: not tool.is_running() or "Following the source" in tool.log())
-    refusals = 0
-    while tool.is_running():
-        assert refusals < 10, tool.log()
-        tool.signal(signal.SIGUSR1)
-        wait_until(lambda n=refusals: not tool.is_running() or tool.log().count("still gets writes") > n, "the cutover has ended")
-        refusals += 1
-    case.finish(tool)
+    wait_until(lambda: not tool.is_running() or "Following the source" in tool.log(), "the import follows")
+    cut_over(case, tool)
+    return group
+
+
+def import_scan(case: Case) -> Group:
+    """Writes come during the copy and after it, so that the cutover has keys to correct."""
+    source = case.fill(case.server())
+    group = case.group()
+    case.begin()
+    tool = start_import(case, source, group, "scanner", "--scan")
+    case.meanwhile()
+    wait_until(lambda: not tool.is_running() or "The source is copied" in tool.log(), "the source is copied")
+    case.meanwhile()
+    cut_over(case, tool)
     return group
