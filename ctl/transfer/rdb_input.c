@@ -9,6 +9,7 @@
 #include "server/value/value.h"
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -42,7 +43,7 @@ static bool take_key(struct rdb_input *r, struct rdb_key *key) {
     if (conf->choice && !is_chosen(conf->choice, key)) return true;
     if (conf->slots &&
         !slot_set_has(conf->slots, pins_slot(&r->counts.pins, key->db_index, entry_key(key->entry)))) {
-        r->counts.foreign++;
+        key_counts_add_foreign(&r->counts, entry_key(key->entry));
         return true;
     }
     if (conf->expired_before_ms && entry_due(key->entry, conf->expired_before_ms)) {
@@ -180,9 +181,21 @@ bool rdb_input_file(struct ctl *c, const struct rdb_input_conf *conf, struct key
 
 void key_counts_add(struct key_counts *sum, const struct key_counts *more) {
     sum->keys += more->keys;
+    if (sum->foreign == 0) memcpy(sum->foreign_names, more->foreign_names, sizeof(sum->foreign_names));
     sum->foreign += more->foreign;
     sum->expired += more->expired;
     if (more->pins.count) sum->pins = more->pins;
+}
+
+void key_counts_add_foreign(struct key_counts *counts, struct slice name) {
+    struct buf text = {0};
+    size_t len = strlen(counts->foreign_names);
+    counts->foreign++;
+    if (len >= sizeof(counts->foreign_names) / 2) return;
+    buf_append_quoted(&text, name.ptr, name.len < KEY_SHOWN_MAX ? name.len : KEY_SHOWN_MAX);
+    snprintf(counts->foreign_names + len, sizeof(counts->foreign_names) - len, "%s%s", len ? ", " : "",
+             buf_cstr(&text));
+    buf_deinit(&text);
 }
 
 void key_counts_say(const struct ctl *c, const struct key_counts *counts) {
@@ -191,6 +204,6 @@ void key_counts_say(const struct ctl *c, const struct key_counts *counts) {
     if (counts->foreign)
         ctl_say(c,
                 "Keys in slots that their server did not own, which no client could reach and a restore or "
-                "import leaves out: %llu.\n",
-                (unsigned long long)counts->foreign);
+                "import leaves out: %llu, such as %s.\n",
+                (unsigned long long)counts->foreign, counts->foreign_names);
 }

@@ -17,10 +17,11 @@ struct key_sink {
 };
 
 struct key_counts {
-    uint64_t keys;    /* given to the sink */
-    uint64_t foreign; /* left out, because their slot is another shard's */
-    uint64_t expired; /* left out, because their time had passed */
-    struct pins pins; /* by which their server placed them */
+    uint64_t keys;           /* given to the sink */
+    uint64_t foreign;        /* left out, because their slot is another shard's */
+    uint64_t expired;        /* left out, because their time had passed */
+    struct pins pins;        /* by which their server placed them */
+    char foreign_names[200]; /* the first few, quoted */
 };
 
 /* Which keys are read, and under which names. The strings are borrowed. */
@@ -63,6 +64,7 @@ bool rdb_input_add(struct rdb_input *r, struct slice bytes, uint64_t beyond);
 bool rdb_input_file(struct ctl *c, const struct rdb_input_conf *conf, struct key_counts *counts);
 
 void key_counts_add(struct key_counts *sum, const struct key_counts *more);
+void key_counts_add_foreign(struct key_counts *counts, struct slice name);
 /* Tells the operator about the keys that are left out, if there are any. */
 void key_counts_say(const struct ctl *c, const struct key_counts *counts);
 

@@ -312,7 +312,7 @@ static bool settle_keys(struct pass *p, enum side side, unsigned shard, const st
             struct slice name = text_slice(&names->items[next]);
             unsigned owner = from->owner[pins_slot(&from->pins, p->db, name)];
             if (side == SOURCE && owner != shard) {
-                s->counts.foreign++;
+                key_counts_add_foreign(&s->counts, name);
             } else if (owner == SLOT_MAP_NONE) {
                 if (!writer_send(&s->target->writer, p->db, name, WORDS(SLICE("UNLINK"), name))) return false;
             } else {
