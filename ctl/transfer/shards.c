@@ -179,9 +179,20 @@ void node_view_deinit(struct node_view *v) {
     layout_deinit(&v->layout);
 }
 
+/* Whether the node knows a further primary, of slots that have no owner in `known`. */
+static bool knows_more(const struct node_view *v, const struct layout *known) {
+    for (const struct shard_place *p = v->layout.places; p < v->layout.places + v->layout.count; p++) {
+        bool is_known = false;
+        for (const struct shard_place *q = known->places; q < known->places + known->count; q++)
+            is_known |= strcmp(p->name, q->name) == 0 || slot_set_has(&q->slots, slot_set_next(&p->slots, 0));
+        if (!is_known) return true;
+    }
+    return false;
+}
+
 bool shards_check_view(struct shards *s, const struct layout *known, const struct node_view *v,
                        const char *address) {
-    bool has_moved = false;
+    bool has_moved = knows_more(v, known);
     for (const struct shard_place *p = known->places; p < known->places + known->count; p++)
         has_moved |= v->is_primary && strcmp(p->name, v->name) == 0 &&
                      memcmp(&p->slots, &v->slots, sizeof(p->slots)) != 0;
@@ -193,8 +204,9 @@ bool shards_check_view(struct shards *s, const struct layout *known, const struc
             "slots are moving between shards: slot %d is open on %s. Wait until that has ended, or "
             "finish an interrupted move with 'redis-cli --cluster fix'",
             v->open_slot, address);
-    return ctl_error(s->ctl, "%s has moved slots from or to %s; wait until that has ended",
-                     s->spec.source_access ? "the source" : "the cluster", address);
+    return ctl_error(
+        s->ctl, "%s has moved slots, or its nodes disagree: %s has another layout. Wait until they agree",
+        s->spec.source_access ? "the source" : "the cluster", address);
 }
 
 static bool owns_slots(const struct layout *l, const char *address) {

@@ -10,7 +10,7 @@ HOSTED = [word for command in ("PSYNC", "SYNC", "REPLCONF", "CONFIG") for word i
 def test_a_hosted_service(sandbox, redis7):
     """The refusal points to --scan. Changes, deletions and functions arrive in all databases, also after a broken connection."""
     source, target = sandbox.server(*HOSTED, program=redis7.server), sharded(sandbox, 2)
-    run_all(source.client(), small_commands(100) + large_commands())
+    run_all(source.client(), small_commands(100) + large_commands() + [("DEL", "large:zset")])  # Redis digests its fractions differently
     run_all(source.client(db=3), small_commands(2))
     status, output = target.ctl("--yes", "import", source.address)
     assert status == 1 and "use --scan" in output and "Nothing was changed" in output

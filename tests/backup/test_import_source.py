@@ -139,6 +139,14 @@ def test_an_open_slot_on_another_node(sandbox, redis8):
         assert "slot 7 is open on " + taker.address in output
 
 
+def test_a_node_that_knows_only_a_part_of_its_cluster(sandbox):
+    named, other, unknown = [sandbox.server("--cluster-enabled", "yes") for _ in range(3)]
+    part = "epoch 1\nshard a %s 0-999\nshard b %s 1000-1999\n" % (named.address, other.address)
+    named.run("CLUSTER", "SETMAP", part)
+    other.run("CLUSTER", "SETMAP", part + "shard c %s 2000-16383\n" % unknown.address)
+    assert "its nodes disagree: " + other.address in refusal(sandbox, named)
+
+
 def test_keys_without_an_owner_are_named(sandbox, redis7):
     source, target = sandbox.server("--cluster-enabled", "yes", "--cluster-port", sandbox.port(), "--cluster-require-full-coverage", "no",
                                     program=redis7.server), sandbox.server()
@@ -157,12 +165,13 @@ def test_a_failover_in_a_cluster(sandbox, redis7):
     old, new = cluster.servers[0], sandbox.server("--cluster-enabled", "yes", "--cluster-port", bus_port, program=redis7.server)
     old.run("CLUSTER", "MEET", new.host, new.port, bus_port)
     wait_until(lambda: succeeds(new.run, "CLUSTER", "REPLICATE", old.run("CLUSTER", "MYID")), "the new node knows its primary")
-    wait_until(lambda: new.follows(old), "it is a replica")
+    wait_until(lambda: new.follows(old) and "cluster_slots_assigned:16384" in new.run("CLUSTER", "INFO"), "it is a replica")
     target, process = follow(sandbox, old, *BRIEF)
     arrives(old, target, "{a}before")
     new.run("CLUSTER", "FAILOVER", "TAKEOVER")
     wait_for_output(process, "failed over from %s to %s" % (old.address, new.address))
-    arrives(new, target, "{a}after")
+    wait_until(lambda: succeeds(new.run, "SET", "{a}after", 1), "the new primary takes writes")
+    wait_until(lambda: target.run("EXISTS", "{a}after"), "its write has arrived")
     cut_over(process)
 
 
