@@ -13,15 +13,17 @@ import pytest
 import redis
 
 from lib import succeeds, wait_until
-from lib.datasets import PeerCluster, run_all, run_tool, wait_for_output
+from lib.datasets import PeerCluster, run_all, run_tool, sharded, wait_for_output
 from lib.imports import cut_over, start_import, type_line
 
 BRIEF = ("--quiet-for", 1)
 
 
-@pytest.fixture(params=["redis7", "redis8", "valkey", "torc"])
+@pytest.fixture(params=["redis7", "redis8", "valkey", "torc", "released"])
 def program(request):
     """Each server that can be a source."""
+    if request.param == "released":
+        return str(request.getfixturevalue("released") / "torc-server")
     return None if request.param == "torc" else request.getfixturevalue(request.param).server
 
 
@@ -81,6 +83,16 @@ def test_torc_does_not_count_it(sandbox):
         source.run("SET", "key", 1)
     with pytest.raises(redis.ResponseError, match="requires connected replicas"):
         source.run("FAILOVER")
+
+
+def test_a_backup_is_no_replica(sandbox, program):
+    source = sandbox.server("--rdb-key-save-delay", 1_000_000, program=program)
+    run_all(source.client(), [("SET", i, i) for i in range(100)] + [("CONFIG", "SET", "min-replicas-to-write", 1)])
+    backup = sandbox.spawn("backup", sandbox.program("torc-ctl"), "--server", source.address, "backup", sandbox.folder / "backup")
+    wait_until(lambda: source.info("persistence")["rdb_bgsave_in_progress"], "the snapshot has begun")
+    assert source.run("WAIT", 1, 100) == 0 and not succeeds(source.run, "SET", "key", 1)
+    assert program or source.info("replication")["connected_slaves"] == 0
+    backup.kill()
 
 
 def test_redis_sentinel_does_not_list_it(sandbox, peer):
@@ -147,6 +159,12 @@ def test_a_node_that_knows_only_a_part_of_its_cluster(sandbox):
     assert "its nodes disagree: " + other.address in refusal(sandbox, named)
 
 
+def test_a_source_whose_restore_was_interrupted(sandbox):
+    source = sandbox.server()
+    source.run("TRANSFER", "MARK", "restore", "torc-ctl restore monday")
+    assert "torc-ctl restore monday" in refusal(sandbox, source)
+
+
 def test_keys_without_an_owner_are_named(sandbox, redis7):
     source, target = sandbox.server("--cluster-enabled", "yes", "--cluster-port", sandbox.port(), "--cluster-require-full-coverage", "no",
                                     program=redis7.server), sandbox.server()
@@ -172,6 +190,15 @@ def test_a_failover_in_a_cluster(sandbox, redis7):
     wait_for_output(process, "failed over from %s to %s" % (old.address, new.address))
     wait_until(lambda: succeeds(new.run, "SET", "{a}after", 1), "the new primary takes writes")
     wait_until(lambda: target.run("EXISTS", "{a}after"), "its write has arrived")
+    cut_over(process)
+
+
+def test_a_failover_of_a_torc_shard(sandbox):
+    source = sharded(sandbox, 2, members=2)
+    target, process = follow(sandbox, source.primary("shard0"), *BRIEF)
+    source.hand_over("shard1")
+    wait_for_output(process, "to %s." % source.primary("shard1").address)
+    arrives(source.primary("shard1"), target, "{a}after")
     cut_over(process)
 
 
