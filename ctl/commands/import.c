@@ -133,6 +133,15 @@ static bool is_address(const char *word) {
            slot_map_parse_address(slice_of(word), host, &port);
 }
 
+/* The description is shown to anyone who runs `status`, so it has no login. */
+static int run(struct import *im, int count, char **words) {
+    for (int i = 0; i < count; i++)
+        target_describe(&im->target, NULL, words[i]);
+    target_describe(&im->target, NULL, im->live.scans ? "--scan" : NULL);
+    target_describe(&im->target, "--functions-from", im->functions_from);
+    return is_address(words[0]) ? import_servers(im, words[0]) : import_files(im, count, words);
+}
+
 int ctl_import(struct ctl *c, int count, char **words) {
     struct import im = {.ctl = c,
                         .access = {.io = c->link.io, .login.password = getenv("TORC_SOURCE_AUTH")},
@@ -174,9 +183,7 @@ int ctl_import(struct ctl *c, int count, char **words) {
         return CTL_USAGE;
     }
     signal(SIGTTOU, SIG_IGN); /* a terminal may stop a background process that prints */
-    int code = !target_open(&im.target, c, OPERATION_IMPORT) ? 1
-               : is_address(words[0])                        ? import_servers(&im, words[0])
-                                                             : import_files(&im, count, words);
+    int code = target_open(&im.target, c, OPERATION_IMPORT) ? run(&im, count, words) : 1;
     live_import_close(&im.live);
     source_close(&im.source);
     return code | target_close(&im.target, "import");

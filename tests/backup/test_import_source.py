@@ -298,6 +298,7 @@ def test_a_source_that_stays_away_and_a_killed_import(sandbox):
     source.start()
     words = ("--server", target.address, source.address, *BRIEF)
     start_import(sandbox, *words).kill()
+    assert "torc-ctl import " + source.address in refusal(sandbox, target)
     cut_over(start_import(sandbox, *words))
     assert target.run("GET", "key") == "1"
 
