@@ -138,6 +138,21 @@ def test_a_rare_writer_is_awaited(sandbox):
     assert "are still connected to the source" in process.log()
 
 
+def test_a_write_while_the_target_is_saved(sandbox):
+    """The target is marked as incomplete again."""
+    source, target = sandbox.server(), sandbox.server("--save", "3600 1", "--rdb-key-save-delay", 600_000_000)
+    run_all(source.client(), [("SET", i, i) for i in range(100)])
+    process = start_import(sandbox, "--server", target.address, source.address, *BRIEF)
+    type_line(process, "cutover")
+    wait_until(lambda: target.info("persistence")["rdb_bgsave_in_progress"], "the target is being saved")
+    source.run("SET", "late", 1)
+    target.run("CONFIG", "SET", "rdb-key-save-delay", 0)
+    wait_for_output(process, "still gets writes (SET late)")
+    assert "torc-ctl import " + source.address in refusal(sandbox, target)
+    cut_over(process)
+    assert target.run("EXISTS", "late")
+
+
 # --- whole ---
 
 def test_an_open_slot_on_another_node(sandbox, redis8):
