@@ -5,6 +5,7 @@
 #include "common/base/mem.h"
 #include "server/cluster/cluster_int.h"
 #include "server/keyspace/database.h"
+#include "server/value/value.h"
 #include <stdlib.h>
 
 void cmd_cluster_keyslot(struct call *call) {
@@ -28,7 +29,7 @@ struct listing {
 
 static void list_key(void *arg, void *item) {
     struct listing *l = arg;
-    if (l->left == 0 || entry_due(item, l->call->now_ms)) return;
+    if (l->left == 0 || value_has_expired(item, l->call->now_ms)) return;
     l->left--;
     resp_bulk_slice(l->call->reply, entry_key(item));
 }

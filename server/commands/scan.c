@@ -27,7 +27,7 @@ static void find(void *arg, void *item) {
 
 static bool wanted(const struct scan_options *options, const struct entry *e, int64_t now_ms) {
     if (options->type.ptr && !slice_is(options->type, value_type_name(e))) return false;
-    return !entry_due(e, now_ms) && scan_matches(options, entry_key(e));
+    return !value_has_expired(e, now_ms) && scan_matches(options, entry_key(e));
 }
 
 uint64_t scan_find_keys(struct call *call, const struct scan_options *options, uint64_t cursor,
@@ -83,7 +83,7 @@ static void keys_visit(void *arg, void *item) {
     struct keys_task *k = arg;
     const struct entry *e = item;
     struct slice key = entry_key(e);
-    if (entry_due(e, k->now_ms)) return;
+    if (value_has_expired(e, k->now_ms)) return;
     if (!k->all && !glob_match(k->pattern.ptr, k->pattern.len, key.ptr, key.len, false)) return;
     resp_bulk_slice(&k->found, key);
     k->count++;

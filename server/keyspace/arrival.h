@@ -26,7 +26,7 @@ enum arrival {
 struct table_pos keyspace_arrive(struct database *db, uint64_t hash, struct entry_at old, struct entry *entry,
                                  enum arrival how);
 
-/* Does what had to wait for the end of a command: the feed's `after`, and compression. */
+/* Does what had to wait for the end of a command: the end of hiding, the feed's `after`, and compression. */
 void keyspace_settle(struct keyspace *ks);
 
 #endif

@@ -187,6 +187,7 @@ struct keyspace {
                   */
     const struct keyspace_compressor *compressor; /* borrowed; NULL: none */
     struct buf arrived;              /* arrival.c's: keys to compress when the command has ended */
+    struct buf hidden_values;        /* hiding.c's: values whose due elements the command must not see */
     bool compression_makes_room;     /* so an excess over maxmemory causes neither eviction nor errors yet */
     size_t compression_margin;       /* bytes above maxmemory that cause neither, see server/compression */
     int64_t replication_waits_above; /* see evict_delays_replication */

@@ -37,6 +37,7 @@ void keyspace_init(struct keyspace *ks, const struct keyspace_conf *conf, struct
 void keyspace_deinit(struct keyspace *ks) {
     must(ks->walk == NULL && !feed_is_on(ks));
     buf_deinit(&ks->arrived);
+    buf_deinit(&ks->hidden_values);
     waiting_deinit(&ks->waiting);
     txn_table_deinit(&ks->txn);
     mem_free(ks->states);

@@ -161,7 +161,7 @@ struct digest_ops {
 struct expiry_step {
     int64_t now_ms;
     bool exact;    /* otherwise it may leave what fell due in the current DEADLINE_UNIT_MS */
-    size_t effort; /* in buckets; with 0, due elements are only hidden */
+    size_t effort; /* in buckets; at least 1 */
     void (*gone)(void *arg, struct slice element); /* called before an element is deleted */
     void *arg;
     size_t count; /* result: elements that were deleted */
@@ -175,6 +175,11 @@ struct expiry_ops {
     struct entry *(*expire)(struct entry *e, struct expiry_step *x);
     /* The rest is for ENTRY_ELEMENTS_EXPIRE. Whether a reader has to call `expire` first. */
     bool (*may_be_due)(const struct entry *e, int64_t now_ms);
+    /* Whether every element is due. */
+    bool (*all_due)(const struct entry *e, int64_t now_ms);
+    /* Makes exactly the elements absent that are due at `now_ms`, and deletes none. Returns the time with
+     * which a second call undoes that. The value must not be changed in between. */
+    int64_t (*hide)(struct entry *e, int64_t now_ms);
     const char *command; /* deletes elements by name, for the journal */
     const char *event;
     uint32_t event_class; /* enum notify_class */

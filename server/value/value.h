@@ -57,5 +57,9 @@ static inline int64_t value_next_deadline(const struct entry *e) {
 static inline bool value_may_be_due(const struct entry *e, int64_t now_ms) {
     return entry_elements_expire(e) && type_of(e)->expiry.may_be_due(e, now_ms);
 }
+/* Whether the key has expired: by its own deadline, or by those of all its elements. */
+static inline bool value_has_expired(const struct entry *e, int64_t now_ms) {
+    return entry_due(e, now_ms) || (entry_elements_expire(e) && type_of(e)->expiry.all_due(e, now_ms));
+}
 
 #endif

@@ -9,6 +9,7 @@
 #include "server/keyspace/big_keys.h"
 #include "server/keyspace/database_replace.h"
 #include "server/keyspace/feed.h"
+#include "server/keyspace/hiding.h"
 #include "server/keyspace/reaper.h"
 #include "server/keyspace/request/borrowed.h"
 #include "server/keyspace/request/waiting.h"
@@ -32,6 +33,7 @@ static void free_detached(struct keyspace *ks, struct entry *e) {
 }
 
 static void before_change(struct keyspace *ks, struct database *db, struct slice name, struct entry_at at) {
+    if (hiding_is_on(ks)) hiding_end(ks);
     if (unlikely(ks->walk != NULL) && db->index != DATABASE_BORROWED)
         walk_before_change(ks->walk, database_table(db, name), at);
     if (feed_is_on(ks)) feed_open(db, name, at.entry);
@@ -111,7 +113,7 @@ static void note_gone(void *arg, struct slice field) {
     if (g->count == RECORD_FIELDS_MAX) journal_gone(g);
 }
 
-bool key_expire_inside(struct keyspace *ks, struct database *db, struct entry_at *at, uint64_t hash,
+void key_expire_inside(struct keyspace *ks, struct database *db, struct entry_at *at, uint64_t hash,
                        bool exact, size_t effort) {
     const struct expiry_ops *ops = &type_of(at->entry)->expiry;
     before_change(ks, db, entry_key(at->entry), *at);
@@ -123,7 +125,7 @@ bool key_expire_inside(struct keyspace *ks, struct database *db, struct entry_at
     if (e != at->entry) table_replace(at->pos, e);
     at->entry = e;
     database_traits_changed(db, hash, traits, e);
-    if (x.count == 0) return x.emptied;
+    if (x.count == 0) return;
 
     gone.key = entry_key(e);
     journal_gone(&gone);
@@ -132,39 +134,38 @@ bool key_expire_inside(struct keyspace *ks, struct database *db, struct entry_at
     unit_event(ks, db, gone.key, ops->event_class, ops->event);
     unit_event(ks, db, gone.key, NOTIFY_EXPIRED, NULL); /* for client caches, as when a key expires */
     if (unlikely(ks->watched.count)) watch_key_changed(ks, db, gone.key);
-    if (!x.emptied) return false;
+    if (!x.emptied) return;
     unit_event(ks, db, gone.key, NOTIFY_GENERIC, "del");
     database_remove(db, hash, *at);
     free_detached(ks, e);
     *at = (struct entry_at){NULL, {NULL, 0}};
-    return true;
 }
 
-/* A read on a replica hides the elements that are due by its clock. For the primary's commands they still
- * exist, since it may have renewed them in time. */
+/* While this server was a primary, it may have made more elements absent than it has deleted. For the
+ * commands of its new primary they still exist. */
 static void unhide_elements(struct keyspace *ks, const struct key_ref *ref) {
-    struct entry *e = ref->at.entry;
-    struct expiry_step x = {.now_ms = 0, .exact = true};
-    before_change(ks, ref->db, entry_key(e), ref->at);
-    struct entry *same = type_of(e)->expiry.expire(e, &x);
-    must(same == e && x.count == 0);
+    before_change(ks, ref->db, ref->name, ref->at);
+    type_of(ref->at.entry)->expiry.hide(ref->at.entry, INT64_MIN);
 }
 
-/* What is left of an entry with deadlines; a due one is deleted on the way where this server is the one to do
- * so. A read leaves it where it is while everything is paused. */
+/* What is left of an entry with deadlines. What is due is deleted on the way, or only hidden if this is a
+ * read and the server may not delete it. */
 static void expire_if_due(struct keyspace *ks, struct key_ref *ref, bool to_read) {
+    struct entry *e = ref->at.entry;
     if (!ks->expire_on_access) {
-        if (ks->follows && entry_elements_expire(ref->at.entry)) unhide_elements(ks, ref);
+        if (ks->follows && entry_elements_expire(e)) unhide_elements(ks, ref);
         return;
     }
-    bool deletes =
-        !to_read || (keyspace_deletes_expired(ks) && !keyspace_keeps_key(ks, ref->db->number, ref->name));
-    if (entry_due(ref->at.entry, ks->now_ms)) {
-        if (deletes) key_expire(ks, ref->db, ref->at, ref->hash);
+    if (to_read && (!keyspace_deletes_expired(ks) || keyspace_keeps_key(ks, ref->db->number, ref->name))) {
+        if (value_has_expired(e, ks->now_ms))
+            ref->at = (struct entry_at){NULL, {NULL, 0}};
+        else if (value_may_be_due(e, ks->now_ms))
+            hiding_begin(ks, e);
+    } else if (entry_due(e, ks->now_ms)) {
+        key_expire(ks, ref->db, ref->at, ref->hash);
         ref->at = (struct entry_at){NULL, {NULL, 0}};
-    } else if (value_may_be_due(ref->at.entry, ks->now_ms) &&
-               key_expire_inside(ks, ref->db, &ref->at, ref->hash, true, deletes ? FIELDS_EFFORT : 0)) {
-        if (!deletes) ref->at = (struct entry_at){NULL, {NULL, 0}};
+    } else if (value_may_be_due(e, ks->now_ms)) {
+        key_expire_inside(ks, ref->db, &ref->at, ref->hash, true, FIELDS_EFFORT);
     }
 }
 
@@ -256,7 +257,7 @@ const struct entry *key_read_name(struct call *call, struct database *db, struct
 
 bool key_met_due(struct call *call, const struct entry *entry) {
     struct keyspace *ks = call->keyspace;
-    if (!entry_due(entry, call->now_ms)) return false;
+    if (!entry_due(entry, call->now_ms)) return value_has_expired(entry, call->now_ms);
     if (ks->expire_on_access && keyspace_deletes_expired(ks) &&
         !keyspace_keeps_key(ks, call->db->number, entry_key(entry))) {
         uint64_t hash = hash_slice(&ks->secret, entry_key(entry));

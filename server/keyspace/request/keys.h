@@ -40,7 +40,8 @@ bool key_read_typed(struct call *call, int arg, enum value_type type, const stru
 /* For keys that are not arguments. */
 const struct entry *key_read_name(struct call *call, struct database *db, struct slice name, unsigned access);
 
-/* Whether an entry that was met among others is due; it is deleted, if this server is the one to do so. */
+/* Whether an entry that was met among others has expired. If its own deadline has passed it is deleted, if
+ * this server is the one to do so. */
 bool key_met_due(struct call *call, const struct entry *entry);
 
 /* Opens argv[arg] for change. Touches it; counts neither hit nor miss. The typed form returns false, with
@@ -118,8 +119,8 @@ void key_expire(struct keyspace *ks, struct database *db, struct entry_at at, ui
 
 /* Deletes what is due inside a value, as the server does by itself (`exact` and `effort` as in struct
  * expiring). Elements get their type's event and journal record, and the key goes with the last one.
- * at->entry is where the value is afterwards, or NULL. Returns whether readers find nothing in it. */
-bool key_expire_inside(struct keyspace *ks, struct database *db, struct entry_at *at, uint64_t hash,
+ * at->entry is where the value is afterwards, or NULL. */
+void key_expire_inside(struct keyspace *ks, struct database *db, struct entry_at *at, uint64_t hash,
                        bool exact, size_t effort);
 
 #endif

@@ -112,7 +112,7 @@ static struct entry *small_expire(struct entry *e, int64_t now_ms, hash_gone *go
     void *lp = hash_small(e);
     char digits[LISTPACK_INT_CHARS];
     uint32_t first = listpack_first(lp), at = first, triples = small_due(lp, now_ms);
-    e->size = 0;
+    must(e->size == 0);
     if (triples == 0) return e;
     for (uint32_t i = 0; i < triples; i++, at = next_triple(lp, at))
         gone(arg, listpack_get(lp, at, digits));
@@ -122,11 +122,9 @@ static struct entry *small_expire(struct entry *e, int64_t now_ms, hash_gone *go
     return entry_shrunk(e, before);
 }
 
-/* Nothing may be deleted now: what is due is passed over. */
-static struct entry *small_hide(struct entry *e, int64_t now_ms) {
+static void small_hide(struct entry *e, int64_t now_ms) {
     uint32_t due = small_due(hash_small(e), now_ms);
     e->size = due < UINT16_MAX ? (uint16_t)due : UINT16_MAX;
-    return e;
 }
 
 /* --- large --- */
@@ -136,8 +134,9 @@ void field_deadlines_attach(struct table *t, int64_t epoch_ms) {
     deadlines_init(&d->index, epoch_ms);
     deadlines_resize(&d->index, t->buckets.count);
     d->count = 0;
-    d->horizon_ms = INT64_MIN;
+    d->horizon_ms = d->latest_ms = INT64_MIN;
     d->overdue = false;
+    d->live_bucket = 0;
     t->deadlines = &d->index;
 }
 
@@ -148,7 +147,9 @@ void field_deadlines_destroy(struct field_deadlines **d) {
 }
 
 void field_deadlines_note(struct table *t, uint64_t hash, int64_t deadline_ms) {
-    field_deadlines_of(t)->count++;
+    struct field_deadlines *d = field_deadlines_of(t);
+    d->count++;
+    if (deadline_ms > d->latest_ms) d->latest_ms = deadline_ms;
     deadlines_lower(t->deadlines, table_bucket_index(t, hash), deadlines_unit(t->deadlines, deadline_ms));
 }
 
@@ -259,6 +260,34 @@ static bool large_expire(struct items *items, int64_t now_ms, bool exact, size_t
     return more;
 }
 
+static int64_t large_hide(struct field_deadlines *d, int64_t now_ms) {
+    int64_t before = d->horizon_ms;
+    d->horizon_ms = now_ms;
+    d->overdue = d->count && deadlines_min(&d->index) <= deadlines_unit(&d->index, now_ms);
+    return before;
+}
+
+static void find_latest(void *latest_ms, void *item) {
+    if (item_deadline(item) > *(int64_t *)latest_ms) *(int64_t *)latest_ms = item_deadline(item);
+}
+
+/* The search notes what it has found, so that the next read need not repeat it. */
+static bool large_all_due(const struct table *t, int64_t now_ms) {
+    struct field_deadlines *d = field_deadlines_of(t);
+    int64_t latest_ms = INT64_MIN;
+    if (d->count < t->count || deadlines_min(&d->index) > deadlines_unit(&d->index, now_ms)) return false;
+    if (d->latest_ms < now_ms) return true;
+    for (size_t i = 0; i < t->buckets.count; i++) {
+        size_t bucket = (d->live_bucket + i) % t->buckets.count;
+        table_each_in_bucket(t, bucket, find_latest, &latest_ms);
+        if (latest_ms < now_ms) continue;
+        d->live_bucket = (uint32_t)bucket;
+        return false;
+    }
+    d->latest_ms = latest_ms;
+    return true;
+}
+
 static int64_t large_next_deadline(const struct field_deadlines *d) {
     if (d->count == 0) return ENTRY_NO_DEADLINE;
     int64_t when = deadlines_unit_begin(&d->index, deadlines_min(&d->index));
@@ -367,6 +396,18 @@ bool hash_maybe_due_of(const struct entry *e, int64_t now_ms) {
     return hash_is_small(e) || field_deadlines_of(&hash_large(e)->table)->horizon_ms != now_ms;
 }
 
+bool hash_all_due(const struct entry *e, int64_t now_ms) {
+    if (!hash_is_small(e)) return large_all_due(&hash_large(e)->table, now_ms);
+    return 3 * (size_t)small_due(hash_small(e), now_ms) == listpack_count(hash_small(e));
+}
+
+int64_t hash_hide(struct entry *e, int64_t now_ms) {
+    must(entry_elements_expire(e));
+    if (!hash_is_small(e)) return large_hide(field_deadlines_of(&hash_large(e)->table), now_ms);
+    small_hide(e, now_ms);
+    return INT64_MIN;
+}
+
 bool hash_deadline(const struct entry *e, struct slice field, int64_t *deadline_ms) {
     if (!hash_is_small(e)) return large_deadline(&hash_large(e)->table, field, deadline_ms);
     const void *lp = hash_small(e);
@@ -398,7 +439,7 @@ struct entry *hash_expire(struct entry *e, int64_t now_ms, bool exact, size_t ef
                           void *arg, size_t *count, bool *more) {
     must(entry_elements_expire(e));
     *more = false;
-    if (hash_is_small(e)) return effort ? small_expire(e, now_ms, gone, arg, count) : small_hide(e, now_ms);
+    if (hash_is_small(e)) return small_expire(e, now_ms, gone, arg, count);
     *more = large_expire(hash_large(e), now_ms, exact, effort, gone, arg, count);
     return e;
 }

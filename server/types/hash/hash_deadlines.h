@@ -34,6 +34,10 @@ static inline bool hash_maybe_due(const struct entry *e, int64_t now_ms) {
     return entry_elements_expire(e) && hash_maybe_due_of(e, now_ms);
 }
 
+/* For a hash with ENTRY_ELEMENTS_EXPIRE: see `all_due` and `hide` of struct expiry_ops. */
+bool hash_all_due(const struct entry *e, int64_t now_ms);
+int64_t hash_hide(struct entry *e, int64_t now_ms);
+
 /* The deadline of a field, or ENTRY_NO_DEADLINE; false: there is no such field. */
 bool hash_deadline(const struct entry *e, struct slice field, int64_t *deadline_ms);
 /* Gives a field, which must be there, this deadline (ENTRY_NO_DEADLINE: none). */
@@ -54,7 +58,7 @@ struct entry *hash_of_triples(struct slice key, struct slice listpack);
 typedef void hash_gone(void *arg, struct slice field);
 /* Fields with a deadline before `now_ms` are absent from now on. Deletes them, looking at up to `effort`
  * buckets of a large hash, and adds to *count how many went; *more tells that there are buckets left. A small
- * one is done with at once; without any effort it must not be changed before it is told again. Without
+ * one is done with at once. Without
  * `exact` a large one leaves those that fell due in the unit of time under way (DEADLINE_UNIT_MS): repeated,
  * it comes to an end, while an exact look at the present may be in vain. The hash, which has
  * ENTRY_ELEMENTS_EXPIRE, may end up empty: delete its key then. */

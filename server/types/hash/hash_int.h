@@ -24,8 +24,8 @@ static inline struct items *hash_large(const struct entry *e) {
 static inline unsigned hash_width(const struct entry *e) {
     return entry_elements_expire(e) ? 3 : 2;
 }
-/* Where the first field is that readers see; 0: there is none. Those before it are due and could not be
- * deleted when hash_expire came by: so many does the entry's `size` say. */
+/* Where the first field is that readers see; 0: there is none. The entry's `size` counts the due
+ * fields before it, which hash_hide has hidden. */
 static inline uint32_t hash_small_first(const struct entry *e) {
     const void *lp = hash_small(e);
     return likely(e->size == 0) ? listpack_first(lp) : listpack_at(lp, 3 * (int64_t)e->size);
@@ -61,7 +61,9 @@ struct field_deadlines {
     struct deadlines index; /* the table's; first, so that one pointer leads to both */
     size_t count;           /* fields with a deadline */
     int64_t horizon_ms;     /* a deadline before this makes a field absent */
-    bool overdue;           /* some of those may be left in the table */
+    int64_t latest_ms;      /* no deadline is later */
+    bool overdue;           /* some absent fields may be left in the table */
+    uint32_t live_bucket;   /* where hash_all_due last found a field that was not due */
 };
 static inline struct field_deadlines *field_deadlines_of(const struct table *t) {
     return (struct field_deadlines *)t->deadlines;

@@ -3,6 +3,7 @@
 #include "server/types/hash/hash_rdb.h"
 #include "server/rdb/rdb_format.h"
 #include "server/types/hash/hash_deadlines.h"
+#include "server/types/hash/hash_int.h"
 #include "server/value/rdb_read.h"
 #include "server/value/rdb_write.h"
 
@@ -18,10 +19,22 @@ static uint8_t rdb_code(const struct value_head *head, int version) {
     return small ? RDB_HASH_LISTPACK_TTLS : RDB_HASH_FIELD_TTLS;
 }
 
+/* A DUMP on a replica. */
+static void put_without_hidden(struct rdb_out *out, const struct entry *e) {
+    size_t bytes = listpack_bytes(hash_small(e));
+    void *lp = memcpy(mem_alloc(bytes), hash_small(e), bytes);
+    listpack_erase_n(lp, listpack_first(lp), 3 * (uint32_t)e->size);
+    rdb_put_string(out, (struct slice){lp, listpack_bytes(lp)});
+    mem_free_sized(lp, bytes);
+}
+
 static bool put_small(struct rdb_out *out, const struct entry *e, uint8_t code) {
     if (code != RDB_HASH_LISTPACK && code != RDB_HASH_LISTPACK_TTLS) return false;
     if (code == RDB_HASH_LISTPACK_TTLS) rdb_put_u64(out, (uint64_t)hash_next_deadline(e));
-    rdb_put_payload(out, e);
+    if (e->size)
+        put_without_hidden(out, e);
+    else
+        rdb_put_payload(out, e);
     return true;
 }
 

@@ -122,6 +122,7 @@ const struct type_table hash_type = {
                  .deadlines = commands_deadlines,
                  .examples = COMMAND_EXAMPLES("HMSET KEY x x", "HPEXPIREAT KEY 1 FIELDS 1 x")},
     .digest = {digest_piece, redis_digest_piece, 4},
-    .expiry = {hash_next_deadline_of, expire, hash_maybe_due_of, "HDEL", "hexpired", NOTIFY_HASH},
+    .expiry = {hash_next_deadline_of, expire, hash_maybe_due_of, hash_all_due, hash_hide, "HDEL", "hexpired",
+               NOTIFY_HASH},
     .excerpt = excerpt,
 };

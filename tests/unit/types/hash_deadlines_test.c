@@ -131,16 +131,18 @@ static void gone(void *arg, struct slice field) {
 static void check_reads(struct world *w);
 static void check_drawing(struct world *w, size_t living);
 
-/* A small hash that was told the time without any effort must not be changed: only readers come. */
+/* Only readers come while fields are hidden. */
 static void hide(struct world *w) {
-    size_t count = 0, living = 0;
-    bool more;
-    w->hash = hash_expire(w->hash, w->now_ms, true, 0, NULL, NULL, &count, &more);
+    size_t before = hash_count_exact(w->hash), living = 0;
+    int64_t undo_ms = hash_hide(w->hash, w->now_ms);
     for (uint32_t i = 0; i < w->fields; i++)
         living += !absent(w, &w->cells[i]);
-    assert_true(count == 0 && !more && hash_count(w->hash) == living);
+    assert_int_equal(hash_count_exact(w->hash), living);
+    if (hash_count(w->hash) > 0) assert_int_equal(hash_all_due(w->hash, w->now_ms), living == 0);
     check_reads(w);
     check_drawing(w, living);
+    hash_hide(w->hash, undo_ms);
+    assert_int_equal(hash_count_exact(w->hash), before);
 }
 
 static bool expire(struct world *w, bool exact, size_t effort) {
@@ -148,7 +150,7 @@ static bool expire(struct world *w, bool exact, size_t effort) {
     size_t count = 0, before = hash_count(w->hash);
     bool more;
     w->told_ms = w->now_ms;
-    if (entry_encoding(w->hash) == ENC_LISTPACK && effort == 0) {
+    if (effort == 0) {
         hide(w);
         effort = 1;
     }

@@ -148,7 +148,11 @@ static void cmd_hlen(struct call *call) {
     const struct entry *e;
     if (!key_read_typed(call, 1, VALUE_HASH, &e)) return;
 
-    resp_int(call->reply, e ? (int64_t)hash_count(e) : 0);
+    /* Only a server that is deleting the due fields may count those that it has not reached yet. */
+    size_t count = e == NULL                                  ? 0
+                   : keyspace_deletes_expired(call->keyspace) ? hash_count(e)
+                                                              : hash_count_exact(e);
+    resp_int(call->reply, (int64_t)count);
 }
 
 static void cmd_hstrlen(struct call *call) {

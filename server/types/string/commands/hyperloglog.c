@@ -185,9 +185,12 @@ static void count_one(struct call *call) {
             fail_damaged(call);
             return;
         }
-        if (!open_one(call, 1, false, &o, &created)) return;
-        hll_cache_count(o.bytes, count);
-        key_changed(call, &o.ref, 0, NULL);
+        /* The cached count is part of the value, so on a replica only the primary's PFCOUNT may store it. */
+        if (!call->keyspace->follows || !call->keyspace->expire_on_access) {
+            if (!open_one(call, 1, false, &o, &created)) return;
+            hll_cache_count(o.bytes, count);
+            key_changed(call, &o.ref, 0, NULL);
+        }
     }
     resp_int(call->reply, (int64_t)count);
 }
