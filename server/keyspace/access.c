@@ -37,11 +37,28 @@ uint32_t access_lfu_minute(const struct keyspace *ks, const struct entry *e) {
     return (uint32_t)(ks->now_ms / 60000) - minutes_unused(ks, e);
 }
 
+static double touches_per_step(const struct keyspace *ks, unsigned counter) {
+    double base = counter > LFU_INIT ? counter - LFU_INIT : 0;
+    return base * ks->conf.lfu_log_factor + 1;
+}
+
 void access_touch_lfu(struct keyspace *ks, struct entry *e) {
     unsigned counter = access_frequency(ks, e);
-    if (counter < 255) {
-        double base = counter > LFU_INIT ? counter - LFU_INIT : 0;
-        if (rng_unit(&ks->rng) * (base * ks->conf.lfu_log_factor + 1) < 1) counter++;
+    if (counter < 255 && rng_unit(&ks->rng) * touches_per_step(ks, counter) < 1) counter++;
+    entry_set_access(e, minutes_now(ks) << 8 | counter);
+}
+
+/* Each step up takes as many touches as it does on average, and those that are left over get their chance. */
+void access_touch_times(struct keyspace *ks, struct entry *e, uint32_t times) {
+    if (!(ks->conf.maxmemory_policy & EVICT_LFU)) {
+        access_touch(ks, e);
+        return;
+    }
+    unsigned counter = access_frequency(ks, e);
+    for (double left = times; left > 0 && counter < 255;) {
+        double needed = touches_per_step(ks, counter);
+        if (rng_unit(&ks->rng) * needed < left) counter++;
+        left -= needed;
     }
     entry_set_access(e, minutes_now(ks) << 8 | counter);
 }

@@ -14,6 +14,13 @@ static inline void access_touch(struct keyspace *ks, struct entry *e) {
     else if (ks->conf.maxmemory_policy & EVICT_LFU)
         access_touch_lfu(ks, e);
 }
+/* As so many calls of access_touch, in at most 255 steps. */
+void access_touch_times(struct keyspace *ks, struct entry *e, uint32_t times);
+/* Whether there is a limit, and reads have a say in which keys are evicted at it. */
+static inline bool access_decides_eviction(const struct keyspace *ks) {
+    int policy = ks->conf.maxmemory_policy;
+    return ks->conf.maxmemory && policy & (EVICT_LRU | EVICT_LFU | EVICT_MRU) && !(policy & EVICT_LRM);
+}
 /* The value or its TTL has changed. `e` is NULL if the key is gone. */
 static inline void access_changed(struct keyspace *ks, struct entry *e) {
     if (__builtin_expect(ks->conf.maxmemory_policy & EVICT_LRM, 0) && e)

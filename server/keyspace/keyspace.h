@@ -37,6 +37,7 @@ struct latency_sink;
 struct reaper;
 struct state_entry;
 struct table_pos;
+struct use_log;
 struct walk;
 
 /* What goes when memory is short. The bits let a test ask one question instead of naming policies. */
@@ -155,6 +156,7 @@ struct keyspace {
     struct link tasks;              /* commands that answer in slices: task.h */
     struct borrowed_keys *borrowed; /* borrowed.h; NULL unless a transaction across shards is executing */
     struct walk *walk;              /* the snapshot under way, or NULL */
+    struct use_log *uses;           /* borrowed; gets the reads of clients. NULL: no primary wants them */
     struct feed feed;
     bool unsettled;                     /* keyspace_settle has work */
     int64_t compress_above;             /* see struct keyspace_compressor */

@@ -95,6 +95,9 @@ static void write_stats(struct buf *out, void *module) {
          (unsigned long long)r->stats.full + r->catch_up.given_up, (unsigned long long)r->stats.partial_ok,
          (unsigned long long)r->stats.partial_refused);
     LINE("sync_catch_up:%llu\r\n", (unsigned long long)r->catch_up.sent);
+    LINE("replica_uses_sent:%llu\r\nreplica_uses_dropped:%llu\r\nreplica_uses_received:%llu\r\n",
+         (unsigned long long)r->use_reports.sent, (unsigned long long)r->use_reports.log.dropped,
+         (unsigned long long)r->use_reports.received);
     LINE("total_net_repl_input_bytes:%llu\r\ntotal_net_repl_output_bytes:%llu\r\n",
          (unsigned long long)r->uplink.bytes_in, (unsigned long long)r->replicas.bytes_out);
 }
@@ -122,6 +125,7 @@ void repl_register_info(void *r, struct info_registry *registry) {
 void repl_reset_stats(void *owner) {
     struct repl *r = owner;
     r->stats = (struct repl_stats){0};
+    r->use_reports.sent = r->use_reports.received = r->use_reports.log.dropped = 0;
     r->catch_up.sent = r->catch_up.given_up = 0;
     r->uplink.bytes_in = r->uplink.bytes_out = r->replicas.bytes_out = 0;
 }

@@ -314,10 +314,10 @@ void repl_promises_changed(struct repl *r) {
 static void ping_replicas(struct repl *r, int64_t now_us) {
     if (r->replicas.count == 0) r->pinged_us = now_us; /* the period starts when the first replica connects */
     if (r->replicas.count == 0 || r->stream.follows || r->failover.state != FAILOVER_NONE) return;
-    if (r->parts.keyspace->paused || now_us - r->pinged_us < (int64_t)r->conf.ping_period_s * SECOND_US)
-        return;
+    bool is_due = now_us - r->pinged_us >= (int64_t)r->conf.ping_period_s * SECOND_US;
+    if (r->parts.keyspace->paused || !(is_due || use_reports_ping_is_due(&r->use_reports))) return;
     r->pinged_us = now_us;
-    repl_stream_append_control(&r->stream, &SLICE("PING"), 1);
+    use_reports_ping(&r->use_reports);
     aof_note_point(r->parts.aof);
 }
 
@@ -374,6 +374,7 @@ void repl_propagate(struct repl *r) {
     waits_turn(&r->waits);
     if (unlikely(r->uplink.discarded.wanted)) discarded_turn(&r->uplink.discarded);
     if (unlikely(r->verify.run != NULL)) verify_turn(&r->verify, r->full_sync.since_us != 0);
+    use_reports_turn(&r->use_reports);
     replica_levels_turn(&r->levels);
     catch_up_turn(&r->catch_up);
     if (likely(!r->stream.active)) return;
@@ -453,6 +454,7 @@ void repl_start(struct repl *r, const struct repl_parts *parts) {
                                                    .replaced = replaced,
                                                    .durable = durable,
                                                    .owner = r});
+    use_reports_init(&r->use_reports, &r->uplink);
     waits_init(&r->waits, &(struct waits_parts){parts->exec, parts->keyspace, parts->aof, &r->replicas});
     r->failover.parts = (struct failover_parts){.log = parts->log,
                                                 .exec = parts->exec,
@@ -495,6 +497,7 @@ static bool repl_stop(void *self) {
     struct repl *r = self;
     if (r->parts.io == NULL) return true;
     io_timer_cancel(r->parts.io, &r->second);
+    use_reports_stop(&r->use_reports);
     verify_deinit(&r->verify);
     bool quiet = full_sync_stop(&r->full_sync);
     return uplink_stop(&r->uplink) && quiet;
@@ -507,6 +510,7 @@ void repl_deinit(struct repl *r) {
     catch_up_deinit(&r->catch_up);
     replica_levels_deinit(&r->levels);
     apply_deinit(&r->apply);
+    use_log_clear(&r->use_reports.log);
     uplink_deinit(&r->uplink);
     waits_deinit(&r->waits);
     local_keys_deinit(&r->local_keys);

@@ -14,6 +14,7 @@
 #include "server/repl/replica/local_keys.h"
 #include "server/repl/replica/redirect.h"
 #include "server/repl/replica/uplink.h"
+#include "server/repl/use_reports.h"
 #include "server/repl/verify/verify.h"
 
 /* All borrowed. */
@@ -50,6 +51,7 @@ struct repl {
     struct catch_up catch_up;
     struct apply apply;
     struct uplink uplink;
+    struct use_reports use_reports;
     struct waits waits;
     struct local_keys local_keys;
     struct failover failover;

@@ -36,6 +36,7 @@ static bool parse_capability(struct replica *replica, struct slice name) {
     if (slice_is(name, "psync2")) replica->capa_psync2 = true;
     if (slice_is(name, "frames")) replica->capa_frames = true;
     if (slice_is(name, "transactions")) replica->keeps_transactions = true;
+    if (slice_is(name, "uses")) replica->capa_uses = true;
     if (slice_is(name, "catch-up")) replica->capa_catch_up = true;
     return true; /* unknown capabilities are ignored */
 }
@@ -66,7 +67,7 @@ static void take_chain_level(struct repl *r, struct replica *replica, const stru
 }
 
 /* ACK <offset> [FACK <synced offset> [EPOCH <the only epoch that it links to> [RECORD <stored version>]]]
- * [LEVEL <of its chain>]. It gets no reply. */
+ * [USED <report>] [LEVEL <of its chain>]. It gets no reply. */
 static void handle_ack(struct call *call) {
     struct repl *r = call->module;
     struct replica *replica = call->session->replica;
@@ -77,6 +78,11 @@ static void handle_ack(struct call *call) {
     if (call->argc > 6 && slice_is(call->argv[5], "epoch")) parse_offset(call->argv[6], &replica->epoch);
     if (call->argc > 8 && slice_is(call->argv[7], "record"))
         parse_offset(call->argv[8], &replica->record_version);
+    for (int i = 3; i < call->argc; i += 2) {
+        if (!slice_is(call->argv[i], "used")) continue;
+        use_reports_receive(&r->use_reports, call->argv[i + 1]);
+        break;
+    }
     take_chain_level(r, replica, call);
     replicas_ack(&r->replicas, replica, offset, has_durable, durable);
 }

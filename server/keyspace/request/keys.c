@@ -4,6 +4,7 @@
  * hears of it. Every new value passes keyspace_arrive. */
 #include "server/keyspace/request/keys.h"
 #include "common/base/panic.h"
+#include "common/metrics/use_log.h"
 #include "common/slots/slot_set.h"
 #include "server/keyspace/access.h"
 #include "server/keyspace/big_keys.h"
@@ -218,6 +219,14 @@ static inline void touch(const struct call *call, struct entry *e) {
 
 /* --- reading --- */
 
+/* The primary has counted what its own commands read. */
+static __attribute__((noinline)) void log_use(const struct call *call, const struct database *db,
+                                              struct slice name, uint64_t hash) {
+    struct keyspace *ks = call->keyspace;
+    if (!ks->expire_on_access || call->session->flags & SESSION_NO_TOUCH) return;
+    use_log_add(ks->uses, (struct use){name, (uint32_t)db->number, 1}, hash);
+}
+
 static inline __attribute__((always_inline)) const struct entry *
 note_read(struct call *call, const struct key_ref *ref, unsigned access) {
     struct keyspace *ks = call->keyspace;
@@ -228,7 +237,9 @@ note_read(struct call *call, const struct key_ref *ref, unsigned access) {
         return NULL;
     }
     if (!(access & KEY_NO_STATS)) ks->stats.hits++;
-    if (!(access & KEY_NO_TOUCH)) touch(call, ref->at.entry);
+    if (access & KEY_NO_TOUCH) return ref->at.entry;
+    touch(call, ref->at.entry);
+    if (unlikely(ks->uses != NULL)) log_use(call, ref->db, ref->name, ref->hash);
     return ref->at.entry;
 }
 

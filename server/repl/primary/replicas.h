@@ -46,6 +46,7 @@ struct replica {
     unsigned level, chain_level;
     bool no_delay; /* its snapshot does not wait for more replicas */
     bool is_tool;  /* a backup or an import: it keeps no copy, so it is not listed, counted or promoted */
+    bool capa_uses, reports_uses; /* it can report the keys that it reads; the latest PING asked it to */
 };
 
 /* Whether it is a server that replicates this one, or has asked to. */

@@ -153,11 +153,17 @@ static void log_forbidden(struct apply *a, struct slice name) {
                     name.len < 64 ? (int)name.len : 64, name.ptr);
 }
 
+/* PINGs with other arguments say nothing about the reports of uses. */
+static void note_ping(struct apply *a, const struct resp_command *ping) {
+    if (ping->argc == 1 || slice_eq(ping->argv[1], SLICE(USES_MARKER))) a->uses_wanted = ping->argc > 1;
+}
+
 static bool accept(struct apply *a, const struct resp_command *command) {
     const struct command_spec *spec = command_lookup(command->argv[0].ptr, command->argv[0].len);
     if (spec && spec->sub_count && command->argc > 1)
         spec = command_lookup_sub(spec, command->argv[1].ptr, command->argv[1].len);
     if (spec) keyspace_note_level(a->parts.keyspace, spec->feature_level);
+    if (spec && unlikely(spec->id == CMD_PING)) note_ping(a, command);
     if (spec == NULL || is_allowed(spec)) return true; /* dispatch reports an unknown command */
     log_forbidden(a, command->argv[0]);
     return false;

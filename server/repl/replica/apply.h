@@ -11,6 +11,8 @@
 #include "server/repl/core/repl_stream.h"
 #include "server/repl/verify/verify.h"
 
+#define USES_MARKER "uses"
+
 struct apply_parts {
     struct logger *log;
     struct exec *exec;
@@ -30,12 +32,13 @@ struct apply {
     struct resp_arena arena;
     struct buf input; /* bytes copied from the backlog; [at, len) has not been executed yet */
     size_t at;
-    uint64_t taken;  /* stream offset of the end of `input`; invariant: applied <= taken <= backlog.end */
-    bool starved;    /* `input` holds no complete command */
-    bool broken;     /* the stream has a protocol error */
-    bool ack_wanted; /* a REPLCONF GETACK was executed */
-    bool id_changed; /* an entry has changed the replication id */
-    uint64_t errors; /* commands of the primary that failed or were not run */
+    uint64_t taken;   /* stream offset of the end of `input`; invariant: applied <= taken <= backlog.end */
+    bool starved;     /* `input` holds no complete command */
+    bool broken;      /* the stream has a protocol error */
+    bool ack_wanted;  /* a REPLCONF GETACK was executed */
+    bool uses_wanted; /* the primary's latest PING had USES_MARKER (server/repl/use_reports.h) */
+    bool id_changed;  /* an entry has changed the replication id */
+    uint64_t errors;  /* commands of the primary that failed or were not run */
     /* If it `stops`: the command at which the stream has stopped. The applied offset lies before it. */
     struct replay_error error;
 };

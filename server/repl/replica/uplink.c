@@ -12,6 +12,8 @@
  * If the primary sends a command or a value that this server cannot apply, the link goes down and stays down
  * for minutes (uplink_reject). Only a full sync can get past it, and that is expensive for the primary. */
 #include "common/base/mem.h"
+#include "common/base/num.h"
+#include "server/persist/files/aof_format.h"
 #include "server/repl/replica/uplink_int.h"
 #include <stdio.h>
 #include <string.h>
@@ -20,6 +22,8 @@
 #define FIRST_RETRY_US        20000
 #define REJECTED_DELAY_MIN_US ((int64_t)60 * SECOND_US)
 #define REJECTED_DELAY_MAX_US ((int64_t)3600 * SECOND_US)
+
+#define CONGESTED_BYTES 4096 /* of output that waits behind a send */
 
 /* --- states --- */
 
@@ -177,27 +181,50 @@ bool uplink_stop(struct uplink *u) {
 
 /* --- acknowledgements --- */
 
-void uplink_send_ack(struct uplink *u) {
+struct ack {
+    struct slice words[13];
+    char digits[13][NUM_INT64_CHARS_MAX];
+    int count;
+};
+
+static void add_number(struct ack *ack, const char *name, uint64_t number) {
+    char *digits = ack->digits[ack->count];
+    ack->words[ack->count++] = slice_of(name);
+    ack->words[ack->count++] = (struct slice){digits, num_format_uint64(digits, number)};
+}
+
+/* The order of the words is fixed (handle_ack in server/repl/sync.c). */
+static void send_ack(struct uplink *u, struct slice uses) {
     struct connection *c = u->connection;
+    struct ack ack = {.words = {SLICE("REPLCONF")}, .count = 1};
     uint64_t durable;
-    char offset[24], on_disk[24], epoch[24], version[24], level[24];
     unsigned usable = replica_levels_usable(u->parts.levels);
-    int level_words = feature_level_is_lower(usable) ? 2 : 0;
-    if (level_words) snprintf(level, sizeof(level), "%u", usable);
-    snprintf(offset, sizeof(offset), "%llu", (unsigned long long)u->parts.stream->applied);
+    bool is_member = repl_is_managed(u->parts.membership) && !c->foreign;
     if (!u->parts.durable(u->parts.owner, &durable)) durable = 0;
-    snprintf(on_disk, sizeof(on_disk), "%llu", (unsigned long long)durable);
-    if (repl_is_managed(u->parts.membership) && !c->foreign) {
-        snprintf(epoch, sizeof(epoch), "%llu", (unsigned long long)u->parts.membership->epoch);
-        snprintf(version, sizeof(version), "%llu", (unsigned long long)u->parts.membership->record_version);
-        uplink_queue_command(c, 9 + level_words, "REPLCONF", "ACK", offset, "FACK", on_disk, "EPOCH", epoch,
-                             "RECORD", version, "LEVEL", level);
-    } else if (durable) {
-        uplink_queue_command(c, 5 + level_words, "REPLCONF", "ACK", offset, "FACK", on_disk, "LEVEL", level);
-    } else {
-        uplink_queue_command(c, 3 + level_words, "REPLCONF", "ACK", offset, "LEVEL", level);
+
+    add_number(&ack, "ACK", u->parts.stream->applied);
+    if (is_member || durable) add_number(&ack, "FACK", durable);
+    if (is_member) {
+        add_number(&ack, "EPOCH", u->parts.membership->epoch);
+        add_number(&ack, "RECORD", u->parts.membership->record_version);
     }
+    if (uses.len) {
+        ack.words[ack.count++] = SLICE("USED");
+        ack.words[ack.count++] = uses;
+    }
+    if (feature_level_is_lower(usable)) add_number(&ack, "LEVEL", usable);
+    aof_put_command(&c->out, ack.words, ack.count);
     uplink_flush(c);
+}
+
+void uplink_send_ack(struct uplink *u) {
+    send_ack(u, SLICE(""));
+}
+
+bool uplink_report_uses(struct uplink *u, struct slice records) {
+    if (u->state != UPLINK_UP || u->connection->out.len > CONGESTED_BYTES) return false;
+    send_ack(u, records);
+    return true;
 }
 
 void uplink_record_stored(struct uplink *u) {

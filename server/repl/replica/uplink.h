@@ -112,6 +112,8 @@ void uplink_suspend(struct uplink *u);
 void uplink_retry_now(struct uplink *u);
 /* Tells the primary at once which version of the record is stored here. A slot move waits for that. */
 void uplink_record_stored(struct uplink *u);
+/* Sends an ACK with the records of a use log. False: the link is down or congested, and nothing was sent. */
+bool uplink_report_uses(struct uplink *u, struct slice records);
 /* Closes the connection and schedules the next attempt. `why` is logged unless it is NULL. */
 void uplink_drop(struct uplink *u, const char *why);
 /* Whether this replica has applied all that its primary had when the link came up. */

@@ -39,6 +39,7 @@ static void send_capabilities(struct connection *c) {
     const char *names[] = {"eof",
                            "psync2",
                            "transactions",
+                           "uses",
                            u->sync_overflowed ? NULL : "frames",
                            FEATURE_LEVEL_CURRENT == FEATURE_LEVEL_BASE ? NULL : own,
                            feature_level_is_lower(usable) ? chain : NULL};
