@@ -13,6 +13,7 @@
 #include "common/base/panic.h"
 #include "proxy/core/large_arg.h"
 #include "proxy/servers/backend_int.h"
+#include "proxy/servers/cursors.h"
 #include "proxy/servers/positions.h"
 
 #define MAGIC        0xbac4e4d1u
@@ -60,9 +61,14 @@ void backend_append_words(struct buf *out, const struct slice *words, int count)
     }
 }
 
+static bool has_cursor(const struct request *r) {
+    return r->spec && cursors_apply(r->spec);
+}
+
 static void append(struct backend *b, struct request *r, uint64_t text_at) {
     if (r->ops && r->spec && r->spec->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE))
         r->ops->writes(r, b->upstream->bit);
+    if (unlikely(has_cursor(r))) r->piece = NULL;
     /* Replies are matched by position, so the queue must be in the order of the bytes. */
     must_slow(b->last != r && (b->last == NULL || b->last->text_at + b->last->text_len <= text_at));
     r->text_at = text_at;
@@ -134,6 +140,13 @@ bool backend_is_fresh_read(const struct request *r) {
     return unlikely(r->position_wait != NULL) && r->position_wait->at_replica;
 }
 
+static void mark_cursor(struct backend *b, struct request *r) {
+    struct buf text = {0};
+    backend_read_back(b, r, &text);
+    cursors_mark_reply(b->upstream, buf_slice(&text), &r->reply);
+    buf_deinit(&text);
+}
+
 static void complete(struct backend *b) {
     struct thread *t = b->upstream->thread;
     struct slot_heat *heat = &b->upstream->traffic->heat;
@@ -144,6 +157,7 @@ static void complete(struct backend *b) {
     uint64_t text_end = r->text_at + r->text_len;
     bool is_error = r->reply.len && r->reply.ptr[0] == '-';
     bool again = false;
+    if (unlikely(has_cursor(r)) && !is_error && is_wanted(r)) mark_cursor(b, r);
     if (unlikely(is_error)) {
         b->upstream->errors++;
         /* The reply of a request that is not wanted is incomplete. */

@@ -8,8 +8,8 @@
  * - Other commands wait for the reads at replicas, and reads behind other commands go to the primary.
  * - Once a read is diverted, all later ones of the flight are too, and new commands wait. */
 #include "proxy/clients/routing/fresh_reads.h"
-#include "commands/command_ids.h"
 #include "common/base/mem.h"
+#include "proxy/clients/routing/reads.h"
 #include "proxy/clients/routing/redirect.h"
 #include "proxy/core/watermarks.h"
 #include "proxy/servers/positions.h"
@@ -149,12 +149,11 @@ static void note_guess(struct upstream *u, bool was_right) {
 
 /* --- the order of a client's commands --- */
 
-/* A cursor belongs to the server that made it, and a lagging replica may serve a tracking client the old
- * value after the invalidation. */
+/* A lagging replica may serve a tracking client the old value after the invalidation. */
 static bool may_go_to_replica(const struct client *c, const struct command_spec *spec) {
     if ((spec->flags & (COMMAND_READONLY | COMMAND_MAY_REPLICATE)) != COMMAND_READONLY) return false;
     if (spec->route != ROUTE_ONE_SLOT && spec->route != ROUTE_SPLIT) return false;
-    if (spec->id == CMD_HSCAN || spec->id == CMD_SSCAN || spec->id == CMD_ZSCAN) return false;
+    if (!reads_suit_replicas(spec)) return false;
     return !(c->flags & CLIENT_READWRITE) && !c->tracker && !c->transaction;
 }
 

@@ -2,12 +2,18 @@
  * walks the few replicas of one shard, and is skipped for shards without replicas. */
 #include "proxy/clients/routing/reads.h"
 #include "common/base/panic.h"
+#include "proxy/servers/cursors.h"
 #include "proxy/servers/hints.h"
 #include "proxy/servers/replica_lag.h"
 
 #define OTHERS_MAX 5 /* limit on the retries of one read */
 
 /* --- choosing a server --- */
+
+bool reads_suit_replicas(const struct command_spec *spec) {
+    return !cursors_apply(spec) && spec->id != CMD_TOUCH && spec->id != CMD_OBJECT_FREQ &&
+           spec->id != CMD_OBJECT_IDLETIME;
+}
 
 static bool is_fit(const struct upstream *u) {
     return !u->ejected && u->down_until_us <= io_now_us(u->thread->io);
@@ -110,7 +116,7 @@ struct backend *reads_backend(const struct client *c, const struct command_spec 
     struct upstream *u = servers_owner(c->servers, place);
     bool reads = spec->flags & COMMAND_READONLY;
     struct credentials *as = client_credentials(c); /* replicas need not have the same users */
-    if (u && unlikely(u->replica_count) && reads && !as) u = reads_choose(u, c);
+    if (u && unlikely(u->replica_count) && reads && !as && reads_suit_replicas(spec)) u = reads_choose(u, c);
     struct backend *b = u ? backend_for_client(u, c->db, c->out.writer.proto, c->conns_id, as) : NULL;
     *asked = u;
     return likely(b != NULL) || !reads || c->servers->router.copies == 1 ? b

@@ -13,6 +13,10 @@
 #include "proxy/servers/backend.h"
 #include "proxy/servers/tracking/tracking_conns.h"
 
+/* False for the reads that only a primary can answer: those with a cursor, and those that are about the uses
+ * of a key. */
+bool reads_suit_replicas(const struct command_spec *spec);
+
 /* Whom to ask for a read that `owner` is primary for. */
 struct upstream *reads_choose(struct upstream *owner, const struct client *c);
 

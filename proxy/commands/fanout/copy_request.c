@@ -20,6 +20,7 @@
 #include "common/resp/resp_reply.h"
 #include "proxy/commands/fanout/copy_check.h"
 #include "proxy/commands/fanout/merge.h"
+#include "proxy/servers/cursors.h"
 #include "proxy/servers/tracking/tracking_conns.h"
 
 #define SPREAD_MAX_US 250000 /* by so much the copies of a relative time may differ */
@@ -514,6 +515,10 @@ void copy_request_run(struct client *c, struct request *part, const struct slice
         refuse(q, (unsigned)__builtin_popcount(asked));
         return;
     }
+    if (cursors_apply(q->spec)) { /* each copy has cursors of its own, so only the first is asked */
+        asked &= -asked;
+        q->quorum = 1;
+    }
     /* Skipped copies get their hints now, because the client's next read may be sent before this reply. */
     if (q->writes && has_homes && asked != all) hints_add(c->thread, &homes, all & ~asked, keys);
     if (q->writes && stands_in) hint_stand_ins(q, router);
@@ -522,6 +527,6 @@ void copy_request_run(struct client *c, struct request *part, const struct slice
         q->check = copy_check_create(c->thread, q->rule, keys, &q->commands->keys);
     }
     for (unsigned i = 0; i < q->count; i++)
-        if (backends[i]) send_copy(q, c, i, backends[i], argv, argc);
+        if (asked >> i & 1) send_copy(q, c, i, backends[i], argv, argc);
     end_one(q);
 }

@@ -16,7 +16,8 @@
  *
  * A shard keeps its number whatever becomes of its servers. But a cursor means something to the server alone
  * that gave it: the mark is of its address, and where another one is primary now, the shard begins anew. Some
- * keys come twice then, and none is missed. */
+ * keys come twice then, and none is missed. A server's cursor below 2^28 carries 8 more bits of the mark:
+ * │ 1 │ mark (8) │ cursor (28) │. An older proxy passes these on, and servers ignore a cursor's high bits. */
 #include "proxy/commands/fanout/scan.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
@@ -29,6 +30,8 @@
 #define MARK_BITS        4
 #define CURSOR_BITS      37
 #define FALLBACK         ((uint64_t)1 << (SHARD_BITS + MARK_BITS + CURSOR_BITS))
+#define SHORT_BITS       28
+#define SHORT_FLAG       ((uint64_t)1 << (CURSOR_BITS - SHORT_BITS - 1))
 #define SLOT_BITS        14
 #define FINGERPRINT_BITS 12
 #define POSITION_BITS    26
@@ -71,6 +74,11 @@ static uint64_t mark_of(struct servers *s, uint16_t shard) {
     return servers_upstream(s, shard)->name_hash & ((1 << MARK_BITS) - 1);
 }
 
+/* What stands above a short cursor. */
+static uint64_t high_mark_of(struct servers *s, uint16_t shard) {
+    return SHORT_FLAG | (servers_upstream(s, shard)->name_hash >> MARK_BITS) % SHORT_FLAG;
+}
+
 /* The shard is through and had nothing: the next one may have. */
 static bool is_barren(const struct buf *reply) {
     return reply->len == 15 && memcmp(reply->ptr, "*2\r\n$1\r\n0\r\n*0\r\n", 15) == 0;
@@ -84,11 +92,13 @@ static bool translate(struct servers *s, const struct merge_part *part, bool is_
     if (!resp_token_next(&at, end, &head) || head.type != '*' || head.count != 2) return false;
     if (!resp_token_next(&at, end, &cursor) || !num_parse_uint64(cursor.text.ptr, cursor.text.len, &position))
         return false;
-    if (position >> CURSOR_BITS) return false;
+    if (position >> SHORT_BITS >= SHORT_FLAG) return false;
     uint64_t next = servers_next(s, (unsigned)shard + 1);
     if (next == s->map->shard_count) next = 0;
-    if (position && shard < s->map->shard_count && s->map->shards[shard].name)
+    if (position && shard < s->map->shard_count && s->map->shards[shard].name) {
+        if (position >> SHORT_BITS == 0) position |= high_mark_of(s, (uint16_t)shard) << SHORT_BITS;
         next = position << (MARK_BITS + SHARD_BITS) | mark_of(s, (uint16_t)shard) << SHARD_BITS | shard;
+    }
     write_reply(out, next && is_fallback ? next | FALLBACK : next, (struct slice){at, (size_t)(end - at)});
     return true;
 }
@@ -225,6 +235,9 @@ void scan_run(struct client *c, const struct command_spec *spec, const struct sl
         return;
     }
     if (asked != shard || mark != mark_of(s, asked)) position = 0;
+    if (position >> SHORT_BITS >= SHORT_FLAG)
+        position =
+            position >> SHORT_BITS == high_mark_of(s, asked) ? position % ((uint64_t)1 << SHORT_BITS) : 0;
     struct scan *scan = scan_create(argv, argc);
     scan->is_fallback = cursor & FALLBACK;
     ask(deferred_create(c, spec), scan, asked, position);
