@@ -110,10 +110,10 @@ void hot_cache_observe(struct client *c, const struct command_spec *spec, const 
 /* --- reads --- */
 
 /* After WATCH, an old value would let EXEC overwrite a change. A client with tracking would keep an old value
- * for good, because its invalidation may already have come. */
+ * for good, because its invalidation may already have come. A fill would count as a use despite NO-TOUCH. */
 static bool may_use_cache(const struct client *c) {
     return !c->transaction && !c->own && !c->tracker &&
-           !(c->flags & (CLIENT_READWRITE | CLIENT_OWN_CREDENTIALS));
+           !(c->flags & (CLIENT_READWRITE | CLIENT_NO_TOUCH | CLIENT_OWN_CREDENTIALS));
 }
 
 /* Writes into `id` all that the reply depends on, besides the data. False: it is too long. */

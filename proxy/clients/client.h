@@ -28,14 +28,14 @@ enum client_flags {
     CLIENT_FULL = 1 << 4,     /* has reached a limit on requests or bytes in flight */
     CLIENT_READONLY = 1 << 5, /* may be served by replicas */
     CLIENT_CLOSED = 1 << 6,
-    CLIENT_MID_REPLY = 1 << 7, /* its output ends with a partial reply, so pushes must wait */
-    CLIENT_PAUSED = 1 << 8,    /* waits for the end of CLIENT PAUSE, or for the first user table */
-    CLIENT_MONITORS = 1 << 9,  /* has sent MONITOR */
-    CLIENT_MUTE = 1 << 10,     /* CLIENT REPLY OFF */
-    CLIENT_SKIPS = 1 << 11,    /* CLIENT REPLY SKIP: the next command gets no reply */
-    CLIENT_SKIPPING = 1 << 12, /* the current command is the one that gets no reply */
-    CLIENT_NO_EVICT = 1 << 13, /* only shown by CLIENT LIST; has no other effect */
-    CLIENT_NO_TOUCH = 1 << 14,
+    CLIENT_MID_REPLY = 1 << 7,        /* its output ends with a partial reply, so pushes must wait */
+    CLIENT_PAUSED = 1 << 8,           /* waits for the end of CLIENT PAUSE, or for the first user table */
+    CLIENT_MONITORS = 1 << 9,         /* has sent MONITOR */
+    CLIENT_MUTE = 1 << 10,            /* CLIENT REPLY OFF */
+    CLIENT_SKIPS = 1 << 11,           /* CLIENT REPLY SKIP: the next command gets no reply */
+    CLIENT_SKIPPING = 1 << 12,        /* the current command is the one that gets no reply */
+    CLIENT_NO_EVICT = 1 << 13,        /* only shown by CLIENT LIST; has no other effect */
+    CLIENT_NO_TOUCH = 1 << 14,        /* its reads do not count as uses */
     CLIENT_READWRITE = 1 << 15,       /* is served by primaries only */
     CLIENT_WAITS = 1 << 16,           /* waits in WAIT, WAITAOF, as a waiter, or for a shared change */
     CLIENT_GOT_PUSHES = 1 << 17,      /* has been sent pushes, which the in-flight limits do not bound */
@@ -208,6 +208,10 @@ bool client_needs_auth(const struct client *c);
  * own. */
 static inline struct credentials *client_credentials(const struct client *c) {
     return unlikely(c->flags & CLIENT_OWN_CREDENTIALS) ? c->credentials : NULL;
+}
+/* Its conns_id while tracking is off. */
+static inline uint64_t client_untracked_conns(const struct client *c) {
+    return c->flags & CLIENT_NO_TOUCH ? CONNS_NO_TOUCH : 0;
 }
 /* True while the client waits for the reply to a blocking command. */
 bool client_blocks(const struct client *c);

@@ -78,6 +78,8 @@ struct backend *backend_find(struct upstream *u, int db, uint8_t proto, uint64_t
                              const struct credentials *as);
 struct backend *backend_find_or_open(struct upstream *u, int db, uint8_t proto, uint64_t conns_id,
                                      struct credentials *as);
+struct backend *backend_find_or_open_anyway(struct upstream *u, int db, uint8_t proto, uint64_t conns_id,
+                                            struct credentials *as); /* even if it is ejected */
 /* Returns a connection for `holder` (borrowed) alone, or NULL if the server is down. `as` is as above.
  * Release it with backend_give_back if it carries no state of the client, otherwise with backend_close. */
 struct backend *backend_private(struct upstream *u, int db, uint8_t proto, struct credentials *as,

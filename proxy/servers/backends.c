@@ -33,26 +33,29 @@ struct backend *backend_find(struct upstream *u, int db, uint8_t proto, uint64_t
     return NULL;
 }
 
-static struct backend *shared(struct upstream *u, int db, uint8_t proto, uint64_t conns_id,
-                              struct credentials *as) {
+struct backend *backend_find_or_open_anyway(struct upstream *u, int db, uint8_t proto, uint64_t conns_id,
+                                            struct credentials *as) {
     struct backend *b = backend_find(u, db, proto, conns_id, as);
     if (b || u->down_until_us > io_now_us(u->thread->io) || u->at[0] == '@') return b;
     b = create(u, db, proto, as, NULL, NULL);
     b->conns_id = conns_id;
+    if (conns_id == CONNS_NO_TOUCH) /* Redis before 7.2 refuses it, and the requests run all the same */
+        backend_send_own(b, (struct slice[]){SLICE("CLIENT"), SLICE("NO-TOUCH"), SLICE("ON")}, 3,
+                         request_ignore);
     return b;
 }
 
 struct backend *backend_shared_anyway(struct upstream *u, int db, uint8_t proto) {
     struct backend *b = u->usual;
     if (likely(b != NULL && b->db == db && b->proto == proto)) return b;
-    b = shared(u, db, proto, 0, NULL);
+    b = backend_find_or_open_anyway(u, db, proto, 0, NULL);
     if (db == 0 && proto == 2) u->usual = b;
     return b;
 }
 
 struct backend *backend_find_or_open(struct upstream *u, int db, uint8_t proto, uint64_t conns_id,
                                      struct credentials *as) {
-    return u->ejected ? NULL : shared(u, db, proto, conns_id, as);
+    return u->ejected ? NULL : backend_find_or_open_anyway(u, db, proto, conns_id, as);
 }
 
 struct backend *backend_private(struct upstream *u, int db, uint8_t proto, struct credentials *as,

@@ -20,6 +20,9 @@ _Static_assert(TOPOLOGY_TEXT_MAX <= LOOKUP_HOST_MAX, "an address that the map ha
 
 struct backend;
 
+/* The backend.conns_id of the connections that have sent CLIENT NO-TOUCH ON, for the clients that have. */
+#define CONNS_NO_TOUCH UINT64_MAX
+
 /* State shared by all upstreams of a thread. */
 struct traffic {
     struct link dirty;                 /* backends that have something to send */

@@ -206,7 +206,7 @@ static void divert(struct client *c, struct backend *from, struct request *r) {
     struct fresh_request *fresh = fresh_of(r);
     struct upstream *u = from->upstream->primary;
     if (u == NULL) u = servers_owner(c->servers, r->place);
-    struct backend *to = u ? backend_shared(u, from->db, from->proto) : NULL;
+    struct backend *to = u ? backend_for_client(u, from->db, from->proto, from->conns_id, NULL) : NULL;
     if (f->diverted_epoch == 0) f->diverted_epoch = c->servers->epoch;
     f->diverted_apart |= f->diverted_epoch != c->servers->epoch;
     fresh->wait.at_replica = false;
@@ -293,7 +293,9 @@ static struct backend *replica_backend(struct client *c, struct upstream *owner,
     struct fresh_client *f = c->fresh;
     struct shard_route *route = route_of(f, fresh->shard);
     struct upstream *u = route->flight == f->flight ? route->server : choose_replica(owner, &fresh->need);
-    struct backend *b = u && u != owner ? backend_shared_anyway(u, c->db, c->out.writer.proto) : NULL;
+    struct backend *b = u && u != owner
+                            ? backend_find_or_open_anyway(u, c->db, c->out.writer.proto, c->conns_id, NULL)
+                            : NULL;
     route->flight = f->flight;
     route->server = b ? u : owner;
     if (b == NULL) return NULL;

@@ -232,7 +232,7 @@ void tracking_drop(struct client *c) {
     list_remove(&tracker->all);
     mem_free_sized(tracker, sizeof(*tracker));
     c->tracker = NULL;
-    c->conns_id = 0;
+    c->conns_id = client_untracked_conns(c);
     must(t->count > 0);
     if (--t->count) return;
     tracking_conns_release(&t->reads);

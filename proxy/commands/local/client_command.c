@@ -96,7 +96,9 @@ void client_command_info(struct local_call *call) {
 
 void client_command_switch(struct local_call *call) {
     uint32_t flag = call->spec->id == CMD_CLIENT_NO_EVICT ? CLIENT_NO_EVICT : CLIENT_NO_TOUCH;
-    call->client->flags = (uint32_t)client_run_switch(call->client->flags, flag, call->argv, call->reply);
+    struct client *c = call->client;
+    c->flags = (uint32_t)client_run_switch(c->flags, flag, call->argv, call->reply);
+    if (c->tracker == NULL) c->conns_id = client_untracked_conns(c);
 }
 
 void client_command_reply(struct local_call *call) {

@@ -74,6 +74,7 @@ static void local_reset(struct local_call *call) {
     c->flags &= ~(uint32_t)(CLIENT_READONLY | CLIENT_READWRITE);
     access_reset_client(c);
     c->flags &= ~(uint32_t)(CLIENT_MUTE | CLIENT_SKIPS | CLIENT_NO_EVICT | CLIENT_NO_TOUCH);
+    c->conns_id = 0;
     monitor_leave(c);
     client_name_set(&c->names, SLICE(""));
     resp_simple(call->reply, "RESET");
@@ -231,7 +232,7 @@ static const struct local_entry {
     {CMD_CLIENT_GETREDIR, 0, tracking_command_getredir},
     {CMD_CLIENT_TRACKINGINFO, 0, tracking_command_info},
     {CMD_CLIENT_NO_EVICT, 0, client_command_switch},
-    {CMD_CLIENT_NO_TOUCH, 0, client_command_switch},
+    {CMD_CLIENT_NO_TOUCH, WAITS, client_command_switch},
     {CMD_ROLE, 0, local_role},
     {CMD_ACL_CAT, 0, acl_command_answer},
     {CMD_ACL_DRYRUN, DEFERS, acl_command_ask},

@@ -245,7 +245,7 @@ static struct tracking_conns *find(struct servers *s, uint64_t number) {
 /* A request that has outlived its set falls back to the common connections. */
 struct backend *tracking_conns_backend(struct upstream *u, int db, uint8_t proto, uint64_t conns_id,
                                        struct credentials *as) {
-    if (conns_id == 0) return backend_find_or_open(u, db, proto, 0, as);
+    if (conns_id == 0 || conns_id == CONNS_NO_TOUCH) return backend_find_or_open(u, db, proto, conns_id, as);
     struct backend *b = u->ejected ? NULL : backend_find(u, db, proto, conns_id, as);
     if (likely(b != NULL && b->tracks)) return b;
     struct tracking_conns *tc = find(u->thread->members[CREW_SERVERS], conns_id);
