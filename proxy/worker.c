@@ -17,6 +17,7 @@
 #include "proxy/clients/routing/fresh_reads.h"
 #include "proxy/clients/routing/probe.h"
 #include "proxy/clients/routing/redirect.h"
+#include "proxy/clients/routing/use_reports.h"
 #include "proxy/clients/tracking/tracking.h"
 #include "proxy/clients/transactions/across.h"
 #include "proxy/clients/transactions/transaction.h"
@@ -58,6 +59,7 @@ static void on_cron(struct io_timer *timer) {
     clients_tend(&w->clients, now_us);
     subscriptions_tend(w->clients.subscriptions);
     awaited_keys_tend(w->clients.awaited_keys, now_us);
+    use_reports_tend(&w->clients, now_us);
     hot_cache_tend(&w->clients, now_us);
     tracking_conns_tend(&w->servers, now_us);
     commands_tend(&w->commands, now_us);
@@ -148,6 +150,7 @@ bool worker_init(struct worker *w, unsigned index, struct crew *crew, struct pro
     w->clients.monitor = monitor_create(&w->clients);
     w->clients.tracking = tracking_create(&w->clients);
     w->clients.awaited_keys = awaited_keys_create(&w->clients, waiters_wake);
+    use_reports_create(&w->clients);
     hot_cache_create(&w->clients);
     access_create(&w->clients, client_command_describe);
     if (index == 0) acl_poller_create(&w->clients);
@@ -176,6 +179,7 @@ void worker_deinit(struct worker *w) {
         commands_deinit(&w->commands);
         monitor_destroy(&w->clients.monitor);
         hot_cache_destroy(&w->clients);
+        use_reports_destroy(&w->clients);
         awaited_keys_destroy(&w->clients.awaited_keys);
         tracking_destroy(&w->clients.tracking);
         subscriptions_destroy(&w->clients.subscriptions);

@@ -70,6 +70,7 @@ struct subscriptions;
 struct tracker;
 struct tracking;
 struct transaction;
+struct use_reports;
 struct waiter;
 
 /* Callbacks into the modules above this one. The worker fills them in. */
@@ -119,6 +120,7 @@ struct clients {
     struct monitor *monitor;
     struct tracking *tracking;
     struct awaited_keys *awaited_keys;
+    struct use_reports *use_reports;
     struct hot_cache *hot_cache;
     bool hot_cache_is_on;
     struct access *access;           /* users/access.h */

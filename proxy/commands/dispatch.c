@@ -32,6 +32,7 @@
 #include "proxy/clients/routing/reads.h"
 #include "proxy/clients/routing/redirect.h"
 #include "proxy/clients/routing/scripts.h"
+#include "proxy/clients/routing/use_reports.h"
 #include "proxy/clients/tracking/tracking.h"
 #include "proxy/clients/transactions/across.h"
 #include "proxy/clients/transactions/transaction.h"
@@ -596,6 +597,7 @@ static void run_routed(const struct way *way) {
     struct client *c = way->client;
     if (likely(!c->clients->hot_cache_is_on) || !hot_cache_serve(c, way->spec, way->argv, way->argc))
         route(way);
+    if (unlikely(c->servers->router.copies > 1)) use_reports_add_command(c, way->spec, way->argv, way->argc);
     if (unlikely(c->tracker != NULL)) tracking_ran(c, way->spec, way->argv, way->argc);
     if (unlikely(monitor_watched(c->clients->monitor))) monitor_show(c, way->spec, way->argv, way->argc);
 }

@@ -69,7 +69,7 @@ struct thread_stats {
     uint64_t across_waits;           /* blocking commands across shards that had to wait (waiters.h) */
     uint64_t copies_missed;          /* writes that failed on a server with a copy */
     uint64_t fresh_replica, fresh_primary, fresh_diverted, fresh_unplaced; /* commands/stats/reads_stats.c */
-    uint64_t lagging_skipped;
+    uint64_t lagging_skipped, uses_sent, uses_dropped;
     uint64_t given_back;          /* pops that were undone for disconnected clients (requeue.h) */
     uint64_t bytes_in, bytes_out; /* client traffic */
     uint64_t cache_hits, cache_fills, cache_joins; /* reads of hot keys (cache/hot_cache.h) */

@@ -126,6 +126,14 @@ struct upstream {
     uint64_t latency_us;                   /* 0: not known */
     uint64_t ejections;
 
+    /* Reports of the reads that it was spared (clients/routing/use_reports.c). */
+    struct {
+        enum upstream_eviction { EVICTION_BY_RECENCY, EVICTION_BY_FREQUENCY, EVICTION_IGNORES_USES } eviction;
+        int64_t poll_us;     /* when it may be asked for its policy again */
+        unsigned unanswered; /* TOUCH commands */
+        bool has_refused;    /* the log has said that it denies TOUCH */
+    } uses;
+
     /* Hashing pools (pool.c). */
     bool in_pool;
     unsigned requests_failed; /* consecutive */

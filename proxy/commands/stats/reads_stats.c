@@ -1,4 +1,4 @@
-/* The counters are those of clients/routing/fresh_reads.c and clients/routing/reads.c. */
+/* The counters are those of fresh_reads.c, reads.c and use_reports.c in clients/routing. */
 #include "proxy/commands/stats/reads_stats.h"
 #include "common/metrics/prometheus.h"
 #include <stdio.h>
@@ -20,6 +20,11 @@ static const struct counter counters[] = {
      offsetof(struct thread_stats, fresh_unplaced)},
     {"lagging_replicas_skipped", "Times that a read passed over a replica because of read-max-lag.",
      offsetof(struct thread_stats, lagging_skipped)},
+    {"key_uses_sent", "Keys that were reported to a server as read elsewhere, once for each report.",
+     offsetof(struct thread_stats, uses_sent)},
+    {"key_uses_dropped",
+     "Reads that could not be reported, because a report was full or the server was slow or down.",
+     offsetof(struct thread_stats, uses_dropped)},
 };
 
 static unsigned long long value_of(const struct metrics_totals *t, const struct counter *counter) {
