@@ -66,6 +66,10 @@ bool cache_fill_supports(const struct command_spec *spec, int argc) {
     return kind_of(spec) != READ_KIND_NONE && (spec->id != CMD_MGET || argc == 2);
 }
 
+int cache_fill_extra_commands(const struct command_spec *spec) {
+    return kind_of(spec) == READ_KIND_KEY ? 1 : 2;
+}
+
 void cache_fill_join(struct cache_fill *fill, struct request *waiter) {
     waiter->behind = NULL;
     *(fill->last ? &fill->last->behind : &fill->first) = waiter;

@@ -22,6 +22,8 @@ struct cache_read {
 
 /* Whether the command reads one key, and its reply changes only if that key is written or expires. */
 bool cache_fill_supports(const struct command_spec *spec, int argc);
+/* How many commands a fill sends besides the read itself. */
+int cache_fill_extra_commands(const struct command_spec *spec);
 /* Starts the fill of a new entry. `waiter` is a deferred request (deferred.h), which the fill finishes. */
 void cache_fill_start(const struct cache_read *read, struct cache_entry *e, struct request *waiter);
 void cache_fill_join(struct cache_fill *fill, struct request *waiter);

@@ -9,20 +9,23 @@
 #include "proxy/cache/fill.h"
 #include "proxy/cache/own_writes.h"
 #include "proxy/clients/deferred.h"
+#include "proxy/clients/routing/use_reports.h"
 #include "proxy/servers/tracking/tracking_conns.h"
 
 #define PERIOD_US    1000000  /* hot-key-min-reads is per second */
 #define TOO_LARGE_US 10000000 /* a read whose reply was too large bypasses the cache for this long */
 #define ID_BYTES_MAX 2048
+#define MISSES_FREE  16 /* of a key in one period; after these only a read that recurs gets an entry */
 
 struct hot_cache {
     struct clients *clients;
     struct cache_store store;
     struct tracking_conns *conns; /* NULL until a key is hot */
     struct map_listener listener;
-    struct key_refs keys; /* scratch */
-    struct buf id;        /* scratch */
-    int64_t period_us;    /* when the current period began */
+    struct key_refs keys;                       /* scratch */
+    struct buf id;                              /* scratch */
+    int64_t period_us;                          /* when the current period began */
+    struct budget budgets[TOPOLOGY_SHARDS_MAX]; /* by shard number */
 };
 
 struct cache_client {
@@ -151,19 +154,50 @@ static struct request *create_waiter(struct client *c, const struct command_spec
     return waiter;
 }
 
-/* False: the primary is down, and the usual route knows whether to wait, ask a replica or fail. */
+/* Fields that are read once must not spend what a popular field of the same hash saves. */
+static bool is_worth_an_entry(struct hot_cache *cache, struct cache_key *key) {
+    if (key->misses >= MISSES_FREE)
+        return cache_store_missed_before(&cache->store, upstream_hash(buf_slice(&cache->id)));
+    key->misses++;
+    return true;
+}
+
+static bool decline(struct client *c) {
+    c->thread->stats.cache_declined++;
+    return false;
+}
+
+/* A read that needs no request of its own still counts as a use. The first one in a report saves nothing. */
+static void note_saved_read(struct client *c, struct cache_key *key, uint16_t shard, struct slice name) {
+    struct hot_cache *cache = c->clients->hot_cache;
+    if (use_reports_add_key(c, name)) return;
+    budget_note_saved_command(&key->budget, BUDGET_OF_KEY);
+    budget_note_saved_command(&cache->budgets[shard], BUDGET_OF_SHARD);
+}
+
+/* False: it cannot be paid for, or the primary is down. The usual route then knows whether to wait, ask a
+ * replica or fail. */
 static bool start_fill(struct client *c, struct cache_read *read, struct cache_key *key) {
     struct hot_cache *cache = c->clients->hot_cache;
     struct servers *s = c->servers;
-    struct upstream *u = servers_owner(s, router_key_place(&s->router, c->db, read->argv[1]));
+    uint16_t shard = router_owner(&s->router, router_key_place(&s->router, c->db, read->argv[1]));
+    const struct upstream *u = shard == TOPOLOGY_NONE ? NULL : servers_upstream(s, shard);
     if (u == NULL || u->ejected || upstream_is_down(u)) return false;
+    int cost = cache_fill_extra_commands(read->spec);
+    if (!budget_allows(key->budget, BUDGET_OF_KEY, cost) ||
+        !budget_allows(cache->budgets[shard], BUDGET_OF_SHARD, cost))
+        return decline(c);
+    budget_spend(&key->budget, cost);
+    budget_spend(&cache->budgets[shard], cost);
     if (cache->conns == NULL) {
         cache->conns = tracking_conns_create(s, &conns_ops, cache, true, NULL, 0);
         tracking_conns_is_ready(cache->conns); /* opens the invalidation connections */
     }
     read->conns_id = cache->conns->number;
     struct request *waiter = create_waiter(c, read->spec);
-    cache_fill_start(read, cache_store_add(&cache->store, key, buf_slice(&cache->id)), waiter);
+    struct cache_entry *e = cache_store_add(&cache->store, key, buf_slice(&cache->id));
+    e->shard = shard;
+    cache_fill_start(read, e, waiter);
     return true;
 }
 
@@ -178,10 +212,12 @@ bool hot_cache_serve(struct client *c, const struct command_spec *spec, const st
     if (!make_id(&read, &cache->id)) return false;
     struct cache_entry *e = cache_store_find(&cache->store, buf_slice(&cache->id));
     if (e && e->is_too_large && io_now_us(t->io) - e->asked_us < TOO_LARGE_US) return false;
+    if (e == NULL && !is_worth_an_entry(cache, key)) return decline(c);
     if (e == NULL || !is_usable(e, c)) {
         if (e) cache_store_drop(&cache->store, e);
         return start_fill(c, &read, key);
     }
+    note_saved_read(c, key, e->shard, argv[1]);
     if (e->fill) {
         cache_fill_join(e->fill, create_waiter(c, spec));
         t->stats.cache_joins++;
@@ -232,6 +268,8 @@ void hot_cache_tend(struct clients *clients, int64_t now_us) {
     cache->period_us = now_us;
     hot_cache_set(clients); /* a new map may be a pool */
     cache_store_end_period(&cache->store, (unsigned)clients->thread->conf->hot_key_min_reads);
+    for (size_t i = 0; i < TOPOLOGY_SHARDS_MAX; i++)
+        budget_end_period(&cache->budgets[i], BUDGET_OF_SHARD);
 }
 
 void hot_cache_count(const struct clients *clients, struct hot_cache_totals *sum) {

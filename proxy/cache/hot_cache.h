@@ -2,7 +2,8 @@
  *
  *      read ─► hot key? ─► own write in flight? ─► entry ─┬─ usable ───► reply
  *                 │ no           │ yes                    ├─ filling ──► waits for that fill
- *                 └──────────────┴─► the usual route      └─ none, old ► a new fill (fill.h)
+ *                 └──────────────┴─► the usual route      └─ none, old ► a new fill (fill.h), if
+ *                                                                      the budget allows (budget.h)
  *
  * While it is off, clients.hot_cache_is_on is false and nothing else is looked at. */
 #ifndef TORC_PROXY_HOT_CACHE_H

@@ -16,11 +16,6 @@ struct cache_counter {
     unsigned reads;
 };
 
-struct cache_key {
-    struct link entries;
-    uint64_t reads; /* in this period */
-};
-
 static struct slice bytes_of(const uint64_t *hash) {
     return (struct slice){(const char *)hash, sizeof(*hash)};
 }
@@ -115,12 +110,19 @@ struct cache_key *cache_store_count_read(struct cache_store *s, uint64_t hash, u
     }
     counter->hash = hash;
     if (++counter->reads < reads_min || s->keys.count >= KEYS_MAX) return NULL;
-    key = mem_alloc(sizeof(*key));
+    key = mem_zalloc(sizeof(*key));
     list_init(&key->entries);
     key->reads = counter->reads;
     counter->reads = 0;
     map_put(&s->keys, bytes_of(&hash), key);
     return key;
+}
+
+bool cache_store_missed_before(struct cache_store *s, uint64_t id_hash) {
+    if (unlikely(s->missed == NULL)) s->missed = mem_zalloc(COUNTERS * sizeof(*s->missed));
+    uint32_t *slot = &s->missed[id_hash % COUNTERS], before = *slot;
+    *slot = (uint32_t)(id_hash >> 32);
+    return *slot == before;
 }
 
 /* Also starts a new count for the other keys. */
@@ -130,7 +132,8 @@ static void remove_keys_below(struct cache_store *s, uint64_t reads) {
     for (size_t cursor = 0; map_next(&s->keys, &cursor, &name, &value);) {
         struct cache_key *key = value;
         if (key->reads >= reads) {
-            key->reads = 0;
+            key->reads = key->misses = 0;
+            budget_end_period(&key->budget, BUDGET_OF_KEY);
             continue;
         }
         drop_entries_of(s, key);
@@ -172,7 +175,9 @@ void cache_store_reset(struct cache_store *s) {
     remove_keys_below(s, UINT64_MAX);
     must(s->bytes == 0);
     mem_free(s->counters);
+    mem_free(s->missed);
     s->counters = NULL;
+    s->missed = NULL;
 }
 
 void cache_store_deinit(struct cache_store *s) {

@@ -10,10 +10,17 @@
 #include "common/base/buf.h"
 #include "common/base/list.h"
 #include "common/base/map.h"
+#include "proxy/cache/budget.h"
 
 struct cache_fill;
-struct cache_key;
 struct cache_counter;
+
+struct cache_key {
+    struct link entries;
+    uint64_t reads;  /* in this period */
+    unsigned misses; /* in this period, of reads that had no entry */
+    struct budget budget;
+};
 
 struct cache_entry {
     struct link by_use, of_key;
@@ -22,6 +29,7 @@ struct cache_entry {
     uint64_t serial;         /* orders that request among the thread's (request.serial) */
     int64_t asked_us;        /* when it was sent */
     int64_t expires_us;      /* the earliest time at which the key, or a field in the reply, may expire */
+    uint16_t shard;          /* that was asked */
     bool is_too_large;       /* the reply was not kept */
     size_t bytes;            /* what it adds to cache_store.bytes */
 };
@@ -30,6 +38,7 @@ struct cache_store {
     struct map keys, entries;       /* by hash; by id */
     struct link by_use;             /* entries, least recently used first */
     struct cache_counter *counters; /* owned; reads of keys that are not hot. NULL until the first read */
+    uint32_t *missed;               /* owned; hashes of ids, for cache_store_missed_before, or NULL */
     size_t bytes, bytes_max;
     uint64_t *evictions; /* borrowed counter */
 };
@@ -43,6 +52,8 @@ void cache_store_limit(struct cache_store *s, size_t bytes_max);
 
 /* Counts a read. Returns the key if it is hot, which it becomes with `reads_min` reads in one period. */
 struct cache_key *cache_store_count_read(struct cache_store *s, uint64_t hash, unsigned reads_min);
+/* Notes that a read of a hot key has found no entry. Returns whether the same happened shortly before. */
+bool cache_store_missed_before(struct cache_store *s, uint64_t id_hash);
 /* Ends a period. Keys with fewer than half of `reads_min` reads in it are no longer hot. */
 void cache_store_end_period(struct cache_store *s, unsigned reads_min);
 

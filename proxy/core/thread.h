@@ -73,7 +73,7 @@ struct thread_stats {
     uint64_t given_back;          /* pops that were undone for disconnected clients (requeue.h) */
     uint64_t bytes_in, bytes_out; /* client traffic */
     uint64_t cache_hits, cache_fills, cache_joins; /* reads of hot keys (cache/hot_cache.h) */
-    uint64_t cache_invalidations, cache_evictions, cache_flushes;
+    uint64_t cache_invalidations, cache_evictions, cache_flushes, cache_declined;
     uint64_t denied_auth, denied_command, denied_key, denied_channel,
         denied_database; /* ACL denials (access.h) */
 };

@@ -19,6 +19,8 @@ static const struct figure {
     {"hits", COUNTER(cache_hits), "Reads that were answered from the cache."},
     {"misses", COUNTER(cache_fills), "Reads that the cache sent to a primary."},
     {"shared_misses", COUNTER(cache_joins), "Reads that waited for the reply to another read."},
+    {"declined", COUNTER(cache_declined),
+     "Reads of hot keys that were passed on, because caching them would not pay."},
     {"invalidations", COUNTER(cache_invalidations), "Times that a key's replies were dropped for a write."},
     {"evictions", COUNTER(cache_evictions), "Replies that were dropped for lack of room."},
     {"flushes", COUNTER(cache_flushes), "Times that a thread dropped all its replies."},
