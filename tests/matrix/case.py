@@ -191,7 +191,7 @@ class Case:
 
     # --- the lagging replica ---
 
-    def read_lagging_replica(self, group: Group) -> None:
+    def read_lagging_replica(self, group: Group, read_more: Callable[[Dataset], None] = lambda stale: None) -> None:
         """Deadlines are renewed and keys are written while the replica hears nothing. It is read after the old deadlines.
         Those follow the speed of the machine. If the renewal comes too late, all is repeated with new values and more time."""
         for factor in (2, 4, 8, 16, 32):
@@ -211,6 +211,7 @@ class Case:
                     if is_renewed:
                         self.data.change(client)
                         self.check_server(group.replica, "while it lags", stale)
+                        read_more(stale)
                 if is_renewed:
                     assert group.settle().primary.info("stats")["sync_full"] == syncs, "a full sync would hide what the reads did"
                     return

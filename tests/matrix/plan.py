@@ -31,6 +31,7 @@ PATHS: dict[Path, set[Condition]] = {
     replication.stream: {COMPRESSED, FAILOVER},
     replication.full_sync: {COMPRESSED, WRITES, RESTRICTED, FAILOVER},
     replication.catch_up: {COMPRESSED, LAGGING},
+    replication.replica_reads: {COMPRESSED, WRITES, FAILOVER},
     replication.repair: {COMPRESSED, FAILOVER},
     replication.verify: {COMPRESSED, WRITES, EXPIRING},
     shards.slot_move: {COMPRESSED, RESTRICTED, FAILOVER},

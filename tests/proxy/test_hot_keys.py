@@ -8,10 +8,11 @@ import time
 
 import pytest
 
-from lib import Deployment, ReplyError, wait_until
+from lib import Deployment, ReplyError, resp, wait_until
 from lib.metrics import add_metrics_port
 from lib.moves import slot_of, start_move, wait_for_plan
 from lib.proxy_clients import SLOTS, all_clients, key, pipeline, running
+from lib.readers import calls
 from lib.scaling import CLUSTER_MODE
 from lib.shards import start_shards, transactions_across
 
@@ -81,10 +82,6 @@ def warm(c, *command):
     return c.run(*command)
 
 
-def calls(server, command):
-    return server.info("commandstats").get("cmdstat_" + command, {"calls": 0})["calls"]
-
-
 @pytest.fixture
 def server(sandbox):
     return sandbox.server()
@@ -124,6 +121,39 @@ def test_a_key_with_half_of_all_reads_costs_its_shard_under_two_percent(sandbox)
     print("%d reads of the hot key, %d requests to its shard" % (reads, requests))
     assert reads == 50000 and requests < 0.02 * reads
     assert figure(clients[0], "keys") <= 2
+
+
+WASTEFUL = {
+    "many fields": lambda i: [("HGET", "h", i)],
+    "a write after each read": lambda i: [("GET", "k"), ("INCR", "k")],
+    "errors": lambda i: [("LRANGE", "h", 0, "x")],
+    "missing keys": lambda i: [("HGET", i, "f")],
+    "large replies": lambda i: [("GETRANGE", "large", i, -1 if i < 40 else i)],
+}
+
+
+def commands_sent(server, c, commands):
+    """How many the server runs for these, which are sent in small pipelines."""
+    server.run("CONFIG", "RESETSTAT")
+    for first in range(0, len(commands), 20):
+        resp.replies(c, commands[first:first + 20])
+    return server.info("stats")["total_commands_processed"]
+
+
+def test_reads_that_do_not_pay_are_not_cached(sandbox, server):
+    """A shard's allowance is 64 commands, and 8 more each second."""
+    pipeline(server.connect(), [("HSET", "h", "f", 1), ("SET", "large", "x" * 300000)])
+    for name, make in WASTEFUL.items():
+        c = sandbox.proxy("--shard", "one", server.address, "0-16383", "--threads", 1, "--hot-key-cache-size", "1mb", *EAGER).connect()
+        commands, started_s = [command for i in range(1500) for command in make(i)], time.monotonic()
+        extra = commands_sent(server, c, commands) - len(commands)
+        assert extra <= 64 + 20 + 12 * (time.monotonic() - started_s) and figure(c, "declined") > 0, name
+
+
+def test_a_popular_field_is_cached_among_fields_that_are_read_once(server, proxy):
+    c = proxy.connect()
+    c.run("HSET", "h", "popular", 1)
+    assert commands_sent(server, c, [("HGET", "h", field) for i in range(1500) for field in ("popular", i)]) < 1900
 
 
 def test_simultaneous_misses_become_one_request(server, relay, deaf_proxy):

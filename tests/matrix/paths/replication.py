@@ -3,12 +3,13 @@ import contextlib
 from collections.abc import Iterator
 
 from lib import wait_until
+from lib.readers import calls, shard_proxy
 from lib.repair import named_keys
 from lib.repair import verify as run_verify
 
 from ..case import BACKLOG_BYTES, Case
 from ..client import Client, Fault
-from ..dataset import PREFIX, Life
+from ..dataset import PREFIX, Dataset, Life, differences_in
 from ..groups import Group
 from . import walks_held
 
@@ -54,6 +55,34 @@ def catch_up(case: Case) -> Group:
     case.meanwhile(lambda: group.replica.follows(primary))
     stats = primary.info("stats")
     assert (stats["sync_full"], stats["sync_catch_up"]) == (1, 1)
+    return group
+
+
+def replica_reads(case: Case) -> Group:
+    """The replica is read directly and through a proxy, also while it lags. Then it reloads its own snapshot, which must
+    have all that the reads hid, because the primary has renewed it."""
+    group = case.with_replica(case.fill(case.server())).settle()
+    proxy = shard_proxy(case.sandbox, group.primary, [group.replica], "--read-policy", "replicas-first", "--threads", 1,
+                        "--health-check-interval", 0, *case.ctl_login())
+
+    def read_through_proxy(data: Dataset) -> None:
+        reads = calls(group.replica, "type")
+        with case.client(proxy) as client:
+            differences = [difference for key in data.active for difference in differences_in(client, [key])]
+        if differences:
+            raise Fault("through the proxy, the replica differs from the model:\n  " + "\n  ".join(differences))
+        assert calls(group.replica, "type") >= reads + len(data.active), "the primary has served the reads"
+
+    def read_and_reload(stale: Dataset) -> None:
+        read_through_proxy(stale)
+        group.replica.run("DEBUG", "RELOAD")
+
+    case.begin()
+    case.meanwhile()
+    case.check_server(group.settle().replica, "when it is read")
+    read_through_proxy(case.data)
+    case.read_lagging_replica(group, read_and_reload)
+    proxy.stop()
     return group
 
 

@@ -3,6 +3,7 @@
 #include "server/keyspace/background/expire.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/request/unit.h"
+#include "server/observe/feed_check.h"
 #include "server/types/hash/hash.h"
 #include "tests/unit/commands/command_fixture.h"
 #include <stdio.h>
@@ -307,6 +308,62 @@ static void test_a_replay_keeps_what_is_due(void **state) {
     expect_reply(&f, ":0\n", "EXISTS h");
 }
 
+/* Fields are due for readers, and the source of the data then renews some. */
+static void read_and_renew(void) {
+    struct feed_check *check = feed_check_create(&f.keyspace);
+    f.keyspace.expire_on_access = false;
+    fixture_run(&f, "HSET h a 1 b 2 c 3");
+    fixture_run(&f, "HPEXPIRE h 100 FIELDS 2 a b");
+    fixture_run(&f, "HSET all a 1");
+    fixture_run(&f, "HPEXPIRE all 100 FIELDS 1 a");
+    advance(101);
+    forget_told();
+
+    f.keyspace.expire_on_access = true;
+    expect_reply(&f, "*1\n$1\nc\n", "HKEYS h");
+    expect_reply(&f, ":1\n", "HLEN h");
+    expect_reply(&f, ":1\n", "EXISTS h all");
+    expect_reply(&f, "*1\n$1\nh\n", "KEYS *");
+    expect_told("", 0, "");
+    assert_null(feed_check_fault(check));
+
+    f.keyspace.expire_on_access = false;
+    expect_reply(&f, "*1\n:1\n", "HPEXPIRE h 100 FIELDS 1 a");
+    expect_reply(&f, ":1\n", "HDEL h b");
+    expect_reply(&f, "*1\n:1\n", "HPEXPIRE all 100 FIELDS 1 a");
+    f.keyspace.expire_on_access = true;
+    expect_reply(&f, "*3\n$1\n1\n$-1\n$1\n3\n", "HMGET h a b c");
+    expect_reply(&f, ":2\n", "EXISTS h all");
+    assert_null(feed_check_fault(check));
+    feed_check_destroy(&check);
+}
+
+static void test_a_read_on_a_replica_changes_nothing(void **state) {
+    f.keyspace.follows = true;
+    read_and_renew();
+}
+
+static void test_a_read_during_an_import_changes_nothing(void **state) {
+    f.keyspace.has_importer = true;
+    read_and_renew();
+}
+
+/* The latest deadline that a large hash has seen is then no longer that of a field. */
+static void test_a_replica_hides_a_hash_whose_lasting_field_was_deleted(void **state) {
+    for (int i = 0; i < 100; i++) {
+        fixture_run(&f, "HSET h f%d v", i);
+        fixture_run(&f, "HPEXPIRE h %d FIELDS 1 f%d", i < 2 ? 1000 * (i + 1) : 100, i);
+    }
+    fixture_run(&f, "HDEL h f1");
+    f.keyspace.follows = true;
+    advance(1000);
+    expect_reply(&f, ":1\n", "HLEN h");
+    advance(1);
+    expect_reply(&f, ":0\n", "EXISTS h h");
+    advance(-1);
+    expect_reply(&f, "*1\n$2\nf0\n", "HKEYS h");
+}
+
 static void test_encodings(void **state) {
     bool large = f.keyspace.conf.limits.hash_max_listpack_entries == 0;
     fixture_run(&f, "HSET h a 1 b 2");
@@ -341,6 +398,9 @@ int main(void) {
         BOTH(test_memory_comes_back),
         BOTH(test_a_clock_that_is_set_back),
         BOTH(test_a_replay_keeps_what_is_due),
+        BOTH(test_a_read_on_a_replica_changes_nothing),
+        BOTH(test_a_read_during_an_import_changes_nothing),
+        BOTH(test_a_replica_hides_a_hash_whose_lasting_field_was_deleted),
         BOTH(test_encodings),
     };
     return cmocka_run_group_tests_name("commands/hash_expire", tests, NULL, NULL);
