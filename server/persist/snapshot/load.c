@@ -186,7 +186,9 @@ static bool sink_key(void *owner, const struct rdb_key *key, struct rdb_in *in) 
         l->rest_until_us = io_now_us(l->conf.io) + *l->conf.key_delay_us;
         io_timer_set(l->conf.io, &l->rest, l->rest_until_us);
     }
-    if (!l->conf.aof_base && entry_due(key->entry, l->conf.keyspace->now_ms)) {
+    /* A replica goes on with its primary's stream, which may renew the key. */
+    bool keeps_due = l->conf.aof_base || l->conf.keyspace->follows;
+    if (!keeps_due && entry_due(key->entry, l->conf.keyspace->now_ms)) {
         l->result.expired++;
         if (l->conf.expired) l->conf.expired(l->owner, key->db_index, entry_key(key->entry));
         value_free(key->entry);
