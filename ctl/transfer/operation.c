@@ -146,7 +146,8 @@ bool operation_check_complete(struct shards *s) {
 }
 
 /* Finishing a partial restore would otherwise end the mark of a different one. */
-static bool check_earlier_marks(struct shards *s, const char *description) {
+bool operation_may_begin(struct shards *s, enum operation what, const char *description) {
+    if (operation_kinds[what].replaces_all) return true;
     struct operation_mark mark;
     struct buf own = {0};
     bool ok = shards_refresh(s);
@@ -192,7 +193,6 @@ bool operation_begin(struct shards *s, enum operation what, const char *descript
     const struct operation_kind *kind = &operation_kinds[what];
     bool all_marked = true;
     must(kind->marks && description[0]);
-    if (!kind->replaces_all && !check_earlier_marks(s, description)) return false;
     for (struct shard *sh = s->all; sh < s->all + s->count; sh++) {
         const struct buf *reply = ctl_command(&sh->link, "TRANSFER", "MARK", kind->name, description, NULL);
         if (ctl_is_ok(&sh->link, reply)) continue;

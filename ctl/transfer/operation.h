@@ -18,6 +18,8 @@ bool operation_claim(struct shards *s, enum operation what);
 /* The same for one primary, for as long as this link stays connected to it. */
 bool operation_claim_link(struct ctl *c, struct ctl_link *link, const char *address, enum operation what);
 
+/* Call it before operation_begin. Refuses the mark of another partial restore, and changes nothing. */
+bool operation_may_begin(struct shards *s, enum operation what, const char *description);
 /* Marks the data of all shards as incomplete. `description` is the command that finishes the operation. The
  * mark survives FLUSHALL, restarts and failovers; status and check show it; backup refuses it. */
 bool operation_begin(struct shards *s, enum operation what, const char *description);

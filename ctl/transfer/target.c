@@ -107,7 +107,9 @@ static bool try_libraries(struct target *t) {
 }
 
 bool target_begin(struct target *t) {
-    if (!shards_are_unchanged(&t->shards)) return false;
+    if (!shards_are_unchanged(&t->shards) ||
+        !operation_may_begin(&t->shards, t->operation, buf_cstr(&t->description)))
+        return false;
     t->state = TARGET_INCOMPLETE;
     return operation_begin(&t->shards, t->operation, buf_cstr(&t->description));
 }

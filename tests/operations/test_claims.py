@@ -141,6 +141,20 @@ def test_moves_and_pins_that_come_during_a_restore(sandbox):
     assert stage.data() == SAVED
 
 
+def test_a_partial_restore_ends_only_its_own_mark(sandbox):
+    """A whole restore ends any."""
+    server, folder = sandbox.server(), sandbox.folder / "backup"
+    server.run("SET", "key", "value")
+    assert ctl(sandbox, server, "backup", folder).status == 0
+    server.run("DEL", "key")
+    for name in "import", "partial-restore":
+        mark(server, name)
+        status, output = ctl(sandbox, server, "--yes", "restore", folder, "--match", "k*")
+        assert status == 1 and COMMAND in output and "Nothing was changed" in output, output
+        assert (mark_of(server), server.run("DBSIZE")) == (COMMAND, 0)
+    assert ctl(sandbox, server, "--yes", "restore", folder).status == 0 and mark_of(server) is None
+
+
 def test_a_user_without_the_right_is_told_and_still_sees_the_mark(sandbox):
     server = sandbox.server()
     server.run("ACL", "SETUSER", "saver", "on", ">secret", "~*", "+@all", "-transfer|claim")
