@@ -299,7 +299,7 @@ static void change_conns(struct tracker *t) {
         t->conns = own_conns(t);
         c->conns_id = t->conns->number;
     } else if (t->pending.broadcast) {
-        c->conns_id = 0;
+        c->conns_id = client_untracked_conns(c);
     } else {
         if (all->reads == NULL)
             all->reads = tracking_conns_create(all->servers, &reads_ops, all, true, NULL, 0);

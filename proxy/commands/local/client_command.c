@@ -98,7 +98,8 @@ void client_command_switch(struct local_call *call) {
     uint32_t flag = call->spec->id == CMD_CLIENT_NO_EVICT ? CLIENT_NO_EVICT : CLIENT_NO_TOUCH;
     struct client *c = call->client;
     c->flags = (uint32_t)client_run_switch(c->flags, flag, call->argv, call->reply);
-    if (c->tracker == NULL) c->conns_id = client_untracked_conns(c);
+    const struct tracking_mode *mode = tracking_mode_of(c);
+    if (mode == NULL || (mode->broadcast && !mode->no_loop)) c->conns_id = client_untracked_conns(c);
 }
 
 void client_command_reply(struct local_call *call) {
