@@ -141,7 +141,7 @@ bool worker_init(struct worker *w, unsigned index, struct crew *crew, struct pro
         publisher_create(&w->servers);
         sentinels_create(&w->servers);
         w->function_sync = function_sync_create(&w->servers);
-        w->repair = repair_create(&w->servers);
+        w->repair = repair_create(&w->servers, copies_wake);
     }
     clients_init(&w->clients, t, &w->servers, &hooks, &redirect_ops);
     probe_init(&w->clients);
@@ -155,6 +155,7 @@ bool worker_init(struct worker *w, unsigned index, struct crew *crew, struct pro
     access_create(&w->clients, client_command_describe);
     if (index == 0) acl_poller_create(&w->clients);
     commands_init(&w->commands, &w->clients, index == 0 ? config_ctx : NULL);
+    w->commands.repair = w->repair;
     w->complete = true;
     w->ticked_us = io_now_us(t->io);
     io_timer_init(&w->cron, on_cron);
@@ -172,6 +173,7 @@ void worker_deinit(struct worker *w) {
         publisher_destroy(&w->servers.publisher);
         sentinels_destroy(&w->servers.sentinels);
         function_sync_destroy(&w->function_sync);
+        w->commands.repair = NULL;
         repair_destroy(&w->repair);
         copies_tend(&w->commands);
         acl_poller_destroy(&w->clients);

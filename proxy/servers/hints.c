@@ -19,6 +19,7 @@
 #define HINT_OVERHEAD 96                        /* charged for a hint, besides two copies of its key */
 #define CONFLICTS_MAX 3
 #define FENCE_US      250000
+#define AWAITED_US    2000000 /* for so long, requests may wait for the repair of a copy that differs */
 #define REPAIRED_US   1000000 /* by then, all threads have read the events of a repair */
 
 #define LOAD(field)         __atomic_load_n(&(field), __ATOMIC_SEQ_CST)
@@ -28,6 +29,7 @@
 struct hint {
     struct link link;
     size_t len;
+    int64_t awaited_until_us; /* 0 unless hints_add_differing has added it */
     unsigned conflicts;
     bool from_rebuild;
     char key[];
@@ -354,18 +356,57 @@ static void add_all(struct thread *t, const struct homes *homes, unsigned stale,
         if (stale >> i & 1) add(t, homes->server[i], key, false);
 }
 
+/* A key's last current copy gets no hint. */
+static unsigned spared_copy(unsigned current, unsigned stale) {
+    return current & ~stale ? 0 : current & -current;
+}
+
 unsigned hints_add(struct thread *t, const struct homes *homes, unsigned stale, struct hint_keys keys) {
     if (stale == 0) return hints_current(t, homes, keys);
     unsigned remaining = (1u << homes->count) - 1;
     struct hints *h = lock(t);
     for (unsigned i = 0; i < keys.count; i++) {
         unsigned current = current_for(t, homes, keys.of[i]);
-        unsigned spared = current & ~stale ? 0 : current & -current;
+        unsigned spared = spared_copy(current, stale);
         add_all(t, homes, stale & ~spared, keys.of[i]);
         remaining &= (current & ~stale) | spared;
     }
     io_lock_release(&h->lock);
     return remaining;
+}
+
+void hints_add_differing(struct thread *t, const struct homes *homes, unsigned stale, struct hint_keys keys) {
+    struct hints *h = lock(t);
+    for (unsigned k = 0; k < keys.count; k++) {
+        unsigned current = current_for(t, homes, keys.of[k]);
+        unsigned hinted = stale & ~spared_copy(current, stale);
+        add_all(t, homes, hinted, keys.of[k]);
+        for (unsigned i = 0; i < homes->count; i++) {
+            struct hint *hint = map_get(&hints_of(t, homes->server[i])->by_key, keys.of[k]);
+            if (hint && (hinted & current) >> i & 1) hint->awaited_until_us = io_now_us(t->io) + AWAITED_US;
+        }
+    }
+    io_lock_release(&h->lock);
+}
+
+static bool only_differs(struct thread *t, const struct server_hints *r, struct hint_keys keys) {
+    bool differs = false;
+    for (unsigned k = 0; k < keys.count; k++) {
+        const struct hint *hint = map_get(&r->by_key, keys.of[k]);
+        if (hint && hint->awaited_until_us <= io_now_us(t->io)) return false;
+        differs |= hint != NULL;
+    }
+    return differs && !r->status.untrusted && !r->status.late;
+}
+
+unsigned hints_differing(struct thread *t, const struct homes *homes, struct hint_keys keys) {
+    unsigned differing = 0;
+    if (hints_are_clear(t)) return 0;
+    struct hints *h = lock(t);
+    for (unsigned i = 0; i < homes->count; i++)
+        if (only_differs(t, hints_of(t, homes->server[i]), keys)) differing |= 1u << i;
+    io_lock_release(&h->lock);
+    return differing;
 }
 
 void hints_force(struct thread *t, uint64_t server, struct slice key) {

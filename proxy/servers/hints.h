@@ -104,7 +104,11 @@ enum hints_successor hints_successor(struct thread *t, struct slice key, uint64_
 /* Gives the servers in `stale` a hint for each key, except for a key's last current copy. Returns
  * hints_current. */
 unsigned hints_add(struct thread *t, const struct homes *homes, unsigned stale, struct hint_keys keys);
-/* The same for one server, without the exception. */
+/* The same for copies that have taken the writes, but differ. Requests that need them may wait for a time. */
+void hints_add_differing(struct thread *t, const struct homes *homes, unsigned stale, struct hint_keys keys);
+/* Returns the mask of the servers that would be current for the keys without such recent hints. */
+unsigned hints_differing(struct thread *t, const struct homes *homes, struct hint_keys keys);
+/* Gives one server a hint, even for a key's last current copy. */
 void hints_force(struct thread *t, uint64_t server, struct slice key);
 /* The server has missed a flush of these databases, or with none, unknown writes. */
 void hints_distrust(struct thread *t, uint64_t server, uint64_t flushes);

@@ -145,6 +145,46 @@ def test_a_ttl_that_began_late_on_one_copy_is_repaired(sandbox):
     assert pool.info()["pool_hints_replayed"] == 2
 
 
+QUORUMS = ("--pool-write-quorum", 2, "--pool-read-quorum", 2)
+RANDOM_PUSH = ("EVAL", "return redis.call('rpush', KEYS[1], math.random(1e9))", 1, "{k}list")
+
+
+def test_a_quorum_waits_for_the_repair_of_a_copy_that_differs(sandbox):
+    pool = start_pool(sandbox, *QUORUMS)
+    clients = pool.on_both_threads()
+    for length, c in enumerate(clients * 10, 1):
+        assert (c.run(*RANDOM_PUSH), c.run("LLEN", "{k}list")) == (length, length)
+    assert replies(pool.c, [RANDOM_PUSH, RANDOM_PUSH, ("LLEN", "{k}list")] * 10)[2::3] == list(range(22, 42, 2))
+    assert len(assert_equal_copies(pool, "LRANGE", "{k}list", 0, -1)) == 40
+    assert pool.info()["pool_hints_replayed"] >= 20 and pool.info()["pool_quorum_failures"] == 0
+
+
+def test_a_quorum_fails_if_the_repair_does(sandbox):
+    pool = start_pool(sandbox, *QUORUMS)
+    second = pool.homes("k")[1]
+    pool.wait_healed()
+    second.run("ACL", "SETUSER", "default", "-restore")
+    assert pool.c.run(*RANDOM_PUSH) == 1
+    with pytest.raises(ReplyError, match="CLUSTERDOWN 1 current copies"):
+        pool.c.run(*RANDOM_PUSH)
+    second.run("ACL", "SETUSER", "default", "+@all")
+    assert len(assert_equal_copies(pool, "LRANGE", "{k}list", 0, -1)) == 1
+
+
+def test_broadcast_tracking_obeys_no_touch(sandbox):
+    pool = start_pool(sandbox)
+    first = pool.homes("k")[0].connect()
+    first.run("SET", "{k}", 1)
+    first.run("RESTORE", "{k}", 0, first.run("DUMP", "{k}"), "REPLACE", "IDLETIME", 1000)
+    c = pool.proxy.connect()
+    c.run("HELLO", 3)
+    c.run("CLIENT", "NO-TOUCH", "ON")
+    c.run("CLIENT", "TRACKING", "ON", "BCAST")
+    assert c.run("GET", "{k}") == b"1" and first.run("OBJECT", "IDLETIME", "{k}") > 900
+    c.run("CLIENT", "NO-TOUCH", "OFF")
+    assert c.run("GET", "{k}") == b"1" and first.run("OBJECT", "IDLETIME", "{k}") < 900
+
+
 # --- events ---
 
 class Listener:

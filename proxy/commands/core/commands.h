@@ -16,6 +16,7 @@ struct commands {
     struct clients *clients;
     struct key_refs keys;           /* scratch space for the keys of one command */
     struct late_write *late_writes; /* see copy_request.c */
+    struct repair *repair;          /* borrowed; first thread of a pool only */
     bool has_fenced_clients;        /* see copies_hold */
     struct hot_keys hot_keys;
     unsigned until_sample; /* commands until the next hot-key sample (heat.h) */

@@ -6,6 +6,7 @@
 #include "common/commands/copies.h"
 #include "proxy/commands/fanout/copy_request.h"
 #include "proxy/commands/fanout/gather.h"
+#include "proxy/servers/pool/repair.h"
 
 static bool refuse(struct client *c, const struct command_spec *spec, const char *why) {
     resp_errorf(client_reply_begin(c), "ERR '%s' is not possible in a pool with copies: %s", spec->name, why);
@@ -91,24 +92,67 @@ static bool may_overtake_read(struct client *c, const struct command_spec *spec,
     return c->read_places && copy_request_writes(spec) && c->read_places & place_bits(c, spec, argv, argc);
 }
 
-bool copies_hold(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc) {
-    if (may_overtake_read(c, spec, argv, argc)) return true;
+static void free_call(struct crew_call *call) {
+    mem_free(call);
+}
+
+static void visit_threads(struct thread *t, unsigned count,
+                          bool (*visit)(void *member, struct crew_call *call)) {
+    struct crew_call *call = mem_alloc(sizeof(*call));
+    *call = (struct crew_call){.to = CREW_COMMANDS, .visit = visit, .done = free_call};
+    crew_start(t, call, 0, count);
+}
+
+static bool hurry_repair(void *member, struct crew_call *call) {
+    (void)call;
+    const struct commands *commands = member;
+    if (!commands->thread->closing) repair_hurry(commands->repair);
+    return true;
+}
+
+/* A client that still has to wait, for any reason, pauses again. */
+static void unpause_fenced(struct commands *commands) {
+    if (!commands->has_fenced_clients) return;
+    commands->has_fenced_clients = false;
+    LIST_FOR(at, next, &commands->clients->all) client_unpause(LIST_OWNER(at, struct client, all));
+}
+
+static bool wake_thread(void *member, struct crew_call *call) {
+    (void)call;
+    struct commands *commands = member;
+    if (!commands->thread->closing) unpause_fenced(commands);
+    return true;
+}
+
+void copies_wake(struct thread *t) {
+    visit_threads(t, t->crew->count, wake_thread);
+}
+
+static bool is_fenced(const struct client *c, const struct command_spec *spec, const struct slice *argv,
+                      int argc) {
     if (!copy_request_writes(spec) || !hints_have_fences(c->thread)) return false;
     struct hint_keys keys = copy_request_keys(c, spec, argv, argc);
-    bool is_fenced = hints_are_fenced(c->thread, keys);
+    bool has_fence = hints_are_fenced(c->thread, keys);
     mem_free(keys.of);
-    if (!is_fenced) return false;
+    return has_fence;
+}
+
+bool copies_hold(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc) {
+    if (may_overtake_read(c, spec, argv, argc)) return true;
+    if (copy_request_awaits_repair(c, spec, argv, argc)) {
+        if (c->first) return true; /* its own writes would void the replay */
+        visit_threads(c->thread, 1, hurry_repair);
+    } else if (!is_fenced(c, spec, argv, argc)) {
+        return false;
+    }
     c->flags |= CLIENT_PAUSED | CLIENT_FENCED;
     commands_of(c)->has_fenced_clients = true;
     return true;
 }
 
-/* A client that still has to wait, for any reason, pauses again. */
 void copies_tend(struct commands *commands) {
     copy_request_tend(commands);
-    if (!commands->has_fenced_clients) return;
-    commands->has_fenced_clients = false;
-    LIST_FOR(at, next, &commands->clients->all) client_unpause(LIST_OWNER(at, struct client, all));
+    unpause_fenced(commands);
 }
 
 void copies_write_info(struct servers *s, struct buf *out) {

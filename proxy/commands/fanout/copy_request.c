@@ -108,6 +108,46 @@ struct hint_keys copy_request_keys(const struct client *c, const struct command_
     return keys;
 }
 
+/* --- quorums --- */
+
+static unsigned quorum_of(const struct client *c, const struct command_spec *spec) {
+    const struct proxy_options *conf = c->thread->conf;
+    return (unsigned)(copy_request_writes(spec) ? conf->pool_write_quorum : conf->pool_read_quorum);
+}
+
+/* True if the repair of copies that differ would complete the quorum. */
+static bool repair_gives_quorum(const struct client *c, const struct homes *homes, struct hint_keys keys,
+                                unsigned current, unsigned quorum) {
+    unsigned up = 0;
+    for (unsigned i = 0; i < homes->count; i++)
+        if (!upstream_is_down(servers_upstream(c->servers, homes->shard[i]))) up |= 1u << i;
+    if ((current & up) == 0 || (unsigned)__builtin_popcount(current & up) >= quorum) return false;
+    return (unsigned)__builtin_popcount((current | hints_differing(c->thread, homes, keys)) & up) >= quorum;
+}
+
+/* Keys that follow each other with the same place are judged together. */
+bool copy_request_awaits_repair(const struct client *c, const struct command_spec *spec,
+                                const struct slice *argv, int argc) {
+    const struct router *router = &c->servers->router;
+    unsigned quorum = quorum_of(c, spec);
+    if (quorum == 1 || hints_are_clear(c->thread)) return false;
+    if (!copy_request_writes(spec) && !(spec->flags & COMMAND_READONLY)) return false;
+    struct hint_keys keys = copy_request_keys(c, spec, argv, argc);
+    bool awaits = false;
+    int db;
+    for (unsigned first = 0, end = 0; first < keys.count && !awaits; first = end) {
+        uint32_t place = router_place(router, hints_decode_key(keys.of[end++], &db));
+        while (end < keys.count && router_place(router, hints_decode_key(keys.of[end], &db)) == place)
+            end++;
+        struct hint_keys some = {keys.of + first, end - first};
+        struct homes homes;
+        hints_homes(router, place, &homes);
+        awaits = repair_gives_quorum(c, &homes, some, hints_current(c->thread, &homes, some), quorum);
+    }
+    mem_free(keys.of);
+    return awaits;
+}
+
 /* --- writes that have failed, but may still run --- */
 
 static void keep_late(struct commands *commands, struct request *r, uint64_t server) {
@@ -181,7 +221,7 @@ static void repair_differences(const struct copy_request *q, unsigned best) {
         if (i != best && grade(q, i) == 3 && !agree(q->spec, &q->copies[i].reply, &q->copies[best].reply))
             differing |= 1u << i;
     if (differing == 0 || q->version != hints_version(t, q->keys)) return;
-    hints_add(t, &q->homes, differing, q->keys);
+    hints_add_differing(t, &q->homes, differing, q->keys);
     if (!q->writes) hints_count(t, HINTS_READ_REPAIRS);
 }
 
@@ -229,8 +269,8 @@ static void equalize(struct copy_request *q, unsigned best, unsigned alike) {
                                                                        buf_slice(&q->copies[best].reply));
         if (differs) differing |= 1u << i;
     }
-    if (differing) hints_add(t, &q->homes, differing, q->keys);
-    if (late) hints_add(t, &q->homes, late, q->keys);
+    if (differing) hints_add_differing(t, &q->homes, differing, q->keys);
+    if (late) hints_add_differing(t, &q->homes, late, q->keys);
 }
 
 /* --- MGET --- */
@@ -266,7 +306,7 @@ static void vote_per_key(struct copy_request *q, unsigned best) {
         for (unsigned i = 0; i < q->count; i++)
             if (values[i].len && !slice_eq(values[i], values[winner])) differing |= 1u << i;
         if (differing == 0 || !may_repair) continue;
-        hints_add(t, &q->homes, differing, (struct hint_keys){&q->keys.of[k], 1});
+        hints_add_differing(t, &q->homes, differing, (struct hint_keys){&q->keys.of[k], 1});
         hints_count(t, HINTS_READ_REPAIRS);
     }
     buf_deinit(&q->copies[best].reply);
@@ -323,6 +363,7 @@ static unsigned settle_keys(struct copy_request *q) {
     for (unsigned i = 0; best_grade > 1 && i < q->count; i++)
         if (grade(q, i) == best_grade) alike |= 1u << i;
     if (q->writes && best_grade == 3) t->stats.copies_missed += (unsigned)__builtin_popcount(all & ~alike);
+    unsigned answered = alike;
     if (q->writes && q->homes.count) alike &= hints_add(t, &q->homes, all & ~alike, q->keys);
     if (q->writes && q->homes.count && q->epoch != q->commands->servers->epoch) hint_new_homes(q);
     if (q->writes && was_taken_over(q, best)) hints_note_takeover(t);
@@ -332,6 +373,8 @@ static unsigned settle_keys(struct copy_request *q) {
         vote_per_key(q, best);
     else
         repair_differences(q, best);
+    /* A copy that has taken this write counts, even if an overlapping write has found that it differs. */
+    if (alike != answered) alike |= answered & hints_differing(t, &q->homes, q->keys);
     unsigned reached = (unsigned)__builtin_popcount(alike);
     if (reached < q->quorum) refuse_quorum(q, &q->copies[best].reply, reached, true);
     return best;
@@ -406,8 +449,7 @@ static struct copy_request *create(struct client *c, struct request *part, unsig
     q->proto = c->out.writer.proto;
     q->conns_id = c->conns_id;
     q->writes = copy_request_writes(part->spec);
-    q->quorum =
-        (unsigned)(q->writes ? c->thread->conf->pool_write_quorum : c->thread->conf->pool_read_quorum);
+    q->quorum = quorum_of(c, part->spec);
     q->count = count;
     q->left = 1; /* until all is sent */
     return q;
@@ -511,6 +553,10 @@ void copy_request_run(struct client *c, struct request *part, const struct slice
         if (current >> i & 1) backends[i] = connect_copy(q, c, i, homes.shard[i]);
         if (backends[i]) asked |= 1u << i;
     }
+    /* Another thread may have found a difference since copy_request_awaits_repair. That is an overlap too. */
+    if (asked && (unsigned)__builtin_popcount(asked) < q->quorum && has_homes && !has_patterns &&
+        repair_gives_quorum(c, &homes, keys, asked, q->quorum))
+        q->quorum = (unsigned)__builtin_popcount(asked);
     if ((unsigned)__builtin_popcount(asked) < q->quorum) {
         refuse(q, (unsigned)__builtin_popcount(asked));
         return;

@@ -15,6 +15,9 @@ bool copy_request_is_needed(const struct client *c, const struct command_spec *s
 /* The keys that the command touches. The caller frees `of` with mem_free. */
 struct hint_keys copy_request_keys(const struct client *c, const struct command_spec *spec,
                                    const struct slice *argv, int argc);
+/* True if the command lacks its quorum only until copies that differ are repaired. */
+bool copy_request_awaits_repair(const struct client *c, const struct command_spec *spec,
+                                const struct slice *argv, int argc);
 
 /* Runs the command, then answers and releases `part`, which has its spec and place. */
 void copy_request_run(struct client *c, struct request *part, const struct slice *argv, int argc);

@@ -45,7 +45,9 @@ struct target {
 struct repair {
     struct servers *servers;
     struct map targets; /* by hints_server_id */
+    void (*wake)(struct thread *t);
     bool had_copies;
+    bool is_awaited; /* repair_hurry */
 };
 
 static void start_round(struct target *target);
@@ -86,7 +88,13 @@ static void report_error(struct target *target, struct slice reply) {
 
 static void end_one(struct target *target) {
     must(target->pending > 0);
-    if (--target->pending == 0 && target->advanced) start_round(target);
+    if (--target->pending || !target->advanced) return;
+    struct repair *r = target->repair;
+    if (r->is_awaited && !thread_of(target)->closing) {
+        r->is_awaited = false;
+        r->wake(thread_of(target));
+    }
+    start_round(target);
 }
 
 static void on_rebuild_step(struct rebuild *rebuild, struct slice error) {
@@ -300,12 +308,18 @@ void repair_tend(struct repair *r) {
     }
 }
 
+void repair_hurry(struct repair *r) {
+    if (r) r->is_awaited = true;
+    repair_tend(r);
+}
+
 /* --- life --- */
 
-struct repair *repair_create(struct servers *s) {
+struct repair *repair_create(struct servers *s, void (*wake)(struct thread *t)) {
     if (!s->map->is_pool) return NULL;
     struct repair *r = mem_zalloc(sizeof(*r));
     r->servers = s;
+    r->wake = wake;
     r->had_copies = s->router.copies > 1;
     map_init(&r->targets, 0);
     return r;
