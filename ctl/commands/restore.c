@@ -96,6 +96,13 @@ static void show_backup(struct restore *r, const struct key_counts *counts) {
 
 /* --- a part --- */
 
+static uint64_t evicted_keys(struct shards *s) {
+    uint64_t count = 0;
+    for (unsigned i = 0; i < s->count; i++)
+        count += shard_number(&s->all[i], "evicted_keys");
+    return count;
+}
+
 /* Both restore_ functions return the exit code, unless there is an error for target_close. */
 static int restore_part(struct restore *r) {
     struct target *t = &r->target;
@@ -111,8 +118,19 @@ static int restore_part(struct restore *r) {
                                  : "They stay as they are, unless you add --replace");
     ctl_say(r->ctl, "The target's other keys, its functions, users and options stay as they are.\n");
     if (!ctl_confirm(r->ctl)) return ctl_declined(r->ctl);
+    uint64_t evicted_before = evicted_keys(&t->shards), missing = 0;
     if (!target_begin(t) || !target_load(t, "Restoring", r->files, r->file_count) || !target_finish(t))
         return 1;
+    if (evicted_keys(&t->shards) != evicted_before &&
+        !target_count_missing(t, r->files, r->file_count, &missing))
+        return 1;
+    if (missing) {
+        fprintf(stderr,
+                "torc-ctl: restore: the target is full, and %llu of the keys were evicted or deleted again. "
+                "Raise maxmemory, and run the command again\n",
+                (unsigned long long)missing);
+        return 1;
+    }
     if (r->part.kept)
         ctl_say(r->ctl, "Keys that existed, and are left out: %llu.\n", (unsigned long long)r->part.kept);
     target_report(t, "Restored", r->part.written);

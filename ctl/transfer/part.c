@@ -56,8 +56,18 @@ static void put_piece(void *building, const struct slice *argv, int argc) {
     if (b->pieces++ == 0) renew_ttl(b, "NX");
 }
 
-static void build(struct building *b, const struct entry *e) {
-    struct entry *copy = value_copy(e, b->temporary, ENTRY_NO_DEADLINE);
+static void ignore_element(void *owner, struct slice element) {}
+
+/* Elements that are due would empty the temporary key on its way. Returns NULL if no others are left. */
+static struct entry *copy_without_due(const struct entry *e, struct slice name, int64_t now_ms) {
+    struct expiry_step step = {.now_ms = now_ms, .exact = true, .effort = SIZE_MAX, .gone = ignore_element};
+    if (value_has_expired(e, now_ms)) return NULL;
+    struct entry *copy = value_copy(e, name, ENTRY_NO_DEADLINE);
+    return value_may_be_due(copy, now_ms) ? type_of(copy)->expiry.expire(copy, &step) : copy;
+}
+
+/* Takes `copy`. */
+static void build(struct building *b, const struct entry *e, struct entry *copy) {
     struct command_writer commands = {.emit = put_piece, .owner = b};
     char digits[NUM_INT64_CHARS_MAX];
     put(b, WORDS(SLICE("UNLINK"), b->temporary));
@@ -84,19 +94,24 @@ static bool send_large(struct part *p, int db, const struct entry *e) {
     snprintf(temporary, sizeof(temporary), "{%s}torc-restore",
              slots_tag_for(pins_slot(&to->pins, db, name), tag));
     struct building b = {p->writer, db, name, slice_of(temporary), .ok = true};
-    build(&b, e);
-    bool is_due = entry_due(e, io_wall_us(to->ctl->link.io) / 1000 + CLOCK_SKEW_MS);
+    struct entry *copy = copy_without_due(e, b.temporary, io_wall_us(to->ctl->link.io) / 1000);
+    if (copy == NULL) { /* it has expired since the restore began, as a small key would in the target */
+        p->written++;
+        return true;
+    }
+    build(&b, e, copy);
+    bool is_due = value_has_expired(e, io_wall_us(to->ctl->link.io) / 1000 + CLOCK_SKEW_MS);
     b.ok = b.ok && writer_ask(p->writer, db, name, &(struct writer_listener){p, count_rename, is_due},
                               WORDS(slice_of(p->replaces ? "RENAME" : "RENAMENX"), b.temporary, name));
     put(&b, WORDS(SLICE("UNLINK"), b.temporary));
     return b.ok;
 }
 
-/* The keys count as just used, or a full cache would evict them first. */
+/* The keys lose their idle time, or a full cache with an LRU policy would evict them first. */
 static bool send_key(void *owner, const struct rdb_key *key) {
     struct part *p = owner;
     if (!values_is_small(key->entry)) return send_large(p, key->db_index, key->entry);
-    struct rdb_key used = {key->db_index, key->entry, -1, -1};
+    struct rdb_key used = {key->db_index, key->entry, -1, key->frequency};
     return values_send_small(p->writer, &used, p->replaces, &(struct writer_listener){p, count_restore, 0});
 }
 

@@ -46,7 +46,7 @@ static bool take_key(struct rdb_input *r, struct rdb_key *key) {
         key_counts_add_foreign(&r->counts, entry_key(key->entry));
         return true;
     }
-    if (conf->expired_before_ms && entry_due(key->entry, conf->expired_before_ms)) {
+    if (conf->expired_before_ms && value_has_expired(key->entry, conf->expired_before_ms)) {
         r->counts.expired++;
         return true;
     }

@@ -25,6 +25,11 @@ static bool evicts(struct shard *sh) {
     return !info_text_is(buf_slice(&sh->info), "maxmemory_policy", "noeviction");
 }
 
+/* With another policy, the keys that it has now may all stay. */
+static bool evicts_any_key(struct shard *sh) {
+    return info_text_after(info_text_field(buf_slice(&sh->info), "maxmemory_policy"), "allkeys-").len > 0;
+}
+
 static bool is_in_state(struct shard *sh, const char *state) {
     return info_text_is(buf_slice(&sh->info), "compression_state", state);
 }
@@ -46,7 +51,7 @@ static uint64_t used_when_empty(struct shard *sh) {
 static uint64_t needed(const struct room *r, const struct footprint *keys, unsigned shard) {
     struct shard *sh = &r->shards->all[shard];
     uint64_t bytes = footprint_of(keys, shard);
-    if (r->is_part) return bytes + (evicts(sh) ? used_when_empty(sh) : room_used(sh));
+    if (r->is_part) return bytes + (evicts_any_key(sh) ? used_when_empty(sh) : room_used(sh));
     if (!r->limits->has_reserve)
         bytes += bytes / HEADROOM_SHARE < HEADROOM_BYTES ? bytes / HEADROOM_SHARE : HEADROOM_BYTES;
     return used_when_empty(sh) + bytes;
@@ -85,7 +90,7 @@ bool room_check(const struct room *r, const struct footprint *keys, uint64_t *mo
             return ctl_error(r->shards->ctl, "%s would need about %s, but its maxmemory is %s. %s",
                              sh->place->address, progress_amount(PROGRESS_BYTES, bytes, amount), allowed,
                              remedy(r, sh));
-        if (r->is_part && evicts(sh)) bytes = room_used(sh) + footprint_of(keys, i);
+        if (r->is_part && evicts_any_key(sh)) bytes = room_used(sh) + footprint_of(keys, i);
         if (bytes > limit)
             ctl_say(r->shards->ctl,
                     "Note: %s will be full. It needs about %s, and its maxmemory is %s, so it may %s.\n",

@@ -275,6 +275,28 @@ bool target_survey(struct target *t, const struct data_file *files, unsigned cou
     return ok;
 }
 
+static bool count_existing(void *target, unsigned shard, uint64_t note, struct slice reply) {
+    ((struct target *)target)->keys_existing += slice_eq(reply, SLICE(":1\r\n"));
+    return reply.ptr[0] == ':';
+}
+
+static bool ask_existence(void *target, const struct rdb_key *key) {
+    struct slice name = entry_key(key->entry);
+    return writer_ask(&((struct target *)target)->writer, key->db_index, name,
+                      &(struct writer_listener){target, count_existing, 0}, WORDS(SLICE("EXISTS"), name));
+}
+
+bool target_count_missing(struct target *t, const struct data_file *files, unsigned count,
+                          uint64_t *missing) {
+    struct pass p = {.target = t, .next = {.owner = t, .key = ask_existence}};
+    struct key_counts counts = {0};
+    t->began_ms = io_wall_us(t->ctl->link.io) / 1000;
+    t->keys_existing = 0;
+    bool ok = read_files(&p, "Looking for evicted keys", files, count, &counts);
+    *missing = counts.keys - t->keys_existing;
+    return ok;
+}
+
 bool target_load(struct target *t, const char *label, const struct data_file *files, unsigned count) {
     struct pass p = {.target = t, .next = t->part ? part_sink(t->part) : values_sink(&t->writer)};
     struct key_counts counts = {0};

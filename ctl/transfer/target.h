@@ -61,6 +61,8 @@ bool target_has_database(struct target *t, int db);
 /* Tells the operator which pins of the data the target lacks. */
 void target_say_missing_pins(struct target *t, const struct pins *pins);
 bool target_load(struct target *t, const char *label, const struct data_file *files, unsigned count);
+/* Counts the keys of the files that have not expired, and that the target lacks. */
+bool target_count_missing(struct target *t, const struct data_file *files, unsigned count, uint64_t *missing);
 
 /* --- target.c --- */
 

@@ -133,6 +133,25 @@ def test_some_keys_return_and_the_others_stay(sandbox):
     assert client.pexpiretime("old:large:hash") == FAR_MS
 
 
+def test_fields_that_have_expired_since_the_backup_are_left_out(sandbox):
+    server, names = sandbox.server(), ["field:%030d" % i for i in range(5000)]
+    timed = [command for key, count in (("some", 4990), ("all", 5000)) for command in
+             (("HSET", key, *(word for name in names for word in (name, 1))), ("HPEXPIRE", key, 1500, "FIELDS", count, *names[:count]))]
+    folder = backup_of(sandbox, server, timed)
+    wait_until(lambda: not server.run("EXISTS", "all"), "the fields have expired")
+    assert "Restored 1 key" in succeed(sandbox, server, "restore", folder, "--prefix", "old:")
+    assert server.run("HLEN", "old:some") == 10 and server.run("DBSIZE") == 2
+
+
+@pytest.mark.parametrize("policy, message", [("volatile-lru", "would need about"), ("allkeys-random", "were evicted")])
+def test_a_part_that_a_full_cache_cannot_keep_is_no_success(sandbox, rng, policy, message):
+    folder = backup_of(sandbox, sandbox.server(), [("SET", "page:%d" % i, rng.randbytes(10_000)) for i in range(300)])
+    target = sandbox.server("--maxmemory", "8mb", "--maxmemory-policy", policy)
+    run_all(target.client(), [("SET", i, rng.randbytes(10_000)) for i in range(500)])
+    status, output = ctl(sandbox, target, "restore", folder, "--db", 0)
+    assert status == 1 and message in output and not target.info("persistence")["data_incomplete"], output
+
+
 def test_one_database_returns(sandbox):
     server = sandbox.server()
     folder = backup_of(sandbox, server, [("SET", "a", 0), ("SELECT", 3), ("SET", "a", 3), ("RPUSH", "b", *range(50_000))])
