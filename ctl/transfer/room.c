@@ -132,9 +132,10 @@ bool room_check_result(struct shards *s) {
         uint64_t limit = shard_number(sh, "maxmemory"), used = room_used(sh);
         if (limit == 0 || used <= limit) continue;
         progress_amount(PROGRESS_BYTES, limit, allowed);
-        if (evicts(sh) && !room_is_enough(limit, used))
-            return ctl_error(s->ctl, "%s uses %s, but its maxmemory is %s, so it will evict keys",
-                             sh->place->address, progress_amount(PROGRESS_BYTES, used, amount), allowed);
+        if (!room_is_enough(limit, used))
+            return ctl_error(s->ctl, "%s uses %s, but its maxmemory is %s, so it will %s", sh->place->address,
+                             progress_amount(PROGRESS_BYTES, used, amount), allowed,
+                             evicts(sh) ? "evict keys" : "refuse writes");
         ctl_say(s->ctl, "Note: %s has all its keys, and is %s above its maxmemory of %s. It may now %s.\n",
                 sh->place->address, progress_amount(PROGRESS_BYTES, used - limit, amount), allowed,
                 evicts(sh) ? "evict that much" : "refuse writes");

@@ -75,14 +75,15 @@ def test_keys_that_expire_during_a_restore_are_not_missing(sandbox):
     succeed(sandbox, sandbox.server(), "restore", folder)
 
 
-def test_an_import_that_ends_in_eviction_is_no_success(sandbox):
-    source, target = sandbox.server(), sandbox.server("--maxmemory-policy", "allkeys-lru")
+@pytest.mark.parametrize("policy, message", [("allkeys-lru", "will evict keys"), ("noeviction", "will refuse writes")])
+def test_an_import_that_ends_above_the_limit_is_no_success(sandbox, policy, message):
+    source, target = sandbox.server(), sandbox.server("--maxmemory-policy", policy)
     run_all(source.client(), [("SET", i, "x" * 1000) for i in range(2000)])
     process = sandbox.spawn("ctl", sandbox.program("torc-ctl"), "--yes", "--server", target.address, "import", source.address)
     wait_for_output(process, "Lag: ")
     target.run("CONFIG", "SET", "maxmemory", "1mb")
     process.signal(signal.SIGUSR1)
-    assert process.wait() == 1 and "will evict keys" in process.log()
+    assert process.wait() == 1 and message in process.log()
 
 
 def test_field_ttls_that_only_valkey_takes(sandbox, valkey):
