@@ -12,7 +12,9 @@
 #include "ctl/core/progress.h"
 #include "ctl/transfer/settings.h"
 #include "ctl/transfer/target.h"
+#include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <time.h>
 
 struct restore {
@@ -217,11 +219,11 @@ static bool take_options(struct restore *r, int *count, char **words) {
 static int run(struct restore *r) {
     struct target *t = &r->target;
     const struct key_choice *choice = &r->part.choice;
-    char db[16];
+    char db[16], path[PATH_MAX];
     if (!target_open(t, r->ctl, r->is_part ? OPERATION_RESTORE_PART : OPERATION_RESTORE) || !verify(r))
         return 1;
     snprintf(db, sizeof(db), "%d", choice->db);
-    target_describe(t, NULL, r->folder);
+    target_describe(t, NULL, realpath(r->folder, path) ? path : r->folder);
     target_describe(t, NULL, r->data_only ? "--data-only" : NULL);
     target_describe(t, "--functions-from", r->functions_from);
     target_describe(t, "--match", choice->pattern);

@@ -26,6 +26,7 @@ static void fetch_limits(struct target *t) {
 bool target_open(struct target *t, struct ctl *c, enum operation operation) {
     *t = (struct target){.ctl = c, .operation = operation};
     buf_printf(&t->description, "torc-ctl %s", operation == OPERATION_IMPORT ? "import" : "restore");
+    target_describe(t, "--server", c->server);
     target_describe(t, "--group", c->group);
     if (!shards_open(&t->shards, c, NULL)) return false;
     if (!shard_is_primary(t->shards.all))
@@ -120,7 +121,16 @@ bool target_empty(struct target *t) {
     for (struct shard *sh = s->all; sh < s->all + s->count; sh++)
         if (!ctl_is_ok(&sh->link, ctl_command(&sh->link, "TRANSFER", "IMPORT", NULL)))
             return shard_error(s, sh);
-    if (!try_libraries(t) || !target_begin(t)) return false;
+    bool was_marked = false;
+    for (struct shard *sh = s->all; sh < s->all + s->count; sh++)
+        was_marked |= shard_number(sh, "data_incomplete") != 0;
+    if (!target_begin(t)) return false;
+    t->state = TARGET_UNCHANGED;
+    if (!try_libraries(t)) {
+        if (t->state == TARGET_UNCHANGED && !was_marked) (void)operation_finish(s, t->operation);
+        return false;
+    }
+    t->state = TARGET_INCOMPLETE;
     for (unsigned i = 0; i < s->count; i++)
         if (!ctl_is_ok(&s->all[i].link, try_change(t, i, WORDS(SLICE("FLUSHALL"), SLICE("SYNC")))))
             return shard_error(s, &s->all[i]);

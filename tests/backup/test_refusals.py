@@ -37,6 +37,7 @@ def assert_refused(sandbox, target, words, message, setup=()):
     status, output = ctl(sandbox, target, *words)
     assert status == 1 and message in output and "Nothing was changed" in output, output
     assert target.run("KEYS", "*") == ["mine"] and len(target.run("FUNCTION", "LIST")) == 1
+    assert not target.info("persistence")["data_incomplete"]
     assert "return 7" in str(target.run("FUNCTION", "LIST", "WITHCODE"))
 
 
