@@ -27,7 +27,7 @@ static void next_second(struct net *net, int64_t now_ms) {
 static bool is_idle(const struct net *net, const struct client *c, int64_t now_ms) {
     uint64_t exempt = SESSION_PAUSED | SESSION_BLOCKED | SESSION_SUBSCRIBED | SESSION_REPLICA |
                       SESSION_PRIMARY | SESSION_MONITOR;
-    return net->conf.timeout_s && !(c->session.flags & exempt) &&
+    return net->conf.timeout_s && !(c->session.flags & exempt) && !c->is_kept_alive &&
            now_ms - c->active_ms > (int64_t)net->conf.timeout_s * 1000;
 }
 

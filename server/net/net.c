@@ -126,6 +126,7 @@ char *net_session_addr(const struct session *s, char *out) {
 }
 
 void net_session_keepalive(struct session *s, unsigned idle_s) {
+    client_of(s)->is_kept_alive = true;
     io_stream_keepalive(&client_of(s)->stream, idle_s);
 }
 

@@ -112,6 +112,7 @@ struct client {
     uint32_t run_bytes;  /* input looked at in this batch, for CLIENT LIST */
     uint32_t argv_bytes; /* arguments of its command under way, while that one describes clients */
     uint8_t kind;        /* enum client_kind, as `memory` was counted */
+    bool is_kept_alive;  /* by net_session_keepalive: `timeout` does not close it */
     struct query *query;
     /* output: chunks given to the stream or waiting for it */
     struct resp_chunk *out_first, *out_last;

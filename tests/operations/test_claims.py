@@ -206,3 +206,12 @@ def test_the_claim_of_a_vanished_machine_ends(sandbox, network):
     wait_until(lambda: "operations_running:1" in observer.log(), "the claim is shown")
     machine.disconnect()
     wait_until(lambda: "operations_running:0" in observer.log().partition("operations_running:1")[2], "the claim has ended")
+
+
+def test_the_idle_timeout_spares_a_claim(sandbox):
+    server = sandbox.server("--timeout", 1)
+    tool, idle, observer = server.connect(), server.connect(), server.connect()
+    tool.run("TRANSFER", "CLAIM", "backup")
+    idle_id = idle.run("CLIENT", "ID")
+    wait_until(lambda: not observer.run("CLIENT", "LIST", "ID", idle_id), "the idle client is closed")
+    assert tool.run("PING") == b"PONG"
