@@ -89,10 +89,12 @@ static bool takes_arrivals(const struct compression *c) {
     return c->scope == COMPRESS_ALL || (c->scope == COMPRESS_TO_FIT && is_copying(c));
 }
 
-/* Whether values are compressed as they arrive, however much room there is. */
+/* Whether values are compressed as they arrive, before memory is short. That takes ten times as long as
+ * storing them, which a replica with much room is spared. */
 static bool compresses_early(const struct compression *c) {
     const struct keyspace *ks = c->parts.keyspace;
-    return c->scope == COMPRESS_ALL && ks->conf.maxmemory && (ks->follows || keyspace_imports(ks));
+    return c->scope == COMPRESS_ALL && ks->conf.maxmemory &&
+           (keyspace_imports(ks) || (ks->follows && rounds_memory_is_above(c, LOADER_PERCENT)));
 }
 
 /* --- the debt --- */
