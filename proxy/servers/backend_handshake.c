@@ -151,9 +151,12 @@ static bool passes_identity_check(struct backend *b, struct slice reply) {
         upstream_note_up(u);
         return true;
     }
+    int64_t now_us = io_now_us(u->thread->io), since_us = u->role_awaited_us ? u->role_awaited_us : now_us;
     upstream_note_down(u, why);
-    u->awaits_role = result == IDENTITY_OTHER_ROLE;
-    if (u->awaits_role) u->down_until_us = io_now_us(u->thread->io) + OTHER_ROLE_US;
+    if (result == IDENTITY_OTHER_ROLE) {
+        u->role_awaited_us = since_us;
+        u->down_until_us = now_us + OTHER_ROLE_US;
+    }
     backend_close(b, why);
     return false;
 }

@@ -67,7 +67,7 @@ void upstream_note_down(struct upstream *u, const char *why) {
     if (u->failures++ == 0) log_warning(u->thread->log, "%s is down: %s", upstream_title(u, title), why);
     u->down_until_us = io_now_us(u->thread->io) + wait_us;
     u->requests_failed++;
-    u->awaits_role = false;
+    u->role_awaited_us = 0;
     if (why != u->down_why) snprintf(u->down_why, sizeof(u->down_why), "%s", why);
 }
 
@@ -77,8 +77,14 @@ void upstream_note_up(struct upstream *u) {
     u->failures = 0;
     u->resp3 = RESP3_UNKNOWN; /* the server may have been restarted as another version */
     u->down_until_us = 0;
-    u->awaits_role = false;
+    u->role_awaited_us = 0;
     u->connects++;
+}
+
+bool upstream_awaits_role(const struct upstream *u) {
+    return u && u->role_awaited_us &&
+           io_now_us(u->thread->io) - u->role_awaited_us <=
+               (int64_t)u->thread->conf->request_timeout_ms * 1000;
 }
 
 bool upstream_is_down(const struct upstream *u) {

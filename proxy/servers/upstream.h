@@ -76,7 +76,7 @@ struct upstream {
     int64_t down_until_us;     /* 0: not known to be down */
     unsigned failures;         /* consecutive failed connection attempts */
     char down_why[160];
-    bool awaits_role; /* it is down only because it has yet to take the role that the sentinels gave it */
+    int64_t role_awaited_us; /* since when it is down only for lack of its new role; 0: it is not */
 
     /* Coordinating connections (backend.h). */
     struct link spare_coordinating; /* the idle ones, last used first */
@@ -158,6 +158,9 @@ const char *upstream_title(const struct upstream *u, char out[UPSTREAM_TITLE_MAX
 void upstream_note_down(struct upstream *u, const char *why);
 void upstream_note_up(struct upstream *u);
 bool upstream_is_down(const struct upstream *u);
+/* Whether it is about to take the role that the sentinels gave it. That is believed for request-timeout.
+ * `u` may be NULL. */
+bool upstream_awaits_role(const struct upstream *u);
 
 /* True if it has just refused to coordinate transactions across shards. */
 bool upstream_cannot_coordinate(const struct upstream *u);

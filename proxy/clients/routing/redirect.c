@@ -343,7 +343,8 @@ void redirect_resume(struct thread *t, struct retry *detained) {
 
 /* A WATCH that meets a handover succeeds, and its EXEC returns null as if the keys had changed. */
 static bool watches_in_vain(struct backend *b, struct request *r) {
-    if (!b->upstream->awaits_role || r->client == NULL || r->spec == NULL || r->spec->id != CMD_WATCH)
+    if (!upstream_awaits_role(b->upstream) || r->client == NULL || r->spec == NULL ||
+        r->spec->id != CMD_WATCH)
         return false;
     r->client->flags |= CLIENT_LOST;
     buf_clear(&r->reply);

@@ -484,7 +484,7 @@ static void run_watch(struct client *c, const struct command_spec *spec, const s
     }
     struct upstream *u = places.first < 0 ? NULL : servers_owner(c->servers, (uint32_t)places.first);
     struct backend *b = u ? private_take(c, u) : NULL;
-    if (b == NULL && !(u && u->awaits_role)) {
+    if (b == NULL && !upstream_awaits_role(u)) {
         reply_error(c, "CLUSTERDOWN the shard of the watched keys is down");
         if (!c->transaction->watches) transaction_drop(c);
         return;

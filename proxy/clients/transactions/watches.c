@@ -96,10 +96,6 @@ static struct upstream *owner_of(const struct client *c, struct slice key) {
 }
 
 /* A handover is no error: EXEC returns null. */
-static bool meets_handover(const struct upstream *u) {
-    return u && u->awaits_role;
-}
-
 static void on_watched(struct request *r) {
     struct command *command = r->owner;
     struct client *c = command->whole->client;
@@ -108,7 +104,7 @@ static void on_watched(struct request *r) {
         if (resp_is_error(buf_slice(&r->reply), "MOVED"))
             redirect_find_key_owner(c->clients, c->db, command->keys[r->part]);
         else if (command->whole->reply.len == 0 &&
-                 !(r->flags & REQUEST_FAILED && meets_handover(owner_of(c, command->keys[r->part]))))
+                 !(r->flags & REQUEST_FAILED && upstream_awaits_role(owner_of(c, command->keys[r->part]))))
             buf_append_slice(&command->whole->reply, buf_slice(&r->reply));
     }
     end_part(command);
@@ -125,7 +121,7 @@ void watches_add(struct watches **w, struct client *c, const struct command_spec
         struct backend *b = u ? connection_to(w, c, u) : NULL;
         if (b == NULL) {
             c->flags |= CLIENT_LOST;
-            if (!meets_handover(u))
+            if (!upstream_awaits_role(u))
                 buf_append_str(&command->whole->reply,
                                "-CLUSTERDOWN the shard of the watched keys is down\r\n");
             break;
