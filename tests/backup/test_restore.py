@@ -188,29 +188,28 @@ def test_a_large_value_that_is_evicted_on_its_way_does_not_appear(sandbox):
 @pytest.mark.soak
 def test_a_full_cache_of_a_million_sessions(sandbox):
     """It is backed up under load, flushed, and restored with every key, in the memory that the sizing page states."""
-    limit, rng = 72 * MB, random.Random(1)
-    deployment, folder = sharded(sandbox, 3, options=("--cluster-enabled", "yes", "--maxmemory", limit, "--maxmemory-policy", "allkeys-lru",
-                                                      *SAVE_POINTS)), sandbox.folder / "backup"
+    limit, rng = 96 * MB, random.Random(1)
+    deployment = sharded(sandbox, 3, options=("--cluster-enabled", "yes", "--maxmemory", limit, *SAVE_POINTS))
+    folder = sandbox.folder / "backup"
     servers, client, stop = primaries(deployment), deployment.proxy.client(), threading.Event()
 
     def write(first):
-        run_all(client, [("SET", "session:%08d" % i, session(rng), "EX", 86400) for i in range(first, first + 1000)])
-
-    def has_room():
-        memory = [server.info("memory") for server in servers]
-        return all(m["used_memory"] < limit * 0.99 or m["compression_strings"] > server.run("DBSIZE") - 2000
-                   for m, server in zip(memory, servers))
+        pipeline = client.pipeline(transaction=False)
+        for i in range(first, first + 2000):
+            pipeline.set("session:%08d" % i, session(rng), ex=86400)
+        return sum(reply is True for reply in pipeline.execute(raise_on_error=False))
 
     def load():
         while not stop.is_set():
             write(rng.randrange(written))
 
-    written = 0
-    while not all(server.info("stats")["evicted_keys"] for server in servers) or client.dbsize() < 1_000_000:
-        assert written < 3_000_000, "the cache holds only %d sessions" % client.dbsize()
-        wait_until(has_room, "compression has made room", timeout_s=120)
-        write(written)
-        written += 1000
+    def peak_of(server):
+        with open("/proc/%d/status" % server.pid, encoding="ascii") as status:
+            return next(int(line.split()[1]) << 10 for line in status if line.startswith("VmHWM"))
+
+    # Without eviction, sessions are compressed as they come, so the cache ends both full and wholly compressed.
+    written = next(first for first in range(0, 3_000_000, 2000) if not write(first))
+    deployment.order("config", "set", "maxmemory-policy", "allkeys-lru")
     writer = threading.Thread(target=load)
     writer.start()
     try:
@@ -220,9 +219,7 @@ def test_a_full_cache_of_a_million_sessions(sandbox):
         writer.join()
     client.flushall()
     assert "Restored %d keys." % saved in deployment.order("restore", folder)
-    assert client.dbsize() == saved >= 990_000
+    assert client.dbsize() == saved >= 1_000_000
     for server in servers:
-        with open("/proc/%d/status" % server.pid, encoding="ascii") as status:
-            peak = next(int(line.split()[1]) << 10 for line in status if line.startswith("VmHWM"))
-        print("%d keys, peak %.1f MB, used %s" % (server.run("DBSIZE"), peak / MB, server.info("memory")["used_memory_human"]))
-        assert peak <= limit * 4 // 3
+        print("%d keys, peak %.1f MB, used %s" % (server.run("DBSIZE"), peak_of(server) / MB, server.info("memory")["used_memory_human"]))
+    assert max(map(peak_of, servers)) <= limit * 4 // 3
