@@ -130,15 +130,15 @@ bool room_check_result(struct shards *s) {
     for (struct shard *sh = s->all; sh < s->all + s->count; sh++) {
         char amount[PROGRESS_TEXT_MAX], allowed[PROGRESS_TEXT_MAX];
         uint64_t limit = shard_number(sh, "maxmemory"), used = room_used(sh);
-        if (limit == 0 || used <= limit) continue;
+        uint64_t margin = shard_number(sh, "compression_margin_bytes");
+        if (limit == 0 || used + margin <= limit) continue;
+        progress_amount(PROGRESS_BYTES, used + margin, amount);
         progress_amount(PROGRESS_BYTES, limit, allowed);
-        if (!room_is_enough(limit, used))
+        if (used > limit && (margin || evicts(sh) || !room_is_enough(limit, used)))
             return ctl_error(s->ctl, "%s uses %s, but its maxmemory is %s, so it will %s", sh->place->address,
-                             progress_amount(PROGRESS_BYTES, used, amount), allowed,
-                             evicts(sh) ? "evict keys" : "refuse writes");
-        ctl_say(s->ctl, "Note: %s has all its keys, and is %s above its maxmemory of %s. It may now %s.\n",
-                sh->place->address, progress_amount(PROGRESS_BYTES, used - limit, amount), allowed,
-                evicts(sh) ? "evict that much" : "refuse writes");
+                             amount, allowed, evicts(sh) ? "evict keys" : "refuse writes");
+        ctl_say(s->ctl, "Note: %s has all its keys, and is full: it uses %s, and its maxmemory is %s.\n",
+                sh->place->address, amount, allowed);
     }
     return true;
 }

@@ -7,6 +7,7 @@
 #include "server/script/function_dump.h"
 #include <stdio.h>
 
+#define FREEING_POLL_MS   20
 #define SHELL_PLAIN_CHARS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-+.,:/=@"
 
 static void fetch_limits(struct target *t) {
@@ -115,6 +116,19 @@ bool target_begin(struct target *t) {
     return operation_begin(&t->shards, t->operation, buf_cstr(&t->description));
 }
 
+/* The old keys are freed in the background. Beside the new ones they would double the memory. */
+static bool await_freeing(struct shards *s) {
+    for (struct shard *sh = s->all; sh < s->all + s->count; sh++)
+        for (int idle = 0; idle < CTL_TRIES_MAX; idle++) {
+            uint64_t before = shard_number(sh, "used_memory");
+            if (!shards_refresh(s)) return false;
+            if (shard_number(sh, "lazyfree_pending_objects") == 0) break;
+            if (shard_number(sh, "used_memory") < before) idle = 0;
+            ctl_sleep(&s->ctl->link, FREEING_POLL_MS);
+        }
+    return true;
+}
+
 bool target_empty(struct target *t) {
     struct shards *s = &t->shards;
     if (!shards_are_unchanged(s)) return false;
@@ -135,7 +149,7 @@ bool target_empty(struct target *t) {
         if (!ctl_is_ok(&s->all[i].link, try_change(t, i, WORDS(SLICE("FLUSHALL"), SLICE("SYNC")))))
             return shard_error(s, &s->all[i]);
     return writer_send_to_all(&t->writer, WRITER_ANY_DB, WORDS(SLICE("FUNCTION"), SLICE("FLUSH"))) &&
-           writer_drain(&t->writer);
+           writer_drain(&t->writer) && await_freeing(s);
 }
 
 static bool has_all_keys(struct target *t) {

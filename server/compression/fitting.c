@@ -130,7 +130,8 @@ static void pay_debt(struct compression *c) {
 /* --- the margin --- */
 
 static int64_t margin_max(const struct compression *c) {
-    bool applies = c->scope == COMPRESS_TO_FIT || (c->scope == COMPRESS_ALL && c->dictionary_count);
+    bool applies = c->margin.is_for_restore || c->scope == COMPRESS_TO_FIT ||
+                   (c->scope == COMPRESS_ALL && c->dictionary_count);
     return applies && c->parts.keyspace->conf.maxmemory
                ? rounds_percent_of_limit(c, MARGIN_PERCENT) + buffer_bytes(c)
                : 0;
@@ -138,6 +139,8 @@ static int64_t margin_max(const struct compression *c) {
 
 static void update_margin(struct compression *c) {
     c->margin.open |= is_copying(c);
+    c->margin.is_for_restore =
+        c->parts.keyspace->has_importer || (c->margin.is_for_restore && c->margin.bytes);
     if (c->margin.open) {
         c->margin.bytes = margin_max(c);
     } else if (c->margin.bytes) {

@@ -106,6 +106,7 @@ struct compression {
         bool open; /* data is being copied, or its rounds have not ended; otherwise `bytes` only shrinks */
         int64_t bytes;
         int64_t closed_us;
+        bool is_for_restore; /* then plain data gets it too, because torc-ctl reports every key as kept */
     } margin;
 };
 
