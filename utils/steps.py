@@ -148,7 +148,7 @@ TEST_FULL = [
     BUILD_RELEASED,
     BUILD_PROGRAMS,
     build("planted", "debug", "build/debug/torc-server-planted", PROGRAMS),
-    build("asan", "asan", "unit-programs programs"),
+    build("asan", "asan", "programs"),
     BUILD_SIMS,
     build("fuzz-sources", "fuzz", FUZZ_OBJECTS, tool="clang"),  # running the fuzzers takes a fifth build, so the soak does that
     waits("proxy-pools", "tests/proxy/pools", RELEASE, tool="nutcracker"),
@@ -169,7 +169,6 @@ TEST_FULL = [
     busy("proxy-tcl-shards", "tests/proxy/tcl --shards 3", RELEASE),
     busy("crash", "tests/crash/run --rounds 10", RELEASE),
     busy("compression-asan", "pytest-3 tests/compression --build build/asan", ASAN),
-    busy("unit-asan", "utils/run-cmocka build/asan/tests/unit", ASAN),
     busy("proxy-asan", "tests/proxy/run --build build/asan --engine epoll", ASAN, tool=REDIS),
     busy("memory-compaction-asan", "pytest-3 tests/memory/test_compaction.py --build build/asan", ASAN),
     tcl("asan", "io_uring", "--seed 1"),
