@@ -259,9 +259,10 @@ static bool ask_server(struct shards *s, struct layout *l, struct ctl_link *link
     if (!s->spec.source_access && is_managed(link))
         return ctl_error(s->ctl, "sentinels manage %s; name them with -s instead of --server", address);
     if (!ctl_is_ok(link, ctl_command(link, "INFO", NULL))) return link_error(s, link, address);
-    /* A hosted service may be a proxy. One of Torc's could lead to the target. */
-    bool is_hosted = s->spec.source_access && ctl_reply_contains(&link->reply, "# Keyspace") &&
-                     !ctl_reply_contains(&link->reply, "torc_");
+    /* A hosted service may be a proxy too, but this one could lead to the target, and hides restarts. */
+    if (info_text_is(buf_slice(&link->reply), "torc_role", "proxy"))
+        return ctl_error(s->ctl, "%s is a torc-proxy; name one of the servers behind it", address);
+    bool is_hosted = s->spec.source_access && ctl_reply_contains(&link->reply, "# Keyspace");
     if (!info_text_has(buf_slice(&link->reply), "master_repl_offset") && !(is_hosted && s->spec.is_scanned))
         return ctl_error(s->ctl, "%s is not a server; a proxy or a sentinel will not do%s", address,
                          is_hosted ? ". Import a hosted service with --scan" : "");

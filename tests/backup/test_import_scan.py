@@ -59,3 +59,13 @@ def test_a_user_with_few_rights(sandbox, redis8):
     source.run("ARSET", "some array", 0, "x")
     status, output = run_tool(sandbox, *words)
     assert status == 1 and "key 'some array'" in output
+
+
+def test_a_proxy_is_no_source(sandbox):
+    """It could lead to the target, which would then be emptied and compared with itself."""
+    target = sharded(sandbox, 1)
+    target.proxy.client().set("mine", 1)
+    for words in (("import", target.proxy.address, "--scan", "--no-follow"), ("--server", target.proxy.address, "abandon")):
+        status, output = target.ctl("--yes", *words)
+        assert status == 1 and ("is a torc-proxy" in output or "sentinels manage" in output), output
+    assert target.proxy.client().get("mine") == b"1"
