@@ -93,6 +93,7 @@ struct member {
 
 struct members {
     struct shards *shards;
+    bool must_save;
     struct member *all; /* owned */
     unsigned count;
 };
@@ -114,7 +115,7 @@ static void add_member(struct members *ms, struct shard *sh, const char *address
     } else if (info_text_int(buf_slice(&m->link.reply), "aof_enabled")) {
         m->keeps = KEEPS_APPEND_ONLY_FILE;
         (void)ctl_command(&m->link, "TRANSFER", "SYNC", NULL); /* an older release syncs by its policy */
-    } else if (!server_limits_fetch(&limits, &m->link) || limits.has_save_points) {
+    } else if (!server_limits_fetch(&limits, &m->link) || limits.has_save_points || ms->must_save) {
         m->keeps = KEEPS_SNAPSHOTS;
         m->state = SAVE_DUE;
         m->uses_plain_save = !limits.has_reserve;
@@ -212,8 +213,8 @@ static bool judge(struct ctl *c, const struct member *first, const struct member
     return true;
 }
 
-bool copies_persist(struct shards *s, bool caught_up, bool *on_disk) {
-    struct members ms = {.shards = s};
+bool copies_persist(struct shards *s, bool caught_up, bool must_save, bool *on_disk) {
+    struct members ms = {.shards = s, .must_save = must_save};
     bool ok = true;
     *on_disk = true;
     find_members(&ms);

@@ -8,7 +8,7 @@
 bool copies_await_replicas(struct shards *s, bool *caught_up);
 /* Syncs each member's append-only file, or else saves its snapshot if it has save points. Sets *on_disk to
  * whether each shard has a member that would come back with the data after a power cut. Replicas count for
- * that only if they have `caught_up`. */
-bool copies_persist(struct shards *s, bool caught_up, bool *on_disk);
+ * that only if they have `caught_up`. With `must_save`, a member without save points saves too. */
+bool copies_persist(struct shards *s, bool caught_up, bool must_save, bool *on_disk);
 
 #endif

@@ -11,12 +11,14 @@
 #define SHELL_PLAIN_CHARS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-+.,:/=@"
 
 static void fetch_limits(struct target *t) {
+    t->had_save_points = true;
     for (struct shard *sh = t->shards.all; sh < t->shards.all + t->shards.count; sh++) {
         struct server_limits own;
         if (!server_limits_fetch(&own, &sh->link))
             ctl_say(t->ctl, "Note: the limits of %s are taken to be the defaults: %s\n", sh->place->address,
                     sh->link.why);
         if (sh == t->shards.all) t->limits = own;
+        t->had_save_points &= own.has_save_points;
         if (own.word_max < t->limits.word_max) t->limits.word_max = own.word_max;
         if (own.command_max < t->limits.command_max) t->limits.command_max = own.command_max;
         t->limits.has_reserve &= own.has_reserve;
@@ -170,7 +172,7 @@ bool target_finish(struct target *t) {
         return false;
     t->state = TARGET_COMPLETE;
     return (!caught_up || copies_await_replicas(s, &caught_up)) &&
-           copies_persist(s, caught_up, &t->on_disk) && shards_are_unchanged(s);
+           copies_persist(s, caught_up, t->had_save_points, &t->on_disk) && shards_are_unchanged(s);
 }
 
 /* `on_disk` is NULL if it does not apply. */

@@ -23,6 +23,9 @@ struct target {
     /* The lowest sizes of all shards, and the encodings of the first. `maxmemory` is one that the shards
      * without their own will get, or 0. */
     struct server_limits limits;
+    /* All shards had them at the start. FLUSHALL then saves a snapshot with the mark, which must be replaced
+     * even if the backup's options remove them. */
+    bool had_save_points;
     /* Set these after target_open. */
     char *functions_from; /* the only file whose libraries count, or NULL */
     struct part *part;    /* borrowed; NULL: all data is replaced */

@@ -91,6 +91,14 @@ def test_restored_data_is_on_the_disk_of_each_member(sandbox, options):
         assert contents([server]) == contents([source]) and not server.info("everything")["data_incomplete"]
 
 
+def test_a_backup_that_turns_snapshots_off_leaves_no_marked_snapshot(sandbox):
+    target = sandbox.server("--save", "3600 1 300 100 60 10000")
+    assert "will become 'save \"\"'" in succeed(sandbox, target, "restore", backup_of(sandbox, sandbox.server(), [("SET", "a", 1)]))
+    target.kill()
+    target.start()
+    assert target.run("DBSIZE") == 1 and not target.info("persistence")["data_incomplete"]
+
+
 def test_data_that_is_not_on_disk_is_not_called_so(sandbox, rng):
     folder = backup_of(sandbox, sandbox.server(), [("SET", i, rng.randbytes(1000)) for i in range(2000)])
     assert "Restored 2000 keys. They are in memory only" in succeed(sandbox, sandbox.server(), "restore", folder)
