@@ -221,6 +221,16 @@ static void go_across(struct backend *b, struct request *r) {
 
 static bool waits_for_primary(struct backend *b, struct request *r);
 
+/* A WATCH that meets a handover succeeds, and its EXEC returns null as if the keys had changed. Returns false
+ * for any other request. */
+static bool let_watch_pass(struct request *r) {
+    if (r->client == NULL || r->spec == NULL || r->spec->id != CMD_WATCH) return false;
+    r->client->flags |= CLIENT_LOST;
+    buf_clear(&r->reply);
+    buf_append_str(&r->reply, "+OK\r\n");
+    return true;
+}
+
 bool redirect_refused(struct backend *b, struct request *r) {
     struct thread *t = b->upstream->thread;
     struct servers *s = t->members[CREW_SERVERS];
@@ -230,6 +240,8 @@ bool redirect_refused(struct backend *b, struct request *r) {
         r->moved_us = 0; /* earlier redirects belong to an earlier change */
         r->redirects = 0;
     }
+    if (begins_with(&r->reply, "-READONLY ") && redirect_may_wait(s, r->place) && let_watch_pass(r))
+        return false;
     if (begins_with(&r->reply, "-READONLY ") || begins_with(&r->reply, "-UNBLOCKED force unblock"))
         return waits_for_primary(b, r); /* the server was just demoted */
     if (s->map->is_pool) return false;  /* in a pool only the ring places keys */
@@ -341,28 +353,19 @@ void redirect_resume(struct thread *t, struct retry *detained) {
     resend(t, detained);
 }
 
-/* A WATCH that meets a handover succeeds, and its EXEC returns null as if the keys had changed. */
-static bool watches_in_vain(struct backend *b, struct request *r) {
-    if (!upstream_awaits_role(b->upstream) || r->client == NULL || r->spec == NULL ||
-        r->spec->id != CMD_WATCH)
-        return false;
-    r->client->flags |= CLIENT_LOST;
-    buf_clear(&r->reply);
-    buf_append_str(&r->reply, "+OK\r\n");
-    request_answer(b->upstream->thread, r);
-    request_let_go(b->upstream->thread, r);
-    return true;
-}
-
 /* A read can be retried elsewhere. Any other request is retried only if none of its bytes were sent. */
 bool redirect_lost(struct backend *b, struct request *r) {
+    if ((b->upstream->demoted_us || upstream_awaits_role(b->upstream)) && let_watch_pass(r)) {
+        request_answer(b->upstream->thread, r);
+        request_let_go(b->upstream->thread, r);
+        return true;
+    }
     if (b->retired && backend_blocks(b, r) && (r->spec->flags & COMMAND_READONLY) &&
         !(r->flags & REQUEST_PASSING)) {
         r->moved_us = 0;
         return waits_for_primary(b, r);
     }
-    return watches_in_vain(b, r) || reads_ask_other(b, r) ||
-           (r->text_at >= b->out.given && waits_for_primary(b, r));
+    return reads_ask_other(b, r) || (r->text_at >= b->out.given && waits_for_primary(b, r));
 }
 
 static void writes(struct request *r, uint64_t bit) {

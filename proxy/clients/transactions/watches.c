@@ -80,6 +80,7 @@ struct command {
     struct clients *clients;
     struct request *whole; /* its reply is the first error, if there is one */
     struct slice *keys;    /* owned, with their bytes */
+    uint64_t *asked;       /* owned; for each key, the name_hash of its server */
     unsigned left;         /* keys that are unanswered */
 };
 
@@ -88,6 +89,7 @@ static void end_part(struct command *command) {
     if (command->whole->reply.len == 0) buf_append_str(&command->whole->reply, "+OK\r\n");
     deferred_finish(command->clients->thread, command->whole);
     mem_free(command->keys);
+    mem_free(command->asked);
     mem_free_sized(command, sizeof(*command));
 }
 
@@ -96,6 +98,13 @@ static struct upstream *owner_of(const struct client *c, struct slice key) {
 }
 
 /* A handover is no error: EXEC returns null. */
+static bool met_handover(const struct command *command, const struct request *r) {
+    const struct upstream *u = owner_of(command->whole->client, command->keys[r->part]);
+    if (resp_is_error(buf_slice(&r->reply), "READONLY")) return true;
+    return r->flags & REQUEST_FAILED && u &&
+           (upstream_awaits_role(u) || u->name_hash != command->asked[r->part]);
+}
+
 static void on_watched(struct request *r) {
     struct command *command = r->owner;
     struct client *c = command->whole->client;
@@ -103,8 +112,7 @@ static void on_watched(struct request *r) {
         c->flags |= CLIENT_LOST;
         if (resp_is_error(buf_slice(&r->reply), "MOVED"))
             redirect_find_key_owner(c->clients, c->db, command->keys[r->part]);
-        else if (command->whole->reply.len == 0 &&
-                 !(r->flags & REQUEST_FAILED && upstream_awaits_role(owner_of(c, command->keys[r->part]))))
+        else if (command->whole->reply.len == 0 && !met_handover(command, r))
             buf_append_slice(&command->whole->reply, buf_slice(&r->reply));
     }
     end_part(command);
@@ -114,7 +122,8 @@ static void on_watched(struct request *r) {
 void watches_add(struct watches **w, struct client *c, const struct command_spec *spec,
                  const struct slice *argv, int argc) {
     struct command *command = mem_alloc(sizeof(*command));
-    *command = (struct command){c->clients, deferred_create(c, spec), slices_copy(argv + 1, argc - 1), 1};
+    *command = (struct command){c->clients, deferred_create(c, spec), slices_copy(argv + 1, argc - 1),
+                                mem_zalloc((size_t)argc * sizeof(uint64_t)), 1};
     command->whole->flags |= REQUEST_RUNS_ALONE;
     for (int i = 1; i < argc; i++) {
         struct upstream *u = owner_of(c, argv[i]);
@@ -128,6 +137,7 @@ void watches_add(struct watches **w, struct client *c, const struct command_spec
         }
         struct request *r = request_new(c->thread, NULL, on_watched, command);
         r->part = (uint32_t)(i - 1);
+        command->asked[r->part] = u->name_hash;
         command->left++;
         backend_send_words(b, r, (struct slice[]){argv[0], argv[i]}, 2);
     }
