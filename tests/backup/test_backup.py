@@ -163,7 +163,7 @@ def test_json_output(sandbox, saved):
     server, folder = saved
     lines = [line for line in succeed(sandbox, server, "--json", "restore", folder).splitlines() if line.startswith("{")]
     *steps, last = map(json.loads, lines)
-    assert last == {"event": "done", "keys": 160}
+    assert last == {"event": "done", "keys": 160, "on_disk": False}
     assert steps[-1]["step"] == "Restoring" and steps[-1]["done"] == steps[-1]["total"] == (folder / "shard-1.rdb").stat().st_size
 
 
