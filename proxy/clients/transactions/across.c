@@ -214,8 +214,23 @@ static bool is_passing_error(const struct across *a, const struct request *r) {
            (has_error(reply, "CLUSTERDOWN ") && !has_error(reply, "CLUSTERDOWN Hash slot not served"));
 }
 
+/* A coordinator that is replaced in the middle of a MULTI refuses the rest of its commands, and its EXEC does
+ * not say why. */
+static void on_queued(struct request *r) {
+    struct across *a = r->owner;
+    struct slice reply = buf_slice(&r->reply);
+    if (a->error.len == 0 &&
+        (has_error(reply, "READONLY ") || has_error(reply, "MOVED ") || has_error(reply, "CLUSTERDOWN ")))
+        set_error(a, reply);
+}
+
 static void on_reply(struct request *r) {
     struct across *a = r->owner;
+    if (a->error.len &&
+        has_error(buf_slice(&r->reply), "EXECABORT Transaction discarded because of previous")) {
+        buf_clear(&r->reply);
+        buf_append_slice(&r->reply, buf_slice(&a->error));
+    }
     struct backend *b = a->backend;
     a->backend = NULL;
     if (b) backend_give_back(b);
@@ -253,7 +268,7 @@ static void send_multi(struct across *a) {
     if (a->request.watches) watches_announce(a->request.watches, a->backend);
     send_part(a, SLICE("*1\r\n$5\r\nMULTI\r\n"), request_ignore);
     for (size_t i = 0; i < a->lengths.len / sizeof(*lengths); text += lengths[i++])
-        send_part(a, (struct slice){text, lengths[i]}, request_ignore);
+        send_part(a, (struct slice){text, lengths[i]}, on_queued);
     send_part(a, SLICE("*1\r\n$4\r\nEXEC\r\n"), on_reply);
 }
 
