@@ -121,7 +121,7 @@ def test_keys_expire_only_when_the_source_says_so(sandbox, redis7):
     source, target = sandbox.server(program=redis7.server), sandbox.server()
     source.run("SET", "session", 1, "EX", 1000)
     process = start_import(sandbox, "--server", target.address, source.address)
-    assert "Another restore" in run_tool(sandbox, "torc-ctl", "--yes", "--server", target.address, "import", source.address).output
+    assert "an import is running" in run_tool(sandbox, "torc-ctl", "--yes", "--server", target.address, "import", source.address).output
     target.run("PEXPIRE", "session", 1)
     wait_until(lambda: not target.run("EXISTS", "session"), "the key's time has passed on the target")
     source.run("PEXPIREAT", "session", FAR_MS)
