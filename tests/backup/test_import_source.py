@@ -148,7 +148,7 @@ def test_a_write_while_the_target_is_saved(sandbox):
     source.run("SET", "late", 1)
     target.run("CONFIG", "SET", "rdb-key-save-delay", 0)
     wait_for_output(process, "still gets writes (SET late)")
-    assert "torc-ctl import " + source.address in refusal(sandbox, target)
+    assert "torc-ctl import --server %s %s" % (target.address, source.address) in refusal(sandbox, target)
     cut_over(process)
     assert target.run("EXISTS", "late")
 
@@ -313,7 +313,7 @@ def test_a_source_that_stays_away_and_a_killed_import(sandbox):
     source.start()
     words = ("--server", target.address, source.address, *BRIEF)
     start_import(sandbox, *words).kill()
-    assert "torc-ctl import " + source.address in refusal(sandbox, target)
+    assert "torc-ctl import --server %s %s" % (target.address, source.address) in refusal(sandbox, target)
     cut_over(start_import(sandbox, *words))
     assert target.run("GET", "key") == "1"
 

@@ -134,7 +134,8 @@ def test_prometheus_scrapes_a_cluster_and_its_alerts_follow_failures(sandbox):
     assert prometheus.query("count(redis_master_last_io_seconds_ago) == 2")
     used_by_rules = {name for rule in rules() for name in re.findall(r"\b(?:redis|torc)_\w+", rule["expr"])}
     absent = {name for name in used_by_rules if not prometheus.query(name)}
-    assert absent <= {"torc_health_findings", "torc_tls_server_cert_expires_in_seconds"}  # seen below, and in test_http.py
+    assert absent <= {"torc_health_findings", "torc_tls_server_cert_expires_in_seconds",  # seen below, and in test_http.py
+                      "torc_backup_age_seconds", "torc_backup_max_age_seconds", "torc_backup_status"}  # in test_schedule.py
 
     for server, alert in ((deployment.replicas("one")[0], "TorcNoFailover"), (deployment.primary("one"), "TorcNotServing")):
         server.kill()
