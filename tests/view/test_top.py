@@ -49,8 +49,11 @@ def test_follows_a_deployment_on_a_terminal(sandbox):
     old.kill()
     new = deployment.wait_for_failover(old)
     wait_until(lambda: "from %s to %s" % (old.address, new.address) in terminal.screen(), "the failover is listed")
-    deployment.sentinels[0].kill()
-    wait_until(lambda: "sentinel " + deployment.sentinels[1].address in terminal.screen(), "it asks the next sentinel")
+    heading = terminal.screen().splitlines()[0]
+    asked = next(sentinel for sentinel in deployment.sentinels if "sentinel " + sentinel.address in heading)
+    asked.kill()
+    wait_until(lambda: any("sentinel " + other.address in terminal.screen().splitlines()[0]
+                           for other in deployment.sentinels if other is not asked), "it asks another sentinel")
     lines = terminal.screen().splitlines()
     assert len(lines) < ROWS and max(map(len, lines)) <= COLUMNS and b"\x1b[2J" not in terminal.output
 
