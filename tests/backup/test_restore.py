@@ -12,6 +12,7 @@ from lib.sessions import session
 
 SAVE_POINTS = ("--save", "3600 1")
 MB = 1 << 20
+SESSION_BYTES = 204  # by docs/operations/sizing.md, which keeps a quarter of the machine free beside them
 
 
 def ctl(sandbox, server, *words):
@@ -230,4 +231,4 @@ def test_a_full_cache_of_a_million_sessions(sandbox):
     assert client.dbsize() == saved >= 1_000_000
     for server in servers:
         print("%d keys, peak %.1f MB, used %s" % (server.run("DBSIZE"), peak_of(server) / MB, server.info("memory")["used_memory_human"]))
-    assert max(map(peak_of, servers)) <= limit * 4 // 3
+    assert all(peak_of(server) <= server.run("DBSIZE") * SESSION_BYTES * 4 // 3 for server in servers)
