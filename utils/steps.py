@@ -152,6 +152,7 @@ TEST_FULL = [
     BUILD_SIMS,
     build("fuzz-sources", "fuzz", FUZZ_OBJECTS, tool="clang"),  # running the fuzzers takes a fifth build, so the soak does that
     waits("proxy-pools", "tests/proxy/pools", RELEASE, tool="nutcracker"),
+    waits("exchange-replication", "pytest-3 tests/interop/exchange/test_replication.py", RELEASE + PEERS, REDIS),
     *pytest_files(),
     waits("interop-cluster", "tests/interop/cluster/run --server build/release/torc-server", RELEASE + NPM),
     waits("interop-proxy", "tests/interop/plain", RELEASE + NPM),
@@ -161,7 +162,6 @@ TEST_FULL = [
     waits("exchange-aof", "tests/interop/exchange/aof --server build/release/torc-server", RELEASE, REDIS),
     *(waits("%s-%s" % (name, peer), "tests/interop/exchange/%s --peer %s" % (script, peer), RELEASE + PEERS)
       for name, script in (("exchange", "run"), ("exchange-aof", "aof")) for peer in ("redis8", "valkey")),
-    waits("exchange-replication", "pytest-3 tests/interop/exchange/test_replication.py", RELEASE + PEERS, REDIS),
     waits("exchange-peers", "pytest-3 tests/interop/exchange --ignore tests/interop/exchange/test_replication.py",
           RELEASE + PEERS),
     tcl("release", "epoll", "--seed 2", kind=Kind.BUSY),
