@@ -13,7 +13,7 @@ from lib.sessions import session
 
 NEVER_MS = 10 ** 8  # as the period, so that no ordinary sweep helps
 SPARE_BYTES = 96 << 10  # for the connections of the test
-BUFFER_BYTES = 16 << 20  # of a loader or a replication stream, which do not grow with the data
+BUFFER_BYTES = 22 << 20  # of a loader, a training or a replication stream; with them the bound stays below the plain 32 MB
 OPTIONS = ("--maxmemory-policy", "allkeys-lru", "--repl-backlog-size", 16384, "--rdbcompression", "no")
 USER = ("--user", "app", "on", "nopass", "+@all", "~{a}*")
 TAGS = "abc"
