@@ -113,6 +113,10 @@ static const struct exception exceptions[] = {
     {"transfer|drain", 0, -1, GENERATE_NEVER, NULL, "tests/backup sends it"},
     {"transfer|hold", 0, -1, GENERATE_NEVER, NULL, "tests/backup sends it"},
     {"transfer|import", 0, -1, GENERATE_NEVER, NULL, "tests/backup sends it"},
+    {"transfer|save", 0, -1, GENERATE_NEVER, NULL, "tests/backup sends it"},
+    {"transfer|claim", 0, -1, GENERATE_NEVER, NULL, "tests/operations sends it"},
+    {"transfer|mark", 0, -1, GENERATE_NEVER, NULL, "tests/operations sends it"},
+    {"transfer|unmark", 0, -1, GENERATE_NEVER, NULL, "tests/operations sends it"},
     /* users: 7.2 describes them by more words than 7.0, and keeps their rules in another order */
     {"acl|setuser", 1, -1, GENERATE_FORMS,
      FORMS("acl setuser a off >x ~k* +get", "acl setuser a reset", "acl setuser b off ~* &* +@all",
