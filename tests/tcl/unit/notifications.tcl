@@ -19,11 +19,13 @@ start_server {tags {notifications}} {
         upvar 1 rd rd
         set before [lindex [r config get notify-keyspace-events] 1]
         foreach command $commands { catch { r {*}$command } }
-        r publish end-of-events now
+        # Through a proxy, shards can overtake each other. These tags are on three different ones.
+        foreach tag {a b c} { r publish "{$tag}end-of-events" now }
+        set ends 0
         set events {}
         while 1 {
             lassign [$rd read] kind pattern channel message
-            if {$channel eq "end-of-events"} { return $events }
+            if {[string match *end-of-events $channel] && [incr ends] == 3} { return $events }
             if {[regexp {^__keyevent@\d+__:(.*)$} $channel -> event]} { lappend events [list $event $message] }
             if {[regexp {^__keyspace@\d+__:(.*)$} $channel -> key]} { lappend events [list @$key $message] }
         }
