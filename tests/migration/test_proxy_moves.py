@@ -93,6 +93,20 @@ def test_messages_arrive_once_in_short_moves(shards):
             wait_until(lambda c=old: not c.run("PUBSUB", "CHANNELS", "*-SUBSCRIBE"), "the proxy has unsubscribed at the source")
 
 
+def test_messages_outlast_a_stall_of_the_old_owner(shards):
+    deployment = shards()
+    add_ballast(deployment)
+    publisher, listener, channel = deployment.proxy.connect(), deployment.proxy.connect(), key("news", 4)
+    listener.run("PSUBSCRIBE", "*news")
+    before = deployment.proxy.info("shards")["shard0"]["slots"]
+    with late(deployment, "source"):
+        wait_until(lambda: deployment.proxy.info("shards")["shard0"]["slots"] != before, "the proxy has the new map")
+        publisher.run("PUBLISH", channel, "during")
+        time.sleep(0.8)  # the stall is longer than the overlap of the two owners
+    publisher.run("PUBLISH", channel, "after")
+    assert [listener.read()[-1] for _ in range(2)] == [b"during", b"after"]
+
+
 def test_one_process_learns_last_under_load(shards):
     deployment = shards(members=2, options=EVENTS)
     add_ballast(deployment)

@@ -32,6 +32,8 @@
 
 #define SETTLE_US    10000   /* by then, what a sharded channel's last server has sent has been read */
 #define ASK_AGAIN_US 1000000 /* for what was refused */
+#define ROUND_US     50000   /* what one round of PINGs adds to the clock of moves */
+#define STALL_MAX_US 2000000 /* how long that clock waits for a feed */
 
 enum kind { KIND_CHANNEL, KIND_PATTERN, KIND_SHARDED, KINDS };
 
@@ -78,6 +80,9 @@ struct subscriptions {
     struct map_listener listener;
     struct map channels;
     struct channel_moves moves;
+    int64_t moves_clock_us; /* see advance_moves_clock */
+    int64_t pinged_us;
+    unsigned pings; /* that are unanswered */
     struct copy_events copy_events;
     bool broken;  /* a feed was lost */
     bool moved;   /* a sharded channel was refused because its slot is somewhere else */
@@ -287,7 +292,7 @@ static void note_moved_slots(struct subscriptions *s, const struct topology *old
             from = servers_at(s->servers, old->shards[shard].primary.at);
         }
         if (from && from->push_conn)
-            channel_moves_begin(&s->moves, slot, from, s->servers->epoch, io_now_us(s->thread->io));
+            channel_moves_begin(&s->moves, slot, from, s->servers->epoch, s->moves_clock_us);
     }
 }
 
@@ -327,11 +332,35 @@ static void ask_again(struct subscriptions *s) {
     }
 }
 
+static void on_pong(struct request *r) {
+    ((struct subscriptions *)r->owner)->pings--;
+}
+
+static void ping_feed(struct subscriptions *s, struct upstream *u) {
+    if (u->push_conn == NULL) return;
+    s->pings++;
+    backend_send_words(u->push_conn, request_new(s->thread, NULL, on_pong, s), &SLICE("PING"), 1);
+}
+
+/* The overlap after a move is measured in rounds of PINGs on all feeds. So its time stands still while a
+ * server or this thread stalls, and a message that is late for that reason is not given up. */
+static void advance_moves_clock(struct subscriptions *s) {
+    int64_t now_us = io_now_us(s->thread->io);
+    if (s->pings && now_us - s->pinged_us < STALL_MAX_US) return;
+    s->moves_clock_us += ROUND_US;
+    if (s->pings) return;
+    s->pinged_us = now_us;
+    TOPOLOGY_FOR(i, s->servers->map) ping_feed(s, servers_upstream(s->servers, i));
+    for (unsigned i = 0; i < s->servers->unmapped_count; i++)
+        ping_feed(s, s->servers->unmapped[i]);
+}
+
 static void deliver_withheld(void *owner, struct slice message);
 static void deliver_waiting(struct subscriptions *s);
 
 void subscriptions_tend(struct subscriptions *s) {
-    if (channel_moves_tend(&s->moves, io_now_us(s->thread->io), deliver_withheld, s)) relocate_channels(s);
+    if (s->moves.slots) advance_moves_clock(s);
+    if (channel_moves_tend(&s->moves, s->moves_clock_us, deliver_withheld, s)) relocate_channels(s);
     if (copy_events_tend(&s->copy_events)) relocate_channels(s);
     if (s->channels.count == 0) return;
     deliver_waiting(s);
@@ -390,7 +419,7 @@ static bool is_echo(struct subscriptions *s, const struct upstream *u, const str
     bool is_owner = u == (ch->everywhere ? owner_of_name(s, channel) : ch->owner);
     if (likely(s->moves.slots == NULL)) return !is_owner;
     return !channel_moves_admit(&s->moves, slots_of_key(channel), ch->epoch, u, is_owner, message,
-                                io_now_us(s->thread->io));
+                                s->moves_clock_us);
 }
 
 /* Returns the subscription that a push is a message for, or NULL. `*channel` is where it was published. */
