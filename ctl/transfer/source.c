@@ -3,10 +3,11 @@
  *      a server does not answer                                a doubt; a failure after the timeout
  *      it loads, shuts down or waits in a failover             a doubt
  *      it is a replica that is cut off or does not keep up     a doubt
- *      another server has become a primary of the same data    that one is the source now if the old one is
- * gone or a cluster says so; otherwise a doubt a slot is open or has moved, or pins have changed       a
- * failure it has lost most keys in a restart or failover          a failure min-replicas-to-write would count
- * the import            a failure */
+ *      another server has become a primary of the same data    a doubt; it is the source now if the old one
+ *                                                              is gone or a cluster says so
+ *      a slot is open or has moved, or pins have changed       a failure
+ *      it has lost most keys in a restart or failover          a failure
+ *      min-replicas-to-write would count the import            a failure */
 #include "ctl/transfer/source.h"
 #include "common/base/json.h"
 #include "common/base/mem.h"
@@ -190,14 +191,17 @@ static void note_progress(struct source *s, unsigned i, int64_t began_us) {
 }
 
 /* A replica that was only detached gets no more writes, and looks like a source whose clients have stopped.
- */
-static void check_former_primary(struct source *s, unsigned i) {
+ * A former primary that is silent may return, so each thorough check asks it again. */
+static void check_former_primary(struct source *s, unsigned i, bool is_thorough) {
     struct source_shard *state = &s->all[i];
     char id[SHARD_ID_LEN + 1];
+    if (state->is_former_silent && !is_thorough) return;
+    state->is_former_silent =
+        !ctl_link_reach(&state->primary_link, state->primary_address, SHARD_BYSTANDER_MS) ||
+        !fetch_info(&state->primary_link, &state->primary_info);
+    if (state->is_former_silent) return;
     ctl_info_field(info_of(s, i), "master_replid2", id, sizeof(id));
-    if (ctl_link_reach(&state->primary_link, state->primary_address, SHARD_BYSTANDER_MS) &&
-        fetch_info(&state->primary_link, &state->primary_info) &&
-        !is_replica(buf_slice(&state->primary_info)) &&
+    if (!is_replica(buf_slice(&state->primary_info)) &&
         info_text_is(buf_slice(&state->primary_info), "master_replid", id))
         source_doubt(s, "%s no longer replicates %s, where clients may still write", address_of(s, i),
                      state->primary_address);
@@ -205,15 +209,16 @@ static void check_former_primary(struct source *s, unsigned i) {
         state->primary_address[0] = '\0';
 }
 
-static void check_uplink(struct source *s, unsigned i, int64_t began_us) {
+static void check_uplink(struct source *s, unsigned i, int64_t began_us, bool is_thorough) {
     struct source_shard *state = &s->all[i];
     bool was_connected = state->has_primary;
     state->has_primary = false;
     if (!is_replica(info_of(s, i))) {
         state->current_us = began_us;
-        if (state->primary_address[0]) check_former_primary(s, i);
+        if (state->primary_address[0]) check_former_primary(s, i, is_thorough);
         return;
     }
+    state->is_former_silent = false;
     if (!info_text_is(info_of(s, i), "master_link_status", "up")) {
         source_doubt(s, "%s is a replica whose link to its primary is down", address_of(s, i));
         return;
@@ -242,9 +247,10 @@ static void check_uplink(struct source *s, unsigned i, int64_t began_us) {
 static void adopt(struct source *s, unsigned i, const char *address) {
     struct shard_place *place = &s->shards.layout.places[i];
     ctl_say(ctl_of(s), "The source has failed over from %s to %s.\n", place->address, address);
+    snprintf(s->all[i].primary_address, sizeof(s->all[i].primary_address), "%s",
+             s->shards.all[i].cluster_mode ? "" : place->address);
     snprintf(place->address, sizeof(place->address), "%s", address);
-    s->all[i].is_usable = s->all[i].has_primary = false;
-    s->all[i].primary_address[0] = '\0';
+    s->all[i].is_usable = s->all[i].has_primary = s->all[i].is_former_silent = false;
     s->all[i].heard_us = now_us(s);
     source_doubt(s, "the source has a new primary");
 }
@@ -372,7 +378,7 @@ bool source_check(struct source *s, bool is_thorough) {
         if (!s->all[i].is_usable) continue;
         if (!check_history(s, i) || !check_counting(s, i)) return false;
         check_activity(s, i);
-        check_uplink(s, i, began_us);
+        check_uplink(s, i, began_us, is_thorough);
     }
     if (!check_other_servers(s, is_thorough) || (!s->doubt[0] && !shards_check_pins(&s->shards)) ||
         !operation_check_complete(&s->shards))

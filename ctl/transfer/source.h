@@ -23,12 +23,14 @@ struct source_shard {
     struct texts
         replicas; /* the addresses of servers that could take over; a tag of 1 marks one that has left */
 
-    /* For a replica: the primary at the top of its chain, which takes the clients' writes. */
+    /* For a replica: the primary at the top of its chain, which takes the clients' writes. After a
+     * promotion: the former primary, until it is known to have stepped down. */
     char primary_address[SHARD_ADDRESS_MAX];
     struct ctl_link primary_link;
     struct buf primary_info;
     bool has_primary; /* the two above are of the latest check */
-    bool is_blind;    /* the primary could not be asked when the import began */
+    bool is_former_silent;
+    bool is_blind; /* the primary could not be asked when the import began */
 
     int64_t current_us;      /* the shard has all writes from before this time */
     int64_t sampled_us;      /* it will have those from before this time … */

@@ -230,6 +230,21 @@ def test_a_promoted_replica(sandbox, redis7):
     cut_over(process)
 
 
+def test_an_old_primary_that_returns(sandbox, redis7):
+    """It was silent for so long that the import turned to its detached replica. Its clients may have stayed."""
+    old, new = sandbox.server(program=redis7.server), sandbox.server(program=redis7.server)
+    new.follow(old)
+    target, process = follow(sandbox, old, *BRIEF, "--source-timeout", 0)
+    new.run("REPLICAOF", "NO", "ONE")
+    with old.paused():
+        wait_for_output(process, "has failed over")
+        arrives(new, target, "after")
+    type_line(process, "cutover")
+    wait_for_output(process, "not possible now, because %s no longer replicates %s" % (new.address, old.address))
+    old.follow(new)
+    cut_over(process)
+
+
 def test_a_source_that_is_a_replica(sandbox, redis7):
     """Its primary is silent, it is detached, and at last its link is down."""
     primary, source = sandbox.server(program=redis7.server), sandbox.server(program=redis7.server)
