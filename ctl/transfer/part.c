@@ -6,14 +6,18 @@
 #include "server/value/value_commands.h"
 #include <stdio.h>
 
-#define TEMPORARY_TTL_S "3600"
 #define CLOCK_SKEW_MS   1000
+#define TEMPORARY_TTL_S "3600"
 
 static bool count_restore(void *owner, unsigned shard, uint64_t note, struct slice reply) {
     struct part *p = owner;
     p->written += reply.ptr[0] != '-';
     p->kept += resp_is_error(reply, "BUSYKEY");
     return reply.ptr[0] != '-' || resp_is_error(reply, "BUSYKEY");
+}
+
+bool part_is_due(const struct part *p, const struct entry *e) {
+    return value_has_expired(e, io_wall_us(p->writer->to->ctl->link.io) / 1000 + CLOCK_SKEW_MS);
 }
 
 /* `is_due`: the key may have reached its deadline just before. */
@@ -100,7 +104,7 @@ static bool send_large(struct part *p, int db, const struct entry *e) {
         return true;
     }
     build(&b, e, copy);
-    bool is_due = value_has_expired(e, io_wall_us(to->ctl->link.io) / 1000 + CLOCK_SKEW_MS);
+    bool is_due = part_is_due(p, e);
     b.ok = b.ok && writer_ask(p->writer, db, name, &(struct writer_listener){p, count_rename, is_due},
                               WORDS(slice_of(p->replaces ? "RENAME" : "RENAMENX"), b.temporary, name));
     put(&b, WORDS(SLICE("UNLINK"), b.temporary));

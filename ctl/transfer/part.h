@@ -14,5 +14,7 @@ struct part {
 };
 
 struct key_sink part_sink(struct part *p);
+/* Whether the key may have expired by the time that a server gets a command for it. */
+bool part_is_due(const struct part *p, const struct entry *e);
 
 #endif

@@ -275,15 +275,16 @@ bool target_survey(struct target *t, const struct data_file *files, unsigned cou
     return ok;
 }
 
-static bool count_existing(void *target, unsigned shard, uint64_t note, struct slice reply) {
-    ((struct target *)target)->keys_existing += slice_eq(reply, SLICE(":1\r\n"));
+static bool count_existing(void *target, unsigned shard, uint64_t is_due, struct slice reply) {
+    ((struct target *)target)->keys_existing += is_due || slice_eq(reply, SLICE(":1\r\n"));
     return reply.ptr[0] == ':';
 }
 
 static bool ask_existence(void *target, const struct rdb_key *key) {
+    struct target *t = target;
     struct slice name = entry_key(key->entry);
-    return writer_ask(&((struct target *)target)->writer, key->db_index, name,
-                      &(struct writer_listener){target, count_existing, 0}, WORDS(SLICE("EXISTS"), name));
+    struct writer_listener listener = {t, count_existing, part_is_due(t->part, key->entry)};
+    return writer_ask(&t->writer, key->db_index, name, &listener, WORDS(SLICE("EXISTS"), name));
 }
 
 bool target_count_missing(struct target *t, const struct data_file *files, unsigned count,
