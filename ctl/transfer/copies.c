@@ -232,3 +232,8 @@ bool copies_persist(struct shards *s, bool caught_up, bool must_save, bool *on_d
     mem_free(ms.all);
     return ok;
 }
+
+bool copies_settle(struct shards *s) {
+    bool caught_up, on_disk;
+    return copies_await_replicas(s, &caught_up) && copies_persist(s, caught_up, false, &on_disk);
+}

@@ -10,5 +10,7 @@ bool copies_await_replicas(struct shards *s, bool *caught_up);
  * whether each shard has a member that would come back with the data after a power cut. Replicas count for
  * that only if they have `caught_up`. With `must_save`, a member without save points saves too. */
 bool copies_persist(struct shards *s, bool caught_up, bool must_save, bool *on_disk);
+/* Both of the above, for a change that no snapshot on disk must undo. */
+bool copies_settle(struct shards *s);
 
 #endif

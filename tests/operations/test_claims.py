@@ -94,7 +94,7 @@ def test_the_mark_is_part_of_the_data(sandbox, options):
     assert mark_of(server) == COMMAND
     assert ctl(sandbox, server, "abandon", answer="y\n").status == 0
     wait_until(lambda: mark_of(early) is mark_of(late) is None, "the replicas have dropped the mark")
-    save_and_crash("BGSAVE")
+    server.restart()
     assert port.metrics()["torc_data_incomplete"] == 0
 
 
