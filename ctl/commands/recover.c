@@ -190,17 +190,19 @@ static bool all_failed_over(const struct record *r) {
 
 static int finish(struct ctl *c, const struct sentinels *found, const struct record *rebuilt) {
     int code = give_login(c, rebuilt) ? 0 : fail(c->link.why);
+    unsigned count = found->count;
     for (unsigned i = 0; i < found->count; i++) {
         if (i == found->chosen || join(c, found->at[i], rebuilt)) continue;
         fprintf(stderr, "torc-ctl: recover: the sentinel at %s: %s\n", found->at[i], c->link.why);
+        count--;
         code = 1;
     }
     if (!ctl_link_open(&c->link, found->at[found->chosen]) ||
         !await_record(&c->link, rebuilt, all_failed_over))
         return fail("the register is rebuilt, but a group has no primary yet; 'torc-ctl status' shows what "
                     "is missing");
-    ctl_say(c, "Recovered, with %u sentinel%s.%s\n", found->count, found->count == 1 ? "" : "s",
-            found->count < 3 ? " Start more until there are three; they join by themselves." : "");
+    ctl_say(c, "Recovered, with %u sentinel%s.%s\n", count, count == 1 ? "" : "s",
+            count < 3 ? " Start more until there are three; they join by themselves." : "");
     if (code == 0 && c->json) ctl_print_event("done", NULL);
     return code;
 }
