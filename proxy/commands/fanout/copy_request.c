@@ -558,7 +558,7 @@ void copy_request_run(struct client *c, struct request *part, const struct slice
         repair_gives_quorum(c, &homes, keys, asked, q->quorum))
         q->quorum = (unsigned)__builtin_popcount(asked);
     if ((unsigned)__builtin_popcount(asked) < q->quorum) {
-        refuse(q, (unsigned)__builtin_popcount(asked));
+        refuse(q, has_patterns ? 0 : (unsigned)__builtin_popcount(asked));
         return;
     }
     if (cursors_apply(q->spec)) { /* each copy has cursors of its own, so only the first is asked */
