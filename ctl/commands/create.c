@@ -223,7 +223,7 @@ static int make_groups(struct ctl *c, struct plan *plans, int count) {
 }
 
 int ctl_create(struct ctl *c, int count, char **words) {
-    if (count == 0)
+    if (count < 1)
         return ctl_fail("create", "give at least one group, such as one=10.0.0.1:6379,10.0.0.2:6379");
     struct plan *plans = mem_zalloc((size_t)count * sizeof(*plans));
     int code = 1;
