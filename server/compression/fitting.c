@@ -177,9 +177,11 @@ static void end_copy(struct compression *c) {
 
 /* --- what waits --- */
 
+/* A new dictionary may first make the older strings a little larger. */
 static bool round_is_worth_waiting_for(const struct compression *c) {
+    int64_t freed_bytes = num_clamp(c->urgent.freed_bytes, 0, INT64_MAX);
     return c->phase != COMPRESSION_SWEEPING || keyspace_imports(c->parts.keyspace) ||
-           (int64_t)c->sweep.visited <= WAITED_VISITS_MIN + c->urgent.freed_bytes / WAITED_BYTES_PER_VISIT;
+           (int64_t)c->sweep.visited <= WAITED_VISITS_MIN + freed_bytes / WAITED_BYTES_PER_VISIT;
 }
 
 /* Eviction may wait for the rounds only if they are due before memory reaches the limit. */
