@@ -255,7 +255,8 @@ def test_data_that_does_not_fit_after_all_is_evicted(sandbox, rng):
     server.run("SAVE")
     server.restart()
     wait_until(lambda: "The loaded data exceeds maxmemory" in server.log(), "the log warns")
-    wait_until(lambda: server.info("memory")["used_memory"] < 6.5 * 2**20, "keys are evicted")
+    wait_until(lambda: (memory := server.info("memory"))["used_memory"] - memory["mem_not_counted_for_evict"] < 6.5 * 2**20,
+               "keys are evicted")
 
 
 def test_turning_it_off_brings_warnings_before_and_after_a_restart(sandbox, sessions):
