@@ -56,10 +56,12 @@ class Browser:
                 self.driver.save_screenshot("%s/%s-%d.png" % (os.environ["TORC_SCREENSHOTS"], name, width))
 
     def has_drawn(self, selector):
-        """Whether the canvas has a pixel that is not grey, as its axes are."""
+        """Whether the canvas has a pixel that is not grey, as its axes are. Chromium warns if one canvas is read twice."""
         return self.driver.execute_script("""
             const canvas = document.querySelector(arguments[0]);
-            const {data} = canvas.getContext('2d').getImageData(0, 0, canvas.width, canvas.height);
+            const copy = new OffscreenCanvas(canvas.width, canvas.height).getContext('2d');
+            copy.drawImage(canvas, 0, 0);
+            const {data} = copy.getImageData(0, 0, canvas.width, canvas.height);
             return data.some((alpha, i) => i % 4 === 3 && alpha > 200 && Math.abs(data[i - 3] - data[i - 1]) > 60);""", selector)
 
 
@@ -80,7 +82,8 @@ def test_failover_and_migration_with_markup_in_key_names(sandbox):
     browser.wait_for("#hot-keys", *HOSTILE_KEYS.values())
     browser.wait_for("#big-keys", *HOSTILE_KEYS.values())
     browser.wait_for("#slow-commands", "<b>bold</b>")
-    assert all(browser.has_drawn(canvas) for canvas in ("#requests canvas", "#latency canvas", "#memory canvas", "#slots"))
+    for canvas in ("#requests canvas", "#latency canvas", "#memory canvas", "#slots"):
+        wait_until(lambda c=canvas: client.exists("probe") and browser.has_drawn(c), canvas + " is drawn", pause_s=0.05)
     browser.look("healthy")
 
     deployment.order("move", "two", "0-4095", "--bandwidth", "100kb", "--no-wait")
