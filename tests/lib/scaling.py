@@ -32,12 +32,22 @@ def assert_holds(deployment: Deployment, data: dict[bytes, bytes]) -> None:
     assert dict(zip(data, deployment.proxy.client().mget(list(data)))) == data
 
 
-def slot_counts(deployment: Deployment) -> dict[str, int]:
-    def count(ranges: str) -> int:
+def slot_ranges(deployment: Deployment) -> dict[str, list[range]]:
+    def parse(ranges: str) -> list[range]:
         bounds = [piece.split("-") for piece in ranges.split(",")]
-        return sum(int(piece[-1]) - int(piece[0]) + 1 for piece in bounds)
+        return [range(int(piece[0]), int(piece[-1]) + 1) for piece in bounds]
 
-    return {name: count(ranges) for name, ranges in deployment.record().slots.items()}
+    return {name: parse(ranges) for name, ranges in deployment.record().slots.items()}
+
+
+def slot_counts(deployment: Deployment) -> dict[str, int]:
+    return {name: sum(map(len, ranges)) for name, ranges in slot_ranges(deployment).items()}
+
+
+def group_of(deployment: Deployment, key: str) -> str:
+    """The group that has the key's slot, by the sentinels' record."""
+    slot = deployment.proxy.client().execute_command("CLUSTER KEYSLOT", key)
+    return next(name for name, ranges in slot_ranges(deployment).items() if any(slot in piece for piece in ranges))
 
 
 def stored_keys(server: Server) -> int:
