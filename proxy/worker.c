@@ -29,6 +29,7 @@
 #include "proxy/handover.h"
 #include "proxy/servers/health.h"
 #include "proxy/servers/hints.h"
+#include "proxy/servers/map/crossings.h"
 #include "proxy/servers/map/function_sync.h"
 #include "proxy/servers/map/publisher.h"
 #include "proxy/servers/map/sentinels.h"
@@ -51,6 +52,7 @@ static void on_cron(struct io_timer *timer) {
     if (late_us < LATE_US) late_us = 0;
     if (late_us == 0) servers_tend(&w->servers, now_us); /* else what came meanwhile is read first */
     sentinels_tend(w->servers.sentinels, now_us);
+    crossings_tend(&w->servers, now_us);
     function_sync_tend(w->function_sync);
     health_check(&w->servers, now_us, late_us);
     pool_tend(&w->servers, now_us);
@@ -172,6 +174,7 @@ void worker_deinit(struct worker *w) {
     if (w->complete) {
         publisher_destroy(&w->servers.publisher);
         sentinels_destroy(&w->servers.sentinels);
+        crossings_destroy(&w->servers.crossings);
         function_sync_destroy(&w->function_sync);
         w->commands.repair = NULL;
         repair_destroy(&w->repair);

@@ -17,6 +17,8 @@
 #define PLAN_ID_LEN       40
 #define PLAN_STEPS_MAX    4096
 #define PLAN_OUTCOMES_MAX 8
+/* The id of a plan that the sentinels have started by themselves (colocation.h) begins with this. */
+#define PLAN_AUTOMATIC_PREFIX "000000000000"
 
 enum move_plan_state {
     PLAN_NONE, /* the record has no plan */
@@ -59,6 +61,9 @@ void move_plan_deinit(struct move_plan *p);
 const char *move_plan_state_name(enum move_plan_state state);
 static inline bool move_plan_is_active(const struct move_plan *p) {
     return p->state == PLAN_RUNNING || p->state == PLAN_CANCELLING;
+}
+static inline bool move_plan_is_automatic(const char *id) {
+    return strncmp(id, PLAN_AUTOMATIC_PREFIX, sizeof(PLAN_AUTOMATIC_PREFIX) - 1) == 0;
 }
 /* Whether a step or the removal names this group, whatever the plan's state. */
 bool move_plan_names(const struct move_plan *p, const char *group);

@@ -13,6 +13,7 @@ void record_deinit(struct record *r) {
     mem_free(r->owner);
     mem_free(r->releaser);
     move_plan_deinit(&r->plan);
+    colocation_deinit(&r->colocation);
     buf_deinit(&r->others);
     *r = (struct record){0};
 }
@@ -125,6 +126,7 @@ void record_print(const struct record *r, struct buf *out) {
     move_print(&r->move, out);
     move_plan_print(&r->plan, out);
     print_pins(r, out);
+    colocation_print(&r->colocation, out);
     for (unsigned i = 0; i < r->forgotten_count; i++)
         buf_printf(out, "forgotten %s\n", r->forgotten[i]);
     buf_append_slice(out, buf_slice(&r->others));
@@ -141,6 +143,7 @@ void record_print_for(const struct record *r, const struct record_group *g, stru
     move_print(&r->move, out);
     move_plan_print(&r->plan, out);
     print_pins(r, out);
+    colocation_print(&r->colocation, out);
     buf_append_slice(out, buf_slice(&r->others));
 }
 

@@ -16,6 +16,7 @@
  *      plan …                                     the latest plan of moves (move_plan.h)
  *      pins bull:* db2                            common/slots/pins.h
  *      pin-change …                               the latest change of a pin (pin_change.h)
+ *      colocation …                               slots that are kept on one shard (colocation.h)
  *      setting <group> <name> <value…>
  *
  * Ids are 40 hex digits, and setting values are quoted as in redis.conf. A `group` line precedes all other
@@ -38,6 +39,7 @@
 
 #include "common/base/buf.h"
 #include "common/base/slice.h"
+#include "common/record/colocation.h"
 #include "common/record/generation.h"
 #include "common/record/move_line.h"
 #include "common/record/move_plan.h"
@@ -117,6 +119,7 @@ struct record {
     struct move_plan plan;
     struct pins pins;
     struct pin_change pin_change;
+    struct colocation colocation;
     struct buf others; /* unknown lines, preserved verbatim */
 };
 

@@ -308,6 +308,8 @@ static bool take_line(struct reader *r, struct slice line) {
         return (r->record->pin_change.state == PIN_CHANGE_NONE &&
                 pin_change_parse(&r->record->pin_change, rest)) ||
                fail(r, "invalid pin change");
+    if (colocation_has_line(word))
+        return colocation_parse_line(&r->record->colocation, word, rest) || fail(r, "invalid colocation");
     if (slice_eq(word, SLICE("setting"))) return take_setting(r, rest);
     buf_append_slice(&r->record->others, line);
     buf_append_char(&r->record->others, '\n');

@@ -205,6 +205,7 @@ static void make_router(struct servers *s) {
     struct ring_shape shape = proxy_options_shape(s->thread->conf);
     struct router old = s->router;
     router_init(&s->router, s->map, &shape);
+    s->router.used_together = &s->used_together;
     if (old.is_pool && s->router.copies > 1) hints_note_ring(s->thread, &old, &s->router);
     router_deinit(&old);
     settle_ring(s);
@@ -315,6 +316,7 @@ void servers_init(struct servers *s, struct thread *t) {
     list_init(&s->tracking_conns);
     slot_heat_init(&s->traffic.heat, io_now_us(t->io));
     router_init(&s->router, s->map, &shape);
+    s->router.used_together = &s->used_together;
     t->members[CREW_SERVERS] = s;
 }
 

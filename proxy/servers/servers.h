@@ -13,6 +13,7 @@
 #include "proxy/servers/upstream.h"
 #include "proxy/topology/router.h"
 
+struct crossings;
 struct publisher;
 struct sentinels;
 
@@ -34,13 +35,15 @@ struct servers {
     struct upstream **unmapped;
     unsigned unmapped_count;
     struct link listeners;
-    struct link tracking_conns;  /* all sets of tracking connections */
-    uint64_t last_conns_id;      /* the id of the newest set */
-    int64_t unserved_since_us;   /* since when no shard has passed its health checks; 0: one does */
-    bool unavailable;            /* that has lasted longer than a failover */
-    bool gathers;                /* some backends hold their output until the next turn */
-    struct publisher *publisher; /* first thread only */
-    struct sentinels *sentinels; /* first thread only */
+    struct link tracking_conns;    /* all sets of tracking connections */
+    uint64_t last_conns_id;        /* the id of the newest set */
+    int64_t unserved_since_us;     /* since when no shard has passed its health checks; 0: one does */
+    bool unavailable;              /* that has lasted longer than a failover */
+    bool gathers;                  /* some backends hold their output until the next turn */
+    struct crossings *crossings;   /* owned by map/crossings.c; may be NULL */
+    struct slot_set used_together; /* since the last report of crossings */
+    struct publisher *publisher;   /* first thread only */
+    struct sentinels *sentinels;   /* first thread only */
 };
 
 void servers_init(struct servers *s, struct thread *t);

@@ -74,6 +74,7 @@ static void make_ring(struct router *r, const struct ring_shape *shape) {
 bool router_together(const struct router *r, uint32_t place, uint32_t other) {
     if (r->is_pool) return pool_group(r, place) == pool_group(r, other);
     const struct topology *map = r->map;
+    router_note_use(r, place, other);
     if (map->owner[place] == map->owner[other]) return true;
     return !topology_is_deployment(map) &&
            (slot_set_has(&map->redirected, place) || slot_set_has(&map->redirected, other));

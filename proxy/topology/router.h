@@ -38,10 +38,11 @@ struct router_kind {
 
 struct router {
     const struct router_kind *kind;
-    const struct topology *map; /* borrowed */
-    unsigned copies;            /* servers that hold a key */
-    bool is_pool;               /* the map's; slots, the usual case, are answered without a call */
-    struct ring ring;           /* of a pool */
+    const struct topology *map;     /* borrowed */
+    unsigned copies;                /* servers that hold a key */
+    bool is_pool;                   /* the map's; slots, the usual case, are answered without a call */
+    struct ring ring;               /* of a pool */
+    struct slot_set *used_together; /* borrowed; required if the map has sets of slots */
 };
 
 /* `shape` is that of a pool's ring. */
@@ -69,7 +70,13 @@ static inline uint32_t router_command_place(const struct router *r, int db, cons
 static inline uint32_t router_group(const struct router *r, uint32_t place) {
     return r->kind->group(r, place);
 }
-/* Whether a request with keys of both places may be sent to the owner of the first. */
+/* A request has keys of both slots. If they are in one set (colocation.h), that keeps them there. */
+static inline void router_note_use(const struct router *r, uint32_t slot, uint32_t other) {
+    if (!topology_in_one_set(r->map, slot, other)) return;
+    slot_set_add(r->used_together, slot);
+    slot_set_add(r->used_together, other);
+}
+/* Whether a request with keys of both places may be sent to the owner of the first. Notes the use. */
 bool router_together(const struct router *r, uint32_t place, uint32_t other);
 static inline void router_add_place(const struct router *r, struct places *p, uint32_t place) {
     if (p->first == PLACE_NONE) p->first = place;

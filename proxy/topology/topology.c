@@ -50,6 +50,7 @@ struct topology *topology_copy(const struct topology *from) {
     struct topology *t = mem_alloc(sizeof(*t));
     *t = *from;
     t->holders = 1;
+    colocation_copy(&t->colocation, &from->colocation);
     t->shards = mem_zalloc((from->shard_count + 1) * sizeof(*t->shards));
     TOPOLOGY_FOR(i, from) {
         const struct topology_shard *s = &from->shards[i];
@@ -73,7 +74,19 @@ void topology_return(const struct topology **topology) {
     for (unsigned i = 0; i < t->shard_count; i++)
         free_shard(&t->shards[i]);
     mem_free(t->shards);
+    colocation_deinit(&t->colocation);
     mem_free_sized(t, sizeof(*t));
+}
+
+void topology_set_colocation(struct topology *t, const struct colocation *colocation) {
+    _Static_assert(COLOCATION_SLOTS_MAX / 2 < UINT8_MAX, "a set's number fits");
+    must(!colocation_is_on(&t->colocation));
+    colocation_copy(&t->colocation, colocation);
+    COLOCATION_FOR(set, colocation) {
+        SLOT_LIST_FOR(slot, &set->slots) {
+            t->set_of[*slot] = (uint8_t)(set - colocation->sets + 1);
+        }
+    }
 }
 
 /* --- queries --- */

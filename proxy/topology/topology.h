@@ -53,6 +53,8 @@ struct topology {
     uint16_t copy_target;          /* and the shard that will own them */
     struct pins pins;              /* from the record, or from `pin` lines */
     struct slot_set redirected;    /* the slots whose owner was learned from a MOVED */
+    struct colocation colocation;  /* from the record */
+    uint8_t set_of[SLOTS_COUNT];   /* 1 + the index of the slot's set in `colocation`; 0: it is in none */
     bool is_pool;                  /* keys are placed by a hash ring, and no slots are assigned */
 };
 
@@ -65,6 +67,10 @@ void topology_return(const struct topology **t);
 /* True if the map is from the sentinels' record. Only a deployment runs transactions across shards. */
 static inline bool topology_is_deployment(const struct topology *t) {
     return t->deployment || t->can_migrate;
+}
+
+static inline bool topology_in_one_set(const struct topology *t, unsigned slot, unsigned other) {
+    return t->set_of[slot] && t->set_of[slot] == t->set_of[other];
 }
 
 /* Returns the first shard from this number on, or shard_count if there is none. */
@@ -101,6 +107,9 @@ bool topology_add_node(struct topology *t, struct slice name, struct slice addre
                        struct conf_error *err);
 bool topology_add_replica(struct topology *t, struct slice shard, struct slice address, int64_t weight,
                           struct conf_error *err);
+
+/* Copies the sets into a map that has none. */
+void topology_set_colocation(struct topology *t, const struct colocation *colocation);
 
 /* Gives each shard the number that its name has in `old`, and the members that Sentinel reported for its
  * group. */

@@ -12,6 +12,7 @@
 #include "proxy/clients/routing/scripts.h"
 #include "proxy/clients/transactions/watches.h"
 #include "proxy/core/retry.h"
+#include "proxy/servers/map/crossings.h"
 #include "proxy/servers/tracking/tracking_conns.h"
 
 #define PREFIXES_MAX 8 /* different key prefixes that are counted for one request */
@@ -37,6 +38,8 @@ struct across {
     uint64_t written; /* upstream.bit of the shards that it may write to */
     uint64_t prefixes[PREFIXES_MAX];
     unsigned prefix_count;
+    struct slot_list slots; /* of its keys; empty while colocation is off */
+    bool is_apart;          /* those slots are on several shards */
 };
 
 /* --- the keys of a request --- */
@@ -118,6 +121,7 @@ static void add_key(struct across *a, const struct command_spec *spec, struct sl
         a->written |= servers_upstream(s, shard)->bit;
     a->is_script |= !a->request.is_multi && (spec->acl & ACL_SCRIPTING);
     if (!a->request.is_repeat) count_prefix(a, key);
+    if (crossings_are_counted(s)) slot_list_add(&a->slots, place);
 }
 
 /* If no key has an owner, any server can say so. NULL: there is no shard. */
@@ -126,6 +130,7 @@ static struct upstream *choose_coordinator(struct across *a) {
     const struct watches *w = a->request.watches;
     a->coordinator = TOPOLOGY_NONE;
     each_key(a, add_key);
+    a->is_apart = colocation_owner(&a->slots, s->map->owner) == SLOT_MAP_NONE;
     for (unsigned i = 0; w && i < watches_count(w); i++)
         add_shard(a, watches_shard(w, i, s->map));
     if (a->coordinator == TOPOLOGY_NONE) a->coordinator = topology_next(s->map, 0);
@@ -186,6 +191,17 @@ static void retry_because_moved(struct across *a) {
     retry_later(a);
 }
 
+/* The request is too large to cross shards, so it waits until one shard has all its keys. */
+static void await_colocation(struct thread *t, struct retry *retry) {
+    struct across *a = LIST_OWNER(retry, struct across, retry);
+    bool gives_up = retry_is_over(t, a->begun_us) || client_of(a) == NULL;
+    switch (gives_up ? CROSSINGS_APART : crossings_await(a->clients->servers, &a->slots)) {
+    case CROSSINGS_TOGETHER: retry_later(a); break;
+    case CROSSINGS_PENDING: retry_after(t, retry, a->tries++, await_colocation); break;
+    case CROSSINGS_APART: finish(a, &a->error); break;
+    }
+}
+
 /* --- the coordinator's reply --- */
 
 /* Also finds the error in the reply to an EXEC that was refused as a whole. */
@@ -239,6 +255,10 @@ static void on_reply(struct request *r) {
     } else if (has_error(buf_slice(&r->reply), REDIRECT_PARTED) ||
                has_error(buf_slice(&r->reply), "MOVED ")) {
         retry_because_moved(a);
+    } else if (a->is_apart && has_error(buf_slice(&r->reply), "ERR values too large to cross") &&
+               !may_be_from_script(a, r)) {
+        set_error(a, buf_slice(&r->reply));
+        await_colocation(a->clients->thread, &a->retry);
     } else if (is_passing_error(a, r)) {
         set_error(a, buf_slice(&r->reply));
         retry_later(a);
@@ -308,6 +328,7 @@ static void send_to_coordinator(struct across *a) {
     a->backend->owner = a;
     c->wrote |= a->written;
     t->stats.across += !a->was_sent && !a->request.is_repeat;
+    if (!a->was_sent && !a->request.is_repeat) crossings_note(c->servers, &a->slots, COLOCATION_CROSSING);
     a->was_sent = true;
     if (a->request.is_multi)
         send_multi(a);

@@ -103,6 +103,7 @@ static struct topology *map_of(const struct record *r, struct conf_error *err) {
     const struct topology *held = map;
     map->deployment = r->deployment;
     map->pins = r->pins;
+    topology_set_colocation(map, &r->colocation);
     for (unsigned i = 0; i < r->group_count; i++) {
         const struct record_group *g = &r->groups[i];
         char group[TOPOLOGY_NAME_MAX + 2];

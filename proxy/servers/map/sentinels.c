@@ -44,6 +44,7 @@ struct sentinels {
     struct group *groups; /* owned */
     unsigned group_count;
     int64_t asked_us;
+    bool has_warned; /* that a sentinel refuses reports */
     struct deployment *deployment;
 };
 
@@ -227,6 +228,26 @@ static void ask_all(struct sentinels *all) {
         else
             for (unsigned k = 0; k < all->group_count; k++)
                 ask(all->of[i], all->groups[k].name);
+}
+
+/* --- reports --- */
+
+/* A sentinel of an older release does not know the command, and the others act without it. */
+static void on_reported(struct request *r) {
+    struct sentinels *all = r->owner;
+    if (!resp_is_error(buf_slice(&r->reply), "NOPERM") || all->has_warned) return;
+    all->has_warned = true;
+    log_warning(all->servers->thread->log, "Keys that are used together cannot move to one shard. Grant "
+                                           "+sentinel|crossings to the proxy's user at the sentinels");
+}
+
+void sentinels_report(struct sentinels *all, struct slice crossings) {
+    for (unsigned i = 0; all && !all->servers->thread->closing && i < all->count; i++) {
+        struct backend *b = backend_shared(all->of[i]->upstream, 0, 2);
+        if (b == NULL) continue;
+        backend_send_words(b, request_new(all->servers->thread, NULL, on_reported, all),
+                           (struct slice[]){SLICE("SENTINEL"), SLICE("CROSSINGS"), crossings}, 3);
+    }
 }
 
 /* --- events --- */

@@ -16,6 +16,8 @@ struct sentinels;
 /* First thread only. The list of sentinels follows the option `sentinels`, also when that changes. */
 struct sentinels *sentinels_create(struct servers *s);
 void sentinels_tend(struct sentinels *all, int64_t now_us); /* called from the timer; `all` may be NULL */
+/* Sends SENTINEL CROSSINGS to every sentinel (crossings.h). `all` may be NULL. */
+void sentinels_report(struct sentinels *all, struct slice crossings);
 void sentinels_close(struct sentinels *all);
 bool sentinels_drained(const struct sentinels *all); /* true for NULL */
 void sentinels_destroy(struct sentinels **all);
