@@ -14,7 +14,9 @@
 #include "proxy/clients/private.h"
 #include "proxy/clients/pubsub/subscriber_counts.h"
 #include "proxy/clients/pubsub/subscriptions.h"
+#include "proxy/clients/routing/detour.h"
 #include "proxy/clients/routing/fresh_reads.h"
+#include "proxy/clients/routing/halts.h"
 #include "proxy/clients/routing/probe.h"
 #include "proxy/clients/routing/redirect.h"
 #include "proxy/clients/routing/use_reports.h"
@@ -111,6 +113,7 @@ static void leaves(struct client *c) {
     monitor_leave(c);
     hot_cache_leave(c);
     fresh_reads_leave(c);
+    detour_leave(c);
 }
 
 static void told(struct client *c, const struct request *r) {
@@ -127,6 +130,7 @@ static const struct client_hooks hooks = {.comes = access_reset_client,
                                           .replied = fresh_reads_replied,
                                           .leaves = leaves,
                                           .departs = departure_begin,
+                                          .detours = detour_go_on,
                                           .run_across = across_run,
                                           .block_across = waiters_block};
 
@@ -139,6 +143,7 @@ bool worker_init(struct worker *w, unsigned index, struct crew *crew, struct pro
     listeners_init(&w->listeners, t->io, log, on_accept, w);
     retry_init(t);
     servers_init(&w->servers, t);
+    w->servers.traffic.halted = halts_sort;
     if (index == 0) {
         publisher_create(&w->servers);
         sentinels_create(&w->servers);

@@ -95,12 +95,16 @@ static bool over_limits(const struct client *c) {
            outlet_waiting(&c->out) >= UNSENT_MAX;
 }
 
+void client_wake(struct client *c) {
+    if (!list_linked(&c->ready)) list_append(&c->clients->ready, &c->ready);
+}
+
 /* What held it is over: parses on at the end of the turn. */
 static void let_go_on(struct client *c) {
     if (c->flags & CLIENT_CLOSED) return;
     if ((c->flags & CLIENT_HELD) && (c->queued || c->flags & CLIENT_PAUSED)) return;
     if ((c->flags & CLIENT_FULL) && over_limits(c)) return;
-    if (!list_linked(&c->ready)) list_append(&c->clients->ready, &c->ready);
+    client_wake(c);
 }
 
 /* Counts a request that is answered. */
@@ -131,6 +135,12 @@ void client_advance(struct client *c) {
         request_release(c->thread, r);
     }
     client_touch_output(c);
+    if (unlikely(c->flags & CLIENT_DETOURS)) {
+        if (c->first)
+            client_wake(c);
+        else
+            c->flags &= ~(uint32_t)CLIENT_DETOURS;
+    }
     if (unlikely(c->own != NULL) && c->first == NULL) c->clients->hooks->idle(c);
     if (unlikely(c->flags & (CLIENT_HELD | CLIENT_FULL)))
         let_go_on(c);
@@ -354,6 +364,10 @@ static void on_recv(struct io_stream *s, struct io_buf buf) {
 }
 
 void client_go_on(struct client *c) {
+    if (unlikely(c->flags & CLIENT_DETOURS)) {
+        c->clients->hooks->detours(c);
+        return;
+    }
     if (c->flags & (CLIENT_CLOSE_WHEN_SENT | CLIENT_CLOSED)) return;
     c->flags &= ~(uint32_t)(CLIENT_HELD | CLIENT_FULL);
     if (c->tail_len || c->large_arg) run_tail(c);
@@ -430,11 +444,17 @@ static bool drops_input_at_close(const struct client *c) {
     return c->flags & CLIENT_PAUSED && !(c->flags & CLIENT_FENCED);
 }
 
+static bool may_need_attempts(const struct client *c) {
+    for (const struct request *r = c->first; r; r = r->next)
+        if (r->spans || r->flags & REQUEST_RUNS_ALONE) return true;
+    return c->flags & CLIENT_DETOURS;
+}
+
 /* A client that closes after a pipeline resets the connection at the first reply. Its commands run all the
  * same, also those that are held, or that may need another attempt. */
 static void lose_connection(struct client *c) {
     bool holds_input = (c->flags & (CLIENT_HELD | CLIENT_FULL)) && !drops_input_at_close(c);
-    if (!holds_input && !(c->first && (c->first->flags & REQUEST_RUNS_ALONE))) {
+    if (!holds_input && !may_need_attempts(c)) {
         client_close(c, false);
         return;
     }
@@ -514,6 +534,7 @@ void client_close(struct client *c, bool after_replies) {
         request_release(c->thread, r);
     }
     c->last = NULL;
+    c->flags &= ~(uint32_t)CLIENT_DETOURS;
     list_remove(&c->ready);
     list_remove(&c->dirty);
     io_stream_close(&c->stream);

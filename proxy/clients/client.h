@@ -49,6 +49,7 @@ enum client_flags {
     CLIENT_RUNS_ALONE = 1 << 25,      /* its command in flight may be repeated, so the next one waits */
     CLIENT_GONE = 1 << 26,      /* its connection has failed: its input is still run, its output dropped */
     CLIENT_FENCED = 1 << 27,    /* is paused briefly for a repair, so its input runs even if it closes */
+    CLIENT_DETOURS = 1 << 28,   /* has left a shared connection, until its queue is empty (detour.h) */
     CLIENT_REDIRECTS = 1 << 29, /* has sent CLIENT CAPA redirect; only filters look at it */
 };
 
@@ -86,6 +87,7 @@ struct client_hooks {
     void (*replied)(struct client *c, const struct request *r);
     void (*leaves)(struct client *c);  /* it closes: other modules release their state for it */
     void (*departs)(struct client *c); /* departure_begin */
+    void (*detours)(struct client *c); /* detour_go_on */
     /* Take over a command whose slots have parted in a move: across_run and waiters_block. */
     void (*run_across)(struct request *whole, struct slice text);
     void (*block_across)(struct request *whole, struct slice text);
@@ -150,6 +152,10 @@ struct client {
     struct request *first, *last;
     unsigned queued;
     size_t queued_bytes; /* sum of the costs of the queued requests */
+    /* With CLIENT_DETOURS: the oldest request of the detour, and the struct retry that wait for their turn.
+     */
+    uint64_t detour_serial;
+    struct link detoured;
     struct outlet out;
     struct resp_parser parser;
     struct large_arg *large_arg; /* held; large arguments of the current command, newest first */
@@ -221,7 +227,9 @@ size_t client_bytes(const struct client *c); /* its memory use */
 
 void client_touch_output(struct client *c); /* schedules a flush at the end of the turn */
 void client_flush(struct client *c);
-/* Resumes parsing the input buffered in the tail. */
+/* Has client_go_on called at the end of the turn. */
+void client_wake(struct client *c);
+/* Resumes parsing the input buffered in the tail, or goes on with a detour. */
 void client_go_on(struct client *c);
 
 #endif

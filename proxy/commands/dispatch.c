@@ -6,8 +6,9 @@
  *                                                   ├─ local       ─► local_run
  *                                                   └─ refused     ─► an error that says so
  *
- * The proxy keeps a client's requests in order slot by slot (clients/routing/probe.h). So a request that
- * spans slots runs alone: after the client's earlier requests are answered, and before its later ones are
+ * The proxy keeps a client's requests in order slot by slot (clients/routing/probe.h). A request that
+ * spans slots relies on its server to halt the connection (clients/routing/detour.h). Where that is not
+ * possible, it runs alone: after the client's earlier requests are answered, and before its later ones are
  * sent.
  *
  * A multibulk request is forwarded as the bytes that came; an inline one is written anew. The commonest case,
@@ -27,6 +28,7 @@
 #include "proxy/clients/monitor.h"
 #include "proxy/clients/private.h"
 #include "proxy/clients/pubsub/subscriptions.h"
+#include "proxy/clients/routing/detour.h"
 #include "proxy/clients/routing/fresh_reads.h"
 #include "proxy/clients/routing/probe.h"
 #include "proxy/clients/routing/reads.h"
@@ -79,10 +81,15 @@ static void refuse_down(struct client *c, const struct upstream *u) {
     reply_error(c, text);
 }
 
+static bool may_pipeline_span(const struct way *way);
+
 static struct request *request_for(const struct way *way, uint32_t place) {
     struct request *r = client_request(way->client, way->spec);
     r->place = place;
-    if (unlikely(way->places.spans)) r->flags |= REQUEST_RUNS_ALONE | REQUEST_NEEDS_SHARE;
+    if (unlikely(way->places.spans)) {
+        r->spans = true;
+        r->flags |= REQUEST_NEEDS_SHARE | (may_pipeline_span(way) ? 0 : REQUEST_RUNS_ALONE);
+    }
     if (unlikely(way->spec->acl & ACL_SCRIPTING)) {
         r->flags |= REQUEST_NEEDS_SHARE | (scripts_runs(way->spec) ? REQUEST_RUNS_SCRIPT : 0);
         if (scripts_applies(way->spec)) r->ops = &scripts_ops;
@@ -445,9 +452,20 @@ static void locate(struct way *way) {
         way->places = places_of(way->client, way->spec, way->argv, way->argc);
 }
 
+static bool goes_as_itself(const struct way *way);
+
+/* A server does not take the patterns of SORT for keys, so it would not halt for them. */
+static bool may_pipeline_span(const struct way *way) {
+    const struct client *c = way->client;
+    unsigned id = way->spec->id;
+    if (id == CMD_SORT || id == CMD_SORT_RO || id == CMD_WATCH || needs_own(way)) return false;
+    bool as_itself = unlikely(c->flags & CLIENT_RESTRICTED) && goes_as_itself(way);
+    return detour_is_possible(c, way->places.first, as_itself ? c->credentials : NULL);
+}
+
 static bool runs_alone(const struct way *way) {
     if (unlikely(way->spec->id == CMD_EXEC)) return transaction_runs_alone(way->client);
-    return unlikely(way->places.spans) && !is_queued(way);
+    return unlikely(way->places.spans) && !is_queued(way) && !may_pipeline_span(way);
 }
 
 /* CLIENT PAUSE. A transaction waits as a whole, at its EXEC. */
@@ -461,7 +479,7 @@ static bool is_paused(const struct way *way) {
 static bool is_unsettled(const struct way *way) {
     if (way->spec->route == ROUTE_LOCAL) return false;
     int64_t place = way->spec->route == ROUTE_ONE_SLOT ? way->places.first : PLACE_NONE;
-    return place < 0 || probe_pending(way->client->clients, (uint32_t)place);
+    return place < 0 || way->places.spans || probe_pending(way->client->clients, (uint32_t)place);
 }
 
 /* What of a restricted client a server has to judge as well, so that it goes over connections of the client's
@@ -499,7 +517,7 @@ static bool must_wait(const struct way *way) {
     if (unlikely(c->cache_client != NULL) && hot_cache_holds(c, way->spec)) return true;
     if (unlikely(c->first->flags & REQUEST_RUNS_ALONE) || runs_alone(way)) return true;
     if (c->epoch != c->servers->epoch || c->own ||
-        c->flags & (CLIENT_WAITS | CLIENT_ACL_PENDING | CLIENT_RUNS_ALONE))
+        c->flags & (CLIENT_WAITS | CLIENT_ACL_PENDING | CLIENT_RUNS_ALONE | CLIENT_DETOURS))
         return true;
     if (unlikely(c->flags & CLIENT_RESTRICTED) &&
         goes_as_itself(way) != !!(c->flags & CLIENT_OWN_CREDENTIALS))

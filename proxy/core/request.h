@@ -60,10 +60,13 @@ struct request {
     uint32_t magic;
     uint16_t flags; /* enum request_flags */
     uint8_t redirects;
+    bool spans;             /* its keys are in several slots */
     struct request *next;   /* next in its client's queue */
     struct request *behind; /* next in its backend's queue */
     struct client *client;  /* used by client modules only; NULL: none, or it has left */
-    uint64_t serial;        /* grows with each request of the thread; never 0 */
+    struct request
+        *whole;      /* of a part: the request in the client's queue, valid until the part is answered */
+    uint64_t serial; /* grows with each request of the thread; never 0 */
     const struct command_spec *spec;
     uint64_t text_at; /* position of its bytes in its backend's outlet */
     size_t text_len;
@@ -90,6 +93,11 @@ static inline void request_release(struct thread *t, struct request *r) {
     if (r->client == NULL || r->flags & REQUEST_ANSWERED) request_free(t, r);
 }
 void requests_deinit(struct thread *t); /* frees the spare requests */
+
+/* The request that stands for `r` in a client's queue, if any does. */
+static inline const struct request *request_whole(const struct request *r) {
+    return r->whole ? r->whole : r;
+}
 
 /* Drops the backend's hold on an answered request. */
 static inline void request_let_go(struct thread *t, struct request *r) {

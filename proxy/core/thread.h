@@ -64,7 +64,7 @@ struct thread_stats {
     uint64_t connections, rejected, commands, protocol_errors;
     uint64_t unread; /* clients closed for exceeding the output buffer limit */
     uint64_t forwarded, split, everywhere, local;
-    uint64_t moved, timeouts, refused_down;
+    uint64_t moved, detours, timeouts, refused_down;
     uint64_t across, across_retries; /* requests across shards, and their repeated attempts (across.h) */
     uint64_t across_waits;           /* blocking commands across shards that had to wait (waiters.h) */
     uint64_t copies_missed;          /* writes that failed on a server with a copy */

@@ -84,7 +84,7 @@ static void append(struct backend *b, struct request *r, uint64_t text_at) {
     b->upstream->requests++;
     b->upstream->outstanding++;
     b->upstream->requests_bytes += r->text_len;
-    if (unlikely(b->credentials != NULL)) b->used_us = r->sent_us;
+    b->used_us = r->sent_us;
     if (unlikely(r->position_wait != NULL)) positions_on_send(b, r);
     backend_touch(b);
 }
@@ -118,6 +118,22 @@ void backend_send_on(struct backend *to, struct backend *from, struct request *r
     backend_read_back(from, r, &text);
     buf_clear(&r->reply);
     backend_send(to, r, text.ptr, text.len);
+    buf_deinit(&text);
+}
+
+/* The bytes are read in one piece, because each read walks the outlet from its start. */
+void backend_repeat(struct backend *b, struct request *skipped) {
+    if (skipped == NULL) return;
+    struct buf text = {0};
+    uint64_t start = skipped->text_at;
+    outlet_collect(&b->out);
+    outlet_read(&b->out, start, (size_t)(outlet_position(&b->out) - start), &text);
+    for (struct request *r = skipped, *next; r; r = next) {
+        uint64_t at = outlet_position(&b->out);
+        next = r->behind;
+        resp_raw(&b->out.writer, text.ptr + (r->text_at - start), r->text_len);
+        append(b, r, at);
+    }
     buf_deinit(&text);
 }
 
@@ -196,6 +212,23 @@ bool backend_is_mid_reply(const struct backend *b) {
     return b->scan.values_left || b->scan.payload_left || b->scan.line_len || b->scan.is_text;
 }
 
+/* A halt stands for the reply to the first request, and the server skips the others until it is resumed. */
+static void take_shared_push(struct backend *b) {
+    struct request *skipped = b->first;
+    bool is_halt = slice_eq(buf_slice(&b->message), SLICE(">1\r\n+halt\r\n"));
+    buf_recycle(&b->message);
+    if (!is_halt) return;
+    if (skipped == NULL || skipped->text_at >= b->out.given) {
+        backend_close(b, "it sent a reply without a request");
+        return;
+    }
+    while (b->first)
+        pop(b);
+    backend_send_own(b, (struct slice[]){SLICE("CLIENT"), SLICE("CAPA"), SLICE("torc-resume"), SLICE("")}, 4,
+                     request_ignore);
+    b->upstream->traffic->halted(b, skipped);
+}
+
 /* Consumes bytes up to the end of one reply, or all of them. Returns how many. */
 static size_t take_piece(struct backend *b, const char *bytes, size_t len) {
     size_t used = 0;
@@ -207,10 +240,12 @@ static size_t take_piece(struct backend *b, const char *bytes, size_t len) {
         return len;
     }
     if (b->unasked) { /* a push, which answers no request */
-        if (b->pushed || b->holder) buf_append(&b->message, bytes, used);
+        if (b->pushed || b->holder || !b->is_private) buf_append(&b->message, bytes, used);
         if (result == RESP_OK && b->pushed) {
             b->pushed(b, buf_slice(&b->message));
             buf_recycle(&b->message);
+        } else if (result == RESP_OK && !b->is_private) {
+            take_shared_push(b);
         }
         return used;
     }

@@ -3,6 +3,7 @@
  *      upstream (one server, as this thread sees it)
  *        ├─ shared backends: pipeline the requests of many clients; one for each combination of database,
  *        │  protocol, user and set of tracking connections (tracking_conns.h) in use
+ *        ├─ side backends: shared ones for the requests at which a server has halted the others
  *        ├─ private backends: belong to one client while it blocks or watches keys, or receive pushes
  *        └─ coordinating backends: private ones on which the server accepts keys of other shards
  *
@@ -33,6 +34,7 @@ struct backend {
     bool unasked;    /* the value being scanned is a push */
     bool received;   /* the server has sent something */
     bool opened;     /* `stream` has been opened */
+    bool halts;      /* the server has agreed to halt it (clients/routing/detour.h) */
     bool identifies; /* its handshake checks the server's identity, and only that marks the server as up */
     struct io_stream stream;
     struct upstream *upstream;
@@ -42,7 +44,7 @@ struct backend {
     struct link dirty, all;       /* in traffic.dirty; in upstream.backends */
     int db;
     struct credentials *credentials;  /* held; the user that it is logged in as. NULL: the proxy's */
-    int64_t used_us;                  /* last use; kept only with `credentials` or `coordinates` */
+    int64_t used_us;                  /* last use */
     uint64_t conns_id;                /* its set of tracking connections; 0: a common connection */
     uint64_t share_epoch, share_hash; /* the map of the last tell_share, and what that has said */
     uint64_t restarts;                /* upstream.restarts when it was opened */
@@ -104,6 +106,8 @@ void backend_send(struct backend *b, struct request *r, const char *text, size_t
 void backend_send_words(struct backend *b, struct request *r, const struct slice *words, int count);
 /* Resends `r` on `to`, copying its bytes from the outlet of `from`. */
 void backend_send_on(struct backend *to, struct backend *from, struct request *r);
+/* Resends on `b` requests that its server has skipped. They are linked by `behind`, in their former order. */
+void backend_repeat(struct backend *b, struct request *skipped);
 /* Appends the bytes of `r` to `text`. */
 void backend_read_back(struct backend *from, const struct request *r, struct buf *text);
 /* Completes the first request with an empty reply, because a push has confirmed it. */

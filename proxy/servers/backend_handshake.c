@@ -244,6 +244,17 @@ static void on_watch_token(struct request *r) {
         buf_append(&b->watch_token, r->reply.ptr + 1, r->reply.len - 3);
 }
 
+static void on_halt_offered(struct request *r) {
+    ((struct backend *)r->owner)->halts = slice_eq(buf_slice(&r->reply), SLICE("+UNDERSTOOD\r\n"));
+}
+
+static void offer_halts(struct backend *b) {
+    if (b->is_private || b->upstream->is_sentinel || conns_are_side(b->conns_id)) return;
+    if (!topology_is_deployment(*b->upstream->traffic->map)) return;
+    backend_send_own(b, (struct slice[]){SLICE("CLIENT"), SLICE("CAPA"), SLICE("torc-halt"), SLICE("")}, 4,
+                     on_halt_offered);
+}
+
 static void greet_coordinator(struct backend *b, struct slice tokens) {
     greet(b, GREETING_COORDINATE,
           (struct slice[]){SLICE("CLIENT"), SLICE("CAPA"), SLICE("torc-coordinate"), tokens}, 4);
@@ -295,6 +306,7 @@ void backend_greet(struct backend *b) {
             request_ignore);
     if (b->upstream->primary) backend_send_own(b, &SLICE("READONLY"), 1, request_ignore);
     if (b->is_private) backend_send_own(b, (struct slice[]){SLICE("CLIENT"), SLICE("ID")}, 2, on_client_id);
+    offer_halts(b);
     bool asks_for_checks = conf->require_script_checks && !sentinel;
     if (b->credentials || b->coordinates || asks_for_checks) tell_share(b);
     if (asks_for_checks) greet(b, GREETING_PAUSE, &SLICE("PING"), 1);

@@ -11,7 +11,7 @@
 #define LOOKUP_US    1000000  /* after this long, a slow DNS lookup falls back to the last address */
 #define DEMOTED_US   300000   /* how long a replaced primary may take to reply */
 #define UNUSED_US    60000000 /* a connection logged in as a user is closed when idle this long */
-#define SPARE_US     10000000 /* and so is a coordinating connection */
+#define SPARE_US     10000000 /* and so is a coordinating or side connection */
 #define STALLED_US   500000   /* fresh reads leave a replica that is silent for this long */
 
 /* Blocking commands have their own timeout, so request-timeout does not apply. */
@@ -43,9 +43,11 @@ static void expire(struct backend *b, int64_t now_us, int64_t timeout_us) {
     struct thread *t = u->thread;
     if (b->first == NULL) {
         bool is_held = b->is_private && !b->idle;
+        /* Closing a tracking connection would empty its clients' caches. */
+        bool is_spare = list_linked(&b->spare) || (conns_are_side(b->conns_id) && b->left == NULL);
         if (unlikely(b->credentials != NULL) && !is_held && now_us - b->used_us > UNUSED_US)
             backend_close(b, "its user's connection was idle for too long");
-        else if (list_linked(&b->spare) && now_us - b->used_us > SPARE_US)
+        else if (is_spare && now_us - b->used_us > SPARE_US)
             backend_close(b, "it is not needed any more");
         return;
     }

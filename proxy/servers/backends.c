@@ -37,9 +37,11 @@ struct backend *backend_find_or_open_anyway(struct upstream *u, int db, uint8_t 
                                             struct credentials *as) {
     struct backend *b = backend_find(u, db, proto, conns_id, as);
     if (b || u->down_until_us > io_now_us(u->thread->io) || u->at[0] == '@') return b;
-    b = create(u, db, proto, as, NULL, NULL);
+    b = backend_allocate(u, db, proto, as, NULL);
     b->conns_id = conns_id;
-    if (conns_id == CONNS_NO_TOUCH) /* Redis before 7.2 refuses it, and the requests run all the same */
+    backend_start(b);
+    /* Redis before 7.2 refuses it, and the requests run all the same. */
+    if (conns_without_side(conns_id) == CONNS_NO_TOUCH)
         backend_send_own(b, (struct slice[]){SLICE("CLIENT"), SLICE("NO-TOUCH"), SLICE("ON")}, 3,
                          request_ignore);
     return b;

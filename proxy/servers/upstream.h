@@ -19,15 +19,33 @@
 _Static_assert(TOPOLOGY_TEXT_MAX <= LOOKUP_HOST_MAX, "an address that the map has can be looked up");
 
 struct backend;
+struct request;
 
 /* The backend.conns_id of the connections that have sent CLIENT NO-TOUCH ON, for the clients that have. */
-#define CONNS_NO_TOUCH UINT64_MAX
+#define CONNS_NO_TOUCH ((1ull << CONNS_SIDE_SHIFT) - 1)
+
+/* The top bits of a conns_id choose a side connection (clients/routing/detour.h). There are several, so that
+ * a lock seldom delays a request that has left for another reason. Each slot has its fixed one. */
+#define CONNS_SIDE_SHIFT 56
+#define CONNS_SIDES      31
+static inline uint64_t conns_without_side(uint64_t conns_id) {
+    return conns_id & ((1ull << CONNS_SIDE_SHIFT) - 1);
+}
+static inline uint64_t conns_side(uint64_t conns_id, uint32_t place) {
+    return conns_without_side(conns_id) | (uint64_t)(1 + place % CONNS_SIDES) << CONNS_SIDE_SHIFT;
+}
+static inline bool conns_are_side(uint64_t conns_id) {
+    return conns_id >> CONNS_SIDE_SHIFT;
+}
 
 /* State shared by all upstreams of a thread. */
 struct traffic {
     struct link dirty;                 /* backends that have something to send */
     struct slot_heat heat;             /* traffic per slot */
     const struct topology *const *map; /* borrowed; the thread's current map */
+    /* The server has halted `b`, and run none of the requests that were in its queue. They are linked by
+     * `behind`, keep REQUEST_SENT, and their bytes can be read back during the call. */
+    void (*halted)(struct backend *b, struct request *skipped);
 };
 
 #define UPSTREAM_SAMPLES 8

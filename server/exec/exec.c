@@ -10,6 +10,7 @@
 #include "common/commands/keys.h"
 #include "common/metrics/hot_keys.h"
 #include "server/exec/exec_int.h"
+#include "server/exec/halt.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/request/task.h"
 #include "server/keyspace/request/unit.h"
@@ -274,6 +275,7 @@ static void note_refused_dry_run(const struct call *call) {
  * its abort. */
 static void refuse_as(struct exec *x, struct call *call, const char *error, bool verbatim) {
     struct session *s = call->session;
+    if (halt_instead_of(call, error)) return;
     note_refused_dry_run(call);
     if (call->spec) {
         x->stats[call->spec->id].rejected++;
@@ -432,7 +434,10 @@ void exec_run_request(struct exec *x, struct exec_request *r, const struct prepa
         return;
     }
     r->done = true;
-    if (unlikely(s->flags & (SESSION_CLOSE_NOW | SESSION_CLOSE_AFTER_REPLY))) return;
+    if (unlikely(s->flags & (SESSION_CLOSE_NOW | SESSION_CLOSE_AFTER_REPLY | SESSION_HALTED))) {
+        if (s->flags & SESSION_HALTED) halt_skip(s, r->argv, r->argc);
+        return;
+    }
     if (unlikely(x->yield.listens) && x->yield.call.session == s) {
         yield_deliver_request(x, r->argv, r->argc);
         return;

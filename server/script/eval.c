@@ -5,6 +5,7 @@
 #include "common/base/mem.h"
 #include "common/commands/describe.h"
 #include "common/conf/conf_words.h"
+#include "server/exec/halt.h"
 #include "server/keyspace/request/unit.h"
 #include "server/persist/files/script_store.h"
 #include "server/script/lib/libraries.h"
@@ -238,8 +239,8 @@ static struct eval_script *find_or_load(struct eval *e, struct call *call, bool 
     struct eval_script *s = find(e, call);
     e->found = NULL;
     if (s) return s;
-    if (!by_text(call)) {
-        resp_error(call->reply, no_script);
+    if (!by_text(call)) { /* a proxy fetches the script from another shard, and sends the request again */
+        if (!exec_halt(call)) resp_error(call->reply, no_script);
         return NULL;
     }
     struct buf error = {0};

@@ -10,6 +10,7 @@
  * shards. */
 #include "server/transaction/lock_queue.h"
 #include "common/base/panic.h"
+#include "server/exec/halt.h"
 #include "server/exec/lock_needs.h"
 #include "server/guard/guard.h"
 #include "server/keyspace/background/evict.h"
@@ -19,6 +20,7 @@
 
 #define CLAIM_BITS      16384
 #define RECHECK_US      50000 /* locks grow old without an event */
+#define OLD_MS          100   /* a connection that clients share does not wait for a lock of this age */
 #define WOKEN_TURNS_MAX 4     /* a client that does not read its replies may never run its input */
 
 struct lock_waiter {
@@ -122,6 +124,10 @@ static void set_recheck(struct lock_queue *q) {
     if (!io_timer_is_set(&q->recheck)) io_timer_set(io, &q->recheck, io_now_us(io) + RECHECK_US);
 }
 
+static bool must_halt(const struct lock_queue *q, const struct session *s, const struct txn_record *lock) {
+    return exec_may_halt(s) && q->keyspace->now_ms - lock->since_ms >= OLD_MS;
+}
+
 static struct exec_verdict hold_if_locked(void *owner, struct call *call) {
     struct lock_queue *q = owner;
     lock_needs_of(&q->needs, call);
@@ -133,6 +139,7 @@ static struct exec_verdict hold_if_locked(void *owner, struct call *call) {
         return exec_refusal(LOCK_STUCK_ERROR);
     }
     lock_queue_forget_session(q, call->session);
+    if (must_halt(q, call->session, lock) && exec_halt(call)) return EXEC_TAKE;
     struct lock_waiter *w = add_waiter(q);
     w->session = call->session;
     w->needs = q->needs;
@@ -224,7 +231,7 @@ void lock_queue_set_commit_hold(struct lock_queue *q, bool (*active)(void *owner
 static void visit_session(struct lock_queue *q, struct lock_waiter *w) {
     if (w->woken_turn == 0) {
         const struct txn_record *lock = q->epoch ? lock_needs_blocker(&w->needs, q->keyspace) : NULL;
-        if (lock == NULL || txn_record_is_stuck(q->keyspace, lock)) {
+        if (lock == NULL || txn_record_is_stuck(q->keyspace, lock) || must_halt(q, w->session, lock)) {
             w->woken_turn = q->turn;
             exec_resume_held(w->session);
         }

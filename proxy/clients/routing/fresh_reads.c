@@ -9,6 +9,7 @@
  * - Once a read is diverted, all later ones of the flight are too, and new commands wait. */
 #include "proxy/clients/routing/fresh_reads.h"
 #include "common/base/mem.h"
+#include "proxy/clients/routing/detour.h"
 #include "proxy/clients/routing/reads.h"
 #include "proxy/clients/routing/redirect.h"
 #include "proxy/core/watermarks.h"
@@ -211,7 +212,7 @@ static void divert(struct client *c, struct backend *from, struct request *r) {
     f->diverted_apart |= f->diverted_epoch != c->servers->epoch;
     fresh->wait.at_replica = false;
     c->thread->stats.fresh_diverted++;
-    if (to) {
+    if (to && !detour_applies(fresh->whole, from->conns_id)) {
         backend_send_on(to, from, r);
     } else if (u && redirect_may_wait(c->servers, r->place)) {
         struct buf text = {0};

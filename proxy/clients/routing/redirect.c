@@ -8,6 +8,7 @@
 #include "common/base/num.h"
 #include "proxy/clients/private.h"
 #include "proxy/clients/routing/blocked.h"
+#include "proxy/clients/routing/detour.h"
 #include "proxy/clients/routing/probe.h"
 #include "proxy/clients/routing/reads.h"
 #include "proxy/servers/tracking/tracking_conns.h"
@@ -109,6 +110,14 @@ static struct backend *next_backend(const struct request *r, struct upstream *to
     return r->client ? private_follow(r->client, to) : NULL;
 }
 
+static void resend_aside(struct thread *t, struct retry *retry);
+
+static void parked_free(struct parked *p) {
+    buf_deinit(&p->text);
+    credentials_return(&p->as);
+    mem_free_sized(p, sizeof(*p));
+}
+
 /* Resends a parked request, or fails it. A probe whose client has left is failed too, which resumes the
  * requests that wait for it. */
 static void resend(struct thread *t, struct retry *retry) {
@@ -116,6 +125,10 @@ static void resend(struct thread *t, struct retry *retry) {
     struct servers *s = t->members[CREW_SERVERS];
     struct request *r = p->request;
     must(r->flags & REQUEST_SENT);
+    if (detour_applies(request_whole(r), p->conns_id)) {
+        detour_wait(request_whole(r), retry, resend_aside);
+        return;
+    }
     bool late = !t->closing && retry_is_over(t, r->moved_us);
     struct upstream *to = NULL;
     uint32_t place = s->map->is_pool ? r->place : p->slot; /* a position on a ring is wider than a slot */
@@ -134,9 +147,7 @@ static void resend(struct thread *t, struct retry *retry) {
             fail_down(t, r, p->slot, late ? servers_owner(s, place) : to);
         request_let_go(t, r);
     }
-    buf_deinit(&p->text);
-    credentials_return(&p->as);
-    mem_free_sized(p, sizeof(*p));
+    parked_free(p);
 }
 
 /* The bytes to resend. A blocking command that was redirected goes on waiting where it stopped. */
@@ -161,6 +172,7 @@ static struct retry *park(struct backend *b, struct request *r, uint16_t slot, c
     if (at) memcpy(p->at, at, strlen(at));
     read_for_resend(b, r, at != NULL, &p->text);
     buf_clear(&r->reply);
+    detour_begin_if_spanning(request_whole(r));
     return &p->retry;
 }
 
@@ -231,6 +243,14 @@ static bool let_watch_pass(struct request *r) {
     return true;
 }
 
+/* Returns true if `r`, which was refused without a halt, was parked because its order needs a detour. */
+static bool joins_detour(struct backend *b, struct request *r) {
+    detour_begin_if_spanning(request_whole(r));
+    if (r->place == REQUEST_NO_PLACE || !detour_applies(request_whole(r), b->conns_id)) return false;
+    redirect_detour(b, r);
+    return true;
+}
+
 bool redirect_refused(struct backend *b, struct request *r) {
     struct thread *t = b->upstream->thread;
     struct servers *s = t->members[CREW_SERVERS];
@@ -245,6 +265,7 @@ bool redirect_refused(struct backend *b, struct request *r) {
     if (begins_with(&r->reply, "-READONLY ") || begins_with(&r->reply, "-UNBLOCKED force unblock"))
         return waits_for_primary(b, r); /* the server was just demoted */
     if (s->map->is_pool) return false;  /* in a pool only the ring places keys */
+    if (r->spans && begins_with(&r->reply, "-" REDIRECT_PARTED) && joins_detour(b, r)) return true;
     if (may_go_across(r)) {
         go_across(b, r);
         return true;
@@ -262,7 +283,7 @@ bool redirect_refused(struct backend *b, struct request *r) {
         give_up(t, r, slot);
         return false;
     }
-    if (wait_for_probe(b, r, slot, at, moved)) return true;
+    if (joins_detour(b, r) || wait_for_probe(b, r, slot, at, moved)) return true;
     if (r->redirects > HOPS_MAX) {
         retry_after(t, park(b, r, slot, at), r->redirects - HOPS_MAX, resend);
         return true;
@@ -315,6 +336,7 @@ void redirect_hold(const struct client *c, struct request *r, struct slice text)
     p->as = credentials_hold(client_credentials(c));
     buf_append_slice(&p->text, text);
     r->flags |= REQUEST_SENT; /* keeps it from being freed while it is parked */
+    detour_begin_if_spanning(request_whole(r));
     hold(t, p);
 }
 
@@ -337,6 +359,35 @@ static bool waits_for_primary(struct backend *b, struct request *r) {
     if (b->is_private) return block_at_next_primary(b, r);
     hold(t, LIST_OWNER(park(b, r, (uint16_t)r->place, NULL), struct parked, retry));
     return true;
+}
+
+/* Its timeout starts anew, as that of a command that waited in its client's input. */
+static void resend_aside(struct thread *t, struct retry *retry) {
+    struct parked *p = LIST_OWNER(retry, struct parked, retry);
+    struct servers *s = t->members[CREW_SERVERS];
+    struct request *r = p->request;
+    if (request_whole(r)->client == NULL) {
+        request_fail(t, r, "ERR the client has disconnected");
+        request_let_go(t, r);
+        parked_free(p);
+        return;
+    }
+    retry->serial = r->serial;
+    p->conns_id = conns_side(p->conns_id, r->place);
+    r->moved_us = io_now_us(t->io);
+    const struct upstream *to = p->at[0] ? servers_at(s, p->at) : servers_owner(s, r->place);
+    if (to && upstream_is_down(to) && redirect_may_wait(s, r->place)) {
+        p->at[0] = '\0';
+        hold(t, p);
+    } else {
+        resend(t, retry);
+    }
+}
+
+/* A probe returns to the server that it was trying. */
+void redirect_detour(struct backend *b, struct request *r) {
+    struct retry *parked = park(b, r, (uint16_t)r->place, r->flags & REQUEST_PROBES ? b->upstream->at : NULL);
+    detour_wait(request_whole(r), parked, resend_aside);
 }
 
 struct retry *redirect_detain(struct backend *b, struct request *r) {

@@ -25,6 +25,9 @@ bool redirect_may_wait(const struct servers *s, uint32_t place);
 /* Parks `r`, a request of `c` with a place, until its shard has a primary. `text`, its bytes, is copied. */
 void redirect_hold(const struct client *c, struct request *r, struct slice text);
 
+/* Parks `r`, which `b` has not run, until its turn in its client's detour (detour.h). */
+void redirect_detour(struct backend *b, struct request *r);
+
 /* Parks `r`, which `b` has rejected, until redirect_resume. Its client's later commands for the same place
  * wait behind it. Returns NULL if the connection is private or the place has a probe already. */
 struct retry *redirect_detain(struct backend *b, struct request *r);

@@ -106,7 +106,8 @@ static bool begin_search(struct backend *b, struct request *r) {
     struct search *s = ask_others(t, buf_slice(&text), r->place, b->upstream);
     buf_deinit(&text);
     s->resume = redirect_resume;
-    if (s->left > 1 && r->next == NULL && r->client) s->parked = redirect_detain(b, r);
+    bool keeps_order = r->next == NULL || r->flags & REQUEST_RUNS_ALONE;
+    if (s->left > 1 && keeps_order && r->client) s->parked = redirect_detain(b, r);
     bool waits = s->parked != NULL;
     if (--s->left == 0) load(s);
     return waits;

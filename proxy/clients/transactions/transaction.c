@@ -10,6 +10,8 @@
 #include "proxy/clients/deferred.h"
 #include "proxy/clients/monitor.h"
 #include "proxy/clients/private.h"
+#include "proxy/clients/routing/detour.h"
+#include "proxy/clients/routing/halts.h"
 #include "proxy/clients/routing/probe.h"
 #include "proxy/clients/routing/redirect.h"
 #include "proxy/clients/routing/scripts.h"
@@ -150,8 +152,10 @@ unsigned transaction_selects(const struct client *c) {
 
 bool transaction_runs_alone(const struct client *c) {
     const struct transaction *t = c->transaction;
-    return t && (t->places.spans || t->other_watches || t->amendments || t->needs_only_shard ||
-                 t->channel_place >= 0);
+    if (t == NULL) return false;
+    if (t->other_watches || t->amendments || t->needs_only_shard || t->channel_place >= 0) return true;
+    const struct credentials *as = c->flags & CLIENT_RESTRICTED ? c->credentials : NULL;
+    return t->places.spans && (t->watches || !detour_is_possible(c, t->places.first, as));
 }
 
 bool transaction_writes(const struct client *c) {
@@ -270,10 +274,30 @@ static void await_primary(struct transaction *t) {
     retry_after(c->thread, &t->retry, t->tries++, send_again);
 }
 
+/* Its timeout starts anew, as that of a command that waited in its client's input. */
+static void send_aside(struct transaction *t) {
+    t->conns_id = conns_side(t->conns_id, goes_to(t));
+    t->begun_us = io_now_us(t->clients->thread->io);
+    t->tries = 0;
+    send_again(t->clients->thread, &t->retry);
+}
+
+static void on_detour_turn(struct thread *thread, struct retry *retry) {
+    struct transaction *t = LIST_OWNER(retry, struct transaction, retry);
+    if (t->whole->client)
+        send_aside(t);
+    else
+        finish(t, SLICE("-ERR the client has disconnected\r\n"));
+}
+
 /* To the place's owner of now. */
 static void send_again(struct thread *thread, struct retry *retry) {
     struct transaction *t = LIST_OWNER(retry, struct transaction, retry);
     struct servers *s = t->clients->servers;
+    if (detour_applies(t->whole, t->conns_id)) {
+        detour_wait(t->whole, retry, on_detour_turn);
+        return;
+    }
     bool late = retry_is_over(thread, t->begun_us) && !thread->closing;
     if (late && !may_wait(t)) {
         finish(t, SLICE("-TRYAGAIN the slot of the transaction's keys has no owner: its servers point at "
@@ -338,7 +362,13 @@ static void exec_done(struct request *r) {
         t->at[0] = '\0'; /* EXEC was never sent */
         moved = true;
     }
-    if (t->parted && t->places.spans && t->whole->client && across_is_possible(t->whole->client))
+    bool parted = t->parted && t->places.spans && t->whole->client && across_is_possible(t->whole->client);
+    if (moved || parted) detour_begin_if_spanning(t->whole);
+    if (halts_took(r) && t->whole->client == NULL)
+        send_aside(t);
+    else if (halts_took(r) || (parted && !(t->whole->flags & REQUEST_RUNS_ALONE)))
+        detour_wait(t->whole, &t->retry, on_detour_turn);
+    else if (parted)
         go_on_parted(t);
     else if (t->crossslot.len && begins_with(&r->reply, "-EXECABORT"))
         finish(t, buf_slice(&t->crossslot));
@@ -355,6 +385,7 @@ static void exec_done(struct request *r) {
 static struct request *part_new(struct transaction *t, void (*done)(struct request *r)) {
     struct request *r = request_new(t->clients->thread, NULL, done, t);
     if (t->places.first >= 0) r->place = (uint32_t)t->places.first;
+    r->whole = t->whole;
     r->ops = &part_ops;
     return r;
 }
@@ -414,7 +445,9 @@ static void begin_exec(struct client *c, const struct command_spec *spec) {
     t->conns_id = c->conns_id;
     t->as = credentials_hold(client_credentials(c));
     t->whole = client_request(c, spec);
-    t->whole->flags |= REQUEST_PARTS | (alone ? REQUEST_RUNS_ALONE : 0);
+    t->whole->flags |=
+        REQUEST_PARTS | (alone ? REQUEST_RUNS_ALONE : 0) | (t->has_scripts ? REQUEST_RUNS_SCRIPT : 0);
+    t->whole->spans = t->places.spans;
     t->retry.serial = t->whole->serial;
     t->begun_us = io_now_us(c->thread->io);
     client_queue(c, t->whole, t->texts.len);

@@ -87,6 +87,7 @@ static struct request *part_new(struct gather *g, unsigned index, uint32_t place
     r->ops = &part_ops;
     if (unlikely(r->spec->acl & ACL_SCRIPTING) && place != REQUEST_NO_PLACE)
         r->flags |= REQUEST_NEEDS_SHARE | (scripts_runs(r->spec) ? REQUEST_RUNS_SCRIPT : 0);
+    r->whole = g->whole;
     r->part = index;
     r->place = place;
     return r;

@@ -71,6 +71,7 @@ void process_info_stats(const struct thread *t, const struct metrics_totals *tot
                 {"proxy_all_shards", st->everywhere},
                 {"proxy_local", st->local},
                 {"proxy_redirected", st->moved},
+                {"proxy_detours", st->detours},
                 {"proxy_timeouts", st->timeouts},
                 {"proxy_refused_down", st->refused_down},
                 {"proxy_copies_missed", st->copies_missed},

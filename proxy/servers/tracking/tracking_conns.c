@@ -111,7 +111,7 @@ static void broken(struct backend *b) {
     list_remove(&inval_conn->at);
     LIST_FOR(at, next, &inval_conn->upstream->backends) {
         struct backend *one = LIST_OWNER(at, struct backend, all);
-        if (one->conns_id == tc->number) one->tracks = false;
+        if (conns_without_side(one->conns_id) == tc->number) one->tracks = false;
     }
     if (inval_conn->ready) report_lost(tc, inval_conn->upstream);
     if (inval_conn->asked == 0) inval_conn_free(inval_conn);
@@ -242,21 +242,24 @@ static struct tracking_conns *find(struct servers *s, uint64_t number) {
     return NULL;
 }
 
-/* A request that has outlived its set falls back to the common connections. */
+/* A request that has outlived its set falls back to the common connections. So does one for a side connection
+ * of a BCAST set, which would report every change once more. */
 struct backend *tracking_conns_backend(struct upstream *u, int db, uint8_t proto, uint64_t conns_id,
                                        struct credentials *as) {
-    if (conns_id == 0 || conns_id == CONNS_NO_TOUCH) return backend_find_or_open(u, db, proto, conns_id, as);
+    uint64_t number = conns_without_side(conns_id);
+    if (number == 0 || number == CONNS_NO_TOUCH) return backend_find_or_open(u, db, proto, conns_id, as);
     struct backend *b = u->ejected ? NULL : backend_find(u, db, proto, conns_id, as);
     if (likely(b != NULL && b->tracks)) return b;
-    struct tracking_conns *tc = find(u->thread->members[CREW_SERVERS], conns_id);
-    if (tc == NULL) return backend_find_or_open(u, db, proto, 0, as);
+    struct tracking_conns *tc = find(u->thread->members[CREW_SERVERS], number);
+    if (tc == NULL || (tc->everywhere && conns_are_side(conns_id)))
+        return backend_find_or_open(u, db, proto, conns_id - number, as);
     if (b == NULL) b = backend_find_or_open(u, db, proto, conns_id, as);
     if (b) track(tc, b);
     return b;
 }
 
 void tracking_conns_note_redirect(struct servers *s, uint64_t conns_id) {
-    struct tracking_conns *tc = conns_id ? find(s, conns_id) : NULL;
+    struct tracking_conns *tc = conns_id ? find(s, conns_without_side(conns_id)) : NULL;
     if (tc) tc->redirected = true;
 }
 
@@ -386,7 +389,8 @@ static void end_answered(const struct tracking_conns *tc, struct upstream *u) {
         end_answered(tc, u->replicas[i]);
     LIST_FOR(at, next, &u->backends) {
         struct backend *b = LIST_OWNER(at, struct backend, all);
-        if (b->conns_id == tc->number && b->first == NULL) backend_close(b, "it is not needed any more");
+        if (conns_without_side(b->conns_id) == tc->number && b->first == NULL)
+            backend_close(b, "it is not needed any more");
     }
 }
 

@@ -51,6 +51,8 @@ enum session_flags {
     SESSION_PROXY = 1u << 29,         /* a connection of torc-proxy, which follows failovers by itself */
     SESSION_IMPORTS = 1u << 30, /* sent CLIENT IMPORT-SOURCE ON: in import mode, no key is expired for it */
     SESSION_COORDINATES = 1u << 31, /* sent CLIENT CAPA torc-coordinate: may use keys of other shards */
+    SESSION_MAY_HALT = 1ull << 32,  /* sent CLIENT CAPA torc-halt: see server/exec/halt.h */
+    SESSION_HALTED = 1ull << 33,    /* its requests are skipped until it resumes */
 };
 
 /* What a proxy has said, by CLIENT CAPA, about this server's share of the keys. Any value but the first also

@@ -1,0 +1,89 @@
+/* client.detoured holds the waits in the order of the client's queue. A wait depends only on older requests,
+ * as does one for a probe, so there is no deadlock. */
+#include "proxy/clients/routing/detour.h"
+#include "proxy/servers/backend.h"
+
+bool detour_is_possible(const struct client *c, int64_t place, const struct credentials *as) {
+    struct upstream *u = place < 0 ? NULL : servers_owner(c->servers, (uint32_t)place);
+    if (u == NULL || c->own || upstream_is_down(u)) return false;
+    const struct backend *b = backend_find(u, c->db, c->out.writer.proto, c->conns_id, as);
+    return b && b->halts;
+}
+
+void detour_begin(const struct request *whole) {
+    struct client *c = whole->client;
+    if (c == NULL) return;
+    if (!(c->flags & CLIENT_DETOURS)) {
+        c->flags |= CLIENT_DETOURS;
+        c->detour_serial = UINT64_MAX;
+        c->thread->stats.detours++;
+        list_init(&c->detoured);
+    }
+    if (whole->serial < c->detour_serial) c->detour_serial = whole->serial;
+}
+
+void detour_begin_if_spanning(const struct request *whole) {
+    if (whole->spans && !(whole->flags & REQUEST_RUNS_ALONE)) detour_begin(whole);
+}
+
+bool detour_applies(const struct request *whole, uint64_t conns_id) {
+    const struct client *c = whole->client;
+    return c && c->flags & CLIENT_DETOURS && whole->serial >= c->detour_serial && !conns_are_side(conns_id);
+}
+
+static struct retry *wait_at(struct link *at) {
+    return LIST_OWNER(at, struct retry, link);
+}
+
+void detour_wait(const struct request *whole, struct retry *wait,
+                 void (*run)(struct thread *t, struct retry *wait)) {
+    struct client *c = whole->client;
+    must(c->flags & CLIENT_DETOURS && whole->flags & REQUEST_QUEUED);
+    struct link *before = c->detoured.prev;
+    while (before != &c->detoured && wait_at(before)->serial > whole->serial)
+        before = before->prev;
+    wait->serial = whole->serial;
+    wait->run = run;
+    list_insert_after(before, &wait->link);
+    client_wake(c);
+}
+
+static bool is_next(struct client *c, const struct request *whole) {
+    return !list_empty(&c->detoured) && wait_at(c->detoured.next)->serial == whole->serial;
+}
+
+/* A script may turn out to need other slots, and another part of a split command may be under way. */
+static bool needs_to_be_alone(const struct request *whole) {
+    return whole->spans || whole->flags & REQUEST_RUNS_SCRIPT ||
+           (whole->flags & REQUEST_PARTS && whole->spec->id != CMD_EXEC);
+}
+
+void detour_go_on(struct client *c) {
+    struct link due;
+    list_init(&due);
+    for (struct request *whole = c->first; whole; whole = whole->next) {
+        if (whole->flags & REQUEST_ANSWERED) continue;
+        if (!is_next(c, whole) || (needs_to_be_alone(whole) && whole != c->first)) break;
+        while (is_next(c, whole)) {
+            struct link *next = c->detoured.next;
+            list_remove(next);
+            list_append(&due, next);
+        }
+        if (!needs_to_be_alone(whole)) continue;
+        whole->flags |= REQUEST_RUNS_ALONE;
+        break;
+    }
+    while (!list_empty(&due)) { /* apart from the walk above, because a failure changes the queue */
+        struct retry *wait = wait_at(due.next);
+        list_remove(&wait->link);
+        wait->run(c->thread, wait);
+    }
+}
+
+void detour_leave(struct client *c) {
+    while (c->flags & CLIENT_DETOURS && !list_empty(&c->detoured)) {
+        struct retry *wait = wait_at(c->detoured.next);
+        list_remove(&wait->link);
+        retry_after(c->thread, wait, 0, wait->run);
+    }
+}

@@ -1,0 +1,72 @@
+/* The request at which the server halted leaves, and with it those that must stay behind it: its client's,
+ * or, if it has no client, the others of its slot that have none. Such are the proxy's own requests, as for
+ * the hot-key cache, and those of closed clients. No queue orders them, so they go to a side connection at
+ * once. */
+#include "proxy/clients/routing/halts.h"
+#include "proxy/clients/routing/detour.h"
+#include "proxy/clients/routing/redirect.h"
+#include "proxy/servers/tracking/tracking_conns.h"
+
+#define HALTED_ERROR "TRYAGAIN the server has halted the connection. Nothing was executed"
+
+bool halts_took(const struct request *r) {
+    return r->flags & REQUEST_FAILED && slice_eq(buf_slice(&r->reply), SLICE("-" HALTED_ERROR "\r\n"));
+}
+
+/* A command that has timed out need not run, and its whole may be gone. What sets up the connection must. */
+static bool is_given_up(const struct request *r, const struct request *cause) {
+    return r->flags & REQUEST_ANSWERED && (r == cause || r->spec || r->whole);
+}
+
+static bool follows(const struct request *r, const struct request *cause) {
+    if (r->flags & REQUEST_ANSWERED || cause->flags & REQUEST_ANSWERED) return false;
+    const struct request *whole = request_whole(r), *first = request_whole(cause);
+    if (whole->client != first->client) return false;
+    return whole->client || whole == first || (r->place == cause->place && r->place != REQUEST_NO_PLACE);
+}
+
+static void send_aside(struct backend *b, struct request *r) {
+    struct upstream *u = b->upstream;
+    struct backend *side =
+        backend_for_client(u, b->db, b->proto, conns_side(b->conns_id, r->place), b->credentials);
+    if (side) {
+        backend_send_on(side, b, r);
+        return;
+    }
+    request_fail(u->thread, r, "CLUSTERDOWN shard '%s' at %s is down: %s", u->shard, u->at, u->down_why);
+    request_let_go(u->thread, r);
+}
+
+static void leave(struct backend *b, struct request *r) {
+    struct thread *t = b->upstream->thread;
+    if (r->flags & REQUEST_ANSWERED) {
+        request_let_go(t, r);
+        return;
+    }
+    const struct request *whole = request_whole(r);
+    detour_begin(whole);
+    if (r->whole && r->spec == NULL) {
+        request_fail(t, r, HALTED_ERROR);
+        request_let_go(t, r);
+    } else if (whole->client && r->place != REQUEST_NO_PLACE) {
+        redirect_detour(b, r);
+    } else {
+        send_aside(b, r);
+    }
+}
+
+void halts_sort(struct backend *b, struct request *skipped) {
+    struct request *staying = NULL, **stays = &staying, *leaving = NULL, **leaves = &leaving;
+    for (struct request *r = skipped, *next; r; r = next) {
+        struct request ***end = is_given_up(r, skipped) || follows(r, skipped) ? &leaves : &stays;
+        next = r->behind;
+        r->behind = NULL;
+        **end = r;
+        *end = &r->behind;
+    }
+    backend_repeat(b, staying);
+    for (struct request *r = leaving, *next; r; r = next) {
+        next = r->behind;
+        leave(b, r);
+    }
+}

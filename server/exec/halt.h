@@ -1,0 +1,30 @@
+/* Halts: how a proxy keeps its clients' order on a connection that many of them share.
+ *
+ *      proxy   CLIENT CAPA torc-halt ""   A   B        C   D   CLIENT CAPA torc-resume ""   C   D
+ *      server  UNDERSTOOD                 a   >halt    skipped OK                           c   d
+ *
+ * A request that must be sent again, or would wait long, gets a push in place of its reply. The requests
+ * behind it are skipped without a reply until the proxy resumes. So none of them overtakes it, and the proxy
+ * knows at once that none has run (proxy/clients/routing/detour.h). No script can produce that push. */
+#ifndef TORC_EXEC_HALT_H
+#define TORC_EXEC_HALT_H
+
+#include "server/keyspace/request/call.h"
+#include "server/keyspace/request/session.h"
+
+/* Reads at a replica have no order to keep. */
+static inline bool exec_may_halt(const struct session *s) {
+    return (s->flags & (SESSION_MAY_HALT | SESSION_READONLY)) == SESSION_MAY_HALT;
+}
+
+/* Halts the session at this call, which must have changed and replied nothing, and discards an open MULTI.
+ * Returns false, and does nothing, if the session cannot halt or the call is part of EXEC or a script. */
+bool exec_halt(struct call *call);
+
+/* For dispatch: halts instead of this refusal if the proxy would resend the request, and its order matters to
+ * several slots. */
+bool halt_instead_of(struct call *call, const char *error);
+/* For dispatch: takes a request of a halted session. */
+void halt_skip(struct session *s, const struct slice *argv, int argc);
+
+#endif

@@ -1,0 +1,174 @@
+"""Requests over several slots of one shard share a connection with all others. Their order holds when the slots part or the primary
+changes, and a request that meets an old lock delays no other client."""
+import itertools
+
+import pytest
+
+from lib import Deployment, wait_until
+from lib.moves import slot_of, start_move, wait_for_plan
+from lib.proxy_clients import running
+from lib.resp import ErrorText, encode, read_or_error
+from lib.scaling import CLUSTER_MODE
+from lib.shards import start_shards, transactions_across
+from lib.transactions import count, key_on, send_multi, wait_until_settled
+
+ONE_THREAD = ("--threads", 1)  # so that all clients share a connection
+X, Y = [tag for tag in map(str, range(999)) if slot_of(tag) < 4000][:2]  # two slots of the first shard
+BOTH = "return {redis.call('incr', KEYS[1]), redis.call('incr', KEYS[2])}"
+
+
+def send(c, commands):
+    c.socket.sendall(b"".join(map(encode, commands)))
+
+
+def run(c, commands):
+    send(c, commands)
+    return [read_or_error(c) for _ in commands]
+
+
+def detours(deployment):
+    return deployment.proxy.info("stats")["proxy_detours"]
+
+
+def chain(c, name, depth=10):
+    """Each reply depends on all earlier commands for its keys. Either slot comes first in some request."""
+    x, y, copy = "{%s}%s" % (X, name), "{%s}%s" % (Y, name), "{%s}%s-copy" % (Y, name)
+    for first in itertools.count(0, 4 * depth):
+        steps = []
+        for n in range(first, first + 4 * depth, 4):
+            steps += [(("MULTI",), b"OK"), (("INCR", x), b"QUEUED"), (("INCR", y), b"QUEUED"), (("EXEC",), [n + 1, n + 1]),
+                      (("INCR", y), n + 2), (("INCR", x), n + 2), (("EVAL", BOTH, 2, y, x), [n + 3, n + 3]),
+                      (("COPY", x, copy, "REPLACE"), 1), (("INCR", x), n + 4), (("MGET", x, copy), [b"%d" % (n + 4), b"%d" % (n + 3)]),
+                      (("MULTI",), b"OK"), (("INCR", y), b"QUEUED"), (("EXEC",), [n + 4])]
+        assert run(c, [words for words, _ in steps]) == [reply for _, reply in steps]
+        yield
+
+
+def bystander(c):
+    for first in itertools.count(1, 200):
+        assert run(c, [("INCR", "{%s}bystander" % Y)] * 200) == list(range(first, first + 200))
+        yield
+
+
+def chains(proxy):
+    proxy.run("ACL", "SETUSER", "app", "on", ">secret", "~*app*", "+@all", "-@dangerous")
+    restricted, tracking = proxy.connect(), proxy.connect()
+    restricted.run("AUTH", "app", "secret")
+    restricted.run("SELECT", 3)
+    tracking.run("CLIENT", "TRACKING", "ON", "REDIRECT", restricted.run("CLIENT", "ID"))
+    return {"deep": chain(proxy.connect(), "deep", 50), "short": chain(proxy.connect(), "short", 2), "app": chain(restricted, "app"),
+            "tracking": chain(tracking, "tracking"), "bystander": bystander(proxy.connect())}
+
+
+def test_a_pipeline_reaches_the_server_in_few_reads(sandbox):
+    deployment = start_shards(sandbox, 2, proxy_options=ONE_THREAD)
+    c, server = deployment.proxy.connect(), deployment.primary("shard0")
+    x, y = "{%s}queues" % X, "{%s}queue" % Y
+    for commands in ([("MULTI",), ("SADD", x, "default"), ("LPUSH", y, "job"), ("EXEC",)], [("SUNIONSTORE", y + "s", x)],
+                     [("EVAL", BOTH, 2, x + "n", y + "n")]):
+        before = server.info("stats")["total_reads_processed"]
+        assert not any(isinstance(reply, ErrorText) for reply in run(c, commands * 1000))
+        assert server.info("stats")["total_reads_processed"] - before < 500
+    assert (c.run("LLEN", y), transactions_across(deployment), detours(deployment)) == (1000, 0, 0)
+
+
+def test_a_pipelined_script_is_fetched_from_another_shard(sandbox):
+    deployment = start_shards(sandbox, 2)
+    x, y = "{%s}n" % X, "{%s}n" % Y
+    sha = deployment.primary("shard1").run("SCRIPT", "LOAD", BOTH)
+    assert run(deployment.proxy.connect(), [("INCR", y), ("EVALSHA", sha, 2, x, y)] * 2 + [("INCR", y)]) == [1, [1, 2], 3, [2, 4], 5]
+
+
+def part_and_join(deployment, wait_for_rounds):
+    for target, tags in (("shard1", [X]), ("shard1", [Y]), ("shard0", [X, Y]), ("shard1", [Y]), ("shard0", [Y])):
+        start_move(deployment, target, ",".join(str(slot) for slot in sorted(map(slot_of, tags))))
+        wait_for_plan(deployment)
+        wait_for_rounds()
+
+
+def test_order_holds_while_slots_part_and_join(sandbox):
+    deployment = start_shards(sandbox, 2, proxy_options=ONE_THREAD)
+    with running(chains(deployment.proxy)) as wait_for_rounds:
+        wait_until(lambda: part_and_join(deployment, wait_for_rounds) or detours(deployment), "a move has met a pipeline")
+    assert transactions_across(deployment) > 0
+
+
+def test_order_holds_through_handovers(sandbox):
+    deployment = Deployment(sandbox, {"shard0": 2, "shard1": 1}, use_ctl=True, tolerant=True, server_options=CLUSTER_MODE,
+                            proxy_options=ONE_THREAD).start(replicate=False)
+    with running(chains(deployment.proxy)) as wait_for_rounds:
+        def meets_a_pipeline():
+            deployment.hand_over("shard0")
+            wait_for_rounds()
+            return detours(deployment)
+
+        wait_until(meets_a_pipeline, "a handover has met a pipeline")
+
+
+@pytest.mark.soak
+def test_with_servers_of_the_last_release_such_requests_run_alone(sandbox, released):
+    deployment = Deployment(sandbox, {"shard0": 1, "shard1": 1}, use_ctl=True, tolerant=True, server_options=CLUSTER_MODE,
+                            server_program=released / "torc-server", proxy_options=ONE_THREAD).start(replicate=False)
+    with running(chains(deployment.proxy)) as wait_for_rounds:
+        part_and_join(deployment, wait_for_rounds)
+    assert detours(deployment) == 0
+
+
+# --- old locks ---
+
+def meet_an_old_lock(deployment, name):
+    """Clients of each kind wait for a lock, while others go on. Returns False if the machine was so slow that the lock got stuck."""
+    proxy, (healthy, hung, _) = deployment.proxy, (deployment.primary("shard%d" % i) for i in range(3))
+    locked, free, own = ("{%s}%s-%s" % (tag, kind, name) for tag, kind in ((X, "locked"), (X, "free"), (Y, "own")))
+    others = [key_on(deployment, group, name) for group in ("shard1", "shard2")]
+    writer, tracking, listener, cached, leaving, *plain = (proxy.connect() for _ in range(10))
+    tracking.run("CLIENT", "TRACKING", "ON", "REDIRECT", listener.run("CLIENT", "ID"))
+    listener.run("SUBSCRIBE", "__redis__:invalidate")
+    other_tracking = proxy.connect()
+    other_tracking.run("CLIENT", "TRACKING", "ON", "REDIRECT", other_tracking.run("CLIENT", "ID"))
+    fills, left = proxy.info("hotcache")["hot_cache_misses"], detours(deployment)
+    for key in (locked, free):
+        run(cached, [("STRLEN", key)] * 20)
+    assert proxy.info("hotcache")["hot_cache_misses"] > fills
+    for c in plain:
+        c.run("READWRITE")  # which bypasses the hot-key cache
+    waiting = [
+        (plain[0], [("GET", locked), ("INCR", own + "0"), ("GET", locked), ("INCR", own + "0")], [b"1", 1, b"1", 2]),
+        (plain[1], [("MGET", others[1] + "-none", own + "1", locked), ("SET", own + "1", 1)], [[None, None, b"1"], b"OK"]),
+        (plain[2], [("MULTI",), ("GET", locked), ("INCR", own + "2"), ("EXEC",), ("INCR", own + "2")],
+         [b"OK", b"QUEUED", b"QUEUED", [b"1", 1], 2]),
+        (plain[3], [("EVAL", "return redis.call('get', KEYS[1])", 1, locked)], [b"1"]),
+        (tracking, [("GET", locked)], [b"1"]),
+        (cached, [("GET", locked)], [b"1"]),
+    ]
+    timeouts = count(healthy, "transaction_lock_timeouts")
+    hung.run("CLIENT", "PAUSE", 60000, "WRITE")
+    send_multi(writer, [("INCR", key) for key in (locked, *others)])
+    wait_until(lambda: count(healthy, "transaction_locks"), "the key is locked")
+    for c, commands, _ in waiting:
+        send(c, commands)
+    send(leaving, [("EXISTS", locked), ("INCR", own + "left")])
+    leaving.close()
+
+    def is_over():
+        return count(healthy, "transaction_lock_timeouts") > timeouts or not count(healthy, "transaction_locks")
+
+    wait_until(lambda: detours(deployment) >= left + len(waiting) or is_over(), "the clients have left the shared connections")
+    assert run(plain[4], [("INCR", own)] * 100) == list(range(1, 101))
+    assert (other_tracking.run("GET", own), proxy.connect().run("GET", free)) == (b"100", None)
+    was_in_time = not is_over()
+    hung.run("CLIENT", "UNPAUSE")
+    got = [read_or_error(writer)] + [[read_or_error(c) for _ in commands] for c, commands, _ in waiting]
+    wait_until_settled(deployment)
+    if not was_in_time or got[0] != [1, 1, 1] or count(healthy, "transaction_lock_timeouts") > timeouts:
+        return False
+    assert got[1:] == [expected for _, _, expected in waiting]
+    wait_until(lambda: plain[4].run("GET", own + "left") == b"1", "the command of the closed client has run")
+    writer.run("INCR", locked)
+    assert listener.read()[2] == [locked.encode()]
+    return True
+
+
+def test_an_old_lock_delays_only_the_clients_that_need_it(sandbox):
+    deployment = start_shards(sandbox, 3, proxy_options=[*ONE_THREAD, "--hot-key-cache", "yes", "--hot-key-min-reads", 1])
+    assert any(meet_an_old_lock(deployment, "try%d" % attempt) for attempt in range(5))
