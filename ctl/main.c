@@ -3,6 +3,7 @@
  * This file reads the common options, finds the command in the table, and runs it. */
 #include "common/base/version.h"
 #include "ctl/commands/commands.h"
+#include "ctl/core/colocation_pause.h"
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -116,7 +117,9 @@ static const char *why_not_obeyed(const struct ctl *c, const struct command_line
 static int run(struct ctl *c, const struct ctl_command *command, int count, char **words) {
     if (!ctl_link_init(&c->link)) return ctl_fail("cannot start the I/O engine", c->link.why);
     bool ready = !(command->flags & CTL_NEEDS_SENTINEL) || ctl_connect_sentinel(c);
+    if (ready && command->flags & CTL_PAUSES_MOVES) ctl_pause_colocation(c);
     int code = ready ? command->run(c, count, words) : ctl_no_sentinel(c);
+    ctl_resume_colocation(c);
     ctl_link_deinit(&c->link);
     return code == CTL_USAGE ? print_usage(command, code) : code;
 }

@@ -282,6 +282,7 @@ static void on_tick(struct io_timer *timer) {
     controller_plan_tick(s->controller, (uint64_t)io_wall_us(s->io) / 1000, now_of(s));
     health_requests_tick(&s->context);
     recovery_tick(&s->recovery);
+    colocator_tick(&s->colocator);
     record_backup_tick(&s->backup, &s->monitored);
     if (!second) return;
     find_own_address(s);
@@ -381,6 +382,7 @@ bool service_start(struct service *s) {
         &s->options.settings, &monitored_ops, &s->bootstrap);
     peers_init(&s->peers, s->io, &s->log, &s->clients.pool, &s->options.settings, &peers_ops, s);
     recovery_init(&s->recovery, &s->monitored, &s->peers);
+    colocator_init(&s->colocator, &s->monitored);
     s->peers.default_login.password = s->options.clients.requirepass;
     io_timer_init(&s->tick, on_tick);
     io_timer_init(&s->decision, on_decision);
@@ -400,6 +402,7 @@ bool service_start(struct service *s) {
                                           .monitored = &s->monitored,
                                           .peers = &s->peers,
                                           .recovery = &s->recovery,
+                                          .colocator = &s->colocator,
                                           .controller = s->controller,
                                           .run_id = s->run_id,
                                           .supervisor_name = supervisor_name(&s->options.supervisor),
@@ -425,8 +428,8 @@ bool service_turn(struct service *s) {
     if (s->context.shutdown_requested) service_stop(s);
     clients_flush(&s->clients);
     return !s->stopping || !clients_drained(&s->clients) || !monitored_drained(&s->monitored) ||
-           !peers_drained(&s->peers) || !recovery_drain(&s->recovery) || s->store.busy ||
-           !http_server_drained(s->metrics.monitoring.http) || !live_view_drained(s->view);
+           !peers_drained(&s->peers) || !recovery_drain(&s->recovery) || !colocator_drain(&s->colocator) ||
+           s->store.busy || !http_server_drained(s->metrics.monitoring.http) || !live_view_drained(s->view);
 }
 
 void service_stop(struct service *s) {
@@ -438,6 +441,7 @@ void service_stop(struct service *s) {
     monitored_close(&s->monitored);
     peers_close(&s->peers);
     recovery_close(&s->recovery);
+    colocator_close(&s->colocator);
 }
 
 void service_deinit(struct service *s) {
@@ -451,6 +455,7 @@ void service_deinit(struct service *s) {
     commands_deinit(&s->context);
     scripts_deinit(&s->events.scripts);
     recovery_deinit(&s->recovery);
+    colocator_deinit(&s->colocator);
     peers_deinit(&s->peers);
     monitored_deinit(&s->monitored);
     relay_deinit(&s->monitored.relay);

@@ -30,6 +30,7 @@ struct service {
     struct peers peers;
     struct bootstrap bootstrap;
     struct recovery recovery;
+    struct colocator colocator;
     struct record_backup backup;
     struct command_context context;
     struct sentinel_monitoring metrics;

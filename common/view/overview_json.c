@@ -1,5 +1,6 @@
 /* The overview as the page reads it, and as `torc-ctl top --json` prints it. A figure that is not known is
  * null. */
+#include "common/record/colocation_status.h"
 #include "common/view/overview.h"
 
 static void write_findings(const struct overview *o, struct json *j) {
@@ -135,6 +136,9 @@ static void write_changes(const struct overview *o, struct json *j) {
         json_int(j, "bytes_total", (int64_t)plan_status_bytes_total(&o->plan));
         json_close(j, '}');
     }
+    close_list(j);
+    open_list(j, "colocation", "");
+    colocation_status_json(&o->collector->record, j);
     close_list(j);
     open_list(j, "failovers", o->failovers.note);
     for (unsigned i = 0; i < o->failovers.count; i++) {

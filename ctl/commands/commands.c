@@ -20,33 +20,36 @@ const struct ctl_command ctl_commands[] = {
      "failover group --force\tpromote even if acknowledged writes may be lost\n"},
     {"acks", ctl_acks, 2, 2, CTL_NEEDS_SENTINEL,
      "acks group number\tset how many replicas must have a write before it is acknowledged\n"},
-    {"add-shard", ctl_add_shard, 1, -1, CTL_NEEDS_SENTINEL | CTL_HAS_DRY_RUN,
+    {"add-shard", ctl_add_shard, 1, -1, CTL_NEEDS_SENTINEL | CTL_PAUSES_MOVES | CTL_HAS_DRY_RUN,
      "add-shard group=primary[,replica…]\tmake a shard of empty servers, and move its share of the keys to "
      "it\n"
      "  [--slot-of key]\tmove only this key's slot\n"
      "  [--acks number]\tby default as in the other shards; the options of rebalance apply too\n"},
-    {"remove-shard", ctl_remove_shard, 1, -1, CTL_NEEDS_SENTINEL | CTL_HAS_DRY_RUN,
+    {"remove-shard", ctl_remove_shard, 1, -1, CTL_NEEDS_SENTINEL | CTL_PAUSES_MOVES | CTL_HAS_DRY_RUN,
      "remove-shard group\tmove its keys to the other shards and remove it; options as for rebalance\n"},
-    {"rebalance", ctl_rebalance, 0, -1, CTL_NEEDS_SENTINEL | CTL_HAS_DRY_RUN,
+    {"rebalance", ctl_rebalance, 0, -1, CTL_NEEDS_SENTINEL | CTL_PAUSES_MOVES | CTL_HAS_DRY_RUN,
      "rebalance [--by slots|memory|load]\teven out the shards, moving as little as possible\n"
      "  [--weights group=number,…]\ttheir shares; the default is 1\n"
      "  [--sample seconds]\thow long the load is measured\n"
      "  [--bandwidth bytes] [--no-wait]\tthe limit per second, such as 50mb; return once it has started\n"},
-    {"move", ctl_move, 2, -1, CTL_NEEDS_SENTINEL | CTL_HAS_DRY_RUN,
+    {"move", ctl_move, 2, -1, CTL_NEEDS_SENTINEL | CTL_PAUSES_MOVES | CTL_HAS_DRY_RUN,
      "move group ranges\tmove slots with their keys to the group; takes --bandwidth and --no-wait\n"
      "move group --slot-of key\tthe same for the slot of this key\n"},
+    {"colocate", ctl_colocate, 1, 3, CTL_NEEDS_SENTINEL,
+     "colocate on|off\twhether slots that are used together move to one shard by themselves\n"
+     "  [--lapse seconds]\thow long an unused slot stays in its set; the default is 3600\n"},
     {"watch", ctl_watch, 0, 0, CTL_NEEDS_SENTINEL,
      "watch\tshow the progress of the running migration until it ends\n"},
     {"cancel", ctl_cancel, 0, 1, CTL_NEEDS_SENTINEL,
      "cancel\tstop the migration; slots that have moved stay where they are\n"
      "cancel --force\tthe same, if a group of the current move is gone for good\n"},
-    {"slots", ctl_slots, 2, 3, CTL_NEEDS_SENTINEL,
+    {"slots", ctl_slots, 2, 3, CTL_NEEDS_SENTINEL | CTL_PAUSES_MOVES,
      "slots group ranges\tset the slots that the group owns, such as 0-5460,9000; unlike move, without keys\n"
      "slots group ranges --force\tthe same, even if it hides keys (--yes too)\n"},
-    {"pin", ctl_pin, 1, 2, CTL_NEEDS_SENTINEL,
+    {"pin", ctl_pin, 1, 2, CTL_NEEDS_SENTINEL | CTL_PAUSES_MOVES,
      "pin 'prefix*'\tkeep all keys with this prefix in one slot; none may exist yet\n"
      "pin --db number\tthe same for all keys of a database\n"},
-    {"unpin", ctl_unpin, 1, 2, CTL_NEEDS_SENTINEL,
+    {"unpin", ctl_unpin, 1, 2, CTL_NEEDS_SENTINEL | CTL_PAUSES_MOVES,
      "unpin 'prefix*', unpin --db number\tend a pin; its keys must have been deleted\n"},
     {"user", ctl_user, 1, -1, CTL_NEEDS_SENTINEL | CTL_RAW_WORDS,
      "user set name rule…\tcreate or change a user on all members, as ACL SETUSER does\n"

@@ -13,6 +13,7 @@ enum {
     CTL_HAS_DRY_RUN = 2,    /* it changes nothing before ctl_confirm; other commands refuse --dry-run */
     CTL_RAW_WORDS = 4,      /* its arguments may look like options, so common options must precede its name */
     CTL_HAS_SERVER = 8,     /* it obeys --server and --group; other commands refuse them */
+    CTL_PAUSES_MOVES = 16,  /* with CTL_NEEDS_SENTINEL: automatic moves give way before the command runs */
 };
 
 struct ctl_command {
@@ -31,6 +32,7 @@ ctl_command_fn ctl_add, ctl_remove, ctl_acks;
 ctl_command_fn ctl_failover;
 ctl_command_fn ctl_slots, ctl_pin, ctl_unpin;
 ctl_command_fn ctl_add_shard, ctl_remove_shard, ctl_rebalance, ctl_move, ctl_watch, ctl_cancel;
+ctl_command_fn ctl_colocate;
 ctl_command_fn ctl_user, ctl_config;
 ctl_command_fn ctl_recover, ctl_verify;
 ctl_command_fn ctl_backup, ctl_restore, ctl_import, ctl_abandon;

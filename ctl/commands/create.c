@@ -209,10 +209,27 @@ static void show_differences(const struct ctl *c, const struct plan *plans, int 
     differences_report(c, &found);
 }
 
+static bool has_no_group(struct ctl *c) {
+    struct view v;
+    bool empty = view_fetch(&v, &c->link) && v.record.group_count == 0;
+    view_deinit(&v);
+    return empty;
+}
+
+/* A sentinel of an older release has no automatic moves. */
+static void turn_colocation_on(struct ctl *c) {
+    if (!ctl_is_ok(&c->link, ctl_command(&c->link, "SENTINEL", "COLOCATE", "ON", NULL)) &&
+        !strstr(c->link.why, "unknown subcommand"))
+        ctl_say(c, "Note: automatic moves are off (%s). Run 'torc-ctl colocate on'.\n", c->link.why);
+}
+
 static int make_groups(struct ctl *c, struct plan *plans, int count) {
     int made = 0;
-    while (made < count && make_group(c, &plans[made]))
+    bool is_new = has_no_group(c);
+    while (made < count && make_group(c, &plans[made])) {
         ctl_say(c, "Created %s.\n", plans[made++].name);
+        if (is_new && made == 1) turn_colocation_on(c);
+    }
     int code = made < count ? ctl_fail(plans[made].name, c->link.why) : 0;
     for (int i = 0; i < made; i++)
         ctl_mark_managed(c, plans[i].members);

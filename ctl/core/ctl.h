@@ -18,7 +18,8 @@ struct ctl {
     char *server, *group; /* --server and --group, or NULL */
     struct resp_credentials server_login;
     bool json, yes, dry_run;
-    char error[640]; /* of ctl_error; "": none */
+    char pause_id[24]; /* of its pause of automatic moves (colocation_pause.h); "": none */
+    char error[640];   /* of ctl_error; "": none */
 };
 
 /* --- the operator --- */

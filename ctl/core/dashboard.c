@@ -1,6 +1,7 @@
 /* The most urgent comes first: problems, charts, servers, changes, and then the lists of keys and commands.
  * Every line passes `line`, which cuts it to the terminal's width. */
 #include "ctl/core/dashboard.h"
+#include "common/record/colocation_status.h"
 #include "ctl/core/plan_status.h"
 #include "ctl/core/progress.h"
 #include <math.h>
@@ -198,14 +199,26 @@ static void print_servers(struct screen *s, const struct overview *o) {
         }
 }
 
+/* The first line is a heading. */
+static void print_block(struct screen *s, struct buf *text) {
+    if (text->len) gap(s);
+    for (const char *at = buf_cstr(text); *at; at += strcspn(at, "\n") + 1)
+        line(s, at == text->ptr ? BOLD : PLAIN, "%.*s", (int)strcspn(at, "\n"), at);
+}
+
+static void print_colocation(struct screen *s, const struct overview *o) {
+    struct buf text = {0};
+    colocation_status_print(&o->collector->record, &text);
+    print_block(s, &text);
+    buf_deinit(&text);
+}
+
 static void print_migration(struct screen *s, const struct overview *o) {
     struct buf text = {0};
     if (o->plan_note[0]) line(s, YELLOW, "Migration: %s", o->plan_note);
     if (!plan_status_is_active(&o->plan)) return;
     plan_status_print(&o->plan, &text);
-    gap(s);
-    for (const char *at = buf_cstr(&text); *at; at += strcspn(at, "\n") + 1)
-        line(s, at == text.ptr ? BOLD : PLAIN, "%.*s", (int)strcspn(at, "\n"), at);
+    print_block(s, &text);
     buf_deinit(&text);
 }
 
@@ -257,5 +270,6 @@ void dashboard_print(const struct overview *o, const struct dashboard_style *sty
     gap(&s);
     print_servers(&s, o);
     print_migration(&s, o);
+    print_colocation(&s, o);
     print_lists(&s, o);
 }

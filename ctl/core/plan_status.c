@@ -24,7 +24,8 @@ void plan_status_print(const struct plan_status *p, struct buf *out) {
     char keys[PROGRESS_TEXT_MAX], bytes[PROGRESS_TEXT_MAX];
     bool active = plan_status_is_active(p);
     if (p->state == PLAN_NONE) return;
-    buf_printf(out, "%smigration: %s", active ? "" : "last ", move_plan_state_name(p->state));
+    buf_printf(out, "%s%smigration: %s", active ? "" : "last ",
+               move_plan_is_automatic(p->id) ? "automatic " : "", move_plan_state_name(p->state));
     print_time(active ? "since" : "at", active ? p->started_ms : p->ended_ms, out);
     buf_printf(out, "\n  moved %llu of %llu slots, %s, %s\n", (unsigned long long)p->slots_done,
                (unsigned long long)p->slots_total, progress_amount(PROGRESS_KEYS, p->keys_done, keys),

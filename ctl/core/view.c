@@ -5,6 +5,7 @@
 #include "common/base/json.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/record/colocation_status.h"
 #include <stdio.h>
 
 static int64_t number_field(struct slice reply, const char *name) {
@@ -259,6 +260,9 @@ void view_print(const struct view *v, struct buf *out) {
             print_member(&g->members[k], m, out);
     }
     print_pins(r, out);
+    if (r->colocation.set_count == 0 && colocation_is_on(&r->colocation))
+        buf_append_str(out, "slots that are used together: none so far\n");
+    colocation_status_print(r, out);
     buf_printf(out, "sentinels:\n");
     for (unsigned i = 0; i < r->sentinel_count; i++)
         buf_printf(out, "  %s:%u%s\n", r->sentinels[i].host, r->sentinels[i].port,
@@ -326,6 +330,15 @@ static void write_pins(struct json *j, const struct record *r) {
     json_close(j, ']');
 }
 
+static void write_colocation(struct json *j, const struct record *r) {
+    json_open(j, "colocation", '{');
+    json_bool(j, "on", colocation_is_on(&r->colocation));
+    json_open(j, "sets", '[');
+    colocation_status_json(r, j);
+    json_close(j, ']');
+    json_close(j, '}');
+}
+
 static void write_sentinels(struct json *j, const struct view *v) {
     const struct record *r = &v->record;
     json_open(j, "sentinels", '[');
@@ -384,6 +397,7 @@ void view_print_json(const struct view *v) {
     json_uint(&j, "version", v->record.version);
     write_groups(&j, &v->record, v->members);
     write_pins(&j, &v->record);
+    write_colocation(&j, &v->record);
     write_sentinels(&j, v);
     write_plan(&j, &v->plan);
     write_lines(&j, &v->findings, false);

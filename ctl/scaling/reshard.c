@@ -4,7 +4,9 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/metrics/info_text.h"
+#include "ctl/core/colocation_pause.h"
 #include "ctl/scaling/follow.h"
+#include "ctl/scaling/whole_sets.h"
 #include "ctl/transfer/operation.h"
 #include <stdio.h>
 
@@ -127,7 +129,8 @@ bool reshard_find(struct reshard *r, const char *name, unsigned *shard) {
 }
 
 bool reshard_shares_keys(const struct reshard *r, unsigned shard) {
-    return shard < r->view.record.group_count && r->view.record.groups[shard].slots > 1;
+    return shard < r->view.record.group_count && r->view.record.groups[shard].slots > 1 &&
+           !whole_sets_fill_group(&r->view.record, shard);
 }
 
 /* --- planning --- */
@@ -183,8 +186,8 @@ static bool apply_weights(struct reshard *r) {
 
 static void say_left_out(const struct reshard *r, unsigned shard) {
     if (r->view.record.groups[shard].slots)
-        ctl_say(r->ctl, "%s is reserved for its one slot. Name it in --weights to include it.\n",
-                reshard_name(r, shard));
+        ctl_say(r->ctl, "%s is reserved for its one %s. Name it in --weights to include it.\n",
+                reshard_name(r, shard), r->view.record.groups[shard].slots == 1 ? "slot" : "set of slots");
     else
         ctl_say(r->ctl, "%s has no slots, and is left out.\n", reshard_name(r, shard));
 }
@@ -201,11 +204,24 @@ bool reshard_balance(struct reshard *r) {
         if (!r->measured[i]) say_left_out(r, i);
     }
     if (!apply_weights(r) || !read_usage(r)) return false;
-    return balance_slots(&request, r->owner) || ctl_error(r->ctl, "no shard is left to take the slots");
+    return whole_sets_balance(&r->view.record.colocation, &request, r->owner) ||
+           ctl_error(r->ctl, "no shard is left to take the slots");
+}
+
+static void extend_to_sets(struct reshard *r) {
+    struct slot_set added = {0};
+    struct buf text = {0};
+    whole_sets_extend(&r->view.record, r->owner, &added);
+    slot_set_print(&added, ',', &text);
+    if (text.len)
+        ctl_say(r->ctl, "These slots move too, because they are used together with others: %s\n",
+                buf_cstr(&text));
+    buf_deinit(&text);
 }
 
 bool reshard_measure(struct reshard *r) {
     const uint16_t *before = r->view.record.owner;
+    extend_to_sets(r);
     for (unsigned slot = 0; slot < SLOTS_COUNT; slot++) {
         if (r->owner[slot] == before[slot]) continue;
         if (before[slot] == SLOT_MAP_NONE)
@@ -225,6 +241,25 @@ unsigned reshard_slot_count(const struct reshard *r) {
 
 /* --- running --- */
 
+/* A set may have come together since the plan was made. All its slots then go where the plan sends one that
+ * has stayed. */
+static void follow_automatic_moves(struct reshard *r, const struct record *now) {
+    struct record *then = &r->view.record;
+    COLOCATION_FOR(set, &now->colocation) {
+        uint16_t owner = colocation_owner(&set->slots, now->owner), target = r->owner[set->slots.slots[0]];
+        const struct record_group *g =
+            owner == SLOT_MAP_NONE ? NULL : record_group(then, slice_of(now->groups[owner].name));
+        if (g == NULL || colocation_owner(&set->slots, then->owner) == g - then->groups) continue;
+        SLOT_LIST_FOR(slot, &set->slots) {
+            if (then->owner[*slot] == g - then->groups) target = r->owner[*slot];
+        }
+        SLOT_LIST_FOR(slot, &set->slots) {
+            then->owner[*slot] = (uint16_t)(g - then->groups);
+            r->owner[*slot] = target;
+        }
+    }
+}
+
 /* The operator may have taken long to answer, and the plan is right only for the owners that it was made for.
  */
 static bool owners_are_unchanged(struct reshard *r) {
@@ -232,6 +267,7 @@ static bool owners_are_unchanged(struct reshard *r) {
     const struct record *then = &r->view.record;
     bool same = view_fetch(&now, &r->ctl->link) ||
                 ctl_error(r->ctl, "the record cannot be read: %s", r->ctl->link.why);
+    follow_automatic_moves(r, &now.record);
     for (unsigned slot = 0; same && slot < SLOTS_COUNT; slot++) {
         uint16_t a = then->owner[slot], b = now.record.owner ? now.record.owner[slot] : SLOT_MAP_NONE;
         same = a == SLOT_MAP_NONE || b == SLOT_MAP_NONE
@@ -280,6 +316,7 @@ static bool start_plan(struct reshard *r, struct plan_status *p) {
     struct ctl *c = r->ctl;
     struct resp_token id;
     if (!ctl_connect_sentinel(c)) return ctl_error(c, "no sentinel answers: %s", c->link.why);
+    ctl_pause_colocation(c); /* the first pause may have ended */
     if (!owners_are_unchanged(r)) return false;
     const struct buf *reply = send_plan(r);
     if (reply == NULL)

@@ -5,6 +5,7 @@
 #include "common/base/panic.h"
 #include "common/record/words.h"
 #include "common/resp/resp_reply.h"
+#include "ctl/core/colocation_pause.h"
 
 #define GRACE_US        1000000 /* for a server to learn that a tool was killed, or that a plan has ended */
 #define WAIT_MAX_US     ((int64_t)3600 * 1000000)
@@ -68,7 +69,8 @@ static const struct buf *send_claim(struct claiming *x, struct ctl_link *link, c
     struct slice client;
     while (read_conflict(reply, &other, &client)) {
         int64_t now_us = io_now_us(link->io);
-        bool waits = operation_waits_for(x->what, other) && now_us - began_us < WAIT_MAX_US;
+        bool is_automatic = slice_is(client, "(automatic)");
+        bool waits = (is_automatic || operation_waits_for(x->what, other)) && now_us - began_us < WAIT_MAX_US;
         if (!waits && now_us - awaited_us >= GRACE_US) break;
         if (waits) awaited_us = now_us;
         if (waits && !x->has_told)
@@ -132,6 +134,7 @@ bool operation_claim(struct shards *s, enum operation what) {
     for (struct shard *sh = s->all; sh < s->all + s->count; sh++)
         if (!claim(&x, &sh->link, sh->place->address)) return false;
     s->holds_moves = !x.is_partial && operation_conflicts(OPERATION_MOVE, what);
+    if (s->holds_moves) ctl_resume_colocation(s->ctl);
     return !x.has_waited || shards_are_unchanged(s);
 }
 

@@ -4,6 +4,7 @@
 #include "common/base/mem.h"
 #include "common/conf/conf_words.h"
 #include "common/metrics/info_text.h"
+#include "ctl/core/colocation_pause.h"
 #include "ctl/core/view.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -110,6 +111,7 @@ static bool read_record(struct shards *s, struct layout *l) {
                 ? "%s"
                 : "no sentinel answers: %s. For a server without sentinels, give --server host:port",
             c->link.why);
+    if (l == &s->layout) ctl_pause_colocation(c); /* until the claims keep moves away */
     bool ok = view_fetch(&v, &c->link);
     if (!ok && strstr(c->link.why, "not a Torc sentinel"))
         ctl_error(c, "-s names no Torc sentinel. For a server without sentinels, give --server host:port");

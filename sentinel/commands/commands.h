@@ -9,6 +9,7 @@
 
 #include "common/commands/names.h"
 #include "common/metrics/info.h"
+#include "sentinel/colocation/colocator.h"
 #include "sentinel/control/controller.h"
 #include "sentinel/events/events.h"
 #include "sentinel/members/monitored.h"
@@ -28,6 +29,7 @@ struct command_context {
     struct monitored *monitored;
     struct peers *peers;
     struct recovery *recovery;
+    struct colocator *colocator;
     struct controller *controller;
     struct info_registry info;
     struct command_names names;

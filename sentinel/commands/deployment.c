@@ -10,6 +10,7 @@
 #include "common/base/panic.h"
 #include "sentinel/commands/commands.h"
 #include "sentinel/record/changes.h"
+#include "sentinel/record/colocation_changes.h"
 #include <stdio.h>
 
 #define MAGIC     0x5e1c4a96u
@@ -254,6 +255,56 @@ static void cmd_forget(struct call *call) {
     submit(call, forget_sentinel, pending_change_create(call));
 }
 
+/* --- colocation: a change that has no effect finds the record as it should be --- */
+
+static uint64_t wall_ms_of(const struct pending_change *change) {
+    return (uint64_t)io_wall_us(change->context->io) / 1000;
+}
+
+static bool switch_colocation(void *arg, struct record *r, struct buf *why) {
+    struct pending_change *change = arg;
+    change->already_applied = !record_set_colocation(r, change->number, wall_ms_of(change));
+    return !change->already_applied;
+}
+
+static bool pause_colocation(void *arg, struct record *r, struct buf *why) {
+    struct pending_change *change = arg;
+    change->already_applied = !record_pause_colocation(r, change->number, wall_ms_of(change));
+    return !change->already_applied;
+}
+
+static bool resume_colocation(void *arg, struct record *r, struct buf *why) {
+    struct pending_change *change = arg;
+    change->already_applied = !record_resume_colocation(r, change->number);
+    return !change->already_applied;
+}
+
+static void cmd_colocate(struct call *call) {
+    struct slice step = call->argv[2];
+    uint64_t number = 0;
+    bool has_number =
+        call->argc == 4 && num_parse_uint64(call->argv[3].ptr, call->argv[3].len, &number) && number;
+    controller_change_fn *apply = switch_colocation;
+    if (slice_is(step, "on") && (call->argc == 3 || (has_number && number <= COLOCATION_LAPSE_MAX_S))) {
+        if (!has_number) number = COLOCATION_LAPSE_S;
+    } else if (has_number && (slice_is(step, "pause") || slice_is(step, "resume"))) {
+        apply = slice_is(step, "pause") ? pause_colocation : resume_colocation;
+    } else if (!slice_is(step, "off") || call->argc != 3) {
+        resp_error(call->reply, "ERR syntax error. Try SENTINEL HELP.");
+        return;
+    }
+    struct pending_change *change = pending_change_create(call);
+    change->number = number;
+    submit(call, apply, change);
+}
+
+static void cmd_crossings(struct call *call) {
+    if (colocator_report(context_of(call)->colocator, call->argv[2]))
+        resp_ok(call->reply);
+    else
+        resp_error(call->reply, "ERR The report is invalid");
+}
+
 const struct sentinel_command deployment_commands[] = {
     {"record", 2, cmd_record, "", "Return the record that the sentinels agreed on, as text."},
     {"health", 2, health_command, "", "List the problems and notices that this sentinel finds."},
@@ -270,6 +321,9 @@ const struct sentinel_command deployment_commands[] = {
      "START [BANDWIDTH <bytes>] [MOVE <group> <ranges> ...] [REMOVE <group>] | STATUS | CANCEL [FORCE]",
      "Start, show or cancel a plan that moves slots with their keys."},
     {"pin", 4, pin_run, "ADD|REMOVE <prefix*|db2>", "Begin to pin keys to one slot, or to unpin them."},
+    {"colocate", -3, cmd_colocate, "ON [<lapse-seconds>] | OFF | PAUSE <id> | RESUME <id>",
+     "Turn on, turn off or pause the automatic moves of slots that are used together."},
+    {"crossings", 3, cmd_crossings, "<report>", "Report slots that are used together; sent by proxies."},
     {"forget", 3, cmd_forget, "<sentinel-id>", "Remove a permanently lost sentinel from the voters."},
     {"recover", -3, recover_run, "<step> [<argument> ...]",
      "Rebuild a lost register from the servers; sent by torc-ctl recover."},

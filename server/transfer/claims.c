@@ -1,7 +1,7 @@
 /* TRANSFER CLAIM <operation>
  *      Announces an operation for as long as the connection lasts. If another one excludes it, the reply is
  * the error `CONFLICT <operation> [(<its client>)]`. Slot moves and changes of pins need no connection: the
- * record says whether they are running.
+ * record says whether they are running. An automatic move is named so, because a tool waits for it.
  *
  * TRANSFER MARK <operation> <description>
  *      Marks the data as incomplete, in place of any earlier mark.
@@ -97,7 +97,9 @@ static void cmd_claim(struct call *call) {
     if (other) {
         reply_conflict(call, other);
     } else if (recorded_operation(c->parts.guard, &recorded) && operation_conflicts(wanted, recorded)) {
-        resp_errorf(call->reply, "CONFLICT %s", operation_kinds[recorded].name);
+        bool automatic = recorded == OPERATION_MOVE && move_plan_is_automatic(c->parts.guard->record.plan.id);
+        resp_errorf(call->reply, "CONFLICT %s%s", operation_kinds[recorded].name,
+                    automatic ? " (automatic)" : "");
     } else {
         release(c, call->session);
         claims_add(c, call->session, wanted);

@@ -1,5 +1,6 @@
 """A whole deployment: groups of servers, sentinels, and a proxy that is told only the sentinels' addresses."""
 import collections
+import contextlib
 import os
 import subprocess
 
@@ -18,6 +19,7 @@ class Deployment:
     groups         name -> number of servers; the first server of each group is its first primary
     use_ctl        False: sentinels get `sentinel monitor` options. True: they start empty, and `torc-ctl create` sets them up
     tolerant       for a busy machine: a stall of a few seconds causes neither a failover nor a timeout in the proxy
+    automatic_moves slots that are used together move to one shard, as they do after `torc-ctl create`
     server_program such as redis-server
     tls            Certificates; no port speaks clear text
     machines       machine i runs the i-th server of each group, and the i-th sentinel
@@ -27,9 +29,10 @@ class Deployment:
 
     def __init__(self, sandbox, groups=None, *, sentinels=3, use_ctl=False, tolerant=False, server_program=None, server_options=(),
                  sentinel_options=(), proxy_options=(), server_password=None, sentinel_password=None, tls=None, machines=None,
-                 env=None):
+                 env=None, automatic_moves=False):
         self.sandbox, self.use_ctl, self.tolerant, self.tls, self.env = sandbox, use_ctl, tolerant, tls, dict(env or {})
         self.server_password, self.sentinel_password = server_password, sentinel_password
+        self.automatic_moves = automatic_moves
         self.ctl_program = sandbox.program("torc-ctl")
         server_options, proxy_options = list(server_options), list(proxy_options)
         if server_password:
@@ -72,6 +75,8 @@ class Deployment:
         if self.use_ctl:
             self.create_groups()
         self.wait_until_healthy()
+        if self.automatic_moves and not self.use_ctl:
+            self.order("colocate", "on")
         if self.tolerant:
             for group in self.groups:
                 self.set_down_after(10000, group)
@@ -96,6 +101,9 @@ class Deployment:
             primary_first = sorted(servers, key=lambda server: server.info("replication")["role"] != "master")
             plan.append(name + "=" + ",".join(server.address for server in primary_first))
         self.order(*(["--server-password", self.server_password] if self.server_password else []), "create", *plan)
+        if not self.automatic_moves:
+            with contextlib.suppress(redis.ResponseError):  # an older release has none
+                self.sentinel().execute_command("SENTINEL", "COLOCATE", "OFF")
 
     def sentinel_addresses(self):
         return ",".join(sentinel.address for sentinel in self.sentinels)

@@ -282,6 +282,9 @@ function draw() {
   drawSlots(data);
   drawServers(data);
   drawMigration(data.migrations);
+  byId('colocation-card').hidden = !data.colocation.rows.length;
+  drawList('colocation', data.colocation, '', row => [codeCell(row.slots.join(', '), row.text, row.obstacle),
+    element('td', '', row.group ?? 'apart')]);
   drawList('failovers', data.failovers, 'None since this sentinel started.', row => [element('td', 'time', clock(row.time_ms)),
     element('td', '', row.shard, element('small', '', `from ${row.from} to ${row.to} · epoch ${row.epoch}`))]);
   drawList('hot-keys', data.hot_keys, 'No key stands out.', row => [keyCell(row), element('td', 'number', count(row.hits))]);

@@ -1,0 +1,37 @@
+/* The pause cancels a move that is still copying. One that has changed the owner already is waited for. */
+#include "ctl/core/colocation_pause.h"
+#include "ctl/core/view.h"
+#include <stdio.h>
+
+#define SAY_AFTER_TRIES 10
+#define RENEW_TRIES     100
+
+static void begin_pause(struct ctl *c) {
+    snprintf(c->pause_id, sizeof(c->pause_id), "%lld", (long long)io_wall_us(c->link.io));
+    ctl_command(&c->link, "SENTINEL", "COLOCATE", "PAUSE", c->pause_id, NULL);
+}
+
+static bool automatic_plan_runs(struct ctl *c) {
+    struct plan_status p;
+    return plan_status_fetch(&p, &c->link) && move_plan_is_automatic(p.id) && plan_status_is_active(&p) &&
+           !p.stuck;
+}
+
+void ctl_pause_colocation(struct ctl *c) {
+    struct view v;
+    view_fetch(&v, &c->link);
+    bool pauses = colocation_is_on(&v.record.colocation) && !c->dry_run;
+    bool may_wait = pauses || move_plan_is_automatic(v.record.plan.id);
+    view_deinit(&v);
+    for (int tries = 0; may_wait; tries++) {
+        if (pauses && tries % RENEW_TRIES == 0) begin_pause(c);
+        if (!automatic_plan_runs(c)) return;
+        if (tries == SAY_AFTER_TRIES) ctl_say(c, "Waiting for the end of an automatic move.\n");
+        ctl_sleep(&c->link, CTL_POLL_MS);
+    }
+}
+
+void ctl_resume_colocation(struct ctl *c) {
+    if (c->pause_id[0]) ctl_command(&c->link, "SENTINEL", "COLOCATE", "RESUME", c->pause_id, NULL);
+    c->pause_id[0] = '\0';
+}

@@ -1,0 +1,175 @@
+/*      each owner ─► INFO ─► MEMORY BIGKEYS ─► CLUSTER SLOT-STATS
+ *
+ * A server knows its largest keys and the number of keys in each slot without a scan. Other keys count with
+ * their mean size. If the sentinel's user may not ask for the last two, all slots seem equally small, and the
+ * target's own check of its memory remains. */
+#include "sentinel/colocation/measurement.h"
+#include "common/base/mem.h"
+#include "common/metrics/info_text.h"
+#include "common/record/operations.h"
+#include <stdio.h>
+
+#define REPLY_US 2000000
+/* A server's fixed memory is spread over at least so many keys, so that it does not make a few look large. */
+#define KEYS_MIN 10000
+
+static const struct record *record_of(const struct measurement *m) {
+    return controller_record(m->monitored->controller);
+}
+
+static bool has_operation(struct slice info) {
+    struct slice rest = info, name, value;
+    enum operation what;
+    while (info_text_next(&rest, &name, &value))
+        if (info_text_index(name, "operation") >= 0 &&
+            (!operation_parse(info_text_item(value, "name"), &what) ||
+             operation_conflicts(OPERATION_MOVE, what)))
+            return true;
+    return info_text_int(info, "data_incomplete") != 0;
+}
+
+static struct shard_facts facts_of(struct slice info) {
+    double turns = (double)info_text_int(info, "instantaneous_eventloop_cycles_per_sec");
+    return (struct shard_facts){
+        .is_down = !info_text_is(info, "role", "master"),
+        .has_operation = has_operation(info),
+        .evicts = !info_text_is(info, "maxmemory_policy", "noeviction"),
+        .used_bytes = (uint64_t)info_text_int(info, "used_memory"),
+        .max_bytes = (uint64_t)info_text_int(info, "maxmemory"),
+        .busy = turns * (double)info_text_int(info, "instantaneous_eventloop_duration_usec") / 1e6};
+}
+
+static uint64_t count_keys(struct slice info) {
+    struct slice counts;
+    uint64_t keys = 0;
+    for (int db; info_text_next_database(&info, &db, &counts);)
+        keys += (uint64_t)info_text_number(info_text_item(counts, "keys"));
+    return keys;
+}
+
+/* --- replies --- */
+
+/* Returns the index of the group that has replied, or SLOT_MAP_NONE if the reply is of no use. */
+static uint16_t take_reply(struct survey_link *l, struct slice reply) {
+    const struct measurement *m = l->links->owner;
+    const struct record *r = record_of(m);
+    survey_link_replied(l);
+    for (unsigned i = 0; reply.ptr && m->version == r->version && i < r->group_count; i++)
+        if (record_member_at(&r->groups[i], l->host, l->port)) return (uint16_t)i;
+    return SLOT_MAP_NONE;
+}
+
+static void add_bytes(struct measurement *m, uint16_t group, int64_t slot, uint64_t bytes) {
+    for (unsigned i = 0; i < m->slots.count; i++)
+        if (m->slots.slots[i] == slot && record_of(m)->owner[slot] == group) m->facts.bytes[i] += bytes;
+}
+
+/* Each row is [slot, ["key-count", count]]. */
+static void on_key_counts(void *owner, struct slice reply) {
+    struct survey_link *l = owner;
+    struct measurement *m = l->links->owner;
+    uint16_t group = take_reply(l, reply);
+    if (group == SLOT_MAP_NONE || reply.ptr[0] != '*') return;
+    for (struct slice row = {0}; resp_next_element(reply, &row);) {
+        struct slice part = {0};
+        if (!resp_next_element(row, &part)) continue;
+        int64_t slot = resp_first_token(part).count;
+        if (resp_next_element(row, &part))
+            add_bytes(m, group, slot, (uint64_t)resp_field(part, "key-count").count * m->key_bytes[group]);
+    }
+}
+
+static void ask_for_key_counts(struct survey_link *l, const struct slot_list *slots) {
+    char first[8], last[8];
+    snprintf(first, sizeof(first), "%u", slots->slots[0]);
+    snprintf(last, sizeof(last), "%u", slots->slots[slots->count - 1]);
+    const struct slice words[] = {SLICE("CLUSTER"), SLICE("SLOT-STATS"), SLICE("SLOTSRANGE"), slice_of(first),
+                                  slice_of(last)};
+    survey_link_send(l, words, 5, REPLY_US, on_key_counts);
+}
+
+static void on_big_keys(void *owner, struct slice reply) {
+    struct survey_link *l = owner;
+    struct measurement *m = l->links->owner;
+    uint16_t group = take_reply(l, reply);
+    if (group == SLOT_MAP_NONE || reply.ptr[0] != '*') return;
+    uint64_t used = m->facts.shards[group].used_bytes, big = 0;
+    for (struct slice row = {0}; resp_next_element(reply, &row);) {
+        uint64_t bytes = (uint64_t)resp_field(row, "bytes").count;
+        int db = (int)resp_field(row, "db").count;
+        add_bytes(m, group, pins_slot(&record_of(m)->pins, db, resp_field(row, "key").text), bytes);
+        big += bytes;
+    }
+    double rest = big < used ? (double)(used - big) / (double)used : 0;
+    m->key_bytes[group] = (uint64_t)((double)m->key_bytes[group] * rest);
+    ask_for_key_counts(l, &m->slots);
+}
+
+static bool has_server_down(const struct measurement *m, const struct record_group *g) {
+    for (unsigned i = 0; i < g->member_count; i++)
+        if (controller_is_sdown(m->monitored->controller, g->members[i].id)) return true;
+    return controller_in_failover(m->monitored->controller, g->name);
+}
+
+static void take_info(struct measurement *m, unsigned group, struct slice info) {
+    struct shard_facts *s = &m->facts.shards[group];
+    *s = facts_of(info);
+    s->is_down |= has_server_down(m, &record_of(m)->groups[group]);
+    m->key_bytes[group] = s->used_bytes / (count_keys(info) + KEYS_MIN);
+}
+
+static void on_info(void *owner, struct slice reply) {
+    struct survey_link *l = owner;
+    uint16_t group = take_reply(l, reply);
+    if (group == SLOT_MAP_NONE) return;
+    take_info(l->links->owner, group, reply);
+    survey_link_send(l, (struct slice[]){SLICE("MEMORY"), SLICE("BIGKEYS"), SLICE("COUNT"), SLICE("1000")}, 4,
+                     REPLY_US, on_big_keys);
+}
+
+static void ask(struct survey_link *l) {
+    survey_link_send(l, &SLICE("INFO"), 1, REPLY_US, on_info);
+}
+
+/* --- lifecycle --- */
+
+void measurement_init(struct measurement *m, const struct monitored *monitored) {
+    *m = (struct measurement){.monitored = monitored};
+    survey_links_init(&m->links, &monitored->watch, ask, m);
+}
+
+void measurement_deinit(struct measurement *m) {
+    if (m->monitored) survey_links_deinit(&m->links);
+}
+
+void measurement_begin(struct measurement *m, const struct slot_list *slots) {
+    const struct record *r = record_of(m);
+    m->version = r->version;
+    m->slots = *slots;
+    m->facts = (struct placement_facts){.shards = mem_zalloc(r->group_count * sizeof(*m->facts.shards))};
+    m->key_bytes = mem_zalloc(r->group_count * sizeof(*m->key_bytes));
+    for (unsigned i = 0; i < r->group_count; i++) {
+        const struct server *s = monitored_find(m->monitored, r->groups[i].primary);
+        take_info(m, i, s ? buf_slice(&s->info.text) : SLICE(""));
+    }
+    survey_links_begin_round(&m->links);
+    SLOT_LIST_FOR(slot, slots) {
+        const struct record_member *primary = record_primary(&r->groups[r->owner[*slot]]);
+        const struct server *s = monitored_find(m->monitored, primary->id);
+        m->facts.shards[r->owner[*slot]].is_down = true; /* until it has answered */
+        if (s) survey_links_add(&m->links, primary->host, primary->port, &s->group->login);
+    }
+}
+
+bool measurement_tick(struct measurement *m) {
+    return survey_links_tick(&m->links);
+}
+
+void measurement_end(struct measurement *m) {
+    m->version = 0;
+    survey_links_close(&m->links);
+    mem_free(m->facts.shards);
+    mem_free(m->key_bytes);
+    m->facts.shards = NULL;
+    m->key_bytes = NULL;
+}

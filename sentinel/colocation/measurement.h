@@ -1,0 +1,28 @@
+/* Collects the facts for placing one set. It asks the primaries that own the slots, on connections of its
+ * own, so that a failover's commands never wait behind its questions. The other shards are judged by the last
+ * INFO that monitoring has. */
+#ifndef TORC_SENTINEL_MEASUREMENT_H
+#define TORC_SENTINEL_MEASUREMENT_H
+
+#include "sentinel/colocation/placement.h"
+#include "sentinel/members/monitored.h"
+#include "sentinel/members/survey_links.h"
+
+struct measurement {
+    const struct monitored *monitored; /* borrowed */
+    struct survey_links links;
+    uint64_t version; /* of the record that the rest refers to; 0: nothing is being measured */
+    struct slot_list slots;
+    struct placement_facts facts; /* owns `shards` */
+    uint64_t *key_bytes;          /* owned; for each group, the mean size of the keys that are not big */
+};
+
+void measurement_init(struct measurement *m, const struct monitored *monitored);
+void measurement_deinit(struct measurement *m); /* `links` must be drained */
+/* All the slots must have an owner. */
+void measurement_begin(struct measurement *m, const struct slot_list *slots);
+/* Call on every tick. Returns whether a reply is outstanding. */
+bool measurement_tick(struct measurement *m);
+void measurement_end(struct measurement *m);
+
+#endif

@@ -1,0 +1,25 @@
+/* Chooses the shard on which a set of slots comes together. It does no I/O. */
+#ifndef TORC_SENTINEL_PLACEMENT_H
+#define TORC_SENTINEL_PLACEMENT_H
+
+#include "common/record/record.h"
+
+struct shard_facts {
+    bool is_down;       /* one of its servers is, or its primary has not answered */
+    bool has_operation; /* one that excludes moves is running, or has left its data incomplete */
+    bool evicts;
+    uint64_t used_bytes, max_bytes; /* max_bytes 0: no limit */
+    double busy;                    /* the part of the time for which its data thread works */
+};
+
+struct placement_facts {
+    struct shard_facts *shards;    /* for each group of the record */
+    uint64_t bytes[SLOT_LIST_MAX]; /* for each slot of the set, estimated */
+};
+
+/* All the slots must have an owner. Sets *target to a group's index and returns OBSTACLE_NONE, or returns why
+ * no group can take the set. */
+enum colocation_obstacle placement_choose(const struct record *r, const struct slot_list *slots,
+                                          const struct placement_facts *facts, uint16_t *target);
+
+#endif

@@ -1,0 +1,94 @@
+/* The switch, the pause, and the memory of which slots have left which group. */
+#include "sentinel/record/colocation_changes.h"
+#include "common/base/mem.h"
+#include "common/base/panic.h"
+#include "sentinel/record/moves.h"
+
+bool record_cancel_automatic_plan(struct record *r, const char *reason, uint64_t wall_ms) {
+    struct buf why = {0};
+    bool cancelled = move_plan_is_automatic(r->plan.id) && record_cancel_plan(r, reason, wall_ms, &why);
+    buf_deinit(&why);
+    return cancelled;
+}
+
+/* Raises the version by one, whether or not there is a plan to cancel. */
+static void give_way(struct record *r, uint64_t wall_ms) {
+    if (!record_cancel_automatic_plan(r, COLOCATION_YIELDED, wall_ms)) r->version++;
+}
+
+bool record_set_colocation(struct record *r, uint64_t lapse_s, uint64_t wall_ms) {
+    if (r->colocation.lapse_s == lapse_s) return false;
+    r->colocation.lapse_s = lapse_s;
+    if (lapse_s) {
+        r->version++;
+    } else {
+        colocation_deinit(&r->colocation);
+        give_way(r, wall_ms);
+    }
+    return true;
+}
+
+bool record_pause_colocation(struct record *r, uint64_t pause_id, uint64_t wall_ms) {
+    if (!colocation_is_on(&r->colocation)) return false;
+    r->colocation.pause_id = pause_id;
+    give_way(r, wall_ms);
+    return true;
+}
+
+bool record_resume_colocation(struct record *r, uint64_t pause_id) {
+    if (pause_id == 0 || r->colocation.pause_id != pause_id) return false;
+    r->colocation.pause_id = 0;
+    r->version++;
+    return true;
+}
+
+/* --- departures --- */
+
+static struct colocation_departure *find(const struct colocation *c, const char *group, unsigned slot) {
+    for (unsigned i = 0; i < c->departure_count; i++)
+        if (slot_list_has(&c->departures[i].slots, slot) && strcmp(c->departures[i].group, group) == 0)
+            return &c->departures[i];
+    return NULL;
+}
+
+bool departures_has(const struct colocation *c, const char *group, unsigned slot) {
+    return find(c, group, slot) != NULL;
+}
+
+/* A slot that is noted already belongs to a move that did not succeed, so its line is only renewed. */
+void departures_add(struct record *r, const struct slot_list *slots, uint16_t target, uint64_t wall_ms) {
+    struct colocation *c = &r->colocation;
+    for (unsigned group = 0; group < r->group_count; group++) {
+        struct colocation_departure d = {.at_ms = wall_ms};
+        SLOT_LIST_FOR(slot, slots) {
+            if (group == target || r->owner[*slot] != group) continue;
+            struct colocation_departure *earlier = find(c, r->groups[group].name, *slot);
+            if (earlier)
+                earlier->at_ms = wall_ms;
+            else
+                slot_list_add(&d.slots, *slot);
+        }
+        if (d.slots.count == 0) continue;
+        must(c->departure_count < COLOCATION_DEPARTURES_MAX);
+        memcpy(d.group, r->groups[group].name, sizeof(d.group));
+        c->departures = mem_realloc(c->departures, (c->departure_count + 1) * sizeof(d));
+        c->departures[c->departure_count++] = d;
+    }
+}
+
+static bool is_due(const struct colocation_departure *d, uint64_t wall_ms) {
+    return wall_ms > d->at_ms && wall_ms - d->at_ms > DEPARTURE_MS;
+}
+
+bool departures_are_due(const struct colocation *c, uint64_t wall_ms) {
+    for (unsigned i = 0; i < c->departure_count; i++)
+        if (is_due(&c->departures[i], wall_ms)) return true;
+    return false;
+}
+
+void departures_expire(struct colocation *c, uint64_t wall_ms) {
+    unsigned kept = 0;
+    for (unsigned i = 0; i < c->departure_count; i++)
+        if (!is_due(&c->departures[i], wall_ms)) c->departures[kept++] = c->departures[i];
+    c->departure_count = kept;
+}

@@ -1,0 +1,241 @@
+/* The record's sets of slots, and the choice of their shard. */
+#include "common/base/rng.h"
+#include "sentinel/colocation/placement.h"
+#include "sentinel/record/changes.h"
+#include "sentinel/record/colocation_changes.h"
+#include "tests/unit/support/test.h"
+
+#define SHARDS 3
+#define MB     (1ull << 20)
+#define NOW_MS 1000000
+
+static struct record record;
+static struct shard_facts shards[SHARDS];
+static struct placement_facts facts;
+
+/* The groups a, b and c own the slots from 0, 5000 and 10000 on. */
+static int set_up(void **state) {
+    static const char *const ranges[SHARDS] = {"0-4999", "5000-9999", "10000-16383"};
+    struct buf why = {0};
+    record_bootstrap(&record, "0123456789012345678901234567890123456789", "127.0.0.1", 1);
+    for (unsigned i = 0; i < SHARDS; i++) {
+        char name[] = {(char)('a' + i), '\0'}, id[RECORD_ID_LEN + 1] = {0};
+        memset(id, name[0], RECORD_ID_LEN);
+        assert_true(record_add_group(&record, name, id, "127.0.0.1", (uint16_t)(2 + i), &why));
+        assert_true(record_assign_slots(&record, name, ranges[i], &why));
+    }
+    assert_true(record_set_colocation(&record, COLOCATION_LAPSE_S, NOW_MS));
+    memset(shards, 0, sizeof(shards));
+    facts = (struct placement_facts){.shards = shards};
+    return 0;
+}
+
+static int tear_down(void **state) {
+    record_deinit(&record);
+    return 0;
+}
+
+static struct slot_list list_of(const char *text) {
+    struct slot_list slots;
+    assert_true(slot_list_parse(&slots, slice_of(text)));
+    return slots;
+}
+
+static bool join(const char *text, enum colocation_reason reason) {
+    struct slot_list slots = list_of(text);
+    return colocation_join(&record.colocation, &slots, reason);
+}
+
+/* The chosen group's name, or else the obstacle. */
+static int choose(const char *text) {
+    struct slot_list slots = list_of(text);
+    uint16_t target;
+    enum colocation_obstacle obstacle = placement_choose(&record, &slots, &facts, &target);
+    return obstacle ? (int)obstacle : record.groups[target].name[0];
+}
+
+static void assert_lines(const char *expected) {
+    struct buf text = {0}, why = {0}, lines = {0};
+    struct record parsed = {0};
+    record_print(&record, &text);
+    assert_true(record_parse(&parsed, buf_slice(&text), &why));
+    colocation_print(&parsed.colocation, &lines);
+    if (expected) assert_string_equal(buf_cstr(&lines), expected);
+    record_deinit(&parsed);
+    buf_deinit(&text);
+    buf_deinit(&lines);
+}
+
+static void test_sets_merge_and_lapse(void **state) {
+    assert_true(join("1,5000", COLOCATION_WAITING) && join("2,6000", COLOCATION_CROSSING));
+    assert_false(join("1,5000", COLOCATION_CROSSING) || join("7", COLOCATION_CROSSING));
+    assert_true(join("2,5000,12000", COLOCATION_CROSSING));
+    assert_lines("colocation 3600 0\ncolocation-set 1,2,5000,6000,12000 waiting none\n");
+    for (unsigned slot = 0; slot < 6000; slot++)
+        colocation_leave(&record.colocation, slot);
+    assert_lines("colocation 3600 0\ncolocation-set 6000,12000 waiting none\n");
+    colocation_leave(&record.colocation, 6000);
+    assert_lines("colocation 3600 0\n");
+    assert_true(record_set_colocation(&record, 0, NOW_MS));
+    assert_false(join("1,2", COLOCATION_CROSSING));
+    assert_lines("");
+}
+
+static void test_invalid_lines(void **state) {
+    static const char *const lines[] = {
+        "colocation 0 0",
+        "colocation-set 1,2 crossing none",
+        "colocation 1 0\ncolocation 1 0",
+        "colocation 1 0\ncolocation-set 1 crossing none",
+        "colocation 1 0\ncolocation-set 1-65 crossing none",
+        "colocation 1 0\ncolocation-set 1,2 crossing none\ncolocation-set 2,3 crossing none",
+        "colocation 1 0\ncolocation-left a 5 16384"};
+    for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]); i++) {
+        struct buf text = {0}, why = {0};
+        buf_printf(&text, "version 1\n%s\n", lines[i]);
+        assert_false(record_parse(&record, buf_slice(&text), &why));
+        buf_deinit(&text);
+        buf_deinit(&why);
+    }
+}
+
+static void test_the_lighter_slots_move(void **state) {
+    assert_int_equal(choose("1,5000,5001"), 'b');
+    facts.bytes[0] = 70 * MB;
+    assert_int_equal(choose("1,5000,5001"), 'a');
+}
+
+static void test_the_target_has_room(void **state) {
+    shards[0] = (struct shard_facts){.used_bytes = 95 * MB, .max_bytes = 100 * MB};
+    assert_int_equal(choose("1,2,5000"), 'b');
+    shards[1] = shards[0];
+    assert_int_equal(choose("1,2,5000"), 'c');
+    shards[2] = shards[0];
+    assert_int_equal(choose("1,2,5000"), OBSTACLE_NO_ROOM);
+    shards[0].evicts = true;
+    assert_int_equal(choose("1,2,5000"), 'a');
+    facts.bytes[2] = 2 * MB;
+    assert_int_equal(choose("1,2,5000"), OBSTACLE_NO_ROOM);
+}
+
+static void test_an_overloaded_shard_gets_no_new_set(void **state) {
+    shards[0].busy = 0.9;
+    assert_int_equal(choose("1,5000"), 'b');
+    assert_int_equal(choose("1,2,5000"), 'a');
+    shards[1].busy = shards[2].busy = 0.9;
+    assert_int_equal(choose("1,5000"), 'a');
+}
+
+static void test_obstacles(void **state) {
+    struct buf why = {0};
+    shards[1].has_operation = true;
+    assert_int_equal(choose("1,5000"), OBSTACLE_OPERATION);
+    shards[1] = (struct shard_facts){.is_down = true};
+    assert_int_equal(choose("1,5000"), OBSTACLE_OPERATION);
+    assert_true(record_assign_slots(&record, "c", "10000", &why));
+    assert_int_equal(choose("1,10000"), OBSTACLE_RESERVED);
+}
+
+static void test_a_slot_returns_only_after_a_day(void **state) {
+    struct slot_list first = list_of("1,5000"), second = list_of("2,5001");
+    departures_add(&record, &first, 1, NOW_MS);
+    departures_add(&record, &second, 0, NOW_MS);
+    record.owner[1] = 1;
+    record.owner[5001] = 0;
+    assert_lines("colocation 3600 0\ncolocation-left a 1000000 1\ncolocation-left b 1000000 5001\n");
+    assert_int_equal(choose("1,2,5000,5001"), 'c');
+    shards[2].is_down = true;
+    departures_expire(&record.colocation, NOW_MS + DEPARTURE_MS);
+    assert_int_equal(choose("1,2,5000,5001"), OBSTACLE_RETURN);
+    departures_expire(&record.colocation, NOW_MS + DEPARTURE_MS + 1);
+    assert_int_equal(choose("1,2,5000,5001"), 'a');
+}
+
+/* --- whole workloads --- */
+
+static uint8_t visited[SLOTS_COUNT]; /* a bit for each group that has owned the slot */
+
+/* Does what the sentinels do for a reported pair. Returns the number of slots that moved. */
+static unsigned use_pair(unsigned a, unsigned b, struct rng *rng) {
+    struct slot_list slots = {0};
+    uint16_t target;
+    unsigned moved = 0;
+    slot_list_add(&slots, a);
+    slot_list_add(&slots, b);
+    if (!colocation_join(&record.colocation, &slots, COLOCATION_CROSSING)) return 0;
+    slots = colocation_set_of(&record.colocation, a)->slots;
+    for (unsigned i = 0; rng && i < slots.count; i++)
+        facts.bytes[i] = rng_next(rng) % (5 * MB);
+    if (colocation_owner(&slots, record.owner) != SLOT_MAP_NONE ||
+        placement_choose(&record, &slots, &facts, &target) != OBSTACLE_NONE)
+        return 0;
+    departures_add(&record, &slots, target, NOW_MS);
+    SLOT_LIST_FOR(slot, &slots) {
+        if (record.owner[*slot] == target) continue;
+        visited[*slot] |= (uint8_t)(1u << record.owner[*slot]);
+        assert_false(visited[*slot] >> target & 1);
+        record.owner[*slot] = target;
+        moved++;
+    }
+    return moved;
+}
+
+/* Sets overlap, lapse and return, and the sizes of their slots change all the time. */
+static void test_no_workload_moves_a_slot_back(void **state) {
+    struct rng rng;
+    unsigned moved = 0;
+    rng_seed(&rng, 1);
+    memset(visited, 0, sizeof(visited));
+    for (unsigned round = 0; round < 20000; round++) {
+        moved += use_pair(rng_next(&rng) % 40 * 400, rng_next(&rng) % 40 * 400, &rng);
+        for (unsigned i = 0; i < 4; i++)
+            colocation_leave(&record.colocation, rng_next(&rng) % 40 * 400);
+    }
+    assert_in_range(moved, 20, 40 * (SHARDS - 1));
+    assert_lines(NULL);
+}
+
+static void assert_spread(void) {
+    unsigned held[SHARDS] = {0}, total = 0;
+    COLOCATION_FOR(set, &record.colocation) {
+        SLOT_LIST_FOR(slot, &set->slots) {
+            held[record.owner[*slot]]++;
+        }
+        total += set->slots.count;
+    }
+    assert_in_range(total, COLOCATION_SLOTS_MAX - 1, COLOCATION_SLOTS_MAX);
+    for (unsigned i = 0; i < SHARDS; i++)
+        assert_in_range(held[i], 1, total / 2);
+    assert_lines(NULL);
+}
+
+static void test_many_pairs_spread(void **state) {
+    memset(visited, 0, sizeof(visited));
+    facts.bytes[0] = 10 * MB; /* the first group is always the cheapest */
+    for (unsigned i = 0; i < 1000; i++)
+        use_pair(i, 5000 + 10 * i, NULL);
+    assert_spread();
+}
+
+static void test_a_chain_of_pairs_does_not_pile_up(void **state) {
+    memset(visited, 0, sizeof(visited));
+    for (unsigned i = 0; i < 1000; i++)
+        use_pair(i * 5003 % SLOTS_COUNT, (i + 1) * 5003 % SLOTS_COUNT, NULL);
+    assert_spread();
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void) {
+    const struct CMUnitTest tests[] = {TEST(test_sets_merge_and_lapse),
+                                       TEST(test_invalid_lines),
+                                       TEST(test_the_lighter_slots_move),
+                                       TEST(test_the_target_has_room),
+                                       TEST(test_an_overloaded_shard_gets_no_new_set),
+                                       TEST(test_obstacles),
+                                       TEST(test_a_slot_returns_only_after_a_day),
+                                       TEST(test_no_workload_moves_a_slot_back),
+                                       TEST(test_many_pairs_spread),
+                                       TEST(test_a_chain_of_pairs_does_not_pile_up)};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
