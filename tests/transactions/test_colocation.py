@@ -71,9 +71,9 @@ def test_fixed_keys_come_together_and_random_ones_do_not(sandbox):
     assert client.run("LLEN", queue) == next(jobs)
 
     def stays_on_one_shard():
-        before = transactions_across(deployment.proxy)
+        before = transactions_across(deployment)
         multi(client, ("SADD", queues, queue), ("LPUSH", queue, "job"))
-        return transactions_across(deployment.proxy) == before
+        return transactions_across(deployment) == before
 
     wait_until(stays_on_one_shard, "a push no longer crosses shards")
     numbers, group = sorted(slots(queues, queue)), group_of(deployment, queue)
