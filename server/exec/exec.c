@@ -338,7 +338,7 @@ static inline __attribute__((always_inline)) bool admit(struct exec *x, struct c
     switch (verdict.action) {
     case EXEC_ACTION_PASS: return true;
     case EXEC_ACTION_REFUSE: refuse_as(x, call, verdict.error, hook_at(x, rank)->verbatim); break;
-    case EXEC_ACTION_HOLD: hold_session(x, rank, call->session); break;
+    case EXEC_ACTION_HOLD: hold_session(x, rank, call); break;
     case EXEC_ACTION_TAKE: break;
     }
     return false;

@@ -30,6 +30,8 @@ struct hook_entry {
     struct link held;      /* sessions, in order of arrival */
     struct link switched;  /* on the list of that name, or on none */
     bool skipped_blocked;  /* a blocked command was not tried again because of it */
+    int64_t held_since_ms; /* when it first held a session, since its last release; 0: it has not */
+    bool halts;            /* it holds only some keys, and has done so for long (halt.h) */
 };
 
 /* hooks.c's. */
@@ -193,7 +195,7 @@ static inline bool call_is_never_held(const struct call *call) {
 }
 /* Whether this blocked call must not be tried again now. It then is when the hold ends. */
 bool hold_skips_blocked(struct exec *x, const struct call *call);
-void hold_session(struct exec *x, enum hook_rank rank, struct session *s);
+void hold_session(struct exec *x, enum hook_rank rank, struct call *call);
 /* Resumes the sessions of this hook, and retries the blocked commands that it skipped. */
 void hold_release(struct exec *x, enum hook_rank rank);
 void hold_end_if_over(struct exec *x);

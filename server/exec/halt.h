@@ -12,6 +12,8 @@
 #include "server/keyspace/request/call.h"
 #include "server/keyspace/request/session.h"
 
+#define HALT_AFTER_MS 100 /* a shared connection does not wait for a lock or a frozen slot of this age */
+
 /* Reads at a replica have no order to keep. */
 static inline bool exec_may_halt(const struct session *s) {
     return (s->flags & (SESSION_MAY_HALT | SESSION_READONLY)) == SESSION_MAY_HALT;

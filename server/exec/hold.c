@@ -8,6 +8,7 @@
 #include "common/base/panic.h"
 #include "common/commands/keys.h"
 #include "server/exec/exec_int.h"
+#include "server/exec/halt.h"
 #include "server/keyspace/request/waiting.h"
 #include "server/keyspace/request/watch.h"
 
@@ -142,10 +143,14 @@ bool exec_holds_key(struct exec *x, struct database *db, struct slice key) {
 
 /* --- held sessions --- */
 
-void hold_session(struct exec *x, enum hook_rank rank, struct session *s) {
+void hold_session(struct exec *x, enum hook_rank rank, struct call *call) {
+    struct hook_entry *entry = &x->hooks.by_rank[rank];
+    struct session *s = call->session;
     must(rank == HOOK_CLIENT_PAUSE || hook_set_has(x->hooks.holds, rank));
+    if (entry->halts && exec_halt(call)) return;
+    if (entry->held_since_ms == 0) entry->held_since_ms = call->now_ms;
     s->flags |= SESSION_PAUSED;
-    list_append(&x->hooks.by_rank[rank].held, &s->paused);
+    list_append(&entry->held, &s->paused);
     hook_set_put(&x->hooks.holding, rank, true);
 }
 
@@ -167,16 +172,35 @@ void exec_retry_skipped(struct exec *x, enum hook_rank rank) {
 }
 
 void hold_release(struct exec *x, enum hook_rank rank) {
+    struct hook_entry *entry = &x->hooks.by_rank[rank];
     hook_set_put(&x->hooks.holding, rank, false);
-    LIST_FOR(at, next, &x->hooks.by_rank[rank].held) {
+    entry->held_since_ms = 0;
+    entry->halts = false;
+    LIST_FOR(at, next, &entry->held) {
         exec_resume_held(LIST_OWNER(at, struct session, paused));
     }
     exec_retry_skipped(x, rank);
 }
 
+/* These holds concern only some keys, and last as long as another process hangs. A shared connection then
+ * meets them again, and halts. The hold for locks decides that for each lock. */
+static void halt_if_long(struct exec *x, enum hook_rank rank) {
+    struct hook_entry *entry = &x->hooks.by_rank[rank];
+    if (entry->halts || (rank != HOOK_MOVING_SLOTS && rank != HOOK_CHANGING_PINS)) return;
+    if (entry->held_since_ms == 0 || x->keyspace->now_ms - entry->held_since_ms < HALT_AFTER_MS) return;
+    entry->halts = true;
+    LIST_FOR(at, next, &entry->held) {
+        struct session *s = LIST_OWNER(at, struct session, paused);
+        if (exec_may_halt(s)) exec_resume_held(s);
+    }
+}
+
 void hold_end_if_over(struct exec *x) {
     for (struct hook_set left = x->hooks.holding; !hook_set_is_empty(left);) {
         enum hook_rank rank = hook_set_take(&left);
-        if (!hook_is_active(hook_at(x, rank))) hold_release(x, rank);
+        if (hook_is_active(hook_at(x, rank)))
+            halt_if_long(x, rank);
+        else
+            hold_release(x, rank);
     }
 }

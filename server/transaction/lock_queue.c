@@ -20,7 +20,6 @@
 
 #define CLAIM_BITS      16384
 #define RECHECK_US      50000 /* locks grow old without an event */
-#define OLD_MS          100   /* a connection that clients share does not wait for a lock of this age */
 #define WOKEN_TURNS_MAX 4     /* a client that does not read its replies may never run its input */
 
 struct lock_waiter {
@@ -125,7 +124,7 @@ static void set_recheck(struct lock_queue *q) {
 }
 
 static bool must_halt(const struct lock_queue *q, const struct session *s, const struct txn_record *lock) {
-    return exec_may_halt(s) && q->keyspace->now_ms - lock->since_ms >= OLD_MS;
+    return exec_may_halt(s) && q->keyspace->now_ms - lock->since_ms >= HALT_AFTER_MS;
 }
 
 static struct exec_verdict hold_if_locked(void *owner, struct call *call) {

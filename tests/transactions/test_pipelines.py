@@ -5,15 +5,16 @@ import itertools
 import pytest
 
 from lib import Deployment, wait_until
+from lib.late_moves import LATE, add_ballast, late
 from lib.moves import slot_of, start_move, wait_for_plan
-from lib.proxy_clients import running
+from lib.proxy_clients import key as moving_key, running
 from lib.resp import ErrorText, encode, read_or_error
 from lib.scaling import CLUSTER_MODE
 from lib.shards import start_shards, transactions_across
 from lib.transactions import count, key_on, send_multi, wait_until_settled
 
 ONE_THREAD = ("--threads", 1)  # so that all clients share a connection
-X, Y = [tag for tag in map(str, range(999)) if slot_of(tag) < 4000][:2]  # two slots of the first shard
+X, Y = [tag for tag in map(str, range(999)) if 500 <= slot_of(tag) < 4000][:2]  # two slots of the first shard
 BOTH = "return {redis.call('incr', KEYS[1]), redis.call('incr', KEYS[2])}"
 
 
@@ -91,6 +92,25 @@ def test_order_holds_while_slots_part_and_join(sandbox):
     with running(chains(deployment.proxy)) as wait_for_rounds:
         wait_until(lambda: part_and_join(deployment, wait_for_rounds) or detours(deployment), "a move has met a pipeline")
     assert transactions_across(deployment) > 0
+
+
+@pytest.mark.parametrize("which", LATE)
+def test_a_frozen_slot_delays_only_its_clients_and_their_order_holds(sandbox, which):
+    deployment = start_shards(sandbox, 2, proxy_options=ONE_THREAD)
+    add_ballast(deployment)
+    c, other = deployment.proxy.connect(), deployment.proxy.connect()
+    moves, stays = moving_key("n"), "{%s}n" % Y
+    commands = [("INCR", moves), ("MULTI",), ("INCR", stays), ("INCR", moves), ("EXEC",), ("INCR", stays)] * 100
+
+    def send_in_freeze():
+        send(c, commands)
+        wait_until(lambda: detours(deployment), "the client has left the shared connection")
+        assert other.run("INCR", stays + "other") == 1
+
+    with late(deployment, which, "shard0", "shard1", send_in_freeze):
+        pass
+    assert [c.read() for _ in commands] == [reply for n in range(1, 200, 2)
+                                            for reply in (n, b"OK", b"QUEUED", b"QUEUED", [n, n + 1], n + 1)]
 
 
 def test_order_holds_through_handovers(sandbox):

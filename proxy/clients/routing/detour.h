@@ -4,10 +4,11 @@
  *      shared       B1      B2 ─► sent again at once
  *      side     A1 ─► reply ─► A2
  *
- * A server halts at a request that meets an old lock, and at one over several slots that it would redirect.
- * That request and its client's later ones then wait here. Each goes on a side connection, which never halts,
- * when all before it are answered; a run of requests with one slot each goes together. There they get the
- * server's own reply, and redirect.h applies. The client's new commands wait until its queue is empty.
+ * A server halts at a request that would wait long for its keys, and at one over several slots that it would
+ * redirect. That request and its client's later ones then wait here. Each goes on a side connection, which
+ * never halts, when all before it are answered; a run of requests with one slot each goes together. There
+ * they get the server's own reply, and redirect.h applies. The client's new commands wait until its queue is
+ * empty.
  *
  * Requests in flight were routed by one map, so those that share a slot share a connection. That is why one
  * halt stops all that could overtake. */
