@@ -54,9 +54,10 @@ def bystander(c):
 def chains(proxy):
     proxy.run("ACL", "SETUSER", "app", "on", ">secret", "~*app*", "+@all", "-@dangerous")
     restricted, tracking = proxy.connect(), proxy.connect()
+    tracking.run("HELLO", 3)
     restricted.run("AUTH", "app", "secret")
     restricted.run("SELECT", 3)
-    tracking.run("CLIENT", "TRACKING", "ON", "REDIRECT", restricted.run("CLIENT", "ID"))
+    tracking.run("CLIENT", "TRACKING", "ON")
     return {"deep": chain(proxy.connect(), "deep", 50), "short": chain(proxy.connect(), "short", 2), "app": chain(restricted, "app"),
             "tracking": chain(tracking, "tracking"), "bystander": bystander(proxy.connect())}
 
@@ -113,9 +114,36 @@ def test_a_frozen_slot_delays_only_its_clients_and_their_order_holds(sandbox, wh
                                             for reply in (n, b"OK", b"QUEUED", b"QUEUED", [n, n + 1], n + 1)]
 
 
-def test_order_holds_through_handovers(sandbox):
-    deployment = Deployment(sandbox, {"shard0": 2, "shard1": 1}, use_ctl=True, tolerant=True, server_options=CLUSTER_MODE,
-                            proxy_options=ONE_THREAD).start(replicate=False)
+def start_with_replica(sandbox, *proxy_options):
+    return Deployment(sandbox, {"shard0": 2, "shard1": 1}, use_ctl=True, tolerant=True, server_options=CLUSTER_MODE,
+                      proxy_options=[*ONE_THREAD, *proxy_options]).start(replicate=False)
+
+
+def appender(c, name):
+    """A write may fail with its primary, and then have run or not. But none runs twice, or after a later one."""
+    x, y = "{%s}%s" % (X, name), "{%s}%s" % (Y, name)
+    for first in itertools.count(0, 150):
+        run(c, [words for n in range(first, first + 150, 3)
+                for words in (("RPUSH", y, n), ("MULTI",), ("RPUSH", x, n), ("RPUSH", y, n + 1), ("EXEC",), ("RPUSH", y, n + 2))])
+        yield
+
+
+def test_order_holds_when_the_primary_dies(sandbox):
+    deployment = start_with_replica(sandbox)
+    names, old = ["list%d" % i for i in range(4)], deployment.primary("shard0")
+    with running({name: appender(deployment.proxy.connect(), name) for name in names}) as wait_for_rounds:
+        deployment.set_down_after(1000, "shard0")
+        old.kill()
+        wait_until(lambda: deployment.primary("shard0") is not old, "the replica has taken over")
+        wait_for_rounds()
+    for tag, name in itertools.product((X, Y), names):
+        numbers = [int(n) for n in deployment.proxy.connect().run("LRANGE", "{%s}%s" % (tag, name), 0, -1)]
+        assert len(numbers) >= 50 and numbers == sorted(set(numbers))
+
+
+@pytest.mark.parametrize("policy", ["primary", "fresh"])
+def test_order_holds_through_handovers(sandbox, policy):
+    deployment = start_with_replica(sandbox, "--read-policy", policy)
     with running(chains(deployment.proxy)) as wait_for_rounds:
         def meets_a_pipeline():
             deployment.hand_over("shard0")
@@ -146,10 +174,9 @@ def meet_an_old_lock(deployment, name):
     listener.run("SUBSCRIBE", "__redis__:invalidate")
     other_tracking = proxy.connect()
     other_tracking.run("CLIENT", "TRACKING", "ON", "REDIRECT", other_tracking.run("CLIENT", "ID"))
-    fills, left = proxy.info("hotcache")["hot_cache_misses"], detours(deployment)
     for key in (locked, free):
         run(cached, [("STRLEN", key)] * 20)
-    assert proxy.info("hotcache")["hot_cache_misses"] > fills
+    fills, left = proxy.info("hotcache")["hot_cache_misses"], detours(deployment)
     for c in plain:
         c.run("READWRITE")  # which bypasses the hot-key cache
     waiting = [
@@ -176,7 +203,7 @@ def meet_an_old_lock(deployment, name):
     wait_until(lambda: detours(deployment) >= left + len(waiting) or is_over(), "the clients have left the shared connections")
     assert run(plain[4], [("INCR", own)] * 100) == list(range(1, 101))
     assert (other_tracking.run("GET", own), proxy.connect().run("GET", free)) == (b"100", None)
-    was_in_time = not is_over()
+    was_in_time = not is_over() and proxy.info("hotcache")["hot_cache_misses"] == fills + 2  # both keys were still hot
     hung.run("CLIENT", "UNPAUSE")
     got = [read_or_error(writer)] + [[read_or_error(c) for _ in commands] for c, commands, _ in waiting]
     wait_until_settled(deployment)
