@@ -45,7 +45,8 @@ struct request;
 
 /* Called by the backend on which `r` was sent. */
 struct request_ops {
-    /* The server replied with an error. Returns true if the request was taken over and will be resent. */
+    /* The server replied with an error that no script has made. Returns true if the request was taken over
+     * and will be resent. */
     bool (*refused)(struct backend *b, struct request *r);
     /* The connection broke before the reply. Returns true if the request was taken over and will be
      * resent. */
@@ -60,7 +61,8 @@ struct request {
     uint32_t magic;
     uint16_t flags; /* enum request_flags */
     uint8_t redirects;
-    bool spans;             /* its keys are in several slots */
+    bool spans : 1;         /* its keys are in several slots */
+    bool may_have_run : 1;  /* its error may be a script's own (servers/script_errors.h), so it is final */
     struct request *next;   /* next in its client's queue */
     struct request *behind; /* next in its backend's queue */
     struct client *client;  /* used by client modules only; NULL: none, or it has left */

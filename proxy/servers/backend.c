@@ -15,6 +15,7 @@
 #include "proxy/servers/backend_int.h"
 #include "proxy/servers/cursors.h"
 #include "proxy/servers/positions.h"
+#include "proxy/servers/script_errors.h"
 
 #define MAGIC        0xbac4e4d1u
 #define GATHERED_MAX 1024 /* fewer request bytes than this may wait for the next turn */
@@ -177,7 +178,10 @@ static void complete(struct backend *b) {
     if (unlikely(is_error)) {
         b->upstream->errors++;
         /* The reply of a request that is not wanted is incomplete. */
-        again = is_wanted(r) && !backend_is_fresh_read(r) && r->ops && r->ops->refused(b, r);
+        if (r->flags & REQUEST_RUNS_SCRIPT && is_wanted(r))
+            r->may_have_run = script_errors_take_mark(&r->reply, b->marks_script_errors);
+        again =
+            is_wanted(r) && !r->may_have_run && !backend_is_fresh_read(r) && r->ops && r->ops->refused(b, r);
     }
     if (unlikely(is_error) && b->pushed == NULL) buf_clear(&b->message);
     if (unlikely(r->position_wait != NULL) && !again && is_wanted(r) && !b->is_private) {

@@ -49,6 +49,7 @@ struct backend {
     uint64_t share_epoch, share_hash; /* the map of the last tell_share, and what that has said */
     uint64_t restarts;                /* upstream.restarts when it was opened */
     bool ignores_share;               /* the server did not understand the last tell_share */
+    bool marks_script_errors;         /* script_errors.h */
     bool tracks;                      /* CLIENT TRACKING is on */
     unsigned greetings;               /* unanswered handshake commands; requests wait until it is 0 */
     struct client *holder;            /* the one client of a private connection, or NULL */

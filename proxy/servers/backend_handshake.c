@@ -59,6 +59,16 @@ static void on_share_told(struct request *r) {
                  "them");
 }
 
+static void on_marks_asked(struct request *r) {
+    struct backend *b = r->owner;
+    b->marks_script_errors = slice_eq(buf_slice(&r->reply), SLICE("+UNDERSTOOD\r\n"));
+}
+
+static void ask_for_marks(struct backend *b) {
+    const struct slice words[] = {SLICE("CLIENT"), SLICE("CAPA"), SLICE("torc-script-errors"), SLICE("")};
+    backend_send_own(b, words, 4, on_marks_asked);
+}
+
 /* Tells the server that this is a proxy, its pins, and whether there are other shards (enum key_share in
  * server/keyspace/request/session.h). Only requests that depend on it cause this. Other servers ignore or
  * reject it.
@@ -75,6 +85,7 @@ static void tell_share(struct backend *b) {
     pins_print(&map->pins, &pins);
     const struct slice words[] = {SLICE("CLIENT"), SLICE("CAPA"), share, slice_of(buf_cstr(&pins))};
     uint64_t hash = (upstream_hash(share) + 31 * upstream_hash(words[3])) | 1;
+    if (b->share_hash == 0) ask_for_marks(b);
     if (hash != b->share_hash)
         backend_send_words(b, request_new(u->thread, NULL, on_share_told, b), words, 4);
     b->share_epoch = map->epoch;

@@ -70,11 +70,17 @@ static bool take_halt(struct call *call) {
     return true;
 }
 
+static bool take_error_marks(struct call *call) {
+    if (call->argc != 4 || !slice_is(call->argv[2], "torc-script-errors")) return false;
+    call->session->marks_errors = true;
+    return true;
+}
+
 /* Valkey replies OK to capabilities that it ignores, so the proxy gets another word. */
 void cmd_client_capa(struct call *call) {
     const struct net_parts *parts = &((const struct net *)call->module)->parts;
     if (parts->take_capability && parts->take_capability(parts->capability_owner, call)) return;
-    if (take_key_share(call) || take_halt(call))
+    if (take_key_share(call) || take_halt(call) || take_error_marks(call))
         resp_simple(call->reply, "UNDERSTOOD");
     else
         call->session->flags =

@@ -122,6 +122,7 @@ void work_execute(struct work *w, const struct session *client) {
     must(ks->unit.in_exec && (w->ready || !w->borrows) && ks->borrowed == NULL);
     s->user = client->user;
     s->flags = SESSION_INTERNAL | (client->flags & SESSION_RESTRICTED) | (w->no_touch ? SESSION_NO_TOUCH : 0);
+    s->marks_errors = client->marks_errors && !w->is_exec;
     s->reply.proto = w->proto;
     int64_t now_ms = ks->now_ms;
     if (w->now_ms) ks->now_ms = w->now_ms; /* the same keys must be due as for the results that are ready */

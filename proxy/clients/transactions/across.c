@@ -10,6 +10,7 @@
 #include "proxy/clients/deferred.h"
 #include "proxy/clients/routing/redirect.h"
 #include "proxy/clients/routing/scripts.h"
+#include "proxy/clients/transactions/exec_errors.h"
 #include "proxy/clients/transactions/watches.h"
 #include "proxy/core/retry.h"
 #include "proxy/servers/map/crossings.h"
@@ -214,49 +215,31 @@ static bool has_error(struct slice reply, const char *start) {
     return reply.len >= at + len && memcmp(reply.ptr + at, start, len) == 0;
 }
 
-/* A script may return any error after it has written. */
-static bool may_be_from_script(const struct across *a, const struct request *r) {
-    static const char assurance[] = "Nothing was executed";
-    return a->is_script && !(r->flags & REQUEST_FAILED) &&
-           !memmem(r->reply.ptr, r->reply.len, assurance, sizeof(assurance) - 1);
-}
-
 /* Nothing has run, and the cause should pass soon: a failover, or a new record that not all servers have. */
 static bool is_passing_error(const struct across *a, const struct request *r) {
     struct slice reply = buf_slice(&r->reply);
-    if (may_be_from_script(a, r)) return false;
     if (has_error(reply, "TRYAGAIN ")) return io_now_us(a->clients->thread->io) - a->begun_us < TRYAGAIN_US;
     return has_error(reply, "READONLY ") ||
            (has_error(reply, "CLUSTERDOWN ") && !has_error(reply, "CLUSTERDOWN Hash slot not served"));
 }
 
-/* A coordinator that is replaced in the middle of a MULTI refuses the rest of its commands, and its EXEC does
- * not say why. */
 static void on_queued(struct request *r) {
-    struct across *a = r->owner;
-    struct slice reply = buf_slice(&r->reply);
-    if (a->error.len == 0 &&
-        (has_error(reply, "READONLY ") || has_error(reply, "MOVED ") || has_error(reply, "CLUSTERDOWN ")))
-        set_error(a, reply);
+    exec_errors_note(&((struct across *)r->owner)->error, buf_slice(&r->reply));
 }
 
 static void on_reply(struct request *r) {
     struct across *a = r->owner;
-    if (a->error.len &&
-        has_error(buf_slice(&r->reply), "EXECABORT Transaction discarded because of previous")) {
-        buf_clear(&r->reply);
-        buf_append_slice(&r->reply, buf_slice(&a->error));
-    }
+    exec_errors_name_cause(&r->reply, &a->error);
     struct backend *b = a->backend;
     a->backend = NULL;
     if (b) backend_give_back(b);
-    if (likely(r->reply.ptr[0] != '-') || client_of(a) == NULL || a->clients->thread->closing) {
+    if (likely(r->reply.ptr[0] != '-') || r->may_have_run || client_of(a) == NULL ||
+        a->clients->thread->closing) {
         finish(a, &r->reply);
     } else if (has_error(buf_slice(&r->reply), REDIRECT_PARTED) ||
                has_error(buf_slice(&r->reply), "MOVED ")) {
         retry_because_moved(a);
-    } else if (a->is_apart && has_error(buf_slice(&r->reply), "ERR values too large to cross") &&
-               !may_be_from_script(a, r)) {
+    } else if (a->is_apart && has_error(buf_slice(&r->reply), "ERR values too large to cross")) {
         set_error(a, buf_slice(&r->reply));
         await_colocation(a->clients->thread, &a->retry);
     } else if (is_passing_error(a, r)) {
@@ -279,7 +262,9 @@ static void on_broken(struct backend *b) {
 }
 
 static void send_part(struct across *a, struct slice text, void (*done)(struct request *r)) {
-    backend_send(a->backend, request_new(a->clients->thread, NULL, done, a), text.ptr, text.len);
+    struct request *r = request_new(a->clients->thread, NULL, done, a);
+    if (a->is_script) r->flags |= REQUEST_NEEDS_SHARE | REQUEST_RUNS_SCRIPT;
+    backend_send(a->backend, r, text.ptr, text.len);
 }
 
 static void send_multi(struct across *a) {

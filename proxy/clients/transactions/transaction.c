@@ -1,6 +1,6 @@
 /* While it is queued, a transaction is its client's; from EXEC on it belongs to the request that answers
  * EXEC, so that a client may pipeline several. What the server says to the queued commands is not passed on,
- * since the client was told QUEUED long ago; an error among them makes the server abort at EXEC, and that is.
+ * since the client was told QUEUED long ago; the first error among them becomes the reply to EXEC.
  */
 #include "proxy/clients/transactions/transaction.h"
 #include "commands/command_ids.h"
@@ -17,6 +17,7 @@
 #include "proxy/clients/routing/scripts.h"
 #include "proxy/clients/tracking/tracking.h"
 #include "proxy/clients/transactions/across.h"
+#include "proxy/clients/transactions/exec_errors.h"
 #include "proxy/clients/transactions/watches.h"
 #include "proxy/servers/tracking/tracking_conns.h"
 
@@ -37,6 +38,7 @@ struct transaction {
     struct places places;  /* of the watched keys and the queued commands */
     int64_t channel_place; /* of its first PUBLISH that may run on any shard, or PLACE_NONE */
     struct buf crossslot;  /* the reply to EXEC if the server has refused a queued command for its slots */
+    struct buf refusal;    /* the server's first error for a queued command */
     struct amendments *amendments; /* owned; NULL: none */
     struct watches *other_watches; /* owned; those that are not on client.own; NULL: none */
     unsigned selects;
@@ -64,6 +66,7 @@ static void transaction_free(struct transaction *t) {
     buf_deinit(&t->texts);
     buf_deinit(&t->queued);
     buf_deinit(&t->crossslot);
+    buf_deinit(&t->refusal);
     amendments_destroy(&t->amendments);
     watches_destroy(&t->other_watches);
     credentials_return(&t->as);
@@ -373,13 +376,17 @@ static void exec_done(struct request *r) {
     else if (t->crossslot.len && begins_with(&r->reply, "-EXECABORT"))
         finish(t, buf_slice(&t->crossslot));
     else if (!moved)
-        finish(t, buf_slice(&r->reply));
+        finish(t, exec_errors_name_cause(&r->reply, &t->refusal));
     else if (t->watches)
         finish_as_changed(t);
     else if (probe_is_older(t->clients, goes_to(t), t->retry.serial))
         probe_wait(t->clients, goes_to(t), &t->retry, send_again);
     else
         lead(t);
+}
+
+static void on_queued(struct request *r) {
+    exec_errors_note(&((struct transaction *)r->owner)->refusal, buf_slice(&r->reply));
 }
 
 static struct request *part_new(struct transaction *t, void (*done)(struct request *r)) {
@@ -404,12 +411,13 @@ static void send_all(struct transaction *t, struct backend *b) {
     t->tries++;
     t->moved = t->parted = false;
     buf_clear(&t->crossslot);
+    buf_clear(&t->refusal);
     if (t->writes && t->whole->client) t->whole->client->wrote |= b->upstream->bit;
     struct request *first = part_new(t, request_ignore);
     if (t->places.spans || t->has_scripts) first->flags |= REQUEST_NEEDS_SHARE;
     backend_send(b, first, multi, sizeof(multi) - 1);
     for (unsigned i = 0; i < t->count; text += queued[i++].len) {
-        struct request *r = part_new(t, request_ignore);
+        struct request *r = part_new(t, on_queued);
         if (unlikely(t->has_scripts) && scripts_runs(queued[i].spec))
             r->flags |= REQUEST_NEEDS_SHARE | REQUEST_RUNS_SCRIPT;
         backend_send(b, r, text, queued[i].len);

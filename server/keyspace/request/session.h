@@ -108,7 +108,8 @@ struct session {
     struct multi_state *multi; /* owned by exec; NULL outside MULTI */
     struct link paused;        /* on exec's list while SESSION_PAUSED */
     struct link watches;       /* keys watched, owned by keyspace/watch */
-    size_t watch_bytes : 62;   /* memory that they take */
+    size_t watch_bytes : 61;   /* memory that they take */
+    size_t marks_errors : 1;   /* of scripts that have run: sent CLIENT CAPA torc-script-errors */
     size_t key_share : 2;      /* enum key_share */
     struct pubsub_member *pubsub;            /* owned by pubsub; NULL without subscriptions */
     struct blocked_state *blocked;           /* owned by keyspace/waiting; NULL: it waits for no key */

@@ -155,6 +155,12 @@ static bool field_is(lua_State *L, const char *name, int type) {
     return false;
 }
 
+bool convert_is_error(lua_State *L) {
+    if (!lua_istable(L, -1) || !field_is(L, "err", LUA_TSTRING)) return false;
+    lua_pop(L, 1);
+    return true;
+}
+
 static void write_error(struct writing *to) {
     lua_State *L = to->L;
     resp_error_slice(to->w, slice_of(lua_tostring(L, -1))); /* as in Redis, the text ends at a NUL */

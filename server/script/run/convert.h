@@ -16,6 +16,8 @@ void convert_push_reply(lua_State *L, const char *bytes, const char *end);
  * when their command ran are not counted again; `fresh_error` is called for the others. */
 void convert_write_value(lua_State *L, struct resp_writer *w, int proto,
                          void (*fresh_error)(void *owner, const char *code), void *owner);
+/* Whether the top value would be written as an error. */
+bool convert_is_error(lua_State *L);
 
 /* Pushes {err = text}. `text` starts with an error code, optionally after '-'. `counted` marks it as already
  * counted in the error statistics. */

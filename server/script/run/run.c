@@ -333,6 +333,7 @@ static void push_rejection(struct runner *r, lua_State *L, const struct call *ca
     char code[16] = "";
     snprintf(code, sizeof(code), "%.*s", (int)strcspn(buf_cstr(&text), " "), text.ptr);
     exec_inner_refused(&r->inner, call, code);
+    r->met_readonly |= strcmp(code, "READONLY") == 0;
     lua_pushlstring(L, text.ptr, text.len);
     buf_deinit(&text);
     size_t len;
@@ -396,6 +397,7 @@ int run_command(lua_State *L, bool raise) {
         return raise ? lua_error(L) : 1;
     }
     if (call.spec->flags & COMMAND_WRITE) r->wrote = true;
+    if (call.spec->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE)) r->has_effects = true;
     struct resp_writer *reply = &r->session.reply;
     reply->limit_mb = reply_limit_mb(r->vm);
     exec_inner_run(&r->inner, &call);
@@ -450,7 +452,7 @@ static void begin(struct runner *r, struct vm *vm, struct call *call) {
     r->bytes_max = vm->bytes_max;
     r->vm = vm;
     r->call = call;
-    r->slow = r->killed = r->wrote = false;
+    r->slow = r->killed = r->wrote = r->has_effects = r->met_readonly = false;
     r->slot = -1;
     r->due = UINT64_MAX;
     vm_enter(vm);
@@ -469,6 +471,16 @@ static void end_watch(struct runner *r) {
     r->watch->end(r->watch->owner);
     r->watch = NULL;
     r->mark = resp_mark(r->call->reply);
+}
+
+/* A proxy repeats a request after some errors, and a script can return any. So it asks for a second dash
+ * before the script's own (proxy/servers/script_errors.h). A script that only found this server to be a
+ * replica gets none, because it should run at the primary. An internal session runs a request across shards,
+ * and has marks_errors only if that is no EXEC. */
+static bool marks_error(const struct runner *r) {
+    const struct session *s = r->call->session;
+    if (!s->marks_errors || (r->met_readonly && !r->has_effects)) return false;
+    return !(r->call->flags & CALL_IN_EXEC) || (s->flags & SESSION_INTERNAL);
 }
 
 /* The upvalues of run_and_reply. */
@@ -497,6 +509,7 @@ static int run_and_reply(lua_State *L) {
         lua_call(L, 2, 1);
     }
     end_watch(r);
+    if (marks_error(r) && convert_is_error(L)) resp_raw(call->reply, "-", 1);
     convert_write_value(L, call->reply, r->session.reply.proto, count_error, r);
     return 0;
 }
@@ -521,6 +534,7 @@ static void reply_failure(struct runner *r) {
         buf_printf(&text, "ERR Error running script %s, %.100s", r->name,
                    error ? error : "execution failure");
     }
+    if (marks_error(r)) resp_raw(r->call->reply, "-", 1);
     resp_error_slice(r->call->reply, buf_slice(&text));
     if (!counted) exec_count_error(r->parts.exec, r->call->reply->error_code);
     buf_deinit(&text);

@@ -75,7 +75,9 @@ struct runner {
     bool read_only;
     bool loading; /* a library is being loaded */
     bool wrote;
-    bool slow; /* past busy-reply-threshold: other clients get BUSY */
+    bool has_effects;  /* it has written or published */
+    bool met_readonly; /* a command was refused because this server is not the primary */
+    bool slow;         /* past busy-reply-threshold: other clients get BUSY */
     bool killed, abandoned;
     bool no_memory;     /* maxmemory was reached when it began */
     uint64_t limit_of;  /* the maxmemory that bytes_max was computed from */
