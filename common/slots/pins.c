@@ -67,6 +67,11 @@ struct pin pin_suggest(int db, struct slice key) {
     return is_prefix(prefix) ? pin_of_prefix(prefix) : pin_of_database(db);
 }
 
+struct pin pin_suggest_for_prefix(int db, struct slice prefix) {
+    struct pin pin = pin_suggest(db, prefix);
+    return pin.db != PIN_NO_DB && is_prefix(prefix) ? pin_of_prefix(prefix) : pin;
+}
+
 /* --- sets --- */
 
 static int compare(const struct pin *a, const struct pin *b) {

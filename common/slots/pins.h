@@ -58,5 +58,7 @@ void pin_print_argument(const struct pin *pin, struct buf *out);
 /* A pin that keeps a key together with its relatives: its prefix up to the first colon, or else its
  * database. */
 struct pin pin_suggest(int db, struct slice key);
+/* The same for all keys with a prefix. Without a colon, it pins the prefix as it is. */
+struct pin pin_suggest_for_prefix(int db, struct slice prefix);
 
 #endif

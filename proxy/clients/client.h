@@ -125,11 +125,12 @@ struct clients {
     struct use_reports *use_reports;
     struct hot_cache *hot_cache;
     bool hot_cache_is_on;
-    struct access *access;           /* users/access.h */
-    struct acl_poller *acl_poller;   /* first thread only, else NULL */
-    bool is_open;                    /* new clients are the default user and need no password */
-    void *above;                     /* the thread's struct commands, for the hooks */
-    struct hot_keys across_prefixes; /* key prefixes of the requests across shards (across.c) */
+    struct access *access;                  /* users/access.h */
+    struct acl_poller *acl_poller;          /* first thread only, else NULL */
+    bool is_open;                           /* new clients are the default user and need no password */
+    void *above;                            /* the thread's struct commands, for the hooks */
+    int64_t watched_scripts_cross_until_us; /* transaction.c's */
+    struct hot_keys across_prefixes;        /* key prefixes of the requests across shards (across.c) */
 };
 
 struct client {

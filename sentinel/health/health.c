@@ -27,6 +27,7 @@ static health_group_check *const group_checks[] = {
     check_withdrawal,   check_primary,   check_replicas,      check_group_slots,
     check_quorum,       check_elections, check_shared,        check_member_logins,
     check_transactions, check_copies,    check_group_backups, check_member_safeguards,
+    check_wanted_pin,
 };
 
 struct health health_of(const struct monitored *monitored, const struct peers *peers) {

@@ -75,7 +75,7 @@ health_group_check check_shared;
 
 /* --- slots.c --- */
 health_deployment_check check_slot_owners, check_plan;
-health_group_check check_group_slots, check_transactions;
+health_group_check check_group_slots, check_transactions, check_wanted_pin;
 
 /* --- elections.c --- */
 health_group_check check_elections;

@@ -112,3 +112,19 @@ void check_transactions(const struct health *h, const struct record_group *g, st
              "other problems first. If a group is gone for good, give its slots to another with "
              "'torc-ctl slots', and run 'torc-ctl remove GROUP'.");
 }
+
+void check_wanted_pin(const struct health *h, const struct record_group *g, struct findings *out) {
+    const struct server *s = monitored_find(h->monitored, g->primary);
+    struct slice name = s && server_is_up(s) ? server_info_field(&s->info, "script_wanted_pin") : SLICE("");
+    struct buf text = {0};
+    struct pin pin;
+    if (name.len && pin_parse(&pin, name, &text)) {
+        pin_print_argument(&pin, &text);
+        findings_add(
+            out, FINDING_NOTICE, g->name,
+            "%s refused a script within the last hour, because it needs all keys of %s on one shard.",
+            g->name, pin.name);
+        findings_fix(out, "Run: torc-ctl pin %s", buf_cstr(&text));
+    }
+    buf_deinit(&text);
+}

@@ -45,6 +45,7 @@ struct exec *exec_create(struct keyspace *ks, const struct exec_conf *conf) {
 void exec_destroy(struct exec **x) {
     yield_deinit(&(*x)->yield);
     stats_deinit(*x);
+    trials_deinit(&(*x)->trials);
     mem_free((*x)->gone_listeners);
     map_deinit(&(*x)->proxy_pins);
     commit_gate_deinit(&(*x)->gate);
@@ -257,6 +258,7 @@ static inline __attribute__((always_inline)) void run(struct exec *x, struct cal
 }
 
 void exec_run(struct exec *x, struct call *call) {
+    if (unlikely(x->keyspace->trial != NULL)) inverses_save(call);
     run(x, call);
 }
 

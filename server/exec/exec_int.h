@@ -9,6 +9,7 @@
 #include "server/exec/exec.h"
 #include "server/exec/hook_set.h"
 #include "server/exec/prefetcher.h"
+#include "server/keyspace/request/trial.h"
 
 #define GROUP 32 /* requests that are prepared together */
 
@@ -62,6 +63,20 @@ struct yield_state {
     int heard_count;
 };
 
+/* trials.c's. */
+struct trials {
+    struct trial current;
+    uint64_t dirty_before; /* the keyspace's count of changes when it began */
+    uint64_t begun, undone;
+    struct pin wanted_pin;
+    int64_t wanted_until_ms;
+    bool (*test)(void *owner, const struct command_spec *spec, const struct slice *argv);
+    void *test_owner;
+};
+void trials_deinit(struct trials *t);
+/* inverses.c: call before each command of a trial. */
+void inverses_save(const struct call *call);
+
 struct exec {
     struct keyspace *keyspace;
     const struct exec_conf *conf;      /* borrowed */
@@ -95,6 +110,7 @@ struct exec {
     uint64_t request_limit, reply_limit; /* EXEC_LARGE; UINT64_MAX: none */
     uint32_t sample_in;                  /* commands until the next one that is sampled */
     struct hooks hooks;
+    struct trials trials;
 
     const struct session *running; /* whose request it is, NULL between requests */
     const struct call *current;    /* the command under way; of an EXEC, the one that it runs */

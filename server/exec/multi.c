@@ -6,7 +6,9 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/commands/across.h"
 #include "server/exec/exec_int.h"
+#include "server/exec/trials.h"
 #include "server/keyspace/request/keys.h"
 #include "server/keyspace/request/watch.h"
 
@@ -156,6 +158,24 @@ static void refuse_queued(struct exec *x, struct call *call, const char *error) 
     exec_count_error(x, call->reply->error_code);
 }
 
+/* The proxy queues commands for all keys or for the server only while there is one shard. They cannot be
+ * undone, so an EXEC with them is refused if its scripts need a trial after all. */
+static bool begin_trial(struct exec *x, const struct call *call, const struct multi_state *m) {
+    bool is_needed = false, can_undo = true;
+    if (!exec_wants_trial(call)) return false;
+    for (const struct queued *q = m->commands; q < m->commands + m->count; q++) {
+        is_needed = is_needed || exec_may_use_undeclared_keys(x, q->spec, q->argv);
+        can_undo &= !q->spec->across->writes_all_keys && q->spec->id != CMD_SELECT;
+    }
+    if (!is_needed) return false;
+    exec_trial_begin(x);
+    if (!can_undo)
+        exec_trial_stop(x,
+                        "ERR FLUSHALL, FLUSHDB, SWAPDB and SELECT cannot be undone if a script needs another "
+                        "shard. Send them outside the transaction");
+    return true;
+}
+
 static void cmd_exec(struct call *call) {
     struct session *s = call->session;
     struct exec *x = call->module;
@@ -176,12 +196,14 @@ static void cmd_exec(struct call *call) {
     s->multi = NULL;
     multi_discard(call->keyspace,
                   s); /* watches end before the commands run: they must not spoil themselves */
+    struct resp_mark mark = resp_mark(call->reply);
     resp_array(call->reply, m->count);
     const struct unit *unit = &call->keyspace->unit;
     uint64_t journal_before = unit->journal_position, stream_before = unit->stream_position,
              began = x->cycles;
     unit_exec_begin(call->keyspace);
-    for (size_t i = 0; i < m->count; i++) {
+    bool on_trial = unlikely(m->scripts) && begin_trial(x, call, m);
+    for (size_t i = 0; i < m->count && !(on_trial && call->keyspace->trial->stopped); i++) {
         struct call queued = queued_call(call, &m->commands[i]);
         const char *forbidden = exec_refused_right(x, &queued); /* by now */
         if (unlikely(forbidden != NULL))
@@ -192,7 +214,9 @@ static void cmd_exec(struct call *call) {
     }
     x->nested_cycles += x->cycles - began;
     x->cycles = began; /* EXEC took as long as all of them */
+    bool is_undone = on_trial && !exec_trial_end(x, call->reply->pool);
     unit_exec_end(call->keyspace);
+    if (is_undone) exec_trial_refuse(x, call, mark);
     bool wrote = unit->journal_position != journal_before || unit->stream_position != stream_before;
     if ((x->gate.promised || x->durability.active) && wrote) note_written(x, call, m);
     unit_journal_none(call);

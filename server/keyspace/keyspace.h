@@ -37,6 +37,7 @@ struct latency_sink;
 struct reaper;
 struct state_entry;
 struct table_pos;
+struct trial;
 struct use_log;
 struct walk;
 
@@ -155,6 +156,7 @@ struct keyspace {
     struct unit unit;
     struct link tasks;              /* commands that answer in slices: task.h */
     struct borrowed_keys *borrowed; /* borrowed.h; NULL unless a transaction across shards is executing */
+    struct trial *trial;            /* borrowed; NULL unless commands run on trial (trial.h) */
     struct walk *walk;              /* the snapshot under way, or NULL */
     struct use_log *uses;           /* borrowed; gets the reads of clients. NULL: no primary wants them */
     struct feed feed;

@@ -16,6 +16,7 @@
 #include "common/base/panic.h"
 #include "server/exec/levels.h"
 #include "server/keyspace/big_keys_list.h"
+#include "server/keyspace/request/trial.h"
 #include "server/migration/copies.h"
 #include "server/migration/copy_state.h"
 #include "server/migration/effects.h"
@@ -198,8 +199,19 @@ static bool wants_slot(void *owner, unsigned slot) {
     return is_forwarded(owner, slot);
 }
 
+static void forward(void *owner, unsigned slot, int db_index, const struct slice *argv, int argc);
+
+static void forward_deferred(void *owner, int64_t where, const struct slice *argv, int argc) {
+    forward(owner, (unsigned)(where % SLOTS_COUNT), (int)(where / SLOTS_COUNT), argv, argc);
+}
+
 static void forward(void *owner, unsigned slot, int db_index, const struct slice *argv, int argc) {
     struct export *x = owner;
+    struct trial *trial = x->parts->keyspace->trial;
+    if (unlikely(trial != NULL)) {
+        trial_defer(trial, forward_deferred, x, (int64_t)db_index * SLOTS_COUNT + slot, argv, argc);
+        return;
+    }
     if (x->finished) {
         x->error = "the source changed a key after it had frozen the slots";
         return;

@@ -6,6 +6,7 @@
 #include "common/base/glob.h"
 #include "common/commands/describe.h"
 #include "server/keyspace/request/call.h"
+#include "server/keyspace/request/trial.h"
 #include "server/pubsub/pubsub_int.h"
 
 static size_t shown_count(const struct session *s, enum pubsub_kind kind) {
@@ -103,16 +104,31 @@ static void tell_replicas(struct call *call) {
     unit_route(call->keyspace, true, true);
 }
 
+static size_t deliver(struct pubsub *ps, bool sharded, struct slice channel, struct slice message) {
+    size_t receivers = pubsub_publish(ps, channel, message, sharded);
+    if (!sharded && ps->published) ps->published(ps->published_owner, channel, message);
+    return receivers;
+}
+
+static void deliver_deferred(void *pubsub, int64_t sharded, const struct slice *words, int count) {
+    deliver(pubsub, sharded, words[0], words[1]);
+}
+
+static size_t deliver_or_defer(const struct call *call, bool sharded) {
+    struct trial *trial = call->keyspace->trial;
+    if (likely(trial == NULL)) return deliver(call->module, sharded, call->argv[1], call->argv[2]);
+    trial_defer(trial, deliver_deferred, call->module, sharded, call->argv + 1, 2);
+    return pubsub_count_receivers(call->module, call->argv[1], sharded);
+}
+
 static void cmd_publish(struct call *call) {
-    const struct pubsub *ps = call->module;
-    size_t receivers = pubsub_publish(call->module, call->argv[1], call->argv[2], false);
-    if (ps->published) ps->published(ps->published_owner, call->argv[1], call->argv[2]);
+    size_t receivers = deliver_or_defer(call, false);
     if (!call->keyspace->conf.slotted) tell_replicas(call); /* a cluster's servers tell each other */
     resp_int(call->reply, (int64_t)receivers);
 }
 
 static void cmd_spublish(struct call *call) {
-    size_t receivers = pubsub_publish(call->module, call->argv[1], call->argv[2], true);
+    size_t receivers = deliver_or_defer(call, true);
     tell_replicas(call);
     resp_int(call->reply, (int64_t)receivers);
 }

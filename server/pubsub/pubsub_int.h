@@ -55,4 +55,7 @@ struct resp_writer *pubsub_confirmations(struct pubsub *ps, struct session *s);
 void notify_register_options(void *ps, struct conf *conf);
 void notify_start(struct pubsub *ps);
 
+/* What pubsub_publish would return. */
+size_t pubsub_count_receivers(const struct pubsub *ps, struct slice channel, bool sharded);
+
 #endif

@@ -234,6 +234,19 @@ static size_t publish(struct pubsub *ps, struct slice channel, struct slice mess
     return receivers;
 }
 
+size_t pubsub_count_receivers(const struct pubsub *ps, struct slice channel, bool sharded) {
+    const struct map *names = &ps->kinds[sharded ? PUBSUB_SHARD : PUBSUB_CHANNEL].names;
+    const struct channel *ch = names->count ? map_get(names, channel) : NULL;
+    size_t receivers = ch ? ch->count : 0;
+    if (sharded) return receivers;
+    LIST_FOR(it, tmp, &ps->kinds[PUBSUB_PATTERN].all) {
+        const struct channel *pattern = LIST_OWNER(it, struct channel, link);
+        if (glob_match(pattern->name, pattern->name_len, channel.ptr, channel.len, false))
+            receivers += pattern->count;
+    }
+    return receivers;
+}
+
 size_t pubsub_publish(struct pubsub *ps, struct slice channel, struct slice message, bool sharded) {
     size_t receivers = publish(ps, channel, message, sharded);
     buf_recycle(&ps->message);

@@ -8,6 +8,7 @@
 #include "server/exec/halt.h"
 #include "server/keyspace/request/unit.h"
 #include "server/persist/files/script_store.h"
+#include "server/script/declared_keys.h"
 #include "server/script/lib/libraries.h"
 #include "server/script/lua/source.h"
 #include "server/script/run/lib_redis.h"
@@ -138,6 +139,7 @@ struct eval_script *eval_load(struct eval *e, struct slice text, bool keep, stru
         s->text = (struct slice){mem_strndup(text.ptr, text.len), text.len};
         s->hash = hash;
         s->flags = flags;
+        s->declares_keys = e->runner->parts.keyspace->conf.slotted && script_uses_only_declared_keys(c.text);
         s->function = c.function;
         list_init(&s->used);
         map_put(&e->scripts, (struct slice){s->digest, SHA1_HEX_CHARS}, s);
@@ -176,6 +178,11 @@ static const struct eval_script *find_digest_of(const struct eval *e, struct sli
     char digest[SHA1_HEX_CHARS + 1];
     sha1_hex(text, digest);
     return map_get(&e->scripts, (struct slice){digest, SHA1_HEX_CHARS});
+}
+
+bool eval_declares_keys(const struct eval *e, struct slice name, bool is_text) {
+    const struct eval_script *s = is_text ? find_text(e, name) : find_digest(e, name);
+    return s && s->declares_keys;
 }
 
 static bool by_text(const struct call *call) {
@@ -284,6 +291,7 @@ static void cmd_eval(struct call *call) {
                                      .name = name,
                                      .flags = s->flags,
                                      .eval = true,
+                                     .declares_keys = s->declares_keys,
                                      .read_only = call->spec->flags & COMMAND_READONLY,
                                      .first_key = 3,
                                      .key_count = (int)keys};

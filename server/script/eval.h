@@ -17,11 +17,12 @@
 
 struct eval_script {
     char digest[SHA1_HEX_CHARS + 1];
-    struct slice text; /* owned */
-    uint64_t hash;     /* of the text */
-    uint32_t flags;    /* enum script_flag */
-    int function;      /* its reference in the VM's registry */
-    struct link used;  /* in the LRU list; unlinked if it came from SCRIPT LOAD */
+    struct slice text;  /* owned */
+    uint64_t hash;      /* of the text */
+    uint32_t flags;     /* enum script_flag */
+    bool declares_keys; /* it provably uses no others */
+    int function;       /* its reference in the VM's registry */
+    struct link used;   /* in the LRU list; unlinked if it came from SCRIPT LOAD */
 };
 
 struct eval {
@@ -47,6 +48,9 @@ void eval_flush(struct eval *e);
 
 /* The effective command flags of an EVAL or EVALSHA, given its script's flags. */
 uint64_t eval_command_flags(struct eval *e, const struct call *call);
+
+/* For a script's text or digest. False if it is not in the cache. */
+bool eval_declares_keys(const struct eval *e, struct slice name, bool is_text);
 
 /* Compiles and caches a script; with `keep` it is never evicted. On failure returns NULL and appends the
  * reason to *error, unless `error` is NULL. */

@@ -2,6 +2,7 @@
  * scripts.h. */
 #include "server/script/scripts.h"
 #include "commands/command_ids.h"
+#include "server/exec/trials.h"
 
 /* --- options --- */
 
@@ -55,6 +56,17 @@ static struct exec_verdict set_flags(void *owner, struct call *call) {
     return EXEC_PASS;
 }
 
+static bool may_use_undeclared_keys(void *owner, const struct command_spec *spec, const struct slice *argv) {
+    const struct scripts *s = owner;
+    switch (spec->id) {
+    case CMD_EVAL:
+    case CMD_EVAL_RO: return !eval_declares_keys(&s->eval, argv[1], true);
+    case CMD_EVALSHA:
+    case CMD_EVALSHA_RO: return !eval_declares_keys(&s->eval, argv[1], false);
+    default: return spec->id == CMD_FCALL || spec->id == CMD_FCALL_RO;
+    }
+}
+
 void scripts_start(struct scripts *s, const struct run_parts *parts, struct libraries *libraries) {
     struct run_parts own = *parts;
     own.threshold_ms = &s->conf.busy_ms;
@@ -64,6 +76,7 @@ void scripts_start(struct scripts *s, const struct run_parts *parts, struct libr
     exec_add_hook(parts->exec, &(struct exec_hook){HOOK_SCRIPT_FLAGS, s, .admit = set_flags,
                                                    .commands = is_scripting, .sees_replayed = true});
     exec_add_hook(parts->exec, &(struct exec_hook){HOOK_BUSY_SCRIPT, s, is_busy, .admit = check_busy});
+    exec_set_script_test(parts->exec, may_use_undeclared_keys, s);
     if (s->runner.alarm.made) exec_allow_yield(parts->exec);
     s->started = true;
 }

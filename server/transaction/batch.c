@@ -215,7 +215,7 @@ static void execute_pops(const struct batch *b, struct txn_request *first) {
     if (any) work_execute(first->work, any);
 }
 
-void batch_execute(struct batch *b) {
+bool batch_execute(struct batch *b) {
     must(b->stage == BATCH_EXECUTING && b->voted == b->shard_count);
     work_unit_begin(b->parts->work);
     FOR_WORKS(r, b) {
@@ -228,8 +228,11 @@ void batch_execute(struct batch *b) {
             fields_put_bytes(&b->shards[i].writes, part ? buf_slice(&part->writes) : SLICE(""));
         }
     }
-    if (!b->read_only && b->shard_count) write_record(b);
+    bool is_undone = work_was_undone(batch_request_after(b, NULL)->work);
+    must(!is_undone || b->request_count == 1);
+    if (!b->read_only && b->shard_count && !is_undone) write_record(b);
     work_unit_end(b->parts->work);
+    return !is_undone;
 }
 
 void batch_reply(struct batch *b) {

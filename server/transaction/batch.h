@@ -82,8 +82,9 @@ bool batch_fits_levels(struct batch *b, struct buf *error);
 
 /* Fills `own_keys`, with the keys that are watched here. */
 void batch_collect_own_keys(struct batch *b);
-/* Runs all requests and writes the commit record, as one unit of the journal. */
-void batch_execute(struct batch *b);
+/* Runs all requests and writes the commit record, as one unit of the journal. Returns false, and leaves no
+ * trace, if a script was undone. Its request is then alone in the batch. */
+bool batch_execute(struct batch *b);
 /* Answers all requests, once every participant has confirmed. */
 void batch_reply(struct batch *b);
 

@@ -17,6 +17,7 @@
 #include "common/base/panic.h"
 #include "server/keyspace/request/unit.h"
 #include "server/transaction/batch.h"
+#include "server/transaction/discovery.h"
 
 #define BATCH_REQUESTS_MAX 128
 #define SEARCHED_MAX       256     /* of the latest batches, for one with the same participants */
@@ -49,7 +50,7 @@ static void set_stage(struct batch *b, enum batch_stage stage) {
         [BATCH_PREPARING] = 1 << BATCH_QUEUED,
         [BATCH_QUEUED] = 1 << BATCH_LOADING | 1 << BATCH_EXECUTING,
         [BATCH_LOADING] = 1 << BATCH_EXECUTING,
-        [BATCH_EXECUTING] = 1 << BATCH_SECURING,
+        [BATCH_EXECUTING] = 1 << BATCH_SECURING | 1 << BATCH_QUEUED, /* the second: it was undone */
         [BATCH_SECURING] = 1 << BATCH_COMMITTING,
         [BATCH_COMMITTING] = 1 << BATCH_FORGETTING,
     };
@@ -197,8 +198,25 @@ static void commit_when_safe(struct batch *b) {
 
 /* --- execution --- */
 
+static void retry_undone(struct batch *b) {
+    struct coordinator *c = b->coordinator;
+    struct txn_request *r = first_request(b);
+    bool goes_on = discovery_prepare_retry(&c->line, r, c->links);
+    if (goes_on) list_remove(&r->link);
+    set_stage(b, BATCH_QUEUED);
+    abort_batch(b);
+    if (!goes_on) return;
+    c->parts->stats->retries++;
+    work_restart(r->work);
+    coordinator_add(c, r);
+}
+
 static void execute(void *batch) {
-    batch_execute(batch);
+    if (!batch_execute(batch)) {
+        retry_undone(batch);
+        return;
+    }
+    list_remove(&first_request(batch)->in_line);
     commit_when_safe(batch);
 }
 
@@ -394,7 +412,8 @@ static bool waits_for_predecessor(const struct coordinator *c, const struct batc
 void coordinator_flush(struct coordinator *c) {
     if (c->parts->service != SERVICE_NORMAL) return;
     LIST_FOR(at, next, &c->forming) {
-        if (!waits_for_predecessor(c, batch_at(at))) begin(c, batch_at(at));
+        struct batch *b = batch_at(at);
+        if (!waits_for_predecessor(c, b) && !discovery_waits(&c->line, first_request(b))) begin(c, b);
     }
 }
 
@@ -459,7 +478,10 @@ static void retry(struct coordinator *c, struct txn_request *r) {
 static void check_time(struct coordinator *c, struct batch *b) {
     const struct txn_request *first = first_request(b);
     int64_t age_us = now_us(c) - b->since_us;
-    if (b->stage == BATCH_PREPARING || b->stage == BATCH_QUEUED) {
+    if (b->stage == BATCH_QUEUED && first->is_out_of_order &&
+        key_list_has_lock(&b->own_keys, c->parts->keyspace)) {
+        abort_and_retry(b, SLICE(TIMEOUT_ERROR)); /* the holder may be waiting for one of its locks */
+    } else if (b->stage == BATCH_PREPARING || b->stage == BATCH_QUEUED) {
         const char *error = b->stage == BATCH_PREPARING ? b->shards[b->voted].link->error : "";
         bool is_over = first->session == NULL || now_us(c) >= first->deadline_us;
         if (b->request_count == 1 ? is_over : age_us >= SPLIT_US)
@@ -598,6 +620,7 @@ void coordinator_init(struct coordinator *c, const struct transaction_parts *par
     list_init(&c->forming);
     list_init(&c->running);
     list_init(&c->retries);
+    list_init(&c->line);
     list_init(&c->denials);
     map_init(&c->by_id, 0);
 }

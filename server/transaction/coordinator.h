@@ -14,6 +14,7 @@ struct coordinator {
     struct map by_id;    /* the running ones */
     struct link retries; /* requests that wait for the next tick */
     struct link denials; /* answers to inquiries that wait until the journal is safe */
+    struct link line;    /* discovery.h */
     unsigned slicing;    /* batches that load values over several turns */
     uint64_t counter;    /* of ids */
 };

@@ -82,7 +82,10 @@ static void add_shard(struct txn_request *r, struct shard_link *link, size_t par
     size_t at = 0;
     while (at < r->shard_count && strcmp(r->shards[at].link->group, link->group) < 0)
         at++;
-    if (at < r->shard_count && r->shards[at].link == link) return;
+    if (at < r->shard_count && r->shards[at].link == link) {
+        if (part) r->shards[at].part = part;
+        return;
+    }
     r->shards = mem_realloc(r->shards, (r->shard_count + 1) * sizeof(*r->shards));
     memmove(r->shards + at + 1, r->shards + at, (r->shard_count++ - at) * sizeof(*r->shards));
     r->shards[at] = (struct request_shard){link, part};
@@ -123,6 +126,23 @@ bool request_plan_holds(const struct txn_request *r) {
     return own->slots && keys_belong_to(r, 0, own->name);
 }
 
+static void add_parts(struct txn_request *r, struct links *links, const struct slot_map *map) {
+    for (size_t i = 1; i < work_part_count(r->work); i++)
+        add_shard(r, links_to(links, slice_of(map->shards[work_part(r->work, i)->shard].name)), i);
+    r->map_epoch = map->epoch;
+}
+
+const char *request_add_missed_keys(struct txn_request *r, struct links *links) {
+    uint16_t own_shard;
+    const struct slot_map *map = cluster_map(r->parts->cluster, &own_shard);
+    if (map->epoch != r->map_epoch) return CLUSTER_PARTED_ERROR;
+    const char *error = work_add_missed_keys(r->work, &(struct work_map){map, shard_of_slot, own_shard});
+    if (error) return error;
+    add_parts(r, links, map);
+    r->is_out_of_order = !comes_last(r, r->parts->guard->group->name);
+    return NULL;
+}
+
 /* --- life --- */
 
 static const char watch_failed[] = "the reply is nil";
@@ -138,8 +158,7 @@ static const char *plan(struct txn_request *r, struct links *links, const struct
     r->work =
         work_plan(r->parts->work, call, &(struct work_map){map, shard_of_slot, own_shard}, bytes_max, &error);
     if (r->work == NULL) return error;
-    for (size_t i = 1; i < work_part_count(r->work); i++)
-        add_shard(r, links_to(links, slice_of(map->shards[work_part(r->work, i)->shard].name)), i);
+    add_parts(r, links, map);
     if (r->is_exec && !list_empty(&call->session->watches)) {
         buf_append_char(&r->watchers, ' ');
         watcher_token_put(&r->watchers, g, call->session);
@@ -155,6 +174,7 @@ struct txn_request *request_create(const struct transaction_parts *parts, struct
                                    struct call *call, struct slice watchers, uint64_t bytes_max) {
     struct txn_request *r = mem_zalloc(sizeof(*r));
     list_init(&r->link);
+    list_init(&r->in_line);
     r->parts = parts;
     r->is_exec = call->spec->id == CMD_EXEC;
     r->begun_us = io_now_us(parts->io);
@@ -179,6 +199,7 @@ struct txn_request *request_create(const struct transaction_parts *parts, struct
 void request_destroy(struct txn_request *r) {
     must(r->session == NULL);
     list_remove(&r->link);
+    list_remove(&r->in_line);
     if (r->work) work_destroy(&r->work);
     buf_deinit(&r->watchers);
     buf_deinit(&r->error);

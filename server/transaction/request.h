@@ -27,6 +27,10 @@ struct txn_request {
     struct buf error;             /* why the last attempt failed */
     struct request_shard *shards; /* the participants, in their order */
     size_t shard_count;
+    uint64_t map_epoch;   /* of the map whose numbers of shards the work has */
+    struct link in_line;  /* discovery.h */
+    unsigned discoveries; /* attempts that have missed keys */
+    bool is_out_of_order; /* a participant comes after the coordinator */
 };
 
 /* Plans the call, and blocks its session. Returns NULL after replying if this server cannot coordinate it.
@@ -36,6 +40,9 @@ struct txn_request *request_create(const struct transaction_parts *parts, struct
 /* It must have been answered, or its session must be gone. */
 void request_destroy(struct txn_request *r);
 void request_forget_session(struct txn_request *r);
+
+/* See work_add_missed_keys. */
+const char *request_add_missed_keys(struct txn_request *r, struct links *links);
 
 /* Whether each key still belongs to the shard that the plan has for it. */
 bool request_plan_holds(const struct txn_request *r);

@@ -11,8 +11,10 @@
 #include "server/transaction/transaction.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
+#include "server/exec/trials.h"
 #include "server/loop/loop.h"
 #include "server/transaction/admission.h"
+#include "server/transaction/discovery.h"
 #include "server/transaction/lock_queue.h"
 #include "server/transaction/safe.h"
 
@@ -63,11 +65,22 @@ bool transactions_take_capability(void *transactions, struct call *call) {
     return true;
 }
 
+static bool may_miss_keys(const struct exec *x, const struct call *call) {
+    if (call->spec->id != CMD_EXEC) return exec_may_use_undeclared_keys(x, call->spec, call->argv);
+    for (size_t i = 0; i < session_multi_count(call->session); i++) {
+        const struct slice *argv;
+        int argc;
+        const struct command_spec *spec = session_multi_at(call->session, i, &argv, &argc);
+        if (exec_may_use_undeclared_keys(x, spec, argv)) return true;
+    }
+    return false;
+}
+
 /* EXEC's own handler answers if the transaction is spoilt already. */
 static bool needs_coordinator(const struct transactions *t, const struct connection *c,
                               const struct call *call) {
     uint64_t state = call->session->flags & (SESSION_MULTI | SESSION_DIRTY_EXEC | SESSION_DIRTY_CAS);
-    bool crosses = cluster_passed_crossing(t->parts.cluster);
+    bool crosses = cluster_passed_crossing(t->parts.cluster) || may_miss_keys(t->parts.exec, call);
     if (call->spec->id == CMD_EXEC) return state == SESSION_MULTI && (crosses || c->watchers.len);
     return crosses && !(state & SESSION_MULTI);
 }
@@ -288,7 +301,9 @@ static const struct info_field fields[] = {
 
 static void write_info(struct buf *out, void *module) {
     struct transactions *t = module;
-    if (t->enabled) info_write_fields(out, fields, INFO_COUNT(fields), &t->stats);
+    if (!t->enabled) return;
+    info_write_fields(out, fields, INFO_COUNT(fields), &t->stats);
+    discovery_write_info(out, t->parts.exec);
 }
 
 static void transactions_register_info(void *self, struct info_registry *registry) {

@@ -118,6 +118,17 @@ const char *work_error(const struct work *w);
  */
 void work_execute(struct work *w, const struct session *client);
 
+/* Whether work_execute has undone everything (server/exec/trials.h), and if so, whether only for lack of
+ * keys. */
+bool work_was_undone(const struct work *w);
+bool work_missed_keys(const struct work *w);
+/* Adds those keys to the plan, which may get more parts. Returns NULL, or an error (static). */
+const char *work_add_missed_keys(struct work *w, const struct work_map *map);
+/* The same for all works with one first key whose scripts may miss keys; 0 for other works. */
+uint64_t work_script_group(const struct work *w);
+/* A pin for the key that was added last. */
+struct pin work_suggest_pin(const struct work *w);
+
 /* Takes a participant's replies (copied). */
 void work_add_replies(struct work *w, size_t part, struct slice replies);
 /* Writes the reply of one Redis to client->reply, and leaves the database selected that the commands chose.

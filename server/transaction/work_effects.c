@@ -13,8 +13,6 @@
 #include "server/value/type.h"
 #include "server/value/value_commands.h"
 
-#define SHOWN_BYTES_MAX 64
-
 /* --- where keys are --- */
 
 static struct database *borrowed_database(struct work_context *context, int number) {
@@ -31,7 +29,10 @@ static struct database *home_of(const struct work *w, const struct work_key *key
 static struct database *database_of(void *owner, struct database *db, struct slice name) {
     const struct work *w = ((struct work_effects *)owner)->work;
     const struct work_key *key = work_find_key(w, db->number, name);
-    return key ? home_of(w, key) : db;
+    if (key) return home_of(w, key);
+    bool stands_in = work_missed_keys(w) &&
+                     !keyspace_serves_slot(db->keyspace, pins_slot(&db->keyspace->pins, db->number, name));
+    return stands_in ? borrowed_database(w->context, db->number) : db;
 }
 
 static const struct entry *value_of(const struct work *w, const struct work_key *key) {
@@ -240,36 +241,24 @@ struct key_check {
 
 /* A key that the transaction names is not enough: the command that names it may run at its participant. */
 static bool is_declared(const struct work_effects *fx, const struct work_key *key) {
-    return key && key->declared_by == fx->step;
+    return key && (key->declared_by == fx->step || key->discovered);
 }
 
-static void explain_undeclared(struct work_effects *fx, int db, struct slice name) {
-    const struct pin *pinned = pins_find(&fx->work->context->keyspace->pins, db, name);
-    if (db != fx->step->words.db) {
-        buf_printf(&fx->refusal,
-                   " in database %d: KEYS declares keys of database %d only, and a script across shards may "
-                   "use no others. Send this command outside the script",
-                   db, fx->step->words.db);
-        return;
-    }
-    buf_append_str(&fx->refusal, ": a script across shards may use only the keys in KEYS. Pass it there, ");
-    if (pinned) {
-        buf_printf(&fx->refusal, "or declare only keys of its pin '%s'", pinned->name);
-        return;
-    }
-    struct pin pin = pin_suggest(db, name);
-    buf_append_str(&fx->refusal, "give all keys a common {tag}, or run: torc-ctl pin ");
-    pin_print_argument(&pin, &fx->refusal);
-}
-
+/* Without a trial, the text of each script has proved that this cannot fail. */
 static void check_declared(void *owner, const struct key_use *use) {
     const struct key_check *check = owner;
-    struct work_effects *fx = check->effects;
+    struct work *w = check->effects->work;
     struct slice name = check->call->argv[use->arg];
-    if (fx->refusal.len || is_declared(fx, work_find_key(fx->work, use->db, name))) return;
-    buf_append_str(&fx->refusal, "ERR undeclared key ");
-    buf_append_quoted(&fx->refusal, name.ptr, name.len < SHOWN_BYTES_MAX ? name.len : SHOWN_BYTES_MAX);
-    explain_undeclared(fx, use->db, name);
+    if (is_declared(check->effects, work_find_key(w, use->db, name))) return;
+    if (w->needs_trial)
+        work_miss_key(w, use->db, name);
+    else if (check->effects->refusal.len == 0)
+        buf_append_str(&check->effects->refusal, "ERR undeclared key: pass all keys of this script in KEYS");
+}
+
+static const char *stop_trial(const struct work *w, const char *error) {
+    if (w->needs_trial) exec_trial_stop(w->context->exec, error);
+    return error;
 }
 
 static const char *refusal(void *owner, const struct call *call) {
@@ -277,9 +266,10 @@ static const char *refusal(void *owner, const struct call *call) {
     const struct keyspace *ks = call->keyspace;
     struct command_words words = {call->spec, call->argv, call->argc, call->db->number};
     const char *error = needs_refusal(&words);
-    if (error) return error;
+    if (error) return stop_trial(fx->work, error);
     if (command_has_slot_without_key(call->spec) && !keyspace_serves_slot(ks, slots_of_key(call->argv[1])))
-        return "ERR not allowed across shards: a script cannot SPUBLISH to another shard's channel";
+        return stop_trial(
+            fx->work, "ERR not allowed across shards: a script cannot SPUBLISH to another shard's channel");
     buf_clear(&fx->refusal);
     const struct work *w = fx->work;
     unsigned level = w->lowest_shard ? call_write_level(call, NULL, NULL) : FEATURE_LEVEL_BASE;
@@ -329,5 +319,6 @@ void work_effects_end(struct work_effects *fx) {
         const struct work_key *key = &w->keys[i];
         if (key->borrowed && value_of(w, key)) key_drop(ks, home_of(w, key), key->id.name);
     }
+    work_drop_stand_ins(w);
     buf_deinit(&fx->refusal);
 }

@@ -129,9 +129,11 @@ void work_execute(struct work *w, const struct session *client) {
     send_time(w, ks->now_ms);
 
     work_effects_begin(&effects, w);
-    for (size_t i = 0; i < w->command_count; i++)
+    if (w->needs_trial) exec_trial_begin(w->context->exec);
+    for (size_t i = 0; i < w->command_count && !(ks->trial && ks->trial->stopped); i++)
         execute_command(&effects, &w->commands[i]);
     work_effects_end(&effects);
+    w->undone = w->needs_trial && !exec_trial_end(w->context->exec, s->reply.pool);
 
     ks->now_ms = now_ms;
     s->user = NULL;

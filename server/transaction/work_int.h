@@ -4,6 +4,7 @@
 
 #include "server/commands/support/helpers.h"
 #include "server/exec/inner.h"
+#include "server/exec/trials.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/request/borrowed.h"
 #include "server/transaction/fields.h"
@@ -46,6 +47,7 @@ struct work_key {
     size_t same_name; /* the next key with this name in another database, plus 1; 0: none */
     bool borrowed;    /* its owner lends it */
     bool used;        /* … for a command that runs at the coordinator */
+    bool discovered;  /* a script has used it without declaring it */
     struct needs needs;
     /* From loading to execution: */
     struct entry *entry;                 /* owned; NULL: absent */
@@ -105,9 +107,15 @@ struct work {
     struct work_key *keys;
     struct work_shard *shards;
     size_t command_count, step_count, use_count, key_count, shard_count;
-    struct map by_name;       /* to the index of a key, plus 1; filled only if there are many */
-    struct txn_key *lock_ids; /* the keys of all parts */
+    struct map by_name;          /* to the index of a key, plus 1; filled only if there are many */
+    struct txn_key *lock_ids;    /* the keys of all parts */
+    bool needs_trial;            /* a script may use undeclared keys */
+    bool has_unknown_script;     /* a script has not declared whether it needs memory */
+    uint64_t script_flags;       /* the command flags of all scripts */
+    struct map missed;           /* the keys that the last execution lacked, as fields */
+    struct buf discovered_names; /* pointers, owned */
     /* Of one attempt: */
+    bool undone;
     uint64_t value_bytes;
     struct work_ahead *ahead; /* owned; NULL before the first work_step and after the last */
     bool ready;
@@ -131,6 +139,17 @@ static inline struct work_key *work_key_of(const struct work *w, const struct wo
 static inline bool work_is_checked(const struct work_command *c) {
     return c->split != SPLIT_NONE && c->words.spec->across->checked_token;
 }
+
+/* Makes them keys of the last script, and plans again. The names are borrowed. Returns NULL, or an error. */
+const char *work_plan_discovered(struct work *w, const struct work_map *map, const struct txn_key *keys,
+                                 size_t count);
+
+/* --- work_discovery.c --- */
+/* Fails the trial. */
+void work_miss_key(struct work *w, int db, struct slice name);
+/* Deletes what the scripts have written to the missed keys of other shards. */
+void work_drop_stand_ins(struct work *w);
+void work_forget_discovered(struct work *w);
 
 /* --- work_context.c --- */
 /* Fills in a call in the context's session. */

@@ -253,6 +253,10 @@ static void collect_flags(struct work *w, const struct call *call) {
                 flags | (gets_data ? COMMAND_DENYOOM : 0);
         }
         if (has_unknown_flags(step, call)) mark_script_shards(w, step);
+        if (!is_script(step->words.spec)) continue;
+        w->script_flags |= flags;
+        w->has_unknown_script |= has_unknown_flags(step, call);
+        w->needs_trial |= exec_may_use_undeclared_keys(w->context->exec, step->words.spec, step->words.argv);
     }
     w->read_only = !(all & (COMMAND_WRITE | COMMAND_MAY_REPLICATE));
 }
@@ -295,6 +299,7 @@ struct work *work_plan(struct work_context *context, const struct call *call, co
                        .proto = s->reply.proto,
                        .last_db = s->db_index};
     map_init(&w->by_name, rng_next(&context->keyspace->rng));
+    map_init(&w->missed, w->by_name.seed);
     *APPEND(w->shards, w->shard_count) = (struct work_shard){.part.shard = map->own_shard};
     struct planner p = {.work = w, .map = map};
     if (!w->is_exec) add_command(&p, call->spec, call->argv, call->argc);
@@ -313,6 +318,53 @@ struct work *work_plan(struct work_context *context, const struct call *call, co
     collect_flags(w, call);
     list_keys(w);
     return w;
+}
+
+/* --- discovered keys --- */
+
+/* The uses of a step lie together, so they move to the end of the array, where more can follow. */
+static struct work_step *reopen_last_script(struct work *w) {
+    struct work_step *step = &w->steps[w->step_count - 1];
+    while (!is_script(step->words.spec))
+        step--;
+    if (step->first_use + step->use_count == w->use_count) return step;
+    size_t first = w->use_count;
+    for (size_t i = 0; i < step->use_count; i++) {
+        struct work_use use = w->uses[step->first_use + i];
+        *APPEND(w->uses, w->use_count) = use;
+    }
+    step->first_use = first;
+    return step;
+}
+
+const char *work_plan_discovered(struct work *w, const struct work_map *map, const struct txn_key *keys,
+                                 size_t count) {
+    static const struct key_need whole = {.kind = NEED_DEFAULT};
+    struct planner p = {.work = w, .map = map};
+    struct work_step *script = reopen_last_script(w);
+    for (size_t i = 0; i < count; i++, script->use_count++) {
+        size_t key = add_key(&p, keys[i].db, keys[i].name);
+        struct key_use use = {.db = keys[i].db, .writes = !w->read_only, .need = &whole};
+        *APPEND(w->uses, w->use_count) = (struct work_use){use, key};
+        w->keys[key].discovered = true;
+        w->shards[w->keys[key].part].part.command_flags |= w->script_flags;
+    }
+    if (w->has_unknown_script && !w->participant_is_full) mark_script_shards(w, script);
+    for (struct work_key *key = w->keys; key < w->keys + w->key_count; key++) {
+        buf_deinit(&key->needs.names);
+        key->needs = (struct needs){0};
+        key->borrowed = key->used = false;
+    }
+    for (size_t i = 0; i < w->shard_count; i++)
+        buf_clear(&w->shards[i].part.request);
+    mem_free(w->lock_ids);
+    place_commands(w);
+    list_keys(w);
+    return p.error;
+}
+
+struct pin work_suggest_pin(const struct work *w) {
+    return pin_suggest(w->keys[w->key_count - 1].id.db, w->keys[w->key_count - 1].id.name);
 }
 
 /* --- equal pops --- */
@@ -377,7 +429,7 @@ void work_restart(struct work *w) {
     work_hand_over_waits(&w->waits, NULL);
     w->value_bytes = 0;
     w->now_ms = 0;
-    w->ready = false;
+    w->ready = w->undone = false;
     w->error = NULL;
     w->lowest_shard = NULL;
 }
@@ -394,6 +446,7 @@ void work_destroy(struct work **work) {
     for (size_t i = 0; i < w->shard_count; i++)
         buf_deinit(&w->shards[i].part.request);
     map_deinit(&w->by_name);
+    work_forget_discovered(w);
     mem_free(w->commands);
     mem_free(w->steps);
     mem_free(w->uses);
@@ -425,6 +478,10 @@ bool work_is_read_only(const struct work *w) {
 
 bool work_borrows(const struct work *w) {
     return w->borrows;
+}
+
+bool work_was_undone(const struct work *w) {
+    return w->undone;
 }
 
 bool work_runs_scripts(const struct work *w) {

@@ -93,8 +93,8 @@ def test_pinned_keys_share_a_slot_and_existing_keys_refuse(sandbox):
     assert keys_in_slot(deployment.primary(owner(deployment, "bull:*")), 0, slot_of("bull:")) == len(NAMES)
     assert keys_in_slot(deployment.primary(owner(deployment, "db2")), 2, slot_of("db2")) == len(NAMES + PLAIN)
     assert client.eval(UNDECLARED, 1, "bull:q", "bull:q:") == second.eval(UNDECLARED, 1, "a", "n") == 1
-    with pytest.raises(redis.ResponseError, match=r"pin 'job:\*'"):
-        client.eval(UNDECLARED, 1, "job:q", "job:")
+    assert client.eval(UNDECLARED, 1, "other:q", "other:") == 1
+    assert client.delete(*("other:%d" % i for i in range(1, 41))) == 40
     assert second.rename("n1", "other") and client.copy("bull:q:1", "bull:copy", destination_db=1)
     client.rpush("bull:list", 2, 1)
     assert client.sort("bull:list", get="bull:*") == [b"bull:1", b"bull:2"]
@@ -428,7 +428,7 @@ def test_bullmq_runs_with_one_pin(sandbox):
     deployment = start_cluster(sandbox)
     ctl(deployment, "pin", "bull:*")
     wait_for_pin(deployment, 0, "bull:x", slot_of("bull:"))
-    env = {"TORC_PORT": str(deployment.proxy.port), "TORC_PROXIED": "1", "TORC_PINNED": "1"}
+    env = {"TORC_PORT": str(deployment.proxy.port), "TORC_PROXIED": "1", "TORC_UNTAGGED": "1"}
     script = javascript.start_script(sandbox, ROOT / "tests/interop/scripts/bullmq.js", env)
     assert script.wait(90) == 0, script.log()
     assert " 0 failed" in script.log()

@@ -110,10 +110,9 @@ def test_scripts_rights_and_wake_ups(sandbox):
     deployment, (x, y, z) = start(sandbox)
     client, connection, waiter = deployment.proxy.client(), deployment.proxy.connect(), deployment.proxy.connect()
 
-    with pytest.raises(ReplyError, match="^ERR undeclared key \"other\".*torc-ctl pin"):
-        connection.run("EVAL", "redis.call('set', KEYS[1], 1) redis.call('get', 'other')", 2, x, z)
-    assert client.get(x) == b"1"  # nothing is rolled back
-    with pytest.raises(ReplyError, match="not allowed across shards"):
+    connection.run("EVAL", "redis.call('incr', KEYS[1]) redis.call('get', 'other')", 2, x, z)
+    assert client.get(x) == b"1"
+    with pytest.raises(ReplyError, match="would cover only one of several shards"):
         connection.run("EVAL", "return redis.call('keys', '*')", 2, x, z)
 
     waiter.run("SUBSCRIBE", "news")

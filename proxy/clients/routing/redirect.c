@@ -210,7 +210,8 @@ static bool wait_for_probe(struct backend *b, struct request *r, uint16_t slot, 
 /* --- requests whose slots have parted in a move --- */
 
 static bool may_go_across(const struct request *r) {
-    return r->client && r->flags & REQUEST_RUNS_ALONE && begins_with(&r->reply, "-" REDIRECT_PARTED) &&
+    return r->client && r->flags & REQUEST_RUNS_ALONE &&
+           (begins_with(&r->reply, "-" REDIRECT_PARTED) || begins_with(&r->reply, "-" REDIRECT_NOT_LOCAL)) &&
            topology_is_deployment(r->client->servers->map);
 }
 

@@ -21,7 +21,8 @@
 #include "proxy/clients/transactions/watches.h"
 #include "proxy/servers/tracking/tracking_conns.h"
 
-#define TRIES_MAX 3 /* of a transaction whose slot keeps moving, without a pause between them */
+#define CROSSING_US 60000000 /* see scripts_may_cross */
+#define TRIES_MAX   3        /* of a transaction whose slot keeps moving, without a pause between them */
 
 struct queued {
     const struct command_spec *spec;
@@ -153,10 +154,19 @@ unsigned transaction_selects(const struct client *c) {
     return c->transaction->selects;
 }
 
+/* An EXEC whose script was undone has lost its watches, and returns null. Its next attempt must not meet the
+ * same fate, so for a while all transactions with watches and scripts go to a coordinator at once. */
+static bool scripts_may_cross(const struct client *c, const struct transaction *t) {
+    return t->watches && t->has_scripts &&
+           io_now_us(c->thread->io) < c->clients->watched_scripts_cross_until_us && !t->needs_only_shard &&
+           across_is_possible(c);
+}
+
 bool transaction_runs_alone(const struct client *c) {
     const struct transaction *t = c->transaction;
     if (t == NULL) return false;
     if (t->other_watches || t->amendments || t->needs_only_shard || t->channel_place >= 0) return true;
+    if (scripts_may_cross(c, t)) return true;
     const struct credentials *as = c->flags & CLIENT_RESTRICTED ? c->credentials : NULL;
     return t->places.spans && (t->watches || !detour_is_possible(c, t->places.first, as));
 }
@@ -365,11 +375,15 @@ static void exec_done(struct request *r) {
         t->at[0] = '\0'; /* EXEC was never sent */
         moved = true;
     }
-    bool parted = t->parted && t->places.spans && t->whole->client && across_is_possible(t->whole->client);
+    bool is_not_local = begins_with(&r->reply, "-" REDIRECT_NOT_LOCAL);
+    if (is_not_local && t->watches)
+        t->clients->watched_scripts_cross_until_us = io_now_us(t->clients->thread->io) + CROSSING_US;
+    bool parted = (is_not_local || (t->parted && t->places.spans)) && t->whole->client &&
+                  across_is_possible(t->whole->client);
     if (moved || parted) detour_begin_if_spanning(t->whole);
     if (halts_took(r) && t->whole->client == NULL)
         send_aside(t);
-    else if (halts_took(r) || (parted && !(t->whole->flags & REQUEST_RUNS_ALONE)))
+    else if (halts_took(r) || (parted && !t->watches && !(t->whole->flags & REQUEST_RUNS_ALONE)))
         detour_wait(t->whole, &t->retry, on_detour_turn);
     else if (parted)
         go_on_parted(t);
@@ -483,7 +497,7 @@ static void run_exec(struct client *c, const struct command_spec *spec) {
         transaction_drop(c);
         return;
     }
-    if (unlikely(t->places.first == PLACE_CROSS || t->other_watches)) {
+    if (unlikely(t->places.first == PLACE_CROSS || t->other_watches || scripts_may_cross(c, t))) {
         begin_exec(c, spec);
         if (t->watches) watches_take_own(&t->other_watches, c);
         send_across(t);

@@ -13,6 +13,7 @@
 #include "server/keyspace/hiding.h"
 #include "server/keyspace/reaper.h"
 #include "server/keyspace/request/borrowed.h"
+#include "server/keyspace/request/trial.h"
 #include "server/keyspace/request/waiting.h"
 #include "server/keyspace/request/watch.h"
 #include "server/keyspace/walk.h"
@@ -31,6 +32,15 @@ static void free_detached(struct keyspace *ks, struct entry *e) {
         return;
     else
         reaper_dispose(ks->reaper, e);
+}
+
+void key_free_detached(struct keyspace *ks, struct entry *e) {
+    free_detached(ks, e);
+}
+
+/* For an entry that was removed as it was. A trial keeps it, and so needs no copy. */
+static void free_unchanged(struct keyspace *ks, struct database *db, struct entry *e) {
+    if (likely(ks->trial == NULL) || !trial_keep_value(ks->trial, db, e)) free_detached(ks, e);
 }
 
 static void before_change(struct keyspace *ks, struct database *db, struct slice name, struct entry_at at) {
@@ -63,7 +73,7 @@ void key_expire(struct keyspace *ks, struct database *db, struct entry_at at, ui
     ks->stats.expired_keys++;
     delete_unasked(ks, db, at, hash, ks->conf.lazyfree_lazy_expire, NOTIFY_EXPIRED, "expired");
     if (unlikely(ks->watched.count)) watch_key_expired(ks, db, entry_key(at.entry));
-    free_detached(ks, at.entry);
+    free_unchanged(ks, db, at.entry);
 }
 
 void key_evict(struct keyspace *ks, struct key_ref *ref) {
@@ -71,7 +81,7 @@ void key_evict(struct keyspace *ks, struct key_ref *ref) {
     delete_unasked(ks, ref->db, ref->at, ref->hash, ks->conf.lazyfree_lazy_eviction, NOTIFY_EVICTED,
                    "evicted");
     if (unlikely(ks->watched.count)) watch_key_changed(ks, ref->db, entry_key(ref->at.entry));
-    free_detached(ks, ref->at.entry);
+    free_unchanged(ks, ref->db, ref->at.entry);
     ref->at.entry = NULL;
 }
 
@@ -118,6 +128,7 @@ void key_expire_inside(struct keyspace *ks, struct database *db, struct entry_at
                        bool exact, size_t effort) {
     const struct expiry_ops *ops = &type_of(at->entry)->expiry;
     before_change(ks, db, entry_key(at->entry), *at);
+    if (unlikely(ks->trial != NULL)) trial_save_value(ks->trial, db, entry_key(at->entry), at->entry);
     struct gone_fields gone = {
         .keyspace = ks, .db = db, .command = ops->command, .key = entry_key(at->entry)};
     struct expiry_step x = {ks->now_ms, exact, effort, note_gone, &gone, 0, false};
@@ -353,7 +364,11 @@ struct entry *key_take(struct call *call, struct key_ref *ref) {
 }
 
 void key_delete(struct call *call, struct key_ref *ref) {
-    free_detached(call->keyspace, key_take(call, ref));
+    struct keyspace *ks = call->keyspace;
+    if (unlikely(ks->trial != NULL) && ks->trial->keeps_deleted)
+        free_unchanged(ks, ref->db, key_take(call, ref));
+    else
+        free_detached(ks, key_take(call, ref));
 }
 
 void key_set_deadline(struct call *call, struct key_ref *ref, int64_t deadline_ms) {

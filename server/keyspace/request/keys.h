@@ -68,6 +68,8 @@ static inline void key_overwritten(struct call *call, const struct key_ref *ref,
 void key_moved(struct key_ref *ref, struct entry *entry);
 /* Deletes it: large values go to the reaper. No event of its own (callers send "del" or another). */
 void key_delete(struct call *call, struct key_ref *ref);
+/* Frees an entry that is in no table, or leaves it to a snapshot or to the reaper. */
+void key_free_detached(struct keyspace *ks, struct entry *e);
 /* Takes the entry out without freeing it (RENAME). */
 struct entry *key_take(struct call *call, struct key_ref *ref);
 

@@ -15,6 +15,7 @@
 #include "server/keyspace/database.h"
 #include "server/keyspace/request/borrowed.h"
 #include "server/keyspace/request/call.h"
+#include "server/keyspace/request/trial.h"
 #include "server/keyspace/request/waiting.h"
 #include "server/keyspace/request/watch.h"
 
@@ -314,18 +315,36 @@ void unit_hold(struct keyspace *ks) {
     ks->unit.patient = ks->unit.in_exec;
 }
 
-static void emit(struct keyspace *ks, int db_index, const struct slice *argv, int argc) {
+static inline void propagate(struct keyspace *ks, int db_index, const struct slice *argv, int argc) {
     struct unit *u = &ks->unit;
-    if (unlikely(ks->borrowed != NULL) &&
-        ks->borrowed->take_record(ks->borrowed->owner, db_index, argv, argc))
-        return;
-    append_to(&u->sinks[SINK_TAP], NULL, db_index, argv, argc);
-    if (unlikely(u->not_to_file && u->not_to_stream)) return;
     if (u->in_exec && !u->exec_journaled) {
         if (hold(u, db_index, argv, argc)) return;
         begin_transaction(ks, true);
     }
     append(ks, db_index, argv, argc);
+}
+
+/* `where` is the database's number, followed by a bit each for the file and the stream. */
+static void propagate_deferred(void *keyspace, int64_t where, const struct slice *argv, int argc) {
+    unit_route(keyspace, where & 2, where & 1);
+    propagate(keyspace, (int)(where >> 2), argv, argc);
+    unit_route(keyspace, true, true);
+}
+
+/* A tap also gets the records of a trial at once, because it may need the values as they are now. */
+static void emit(struct keyspace *ks, int db_index, const struct slice *argv, int argc) {
+    struct unit *u = &ks->unit;
+    if (unlikely(ks->trial != NULL) && ks->trial->failed) return;
+    if (unlikely(ks->borrowed != NULL) &&
+        ks->borrowed->take_record(ks->borrowed->owner, db_index, argv, argc))
+        return;
+    append_to(&u->sinks[SINK_TAP], NULL, db_index, argv, argc);
+    if (unlikely(u->not_to_file && u->not_to_stream)) return;
+    if (unlikely(ks->trial != NULL))
+        trial_defer(ks->trial, propagate_deferred, ks,
+                    (int64_t)db_index << 2 | !u->not_to_file << 1 | !u->not_to_stream, argv, argc);
+    else
+        propagate(ks, db_index, argv, argc);
 }
 
 /* The command as the client sent it, but by the name of its declaration: other servers, and this one after a
@@ -350,14 +369,32 @@ void unit_journal_before(struct keyspace *ks, struct database *db, const struct 
 
 /* --- the end of a command --- */
 
-static void hand_out_changes(struct unit *u) {
+static inline void tell_observers(const struct unit *u, const struct change *change) {
+    for (const struct unit_observer *o = u->observers; o; o = o->next)
+        if (o->wanted & (change->class | NOTIFY_ANY_CHANGE)) o->changed(o->owner, change);
+}
+
+static void tell_deferred(void *owner, int64_t class, const struct slice *words, int count) {
+    struct database *db = owner;
+    const char *event = words[2].len ? words[2].ptr : NULL;
+    tell_observers(&db->keyspace->unit, &(struct change){db, words[0], (uint32_t) class, event, words[1]});
+}
+
+static void defer_change(struct trial *t, const struct change *c) {
+    const struct slice words[] = {c->key, c->subkeys, {c->event, c->event ? strlen(c->event) + 1 : 0}};
+    trial_defer(t, tell_deferred, c->db, c->class, words, 3);
+}
+
+static void hand_out_changes(struct unit *u, struct trial *trial) {
     for (uint32_t i = 0; i < u->change_count; i++) {
         const struct unit_change *c = &u->changes[i];
         const char *key = u->keys.ptr + c->key_at;
         struct change change = {
             c->db, {key, c->key_len}, c->class, c->event, {key + c->key_len, c->subkeys_len}};
-        for (const struct unit_observer *o = u->observers; o; o = o->next)
-            if (o->wanted & (c->class | NOTIFY_ANY_CHANGE)) o->changed(o->owner, &change);
+        if (unlikely(trial != NULL))
+            defer_change(trial, &change);
+        else
+            tell_observers(u, &change);
     }
     u->change_count = 0;
     buf_recycle(&u->keys);
@@ -387,7 +424,7 @@ void unit_end(struct keyspace *ks, struct call *call) {
     u->replaced = false;
     u->dirty = 0;
     if (unlikely(ks->unsettled)) keyspace_settle(ks);
-    if (unlikely(u->change_count)) hand_out_changes(u);
+    if (unlikely(u->change_count)) hand_out_changes(u, ks->trial);
 }
 
 void unit_exec_begin(struct keyspace *ks) {

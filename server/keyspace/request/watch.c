@@ -6,6 +6,7 @@
  */
 #include "server/keyspace/request/watch.h"
 #include "common/base/mem.h"
+#include "server/keyspace/request/trial.h"
 
 struct watched_key {
     struct link watches;
@@ -97,14 +98,23 @@ static struct watched_key *find_watched(const struct keyspace *ks, const struct 
     return key;
 }
 
+static void tell_deferred(void *db, int64_t expired, const struct slice *name, int count) {
+    (expired ? watch_key_expired : watch_key_changed)(((struct database *)db)->keyspace, db, *name);
+}
+
+static bool defer(struct keyspace *ks, const struct database *db, struct slice name, bool expired) {
+    if (ks->trial) trial_defer(ks->trial, tell_deferred, (void *)db, expired, &name, 1);
+    return ks->trial != NULL;
+}
+
 void watch_key_changed(struct keyspace *ks, const struct database *db, struct slice name) {
     struct watched_key *key = find_watched(ks, db, name);
-    if (key) mark_watchers(key);
+    if (key && !defer(ks, db, name, false)) mark_watchers(key);
 }
 
 void watch_key_expired(struct keyspace *ks, const struct database *db, struct slice name) {
     struct watched_key *key = find_watched(ks, db, name);
-    if (key == NULL) return;
+    if (key == NULL || defer(ks, db, name, true)) return;
     LIST_FOR(at, next, &key->watches) {
         struct watch *w = LIST_OWNER(at, struct watch, of_key);
         if (!w->stale) w->session->flags |= SESSION_DIRTY_CAS;

@@ -14,6 +14,7 @@
 #include "common/io/io.h"
 #include "common/slots/slots.h"
 #include "server/exec/lock_needs.h"
+#include "server/exec/trials.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/request/borrowed.h"
 #include "server/keyspace/request/unit.h"
@@ -23,9 +24,10 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#define LIBRARY_US   500000             /* time limit for loading a library */
-#define VM_BYTES_MIN ((size_t)16 << 20) /* allowance beyond maxmemory, so a script can still free data */
-#define SLICE_US     2000               /* time that a slow script gets in each turn */
+#define LIBRARY_US    500000             /* time limit for loading a library */
+#define VM_BYTES_MIN  ((size_t)16 << 20) /* allowance beyond maxmemory, so a script can still free data */
+#define LOOK_AHEAD_US 100000 /* time that a script gets to find more keys after its trial has failed */
+#define SLICE_US      2000   /* time that a slow script gets in each turn */
 
 /* --- init and deinit --- */
 
@@ -148,6 +150,7 @@ static void on_interrupt(void *owner, lua_State *L) {
         vm_clear_interrupt(r->vm, L, 1);
         vm_error(L, "FUNCTION LOAD timeout");
     }
+    if (r->looks_ahead) r->killed = r->parts.keyspace->trial->stopped = true;
     if (!r->killed) {
         vm_clear_interrupt(r->vm, L, 0);
         if (!r->slow) mark_slow(r);
@@ -202,6 +205,7 @@ void runner_kill(struct runner *r, struct call *call, bool eval) {
 
 void runner_abandon(struct runner *r) {
     unit_detach_all(r->parts.keyspace);
+    if (r->parts.keyspace->trial) exec_trial_stop(r->parts.exec, "ERR The server is shutting down");
     r->killed = r->abandoned = true;
     exec_stop_listening(r->parts.exec);
 }
@@ -288,6 +292,43 @@ static bool is_denied(const struct runner *r, const struct command_spec *spec) {
     return !r->allows_all || (spec->id != CMD_DEBUG && spec->id != CMD_CLIENT_LIST);
 }
 
+/* Errors from gates start with an error code; the texts in this file do not. */
+static bool has_code(const char *error) {
+    size_t len = strcspn(error, " ");
+    for (size_t i = 0; i < len; i++)
+        if (error[i] < 'A' || error[i] > 'Z') return false;
+    return len > 1;
+}
+
+/* A script on trial is undone for what one server would have allowed. Any other gets the error. */
+static const char *stop_trial(struct runner *r, const char *error) {
+    struct buf text = {0};
+    if (likely(error == NULL) || r->parts.keyspace->trial == NULL) return error;
+    buf_printf(&text, "%s%s", has_code(error) ? "" : "ERR ", error);
+    exec_trial_stop(r->parts.exec, buf_cstr(&text));
+    buf_deinit(&text);
+    return error;
+}
+
+/* The same for a key that is out of reach here, but perhaps not for a coordinator. */
+static const char *stop_for_key(struct runner *r, const char *error) {
+    struct buf text = {0};
+    if (r->parts.keyspace->borrowed) return stop_trial(r, error);
+    buf_printf(&text, TRIAL_NOT_LOCAL "Nothing was executed. %s", error);
+    stop_trial(r, buf_cstr(&text));
+    buf_deinit(&text);
+    return error;
+}
+
+static const char *explain_gate(struct runner *r, const struct call *call, enum hook_rank gate,
+                                const char *error) {
+    if (r->session.key_share == KEY_SHARE_UNKNOWN) return translate(gate, error);
+    if (strncmp(error, "TRYAGAIN", 8) == 0) return stop_for_key(r, error);
+    if (strncmp(error, "MOVED", 5) != 0 && strncmp(error, "CROSSSLOT", 9) != 0) return translate(gate, error);
+    const char *advice = shard_rules_foreign_key(&r->rules, call);
+    return stop_for_key(r, advice ? advice : translate(gate, error));
+}
+
 /* Returns why the script may not run this command, or NULL. */
 static const char *rejection_of(struct runner *r, struct call *call) {
     const struct command_spec *spec = call->spec;
@@ -301,30 +342,20 @@ static const char *rejection_of(struct runner *r, struct call *call) {
     const char *forbidden = exec_refused_right(r->parts.exec, call);
     if (forbidden) return forbidden;
     const struct borrowed_keys *borrowed = r->parts.keyspace->borrowed;
-    if (borrowed && (forbidden = borrowed->refusal(borrowed->owner, call)) != NULL) return forbidden;
+    if (borrowed && !shard_rules_is_search(call) &&
+        (forbidden = borrowed->refusal(borrowed->owner, call)) != NULL)
+        return forbidden;
     enum hook_rank gate = HOOK_NONE;
     const char *error = ask_gates(r, call, &gate);
     bool proxied = r->session.key_share != KEY_SHARE_UNKNOWN;
-    if (error) {
-        bool elsewhere = strncmp(error, "MOVED", 5) == 0 || strncmp(error, "CROSSSLOT", 9) == 0;
-        const char *advice = proxied && elsewhere ? shard_rules_foreign_key(&r->rules, call) : NULL;
-        return advice ? advice : translate(gate, error);
-    }
+    if (error) return explain_gate(r, call, gate, error);
     if (keyspace_has_locks(call->keyspace) && !call->keyspace->follows &&
         (error = lock_needs_check_script(call)) != NULL)
-        return error;
+        return stop_for_key(r, error);
     if (r->no_memory && !r->wrote && needs_memory(call) &&
         !(r->flags & (SCRIPT_ALLOW_OOM | SCRIPT_NO_WRITES)))
         return "OOM command not allowed when used memory > 'maxmemory'.";
-    return proxied ? shard_rules_check(&r->rules, call) : check_slot(r, call);
-}
-
-/* Errors from gates start with an error code; the texts in this file do not. */
-static bool has_code(const char *error) {
-    size_t len = strcspn(error, " ");
-    for (size_t i = 0; i < len; i++)
-        if (error[i] < 'A' || error[i] > 'Z') return false;
-    return len > 1;
+    return proxied ? stop_trial(r, shard_rules_check(&r->rules, call)) : check_slot(r, call);
 }
 
 static void push_rejection(struct runner *r, lua_State *L, const struct call *call, const char *error) {
@@ -379,6 +410,21 @@ static int fail_oversized_reply(struct runner *r, lua_State *L, bool raise) {
     return fail(L, raise, "ERR The command's reply exceeds the script's memory limit");
 }
 
+/* Ends the script if its trial has stopped. No pcall can catch that, as with SCRIPT KILL. */
+static void follow_failed_trial(struct runner *r, lua_State *L) {
+    if (r->parts.keyspace->trial->stopped) {
+        r->killed = true;
+        vm_clear_interrupt(r->vm, L, 1);
+        vm_error(L, "The script is being undone");
+    }
+    if (!r->looks_ahead) interrupt_after(r, clock_cycles(), LOOK_AHEAD_US);
+    r->looks_ahead = true;
+}
+
+static bool trial_has_failed(const struct keyspace *ks) {
+    return unlikely(ks->trial != NULL) && ks->trial->failed;
+}
+
 int run_command(lua_State *L, bool raise) {
     struct runner *r = runner_of(L);
     int count = lua_gettop(L);
@@ -391,6 +437,7 @@ int run_command(lua_State *L, bool raise) {
     struct call call;
     exec_inner_prepare(&r->inner, &call, r->argv, count);
     const char *error = rejection_of(r, &call);
+    if (trial_has_failed(call.keyspace)) follow_failed_trial(r, L);
     if (error) {
         lua_settop(L, 0);
         push_rejection(r, L, &call, error);
@@ -453,6 +500,7 @@ static void begin(struct runner *r, struct vm *vm, struct call *call) {
     r->vm = vm;
     r->call = call;
     r->slow = r->killed = r->wrote = r->has_effects = r->met_readonly = false;
+    r->looks_ahead = false;
     r->slot = -1;
     r->due = UINT64_MAX;
     vm_enter(vm);
@@ -611,6 +659,10 @@ void run_script(struct runner *r, struct call *call, const struct script_request
     r->began = r->inner.cycles_began;
     int64_t timeout_us = busy_threshold_us(r);
     if (timeout_us) interrupt_after(r, r->began, timeout_us);
+    bool owns_trial = !q->declares_keys && !(call->flags & CALL_IN_EXEC) && exec_wants_trial(call);
+    if (owns_trial) exec_trial_begin(r->parts.exec);
+    r->looks_ahead = trial_has_failed(call->keyspace);
+    if (r->looks_ahead) interrupt_after(r, r->began, LOOK_AHEAD_US);
 
     lua_State *L = r->vm->L;
     r->mark = resp_mark(call->reply);
@@ -621,13 +673,15 @@ void run_script(struct runner *r, struct call *call, const struct script_request
     if (status != 0) {
         end_watch(r);
         resp_truncate(call->reply, r->mark);
-        reply_failure(r);
+        if (!trial_has_failed(call->keyspace)) reply_failure(r);
         buf_recycle(&r->reply);
     }
     lua_settop(L, VM_SLOTS);
     vm_tidy(r->vm);
     if (s->key_share != KEY_SHARE_UNKNOWN) shard_rules_end(&r->rules);
+    bool is_undone = owns_trial && !exec_trial_end(r->parts.exec, r->parts.pool);
     exec_inner_end(&r->inner);
+    if (is_undone) exec_trial_refuse(r->parts.exec, call, r->mark);
     unit_route(call->keyspace, true, true);
     call->flags |= CALL_COUNTED;
     if (s->reply.first) resp_writer_deinit(&s->reply);

@@ -79,6 +79,7 @@ struct runner {
     bool met_readonly; /* a command was refused because this server is not the primary */
     bool slow;         /* past busy-reply-threshold: other clients get BUSY */
     bool killed, abandoned;
+    bool looks_ahead;   /* its trial has failed, and it runs on only to find more keys */
     bool no_memory;     /* maxmemory was reached when it began */
     uint64_t limit_of;  /* the maxmemory that bytes_max was computed from */
     size_t bytes_max;   /* cached memory limit of a VM; 0: unknown */
@@ -104,6 +105,7 @@ struct script_request {
     const char *name; /* for messages: the digest or the function name */
     uint32_t flags;
     bool eval, read_only;
+    bool declares_keys;       /* it provably uses no others, and so needs no trial */
     int first_key, key_count; /* the keys among the call's arguments; ARGV follows them */
 };
 /* Runs the script and replies with its result. */

@@ -3,15 +3,18 @@
  *                              in cluster mode                 without it, as one of several shards
  *      an undeclared key       the cluster's gate decides      needs the {tag} or pin of a declared key
  *      PUBLISH                 reaches all shards              likewise, or its subscribers are elsewhere
- *      KEYS, PUBSUB, …         need all slots to be here       refused
+ *      KEYS, SCAN              need their pattern's pin here   refused
+ *      DBSIZE, PUBSUB, …       need all slots to be here       refused
  *
  * A server without cluster mode has no map, so it allows only what is right under every map. */
 #include "server/script/run/shard_rules.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
+#include "common/commands/across.h"
 #include "common/commands/databases.h"
 #include "common/commands/keys.h"
 #include "common/slots/pins.h"
+#include "server/exec/trials.h"
 #include "server/keyspace/database.h"
 
 #define SEARCHED_KEYS_MAX 8 /* more declared keys are put into a map */
@@ -40,8 +43,23 @@ static bool covers_all_shards(const struct call *call) {
     case CMD_FLUSHALL:
     case CMD_FLUSHDB:
     case CMD_SWAPDB: return true;
-    default: return false;
+    default: return call->spec->across->writes_all_keys;
     }
+}
+
+bool shard_rules_is_search(const struct call *call) {
+    return call->spec->id == CMD_KEYS || call->spec->id == CMD_SCAN;
+}
+
+/* What all keys begin with that a search can find. */
+static struct slice searched_prefix(const struct call *call) {
+    struct slice pattern = call->spec->id == CMD_KEYS ? call->argv[1] : SLICE("");
+    for (int i = 2; i + 1 < call->argc; i += 2)
+        if (slice_is(call->argv[i], "match")) pattern = call->argv[i + 1];
+    size_t len = 0;
+    while (len < pattern.len && !strchr("*?[\\", pattern.ptr[len]))
+        len++;
+    return (struct slice){pattern.ptr, len};
 }
 
 /* --- errors --- */
@@ -59,6 +77,32 @@ static const char *all_shards_error(struct shard_rules *r, const struct call *ca
     if (call->spec->id == CMD_INFO)
         buf_append_str(&r->refusal, ", or name a section other than keyspace, as in INFO server");
     return buf_cstr(&r->refusal);
+}
+
+static const char *check_search(struct shard_rules *r, const struct call *call) {
+    const struct keyspace *ks = call->keyspace;
+    struct slice prefix = searched_prefix(call);
+    int slot = pins_slot_of_start(&ks->pins, call->db->number, prefix);
+    if (slot >= 0 && keyspace_serves_slot(ks, (unsigned)slot)) return NULL;
+    if (slot >= 0 && keyspace_slot_is_moving(ks, (size_t)slot))
+        return "TRYAGAIN The script searches a slot that is being moved. Nothing was executed";
+    all_shards_error(r, call);
+    if (slot >= 0) {
+        buf_append_str(&r->refusal, ", or let the script's first key have the pattern's pin or {tag}");
+        return buf_cstr(&r->refusal);
+    }
+    struct pin pin = pin_suggest_for_prefix(call->db->number, prefix);
+    buf_append_str(&r->refusal, ", or run: torc-ctl pin ");
+    pin_print_argument(&pin, &r->refusal);
+    exec_note_wanted_pin(r->exec, &pin);
+    return buf_cstr(&r->refusal);
+}
+
+static const char *check_on_shard(struct shard_rules *r, const struct call *call) {
+    if (call->spec->id == CMD_MIGRATE && call->keyspace->trial)
+        return "A script on one of several shards may not run MIGRATE, which cannot be undone";
+    if (!covers_all_shards(call) || keyspace_serves_all_slots(call->keyspace)) return NULL;
+    return shard_rules_is_search(call) ? check_search(r, call) : all_shards_error(r, call);
 }
 
 static const char *foreign_key_error(struct shard_rules *r, int db, struct slice key) {
@@ -149,8 +193,7 @@ const char *shard_rules_foreign_key(struct shard_rules *r, const struct call *ca
 const char *shard_rules_check(struct shard_rules *r, const struct call *call) {
     const struct keyspace *ks = r->script->keyspace;
     unsigned id = call->spec->id;
-    if (ks->conf.slotted)
-        return covers_all_shards(call) && !keyspace_serves_all_slots(ks) ? all_shards_error(r, call) : NULL;
+    if (ks->conf.slotted) return check_on_shard(r, call);
     if (r->script->session->key_share == KEY_SHARE_ALL) return NULL;
     if (covers_all_shards(call)) return all_shards_error(r, call);
     if (id == CMD_PUBLISH || id == CMD_SPUBLISH)

@@ -7,7 +7,7 @@
 
 /* For one run of a script. The caller sets the first four fields, which are borrowed, and zeroes the rest. */
 struct shard_rules {
-    const struct exec *exec;
+    struct exec *exec;
     const struct call *script; /* the EVAL or FCALL */
     const struct slice *keys;  /* the declared ones */
     int key_count;
@@ -15,6 +15,8 @@ struct shard_rules {
     struct buf refusal;   /* the last error */
 };
 
+/* KEYS and SCAN, which are allowed if their pattern stays within a pin or {tag} of this shard. */
+bool shard_rules_is_search(const struct call *call);
 /* Returns why this command of the running script would give a wrong result on one shard, or NULL. The text is
  * valid until the next call. */
 const char *shard_rules_check(struct shard_rules *r, const struct call *call);

@@ -121,6 +121,21 @@ static void drop_node(struct stream *s, struct stream_id master, void *value) {
     s->tail_room = last ? listpack_bytes(node_of(last)) : 0;
 }
 
+void stream_put_node(struct stream *s, struct stream_id master, const void *lp) {
+    struct stream_id last;
+    uint32_t bytes = listpack_bytes(lp);
+    void *value = id_tree_find(&s->nodes, master);
+    if (value) drop_node(s, master, value);
+    value = id_tree_last(&s->nodes, &last);
+    if (value == NULL || stream_id_less(last, master)) {
+        if (value) seal_tail(s, last, value);
+        s->tail_room = bytes;
+    }
+    void *copy = memcpy(slab_alloc(bytes), lp, bytes);
+    memcpy(id_tree_insert(&s->nodes, master), &copy, sizeof(copy));
+    s->node_bytes += slab_good_size(bytes);
+}
+
 /* --- adding --- */
 
 static uint64_t pairs_bytes(const struct slice *pairs, size_t count) {

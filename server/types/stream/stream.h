@@ -80,6 +80,8 @@ enum stream_added stream_append(struct stream *s, struct stream_id id, const str
 bool stream_next_id(const struct stream *s, int64_t now_ms, struct stream_id *id);
 /* Entries to come have ids above `id`, which is not below that of an entry that is there. */
 void stream_set_last_id(struct stream *s, struct stream_id id);
+/* Puts a copy of a node's listpack in the place of the node with that id, if any. It changes no count. */
+void stream_put_node(struct stream *s, struct stream_id master, const void *lp);
 /* Takes the entry out; false if it is not there. */
 bool stream_delete(struct stream *s, struct stream_id id);
 bool stream_has(const struct stream *s, struct stream_id id);

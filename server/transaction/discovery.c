@@ -1,0 +1,62 @@
+/* See discovery.h. */
+#include "server/transaction/discovery.h"
+#include "server/exec/trials.h"
+#include <inttypes.h>
+
+#define ATTEMPTS_MAX 64
+#define ATTEMPT_US   1000000 /* at least so much is left for each attempt */
+#define WAITING_US   3000000 /* then a request no longer waits for its turn */
+
+static void extend_deadline(struct txn_request *r) {
+    int64_t earliest_us = io_now_us(r->parts->io) + ATTEMPT_US;
+    if (r->deadline_us < earliest_us) r->deadline_us = earliest_us;
+}
+
+static void fail_without_end(struct txn_request *r) {
+    struct pin pin = work_suggest_pin(r->work);
+    struct buf error = {0};
+    buf_printf(
+        &error,
+        "ERR The script still needed new undeclared keys after %d attempts. Nothing was executed. Pass "
+        "them in KEYS, or run: torc-ctl pin ",
+        ATTEMPTS_MAX);
+    pin_print_argument(&pin, &error);
+    exec_note_wanted_pin(r->parts->exec, &pin);
+    request_fail(r, buf_slice(&error));
+    buf_deinit(&error);
+}
+
+bool discovery_prepare_retry(struct link *line, struct txn_request *r, struct links *links) {
+    const char *error = NULL;
+    if (r->session == NULL) return false;
+    if (!work_missed_keys(r->work))
+        request_fail(r, exec_trial_error(r->parts->exec));
+    else if ((error = request_add_missed_keys(r, links)) != NULL)
+        request_fail(r, slice_of(error));
+    else if (++r->discoveries == ATTEMPTS_MAX)
+        fail_without_end(r);
+    if (r->session == NULL) return false;
+    if (!list_linked(&r->in_line)) list_append(line, &r->in_line);
+    extend_deadline(r);
+    return true;
+}
+
+bool discovery_waits(struct link *line, struct txn_request *r) {
+    uint64_t group = list_empty(line) ? 0 : work_script_group(r->work);
+    if (group == 0 || io_now_us(r->parts->io) - r->begun_us > WAITING_US) return false;
+    for (struct link *at = line->next; at != line && at != &r->in_line; at = at->next) {
+        if (work_script_group(LIST_OWNER(at, struct txn_request, in_line)->work) != group) continue;
+        if (!list_linked(&r->in_line)) list_append(line, &r->in_line);
+        extend_deadline(r);
+        return true;
+    }
+    return false;
+}
+
+void discovery_write_info(struct buf *out, const struct exec *x) {
+    struct trial_stats stats = exec_trial_stats(x);
+    buf_printf(out,
+               "script_trials:%" PRIu64 "\r\nscript_trials_undone:%" PRIu64 "\r\nscript_trial_copies:%" PRIu64
+               "\r\nscript_wanted_pin:%s\r\n",
+               stats.begun, stats.undone, stats.large_copies, stats.wanted_pin);
+}

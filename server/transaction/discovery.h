@@ -1,0 +1,22 @@
+/* Requests whose scripts have missed keys (work_discovery.c), and are tried again with them.
+ *
+ * The coordinator stays the same, so a queue's own keys are not copied for the sake of one job's key. It may
+ * then no longer be the last shard, and so it must not wait for locks.
+ *
+ * Workers of one queue would all discover the same job, and all but one in vain. So once a request has missed
+ * a key, it and all later ones with the same first key take turns. */
+#ifndef TORC_TRANSACTION_DISCOVERY_H
+#define TORC_TRANSACTION_DISCOVERY_H
+
+#include "server/transaction/request.h"
+
+/* `line` is the coordinator's list of the requests that take turns. */
+
+/* After an attempt that was undone. Prepares the next one, or answers the request and returns false. */
+bool discovery_prepare_retry(struct link *line, struct txn_request *r, struct links *links);
+/* Whether an earlier request has the turn. */
+bool discovery_waits(struct link *line, struct txn_request *r);
+
+void discovery_write_info(struct buf *out, const struct exec *x);
+
+#endif

@@ -1,0 +1,233 @@
+"""Scripts that use keys without declaring them. They run once and whole, or not at all."""
+import concurrent.futures
+import json
+
+import pytest
+from lib import Deployment, ReplyError, wait_until
+from lib.scaling import CLUSTER_MODE, new_shard
+from lib.transactions import count, key_on, multi, wait_until_settled
+
+GROUPS = ("a", "b", "c")
+FUTURE_MS = 4102444800000
+# ARGV[1] is a list of commands. Errors become texts, because their line would differ.
+RUN_ALL = """local replies = {}
+for i, words in ipairs(cjson.decode(ARGV[1])) do
+  local reply = redis.pcall(unpack(words))
+  replies[i] = type(reply) == 'table' and reply.err and 'error' or reply
+end
+return replies"""
+ADD_JOB = "local id = redis.call('incr', KEYS[1]) redis.call('hset', 'job:' .. id, 'data', ARGV[1]) redis.call('lpush', KEYS[2], id) return id"
+TAKE_JOB = """local id = redis.call('rpop', KEYS[1]) if not id then return false end
+local data = redis.call('hget', 'job:' .. id, 'data') redis.call('del', 'job:' .. id) return data"""
+
+# The first word of each line names the type of its keys K and L. N is a number, M a member and I a stream's id.
+COMMANDS = """
+list LPUSH K M M; RPUSH K M; LPUSHX K M; RPUSHX K M M; LPOP K; RPOP K N; LPOP K N; LSET K N M; LREM K N M; LREM K 0 M; LTRIM K N N
+list LTRIM K 2 -3; LINSERT K BEFORE M M; LINSERT K AFTER M M; RPOPLPUSH K L; LMOVE K L LEFT RIGHT; LMOVE K L RIGHT RIGHT; LMPOP 2 K L LEFT
+list BLPOP K L 0; BLMOVE K L LEFT LEFT 0; SORT K ALPHA STORE L
+zset ZADD K N M N M; ZADD K GT CH N M; ZADD K XX INCR N M; ZADD K inf M; ZINCRBY K 0.1 M; ZREM K M M; ZPOPMIN K; ZPOPMAX K N; ZMPOP 1 K MIN
+zset ZREMRANGEBYRANK K N N; ZREMRANGEBYSCORE K (3 N; ZREMRANGEBYSCORE K -inf (5; ZUNIONSTORE K 2 K L; ZRANGESTORE K L 0 N; GEOADD K N N M
+hash HSET K M N M M; HSETNX K M N; HINCRBY K M N; HINCRBYFLOAT K M 0.5; HDEL K M M; HGETDEL K FIELDS 1 M; HPEXPIREAT K FUTURE FIELDS 1 M
+hash HPEXPIREAT K 1 FIELDS 1 M; HSET K M
+set SADD K M M; SREM K M M; SMOVE K L M; SUNIONSTORE K K L; SDIFFSTORE K L K
+string SET K M; SET K N PXAT FUTURE; SET K M PXAT 1; INCR K; APPEND K M; SETRANGE K N M; SETBIT K N 1; GETDEL K; GETEX K PERSIST; MSET K M L M
+string PFADD K M; BITOP NOT K L; BITFIELD K INCRBY u8 N 1; GETEX K PXAT 1
+stream XADD K 900-* f M; XADD K MAXLEN 150 900-* f M; XADD K MAXLEN ~ 100 900-* f M; XADD K NOMKSTREAM MINID I 900-* f M; XTRIM K MINID ~ I
+stream XTRIM K MAXLEN N; XDEL K I I; XDEL K 200-1; XACK K g I; XGROUP SETID K g I; XGROUP CREATE K M I; XSETID K 900-500
+any DEL K L; UNLINK K; PEXPIREAT K FUTURE; PEXPIREAT K 1; PERSIST K; RENAME K L; COPY K L REPLACE; MOVE K 1; LPUSH K M; PUBLISH news M
+"""
+# These would give other results on a second server.
+UNREPEATABLE = """
+set SPOP K; SPOP K N
+stream XADD K * f M; XREADGROUP GROUP g M COUNT N STREAMS K >; XCLAIM K g M 0 I; XAUTOCLAIM K g M 0 I COUNT 3
+"""
+TYPES = ("list", "zset", "hash", "set", "string", "stream")
+
+
+def start(sandbox, members=1, options=()):
+    deployment = Deployment(sandbox, dict.fromkeys(GROUPS, members), use_ctl=True, tolerant=True,
+                            server_options=[*CLUSTER_MODE, "--enable-debug-command", "local", *options]).start(replicate=False)
+    deployment.proxy.client().flushall()
+    return deployment, ["{%s}" % key_on(deployment, group) for group in GROUPS]
+
+
+def total(deployment, field):
+    return sum(count(deployment.primary(group), field) for group in GROUPS)
+
+
+def fill(client, tag):
+    """For each type a large value with a deadline, a large one without, a small one, and an absent one."""
+    pipeline = client.pipeline(transaction=False)
+    pipeline.delete(*("%s%s%d" % (tag, kind, i) for kind in TYPES for i in range(4)))
+    for i, size in enumerate((200, 200, 2)):
+        members = ["member-%d" % n for n in range(size)]
+        pipeline.rpush("%slist%d" % (tag, i), *("member-%d" % (n % 30) for n in range(size)))
+        pipeline.zadd("%szset%d" % (tag, i), {member: n // 2 for n, member in enumerate(members)})
+        pipeline.hset("%shash%d" % (tag, i), mapping=dict.fromkeys(members, 1))
+        pipeline.sadd("%sset%d" % (tag, i), *members)
+        pipeline.set("%sstring%d" % (tag, i), "1" * size * size)
+        pipeline.eval("for n = 1, ARGV[1] do redis.call('xadd', KEYS[1], n .. '-1', 'f', n) end", 1, "%sstream%d" % (tag, i), size)
+        pipeline.xgroup_create("%sstream%d" % (tag, i), "g", 0)
+    for kind in TYPES:
+        pipeline.pexpireat(tag + kind + "0", FUTURE_MS + 1)
+    pipeline.execute()
+
+
+def random_commands(rng, tag, table):
+    lines = [line.split(" ", 1) for line in table.splitlines() if line]
+    choices = [(kind, command) for kind, commands in lines for command in commands.split("; ")]
+
+    def word(kind, text):
+        if text in "KL":
+            return "%s%s%d" % (tag, rng.choice(TYPES) if kind == "any" else kind, rng.choice((0, 0, 1, 1, 2, 3)))
+        return {"N": str(rng.randint(-4, 12)), "M": "member-%d" % rng.choice((rng.randrange(35), rng.randrange(300))),
+                "I": "%d-1" % rng.randrange(60), "FUTURE": str(FUTURE_MS)}.get(text, text)
+
+    return [[word(kind, text) for text in command.split()] for kind, command in rng.choices(choices, k=rng.randint(1, 25))]
+
+
+def state(node, tag):
+    pipeline = node.client().pipeline(transaction=False)
+    pipeline.set_response_callback("XINFO STREAM", lambda reply, **_: reply)
+    for key in ("%s%s%d" % (tag, kind, i) for kind in TYPES for i in range(4)):
+        pipeline.execute_command("DEBUG DIGEST-VALUE", key).execute_command("PEXPIRETIME", key)
+    return pipeline.execute()
+
+
+def heard(listener, publisher):
+    """The events and messages up to now."""
+    publisher.publish("news", "end")
+    return list(iter(lambda: listener.read()[2:], [b"news", b"end"]))
+
+
+def test_random_scripts_run_once_or_leave_no_trace(sandbox, rng):
+    options = ["--notify-keyspace-events", "KAn", "--stream-node-max-entries", "10", "--hash-max-listpack-entries", "128",
+               "--cluster-databases", "16"]
+    deployment, tags = start(sandbox, 2, [*options, "--appendonly", "yes"])
+    reference = sandbox.server(*options, "--enable-debug-command", "local")
+    home, tag = deployment.primary("b"), tags[1]
+    nodes = [deployment.proxy, reference]
+    connections, clients, listeners = [n.connect() for n in nodes], [home.client(), reference.client()], [home.connect(), reference.connect()]
+    for listener in listeners:
+        listener.run("PSUBSCRIBE", "__keyspace@*:" + tag + "*")
+        listener.run("PSUBSCRIBE", "news")
+
+    def streams():
+        direct = home.connect()
+        keys = [tag + "stream%d" % i for i in range(4)]
+        return [direct.run("XINFO", "STREAM", key, "FULL", "COUNT", 0) for key in keys if direct.run("TYPE", key) in ("stream", b"stream")]
+
+    for turn in range(120):
+        if turn % 4 == 0:
+            for listener, client in zip(listeners, clients):
+                fill(client, tag)
+                heard(listener, client)
+        commands = random_commands(rng, tag, COMMANDS + UNREPEATABLE * 2) + [["KEYS", "*"]]
+        before = home.run("DEBUG DIGEST"), state(home, tag), streams()
+        with pytest.raises(ReplyError, match="would cover only one of several shards"):
+            connections[0].run("EVAL", RUN_ALL, 1, tag, json.dumps(commands))
+        assert (home.run("DEBUG DIGEST"), state(home, tag), streams()) == before, commands
+
+        commands = [words for words in random_commands(rng, tag, COMMANDS) if words[0] != "PUBLISH"] + [["INCR", rng.choice(tags[::2])]]
+        script = ["EVAL", "redis.call('publish', 'news', 'once') " + RUN_ALL, 1, tag, json.dumps(commands)]
+        replies = [multi(c, ["INCR", tag], script, ["GET", tag]) if turn % 3 == 0 else c.run(*script) for c in connections]
+        assert replies[0] == replies[1], commands
+        assert state(home, tag) == state(reference, tag), commands
+        assert heard(listeners[0], clients[0]) == heard(listeners[1], clients[1]), commands
+
+    wait_until_settled(deployment)
+    written = home.run("DEBUG DIGEST")
+    wait_until(lambda: deployment.replicas("b")[0].run("DEBUG DIGEST") == written, "the replica has the same data")
+    home.run("DEBUG LOADAOF")
+    assert home.run("DEBUG DIGEST") == written
+
+
+def test_workers_share_a_queue_that_is_never_copied(sandbox):
+    """The queue is on the first shard, so its coordinator is not the last. It is too large to be borrowed."""
+    deployment, (tag, _, _) = start(sandbox, options=["--transaction-max-bytes", "4kb"])
+    client = deployment.proxy.client()
+    client.rpush(tag + "wait", *(["backlog"] * 5000))
+
+    def add(worker):
+        pipeline = client.pipeline(transaction=False)
+        for i in range(25):
+            pipeline.eval(ADD_JOB, 2, tag + "id", tag + "wait", worker * 25 + i)
+        return pipeline.execute()
+
+    with concurrent.futures.ThreadPoolExecutor(8) as pool:
+        ids = list(pool.map(add, range(8)))
+        assert all(own == sorted(own) for own in ids) and sorted(sum(ids, [])) == list(range(1, 201))
+        assert total(deployment, "script_trial_copies") == 0
+        client.ltrim(tag + "wait", 0, 199)
+        assert sorted(map(int, pool.map(lambda _: client.eval(TAKE_JOB, 1, tag + "wait"), range(200)))) == list(range(200))
+    assert client.keys() == [tag.encode() + b"id"]
+
+    many = "for i = 1, 300 do redis.call('incr', 'many:' .. i) end return redis.call('exists', 'many:1', 'many:2', 'many:300')"
+    assert client.eval(many, 0) == 3
+    assert set(client.mget(["many:%d" % i for i in range(1, 301)])) == {b"1"}
+
+
+def test_what_others_see_of_a_script_that_is_undone(sandbox):
+    deployment, (a, b, c) = start(sandbox)
+    connection, watcher = deployment.proxy.connect(), deployment.proxy.connect()
+    watcher.run("WATCH", a)
+    for call in ("redis.pcall('flushall')", "pcall(redis.call, 'swapdb', 0, 1)", "coroutine.resume(coroutine.create(redis.call), 'dbsize')",
+                 "redis.call('get', ARGV[1]) redis.pcall('keys', '*')"):
+        with pytest.raises(ReplyError, match="^ERR Script attempted to run .* several shards"):
+            connection.run("EVAL", "redis.call('set', KEYS[1], 1) %s return 'caught'" % call, 1, a, c)
+    with pytest.raises(ReplyError, match="^EXECABORT .* torc-ctl pin 'app:\\*'"):
+        multi(connection, ["SET", a, 1], ["EVAL", "return redis.call('scan', 0, 'match', 'app:x*')", 0])
+    assert multi(watcher, ["GET", a]) == [None]
+
+    endless = "local n = redis.call('incr', KEYS[1]) while not redis.call('get', ARGV[1]) do end return n"
+    connection.run("SET", c, 1)
+    assert connection.run("EVAL", endless, 1, a, c) == 1  # it would never end on the stand-in for its key
+    connection.run("FUNCTION", "LOAD", "#!lua name=l\nredis.register_function('f', function(k, v) redis.call('incr', k[1]) "
+                                       "return redis.call('rename', k[1], v[1]) end)")
+    connection.run("FCALL", "f", 1, a, b)
+    assert connection.run("MGET", a, b) == [None, b"2"]
+    assert connection.run("EVAL_RO", "return redis.call('get', ARGV[1])", 1, a, b) == b"2"
+
+    def watched_transaction():
+        connection.run("WATCH", a)
+        return multi(connection, ["INCR", a], ["EVAL", "return redis.call('incr', ARGV[1])", 1, a, b])
+
+    assert wait_until(watched_transaction, "the transaction runs") == [1, 3]
+    with pytest.raises(ReplyError, match="after 64 attempts.* torc-ctl pin 'fresh:\\*'"):
+        connection.run("EVAL", "for i = 1, 40 do local t = redis.call('time') redis.call('set', 'fresh:' .. t[1] .. t[2] .. i, 1) end", 1, a)
+    assert connection.run("KEYS", "fresh:*") == []
+
+
+@pytest.mark.quick
+def test_only_scripts_that_may_use_other_keys_run_on_trial(sandbox):
+    deployment, (a, b, _) = start(sandbox)
+    client = deployment.proxy.client()
+    for script in ("return redis.call('incr', KEYS[1])", "local key = KEYS[1] redis.call('set', key, ARGV[1]) return redis.pcall('get', key)",
+                   "for i = 1, #KEYS do redis.call('del', KEYS[i], KEYS[1]) end redis.call('publish', ARGV[1], 'x')"):
+        client.eval(script, 1, a, b)
+    assert total(deployment, "script_trials") == 0
+    scripts = ["redis.call('incr', ARGV[1])", "KEYS[1] = ARGV[1] redis.call('incr', KEYS[1])", "KEYS[1], KEYS[2] = ARGV[1] redis.call('incr', KEYS[1])",
+               "local KEYS = ARGV redis.call('incr', KEYS[1])", "table.insert(KEYS, 1, ARGV[1]) redis.call('incr', KEYS[1])",
+               "local k = KEYS[1] k = ARGV[1] redis.call('incr', k)", "local k = KEYS[1] and ARGV[1] redis.call('incr', k)",
+               "local k = KEYS[1] local function f(k) redis.call('incr', k) end f(ARGV[1])", "redis.call('incr', KEYS[1] and ARGV[1])",
+               "local k = KEYS[1] pcall(function() k = ARGV[1] end) redis.call('incr', k)", "local call = redis.call call('incr', ARGV[1])",
+               "local k = KEYS[1] for _, k in ipairs(ARGV) do redis.call('incr', k) end", "redis['call']('incr', ARGV[1])",
+               "_G['red' .. 'is'].call('incr', ARGV[1])", "server.call('in' .. 'cr', ARGV[1])", "redis.call('mset', KEYS[1], 1, ARGV[1], 16)"]
+    for number, script in enumerate(scripts, 1):
+        client.eval(script, 1, a, b)
+        assert int(client.get(b)) == number, script
+
+
+def test_scripts_find_their_keys_while_slots_move(sandbox):
+    deployment, _ = start(sandbox)
+    client = deployment.proxy.client()
+    script = "redis.call('incr', KEYS[1]) redis.call('rename', KEYS[1], ARGV[1]) redis.call('incr', ARGV[1]) redis.call('rename', ARGV[1], KEYS[1])"
+    address = new_shard(deployment, "d")
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        growing, rounds = pool.submit(deployment.order, "add-shard", address), 0
+        while not growing.done():
+            for i in range(20):
+                client.eval(script, 1, "counter:%d" % i, "aside:%d" % i)
+            rounds += 1
+        growing.result()
+    assert {key: int(client.get(key)) for key in client.keys()} == {b"counter:%d" % i: 2 * rounds for i in range(20)}
