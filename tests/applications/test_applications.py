@@ -72,10 +72,23 @@ def pin_prefix(deployment, prefix):
                "the proxy knows the pin")
 
 
-def test_django_channels_with_one_pin(deployment):
-    """A message to a group reaches the channels of several processes. One of its scripts takes keys as arguments."""
-    pin_prefix(deployment, "asgi")
-    assert_succeeds(deployment, start(deployment, "client", sys.executable, HERE / "django_channels.py"))
+@pytest.mark.parametrize("program, prefix", [("django_channels.py", "asgi"), ("flask_limiter_app.py", "LIMITER")])
+def test_only_a_reset_needs_a_pin(deployment, shards, program, prefix):
+    """Django Channels and Flask-Limiter search for their keys only to delete them all."""
+    client = deployment.proxy.client()
+    assert_succeeds(deployment, start(deployment, "client", sys.executable, HERE / program))
+    client.flushall()
+    if shards > 1:
+        for sentinel in deployment.sentinels:
+            sentinel.run("SENTINEL", "DEBUG", "INFO-PERIOD", 200)
+        refused = start(deployment, "refused", sys.executable, HERE / program, "reset")
+        advice = "torc-ctl pin '%s*'" % prefix
+        assert refused.wait(timeout_s=120) == 1 and advice in refused.log()
+        wait_until(lambda: advice in deployment.ctl("check").output, "the check proposes the pin")
+        client.flushall()
+        pin_prefix(deployment, prefix)
+        wait_until(lambda: advice not in deployment.ctl("check").output, "the check is content")
+    assert_succeeds(deployment, start(deployment, "pinned", sys.executable, HERE / program, "reset"))
 
 
 @pytest.mark.parametrize("part", ["queue", "cache"])
@@ -85,20 +98,26 @@ def test_laravel(deployment, part):
     assert_shards_were_crossed(deployment)
 
 
-def run_script(deployment, name, **env):
-    script = javascript.start_script(deployment.sandbox, SCRIPTS / name, {"TORC_PORT": str(deployment.proxy.port), "TORC_PROXIED": "1", **env})
+def run_script(deployment, path, **env):
+    script = javascript.start_script(deployment.sandbox, path, {"TORC_PORT": str(deployment.proxy.port), "TORC_PROXIED": "1", **env})
     assert_succeeds(deployment, script)
 
 
 @pytest.mark.usefixtures("npm_packages")
 def test_bee_queue(deployment):
     """Its scripts declare their keys, so the default prefix works."""
-    run_script(deployment, "bee_queue.js", TORC_UNTAGGED="1")
+    run_script(deployment, SCRIPTS / "bee_queue.js", TORC_UNTAGGED="1")
+    assert_shards_were_crossed(deployment)
+
+
+@pytest.mark.usefixtures("npm_packages")
+@pytest.mark.parametrize("path", [SCRIPTS / "bullmq.js", HERE / "bull_app.js", HERE / "rsmq_app.js"], ids=lambda path: path.stem)
+def test_scripts_that_make_up_keys(deployment, path):
+    run_script(deployment, path, TORC_UNTAGGED="1")
     assert_shards_were_crossed(deployment)
 
 
 @pytest.mark.usefixtures("npm_packages")
 def test_bullmq_with_one_pin(deployment):
-    """Its scripts compute the names of keys, so they need a pin."""
     pin_prefix(deployment, "bull:")
-    run_script(deployment, "bullmq.js", TORC_PINNED="1")
+    run_script(deployment, SCRIPTS / "bullmq.js", TORC_UNTAGGED="1")

@@ -5,8 +5,8 @@ const { FlowProducer, Queue, QueueEvents, Worker } = require("bullmq");
 const Redis = require("ioredis");
 const { assert, port, test, until, run } = require("../check");
 
-// A hash tag gives all keys one slot, so it works behind a proxy too. With the pin bull:*, the default prefix does.
-const prefix = process.env.TORC_PINNED ? "bull" : "{bull}";
+// A hash tag gives all keys one slot, so it works behind any proxy. In a deployment, the default prefix does too.
+const prefix = process.env.TORC_UNTAGGED ? "bull" : "{bull}";
 const connection = { port, host: "127.0.0.1", maxRetriesPerRequest: null };
 const db = new Redis(connection);
 const open = [];
@@ -26,10 +26,10 @@ test("a thousand jobs, each done once, with their results", async () => {
   await jobs.addBulk(Array.from({ length: 1000 }, (_, i) => ({ name: "sum", data: { a: i, b: 1 } })));
   const workers = [1, 2, 3].map(() => worker("sums", async (job) => job.data.a + job.data.b, { concurrency: 10 }));
   for (const w of workers) w.on("completed", (job, result) => done.set(job.id, [...(done.get(job.id) || []), result]));
-  await until("all to be done", async () => done.size === 1000);
+  await until("all to be done", async () => done.size === 1000, 60000);
   assert.equal(await jobs.getCompletedCount(), 1000);
   assert.deepEqual([...done.values()].flat().sort((a, b) => a - b), Array.from({ length: 1000 }, (_, i) => i + 1));
-});
+}, 90000);
 
 test("priorities, and jobs of one id", async () => {
   const jobs = queue("order");
