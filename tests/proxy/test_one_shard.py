@@ -53,7 +53,7 @@ def test_servers_in_cluster_mode(sandbox):
 
     assert c.run("EVAL", "#!lua\nreturn redis.call('incr', ARGV[1])", 1, A, HERE[5]) == 1
     foreign = next(name for name in ("job:%d" % i for i in range(99)) if slot_of(name) >= 8192)
-    assert "torc-ctl pin 'job:*'" in error_of(c, "EVAL", "return redis.call('incr', ARGV[1])", 1, A, foreign)
+    assert c.run("EVAL", "return redis.call('incr', ARGV[1])", 1, A, foreign) == c.run("DEL", foreign) == 1
     for words in FOR_ALL_KEYS:
         assert "only one of several shards" in error_of(c, "EVAL", "return redis.call(%s)" % words, 0)
     assert direct.run("EVAL", "return redis.call('dbsize')", 0) == c.run("DBSIZE") > 0
