@@ -59,6 +59,7 @@ struct cache_client;
 struct hot_cache;
 struct subscriber_counts;
 struct backend;
+struct batch;
 struct acl_poller;
 struct client;
 struct credentials;
@@ -171,6 +172,7 @@ struct client {
     struct client_names names;
     struct backend *own;               /* owned; its private connection while it blocks or watches */
     struct transaction *transaction;   /* owned; NULL outside MULTI when no keys are watched */
+    struct batch *batch;               /* owned by batch.c; NULL unless it has requests across shards */
     struct subscriber *subscriber;     /* owned by subscriptions.c; NULL: none */
     struct tracker *tracker;           /* owned by tracking.c; NULL: tracking is off */
     struct waiter *waiter;             /* owned by waiters.c; NULL unless it blocks on several shards */

@@ -37,6 +37,7 @@
 #include "proxy/clients/routing/use_reports.h"
 #include "proxy/clients/tracking/tracking.h"
 #include "proxy/clients/transactions/across.h"
+#include "proxy/clients/transactions/batch.h"
 #include "proxy/clients/transactions/transaction.h"
 #include "proxy/commands/core/commands.h"
 #include "proxy/commands/enqueue.h"
@@ -188,10 +189,28 @@ static void route_across(const struct way *way, void (*run)(struct request *whol
     buf_deinit(&room);
 }
 
+/* A command that is split is not atomic, and should not fail as a whole. So it must have a single key. */
+static bool fits_batch(const struct way *way) {
+    int64_t place = way->places.first;
+    if (!batch_suits(way->spec)) return false;
+    if (way->spec->route == ROUTE_SPLIT && way->argc == 2) place = place_of_key(way, way->argv[1]);
+    return place != PLACE_NONE && batch_has_room(way->client, place, way->text.len);
+}
+
+static void route_to_batch(const struct way *way) {
+    struct buf room = {0};
+    batch_run(deferred_create(way->client, way->spec), multibulk(way, &room),
+              way->places.first == PLACE_CROSS);
+    buf_deinit(&room);
+}
+
 static void route_by_keys(const struct way *way) {
     int64_t place = way->places.first;
     if (unlikely(place == PLACE_CROSS)) {
-        route_across(way, across_run);
+        if (fits_batch(way))
+            route_to_batch(way);
+        else
+            route_across(way, across_run);
         return;
     }
     if (unlikely(way->spec->route_kind == ROUTE_KIND_CHANNEL) &&
@@ -495,6 +514,14 @@ static bool may_overtake(const struct way *way) {
     return way->client->servers->map->can_migrate;
 }
 
+/* Until its EXEC, a transaction only collects commands. */
+static bool may_follow_batch(const struct way *way) {
+    unsigned id = way->spec->id;
+    if (way->client->flags & CLIENT_ACL_PENDING) return false;
+    if (is_queued(way) || id == CMD_MULTI || id == CMD_DISCARD) return true;
+    return id == CMD_EXEC ? transaction_fits_batch(way->client) : fits_batch(way);
+}
+
 /* What is under way was routed by an older map, or the command changes the connection itself, or the client
  * has a connection of its own, on which one thing happens at a time. */
 static bool must_wait(const struct way *way) {
@@ -515,7 +542,8 @@ static bool must_wait(const struct way *way) {
         return true;
     if (likely(c->first == NULL)) return false;
     if (unlikely(c->cache_client != NULL) && hot_cache_holds(c, way->spec)) return true;
-    if (unlikely(c->first->flags & REQUEST_RUNS_ALONE) || runs_alone(way)) return true;
+    if (unlikely(c->first->flags & REQUEST_RUNS_ALONE)) return c->batch == NULL || !may_follow_batch(way);
+    if (runs_alone(way)) return true;
     if (c->epoch != c->servers->epoch || c->own ||
         c->flags & (CLIENT_WAITS | CLIENT_ACL_PENDING | CLIENT_RUNS_ALONE | CLIENT_DETOURS))
         return true;
@@ -613,7 +641,9 @@ static void route(const struct way *way) {
 /* If the proxy answers a command itself, MONITOR shows the command after its reply. */
 static void run_routed(const struct way *way) {
     struct client *c = way->client;
-    if (likely(!c->clients->hot_cache_is_on) || !hot_cache_serve(c, way->spec, way->argv, way->argc))
+    if (unlikely(c->batch != NULL) && way->spec->route != ROUTE_PRIVATE)
+        route_to_batch(way);
+    else if (likely(!c->clients->hot_cache_is_on) || !hot_cache_serve(c, way->spec, way->argv, way->argc))
         route(way);
     if (unlikely(c->servers->router.copies > 1)) use_reports_add_command(c, way->spec, way->argv, way->argc);
     if (unlikely(c->tracker != NULL)) tracking_ran(c, way->spec, way->argv, way->argc);

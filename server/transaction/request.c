@@ -9,6 +9,8 @@
 #include "server/transaction/admission.h"
 
 #define EXECUTE_US 2000000
+/* A longer transaction, as a proxy makes of a pipeline, shares no batch: a batch is executed in one turn. */
+#define SHARING_COMMANDS_MAX 64
 
 /* --- replies --- */
 
@@ -167,6 +169,7 @@ static const char *plan(struct txn_request *r, struct links *links, const struct
     r->is_pop = work_is_pop(r->work);
     r->user = call->session->user;
     r->alone = r->watchers.len || (work_borrows(r->work) && !r->is_pop) || work_runs_scripts(r->work);
+    r->alone |= session_multi_count(call->session) > SHARING_COMMANDS_MAX;
     return comes_last(r, g->group->name) ? NULL : CLUSTER_PARTED_ERROR;
 }
 

@@ -11,12 +11,13 @@
 #include "proxy/clients/routing/redirect.h"
 #include "proxy/clients/routing/scripts.h"
 #include "proxy/clients/transactions/exec_errors.h"
+#include "proxy/clients/transactions/tally.h"
+#include "proxy/clients/transactions/walk.h"
 #include "proxy/clients/transactions/watches.h"
 #include "proxy/core/retry.h"
 #include "proxy/servers/map/crossings.h"
 #include "proxy/servers/tracking/tracking_conns.h"
 
-#define PREFIXES_MAX 8 /* different key prefixes that are counted for one request */
 #define TRYAGAIN_US                                                                                          \
     1500000                 /* a coordinator's earlier TRYAGAIN is not about a lock that it has waited for   \
                              */
@@ -35,17 +36,15 @@ struct across {
     bool was_sent, has_searched_script, is_script;
     /* Of the current attempt: */
     uint16_t coordinator;
-    uint32_t place;   /* of a key at the coordinator */
-    uint64_t written; /* upstream.bit of the shards that it may write to */
-    uint64_t prefixes[PREFIXES_MAX];
-    unsigned prefix_count;
+    uint32_t place;         /* of a key at the coordinator */
+    uint64_t written;       /* upstream.bit of the shards that it may write to */
     struct slot_list slots; /* of its keys; empty while colocation is off */
     bool is_apart;          /* those slots are on several shards */
 };
 
 /* --- the keys of a request --- */
 
-typedef void key_visitor(struct across *a, const struct command_spec *spec, struct slice key);
+typedef void key_visitor(void *across, const struct command_spec *spec, struct slice key);
 
 static struct client *client_of(const struct across *a) {
     return a->request.whole->client;
@@ -55,38 +54,21 @@ static uint32_t place_of(const struct across *a, const struct command_spec *spec
     return router_command_place(&a->clients->servers->router, client_of(a)->db, spec, key);
 }
 
-static void visit_command(struct across *a, const struct slice *argv, int argc, key_visitor *visit) {
-    const struct command_spec *spec = command_lookup(argv[0].ptr, argv[0].len);
-    if (spec && spec->sub_count && argc > 1) spec = command_lookup_sub(spec, argv[1].ptr, argv[1].len);
-    if (spec == NULL) return;
-    struct key_refs keys;
-    key_refs_init(&keys);
-    if (command_keys_options(spec, argv, argc, KEYS_WITH_NOT_KEYS, &keys) == KEYS_OK) {
-        for (int i = 0; i < keys.count; i++)
-            visit(a, spec, argv[keys.refs[i].pos]);
-    } else if (spec->first_key > 0 && spec->first_key < argc) {
-        visit(a, spec, argv[spec->first_key]);
-    }
-    key_refs_deinit(&keys);
+struct visit {
+    struct across *across;
+    key_visitor *key;
+};
+
+static void visit_command(void *owner, const struct command_words *command, size_t len) {
+    const struct visit *v = owner;
+    buf_append(&v->across->lengths, &len, sizeof(len));
+    walk_keys(command, v->key, v->across);
 }
 
 /* Also sets a->lengths. */
 static void each_key(struct across *a, key_visitor *visit) {
-    struct resp_parser parser;
-    struct resp_command command;
-    size_t len;
-    resp_parser_init(&parser);
-    parser.bulk_len_max = INT64_MAX; /* the limits were applied when the client sent it */
-    parser.trusted = true;
     buf_clear(&a->lengths);
-    for (size_t at = 0; at < a->text.len; at += len) {
-        enum resp_result result = resp_parse(&parser, &a->clients->thread->arena, a->text.ptr + at,
-                                             a->text.len - at, &len, &command);
-        must(result == RESP_OK);
-        buf_append(&a->lengths, &len, sizeof(len));
-        visit_command(a, command.argv, (int)command.argc, visit);
-    }
-    resp_parser_deinit(&parser);
+    walk_commands(client_of(a), buf_slice(&a->text), visit_command, &(struct visit){a, visit});
 }
 
 /* --- choosing the coordinator --- */
@@ -100,20 +82,8 @@ static bool add_shard(struct across *a, uint16_t shard) {
     return true;
 }
 
-/* Counts the pin that would cover the key, once for each request. */
-static void count_prefix(struct across *a, struct slice key) {
-    if (a->prefix_count == PREFIXES_MAX) return;
-    struct pin pin = pin_suggest(client_of(a)->db, key);
-    struct slice name = pin.db == PIN_NO_DB ? slice_of(pin.name) : SLICE("*");
-    uint64_t hash = upstream_hash(name);
-    for (unsigned i = 0; i < a->prefix_count; i++)
-        if (a->prefixes[i] == hash) return;
-    a->prefixes[a->prefix_count++] = hash;
-    hot_keys_use(&a->clients->across_prefixes, client_of(a)->db, name, hash, 1,
-                 io_now_us(a->clients->thread->io) / 1000);
-}
-
-static void add_key(struct across *a, const struct command_spec *spec, struct slice key) {
+static void add_key(void *across, const struct command_spec *spec, struct slice key) {
+    struct across *a = across;
     struct servers *s = a->clients->servers;
     uint32_t place = place_of(a, spec, key);
     uint16_t shard = router_owner(&s->router, place);
@@ -121,7 +91,6 @@ static void add_key(struct across *a, const struct command_spec *spec, struct sl
     if (shard != TOPOLOGY_NONE && spec->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE))
         a->written |= servers_upstream(s, shard)->bit;
     a->is_script |= !a->request.is_multi && (spec->acl & ACL_SCRIPTING);
-    if (!a->request.is_repeat) count_prefix(a, key);
     if (crossings_are_counted(s)) slot_list_add(&a->slots, place);
 }
 
@@ -153,6 +122,15 @@ static void set_error(struct across *a, struct slice reply) {
     buf_append_slice(&a->error, reply);
 }
 
+static void on_ended_early(struct thread *t, struct retry *retry) {
+    struct across *a = LIST_OWNER(retry, struct across, retry);
+    finish(a, &a->error);
+}
+
+static void end_early(struct across *a) {
+    retry_after(a->clients->thread, &a->retry, 0, on_ended_early);
+}
+
 static void attempt(struct across *a);
 
 static void on_retry_due(struct thread *t, struct retry *retry) {
@@ -166,7 +144,10 @@ static void on_retry_due(struct thread *t, struct retry *retry) {
 }
 
 static void retry_later(struct across *a) {
-    retry_after(a->clients->thread, &a->retry, a->tries++, on_retry_due);
+    if (a->request.may_have_run)
+        end_early(a);
+    else
+        retry_after(a->clients->thread, &a->retry, a->tries++, on_retry_due);
 }
 
 static void retry_because_down(struct across *a, const struct upstream *u) {
@@ -178,7 +159,8 @@ static void retry_because_down(struct across *a, const struct upstream *u) {
     retry_later(a);
 }
 
-static void check_owner(struct across *a, const struct command_spec *spec, struct slice key) {
+static void check_owner(void *across, const struct command_spec *spec, struct slice key) {
+    struct across *a = across;
     if (a->owner_checks++ < OWNER_CHECKS_MAX && !command_has_slot_without_key(spec))
         redirect_find_key_owner(a->clients, client_of(a)->db, key);
 }
@@ -223,8 +205,21 @@ static bool is_passing_error(const struct across *a, const struct request *r) {
            (has_error(reply, "CLUSTERDOWN ") && !has_error(reply, "CLUSTERDOWN Hash slot not served"));
 }
 
+/* If the server has refused MULTI itself, it runs the commands. */
 static void on_queued(struct request *r) {
-    exec_errors_note(&((struct across *)r->owner)->error, buf_slice(&r->reply));
+    struct across *a = r->owner;
+    exec_errors_note(&a->error, buf_slice(&r->reply));
+    if (a->request.may_have_run && r->reply.ptr[0] != '-')
+        *a->request.may_have_run |= !slice_eq(buf_slice(&r->reply), SLICE("+QUEUED\r\n"));
+}
+
+/* Of the proxy's own errors, only those for a request that was sent begin with ERR, or they apply to any
+ * request. The connection is closing then, so the owner is told later, when it can take another. */
+static void end_joined(struct across *a, const struct request *r) {
+    const char *unknown = r->flags & REQUEST_FAILED ? "ERR " : "UNCONFIRMED ";
+    *a->request.may_have_run |= resp_is_error(buf_slice(&r->reply), unknown);
+    set_error(a, buf_slice(&r->reply));
+    end_early(a);
 }
 
 static void on_reply(struct request *r) {
@@ -233,8 +228,10 @@ static void on_reply(struct request *r) {
     struct backend *b = a->backend;
     a->backend = NULL;
     if (b) backend_give_back(b);
-    if (likely(r->reply.ptr[0] != '-') || r->may_have_run || client_of(a) == NULL ||
-        a->clients->thread->closing) {
+    if (a->request.may_have_run && r->reply.ptr[0] == '-') {
+        end_joined(a, r);
+    } else if (likely(r->reply.ptr[0] != '-') || r->may_have_run || client_of(a) == NULL ||
+               a->clients->thread->closing) {
         finish(a, &r->reply);
     } else if (has_error(buf_slice(&r->reply), REDIRECT_PARTED) ||
                has_error(buf_slice(&r->reply), "MOVED ")) {
@@ -250,6 +247,9 @@ static void on_reply(struct request *r) {
         a->has_searched_script = true;
         set_error(a, buf_slice(&r->reply));
         scripts_fetch(a->clients->thread, buf_slice(&a->text), a->place, &a->retry, on_retry_due);
+    } else if (a->request.is_of_batch && r->flags & REQUEST_FAILED) { /* as in end_joined */
+        set_error(a, buf_slice(&r->reply));
+        end_early(a);
     } else {
         finish(a, &r->reply);
     }
@@ -277,19 +277,9 @@ static void send_multi(struct across *a) {
     send_part(a, SLICE("*1\r\n$4\r\nEXEC\r\n"), on_reply);
 }
 
-static void on_ended_early(struct thread *t, struct retry *retry) {
-    struct across *a = LIST_OWNER(retry, struct across, retry);
-    finish(a, &a->error);
-}
-
-static void end_early(struct across *a) {
-    retry_after(a->clients->thread, &a->retry, 0, on_ended_early);
-}
-
 static void send_to_coordinator(struct across *a) {
     struct client *c = client_of(a);
     struct upstream *u = choose_coordinator(a);
-    struct thread *t = c->thread;
     const struct watches *w = a->request.watches;
     const struct upstream *unable = u && upstream_cannot_coordinate(u) ? u : w ? watches_unnamed(w) : NULL;
     buf_clear(&a->error);
@@ -304,16 +294,15 @@ static void send_to_coordinator(struct across *a) {
         end_early(a);
         return;
     }
-    a->backend =
-        u ? backend_coordinating(u, c->db, c->out.writer.proto, client_credentials(c), on_broken) : NULL;
+    struct credentials *as = a->request.is_of_batch ? a->request.as : client_credentials(c);
+    a->backend = u ? backend_coordinating(u, c->db, c->out.writer.proto, as, on_broken) : NULL;
     if (a->backend == NULL) {
         retry_because_down(a, u);
         return;
     }
     a->backend->owner = a;
     c->wrote |= a->written;
-    t->stats.across += !a->was_sent && !a->request.is_repeat;
-    if (!a->was_sent && !a->request.is_repeat) crossings_note(c->servers, &a->slots, COLOCATION_CROSSING);
+    if (!a->was_sent && !a->request.is_repeat) tally_request(c, buf_slice(&a->text));
     a->was_sent = true;
     if (a->request.is_multi)
         send_multi(a);
@@ -334,7 +323,8 @@ static void on_tracked(struct request *r) {
         send_to_coordinator(a);
 }
 
-static void track_key(struct across *a, const struct command_spec *spec, struct slice key) {
+static void track_key(void *across, const struct command_spec *spec, struct slice key) {
+    struct across *a = across;
     const struct client *c = client_of(a);
     if (!(spec->flags & COMMAND_READONLY) && !(spec->acl & ACL_SCRIPTING)) return;
     struct request *r = request_new(c->thread, NULL, on_tracked, a);

@@ -5,8 +5,8 @@
  *                          ▲                                              │
  *                          └──── pause ◄── MOVED, CROSSSLOT, CLUSTERDOWN ─┘ (nothing has run)
  *
- * Such a request runs alone in its client's queue. So the client's database, protocol and user stay the same
- * until it is answered. */
+ * Such a request runs alone in its client's queue, or as part of a batch (batch.h). So the client's database,
+ * protocol and user stay the same until it is answered. */
 #ifndef TORC_PROXY_ACROSS_H
 #define TORC_PROXY_ACROSS_H
 
@@ -18,8 +18,13 @@ struct across_request {
     const struct request *whole;   /* borrowed until `done`; it has a client, and is first in its queue */
     struct slice text;             /* copied; one command, or the queued commands of a transaction */
     bool is_multi;                 /* MULTI and EXEC are sent around `text` */
-    bool is_repeat;                /* a blocking command is tried again, and has been counted */
+    bool is_repeat;                /* it has been counted (tally.h), or is not to be */
     const struct watches *watches; /* borrowed until `done`; NULL: none */
+    bool is_of_batch;              /* it runs as `as`, since its client has gone on to other commands */
+    struct credentials *as;        /* borrowed until `done` */
+    /* Not NULL: `text` is several requests (batch.h), and gets one attempt. This is set if an error leaves
+     * open whether they have run. */
+    bool *may_have_run;
     /* Called once, never from within across_start. It may take the contents of `reply`. */
     void (*done)(void *owner, struct buf *reply);
     void *owner;

@@ -16,7 +16,7 @@
 #include "proxy/clients/routing/redirect.h"
 #include "proxy/clients/routing/scripts.h"
 #include "proxy/clients/tracking/tracking.h"
-#include "proxy/clients/transactions/across.h"
+#include "proxy/clients/transactions/batch.h"
 #include "proxy/clients/transactions/exec_errors.h"
 #include "proxy/clients/transactions/watches.h"
 #include "proxy/servers/tracking/tracking_conns.h"
@@ -169,6 +169,12 @@ bool transaction_runs_alone(const struct client *c) {
     if (scripts_may_cross(c, t)) return true;
     const struct credentials *as = c->flags & CLIENT_RESTRICTED ? c->credentials : NULL;
     return t->places.spans && (t->watches || !detour_is_possible(c, t->places.first, as));
+}
+
+bool transaction_fits_batch(const struct client *c) {
+    const struct transaction *t = c->transaction;
+    if (t == NULL || t->watches || t->amendments || t->has_scripts || t->needs_only_shard) return false;
+    return batch_has_room(c, t->places.first, t->texts.len);
 }
 
 bool transaction_writes(const struct client *c) {
@@ -342,14 +348,19 @@ static void on_across_done(void *owner, struct buf *reply) {
     finish(owner, buf_slice(reply));
 }
 
+static struct across_request across_request_of(struct transaction *t) {
+    return (struct across_request){.whole = t->whole,
+                                   .text = buf_slice(&t->texts),
+                                   .is_multi = true,
+                                   .watches = t->other_watches,
+                                   .done = on_across_done,
+                                   .owner = t};
+}
+
 static void send_across(struct transaction *t) {
+    struct across_request request = across_request_of(t);
     probe_end(t->clients, goes_to(t), t->retry.serial, false);
-    across_start(&(struct across_request){.whole = t->whole,
-                                          .text = buf_slice(&t->texts),
-                                          .is_multi = true,
-                                          .watches = t->other_watches,
-                                          .done = on_across_done,
-                                          .owner = t});
+    across_start(&request);
 }
 
 static void finish_as_changed(struct transaction *t) {
@@ -495,6 +506,13 @@ static void run_exec(struct client *c, const struct command_spec *spec) {
             resp_array(reply, 0);
         client_reply_end(c);
         transaction_drop(c);
+        return;
+    }
+    if (unlikely(c->batch != NULL) ||
+        (unlikely(t->places.first == PLACE_CROSS) && transaction_fits_batch(c))) {
+        begin_exec(c, spec);
+        struct across_request request = across_request_of(t);
+        batch_start(&request, t->places.first == PLACE_CROSS);
         return;
     }
     if (unlikely(t->places.first == PLACE_CROSS || t->other_watches || scripts_may_cross(c, t))) {

@@ -32,6 +32,8 @@ void transaction_need_only_shard(struct client *c);
 unsigned transaction_selects(const struct client *c); /* how many SELECT are queued */
 /* Whether EXEC must wait for the client's earlier requests, and its later ones for EXEC. */
 bool transaction_runs_alone(const struct client *c);
+/* Whether EXEC can begin the client's batch, or be added to it (batch.h). */
+bool transaction_fits_batch(const struct client *c);
 bool transaction_writes(const struct client *c); /* some queued command may */
 /* A command of the transaction was refused: EXEC will abort. */
 void transaction_spoil(struct client *c);
