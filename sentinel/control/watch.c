@@ -155,6 +155,7 @@ void watch_record(struct controller *c, const struct record *before) {
     bool sentinels = same_sentinels(before, &c->record);
     bool map = !same_table(before->owner, c->record.owner) ||
                !same_table(before->releaser, c->record.releaser) || migration_differs(before, &c->record) ||
+               colocation_is_on(&before->colocation) != colocation_is_on(&c->record.colocation) ||
                before->pin_change.id != c->record.pin_change.id ||
                before->pin_change.state != c->record.pin_change.state;
     c->group_count = c->record.group_count;

@@ -38,8 +38,32 @@ static void resume_session(struct txn_request *r, struct resp_mark before, bool 
     session_answered(s, before);
 }
 
+/* For colocation, a push before the reply tells the proxy what it cannot know: how many bytes were borrowed,
+ * and the slots of all keys, including those that a script did not declare. Older proxies ignore it. */
+static void push_crossing(const struct txn_request *r) {
+    struct slot_list slots = {0};
+    struct buf text = {0}, push = {0};
+    if (!colocation_is_on(&r->parts->guard->record.colocation) || r->is_pop ||
+        (!work_borrows(r->work) && !work_runs_scripts(r->work)))
+        return;
+    for (size_t i = 0; i < work_part_count(r->work); i++) {
+        const struct work_part *part = work_part(r->work, i);
+        for (size_t k = 0; k < part->key_count && !slots.overflows; k++)
+            slot_list_add(&slots, database_slot(keyspace_database(r->parts->keyspace, part->keys[k].db),
+                                                part->keys[k].name));
+    }
+    if (slots.count < 2 || slots.overflows) return;
+    slot_list_print(&slots, &text);
+    buf_printf(&push, ">4\r\n+slots\r\n+%s\r\n+borrowed\r\n:%llu\r\n", buf_cstr(&text),
+               (unsigned long long)work_borrowed_bytes(r->work));
+    resp_raw(&r->session->reply, push.ptr, push.len);
+    buf_deinit(&text);
+    buf_deinit(&push);
+}
+
 static void answer_error(struct txn_request *r, struct slice error, uint64_t *counter) {
     if (r->session == NULL) return;
+    if (counter == &r->parts->stats->failed) push_crossing(r);
     struct resp_mark before = resp_mark(&r->session->reply);
     write_error(r->parts, r->session, error);
     ++*counter;
@@ -64,6 +88,7 @@ void request_unconfirmed(struct txn_request *r, const char *error) {
 
 void request_succeed(struct txn_request *r, struct work *work, size_t repetition) {
     if (r->session == NULL) return;
+    push_crossing(r);
     struct resp_mark before = resp_mark(&r->session->reply);
     if (!work_reply_repetition(work, repetition, r->session)) {
         request_unconfirmed(r, "UNCONFIRMED The transaction was executed, but a shard's replies were lost");

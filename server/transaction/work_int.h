@@ -13,7 +13,7 @@
 
 #define WORK_TOO_LARGE                                                                                       \
     "ERR values too large to cross shards (transaction-max-bytes). Give the keys a common {tag}, or keep "   \
-    "them on one shard with torc-ctl pin. Nothing was executed"
+    "them on one shard with torc-ctl pin"
 #define WORK_DAMAGED "ERR a shard sent damaged values for this transaction. Do all run the same release?"
 
 struct work_context {

@@ -484,6 +484,10 @@ bool work_was_undone(const struct work *w) {
     return w->undone;
 }
 
+uint64_t work_borrowed_bytes(const struct work *w) {
+    return w->value_bytes;
+}
+
 bool work_runs_scripts(const struct work *w) {
     return w->scripts;
 }

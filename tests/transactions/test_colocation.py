@@ -100,6 +100,27 @@ def test_a_request_that_is_too_large_waits_for_the_lighter_slot(deployment):
         client.run("EVAL", TAKE, 2, queue, key_on(deployment, "three", "other"))
 
 
+def test_each_reason_forms_a_set(deployment):
+    queue, reserved = key_on(deployment, "one", "queue"), key_on(deployment, "three", "reserved")
+    urgent, low = key_on(deployment, "one", "urgent"), key_on(deployment, "two", "low")
+    declared, undeclared = key_on(deployment, "one", "declared"), key_on(deployment, "two", "undeclared")
+    client = deployment.proxy.connect()
+    client.run("RPUSH", queue, *[os.urandom(1000) for _ in range(500)])
+    expected = {slots(queue, reserved): "borrowing", slots(urgent, low): "waiting", slots(declared, undeclared): "crossing"}
+
+    def work():
+        assert client.run("EVAL", TAKE + " + 0 * redis.call('RPUSH', KEYS[1], job)", 2, queue, reserved) == 1000
+        assert client.run("BRPOP", urgent, low, 0.05) is None
+        client.run("EVAL", "redis.call('INCR', KEYS[1]); return redis.call('INCR', ARGV[1])", 1, declared, undeclared)
+        return len(sets(deployment)) == len(expected)
+
+    wait_until(work, "there are three sets")
+    assert {members: reason for members, (reason, _) in sets(deployment).items()} == expected
+    for pair in ((queue, reserved), (urgent, low), (declared, undeclared)):
+        wait_until(lambda pair=pair: are_together(deployment, *pair), "the keys are on one shard")
+    assert client.run("GET", declared) == client.run("GET", undeclared)
+
+
 def test_operators_move_a_set_as_a_whole(deployment):
     keys = [key_on(deployment, group) for group in GROUPS]
     deployment.proxy.client().mset(dict.fromkeys(keys, "value"))

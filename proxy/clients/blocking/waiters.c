@@ -13,6 +13,7 @@
 #include "proxy/clients/routing/blocked.h"
 #include "proxy/clients/routing/redirect.h"
 #include "proxy/clients/transactions/across.h"
+#include "proxy/clients/transactions/tally.h"
 #include "proxy/core/retry.h"
 
 /* One key of a waiter. */
@@ -259,6 +260,7 @@ static void find_keys(struct waiter *w) {
 
 void waiters_block(struct request *whole, struct slice text) {
     struct client *c = whole->client;
+    tally_wait(c, text);
     struct waiter *w = mem_zalloc(sizeof(*w));
     w->clients = c->clients;
     w->whole = whole;

@@ -227,6 +227,7 @@ static void on_reply(struct request *r) {
     exec_errors_name_cause(&r->reply, &a->error);
     struct backend *b = a->backend;
     a->backend = NULL;
+    if (b) b->pushed = NULL;
     if (b) backend_give_back(b);
     if (a->request.may_have_run && r->reply.ptr[0] == '-') {
         end_joined(a, r);
@@ -257,7 +258,24 @@ static void on_reply(struct request *r) {
 
 /* --- sending --- */
 
+/* The coordinator names the slots that the request turned out to use, and the bytes that it borrowed. The
+ * slots of a batch belong to different requests. */
+static void on_pushed(struct backend *b, struct slice message) {
+    struct across *a = b->owner;
+    struct servers *s = a->clients->servers;
+    struct slot_list slots;
+    if (a->request.may_have_run || !slot_list_parse(&slots, resp_field(message, "slots").text)) return;
+    if (slots.count > a->slots.count) {
+        a->slots = slots;
+        a->is_apart = colocation_owner(&slots, s->map->owner) == SLOT_MAP_NONE;
+        crossings_note(s, &slots, COLOCATION_CROSSING);
+    }
+    if (resp_field(message, "borrowed").count >= CROSSINGS_BORROWED_MIN)
+        crossings_note(s, &slots, COLOCATION_BORROWING);
+}
+
 static void on_broken(struct backend *b) {
+    b->pushed = NULL;
     ((struct across *)b->owner)->backend = NULL;
 }
 
@@ -301,6 +319,7 @@ static void send_to_coordinator(struct across *a) {
         return;
     }
     a->backend->owner = a;
+    a->backend->pushed = on_pushed;
     c->wrote |= a->written;
     if (!a->was_sent && !a->request.is_repeat) tally_request(c, buf_slice(&a->text));
     a->was_sent = true;

@@ -10,6 +10,7 @@ struct tally {
     uint64_t prefixes[PREFIXES_MAX];
     unsigned prefix_count;
     struct slot_list slots;
+    bool only_slots;
 };
 
 /* Counts the pin that would cover the key, once for each request. */
@@ -28,7 +29,7 @@ static void count_prefix(struct tally *t, struct slice key) {
 static void add_key(void *tally, const struct command_spec *spec, struct slice key) {
     struct tally *t = tally;
     const struct servers *s = t->client->servers;
-    count_prefix(t, key);
+    if (!t->only_slots) count_prefix(t, key);
     if (crossings_are_counted(s))
         slot_list_add(&t->slots, router_command_place(&s->router, t->client->db, spec, key));
 }
@@ -42,4 +43,11 @@ void tally_request(const struct client *c, struct slice text) {
     walk_commands(c, text, add_command, &t);
     c->thread->stats.across++;
     crossings_note(c->servers, &t.slots, COLOCATION_CROSSING);
+}
+
+void tally_wait(const struct client *c, struct slice text) {
+    struct tally t = {.client = c, .only_slots = true};
+    if (!crossings_are_counted(c->servers)) return;
+    walk_commands(c, text, add_command, &t);
+    crossings_note(c->servers, &t.slots, COLOCATION_WAITING);
 }

@@ -6,5 +6,7 @@
 
 /* `text` is one command, or the queued commands of one transaction. */
 void tally_request(const struct client *c, struct slice text);
+/* Counts a blocking command with keys of several shards. */
+void tally_wait(const struct client *c, struct slice text);
 
 #endif
