@@ -276,6 +276,7 @@ static void start_transactions(struct server *s) {
                                       .session_by_id = net_session_by_id,
                                       .measured = s->loop.measured};
     transactions_start(&s->transactions, &parts);
+    script_search_start(&s->transactions.script_search, &s->transactions.parts, &s->scripts.eval);
 }
 
 /* Nothing is said of who is no client. */
@@ -571,6 +572,7 @@ void server_destroy(struct server **server) {
     mem_account_enter(&s->account);
     ahead_deinit(&s->ahead);
     compression_deinit(&s->compression);
+    script_search_deinit(&s->transactions.script_search);
     transactions_deinit(&s->transactions);
     live_view_destroy(&s->view);
     http_server_destroy(&s->metrics.monitoring.http);

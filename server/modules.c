@@ -58,6 +58,7 @@ static void list_modules(struct server *s) {
         {&guard_module, &s->guard},
         {&shared_module, &s->shared},
         {&transactions_module, &s->transactions},
+        {&script_search_module, &s->transactions.script_search},
         {&scripts_module, &s->scripts},
         {&pubsub_module, s->pubsub},
         {&acl_module, s->acl},
@@ -112,6 +113,7 @@ static void register_state(struct server *s) {
     state_register(ks, &eval_loaded_state, &s->scripts.eval);
     state_register(ks, &eval_cached_state, &s->scripts.eval);
     state_register(ks, &claims_mark_state, &s->claims);
+    state_register(ks, &eval_changes_state, &s->scripts.eval);
 }
 
 static void reset_stats(void *owner) {

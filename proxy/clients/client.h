@@ -179,9 +179,12 @@ struct client {
     struct cache_client *cache_client; /* owned by cache/hot_cache.c; NULL until the cache sees it */
     struct departure *departure;       /* owned by departure.c; NULL unless it has left while it may block */
     struct fresh_client *fresh;        /* owned by fresh_reads.c; NULL under other read policies */
-    unsigned listens;                  /* number of subscriptions */
-    size_t early_bytes;                /* bytes of messages that wait for the reply to their SUBSCRIBE */
-    struct buf pushes;                 /* pushes that wait for the end of a partial reply */
+    /* A bit for each script text that it has in flight, and in its MULTI (routing/scripts.h). */
+    uint32_t scripts_sent, scripts_queued;
+    bool names_digests; /* it has called a script by its digest */
+    unsigned listens;   /* number of subscriptions */
+    size_t early_bytes; /* bytes of messages that wait for the reply to their SUBSCRIBE */
+    struct buf pushes;  /* pushes that wait for the end of a partial reply */
 };
 
 void client_open(struct clients *clients, int socket, bool encrypted);

@@ -294,6 +294,13 @@ static bool route_debug(const struct way *way) {
     return false;
 }
 
+/* Before the sentinels have named a shard, such a command would have no part, and so no reply. */
+static bool refuse_without_shards(const struct way *way) {
+    if (likely(topology_shards(way->client->servers->map) > 0)) return false;
+    refuse_down(way->client, NULL);
+    return true;
+}
+
 static void route_all(const struct way *way) {
     struct buf room = {0};
     if (unlikely(way->client->servers->router.copies > 1) &&
@@ -303,6 +310,7 @@ static void route_all(const struct way *way) {
         config_run(way->client, way->spec, way->argv, way->argc);
         return;
     }
+    if (refuse_without_shards(way)) return;
     if (way->spec->parent == CMD_ACL) {
         acl_command_change(way->client, way->spec, multibulk(way, &room));
         buf_deinit(&room);
@@ -395,6 +403,7 @@ static void route_private(const struct way *way) {
     struct buf room = {0};
     switch (way->spec->route_kind) {
     case ROUTE_KIND_WAIT:
+        if (refuse_without_shards(way)) break;
         gather_wait(way->client, way->spec, multibulk(way, &room));
         buf_deinit(&room);
         break;
@@ -534,6 +543,9 @@ static bool must_wait(const struct way *way) {
         way->client->flags |= CLIENT_PAUSED;
         return true;
     }
+    if (unlikely((way->spec->acl & ACL_SCRIPTING) | c->scripts_sent | c->scripts_queued) &&
+        scripts_wait(way->client, way->spec, way->argv, transaction_queues(c)))
+        return true;
     if (unlikely(c->tracker != NULL) && tracking_waits(way->client)) return true;
     if ((fresh_reads_apply(c) || unlikely(c->fresh != NULL)) &&
         fresh_reads_wait(way->client, way->spec, way->places.first))

@@ -4,6 +4,7 @@
 #include "proxy/commands/enqueue.h"
 #include "commands/command_ids.h"
 #include "common/base/num.h"
+#include "proxy/clients/routing/scripts.h"
 #include "proxy/clients/transactions/transaction.h"
 #include "proxy/commands/stats/info.h"
 
@@ -80,6 +81,9 @@ void enqueue(struct client *c, const struct command_spec *spec, const struct sli
         transaction_queue(c, spec, text, places);
     } else if (spec->id == CMD_INFO && !(argc > 1 && slice_is(argv[1], "shard"))) {
         transaction_amend_next(c, proxy_info_in_exec, argv, argc);
+        transaction_queue(c, spec, text, places);
+    } else if ((spec->id == CMD_SCRIPT_LOAD || spec->id == CMD_SCRIPT_EXISTS) &&
+               scripts_are_shared(c->servers)) {
         transaction_queue(c, spec, text, places);
     } else if (needs_only_shard(spec->id)) {
         enqueue_for_only_shard(c, spec, argv, argc, text);

@@ -67,6 +67,7 @@ enum hook_rank {
     HOOK_BACKUP,
     HOOK_EVICTION_BACKPRESSURE,
     HOOK_AOF_BACKPRESSURE,
+    HOOK_MISSING_SCRIPTS,
     HOOK_HOLDS_END,
 
     /* Commands that run elsewhere, or in another way. */

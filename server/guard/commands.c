@@ -297,7 +297,7 @@ static void cmd_guard_status(struct call *call) {
     const struct guard *g = call->module;
     const struct repl *r = g->parts.repl;
     struct resp_writer *w = call->reply;
-    resp_map(w, 17);
+    resp_map(w, 18);
     guard_put_text(w, "member-id", g->store.now.member);
     guard_put_text(w, "group", g->group ? g->group->name : "");
     guard_put_number(w, "dropped",
@@ -320,6 +320,7 @@ static void cmd_guard_status(struct call *call) {
     guard_put_text(w, "generation", generation_text(durable_state_promised(&g->store.now), promised));
     guard_put_number(w, "backup", g->store.now.backup_digest);
     guard_put_number(w, "turn-ms", 0); /* this command would not run during a long turn; BEAT reports those */
+    guard_put_number(w, "finds-scripts", cluster_enabled(g->parts.cluster)); /* at the other shards */
 }
 
 /* --- dispatch --- */

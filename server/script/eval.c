@@ -13,6 +13,12 @@
 #include "server/script/lua/source.h"
 #include "server/script/run/lib_redis.h"
 
+#define CHANGES_NAME   "torc-script-change" /* followed by one of the next two */
+#define CHANGE_EVAL    "eval "              /* and the text */
+#define CHANGE_FLUSH   "flush"
+#define FLUSH_MS       10000 /* within this time, a SCRIPT FLUSH has reached all shards or has failed */
+#define CLOCK_SLACK_MS 2     /* two servers round their times differently */
+
 static const char no_script[] = "NOSCRIPT No matching script. Please use EVAL.";
 
 /* --- the VM --- */
@@ -144,6 +150,7 @@ struct eval_script *eval_load(struct eval *e, struct slice text, bool keep, stru
         list_init(&s->used);
         map_put(&e->scripts, (struct slice){s->digest, SHA1_HEX_CHARS}, s);
         e->bytes += bytes_of(s);
+        e->additions++;
         if (!keep) {
             list_append(&e->used, &s->used);
             e->used_count++;
@@ -153,6 +160,7 @@ struct eval_script *eval_load(struct eval *e, struct slice text, bool keep, stru
         list_remove(&s->used);
         e->used_count--;
     }
+    s->sent_ms = e->runner->parts.keyspace->now_ms;
     e->by_hash[hash % EVAL_CACHE_SLOTS] = s;
     return s;
 }
@@ -183,6 +191,22 @@ static const struct eval_script *find_digest_of(const struct eval *e, struct sli
 bool eval_declares_keys(const struct eval *e, struct slice name, bool is_text) {
     const struct eval_script *s = is_text ? find_text(e, name) : find_digest(e, name);
     return s && s->declares_keys;
+}
+
+bool eval_is_loaded(const struct eval_script *s) {
+    return s && !list_linked(&s->used);
+}
+
+static void touch(struct eval *e, struct eval_script *s) {
+    if (eval_is_loaded(s)) return;
+    list_remove(&s->used);
+    list_append(&e->used, &s->used);
+}
+
+const struct eval_script *eval_use(struct eval *e, struct slice digest) {
+    struct eval_script *s = find_digest(e, digest);
+    if (s) touch(e, s);
+    return s;
 }
 
 static bool by_text(const struct call *call) {
@@ -240,6 +264,33 @@ void eval_deinit(struct eval *e) {
     debugger_deinit(&e->debugger);
 }
 
+/* --- replicas --- */
+
+/* Returns whether any replica takes it. */
+static bool send_to_replicas(const struct eval *e, const char *head, struct slice text) {
+    struct keyspace *ks = e->runner->parts.keyspace;
+    if (e->replicates == NULL || !e->replicates(e->replicates_owner) || ks->frozen) return false;
+    struct buf message = {0};
+    buf_append_str(&message, head);
+    buf_append_slice(&message, text);
+    const struct slice words[] = {SLICE("PING"), buf_slice(&message)};
+    unit_route(ks, false, true);
+    unit_journal_before(ks, keyspace_database(ks, 0), words, 2);
+    unit_route(ks, true, true);
+    buf_deinit(&message);
+    return true;
+}
+
+/* A proxy hides a failover from its clients, which therefore do not send their scripts again. Replicas do not
+ * see the uses of a script, so it is repeated before newer ones can evict it there. */
+static void replicate_use(struct eval *e, struct eval_script *s) {
+    if (likely(s->replicated_at) &&
+        (eval_is_loaded(s) || e->additions - s->replicated_at < EVAL_SCRIPTS_MAX / 2))
+        return;
+    if (send_to_replicas(e, eval_is_loaded(s) ? SCRIPT_MESSAGE : CHANGES_NAME " " CHANGE_EVAL, s->text))
+        s->replicated_at = e->additions;
+}
+
 /* --- commands --- */
 
 static struct eval_script *find_or_load(struct eval *e, struct call *call, bool debugged) {
@@ -280,10 +331,9 @@ static void cmd_eval(struct call *call) {
     bool debugged = (by_text(call) || find(e, call)) && debugger_takes(&e->debugger, call);
     struct eval_script *s = find_or_load(e, call, debugged);
     if (s == NULL) return;
-    if (list_linked(&s->used)) {
-        list_remove(&s->used);
-        list_append(&e->used, &s->used);
-    }
+    touch(e, s);
+    if (by_text(call)) s->sent_ms = call->keyspace->now_ms;
+    if (call->session->key_share != KEY_SHARE_UNKNOWN || call->keyspace->borrowed) replicate_use(e, s);
     char name[SHA1_HEX_CHARS + 1];
     memcpy(name, s->digest, sizeof(name));
     struct script_request request = {.vm = e->vm,
@@ -308,30 +358,14 @@ static void keep_in_file(struct keyspace *ks, struct database *db, const struct 
     unit_route(ks, true, true);
 }
 
-static void send_to_replicas(const struct eval *e, const struct call *call) {
-    if (e->replicates == NULL || !e->replicates(e->replicates_owner) || call->keyspace->frozen) return;
-    struct buf message = {0};
-    buf_append_str(&message, SCRIPT_MESSAGE);
-    buf_append_slice(&message, call->argv[2]);
-    const struct slice words[] = {SLICE("PING"), buf_slice(&message)};
-    unit_route(call->keyspace, false, true);
-    unit_journal_before(call->keyspace, call->db, words, 2);
-    unit_route(call->keyspace, true, true);
-    buf_deinit(&message);
-}
-
-static bool is_loaded(const struct eval_script *s) {
-    return s && !list_linked(&s->used);
-}
-
 static void cmd_script_load(struct call *call) {
     struct buf error = {0};
     struct eval *e = call->module;
-    bool kept = is_loaded(find_digest_of(e, call->argv[2]));
-    const struct eval_script *s = eval_load(e, call->argv[2], true, &error);
+    bool kept = eval_is_loaded(find_digest_of(e, call->argv[2]));
+    struct eval_script *s = eval_load(e, call->argv[2], true, &error);
     if (s && !kept) {
         keep_in_file(call->keyspace, call->db, call->argv, call->argc);
-        send_to_replicas(e, call);
+        if (send_to_replicas(e, SCRIPT_MESSAGE, s->text)) s->replicated_at = e->additions;
     }
     if (s)
         resp_bulk(call->reply, s->digest, SHA1_HEX_CHARS);
@@ -356,15 +390,21 @@ static void cmd_script_show(struct call *call) {
         resp_error(call->reply, no_script);
 }
 
+static void flush(struct eval *e, const struct slice *argv, int argc) {
+    struct keyspace *ks = e->runner->parts.keyspace;
+    if (e->scripts.count) keep_in_file(ks, keyspace_database(ks, 0), argv, argc);
+    eval_flush(e);
+    e->flushed_ms = ks->now_ms;
+}
+
 static void cmd_script_flush(struct call *call) {
     if (call->argc > 3 ||
         (call->argc == 3 && !slice_is(call->argv[2], "sync") && !slice_is(call->argv[2], "async"))) {
         resp_error(call->reply, "ERR SCRIPT FLUSH only support SYNC|ASYNC option");
         return;
     }
-    const struct eval *e = call->module;
-    if (e->scripts.count) keep_in_file(call->keyspace, call->db, call->argv, call->argc);
-    eval_flush(call->module);
+    flush(call->module, call->argv, call->argc);
+    send_to_replicas(call->module, CHANGES_NAME " " CHANGE_FLUSH, SLICE(""));
     resp_ok(call->reply);
 }
 
@@ -403,7 +443,7 @@ static void each_script(const struct eval *e, bool loaded, state_visitor *visit,
     struct slice digest;
     void *script;
     for (size_t cursor = 0; map_next(&e->scripts, &cursor, &digest, &script);)
-        if (is_loaded(script) == loaded)
+        if (eval_is_loaded(script) == loaded)
             visit(arg, loaded ? &eval_loaded_state : &eval_cached_state,
                   ((const struct eval_script *)script)->text);
 }
@@ -416,14 +456,22 @@ static void each_cached(void *eval, state_visitor *visit, void *arg) {
     each_script(eval, false, visit, arg);
 }
 
-static bool take_script(struct eval *e, struct slice text, bool loaded) {
+static struct eval_script *take_script(struct eval *e, struct slice text, bool loaded) {
     struct buf error = {0};
-    bool compiled = eval_load(e, text, loaded, &error) != NULL;
-    if (!compiled)
+    struct eval_script *s = eval_load(e, text, loaded, &error);
+    if (s == NULL)
         log_warning(e->runner->parts.log, "A script from the loaded data failed to compile: %s",
                     buf_cstr(&error));
     buf_deinit(&error);
-    return compiled;
+    return s;
+}
+
+void eval_adopt(struct eval *e, struct slice text, bool loaded, int64_t age_ms) {
+    int64_t now_ms = e->runner->parts.keyspace->now_ms, since_flush_ms = now_ms - e->flushed_ms;
+    if (since_flush_ms >= 0 && since_flush_ms < FLUSH_MS && age_ms > since_flush_ms + CLOCK_SLACK_MS) return;
+    struct eval_script *s = find_digest_of(e, text) ? NULL : take_script(e, text, loaded);
+    if (s) s->sent_ms = now_ms - age_ms;
+    e->found = NULL; /* it may have been evicted */
 }
 
 static void take_loaded(void *eval, struct slice text) {
@@ -437,9 +485,30 @@ static void take_cached(void *eval, struct slice text) {
 static void replay_loaded(void *eval, struct slice text, bool from_primary) {
     struct eval *e = eval;
     struct keyspace *ks = e->runner->parts.keyspace;
-    if (!is_loaded(find_digest_of(e, text)) && take_script(e, text, true))
+    if (!eval_is_loaded(find_digest_of(e, text)) && take_script(e, text, true))
         keep_in_file(ks, keyspace_database(ks, 0), (struct slice[]){SLICE("SCRIPT"), SLICE("LOAD"), text}, 3);
 }
+
+static void replay_change(void *eval, struct slice change, bool from_primary) {
+    size_t len = strlen(CHANGE_EVAL);
+    if (slice_eq(change, SLICE(CHANGE_FLUSH))) {
+        flush(eval, (struct slice[]){SLICE("SCRIPT"), SLICE("FLUSH")}, 2);
+    } else if (change.len >= len && memcmp(change.ptr, CHANGE_EVAL, len) == 0) {
+        struct eval_script *s = take_script(eval, (struct slice){change.ptr + len, change.len - len}, false);
+        if (s) touch(eval, s);
+    }
+}
+
+static void each_change(void *eval, state_visitor *visit, void *arg) {}
+
+static void load_change(void *eval, struct slice text) {}
+
+const struct state_kind eval_changes_state = {
+    .name = CHANGES_NAME,
+    .each = each_change,
+    .load = load_change,
+    .replay = replay_change,
+};
 
 const struct state_kind eval_loaded_state = {
     .name = SCRIPT_LOADED_AUX,

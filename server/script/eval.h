@@ -17,12 +17,14 @@
 
 struct eval_script {
     char digest[SHA1_HEX_CHARS + 1];
-    struct slice text;  /* owned */
-    uint64_t hash;      /* of the text */
-    uint32_t flags;     /* enum script_flag */
-    bool declares_keys; /* it provably uses no others */
-    int function;       /* its reference in the VM's registry */
-    struct link used;   /* in the LRU list; unlinked if it came from SCRIPT LOAD */
+    struct slice text;      /* owned */
+    uint64_t hash;          /* of the text */
+    uint32_t flags;         /* enum script_flag */
+    bool declares_keys;     /* it provably uses no others */
+    int function;           /* its reference in the VM's registry */
+    struct link used;       /* in the LRU list; unlinked if it came from SCRIPT LOAD */
+    int64_t sent_ms;        /* when a client last sent its text, to this shard or the one that it came from */
+    uint64_t replicated_at; /* eval.additions when the replicas last got it; 0: never */
 };
 
 struct eval {
@@ -33,6 +35,8 @@ struct eval {
     size_t used_count;
     size_t bytes; /* of scripts and their texts */
     uint64_t evicted;
+    uint64_t additions; /* of scripts, since the start */
+    int64_t flushed_ms; /* time of the last SCRIPT FLUSH; 0: there was none */
     struct debugger debugger;
     /* Whether replicas accept scripts in the replication stream; set at boot. */
     bool (*replicates)(const void *owner);
@@ -56,8 +60,15 @@ bool eval_declares_keys(const struct eval *e, struct slice name, bool is_text);
  * reason to *error, unless `error` is NULL. */
 struct eval_script *eval_load(struct eval *e, struct slice text, bool keep, struct buf *error);
 
-/* Scripts from SCRIPT LOAD, and those that only EVAL has run. Their owner is the eval. */
-extern const struct state_kind eval_loaded_state, eval_cached_state;
+/* The script with this digest, which becomes the last to be evicted; or NULL. */
+const struct eval_script *eval_use(struct eval *e, struct slice digest);
+bool eval_is_loaded(const struct eval_script *s); /* by SCRIPT LOAD */
+/* Caches a script of another shard, where a client sent it `age_ms` ago, unless SCRIPT FLUSH came since. */
+void eval_adopt(struct eval *e, struct slice text, bool loaded, int64_t age_ms);
+
+/* Scripts from SCRIPT LOAD, and those that only EVAL has run. The third kind has no items: its messages tell
+ * replicas of EVAL and SCRIPT FLUSH. Their owner is the eval. */
+extern const struct state_kind eval_loaded_state, eval_cached_state, eval_changes_state;
 
 extern const struct command_binding eval_bindings[]; /* module: the eval */
 

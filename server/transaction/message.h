@@ -29,6 +29,10 @@ enum message_type {
     MESSAGE_UNKNOWN = 'U', /* the participant does not hold the lock, or no longer */
     MESSAGE_ABORT = 'A',
     MESSAGE_INQUIRE = 'Q',
+    /* These two belong to no transaction (script_search.h). */
+    MESSAGE_FIND_SCRIPTS = 's', /* body: digests */
+    MESSAGE_SCRIPTS =
+        't', /* body: of each that was found, whether it is from SCRIPT LOAD, its age, its text */
 };
 
 /* The bits of the first field of a PREPARE. */

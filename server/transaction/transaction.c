@@ -128,6 +128,7 @@ static void on_peer_message(void *owner, struct shard_peer *peer, const struct m
     case MESSAGE_COMMIT: participant_commit(&t->participant, peer, m); break;
     case MESSAGE_ABORT: participant_abort(&t->participant, m->id); break;
     case MESSAGE_INQUIRE: coordinator_take_inquiry(&t->coordinator, peer, m->id); break;
+    case MESSAGE_FIND_SCRIPTS: script_search_answer(&t->script_search, peer, m); break;
     default: peer_close(peer); break;
     }
 }

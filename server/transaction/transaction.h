@@ -12,6 +12,7 @@
 #include "server/transaction/coordinator.h"
 #include "server/transaction/handover.h"
 #include "server/transaction/participant.h"
+#include "server/transaction/script_search.h"
 
 struct transactions {
     uint64_t bytes_max; /* transaction-max-bytes */
@@ -24,7 +25,8 @@ struct transactions {
     struct coordinator coordinator;
     struct participant participant;
     struct handover handover;
-    struct map connections; /* session id → the state of a proxy's coordinating connection */
+    struct script_search script_search; /* a module of its own */
+    struct map connections;             /* session id → the state of a proxy's coordinating connection */
     struct io_timer tick;
     bool tick_due;
     struct transaction_stats stats;

@@ -1,4 +1,5 @@
-/* Makes EVALSHA work on a server that lacks the script because it joined later or lost its script cache.
+/* Makes EVALSHA work on a server that lacks the script. In a deployment the servers ask each other
+ * (server/transaction/script_search.h). The proxy asks for those that cannot:
  *
  *      EVALSHA ─► NOSCRIPT ─► SCRIPT SHOW to all other shards ─► SCRIPT LOAD ─► EVALSHA again
  *
@@ -20,7 +21,15 @@ struct retry;
 void scripts_fetch(struct thread *t, struct slice text, uint32_t place, struct retry *retry,
                    void (*run)(struct thread *t, struct retry *retry));
 
+struct servers;
+/* Whether the servers find each other's scripts, as far as is known. */
+bool scripts_are_shared(struct servers *s);
+
 struct client;
+/* A command that names a digest must not overtake the client's EVAL of that script on another shard, nor its
+ * SCRIPT FLUSH. Notes such commands, and returns true if this one must wait until the queue is empty.
+ * `queues`: the client is in MULTI. */
+bool scripts_wait(struct client *c, const struct command_spec *spec, const struct slice *argv, bool queues);
 /* The proxy has no debugger and rejects SCRIPT DEBUG, but `redis-cli --ldb` sends its script all the same. So
  * after SCRIPT DEBUG YES or SYNC the client's EVAL commands are rejected too, until SCRIPT DEBUG NO. */
 void scripts_note_debug_mode(struct client *c, struct slice mode);

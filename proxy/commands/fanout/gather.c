@@ -88,6 +88,8 @@ static struct request *part_new(struct gather *g, unsigned index, uint32_t place
     if (unlikely(r->spec->acl & ACL_SCRIPTING) && place != REQUEST_NO_PLACE)
         r->flags |= REQUEST_NEEDS_SHARE | (scripts_runs(r->spec) ? REQUEST_RUNS_SCRIPT : 0);
     r->whole = g->whole;
+    if (unlikely(r->spec->id == CMD_SCRIPT_EXISTS) && topology_is_deployment(g->clients->servers->map))
+        r->flags |= REQUEST_NEEDS_SHARE; /* so that the server asks the others for what it lacks */
     r->part = index;
     r->place = place;
     return r;
@@ -211,10 +213,12 @@ static void ask_all(struct client *c, const struct command_spec *spec, struct re
         all = true;
         count = topology_shards(s->map);
     }
+    unsigned parts = count ? count : 1; /* without shards, one part holds the error */
     struct gather *g =
-        whole ? gather_for(c->clients, whole, count) : gather_new(c, spec, count, text.len * count);
+        whole ? gather_for(c->clients, whole, parts) : gather_new(c, spec, parts, text.len * parts);
     g->finished = finished;
     g->owner = owner;
+    if (count == 0) part_refuse(t, part_new(g, 0, REQUEST_NO_PLACE), NULL);
     TOPOLOGY_FOR(shard, s->map) {
         if (!all && servers_left_out(s, shard)) continue;
         struct request *r = part_new(g, part++, REQUEST_NO_PLACE);
