@@ -234,6 +234,19 @@ static bool counted_keys(const struct way *way, struct split_keys *keys) {
     return true;
 }
 
+/* Pinned keys may part on their way. That was not known when the request's turn was judged, so it can run
+ * alone only if it is the first. */
+static void send_unsplit(const struct way *way, uint32_t place, unsigned key_count) {
+    if (likely(key_count == 1 || !router_may_part(&way->client->servers->router, place))) {
+        send_to(way, place);
+        return;
+    }
+    struct way spanning = *way;
+    spanning.places.first = place;
+    spanning.places.spans = way->client->first == NULL || may_pipeline_span(&spanning);
+    send_to(&spanning, place);
+}
+
 static void split(const struct way *way, struct split_keys keys) {
     unsigned count = keys.count;
     uint32_t few[64], *places = count <= 64 ? few : mem_alloc(count * sizeof(*places));
@@ -246,7 +259,7 @@ static void split(const struct way *way, struct split_keys keys) {
     if (unlikely(odd)) /* a server would complain about the slots first */
         reply_error(way->client, "ERR wrong number of arguments for 'mset' command");
     else if (same)
-        send_to(way, places[0]);
+        send_unsplit(way, places[0], count);
     else
         gather_split(way->client, way->spec, way->argv, way->argc, places, keys, way->text.len);
     if (places != few) mem_free(places);

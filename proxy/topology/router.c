@@ -99,3 +99,10 @@ void router_deinit(struct router *r) {
     ring_deinit(&r->ring);
     *r = (struct router){0};
 }
+
+bool router_may_part(const struct router *r, uint32_t place) {
+    const struct pins *pins = &r->map->pins;
+    for (unsigned i = 0; i < pins->count && r->map->can_migrate; i++)
+        if (pins->all[i].slot == place) return true;
+    return false;
+}

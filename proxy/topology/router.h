@@ -78,7 +78,11 @@ static inline void router_note_use(const struct router *r, uint32_t slot, uint32
 }
 /* Whether a request with keys of both places may be sent to the owner of the first. Notes the use. */
 bool router_together(const struct router *r, uint32_t place, uint32_t other);
+/* Whether keys of this place may be in several slots when the request arrives, because their pin is removed.
+ */
+bool router_may_part(const struct router *r, uint32_t place);
 static inline void router_add_place(const struct router *r, struct places *p, uint32_t place) {
+    if (p->first == place && unlikely(r->map->pins.count)) p->spans |= router_may_part(r, place);
     if (p->first == PLACE_NONE) p->first = place;
     if (p->first == place || p->first == PLACE_CROSS) return;
     p->spans = !r->is_pool;

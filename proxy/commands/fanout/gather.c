@@ -145,6 +145,14 @@ static int compare(const void *a, const void *b) {
     return (left > right) - (left < right);
 }
 
+/* Whether the key at `at` begins a part. Each pinned key has its own, because a part cannot be split again if
+ * the pin is removed meanwhile. */
+static bool begins_part(const struct router *router, const uint64_t *order, const uint32_t *places,
+                        unsigned at) {
+    return at == 0 || order[at] >> 32 != order[at - 1] >> 32 ||
+           router_may_part(router, places[(uint32_t)order[at]]);
+}
+
 void gather_split(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc,
                   const uint32_t *places, struct split_keys keys, size_t cost) {
     struct thread *t = c->thread;
@@ -156,7 +164,7 @@ void gather_split(struct client *c, const struct command_spec *spec, const struc
         order[i] = (uint64_t)router_group(router, places[i]) << 32 | i;
     qsort(order, key_count, sizeof(*order), compare);
     for (unsigned i = 0; i < key_count; i++)
-        part_count += i == 0 || order[i] >> 32 != order[i - 1] >> 32;
+        part_count += begins_part(router, order, places, i);
 
     struct gather *g = gather_new(c, spec, part_count, cost);
     if (fresh_reads_apply(c)) fresh_reads_split(g->whole);
@@ -164,11 +172,11 @@ void gather_split(struct client *c, const struct command_spec *spec, const struc
     struct slice *words = mem_alloc((size_t)argc * sizeof(*words));
     memcpy(words, argv, keys.first * sizeof(*words));
     for (unsigned at = 0, part = 0; at < key_count; part++) {
-        uint64_t group = order[at] >> 32;
         uint32_t place = places[(uint32_t)order[at]];
         int count = (int)keys.first;
         g->parts[part].first = at;
-        for (; at < key_count && order[at] >> 32 == group; at++) {
+        for (; at < key_count && (at == g->parts[part].first || !begins_part(router, order, places, at));
+             at++) {
             unsigned key = (uint32_t)order[at];
             g->positions[at] = key;
             for (unsigned i = 0; i < step; i++)
