@@ -4,6 +4,7 @@
 #include "server/keyspace/options.h"
 #include "server/keyspace/state/data_pins.h"
 #include "server/keyspace/state/move_mark.h"
+#include "server/keyspace/state/pin_mark.h"
 #include "server/keyspace/state/txn_records.h"
 #include "server/server_int.h"
 
@@ -109,6 +110,7 @@ static void register_state(struct server *s) {
     state_register(ks, &persist_functions_state, &s->persist);
     state_register(ks, &data_pins_state, ks);
     state_register(ks, &move_mark_state, ks);
+    state_register(ks, &pin_mark_state, ks);
     state_register(ks, &txn_records_state, ks);
     state_register(ks, &eval_loaded_state, &s->scripts.eval);
     state_register(ks, &eval_cached_state, &s->scripts.eval);

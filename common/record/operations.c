@@ -8,13 +8,13 @@
 
 /* The columns: backup, restore, partial restore, import, verify, move, pin, upgrade. */
 const struct operation_kind operation_kinds[OPERATION_COUNT] = {
-    [OPERATION_BACKUP] = {"backup", "a backup", "y---y-y-", .needs_complete_data = true},
+    [OPERATION_BACKUP] = {"backup", "a backup", "y---y-w-", .needs_complete_data = true},
     [OPERATION_RESTORE] = {"restore", "a restore", "w---y-w-", .marks = true, .replaces_all = true},
     [OPERATION_RESTORE_PART] = {"partial-restore", "a partial restore", "w---y-w-", .marks = true},
     [OPERATION_IMPORT] = {"import", "an import", "w---y-w-", .marks = true, .replaces_all = true},
     [OPERATION_VERIFY] = {"verify", "a verification", "yyyyyyy-"},
     [OPERATION_MOVE] = {"move", "a slot move", "w---y-w-", .needs_complete_data = true},
-    [OPERATION_PIN] = {"pin", "a change of pins", "y---y---"},
+    [OPERATION_PIN] = {"pin", "a change of pins", "----y---"},
     [OPERATION_UPGRADE] = {"upgrade", "an upgrade", "w---w-w-", .needs_complete_data = true},
 };
 

@@ -310,6 +310,8 @@ static bool take_line(struct reader *r, struct slice line) {
                fail(r, "invalid pin change");
     if (colocation_has_line(word))
         return colocation_parse_line(&r->record->colocation, word, rest) || fail(r, "invalid colocation");
+    if (slice_eq(word, SLICE("pin-move")))
+        return pin_change_parse_move(&r->record->pin_change, rest) || fail(r, "invalid pin move");
     if (slice_eq(word, SLICE("setting"))) return take_setting(r, rest);
     buf_append_slice(&r->record->others, line);
     buf_append_char(&r->record->others, '\n');

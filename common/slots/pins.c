@@ -123,6 +123,12 @@ bool pins_remove(struct pins *pins, const struct pin *pin, struct buf *why) {
     return true;
 }
 
+void pins_toggle(struct pins *pins, const struct pin *pin) {
+    struct buf why = {0};
+    if (!pins_remove(pins, pin, &why)) (void)pins_add(pins, pin, &why);
+    buf_deinit(&why);
+}
+
 bool pins_parse(struct pins *pins, struct slice text, struct buf *why) {
     struct pins read = {0};
     for (size_t from = 0, end; from < text.len; from = end + 1) {
@@ -149,9 +155,13 @@ bool pins_equal(const struct pins *a, const struct pins *b) {
 
 /* --- keys --- */
 
+bool pin_covers(const struct pin *pin, int db, struct slice key) {
+    return pin->db == PIN_NO_DB ? begins_with(key, prefix_of(pin)) : pin->db == db;
+}
+
 const struct pin *pins_find(const struct pins *pins, int db, struct slice key) {
     for (const struct pin *pin = pins->all; pin < pins->all + pins->count; pin++)
-        if (pin->db == PIN_NO_DB ? begins_with(key, prefix_of(pin)) : pin->db == db) return pin;
+        if (pin_covers(pin, db, key)) return pin;
     return NULL;
 }
 

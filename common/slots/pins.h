@@ -28,15 +28,26 @@ struct pins {
     struct pin all[PINS_MAX]; /* the databases first, and then by name */
 };
 
+/* What a data set knows about a pin whose keys are being moved (common/record/pin_move.h). */
+struct pin_mark {
+    uint64_t id;   /* of the change; 0: there is no mark */
+    bool complete; /* the data has all keys that the change gives to its shard */
+    struct pin pin;
+};
+
 /* Functions with `why` append a sentence to it when they return false, and change nothing. */
 bool pin_parse(struct pin *pin, struct slice name, struct buf *why);
 bool pins_add(struct pins *pins, const struct pin *pin, struct buf *why);
 bool pins_remove(struct pins *pins, const struct pin *pin, struct buf *why);
 bool pins_parse(struct pins *pins, struct slice text, struct buf *why);
 void pins_print(const struct pins *pins, struct buf *out);
+/* Removes the pin if the set has it, and otherwise adds it if that is possible. */
+void pins_toggle(struct pins *pins, const struct pin *pin);
 bool pins_has(const struct pins *pins, const struct pin *pin);
 bool pins_equal(const struct pins *a, const struct pins *b);
 
+/* Whether the key has the pin's prefix or database. Another pin may still come first. */
+bool pin_covers(const struct pin *pin, int db, struct slice key);
 /* The pin that applies to a key, or NULL. With PIN_NO_DB only prefixes count. */
 const struct pin *pins_find(const struct pins *pins, int db, struct slice key);
 bool pins_has_database(const struct pins *pins, int db);

@@ -3,6 +3,8 @@
 #ifndef TORC_SLOT_DIGEST_H
 #define TORC_SLOT_DIGEST_H
 
+#include "common/slots/slots.h"
+#include <stdbool.h>
 #include <stdint.h>
 
 /* The digest of the slots from 0 to `end` - 1, modulo 2^64. */
@@ -14,6 +16,11 @@ static inline uint64_t slot_digest_below(unsigned end) {
 
 static inline uint64_t slot_digest_of(unsigned slot) {
     return slot_digest_below(slot + 1) - slot_digest_below(slot);
+}
+
+/* The salted digests of a partition of all slots have the same sum only if they have the same salt. */
+static inline uint64_t slot_digest_salted(uint64_t digest, bool has_slot_0, uint64_t salt) {
+    return digest + salt * (digest - (has_slot_0 ? slot_digest_below(SLOTS_COUNT) : 0));
 }
 
 #endif

@@ -46,11 +46,12 @@ const struct ctl_command ctl_commands[] = {
     {"slots", ctl_slots, 2, 3, CTL_NEEDS_SENTINEL | CTL_PAUSES_MOVES,
      "slots group ranges\tset the slots that the group owns, such as 0-5460,9000; unlike move, without keys\n"
      "slots group ranges --force\tthe same, even if it hides keys (--yes too)\n"},
-    {"pin", ctl_pin, 1, 2, CTL_NEEDS_SENTINEL | CTL_PAUSES_MOVES,
-     "pin 'prefix*'\tkeep all keys with this prefix in one slot; none may exist yet\n"
-     "pin --db number\tthe same for all keys of a database\n"},
-    {"unpin", ctl_unpin, 1, 2, CTL_NEEDS_SENTINEL | CTL_PAUSES_MOVES,
-     "unpin 'prefix*', unpin --db number\tend a pin; its keys must have been deleted\n"},
+    {"pin", ctl_pin, 1, 4, CTL_NEEDS_SENTINEL | CTL_PAUSES_MOVES,
+     "pin 'prefix*'\tkeep all keys with this prefix in one slot, and move those that exist\n"
+     "pin --db number\tthe same for all keys of a database\n"
+     "pin ... --max-wait seconds\thow long clients may wait for the keys; 4 by default. Also for unpin\n"},
+    {"unpin", ctl_unpin, 1, 4, CTL_NEEDS_SENTINEL | CTL_PAUSES_MOVES,
+     "unpin 'prefix*', unpin --db number\tend a pin, and spread its keys over the shards\n"},
     {"user", ctl_user, 1, -1, CTL_NEEDS_SENTINEL | CTL_RAW_WORDS,
      "user set name rule…\tcreate or change a user on all members, as ACL SETUSER does\n"
      "user delete name…\tdelete users on all members\n"

@@ -1,17 +1,31 @@
 /* `torc-ctl pin` and `unpin`. The sentinels carry the change out (common/record/pin_change.h), so it ends
  * even if torc-ctl is interrupted. This file begins it, and waits for the outcome in the record. */
 #include "common/base/json.h"
+#include "common/record/words.h"
 #include "common/resp/resp_reply.h"
 #include "ctl/commands/commands.h"
 #include "ctl/core/view.h"
+#include <inttypes.h>
 #include <stdio.h>
 
-#define NOTE_TRIES 20
+#define PROGRESS_TRIES 10 /* polls between two lines of progress */
 
-static bool read_pin(struct pin *pin, int count, char **words) {
-    char *db = NULL;
-    const struct ctl_option options[] = {{"--db", .value = &db}, {0}};
-    if (!ctl_take_options(options, &count, words) || count != (db ? 0 : 1)) return false;
+static bool read_wait(struct pin_change *change, const char *seconds) {
+    bool ok = num_parse_uint64(seconds, strlen(seconds), &change->wait_ms) && change->wait_ms > 0 &&
+              change->wait_ms <= PIN_WAIT_MS_MAX / 1000;
+    change->wait_ms *= 1000;
+    if (!ok) ctl_fail(seconds, "--max-wait takes a number of seconds from 1 to 3600");
+    return ok;
+}
+
+/* Without --max-wait, `wait_ms` stays 0. */
+static bool read_change(struct pin_change *change, int count, char **words) {
+    struct pin *pin = &change->pin;
+    char *db = NULL, *wait = NULL;
+    const struct ctl_option options[] = {{"--db", .value = &db}, {"--max-wait", .value = &wait}, {0}};
+    if (!ctl_take_options(options, &count, words) || count != (db ? 0 : 1) ||
+        (wait && !read_wait(change, wait)))
+        return false;
     struct buf name = {0}, why = {0};
     buf_printf(&name, "%s%s", db ? "db" : "", db ? db : words[0]);
     bool ok = pin_parse(pin, buf_slice(&name), &why) && (!db || pin->db != PIN_NO_DB);
@@ -27,8 +41,13 @@ static const char *owner_of(const struct record *r, const struct pin *pin) {
 }
 
 static bool begin(struct ctl *c, struct pin_change *change) {
-    const struct buf *reply =
-        ctl_command(&c->link, "SENTINEL", "PIN", change->removes ? "REMOVE" : "ADD", change->pin.name, NULL);
+    char wait[24];
+    snprintf(wait, sizeof(wait), "%" PRIu64, change->wait_ms);
+    const struct buf *reply = ctl_command(&c->link, "SENTINEL", "PIN", change->removes ? "REMOVE" : "ADD",
+                                          change->pin.name, change->wait_ms ? wait : NULL, NULL);
+    if (reply && resp_is_error(buf_slice(reply), "ERR wrong number"))
+        return ctl_error(c,
+                         "the sentinel runs a release that cannot move the keys of a pin; upgrade it first");
     if (reply && resp_is_error(buf_slice(reply), "ERR unknown subcommand"))
         return ctl_error(c, "the sentinel runs a release without pins; upgrade it first");
     if (!ctl_is_ok(&c->link, reply)) return ctl_error(c, "%s", c->link.why);
@@ -40,26 +59,60 @@ static bool begin(struct ctl *c, struct pin_change *change) {
     return true;
 }
 
+struct progress {
+    uint64_t sent, total;
+    char delay[PIN_REASON_MAX];
+};
+
+/* An older sentinel moves no keys, and has no progress. */
+static struct progress fetch_progress(struct ctl *c) {
+    struct progress p = {0};
+    const struct buf *reply = ctl_command(&c->link, "SENTINEL", "PIN", "STATUS", NULL);
+    const char *at = reply ? reply->ptr : NULL;
+    struct resp_token t;
+    if (reply && resp_token_next(&at, reply->ptr + reply->len, &t) && t.type == '$' &&
+        take_number(&t.text, &p.sent) && take_number(&t.text, &p.total))
+        copy_reason(p.delay, sizeof(p.delay), t.text);
+    return p;
+}
+
+static void show_progress(struct ctl *c, const struct pin_change *change) {
+    struct progress p = fetch_progress(c);
+    struct buf text = {0};
+    if (change->stage == PIN_STAGE_COPY)
+        buf_printf(&text, "Copied %" PRIu64 " of %" PRIu64 " keys", p.sent, p.total);
+    else
+        buf_append_str(&text, change->stage == PIN_STAGE_SWITCH
+                                  ? "The shards are taking the new pins"
+                                  : "The shards are still searching for such keys");
+    if (p.delay[0]) buf_printf(&text, "; %s", p.delay);
+    ctl_say(c, "%s.\n", buf_cstr(&text));
+    if (c->json) ctl_print_event("progress", buf_cstr(&text));
+    buf_deinit(&text);
+}
+
 /* The sentinel that has replied has a record with the change, so another id is that of a later change. */
 static bool await_outcome(struct ctl *c, const struct pin_change *change, struct view *v) {
-    for (int tries = 0;; tries++) {
+    for (int tries = 1;; tries++) {
         view_deinit(v);
-        if (!view_fetch(v, &c->link))
+        if (!view_fetch(v, &c->link) && !(ctl_connect_sentinel(c) && view_fetch(v, &c->link)))
             return ctl_error(c, "%s. The sentinels finish the change; 'torc-ctl status' shows the pins",
                              c->link.why);
         const struct pin_change *latest = &v->record.pin_change;
         bool is_ours = latest->id == change->id;
-        if (!is_ours || latest->state != PIN_CHANGE_CHECKING)
+        if (!is_ours || !pin_change_is_active(latest))
             return pins_has(&v->record.pins, &change->pin) != change->removes ||
                    ctl_error(c, "%s. Nothing was changed",
                              is_ours ? latest->reason : "the change was refused");
-        if (tries == NOTE_TRIES) ctl_say(c, "The shards are still searching for such keys.\n");
+        if (tries % PROGRESS_TRIES == 0) show_progress(c, latest);
         ctl_sleep(&c->link, CTL_POLL_MS);
     }
 }
 
-static void report(const struct ctl *c, const struct pin_change *change, const struct record *r) {
+static void report(struct ctl *c, const struct pin_change *change, const struct record *r) {
     const struct pin *pin = &change->pin;
+    uint64_t moved = r->pin_change.id == change->id ? fetch_progress(c).total : 0;
+    if (moved) ctl_say(c, "Moved %" PRIu64 " keys between shards.\n", moved);
     if (change->removes)
         ctl_say(c, "%s is not pinned. Its keys spread over all shards.\n", pin->name);
     else
@@ -77,10 +130,16 @@ static void report(const struct ctl *c, const struct pin_change *change, const s
 static int change_pin(struct ctl *c, bool removes, int count, char **words) {
     struct pin_change change = {.removes = removes};
     struct view v;
-    if (!read_pin(&change.pin, count, words)) return CTL_USAGE;
+    if (!read_change(&change, count, words)) return CTL_USAGE;
     bool ok = view_fetch(&v, &c->link) || ctl_error(c, "%s", c->link.why);
-    if (ok && pins_has(&v.record.pins, &change.pin) == removes)
+    const struct pin_change *running = &v.record.pin_change;
+    if (ok && pin_change_is_active(running) && running->removes == removes &&
+        strcmp(running->pin.name, change.pin.name) == 0) {
+        change.id = running->id; /* of an earlier run that was interrupted */
+        ok = await_outcome(c, &change, &v);
+    } else if (ok && pins_has(&v.record.pins, &change.pin) == removes) {
         ok = begin(c, &change) && await_outcome(c, &change, &v);
+    }
     if (ok) report(c, &change, &v.record);
     view_deinit(&v);
     return ok ? 0 : ctl_fail(change.pin.name, c->error);

@@ -237,12 +237,12 @@ static const char *owner_name(const struct record *r, unsigned slot) {
 }
 
 static void print_pins(const struct record *r, struct buf *out) {
-    bool checking = r->pin_change.state == PIN_CHANGE_CHECKING;
+    bool checking = pin_change_is_active(&r->pin_change);
     if (r->pins.count || checking) buf_append_str(out, "pins:\n");
     for (const struct pin *pin = r->pins.all; pin < r->pins.all + r->pins.count; pin++)
         buf_printf(out, "  %s  slot %u  %s\n", pin->name, pin->slot, owner_name(r, pin->slot));
     if (checking)
-        buf_printf(out, "  %s  is being %s; commands with its keys wait\n", r->pin_change.pin.name,
+        buf_printf(out, "  %s  is being %s; commands with its keys may wait\n", r->pin_change.pin.name,
                    r->pin_change.removes ? "unpinned" : "pinned");
 }
 

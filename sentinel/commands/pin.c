@@ -1,7 +1,8 @@
-/* SENTINEL PIN ADD|REMOVE <pin>, with which torc-ctl begins a pin change. It replies with the change's id
- * when the record has it. sentinel/control/pins.c decides the change, and SENTINEL RECORD shows the outcome.
- */
+/* SENTINEL PIN ADD|REMOVE <pin> [<max-wait-ms>], with which torc-ctl begins a pin change. It replies with the
+ * change's id when the record has it. sentinel/control/pins.c decides the change, and SENTINEL RECORD shows
+ * the outcome. SENTINEL PIN STATUS shows the progress. */
 #include "common/base/mem.h"
+#include "common/base/num.h"
 #include "sentinel/commands/commands.h"
 
 #define CHANGE_US 10000000
@@ -48,10 +49,17 @@ static const struct client *older_proxy(const struct clients *clients) {
 void pin_run(struct call *call) {
     struct command_context *ctx = call->owner;
     struct pin_change change = {.id = rng_next(ctx->monitored->rng) >> 1 | 1,
-                                .removes = slice_is(call->argv[2], "remove")};
+                                .removes = slice_is(call->argv[2], "remove"),
+                                .wait_ms = PIN_WAIT_MS_DEFAULT};
     struct buf why = {0};
-    if (!change.removes && !slice_is(call->argv[2], "add")) {
+    if (call->argc == 3 && slice_is(call->argv[2], "status")) {
+        controller_pins_progress(ctx->controller, &why);
+        resp_bulk_slice(call->reply, buf_slice(&why));
+    } else if (call->argc < 4 || call->argc > 5 || (!change.removes && !slice_is(call->argv[2], "add"))) {
         resp_error(call->reply, "ERR syntax error. Try SENTINEL HELP.");
+    } else if (call->argc == 5 && (!num_parse_uint64(call->argv[4].ptr, call->argv[4].len, &change.wait_ms) ||
+                                   change.wait_ms == 0 || change.wait_ms > PIN_WAIT_MS_MAX)) {
+        resp_errorf(call->reply, "ERR the longest wait must be 1 to %d milliseconds", PIN_WAIT_MS_MAX);
     } else if (!pin_parse(&change.pin, call->argv[3], &why)) {
         resp_errorf(call->reply, "ERR %s", buf_cstr(&why));
     } else if (!change.removes && older_proxy(ctx->clients)) {

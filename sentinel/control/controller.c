@@ -208,7 +208,7 @@ static void handle_line(struct controller *c, const char *from, struct slice lin
         uint64_t number = next_number(&rest);
         struct slice disk = next_word(&rest);
         if (slice_eq(word, SLICE("probe")))
-            probe_on_request(c, from, round, number != 0);
+            probe_on_request(c, from, round, number != 0, slice_is(disk, "pins"));
         else
             probe_on_answer(c, from, round, number, disk, (unsigned)next_number(&rest));
         return;

@@ -162,6 +162,8 @@ bool controller_has_majority(const struct controller *c);
  */
 bool controller_pins_begin(const struct controller *c, struct record *r, const struct pin_change *change,
                            struct buf *why);
+/* Appends `<keys sent> <keys to send> [<what the change waits for>]`. */
+void controller_pins_progress(const struct controller *c, struct buf *out);
 /* A member has sent `PINS <text>` (common/record/pin_change.h). */
 void controller_pins_reported(struct controller *c, const char *member_id, struct slice text, int64_t now_us);
 

@@ -118,6 +118,7 @@ struct probe_peer {
     int64_t asked_us;           /* when its last probe arrived */
     uint64_t configuration;
     bool disk_fails, writing;
+    bool moves_pins; /* by its last probe */
     unsigned rejected_logins;
     int64_t owed_round; /* its fresh round, which is answered again when the write ends; 0: none */
 };
@@ -147,6 +148,7 @@ struct migration {
 /* The pin change that is being checked. */
 struct pinning {
     uint64_t id;
+    enum pin_stage stage;
     int64_t began_us; /* when this sentinel learned of it */
     int64_t due_us;   /* since when it can be decided; 0: it cannot */
     int64_t retry_us;
@@ -265,7 +267,9 @@ void pins_tick(struct controller *c);
 void pins_record(struct controller *c, const struct record *before);
 
 /* --- probe.c --- */
-void probe_on_request(struct controller *c, const char *from, int64_t round, bool fresh);
+void probe_on_request(struct controller *c, const char *from, int64_t round, bool fresh, bool moves_pins);
+/* Whether the sentinel is known to run a release that cannot move the keys of a pin. */
+bool probe_lacks_pin_moves(const struct controller *c, const char *id);
 void probe_on_answer(struct controller *c, const char *from, int64_t round, uint64_t configuration,
                      struct slice disk, unsigned rejected_logins);
 void probe_on_stored(struct controller *c, bool ok);

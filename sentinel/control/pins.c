@@ -5,8 +5,11 @@
  *
  * Every member of a group with slots must report, because any of them may be promoted. An older release
  * never does. */
+#include "common/base/hash.h"
+#include "common/record/pin_move.h"
 #include "common/record/words.h"
 #include "sentinel/control/controller_int.h"
+#include <inttypes.h>
 
 #define CHANGE_US       2000000
 #define CHANGE_RETRY_US 100000
@@ -43,8 +46,8 @@ static enum pin_verdict member_verdict(const struct controller *c, const struct 
         return refuse(g, m, "has not confirmed the change; it may be down, or run a release without pins",
                       why);
     if (!has_reported) return PIN_SEARCHING;
-    return w->pin_report.verdict == PIN_REFUSED ? refuse(g, m, w->pin_report.reason, why)
-                                                : w->pin_report.verdict;
+    if (w->pin_report.verdict == PIN_REFUSED) return refuse(g, m, w->pin_report.reason, why);
+    return w->pin_report.verdict == PIN_READY ? PIN_READY : PIN_SEARCHING;
 }
 
 /* A former owner that is releasing slots may still write to them. */
@@ -60,17 +63,114 @@ static enum pin_verdict verdict(const struct controller *c, const struct record 
     return all;
 }
 
+/* --- moving keys --- */
+
+/* Whether all servers and sentinels can move keys. If not, it appends a sentence that names one. */
+static bool can_move_keys(const struct controller *c, const struct record *r, struct buf *why) {
+    static const char older[] = "%s:%u runs a release that cannot move the keys of a pin; upgrade it first";
+    for (const struct record_sentinel *s = r->sentinels; s < r->sentinels + r->sentinel_count; s++) {
+        if (!probe_lacks_pin_moves(c, s->id)) continue;
+        buf_printf(why, older, s->host, s->port);
+        return false;
+    }
+    for (const struct record_group *g = r->groups; g < r->groups + r->group_count; g++) {
+        for (const struct record_member *m = g->members; g->slots && m < g->members + g->member_count; m++) {
+            const struct watched_member *w = watched(c, m);
+            if (w == NULL || !w->heard || w->observed.moves_pins) continue;
+            buf_printf(why, older, m->host, m->port);
+            return false;
+        }
+        if (g->release_version == 0) continue;
+        buf_printf(why, "group '%s' is still releasing slots; wait for that", g->name);
+        return false;
+    }
+    return true;
+}
+
+static uint64_t layout_of(const struct record *r) {
+    uint64_t digest = 0;
+    for (unsigned slot = 0; r->owner && slot < SLOTS_COUNT; slot++) {
+        if (slot && r->owner[slot] == r->owner[slot - 1]) continue;
+        const struct record_group *g = r->owner[slot] == SLOT_MAP_NONE ? NULL : &r->groups[r->owner[slot]];
+        const uint64_t facts[] = {slot, g ? g->epoch : 0};
+        digest = XXH3_64bits_withSeed(facts, sizeof(facts), digest);
+        if (g) digest = XXH3_64bits_withSeed(g->name, strlen(g->name), digest);
+    }
+    return digest;
+}
+
+/* The latest report of the group's primary, or an empty one if that is about another change. */
+static const struct pin_report *report_of(const struct controller *c, const struct record *r,
+                                          const struct record_group *g) {
+    static const struct pin_report none = {0};
+    const struct watched_member *w = watched(c, record_primary(g));
+    return w && w->pin_report.id == r->pin_change.id ? &w->pin_report : &none;
+}
+
+/* Appends what the change waits for, if any primary has said so. */
+static void print_delay(const struct controller *c, const struct record *r, const char *before,
+                        struct buf *out) {
+    const struct record_group *slowest = NULL;
+    for (const struct record_group *g = r->groups; g < r->groups + r->group_count; g++) {
+        if (g->slots == 0) continue;
+        const struct pin_report *report = report_of(c, r, g);
+        if (obstacle(watched(c, record_primary(g)))) {
+            buf_printf(out, "%sthe primary of '%s' %s", before, g->name,
+                       obstacle(watched(c, record_primary(g))));
+            return;
+        }
+        /* A shard that fetches may only be waiting for another one. */
+        if (report->reason[0] && (slowest == NULL || strcmp(report->reason, PIN_FETCHING_REASON) != 0))
+            slowest = g;
+    }
+    if (slowest) buf_printf(out, "%s'%s' %s", before, slowest->name, report_of(c, r, slowest)->reason);
+}
+
+static bool must_give_up(const struct controller *c, const struct record *r, struct buf *why) {
+    if (verdict(c, r, why) == PIN_REFUSED || !can_move_keys(c, r, why)) return true;
+    if (c->now_us - c->pinning.began_us < (int64_t)r->pin_change.wait_ms * 1000) return false;
+    buf_printf(why, "the keys were not copied within the %g seconds that clients may wait",
+               (double)r->pin_change.wait_ms / 1000);
+    print_delay(c, r, ": ", why);
+    buf_append_str(why, ". Try again, or raise --max-wait");
+    return true;
+}
+
 /* --- changing the record --- */
+
+/* Sets *change to what follows the record's change. Returns false if nothing is due. */
+static bool next_change(const struct controller *c, const struct record *r, struct pin_change *change,
+                        struct buf *why) {
+    *change = r->pin_change;
+    if (change->stage == PIN_STAGE_NONE) {
+        enum pin_verdict all = verdict(c, r, why);
+        struct buf older = {0};
+        change->state = all == PIN_READY ? PIN_CHANGE_DONE : PIN_CHANGE_REFUSED;
+        if (all == PIN_REFUSED && !can_move_keys(c, r, &older)) buf_printf(why, ". %s", buf_cstr(&older));
+        buf_deinit(&older);
+        return all != PIN_SEARCHING;
+    }
+    struct pin_evidence e = {.layout = layout_of(r)};
+    if (e.layout != change->layout)
+        buf_append_str(why, "a shard failed over, restarted or got other slots during the copy. Try again");
+    else if (change->stage == PIN_STAGE_COPY)
+        e.give_up = must_give_up(c, r, why);
+    for (const struct record_group *g = r->groups; g < r->groups + r->group_count; g++)
+        if (g->slots) pin_evidence_add(&e, change, report_of(c, r, g), g->epoch);
+    return pin_sentinel_step(change, &e, r->version + 1);
+}
 
 static bool decide(void *arg, struct record *r, struct buf *why) {
     const struct controller *c = arg;
-    struct pin_change *change = &r->pin_change;
-    if (change->state != PIN_CHANGE_CHECKING || change->id != c->record.pin_change.id) return false;
-    enum pin_verdict all = verdict(c, r, why);
-    if (all == PIN_SEARCHING) return false;
-    bool done = all == PIN_READY && pin_change_apply(change, &r->pins, why);
-    change->state = done ? PIN_CHANGE_DONE : PIN_CHANGE_REFUSED;
-    if (!done) copy_reason(change->reason, sizeof(change->reason), buf_slice(why));
+    struct pin_change next;
+    if (!pin_change_is_active(&r->pin_change) || r->pin_change.id != c->pinning.id ||
+        !next_change(c, r, &next, why))
+        return false;
+    if (next.state == PIN_CHANGE_REFUSED)
+        copy_reason(next.reason, sizeof(next.reason), buf_slice(why));
+    else if (r->pin_change.state == PIN_CHANGE_CHECKING)
+        pins_toggle(&r->pins, &next.pin);
+    r->pin_change = next;
     r->version++;
     return true;
 }
@@ -83,11 +183,14 @@ static void on_decided(void *arg, const char *why_not) {
 
 void pins_tick(struct controller *c) {
     struct pinning *p = &c->pinning;
-    if (c->destroying || p->deciding || c->record.pin_change.state != PIN_CHANGE_CHECKING) return;
+    if (c->destroying || p->deciding || !pin_change_is_active(&c->record.pin_change)) return;
     if (p->id != c->record.pin_change.id)
         *p = (struct pinning){.id = c->record.pin_change.id, .began_us = c->now_us};
+    if (p->stage != c->record.pin_change.stage) p->due_us = 0;
+    p->stage = c->record.pin_change.stage;
     struct buf why = {0};
-    bool is_due = verdict(c, &c->record, &why) != PIN_SEARCHING;
+    struct pin_change next;
+    bool is_due = next_change(c, &c->record, &next, &why);
     buf_deinit(&why);
     if (!is_due || p->due_us == 0) p->due_us = is_due ? c->now_us : 0;
     if (!is_due || c->now_us < p->due_us + watch_stagger_us(c) || c->now_us < p->retry_us ||
@@ -119,6 +222,17 @@ void controller_pins_reported(struct controller *c, const char *member_id, struc
     controller_leave(c);
 }
 
+void controller_pins_progress(const struct controller *c, struct buf *out) {
+    const struct record *r = &c->record;
+    uint64_t sent = 0, leaving = 0;
+    for (const struct record_group *g = r->groups; g < r->groups + r->group_count; g++) {
+        sent += report_of(c, r, g)->keys_sent;
+        leaving += report_of(c, r, g)->keys_leaving;
+    }
+    buf_printf(out, "%" PRIu64 " %" PRIu64, sent, leaving);
+    if (r->pin_change.stage != PIN_STAGE_NONE) print_delay(c, r, " ", out);
+}
+
 static bool fail(struct buf *why, const char *reason) {
     buf_append_str(why, reason);
     return false;
@@ -129,8 +243,7 @@ bool controller_pins_begin(const struct controller *c, struct record *r, const s
     struct pins after = r->pins;
     if (r->owner == NULL)
         return fail(why, "no group owns slots, so all keys are on one server already and need no pin");
-    if (r->pin_change.state == PIN_CHANGE_CHECKING)
-        return fail(why, "another pin is being changed; wait for that");
+    if (pin_change_is_active(&r->pin_change)) return fail(why, "another pin is being changed; wait for that");
     if (move_plan_is_active(&r->plan) || move_is_active(&r->move))
         return fail(why, "slots are being moved; wait for that, or stop it with 'torc-ctl cancel'");
     if (!change->removes && r->owner[change->pin.slot] == SLOT_MAP_NONE) {
@@ -148,6 +261,10 @@ bool controller_pins_begin(const struct controller *c, struct record *r, const s
     }
     r->pin_change = *change;
     r->pin_change.state = PIN_CHANGE_CHECKING;
-    r->version++;
+    r->pin_change.version = ++r->version;
+    r->pin_change.layout = layout_of(r);
+    struct buf older = {0};
+    r->pin_change.stage = can_move_keys(c, r, &older) ? PIN_STAGE_COPY : PIN_STAGE_NONE;
+    buf_deinit(&older);
     return true;
 }

@@ -2,14 +2,14 @@
  * current configuration and can write its state, which is all that a Paxos round or a fence needs of it.
  * Unlike a read of the register, it cannot pre-empt a failover's ballot, and it shows which voter fails.
  *
- *      probe <round> <fresh>                      if fresh is 1, write the state now and answer again then
+ *      probe <round> <fresh> pins                 if fresh is 1, write the state now and answer again then
  *      probed <round> <configuration> <disk>      configuration 0: not a member; disk: ok, writing or failed
  *
  * If the sentinel's logins are rejected somewhere, `probed` ends with a number that says which (logins.c in
  * sentinel/health).
  *
- * Sentinels of release 1592ee1 ignore probes. A round's number is its start time on the asking
- * sentinel's clock. */
+ * Sentinels of release 1592ee1 ignore probes, and those of 4e80c21 send no `pins`. A round's number is its
+ * start time on the asking sentinel's clock. */
 #include "common/base/panic.h"
 #include "sentinel/control/controller.h"
 #include "sentinel/control/controller_int.h"
@@ -61,10 +61,11 @@ static void answer(struct controller *c, const char *to, int64_t round, bool wri
                          (unsigned long long)configuration, fails ? "failed" : disk, logins);
 }
 
-void probe_on_request(struct controller *c, const char *from, int64_t round, bool fresh) {
+void probe_on_request(struct controller *c, const char *from, int64_t round, bool fresh, bool moves_pins) {
     struct probe_peer *asker = peer_entry(c, from);
     if (asker == NULL) return;
     asker->asked_us = c->now_us;
+    asker->moves_pins = moves_pins;
     if (fresh && c->now_us - c->probes.written_us > JUST_TESTED_US) {
         asker->owed_round = round;
         test_disk(c);
@@ -101,9 +102,9 @@ void controller_probe(struct controller *c, bool fresh, int64_t now_us) {
     char line[48];
     controller_enter(c, now_us);
     c->probes.round_us = now_us;
-    snprintf(line, sizeof(line), "probe %lld %d", (long long)now_us, fresh);
+    snprintf(line, sizeof(line), "probe %lld %d pins", (long long)now_us, fresh);
     controller_broadcast_line(c, line);
-    probe_on_request(c, controller_id(c), now_us, fresh);
+    probe_on_request(c, controller_id(c), now_us, fresh, true);
     controller_leave(c);
 }
 
@@ -125,6 +126,11 @@ static bool is_older_release(const struct controller *c, const char *id, const s
     const struct record_sentinel *s = record_sentinel(&c->record, slice_of(id));
     int64_t heard_us = s ? c->sentinels_heard_us[s - c->record.sentinels] : 0;
     return heard_us && c->now_us - heard_us < HEARD_US && (p == NULL || heard_us - p->asked_us > HEARD_US);
+}
+
+bool probe_lacks_pin_moves(const struct controller *c, const char *id) {
+    const struct probe_peer *p = find_peer(c, id);
+    return p && p->asked_us && !p->moves_pins;
 }
 
 enum voter_state controller_voter_state(const struct controller *c, const char *id, int64_t since_us) {

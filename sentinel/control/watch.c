@@ -157,7 +157,8 @@ void watch_record(struct controller *c, const struct record *before) {
                !same_table(before->releaser, c->record.releaser) || migration_differs(before, &c->record) ||
                colocation_is_on(&before->colocation) != colocation_is_on(&c->record.colocation) ||
                before->pin_change.id != c->record.pin_change.id ||
-               before->pin_change.state != c->record.pin_change.state;
+               before->pin_change.state != c->record.pin_change.state ||
+               before->pin_change.stage != c->record.pin_change.stage;
     c->group_count = c->record.group_count;
     c->groups = mem_zalloc((c->group_count + 1) * sizeof(*c->groups));
     struct map names;

@@ -22,6 +22,7 @@ struct observed_state {
     uint64_t version;            /* the record version that its acknowledged writes satisfy */
     uint64_t offset;
     enum move_support moves;
+    bool moves_pins;
     unsigned priority;                      /* replica-priority; 0 asks never to be promoted */
     char primary_host[RECORD_HOST_MAX + 1]; /* the primary of a real Redis replica, or "" */
     uint16_t primary_port;

@@ -165,6 +165,7 @@ static struct observed_state observe(const struct server *s) {
         observed.promised = s->beat.promised < RECORD_MEMBERS_MAX ? (unsigned)s->beat.promised : 1;
         observed.moves =
             s->beat.moves <= MOVE_NO_CLUSTER_MODE ? (enum move_support)s->beat.moves : MOVE_UNSUPPORTED;
+        observed.moves_pins = s->beat.moves_pins;
         observed.epoch = s->beat.epoch;
         observed.version = s->beat.version;
         observed.offset = s->beat.offset;

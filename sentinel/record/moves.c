@@ -101,7 +101,7 @@ bool record_draft_plan(const struct record *r, const struct plan_request *reques
     struct slot_set taken = {0};
     if (move_plan_is_active(&r->plan) || move_is_active(&r->move))
         return fail(why, "slots are being moved already; wait for that, or stop it with 'torc-ctl cancel'");
-    if (r->pin_change.state == PIN_CHANGE_CHECKING) return fail(why, "a pin is being changed; wait for that");
+    if (pin_change_is_active(&r->pin_change)) return fail(why, "a pin is being changed; wait for that");
     if (request->count == 0 && request->remove[0] == '\0') return fail(why, "the plan is empty");
     if (r->owner == NULL)
         return fail(

@@ -34,6 +34,7 @@ struct beat {
     int64_t turn_ms;
     uint64_t promised; /* replicas that its configuration promises for some writes; 0: none, or not sent */
     uint64_t moves;    /* enum move_support */
+    bool moves_pins;   /* it can move the keys of a pin */
     bool unlinked;     /* it says that it has no link to a primary */
     enum server_role role;
     char state[16];

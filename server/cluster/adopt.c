@@ -114,6 +114,10 @@ static void lose_keys(struct cluster *c, struct loss *loss) {
     tracking_keys_lost(c->parts.tracking, is_lost, loss);
 }
 
+void cluster_set_pins_salt(struct cluster *c, uint64_t salt) {
+    c->pins_salt = salt;
+}
+
 void cluster_pins_changed(struct cluster *c, const struct pins *before) {
     lose_keys(c, &(struct loss){.cluster = c, .former_pins = before});
 }

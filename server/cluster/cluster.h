@@ -83,6 +83,10 @@ bool cluster_pins_apply(const struct command_spec *spec);
 /* Call between units when the data's pins have changed. Keys whose slot has changed count as lost. */
 void cluster_pins_changed(struct cluster *c, const struct pins *before);
 
+/* While some shards may still have the old pins, those with the new ones set the same salt, and afterwards 0.
+ * The digests of the shown slots then add up only if all shards have the same pins. */
+void cluster_set_pins_salt(struct cluster *c, uint64_t salt);
+
 /* Tells a proxy that nothing ran, and that it should route the request again. */
 #define CLUSTER_PARTED_ERROR "CROSSSLOT Keys in request belong to different shards"
 /* Whether the latest request of a SESSION_COORDINATES session that met the gate has keys of other shards. */

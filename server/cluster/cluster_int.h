@@ -34,6 +34,7 @@ struct cluster {
     struct slot_set moving_slots;
     struct slot_set incoming_slots; /* those that the record's move is copying to this group */
     uint64_t shown_digest;          /* of the slots that are not hidden (common/slots/slot_digest.h) */
+    uint64_t pins_salt;
     struct bus bus;
     bool crossing;                      /* see cluster_passed_crossing */
     char error[SLOT_MAP_HOST_MAX + 64]; /* the gate's last */

@@ -197,6 +197,11 @@ static inline bool slots_are_known(const struct call *call) {
     return call->hashes.all && call->hashes.slot && call->db->pins->count == 0;
 }
 
+/* The proxy may know the new pins first. Refusing one command and running the next would reorder them. */
+static bool awaits_pins(const struct cluster *c, const struct call *call) {
+    return call->keyspace->pins_changing && exec_will_hold(c->parts.exec, call);
+}
+
 __attribute__((noinline)) const char *cluster_check(void *owner, const struct call *call) {
     struct cluster *c = owner;
     struct request_slots slots = {CLUSTER_NO_SLOT, call->session->key_share != KEY_SHARE_UNKNOWN};
@@ -219,7 +224,7 @@ __attribute__((noinline)) const char *cluster_check(void *owner, const struct ca
         c->crossing = crosses_shards(c, call, error, slots.slot);
         if (c->crossing) return check_state(c, call);
     }
-    if (unlikely(error != NULL)) return error;
+    if (unlikely(error != NULL)) return awaits_pins(c, call) ? NULL : error;
     int slot = slots.slot;
     if (slot == CLUSTER_NO_SLOT) return NULL;
     if ((error = check_state(c, call)) != NULL) return error;
@@ -229,9 +234,7 @@ __attribute__((noinline)) const char *cluster_check(void *owner, const struct ca
         return NULL;
     }
     if (is_early_subscription(c, call, slot)) return NULL;
-    /* The proxy may know the new pins first. Redirecting one command and running the next would reorder them.
-     */
-    if (call->keyspace->pins_changing && exec_will_hold(c->parts.exec, call)) return NULL;
+    if (awaits_pins(c, call)) return NULL;
     const struct slot_map_member *to = &c->map.members[c->map.shards[c->map.owner[slot]].primary];
     snprintf(c->error, sizeof(c->error), "MOVED %d %s:%d", slot, to->host, to->port);
     return c->error;

@@ -27,7 +27,7 @@
 #include <string.h>
 
 #define BEAT_US      100000
-#define BEAT_WORDS   12
+#define BEAT_WORDS   13
 #define BEATS_KEPT   32
 #define THROTTLED_US 1000000  /* interval of heartbeats to a sentinel that does not reply */
 #define SILENCE_US   30000000 /* a sentinel that is silent this long is dropped: its host may be gone */
@@ -181,7 +181,8 @@ static void beat(struct sentinel *s, int64_t now_us) {
                                            s->heartbeat->run_id,
                                            promised,
                                            BOARD_GET(b->linked) ? "1" : "0",
-                                           moves};
+                                           moves,
+                                           "1" /* it can move the keys of a pin */};
     send_command(s, words, BEAT_WORDS);
     tell_promise(
         s); /* after the heartbeat, because a sentinel takes the first message for the reply to WATCH */

@@ -79,6 +79,8 @@ void keyspace_update_moving(struct keyspace *ks) {
     for (size_t i = 0; i < SLOTS_COUNT / 64 && ks->move_mark.copy_id; i++)
         moving.bits[i] |=
             ks->move_mark.slots.bits[i] & (keyspace_has_slot_map(ks) ? ks->slots_hidden[i] : UINT64_MAX);
+    for (size_t i = 0; i < SLOTS_COUNT / 64 && ks->pin_mark.id; i++)
+        moving.bits[i] |= keyspace_has_slot_map(ks) ? ks->slots_hidden[i] : UINT64_MAX;
     ks->slots_moving = NULL;
     if (slot_set_next(&moving, 0) < SLOTS_COUNT) {
         ks->slots_moving = mem_alloc(sizeof(moving));

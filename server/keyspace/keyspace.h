@@ -151,7 +151,8 @@ struct keyspace {
     int databases_end;           /* behind the highest one that was made: what a turn looks at */
     uint64_t *slots_hidden; /* owned; a bit for each slot whose keys are kept and not shown; NULL: none */
     /* Owned; NULL: none. Keys of these slots neither expire nor are evicted, and cause no events. They are
-     * the `slots_leaving`, and the hidden slots of the copy that `move_mark` names. */
+     * the `slots_leaving`, the hidden slots of the copy that `move_mark` names, and with a `pin_mark` all
+     * hidden slots. */
     struct slot_set *slots_moving;
     struct unit unit;
     struct link tasks;              /* commands that answer in slices: task.h */
@@ -201,9 +202,10 @@ struct keyspace {
     struct txn_table txn;
     struct state_entry *states; /* owned: the registry of state that is not keys (state/registry.h) */
     size_t state_count;
-    bool pins_changing;   /* other shards may have other pins already */
-    uint64_t pins_serial; /* grows when the pins are replaced */
-    struct pins pins;     /* see data_pins.h */
+    bool pins_changing;       /* other shards may have other pins already */
+    uint64_t pins_serial;     /* grows when the pins are replaced */
+    struct pins pins;         /* see data_pins.h */
+    struct pin_mark pin_mark; /* see pin_mark.h */
 };
 
 static inline struct value_rules keyspace_value_rules(const struct keyspace *ks) {
@@ -257,9 +259,15 @@ static inline bool keyspace_has_locks(const struct keyspace *ks) {
 static inline bool keyspace_key_is_locked(const struct keyspace *ks, int db, struct slice key) {
     return keyspace_has_locks(ks) && txn_table_lock_of(&ks->txn, db, key) != NULL;
 }
+/* Whether the key's commands are held because another shard may be copying it, for a pin. */
+static inline bool keyspace_key_awaits_pin(const struct keyspace *ks, int db, struct slice key) {
+    return __builtin_expect(ks->pins_changing, 0) && ks->pin_mark.id &&
+           pin_covers(&ks->pin_mark.pin, db, key);
+}
 /* Whether the key must stay although it is due. */
 static inline bool keyspace_keeps_key(const struct keyspace *ks, int db, struct slice key) {
-    return keyspace_key_is_moving(ks, db, key) || keyspace_key_is_locked(ks, db, key);
+    return keyspace_key_is_moving(ks, db, key) || keyspace_key_is_locked(ks, db, key) ||
+           keyspace_key_awaits_pin(ks, db, key);
 }
 
 #endif

@@ -39,7 +39,8 @@ static bool on_key(void *owner, const struct rdb_key *key, struct rdb_in *in) {
     struct keyspace *ks = d->parts->keyspace;
     struct slice name = entry_key(key->entry);
     uint64_t hash = hash_slice(&ks->secret, name);
-    if (database_slot(d->db, name) != d->slot || database_find(d->db, name, hash).entry) {
+    bool belongs = d->takes ? d->takes(d->owner, d->db, name) : database_slot(d->db, name) == d->slot;
+    if (!belongs || database_find(d->db, name, hash).entry) {
         value_free(key->entry);
         return rdb_fail(in, "a key comes twice, or belongs to another slot");
     }
@@ -74,12 +75,12 @@ static bool parse_number(struct slice word, uint64_t max, uint64_t *out) {
 static bool apply_keys(struct decoder *d, const struct slice *argv) {
     uint64_t db, slot, count;
     if (!parse_number(argv[1], INT32_MAX, &db) || !parse_number(argv[2], SLOTS_COUNT - 1, &slot) ||
-        !parse_number(argv[3], UINT32_MAX, &count) || !slot_set_has(d->slots, (unsigned)slot))
+        !parse_number(argv[3], UINT32_MAX, &count) || !(d->takes || slot_set_has(d->slots, (unsigned)slot)))
         return fail(d, "the source sent keys of a slot that does not move");
     d->db = keyspace_database(d->parts->keyspace, (int64_t)db);
     if (d->db == NULL) return fail(d, "the target has no database %d: raise `databases`", (int)db);
     d->slot = (unsigned)slot;
-    table_reserve(&d->db->tables[slot].table, count);
+    if (d->takes == NULL) table_reserve(&d->db->tables[slot].table, count);
     struct rdb_in in;
     enum rdb_status status;
     rdb_in_init(&in, argv[4], RDB_ENDLESS);
@@ -93,7 +94,7 @@ static bool apply_keys(struct decoder *d, const struct slice *argv) {
 
 static bool begin_drop(struct decoder *d, struct slice word) {
     uint64_t slot;
-    if (!parse_number(word, SLOTS_COUNT - 1, &slot) || !slot_set_has(d->slots, (unsigned)slot))
+    if (!parse_number(word, SLOTS_COUNT - 1, &slot) || d->takes || !slot_set_has(d->slots, (unsigned)slot))
         return fail(d, "the source took back a slot that does not move");
     d->drop = (struct slot_drop){0};
     d->drop_slots = (struct slot_set){0};
@@ -126,9 +127,21 @@ static bool run(struct decoder *d, const struct slice *argv, int argc) {
     return false;
 }
 
+static bool takes_keys(const struct decoder *d, const struct command_spec *spec, const struct slice *argv,
+                       int argc) {
+    struct key_refs keys;
+    key_refs_init(&keys);
+    bool takes = command_keys(spec, argv, argc, &keys) == KEYS_OK;
+    for (int i = 0; i < keys.count && takes; i++)
+        takes = d->takes(d->owner, d->session.db, argv[keys.refs[i].pos]);
+    key_refs_deinit(&keys);
+    return takes;
+}
+
 static bool stays_in_slots(const struct decoder *d, const struct command_spec *spec, const struct slice *argv,
                            int argc) {
     int slot = cluster_slot_of(d->session.db, spec, argv, argc);
+    if (d->takes) return slot >= 0 && takes_keys(d, spec, argv, argc);
     if (slot < 0 || !slot_set_has(d->slots, (unsigned)slot)) return false;
     if (command_key_single(spec) > 0) return true;
     struct key_refs keys;
@@ -221,6 +234,12 @@ void decoder_init(struct decoder *d, const struct migration_parts *parts, const 
                                 .function = on_function};
     rdb_records_init(&d->records, &d->rules, &d->sink);
     d->records.version = RDB_VERSION_MAX; /* the records come without a file's header */
+}
+
+void decoder_select(struct decoder *d,
+                    bool (*takes)(void *owner, const struct database *db, struct slice key), void *owner) {
+    d->takes = takes;
+    d->owner = owner;
 }
 
 void decoder_deinit(struct decoder *d) {

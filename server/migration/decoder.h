@@ -10,6 +10,8 @@
 struct decoder {
     const struct migration_parts *parts; /* borrowed, as are the slots */
     const struct slot_set *slots;
+    bool (*takes)(void *owner, const struct database *db, struct slice key); /* NULL: `slots` decides */
+    void *owner;
     bool is_new_shard; /* the target has had no slots before this move */
     struct buf input;  /* [at, len) is not applied yet */
     size_t at;
@@ -34,6 +36,9 @@ struct decoder {
 /* `d` must not move afterwards. */
 void decoder_init(struct decoder *d, const struct migration_parts *parts, const struct slot_set *slots,
                   bool is_new_shard);
+/* For a decoder without slots: the stream may write the keys that `takes` accepts, in any slot. */
+void decoder_select(struct decoder *d,
+                    bool (*takes)(void *owner, const struct database *db, struct slice key), void *owner);
 void decoder_deinit(struct decoder *d);
 void decoder_add(struct decoder *d, struct slice bytes);
 static inline size_t decoder_waiting(const struct decoder *d) {

@@ -116,6 +116,20 @@ void encoder_init(struct encoder *e, struct keyspace *ks, struct copy_queue *que
                                  .end = on_end};
 }
 
+static void skip_entry(void *owner, int db_index, const struct entry *entry) {}
+
+static bool is_selected(void *encoder, int db_index, struct slice key) {
+    const struct encoder *e = encoder;
+    return e->selects(e->owner, db_index, key);
+}
+
+void encoder_select(struct encoder *e, bool (*selects)(void *owner, int db_index, struct slice key),
+                    void *owner) {
+    e->selects = selects;
+    e->owner = owner;
+    e->skipping = (struct walk_sink){.owner = e, .entry = skip_entry, .ready = is_ready, .end = on_end};
+}
+
 void encoder_deinit(struct encoder *e) {
     if (e->walking) walk_abort(e->keyspace, "the move has ended");
     rdb_out_deinit(&e->small);
@@ -125,8 +139,9 @@ void encoder_deinit(struct encoder *e) {
 void encoder_begin_slot(struct encoder *e, unsigned slot) {
     e->slot = slot;
     e->keys_before_slot = e->keys;
-    e->walking = walk_begin_slot(e->keyspace, &e->sink, slot);
+    e->walking = walk_begin_slot(e->keyspace, e->selects ? &e->skipping : &e->sink, slot);
     must(e->walking);
+    if (e->selects) walk_divert(e->keyspace, &e->sink, is_selected);
 }
 
 void encoder_take_back_slot(struct encoder *e) {

@@ -11,6 +11,9 @@ struct encoder {
     struct keyspace *keyspace; /* borrowed, as is the queue */
     struct copy_queue *queue;
     struct walk_sink sink;
+    struct walk_sink skipping; /* gets the keys that `selects` leaves out */
+    bool (*selects)(void *owner, int db_index, struct slice key); /* NULL: all keys */
+    void *owner;
     bool walking;  /* the keyspace's walk is this encoder's */
     bool stepping; /* inside encoder_step; the event loop does not step this walk */
     bool aborted;
@@ -24,6 +27,9 @@ struct encoder {
 };
 
 void encoder_init(struct encoder *e, struct keyspace *ks, struct copy_queue *queue);
+/* From now on it encodes only the keys for which `selects` is true. */
+void encoder_select(struct encoder *e, bool (*selects)(void *owner, int db_index, struct slice key),
+                    void *owner);
 /* Aborts its walk, if there is one. */
 void encoder_deinit(struct encoder *e);
 /* No walk may be under way. */

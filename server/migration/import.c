@@ -53,13 +53,23 @@ static int64_t reclaimable_bytes(const struct import *im) {
     return compressor ? compressor->could_save(compressor->owner, im->surplus_bytes) : 0;
 }
 
+uint64_t import_free_bytes(const struct migration_parts *parts, int64_t reclaimable, bool *by_option) {
+    const struct keyspace *ks = parts->keyspace;
+    uint64_t machine = memory_limit_bytes(parts->io), limit = machine - machine / 16;
+    *by_option = ks->conf.maxmemory && ks->conf.maxmemory < limit;
+    if (*by_option) limit = ks->conf.maxmemory;
+    int64_t used = ks->account->used - (int64_t)evict_uncounted_bytes(ks) - reclaimable;
+    return used < 0 ? limit : (uint64_t)used < limit ? limit - (uint64_t)used : 0;
+}
+
+bool import_exceeds_memory(const struct keyspace *ks) {
+    uint64_t margin = ks->conf.maxmemory_policy == EVICT_NONE ? 0 : ks->conf.maxmemory / EVICTION_MARGIN;
+    return evict_excess(ks) > margin;
+}
+
 static bool fits(struct import *im) {
-    const struct keyspace *ks = im->parts->keyspace;
-    uint64_t machine = memory_limit_bytes(im->parts->io), limit = machine - machine / 16;
-    bool by_option = ks->conf.maxmemory && ks->conf.maxmemory < limit;
-    if (by_option) limit = ks->conf.maxmemory;
-    int64_t used = ks->account->used - (int64_t)evict_uncounted_bytes(ks) - reclaimable_bytes(im);
-    uint64_t room = used < 0 ? limit : (uint64_t)used < limit ? limit - (uint64_t)used : 0;
+    bool by_option;
+    uint64_t room = import_free_bytes(im->parts, reclaimable_bytes(im), &by_option);
     if (im->bytes_total <= room || !may_refuse(im)) return true;
     char needed[32], available[32];
     num_format_memory_human(needed, im->bytes_total);
@@ -74,9 +84,7 @@ static bool fits(struct import *im) {
 
 /* The estimate may be too low, and the data may grow meanwhile. */
 static void check_memory(struct import *im) {
-    const struct keyspace *ks = im->parts->keyspace;
-    uint64_t margin = ks->conf.maxmemory_policy == EVICT_NONE ? 0 : ks->conf.maxmemory / EVICTION_MARGIN;
-    if (may_refuse(im) && evict_excess(ks) > margin)
+    if (may_refuse(im) && import_exceeds_memory(im->parts->keyspace))
         end_as(im, IMPORT_REFUSED,
                "not enough memory on the target: it reached maxmemory during the copy. Raise maxmemory, or "
                "move fewer slots");
@@ -101,21 +109,20 @@ static unsigned read_array(struct slice reply, struct resp_token values[REPLY_VA
     return (unsigned)head.count;
 }
 
-/* The text of an error reply, for a reason. */
-static struct slice error_text(struct slice reply) {
+struct slice import_error_text(struct slice reply) {
     if (reply.ptr[0] != '-') return SLICE("its reply is not understood");
     size_t skipped = resp_is_error(reply, "ERR ") ? 5 : 1;
     return (struct slice){reply.ptr + skipped, reply.len - skipped - 2};
 }
 
-static bool is_temporary(struct slice reply) {
+bool import_error_is_temporary(struct slice reply) {
     return resp_is_error(reply, "TRYAGAIN") || resp_is_error(reply, "BUSY") ||
            resp_is_error(reply, "LOADING");
 }
 
 static void on_begin_error(struct import *im, struct slice reply) {
-    struct slice text = error_text(reply);
-    if (is_temporary(reply)) {
+    struct slice text = import_error_text(reply);
+    if (import_error_is_temporary(reply)) {
         im->began_us = io_now_us(im->parts->io);
         pause_for(im, ++im->idle_rounds < IDLE_ROUNDS ? PAUSE_US : LONG_PAUSE_US);
     } else if (im->stated_level && resp_is_error(reply, "ERR wrong number of arguments")) {
@@ -163,7 +170,7 @@ static void on_data_reply(void *owner, struct slice reply) {
     }
     unsigned count = read_array(reply, values);
     if ((count != 2 && count != 4) || values[0].type != '$') {
-        struct slice text = error_text(reply);
+        struct slice text = import_error_text(reply);
         end_as(im, IMPORT_FAILED, "%.*s", (int)text.len, text.ptr);
         return;
     }

@@ -73,4 +73,13 @@ bool import_has_work(const struct import *im);
 void import_report(const struct import *im, struct move_report *report);
 size_t import_buffer_bytes(const struct import *im);
 
+/* --- shared with pin_import.c --- */
+
+/* The memory that a copy may take. *by_option says whether maxmemory is the limit, or the machine. */
+uint64_t import_free_bytes(const struct migration_parts *parts, int64_t reclaimable, bool *by_option);
+bool import_exceeds_memory(const struct keyspace *ks);
+/* The text of a source's error reply, for a reason; and whether the request should be repeated. */
+struct slice import_error_text(struct slice reply);
+bool import_error_is_temporary(struct slice reply);
+
 #endif

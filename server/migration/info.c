@@ -1,5 +1,5 @@
-/* The fields about slot moves in the Cluster section of INFO. Those about the current move appear only while
- * this server's group takes part in one. */
+/* The fields about slot moves and pins in the Cluster section of INFO. Those about the current move appear
+ * only while this server's group takes part in one. */
 #include "server/migration/migration.h"
 #include <inttypes.h>
 
@@ -27,6 +27,8 @@ static void write_info(struct buf *out, void *module) {
     bool is_source = involved && strcmp(g->record.move.source, g->group->name) == 0;
     buf_printf(out, "migration_role:%s\r\n", !involved ? "none" : is_source ? "source" : "target");
     if (involved) write_move(out, m, is_source);
+    buf_printf(out, "pin_move_stage:%s\r\npin_move_last_pause_usec:%" PRId64 "\r\n",
+               pin_stage_name(m->pinning.mover.change.stage), m->pinning.mover.last_pause_us);
     buf_printf(out, "migration_buffer_bytes:%zu\r\nmigration_last_pause_usec:%" PRId64 "\r\n",
                m->buffers.bytes, m->stats.last_pause_us);
     buf_printf(out,

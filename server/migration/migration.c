@@ -325,7 +325,7 @@ static bool update_target(struct migration *m, uint64_t stored_version) {
         import_end(&m->import);
         if (mark->copy_id) set_dropping(m, DROP_UNUSED_COPY, mark->copy_id, &mark->slots);
     } else if (step.action == TARGET_FETCH && !awaits_abort && may_write(m) && m->dropping == DROP_NOTHING &&
-               !m->pinning.changing && io_now_us(m->parts.io) >= m->retry_us) {
+               !pinning_is_busy(&m->pinning) && io_now_us(m->parts.io) >= m->retry_us) {
         begin_import(m);
     }
     if (step.phase == PHASE_NONE) return step.hold;
@@ -429,7 +429,8 @@ void migration_update(struct migration *m) {
     bool copies = m->export || m->import.state != IMPORT_IDLE, was_busy = m->busy;
     unit_attach(ks, SINK_TAP, &m->tap, copies);
     evict_exempt(ks, &m->buffers,
-                 (m->export ? export_buffer_bytes(m->export) : 0) + import_buffer_bytes(&m->import));
+                 (m->export ? export_buffer_bytes(m->export) : 0) + import_buffer_bytes(&m->import) +
+                     pin_mover_buffer_bytes(&m->pinning.mover));
     m->busy = pins_busy || takes_part(m) || copies || m->dropping || m->moving || m->frozen_id ||
               (guard_is_primary(g) && ks->move_mark.copy_id);
     int64_t now_us = io_now_us(m->parts.io);
@@ -448,7 +449,7 @@ static void work(struct migration *m) {
     if (m->export) export_work(m->export);
     if (may_write(m)) import_work(&m->import);
     if (may_drop(m)) drop_keys(m);
-    if (is_primary(m) && pinning_has_work(&m->pinning)) pinning_work(&m->pinning);
+    if (is_primary(m)) pinning_work(&m->pinning);
     if (m->parts.repl->stream.applied != offset) replicas_request_acks(&m->parts.repl->replicas);
     migration_update(m);
 }
@@ -470,11 +471,12 @@ static uint64_t on_record(void *owner, int db_index, const struct slice *argv, i
 static void on_session_gone(void *owner, struct session *s) {
     struct migration *m = owner;
     if (m->export) export_session_gone(m->export, s);
+    if (m->started) pin_exports_session_gone(&m->pinning.mover.exports, s);
 }
 
 static void begin_export(struct migration *m, struct call *call, uint64_t id, uint64_t stated_level) {
     const struct move *move = move_of(m);
-    if (!m->may_send || m->pinning.changing || id != move->id) {
+    if (!m->may_send || pinning_is_busy(&m->pinning) || id != move->id) {
         resp_error(call->reply,
                    "TRYAGAIN This server is not the source of that move, or does not know it yet");
         return;
@@ -511,6 +513,10 @@ static void cmd_fetchslots(struct call *call) {
     for (int i = 2; i < call->argc; i++)
         if (!call_int64_range(call, i, 0, INT64_MAX, &numbers[i - 2], NULL)) return;
     uint64_t id = (uint64_t)numbers[0];
+    if (id && id == m->parts.guard->record.pin_change.id) {
+        pin_mover_serve(&m->pinning.mover, call, numbers + 1);
+        return;
+    }
     if (call->argc < 5) {
         begin_export(m, call, id, (uint64_t)numbers[1]);
         return;
@@ -521,8 +527,10 @@ static void cmd_fetchslots(struct call *call) {
     }
     if (m->export && export_serves(m->export, call->session, id))
         export_reply(m->export, call->reply);
-    else
+    else if (id == move_of(m)->id)
         resp_error(call->reply, "ERR the source no longer sends the slots");
+    else
+        resp_error(call->reply, "TRYAGAIN This server does not know that move or change of pins");
 }
 
 const struct command_binding migration_bindings[] = {{CMD_CLUSTER_FETCHSLOTS, cmd_fetchslots},
@@ -551,7 +559,8 @@ static bool migration_stop(void *self) {
     io_timer_cancel(m->parts.io, &m->tick);
     io_timer_cancel(m->parts.io, &m->save);
     m->busy = false;
-    return import_stop(&m->import);
+    bool pins_drained = pin_mover_stop(&m->pinning.mover);
+    return import_stop(&m->import) && pins_drained;
 }
 
 void migration_deinit(struct migration *m) {
@@ -579,7 +588,8 @@ static void follow_record(void *self, struct loop *loop) {
     struct migration *m = self;
     const struct guard *g = m->parts.guard;
     bool is_due = m->busy || g->record.version != m->seen_version || g->state != m->seen_state ||
-                  m->parts.keyspace->pins_serial != m->pinning.shown_serial;
+                  m->parts.keyspace->pins_serial != m->pinning.shown_serial ||
+                  (m->parts.keyspace->pin_mark.id && guard_is_primary(g));
     if (unlikely(is_due) && !*loop->saving) migration_update(m);
 }
 
@@ -589,6 +599,7 @@ static void move_slots(void *self, struct loop *loop) {
     if (likely(!m->busy)) return;
     if (*loop->saving) {
         if (m->export) export_fail(m->export, "the source is shutting down");
+        pin_exports_clear(&m->pinning.mover.exports);
     } else if (!loop_turn_is_over(loop)) {
         work(m);
         repl_propagate(m->parts.repl);

@@ -18,14 +18,24 @@
 /* --- commands --- */
 
 static bool changes_slot(const struct pinning *p, const struct database *db, struct slice key) {
-    return database_slot(db, key) != pins_slot(&p->wanted, db->number, key);
+    if (p->mover.step.hold && pin_covers(&p->mover.change.pin, db->number, key)) return true;
+    return p->changing && database_slot(db, key) != pins_slot(&p->wanted, db->number, key);
+}
+
+/* These may use keys that they do not name. A script cannot wait once it has begun. */
+static bool may_use_any_key(const struct command_spec *spec) {
+    return spec->across->writes_all_keys || spec->across->has_patterns || spec->across->database_at ||
+           spec->id == CMD_KEYS || spec->id == CMD_SCAN || spec->id == CMD_CLUSTERSCAN ||
+           ((spec->acl & ACL_SCRIPTING) && (spec->key_spec_count || spec->extractor));
 }
 
 static bool holds_command(void *owner, const struct database *db, const struct command_spec *spec,
                           const struct slice *argv, int argc) {
     const struct pinning *p = owner;
     bool held = false;
-    if (spec->across->database_at && pins_may_differ(db->pins, &p->wanted, SLICE(""))) return true;
+    if (p->mover.step.hold && may_use_any_key(spec)) return true;
+    if (p->changing && spec->across->database_at && pins_may_differ(db->pins, &p->wanted, SLICE("")))
+        return true;
     if (spec->id == CMD_SWAPDB) return true;
     if (spec->id == CMD_DEBUG) return slice_is(argv[1], "populate");
     if (!cluster_pins_apply(spec) || (spec->key_spec_count == 0 && !spec->extractor)) return false;
@@ -78,14 +88,33 @@ static bool needs_gate(void *owner) {
 }
 
 static struct exec_verdict hold_commands(void *owner, struct call *call) {
+    const struct pinning *p = owner;
+    bool is_for_lock = (call->flags & CALL_PROBE) && call->session->ops == NULL; /* exec_holds_key */
+    if (is_for_lock && p->mover.is_draining && !p->changing) return EXEC_PASS;
     return exec_hold_commands(call, holds_command, owner);
+}
+
+static void update_hold(struct pinning *p) {
+    struct keyspace *ks = p->parts->keyspace;
+    bool holds = p->changing || p->mover.step.hold;
+    if (holds == ks->pins_changing) return;
+    ks->pins_changing = holds;
+    if (holds)
+        exec_add_hook(p->parts->exec, &(struct exec_hook){HOOK_CHANGING_PINS, p, .admit = hold_commands,
+                                                          .holds_blocked = true});
+    else
+        exec_remove_hook(p->parts->exec, HOOK_CHANGING_PINS);
 }
 
 /* --- the search --- */
 
+/* The held commands come again, and meet any hold that remains. */
 static void stop(struct pinning *p) {
-    if (p->changing) exec_remove_hook(p->parts->exec, HOOK_CHANGING_PINS);
-    p->changing = p->parts->keyspace->pins_changing = false;
+    if (p->changing) {
+        exec_remove_hook(p->parts->exec, HOOK_CHANGING_PINS);
+        p->changing = p->parts->keyspace->pins_changing = false;
+    }
+    update_hold(p);
 }
 
 static void begin(struct pinning *p, const struct pins *wanted) {
@@ -93,31 +122,39 @@ static void begin(struct pinning *p, const struct pins *wanted) {
     p->wanted = *wanted;
     p->search = (struct pins_search){0};
     p->report = (struct pin_report){.verdict = PIN_SEARCHING};
-    p->changing = p->parts->keyspace->pins_changing = true;
+    p->changing = true;
     p->reported_us = 0;
-    exec_add_hook(p->parts->exec,
-                  &(struct exec_hook){HOOK_CHANGING_PINS, p, .admit = hold_commands, .holds_blocked = true});
+    update_hold(p);
 }
 
-static void note_found_key(struct pinning *p) {
-    struct slice name = entry_key(p->search.found);
+static void note_found_key(void *pinning, struct database *db, unsigned slot, struct entry *e) {
+    struct pinning *p = pinning;
+    struct slice name = entry_key(e);
     struct buf text = {0};
     if (name.len > KEY_SHOWN_MAX) name.len = KEY_SHOWN_MAX;
     name = log_user_data(p->parts->log, name);
     buf_printf(&text,
                "has keys that would change their slot, such as '%.*s' in database %d. Delete them first",
-               (int)name.len, name.ptr, p->search.db_index);
+               (int)name.len, name.ptr, db->number);
     copy_reason(p->report.reason, sizeof(p->report.reason), buf_slice(&text));
+    p->report.verdict = PIN_REFUSED;
     buf_deinit(&text);
+}
+
+static bool is_searching(const struct pinning *p) {
+    return p->changing && p->report.verdict == PIN_SEARCHING && !p->awaits_locks;
+}
+
+bool pinning_has_work(const struct pinning *p) {
+    return is_searching(p) || pin_mover_has_work(&p->mover);
 }
 
 void pinning_work(struct pinning *p) {
     struct budget budget = budget_of(p->parts, SEARCH_US);
-    while (pins_search_step(&p->search, p->parts->keyspace, &p->wanted))
-        if (!budget_allows(&budget)) return;
-    if (p->search.found) note_found_key(p);
-    p->report.verdict = p->search.found ? PIN_REFUSED : PIN_READY;
-    p->reported_us = 0;
+    while (is_searching(p) && budget_allows(&budget))
+        if (!pins_search_step(&p->search, p->parts->keyspace, &p->wanted, note_found_key, p))
+            p->report.verdict = PIN_READY;
+    pin_mover_work(&p->mover);
 }
 
 /* The oldest lock on a key whose slot would change, or NULL. The hold lets no further one be granted. */
@@ -138,10 +175,7 @@ static void check_locks(struct pinning *p, bool may_refuse) {
     p->awaits_locks = lock != NULL;
     if (lock == NULL || !may_refuse || !txn_record_is_stuck(p->parts->keyspace, lock)) return;
     p->report.verdict = PIN_REFUSED;
-    copy_reason(
-        p->report.reason, sizeof(p->report.reason),
-        SLICE("has keys that would change their slot, and are locked by an unfinished transaction across "
-              "shards. Run 'torc-ctl check'"));
+    copy_reason(p->report.reason, sizeof(p->report.reason), SLICE(PIN_LOCKED_REASON));
 }
 
 /* --- following the record --- */
@@ -177,11 +211,11 @@ static void aim_at(struct pinning *p, const struct pins *wanted) {
     if (!p->changing || !pins_equal(&p->wanted, wanted)) begin(p, wanted);
 }
 
-/* Returns whether the data has the record's pins. */
-static bool settle(struct pinning *p, const struct record *r) {
+/* Returns whether the data has these pins. */
+static bool settle(struct pinning *p, const struct pins *pins) {
     struct keyspace *ks = p->parts->keyspace;
-    if (pins_equal(&ks->pins, &r->pins)) return true;
-    aim_at(p, &r->pins);
+    if (pins_equal(&ks->pins, pins)) return true;
+    aim_at(p, pins);
     check_locks(p, false);
     if (p->report.verdict == PIN_SEARCHING || ks->paused) return false;
     write_pins(p);
@@ -219,40 +253,64 @@ static void check_change(struct pinning *p, const struct record *r) {
 
 static void send_report(struct pinning *p, struct pin_report report) {
     int64_t now_us = io_now_us(p->parts->io);
-    if (p->reported_us && now_us - p->reported_us < REPORT_US) return;
+    bool is_same = report.verdict == p->reported_verdict;
+    if (is_same && p->reported_us && now_us - p->reported_us < REPORT_US) return;
     struct buf text = {0};
     report.id = p->parts->guard->record.pin_change.id;
     pin_report_print(&report, &text);
     (void)heartbeat_broadcast(&p->parts->guard->heartbeat, "PINS", buf_cstr(&text));
     buf_deinit(&text);
     p->reported_us = now_us;
+    p->reported_verdict = report.verdict;
+}
+
+/* Returns whether the data has the pins that it needs now. */
+static bool follow_record(struct pinning *p) {
+    do {
+        const struct pins *needed = pin_mover_plan(&p->mover);
+        update_hold(p);
+        show_pins(p);
+        if (!settle(p, needed)) {
+            pin_mover_wait(&p->mover);
+            return false;
+        }
+    } while (pin_mover_act(&p->mover));
+    return true;
 }
 
 bool pinning_update(struct pinning *p, bool is_primary) {
     const struct guard *g = p->parts->guard;
     const struct record *r = &g->record;
+    const struct pin_change *change = &r->pin_change;
     bool is_sharded = g->group && cluster_is_recorded(p->parts->cluster);
-    bool checks = is_sharded && r->pin_change.state == PIN_CHANGE_CHECKING;
+    bool reports = is_sharded && pin_change_is_active(change);
     struct pin_report report = {.verdict = is_primary ? PIN_SEARCHING : PIN_READY};
-    show_pins(p);
     if (!is_primary || !is_sharded) {
+        pin_mover_stop(&p->mover);
         stop(p);
-    } else if (settle(p, r)) {
-        if (checks)
+        show_pins(p);
+    } else if (follow_record(p)) {
+        if (reports && change->stage == PIN_STAGE_NONE)
             check_change(p, r);
         else
             stop(p);
-        if (p->changing) report = p->report;
+        if (change->stage != PIN_STAGE_NONE)
+            report = pin_mover_report(&p->mover);
+        else if (p->changing)
+            report = p->report;
         report.epoch = g->epoch;
     }
-    if (checks) send_report(p, report);
-    bool is_unsettled =
-        is_sharded && guard_is_primary(g) && !pins_equal(&p->shown, &r->pins); /* or loading */
-    return checks || p->changing || is_unsettled;
+    if (reports) send_report(p, report);
+    bool has_pins = pins_equal(&p->shown, &r->pins);
+    cluster_set_pins_salt(p->parts->cluster, change->stage == PIN_STAGE_SWITCH && has_pins ? change->id : 0);
+    bool is_unsettled = /* or loading */
+        is_sharded && guard_is_primary(g) && (!has_pins || p->parts->keyspace->pin_mark.id);
+    return reports || pinning_is_busy(p) || is_unsettled;
 }
 
 void pinning_start(struct pinning *p, const struct migration_parts *parts) {
     p->parts = parts;
+    pin_mover_init(&p->mover, parts);
     if (parts->keyspace->conf.slotted)
         exec_add_hook(parts->exec, &(struct exec_hook){HOOK_PINS, p, needs_gate, .admit = check});
 }

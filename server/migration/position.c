@@ -4,13 +4,13 @@
 #include "common/slots/slot_map.h"
 #include <stdio.h>
 
-/* Without a lease, a successor may have newer data. While slots change their owner, the other owner may. With
+/* Without a lease, a successor may have newer data. While keys change their owner, the other owner may. With
  * acks above 1, a single replica shows writes that a failover may still undo, which the primary never does.
  */
 static bool primary_has_position(const struct migration *m) {
     const struct guard *g = m->parts.guard;
     if (guard_state_is_managed(g->state) && g->state != GUARD_PRIMARY) return false;
-    return m->moving == CLUSTER_NOT_MOVING && guard_acks(g) <= 1;
+    return m->moving == CLUSTER_NOT_MOVING && !m->parts.keyspace->pins_changing && guard_acks(g) <= 1;
 }
 
 /* The stream and the record arrive separately. With an older record than its data was written under, a

@@ -68,7 +68,7 @@ const char *claims_obstacle(const struct claims *c, enum operation wanted) {
 static bool recorded_operation(const struct guard *g, enum operation *what) {
     bool is_moving = move_plan_is_active(&g->record.plan) || move_is_active(&g->record.move);
     *what = is_moving ? OPERATION_MOVE : OPERATION_PIN;
-    return g->group && g->group->slots && (is_moving || g->record.pin_change.state == PIN_CHANGE_CHECKING);
+    return g->group && g->group->slots && (is_moving || pin_change_is_active(&g->record.pin_change));
 }
 
 static const char *address_of(const struct claim *claim, char out[IO_ADDR_TEXT_MAX]) {

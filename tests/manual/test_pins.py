@@ -19,4 +19,4 @@ def test_pin_and_unpin(sandbox):
 
     assert write_and_count() == [0, 50]
     operator.run(unpin, operator.host_of(deployment.proxy))
-    assert 0 not in write_and_count()
+    assert 0 not in write_and_count() and deployment.proxy.client(db=2).dbsize() == 50

@@ -78,14 +78,12 @@ def keys_in_slot(server, db, slot):
 
 
 @pytest.mark.quick
-def test_pinned_keys_share_a_slot_and_existing_keys_refuse(sandbox):
+def test_pinned_keys_share_a_slot(sandbox):
     deployment = start_cluster(sandbox)
     client, second = deployment.proxy.client(), deployment.proxy.client(db=2)
     deployment.proxy.client(db=5).set("bull:old", 1)
-    assert "'bull:old' in database 5" in refusal(deployment, "pin", "bull:*")
-    assert "bull:old" in refusal(deployment, "pin", "--db", 5)
-    assert deployment.proxy.client(db=5).getdel("bull:old") == b"1"
     pin_both(deployment)
+    assert deployment.proxy.client(db=5).getdel("bull:old") == b"1"
     assert "overlaps" in refusal(deployment, "pin", "bull:a:*")
     assert deployment.ctl("pin", "bu?l")[0] == 2
 
@@ -109,8 +107,8 @@ def test_pinned_keys_share_a_slot_and_existing_keys_refuse(sandbox):
     with client.pubsub(ignore_subscribe_messages=True) as subscriber:
         subscriber.subscribe("bull:events")
         wait_until(lambda: second.publish("bull:events", "x") and subscriber.get_message(timeout=0.1), "channels are not pinned")
-    assert "Nothing was changed" in refusal(deployment, "unpin", "bull:*")
-    assert "Nothing was changed" in refusal(deployment, "unpin", "--db", 2)
+    ctl(deployment, "unpin", "bull:*")
+    ctl(deployment, "unpin", "--db", 2)
     assert_filled(deployment)
 
 
@@ -125,16 +123,16 @@ def test_a_script_without_keys_follows_a_pinned_argument(sandbox):
     assert client.eval("return redis.call('GET', ARGV[2])", 0, "other", prefix + "key") == b"value"
 
 
-def test_the_search_finds_one_key_among_many(sandbox):
+def test_the_search_finds_a_few_keys_among_many(sandbox):
     deployment = start_cluster(sandbox, ("one",))
     server = deployment.servers[0]
     server.run("DEBUG", "POPULATE", 30000, "{a}")
     server.run("DEBUG", "POPULATE", 30000)
+    before = keys_in_slot(server, 0, slot_of("bull:"))
     for db, key in (0, "bull:{a}1"), (0, "bull:{a}2"), (0, "bull:{a}3"), (0, "bull:x"), (15, "bull:y"):
         server.client(db=db).set(key, 1)
-        assert "'%s' in database %d" % (key, db) in refusal(deployment, "pin", "bull:*")
-        server.client(db=db).delete(key)
     ctl(deployment, "pin", "bull:*")
+    assert [keys_in_slot(server, db, slot_of("bull:")) for db in (0, 15)] == [before + 4, 1]
 
 
 def test_pinned_keys_move_together_and_are_scanned(sandbox):
@@ -173,7 +171,7 @@ def test_pinned_keys_move_together_and_are_scanned(sandbox):
 
 @pytest.mark.parametrize("pin, db", [(["bull:*"], 0), (["--db", 2], 2)])
 def test_writers_race_with_pin_and_unpin(sandbox, pin, db):
-    """Each writer creates a key, finds it, and deletes it. So attempts succeed or are refused by chance."""
+    """Each writer creates a key, finds it, and deletes it."""
     deployment = start_cluster(sandbox)
     stopping, errors, writes = threading.Event(), [], [0] * 4
 
@@ -193,13 +191,8 @@ def test_writers_race_with_pin_and_unpin(sandbox, pin, db):
     for writer in writers:
         writer.start()
     try:
-        for verb in ["pin", "unpin"] * 4:
-            def succeeds(verb=verb):
-                code, output = deployment.ctl(verb, *pin)
-                assert code == 0 or "would change their slot" in output, output
-                return code == 0 or errors
-
-            wait_until(succeeds, verb + " succeeds")
+        for verb in ["pin", "unpin"] * 2:
+            ctl(deployment, verb, *pin)
             before = sum(writes)
             wait_until(lambda before=before: errors or sum(writes) > before + 20, "the writers go on")
     finally:
@@ -207,7 +200,7 @@ def test_writers_race_with_pin_and_unpin(sandbox, pin, db):
         for writer in writers:
             writer.join()
     assert errors == []
-    assert [server.info("cluster")["cluster_kept_keys"] for server in deployment.servers] == [0] * 3
+    wait_until(lambda: all(server.info("cluster")["cluster_kept_keys"] == 0 for server in deployment.servers), "no key is hidden")
     assert deployment.proxy.client(db=db).keys("bull:*") == []
 
 
@@ -218,22 +211,17 @@ def test_commands_wait_for_the_decision_and_blocked_clients_follow(sandbox):
     blocked.send("BLPOP", names[0], 0)
     wait_until(lambda: sum(server.info("clients")["blocked_clients"] for server in deployment.servers), "it blocks")
     primaries = [deployment.primary(group) for group in deployment.groups]
-    silent = deployment.replicas("one")[0]
-
-    def is_holding(server):
-        with pytest.raises(redis.ResponseError) as error:
-            server.client().eval("redis.call('swapdb', 7, 8) return redis.error_reply('not yet')", 0)
-        return "TRYAGAIN" in str(error.value)
+    silent, keys_before = deployment.replicas("one")[0], deployment.proxy.client().dbsize()
 
     with silent.paused():
         deployment.sentinel().execute_command("SENTINEL", "PIN", "ADD", "bull:*")
-        wait_until(lambda: all(map(is_holding, primaries)), "the primaries hold commands")
+        wait_until(lambda: all(server.info("cluster")["pin_move_stage"] == "copy" for server in primaries), "the primaries hold commands")
         assert deployment.proxy.client().set("key:1", 1)
         held.send("SET", names[1], "v")
         direct = [server.connect() for server in primaries]
         for connection in direct:
             connection.send("EXISTS", names[2])
-        assert [server.client().keys("bull:*") for server in primaries] == [[]] * 3
+        assert sum(server.client().dbsize() for server in primaries) == keys_before + 1
     assert held.read() == b"OK"
     replies = []
     for connection in direct:  # none was redirected by the old pins, which would have let a later command overtake it

@@ -2,13 +2,16 @@
  * out of one table and puts it into another, as RENAME does, so a running snapshot is not disturbed. */
 #include "server/keyspace/state/data_pins.h"
 #include "common/base/mem.h"
+#include "common/base/num.h"
 #include "server/keyspace/arrival.h"
 #include "server/keyspace/background/shadow.h"
 #include "server/keyspace/database.h"
+#include "server/keyspace/databases.h"
 #include "server/keyspace/feed.h"
 #include "server/keyspace/walk.h"
 
-#define STEP_BUCKETS 16
+#define STEP_BUCKETS       16
+#define JOURNALED_LIST_MAX ((size_t)16 << 20) /* with a longer list, replicas search */
 
 /* --- misplaced keys --- */
 
@@ -25,32 +28,22 @@ static bool may_hold_misplaced(const struct database *db, unsigned slot, const s
     return false;
 }
 
-struct misplaced {
-    struct database *db;
-    struct entry *entry;
-};
-
 /* A visit of one table. */
 struct visit {
     const struct pins *pins;
     struct database *db;
     unsigned slot;
-    struct buf found; /* of struct misplaced */
+    misplaced_visitor *visit;
+    void *arg;
 };
 
-static void collect(void *arg, void *item) {
-    struct visit *v = arg;
-    if (pins_slot(v->pins, v->db->number, entry_key(item)) != v->slot)
-        buf_append(&v->found, &(struct misplaced){v->db, item}, sizeof(struct misplaced));
+static void visit_if_misplaced(void *arg, void *item) {
+    const struct visit *v = arg;
+    if (pins_slot(v->pins, v->db->number, entry_key(item)) != v->slot) v->visit(v->arg, v->db, v->slot, item);
 }
 
-static struct misplaced misplaced_at(const struct visit *v, size_t i) {
-    struct misplaced m;
-    memcpy(&m, v->found.ptr + i * sizeof(m), sizeof(m));
-    return m;
-}
-
-bool pins_search_step(struct pins_search *search, struct keyspace *ks, const struct pins *pins) {
+bool pins_search_step(struct pins_search *search, struct keyspace *ks, const struct pins *pins,
+                      misplaced_visitor *visit, void *arg) {
     if (search->db_index >= ks->databases_end) return false;
     struct database *db = ks->databases[search->db_index];
     unsigned slot = db ? slot_index_next(db->slots, search->slot, NULL) : SLOTS_COUNT;
@@ -58,49 +51,85 @@ bool pins_search_step(struct pins_search *search, struct keyspace *ks, const str
         *search = (struct pins_search){.db_index = search->db_index + 1};
         return true;
     }
-    struct visit v = {.pins = pins, .db = db, .slot = slot};
+    struct visit v = {pins, db, slot, visit, arg};
     if (slot != search->slot) search->cursor = 0;
     int buckets = may_hold_misplaced(db, slot, pins) ? STEP_BUCKETS : 0;
     while (buckets-- > 0 &&
-           (search->cursor = table_scan(&db->tables[slot].table, search->cursor, collect, &v))) {
+           (search->cursor = table_scan(&db->tables[slot].table, search->cursor, visit_if_misplaced, &v))) {
     }
     search->slot = slot + (search->cursor == 0);
-    search->found = v.found.len ? misplaced_at(&v, 0).entry : NULL;
-    buf_deinit(&v.found);
-    return search->found == NULL;
+    return true;
 }
 
-static void take_out_misplaced(struct keyspace *ks, struct visit *v) {
-    for (int i = 0; i < ks->databases_end; i++) {
-        if ((v->db = ks->databases[i]) == NULL) continue;
-        for (v->slot = 0; (v->slot = slot_index_next(v->db->slots, v->slot, NULL)) < SLOTS_COUNT; v->slot++)
-            if (may_hold_misplaced(v->db, v->slot, v->pins))
-                table_each(&v->db->tables[v->slot].table, collect, v);
-    }
-    for (size_t i = 0; i < v->found.len / sizeof(struct misplaced); i++) {
-        struct misplaced m = misplaced_at(v, i);
-        struct slice name = entry_key(m.entry);
+/* --- key lists --- */
+
+void key_names_add(struct buf *list, int db, struct slice name) {
+    buf_printf(list, "%d %zu ", db, name.len);
+    buf_append_slice(list, name);
+}
+
+/* Reads a number and the one space after it. */
+static bool take_number(struct slice *text, uint64_t *out) {
+    const char *space = text->len ? memchr(text->ptr, ' ', text->len) : NULL;
+    if (space == NULL || !num_parse_uint64(text->ptr, (size_t)(space - text->ptr), out)) return false;
+    *text = (struct slice){space + 1, (size_t)(text->ptr + text->len - space - 1)};
+    return true;
+}
+
+struct database *key_names_next(struct slice *list, struct keyspace *ks, struct slice *name) {
+    uint64_t db, len;
+    if (!take_number(list, &db) || db > INT32_MAX || !take_number(list, &len) || len > list->len) return NULL;
+    *name = (struct slice){list->ptr, len};
+    *list = (struct slice){list->ptr + len, list->len - len};
+    return keyspace_database(ks, (int64_t)db);
+}
+
+/* --- sorting --- */
+
+struct taken {
+    struct database *db;
+    struct entry *entry;
+    uint64_t hash;
+};
+
+/* Returns the number of listed keys that it has put into their new tables. */
+static size_t replace_listed(struct keyspace *ks, const struct pins *pins, struct slice list) {
+    struct buf all = {0};
+    struct slice name;
+    for (struct database *db; (db = key_names_next(&list, ks, &name)) != NULL;) {
         uint64_t hash = hash_slice(&ks->secret, name);
-        struct entry_at at = database_find(m.db, name, hash);
-        if (ks->walk) walk_before_change(ks->walk, database_table(m.db, name), at);
-        if (feed_is_on(ks)) feed_open(m.db, name, m.entry); /* its arrival closes it */
-        database_remove(m.db, hash, at);
+        struct keytable *kt = database_table(db, name);
+        struct entry_at at = keytable_find(kt, name, hash);
+        if (at.entry == NULL) continue;
+        if (ks->walk) walk_before_change(ks->walk, kt, at);
+        if (feed_is_on(ks)) feed_open(db, name, at.entry); /* its arrival closes it */
+        database_remove(db, hash, at);
+        buf_append(&all, &(struct taken){db, at.entry, hash}, sizeof(struct taken));
     }
+    ks->pins = *pins;
+    ks->pins_serial++;
+    size_t count = all.len / sizeof(struct taken);
+    for (size_t i = 0; i < count; i++) {
+        struct taken t;
+        memcpy(&t, all.ptr + i * sizeof(t), sizeof(t));
+        keyspace_arrive(t.db, t.hash, ENTRY_ABSENT, t.entry, ARRIVAL_MOVED);
+    }
+    buf_deinit(&all);
+    return count;
+}
+
+static void add_to_list(void *list, struct database *db, unsigned slot, struct entry *e) {
+    key_names_add(list, db->number, entry_key(e));
 }
 
 static size_t replace(struct keyspace *ks, const struct pins *pins, bool sort) {
-    struct visit v = {.pins = pins};
+    struct buf list = {0};
+    struct pins_search search = {0};
     if (pins_equal(&ks->pins, pins)) return 0;
-    if (sort && ks->conf.slotted) take_out_misplaced(ks, &v);
-    ks->pins = *pins;
-    ks->pins_serial++;
-    size_t count = v.found.len / sizeof(struct misplaced);
-    for (size_t i = 0; i < count; i++) {
-        struct misplaced m = misplaced_at(&v, i);
-        keyspace_arrive(m.db, hash_slice(&ks->secret, entry_key(m.entry)), ENTRY_ABSENT, m.entry,
-                        ARRIVAL_MOVED);
+    while (sort && ks->conf.slotted && pins_search_step(&search, ks, pins, add_to_list, &list)) {
     }
-    buf_deinit(&v.found);
+    size_t count = replace_listed(ks, pins, buf_slice(&list));
+    buf_deinit(&list);
     return count;
 }
 
@@ -116,6 +145,20 @@ size_t data_pins_write(struct keyspace *ks, const struct pins *pins, bool sort) 
     return sorted;
 }
 
+void data_pins_write_listed(struct keyspace *ks, const struct pins *pins, struct slice list) {
+    struct buf text = {0};
+    replace_listed(ks, pins, list);
+    if (list.len <= JOURNALED_LIST_MAX) {
+        buf_append_str(&text, "2 ");
+        pins_print(pins, &text);
+        buf_append_char(&text, '\n');
+        buf_append_slice(&text, list);
+        state_journal(ks, &data_pins_state, buf_slice(&text));
+        buf_deinit(&text);
+    }
+    data_pins_write(ks, pins, true);
+}
+
 static bool parse(struct pins *pins, struct slice text) {
     struct buf why = {0};
     bool ok = pins_parse(pins, text, &why);
@@ -124,11 +167,15 @@ static bool parse(struct pins *pins, struct slice text) {
 }
 
 /* Files may hold keys that the writer of the message did not have, such as those that an older release has
- * added. So only a replica relies on `sort`, because it must not pause. */
+ * added. So only a replica relies on `sort` or on a list, because it must not pause. */
 static void replay(void *keyspace, struct slice text, bool from_primary) {
     struct pins pins;
-    if (text.len >= 2 && parse(&pins, (struct slice){text.ptr + 2, text.len - 2}))
-        data_pins_write(keyspace, &pins, !from_primary || text.ptr[0] != '0');
+    if (text.len < 2) return;
+    const char *start = text.ptr + 2, *end = text.ptr + text.len, *list = memchr(start, '\n', text.len - 2);
+    if (!parse(&pins, (struct slice){start, (size_t)((list ? list : end) - start)})) return;
+    if (list && from_primary)
+        replace_listed(keyspace, &pins, (struct slice){list + 1, (size_t)(end - list - 1)});
+    data_pins_write(keyspace, &pins, !from_primary || text.ptr[0] != '0');
 }
 
 static void each(void *keyspace, state_visitor *visit, void *arg) {

@@ -1,0 +1,287 @@
+"""Pins of keys that exist. The keys move while clients work and processes die, and none is lost, doubled or outdated."""
+import contextlib
+import threading
+
+import pytest
+
+from lib import ReplyError, wait_until
+from lib.datasets import contents, large_commands, primaries, run_all, run_tool, small_commands
+from lib.moves import sentinels_paused
+from lib.scaling import CLUSTER_MODE, group_of, start_cluster
+from lib.transactions import key_on, multi
+
+PATIENT = ("--max-wait", 60)  # for a busy machine
+JOBS = {b"job:%d" % i: b"%d" % i for i in range(300)}
+
+
+def stage_of(server):
+    return server.info("cluster")["pin_move_stage"]
+
+
+def hidden_keys(server):
+    return server.info("cluster")["cluster_kept_keys"]
+
+
+def wait_until_clean(deployment):
+    wait_until(lambda: not any(map(hidden_keys, deployment.servers)), "no key is hidden")
+
+
+def assert_jobs(deployment, is_pinned):
+    client = deployment.proxy.retrying_client()
+    wait_until_clean(deployment)
+    assert dict(zip(JOBS, client.mget(list(JOBS)))) == JOBS
+    counts = [len(server.retrying_client().keys("job:*")) for server in primaries(deployment)]
+    assert sum(counts) == len(JOBS) and (len(JOBS) in counts) == is_pinned, counts
+
+
+def spawn_pin(deployment):
+    return deployment.sandbox.spawn("ctl", deployment.ctl_program, "-s", deployment.sentinel_addresses(), "pin", "job:*", *PATIENT)
+
+
+def test_all_kinds_of_values_move_without_events(sandbox):
+    deployment = start_cluster(sandbox, members=2)
+    for db in 0, 3:
+        client = deployment.proxy.client(db=db)
+        run_all(client, small_commands(20) + (large_commands() if db else []))
+        client.mset(JOBS)
+        client.hset("job:fields", mapping={"a": 1, "b": 2})
+        client.execute_command("HEXPIRE", "job:fields", 1000, "FIELDS", 1, "a")
+        client.xadd("job:stream", {"a": 1})
+        client.xgroup_create("job:stream", "workers", 0)
+        client.xreadgroup("workers", "first", {"job:stream": ">"})
+    before = [contents(primaries(deployment), db) for db in (0, 3)]
+    deployment.order("verify")
+    listeners = [server.connect() for server in deployment.servers]
+    for server, listener in zip(deployment.servers, listeners):
+        server.run("CONFIG", "SET", "notify-keyspace-events", "KEAn")
+        listener.run("PSUBSCRIBE", "__key*")
+
+    for words, together in [(("pin", "job:*"), [0, 3]), (("pin", "--db", 3), [0, 3]), (("unpin", "job:*"), [3]), (("unpin", "--db", 3), [])]:
+        output = deployment.order(*words, *PATIENT)
+        wait_until_clean(deployment)
+        assert "Moved " in output
+        assert [contents(primaries(deployment), db) for db in (0, 3)] == before, words
+        for db in 0, 3:
+            client = deployment.proxy.client(db=db)
+            assert (sum(bool(server.client(db=db).keys("job:*")) for server in primaries(deployment)) == 1) == (db in together)
+            assert 0 < client.execute_command("HTTL", "job:fields", "FIELDS", 1, "a")[0] <= 1000
+            assert client.xpending("job:stream", "workers")["consumers"] == [{"name": b"first", "pending": 1}]
+    deployment.order("verify")
+    assert [listener.run("PING") for listener in listeners] == [[b"pong", b""]] * len(listeners), "no event came before"
+
+
+def test_clients_notice_only_a_pause(sandbox):
+    deployment = start_cluster(sandbox)
+    others = [key_on(deployment, group, "other") for group in deployment.groups]
+    deployment.proxy.client().mset({**JOBS, **dict.fromkeys(others, 1)})
+    accounts = [key_on(deployment, group, "job:account") for group in deployment.groups]
+    deployment.proxy.client().mset({**dict.fromkeys(accounts, 0), "job:counter": 0, "job:watched": 0, "job:scripted": 0})
+    deployment.proxy.client().rpush("job:log", 0)
+    total, stopping, errors, rounds = deployment.proxy.client().dbsize(), threading.Event(), [], {}
+
+    def count(connection, done):
+        assert connection.run("INCR", "job:counter") == done + 1
+
+    def transfer(connection, done):
+        assert multi(connection, ["DECRBY", accounts[0], 2], ["INCR", accounts[1]], ["INCR", accounts[2]]) == [-2 * done - 2, done + 1, done + 1]
+
+    def write_many(connection, done):
+        assert connection.run("MSET", *(word for key in list(JOBS)[:9] for word in (key, JOBS[key]))) == b"OK"
+        assert connection.run("MGET", *JOBS, *others) == [*JOBS.values(), b"1", b"1", b"1"]
+
+    def watch(connection, done):
+        while connection.run("WATCH", "job:watched") and multi(connection, ["INCR", "job:watched"]) is None:
+            pass
+        assert int(connection.run("GET", "job:watched")) == done + 1
+
+    def run_script(connection, done):
+        assert connection.run("EVAL", "return redis.call('incr', KEYS[1])", 1, "job:scripted") == done + 1
+
+    def pipeline(connection, done):
+        for _ in range(20):
+            connection.send("RPUSH", "job:log", done)
+        assert [connection.read() for _ in range(20)] == list(range(20 * done + 2, 20 * done + 22))
+
+    def look_at_all(connection, done):
+        assert connection.run("DBSIZE") == len(connection.run("KEYS", "*")) == total
+
+    def repeat(work):
+        connection = deployment.proxy.connect()
+        try:
+            while not stopping.wait(0.002):
+                work(connection, rounds[work])
+                rounds[work] += 1
+        except (AssertionError, ReplyError) as error:
+            errors.append((work.__name__, error))
+
+    rounds.update(dict.fromkeys([count, transfer, write_many, watch, run_script, pipeline, look_at_all], 0))
+    threads = [threading.Thread(target=repeat, args=(work,)) for work in rounds]
+    for thread in threads:
+        thread.start()
+    try:
+        for verb in ["pin", "unpin"] * 2:
+            deployment.order(verb, "job:*", *PATIENT)
+            before = dict(rounds)
+            wait_until(lambda before=before: errors or all(rounds[work] > before[work] + 2 for work in rounds), "the clients go on")
+    finally:
+        stopping.set()
+        for thread in threads:
+            thread.join()
+    assert errors == []
+
+
+def test_a_target_without_room_refuses_before_it_copies(sandbox):
+    deployment = start_cluster(sandbox)
+    client, target = deployment.proxy.client(), deployment.primary(group_of(deployment, "job:"))
+    client.mset({"job:%d" % i: b"x" * 100_000 for i in range(100)})
+    target.client().config_set("maxmemory-policy", "allkeys-lru")
+    target.client().config_set("maxmemory", target.info("memory")["used_memory"] + 3_000_000)
+    changes = target.info("persistence")["rdb_changes_since_last_save"]
+    status, output = deployment.ctl("pin", "job:*", *PATIENT)
+    assert status == 1 and "the keys need about" in output and "Nothing was changed" in output, output
+    assert target.info("stats")["evicted_keys"] == 0 and target.info("persistence")["rdb_changes_since_last_save"] < changes + 10
+    assert client.exists(*("job:%d" % i for i in range(100))) == 100
+    target.client().config_set("maxmemory", 0)
+    assert "Moved " in deployment.order("pin", "job:*", *PATIENT)
+
+
+def test_a_slow_copy_is_taken_back(sandbox):
+    """A key that is deleted afterwards must not come back with the next attempt."""
+    deployment = start_cluster(sandbox, ("one", "two"), members=2)
+    client, target = deployment.proxy.client(), group_of(deployment, "job:")
+    gone = key_on(deployment, "one" if target == "two" else "two", "job:gone")
+    client.mset({**JOBS, gone: 1})
+    with deployment.replicas(target)[0].paused():
+        status, output = deployment.ctl("pin", "job:*", "--max-wait", 1)
+        assert status == 1 and "raise --max-wait" in output, output
+        assert client.delete(gone) == 1
+    assert_jobs(deployment, False)
+    deployment.wait_until_healthy()
+    deployment.order("pin", "job:*", *PATIENT)
+    assert_jobs(deployment, True)
+
+
+@contextlib.contextmanager
+def copy_held(deployment, group):
+    """The keys are copied, but the change cannot be committed until the block ends."""
+    target = deployment.primary(group_of(deployment, "job:"))
+    with deployment.replicas(group)[0].paused():
+        tool = spawn_pin(deployment)
+        wait_until(lambda: hidden_keys(target) > 0, "the target has copies")
+        yield tool
+
+
+def test_the_change_outlives_the_tool_and_a_sentinel(sandbox):
+    deployment = start_cluster(sandbox, ("one", "two"), members=2)
+    deployment.proxy.client().mset(JOBS)
+    with copy_held(deployment, "one") as tool:
+        tool.kill()
+        deployment.sentinels[0].kill()
+    deployment.order("pin", "job:*")
+    assert_jobs(deployment, True)
+
+
+@pytest.mark.parametrize("side", ["source", pytest.param("target", marks=pytest.mark.soak)])
+def test_a_failover_during_the_copy_takes_it_back(sandbox, side):
+    deployment = start_cluster(sandbox, ("one", "two"), members=2)
+    deployment.proxy.client().mset(JOBS)
+    deployment.order("verify")
+    failing = next(group for group in deployment.groups if (group == group_of(deployment, "job:")) == (side == "target"))
+    primary = deployment.primary(failing)
+    with copy_held(deployment, "one" if failing == "two" else "two") as tool:
+        primary.kill()
+    primary.start()
+    status = tool.wait()  # the dead primary's last report may still commit the change
+    assert status == 0 or "Nothing was changed" in tool.log(), tool.log()
+    deployment.wait_until_healthy()
+    assert_jobs(deployment, status == 0)
+    deployment.order("pin", "job:*", *PATIENT)
+    assert_jobs(deployment, True)
+
+
+def test_a_target_that_restarts_without_its_copy_fetches_it_again(sandbox):
+    """The sources keep their keys until the target has saved a snapshot, which it cannot here."""
+    deployment = start_cluster(sandbox, ("one", "two"))
+    deployment.proxy.client().mset(JOBS)
+    target = deployment.primary(group_of(deployment, "job:"))
+    source = next(server for server in deployment.servers if server is not target)
+    target.run("SAVE")
+    target.client().config_set("save", "3600 1")
+    target.client().config_set("stop-writes-on-bgsave-error", "no")
+    snapshot, aside = target.folder / "dump.rdb", target.folder / "aside.rdb"
+    snapshot.rename(aside)
+    (snapshot / "obstacle").mkdir(parents=True)
+    tool = spawn_pin(deployment)
+    wait_until(lambda: "waits for its files" in tool.log(), "the change waits for the target's snapshot")
+    assert stage_of(source) == "switch" and hidden_keys(source) > 0 and len(target.client().keys("job:*")) == len(JOBS)
+    target.kill()
+    (snapshot / "obstacle").rmdir()
+    snapshot.rmdir()
+    aside.rename(snapshot)
+    target.start()
+    assert tool.wait() == 0, tool.log()
+    assert_jobs(deployment, True)
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("moment", ["copy", "after"])
+def test_all_servers_restart_from_their_files(sandbox, moment):
+    deployment = start_cluster(sandbox, ("one", "two"))
+    for server in deployment.servers:
+        server.options += ["--appendonly", "yes", "--appendfsync", "always"]
+        server.stop()
+        server.start()
+    deployment.wait_until_healthy()
+    deployment.proxy.retrying_client().mset(JOBS)
+    target = deployment.primary(group_of(deployment, "job:"))
+    deployment.sentinel().execute_command("SENTINEL", "PIN", "ADD", "job:*", 60000)
+    wait_until(lambda: stage_of(target) != "none" or target.info("cluster")["cluster_pins"], "the change has begun")
+    with sentinels_paused(deployment) if moment == "copy" else contextlib.nullcontext():
+        wait_until(lambda: moment == "copy" or target.info("cluster")["cluster_pins"], "the keys have moved")
+        for server in deployment.servers:
+            server.kill()
+    for server in deployment.servers:
+        server.start()
+    deployment.wait_until_healthy()
+    wait_until(lambda: "is being" not in deployment.order("status"), "the change has ended")
+    assert_jobs(deployment, "job:*" in deployment.order("status"))
+
+
+@pytest.mark.soak
+def test_many_keys_and_a_long_list(sandbox):
+    deployment = start_cluster(sandbox)
+    client, target = deployment.proxy.client(), group_of(deployment, "job:")
+    queue = key_on(deployment, next(group for group in deployment.groups if group != target), "job:queue")
+    keys_before = client.dbsize()
+    for start in range(0, 100_000, 5000):
+        client.mset({"job:%d" % i: i for i in range(start, start + 5000)})
+        client.rpush(queue, *(b"%700d" % i for i in range(start, start + 5000)))
+    for verb in "pin", "unpin":
+        print(deployment.order(verb, "job:*", *PATIENT))
+        assert client.dbsize() == keys_before + 100_001 and client.llen(queue) == 100_000 and int(client.lindex(queue, 77_777)) == 77_777
+        assert client.get("job:99999") == b"99999"
+        print([server.info("cluster")["pin_move_last_pause_usec"] for server in deployment.servers])
+    wait_until_clean(deployment)
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("kind", ["server", "sentinel"])
+def test_the_last_release_refuses_to_move_keys(sandbox, released, kind):
+    deployment = start_cluster(sandbox, ("one", "two"))
+    if kind == "server":
+        older = sandbox.server(*CLUSTER_MODE, program=released / "torc-server")
+        deployment.order("add", "one", older.address)
+        deployment.groups["one"].append(older)
+    else:
+        older = deployment.sentinels[2]
+        older.stop()
+        older.program = str(released / "torc-sentinel")
+        older.start()
+    deployment.wait_until_healthy()
+    if kind == "sentinel":  # this makes it probe the others, which so learn its release
+        run_tool(sandbox, "torc-ctl", "-s", older.address, "check")
+    deployment.proxy.client().mset(JOBS)
+    status, output = deployment.ctl("pin", "job:*")
+    assert status == 1 and older.address + " runs a release that cannot move the keys of a pin" in output, output
+    deployment.order("pin", "empty:*")
+    assert deployment.proxy.client().mget(list(JOBS)) == list(JOBS.values())
