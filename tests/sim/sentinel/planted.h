@@ -56,6 +56,16 @@ enum plant {
     PLANT_PARTIAL_COPY,         /* the target serves an incomplete copy */
     PLANT_FETCHES_TWICE,        /* the target forgets that its copy is live */
     PLANT_EARLY_DROP,           /* the source drops its keys as soon as the move is committed */
+    PLANT_PIN_RELEASES_EARLY,   /* a pin's commands are released as soon as the change is committed */
+    PLANT_PIN_IGNORES_LOCKS,    /* a key is sent although a transaction has locked it */
+    PLANT_PIN_PARTIAL_COPY,     /* a primary takes the new pins with an incomplete copy */
+    PLANT_PIN_ACTS_UNSTORED,    /* a primary takes the new pins before its replicas have the record */
+    PLANT_PIN_EARLY_REPORT,     /* a primary reports what its replicas or its file lack */
+    PLANT_PIN_ANY_REPORT,       /* a report about another change, or of a replaced primary, counts */
+    PLANT_PIN_ANY_LAYOUT,       /* a change is committed after a failover */
+    PLANT_PIN_LATE_ABORT,       /* a committed change can be aborted */
+    PLANT_PIN_EARLY_END,        /* a change ends as soon as one shard is live */
+    PLANT_PIN_EARLY_DROP,       /* the mark is deleted before the replicas have stored the change's end */
     PLANTS
 };
 
