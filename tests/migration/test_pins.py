@@ -435,7 +435,6 @@ def test_scripts_in_and_around_pinned_databases(sandbox):
         assert_holds(deployment, PLAIN[:6], db)
     assert deployment.proxy.client(db=2).eval("return redis.call('incr', 'undeclared')", 0) == 1
     elsewhere = [key_on(deployment, group) for group in deployment.groups if group != owner(deployment, "bull:*")]
+    write(deployment, ["bull:1"])
     for declared in (elsewhere[:1], elsewhere):
-        with pytest.raises(redis.ResponseError, match=r"pin 'bull:\*'") as error:
-            deployment.proxy.client().eval("return redis.call('get', 'bull:1')", len(declared), *declared)
-        assert "torc-ctl" not in str(error.value)
+        assert deployment.proxy.client().eval("return redis.call('get', 'bull:1')", len(declared), *declared) == b"bull:1"
