@@ -6,6 +6,7 @@
 #include "common/commands/describe.h"
 #include "common/conf/conf_words.h"
 #include "server/exec/halt.h"
+#include "server/keyspace/request/trial.h"
 #include "server/keyspace/request/unit.h"
 #include "server/persist/files/script_store.h"
 #include "server/script/declared_keys.h"
@@ -281,14 +282,31 @@ static bool send_to_replicas(const struct eval *e, const char *head, struct slic
     return true;
 }
 
+static void note_replicated(void *eval, int64_t unused, const struct slice *digest, int count) {
+    struct eval *e = eval;
+    struct eval_script *s = find_digest(e, *digest);
+    if (s) s->replicated_at = e->additions;
+}
+
+/* A trial that is undone drops the message. */
+static void replicate(struct eval *e, const struct eval_script *s) {
+    struct trial *trial = e->runner->parts.keyspace->trial;
+    struct slice digest = {s->digest, SHA1_HEX_CHARS};
+    if (!send_to_replicas(e, eval_is_loaded(s) ? SCRIPT_MESSAGE : CHANGES_NAME " " CHANGE_EVAL, s->text))
+        return;
+    if (trial)
+        trial_defer(trial, note_replicated, e, 0, &digest, 1);
+    else
+        note_replicated(e, 0, &digest, 1);
+}
+
 /* A proxy hides a failover from its clients, which therefore do not send their scripts again. Replicas do not
  * see the uses of a script, so it is repeated before newer ones can evict it there. */
 static void replicate_use(struct eval *e, struct eval_script *s) {
     if (likely(s->replicated_at) &&
         (eval_is_loaded(s) || e->additions - s->replicated_at < EVAL_SCRIPTS_MAX / 2))
         return;
-    if (send_to_replicas(e, eval_is_loaded(s) ? SCRIPT_MESSAGE : CHANGES_NAME " " CHANGE_EVAL, s->text))
-        s->replicated_at = e->additions;
+    replicate(e, s);
 }
 
 /* --- commands --- */
@@ -363,10 +381,8 @@ static void cmd_script_load(struct call *call) {
     struct eval *e = call->module;
     bool kept = eval_is_loaded(find_digest_of(e, call->argv[2]));
     struct eval_script *s = eval_load(e, call->argv[2], true, &error);
-    if (s && !kept) {
-        keep_in_file(call->keyspace, call->db, call->argv, call->argc);
-        if (send_to_replicas(e, SCRIPT_MESSAGE, s->text)) s->replicated_at = e->additions;
-    }
+    if (s && !kept) keep_in_file(call->keyspace, call->db, call->argv, call->argc);
+    if (s && (!kept || s->replicated_at == 0)) replicate(e, s);
     if (s)
         resp_bulk(call->reply, s->digest, SHA1_HEX_CHARS);
     else

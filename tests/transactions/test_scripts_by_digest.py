@@ -89,7 +89,11 @@ def test_scripts_outlast_failovers_and_reach_new_shards(sandbox):
     client.run("EVAL", text, 1, a)
     for _ in range(6):  # it stays in use while the application generates others
         in_one_write(client, [("EVAL", new_script()[0], 1, a) for _ in range(100)] + [("EVALSHA", sha, 1, a)])
+    undone = "return redis.call('incr', KEYS[1]) + redis.call('exists', 'ke' .. ARGV[1])"  # its first attempt misses a key
+    elsewhere = key_on(deployment, "b", "key:missing")[2:]
+    client.run("EVAL", undone, 1, a, elsewhere)
     deployment.hand_over("a")
+    assert client.run("EVALSHA", hashlib.sha1(undone.encode()).hexdigest(), 1, a, elsewhere) == 609
     assert replies(client, [*multi(("SET", b, 1), ("EVALSHA", sha, 1, b)), ("EVALSHA", flushed_sha, 1, a)])[-2:] == [[b"OK", 2], NOSCRIPT]
 
     text, sha = "return 7", hashlib.sha1(b"return 7").hexdigest()
