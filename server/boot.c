@@ -276,6 +276,8 @@ static void start_transactions(struct server *s) {
                                       .session_by_id = net_session_by_id,
                                       .measured = s->loop.measured};
     transactions_start(&s->transactions, &parts);
+    stuck_start(&s->transactions.stuck, &s->transactions.parts, &s->transactions.coordinator,
+                &s->transactions.participant);
     script_search_start(&s->transactions.script_search, &s->transactions.parts, &s->scripts.eval);
 }
 
@@ -572,6 +574,7 @@ void server_destroy(struct server **server) {
     mem_account_enter(&s->account);
     ahead_deinit(&s->ahead);
     compression_deinit(&s->compression);
+    stuck_deinit(&s->transactions.stuck);
     script_search_deinit(&s->transactions.script_search);
     transactions_deinit(&s->transactions);
     live_view_destroy(&s->view);

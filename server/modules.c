@@ -60,6 +60,7 @@ static void list_modules(struct server *s) {
         {&shared_module, &s->shared},
         {&transactions_module, &s->transactions},
         {&script_search_module, &s->transactions.script_search},
+        {&stuck_module, &s->transactions.stuck},
         {&scripts_module, &s->scripts},
         {&pubsub_module, s->pubsub},
         {&acl_module, s->acl},
@@ -116,6 +117,7 @@ static void register_state(struct server *s) {
     state_register(ks, &eval_cached_state, &s->scripts.eval);
     state_register(ks, &claims_mark_state, &s->claims);
     state_register(ks, &eval_changes_state, &s->scripts.eval);
+    state_register(ks, &resolutions_state, &s->transactions.stuck.resolutions);
 }
 
 static void reset_stats(void *owner) {

@@ -118,6 +118,7 @@ bool databases_allow(const struct databases *d, const struct command_spec *spec,
     case CMD_FLUSHALL:
     case CMD_CLUSTER_FETCHSLOTS:
     case CMD_CLUSTER_TRANSACTION:
+    case CMD_CLUSTER_RESOLVE:
     case CMD_CLUSTER_FLUSHSLOT:
     case CMD_CLUSTER_MIGRATESLOTS:
     case CMD_CLUSTER_CANCELSLOTMIGRATIONS:

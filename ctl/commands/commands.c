@@ -90,6 +90,11 @@ const struct ctl_command ctl_commands[] = {
      "verify [--repair]\tcompare each replica with its primary; name, or repair, the keys that differ\n"
      "  [--every seconds]\trepeat it with this pause, until interrupted\n"
      "  [--timeout seconds]\thow long to wait for a busy or syncing server; the default is 600\n"},
+    {"transactions", ctl_transactions, 0, 3, CTL_NEEDS_SENTINEL | CTL_HAS_DRY_RUN,
+     "transactions\tlist stuck transactions across shards, with their keys and the shard that they wait for\n"
+     "transactions resolve\tcommit or abort those whose outcome the servers know\n"
+     "  [--lost group]\talso those that only this group could decide; they may be half applied\n"
+     "transactions forget\tclear the report of resolutions that a coordinator has contradicted\n"},
     {"recover", ctl_recover, 0, -1, 0,
      "recover [host:port …]\trebuild the sentinels' lost register from the servers\n"
      "recover --new-id host:port …\tmake a new deployment of these clones of servers\n"},

@@ -23,6 +23,8 @@ static void connect_members(struct member_links *m, const struct record *r, bool
             struct member_link *member = &m->all[m->count++];
             snprintf(member->address, sizeof(member->address), strchr(one->host, ':') ? "[%s]:%u" : "%s:%u",
                      one->host, one->port);
+            memcpy(member->group, g->name, sizeof(member->group));
+            member->is_primary = primaries;
             ctl_server_link_init(m->ctl, &member->link);
             member->answers = ctl_link_reach(&member->link, member->address, CTL_GIVE_UP_MS);
             if (member->link.login_rejected)

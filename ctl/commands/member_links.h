@@ -9,6 +9,8 @@
 
 struct member_link {
     char address[RECORD_HOST_MAX + 16];
+    char group[RECORD_NAME_MAX + 1];
+    bool is_primary;
     struct ctl_link link;
     bool answers; /* otherwise link.why has the reason */
 };

@@ -92,6 +92,16 @@ static long long stuck_seconds(const struct server *s, const char *field) {
 void check_transactions(const struct health *h, const struct record_group *g, struct findings *out) {
     const struct server *s = monitored_find(h->monitored, g->primary);
     if (s == NULL || !server_is_up(s)) return;
+    if (info_text_number(server_info_field(&s->info, "transaction_contradictions")) > 0) {
+        findings_add(
+            out, FINDING_PROBLEM, g->name,
+            "A transaction across shards is half applied: an operator has resolved it on %s, and its "
+            "coordinator had decided otherwise.",
+            g->name);
+        findings_fix(
+            out,
+            "Repair the keys that 'torc-ctl transactions' names, then run 'torc-ctl transactions forget'.");
+    }
     long long lock_s = stuck_seconds(s, "transaction_oldest_lock_ms"),
               commit_s = stuck_seconds(s, "transaction_oldest_commit_record_ms");
     if (lock_s)
@@ -108,9 +118,11 @@ void check_transactions(const struct health *h, const struct record_group *g, st
     else
         return;
     findings_fix(
-        out, "It finishes by itself once the primaries of its shards can write and reach each other: fix the "
-             "other problems first. If a group is gone for good, give its slots to another with "
-             "'torc-ctl slots', and run 'torc-ctl remove GROUP'.");
+        out,
+        "It finishes by itself once the primaries of its shards can write and reach each other: fix the "
+        "other problems first. 'torc-ctl transactions' lists its keys and the shard that it waits for, "
+        "and 'torc-ctl transactions resolve' ends it. If a group is gone for good, do that before you give "
+        "its slots to another with 'torc-ctl slots' and run 'torc-ctl remove GROUP'.");
 }
 
 void check_wanted_pin(const struct health *h, const struct record_group *g, struct findings *out) {

@@ -121,12 +121,24 @@ const struct command_binding transaction_bindings[] = {
     COMMAND_BINDINGS_END,
 };
 
+static void take_commit(struct transactions *t, struct shard_peer *peer, const struct message *m) {
+    if (stuck_note_outcome(&t->stuck, m->id, OUTCOME_COMMITTED))
+        peer_close(peer); /* it is sent again */
+    else
+        participant_commit(&t->participant, peer, m);
+}
+
+static void take_abort(struct transactions *t, struct slice id) {
+    stuck_note_outcome(&t->stuck, id, OUTCOME_ABORTED);
+    participant_abort(&t->participant, id);
+}
+
 static void on_peer_message(void *owner, struct shard_peer *peer, const struct message *m) {
     struct transactions *t = owner;
     switch (m->type) {
     case MESSAGE_PREPARE: participant_prepare(&t->participant, peer, m); break;
-    case MESSAGE_COMMIT: participant_commit(&t->participant, peer, m); break;
-    case MESSAGE_ABORT: participant_abort(&t->participant, m->id); break;
+    case MESSAGE_COMMIT: take_commit(t, peer, m); break;
+    case MESSAGE_ABORT: take_abort(t, m->id); break;
     case MESSAGE_INQUIRE: coordinator_take_inquiry(&t->coordinator, peer, m->id); break;
     case MESSAGE_FIND_SCRIPTS: script_search_answer(&t->script_search, peer, m); break;
     default: peer_close(peer); break;
@@ -142,7 +154,7 @@ static void on_peer_loss(void *owner, struct shard_peer *peer) {
 static void on_link_message(void *owner, struct shard_link *link, const struct message *m) {
     struct transactions *t = owner;
     if (m->type == MESSAGE_ABORT)
-        participant_abort(&t->participant, m->id);
+        take_abort(t, m->id);
     else
         coordinator_take_answer(&t->coordinator, link, m);
 }

@@ -13,6 +13,7 @@
 #include "server/transaction/handover.h"
 #include "server/transaction/participant.h"
 #include "server/transaction/script_search.h"
+#include "server/transaction/stuck.h"
 
 struct transactions {
     uint64_t bytes_max; /* transaction-max-bytes */
@@ -26,6 +27,7 @@ struct transactions {
     struct participant participant;
     struct handover handover;
     struct script_search script_search; /* a module of its own */
+    struct stuck stuck;                 /* another one */
     struct map connections;             /* session id → the state of a proxy's coordinating connection */
     struct io_timer tick;
     bool tick_due;

@@ -165,6 +165,44 @@ CLUSTER TRANSACTION 5
     messages string
   reply       simple "OK"
 
+CLUSTER TRANSACTIONS 2
+  status      built
+  summary     The transactions across shards that are stuck here, or that an operator has resolved
+  since       7.2.0
+  flags       admin noscript no_multi stale
+  tips        nondeterministic_output
+  complexity  O(N) where N is the number of such transactions
+  route       refused
+  reply       array of map of bulk -> (bulk | int | array of (bulk | [int, bulk]))
+
+CLUSTER OUTCOME 3
+  status      built
+  summary     What this server knows about the outcome of a transaction across shards
+  since       7.2.0
+  flags       admin noscript no_multi stale
+  tips        nondeterministic_output
+  complexity  O(N) where N is the size of its commit record
+  route       refused
+  args
+    id string
+  reply       map of bulk -> (bulk | null)
+
+CLUSTER RESOLVE -4
+  status      built
+  summary     End this shard's part in a stuck transaction without its coordinator; for torc-ctl
+  since       7.2.0
+  flags       write admin noscript no_multi skip_slowlog
+  complexity  O(N) where N is the size of the transaction
+  route       refused
+  across      keeps_keys
+  args
+    id string
+    action oneof
+      abort token ABORT
+      record string COMMIT
+      forget token FORGET
+  reply       int 0..1
+
 CLUSTER FLUSHSLOT -3
   status      built
   summary     Delete all keys of a slot

@@ -1,0 +1,55 @@
+/* An operator's resolutions of stuck transactions, at a participant. Each is part of the data until the
+ * coordinator's group has been heard:
+ *
+ *      CLUSTER RESOLVE ─► open ─┬─ the coordinator sends the same outcome ─► dropped
+ *                               └─ it sends the other one ─► contradicted, until the operator drops it
+ *
+ * The journal carries each change as `PING "torc-txn-resolution <text>"`, and snapshots carry each resolution
+ * as an aux field of that name. */
+#ifndef TORC_TRANSACTION_RESOLUTIONS_H
+#define TORC_TRANSACTION_RESOLUTIONS_H
+
+#include "common/base/map.h"
+#include "server/transaction/links.h"
+#include "server/transaction/lock_queue.h"
+
+#define RESOLUTION_KEYS_MAX 100
+
+enum outcome { OUTCOME_UNKNOWN, OUTCOME_ABORTED, OUTCOME_COMMITTED };
+
+struct resolution {
+    struct buf id;
+    enum outcome outcome;
+    enum outcome heard; /* from the coordinator, and not journaled yet */
+    bool contradicted;
+    int64_t since_ms;
+    size_t key_count;
+    struct buf keys; /* the first RESOLUTION_KEYS_MAX, as key_fields_put writes them */
+};
+
+struct resolutions {
+    const struct transaction_parts *parts;
+    struct map by_id;
+    struct lock_request turn; /* to journal what was heard */
+    int64_t inquired_us;
+};
+
+/* Its owner is the struct resolutions, whose `parts` must be set before data is loaded. */
+extern const struct state_kind resolutions_state;
+
+#define RESOLUTIONS_FOR(r, all, cursor)                                                                      \
+    for (struct resolution * r; (r = resolutions_next(all, &(cursor))) != NULL;)
+/* *cursor starts at 0. The resolution that was returned last may be dropped. */
+struct resolution *resolutions_next(const struct resolutions *all, size_t *cursor);
+
+/* These two journal the change. The caller ends the unit. */
+void resolutions_add(struct resolutions *all, const struct txn_record *lock, enum outcome outcome);
+void resolutions_drop(struct resolutions *all, struct resolution *r);
+
+/* The coordinator's group has sent this outcome. Returns true if that has yet to be journaled. */
+bool resolutions_hear(struct resolutions *all, struct slice id, enum outcome outcome);
+/* For a primary with a lease: asks about the open ones, once a second. */
+void resolutions_inquire(struct resolutions *all, struct links *links);
+void resolutions_deinit(struct resolutions *all);
+
+#endif
