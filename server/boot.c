@@ -274,6 +274,8 @@ static void start_transactions(struct server *s) {
                                       .owner = s,
                                       .net = s->net,
                                       .session_by_id = net_session_by_id,
+                                      .lift_limits = net_session_lift_limits,
+                                      .session_memory = net_session_memory,
                                       .measured = s->loop.measured};
     transactions_start(&s->transactions, &parts);
     stuck_start(&s->transactions.stuck, &s->transactions.parts, &s->transactions.coordinator,

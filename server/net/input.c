@@ -147,7 +147,8 @@ static void stash(struct client *c) {
  * megabytes at once, which Redis would read piece by piece. */
 static bool over_query_limit(struct client *c, size_t waiting) {
     struct net *net = c->net;
-    if (waiting + session_multi_bytes(&c->session) <= net->conf.query_limit) return false;
+    if (waiting + session_multi_bytes(&c->session) <= net->conf.query_limit || client_is_unlimited(c))
+        return false;
     struct buf line = {0}, start = {0};
     client_describe(c, &line);
     if (c->query) {
@@ -300,7 +301,7 @@ static enum resp_result cut(struct client *c, struct resp_command *out, size_t *
     struct resp_parser *p = in_query ? &q->parser : &net->parser;
     size_t consumed = 0;
     p->trusted = !(c->session.flags & SESSION_NEEDS_AUTH);
-    p->bulk_len_max = (int64_t)net->keyspace->conf.proto_max_bulk_len;
+    p->bulk_len_max = client_is_unlimited(c) ? INT64_MAX : (int64_t)net->keyspace->conf.proto_max_bulk_len;
     if (in_query) {
         if (q->pos == q->len) return RESP_MORE;
         enum resp_result result =

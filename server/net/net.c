@@ -134,6 +134,14 @@ size_t net_session_unsent(const struct session *s) {
     return client_output_bytes(client_of(s));
 }
 
+size_t net_session_memory(const struct session *s) {
+    return client_bytes(client_of(s));
+}
+
+void net_session_lift_limits(struct session *s) {
+    client_of(s)->state |= CLIENT_UNLIMITED;
+}
+
 const char *net_session_name(const struct session *s) {
     const struct client_names *names = client_of(s)->names;
     return names && names->name ? names->name : "";

@@ -123,6 +123,10 @@ char *net_session_addr(const struct session *s, char *out);
 /* Makes the kernel probe the connection after so much silence, whatever tcp-keepalive says. */
 void net_session_keepalive(struct session *s, unsigned idle_s);
 size_t net_session_unsent(const struct session *s); /* bytes of its output */
+size_t net_session_memory(const struct session *s); /* of its input, output and state */
+/* For a connection between primaries, which carries the requests of many clients: no limit on a client's
+ * input, output or memory closes it, as long as it is a SESSION_PEER. */
+void net_session_lift_limits(struct session *s);
 const char *net_session_name(const struct session *s);
 /* The client's line as CLIENT LIST shows it, without line end. */
 void net_session_describe(const struct session *s, struct buf *out);

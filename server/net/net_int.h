@@ -95,6 +95,7 @@ enum client_state {
     CLIENT_DELAYED = 1 << 6, /* waits on net.pushes */
     CLIENT_LEAVES = 1 << 7,  /* to its heir */
     CLIENT_NAMED_BY_CERTIFICATE = 1 << 15, /* its certificate is yet to be looked at for a user */
+    CLIENT_UNLIMITED = 1u << 16,           /* see net_session_lift_limits */
 };
 
 #define CLIENT_MAGIC 0x434c4e54u
@@ -339,5 +340,9 @@ void cmd_client_no_touch(struct call *call);
 void cmd_client_help(struct call *call);
 void cmd_client_capa(struct call *call);
 void cmd_client_import_source(struct call *call);
+
+static inline bool client_is_unlimited(const struct client *c) {
+    return unlikely(c->state & CLIENT_UNLIMITED) && (c->session.flags & SESSION_PEER);
+}
 
 #endif

@@ -71,7 +71,7 @@ static const struct conf_output_limit *limit_of(const struct client *c) {
 void client_check_output_limit(struct client *c) {
     struct net *net = c->net;
     const struct conf_output_limit *limit = limit_of(c);
-    if (likely(limit->hard_bytes == 0 && limit->soft_bytes == 0)) return;
+    if (likely(limit->hard_bytes == 0 && limit->soft_bytes == 0) || client_is_unlimited(c)) return;
     size_t bytes = client_output_bytes(c);
     if (bytes <= OUTPUT_FREE_BYTES) bytes = 0;
     if (unlikely(c->session.replica != NULL)) {

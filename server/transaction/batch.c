@@ -144,6 +144,21 @@ bool batch_fits_levels(struct batch *b, struct buf *error) {
     return refusal == NULL;
 }
 
+/* --- sizes --- */
+
+bool batch_fits_links(struct batch *b, struct buf *error) {
+    for (size_t i = 0; i < b->shard_count; i++) {
+        size_t room = b->shards[i].link->message_max;
+        if (likely(room == SIZE_MAX)) continue;
+        FOR_WORKS(r, b) {
+            if (part_at(r, i) == NULL || work_limit_writes(r->work, r->shards[i].part, &room)) continue;
+            buf_printf(error, LINK_TOO_LARGE_ERROR ". Nothing was executed", b->shards[i].link->group);
+            return false;
+        }
+    }
+    return true;
+}
+
 /* --- commit records --- */
 
 static void write_record(const struct batch *b) {

@@ -80,6 +80,10 @@ void batch_take_levels(struct batch *b, size_t shard, struct slice body);
  * error reply. */
 bool batch_fits_levels(struct batch *b, struct buf *error);
 
+/* Once the values are loaded: whether every participant can receive its writes. If not, it appends the error
+ * reply. */
+bool batch_fits_links(struct batch *b, struct buf *error);
+
 /* Fills `own_keys`, with the keys that are watched here. */
 void batch_collect_own_keys(struct batch *b);
 /* Runs all requests and writes the commit record, as one unit of the journal. Returns false, and leaves no

@@ -247,9 +247,10 @@ static bool admit(struct batch *b) {
 }
 
 /* Returns false if the batch has ended. After the commit point no shard may refuse its part. */
-static bool admit_levels(struct batch *b) {
+static bool admit_writes(struct batch *b) {
     struct buf error = {0};
-    if (FEATURE_LEVEL_CURRENT == FEATURE_LEVEL_BASE || batch_fits_levels(b, &error)) return true;
+    bool fits_levels = FEATURE_LEVEL_CURRENT == FEATURE_LEVEL_BASE || batch_fits_levels(b, &error);
+    if (fits_levels && batch_fits_links(b, &error)) return true;
     abort_and_fail(b, buf_slice(&error));
     buf_deinit(&error);
     return false;
@@ -283,9 +284,10 @@ static void on_execute_turn(struct lock_request *request, enum lock_outcome outc
     struct batch *b = LIST_OWNER(request, struct batch, turn);
     must(b->stage == (b->loaded ? BATCH_LOADING : BATCH_QUEUED));
     if (outcome == LOCK_STUCK) abort_and_fail(b, SLICE(LOCK_STUCK_ERROR));
-    if (outcome != LOCK_GRANTED || !admit(b) || !admit_levels(b)) return;
+    if (outcome != LOCK_GRANTED || !admit(b)) return;
     must_slow(b->loaded || !key_list_has_lock(&b->own_keys, b->parts->keyspace));
     if ((b->request_count == 1 || b->pops) && !b->loaded && !load_at_once(b)) return;
+    if (!admit_writes(b)) return;
     unlock_own_keys(b);
     set_stage(b, BATCH_EXECUTING);
     if (work_runs_scripts(first_request(b)->work))

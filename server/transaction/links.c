@@ -3,12 +3,14 @@
  * replies with an error, and when the record names another primary or epoch. */
 #include "server/transaction/links.h"
 #include "common/base/mem.h"
+#include "common/base/num.h"
 #include <inttypes.h>
 #include <stdio.h>
 
-#define RETRY_US   20000
-#define CONNECT_US 1000000
-#define SILENCE_US 5000000
+#define RETRY_US    20000
+#define CONNECT_US  1000000
+#define SILENCE_US  5000000
+#define FRAME_BYTES 1024 /* at most, around the messages of a command */
 
 static int64_t now_us(const struct shard_link *link) {
     return io_now_us(link->links->parts->io);
@@ -24,9 +26,12 @@ static void reset(struct shard_link *link) {
     resp_client_close(&link->client);
     buf_deinit(&link->outbox);
     buf_deinit(&link->input);
+    buf_deinit(&link->refusals);
     link->scanned = link->unanswered = 0;
     link->scan = (struct resp_scan){0};
     link->logging_in = link->lost = false;
+    link->stage = LINK_GREETING;
+    link->pieces = 0;
 }
 
 static void lose(struct shard_link *link, struct slice why) {
@@ -59,11 +64,25 @@ static void lose_by_error(struct shard_link *link, struct slice reply) {
 
 /* --- the connection --- */
 
+static void send_command(struct shard_link *link, const struct slice *words, unsigned count) {
+    resp_client_send_argv(&link->client, words, count, NULL, NULL);
+    if (link->unanswered++ == 0) link->asked_us = now_us(link);
+}
+
+static void send_messages(struct shard_link *link, struct slice messages) {
+    char deployment[RECORD_DEPLOYMENT_LEN + 1];
+    snprintf(deployment, sizeof(deployment), "%016" PRIx64, link->links->parts->guard->record.deployment);
+    const struct slice words[] = {SLICE("CLUSTER"), SLICE("TRANSACTION"), slice_of(deployment),
+                                  slice_of(link->group), messages};
+    send_command(link, words, 5);
+}
+
 static void on_up(void *owner) {
     struct shard_link *link = owner;
     const struct transaction_parts *parts = link->links->parts;
     resp_client_expect_bytes(&link->client);
     link->logging_in = resp_client_log_in_with(&link->client, parts->credentials, parts->owner);
+    send_messages(link, SLICE(""));
 }
 
 static void on_down(void *owner, const char *why, int error) {
@@ -92,19 +111,51 @@ struct shard_link *links_to(struct links *links, struct slice group) {
 
 /* --- receiving --- */
 
+static void deliver(struct shard_link *link, struct slice messages) {
+    struct message m;
+    for (struct fields in = {.rest = messages}; message_next(&in, &m);)
+        link->links->on_message(link->links->owner, link, &m);
+}
+
+static void take_greeting(struct shard_link *link, struct slice reply) {
+    const struct slice question[] = {SLICE("CONFIG"), SLICE("GET"), SLICE("proto-max-bulk-len"),
+                                     SLICE("client-query-buffer-limit")};
+    if (slice_eq(reply, SLICE("+" MESSAGE_GREETING "\r\n"))) {
+        link->message_max = SIZE_MAX;
+        link->stage = LINK_READY;
+    } else if (resp_client_is_up(&link->client)) {
+        send_command(link, question, 4);
+        link->stage = LINK_ASKING_LIMITS;
+    }
+}
+
+/* A server that does not tell its limits is taken to have those of this one. */
+static void take_limits(struct shard_link *link, struct slice reply) {
+    uint64_t least = UINT64_MAX, limit;
+    struct resp_token token;
+    for (const char *at = reply.ptr; resp_token_next(&at, reply.ptr + reply.len, &token);)
+        if (token.type == '$' && num_parse_uint64(token.text.ptr, token.text.len, &limit) && limit < least)
+            least = limit;
+    if (least == UINT64_MAX) least = link->links->parts->keyspace->conf.proto_max_bulk_len;
+    link->message_max = least - FRAME_BYTES;
+    link->stage = LINK_READY;
+    link->unanswered--;
+}
+
 /* A failed login shows as NOAUTH on the next command. Returns false if the link is of no more use. */
 static bool take_reply(struct shard_link *link, struct slice reply) {
     const char *at = reply.ptr;
     struct resp_token token;
-    struct message m;
     if (link->logging_in) {
         link->logging_in = false;
+    } else if (link->stage == LINK_ASKING_LIMITS) {
+        take_limits(link, reply);
     } else if (reply.ptr[0] == '+' && link->unanswered) {
         link->unanswered--;
+        if (link->stage == LINK_GREETING) take_greeting(link, reply);
         if (!link->lost) link->error[0] = 0;
     } else if (reply.ptr[0] == '$' && resp_token_next(&at, reply.ptr + reply.len, &token)) {
-        for (struct fields r = {.rest = token.text}; message_next(&r, &m);)
-            link->links->on_message(link->links->owner, link, &m);
+        deliver(link, token.text);
     } else {
         lose_by_error(link, reply);
         return false;
@@ -150,6 +201,8 @@ void links_receive(struct links *links) {
     LIST_FOR(at, next, &links->all) {
         struct shard_link *link = LIST_OWNER(at, struct shard_link, in_links);
         read_input(link);
+        deliver(link, buf_slice(&link->refusals));
+        buf_clear(&link->refusals);
         check_connection(link);
         if (likely(!link->lost)) continue;
         reset(link);
@@ -165,14 +218,53 @@ void shard_link_send(struct shard_link *link, const struct message *m) {
     message_put(&link->outbox, m);
 }
 
+static void send_pieces(struct shard_link *link, struct slice message) {
+    struct buf piece = {0};
+    for (size_t at = 0; at < message.len && !link->lost; at += MESSAGE_PIECE_BYTES) {
+        size_t len = message.len - at < MESSAGE_PIECE_BYTES ? message.len - at : MESSAGE_PIECE_BYTES;
+        buf_clear(&piece);
+        message_put(&piece,
+                    &(struct message){MESSAGE_PIECE, link->pieces++, SLICE(""), {message.ptr + at, len}});
+        send_messages(link, buf_slice(&piece));
+    }
+    buf_deinit(&piece);
+}
+
+/* Sending it would end the connection, and with it the other transactions. The owner gets a refusal as if
+ * from the other server. A COMMIT is sent again on the next connection. */
+static void refuse_message(struct shard_link *link, const struct message *m) {
+    struct buf error = {0};
+    buf_printf(&error, LINK_TOO_LARGE_ERROR ". Nothing was executed", link->group);
+    message_put(&link->refusals, &(struct message){MESSAGE_REFUSED, 0, m->id, buf_slice(&error)});
+    link->links->has_input = true;
+    if (m->type == MESSAGE_COMMIT)
+        log_warning(
+            link->links->parts->log,
+            "The writes of transaction '%.*s' are too large for shard %s, which runs an older release. "
+            "Their keys stay locked until its primary is upgraded",
+            (int)m->id.len, m->id.ptr, link->group);
+    buf_deinit(&error);
+}
+
+/* Each command has as many whole messages as fit into a piece, or else one large message or a piece of it. */
 static void send_outbox(struct shard_link *link) {
-    char deployment[RECORD_DEPLOYMENT_LEN + 1];
-    snprintf(deployment, sizeof(deployment), "%016" PRIx64, link->links->parts->guard->record.deployment);
-    const struct slice words[] = {SLICE("CLUSTER"), SLICE("TRANSACTION"), slice_of(deployment),
-                                  slice_of(link->group), buf_slice(&link->outbox)};
-    resp_client_send_argv(&link->client, words, 5, NULL, NULL);
+    struct fields in = {.rest = buf_slice(&link->outbox)};
+    while (in.rest.len && !link->lost) {
+        struct slice run = in.rest;
+        struct message first, next;
+        message_next(&in, &first);
+        for (struct fields ahead = in;
+             message_next(&ahead, &next) && run.len - ahead.rest.len <= MESSAGE_PIECE_BYTES;)
+            in = ahead;
+        run.len -= in.rest.len;
+        if (run.len > link->message_max)
+            refuse_message(link, &first);
+        else if (run.len > MESSAGE_PIECE_BYTES && link->message_max == SIZE_MAX)
+            send_pieces(link, run);
+        else
+            send_messages(link, run);
+    }
     buf_recycle(&link->outbox);
-    if (link->unanswered++ == 0) link->asked_us = now_us(link);
 }
 
 static void connect_to_primary(struct shard_link *link) {
@@ -190,10 +282,10 @@ bool links_flush(struct links *links) {
     LIST_FOR(at, next, &links->all) {
         struct shard_link *link = LIST_OWNER(at, struct shard_link, in_links);
         if (link->outbox.len && !link->lost) {
-            if (resp_client_is_up(&link->client))
-                send_outbox(link);
-            else
+            if (!resp_client_is_up(&link->client))
                 connect_to_primary(link);
+            else if (link->stage == LINK_READY)
+                send_outbox(link);
         }
         waits |= link->outbox.len || link->unanswered || link->lost;
     }

@@ -3,8 +3,9 @@
  *      shard_link_send ─► outbox ── links_flush ─► CLUSTER TRANSACTION <deployment> <group> <messages>
  *      on_message ◄── links_receive ◄── input ◄─── +OK at once; answers later, as bulk strings (peers.h)
  *
- * All messages of a turn leave in one command. A link delivers its messages in order until it is lost, and
- * its owner hears of each loss. So a sender needs no timer of its own: it waits for the answer or the loss.
+ * The messages of a turn leave together, and large ones in pieces. A link delivers its messages in order
+ * until it is lost, and its owner hears of each loss. So a sender needs no timer of its own: it waits for the
+ * answer or the loss.
  */
 #ifndef TORC_TRANSACTION_LINKS_H
 #define TORC_TRANSACTION_LINKS_H
@@ -15,6 +16,18 @@
 
 struct links;
 
+/* Its argument is the shard's name. */
+#define LINK_TOO_LARGE_ERROR                                                                                 \
+    "UPGRADE This transaction may be too large for the shard '%s', which runs an older release and must "    \
+    "get its part within proto-max-bulk-len. Upgrade its servers"
+
+/* A new connection first learns how large a message may be. */
+enum link_stage {
+    LINK_GREETING,      /* awaits the reply to a command without messages */
+    LINK_ASKING_LIMITS, /* the server takes no pieces, so it has been sent CONFIG GET */
+    LINK_READY,
+};
+
 struct shard_link {
     struct link in_links;
     struct links *links;
@@ -22,8 +35,12 @@ struct shard_link {
     struct resp_client client;
     uint64_t epoch; /* of the group, when the connection was opened */
     struct buf outbox, input;
-    size_t scanned; /* bytes of `input` that `scan` has consumed */
+    struct buf refusals; /* answers to the messages that were too large to be sent */
+    size_t scanned;      /* bytes of `input` that `scan` has consumed */
     struct resp_scan scan;
+    enum link_stage stage;
+    size_t message_max;  /* as last learned; SIZE_MAX: the server takes pieces */
+    uint64_t pieces;     /* sent on this connection */
     bool logging_in;     /* the next reply is that of AUTH */
     unsigned unanswered; /* commands without their +OK */
     int64_t asked_us;    /* since when there have been some */

@@ -33,7 +33,14 @@ enum message_type {
     MESSAGE_FIND_SCRIPTS = 's', /* body: digests */
     MESSAGE_SCRIPTS =
         't', /* body: of each that was found, whether it is from SCRIPT LOAD, its age, its text */
+    /* The next bytes of a message that is larger than MESSAGE_PIECE_BYTES, in a command of their own. Epoch:
+     * the number of earlier pieces on this connection. */
+    MESSAGE_PIECE = 'S',
 };
+
+#define MESSAGE_PIECE_BYTES ((size_t)256 << 10) /* well below the least proto-max-bulk-len */
+/* The reply to a command without messages, from a server that takes pieces. Older ones reply OK. */
+#define MESSAGE_GREETING "PIECES"
 
 /* The bits of the first field of a PREPARE. */
 enum prepare_flags { PREPARE_WRITES = 1, PREPARE_NEEDS_MEMORY = 2 };

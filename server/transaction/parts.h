@@ -3,6 +3,7 @@
 #define TORC_TRANSACTION_PARTS_H
 
 #include "server/guard/guard.h"
+#include "server/keyspace/background/evict.h"
 
 struct net;
 
@@ -44,6 +45,8 @@ struct transaction_parts {
     void (*credentials)(void *owner, const char **user, struct slice *password);
     void *owner;
     struct session *(*session_by_id)(const struct net *net, uint64_t id);
+    void (*lift_limits)(struct session *s);
+    size_t (*session_memory)(const struct session *s);
     const struct net *net;
     bool measured; /* false in a simulation, where no time passes within a turn */
 

@@ -21,10 +21,24 @@ static const char *check_addressee(const struct guard *g, const struct call *cal
     return guard_is_primary(g) ? NULL : "TRYAGAIN This server is not the primary of its group";
 }
 
+/* Returns false if a piece is missing, because its command was refused. */
+static bool take_piece(struct shard_peer *peer, const struct message *piece) {
+    struct message whole;
+    if (piece->epoch != peer->pieces) return false;
+    peer->pieces++;
+    buf_append_slice(&peer->partial, piece->body);
+    struct fields in = {.rest = buf_slice(&peer->partial)};
+    if (!message_next(&in, &whole)) return true;
+    buf_append(&peer->inbox, peer->partial.ptr, peer->partial.len - in.rest.len);
+    buf_deinit(&peer->partial);
+    return true;
+}
+
 void peers_take_command(struct peers *peers, struct call *call) {
     const char *error = check_addressee(peers->parts->guard, call);
     struct fields r = {.rest = call->argv[4]};
-    for (struct message m; message_next(&r, &m);)
+    struct message last = {0};
+    while (message_next(&r, &last))
         continue;
     if (error == NULL && r.damaged) error = "ERR Invalid transaction message";
     if (error) {
@@ -38,8 +52,12 @@ void peers_take_command(struct peers *peers, struct call *call) {
         list_append(&peers->all, &peer->in_peers);
     }
     call->session->flags |= SESSION_PEER;
-    buf_append_slice(&peer->inbox, call->argv[4]);
-    resp_ok(call->reply);
+    peers->parts->lift_limits(call->session);
+    if (last.type != MESSAGE_PIECE)
+        buf_append_slice(&peer->inbox, call->argv[4]);
+    else if (!take_piece(peer, &last))
+        peer_close(peer);
+    resp_simple(call->reply, call->argv[4].len ? "OK" : MESSAGE_GREETING);
 }
 
 void peers_session_gone(struct peers *peers, const struct session *s) {
@@ -48,6 +66,7 @@ void peers_session_gone(struct peers *peers, const struct session *s) {
     peers->on_loss(peers->owner, peer);
     list_remove(&peer->in_peers);
     buf_deinit(&peer->inbox);
+    buf_deinit(&peer->partial);
     buf_deinit(&peer->outbox);
     mem_free(peer);
 }

@@ -12,6 +12,8 @@ struct shard_peer {
     struct link in_peers;
     struct session *session; /* borrowed */
     struct buf inbox, outbox;
+    struct buf partial; /* the pieces of a message that is not complete yet */
+    uint64_t pieces;    /* taken so far */
 };
 
 struct peers {

@@ -89,6 +89,10 @@ unsigned work_feature_level(const struct work *w, size_t part);
  * has ended). */
 void work_limit_scripts(struct work *w, unsigned level, const char *shard);
 
+/* For a participant that takes at most *room bytes of writes. Returns false if those of the commands may be
+ * more. Otherwise it subtracts them, and the scripts of this attempt may write only the rest. */
+bool work_limit_writes(struct work *w, size_t part, size_t *room);
+
 /* Equal pops or moves of several clients run as one work that repeats its command, so that each borrows an
  * element of its own. Call work_repeat before anything is borrowed; `times` may be 1 again for a retry. */
 bool work_is_pop(const struct work *w);

@@ -35,7 +35,7 @@ static struct database *database_of(void *owner, struct database *db, struct sli
     return stands_in ? borrowed_database(w->context, db->number) : db;
 }
 
-static const struct entry *value_of(const struct work *w, const struct work_key *key) {
+const struct entry *work_value_of(const struct work *w, const struct work_key *key) {
     return database_find(home_of(w, key), key->id.name,
                          hash_slice(&w->context->keyspace->secret, key->id.name))
         .entry;
@@ -64,7 +64,8 @@ static bool take_change(void *owner, const struct change *change, bool changed) 
 /* --- the effect on one key --- */
 
 void work_put_command(struct buf *writes, const struct command_words *command) {
-    fields_put_number(writes, (uint64_t)command->db);
+    /* The vote vouches only for the databases of keys. */
+    fields_put_number(writes, command_has_slot_without_key(command->spec) ? 0 : (uint64_t)command->db);
     fields_put_bytes(writes, slice_of(command->spec->name));
     fields_put_number(writes, (uint64_t)command->argc);
     for (int i = 0; i < command->argc; i++)
@@ -113,7 +114,7 @@ static void put_own_record(void *owner, const struct slice *argv, int argc) {
 }
 
 static void put_value(struct work *w, const struct work_key *key) {
-    const struct entry *e = value_of(w, key);
+    const struct entry *e = work_value_of(w, key);
     if (e == NULL) {
         put_record(w, key, (struct slice[]){SLICE("UNLINK"), key->id.name}, 2);
     } else if (key->part == OWN_PART && type_of(e)->commands.set) {
@@ -193,7 +194,7 @@ static void take_split_value(void *owner, int db, struct slice name) {
     struct work_key *key = work_find_key(w, db, name);
     if (key == NULL || !key->changed) return;
     /* Only `effect values` vouches that the value is no excerpt. */
-    must(r->words.spec->across->effect == EFFECT_VALUES || value_of(w, key) == NULL);
+    must(r->words.spec->across->effect == EFFECT_VALUES || work_value_of(w, key) == NULL);
     key->changed = false;
     put_value(w, key);
 }
@@ -208,7 +209,7 @@ static void split(struct record *r) {
 /* Some commands journal their result as a SET, which would give it another encoding. */
 static void forward(const struct record *r) {
     struct work *w = r->effects->work;
-    const struct entry *e = r->words.spec->across->loses_encoding ? value_of(w, r->first) : NULL;
+    const struct entry *e = r->words.spec->across->loses_encoding ? work_value_of(w, r->first) : NULL;
     if (e && payload_form_of(e) != FORM_USUAL)
         put_value(w, r->first);
     else
@@ -270,6 +271,9 @@ static const char *refusal(void *owner, const struct call *call) {
     if (command_has_slot_without_key(call->spec) && !keyspace_serves_slot(ks, slots_of_key(call->argv[1])))
         return stop_trial(
             fx->work, "ERR not allowed across shards: a script cannot SPUBLISH to another shard's channel");
+    if (!work_has_room_for(fx->work, &words))
+        return stop_trial(fx->work, "UPGRADE The writes of this script may be too large for a shard that "
+                                    "runs an older release. Upgrade its servers");
     buf_clear(&fx->refusal);
     const struct work *w = fx->work;
     unsigned level = w->lowest_shard ? call_write_level(call, NULL, NULL) : FEATURE_LEVEL_BASE;
@@ -317,7 +321,7 @@ void work_effects_end(struct work_effects *fx) {
     unit_set_borrowed(ks, NULL);
     for (size_t i = 0; i < w->key_count; i++) {
         const struct work_key *key = &w->keys[i];
-        if (key->borrowed && value_of(w, key)) key_drop(ks, home_of(w, key), key->id.name);
+        if (key->borrowed && work_value_of(w, key)) key_drop(ks, home_of(w, key), key->id.name);
     }
     work_drop_stand_ins(w);
     buf_deinit(&fx->refusal);

@@ -90,6 +90,7 @@ struct work_command {
 struct work_shard {
     struct work_part part;
     struct buf values, replies;
+    size_t writes_max; /* of one attempt, for scripts; 0: no limit */
 };
 
 struct work_ahead;
@@ -177,8 +178,15 @@ struct work_effects {
 void work_effects_begin(struct work_effects *effects, struct work *w);
 void work_effects_end(struct work_effects *effects);
 
+/* The key's present value, due or not. NULL: absent, or borrowed and not in its database yet. */
+const struct entry *work_value_of(const struct work *w, const struct work_key *key);
+
 /* Appends the fields that WRITE_RUN and WRITE_REPLAY have in common. */
 void work_put_command(struct buf *writes, const struct command_words *command);
+
+/* --- work_sizes.c --- */
+/* Whether a script's command keeps within the limits of work_limit_writes. */
+bool work_has_room_for(const struct work *w, const struct command_words *words);
 
 /* --- work_ahead.c --- */
 /* Frees what was loaded and computed. */

@@ -425,6 +425,7 @@ void work_restart(struct work *w) {
     for (size_t i = 0; i < w->shard_count; i++) {
         buf_deinit(&w->shards[i].part.writes);
         buf_deinit(&w->shards[i].replies);
+        w->shards[i].writes_max = 0;
     }
     work_hand_over_waits(&w->waits, NULL);
     w->value_bytes = 0;
