@@ -6,6 +6,7 @@
 #include "server/transaction/batch.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
+#include "server/transaction/watched_deadline.h"
 
 /* The requests whose work is executed. */
 #define FOR_WORKS(r, batch)                                                                                  \
@@ -15,6 +16,7 @@
 static struct batch *allocate(const struct transaction_parts *parts, size_t shard_count) {
     struct batch *b = mem_zalloc(sizeof(*b) + shard_count * sizeof(struct batch_shard));
     b->parts = parts;
+    b->watched_deadline_ms = INT64_MAX;
     b->shard_count = shard_count;
     list_init(&b->link);
     list_init(&b->requests);
@@ -107,13 +109,26 @@ void batch_take_replies(struct batch *b, size_t shard, struct slice body) {
     }
 }
 
-/* --- feature levels --- */
+/* --- time and feature levels --- */
 
-void batch_take_levels(struct batch *b, size_t shard, struct slice body) {
+static void note_times(struct batch *b, int64_t clock_ms, int64_t deadline_ms) {
+    if (clock_ms > b->time_ms) b->time_ms = clock_ms;
+    if (deadline_ms < b->watched_deadline_ms) b->watched_deadline_ms = deadline_ms;
+}
+
+bool batch_fix_time(struct batch *b) {
+    struct slice watchers = buf_slice(&batch_request_after(b, NULL)->watchers);
+    note_times(b, b->parts->keyspace->now_ms, watched_deadline_ms(b->parts, watchers));
+    return b->watched_deadline_ms > b->time_ms;
+}
+
+void batch_take_conditions(struct batch *b, size_t shard, struct slice body) {
     struct fields in = {.rest = body};
     b->shards[shard].level = feature_level_known(fields_number(&in, UINT64_MAX));
     unsigned lent = feature_level_known(fields_number(&in, UINT64_MAX));
     if (lent > b->lent_level) b->lent_level = lent;
+    int64_t clock_ms = (int64_t)fields_number(&in, INT64_MAX);
+    note_times(b, clock_ms, (int64_t)fields_number(&in, INT64_MAX));
 }
 
 /* `shard` is shard_count for the coordinator. */
@@ -205,6 +220,15 @@ void batch_collect_own_keys(struct batch *b) {
     must(valid);
 }
 
+enum work_progress batch_load_step(struct batch *b) {
+    struct keyspace *ks = b->parts->keyspace;
+    int64_t now_ms = ks->now_ms;
+    ks->now_ms = b->time_ms;
+    enum work_progress progress = work_step(batch_request_after(b, NULL)->work);
+    ks->now_ms = now_ms;
+    return progress;
+}
+
 /* In a batch of several, each request must see what the one before has written, so none is loaded ahead. */
 static void execute_request(const struct batch *b, struct txn_request *r) {
     enum work_progress progress = b->loaded ? WORK_DONE : WORK_AGAIN;
@@ -232,7 +256,10 @@ static void execute_pops(const struct batch *b, struct txn_request *first) {
 
 bool batch_execute(struct batch *b) {
     must(b->stage == BATCH_EXECUTING && b->voted == b->shard_count);
+    struct keyspace *ks = b->parts->keyspace;
+    int64_t now_ms = ks->now_ms;
     work_unit_begin(b->parts->work);
+    ks->now_ms = b->time_ms;
     FOR_WORKS(r, b) {
         if (b->pops)
             execute_pops(b, r);
@@ -243,6 +270,7 @@ bool batch_execute(struct batch *b) {
             fields_put_bytes(&b->shards[i].writes, part ? buf_slice(&part->writes) : SLICE(""));
         }
     }
+    ks->now_ms = now_ms;
     bool is_undone = work_was_undone(batch_request_after(b, NULL)->work);
     must(!is_undone || b->request_count == 1);
     if (!b->read_only && b->shard_count && !is_undone) write_record(b);

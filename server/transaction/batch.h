@@ -41,6 +41,10 @@ struct batch {
     bool pops;            /* its requests are equal pops, and the work of the first one stands for all */
     bool slicing, loaded; /* work_step is under way, or done, for its only work */
     unsigned lent_level;  /* the highest feature level among the borrowed values */
+    /* The time as of which all shards execute: the latest of their clocks. It is final once the coordinator
+     * has its own keys. */
+    int64_t time_ms;
+    int64_t watched_deadline_ms; /* the earliest among the watched keys of all shards, or INT64_MAX */
     struct key_list own_keys;
     struct lock_request turn;
     struct safe_wait safe;
@@ -74,8 +78,11 @@ void batch_put_prepare(const struct batch *b, size_t shard, struct buf *body);
 void batch_take_values(struct batch *b, size_t shard, struct slice body);
 void batch_take_replies(struct batch *b, size_t shard, struct slice body);
 
-/* Takes the body of LEVELS. */
-void batch_take_levels(struct batch *b, size_t shard, struct slice body);
+/* Takes the body of CONDITIONS. */
+void batch_take_conditions(struct batch *b, size_t shard, struct slice body);
+/* Takes the coordinator's own clock and watches. Returns false if a watched key expires by the batch's time.
+ */
+bool batch_fix_time(struct batch *b);
 /* Once all have voted: whether every shard and its replicas can apply their parts. If not, it appends the
  * error reply. */
 bool batch_fits_levels(struct batch *b, struct buf *error);
@@ -86,6 +93,8 @@ bool batch_fits_links(struct batch *b, struct buf *error);
 
 /* Fills `own_keys`, with the keys that are watched here. */
 void batch_collect_own_keys(struct batch *b);
+/* A step of loading the values of its only work, as of its time. */
+enum work_progress batch_load_step(struct batch *b);
 /* Runs all requests and writes the commit record, as one unit of the journal. Returns false, and leaves no
  * trace, if a script was undone. Its request is then alone in the batch. */
 bool batch_execute(struct batch *b);

@@ -260,7 +260,7 @@ static enum work_progress load(struct batch *b, struct budget *budget) {
     struct work *work = first_request(b)->work;
     enum work_progress progress;
     do {
-        progress = work_step(work);
+        progress = batch_load_step(b);
     } while (progress == WORK_AGAIN && budget_allows(budget));
     b->loaded = progress == WORK_DONE;
     set_slicing(b, progress == WORK_AGAIN);
@@ -285,6 +285,10 @@ static void on_execute_turn(struct lock_request *request, enum lock_outcome outc
     must(b->stage == (b->loaded ? BATCH_LOADING : BATCH_QUEUED));
     if (outcome == LOCK_STUCK) abort_and_fail(b, SLICE(LOCK_STUCK_ERROR));
     if (outcome != LOCK_GRANTED || !admit(b)) return;
+    if (!b->loaded && !batch_fix_time(b)) {
+        abort_because_watch_failed(b);
+        return;
+    }
     must_slow(b->loaded || !key_list_has_lock(&b->own_keys, b->parts->keyspace));
     if ((b->request_count == 1 || b->pops) && !b->loaded && !load_at_once(b)) return;
     if (!admit_writes(b)) return;
@@ -348,7 +352,7 @@ static void take_vote(struct batch *b, const struct message *m) {
         b->shards[b->voted++].vote_epoch = m->epoch;
         prepare_next(b);
         break;
-    case MESSAGE_LEVELS: batch_take_levels(b, b->voted, m->body); break;
+    case MESSAGE_CONDITIONS: batch_take_conditions(b, b->voted, m->body); break;
     case MESSAGE_RETRY: abort_and_retry(b, m->body); break;
     case MESSAGE_CHANGED: abort_because_watch_failed(b); break;
     case MESSAGE_REFUSED: take_refusal(b, m->body); break;

@@ -1,7 +1,7 @@
 /* The messages between a coordinator and its participants.
  *
  *      coordinator                     participant
- *      PREPARE ──────────────────────► VALUES … [LEVELS] VOTE, or RETRY, CHANGED, REFUSED
+ *      PREPARE ──────────────────────► VALUES … CONDITIONS VOTE, or RETRY, CHANGED, REFUSED
  *      COMMIT ───────────────────────► APPLIED, or UNKNOWN
  *      ABORT ────────────────────────►
  *      ABORT, or no answer ◄────────── INQUIRE
@@ -18,9 +18,10 @@ enum message_type {
     MESSAGE_PREPARE = 'P',
     MESSAGE_VALUES = 'L', /* body: pairs of a request's number and a piece of the values for it */
     MESSAGE_VOTE = 'V',   /* epoch: the participant's; body: the last such pairs */
-    /* Body: the highest feature level that the vote promises to apply, and the highest among the lent values.
-     * Without this message both are the base level. A coordinator of the base level never gets it. */
-    MESSAGE_LEVELS = 'F',
+    /* Body: the highest feature level that the vote promises to apply, the highest among the lent values, the
+     * participant's clock, and the earliest deadline of its watched keys. Older servers neither send nor read
+     * it, and have the base level. */
+    MESSAGE_CONDITIONS = 'F',
     MESSAGE_RETRY = 'R',   /* nothing is locked, and a later attempt may work; body: an error reply */
     MESSAGE_CHANGED = 'W', /* nothing is locked, because a watched key has changed */
     MESSAGE_REFUSED = 'E', /* nothing is locked; body: an error reply */

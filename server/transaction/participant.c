@@ -15,6 +15,7 @@
 #include "server/transaction/admission.h"
 #include "server/transaction/lock_queue.h"
 #include "server/transaction/safe.h"
+#include "server/transaction/watched_deadline.h"
 #include "server/transaction/work.h"
 
 #define INQUIRE_MS    100
@@ -46,6 +47,7 @@ struct job {
     uint64_t flags;      /* enum prepare_flags */
     unsigned lent_level; /* the highest feature level among the values that it lends */
     struct slice watchers;
+    int64_t watched_deadline_ms;
     struct work_lending *lending;
     uint64_t borrower; /* the request of the batch that `lending` is for */
 
@@ -195,14 +197,15 @@ static uint64_t coordinator_level(const struct job *job) {
 
 /* A replica may take over before the COMMIT, so a promise to write covers only what the replicas can apply.
  */
-static void tell_levels(const struct job *job) {
+static void tell_conditions(const struct job *job) {
     const struct replica_levels *levels = &job->participant->parts->repl->levels;
     struct buf body = {0};
-    if (FEATURE_LEVEL_CURRENT == FEATURE_LEVEL_BASE || coordinator_level(job) == FEATURE_LEVEL_BASE) return;
     fields_put_number(&body,
                       job->flags & PREPARE_WRITES ? replica_levels_usable(levels) : FEATURE_LEVEL_CURRENT);
     fields_put_number(&body, job->lent_level);
-    tell(job, MESSAGE_LEVELS, buf_slice(&body));
+    fields_put_number(&body, (uint64_t)job->participant->parts->keyspace->now_ms);
+    fields_put_number(&body, (uint64_t)job->watched_deadline_ms);
+    tell(job, MESSAGE_CONDITIONS, buf_slice(&body));
     buf_deinit(&body);
 }
 
@@ -241,7 +244,7 @@ static void lend(struct job *job, struct budget *budget) {
             return;
         }
     }
-    tell_levels(job);
+    tell_conditions(job);
     answer_when_safe(job, MESSAGE_VOTE);
 }
 
@@ -252,6 +255,7 @@ static void lock_and_lend(struct job *job) {
              job->flags & PREPARE_WRITES);
     unit_end(parts->keyspace, NULL);
     parts->stats->prepared++;
+    job->watched_deadline_ms = watched_deadline_ms(parts, job->watchers);
     set_stage(job, LENDING);
     struct budget budget = budget_for(parts->measured, TRANSACTION_WORK_US);
     lend(job, &budget);

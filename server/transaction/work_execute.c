@@ -105,11 +105,10 @@ static void execute_command(struct work_effects *fx, struct work_command *c) {
     }
 }
 
-/* A participant that has lent keys must see the same ones expire as the coordinator. */
+/* All shards must see the same keys expire, and give relative TTLs the same deadline. */
 static void send_time(struct work *w, int64_t now_ms) {
-    for (size_t i = 0; i < w->shard_count; i++) {
+    for (size_t i = OWN_PART + 1; i < w->shard_count; i++) {
         struct work_part *part = &w->shards[i].part;
-        if (part->request.len == 0) continue;
         fields_put_number(&part->writes, WRITE_TIME);
         fields_put_number(&part->writes, (uint64_t)now_ms);
     }

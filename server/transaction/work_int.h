@@ -32,7 +32,7 @@ struct work_context {
  * Writes are a sequence of these operations, each with the listed fields. Commit records store them, so the
  * numbers are fixed. */
 enum write_op {
-    WRITE_TIME = 1,   /* the coordinator's time, which applies to all that follows */
+    WRITE_TIME = 1,   /* the transaction's time, which applies to all that follows */
     WRITE_RUN = 2,    /* RESP version, no-touch, database, full command name, count, arguments; it replies */
     WRITE_REPLAY = 3, /* database, full command name, count, arguments: a journal record, without events */
     WRITE_PUT = 4,    /* database, key, deadline, entry_access, form, payload */

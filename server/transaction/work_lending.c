@@ -1,5 +1,5 @@
 /* A participant lends the values that a request names, as excerpts where those will do (needs.h). A key that
- * is due is lent with its deadline: the coordinator's clock decides for the whole transaction. */
+ * is due is lent with its deadline: the transaction's time decides. */
 #include "common/base/mem.h"
 #include "server/keyspace/access.h"
 #include "server/transaction/payload.h"

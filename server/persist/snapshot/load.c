@@ -188,7 +188,9 @@ static bool sink_key(void *owner, const struct rdb_key *key, struct rdb_in *in) 
     }
     /* A replica goes on with its primary's stream, which may renew the key. */
     bool keeps_due = l->conf.aof_base || l->conf.keyspace->follows;
-    if (!keeps_due && entry_due(key->entry, l->conf.keyspace->now_ms)) {
+    /* A transaction that holds the key's lock will be applied as of an earlier time. */
+    if (!keeps_due && entry_due(key->entry, l->conf.keyspace->now_ms) &&
+        !keyspace_key_is_locked(l->conf.keyspace, key->db_index, entry_key(key->entry))) {
         l->result.expired++;
         if (l->conf.expired) l->conf.expired(l->owner, key->db_index, entry_key(key->entry));
         value_free(key->entry);
