@@ -23,6 +23,13 @@ static struct batch *allocate(const struct transaction_parts *parts, size_t shar
     return b;
 }
 
+/* Exempts what has been allocated since used memory was `used_before`. */
+static void exempt_growth(struct batch *b, int64_t used_before) {
+    struct keyspace *ks = b->parts->keyspace;
+    int64_t bytes = (int64_t)b->foreign.bytes + ks->account->used - used_before;
+    evict_exempt(ks, &b->foreign, bytes > 0 ? (size_t)bytes : 0);
+}
+
 struct batch *batch_create(const struct txn_request *r) {
     struct batch *b = allocate(r->parts, r->shard_count);
     b->read_only = work_is_read_only(r->work);
@@ -42,6 +49,7 @@ void batch_destroy(struct batch *b) {
         buf_deinit(&b->shards[i].writes);
     key_list_deinit(&b->own_keys);
     buf_deinit(&b->id);
+    evict_exempt(b->parts->keyspace, &b->foreign, 0);
     mem_free(b);
 }
 
@@ -92,12 +100,14 @@ void batch_put_prepare(const struct batch *b, size_t shard, struct buf *body) {
 void batch_take_values(struct batch *b, size_t shard, struct slice body) {
     struct txn_request *r = batch_request_after(b, NULL);
     uint64_t at = 0;
+    int64_t used = b->parts->keyspace->account->used;
     for (struct fields in = {.rest = body}; in.rest.len;) {
         for (uint64_t number = fields_number(&in, UINT64_MAX); r && at < number; at++)
             r = batch_request_after(b, r);
         struct slice values = fields_bytes(&in);
         if (r && part_at(r, shard)) work_add_values(r->work, r->shards[shard].part, values);
     }
+    exempt_growth(b, used);
 }
 
 void batch_take_replies(struct batch *b, size_t shard, struct slice body) {
@@ -176,6 +186,17 @@ bool batch_fits_links(struct batch *b, struct buf *error) {
 
 /* --- commit records --- */
 
+/* They are in the works, in the batch, and in its commit record. */
+static void exempt_writes(struct batch *b) {
+    size_t bytes = 0;
+    for (size_t i = 0; i < b->shard_count; i++) {
+        bytes +=
+            buf_memory(&b->shards[i].writes) + (b->read_only ? 0 : mem_good_size(b->shards[i].writes.len));
+        FOR_WORKS(r, b) bytes += part_at(r, i) ? buf_memory(&part_at(r, i)->writes) : 0;
+    }
+    evict_exempt(b->parts->keyspace, &b->foreign, bytes);
+}
+
 static void write_record(const struct batch *b) {
     struct buf payload = {0};
     must(b->parts->keyspace->unit.in_exec); /* so the record and the writes reach the journal together */
@@ -203,6 +224,7 @@ struct batch *batch_of_record(const struct transaction_parts *parts, struct link
         in.damaged |= !record_is_name(group);
         if (!in.damaged) b->shards[i].link = links_to(links, group);
     }
+    exempt_writes(b);
     if (!in.damaged) return b;
     batch_destroy(b);
     return NULL;
@@ -222,10 +244,11 @@ void batch_collect_own_keys(struct batch *b) {
 
 enum work_progress batch_load_step(struct batch *b) {
     struct keyspace *ks = b->parts->keyspace;
-    int64_t now_ms = ks->now_ms;
+    int64_t now_ms = ks->now_ms, used = ks->account->used;
     ks->now_ms = b->time_ms;
     enum work_progress progress = work_step(batch_request_after(b, NULL)->work);
     ks->now_ms = now_ms;
+    exempt_growth(b, used);
     return progress;
 }
 
@@ -274,6 +297,7 @@ bool batch_execute(struct batch *b) {
     bool is_undone = work_was_undone(batch_request_after(b, NULL)->work);
     must(!is_undone || b->request_count == 1);
     if (!b->read_only && b->shard_count && !is_undone) write_record(b);
+    exempt_writes(b);
     work_unit_end(b->parts->work);
     return !is_undone;
 }

@@ -24,9 +24,12 @@
 #define FORMING_US         10000   /* a batch does not wait for one that has been running for longer */
 #define SPLIT_US           250000  /* then one key may be holding up many requests, so each goes alone */
 #define LENDING_US         1000000 /* a request gets this much more time with each piece of its values */
+#define SMALL_LOAN_BYTES   65536   /* are borrowed whatever other batches hold */
 #define CONFIRM_US         5000000
 
 #define TIMEOUT_ERROR "TRYAGAIN The transaction could not get its locks in time. Nothing was executed"
+#define BUDGET_ERROR                                                                                         \
+    "TRYAGAIN Other transactions have borrowed too much (transaction-max-bytes). Nothing was executed"
 #define LOST_ERROR    "TRYAGAIN A shard gave up its lock before the keys were read"
 #define DEPOSED_ERROR "CLUSTERDOWN This server is no longer the primary. Nothing was executed"
 #define UNCONFIRMED_ERROR                                                                                    \
@@ -93,7 +96,13 @@ static void drop_requests(struct batch *b) {
     b->request_count = 0;
 }
 
+static void return_budget(struct batch *b) {
+    b->coordinator->borrowed_bytes -= b->borrowed_bytes;
+    b->borrowed_bytes = 0;
+}
+
 static void end(struct batch *b) {
+    return_budget(b);
     set_slicing(b, false);
     unlock_own_keys(b);
     drop_requests(b);
@@ -217,13 +226,13 @@ static void execute(void *batch) {
         return;
     }
     list_remove(&first_request(batch)->in_line);
+    return_budget(batch);
     commit_when_safe(batch);
 }
 
-/* The values of a batch that is loaded were admitted before, and count as used memory by now. */
 static bool needs_own_memory(const struct batch *b) {
     BATCH_FOR_REQUESTS(r, b) {
-        if (work_part(r->work, 0)->command_flags & COMMAND_DENYOOM) return !b->loaded;
+        if (work_part(r->work, 0)->command_flags & COMMAND_DENYOOM) return true;
     }
     return false;
 }
@@ -340,15 +349,36 @@ static void take_refusal(struct batch *b, struct slice error) {
         abort_and_fail(b, error);
 }
 
+/* The oldest large borrower always goes on, so the sum stays within twice the limit. */
+static bool is_over_budget(const struct batch *b) {
+    const struct coordinator *c = b->coordinator;
+    if (b->borrowed_bytes <= SMALL_LOAN_BYTES || c->borrowed_bytes <= *c->parts->bytes_max) return false;
+    for (struct link *at = c->running.next; at != &b->link; at = at->next)
+        if (batch_at(at)->borrowed_bytes > SMALL_LOAN_BYTES) return true;
+    return false;
+}
+
+/* Returns false if the batch has ended. */
+static bool take_values(struct batch *b, struct slice body) {
+    b->borrowed_bytes += body.len;
+    b->coordinator->borrowed_bytes += body.len;
+    if (is_over_budget(b)) {
+        abort_and_retry(b, SLICE(BUDGET_ERROR));
+        return false;
+    }
+    batch_take_values(b, b->voted, body);
+    return true;
+}
+
 static void take_vote(struct batch *b, const struct message *m) {
     switch (m->type) {
     case MESSAGE_VALUES:
-        batch_take_values(b, b->voted, m->body);
+        if (!take_values(b, m->body)) break;
         if (first_request(b)->deadline_us < now_us(b->coordinator) + LENDING_US)
             first_request(b)->deadline_us = now_us(b->coordinator) + LENDING_US;
         break;
     case MESSAGE_VOTE:
-        batch_take_values(b, b->voted, m->body);
+        if (!take_values(b, m->body)) break;
         b->shards[b->voted++].vote_epoch = m->epoch;
         prepare_next(b);
         break;

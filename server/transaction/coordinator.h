@@ -17,6 +17,7 @@ struct coordinator {
     struct link line;    /* discovery.h */
     unsigned slicing;    /* batches that load values over several turns */
     uint64_t counter;    /* of ids */
+    size_t borrowed_bytes; /* of all batches */
 };
 
 void coordinator_init(struct coordinator *c, const struct transaction_parts *parts, struct links *links);

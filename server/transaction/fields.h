@@ -4,6 +4,12 @@
 #define TORC_TRANSACTION_FIELDS_H
 
 #include "common/base/buf.h"
+#include "common/base/mem.h"
+
+/* What a buffer adds to used memory. */
+static inline size_t buf_memory(const struct buf *b) {
+    return b->ptr ? mem_good_size(b->cap + 1) : 0;
+}
 
 static inline void fields_put_number(struct buf *out, uint64_t number) {
     buf_reserve(out, 10);

@@ -20,6 +20,11 @@ static const struct record_group *group_of(const struct shard_link *link) {
     return record_group(&link->links->parts->guard->record, slice_of(link->group));
 }
 
+static void exempt_buffers(struct shard_link *link) {
+    evict_exempt(link->links->parts->keyspace, &link->buffers,
+                 buf_memory(&link->outbox) + buf_memory(&link->input) + outlet_waiting(&link->client.out));
+}
+
 /* --- losing the connection --- */
 
 static void reset(struct shard_link *link) {
@@ -32,6 +37,7 @@ static void reset(struct shard_link *link) {
     link->logging_in = link->lost = false;
     link->stage = LINK_GREETING;
     link->pieces = 0;
+    evict_exempt(link->links->parts->keyspace, &link->buffers, 0);
 }
 
 static void lose(struct shard_link *link, struct slice why) {
@@ -93,6 +99,7 @@ static void on_bytes(void *owner, struct slice bytes) {
     struct shard_link *link = owner;
     buf_append_slice(&link->input, bytes);
     link->links->has_input = true;
+    exempt_buffers(link);
 }
 
 struct shard_link *links_to(struct links *links, struct slice group) {
@@ -216,6 +223,7 @@ void links_receive(struct links *links) {
 
 void shard_link_send(struct shard_link *link, const struct message *m) {
     message_put(&link->outbox, m);
+    exempt_buffers(link);
 }
 
 static void send_pieces(struct shard_link *link, struct slice message) {
@@ -287,6 +295,7 @@ bool links_flush(struct links *links) {
             else if (link->stage == LINK_READY)
                 send_outbox(link);
         }
+        exempt_buffers(link);
         waits |= link->outbox.len || link->unanswered || link->lost;
     }
     return waits;

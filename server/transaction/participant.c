@@ -42,6 +42,7 @@ struct job {
     struct safe_wait safe;
     enum message_type answer;
     struct buf answer_body;
+    struct evict_exemption buffers; /* they last only as long as the job */
 
     /* PREPARE */
     uint64_t flags;      /* enum prepare_flags */
@@ -81,6 +82,11 @@ static void set_stage(struct job *job, enum job_stage stage) {
     job->stage = stage;
 }
 
+static void exempt_buffers(struct job *job) {
+    evict_exempt(job->participant->parts->keyspace, &job->buffers,
+                 buf_memory(&job->message) + buf_memory(&job->answer_body));
+}
+
 static struct job *job_create(struct participant *p, struct shard_peer *peer, struct slice id,
                               struct slice body) {
     struct job *job = mem_zalloc(sizeof(*job));
@@ -94,6 +100,7 @@ static struct job *job_create(struct participant *p, struct shard_peer *peer, st
     list_append(&p->jobs, &job->link);
     const struct job *with_same_id = map_put(&p->by_id, id, job);
     must(with_same_id == NULL);
+    exempt_buffers(job);
     return job;
 }
 
@@ -111,6 +118,7 @@ static void job_destroy(struct job *job) {
     key_list_deinit(&job->keys);
     buf_deinit(&job->message);
     buf_deinit(&job->answer_body);
+    evict_exempt(p->parts->keyspace, &job->buffers, 0);
     mem_free_sized(job, sizeof(*job));
 }
 
@@ -136,6 +144,7 @@ static void on_safe(struct safe_wait *wait, bool safe) {
 static void answer_when_safe(struct job *job, enum message_type type) {
     must(type == MESSAGE_VOTE ? job->lending == NULL : lock_of(job->participant, job->id) == NULL);
     set_stage(job, type == MESSAGE_VOTE ? VOTING : CONFIRMING);
+    exempt_buffers(job);
     job->answer = type;
     job->safe.done = on_safe;
     safe_wait_begin(job->participant->parts->safe_waits, &job->safe, job->keys.keys, job->keys.count);
@@ -235,7 +244,7 @@ static void lend(struct job *job, struct budget *budget) {
     for (bool first = true; job->lending || job->body.rest.len; first = false) {
         if (!first && !budget_allows(budget)) {
             tell(job, MESSAGE_VALUES, buf_slice(&job->answer_body));
-            buf_clear(&job->answer_body);
+            buf_deinit(&job->answer_body);
             return;
         }
         if (lend_piece(job, &error) == WORK_FAILED) {

@@ -53,6 +53,7 @@ struct transaction_parts {
     /* Filled in by transactions_start. */
     struct work_context *work;
     struct transaction_stats *stats;
+    const uint64_t *bytes_max; /* transaction-max-bytes */
     enum transaction_service service;
 };
 

@@ -11,6 +11,18 @@ static struct shard_peer *find(const struct peers *peers, const struct session *
     return NULL;
 }
 
+static void exempt_buffers(struct shard_peer *peer) {
+    evict_exempt(peer->parts->keyspace, &peer->buffers,
+                 buf_memory(&peer->inbox) + buf_memory(&peer->partial) + buf_memory(&peer->outbox) +
+                     peer->parts->session_memory(peer->session));
+}
+
+void peers_exempt_buffers(struct peers *peers) {
+    LIST_FOR(at, next, &peers->all) {
+        exempt_buffers(LIST_OWNER(at, struct shard_peer, in_peers));
+    }
+}
+
 /* An address may have passed to a server of another group or deployment. */
 static const char *check_addressee(const struct guard *g, const struct call *call) {
     if (!call->keyspace->conf.slotted || g->group == NULL)
@@ -48,6 +60,7 @@ void peers_take_command(struct peers *peers, struct call *call) {
     struct shard_peer *peer = find(peers, call->session);
     if (peer == NULL) {
         peer = mem_zalloc(sizeof(*peer));
+        peer->parts = peers->parts;
         peer->session = call->session;
         list_append(&peers->all, &peer->in_peers);
     }
@@ -57,6 +70,7 @@ void peers_take_command(struct peers *peers, struct call *call) {
         buf_append_slice(&peer->inbox, call->argv[4]);
     else if (!take_piece(peer, &last))
         peer_close(peer);
+    exempt_buffers(peer);
     resp_simple(call->reply, call->argv[4].len ? "OK" : MESSAGE_GREETING);
 }
 
@@ -68,11 +82,13 @@ void peers_session_gone(struct peers *peers, const struct session *s) {
     buf_deinit(&peer->inbox);
     buf_deinit(&peer->partial);
     buf_deinit(&peer->outbox);
+    evict_exempt(peers->parts->keyspace, &peer->buffers, 0);
     mem_free(peer);
 }
 
 void peer_send(struct shard_peer *peer, const struct message *m) {
     message_put(&peer->outbox, m);
+    exempt_buffers(peer);
 }
 
 void peer_close(struct shard_peer *peer) {
@@ -101,6 +117,7 @@ void peers_flush(struct peers *peers) {
         if (peer->outbox.len == 0 || is_closing(peer)) continue;
         resp_bulk_slice(&s->reply, buf_slice(&peer->outbox));
         buf_recycle(&peer->outbox);
+        exempt_buffers(peer);
         if (s->ops && s->ops->resume) s->ops->resume(s);
     }
 }

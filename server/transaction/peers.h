@@ -10,10 +10,12 @@
 
 struct shard_peer {
     struct link in_peers;
+    const struct transaction_parts *parts;
     struct session *session; /* borrowed */
     struct buf inbox, outbox;
-    struct buf partial; /* the pieces of a message that is not complete yet */
-    uint64_t pieces;    /* taken so far */
+    struct buf partial;             /* the pieces of a message that is not complete yet */
+    struct evict_exemption buffers; /* they last only until the messages have been passed on */
+    uint64_t pieces;                /* taken so far */
 };
 
 struct peers {
@@ -32,6 +34,8 @@ void peer_send(struct shard_peer *peer, const struct message *m);
 /* Closes the connection, so that the other primary sends again what matters. */
 void peer_close(struct shard_peer *peer);
 
+/* Call it before the requests of a turn, since the connections have sent and received meanwhile. */
+void peers_exempt_buffers(struct peers *peers);
 void peers_receive(struct peers *peers);
 void peers_flush(struct peers *peers);
 void peers_close(struct peers *peers);

@@ -222,6 +222,7 @@ static void before_requests(void *self, struct loop *loop) {
     struct transactions *t = self;
     follow_role(t);
     lock_queue_turn_begin(t->parts.lock_queue);
+    if (t->parts.keyspace->conf.maxmemory) peers_exempt_buffers(&t->peers);
 }
 
 static bool waits_can_end(const struct transactions *t) {
@@ -261,6 +262,7 @@ static void transactions_register_options(void *t, struct conf *conf) {
 void transactions_start(struct transactions *t, const struct transaction_parts *parts) {
     t->parts = *parts;
     t->parts.stats = &t->stats;
+    t->parts.bytes_max = &t->bytes_max;
     t->peers = (struct peers){&t->parts, .on_message = on_peer_message, .on_loss = on_peer_loss, .owner = t};
     list_init(&t->peers.all);
     t->enabled = parts->keyspace->conf.slotted;
