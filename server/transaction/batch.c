@@ -73,6 +73,19 @@ static const struct work_part *part_at(const struct txn_request *r, size_t shard
     return r->shards[shard].part ? work_part(r->work, r->shards[shard].part) : NULL;
 }
 
+bool batch_only_borrows_from(const struct batch *b, size_t shard) {
+    FOR_WORKS(r, b) {
+        if (part_at(r, shard) && work_runs_commands_at(r->work, r->shards[shard].part)) return false;
+    }
+    return true;
+}
+
+/* A participant's commands run after the coordinator's scripts, which may take long. */
+static bool needs_lasting_lock(const struct batch *b, size_t shard) {
+    const struct txn_request *first = batch_request_after(b, NULL);
+    return first->keeps_locks || (work_runs_scripts(first->work) && !batch_only_borrows_from(b, shard));
+}
+
 void batch_put_prepare(const struct batch *b, size_t shard, struct buf *body) {
     struct buf keys = {0};
     uint64_t flags = b->read_only ? 0 : PREPARE_WRITES, number = 0;
@@ -82,6 +95,7 @@ void batch_put_prepare(const struct batch *b, size_t shard, struct buf *body) {
         key_fields_put(&keys, part->keys, part->key_count);
         if ((part->command_flags & COMMAND_DENYOOM) || part->may_need_memory) flags |= PREPARE_NEEDS_MEMORY;
     }
+    if (b->read_only && needs_lasting_lock(b, shard)) flags |= PREPARE_KEEPS_LOCK;
     fields_put_number(body, flags | (uint64_t)FEATURE_LEVEL_CURRENT << PREPARE_LEVEL_SHIFT);
     fields_put_bytes(body, buf_slice(&batch_request_after(b, NULL)->watchers));
     fields_put_bytes(body, buf_slice(&keys));

@@ -23,8 +23,9 @@ enum batch_stage {
 struct batch_shard {
     struct shard_link *link;
     uint64_t vote_epoch;
-    unsigned level;    /* the highest feature level that its vote promises to apply */
-    struct buf writes; /* the body of its COMMIT */
+    int64_t prepared_us; /* when its PREPARE was sent; 0: its link has been lost since */
+    unsigned level;      /* the highest feature level that its vote promises to apply */
+    struct buf writes;   /* the body of its COMMIT */
     bool confirmed;
 };
 
@@ -33,7 +34,8 @@ struct batch {
     struct coordinator *coordinator;
     const struct transaction_parts *parts;
     enum batch_stage stage;
-    int64_t since_us; /* when it began, and later when it was executed */
+    int64_t since_us;  /* when it began, and later when it was executed */
+    int64_t locked_us; /* when the coordinator got its own keys */
     struct buf id;
     struct link requests; /* owned; none once they are answered, or if the batch was recovered */
     size_t request_count;
@@ -77,6 +79,8 @@ bool batch_suits(const struct batch *b, const struct txn_request *r);
 /* Call when no more requests will join. */
 void batch_seal(struct batch *b);
 
+/* Whether the participant runs none of the commands. */
+bool batch_only_borrows_from(const struct batch *b, size_t shard);
 void batch_put_prepare(const struct batch *b, size_t shard, struct buf *body);
 /* These take the bodies of VALUES or VOTE, and of APPLIED. */
 void batch_take_values(struct batch *b, size_t shard, struct slice body);

@@ -7,12 +7,13 @@
  *
  * PREPARE is never sent twice: another attempt is another batch, with another id. COMMIT is sent again
  * whenever a link is lost. A read-only batch writes no record, so it can be aborted at any time, and it
- * counts only if every participant still held its lock when the COMMIT came.
+ * counts only if every participant held its lock for as long as that was needed.
  *
  * While a batch is being prepared, requests for the same participants collect in the next one. Its PREPARE
  * then leaves together with the COMMIT, so a hot key serves one whole batch per round trip. */
 #include "server/transaction/coordinator.h"
 #include "common/base/budget.h"
+#include "common/base/clock.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "server/keyspace/request/unit.h"
@@ -25,6 +26,7 @@
 #define SPLIT_US           250000  /* then one key may be holding up many requests, so each goes alone */
 #define LENDING_US         1000000 /* a request gets this much more time with each piece of its values */
 #define SMALL_LOAN_BYTES   65536   /* are borrowed whatever other batches hold */
+#define SURELY_LOCKED_US   (READ_LOCK_MS * 1000 * 2 / 3) /* the rest is for clocks that differ in speed */
 #define CONFIRM_US         5000000
 
 #define TIMEOUT_ERROR "TRYAGAIN The transaction could not get its locks in time. Nothing was executed"
@@ -37,6 +39,11 @@
 
 static int64_t now_us(const struct coordinator *c) {
     return io_now_us(c->parts->io);
+}
+
+/* The turn's time is old after a slow script. */
+static int64_t exact_now_us(const struct coordinator *c) {
+    return c->parts->measured ? clock_monotonic_us() : now_us(c);
 }
 
 static struct batch *batch_at(struct link *at) {
@@ -172,11 +179,34 @@ static void finish_if_confirmed(struct batch *b) {
     lock_queue_enter(b->parts->lock_queue, &b->turn);
 }
 
+/* Whether a lock that is gone has ended by its age. One that ends with its server's role also ends the link.
+ */
+static bool has_outlasted_lock(const struct batch *b, size_t shard) {
+    int64_t prepared_us = b->shards[shard].prepared_us;
+    return prepared_us && now_us(b->coordinator) - prepared_us >= READ_LOCK_MS * 1000;
+}
+
+/* Borrowed values are those of the moment at which all keys were locked, however long the execution takes. */
+static bool lock_has_served(const struct batch *b, size_t shard) {
+    return has_outlasted_lock(b, shard) && b->locked_us - b->shards[shard].prepared_us < SURELY_LOCKED_US &&
+           batch_only_borrows_from(b, shard);
+}
+
+/* The next attempt would be as slow, so it asks for locks that last, and gets the time for them. */
+static void retry_read(struct batch *b, size_t shard) {
+    BATCH_FOR_REQUESTS(r, b) {
+        if (r->keeps_locks || !has_outlasted_lock(b, shard)) continue;
+        r->keeps_locks = r->alone = true;
+        r->deadline_us = now_us(b->coordinator) + LENDING_US;
+    }
+    abort_and_retry(b, SLICE(LOST_ERROR));
+}
+
 /* Without its lock, a participant of a writing batch has applied it before. */
 static void take_confirmation(struct batch *b, size_t shard, bool held_lock) {
     b->shards[shard].confirmed = true;
-    if (b->read_only && !held_lock)
-        abort_and_retry(b, SLICE(LOST_ERROR));
+    if (b->read_only && !held_lock && !lock_has_served(b, shard))
+        retry_read(b, shard);
     else
         finish_if_confirmed(b);
 }
@@ -200,7 +230,7 @@ static void on_record_safe(struct safe_wait *wait, bool safe) {
 static void commit_when_safe(struct batch *b) {
     must(b->read_only || b->shard_count == 0 || has_commit_record(b));
     set_stage(b, BATCH_SECURING);
-    b->since_us = now_us(b->coordinator);
+    b->since_us = exact_now_us(b->coordinator);
     b->safe.done = on_record_safe;
     safe_wait_begin(b->parts->safe_waits, &b->safe, b->own_keys.keys, b->own_keys.count);
 }
@@ -294,6 +324,7 @@ static void on_execute_turn(struct lock_request *request, enum lock_outcome outc
     must(b->stage == (b->loaded ? BATCH_LOADING : BATCH_QUEUED));
     if (outcome == LOCK_STUCK) abort_and_fail(b, SLICE(LOCK_STUCK_ERROR));
     if (outcome != LOCK_GRANTED || !admit(b)) return;
+    if (b->read_only && !b->loaded) b->locked_us = exact_now_us(b->coordinator);
     if (!b->loaded && !batch_fix_time(b)) {
         abort_because_watch_failed(b);
         return;
@@ -336,6 +367,7 @@ static void prepare_next(struct batch *b) {
         return;
     }
     struct buf body = {0};
+    b->shards[b->voted].prepared_us = now_us(b->coordinator);
     batch_put_prepare(b, b->voted, &body);
     send_to(b, b->voted, MESSAGE_PREPARE, buf_slice(&body));
     buf_deinit(&body);
@@ -485,6 +517,8 @@ void coordinator_lost_link(struct coordinator *c, const struct shard_link *link)
     LIST_FOR(at, next, &c->running) {
         struct batch *b = batch_at(at);
         size_t shard = find_unconfirmed(b, link);
+        for (size_t i = 0; i < b->voted; i++)
+            if (b->shards[i].link == link) b->shards[i].prepared_us = 0;
         if (awaits_vote(b, link) && link->rejected)
             abort_and_fail(b, slice_of(link->error));
         else if (awaits_vote(b, link))

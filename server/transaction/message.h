@@ -44,7 +44,13 @@ enum message_type {
 #define MESSAGE_GREETING "PIECES"
 
 /* The bits of the first field of a PREPARE. */
-enum prepare_flags { PREPARE_WRITES = 1, PREPARE_NEEDS_MEMORY = 2 };
+enum prepare_flags {
+    PREPARE_WRITES = 1,
+    PREPARE_NEEDS_MEMORY = 2,
+    PREPARE_KEEPS_LOCK =
+        4, /* a read-only transaction's lock outlasts READ_LOCK_MS; older servers ignore it */
+};
+#define READ_LOCK_MS 1500 /* a read-only transaction's lock is dropped before its waiters would fail */
 /* The bits from this one on are the coordinator's feature level. */
 #define PREPARE_LEVEL_SHIFT 8
 

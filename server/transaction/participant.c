@@ -19,7 +19,7 @@
 #include "server/transaction/work.h"
 
 #define INQUIRE_MS    100
-#define READ_LOCK_MS  1500 /* a read-only transaction's lock is dropped before its waiters would fail */
+#define KEPT_LOCK     "kept" /* the payload of a lock in memory that does not end by its age */
 #define INVALID_ERROR "ERR A shard cannot read its part of the transaction, or lacks one of its databases"
 #define OLD_COORDINATOR_ERROR                                                                                \
     "UPGRADE A value of this transaction is above the feature level of the shard that coordinates it. "      \
@@ -260,8 +260,8 @@ static void lend(struct job *job, struct budget *budget) {
 static void lock_and_lend(struct job *job) {
     const struct transaction_parts *parts = job->participant->parts;
     must(guard_is_primary(parts->guard) && parts->service == SERVICE_NORMAL);
-    txn_lock(parts->keyspace, job->id, SLICE(""), job->keys.keys, job->keys.count,
-             job->flags & PREPARE_WRITES);
+    txn_lock(parts->keyspace, job->id, job->flags & PREPARE_KEEPS_LOCK ? SLICE(KEPT_LOCK) : SLICE(""),
+             job->keys.keys, job->keys.count, job->flags & PREPARE_WRITES);
     unit_end(parts->keyspace, NULL);
     parts->stats->prepared++;
     job->watched_deadline_ms = watched_deadline_ms(parts, job->watchers);
@@ -413,7 +413,8 @@ static void inquire(struct participant *p, const struct txn_record *lock, int64_
     const struct job *job = map_get(&p->by_id, lock->id);
     if (coordinator == p->parts->guard->group) return; /* this server's own, while it loads values */
     if (job && !is_preparing(job)) return;             /* it is decided */
-    if (coordinator == NULL || (!lock->journaled && job == NULL && age_ms >= READ_LOCK_MS)) {
+    bool ends_by_age = !lock->journaled && !slice_eq(lock->payload, SLICE(KEPT_LOCK));
+    if (coordinator == NULL || (ends_by_age && job == NULL && age_ms >= READ_LOCK_MS)) {
         participant_abort(p, lock->id);
         return;
     }

@@ -20,6 +20,7 @@ struct txn_request {
     const struct acl_user *user; /* only compared */
     bool is_exec, is_pop;
     bool alone;          /* it may not share a batch */
+    bool keeps_locks;    /* it only reads, and an attempt has outlasted its locks */
     bool skipped;        /* its batch was executed without it */
     struct buf watchers; /* tokens (admission.h) */
     int64_t begun_us;

@@ -75,6 +75,7 @@ void work_name_call(const struct work *w, struct call *call);
 bool work_is_read_only(const struct work *w); /* it neither writes nor publishes */
 bool work_borrows(const struct work *w);
 uint64_t work_borrowed_bytes(const struct work *w); /* in this attempt */
+bool work_runs_commands_at(const struct work *w, size_t part);
 /* work_execute may then take long, so call it through exec_run_yielding. */
 bool work_runs_scripts(const struct work *w);
 

@@ -27,6 +27,12 @@ static void send_step(struct work *w, const struct work_step *step) {
     work_put_command(writes, &step->words);
 }
 
+bool work_runs_commands_at(const struct work *w, size_t part) {
+    for (size_t i = 0; i < w->step_count; i++)
+        if (w->steps[i].part == part) return true;
+    return false;
+}
+
 static void run_step(struct work_effects *fx, struct work_step *step) {
     struct work *w = fx->work;
     struct buf *replies = &w->shards[OWN_PART].replies;
