@@ -40,6 +40,7 @@ size_t client_bytes(const struct client *c) {
 }
 
 enum client_kind client_kind(const struct client *c) {
+    /* This kind neither counts towards maxmemory-clients nor is evicted. */
     if ((c->session.flags & SESSION_PRIMARY) || client_is_unlimited(c)) return KIND_PRIMARY;
     switch (client_class(c)) {
     case CONF_CLIENT_REPLICA: return KIND_REPLICA;

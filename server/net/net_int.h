@@ -95,7 +95,7 @@ enum client_state {
     CLIENT_DELAYED = 1 << 6, /* waits on net.pushes */
     CLIENT_LEAVES = 1 << 7,  /* to its heir */
     CLIENT_NAMED_BY_CERTIFICATE = 1 << 15, /* its certificate is yet to be looked at for a user */
-    CLIENT_UNLIMITED = 1u << 16,           /* see net_session_lift_limits */
+    CLIENT_UNLIMITED = 1 << 16,            /* see net_session_lift_limits */
 };
 
 #define CLIENT_MAGIC 0x434c4e54u

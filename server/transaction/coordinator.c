@@ -129,6 +129,7 @@ static void abort_and_retry(struct batch *b, struct slice error) {
     for (struct txn_request *r; (r = first_request(b)) != NULL;) {
         buf_clear(&r->error);
         buf_append_slice(&r->error, error);
+        work_restart(r->work); /* its values are exempt from maxmemory only as long as the batch lasts */
         list_remove(&r->link);
         list_append(&b->coordinator->retries, &r->link);
     }
@@ -541,7 +542,6 @@ static void retry(struct coordinator *c, struct txn_request *r) {
         return;
     }
     c->parts->stats->retries++;
-    work_restart(r->work);
     coordinator_add(c, r);
 }
 
