@@ -9,14 +9,14 @@
 struct coordinator {
     const struct transaction_parts *parts;
     struct links *links;
-    struct link forming; /* batches that have not begun, and may take more requests */
-    struct link running; /* the others, oldest first */
-    struct map by_id;    /* the running ones */
-    struct link retries; /* requests that wait for the next tick */
-    struct link denials; /* answers to inquiries that wait until the journal is safe */
-    struct link line;    /* discovery.h */
-    unsigned slicing;    /* batches that load values over several turns */
-    uint64_t counter;    /* of ids */
+    struct link forming;   /* batches that have not begun, and may take more requests */
+    struct link running;   /* the others, oldest first */
+    struct map by_id;      /* the running ones */
+    struct link retries;   /* requests that wait for the next tick */
+    struct link denials;   /* answers to inquiries that wait until the journal is safe */
+    struct link line;      /* discovery.h */
+    unsigned slicing;      /* batches that load values over several turns */
+    uint64_t counter;      /* of ids */
     size_t borrowed_bytes; /* of all batches */
 };
 
