@@ -60,7 +60,7 @@ def test_an_older_participant_gets_only_what_it_can_receive(sandbox, released):
     with pytest.raises(ReplyError, match="UPGRADE The writes of this script"):
         c.run("EVAL", "for i = 2, 3 do redis.call('SET', KEYS[i], ARGV[1]) end", 3, near, *far, VALUE)
     wait_until_settled(deployment)
-    assert [a.client().get(key) for key in far] == [VALUE, None]
+    assert a.client().lrange(far[0], 0, -1) == [b"job"] and not a.client().exists(far[1])  # the script was undone
 
 
 def test_an_older_coordinator_may_send_more_than_a_client(sandbox, released):
