@@ -23,7 +23,7 @@ enum batch_stage {
 struct batch_shard {
     struct shard_link *link;
     uint64_t vote_epoch;
-    int64_t prepared_us; /* when its PREPARE was sent; 0: its link has been lost since */
+    int64_t prepared_us; /* io_elapsed_us at a read-only PREPARE; 0: its link has been lost since */
     unsigned level;      /* the highest feature level that its vote promises to apply */
     struct buf writes;   /* the body of its COMMIT */
     bool confirmed;
@@ -35,7 +35,7 @@ struct batch {
     const struct transaction_parts *parts;
     enum batch_stage stage;
     int64_t since_us;  /* when it began, and later when it was executed */
-    int64_t locked_us; /* when the coordinator got its own keys */
+    int64_t locked_us; /* io_elapsed_us when the coordinator got its own keys */
     struct buf id;
     struct link requests; /* owned; none once they are answered, or if the batch was recovered */
     size_t request_count;

@@ -13,7 +13,6 @@
  * then leaves together with the COMMIT, so a hot key serves one whole batch per round trip. */
 #include "server/transaction/coordinator.h"
 #include "common/base/budget.h"
-#include "common/base/clock.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "server/keyspace/request/unit.h"
@@ -41,9 +40,9 @@ static int64_t now_us(const struct coordinator *c) {
     return io_now_us(c->parts->io);
 }
 
-/* The turn's time is old after a slow script. */
-static int64_t exact_now_us(const struct coordinator *c) {
-    return c->parts->measured ? clock_monotonic_us() : now_us(c);
+/* For the ages of locks. It is read anew at each call, and also counts while the machine is suspended. */
+static int64_t elapsed_us(const struct coordinator *c) {
+    return io_elapsed_us(c->parts->io);
 }
 
 static struct batch *batch_at(struct link *at) {
@@ -184,7 +183,7 @@ static void finish_if_confirmed(struct batch *b) {
  */
 static bool has_outlasted_lock(const struct batch *b, size_t shard) {
     int64_t prepared_us = b->shards[shard].prepared_us;
-    return prepared_us && now_us(b->coordinator) - prepared_us >= READ_LOCK_MS * 1000;
+    return prepared_us && elapsed_us(b->coordinator) - prepared_us >= READ_LOCK_MS * 1000;
 }
 
 /* Borrowed values are those of the moment at which all keys were locked, however long the execution takes. */
@@ -231,7 +230,7 @@ static void on_record_safe(struct safe_wait *wait, bool safe) {
 static void commit_when_safe(struct batch *b) {
     must(b->read_only || b->shard_count == 0 || has_commit_record(b));
     set_stage(b, BATCH_SECURING);
-    b->since_us = exact_now_us(b->coordinator);
+    b->since_us = 0; /* the next tick sets it: after a slow script, this turn's time is old */
     b->safe.done = on_record_safe;
     safe_wait_begin(b->parts->safe_waits, &b->safe, b->own_keys.keys, b->own_keys.count);
 }
@@ -325,7 +324,7 @@ static void on_execute_turn(struct lock_request *request, enum lock_outcome outc
     must(b->stage == (b->loaded ? BATCH_LOADING : BATCH_QUEUED));
     if (outcome == LOCK_STUCK) abort_and_fail(b, SLICE(LOCK_STUCK_ERROR));
     if (outcome != LOCK_GRANTED || !admit(b)) return;
-    if (b->read_only && !b->loaded) b->locked_us = exact_now_us(b->coordinator);
+    if (b->read_only && !b->loaded) b->locked_us = elapsed_us(b->coordinator);
     if (!b->loaded && !batch_fix_time(b)) {
         abort_because_watch_failed(b);
         return;
@@ -368,7 +367,7 @@ static void prepare_next(struct batch *b) {
         return;
     }
     struct buf body = {0};
-    b->shards[b->voted].prepared_us = now_us(b->coordinator);
+    if (b->read_only) b->shards[b->voted].prepared_us = elapsed_us(b->coordinator);
     batch_put_prepare(b, b->voted, &body);
     send_to(b, b->voted, MESSAGE_PREPARE, buf_slice(&body));
     buf_deinit(&body);
@@ -547,6 +546,7 @@ static void retry(struct coordinator *c, struct txn_request *r) {
 
 static void check_time(struct coordinator *c, struct batch *b) {
     const struct txn_request *first = first_request(b);
+    if (b->since_us == 0) b->since_us = now_us(c);
     int64_t age_us = now_us(c) - b->since_us;
     if (b->stage == BATCH_QUEUED && first->is_out_of_order &&
         key_list_has_lock(&b->own_keys, c->parts->keyspace)) {
