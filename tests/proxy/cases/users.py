@@ -311,7 +311,7 @@ def queued_commands_are_checked_again_at_exec(world):
         admin.execute_command("ACL", "SETUSER", "u", "-set")
         try:
             raise AssertionError("%r" % (u.execute_command("EXEC"),))
-        except redis.exceptions.ExecAbortError:
+        except redis.exceptions.NoPermissionError:
             equal(admin.get("a"), None)
 
 
