@@ -62,7 +62,7 @@ static void on_cron(struct io_timer *timer) {
     repair_tend(w->repair);
     clients_tend(&w->clients, now_us);
     subscriptions_tend(w->clients.subscriptions);
-    awaited_keys_tend(w->clients.awaited_keys, now_us);
+    wait_queues_tend(w->clients.wait_queues, now_us);
     use_reports_tend(&w->clients, now_us);
     hot_cache_tend(&w->clients, now_us);
     tracking_conns_tend(&w->servers, now_us);
@@ -156,7 +156,7 @@ bool worker_init(struct worker *w, unsigned index, struct crew *crew, struct pro
     w->clients.subscriber_counts = subscriber_counts_create(&w->clients);
     w->clients.monitor = monitor_create(&w->clients);
     w->clients.tracking = tracking_create(&w->clients);
-    w->clients.awaited_keys = awaited_keys_create(&w->clients, waiters_wake);
+    w->clients.wait_queues = wait_queues_create(&w->clients, waiters_wake);
     use_reports_create(&w->clients);
     hot_cache_create(&w->clients);
     access_create(&w->clients, client_command_describe);
@@ -190,7 +190,7 @@ void worker_deinit(struct worker *w) {
         monitor_destroy(&w->clients.monitor);
         hot_cache_destroy(&w->clients);
         use_reports_destroy(&w->clients);
-        awaited_keys_destroy(&w->clients.awaited_keys);
+        wait_queues_destroy(&w->clients.wait_queues);
         tracking_destroy(&w->clients.tracking);
         subscriptions_destroy(&w->clients.subscriptions);
         subscriber_counts_destroy(&w->clients.subscriber_counts);
@@ -213,7 +213,7 @@ void worker_close(struct worker *w) {
     listeners_close(&w->listeners, LISTENERS_CLOSE);
     clients_close(&w->clients);
     hot_cache_close(&w->clients);
-    awaited_keys_close(w->clients.awaited_keys);
+    wait_queues_close(w->clients.wait_queues);
     servers_close(&w->servers);
     sentinels_close(w->servers.sentinels);
     retry_end(t);

@@ -54,7 +54,6 @@ enum client_flags {
 };
 
 struct access;
-struct awaited_keys;
 struct cache_client;
 struct hot_cache;
 struct subscriber_counts;
@@ -73,6 +72,7 @@ struct tracker;
 struct tracking;
 struct transaction;
 struct use_reports;
+struct wait_queues;
 struct waiter;
 
 /* Callbacks into the modules above this one. The worker fills them in. */
@@ -122,7 +122,7 @@ struct clients {
     struct subscriber_counts *subscriber_counts;
     struct monitor *monitor;
     struct tracking *tracking;
-    struct awaited_keys *awaited_keys;
+    struct wait_queues *wait_queues;
     struct use_reports *use_reports;
     struct hot_cache *hot_cache;
     bool hot_cache_is_on;

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from .deployment import Deployment
 from .moves import slot_of
-from .nodes import Server
+from .nodes import Proxy, Server
 from .resp import Connection, ReplyError
 from .wait import wait_until
 
@@ -35,6 +35,15 @@ def send_multi(connection: Connection, commands: Sequence[Sequence[object]]) -> 
 def multi(connection: Connection, *commands: Sequence[object]) -> list | None:
     send_multi(connection, commands)
     return connection.read()
+
+
+def block(proxy: Proxy, *command: object) -> Connection:
+    """Returns a new client whose command has found its keys of several shards empty, and waits."""
+    before = proxy.info("transactions")["transactions_blocked"]
+    client = proxy.connect()
+    client.send(*command)
+    wait_until(lambda: proxy.info("transactions")["transactions_blocked"] > before, "the client waits")
+    return client
 
 
 def count(server: Server, field: str) -> int:

@@ -1,7 +1,6 @@
 """What applications do with keys of several shards, through the proxy of a deployment."""
 import itertools
 import socket
-import time
 import urllib.request
 
 import pytest
@@ -12,6 +11,7 @@ from lib.proxy_clients import pipeline, running
 from lib.resp import ReplyError, replies
 from lib.scaling import CLUSTER_MODE
 from lib.shards import start_shards, transactions_across
+from lib.transactions import block
 
 # A tag for each of three shards, well within its slots.
 TAGS = [next(tag for tag in map(str, range(999)) if low <= slot_of(tag) < low + 4000) for low in (500, 6000, 12000)]
@@ -24,20 +24,6 @@ def keys(name):
 
 A, B, C = keys("k")
 URGENT, NORMAL, LOW = QUEUES = keys("queue")
-
-
-def block(proxy, *command):
-    """Returns a new client that has tried the command and waits."""
-    before = proxy.info("transactions")["transactions_blocked"]
-    client = proxy.connect()
-    client.send(*command)
-    wait_until(lambda: proxy.info("transactions")["transactions_blocked"] > before, "the client waits")
-    return client
-
-
-def calls(deployment, *commands):
-    stats = [server.info("commandstats") for server in deployment.servers]
-    return sum(one.get("cmdstat_" + command, {"calls": 0})["calls"] for one in stats for command in commands)
 
 
 @pytest.fixture
@@ -204,22 +190,6 @@ def test_each_kind_of_blocking_command_wakes_up(deployment):
     waiter = block(proxy, "BLPOP", URGENT, LOW, 0)
     pipeline(c, [("SELECT", 1), ("RPUSH", LOW, "swapped"), ("SWAPDB", 0, 1)])
     assert waiter.read() == [LOW, b"swapped"]
-
-
-def test_waiting_workers_are_served_in_order_and_do_not_poll(sandbox):
-    deployment = start_shards(sandbox, 3, proxy_options=("--threads", 1))
-    proxy = deployment.proxy
-    pipeline(proxy.connect(), [("XGROUP", "CREATE", key, "g", "$", "MKSTREAM") for key in (A, C)])
-    reader = block(proxy, "XREADGROUP", "GROUP", "g", "me", "BLOCK", 0, "STREAMS", A, C, ">", ">")
-    workers = [block(proxy, "BLPOP", *QUEUES, 0) for _ in range(20)]
-    assert proxy.connect().run("BLPOP", *QUEUES, 0.3) is None  # the first checks pass meanwhile
-    began, before = time.monotonic(), calls(deployment, "type", "blpop", "xreadgroup")
-    assert proxy.connect().run("BLPOP", *QUEUES, 1) is None
-    assert calls(deployment, "type", "blpop", "xreadgroup") - before <= 5 * (time.monotonic() - began + 3)
-    proxy.run("RPUSH", NORMAL, *range(len(workers)))
-    assert [int(worker.read()[1]) for worker in workers] == list(range(len(workers)))
-    proxy.run("XADD", C, "*", "f", "v")
-    assert reader.read()[0][0] == C
 
 
 def test_no_job_is_lost_when_a_worker_leaves(deployment):

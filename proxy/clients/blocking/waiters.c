@@ -1,103 +1,46 @@
-/* No wake-up is lost, because a waiter sleeps only while none of its keys has a check that is newer than the
- * start of its last try and that found data. Any later change causes another check.
- *
- * A list or sorted set wakes its oldest waiter, and the next one after that try. A stream wakes all. */
+/* A timeout ends the wait only after the keys were found empty, by a check or by a try. So even the shortest
+ * wait sees what was there before the command. */
 #include "proxy/clients/blocking/waiters.h"
-#include "commands/command_ids.h"
 #include "common/base/mem.h"
-#include "common/base/num.h"
-#include "common/commands/keys.h"
 #include "common/resp/resp_reply.h"
 #include "proxy/clients/blocking/requeue.h"
 #include "proxy/clients/deferred.h"
+#include "proxy/clients/private.h"
 #include "proxy/clients/routing/blocked.h"
 #include "proxy/clients/routing/redirect.h"
 #include "proxy/clients/transactions/across.h"
 #include "proxy/clients/transactions/tally.h"
 #include "proxy/core/retry.h"
 
-/* One key of a waiter. */
-struct waiter_key {
-    struct link link; /* in key->waiters */
-    struct waiter *waiter;
-    struct awaited_key *key; /* NULL until the first try has found nothing */
-    int position;            /* in argv */
-    struct buf last_id;      /* what `$` stands for in an XREAD */
-};
-
 struct waiter {
     struct clients *clients;
     struct request *whole; /* its client is NULL once that has left */
     struct buf text;       /* the command as it came */
-    struct slice *argv;    /* owned; the words of a try, which point into `text` and `keys` */
+    struct slice *argv;    /* owned; the words of a try, which point into `text` and `last_ids` */
     int argc, db;
-    struct waiter_key *keys; /* owned */
-    int key_count;
-    enum awaited_type type;
+    struct blocking_command command;
+    struct buf *last_ids;  /* owned; for each key of an XREAD, what `$` stands for */
+    struct ticket *ticket; /* NULL until it enters the queues */
     struct io_timer timeout;
     struct retry retry;
-    uint64_t tried_at; /* when the last try began (awaited_keys_now); 0: there was none */
-    unsigned lookups;  /* unanswered requests for the meaning of `$` */
-    bool is_busy;      /* a try, a pause before one, or the lookups are in progress */
-    bool is_over;      /* it has timed out or was unblocked while it was busy */
-    bool with_error;   /* by CLIENT UNBLOCK … ERROR */
+    unsigned lookups; /* unanswered requests for the meaning of `$` */
+    bool is_busy;     /* a try, a pause before one, or the lookups are in progress */
+    bool has_tried;
+    bool has_blocked; /* its keys were found empty */
+    bool is_over;     /* it has timed out or was unblocked */
+    bool with_error;  /* by CLIENT UNBLOCK … ERROR */
 };
 
 static void start_try(struct waiter *w);
-
-/* --- waking --- */
-
-static bool has_news(const struct waiter *w, const struct awaited_key *key) {
-    if (w->type != AWAITED_STREAM) return key->type == w->type && key->checked_at > w->tried_at;
-    /* XREADGROUP also ends, with an error, when its stream is deleted. */
-    return key->changed_at > w->tried_at &&
-           (key->type == AWAITED_STREAM || w->whole->spec->id == CMD_XREADGROUP);
-}
-
-void waiters_wake(struct awaited_key *key) {
-    LIST_FOR(at, next, &key->waiters) {
-        struct waiter *w = LIST_OWNER(at, struct waiter_key, link)->waiter;
-        if (key->woken || w->clients->thread->closing) return;
-        if (w->is_busy || !has_news(w, key)) continue;
-        if (w->type != AWAITED_STREAM) key->woken = w;
-        start_try(w);
-    }
-}
-
-/* After a try, the keys may have news for this waiter or the next. The key that caused the try is checked
- * first, since it has probably lost its element. */
-static void pass_turn(const struct waiter *w) {
-    for (int i = 0; i < w->key_count; i++) {
-        struct awaited_key *key = w->keys[i].key;
-        if (key == NULL || key->woken != w) continue;
-        key->woken = NULL;
-        awaited_key_recheck(key);
-    }
-    for (int i = 0; i < w->key_count; i++)
-        if (w->keys[i].key && awaited_key_is_current(w->keys[i].key)) waiters_wake(w->keys[i].key);
-}
-
-static void fall_asleep(struct waiter *w) {
-    if (w->keys[0].key == NULL) w->clients->thread->stats.across_waits++;
-    for (int i = 0; i < w->key_count; i++) {
-        struct waiter_key *k = &w->keys[i];
-        if (k->key == NULL)
-            k->key = awaited_keys_join(w->clients->awaited_keys, w->db, w->argv[k->position], &k->link);
-    }
-    w->is_busy = false;
-    pass_turn(w);
-}
 
 /* --- ending --- */
 
 static void destroy(struct waiter *w) {
     io_timer_cancel(w->clients->thread->io, &w->timeout);
-    for (int i = 0; i < w->key_count; i++) {
-        list_remove(&w->keys[i].link);
-        buf_deinit(&w->keys[i].last_id);
-    }
-    pass_turn(w);
-    mem_free(w->keys);
+    if (w->ticket) wait_queues_leave(&w->ticket, false);
+    for (int i = 0; w->last_ids && i < w->command.key_count; i++)
+        buf_deinit(&w->last_ids[i]);
+    mem_free(w->last_ids);
     mem_free(w->argv);
     buf_deinit(&w->text);
     mem_free_sized(w, sizeof(*w));
@@ -129,22 +72,21 @@ static bool has_ended(const struct waiter *w) {
     return w->is_over || w->whole->client == NULL;
 }
 
-static void stop_waiting(struct waiter *w) {
+static void on_timeout(struct io_timer *timer) {
+    struct waiter *w = LIST_OWNER(timer, struct waiter, timeout);
+    w->is_over = true;
+    if (w->has_blocked && !w->is_busy) finish_unserved(w);
+}
+
+void waiters_unblock(struct client *c, bool with_error) {
+    struct waiter *w = c->waiter;
+    w->with_error = with_error;
     w->is_over = true;
     if (!w->is_busy) finish_unserved(w);
 }
 
-static void on_timeout(struct io_timer *timer) {
-    stop_waiting(LIST_OWNER(timer, struct waiter, timeout));
-}
-
-void waiters_unblock(struct client *c, bool with_error) {
-    c->waiter->with_error = with_error;
-    stop_waiting(c->waiter);
-}
-
 bool waiters_has_blocked(const struct client *c) {
-    return c->waiter && c->waiter->keys[0].key;
+    return c->waiter && c->waiter->has_blocked;
 }
 
 void waiters_leave(struct client *c) {
@@ -154,6 +96,87 @@ void waiters_leave(struct client *c) {
     if (w->is_busy) return;
     w->whole->flags &= (uint16_t)~REQUEST_PARTS; /* the client's queue frees it */
     destroy(w);
+}
+
+/* --- waiting --- */
+
+static void enter_queues(struct waiter *w) {
+    w->is_busy = false;
+    wait_queues_enter(w->clients->wait_queues, &w->ticket, w, w->db, &w->command, w->argv, w->argc);
+}
+
+static void note_blocked(struct waiter *w) {
+    w->clients->thread->stats.across_waits += !w->has_blocked;
+    w->has_blocked = true;
+}
+
+/* XREADGROUP creates its consumer, or resets its idle time, even if it gets nothing. So does this read of the
+ * consumer's history behind the greatest id, which writes only if the consumer is new. It goes ahead of the
+ * client's next commands. */
+static void announce_consumer(const struct waiter *w) {
+    const struct client *c = w->whole->client;
+    const struct slice *group = &w->argv[w->command.group];
+    for (int i = 0; i < w->command.key_count; i++) {
+        struct slice key = w->argv[w->command.first_key + i];
+        struct request *r = request_new(c->thread, NULL, request_ignore, NULL);
+        r->place = router_key_place(&c->servers->router, w->db, key);
+        redirect_send_in(w->clients, r, w->db, c->out.writer.proto, c->conns_id,
+                         (struct slice[]){SLICE("XREADGROUP"), SLICE("GROUP"), group[0], group[1],
+                                          SLICE("STREAMS"), key,
+                                          SLICE("18446744073709551615-18446744073709551614")},
+                         7);
+    }
+}
+
+static struct places places_of_keys(const struct waiter *w) {
+    const struct router *router = &w->clients->servers->router;
+    struct places places = {PLACE_NONE, false};
+    for (int i = 0; i < blocking_command_all_keys(&w->command); i++)
+        router_add_place(router, &places, router_key_place(router, w->db, w->argv[w->command.first_key + i]));
+    return places;
+}
+
+/* If its slots have come together, the command blocks at their server, like those that arrive from now on.
+ * Otherwise these would always be served first. */
+static void move_to_server(struct waiter *w) {
+    struct request *r = w->whole;
+    struct client *c = r->client;
+    struct places places = places_of_keys(w);
+    struct upstream *u =
+        places.first < 0 || c->own ? NULL : servers_owner(c->servers, (uint32_t)places.first);
+    struct backend *b = u ? private_take(c, u) : NULL;
+    if (b == NULL) return;
+    char room[BLOCKED_TIMEOUT_CHARS];
+    int64_t left_ms = (w->timeout.due_us - io_now_us(c->thread->io)) / 1000;
+    blocked_set_timeout(r->spec, w->argv, w->argc,
+                        !io_timer_is_set(&w->timeout) ? 0
+                        : left_ms > 0                 ? left_ms
+                                                      : 1,
+                        room);
+    r->flags = (uint16_t)((r->flags & ~REQUEST_PARTS) | REQUEST_NEEDS_SHARE);
+    r->place = (uint32_t)places.first;
+    r->spans = places.spans;
+    if (requeue_applies(r->spec)) r->piece = NULL;
+    release_client(c);
+    backend_send_words(b, r, w->argv, w->argc);
+    destroy(w);
+}
+
+void waiters_wake(struct waiter *w, enum wait_event event, struct slice error) {
+    must(!w->is_busy);
+    switch (event) {
+    case WAIT_BLOCKS:
+        note_blocked(w);
+        if (w->command.group) announce_consumer(w);
+        if (w->is_over) finish_unserved(w);
+        break;
+    case WAIT_TRY: start_try(w); break;
+    case WAIT_FAILS:
+        buf_append_slice(&w->whole->reply, error);
+        finish(w);
+        break;
+    case WAIT_GATHERED: move_to_server(w); break;
+    }
 }
 
 /* --- tries --- */
@@ -170,16 +193,26 @@ static void on_pause_over(struct thread *t, struct retry *retry) {
         start_try(w);
 }
 
+static void sleep_again(struct waiter *w) {
+    note_blocked(w);
+    w->is_busy = false;
+    if (w->ticket)
+        wait_queues_found_nothing(w->ticket);
+    else
+        enter_queues(w);
+}
+
 static void on_tried(void *owner, struct buf *reply) {
     struct waiter *w = owner;
     struct slice text = buf_slice(reply);
     if (is_null(text) && has_ended(w)) {
         finish_unserved(w);
     } else if (is_null(text)) {
-        fall_asleep(w);
+        sleep_again(w);
     } else if (resp_is_error(text, "TRYAGAIN") && !has_ended(w)) {
         retry_after(w->clients->thread, &w->retry, UINT8_MAX, on_pause_over);
     } else {
+        if (w->ticket) wait_queues_leave(&w->ticket, text.ptr[0] != '-' && w->whole->client);
         if (w->whole->client)
             buf_append_slice(&w->whole->reply, text);
         else if (requeue_applies(w->whole->spec))
@@ -191,72 +224,58 @@ static void on_tried(void *owner, struct buf *reply) {
 static void start_try(struct waiter *w) {
     struct buf text = {0};
     struct across_request request = {
-        .whole = w->whole, .is_repeat = w->tried_at != 0, .done = on_tried, .owner = w};
-    w->is_busy = true;
-    w->tried_at = awaited_keys_now(w->clients->awaited_keys);
+        .whole = w->whole, .is_repeat = w->has_tried, .done = on_tried, .owner = w};
+    w->is_busy = w->has_tried = true;
     backend_append_words(&text, w->argv, w->argc);
     request.text = buf_slice(&text);
     across_start(&request);
     buf_deinit(&text);
 }
 
+static void begin(struct waiter *w) {
+    if (w->command.is_ordinary)
+        enter_queues(w);
+    else
+        start_try(w);
+}
+
 /* --- `$` in XREAD: it must mean the same id in every try --- */
 
 static void on_last_entry(struct request *r) {
     struct waiter *w = r->owner;
-    struct waiter_key *k = &w->keys[r->part];
+    struct buf *id = &w->last_ids[r->part];
     const char *at = r->reply.ptr, *end = at + r->reply.len;
     struct resp_token token;
     bool has_entry = at[0] == '*';
     if (!has_entry && w->whole->reply.len == 0) buf_append_slice(&w->whole->reply, buf_slice(&r->reply));
     for (int i = 0; i < 3 && has_entry; i++) /* the headers of the reply and of its entry, then the id */
         has_entry = resp_token_next(&at, end, &token);
-    buf_append_slice(&k->last_id, has_entry ? token.text : SLICE("0-0"));
-    w->argv[k->position + w->key_count] = buf_slice(&k->last_id);
+    buf_append_slice(id, has_entry ? token.text : SLICE("0-0"));
+    w->argv[w->command.first_key + w->command.key_count + (int)r->part] = buf_slice(id);
     if (--w->lookups) return;
     if (w->whole->reply.len || w->whole->client == NULL)
         finish(w);
     else
-        start_try(w);
+        begin(w);
 }
 
 static void look_up_last_ids(struct waiter *w) {
-    for (int i = 0; i < w->key_count; i++) {
-        int at = w->keys[i].position;
-        if (at + w->key_count >= w->argc || !slice_eq(w->argv[at + w->key_count], SLICE("$"))) continue;
+    int count = w->command.key_count;
+    const struct slice *keys = &w->argv[w->command.first_key];
+    w->last_ids = mem_zalloc((size_t)count * sizeof(*w->last_ids));
+    for (int i = 0; i < count; i++) {
+        if (!slice_eq(keys[count + i], SLICE("$"))) continue;
         struct request *r = request_new(w->clients->thread, NULL, on_last_entry, w);
         r->part = (uint32_t)i;
         w->lookups++;
-        redirect_send(w->clients, r, w->db, 0,
-                      (struct slice[]){SLICE("XREVRANGE"), w->argv[at], SLICE("+"), SLICE("-"),
-                                       SLICE("COUNT"), SLICE("1")},
-                      6);
+        redirect_send(
+            w->clients, r, w->db, 0,
+            (struct slice[]){SLICE("XREVRANGE"), keys[i], SLICE("+"), SLICE("-"), SLICE("COUNT"), SLICE("1")},
+            6);
     }
 }
 
 /* --- starting --- */
-
-static enum awaited_type awaited_type_of(const struct command_spec *spec) {
-    if (spec->acl & ACL_STREAM) return AWAITED_STREAM;
-    return spec->acl & ACL_SORTEDSET ? AWAITED_ZSET : AWAITED_LIST;
-}
-
-/* A move waits for its source only. Without valid keys the first try ends with the server's error. */
-static void find_keys(struct waiter *w) {
-    const struct command_spec *spec = w->whole->spec;
-    bool pops_or_reads = requeue_applies(spec) || w->type == AWAITED_STREAM;
-    struct key_refs refs;
-    key_refs_init(&refs);
-    bool has_all = pops_or_reads && command_keys(spec, w->argv, w->argc, &refs) == KEYS_OK && refs.count > 0;
-    w->key_count = has_all ? refs.count : 1;
-    w->keys = mem_zalloc((size_t)w->key_count * sizeof(*w->keys));
-    for (int i = 0; i < w->key_count; i++) {
-        w->keys[i].waiter = w;
-        w->keys[i].position = has_all ? refs.refs[i].pos : 1;
-        list_init(&w->keys[i].link);
-    }
-    key_refs_deinit(&refs);
-}
 
 void waiters_block(struct request *whole, struct slice text) {
     struct client *c = whole->client;
@@ -265,17 +284,18 @@ void waiters_block(struct request *whole, struct slice text) {
     w->clients = c->clients;
     w->whole = whole;
     w->db = c->db;
-    w->type = awaited_type_of(whole->spec);
     w->is_busy = true;
     buf_append_slice(&w->text, text);
     w->argv = blocked_split_words(buf_slice(&w->text), &w->argc);
     must(w->argv != NULL);
-    find_keys(w);
+    w->command = blocking_command_parse(whole->spec, w->argv, w->argc);
     c->waiter = w;
     c->flags |= CLIENT_WAITS;
     io_timer_init(&w->timeout, on_timeout);
     int64_t timeout_ms = blocked_take_timeout(whole->spec, w->argv, w->argc);
-    if (timeout_ms) io_timer_set(c->thread->io, &w->timeout, io_now_us(c->thread->io) + timeout_ms * 1000);
-    if (whole->spec->id == CMD_XREAD) look_up_last_ids(w);
-    if (w->lookups == 0) start_try(w);
+    w->command.is_ordinary &= timeout_ms >= 0;
+    if (timeout_ms > 0)
+        io_timer_set(c->thread->io, &w->timeout, io_now_us(c->thread->io) + timeout_ms * 1000);
+    if (w->command.kind == BLOCKING_STREAM) look_up_last_ids(w);
+    if (w->lookups == 0) begin(w);
 }

@@ -7,7 +7,7 @@
 #include <math.h>
 #include <stdio.h>
 
-#define SECONDS_MAX  1e12       /* a longer timeout is left alone */
+#define SECONDS_MAX  1e12       /* a longer timeout counts as none */
 #define VALID_MS_MAX 9.22337e18 /* a server refuses timeouts from about here on */
 
 struct slice *blocked_split_words(struct slice text, int *count) {
@@ -51,34 +51,33 @@ int64_t blocked_take_timeout(const struct command_spec *spec, struct slice *word
     long double ms = -1;
     if (in_ms && at && num_parse_int64(words[at].ptr, words[at].len, &whole_ms)) ms = (long double)whole_ms;
     if (!in_ms && num_parse_long_double(words[at].ptr, words[at].len, &ms)) ms = ceill(ms * 1000);
-    if (!(ms >= 0 && ms < VALID_MS_MAX)) return 0;
+    if (!(ms >= 0 && ms < VALID_MS_MAX)) return -1;
     words[at] = in_ms ? SLICE("1") : SLICE("0.001");
     return ms < SECONDS_MAX * 1000 ? (int64_t)ms : 0;
 }
 
-/* A timeout of 0 means no limit, so it stays 0 and no other becomes 0. */
-static void shorten_timeout(const struct command_spec *spec, struct slice *words, int count,
-                            int64_t waited_ms, char room[NUM_INT64_CHARS_MAX + 8]) {
-    int64_t ms;
-    double seconds;
+void blocked_set_timeout(const struct command_spec *spec, struct slice *words, int count, int64_t ms,
+                         char room[BLOCKED_TIMEOUT_CHARS]) {
     if (spec->route_kind == ROUTE_KIND_BLOCK_OPTION) {
-        int at = block_option_at(words, count);
-        if (at == 0 || !num_parse_int64(words[at].ptr, words[at].len, &ms) || ms <= 0) return;
-        words[at] = (struct slice){room, num_format_int64(room, ms > waited_ms ? ms - waited_ms : 1)};
+        words[block_option_at(words, count)] = (struct slice){room, num_format_int64(room, ms)};
         return;
     }
-    int at = seconds_at(spec, count);
-    if (!num_parse_double(words[at].ptr, words[at].len, &seconds) || !(seconds > 0 && seconds < SECONDS_MAX))
-        return;
-    ms = (int64_t)(seconds * 1000) - waited_ms;
-    if (ms < 2) ms = 2; /* 0.001 may be rounded down to 0 */
-    snprintf(room, NUM_INT64_CHARS_MAX + 8, "%lld.%03d", (long long)(ms / 1000), (int)(ms % 1000));
-    words[at] = slice_of(room);
+    if (ms == 1) ms = 2; /* 0.001 may be rounded down to 0 */
+    snprintf(room, BLOCKED_TIMEOUT_CHARS, "%lld.%03d", (long long)(ms / 1000), (int)(ms % 1000));
+    words[seconds_at(spec, count)] = slice_of(room);
+}
+
+/* A timeout of 0 means no limit, so it stays 0 and no other becomes 0. */
+static void shorten_timeout(const struct command_spec *spec, struct slice *words, int count,
+                            int64_t waited_ms, char room[BLOCKED_TIMEOUT_CHARS]) {
+    int64_t ms = blocked_take_timeout(spec, words, count);
+    if (ms >= 0)
+        blocked_set_timeout(spec, words, count, ms == 0 ? 0 : ms > waited_ms ? ms - waited_ms : 1, room);
 }
 
 void blocked_resume_text(struct backend *b, const struct request *r, struct buf *out) {
     struct buf sent = {0};
-    char room[NUM_INT64_CHARS_MAX + 8];
+    char room[BLOCKED_TIMEOUT_CHARS];
     int count = 0;
     backend_read_back(b, r, &sent);
     struct slice *words =

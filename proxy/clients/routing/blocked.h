@@ -4,6 +4,8 @@
 
 #include "proxy/servers/backend.h"
 
+#define BLOCKED_TIMEOUT_CHARS 32
+
 /* Appends the command with which `r`, which `b` has redirected, continues. Its timeout is the remaining time.
  * In an XREAD, `$` is replaced by the id that it meant when the command began to wait. */
 void blocked_resume_text(struct backend *b, const struct request *r, struct buf *out);
@@ -12,7 +14,10 @@ void blocked_resume_text(struct backend *b, const struct request *r, struct buf 
  * frees the array. */
 struct slice *blocked_split_words(struct slice text, int *count);
 /* Replaces the command's timeout with the shortest one, and returns the old one in milliseconds; 0: no limit.
- * An invalid timeout stays, for the server to refuse. */
+ * An invalid timeout stays, for the server to refuse, and gives -1. */
 int64_t blocked_take_timeout(const struct command_spec *spec, struct slice *words, int count);
+/* Replaces a valid timeout with `ms`, written into `room`. */
+void blocked_set_timeout(const struct command_spec *spec, struct slice *words, int count, int64_t ms,
+                         char room[BLOCKED_TIMEOUT_CHARS]);
 
 #endif

@@ -456,7 +456,7 @@ void redirect_send(struct clients *c, struct request *r, int db, uint64_t conns_
 
 void redirect_send_in(struct clients *c, struct request *r, int db, uint8_t proto, uint64_t conns_id,
                       const struct slice *words, int count) {
-    r->place = router_key_place(&c->servers->router, db, words[1]);
+    if (r->place == REQUEST_NO_PLACE) r->place = router_key_place(&c->servers->router, db, words[1]);
     r->ops = &find_owner_ops;
     struct upstream *u = c->thread->closing ? NULL : servers_owner(c->servers, r->place);
     struct backend *b = u ? backend_for_client(u, db, proto, conns_id, NULL) : NULL;

@@ -38,8 +38,8 @@ void redirect_resume(struct thread *t, struct retry *detained);
 /* Sends EXISTS to find the owner of a name's slot, for callers that cannot follow a MOVED themselves. */
 void redirect_find_owner(struct clients *c, struct slice name);
 void redirect_find_key_owner(struct clients *c, int db, struct slice key); /* the same, with pins */
-/* Sends a request of the proxy itself, whose key is words[1], in RESP2. It follows redirects and waits for a
- * failover. r->done is never called from within this function. */
+/* Sends a request of the proxy itself, in RESP2. Its key is words[1], unless r->place is set. It follows
+ * redirects and waits for a failover. r->done is never called from within this function. */
 void redirect_send(struct clients *c, struct request *r, int db, uint64_t conns_id, const struct slice *words,
                    int count);
 /* The same in the protocol `proto`. */
