@@ -485,6 +485,12 @@ bench-proxy: ## what the proxy costs, beside nutcracker and with transactions (B
 	@tests/bench/proxy $(ARGS)
 	@$(if $(ARGS),,tests/bench/transactions $(if $(BASELINE),--baseline $(BASELINE)))
 
+.PHONY: bench-queues
+bench-queues: ## what job queues cost through the proxy, beside the same work with a hash tag (ARGS for tests/bench/queues)
+	@deps/install build test
+	@$(SUBMAKE) -s -j2 BUILD=release programs
+	@tests/bench/queues $(ARGS)
+
 # --- care ----------------------------------------------------------------------------------------------------------
 
 .PHONY: check

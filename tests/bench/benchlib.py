@@ -8,6 +8,7 @@ import contextlib
 import json
 import os
 import pathlib
+import pathlib
 import shutil
 import socket
 import subprocess
@@ -211,6 +212,12 @@ def tls_options(folder: str) -> list[str]:
     return ["--tls-cert-file", cert, "--tls-key-file", key, "--tls-auth-clients", "no"]
 
 
+def cpu_ns(pids):
+    """The processor time of all threads of these processes."""
+    return sum(int(path.read_text(encoding="ascii").split()[0]) for pid in pids
+               for path in pathlib.Path("/proc/%d/task" % pid).glob("*/schedstat"))
+
+
 def settled(read, tolerance=0.001, timeout_s=10.0):
     """Reads a figure until two readings 200 ms apart agree, or time is up; returns the last one."""
     last, give_up = read(), time.monotonic() + timeout_s
@@ -338,6 +345,15 @@ def table(header, rows):
              "|" + "|".join("---" if i == 0 else "---:" for i in range(len(header))) + "|"]
     lines += ["| " + " | ".join(str(c) for c in row) + " |" for row in rows]
     return "\n".join(lines)
+
+
+def growing_table(header, rows):
+    """As table(), and prints each row as soon as it is measured."""
+    done = []
+    for row in rows:
+        print("  ".join(row), flush=True)
+        done.append(row)
+    return table(header, done)
 
 
 def main_guard(main):

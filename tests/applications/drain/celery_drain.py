@@ -1,0 +1,27 @@
+"""Celery's part in test_drain.py."""
+import os
+import sys
+
+from celery import Celery
+
+app = Celery("drain", broker=os.environ["REDIS_URL"])
+app.conf.update(task_acks_late=True, broker_transport_options={"visibility_timeout": 5})
+
+
+@app.task(name="record")
+def record(number: int) -> None:
+    with open(os.environ["DONE"], "a", encoding="ascii") as done:
+        done.write("%d\n" % number)
+
+
+def enqueue(count: int) -> None:
+    with app.producer_or_acquire() as producer:
+        for number in range(count):
+            record.apply_async([number], queue="high" if number % 2 else "low", producer=producer)
+
+
+if sys.argv[1] == "work":
+    app.worker_main(["worker", "--pool", "solo", "--queues", "high,low", "--hostname", "worker%d" % os.getpid(), "--without-gossip",
+                     "--without-mingle"])
+else:
+    enqueue(int(sys.argv[1]))

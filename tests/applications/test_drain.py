@@ -1,0 +1,108 @@
+"""Real workers drain a backlog through three shards with `acks 1`, while the queue's primary is killed and a shard is added.
+
+Each job appends its number to a file. `pytest-3 tests/applications/test_drain.py -m soak -s` prints the rates beside one Redis 8.8."""
+import collections
+import concurrent.futures
+import pathlib
+import sys
+import time
+
+import pytest
+
+from lib import wait_until
+from lib.scaling import group_of, new_shard, slot_counts, start_cluster
+
+HERE = pathlib.Path(__file__).parent / "drain"
+WORKERS = 2
+QUIET_S = 15  # without a finished job: longer than Laravel reserves one
+
+# `held` is how many jobs one worker has nowhere but in a reply or in its own memory. Those frameworks take a job with a plain pop, so
+# they lose it if the server's death costs them that reply, or the next one. Laravel reserves a job in the script that takes it.
+Framework = collections.namedtuple("Framework", "program worker queue held")
+FRAMEWORKS = {
+    "sidekiq": Framework(["ruby", HERE / "sidekiq_drain.rb"], ["sidekiq", "-r", HERE / "sidekiq_drain.rb", "-c", 4, "-q", "high", "-q", "low"],
+                         "queue:high", 4),
+    "celery": Framework([sys.executable, HERE / "celery_drain.py"], None, "high", 1),
+    "rq": Framework([sys.executable, HERE / "rq_drain.py"], None, "rq:queue:high", 1),
+    "laravel": Framework(["php", HERE / "laravel_drain.php"], None, "laravel_database_queues:default", 0),
+}
+
+
+class Drain:
+    """Enqueues the jobs, and starts the workers. A worker that exits is started again, as a service manager would."""
+
+    def __init__(self, sandbox, framework, node, jobs):
+        self.jobs, self.restarts, self.folder = jobs, 0, sandbox.folder
+        self.file = sandbox.folder / sandbox.unique_name("done")
+        self.file.touch()
+        env = {"REDIS_URL": "redis://%s/0" % node.address, "DONE": str(self.file), "PYTHONDONTWRITEBYTECODE": "1"}
+        client = sandbox.spawn("client", *framework.program, jobs, env=env, cwd=self.folder)
+        assert client.wait(60 + jobs / 100) == 0, client.log()
+        self.workers = [sandbox.spawn("worker", *(framework.worker or [*framework.program, "work"]), env=env, cwd=self.folder)
+                        for _ in range(WORKERS)]
+        wait_until(self.file.read_bytes, "the first job is done")
+        self.begun = self.progressed = time.monotonic()
+        self.read_bytes, self.runs = 0, collections.Counter()
+
+    def poll(self):
+        with self.file.open("rb") as file:
+            file.seek(self.read_bytes)
+            lines = file.read().rpartition(b"\n")
+        if lines[1]:
+            self.read_bytes += len(lines[0]) + 1
+            self.runs.update(map(int, lines[0].split()))
+            self.progressed = time.monotonic()
+        for worker in self.workers:
+            if not worker.is_running():
+                worker.wait()
+                worker.start(cwd=self.folder)
+                self.restarts += 1
+
+    def work_until(self, share):
+        """Returns when that share of the jobs is done, or when no more come."""
+        while len(self.runs) < share * self.jobs and time.monotonic() - self.progressed < QUIET_S:
+            time.sleep(0.05)
+            self.poll()
+
+    def finish(self):
+        """Returns the jobs per second."""
+        self.work_until(1)
+        for worker in self.workers:
+            worker.kill()
+        return len(self.runs) / (self.progressed - self.begun)
+
+
+def drain_under_faults(sandbox, framework, jobs):
+    deployment = start_cluster(sandbox, members=3, automatic_moves=True)
+    for group in deployment.groups:
+        deployment.set_acks(1, group)
+    newcomer = new_shard(deployment, "four", members=3)
+    drain = Drain(sandbox, framework, deployment.proxy, jobs)
+    drain.work_until(0.1)
+    with concurrent.futures.ThreadPoolExecutor() as executor:
+        adding = executor.submit(deployment.order, "add-shard", newcomer)
+        while not adding.done():
+            drain.work_until(min(1, (len(drain.runs) + 1) / jobs))
+            concurrent.futures.wait([adding], 0.05)
+        adding.result()
+    assert slot_counts(deployment)["four"] > 0
+    drain.work_until(0.4)
+    deployment.primary(group_of(deployment, framework.queue)).kill()
+    drain.poll()
+    assert len(drain.runs) < jobs, "the workers had finished before the primary was killed"
+    rate = drain.finish()
+    assert set(drain.runs) <= set(range(jobs))
+    assert jobs - len(drain.runs) <= WORKERS * framework.held
+    return drain, rate
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("name", FRAMEWORKS)
+def test_100000_jobs(sandbox, redis8, name):
+    """No job is lost that a worker did not hold when the primary died."""
+    jobs = 100000
+    drain, rate = drain_under_faults(sandbox, FRAMEWORKS[name], jobs)
+    print("\n%s: %.0f jobs a second, %d lost, %d run twice, %d restarts of workers"
+          % (name, rate, jobs - len(drain.runs), drain.runs.total() - len(drain.runs), drain.restarts))
+    alone = Drain(sandbox, FRAMEWORKS[name], sandbox.server(program=redis8.server), jobs).finish()
+    print("%s: %.0f jobs a second on one Redis 8.8; ratio %.2f" % (name, alone, rate / alone))
