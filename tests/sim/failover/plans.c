@@ -70,8 +70,12 @@ static int slot_owner(const struct world *w, const struct record *r, unsigned sl
     return r->owner && r->owner[slot] != SLOT_MAP_NONE ? shard_named(w, r->groups[r->owner[slot]].name) : -1;
 }
 
+static unsigned tag_slot(const struct world *w, const char *tag) {
+    return pins_slot(&newest_record(w)->pins, 0, slice_of(tag));
+}
+
 static int tag_owner(const struct world *w, const char *tag) {
-    return slot_owner(w, newest_record(w), slots_of_key(slice_of(tag)));
+    return slot_owner(w, newest_record(w), tag_slot(w, tag));
 }
 
 void plans_note_owners(struct world *w) {
@@ -101,7 +105,7 @@ bool plans_must_keep_writes(struct world *w) {
 void plans_expect_loss(struct world *w, int shard) {
     for (unsigned i = 0; i < TAGS; i++) {
         const char *tag = w->plans->tags[i];
-        bool moving = slot_set_has(&newest_record(w)->move.slots, slots_of_key(slice_of(tag)));
+        bool moving = slot_set_has(&newest_record(w)->move.slots, tag_slot(w, tag));
         w->plans->lost[i] |= tag_owner(w, tag) == shard && !moving;
     }
 }
@@ -224,7 +228,7 @@ static void choose_slots(struct world *w, int target, struct slot_set *slots) {
     const struct record *r = newest_record(w);
     for (int i = 0; i < TAGS + SPARE_RANGES; i++) {
         const char *tag = i < TAGS ? w->plans->tags[i] : operator_hash_tag(w, w->config.shards + i - TAGS);
-        if (rng_below(&w->rng, 4)) slot_set_add(slots, slots_of_key(slice_of(tag)));
+        if (rng_below(&w->rng, 4)) slot_set_add(slots, tag_slot(w, tag));
     }
     unsigned first = operator_first_slot(w, w->config.shards), more = rng_below(&w->rng, 6) ? 0 : 600;
     for (unsigned slot = first; slot < first + more; slot++)
@@ -234,15 +238,13 @@ static void choose_slots(struct world *w, int target, struct slot_set *slots) {
     }
 }
 
-/* Servers hold the keys of a pin while they search for them. The pin that covers the moving keys would put
- * them into another slot, so it must be refused. */
+/* One pin covers the moving keys, so adding or removing it moves them. The other covers no key. */
 static unsigned write_pin_change(struct client *c) {
     struct world *w = c->world;
-    const char *change = rng_below(&w->rng, 2)          ? "ADD {m*"
-                         : newest_record(w)->pins.count ? "REMOVE unused:*"
-                                                        : "ADD unused:*";
-    world_log(w, "the planner sends SENTINEL PIN %s to sentinel %d", change, c->port);
-    buf_printf(&c->out, "SENTINEL PIN %s\r\n", change);
+    const char *name = rng_below(&w->rng, 2) ? "{m*" : "unused:*";
+    const char *verb = pins_find(&newest_record(w)->pins, 0, slice_of(name)) ? "REMOVE" : "ADD";
+    world_log(w, "the planner sends SENTINEL PIN %s %s to sentinel %d", verb, name, c->port);
+    buf_printf(&c->out, "SENTINEL PIN %s %s\r\n", verb, name);
     return 1;
 }
 
