@@ -266,7 +266,11 @@ def test_a_script_does_not_take_one_shard_for_all(sandbox):
             assert "outside the script" in run("return redis.call(%s)" % words)
         assert b"redis_version" in run("return redis.call('info', 'server')")
         assert run("#!lua flags=no-cluster\nreturn 1") == 1
-    assert "in database 1: KEYS declares keys of database 0" in run("return redis.call('move', KEYS[1], 1)")
+    c.run("SET", keys[0], "moved")
+    assert run("return redis.call('move', KEYS[1], 1)") == 1
+    assert c.run("EXISTS", keys[0]) == 0
+    c.run("SELECT", 1)
+    assert c.run("GET", keys[0]) == b"moved"
     with pytest.raises(ReplyError, match="no-cluster"):
         deployment.primary("a").connect().run("EVAL", "#!lua flags=no-cluster\nreturn 1", 0)
 
