@@ -95,9 +95,10 @@ def state(node, tag):
 
 
 def heard(listener, publisher):
-    """The events and messages up to now."""
+    """The events and messages up to now. A server expires due keys in any order, so those events are sorted."""
     publisher.publish("news", "end")
-    return list(iter(lambda: listener.read()[2:], [b"news", b"end"]))
+    messages = list(iter(lambda: listener.read()[2:], [b"news", b"end"]))
+    return [m for m in messages if m[1] != b"expired"], sorted(m for m in messages if m[1] == b"expired")
 
 
 def test_random_scripts_run_once_or_leave_no_trace(sandbox, rng):
