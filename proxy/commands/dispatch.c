@@ -531,9 +531,9 @@ static bool goes_as_itself(const struct way *way) {
     return needs_own(way) || keys == KEYS_INVALID || keys == KEYS_ARITY;
 }
 
-/* A command for all shards would arrive before an earlier one that is redirected. */
+/* A command for all shards would arrive before an earlier one that is redirected or halted. */
 static bool may_overtake(const struct way *way) {
-    return way->client->servers->map->can_migrate;
+    return topology_is_deployment(way->client->servers->map);
 }
 
 /* Until its EXEC, a transaction only collects commands. */
