@@ -391,10 +391,14 @@ static void exec_done(struct request *r) {
         t->clients->watched_scripts_cross_until_us = io_now_us(t->clients->thread->io) + CROSSING_US;
     bool parted = (is_not_local || (t->parted && t->places.spans)) && t->whole->client &&
                   across_is_possible(t->whole->client);
-    if (moved || parted) detour_begin_if_spanning(t->whole);
+    bool awaits_turn = parted && !t->watches && !(t->whole->flags & REQUEST_RUNS_ALONE);
+    if (awaits_turn)
+        detour_begin(t->whole);
+    else if (moved || parted)
+        detour_begin_if_spanning(t->whole);
     if (halts_took(r) && t->whole->client == NULL)
         send_aside(t);
-    else if (halts_took(r) || (parted && !t->watches && !(t->whole->flags & REQUEST_RUNS_ALONE)))
+    else if (halts_took(r) || awaits_turn)
         detour_wait(t->whole, &t->retry, on_detour_turn);
     else if (parted)
         go_on_parted(t);
