@@ -85,7 +85,7 @@ static bool has_large_settled_inputs(const struct work *w, const struct work_ste
     for (size_t i = 1; i < step->use_count; i++) {
         const struct work_key *key = work_key_of(w, step, i);
         const struct entry *e = value_of(w, key);
-        if (key->written || (e && !w->ahead->result_steps->accepts(e))) return false;
+        if (key->written || key->discovered || (e && !w->ahead->result_steps->accepts(e))) return false;
         large |= e && !payload_is_small(e);
     }
     return large;

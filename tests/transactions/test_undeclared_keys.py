@@ -168,6 +168,22 @@ def test_workers_share_a_queue_that_is_never_copied(sandbox):
     assert set(client.mget(["many:%d" % i for i in range(1, 301)])) == {b"1"}
 
 
+def test_a_script_without_declared_keys_returns_its_own_error(sandbox):
+    deployment, tags = start(sandbox)
+    script = "for _, key in ipairs(ARGV) do redis.call('incr', key) end return redis.error_reply('MOVED away')"
+    with pytest.raises(ReplyError, match="^MOVED away"):
+        deployment.proxy.connect().run("EVAL", script, 0, *tags)
+    assert deployment.proxy.client().mget(tags) == [b"1"] * 3
+
+
+def test_a_union_sees_what_an_earlier_script_wrote_to_an_undeclared_key(sandbox):
+    """A union of large sets is otherwise computed before the transaction runs."""
+    deployment, (a, b, c) = start(sandbox)
+    deployment.proxy.client().zadd(a, {"member-%d" % n: n for n in range(20000)})
+    add = ["EVAL", "return redis.call('zadd', ARGV[1], 1, 'late')", 0, b]
+    assert multi(deployment.proxy.connect(), add, ["ZUNIONSTORE", c, 2, a, b], ["EVAL", "return 1", 0]) == [1, 20001, 1]
+
+
 def test_what_others_see_of_a_script_that_is_undone(sandbox):
     deployment, (a, b, c) = start(sandbox)
     connection, watcher = deployment.proxy.connect(), deployment.proxy.connect()

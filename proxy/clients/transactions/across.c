@@ -90,7 +90,6 @@ static void add_key(void *across, const struct command_spec *spec, struct slice 
     if (add_shard(a, shard)) a->place = place;
     if (shard != TOPOLOGY_NONE && spec->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE))
         a->written |= servers_upstream(s, shard)->bit;
-    a->is_script |= !a->request.is_multi && (spec->acl & ACL_SCRIPTING);
     if (crossings_are_counted(s)) slot_list_add(&a->slots, place);
 }
 
@@ -364,6 +363,7 @@ void across_start(const struct across_request *request) {
     struct across *a = mem_zalloc(sizeof(*a));
     must(request->whole->flags & REQUEST_RUNS_ALONE && request->whole->client->first == request->whole);
     a->request = *request;
+    a->is_script = !request->is_multi && (request->whole->spec->acl & ACL_SCRIPTING);
     a->clients = request->whole->client->clients;
     a->begun_us = io_now_us(a->clients->thread->io);
     buf_append_slice(&a->text, request->text);
