@@ -68,6 +68,7 @@ bool work_limit_writes(struct work *w, size_t part, size_t *room) {
         *room -= bytes;
     }
     w->shards[part].writes_max = *room;
+    w->needs_trial |= w->scripts; /* a script that exceeds the limit must be undone */
     return true;
 }
 
