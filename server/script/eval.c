@@ -379,7 +379,8 @@ static void keep_in_file(struct keyspace *ks, struct database *db, const struct 
 static void cmd_script_load(struct call *call) {
     struct buf error = {0};
     struct eval *e = call->module;
-    bool kept = eval_is_loaded(find_digest_of(e, call->argv[2]));
+    /* An EXEC that was undone leaves the script loaded, but not recorded. */
+    bool kept = !(call->flags & CALL_IN_EXEC) && eval_is_loaded(find_digest_of(e, call->argv[2]));
     struct eval_script *s = eval_load(e, call->argv[2], true, &error);
     if (s && !kept) keep_in_file(call->keyspace, call->db, call->argv, call->argc);
     if (s && (!kept || s->replicated_at == 0)) replicate(e, s);
