@@ -206,7 +206,7 @@ static const struct colocation_set *next_set(const struct colocator *c, const st
     const struct colocation_set *next = NULL;
     int64_t next_us = now_of(c);
     if (r->owner == NULL || r->releaser || move_plan_is_active(&r->plan) || move_is_active(&r->move) ||
-        r->pin_change.state == PIN_CHANGE_CHECKING || now_of(c) < c->paused_until_us ||
+        pin_change_is_active(&r->pin_change) || now_of(c) < c->paused_until_us ||
         now_of(c) < c->quiet_until_us)
         return NULL;
     COLOCATION_FOR(set, &r->colocation) {
