@@ -108,8 +108,12 @@ static void on_mended(void *owner, struct slice key, const char *how) {
 
 static void on_aux(void *owner, struct slice name, struct slice value) {
     const struct scan *s = owner;
-    printf("[offset %zu] AUX FIELD %.*s = '%.*s'\n", s->record_at, (int)name.len, name.ptr,
-           value.len < 200 ? (int)value.len : 200, value.ptr);
+    printf("[offset %zu] AUX FIELD %.*s = '", s->record_at, (int)name.len, name.ptr);
+    for (size_t i = 0; i < value.len && i < 200; i++) {
+        unsigned char byte = (unsigned char)value.ptr[i];
+        printf(byte >= ' ' && byte <= '~' ? "%c" : "\\x%02x", byte);
+    }
+    printf("'\n");
 }
 
 static bool on_function(void *owner, struct slice library, struct rdb_in *in) {
