@@ -33,8 +33,8 @@ class Drain:
 
     def __init__(self, sandbox, framework, node, jobs):
         self.jobs, self.restarts, self.folder = jobs, 0, sandbox.folder
-        self.file = sandbox.folder / sandbox.unique_name("done")
-        self.file.touch()
+        self.file = node.folder / "done"
+        self.file.touch(exist_ok=False)
         env = {"REDIS_URL": "redis://%s/0" % node.address, "DONE": str(self.file), "PYTHONDONTWRITEBYTECODE": "1"}
         client = sandbox.spawn("client", *framework.program, jobs, env=env, cwd=self.folder)
         assert client.wait(60 + jobs / 100) == 0, client.log()
