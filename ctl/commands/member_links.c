@@ -175,6 +175,16 @@ static enum outcome await_stored(struct ctl_link *l, const struct shared_change 
     return outcome;
 }
 
+/* A server disconnects its clients when it has become a replica, so a lost connection is opened once more. */
+static enum outcome await_member(struct member_link *member, const struct shared_change *change,
+                                 struct buf *wanted, int64_t until_us) {
+    struct ctl_link *l = &member->link;
+    enum outcome outcome = await_stored(l, change, wanted, until_us);
+    if (outcome == FAILED && l->failed && ctl_link_reach(l, member->address, CTL_GIVE_UP_MS))
+        outcome = await_stored(l, change, wanted, until_us);
+    return outcome;
+}
+
 /* Returns false if the change is not in force there. A login with only the rights to make the change cannot
  * see it, and has to rely on the sentinels' confirmation. */
 static bool confirm_member(const struct ctl *c, struct member_link *member, enum outcome outcome,
@@ -203,7 +213,7 @@ bool member_links_await(const struct member_links *m, struct member_link *origin
         struct member_link *member = &m->all[i];
         outcomes[i] = member->answers ? at_origin : FAILED;
         if (outcomes[i] == IN_FORCE)
-            outcomes[i] = await_stored(&member->link, change, &wanted, until_us);
+            outcomes[i] = await_member(member, change, &wanted, until_us);
         else if (member->answers && member != origin)
             explain(&member->link, at_origin, origin->link.why);
     }
