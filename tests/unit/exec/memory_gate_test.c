@@ -23,11 +23,10 @@ static uint64_t evicted_by(const char *line) {
 /* The first command has used its bound, and has left the rest to the background. */
 static int begin_burst(void **state) {
     engine_init(&e);
+    e.exec_conf.latency_tracking = false; /* a command's first call of a microsecond would take 4 KiB */
     memory_gate_register(&gate, e.exec, &e.keyspace, false);
     for (unsigned n = 0; n < KEYS; n++)
         engine_runf(&e, "set k%05u %064u", n, n);
-    evicted_by("exists other"); /* a command's first use takes memory for its statistics */
-    evicted_by("setrange first 0 x");
     e.keyspace.conf.maxmemory_policy = EVICT_ALLKEYS_LRU;
     e.keyspace.conf.maxmemory = (uint64_t)e.account.used / 2;
     assert_int_equal(evicted_by("exists other"), BOUND);
