@@ -40,7 +40,7 @@ struct pin_change {
     enum pin_stage stage;
     uint64_t version; /* of the record in which the stage began */
     uint64_t layout;  /* a digest of the slots' owners and their epochs when the change began */
-    uint64_t wait_ms; /* the change is aborted if the copy takes longer */
+    uint64_t wait_ms; /* the change is aborted if the copy takes longer; 0: the default, if any key moves */
 };
 
 static inline bool pin_change_is_active(const struct pin_change *change) {

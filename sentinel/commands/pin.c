@@ -49,8 +49,7 @@ static const struct client *older_proxy(const struct clients *clients) {
 void pin_run(struct call *call) {
     struct command_context *ctx = call->owner;
     struct pin_change change = {.id = rng_next(ctx->monitored->rng) >> 1 | 1,
-                                .removes = slice_is(call->argv[2], "remove"),
-                                .wait_ms = PIN_WAIT_MS_DEFAULT};
+                                .removes = slice_is(call->argv[2], "remove")};
     struct buf why = {0};
     if (call->argc == 3 && slice_is(call->argv[2], "status")) {
         controller_pins_progress(ctx->controller, &why);

@@ -164,6 +164,8 @@ bool controller_pins_begin(const struct controller *c, struct record *r, const s
                            struct buf *why);
 /* Appends `<keys sent> <keys to send> [<what the change waits for>]`. */
 void controller_pins_progress(const struct controller *c, struct buf *out);
+/* Whether a change that can no longer be aborted is late. Appends ": " and what it waits for, if known. */
+bool controller_pins_are_slow(const struct controller *c, struct buf *why);
 /* A member has sent `PINS <text>` (common/record/pin_change.h). */
 void controller_pins_reported(struct controller *c, const char *member_id, struct slice text, int64_t now_us);
 

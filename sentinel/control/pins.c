@@ -14,6 +14,7 @@
 #define CHANGE_US       2000000
 #define CHANGE_RETRY_US 100000
 #define SILENT_US       5000000
+#define SLOW_US         5000000
 
 static const struct watched_member *watched(const struct controller *c, const struct record_member *m) {
     return map_get(&c->members, slice_of(m->id));
@@ -126,11 +127,20 @@ static void print_delay(const struct controller *c, const struct record *r, cons
     if (slowest) buf_printf(out, "%s'%s' %s", before, slowest->name, report_of(c, r, slowest)->reason);
 }
 
+static bool has_found_keys(const struct controller *c, const struct record *r) {
+    for (const struct record_group *g = r->groups; g < r->groups + r->group_count; g++)
+        if (report_of(c, r, g)->keys_leaving) return true;
+    return false;
+}
+
+/* By default, the search of large shards for a prefix that is not in use yet may take any time. */
 static bool must_give_up(const struct controller *c, const struct record *r, struct buf *why) {
     if (verdict(c, r, why) == PIN_REFUSED || !can_move_keys(c, r, why)) return true;
-    if (c->now_us - c->pinning.began_us < (int64_t)r->pin_change.wait_ms * 1000) return false;
+    if (r->pin_change.wait_ms == 0 && !has_found_keys(c, r)) return false;
+    uint64_t wait_ms = r->pin_change.wait_ms ? r->pin_change.wait_ms : PIN_WAIT_MS_DEFAULT;
+    if (c->now_us - c->pinning.began_us < (int64_t)wait_ms * 1000) return false;
     buf_printf(why, "the keys were not copied within the %g seconds that clients may wait",
-               (double)r->pin_change.wait_ms / 1000);
+               (double)wait_ms / 1000);
     print_delay(c, r, ": ", why);
     buf_append_str(why, ". Try again, or raise --max-wait");
     return true;
@@ -231,6 +241,15 @@ void controller_pins_progress(const struct controller *c, struct buf *out) {
     }
     buf_printf(out, "%" PRIu64 " %" PRIu64, sent, leaving);
     if (r->pin_change.stage != PIN_STAGE_NONE) print_delay(c, r, " ", out);
+}
+
+bool controller_pins_are_slow(const struct controller *c, struct buf *why) {
+    const struct record *r = &c->record;
+    if (r->pin_change.stage != PIN_STAGE_SWITCH || c->pinning.id != r->pin_change.id ||
+        c->now_us - c->pinning.began_us < SLOW_US)
+        return false;
+    print_delay(c, r, ": ", why);
+    return true;
 }
 
 static bool fail(struct buf *why, const char *reason) {

@@ -33,6 +33,12 @@ void check_plan(const struct health *h, struct findings *out) {
     } else if (move_plan_is_active(p)) {
         findings_add(out, FINDING_NOTICE, NULL, "Slots are being moved: %llu of %u are done.",
                      (unsigned long long)p->slots_done, move_plan_slot_count(p));
+    } else if (controller_pins_are_slow(h->controller, &why)) {
+        findings_add(out, FINDING_PROBLEM, NULL, "The change of the pin %s has not ended%s.",
+                     h->record->pin_change.pin.name, buf_cstr(&why));
+        findings_fix(out,
+                     "Start or remove the servers that are down, and check that all can write their files. "
+                     "No slot can move until then.");
     }
     buf_deinit(&why);
 }

@@ -2,6 +2,7 @@
  * switch must put into other tables. It stays valid because the pin's commands are held. */
 #include "server/migration/pin_mover.h"
 #include "common/base/panic.h"
+#include "server/keyspace/databases.h"
 #include "server/keyspace/request/unit.h"
 #include "server/keyspace/state/pin_mark.h"
 #include "server/keyspace/state/txn_records.h"
@@ -115,6 +116,22 @@ static bool clean(struct pin_mover *m) {
     return true;
 }
 
+/* With the mark, hidden keys of the pin count as copies and are deleted. Those that `torc-ctl slots --force`
+ * has hidden may be the only ones. */
+static bool begin(struct pin_mover *m) {
+    if (m->failure[0]) return false;
+    if (m->change.stage == PIN_STAGE_COPY && keyspace_hidden_count(m->parts->keyspace)) {
+        if (!survey(m, SURVEY_LIST)) return false;
+        if (m->survey->listed_hidden)
+            snprintf(m->failure, sizeof(m->failure),
+                     "holds such keys in slots that it does not own. Run 'torc-ctl check'");
+    }
+    end_survey(m);
+    if (m->failure[0]) return false;
+    write_mark(m, (struct pin_mark){.id = m->change.id, .pin = m->change.pin});
+    return true;
+}
+
 /* The survey of the next attempt deletes what this one has copied. */
 static void end_failed_import(struct pin_mover *m) {
     snprintf(m->failure, sizeof(m->failure), "%s", pin_import_failure(m->import));
@@ -171,11 +188,7 @@ bool pin_mover_act(struct pin_mover *m) {
         if (m->step.may_send && m->is_asked) survey(m, SURVEY_LIST);
         return false;
     case PIN_ACTION_CLEAN: return clean(m);
-    case PIN_ACTION_BEGIN:
-        if (m->failure[0]) return false;
-        end_survey(m);
-        write_mark(m, (struct pin_mark){.id = m->change.id, .pin = m->change.pin});
-        return true;
+    case PIN_ACTION_BEGIN: return begin(m);
     case PIN_ACTION_FETCH: return fetch(m);
     case PIN_ACTION_SWITCH: return switch_pins(m);
     }
@@ -192,8 +205,8 @@ static const char *reason_to_wait(const struct pin_mover *m) {
     const struct pin_mark *mark = &m->parts->keyspace->pin_mark;
     if (m->step.verdict != PIN_COPYING) return "";
     if (mark->id && mark->id != m->change.id) return "deletes the keys of an earlier change";
-    if (mark->id != m->change.id) return "waits for transactions across shards";
     if (m->survey && !pin_survey_is_done(m->survey)) return "searches for the keys";
+    if (mark->id != m->change.id) return "waits for transactions across shards";
     if (!mark->complete) return PIN_FETCHING_REASON;
     return copies_survive_failover(m->parts, m->marked) ? "waits for its files" : "waits for its replicas";
 }

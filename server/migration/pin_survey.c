@@ -21,6 +21,7 @@ static void take_key(void *survey, struct database *db, unsigned slot, struct en
     }
     if (s->kind == SURVEY_CLEAN) return;
     key_names_add(&s->listed, db->number, name);
+    s->listed_hidden += database_hides(db, slot);
     unsigned from = pins_slot(&s->before, db->number, name), to = pins_slot(&s->after, db->number, name);
     if (!pin_survey_owns(s, from) || pin_survey_owns(s, to)) return;
     s->leaving_keys++;

@@ -23,6 +23,7 @@ struct pin_survey {
     uint64_t dropped;
 
     struct buf listed; /* a key list */
+    uint64_t listed_hidden;
     /* The listed keys that this shard gives to others. */
     uint64_t leaving_keys;
     struct slot_set old_slots, new_slots;

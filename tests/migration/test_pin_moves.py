@@ -161,6 +161,29 @@ def test_a_slow_copy_is_taken_back(sandbox):
     assert_jobs(deployment, True)
 
 
+def test_a_prefix_without_keys_has_no_time_limit(sandbox):
+    deployment = start_cluster(sandbox, ("one", "two"))
+    slow = deployment.primary("one")
+    slow.run("CLIENT", "PAUSE", 60000, "WRITE")
+    tool = sandbox.spawn("ctl", deployment.ctl_program, "-s", deployment.sentinel_addresses(), "pin", "job:*")
+    wait_until(lambda: tool.log().count("Copied 0 of 0") >= 5 or not tool.is_running(), "five seconds have passed")
+    slow.run("CLIENT", "UNPAUSE")
+    assert tool.wait() == 0, tool.log()
+
+
+def test_keys_that_an_operator_has_hidden_are_not_deleted(sandbox):
+    deployment = start_cluster(sandbox, ("one", "two"))
+    deployment.proxy.client().mset(JOBS)
+    deployment.order("slots", "one", "0-4095", "--force")
+    deployment.order("slots", "two", "4096-16383", "--force")
+    status, output = deployment.ctl("pin", "job:*", *PATIENT)
+    assert status == 1 and "in slots that it does not own" in output, output
+    deployment.order("pin", "other:*", *PATIENT)
+    deployment.order("slots", "two", "8192-16383", "--force")
+    deployment.order("slots", "one", "0-8191", "--force")
+    assert_jobs(deployment, False)
+
+
 @contextlib.contextmanager
 def copy_held(deployment, group):
     """The keys are copied, but the change cannot be committed until the block ends."""
@@ -213,6 +236,7 @@ def test_a_target_that_restarts_without_its_copy_fetches_it_again(sandbox):
     (snapshot / "obstacle").mkdir(parents=True)
     tool = spawn_pin(deployment)
     wait_until(lambda: "waits for its files" in tool.log(), "the change waits for the target's snapshot")
+    wait_until(lambda: "job:* has not ended: " in deployment.ctl("check").output, "check names the change")
     assert stage_of(source) == "switch" and hidden_keys(source) > 0 and len(target.client().keys("job:*")) == len(JOBS)
     target.kill()
     (snapshot / "obstacle").rmdir()
