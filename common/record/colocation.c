@@ -131,7 +131,8 @@ const char *colocation_reason_text(enum colocation_reason reason) {
 const char *colocation_obstacle_text(enum colocation_obstacle obstacle) {
     static const char *const texts[COLOCATION_OBSTACLES] = {
         [OBSTACLE_NONE] = "",
-        [OBSTACLE_OPERATION] = "a server is down, or a backup, restore or import has not finished",
+        [OBSTACLE_OPERATION] =
+            "a server is down or hides keys, or a backup, restore or import has not finished",
         [OBSTACLE_NO_ROOM] = "no shard has room; add memory or a shard",
         [OBSTACLE_RETURN] = "a slot would return to a shard that it left within a day; use 'torc-ctl move'",
         [OBSTACLE_RESERVED] = "a shard is reserved for one of the slots; use 'torc-ctl move'",

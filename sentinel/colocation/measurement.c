@@ -32,6 +32,7 @@ static struct shard_facts facts_of(struct slice info) {
     double turns = (double)info_text_int(info, "instantaneous_eventloop_cycles_per_sec");
     return (struct shard_facts){
         .is_down = !info_text_is(info, "role", "master"),
+        .hides_keys = info_text_int(info, "cluster_kept_keys") != 0,
         .has_operation = has_operation(info),
         .evicts = !info_text_is(info, "maxmemory_policy", "noeviction"),
         .used_bytes = (uint64_t)info_text_int(info, "used_memory"),

@@ -70,7 +70,8 @@ static bool is_better(const struct placing *p, const struct candidate *a, const 
 }
 
 static bool can_take(const struct placing *p, unsigned group) {
-    return !is_reserved(&p->record->groups[group]) && !p->facts->shards[group].is_down;
+    const struct shard_facts *s = &p->facts->shards[group];
+    return !is_reserved(&p->record->groups[group]) && !s->is_down && !s->hides_keys;
 }
 
 static void add_up(struct placing *p) {
@@ -93,7 +94,7 @@ static enum colocation_obstacle check_owners(const struct placing *p) {
     SLOT_LIST_FOR(slot, p->slots) {
         const struct shard_facts *s = &p->facts->shards[r->owner[*slot]];
         if (is_reserved(&r->groups[r->owner[*slot]])) return OBSTACLE_RESERVED;
-        if (s->is_down || s->has_operation) return OBSTACLE_OPERATION;
+        if (s->is_down || s->has_operation || s->hides_keys) return OBSTACLE_OPERATION;
     }
     bool fits = r->colocation.departure_count + p->slots->count <= COLOCATION_DEPARTURES_MAX;
     return fits ? OBSTACLE_NONE : OBSTACLE_BUDGET;

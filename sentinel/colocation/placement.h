@@ -7,6 +7,7 @@
 struct shard_facts {
     bool is_down;       /* one of its servers is, or its primary has not answered */
     bool has_operation; /* one that excludes moves is running, or has left its data incomplete */
+    bool hides_keys;    /* of slots that it does not own; a move to it would delete them */
     bool evicts;
     uint64_t used_bytes, max_bytes; /* max_bytes 0: no limit */
     double busy;                    /* the part of the time for which its data thread works */

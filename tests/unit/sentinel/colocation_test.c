@@ -130,6 +130,8 @@ static void test_obstacles(void **state) {
     struct buf why = {0};
     shards[1].has_operation = true;
     assert_int_equal(choose("1,5000"), OBSTACLE_OPERATION);
+    shards[1] = (struct shard_facts){.hides_keys = true};
+    assert_int_equal(choose("1,5000"), OBSTACLE_OPERATION);
     shards[1] = (struct shard_facts){.is_down = true};
     assert_int_equal(choose("1,5000"), OBSTACLE_OPERATION);
     assert_true(record_assign_slots(&record, "c", "10000", &why));
