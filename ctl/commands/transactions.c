@@ -48,6 +48,11 @@ static bool is_coordinator(const struct member_link *m, struct slice id) {
 
 /* --- listing --- */
 
+/* The sentinels may also watch groups that are no shards. */
+static bool is_no_shard(const struct buf *reply) {
+    return reply && resp_is_error(buf_slice(reply), "ERR Transactions across shards need a server");
+}
+
 /* A replica stands in for a primary that does not answer. The primaries come first. */
 static void fetch_lists(struct survey *s) {
     s->lists = mem_zalloc(s->members.count * sizeof(*s->lists));
@@ -58,6 +63,7 @@ static void fetch_lists(struct survey *s) {
         is_listed |= s->lists[other - s->members.all].len && strcmp(other->group, m->group) == 0;
         if (is_listed) continue;
         const struct buf *reply = m->answers ? ctl_command(&m->link, "CLUSTER", "TRANSACTIONS", NULL) : NULL;
+        if (is_no_shard(reply)) continue;
         if (ctl_is_ok(&m->link, reply)) {
             buf_append_slice(&s->lists[m - s->members.all], buf_slice(reply));
             continue;
@@ -180,7 +186,7 @@ static struct evidence collect_evidence(const struct survey *s, struct transacti
         bool tells = ctl_is_ok(&m->link, reply), coordinates = is_coordinator(m, buf_slice(&t->id));
         bool is_up = reply || m->link.login_rejected;
         struct slice answer = tells ? buf_slice(reply) : SLICE(""), record = text_of(answer, "record");
-        if (is_up && !tells) e.failed = m;
+        if (is_up && !tells && !is_no_shard(reply)) e.failed = m;
         if (slice_is(text_of(answer, "outcome"), "committed")) e.committed = m;
         if (slice_is(text_of(answer, "outcome"), "aborted")) e.aborted = m;
         if (record.len && e.holder == NULL) {

@@ -49,6 +49,7 @@ class Stuck:
 
 def test_a_committed_transaction_is_completed_for_its_coordinator(sandbox):
     stuck = Stuck(sandbox)
+    stuck.deployment.order("create", "plain=" + sandbox.server().address)
     assert stuck.ctl(*LIST).status == 0
     stuck.commit()
     wait_until(lambda: "was executed" in stuck.ctl(*LIST).output, "the commit record counts as stuck")
