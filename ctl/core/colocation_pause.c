@@ -4,11 +4,17 @@
 #include <stdio.h>
 
 #define SAY_AFTER_TRIES 10
-#define RENEW_TRIES     100
+#define RENEW_US        10000000
 
-static void begin_pause(struct ctl *c) {
+static void name_pause(struct ctl *c) {
+    c->paused_us = io_now_us(c->link.io);
     snprintf(c->pause_id, sizeof(c->pause_id), "%lld", (long long)io_wall_us(c->link.io));
-    ctl_command(&c->link, "SENTINEL", "COLOCATE", "PAUSE", c->pause_id, NULL);
+}
+
+void ctl_renew_colocation_pause(struct ctl *c) {
+    if (c->pause_id[0] == '\0' || !c->link.up || io_now_us(c->link.io) - c->paused_us < RENEW_US) return;
+    name_pause(c);
+    resp_client_send(&c->link.conn, NULL, NULL, "SENTINEL", "COLOCATE", "PAUSE", c->pause_id, NULL);
 }
 
 static bool automatic_plan_runs(struct ctl *c) {
@@ -23,8 +29,12 @@ void ctl_pause_colocation(struct ctl *c) {
     bool pauses = colocation_is_on(&v.record.colocation) && !c->dry_run;
     bool may_wait = pauses || move_plan_is_automatic(v.record.plan.id);
     view_deinit(&v);
+    if (pauses) {
+        name_pause(c);
+        ctl_command(&c->link, "SENTINEL", "COLOCATE", "PAUSE", c->pause_id, NULL);
+    }
     for (int tries = 0; may_wait; tries++) {
-        if (pauses && tries % RENEW_TRIES == 0) begin_pause(c);
+        ctl_renew_colocation_pause(c);
         if (!automatic_plan_runs(c)) return;
         if (tries == SAY_AFTER_TRIES) ctl_say(c, "Waiting for the end of an automatic move.\n");
         ctl_sleep(&c->link, CTL_POLL_MS);

@@ -19,6 +19,7 @@ struct ctl {
     struct resp_credentials server_login;
     bool json, yes, dry_run;
     char pause_id[24]; /* of its pause of automatic moves (colocation_pause.h); "": none */
+    int64_t paused_us; /* when that pause was last asked for */
     char error[640];   /* of ctl_error; "": none */
 };
 

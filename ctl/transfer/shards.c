@@ -294,6 +294,7 @@ void shards_keep_alive(struct shards *s) {
     int64_t now_us = io_now_us(s->ctl->link.io);
     if (now_us - s->pinged_us < PING_INTERVAL_US) return;
     s->pinged_us = now_us;
+    ctl_renew_colocation_pause(s->ctl);
     for (struct shard *sh = s->all; sh < s->all + s->count; sh++)
         if (sh->link.up) resp_client_send(&sh->link.conn, NULL, NULL, "PING", NULL);
 }
