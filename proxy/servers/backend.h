@@ -29,13 +29,14 @@ struct backend {
     uint32_t magic;
     uint8_t proto, state; /* 2 or 3; enum backend_state */
     bool is_private, coordinates;
-    bool idle;       /* private, without a holder or requests, and free for the next client */
-    bool retired;    /* private, and its server was demoted: it closes once its requests are answered */
-    bool unasked;    /* the value being scanned is a push */
-    bool received;   /* the server has sent something */
-    bool opened;     /* `stream` has been opened */
-    bool halts;      /* the server has agreed to halt it (clients/routing/detour.h) */
-    bool identifies; /* its handshake checks the server's identity, and only that marks the server as up */
+    bool idle;         /* private, without a holder or requests, and free for the next client */
+    bool retired;      /* private, and its server was demoted: it closes once its requests are answered */
+    bool unasked;      /* the value being scanned is a push */
+    bool received;     /* the server has sent something */
+    bool opened;       /* `stream` has been opened */
+    bool allows_multi; /* the server has accepted a MULTI on it */
+    bool halts;        /* the server has agreed to halt it (clients/routing/detour.h) */
+    bool identifies;   /* its handshake checks the server's identity, and only that marks the server as up */
     struct io_stream stream;
     struct upstream *upstream;
     struct outlet out;

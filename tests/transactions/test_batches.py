@@ -134,6 +134,15 @@ def test_a_restricted_user_keeps_its_rights(sandbox):
     assert answers(c, [("MSETNX", A, 1, C, 1), ("INCR", C)] * 2) == [0, 23, 0, 24]
 
 
+def test_a_server_user_without_multi(sandbox):
+    """The last release needed it only for the clients' own transactions."""
+    deployment = start_cluster(sandbox)
+    for server in deployment.servers:
+        server.run("ACL", "SETUSER", "default", "-multi", "-exec")
+    c = deployment.proxy.connect()
+    assert answers(c, [("MSETNX", A, 1, C, 1), ("INCR", C)] * 3) == [1, 2, 0, 3, 0, 4]
+
+
 def test_a_batch_whose_outcome_is_unknown_is_not_repeated(deployment):
     c, coordinator = connect(deployment), deployment.primary("shard2")
     c.run("MSETNX", "link:" + A, 1, "link:" + C, 1)

@@ -168,3 +168,20 @@ def test_workers_follow_their_slots_to_one_shard_and_back(deployment):
     assert time.monotonic() - began >= 2.99
     proxy.run("LPUSH", a, "job")
     assert worker.read() == [a, b"job"]
+
+
+def test_a_server_user_that_may_not_count(deployment):
+    """The last release needed none of these commands."""
+    for server in deployment.servers:
+        server.run("ACL", "SETUSER", "default", "-llen", "-zcard", "-xinfo", "-xpending")
+    c, queues, streams = deployment.proxy.connect(), keys(deployment), keys(deployment, "stream")
+    create_group(deployment, "g", *streams)
+    c.run("XADD", streams[0], "1-1", "f", "v")
+    c.run(*read_group("g", "first", *streams))
+    assert c.run("BRPOP", *queues, 0.01) is None and c.run(*read_group("g", "idle", *streams, timeout=10)) is None
+    workers = [block(deployment.proxy, "BRPOP", *queues, 0) for _ in range(3)]
+    reader = block(deployment.proxy, *read_group("g", "second", *streams))
+    c.run("RPUSH", queues[1], 1, 2, 3)
+    c.run("XADD", streams[0], "2-1", "f", "v")
+    assert sorted(worker.read()[1] for worker in workers) == [b"1", b"2", b"3"]
+    assert reader.read() == [[streams[0], [[b"2-1", [b"f", b"v"]]]]]

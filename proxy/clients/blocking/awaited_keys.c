@@ -100,6 +100,7 @@ static uint64_t count_for_group(struct awaited_key *key) {
 static uint64_t read_count(struct awaited_key *key) {
     struct slice reply = buf_slice(&key->replies[REPLY_MAIN]),
                  pending = buf_slice(&key->replies[REPLY_PENDING]);
+    if (key->is_denied) return resp_first_token(reply).count ? ESTIMATE_MAX : 0;
     if (key->subject.kind == BLOCKING_LIST || key->subject.kind == BLOCKING_ZSET)
         return (uint64_t)resp_first_token(reply).count;
     bool has_entries = read_last_entry(reply, &key->last_entry);
@@ -126,6 +127,7 @@ static void end_check(struct awaited_key *key) {
     buf_clear(&key->error);
     if (failure) {
         buf_append_slice(&key->error, buf_slice(failure));
+        key->is_denied |= key->subject.kind != BLOCKING_STREAM && resp_is_error(buf_slice(failure), "NOPERM");
         key->count = 0;
         key->is_stale = true;
     } else {
@@ -168,6 +170,10 @@ static void on_check_due(struct io_timer *timer) {
     key->is_stale = false;
     key->spent = 0;
     key->sent_at = awaited_keys_now(key->table);
+    if (key->is_denied) {
+        ask(key, REPLY_MAIN, (struct slice[]){SLICE("EXISTS"), s->name}, 2);
+        return;
+    }
     if (s->kind == BLOCKING_LIST || s->kind == BLOCKING_ZSET)
         ask(key, REPLY_MAIN,
             (struct slice[]){s->kind == BLOCKING_LIST ? SLICE("LLEN") : SLICE("ZCARD"), s->name}, 2);

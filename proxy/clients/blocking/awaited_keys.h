@@ -49,6 +49,7 @@ struct awaited_key {
     uint64_t sent_at, spent;
     uint64_t estimate; /* of a group's unknown lag */
     bool is_stale;     /* it may have changed since the last check was sent */
+    bool is_denied;    /* the server-user may not count its elements, so checks only ask whether it exists */
     bool was_used;     /* it has had a waiter since the last periodic check */
 };
 

@@ -284,14 +284,30 @@ static void send_part(struct across *a, struct slice text, void (*done)(struct r
     backend_send(a->backend, r, text.ptr, text.len);
 }
 
-static void send_multi(struct across *a) {
+static void send_commands_and_exec(struct across *a) {
     const size_t *lengths = (const size_t *)(const void *)a->lengths.ptr;
     const char *text = a->text.ptr;
-    if (a->request.watches) watches_announce(a->request.watches, a->backend);
-    send_part(a, SLICE("*1\r\n$5\r\nMULTI\r\n"), request_ignore);
     for (size_t i = 0; i < a->lengths.len / sizeof(*lengths); text += lengths[i++])
         send_part(a, (struct slice){text, lengths[i]}, on_queued);
     send_part(a, SLICE("*1\r\n$4\r\nEXEC\r\n"), on_reply);
+}
+
+static void on_first_multi(struct request *r) {
+    struct across *a = r->owner;
+    if (a->backend == NULL || r->reply.ptr[0] == '-') {
+        on_reply(r);
+        return;
+    }
+    a->backend->allows_multi = true;
+    send_commands_and_exec(a);
+}
+
+/* Joined requests need not be transactions, so the server-user may lack the right to MULTI. */
+static void send_multi(struct across *a) {
+    bool asks_first = a->request.may_have_run && !a->backend->allows_multi;
+    if (a->request.watches) watches_announce(a->request.watches, a->backend);
+    send_part(a, SLICE("*1\r\n$5\r\nMULTI\r\n"), asks_first ? on_first_multi : request_ignore);
+    if (!asks_first) send_commands_and_exec(a);
 }
 
 static void send_to_coordinator(struct across *a) {
