@@ -117,7 +117,8 @@ static void cmd_pfadd(struct call *call) {
 
     size_t changes = created;
     bool damaged = false;
-    for (int arg = 2; arg < call->argc && !damaged; arg++) {
+    int arg = 2;
+    for (; arg < call->argc && !damaged; arg++) {
         struct hll_place start = {0};
         switch (raise_register(&o, hll_element_of(call->argv[arg]), call->keyspace->conf.hll_sparse_max_bytes,
                                &start)) {
@@ -130,6 +131,7 @@ static void cmd_pfadd(struct call *call) {
     if (changes) {
         tell_changed(call, &o);
         key_changed_more(call, changes - 1);
+        if (damaged) unit_journal(call, call->argv, arg - 1); /* a replay must not fail */
     }
 
     if (damaged)
