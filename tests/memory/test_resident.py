@@ -227,3 +227,13 @@ def test_the_server_warns_when_maxmemory_does_not_fit_its_container(sandbox):
 
     (container.folder / "memory.max").write_text("%d\n" % (3000 * MB))
     wait_until(lambda: server.info("memory")["maxmemory_fits"] == 1, "the server sees the new limit", pause_s=0.1)
+
+
+def test_the_server_sees_the_first_limit_of_its_container(sandbox):
+    container = FakeContainer(sandbox.folder / "cgroup")
+    if not shutil.which("unshare") or subprocess.run([*container.prefix(), "true"], check=False).returncode:
+        pytest.skip("no mount namespaces")
+    (container.folder / "memory.max").write_text("max\n")
+    server = sandbox.server("--bind", "127.0.0.1", machine=container)
+    (container.folder / "memory.max").write_text("%d\n" % (1000 * MB))
+    wait_until(lambda: server.info("memory")["container_memory_limit"] == 1000 * MB, "the server sees the limit", pause_s=0.1)

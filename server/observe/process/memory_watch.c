@@ -3,7 +3,7 @@
  *
  * The heap holds what is larger than a slab's objects, and returns idle pages after ten seconds. That is too
  * late when a cache's values shift from large to small, so near maxmemory a helper returns them at once. A
- * helper also reads the container's limit again, which can change while the server runs. */
+ * helper also reads the container's limit again, which can appear or change while the server runs. */
 #include "server/observe/process/memory_watch.h"
 #include "common/base/heap.h"
 #include "common/base/log.h"
@@ -101,7 +101,7 @@ void memory_watch_tick(struct memory_watch *w, uint64_t rss_bytes) {
     uint64_t maxmemory = w->keyspace->conf.maxmemory;
     if (w->ticks++ % TICKS_PER_SECOND == 0) heap_age(maxmemory ? maxmemory / AHEAD_SHARE : SIZE_MAX);
     if (w->job_out) return;
-    if (memory_watch_container_bytes(w) && w->ticks % READ_TICKS == 0)
+    if (w->ticks % READ_TICKS == 0)
         submit(w, 0);
     else if (exceeds_maxmemory(w, rss_bytes))
         submit(w, maxmemory / PURGE_IDLE_SHARE + 1);
