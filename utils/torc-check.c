@@ -363,7 +363,8 @@ static bool repair(struct check *c, struct findings *f, bool last) {
 /* True: valid, or made valid. */
 static bool check_file(struct check *c, const char *name, const char *kind, bool last) {
     struct findings f = {.name = name, .cut_at = -1, .behind = {-1, -1}};
-    f.fd = aof_file_open(&c->place, name, &f.size);
+    bool may_write = c->fix || c->until_s;
+    f.fd = (may_write ? aof_file_open : aof_file_open_to_read)(&c->place, name, &f.size);
     if (f.fd < 0) {
         printf("Cannot open file %s: %s, aborting...\n", name, strerror(-f.fd));
         return false;
@@ -392,7 +393,7 @@ static bool check_file(struct check *c, const char *name, const char *kind, bool
 static bool has_preamble(struct check *c, const char *name) {
     int64_t size;
     char magic[5] = "";
-    int fd = aof_file_open(&c->place, name, &size);
+    int fd = aof_file_open_to_read(&c->place, name, &size);
     if (fd < 0) return false;
     bool is = io_disk_read(c->io, fd, magic, sizeof(magic), 0) == 5 &&
               rdb_has_magic((struct slice){magic, sizeof(magic)});
@@ -438,7 +439,7 @@ static int run(struct check *c, const char *path) {
     aof_place_init(&c->place, c->io, dirname(folder_of), ".", basename(prefix));
     struct buf text = {0};
     int64_t size = 0;
-    int fd = aof_file_open(&c->place, name, &size);
+    int fd = aof_file_open_to_read(&c->place, name, &size);
     bool ok = fd >= 0;
     if (!ok) printf("Cannot open file %s: %s, aborting...\n", path, strerror(-fd));
     if (ok) io_disk_close(c->io, fd);

@@ -27,7 +27,8 @@ static char *lock_path(const char *path) {
  * O_CREAT. A read-only descriptor is enough to lock it. */
 static int open_lock(struct io *io, const char *path) {
     int fd = io_disk_open(io, path, O_RDWR | O_CREAT, FILE_MODE);
-    return fd == -EACCES ? io_disk_open(io, path, O_RDONLY, 0) : fd;
+    int read_only = fd == -EACCES ? io_disk_open(io, path, O_RDONLY, 0) : fd;
+    return read_only == -ENOENT ? fd : read_only; /* the folder cannot be written */
 }
 
 static void write_name(struct io_lockfile *lockfile, const char *self) {

@@ -104,14 +104,23 @@ int aof_file_create(const struct aof_place *p, const char *name, struct slice co
     return (int)error;
 }
 
-int aof_file_open(const struct aof_place *p, const char *name, int64_t *size) {
-    int fd = open_in(p, name, O_RDWR);
+static int open_with_size(const struct aof_place *p, const char *name, int flags, int64_t *size) {
+    int fd = open_in(p, name, flags);
     if (fd < 0) return fd;
     *size = io_disk_size(p->io, fd);
     if (*size > 0) *size = aof_room_begin(p->io, fd, *size);
     if (*size >= 0) return fd;
     io_disk_close(p->io, fd);
     return (int)*size;
+}
+
+int aof_file_open(const struct aof_place *p, const char *name, int64_t *size) {
+    return open_with_size(p, name, O_RDWR, size);
+}
+
+int aof_file_open_to_read(const struct aof_place *p, const char *name, int64_t *size) {
+    int fd = aof_file_open(p, name, size);
+    return fd == -EACCES || fd == -EROFS ? open_with_size(p, name, O_RDONLY, size) : fd;
 }
 
 int aof_manifest_store_or(const struct aof_place *p, const struct aof_manifest *m, bool *unknown) {

@@ -36,6 +36,8 @@ int aof_folder_make(const struct aof_place *p);
 int aof_file_create(const struct aof_place *p, const char *name, struct slice content);
 /* *size is that of what stands in it, without the room at its end. */
 int aof_file_open(const struct aof_place *p, const char *name, int64_t *size);
+/* The same, but a file that cannot be written is opened read-only. */
+int aof_file_open_to_read(const struct aof_place *p, const char *name, int64_t *size);
 /* The manifest takes the place of the old one, and all names of the folder are durable. */
 int aof_manifest_store(const struct aof_place *p, const struct aof_manifest *m);
 /* The same; sets *unknown if the new manifest has its name, but the folder could not be synced: a start may

@@ -594,7 +594,7 @@ static bool begins_as_rdb(struct aof_load *l) {
 }
 
 static enum aof_load_state open_file(struct aof_load *l) {
-    l->fd = aof_file_open(&l->aof->place, name_of(l), &l->size);
+    l->fd = aof_file_open_to_read(&l->aof->place, name_of(l), &l->size);
     if (l->fd < 0) {
         char text[400];
         snprintf(text, sizeof(text), "Fatal error: can't open the append only file %s for reading: %s",
