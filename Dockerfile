@@ -1,4 +1,4 @@
-# One image with all of Torc's programs. docs/operations/containers.md explains it.
+# One image with all of Torc's programs, which can replace Redis's official one. docs/operations/containers.md explains it.
 FROM debian:bookworm-slim AS build
 WORKDIR /src
 COPY . .
@@ -6,13 +6,18 @@ RUN apt-get update && apt-get install -y --no-install-recommends git make && mak
 
 FROM debian:bookworm-slim
 COPY --from=build /src/build/torc_*.deb /tmp/
-# A fixed id keeps volumes usable across images. curl is for health checks.
-RUN groupadd --gid 6379 torc && useradd --uid 6379 --gid torc --home-dir /data --shell /usr/sbin/nologin torc \
-    && apt-get update && apt-get install -y --no-install-recommends /tmp/torc_*.deb curl redis-tools \
-    && rm -rf /tmp/torc_*.deb /var/lib/apt/lists/* \
-    && install -d -o torc -g torc /data
-USER 6379:6379
+# The users have the ids that existing volumes have: redis that of Redis's image, and torc that of release 0.2.0.
+# The Helm chart's hooks use curl and jq. Debian's check tools would reject Torc's files.
+# sh is bash, because dash stays between tini and the server in `sh -c 'redis-server …'`, and keeps SIGTERM from it.
+RUN groupadd --gid 999 redis && useradd --uid 999 --gid redis --home-dir /data --shell /usr/sbin/nologin --system redis \
+    && groupadd --gid 6379 torc && useradd --uid 6379 --gid torc --home-dir /data --shell /usr/sbin/nologin torc \
+    && apt-get update && apt-get install -y --no-install-recommends /tmp/torc_*.deb curl jq redis-tools tini tzdata \
+    && rm -rf /tmp/torc_*.deb /var/lib/apt/lists/* /usr/bin/redis-check-* \
+    && ln -sf bash /bin/sh \
+    && install -d -o redis -g redis /data
+COPY packaging/container/ /usr/local/bin/
 WORKDIR /data
 VOLUME /data
 EXPOSE 6379
-CMD ["torc-server", "--appendonly", "yes"]
+ENTRYPOINT ["docker-entrypoint.sh"]
+CMD ["redis-server"]

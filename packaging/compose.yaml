@@ -7,6 +7,7 @@ name: torc
 x-container: &container
   image: torc
   pull_policy: never
+  user: redis
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]

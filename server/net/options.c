@@ -4,6 +4,7 @@
 #include "server/net/net_int.h"
 #include <errno.h>
 #include <limits.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
 
@@ -122,7 +123,19 @@ static const struct conf_option options[] = {
     CONF_OPT_MEMORY("client-query-buffer-limit", FIELD, query_limit, 1 << 20, INT64_MAX, "1gb"),
 };
 
+/* Redis's image is built with protected mode off by default. Ours sets TORC_PROTECTED_MODE=no for the same
+ * effect: a configuration can still turn it on, and CONFIG REWRITE then writes that. */
+static const struct conf_option *options_with_defaults(void) {
+    static struct conf_option unprotected[CONF_COUNT(options)];
+    const char *wanted = getenv("TORC_PROTECTED_MODE");
+    if (wanted == NULL || strcmp(wanted, "no") != 0) return options;
+    memcpy(unprotected, options, sizeof(options));
+    for (size_t i = 0; i < CONF_COUNT(options); i++)
+        if (strcmp(options[i].name, "protected-mode") == 0) unprotected[i].initial = "no";
+    return unprotected;
+}
+
 void net_register_options(void *self, struct conf *conf) {
     struct net *net = self;
-    conf_register(conf, options, CONF_COUNT(options), &net->conf, net);
+    conf_register(conf, options_with_defaults(), CONF_COUNT(options), &net->conf, net);
 }

@@ -1,5 +1,30 @@
-"""What a container engine gives its containers, for tests that run them as plain processes on the machines of a Network."""
+"""What a container engine gives its containers, for tests that run them on the machines of a Network. Needs root.
+
+A container has its own mounts and process ids, made by bubblewrap. Its image is this machine's /usr, with the programs under test
+and packaging/container in /usr/local, and the users, entry point and command that the Dockerfile names."""
+import contextlib
+import json
+import os
+import pathlib
+import re
+import shlex
+import shutil
+import signal
+import subprocess
+
+import pytest
+
+from .debian_tree import dockerfile_stages
 from .network import run
+from .nodes import Node
+from .process import Process
+from .sandbox import ROOT
+from .wait import TIMEOUT_S, wait_until
+
+IMAGE = dict(dockerfile_stages()[-1])
+USERS = {"root": 0, **{name: int(uid) for uid, name in re.findall(r"useradd --uid (\d+) --gid (\w+)", IMAGE["RUN"])}}
+PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+DEFAULT_CAPABILITIES = ("CHOWN", "DAC_OVERRIDE", "FOWNER", "KILL", "NET_BIND_SERVICE", "SETGID", "SETPCAP", "SETUID")
 
 
 class Names:
@@ -16,4 +41,117 @@ class Names:
         """`addresses` maps each name that resolves from now on to its address."""
         lines = ["%s %s\n" % (address, name) for name, address in addresses.items()]
         with open(self.path, "r+", encoding="ascii") as hosts:  # in place, and never empty
-            hosts.write("".join(["127.0.0.1 localhost\n", *lines]).ljust(1000))
+            hosts.write("".join(["127.0.0.1 localhost\n", *lines]).ljust(4000))
+
+
+def as_user(user):
+    """The words that run a command as "name", "id" or "user:group"."""
+    if user is None:
+        return []
+    name, _, group = str(user).partition(":")
+    return ["setpriv", "--reuid", name, "--regid", group or name, "--clear-groups", "--"]
+
+
+def child_of(pid):
+    with contextlib.suppress(OSError, IndexError):
+        return int(pathlib.Path("/proc/{0}/task/{0}/children".format(pid)).read_text().split()[0])
+    return None
+
+
+class Container(Node):
+    """Its folder is the volume /data, unless `mounts` (target -> source) has another. Other mounts are read-only. The other
+    attributes are those of a Compose service."""
+
+    def __init__(self, sandbox, name, machine, arguments=None, *, entrypoint=None, user=None, environment=None, mounts=None,
+                 capabilities=DEFAULT_CAPABILITIES, read_only=False, **settings):
+        for program in ("bwrap", "tini"):
+            if not shutil.which(program):
+                pytest.skip(program + " is not installed")
+        super().__init__(sandbox, name, "bwrap", machine=machine, **{"port": int(IMAGE["EXPOSE"]), **settings})
+        self.build, self.user, self.capabilities, self.read_only = sandbox.build, user, capabilities, read_only
+        self.entrypoint, self.arguments = entrypoint, arguments
+        self.environment = {"PATH": PATH, **(environment or {})}
+        os.chown(self.folder, USERS["redis"], USERS["redis"])  # a new volume is a copy of the image's folder
+        self.mounts = {"/data": self.folder, **(mounts or {})}
+        for file, line in (("passwd", "{0}:x:{1}:{1}::/data:/usr/sbin/nologin\n"), ("group", "{0}:x:{1}:\n")):
+            self.mounts["/etc/" + file] = sandbox.folder / ("%s.%s" % (name, file))
+            self.mounts["/etc/" + file].write_text("".join(line.format(*item) for item in USERS.items()))
+
+    def command(self):
+        # The outer namespace ends everything when unshare is killed, whichever user the container has changed to.
+        words = [*self.machine.prefix(), "unshare", "--pid", "--mount-proc", "--kill-child", "bwrap", "--unshare-pid", "--as-pid-1",
+                 "--ro-bind", "/usr", "/usr", "--proc", "/proc", "--dev", "/dev", "--perms", "1777", "--dir", "/tmp",
+                 "--ro-bind", self.build, "/usr/local/sbin", "--ro-bind", ROOT / IMAGE["COPY"].split()[0], IMAGE["COPY"].split()[1],
+                 "--ro-bind", "/usr/bin/bash", os.path.realpath("/bin/sh"), "--chdir", IMAGE["WORKDIR"], "--clearenv"]
+        for name in ("bin", "sbin", "lib", "lib64"):
+            words += ["--symlink", "usr/" + name, "/" + name]
+        shared = {path: path for path in ("/etc/hosts", "/etc/nsswitch.conf", "/etc/ld.so.cache")}
+        for target, source in {**shared, **self.mounts}.items():
+            words += ["--perms", "755", "--dir", os.path.dirname(target), "--bind" if target == "/data" else "--ro-bind", source, target]
+        for name, value in self.environment.items():
+            words += ["--setenv", name, value]
+        words += ["--remount-ro", "/"] if self.read_only else []
+        words += ["--cap-drop", "ALL"]
+        for capability in ("SETUID", "SETGID") if self.user else self.capabilities:  # a change of user drops them
+            words += ["--cap-add", "CAP_" + capability]
+        default = [] if self.entrypoint else json.loads(IMAGE["CMD"])
+        return [*words, *as_user(self.user), *(self.entrypoint or json.loads(IMAGE["ENTRYPOINT"])), *(self.arguments or default)]
+
+    def start(self, **popen_options):
+        """Does not wait until it answers."""
+        return Process.start(self, umask=0o022, **popen_options)
+
+    def first_process(self):
+        """The id of its process 1, as this machine sees it."""
+        return child_of(child_of(self.pid))
+
+    def signal(self, number):
+        with contextlib.suppress(ProcessLookupError):
+            if self.is_running() and (pid := self.first_process()):
+                os.kill(pid, number)
+
+    def kill(self):
+        """Returns when all its processes are gone."""
+        if self.is_running():
+            wait_until(lambda: self.signal(signal.SIGKILL) or not self.is_running(), self.name + " is gone")
+        self.wait()
+
+    def execute(self, *words, **options):
+        """As `docker exec`."""
+        pid = wait_until(self.first_process, self.name + " has started")
+        enter = [shutil.which("nsenter"), "--target", str(pid), "--mount", "--pid", "--net", "--root", "--wd"]
+        return subprocess.run([*enter, *as_user(self.user), *words], env=self.environment, timeout=TIMEOUT_S, check=False, text=True,
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, **options)
+
+    def processes(self):
+        """(user id, state, command line) of each, but for `ps` itself."""
+        rows = [line.split(None, 2) for line in self.execute("ps", "-e", "-o", "uid=,state=,args=").stdout.splitlines()]
+        return [(int(uid), state, line) for uid, state, line in rows if not line.startswith("ps -e")]
+
+
+class Service(Container):
+    """A service of a Compose file, whose variables are interpolated already."""
+
+    def __init__(self, sandbox, machine, service, **settings):
+        def words(key):
+            return shlex.split(service[key]) if isinstance(service.get(key), str) else service.get(key)
+
+        kept = () if service.get("cap_drop") == ["ALL"] else DEFAULT_CAPABILITIES
+        super().__init__(sandbox, sandbox.unique_name("service"), machine, words("command"), entrypoint=words("entrypoint"),
+                         user=service.get("user"), environment=service.get("environment"), read_only=service.get("read_only"),
+                         capabilities=(*kept, *service.get("cap_add", ())), **settings)
+        self.health_check = service.get("healthcheck", {}).get("test")
+        sandbox.add(self)
+
+    def is_healthy(self):
+        self.assert_running()
+        kind, *words = ["CMD-SHELL", self.health_check] if isinstance(self.health_check, str) else self.health_check
+        return self.execute(*(words if kind == "CMD" else ["/bin/sh", "-c", *words])).returncode == 0
+
+    def up(self, **popen_options):
+        """As `up --wait`. Clients on other machines are served afterwards."""
+        self.start(**popen_options)
+        wait_until(self.answers, self.name + " answers", pause_s=0.02)
+        if self.health_check:
+            wait_until(self.is_healthy, self.name + " is healthy", pause_s=0.05)
+        return self

@@ -32,20 +32,22 @@ def test_dockerfile_is_valid():
 
 
 def test_last_stage_of_the_dockerfile_serves(fresh, package, sandbox):
-    """Its commands run in a fresh tree, and then its CMD, as its USER and as process 1, with a volume as all that it can write."""
+    """Its commands run in a fresh tree, and then its entry point as process 1, with a volume of root as all that it can write."""
     tree, stage = fresh.copy(sandbox.folder / "image"), dockerfile_stages()[-1]
     settings = dict(stage)
-    tree.add(package, "/srv")  # systemd-nspawn hides /tmp, where COPY puts it
-    for instruction, argument in stage:
-        if instruction == "RUN":
-            tree.run_online("mv /srv/torc_*.deb %s; %s" % (settings["COPY"].split()[-1], argument))
-    output("cp", "-a", tree.path(settings["VOLUME"]), sandbox.folder / "volume")
+    tree.add(package, "/srv")  # systemd-nspawn hides /tmp, where the first COPY puts it
+    tree.run_online("mv /srv/torc_*.deb /tmp; " + settings["RUN"])
+    source, target = settings["COPY"].split()
+    shutil.copytree(ROOT / source, tree.path(target), symlinks=True, dirs_exist_ok=True)
+    (sandbox.folder / "volume").mkdir()
     arguments = ["--read-only", "--bind=%s:%s" % (sandbox.folder / "volume", settings["VOLUME"]), "--chdir", settings["WORKDIR"],
-                 "--user", settings["USER"].split(":")[0], *json.loads(settings["CMD"]), "--metrics-port", 9121]
+                 *json.loads(settings["ENTRYPOINT"]), *json.loads(settings["CMD"]), "--appendonly", "yes", "--metrics-port", 9121]
     for count in ("1", "2"):
         with tree.started(sandbox.folder / "container.log", *arguments):
             tree.wait_for("curl --fail http://127.0.0.1:9121/readyz")
             assert tree.run("redis-cli -e -p %s INCR starts" % settings["EXPOSE"]) == count
+            assert tree.run("ps -o uid=,comm= -p 1").split() == ["999", "tini"]
+            tree.run("redis-check-aof /data/appendonlydir/*.manifest; jq --version; sh -c 'test $BASH'")
     shutil.rmtree(tree.folder)
 
 

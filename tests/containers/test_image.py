@@ -1,0 +1,129 @@
+"""The image's entry point in place of that of Redis's official image. lib/containers.py says what stands in for an engine."""
+import os
+import resource
+
+import pytest
+import redis
+import yaml
+
+from lib import ROOT, wait_until
+from lib.containers import USERS, Service
+from lib.network import run
+
+PUBLIC = yaml.safe_load((ROOT / "tests/containers/services.yaml").read_text())
+
+
+@pytest.fixture(name="service")
+def service_fixture(sandbox, network):
+    """Makes a stopped service. The test is its client, on another machine."""
+    (machine,) = network.add_machines(1)
+    return lambda password=None, mounts=None, **service: Service(sandbox, machine, service, password=password, mounts=mounts)
+
+
+def fill_volume(sandbox, container, program, owner, *options):
+    """Leaves the key "old" in files that only their owner can read."""
+    server = sandbox.server(*options, program=program)
+    server.client().set("old", "value")
+    if not options:
+        server.client().save()
+    assert server.stop() == 0
+    run("cp", "-a", "%s/." % server.folder, container.folder)
+    run("chown", "-R", "%d:%d" % (owner, owner), container.folder)
+    run("chmod", "-R", "go=", container.folder)
+
+
+def users_of(container):
+    return {uid for uid, _, _ in container.processes()}
+
+
+@pytest.mark.parametrize("name", PUBLIC)
+def test_public_service_runs_unchanged(sandbox, service, redis_server, name):
+    """It is healthy, has its options and its old data, and keeps new data when it is stopped and started."""
+    settings, volume, expected = PUBLIC[name]["service"], PUBLIC[name].get("volume"), PUBLIC[name].get("expect", {})
+    container = service(expected.get("requirepass"), **settings)
+    if volume:
+        options = ["--appendonly", "yes"] if "appendonly" in expected else []
+        fill_volume(sandbox, container, redis_server, USERS["redis" if volume == "named" else "root"], *options)
+    files = resource.getrlimit(resource.RLIMIT_NOFILE)
+    if "ulimits" in settings:
+        files = (settings["ulimits"]["nofile"],) * 2
+    client = container.up(preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_NOFILE, files)).client(decode_responses=True)
+    assert {option: client.config_get(option)[option] for option in expected} == expected
+    assert client.get("old") == ("value" if volume else None)
+    assert users_of(container) == {USERS["root" if name == "chatwoot" else "redis"]}  # Redis's image leaves a shell to root too
+
+    client.set("new", "value")
+    assert container.stop() == 0
+    assert container.up().run("GET", "new") == (None if expected.get("save") == "" else "value")
+    assert all(path.stat().st_mode & 0o077 == 0 for path in container.folder.rglob("*.rdb"))
+
+
+def test_protected_mode_is_off_only_by_default_and_only_for_redis_server(service):
+    container = service(command="redis.conf")
+    (container.folder / "redis.conf").write_text("maxmemory 1mb\n")
+    assert container.up().run("CONFIG", "GET", "maxmemory")[1] == "1048576"
+    assert container.execute("sh", "-c", "redis-cli CONFIG SET protected-mode yes; redis-cli CONFIG REWRITE").stdout == "OK\nOK\n"
+    for arguments in (["redis.conf"], ["torc-server"]):
+        assert container.stop() == 0
+        container.arguments = arguments
+        wait_until(container.start().is_listening, "it listens")
+        with pytest.raises(redis.RedisError, match="protected mode"):
+            container.client().ping()
+
+
+@pytest.mark.parametrize("settings", [{}, {"entrypoint": "redis-server"}], ids=["entry point", "bypassed"])
+def test_orphans_are_collected(service, settings):
+    container = service(**settings).up()
+    assert container.execute("sh", "-c", "sleep 0.1 >/dev/null 2>&1 &").returncode == 0
+    wait_until(lambda: len(container.processes()) == 2, "only tini and the server are left", pause_s=0.05)
+    assert container.stop() == 0
+
+
+@pytest.mark.parametrize("command", ["redis-sentinel sentinel.conf", "redis-server sentinel.conf --sentinel"])
+def test_sentinel_starts(service, command):
+    container = service(command=command)
+    container.port = 26379
+    (container.folder / "sentinel.conf").write_text("sentinel monitor shop 127.0.0.1 6379 2\n")
+    assert container.up().info("server")["redis_mode"] == "sentinel"
+    assert users_of(container) == {USERS["redis"]}
+
+
+def test_check_tools_understand_torcs_files(service):
+    """Redis 7.0's reject the deadline of a field. Another user may check files that only the server can write."""
+    container = service(command="--appendonly yes").up()
+    for command in ("HSET hash field value", "HEXPIRE hash 1000 FIELDS 1 field", "SAVE", "BGREWRITEAOF"):
+        container.run(*command.split())
+    wait_until(lambda: not container.info("persistence")["aof_rewrite_in_progress"], "the rewrite has ended")
+    run("chmod", "-R", "a+rX", container.folder)
+    container.user = "torc"
+    for command in ("redis-check-rdb dump.rdb", "redis-check-aof appendonlydir/appendonly.aof.manifest"):
+        done = container.execute(*command.split())
+        assert done.returncode == 0, done.stdout
+
+
+def test_volume_of_the_last_release_keeps_its_owner_and_its_append_only_file(sandbox, service):
+    container = service()
+    fill_volume(sandbox, container, sandbox.program("torc-server"), USERS["torc"], "--appendonly", "yes")
+    container.start()
+    wait_until(lambda: container.execute("redis-cli", "GET", "old").stdout == "value\n", "the key is loaded", pause_s=0.05)
+    assert users_of(container) == {USERS["torc"]}
+
+
+def test_read_only_files_in_the_volume_do_not_stop_it(sandbox, service):
+    (sandbox.folder / "redis.conf").write_text("appendonly yes\n")
+    container = service(mounts={"/data/redis.conf": sandbox.folder / "redis.conf"}, command="/data/redis.conf", read_only=True)
+    fill_volume(sandbox, container, sandbox.program("torc-server"), USERS["redis"], "--appendonly", "yes")
+    next(container.folder.glob("appendonlydir/*.base.*")).chmod(0o400)
+    assert container.up().run("GET", "old") == "value"
+
+
+def test_root_without_capabilities_stays_root_and_says_so(service):
+    container = service(cap_drop=["ALL"])
+    os.chown(container.folder, 0, 0)
+    assert container.up().client().save() and "Running as root" in container.log()
+
+
+def test_user_that_cannot_write_the_volume_learns_why(service):
+    container = service(user="1234", command="--appendonly yes")
+    assert container.start().wait() == 1
+    assert "Permission denied" in container.log() and "No such file" not in container.log()
