@@ -1,6 +1,7 @@
 /* torc-ctl: creates a deployment from running servers, shows its state, and changes it.
  *
  * This file reads the common options, finds the command in the table, and runs it. */
+#include "common/base/arguments.h"
 #include "common/base/version.h"
 #include "ctl/commands/commands.h"
 #include "ctl/core/colocation_pause.h"
@@ -21,7 +22,8 @@ static const char usage_tail[] =
     "redis-cli. If the servers have a password, give --server-password and --server-user; create passes\n"
     "them to each sentinel. For top, backup, restore, import, abandon and verify, --server host:port names\n"
     "a server without sentinels, and --group name picks one of several groups that have no slots.\n"
-    "The variables REDISCLI_AUTH and TORC_SERVER_PASSWORD keep the two passwords off the command line.\n";
+    "--password-file and --server-password-file, or the variables REDISCLI_AUTH and TORC_SERVER_PASSWORD,\n"
+    "keep the two passwords off the command line.\n";
 
 static void print_forms(const struct ctl_command *command, FILE *out) {
     for (const char *line = command->usage; *line;) {
@@ -55,6 +57,7 @@ struct command_line {
     const struct ctl_command *command; /* NULL: none was given */
     int count;                         /* of the command's own words, which are moved to the front of argv */
     const char *unknown;               /* a word before the command that is neither an option nor a command */
+    char *password_file, *server_password_file;
     bool help, short_help, version;
 };
 
@@ -63,11 +66,13 @@ static void read_command_line(struct ctl *c, struct command_line *line, int argc
     const struct ctl_option options[] = {
         {"-s", .value = &c->sentinels},
         {"-a", .value = &c->link.login.password},
+        {"--password-file", .value = &line->password_file},
         {"--user", .value = &c->link.login.user},
         {"--server", .value = &c->server},
         {"--group", .value = &c->group},
         {"--server-user", .value = &c->server_login.user},
         {"--server-password", .value = &c->server_login.password},
+        {"--server-password-file", .value = &line->server_password_file},
         {"--tls", .flag = &c->link.use_tls},
         {"--cacert", .value = &tls->ca_file},
         {"--cert", .value = &tls->client_cert_file},
@@ -130,6 +135,10 @@ static int run_command_line(int argc, char **argv) {
                     .server_login.password = getenv("TORC_SERVER_PASSWORD")};
     struct command_line line = {0};
     read_command_line(&c, &line, argc, argv);
+    static struct buf password, server_password; /* needed until the exit */
+    if (!ctl_read_password(line.password_file, &password, &c.link.login) ||
+        !ctl_read_password(line.server_password_file, &server_password, &c.server_login))
+        return CTL_USAGE;
     const struct ctl_command *command = line.command;
     const char *objection = why_not_obeyed(&c, &line);
     if (objection) {
@@ -167,7 +176,7 @@ static int run_command_line(int argc, char **argv) {
 int main(int argc, char **argv) {
     struct stat output;
     bool is_pipe = fstat(STDOUT_FILENO, &output) == 0 && S_ISFIFO(output.st_mode);
-    int code = run_command_line(argc, argv);
+    int code = run_command_line(argc, arguments_hide_secrets(argc, argv));
     bool lost_output = ferror(stdout) != 0;
     if ((fclose(stdout) == 0 && !lost_output) || is_pipe) return code;
     ctl_fail("standard output", "it could not be written in full. A change that the command has made stays");

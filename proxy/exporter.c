@@ -192,7 +192,7 @@ static void collected(struct metrics_totals *t) {
         write_commands(t, &page);
         write_servers(t, &page);
         heat_write_metrics(c->servers, t, &page);
-        across_stats_write_metrics(t, &page);
+        across_stats_write_metrics(t, c->thread->conf->metrics_key_names, &page);
         cache_stats_write_metrics(t, &page);
         reads_stats_write_metrics(t, &page);
         if (c->servers->map->is_pool) write_pool(t, &page);

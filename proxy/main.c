@@ -2,6 +2,7 @@
  *
  * A process has one service, or one for each pool of a nutcracker.yml. The first thread of the first one
  * takes signals for all. */
+#include "common/base/arguments.h"
 #include "common/base/mem.h"
 #include "common/base/version.h"
 #include "common/conf/conf_posix.h"
@@ -305,6 +306,7 @@ static int print_plan(const struct proxy *now, char *path) {
 }
 
 int main(int argc, char **argv) {
+    argv = arguments_hide_secrets(argc, argv);
     if (process_answers_flags(argc, argv, "proxy", usage)) return 0;
     process_prepare();
     signal(SIGUSR2, SIG_IGN);                         /* until it is watched, as is SIGHUP */

@@ -2,6 +2,7 @@
  *
  * Process-level concerns: arguments, daemonizing, the pid file and signals. The sentinel itself is in
  * service.c, which the simulation runs without this file. */
+#include "common/base/arguments.h"
 #include "common/base/mem.h"
 #include "common/base/version.h"
 #include "common/conf/conf_posix.h"
@@ -77,6 +78,7 @@ static void set_log(struct service *s) {
 }
 
 int main(int argc, char **argv) {
+    argv = arguments_hide_secrets(argc, argv);
     if (process_answers_flags(argc, argv, "sentinel", usage)) return 0;
     process_prepare();
     struct service *s = mem_zalloc(sizeof(*s));

@@ -328,7 +328,8 @@ static bool restore_logins(struct service *s) {
     if (conf_file(s->conf)) return true;
     if (!logins_open(&s->monitored.logins, s->io, &s->log, options_port(&s->options))) return false;
     LIST_FOR(at, next, &s->options.settings.groups) {
-        logins_restore(&s->monitored.logins, LIST_OWNER(at, struct group_settings, link));
+        logins_restore(&s->monitored.logins, &s->options.settings,
+                       LIST_OWNER(at, struct group_settings, link));
     }
     return true;
 }
@@ -338,7 +339,7 @@ static bool view_needs_login(void *owner) {
     LIST_FOR(at, next, &s->options.settings.groups) {
         if (LIST_OWNER(at, struct group_settings, link)->login.password) return true;
     }
-    return !acl_registry_is_open(&s->options.users);
+    return s->options.settings.servers.password || !acl_registry_is_open(&s->options.users);
 }
 
 static bool start_view(struct service *s) {

@@ -37,6 +37,7 @@ static void cmd_config_set(struct call *call) {
     struct conf_caller caller = {
         .protected_allowed = exec_protected_allows(config->options->enable_protected_configs, call->session),
         .loading = config->loading && *config->loading,
+        .files = config->files,
     };
     conf_set(config->conf, call->argv + 2, call->argc - 2, caller, call->reply);
 }

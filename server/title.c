@@ -1,6 +1,7 @@
 /* Linux shows the bytes between the first argument and the end of the environment as a process's command
  * line. Both are copied away at the start, so the whole run can be overwritten. */
 #include "server/title.h"
+#include "common/base/arguments.h"
 #include "common/base/mem.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,8 +10,7 @@
 static struct {
     char *start;
     size_t size;
-    char **arguments; /* the copy */
-} area;               /* one per process, as is its title */
+} area; /* one per process, as is its title */
 
 char **title_take_arguments(int argc, char **argv) {
     if (argc < 1) return argv;
@@ -18,10 +18,6 @@ char **title_take_arguments(int argc, char **argv) {
     size_t variables = 0;
     for (; environ[variables]; variables++)
         if (environ[variables] == end) end += strlen(end) + 1;
-    char **arguments = mem_alloc(((size_t)argc + 1) * sizeof(char *));
-    for (int i = 0; i < argc; i++)
-        arguments[i] = mem_strdup(argv[i]);
-    arguments[argc] = NULL;
     char **environment = mem_alloc((variables + 1) * sizeof(char *));
     for (size_t i = 0; i < variables; i++)
         environment[i] = mem_strdup(environ[i]);
@@ -29,8 +25,7 @@ char **title_take_arguments(int argc, char **argv) {
     area.start = argv[0];
     area.size = (size_t)(end - argv[0]);
     environ = environment;
-    area.arguments = arguments;
-    return arguments;
+    return arguments_hide_secrets(argc, argv);
 }
 
 #define INVALID_TEMPLATE "template format is invalid or contains unknown variables"

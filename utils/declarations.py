@@ -35,6 +35,7 @@ class Option(NamedTuple):
     choices: list[str]
     is_fixed: bool  # CONFIG SET cannot change it
     is_hidden: bool  # from CONFIG GET *
+    is_secret: bool  # it has a twin that names a file
     no_effect: str
     refused: str
 
@@ -129,7 +130,7 @@ def option_of(entry: str, source: str) -> Option:
                   low=number_of(members.get("min", "0")) if has_range else None, high=number_of(members["max"]) if has_range else None,
                   choices=choices_of(members["choices"].strip("()"), source) if "choices" in members else [],
                   is_fixed="CONF_IMMUTABLE" in flags or always_fails(members.get("apply", ""), source),
-                  is_hidden="CONF_HIDDEN" in flags,
+                  is_hidden="CONF_HIDDEN" in flags, is_secret="CONF_SENSITIVE" in flags and "LINE" not in members["kind"],
                   no_effect=text_of(members.get("no_effect", "")), refused=text_of(members.get("refused", "")))
 
 

@@ -32,6 +32,7 @@ void conf_destroy(struct conf **conf) {
         mem_free(entry->initial_text);
         mem_free(entry->included_text);
         mem_free(entry->place);
+        conf_password_file_deinit(&entry->source);
     }
     mem_free(c->entries);
     mem_free(c->file);
@@ -45,6 +46,31 @@ struct conf_entry *conf_find(struct conf *conf, struct slice name) {
             return &conf->entries[i];
     }
     return NULL;
+}
+
+/* --- secrets from files --- */
+
+bool conf_is_twin(const struct conf_option *option, struct slice name) {
+    size_t suffix = strlen(CONF_FILE_SUFFIX);
+    if (!(option->flags & CONF_SENSITIVE) || option->kind == CONF_LINE || name.len <= suffix) return false;
+    struct slice stem = {name.ptr, name.len - suffix};
+    return slice_is((struct slice){stem.ptr + stem.len, suffix}, CONF_FILE_SUFFIX) &&
+           (slice_is(stem, option->name) || (option->alias && slice_is(stem, option->alias)));
+}
+
+struct conf_entry *conf_find_by_twin(struct conf *conf, struct slice name) {
+    for (size_t i = 0; i < conf->count; i++)
+        if (conf_is_twin(conf->entries[i].option, name)) return &conf->entries[i];
+    return NULL;
+}
+
+void conf_take_password_files(struct conf *conf, struct conf *from) {
+    must(conf->count == from->count);
+    for (size_t i = 0; i < conf->count; i++) {
+        conf_password_file_deinit(&conf->entries[i].source);
+        conf->entries[i].source = from->entries[i].source;
+        from->entries[i].source = (struct conf_password_file){0};
+    }
 }
 
 /* --- registering --- */
@@ -103,6 +129,7 @@ bool conf_print(struct conf *conf, const char *name, struct buf *out) {
 
 const struct conf_option *conf_option_named(struct conf *conf, struct slice name) {
     const struct conf_entry *entry = conf_find(conf, name);
+    if (entry == NULL) entry = conf_find_by_twin(conf, name);
     return entry ? entry->option : NULL;
 }
 

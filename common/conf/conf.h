@@ -50,7 +50,7 @@ enum conf_kind {
 enum conf_flags {
     CONF_IMMUTABLE = 1 << 0,    /* settable in the file only */
     CONF_PROTECTED = 1 << 1,    /* CONFIG SET needs enable-protected-configs */
-    CONF_SENSITIVE = 1 << 2,    /* never logged, never shown in an error */
+    CONF_SENSITIVE = 1 << 2,    /* never logged or shown in an error; has a twin, "<name>-file" */
     CONF_HIDDEN = 1 << 3,       /* shown only when asked for by its exact name */
     CONF_MULTI_ARG = 1 << 4,    /* the file may give it several arguments */
     CONF_DENY_LOADING = 1 << 5, /* CONFIG SET is refused while data is being loaded */
@@ -226,6 +226,7 @@ const char *conf_file(const struct conf *conf);
 struct conf_caller {
     bool protected_allowed; /* enable-protected-configs lets this client through */
     bool loading;
+    const struct conf_files *files; /* for password files; NULL: they cannot be read */
 };
 void conf_get_reply(struct conf *conf, const struct slice *patterns, int count, struct resp_writer *reply);
 /* `pairs` holds `count` slices: name, value, name, value, … */
@@ -237,7 +238,7 @@ void conf_rewrite(struct conf *conf, const struct conf_files *files, bool force_
 
 /* --- for modules and tests --- */
 
-/* The option with this name or alias, or NULL. */
+/* The option with this name or alias, or NULL. The twin "X-file" of a secret stands for X. */
 const struct conf_option *conf_option_named(struct conf *conf, struct slice name);
 /* Appends the value as CONFIG GET shows it; false: no such option. */
 bool conf_print(struct conf *conf, const char *name, struct buf *out);
@@ -249,6 +250,10 @@ void conf_string_set(char **field, const char *text);
 /* The option holds a secret: its value is shown to nobody (CONF_SENSITIVE). An unknown name counts if it may
  * be such an option misspelled, or that of another program. */
 bool conf_is_sensitive(struct conf *conf, struct slice name);
+/* Whether `name` is "X-file", the twin of this option. */
+bool conf_is_twin(const struct conf_option *option, struct slice name);
+/* Takes over from another conf of the same options which secrets came from which files. */
+void conf_take_password_files(struct conf *conf, struct conf *from);
 bool conf_was_set(struct conf *conf, const char *name); /* by a file, the command line or CONFIG SET */
 
 #endif

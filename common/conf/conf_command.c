@@ -13,8 +13,8 @@
 
 /* --- GET --- */
 
-/* What was shown already: a bit for an entry's name, one for its alias. */
-enum shown { SHOWN_NAME = 1, SHOWN_ALIAS = 2 };
+/* What was shown already: a bit for an entry's name, one for its alias, one for its twin. */
+enum shown { SHOWN_NAME = 1, SHOWN_ALIAS = 2, SHOWN_TWIN = 4 };
 
 struct get {
     struct conf *conf;
@@ -28,7 +28,11 @@ static void show(struct get *get, size_t entry, enum shown which, struct slice n
     get->shown[entry] |= (unsigned char)which;
     get->pairs++;
     struct buf text = {0};
-    conf_value_print(get->conf->entries[entry].option, conf_field(&get->conf->entries[entry]), &text);
+    const struct conf_entry *e = &get->conf->entries[entry];
+    if (which != SHOWN_TWIN)
+        conf_value_print(e->option, conf_field(e), &text);
+    else if (e->source.in_force)
+        buf_append_str(&text, e->source.path);
     resp_bulk_slice(get->reply, name);
     resp_bulk(get->reply, buf_cstr(&text), text.len);
     buf_deinit(&text);
@@ -41,6 +45,7 @@ static void get_one(struct get *get, struct slice pattern) {
     for (size_t i = 0; i < get->conf->count; i++) {
         const struct conf_option *option = get->conf->entries[i].option;
         if (option->kind == CONF_LINE || (is_glob && (option->flags & CONF_HIDDEN))) continue;
+        if (conf_is_twin(option, pattern)) show(get, i, SHOWN_TWIN, pattern);
         for (int which = SHOWN_NAME; which <= SHOWN_ALIAS; which++) {
             const char *name = which == SHOWN_NAME ? option->name : option->alias;
             if (!name) continue;
@@ -68,6 +73,7 @@ struct change {
     void *value;     /* before the swap the new value, after it the old one */
     bool is_changed; /* the new value prints differently */
     bool is_applied;
+    bool by_twin; /* the value is read from the option's password file */
 };
 
 struct set {
@@ -88,6 +94,8 @@ static bool look_up(struct set *set, const struct slice *pairs, struct conf_call
         struct change *change = &set->changes[i];
         change->name = pairs[2 * i];
         change->entry = conf_find(set->conf, change->name);
+        change->by_twin = change->entry == NULL;
+        if (change->by_twin) change->entry = conf_find_by_twin(set->conf, change->name);
         if (!change->entry || change->entry->option->kind == CONF_LINE) {
             resp_errorf(reply, "ERR Unknown option or number of arguments for CONFIG SET - '%.*s'",
                         change->name.len > 128 ? 128 : (int)change->name.len, change->name.ptr);
@@ -125,13 +133,28 @@ static bool prints_differently(const struct conf_option *option, const void *a, 
     return differs;
 }
 
-static bool parse_all(struct set *set, const struct slice *pairs, struct resp_writer *reply) {
+static bool parse_one(struct change *change, struct slice word, const struct conf_files *files,
+                      struct conf_error *err) {
+    const struct conf_entry *entry = change->entry;
+    if (!change->by_twin) return conf_value_parse(entry, change->value, &word, 1, false, true, err);
+    if (files == NULL) return conf_fail(err, "a password file cannot be read here");
+    struct buf password = {0};
+    bool ok = conf_password_may_reload(&entry->source, word, err) &&
+              conf_password_read(files, entry->source.path, &password, err) &&
+              conf_value_parse(entry, change->value, &(struct slice){password.ptr, password.len}, 1, false,
+                               true, err);
+    buf_deinit(&password);
+    return ok;
+}
+
+static bool parse_all(struct set *set, const struct slice *pairs, const struct conf_files *files,
+                      struct resp_writer *reply) {
     for (int i = 0; i < set->count; i++) {
         struct change *change = &set->changes[i];
         const struct conf_option *option = change->entry->option;
         struct conf_error err = {{0}};
         change->value = conf_value_dup(option, conf_field(change->entry));
-        if (!conf_value_parse(change->entry, change->value, &pairs[2 * i + 1], 1, false, true, &err)) {
+        if (!parse_one(change, pairs[2 * i + 1], files, &err)) {
             reply_failed(reply, change->name, err.text);
             return false;
         }
@@ -190,7 +213,7 @@ static void undo(struct set *set) {
 
 static void set_all(struct set *set, const struct slice *pairs, struct conf_caller caller,
                     struct resp_writer *reply) {
-    if (!look_up(set, pairs, caller, reply) || !parse_all(set, pairs, reply)) return;
+    if (!look_up(set, pairs, caller, reply) || !parse_all(set, pairs, caller.files, reply)) return;
     swap_all(set, false);
     struct conf_error err = {{0}};
     struct change *failed = apply_all(set, &err);
@@ -200,8 +223,10 @@ static void set_all(struct set *set, const struct slice *pairs, struct conf_call
         return;
     }
     for (int i = 0; i < set->count; i++) {
-        set->changes[i].entry->was_set = true;
-        conf_announce(set->conf, set->changes[i].entry);
+        const struct change *change = &set->changes[i];
+        change->entry->was_set = true;
+        if (change->by_twin || change->is_changed) change->entry->source.in_force = change->by_twin;
+        conf_announce(set->conf, change->entry);
     }
     resp_ok(reply);
 }

@@ -37,6 +37,14 @@ struct conf_files {
     bool (*folder)(void *owner, const char *path, struct buf *out, struct conf_error *err);
 };
 
+/* The text of a file that was read whole: without the byte-order mark that editors of Windows begin it with.
+ */
+static inline struct slice conf_file_text(const struct buf *content) {
+    struct slice text = buf_slice(content);
+    bool marked = text.len >= 3 && memcmp(text.ptr, "\xef\xbb\xbf", 3) == 0;
+    return marked ? (struct slice){text.ptr + 3, text.len - 3} : text;
+}
+
 /* Like files->read, but recovers the right text from an interrupted replacement. */
 bool conf_file_read(const struct conf_files *files, const char *path, struct buf *out, bool *absent,
                     struct conf_error *err);

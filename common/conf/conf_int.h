@@ -3,6 +3,7 @@
 #define TORC_CONF_INT_H
 
 #include "common/conf/conf.h"
+#include "common/conf/conf_password.h"
 
 /* Where a line stands. */
 struct conf_place {
@@ -21,9 +22,10 @@ struct conf_entry {
                             NULL */
     struct conf_place *place; /* of its last line, where that may have to be told when all was read; one
                                  allocation */
-    bool was_set;             /* by file, command line or CONFIG SET */
-    bool in_this_load;        /* a line of it came already in the load that is going on */
-    bool announced;           /* the log said that it has no effect */
+    struct conf_password_file source; /* of a secret that its twin has set */
+    bool was_set;                     /* by file, command line or CONFIG SET */
+    bool in_this_load;                /* a line of it came already in the load that is going on */
+    bool announced;                   /* the log said that it has no effect */
 };
 
 struct conf {
@@ -34,16 +36,10 @@ struct conf {
     char *file; /* absolute path, or NULL */
 };
 
-/* The text of a file that was read whole: without the byte-order mark that editors of Windows begin it with.
- */
-static inline struct slice conf_file_text(const struct buf *content) {
-    struct slice text = buf_slice(content);
-    bool marked = text.len >= 3 && memcmp(text.ptr, "\xef\xbb\xbf", 3) == 0;
-    return marked ? (struct slice){text.ptr + 3, text.len - 3} : text;
-}
-
 /* The entry of a name or an alias (case does not matter), or NULL. */
 struct conf_entry *conf_find(struct conf *conf, struct slice name);
+/* The secret whose twin has this name, or NULL. */
+struct conf_entry *conf_find_by_twin(struct conf *conf, struct slice name);
 /* The known name that looks most like this one, or NULL where none comes near. */
 const char *conf_nearest(const struct conf *conf, struct slice name);
 void conf_announce(struct conf *conf, struct conf_entry *entry);

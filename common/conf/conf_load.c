@@ -217,9 +217,23 @@ static bool load_option(struct load *load, const struct conf_place *place, struc
     }
     if (!ok) return fatal_value(load, place, err.text, words, count);
     entry->was_set = entry->in_this_load = true;
+    entry->source.in_force = false;
     if (option->kind != CONF_LINE) note_included(load, entry);
     if (option->refused || option->settled) note_place(entry, place);
     return true;
+}
+
+static bool load_twin(struct load *load, const struct conf_place *place, struct conf_entry *entry,
+                      const struct slice *words, int count) {
+    struct buf password = {0};
+    struct conf_error err;
+    if (count != 1) return fatal(load, place, BAD_DIRECTIVE, NULL);
+    if (!conf_password_load(&entry->source, load->files, words[0], &password, &err))
+        return fatal(load, place, err.text, NULL);
+    bool ok = load_option(load, place, entry, &(struct slice){buf_cstr(&password), password.len}, 1);
+    entry->source.in_force = true;
+    buf_deinit(&password);
+    return ok;
 }
 
 static bool load_words(struct load *load, const struct conf_place *place, const struct slice *words,
@@ -231,6 +245,8 @@ static bool load_words(struct load *load, const struct conf_place *place, const 
                             words[1].ptr); /* conf_line_split ends every word with a terminator */
     }
     struct conf_entry *entry = conf_find(load->conf, words[0]);
+    struct conf_entry *secret = entry ? NULL : conf_find_by_twin(load->conf, words[0]);
+    if (secret) return load_twin(load, place, secret, words + 1, count - 1);
     if (!entry && slice_is(words[0], "sentinel"))
         return fatal(load, place, "sentinel directive while not in sentinel mode", NULL);
     if (!entry) return fatal_unknown(load, place, words[0]);

@@ -10,7 +10,8 @@
  *                           hz 50                 had no line, and is not the default
  *
  * An option keeps its lines if reading them again gives its present value. Where a line of it stood in an
- * included file, which is not ours to change, a new value goes to the end of this file, where it wins. */
+ * included file, which is not ours to change, a new value goes to the end of this file, where it wins.
+ * A secret that came from a password file, or that such a file holds by now, is written as its twin. */
 #include "common/base/mem.h"
 #include "common/conf/conf_file.h"
 #include "common/conf/conf_int.h"
@@ -22,12 +23,14 @@
 struct file_line {
     struct slice text;        /* without the line break; points into the old content */
     struct conf_entry *entry; /* NULL: not an option's */
+    bool is_twin;             /* it names the password file of `entry` */
     bool dropped;
     struct buf instead; /* complete lines, when not empty */
 };
 
 struct rewrite {
     struct conf *conf;
+    const struct conf_files *files;
     struct file_line *lines;
     size_t count, cap;
     struct buf appended;
@@ -55,7 +58,9 @@ static void add_line(struct rewrite *rw, struct slice text) {
     }
     struct conf_line words;
     if (!conf_line_split(bare, &words)) return;
-    if (words.count) line->entry = conf_find(rw->conf, words.word[0]);
+    struct conf_entry *secret = words.count ? conf_find_by_twin(rw->conf, words.word[0]) : NULL;
+    line->is_twin = secret != NULL;
+    if (words.count) line->entry = secret ? secret : conf_find(rw->conf, words.word[0]);
     conf_line_deinit(&words);
 }
 
@@ -83,7 +88,8 @@ static bool lines_still_true(struct rewrite *rw, struct conf_entry *entry, const
     for (size_t i = 0; ok && i < rw->count; i++) {
         struct conf_line words;
         if (rw->lines[i].entry != entry || !conf_line_split(rw->lines[i].text, &words)) continue;
-        ok = conf_value_parse(entry, value, words.word + 1, words.count - 1, true, first, &err);
+        ok = !rw->lines[i].is_twin &&
+             conf_value_parse(entry, value, words.word + 1, words.count - 1, true, first, &err);
         first = false;
         conf_line_deinit(&words);
     }
@@ -162,10 +168,45 @@ static void merge_lines(struct rewrite *rw, struct conf_entry *entry, struct sli
     buf_deinit(&added);
 }
 
+/* Whether the secret's present value is that of a password file. A file that the configuration has come to
+ * name since the start becomes the source if it holds that value. */
+static bool is_from_file(struct rewrite *rw, struct conf_entry *entry, struct slice now) {
+    for (size_t i = 0; i < rw->count; i++) {
+        struct conf_line words;
+        if (rw->lines[i].entry != entry || !rw->lines[i].is_twin ||
+            !conf_line_split(rw->lines[i].text, &words))
+            continue;
+        const char *path = words.count == 2 ? words.word[1].ptr : "";
+        if (path[0] == '/' && conf_password_is_in(rw->files, path, now)) {
+            conf_string_set(&entry->source.path, path);
+            entry->source.in_force = true;
+        }
+        conf_line_deinit(&words);
+    }
+    if (!entry->source.in_force)
+        entry->source.in_force = conf_password_is_in(rw->files, entry->source.path, now);
+    return entry->source.in_force;
+}
+
+static void rewrite_twin(struct rewrite *rw, struct conf_entry *entry, const char *now) {
+    struct buf fresh = {0};
+    if (entry->included_text && strcmp(now, entry->included_text) == 0) return;
+    buf_printf(&fresh, "%s" CONF_FILE_SUFFIX " ", entry->option->name);
+    conf_word_append(&fresh, slice_of(entry->source.path));
+    buf_append_char(&fresh, '\n');
+    replace_lines(rw, entry, buf_slice(&fresh), entry->included_text != NULL);
+    buf_deinit(&fresh);
+}
+
 static void rewrite_option(struct rewrite *rw, struct conf_entry *entry) {
     const struct conf_option *option = entry->option;
     struct buf now = {0}, fresh = {0};
     conf_value_print(option, conf_field(entry), &now);
+    if ((option->flags & CONF_SENSITIVE) && is_from_file(rw, entry, buf_slice(&now))) {
+        rewrite_twin(rw, entry, buf_cstr(&now));
+        buf_deinit(&now);
+        return;
+    }
     bool has_line = false;
     for (size_t i = 0; i < rw->count && !has_line; i++)
         has_line = rw->lines[i].entry == entry;
@@ -237,7 +278,7 @@ static bool rewrite_file(struct conf *conf, const struct conf_files *files, bool
         buf_deinit(&old);
         return false;
     }
-    struct rewrite rw = {.conf = conf, .force_all = force_all};
+    struct rewrite rw = {.conf = conf, .files = files, .force_all = force_all};
     read_lines(&rw, conf_file_text(&old));
     for (size_t i = 0; i < conf->count; i++)
         rewrite_entry(&rw, &conf->entries[i]);

@@ -77,7 +77,7 @@ const struct ctl_command ctl_commands[] = {
     {"import", ctl_import, 1, -1, CTL_HAS_DRY_RUN | CTL_HAS_SERVER,
      "import file.rdb …\treplace all data by that of RDB files\n"
      "import host:port\tcopy a running Redis or Valkey, or its whole cluster, and follow it\n"
-     "  --source-user, --source-password\tthe source's login\n"
+     "  --source-user, --source-password\tthe source's login; also --source-password-file\n"
      "  --source-tls\tTLS to the source, with --source-cacert, --source-cert, --source-key\n"
      "  --scan\tread it with SCAN and DUMP, for a hosted service that refuses PSYNC\n"
      "  --quiet-for seconds\tthe time without writes that a cutover demands; 0: none\n"

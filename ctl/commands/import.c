@@ -147,11 +147,13 @@ int ctl_import(struct ctl *c, int count, char **words) {
                         .access = {.io = c->link.io, .login.password = getenv("TORC_SOURCE_AUTH")},
                         .source_conf.timeout_us = SOURCE_TIMEOUT_US,
                         .live.quiet_us = LIVE_IMPORT_QUIET_AUTO};
-    char *quiet = NULL, *timeout = NULL;
+    static struct buf password; /* needed until the exit */
+    char *quiet = NULL, *timeout = NULL, *password_file = NULL;
     struct tls_conf *tls = &im.access.tls.conf;
     const struct ctl_option options[] = {
         {"--source-user", .value = &im.access.login.user},
         {"--source-password", .value = &im.access.login.password},
+        {"--source-password-file", .value = &password_file},
         {"--source-tls", .flag = &im.access.use_tls},
         {"--source-cacert", .value = &tls->ca_file},
         {"--source-cert", .value = &tls->client_cert_file},
@@ -167,6 +169,7 @@ int ctl_import(struct ctl *c, int count, char **words) {
     };
     if (!ctl_take_options(options, &count, words) || count == 0 ||
         ((count > 1 || im.functions_from) && is_address(words[0])) ||
+        !ctl_read_password(password_file, &password, &im.access.login) ||
         !parse_seconds("--quiet-for", quiet, &im.live.quiet_us) ||
         !parse_seconds("--source-timeout", timeout, &im.source_conf.timeout_us))
         return CTL_USAGE;

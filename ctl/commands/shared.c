@@ -100,7 +100,8 @@ static int change_users(const struct member_links *m, const char *subcommand, in
 static bool is_login_option(struct slice name) {
     return slice_is(name, "masterauth") || slice_is(name, "masteruser") || slice_is(name, "primaryauth") ||
            slice_is(name, "primaryuser") || slice_is(name, "sentinel-password") ||
-           slice_is(name, "sentinel-user");
+           slice_is(name, "sentinel-user") || slice_is(name, "masterauth-file") ||
+           slice_is(name, "primaryauth-file") || slice_is(name, "sentinel-password-file");
 }
 
 static int set_options(const struct member_links *m, int count, char **pairs) {

@@ -2,6 +2,8 @@
  */
 #include "ctl/core/ctl.h"
 #include "common/base/json.h"
+#include "common/conf/conf_password.h"
+#include "common/conf/conf_posix.h"
 #include "common/metrics/info_text.h"
 #include "common/slots/slot_map.h"
 #include <stdio.h>
@@ -147,6 +149,18 @@ int ctl_take_option(const struct ctl_option *options, int count, char **words) {
     else
         *option->flag = true;
     return option->value ? 2 : 1;
+}
+
+bool ctl_read_password(const char *path, struct buf *storage, struct resp_credentials *login) {
+    struct conf_error err;
+    if (path == NULL) return true;
+    if (!conf_password_read(&conf_posix_files, path, storage, &err)) {
+        fprintf(stderr, "torc-ctl: %s\n", err.text);
+        return false;
+    }
+    (void)buf_cstr(storage);
+    login->password = storage->ptr;
+    return true;
 }
 
 bool ctl_take_options(const struct ctl_option *options, int *count, char **words) {

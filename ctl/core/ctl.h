@@ -59,6 +59,9 @@ int ctl_take_option(const struct ctl_option *options, int count, char **words);
 /* Applies the options among `words` and removes them. Prints an error and returns false if another word
  * begins with "--", or if an option gets two values. */
 bool ctl_take_options(const struct ctl_option *options, int *count, char **words);
+/* Unless `path` is NULL, reads the login's password from that file into `storage`, which must outlive the
+ * login. Prints an error and returns false if that fails. */
+bool ctl_read_password(const char *path, struct buf *storage, struct resp_credentials *login);
 /* Copies the next item of a comma-separated list to `out`. Returns false at the end. */
 bool ctl_next_item(const char **rest, char *out, size_t size);
 /* Whether ctl_next_item finds at least one item in the list, and does not stop early at an empty one. */

@@ -160,6 +160,7 @@ static const struct conf_option table[] = {
     CONF_OPT_INT("databases", FIELD, databases, 1, 1 << 20, "16", IMMUTABLE),
     CONF_OPT_INT("request-timeout", FIELD, request_timeout_ms, 1, 86400000, "5000"),
     MONITORING_OPTIONS(FIELD, monitoring, IMMUTABLE),
+    CONF_OPT_BOOL("metrics-key-names", FIELD, metrics_key_names, "no", IMMUTABLE),
     CONF_OPT_ENUM("read-policy", FIELD, read_policy, read_policies, "primary"),
     CONF_OPT_ENUM("fresh-reads-scope", FIELD, fresh_reads_scope, fresh_scopes, "client"),
     CONF_OPT_INT("read-max-lag", FIELD, read_max_lag_ms, 0, 86400000, "0", .validate = max_lag_ok),
@@ -282,10 +283,11 @@ bool proxy_options_check(const struct proxy_options *o, struct conf_error *err) 
 
 bool proxy_option_known(struct slice name) {
     if (map_lines_known(name)) return true;
-    for (size_t i = 0; i < CONF_COUNT(table); i++)
-        if (table[i].kind != CONF_LINE && slice_is(name, table[i].name)) return true;
-    for (size_t i = 0; tls_option_at(i); i++)
-        if (slice_is(name, tls_option_at(i)->name)) return true;
+    for (size_t i = 0; proxy_option_at(i); i++) {
+        const struct conf_option *option = proxy_option_at(i);
+        if (option->kind != CONF_LINE && (slice_is(name, option->name) || conf_is_twin(option, name)))
+            return true;
+    }
     return false;
 }
 

@@ -35,6 +35,7 @@ struct proxy_options {
     int port, tls_port, threads, tcp_backlog, tcp_keepalive_s, databases, timeout_s;
     int request_timeout_ms;
     struct monitoring_options monitoring;
+    bool metrics_key_names;
     int read_policy;       /* enum read_policy */
     int fresh_reads_scope; /* enum fresh_scope */
     int read_max_lag_ms;   /* 0: no limit */

@@ -7,6 +7,7 @@
 #include "common/base/glob.h"
 #include "common/base/num.h"
 #include "sentinel/commands/commands.h"
+#include "sentinel/commands/login_options.h"
 #include "sentinel/members/shared_settings.h"
 #include "sentinel/members/withdrawal.h"
 #include <stdio.h>
@@ -204,7 +205,7 @@ static void cmd_set(struct call *call) {
                         slice_shown(option), option.ptr);
             return;
         case SETTINGS_INVALID:
-            if (is_script(option)) {
+            if (is_script(option) || slice_is(option, "auth-pass-file")) {
                 resp_errorf(call->reply, "ERR %s", err.text);
                 return;
             }
@@ -214,7 +215,8 @@ static void cmd_set(struct call *call) {
         default: break;
         }
         shared_settings_publish(ctx->monitored, g, option);
-        if (slice_is(option, "auth-pass") || slice_is(option, "auth-user"))
+        if (slice_is(option, "auth-pass") || slice_is(option, "auth-pass-file") ||
+            slice_is(option, "auth-user"))
             monitored_reconnect_group(ctx->monitored, g);
         if (slice_is(option, "auth-pass")) value = SLICE("******");
         event_emit(ctx->events, LOG_LEVEL_WARNING, "+set", g->name, "master %s %s %u %.*s %.*s", g->name,
@@ -358,7 +360,7 @@ static void config_get(struct call *call) {
 static bool is_option(struct slice name) {
     for (const char *const *option = settings_globals; *option; option++)
         if (slice_is(name, *option)) return true;
-    return slice_is(name, "loglevel");
+    return slice_is(name, "loglevel") || login_options_has(name);
 }
 
 /* Before any option is set, checks that each name is known, has a value and occurs once. */
@@ -387,13 +389,25 @@ static void config_set(struct call *call) {
     for (int i = 3; i < call->argc; i += 2) {
         struct slice name = call->argv[i], value = call->argv[i + 1];
         const struct conf_choice *level = slice_is(name, "loglevel") ? level_of(value) : NULL;
-        bool ok = level || settings_set_global(ctx->settings, name, value) == SETTINGS_OK;
+        struct conf_error err;
+        if (login_options_has(name)) {
+            struct login_parts parts = {ctx->conf,    ctx->files, ctx->settings,
+                                        ctx->clients, ctx->peers, ctx->monitored};
+            if (!login_options_set(&parts, name, value, call->reply)) return;
+            continue;
+        }
+        bool ok = level || settings_set_global(ctx->settings, name, value, &err) == SETTINGS_OK;
+        bool reads_file = slice_is(name, "sentinel-pass-file");
         if (level) *ctx->loglevel = level->value;
         if (level) ctx->log->level = (enum log_level)level->value;
-        if (slice_is(name, "sentinel-user") || slice_is(name, "sentinel-pass")) peers_reconnect(ctx->peers);
+        if (slice_is(name, "sentinel-user") || slice_is(name, "sentinel-pass") || (ok && reads_file))
+            peers_reconnect(ctx->peers);
         if (ok) continue;
-        resp_errorf(call->reply, "ERR Invalid value '%.*s' to SENTINEL CONFIG SET '%.*s'", slice_shown(value),
-                    value.ptr, slice_shown(name), name.ptr);
+        if (reads_file)
+            resp_errorf(call->reply, "ERR %s", err.text);
+        else
+            resp_errorf(call->reply, "ERR Invalid value '%.*s' to SENTINEL CONFIG SET '%.*s'",
+                        slice_shown(value), value.ptr, slice_shown(name), name.ptr);
         return;
     }
     save_and_reply(call);

@@ -248,7 +248,7 @@ static struct group_settings *settings_of(struct monitored *mon, const struct re
     }
     known->from_record = true;
     known->unpublished = 0;
-    logins_restore(&mon->logins, known);
+    logins_restore(&mon->logins, mon->settings, known);
     return known;
 }
 

@@ -1,7 +1,6 @@
 /* The file is written on the loop's thread, like the configuration file that it stands in for. That happens
  * only when credentials change. */
 #include "sentinel/watch/logins.h"
-#include "common/base/mem.h"
 #include "common/conf/conf_words.h"
 #include "common/io/io_private_file.h"
 #include <errno.h>
@@ -16,20 +15,22 @@ bool logins_open(struct logins *l, struct io *io, struct logger *log, int port) 
     return false;
 }
 
-static char *copy_unless_empty(struct slice word) {
-    return word.len ? mem_strndup(word.ptr, word.len) : NULL;
+static void restore_unless_empty(char **field, struct slice word) {
+    if (word.len) conf_string_set(field, word.ptr);
 }
 
-void logins_restore(const struct logins *l, struct group_settings *g) {
-    struct slice rest = buf_slice(&l->text);
-    while (rest.len && g->login.user == NULL && g->login.password == NULL) {
+void logins_restore(const struct logins *l, const struct settings *settings, struct group_settings *g) {
+    struct resp_credentials own = settings_own_login(settings, g);
+    if (own.user || own.password || g->password_file.in_force) return;
+    for (struct slice rest = buf_slice(&l->text); rest.len;) {
         const char *end = memchr(rest.ptr, '\n', rest.len);
         size_t len = end ? (size_t)(end - rest.ptr) + 1 : rest.len;
         struct conf_line line = {0};
         if (conf_line_split((struct slice){rest.ptr, len}, &line) && line.count == 3 &&
-            slice_eq(line.word[0], slice_of(g->name)))
-            g->login =
-                (struct resp_credentials){copy_unless_empty(line.word[1]), copy_unless_empty(line.word[2])};
+            slice_eq(line.word[0], slice_of(g->name))) {
+            restore_unless_empty(&g->login.user, line.word[1]);
+            restore_unless_empty(&g->login.password, line.word[2]);
+        }
         conf_line_deinit(&line);
         rest = (struct slice){rest.ptr + len, rest.len - len};
     }
@@ -44,10 +45,11 @@ bool logins_save(struct logins *l, const struct settings *settings) {
     struct buf text = {0};
     LIST_FOR(at, next, &settings->groups) {
         const struct group_settings *g = LIST_OWNER(at, struct group_settings, link);
-        if (g->login.user == NULL && g->login.password == NULL) continue;
+        struct resp_credentials own = settings_own_login(settings, g);
+        if (own.user == NULL && own.password == NULL) continue;
         append_word(&text, g->name, ' ');
-        append_word(&text, g->login.user, ' ');
-        append_word(&text, g->login.password, '\n');
+        append_word(&text, own.user, ' ');
+        append_word(&text, own.password, '\n');
     }
     bool same = slice_eq(buf_slice(&text), buf_slice(&l->text));
     int error = same ? 0 : io_private_file_replace(l->io, ".", l->name, buf_slice(&text));

@@ -18,7 +18,7 @@ struct logins {
 /* Reads the file, if there is one. On failure it logs the reason and returns false. */
 bool logins_open(struct logins *l, struct io *io, struct logger *log, int port);
 /* Gives a group that has no configured credentials those of the file. */
-void logins_restore(const struct logins *l, struct group_settings *g);
+void logins_restore(const struct logins *l, const struct settings *settings, struct group_settings *g);
 /* Stores the credentials of all groups if they have changed. On failure it logs the reason and returns
  * false. */
 bool logins_save(struct logins *l, const struct settings *settings);

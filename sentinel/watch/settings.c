@@ -7,6 +7,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "common/conf/conf_posix.h"
 #include "common/conf/conf_words.h"
 #include <stdio.h>
 #include <unistd.h>
@@ -56,6 +57,7 @@ void settings_remove(struct settings *s, struct group_settings *g) {
     mem_free(g->host);
     mem_free(g->login.user);
     mem_free(g->login.password);
+    conf_password_file_deinit(&g->password_file);
     mem_free(g->resumed_host);
     settings_forget_scripts(g);
     mem_free_sized(g, sizeof(*g));
@@ -69,6 +71,7 @@ void settings_deinit(struct settings *s) {
     mem_free(s->announce_ip);
     mem_free(s->peers.user);
     mem_free(s->peers.password);
+    conf_password_file_deinit(&s->peers_file);
 }
 
 struct group_settings *settings_find(const struct settings *s, struct slice name) {
@@ -85,6 +88,48 @@ unsigned settings_count_visible(const struct settings *s) {
     LIST_FOR(at, next, (struct link *)(uintptr_t)&s->groups)
     count += LIST_OWNER(at, struct group_settings, link)->watching != GROUP_WITHDRAWN;
     return count;
+}
+
+/* --- logins --- */
+
+static bool same_text(const char *a, const char *b) {
+    return a && b ? strcmp(a, b) == 0 : a == b;
+}
+
+static bool inherit(char **field, const char *before, const char *now) {
+    if ((*field && !same_text(*field, before)) || same_text(*field, now)) return false;
+    conf_string_set(field, now);
+    return true;
+}
+
+bool settings_inherit_login(const struct settings *s, struct group_settings *g,
+                            const struct resp_credentials *before) {
+    bool changed = inherit(&g->login.user, before ? before->user : NULL, s->servers.user);
+    if (g->password_file.in_force) return changed;
+    return inherit(&g->login.password, before ? before->password : NULL, s->servers.password) || changed;
+}
+
+struct resp_credentials settings_own_login(const struct settings *s, const struct group_settings *g) {
+    bool has_password = !g->password_file.in_force && !same_text(g->login.password, s->servers.password);
+    return (struct resp_credentials){.user = same_text(g->login.user, s->servers.user) ? NULL : g->login.user,
+                                     .password = has_password ? g->login.password : NULL};
+}
+
+/* A password that the configured file holds is still not written to the configuration. */
+static void set_password(char **field, struct conf_password_file *source, struct slice password) {
+    if (*field && slice_eq(slice_of(*field), password)) return;
+    set_text(field, password);
+    source->in_force = conf_password_is_in(&conf_posix_files, source->path, password);
+}
+
+static bool read_password(char **field, struct conf_password_file *source, struct slice path, bool loading,
+                          struct conf_error *err) {
+    struct buf password = {0};
+    bool ok = (loading || conf_password_may_reload(source, path, err)) &&
+              conf_password_load(source, &conf_posix_files, path, &password, err);
+    if (ok) set_text(field, buf_slice(&password));
+    buf_deinit(&password);
+    return ok;
 }
 
 /* --- groups --- */
@@ -144,6 +189,7 @@ struct group_settings *settings_add(struct settings *s, struct slice name, struc
     list_init(&g->servers);
     map_put(&s->names, name, g);
     s->count++;
+    if (s->dir_entered) settings_inherit_login(s, g, NULL);
     return g;
 }
 
@@ -197,6 +243,7 @@ enum option {
     PARALLEL_SYNCS,
     QUORUM,
     AUTH_PASS,
+    AUTH_PASS_FILE,
     AUTH_USER,
     NOTIFICATION,
     RECONFIG,
@@ -212,6 +259,7 @@ static const struct {
                       {"parallel-syncs", 1},
                       {"quorum", 1},
                       {"auth-pass", 1},
+                      {"auth-pass-file", 1},
                       {"auth-user", 1},
                       {"notification-script", 1},
                       {"client-reconfig-script", 1},
@@ -243,7 +291,11 @@ enum settings_result settings_set(struct group_settings *g, struct slice option,
         ok = parse_number(words[0], 1, INT32_MAX, &number);
         if (ok) g->quorum = (int)number;
         break;
-    case AUTH_PASS: set_text(&g->login.password, words[0]); break;
+    case AUTH_PASS: set_password(&g->login.password, &g->password_file, words[0]); break;
+    case AUTH_PASS_FILE:
+        return read_password(&g->login.password, &g->password_file, words[0], g->loading, err)
+                   ? SETTINGS_OK
+                   : SETTINGS_INVALID;
     case AUTH_USER: set_text(&g->login.user, words[0]); break;
     case NOTIFICATION: ok = set_script(g, words[0], &g->notification_script); break;
     case RECONFIG: ok = set_script(g, words[0], &g->reconfig_script); break;
@@ -261,8 +313,8 @@ enum settings_result settings_set(struct group_settings *g, struct slice option,
 /* --- global options --- */
 
 const char *const settings_globals[] = {
-    "resolve-hostnames", "announce-hostnames", "announce-ip", "announce-port",
-    "sentinel-user",     "sentinel-pass",      NULL};
+    "resolve-hostnames", "announce-hostnames", "announce-ip",        "announce-port",
+    "sentinel-user",     "sentinel-pass",      "sentinel-pass-file", NULL};
 
 static bool parse_bool(struct slice value, bool *field) {
     bool yes = slice_is(value, "yes");
@@ -271,7 +323,8 @@ static bool parse_bool(struct slice value, bool *field) {
     return true;
 }
 
-enum settings_result settings_set_global(struct settings *s, struct slice option, struct slice value) {
+enum settings_result settings_set_global(struct settings *s, struct slice option, struct slice value,
+                                         struct conf_error *err) {
     int64_t port;
     bool ok = true;
     if (slice_is(option, "resolve-hostnames")) {
@@ -286,10 +339,15 @@ enum settings_result settings_set_global(struct settings *s, struct slice option
     } else if (slice_is(option, "sentinel-user")) {
         set_text(&s->peers.user, value);
     } else if (slice_is(option, "sentinel-pass")) {
-        set_text(&s->peers.password, value);
+        set_password(&s->peers.password, &s->peers_file, value);
+    } else if (slice_is(option, "sentinel-pass-file")) {
+        return read_password(&s->peers.password, &s->peers_file, value, !s->dir_entered, err)
+                   ? SETTINGS_OK
+                   : SETTINGS_INVALID;
     } else {
         return SETTINGS_UNKNOWN;
     }
+    if (!ok) conf_fail(err, "sentinel %.*s: invalid value", slice_shown(option), option.ptr);
     return ok ? SETTINGS_OK : SETTINGS_INVALID;
 }
 
@@ -310,6 +368,8 @@ bool settings_get_global(const struct settings *s, const char *option, struct bu
         buf_append_str(out, or_empty(s->peers.user));
     else if (strcasecmp(option, "sentinel-pass") == 0)
         buf_append_str(out, or_empty(s->peers.password));
+    else if (strcasecmp(option, "sentinel-pass-file") == 0)
+        buf_append_str(out, s->peers_file.in_force ? s->peers_file.path : "");
     else
         return false;
     return true;
@@ -378,7 +438,8 @@ bool settings_finish_load(struct settings *s, struct conf_error *err) {
     }
     buf_deinit(&deferred);
     LIST_FOR(at, next, &s->groups) {
-        const struct group_settings *g = LIST_OWNER(at, struct group_settings, link);
+        struct group_settings *g = LIST_OWNER(at, struct group_settings, link);
+        settings_inherit_login(s, g, NULL);
         if (ok && !is_host(s, slice_of(g->host)))
             ok = conf_fail(
                 err,
@@ -413,10 +474,8 @@ bool settings_line(struct settings *s, const struct slice *words, int count, str
         return (count == 2 && parse_bool(words[1], &s->deny_scripts_reconfig)) ||
                conf_fail(err, "Please specify yes or no for the deny-scripts-reconfig options.");
     if (count == 2) {
-        enum settings_result result = settings_set_global(s, words[0], words[1]);
-        if (result != SETTINGS_UNKNOWN)
-            return result == SETTINGS_OK ||
-                   conf_fail(err, "sentinel %.*s: invalid value", slice_shown(words[0]), words[0].ptr);
+        enum settings_result result = settings_set_global(s, words[0], words[1], err);
+        if (result != SETTINGS_UNKNOWN) return result == SETTINGS_OK;
     }
     if (count < 3) return conf_fail(err, "Unrecognized sentinel configuration statement.");
     struct group_settings *g = settings_find(s, words[1]);
@@ -439,7 +498,7 @@ static void print_quoted(struct buf *out, const char *name, const char *group, c
     buf_append_char(out, '\n');
 }
 
-static void print_group(const struct group_settings *g, struct buf *out) {
+static void print_group(const struct settings *s, const struct group_settings *g, struct buf *out) {
     if (g->watching == GROUP_WITHDRAWN) return;
     buf_printf(out, "sentinel monitor %s %s %u %d\n", g->name, g->host, g->port, g->quorum);
     if (g->down_after_ms)
@@ -451,8 +510,10 @@ static void print_group(const struct group_settings *g, struct buf *out) {
     if (g->reboot_ms)
         buf_printf(out, "sentinel master-reboot-down-after-period %s %lld\n", g->name,
                    (long long)g->reboot_ms);
-    print_quoted(out, "auth-user", g->name, g->login.user);
-    print_quoted(out, "auth-pass", g->name, g->login.password);
+    struct resp_credentials login = settings_own_login(s, g);
+    print_quoted(out, "auth-user", g->name, login.user);
+    print_quoted(out, "auth-pass", g->name, login.password);
+    if (g->password_file.in_force) print_quoted(out, "auth-pass-file", g->name, g->password_file.path);
     print_quoted(out, "notification-script", g->name, g->notification_script);
     print_quoted(out, "client-reconfig-script", g->name, g->reconfig_script);
     for (const struct renamed_command *r = g->renamed; r; r = r->next)
@@ -469,7 +530,10 @@ void settings_print(const struct settings *s, struct buf *out) {
     print_quoted(out, "announce-ip", "", s->announce_ip);
     if (s->announce_port) buf_printf(out, "sentinel announce-port %d\n", s->announce_port);
     print_quoted(out, "sentinel-user", "", s->peers.user);
-    print_quoted(out, "sentinel-pass", "", s->peers.password);
+    if (s->peers_file.in_force)
+        print_quoted(out, "sentinel-pass-file", "", s->peers_file.path);
+    else
+        print_quoted(out, "sentinel-pass", "", s->peers.password);
     LIST_FOR(at, next, (struct link *)(uintptr_t)&s->groups)
-    print_group(LIST_OWNER(at, struct group_settings, link), out);
+    print_group(s, LIST_OWNER(at, struct group_settings, link), out);
 }

@@ -11,6 +11,7 @@
 #include "common/base/list.h"
 #include "common/base/map.h"
 #include "common/conf/conf.h"
+#include "common/conf/conf_password.h"
 #include "common/net/resp_client.h"
 #include "sentinel/record/defaults.h"
 
@@ -43,6 +44,7 @@ struct group_settings {
     int parallel_syncs;
     int64_t reboot_ms;                           /* master-reboot-down-after-period */
     struct resp_credentials login;               /* owns its strings */
+    struct conf_password_file password_file;     /* auth-pass-file */
     char *notification_script, *reconfig_script; /* owned; NULL: none */
     struct renamed_command *renamed;
     struct known_replica *replicas;
@@ -68,9 +70,11 @@ struct settings {
     int announce_port;            /* 0: announce the listening port */
     struct tls_options *tls;      /* borrowed; for outgoing connections; NULL: no TLS */
     bool resolve_hostnames, announce_hostnames, deny_scripts_reconfig;
-    struct resp_credentials peers; /* sentinel-user, sentinel-pass */
-    struct buf deferred;           /* group options, from the first one that preceded its `monitor` line */
-    bool loaded, dir_entered;      /* all lines were read; the process has entered `dir` */
+    struct resp_credentials peers;        /* sentinel-user, sentinel-pass */
+    struct conf_password_file peers_file; /* sentinel-pass-file */
+    struct resp_credentials servers; /* server-user, server-password: the login of a group without its own */
+    struct buf deferred;             /* group options, from the first one that preceded its `monitor` line */
+    bool loaded, dir_entered;        /* all lines were read; the process has entered `dir` */
 };
 
 void settings_init(struct settings *s);
@@ -96,6 +100,12 @@ bool settings_check_monitor(const struct settings *s, struct slice name, struct 
 struct group_settings *settings_add(struct settings *s, struct slice name, struct slice host, int64_t port,
                                     int64_t quorum, struct conf_error *err);
 void settings_remove(struct settings *s, struct group_settings *g);
+/* Gives `servers` to the group, where its user or password is missing or equals that of `before`, which may
+ * be NULL. Returns whether its login has changed. */
+bool settings_inherit_login(const struct settings *s, struct group_settings *g,
+                            const struct resp_credentials *before);
+/* The part of the group's login that must be stored, because no option and no password file has it. */
+struct resp_credentials settings_own_login(const struct settings *s, const struct group_settings *g);
 void settings_forget_scripts(struct group_settings *g);
 /* down-after-milliseconds, or its default for the kind of primary that the group has. */
 int64_t settings_down_after_ms(const struct group_settings *g);
@@ -107,7 +117,8 @@ enum settings_result { SETTINGS_OK, SETTINGS_UNKNOWN, SETTINGS_INVALID };
 enum settings_result settings_set(struct group_settings *g, struct slice option, const struct slice *words,
                                   int count, int *used, struct conf_error *err);
 /* Set and get a global option (SENTINEL CONFIG). */
-enum settings_result settings_set_global(struct settings *s, struct slice option, struct slice value);
+enum settings_result settings_set_global(struct settings *s, struct slice option, struct slice value,
+                                         struct conf_error *err);
 bool settings_get_global(const struct settings *s, const char *option, struct buf *out);
 extern const char *const settings_globals[]; /* names of the global options, ended by NULL */
 

@@ -331,7 +331,7 @@ def test_atomic_multikey(deployment):
 
 def test_connections_are_reused_and_the_figures_name_what_to_pin(sandbox):
     port = sandbox.port()
-    deployment = start_shards(sandbox, 3, proxy_options=("--metrics-port", port))
+    deployment = start_shards(sandbox, 3, proxy_options=("--metrics-port", port, "--metrics-key-names", "yes"))
     proxy, coordinator = deployment.proxy, deployment.primary("shard2")
     clients = [proxy.connect() for _ in range(40)]
     before = coordinator.info("stats")["total_connections_received"]

@@ -147,7 +147,8 @@ static void config_ctx_set(struct config_context *config_ctx, struct job *job, s
         }
     }
     if (job->count > of_map)
-        conf_set(config_ctx->conf, job->words + of_map, job->count - of_map, (struct conf_caller){0}, reply);
+        conf_set(config_ctx->conf, job->words + of_map, job->count - of_map,
+                 (struct conf_caller){.files = config_ctx->files}, reply);
     else
         resp_ok(reply);
     if (reply->error_count != errors) {
@@ -474,6 +475,7 @@ static void take_over(struct config_context *config_ctx, struct conf *loaded, st
         else
             log_notice(config_ctx->log, "The option '%s' has changed", option->name);
     }
+    conf_take_password_files(config_ctx->conf, loaded);
     if (!tls_end_changes(&config_ctx->options->tls, &err))
         log_warning(config_ctx->log, "TLS goes on with the certificates from before: %s", err.text);
     config_ctx->options->maxclients = proxy_options_clients(config_ctx->options->maxclients);

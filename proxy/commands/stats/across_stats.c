@@ -39,13 +39,13 @@ void across_stats_write_info(const struct metrics_totals *t, bool names_keys, st
     }
 }
 
-void across_stats_write_metrics(const struct metrics_totals *t, struct buf *out) {
+void across_stats_write_metrics(const struct metrics_totals *t, bool names_keys, struct buf *out) {
     struct hot_key_found found[PREFIXES_SHOWN];
     for (size_t i = 0; i < sizeof(counters) / sizeof(counters[0]); i++) {
         prometheus_head(out, counters[i].metric, "counter", counters[i].help);
         buf_printf(out, "%s %llu\n", counters[i].metric, value_of(t, &counters[i]));
     }
-    size_t count = hot_keys_top(&t->across_prefixes, 1, found, PREFIXES_SHOWN);
+    size_t count = names_keys ? hot_keys_top(&t->across_prefixes, 1, found, PREFIXES_SHOWN) : 0;
     prometheus_hot_keys(
         out, "torc_proxy_crossing_prefix_transactions",
         "Transactions across shards of the key prefixes that cross most, halved every minute.", "prefix",

@@ -6,6 +6,6 @@
 
 /* The section `transactions` of INFO. The prefixes are left out unless `names_keys`. */
 void across_stats_write_info(const struct metrics_totals *t, bool names_keys, struct buf *out);
-void across_stats_write_metrics(const struct metrics_totals *t, struct buf *out);
+void across_stats_write_metrics(const struct metrics_totals *t, bool names_keys, struct buf *out);
 
 #endif

@@ -107,7 +107,7 @@ void heat_write_metrics(const struct servers *s, struct metrics_totals *t, struc
             buf_printf(out, "\"} %.2f\n", slot_heat_value(&t->heat[order[i]], metric));
         }
     }
-    count = hot_keys(s->thread, t, found, HEAT_TOP);
+    count = s->thread->conf->metrics_key_names ? hot_keys(s->thread, t, found, HEAT_TOP) : 0;
     prometheus_hot_keys(out, "torc_proxy_hot_key_hits",
                         "Uses of the keys that are used most, halved every minute.", "key", found, count);
 }

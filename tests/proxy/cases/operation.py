@@ -255,6 +255,7 @@ def prometheus_reads_the_numbers(world):
         port, metrics = free_ports(2)
         proxy = Process("metrics-proxy", [world.proxy.command[0], "--port", str(port), "--bind", "127.0.0.1", "--threads", "2",
                                           "--io-engine", world.engine, "--metrics-port", str(metrics),
+                                          "--metrics-key-names", "yes",
                                           "--shard", 'o"ne', "127.0.0.1:%d" % world.servers[0].port, "0-16383"], port, folder)
         try:
             r = redis.Redis(port=port, socket_timeout=PATIENCE_S)

@@ -1,0 +1,34 @@
+/* Secrets have many positions: after an option, in one word with it, among ACL rules. So everything from the
+ * first suspicious word on is erased. */
+#include "common/base/arguments.h"
+#include "common/base/mem.h"
+#include <stdbool.h>
+#include <string.h>
+
+static char **copy; /* one per process, as is the command line */
+
+static bool may_begin_secret(const char *word) {
+    static const char *const parts[] = {"pass", "auth", "user", "seed", "@", ">"};
+    if (word[0] == '/') return false; /* a path, such as the configuration's under /home/user */
+    for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++)
+        if (strcasestr(word, parts[i])) return true;
+    return strcmp(word, "-a") == 0;
+}
+
+char **arguments_hide_secrets(int argc, char **argv) {
+    size_t table_bytes = ((size_t)argc + 1) * sizeof(char *), bytes = table_bytes;
+    for (int i = 0; i < argc; i++)
+        bytes += strlen(argv[i]) + 1;
+    copy = mem_alloc(bytes);
+    char *at = (char *)copy + table_bytes;
+    bool hiding = false;
+    for (int i = 0; i < argc; i++) {
+        size_t size = strlen(argv[i]) + 1;
+        copy[i] = memcpy(at, argv[i], size);
+        at += size;
+        hiding = hiding || (i > 0 && may_begin_secret(argv[i]));
+        if (hiding) memset(argv[i], 0, size);
+    }
+    copy[argc] = NULL;
+    return copy;
+}
