@@ -54,6 +54,7 @@ static void work(struct service_thread *st) {
         __atomic_store_n(&st->started, true, __ATOMIC_SEQ_CST);
         if (st->index == 0) s->owner->has_loop(s, io);
     }
+    if (!st->failed) st->failed = !worker_take_over(w);
     if (st->failed) s->owner->ends(s);
     if (io == NULL) return;
     if (!st->failed && __atomic_add_fetch(&s->listening, 1, __ATOMIC_SEQ_CST) == s->options.threads)

@@ -43,6 +43,7 @@
 
 #define CRON_US      50000
 #define LATE_US      100000 /* a tick that comes so late says that the thread had no time */
+#define MAP_WAIT_US  5000000
 #define CHUNKS_FREED 512
 
 /* --- time --- */
@@ -94,6 +95,10 @@ static bool listen_everywhere(struct worker *w) {
     if (!listeners_any(&w->listeners))
         log_warning(w->thread.log, "There is no address to listen on (option bind)");
     return listeners_any(&w->listeners);
+}
+
+static bool is_successor(const struct worker *w) {
+    return w->inherits && w->inherits->count > 0;
 }
 
 void worker_inherit(struct worker *w, struct inheritance *from) {
@@ -170,7 +175,17 @@ bool worker_init(struct worker *w, unsigned index, struct crew *crew, struct pro
     crew_open(t);
     sentinels_tend(w->servers.sentinels, w->ticked_us);
     acl_poller_tend(&w->clients, w->ticked_us);
-    return (index != 0 || exporter_start(&w->exporter, &w->commands)) && listen_everywhere(w);
+    if (index == 0 && !exporter_start(&w->exporter, &w->commands)) return false;
+    return is_successor(w) || listen_everywhere(w);
+}
+
+/* Until the map has come, clients would get errors, and the former process serves them well. */
+bool worker_take_over(struct worker *w) {
+    if (!is_successor(w)) return true;
+    int64_t until_us = io_now_us(w->thread.io) + MAP_WAIT_US;
+    while (topology_shards(w->servers.map) == 0 && !w->thread.closing && io_now_us(w->thread.io) < until_us)
+        worker_turn(w);
+    return !w->thread.closing && !w->retiring && listen_everywhere(w);
 }
 
 /* The publisher's proposals end with it, and may belong to any thread. */

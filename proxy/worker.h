@@ -34,6 +34,9 @@ bool worker_init(struct worker *w, unsigned index, struct crew *crew, struct pro
                  struct logger *log, struct config_context *config_ctx, struct sim_world *world);
 /* Before worker_init. Borrowed. */
 void worker_inherit(struct worker *w, struct inheritance *from);
+/* After worker_init. A process that has inherited sockets listens only now, and first runs turns until it
+ * knows the shards. False: it does not listen. */
+bool worker_take_over(struct worker *w);
 void worker_deinit(struct worker *w); /* the first thread's first */
 
 /* Another process listens in our place: no more clients are accepted, and the worker closes when the last has
