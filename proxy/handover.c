@@ -84,38 +84,6 @@ void handover_deinit(struct inheritance *in) {
 
 /* --- the old one --- */
 
-static bool can_run(const char *path) {
-    return access(path, X_OK) == 0;
-}
-
-/* The name by which it was started says where an update will be; a link on the way may lead elsewhere then.
- */
-char *handover_program(const char *name) {
-    struct buf path = {0};
-    char folder[4096] = "";
-    if (strchr(name, '/')) {
-        if (name[0] != '/' && getcwd(folder, sizeof(folder))) buf_printf(&path, "%s/", folder);
-        buf_append_str(&path, name);
-    } else {
-        const char *at = getenv("PATH");
-        while (at && *at) {
-            size_t len = strcspn(at, ":");
-            buf_clear(&path);
-            buf_printf(&path, "%.*s/%s", (int)len, at, name);
-            if (can_run(buf_cstr(&path))) break;
-            at += len + (at[len] == ':');
-        }
-    }
-    if (path.len == 0 || !can_run(buf_cstr(&path))) {
-        ssize_t len = readlink("/proc/self/exe", folder, sizeof(folder));
-        buf_clear(&path);
-        buf_append(&path, folder, len > 0 ? (size_t)len : 0);
-    }
-    char *program = mem_strdup(buf_cstr(&path));
-    buf_deinit(&path);
-    return program;
-}
-
 /* Process 1 hears from all that come after it through one pipe. */
 static int first_pipe[2] = {-1, -1};
 

@@ -35,12 +35,8 @@ void handover_deinit(struct inheritance *in);
 
 /* --- the old one --- */
 
-/* Where the program lies: an absolute path, the caller's to mem_free. At the start, before the folder
- * changes. */
-char *handover_program(const char *name);
-
-/* Starts it with these arguments, by the thread of `io`, which takes signals. Returns the new process; 0:
- * there is none, the log says why. */
+/* Starts the program with these arguments, by the thread of `io`, which takes signals. Returns the new
+ * process; 0: there is none, the log says why. */
 pid_t handover_start(struct io *io, struct logger *log, const char *program, char **argv,
                      const struct io_listener *const *listeners, unsigned count);
 /* The new process has ended, instead of taking over. The log says how. */

@@ -7,6 +7,7 @@
 #include "common/base/version.h"
 #include "common/conf/conf_posix.h"
 #include "common/service/process.h"
+#include "common/service/restart.h"
 #include "proxy/forecast.h"
 #include "proxy/handover.h"
 #include "proxy/nutcracker.h"
@@ -32,6 +33,7 @@ static const char usage[] =
     "comes with Torc, describes each. A nutcracker.yml is twemproxy's: each of its pools is served.\n"
     "\n"
     "Examples:\n"
+    "       torc-proxy --port 6379 --sentinels 10.0.0.1:26379,10.0.0.2:26379\n"
     "       torc-proxy --port 6379 --shard one 127.0.0.1:7001 0-8191 "
     "--shard two 127.0.0.1:7002 8192-16383\n"
     "       torc-proxy /etc/torc/proxy.conf --threads 4\n";
@@ -47,9 +49,9 @@ struct proxy {
     char **words[SERVICES_MAX];              /* owned: the command line of each, if it is not ours */
     unsigned count;
     struct inheritance inherited;
-    struct io *io;   /* that takes signals */
-    pid_t successor; /* started by SIGUSR2; 0: none */
-    char *program;   /* owned: where it lies */
+    struct io *io;          /* that takes signals */
+    pid_t successor;        /* started by SIGUSR2; 0: none */
+    char program[PATH_MAX]; /* where it was at the start */
     char **argv;
     unsigned listening; /* atomic: services all of whose threads accept clients */
     bool retiring;      /* atomic */
@@ -93,10 +95,8 @@ static pid_t start_again(struct proxy *p) {
     unsigned count = 0;
     for (unsigned i = 0; i < p->count; i++)
         service_listeners(&p->services[i], &listeners, &count);
-    /* A name without a folder may lead to another folder of PATH by now. */
-    char *on_path = strchr(p->argv[0], '/') ? NULL : handover_program(p->argv[0]);
-    pid_t child = handover_start(p->io, &p->log, on_path ? on_path : p->program, p->argv, listeners, count);
-    mem_free(on_path);
+    char program[PATH_MAX];
+    pid_t child = handover_start(p->io, &p->log, restart_program(program), p->argv, listeners, count);
     mem_free(listeners);
     return child;
 }
@@ -198,6 +198,7 @@ static int run(struct proxy *p) {
     handover_deinit(&p->inherited);
     if (all_listen(p) && !(p->successor && is_retiring(p))) supervisor_remove_pidfile(supervisor_of(p));
     if (getpid() == 1 && p->successor) return handover_stay(p->successor, &p->log);
+    if (!ok && !all_listen(p)) return process_start_failed(p->services[0].conf, &p->log);
     log_warning(&p->log, "Torc is now ready to exit, bye bye...");
     return ok ? 0 : 1;
 }
@@ -320,7 +321,8 @@ int main(int argc, char **argv) {
     p->log = log_default;
     p->log.role = 'P';
     p->argv = argv;
-    p->program = handover_program(argv[0]);
+    restart_init(argv);
+    restart_program(p->program);
     p->owner = (struct service_owner){listens, ends, has_loop, p->program};
     if (!load(p, argc - 1, argv + 1, &message)) {
         fputs(buf_cstr(&message), stderr);
@@ -333,7 +335,6 @@ int main(int argc, char **argv) {
         if (process_enter_folder(NULL, &p->log)) code = only_checks ? 0 : run(p);
     }
     buf_deinit(&message);
-    mem_free(p->program);
     unload(p);
     return code;
 }

@@ -7,6 +7,7 @@
 #include "common/base/version.h"
 #include "common/conf/conf_posix.h"
 #include "common/service/process.h"
+#include "common/service/restart.h"
 #include "sentinel/service.h"
 #include <signal.h>
 #include <stdio.h>
@@ -30,6 +31,7 @@ static const char usage[] =
 static void on_signal(void *owner, int signo) {
     struct service *s = owner;
     log_warning(&s->log, "Received %s, shutting down", signo == SIGINT ? "SIGINT" : "SIGTERM");
+    restart_request(false);
     service_stop(s);
 }
 
@@ -53,7 +55,7 @@ static int run(struct service *s) {
         log_notice(
             &s->log,
             "'sentinel myid' has no effect: a sentinel's id is stored with its votes, in its state files");
-    if (!service_start(s)) return 1;
+    if (!service_start(s)) return process_start_failed(s->conf, &s->log);
     supervisor_write_pidfile(&s->options.supervisor);
     io_signal_watch(s->io, SIGTERM, on_signal, s);
     io_signal_watch(s->io, SIGINT, on_signal, s);
@@ -63,9 +65,11 @@ static int run(struct service *s) {
     }
     supervisor_stopping(&s->options.supervisor);
     supervisor_remove_pidfile(&s->options.supervisor);
-    log_warning(&s->log, "Torc's sentinel is now ready to exit, bye bye...");
+    if (!restart_is_requested()) log_warning(&s->log, "Torc's sentinel is now ready to exit, bye bye...");
     service_deinit(s);
-    return 0;
+    if (!restart_is_requested()) return 0;
+    restart_run(&s->log);
+    return 1;
 }
 
 static void set_log(struct service *s) {
@@ -81,6 +85,7 @@ int main(int argc, char **argv) {
     argv = arguments_hide_secrets(argc, argv);
     if (process_answers_flags(argc, argv, "sentinel", usage)) return 0;
     process_prepare();
+    restart_init(argv);
     struct service *s = mem_zalloc(sizeof(*s));
     struct buf message = {0};
     int code = supervisor_config_exit_code();

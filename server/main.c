@@ -5,6 +5,7 @@
 #include "common/base/panic.h"
 #include "common/base/version.h"
 #include "common/service/process.h"
+#include "common/service/restart.h"
 #include "server/observe/process/crash.h"
 #include "server/observe/process/stack.h"
 #include "server/observe/process/watchdog.h"
@@ -17,7 +18,7 @@
 
 #define CRASH_REPORT_MS 10000
 
-static const char usage[] = "Usage: torc-server [/path/to/torc.conf] [options] [-]\n"
+static const char usage[] = "Usage: torc-server [/path/to/redis.conf] [options] [-]\n"
                             "       torc-server - (read config from stdin)\n"
                             "       torc-server -v or --version\n"
                             "       torc-server -h or --help\n"
@@ -32,7 +33,7 @@ static const char usage[] = "Usage: torc-server [/path/to/torc.conf] [options] [
                             "       torc-server /etc/torc/6379.conf\n"
                             "       torc-server --port 7777\n"
                             "       torc-server --port 7777 --requirepass \"not easy to guess\"\n"
-                            "       torc-server /etc/torc.conf --loglevel verbose -\n"
+                            "       torc-server /etc/redis.conf --loglevel verbose -\n"
                             "       torc-server --io-engine epoll\n";
 
 /* The word asks for a sentinel, unless it is the option of one ("--sentinel monitor …"). */
@@ -79,6 +80,7 @@ static void on_signal(void *owner, int signo) {
         _exit(1); /* as it stands: nothing is freed, and helpers may be at work */
     }
     log_warning(&s->log, "Received %s scheduling shutdown...", name);
+    restart_request(false);
     if (ending) return;
     int actions = interrupt ? s->options.shutdown_on_sigint : s->options.shutdown_on_sigterm;
     system_shutdown_by_signal(&s->system, name, (unsigned)actions);
@@ -98,12 +100,12 @@ static int run(struct server *s, const struct server_setup *setup, bool configur
         log_warning(
             &s->log,
             "Warning: no config file specified, using the default config. In order to specify a config file "
-            "use torc-server /path/to/torc.conf");
+            "use torc-server /path/to/redis.conf");
     conf_log_no_effect(s->conf);
     stack_log_on_alarm(&s->log);
     if (!server_start(s, setup)) {
         server_let_go(s);
-        return 1;
+        return process_start_failed(s->conf, &s->log);
     }
     struct crash_context crash = {.log = &s->log,
                                   .info = &s->info,
@@ -123,9 +125,13 @@ static int run(struct server *s, const struct server_setup *setup, bool configur
     crash_uninstall();
     stack_ignore_alarm();
     server_let_go(s);
-    if (s->failed) return 1;
-    supervisor_remove_pidfile(&s->options.supervisor);
-    if (s->persist.failed) return 1;
+    if (!s->failed) supervisor_remove_pidfile(&s->options.supervisor);
+    if (s->failed || s->persist.failed) return s->ready ? 1 : process_start_failed(s->conf, &s->log);
+    if (restart_is_requested()) {
+        oom_stop(&s->oom);
+        restart_run(&s->log);
+        return 1;
+    }
     log_warning(&s->log, "Torc is now ready to exit, bye bye...");
     return 0;
 }
@@ -135,6 +141,7 @@ int main(int argc, char **argv) {
     argv = title_take_arguments(argc, argv);
     if (process_answers_flags(argc, argv, "server", usage)) return 0;
     process_prepare();
+    restart_init(argv);
     signal(SIGALRM, SIG_IGN);
 
 #ifdef TORC_SANITIZED

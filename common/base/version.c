@@ -2,13 +2,30 @@
 #include "common/base/version.h"
 #include "common/base/panic.h"
 #include <ctype.h>
+#include <elf.h>
 #include <stdio.h>
+#include <string.h>
 
 /* The Makefile defines both. */
 #ifndef TORC_COMMIT
 #define TORC_COMMIT "00000000"
 #define TORC_DIRTY  0
 #endif
+
+#if TORC_DIRTY
+#define RELEASE TORC_VERSION "+" TORC_COMMIT "-dirty"
+#else
+#define RELEASE TORC_VERSION "+" TORC_COMMIT
+#endif
+
+/* An ELF note. Linkers put those right behind the file's headers, and strip keeps them. So a running process
+ * can tell which release is installed without starting it. */
+static const struct release_note {
+    Elf64_Nhdr header;
+    char owner[8];
+    char release[VERSION_RELEASE_MAX];
+} note __attribute__((section(".note.torc"), aligned(4), used)) = {
+    {.n_namesz = sizeof("Torc"), .n_descsz = VERSION_RELEASE_MAX, .n_type = NT_VERSION}, "Torc", RELEASE};
 
 static char announced[sizeof("255.255.255")] = REDIS_VERSION;
 
@@ -18,6 +35,17 @@ const char *version_commit(void) {
 
 bool version_is_dirty(void) {
     return TORC_DIRTY;
+}
+
+const char *version_release(void) {
+    return note.release;
+}
+
+void version_release_of(const char *head, size_t len, char out[VERSION_RELEASE_MAX]) {
+    size_t at = offsetof(struct release_note, release);
+    const char *found = memmem(head, len, &note, at);
+    bool is_whole = found && (size_t)(found - head) + sizeof(note) <= len;
+    snprintf(out, VERSION_RELEASE_MAX, "%.*s", VERSION_RELEASE_MAX - 1, is_whole ? found + at : "");
 }
 
 const char *version_announced(void) {

@@ -3,9 +3,10 @@
 #define TORC_BASE_VERSION_H
 
 #include <stdbool.h>
+#include <stddef.h>
 
 /* The release number. The Debian package and the manual pages take it from here. */
-#define TORC_VERSION "0.2.0"
+#define TORC_VERSION "0.3.0"
 /* The highest Redis whose commands Torc has, modules aside: client libraries turn features on by it. Redis
  * 8.8 added arrays, and 8.6.2 is the last release before it that added a command. */
 #define REDIS_VERSION "8.6.2"
@@ -14,6 +15,14 @@
 const char *version_commit(void);
 /* Whether the source differed from that commit. */
 bool version_is_dirty(void);
+
+#define VERSION_RELEASE_MAX 48
+#define VERSION_HEAD_BYTES  4096
+/* All of that as one word, such as "0.3.0+1a2b3c4d" or "0.3.0+1a2b3c4d-dirty". */
+const char *version_release(void);
+/* The same for another program, from the first VERSION_HEAD_BYTES of its file. Writes "" if that is no
+ * program of Torc 0.3.0 or later. */
+void version_release_of(const char *head, size_t len, char out[VERSION_RELEASE_MAX]);
 
 /* What INFO, HELLO and scripts are told: REDIS_VERSION, unless the option redis-version pins another. */
 const char *version_announced(void);

@@ -2,14 +2,19 @@
 #include "common/service/process.h"
 #include "common/base/mem.h"
 #include "common/base/version.h"
+#include "common/io/io_stream.h"
+#include "common/service/supervisor.h"
 #include <errno.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
 #include <sys/utsname.h>
 #include <time.h>
 #include <unistd.h>
+
+static off_t log_start; /* the size of the log file before this process wrote to it */
 
 static bool only_argument_is(int argc, char **argv, const char *one, const char *other) {
     return argc == 2 && (strcmp(argv[1], one) == 0 || strcmp(argv[1], other) == 0);
@@ -39,7 +44,46 @@ bool process_enter_folder(const char *dir, const struct logger *log) {
     }
     int error = log_try_file(log);
     if (error) fprintf(stderr, "Fatal error, can't open the log file '%s': %s\n", log->path, strerror(error));
+    struct stat file;
+    if (log->path && stat(log->path, &file) == 0) log_start = file.st_size;
     return error == 0;
+}
+
+static void copy_log_to_stderr(const struct logger *log) {
+    char line[1024];
+    struct stat about;
+    bool is_file = log->path && stat(log->path, &about) == 0 && S_ISREG(about.st_mode);
+    FILE *file = is_file ? fopen(log->path, "re") : NULL;
+    if (file == NULL) return;
+    fseeko(file, log_start, SEEK_SET);
+    while (fgets(line, sizeof(line), file))
+        fputs(line, stderr);
+    fclose(file);
+}
+
+static bool lacks_address(struct conf *conf, const char *option) {
+    struct buf hosts = {0};
+    bool lacks = false;
+    char *rest;
+    conf_print(conf, option, &hosts);
+    buf_append_char(&hosts, '\0');
+    for (char *host = strtok_r(hosts.ptr, " ", &rest); host; host = strtok_r(NULL, " ", &rest)) {
+        struct io_addr addr;
+        if (host[0] == '-') continue; /* optional */
+        bool is_known = io_addr_parse(&addr, host, 0) || io_addr_resolve(&addr, host, 0) == 0;
+        lacks |= !is_known || io_listen_check(&addr) == EADDRNOTAVAIL;
+    }
+    buf_deinit(&hosts);
+    return lacks;
+}
+
+int process_start_failed(struct conf *conf, const struct logger *log) {
+    int code = supervisor_config_exit_code();
+    if (code == 1) return code; /* not under systemd */
+    copy_log_to_stderr(log);
+    bool may_pass = lacks_address(conf, "bind") || lacks_address(conf, "metrics-bind") ||
+                    lacks_address(conf, "view-bind");
+    return may_pass ? 1 : code;
 }
 
 void process_write_info(struct buf *out, const struct process_facts *f) {

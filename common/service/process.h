@@ -4,6 +4,7 @@
 
 #include "common/base/buf.h"
 #include "common/base/log.h"
+#include "common/conf/conf.h"
 #include "common/io/io.h"
 
 /* Answers --version and --help, and then returns true. `kind` is "server", "sentinel" or "proxy". */
@@ -13,6 +14,11 @@ void process_prepare(void);
 /* Enters `dir` unless it is NULL, and checks that the log can be written from there. Returns false after
  * printing the reason to stderr. */
 bool process_enter_folder(const char *dir, const struct logger *log);
+/* Returns the exit code of a start that has failed and has logged why. Under systemd it also copies those
+ * lines to stderr for `systemctl status`, and the code asks for another start only if an address to listen on
+ * is missing, as it may be while the machine boots. Any other start would fail again, or take a port or a
+ * file at the moment when its owner lets go of it. */
+int process_start_failed(struct conf *conf, const struct logger *log);
 
 struct process_facts {
     const struct io *io;

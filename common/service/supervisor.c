@@ -2,6 +2,7 @@
  * upstart waits until the process stops itself, and lets it go on. */
 #include "common/service/supervisor.h"
 #include "common/io/io_stream.h"
+#include "common/service/restart.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -106,6 +107,8 @@ void supervisor_hand_over(const struct supervisor *s, pid_t main_process) {
     if (s->found == SUPERVISOR_SYSTEMD) tell_systemd(s, text);
 }
 
+/* After STOPPING, systemd would wait for the end of the process, and then kill it. */
 void supervisor_stopping(const struct supervisor *s) {
-    if (s->found == SUPERVISOR_SYSTEMD) tell_systemd(s, "STATUS=Shutting down\nSTOPPING=1\n");
+    if (s->found != SUPERVISOR_SYSTEMD) return;
+    tell_systemd(s, restart_is_requested() ? "STATUS=Restarting\n" : "STATUS=Shutting down\nSTOPPING=1\n");
 }

@@ -351,6 +351,10 @@ static void route_all(const struct way *way) {
 static void refuse(const struct way *way) {
     char text[128];
     unsigned id = way->spec->id;
+    if (id == CMD_SHUTDOWN && way->argc > 1 && slice_is(way->argv[1], "restart")) {
+        local_run(way->client, way->spec, way->argv, way->argc);
+        return;
+    }
     if (way->spec->parent == CMD_CLUSTER || id == CMD_ASKING || id == CMD_CLUSTERSCAN ||
         id == CMD_TRIMSLOTS) {
         reply_error(way->client, "ERR This instance has cluster support disabled");

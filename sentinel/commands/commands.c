@@ -8,6 +8,7 @@
 #include "common/base/num.h"
 #include "common/commands/describe.h"
 #include "common/connection/login.h"
+#include "common/service/restart.h"
 #include "sentinel/clients/client.h"
 #include "sentinel/members/invitation.h"
 #include <stdio.h>
@@ -64,7 +65,10 @@ static void cmd_role(struct call *call) {
 
 static void cmd_shutdown(struct call *call) {
     static const char *const words[] = {"nosave", "save", "now", "force", "abort", "safe", "failover"};
-    for (int i = 1; i < call->argc; i++) {
+    enum restart_command restart =
+        restart_take_command(call->argv, call->argc, conf_file(context_of(call)->conf), call->reply);
+    if (restart == RESTART_ANSWERED) return;
+    for (int i = 1; i < call->argc && restart == RESTART_ABSENT; i++) {
         bool known = false;
         for (unsigned k = 0; k < sizeof(words) / sizeof(words[0]); k++)
             known |= slice_is(call->argv[i], words[k]);
@@ -74,6 +78,7 @@ static void cmd_shutdown(struct call *call) {
         }
     }
     log_warning(context_of(call)->log, "User requested shutdown...");
+    restart_request(restart == RESTART_ACCEPTED);
     context_of(call)->shutdown_requested = true;
     client_close(call->client, true);
 }

@@ -856,7 +856,10 @@ SHUTDOWN -1
     abort? token ABORT since=7.0.0
     safe? token SAFE since=9.0.0
     failover? token FAILOVER since=9.0.0
-  reply       simple "OK" | nothing
+    restart-block? block
+      restart token RESTART
+      check? token CHECK
+  reply       simple "OK" | nothing | {program: bulk, running: bulk, installed: bulk, replaced: bulk}
 
 SLOWLOG -2
   summary     Look at the commands that took long

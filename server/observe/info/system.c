@@ -7,6 +7,7 @@
 #include "common/base/version.h"
 #include "common/commands/describe.h"
 #include "common/service/process.h"
+#include "common/service/restart.h"
 #include "server/keyspace/reaper.h"
 #include "server/keyspace/slot_index.h"
 #include "server/net/net.h"
@@ -30,6 +31,7 @@ void system_init(struct system *sys, const char *program, struct rng *rng) {
     rng_hex(rng, sys->run_id, 40);
     sys->run_id[40] = 0;
     sys->started_us = io_now_us(sys->io);
+    sys->appended_at_start = sys->aof->conf.appendonly;
     char path[4096];
     ssize_t len = readlink("/proc/self/exe", path, sizeof(path) - 1);
     if (len > 0) {
@@ -156,8 +158,10 @@ static const char *end(struct system *sys, struct call *call, unsigned actions) 
     return NULL;
 }
 
-const char *system_shutdown(struct system *sys, struct call *call, unsigned actions) {
+/* A shutdown that joins a restart makes the process end. A restart that joins a shutdown changes nothing. */
+static const char *shut_down(struct system *sys, struct call *call, unsigned actions, bool restarts) {
     struct shutdown_drain *f = &sys->drain;
+    if (!restarts || !shutdown_drain_active(f)) restart_request(restarts);
     if (!shutdown_drain_active(f)) log_notice(sys->log, "User requested shutdown...");
     /* Only a handover can make it safe, so writes are not paused in vain. */
     if (!guard_can_hand_over(f->guard) && safe_refuses(sys, actions)) return SHUTDOWN_FAILED;
@@ -169,6 +173,10 @@ const char *system_shutdown(struct system *sys, struct call *call, unsigned acti
     }
     if (call) shutdown_drain_join(f, call->session);
     return NULL;
+}
+
+const char *system_shutdown(struct system *sys, struct call *call, unsigned actions) {
+    return shut_down(sys, call, actions, false);
 }
 
 /* The replicas have everything, or the time is up. */
@@ -216,7 +224,11 @@ void system_shutdown_saved(struct system *sys, bool saved) {
 static void cmd_shutdown(struct call *call) {
     unsigned actions = SHUTDOWN_DEFAULT;
     bool abort_it = false, bad = false;
-    for (int i = 1; i < call->argc; i++) {
+    struct system *sys = call->module;
+    enum restart_command restart =
+        restart_take_command(call->argv, call->argc, conf_file(sys->conf), call->reply);
+    if (restart == RESTART_ANSWERED) return;
+    for (int i = 1; i < call->argc && restart == RESTART_ABSENT; i++) {
         if (slice_is(call->argv[i], "nosave"))
             actions |= SHUTDOWN_NOSAVE;
         else if (slice_is(call->argv[i], "save"))
@@ -240,7 +252,6 @@ static void cmd_shutdown(struct call *call) {
         resp_error(call->reply, ERR_SYNTAX);
         return;
     }
-    struct system *sys = call->module;
     if (abort_it) {
         if (abort_shutdown(sys))
             resp_ok(call->reply);
@@ -248,7 +259,11 @@ static void cmd_shutdown(struct call *call) {
             resp_error(call->reply, "ERR No shutdown in progress.");
         return;
     }
-    const char *error = system_shutdown(sys, call, actions);
+    /* The configuration file may not know of this AOF, and the next start would then load only the snapshot.
+     */
+    if (restart == RESTART_ACCEPTED && sys->aof->conf.appendonly && !sys->appended_at_start)
+        actions = SHUTDOWN_SAVE;
+    const char *error = shut_down(sys, call, actions, restart == RESTART_ACCEPTED);
     if (error) resp_error(call->reply, error);
     if (error || !sys->stopping) return;
     net_stop_listening(sys->net);        /* before anybody hears of the end */

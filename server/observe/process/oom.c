@@ -75,6 +75,11 @@ static bool bring_into_force(struct oom *oom) {
     return true;
 }
 
+void oom_stop(struct oom *oom) {
+    oom->mode = OOM_OFF;
+    bring_into_force(oom);
+}
+
 static bool apply(void *owner, struct conf_error *err) {
     struct oom *oom = owner;
     if (!oom->io || bring_into_force(oom)) return true;

@@ -19,6 +19,8 @@ struct oom {
 
 /* Does what the configuration asks for; a kernel that refuses is logged. io and log are borrowed. */
 void oom_start(struct oom *oom, struct io *io, struct logger *log);
+/* Puts the kernel's number back, which the program of a restart would inherit. */
+void oom_stop(struct oom *oom);
 
 extern const struct module oom_module; /* self: the struct oom */
 

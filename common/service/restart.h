@@ -1,0 +1,37 @@
+/* SHUTDOWN RESTART: a process replaces itself by the program that is now installed at its path.
+ *
+ *      server, sentinel:  restart_request ─► an ordinary shutdown ─► restart_run, which executes the program
+ *      proxy:             starts the program beside itself, and passes it the sockets (proxy/handover.h)
+ *
+ * A server or sentinel keeps its process id and arguments. So it needs no service manager, and one that is
+ * there notices nothing. The state belongs to the process. */
+#ifndef TORC_SERVICE_RESTART_H
+#define TORC_SERVICE_RESTART_H
+
+#include "common/base/log.h"
+#include "common/resp/resp_writer.h"
+#include <limits.h>
+
+/* Call it in main, before the folder changes and before any thread starts. `argv` is borrowed for ever.
+ * Without this call, a restart is refused. */
+void restart_init(char **argv);
+/* Writes where the program is installed now, and returns `out`. */
+const char *restart_program(char out[PATH_MAX]);
+
+enum restart_command {
+    RESTART_ABSENT,   /* the words ask for no restart */
+    RESTART_ANSWERED, /* they only ask whether it is possible, or it is not: `reply` has the answer */
+    RESTART_ACCEPTED, /* nothing is replied yet */
+};
+/* Handles the words RESTART and CHECK of SHUTDOWN. `config_file` may be NULL. It reads the start of the
+ * program's file. */
+enum restart_command restart_take_command(const struct slice *argv, int argc, const char *config_file,
+                                          struct resp_writer *reply);
+
+/* Says whether the shutdown that follows is a restart. */
+void restart_request(bool wanted);
+bool restart_is_requested(void);
+/* Call it after the shutdown. Returns only if the program cannot be executed, and logs why. */
+void restart_run(struct logger *log);
+
+#endif
