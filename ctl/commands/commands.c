@@ -95,6 +95,12 @@ const struct ctl_command ctl_commands[] = {
      "transactions resolve\tcommit or abort those whose outcome the servers know\n"
      "  [--lost group]\talso those that only this group could decide; they may be half applied\n"
      "transactions forget\tclear the report of resolutions that a coordinator has contradicted\n"},
+    {"upgrade", ctl_upgrade, 0, -1, CTL_NEEDS_SENTINEL | CTL_HAS_DRY_RUN,
+     "upgrade\trestart all processes on the installed release, one at a time, without downtime\n"
+     "  [--proxies host:port,…]\tthe proxies, if no deployment file names them\n"
+     "  [--force]\taccept the problems that check shows, and downtime of a group that lacks replicas\n"
+     "  [--by-hand]\tsay when to restart a process that cannot restart itself, and wait for that\n"
+     "  [--timeout seconds]\thow long each step may take; the default is 600\n"},
     {"recover", ctl_recover, 0, -1, 0,
      "recover [host:port …]\trebuild the sentinels' lost register from the servers\n"
      "recover --new-id host:port …\tmake a new deployment of these clones of servers\n"},

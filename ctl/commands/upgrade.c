@@ -1,0 +1,85 @@
+/* `torc-ctl upgrade`: brings every process to the release of this torc-ctl, which must be installed on all
+ * machines. What is left to do is read from the processes, so a repeated run goes on where one has stopped.
+ */
+#include "common/base/num.h"
+#include "ctl/commands/commands.h"
+#include "ctl/upgrade/rolling.h"
+#include <stdio.h>
+#include <stdlib.h>
+
+#define TIMEOUT_MAX_S 1000000
+
+static bool is_outdated(const struct remote *p) {
+    return !p->obstacle[0] && strcmp(p->installed, version_release()) != 0;
+}
+
+/* Names each machine that lacks the release once. */
+static bool is_installed_everywhere(struct rolling *r) {
+    unsigned count = 0;
+    ROLLING_FOR(p, r) {
+        bool is_first = is_outdated(p);
+        for (const struct remote *before = r->all; before < p; before++)
+            is_first &= !is_outdated(before) || strcmp(before->host, p->host) != 0;
+        if (!is_first) continue;
+        ctl_say(r->ctl, "%s has %s installed for %s.\n", p->host,
+                p->installed[0] ? p->installed : "a program older than 0.3.0", p->title);
+        count++;
+    }
+    return count == 0 ||
+           ctl_error(r->ctl,
+                     "this torc-ctl is %s, and %u machine%s another release. Install the same package "
+                     "on all machines",
+                     version_release(), count, count == 1 ? " has" : "s have");
+}
+
+static unsigned select_processes(struct rolling *r) {
+    unsigned count = 0;
+    ROLLING_FOR(p, r) {
+        p->is_selected = p->is_replaced || strcmp(p->running, version_release()) != 0;
+        count += p->is_selected;
+    }
+    return count;
+}
+
+static int stop(struct ctl *c, const char *what) {
+    fprintf(stderr, "torc-ctl: %s: %s.\nThen run 'torc-ctl upgrade' again.\n", what, c->error);
+    return 1;
+}
+
+static int upgrade(struct rolling *r, const struct texts *proxies) {
+    struct ctl *c = r->ctl;
+    char sentence[VERSION_RELEASE_MAX + 64];
+    snprintf(sentence, sizeof(sentence), "All %s run %s.",
+             proxies->count ? "processes" : "servers and sentinels", version_release());
+    if (!rolling_open(r, proxies) || !is_installed_everywhere(r)) return stop(c, "nothing was restarted");
+    if (proxies->count == 0) ctl_say(c, "Note: no proxy is known. Name them with --proxies host:port,…\n");
+    if (select_processes(r) == 0) return ctl_done(c, sentence);
+    if (!rolling_prepare(r)) return stop(c, "nothing was restarted");
+    if (!ctl_confirm(c)) return ctl_declined(c);
+    if (!rolling_run(r)) return stop(c, "the upgrade has stopped");
+    if (proxies->count) ctl_say(c, "A proxy's former process serves its clients until they disconnect.\n");
+    return ctl_done(c, sentence);
+}
+
+int ctl_upgrade(struct ctl *c, int count, char **words) {
+    struct rolling r = {
+        .ctl = c, .release = version_release(), .proxy_login.password = getenv("TORC_PROXY_PASSWORD")};
+    char *list = NULL, *timeout = NULL, address[REMOTE_ADDRESS_MAX];
+    const struct ctl_option options[] = {{"--proxies", .value = &list},
+                                         {"--timeout", .value = &timeout},
+                                         {"--force", .flag = &r.accepts_problems},
+                                         {"--by-hand", .flag = &r.accepts_by_hand},
+                                         {0}};
+    if (!ctl_take_options(options, &count, words) || count || (list && !ctl_is_list(list))) return CTL_USAGE;
+    if (timeout && (!num_parse_int64(timeout, strlen(timeout), &r.timeout_s) || r.timeout_s < 1 ||
+                    r.timeout_s > TIMEOUT_MAX_S))
+        return CTL_USAGE;
+    r.accepts_downtime = r.accepts_problems;
+    struct texts proxies = {0};
+    for (const char *rest = list; rest && ctl_next_item(&rest, address, sizeof(address));)
+        texts_add(&proxies, slice_of(address), 0);
+    int code = upgrade(&r, &proxies);
+    rolling_close(&r);
+    texts_clear(&proxies);
+    return code;
+}

@@ -1,0 +1,132 @@
+/* Each look asks for a new round of probes (view_check), so no answer is older than the step before it. The
+ * sentinel that is asked may be one that restarts, so a lost link is replaced. */
+#include "ctl/upgrade/health_gate.h"
+#include <ctype.h>
+
+#define FIRST_WAIT_S                                                                                         \
+    10 /* enough for what an interrupted run has left behind, unless a server has to load                    \
+        */
+#define SAY_AFTER_US 5000000
+
+void health_gate_deinit(struct health_gate *g) {
+    view_deinit(&g->view);
+    findings_deinit(&g->accepted);
+}
+
+static bool fetch(struct health_gate *g, struct ctl *c) {
+    view_deinit(&g->view);
+    if (view_fetch(&g->view, &c->link)) return true;
+    view_deinit(&g->view);
+    g->view = (struct view){0};
+    return ctl_connect_sentinel(c) && view_fetch(&g->view, &c->link);
+}
+
+bool health_gate_fetch_record(struct health_gate *g, struct ctl *c) {
+    return fetch(g, c) || ctl_error(c, "no sentinel answers: %s", c->link.why);
+}
+
+/* A problem's text may hold an age or a count, which changes while it lasts. */
+static bool is_same_but_for_numbers(const char *a, const char *b) {
+    for (;; a++, b++) {
+        while (isdigit((unsigned char)*a))
+            a++;
+        while (isdigit((unsigned char)*b))
+            b++;
+        if (*a != *b || *a == '\0') return *a == *b;
+    }
+}
+
+static bool is_accepted(const struct health_gate *g, const struct finding *f) {
+    for (unsigned i = 0; i < g->accepted.count; i++) {
+        const struct finding *old = &g->accepted.all[i];
+        if (old->kind == f->kind && strcmp(old->group, f->group) == 0 &&
+            is_same_but_for_numbers(old->text, f->text))
+            return true;
+    }
+    return false;
+}
+
+static bool describe_idle_process(const struct view *v, struct buf *out) {
+    const struct record *r = &v->record;
+    const struct member_view *m = v->members;
+    if (r->group_count == 0) buf_append_str(out, "The sentinel has no record of any group.");
+    for (unsigned i = 0; i < r->sentinel_count && out->len == 0; i++)
+        if (v->sentinel_down[i])
+            buf_printf(out, "The sentinel %s:%u does not answer. Start it.", r->sentinels[i].host,
+                       r->sentinels[i].port);
+    for (const struct record_group *g = r->groups; g < r->groups + r->group_count; g++)
+        for (const struct record_member *s = g->members; s < g->members + g->member_count; s++, m++) {
+            if (out->len) return true;
+            if (m->down)
+                buf_printf(out, "The server %s:%u does not answer. Start it.", s->host, s->port);
+            else if (m->condition[0] || m->away)
+                buf_printf(out, "The server %s:%u is not ready: %s.", s->host, s->port,
+                           m->condition[0] ? m->condition : "it has not caught up");
+        }
+    return out->len > 0;
+}
+
+enum verdict { HEALTHY, HAS_PROBLEM, NOT_ALL_WORK };
+
+/* Unless the deployment is healthy, `why` gets sentences that say what to do. */
+static enum verdict look(struct health_gate *g, struct ctl *c, struct buf *why) {
+    buf_clear(why);
+    if (!fetch(g, c) || !view_check(&g->view, &c->link)) {
+        buf_printf(why, "No sentinel answers: %s.", c->link.why);
+        return NOT_ALL_WORK;
+    }
+    if (describe_idle_process(&g->view, why)) return NOT_ALL_WORK;
+    for (unsigned i = 0; i < g->view.findings.count; i++) {
+        const struct finding *f = &g->view.findings.all[i];
+        if (f->kind == FINDING_NOTICE || is_accepted(g, f)) continue;
+        buf_printf(why, "%s %s", f->text, f->fix);
+        return HAS_PROBLEM;
+    }
+    return HEALTHY;
+}
+
+/* Waits for a verdict that is at least as good as `enough`. */
+static enum verdict await(struct health_gate *g, struct ctl *c, enum verdict enough, int64_t timeout_s,
+                          struct buf *why) {
+    int64_t began_us = io_now_us(c->link.io);
+    for (bool has_told = false;;) {
+        enum verdict verdict = look(g, c, why);
+        int64_t waited_us = io_now_us(c->link.io) - began_us;
+        if (verdict <= enough || waited_us >= timeout_s * 1000000) return verdict;
+        if (!has_told && waited_us >= SAY_AFTER_US) ctl_say(c, "Waiting, because: %s\n", buf_cstr(why));
+        has_told = waited_us >= SAY_AFTER_US;
+        ctl_sleep(&c->link, CTL_POLL_MS);
+    }
+}
+
+static bool refuse(struct ctl *c, const char *what, struct buf *why) {
+    if (why->len && why->ptr[why->len - 1] == '.') why->len--;
+    return ctl_error(c, "%s. %s", what, buf_cstr(why));
+}
+
+bool health_gate_open(struct health_gate *g, struct ctl *c, bool accepts_problems, int64_t timeout_s) {
+    struct buf why = {0};
+    enum verdict enough = accepts_problems ? HAS_PROBLEM : HEALTHY;
+    enum verdict verdict = await(g, c, enough, timeout_s < FIRST_WAIT_S ? timeout_s : FIRST_WAIT_S, &why);
+    if (verdict > enough)
+        refuse(c,
+               verdict == HAS_PROBLEM ? "the deployment has a problem, which only --force accepts"
+                                      : "all processes must work before one is restarted",
+               &why);
+    for (unsigned i = 0; verdict <= enough && i < g->view.findings.count; i++) {
+        const struct finding *f = &g->view.findings.all[i];
+        if (f->kind == FINDING_NOTICE) continue;
+        findings_add(&g->accepted, f->kind, f->group, "%s", f->text);
+        ctl_say(c, "This problem is accepted: %s\n", f->text);
+    }
+    buf_deinit(&why);
+    return verdict <= enough;
+}
+
+bool health_gate_wait(struct health_gate *g, struct ctl *c, int64_t timeout_s) {
+    struct buf why = {0};
+    bool is_healthy = await(g, c, HEALTHY, timeout_s, &why) == HEALTHY ||
+                      refuse(c, "the deployment has not become healthy again", &why);
+    buf_deinit(&why);
+    return is_healthy;
+}

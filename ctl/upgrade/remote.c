@@ -1,0 +1,133 @@
+/* The process's side is common/service/restart.h. A restart is proved by a new run_id in INFO. */
+#include "ctl/upgrade/remote.h"
+#include "common/metrics/info_text.h"
+#include "ctl/transfer/operation.h"
+#include <stdio.h>
+
+/* A server listens before it loads its data, so a longer absence means that the start has failed. */
+#define ABSENCE_MAX_US ((int64_t)60 * 1000000)
+
+static const char *const kind_names[] = {"sentinel", "server", "proxy"};
+
+void remote_init(struct remote *p, const struct ctl *c, enum remote_kind kind, const char *host,
+                 uint16_t port) {
+    p->kind = kind;
+    p->port = port;
+    snprintf(p->host, sizeof(p->host), "%s", host);
+    snprintf(p->address, sizeof(p->address), strchr(host, ':') ? "[%s]:%u" : "%s:%u", host, port);
+    snprintf(p->title, sizeof(p->title), "the %s %s", kind_names[kind], p->address);
+    if (kind == REMOTE_SENTINEL)
+        ctl_link_init_like(&p->link, &c->link);
+    else
+        ctl_server_link_init(c, &p->link);
+}
+
+void remote_deinit(struct remote *p) {
+    ctl_link_deinit(&p->link);
+}
+
+/* Returns NULL, with the reason in the link's `why`, unless the process answers. */
+static const struct buf *fetch_info(struct remote *p) {
+    const struct buf *reply = ctl_command(&p->link, "INFO", NULL);
+    return ctl_is_ok(&p->link, reply) ? reply : NULL;
+}
+
+static void copy_field(const struct buf *reply, const char *name, char out[VERSION_RELEASE_MAX]) {
+    struct buf text = {0};
+    snprintf(out, VERSION_RELEASE_MAX, "%s", ctl_field(buf_slice(reply), name, &text));
+    buf_deinit(&text);
+}
+
+/* Redis and older releases reject the words, and shut nothing down. */
+static bool read_releases(struct remote *p, struct ctl *c) {
+    char replaced[VERSION_RELEASE_MAX];
+    const struct buf *reply = ctl_command(&p->link, "SHUTDOWN", "RESTART", "CHECK", NULL);
+    if (reply == NULL) return ctl_error(c, "%s does not answer: %s", p->title, p->link.why);
+    p->obstacle[0] = p->installed[0] = '\0';
+    p->is_replaced = false;
+    if (ctl_is_ok(&p->link, reply)) {
+        copy_field(reply, "running", p->running);
+        copy_field(reply, "installed", p->installed);
+        copy_field(reply, "replaced", replaced);
+        p->is_replaced = strcmp(replaced, "yes") == 0;
+    } else if (strstr(p->link.why, "syntax error") || strstr(p->link.why, "does not pass on")) {
+        snprintf(p->obstacle, sizeof(p->obstacle), "it runs %s, which cannot restart itself", p->running);
+    } else {
+        snprintf(p->obstacle, sizeof(p->obstacle), "%s", p->link.why);
+    }
+    return true;
+}
+
+/* As version_release does. */
+static void read_running_release(struct remote *p, struct slice info) {
+    char number[16], commit[16];
+    ctl_info_field(info, "redis_git_sha1", commit, sizeof(commit));
+    if (ctl_info_field(info, "torc_version", number, sizeof(number))[0])
+        snprintf(p->running, sizeof(p->running), "%s+%s%s", number, commit,
+                 info_text_int(info, "redis_git_dirty") ? "-dirty" : "");
+    else
+        snprintf(p->running, sizeof(p->running), "Redis %s",
+                 ctl_info_field(info, "redis_version", number, sizeof(number)));
+}
+
+static bool introduce(struct remote *p, struct ctl *c) {
+    const struct buf *info = ctl_link_reach(&p->link, p->address, CTL_GIVE_UP_MS) ? fetch_info(p) : NULL;
+    if (info == NULL) return ctl_error(c, "%s cannot be asked: %s", p->title, p->link.why);
+    if (p->kind == REMOTE_PROXY && !info_text_is(buf_slice(info), "torc_role", "proxy"))
+        return ctl_error(c, "%s is neither a proxy nor a member of this deployment", p->address);
+    bool knows_claims = info_text_has(buf_slice(info), "data_incomplete");
+    ctl_info_field(buf_slice(info), "run_id", p->run_id, sizeof(p->run_id));
+    read_running_release(p, buf_slice(info));
+    if (!read_releases(p, c)) return false;
+    return p->kind != REMOTE_SERVER || !knows_claims ||
+           operation_claim_link(c, &p->link, p->address, OPERATION_UPGRADE);
+}
+
+bool remote_connect(struct remote *p, struct ctl *c) {
+    return ctl_command(&p->link, "PING", NULL) != NULL || introduce(p, c);
+}
+
+static void ask_operator(const struct remote *p, const struct ctl *c) {
+    ctl_say(c, "Restart %s now: on %s, run 'systemctl %s torc-%s', or what corresponds to it. Waiting.\n",
+            p->title, p->host, p->kind == REMOTE_PROXY ? "reload" : "restart", kind_names[p->kind]);
+    if (c->json) ctl_print_event("restart-by-hand", p->address);
+}
+
+static bool has_its_role(struct slice info) {
+    return !info_text_int(info, "loading") && !info_text_is(info, "guard_state", "fenced") &&
+           !info_text_is(info, "guard_state", "joining");
+}
+
+/* A proxy that fails to start leaves the old one serving, so that time counts as absence. */
+static bool await_new_run(struct remote *p, struct ctl *c, int64_t timeout_s) {
+    int64_t began_us = io_now_us(p->link.io), present_us = began_us;
+    for (;;) {
+        ctl_sleep(&p->link, CTL_POLL_MS);
+        const struct buf *info = ctl_link_reach(&p->link, p->address, CTL_GIVE_UP_MS) ? fetch_info(p) : NULL;
+        bool is_new = info && !info_text_is(buf_slice(info), "run_id", p->run_id);
+        if (is_new && (p->kind != REMOTE_SERVER || has_its_role(buf_slice(info)))) return true;
+        if (p->link.login_rejected)
+            return ctl_error(c, "after its restart, %s. Correct its configuration file", p->link.why);
+        int64_t now_us = io_now_us(p->link.io);
+        if (p->obstacle[0] || (p->kind == REMOTE_SERVER && (info || p->link.timed_out))) present_us = now_us;
+        if (now_us - began_us < timeout_s * 1000000 && now_us - present_us < ABSENCE_MAX_US) continue;
+        if (is_new)
+            return ctl_error(c, "%s is still loading or syncing. Wait until 'torc-ctl check' passes",
+                             p->title);
+        if (info) return ctl_error(c, "%s has not restarted. Its log on %s says why", p->title, p->host);
+        return ctl_error(c, "%s has not come back (%s). Read its log on %s, mend the cause, and start it",
+                         p->title, p->link.why, p->host);
+    }
+}
+
+bool remote_restart(struct remote *p, struct ctl *c, int64_t timeout_s) {
+    if (p->obstacle[0]) {
+        ask_operator(p, c);
+    } else {
+        ctl_say(c, "Restarting %s.\n", p->title);
+        const struct buf *reply = ctl_command(&p->link, "SHUTDOWN", "RESTART", NULL);
+        if (reply && !ctl_is_ok(&p->link, reply))
+            return ctl_error(c, "%s refuses to restart, and keeps running: %s", p->title, p->link.why);
+    }
+    return await_new_run(p, c, timeout_s) && introduce(p, c);
+}

@@ -1,0 +1,254 @@
+/* Roles are read from the record before each step, because a failover may happen at any time. Every server
+ * holds the claim of the upgrade, not only the primaries, so a handover opens no gap for another operation.
+ */
+#include "ctl/upgrade/rolling.h"
+#include "common/base/mem.h"
+#include "common/base/num.h"
+#include "common/metrics/info_text.h"
+#include "ctl/core/colocation_pause.h"
+#include <stdio.h>
+
+#define TIMEOUT_S      600
+#define HANDOVER_TRIES 3 /* on a busy machine, a replica may not catch up in time */
+
+static struct remote *find(const struct rolling *r, const char *host, uint16_t port) {
+    ROLLING_FOR(p, r) {
+        if (p->port == port && strcmp(p->host, host) == 0) return p;
+    }
+    return NULL;
+}
+
+static struct remote *add(struct rolling *r, enum remote_kind kind, const char *host, uint16_t port) {
+    struct remote *p = &r->all[r->count++];
+    remote_init(p, r->ctl, kind, host, port);
+    if (kind == REMOTE_PROXY && r->proxy_login.password) p->link.login = r->proxy_login;
+    return p;
+}
+
+static bool list_processes(struct rolling *r, const struct texts *addresses) {
+    const struct record *record = &r->gate.view.record;
+    size_t count = record->sentinel_count + addresses->count;
+    for (unsigned i = 0; i < record->group_count; i++)
+        count += record->groups[i].member_count;
+    r->all = mem_zalloc(count * sizeof(*r->all));
+    for (unsigned i = 0; i < record->sentinel_count; i++)
+        add(r, REMOTE_SENTINEL, record->sentinels[i].host, record->sentinels[i].port);
+    for (const struct record_group *g = record->groups; g < record->groups + record->group_count; g++)
+        for (const struct record_member *m = g->members; m < g->members + g->member_count; m++)
+            memcpy(add(r, REMOTE_SERVER, m->host, m->port)->group, g->name, sizeof(g->name));
+    for (size_t i = 0; i < addresses->count; i++) {
+        char host[SLOT_MAP_HOST_MAX + 1];
+        uint16_t port;
+        struct slice address = text_slice(&addresses->items[i]);
+        if (!slot_map_parse_address(address, host, &port))
+            return ctl_error(r->ctl, "'%.*s' is not host:port", slice_shown(address), address.ptr);
+        struct remote *p = find(r, host, port);
+        (p ? p : add(r, REMOTE_PROXY, host, port))->is_selected = true;
+    }
+    return true;
+}
+
+bool rolling_open(struct rolling *r, const struct texts *addresses) {
+    struct ctl *c = r->ctl;
+    const struct record *record = &r->gate.view.record;
+    if (r->timeout_s == 0) r->timeout_s = TIMEOUT_S;
+    ctl_pause_colocation(c);
+    if (!health_gate_open(&r->gate, c, r->accepts_problems, r->timeout_s)) return false;
+    if (move_plan_is_active(&record->plan) && !move_plan_is_automatic(record->plan.id))
+        return ctl_error(c, "slots are moving between shards; wait until that has ended");
+    if (!list_processes(r, addresses)) return false;
+    ROLLING_FOR(p, r) {
+        if (!remote_connect(p, c)) return false;
+    }
+    return true;
+}
+
+void rolling_close(struct rolling *r) {
+    ROLLING_FOR(p, r) {
+        remote_deinit(p);
+    }
+    mem_free(r->all);
+    health_gate_deinit(&r->gate);
+}
+
+/* --- what is refused --- */
+
+static const struct record_group *group_of(const struct rolling *r, const struct remote *p) {
+    return record_group(&r->gate.view.record, slice_of(p->group));
+}
+
+/* Returns "" if the server does not tell. */
+static const char *option_of(struct remote *p, const char *name, struct buf *out) {
+    return ctl_field(ctl_reply_bytes(ctl_command(&p->link, "CONFIG", "GET", name, NULL)), name, out);
+}
+
+static bool saves_its_data(struct remote *p) {
+    struct buf text = {0};
+    bool saves = strcmp(option_of(p, "appendonly", &text), "yes") == 0 || option_of(p, "save", &text)[0];
+    buf_deinit(&text);
+    return saves;
+}
+
+/* How many replicas a write needs while this server is the primary. */
+static int64_t replicas_needed(struct remote *p, const struct record_group *g) {
+    static const char *const options[] = {"min-replicas-ack", "min-replicas-to-write"};
+    struct buf text = {0};
+    int64_t needed = record_acks(g), value;
+    for (size_t i = 0; i < sizeof(options) / sizeof(options[0]); i++) {
+        option_of(p, options[i], &text);
+        if (num_parse_int64(text.ptr, text.len, &value) && value > needed) needed = value;
+    }
+    buf_deinit(&text);
+    return needed;
+}
+
+/* Why the clients of this server's group are interrupted by a restart, or NULL. */
+static const char *downtime_reason(struct remote *p, const struct record_group *g) {
+    if (g->member_count == 1) return "has no replica";
+    if (replicas_needed(p, g) > g->member_count - 2) return "needs all its replicas for each write";
+    return NULL;
+}
+
+static bool may_restart(struct rolling *r, struct remote *p) {
+    struct ctl *c = r->ctl;
+    if (p->obstacle[0] && !r->accepts_by_hand)
+        return ctl_error(c, "%s must be restarted by hand (%s). 'torc-ctl upgrade --by-hand' says when",
+                         p->title, p->obstacle);
+    if (!p->obstacle[0] && !p->installed[0])
+        return ctl_error(c, "the program of %s is not Torc 0.3.0 or later. Install the package on %s",
+                         p->title, p->host);
+    if (p->kind != REMOTE_SERVER) return true;
+    const struct record_group *g = group_of(r, p);
+    if (g == NULL) return ctl_error(c, "the group %s was removed meanwhile", p->group);
+    if (g->member_count == 1 && !saves_its_data(p))
+        return ctl_error(c,
+                         "a restart would lose the data of %s, which has neither a replica nor persistence. "
+                         "Add a replica, or run 'torc-ctl config set appendonly yes'",
+                         g->name);
+    const char *reason = downtime_reason(p, g);
+    if (reason && !r->accepts_downtime)
+        return ctl_error(c,
+                         "%s %s, so its clients would wait or get errors during a restart. Add a replica, or "
+                         "accept that with --force",
+                         g->name, reason);
+    return true;
+}
+
+static void describe(struct rolling *r, struct remote *p) {
+    const struct record_group *g = p->kind == REMOTE_SERVER ? group_of(r, p) : NULL;
+    ctl_say(r->ctl, "  %s%s%s: %s", p->title + strlen("the "), g ? " of " : "", p->group, p->running);
+    if (p->installed[0] && strcmp(p->installed, p->running) != 0) ctl_say(r->ctl, " -> %s", p->installed);
+    if (p->obstacle[0]) ctl_say(r->ctl, ", by hand");
+    ctl_say(r->ctl, g && downtime_reason(p, g) ? ", with downtime\n" : "\n");
+}
+
+bool rolling_prepare(struct rolling *r) {
+    ROLLING_FOR(p, r) {
+        if (p->is_selected && !may_restart(r, p)) return false;
+    }
+    ctl_say(r->ctl, "These processes will restart one at a time. A primary hands over its role meanwhile.\n");
+    ROLLING_FOR(p, r) {
+        if (p->is_selected) describe(r, p);
+    }
+    return true;
+}
+
+/* --- the steps --- */
+
+static bool settle(struct rolling *r) {
+    return health_gate_wait(&r->gate, r->ctl, r->timeout_s);
+}
+
+static bool restart(struct rolling *r, struct remote *p) {
+    struct ctl *c = r->ctl;
+    if (!remote_connect(p, c) || !may_restart(r, p) || !remote_restart(p, c, r->timeout_s)) return false;
+    p->is_selected = false;
+    if (r->release && strcmp(p->running, r->release) != 0)
+        return ctl_error(c, "%s runs %s after its restart, not %s. Install the package on %s", p->title,
+                         p->running, r->release, p->host);
+    /* A sentinel is ready when it sees a healthy deployment itself. If this fails, another one is asked. */
+    if (p->kind == REMOTE_SENTINEL) ctl_link_reach(&c->link, p->address, CTL_GIVE_UP_MS);
+    if (!settle(r)) return false;
+    if (c->json) ctl_print_event("restarted", p->address);
+    return true;
+}
+
+/* Returns NULL, after ctl_error, if the record has changed by more than roles. */
+static struct remote *primary_of(struct rolling *r, const char *group, uint64_t *epoch) {
+    const struct record_group *g = record_group(&r->gate.view.record, slice_of(group));
+    struct remote *p = g ? find(r, record_primary(g)->host, record_primary(g)->port) : NULL;
+    if (p == NULL) ctl_error(r->ctl, "the members of %s have changed meanwhile", group);
+    if (p) *epoch = g->epoch;
+    return p;
+}
+
+/* Asks the group's primary once, and waits for the outcome. `to` is NULL to let the sentinels choose. */
+static bool try_handover(struct rolling *r, struct remote *primary, uint64_t epoch, const struct remote *to) {
+    struct ctl *c = r->ctl;
+    char port[8];
+    snprintf(port, sizeof(port), "%u", to ? to->port : 0);
+    if (!remote_connect(primary, c)) return false;
+    const struct buf *reply =
+        ctl_command(&primary->link, "FAILOVER", to ? "TO" : NULL, to ? to->host : NULL, port, NULL);
+    if (reply && !ctl_is_ok(&primary->link, reply))
+        return ctl_error(c, "%s cannot hand over its role: %s", primary->title, primary->link.why);
+    uint64_t now = epoch;
+    for (int tries = 0; now == epoch && tries < CTL_TRIES_MAX; tries++) {
+        ctl_sleep(&c->link, CTL_POLL_MS);
+        if (!health_gate_fetch_record(&r->gate, c) || !primary_of(r, primary->group, &now)) return false;
+    }
+    if (now == epoch) ctl_command(&primary->link, "FAILOVER", "ABORT", NULL);
+    return settle(r);
+}
+
+/* Takes the role of primary from this server, or gives it back. */
+static bool set_role(struct rolling *r, struct remote *p, bool is_primary) {
+    for (int tries = 0;; tries++) {
+        uint64_t epoch;
+        struct remote *primary = primary_of(r, p->group, &epoch);
+        if (primary == NULL) return false;
+        if ((primary == p) == is_primary) return true;
+        if (tries == HANDOVER_TRIES && is_primary) {
+            ctl_say(r->ctl, "Note: %s did not get its role back; %s stays the primary.\n", p->title,
+                    primary->address);
+            return true;
+        }
+        if (tries == HANDOVER_TRIES)
+            return ctl_error(r->ctl, "no replica of %s has taken over from %s. The sentinels' logs say why",
+                             p->group, p->address);
+        ctl_say(r->ctl, "Handing %s %s %s.\n", p->group, is_primary ? "back to" : "over from", p->address);
+        if (!try_handover(r, primary, epoch, is_primary ? p : NULL)) return false;
+    }
+}
+
+/* A handover may close the links that hold the claims. */
+static bool renew_claims(struct rolling *r, struct remote *first, const struct remote *end) {
+    for (struct remote *p = first; p < end; p++)
+        if (!remote_connect(p, r->ctl)) return false;
+    return true;
+}
+
+/* The primary gets its role back, so that the primaries stay spread over the machines as they were. */
+static bool restart_group(struct rolling *r, struct remote *first, const struct remote *end) {
+    uint64_t epoch;
+    struct remote *primary = primary_of(r, first->group, &epoch);
+    if (primary == NULL) return false;
+    for (struct remote *p = first; p < end; p++)
+        if (p->is_selected && p != primary && !(set_role(r, p, false) && restart(r, p))) return false;
+    if (!primary->is_selected) return true;
+    if (end - first == 1) return restart(r, primary);
+    return set_role(r, primary, false) && restart(r, primary) && set_role(r, primary, true) &&
+           renew_claims(r, first, end);
+}
+
+bool rolling_run(struct rolling *r) {
+    if (!settle(r)) return false; /* the operator may have taken long to answer */
+    for (struct remote *p = r->all, *next; p < r->all + r->count; p = next) {
+        next = p + 1;
+        while (p->kind == REMOTE_SERVER && next < r->all + r->count && strcmp(next->group, p->group) == 0)
+            next++;
+        if (!(p->kind == REMOTE_SERVER ? restart_group(r, p, next) : !p->is_selected || restart(r, p)))
+            return false;
+    }
+    return true;
+}
