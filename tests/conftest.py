@@ -121,7 +121,7 @@ def released():
 
 @pytest.fixture(scope="session")
 def first_release():
-    """The same for release 1592ee1, which has no pins, slot moves or transactions across shards. Mark its tests `soak`."""
+    """The same for release 0.1.0, which has no pins, slot moves or transactions across shards. Mark its tests `soak`."""
     return release_or_skip(releases.FIRST_RELEASE, "TORC_FIRST_RELEASE", "utils/build-released --first")
 
 

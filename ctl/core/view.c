@@ -122,7 +122,7 @@ bool view_observe(struct view *v, struct ctl_link *l) {
         if (!fetch_members(l, &v->record.groups[i], v->members + at_member)) return false;
         at_member += v->record.groups[i].member_count;
     }
-    /* A sentinel of release 1592ee1 keeps the record's plan, but cannot describe it. */
+    /* A sentinel of release 0.1.0 keeps the record's plan, but cannot describe it. */
     if (v->record.plan.state != PLAN_NONE && !plan_status_fetch(&v->plan, l) &&
         !strstr(l->why, "unknown subcommand"))
         return false;
@@ -131,7 +131,7 @@ bool view_observe(struct view *v, struct ctl_link *l) {
 
 /* --- health --- */
 
-/* A sentinel of release 1592ee1 has no SENTINEL HEALTH, so only what its other replies show is reported. */
+/* A sentinel of release 0.1.0 has no SENTINEL HEALTH, so only what its other replies show is reported. */
 static void check_without_proof(struct view *v) {
     const struct record *r = &v->record;
     const struct member_view *m = v->members;

@@ -1,4 +1,4 @@
-/* See script_errors.h. The texts here are those of Redis, Valkey and Torc 4e80c21. Later releases mark, so
+/* See script_errors.h. The texts here are those of Redis, Valkey and Torc 0.2.0. Later releases mark, so
  * the list does not grow. */
 #include "proxy/servers/script_errors.h"
 #include "common/resp/resp_reply.h"

@@ -8,7 +8,7 @@
  * If the sentinel's logins are rejected somewhere, `probed` ends with a number that says which (logins.c in
  * sentinel/health).
  *
- * Sentinels of release 1592ee1 ignore probes, and those of 4e80c21 send no `pins`. A round's number is its
+ * Sentinels of release 0.1.0 ignore probes, and those of 0.2.0 send no `pins`. A round's number is its
  * start time on the asking sentinel's clock. */
 #include "common/base/panic.h"
 #include "sentinel/control/controller.h"

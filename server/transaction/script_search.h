@@ -19,7 +19,7 @@ struct eval;
 struct script_search {
     const struct transaction_parts *parts; /* NULL without cluster mode */
     struct eval *eval;
-    /* Not those of the transactions: a server of release 4e80c21 closes the link on which it is asked. */
+    /* Not those of the transactions: a server of release 0.2.0 closes the link on which it is asked. */
     struct links links;
     bool links_wait;
     struct map by_session; /* session id → its latest search, until the request has come again */

@@ -1,4 +1,4 @@
-"""Runs docs/operations/upgrade.md as it is printed, between earlier releases and these programs."""
+"""Runs the restarts by hand of docs/operations/upgrade.md and releases.md as they are printed, between earlier releases and these programs."""
 import collections
 import os
 import pathlib
@@ -17,10 +17,10 @@ Release = collections.namedtuple("Release", "folder is_first upgrade rollback") 
 
 @pytest.fixture(params=["last", pytest.param("first", marks=pytest.mark.soak)])
 def old(request):
-    upgrade = page_blocks("upgrade.md", "Upgrade")
+    by_hand = page_blocks("upgrade.md", "Restart by hand")
     if request.param == "last":
-        return Release(request.getfixturevalue("released"), False, upgrade, page_blocks("upgrade.md", "Roll back"))
-    return Release(request.getfixturevalue("first_release"), True, upgrade, page_blocks("upgrade.md", "Roll back to release 1592ee1"))
+        return Release(request.getfixturevalue("released"), False, by_hand, by_hand)
+    return Release(request.getfixturevalue("first_release"), True, by_hand, page_blocks("releases.md", "Roll back to 0.1.0"))
 
 
 def start_released(sandbox, released):
@@ -28,7 +28,7 @@ def start_released(sandbox, released):
     deployment = Deployment(sandbox, GROUPS, use_ctl=True, tolerant=True,
                             server_options=["--cluster-enabled", "yes", "--appendonly", "yes"])
     operator = Operator.of(deployment)
-    operator.variables.update(OLD=str(released), NEW=str(sandbox.build))
+    operator.variables["RELEASE"] = str(sandbox.build)
     for host in operator.hosts.values():
         host.install(released)
     deployment.ctl_program = released / "torc-ctl"
@@ -62,11 +62,12 @@ def test_upgrade_and_rollback_disturb_no_client(sandbox, old):
         assert_all_run(deployment, sandbox.build)
         deployment.ctl_program = sandbox.program("torc-ctl")
         if old.is_first:
-            operator.follow(*page_blocks("upgrade.md", "Upgrade from release 1592ee1"))
+            operator.follow(*page_blocks("releases.md", "Upgrade from 0.1.0"))
             assert all(server.info("replication")["sentinel_managed"] == 1 for server in deployment.servers)
         wait_until(lambda: deployment.ctl("--yes", "user", "set", "shop", "on", ">secret", "+@all").status == 0, "the user is shared")
         deployment.order("config", "set", "maxmemory-samples", 9)
         with load(deployment, "new:") as new_clients:
+            operator.variables["RELEASE"] = str(old.folder)
             operator.follow(*old.rollback)
             assert_all_run(deployment, old.folder)
             old_clients.wait_for_progress()
@@ -107,6 +108,7 @@ def test_any_order_with_crashes_of_primaries(sandbox, old, rng):
     with load(deployment, "old:") as counters:
         change_release(old.upgrade)
         assert_all_run(deployment, sandbox.build)
+        operator.variables["RELEASE"] = str(old.folder)
         change_release(old.rollback)
         assert_all_run(deployment, old.folder)
         counters.wait_for_progress()

@@ -174,7 +174,7 @@ def test_scheduled_backups_under_their_unit(machine):
 
 
 def test_upgrades_keep_the_data(machine):
-    """First from release 1592ee1, which had no package, and then from one version of the package to the next."""
+    """First from release 0.1.0, which had no package, and then from one version of the package to the next."""
     output(ROOT / "utils/build-released", "--first")
     machine.add(FIRST_RELEASE / "torc-server", "/usr/local/bin")
     machine.run("""
