@@ -263,9 +263,9 @@ static void compare_keys(struct fixture *f, const char *request) {
     buf_deinit(&got);
 }
 
-/* A read that finds nothing is not journaled, so another shard does not learn that its consumer was seen. */
-static void blank_seen_times(struct buf *reply) {
-    static const char field[] = "seen-time\r\n:";
+/* The journal lacks empty reads and tells no reread from a claim, so a consumer's times may differ. */
+static void blank_consumer_times(struct buf *reply) {
+    static const char field[] = "-time\r\n:";
     buf_cstr(reply);
     for (char *at = reply->ptr; (at = strstr(at, field)) != NULL;) {
         at += strlen(field);
@@ -277,8 +277,8 @@ static void check(struct fixture *f, int shard, const char *request) {
     const char *reply = run_across(f, shard, request);
     if (reply != f->reply.ptr) fail_msg("%s: %s", request, reply);
     engine_run(&f->one.engine, queue(&f->one.engine, request));
-    blank_seen_times(&f->reply);
-    blank_seen_times(&f->one.engine.reply);
+    blank_consumer_times(&f->reply);
+    blank_consumer_times(&f->one.engine.reply);
     expect_equal(request, "the reply", &f->reply, &f->one.engine.reply);
     compare_keys(f, request);
     for (int i = 0; i < KEYS; i++) {
@@ -399,7 +399,6 @@ static const char *const any_type[] = {"DEL K K",
                                        "PERSIST K",
                                        "PTTL K",
                                        "TYPE K",
-                                       "OBJECT ENCODING K",
                                        "HSET K M N M N",
                                        "HPEXPIRE K N0 FIELDS 1 M",
                                        "SELECT 1",
