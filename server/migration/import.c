@@ -5,8 +5,8 @@
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "common/record/move_rules.h"
+#include "common/service/limits.h"
 #include "server/keyspace/background/evict.h"
-#include "server/repl/replica/memory_limit.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -55,7 +55,7 @@ static int64_t reclaimable_bytes(const struct import *im) {
 
 uint64_t import_free_bytes(const struct migration_parts *parts, int64_t reclaimable, bool *by_option) {
     const struct keyspace *ks = parts->keyspace;
-    uint64_t machine = memory_limit_bytes(parts->io), limit = machine - machine / 16;
+    uint64_t machine = limits_memory_bytes(parts->io), limit = machine - machine / 16;
     *by_option = ks->conf.maxmemory && ks->conf.maxmemory < limit;
     if (*by_option) limit = ks->conf.maxmemory;
     int64_t used = ks->account->used - (int64_t)evict_uncounted_bytes(ks) - reclaimable;

@@ -7,8 +7,8 @@
 #include "server/observe/process/memory_watch.h"
 #include "common/base/heap.h"
 #include "common/base/log.h"
+#include "common/service/limits.h"
 #include "server/keyspace/keyspace.h"
-#include "server/repl/replica/memory_limit.h"
 
 #define MIB              ((uint64_t)1 << 20)
 #define RESIDENT_PERCENT 115
@@ -24,7 +24,7 @@ static uint64_t largest_maxmemory(const struct memory_watch *w) {
 }
 
 uint64_t memory_watch_container_bytes(const struct memory_watch *w) {
-    return w->limit_bytes < memory_of_machine_bytes() ? w->limit_bytes : 0;
+    return w->limit_bytes < limits_machine_memory_bytes() ? w->limit_bytes : 0;
 }
 
 bool memory_watch_fits(const struct memory_watch *w) {
@@ -63,7 +63,7 @@ void memory_watch_start(struct memory_watch *w, struct io *io, struct logger *lo
     *w = (struct memory_watch){.io = io,
                                .log = log,
                                .keyspace = ks,
-                               .limit_bytes = memory_limit_bytes(io),
+                               .limit_bytes = limits_memory_bytes(io),
                                .empty_rss_bytes = rss_bytes};
     warn_once(w);
 }
@@ -71,7 +71,7 @@ void memory_watch_start(struct memory_watch *w, struct io *io, struct logger *lo
 static void job_work(struct io_job *job) {
     struct memory_watch *w = LIST_OWNER(job, struct memory_watch, job);
     if (w->job_purge_bytes == 0)
-        w->job_limit_bytes = memory_limit_bytes(w->io);
+        w->job_limit_bytes = limits_memory_bytes(w->io);
     else if (mem_idle_bytes() >= w->job_purge_bytes)
         mem_purge();
 }

@@ -10,10 +10,10 @@
  * that fails for any reason, the next attempt is a full sync. */
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "common/service/limits.h"
 #include "server/keyspace/request/keys.h"
 #include "server/persist/files/aof_format.h"
 #include "server/repl/primary/catch_up.h"
-#include "server/repl/replica/memory_limit.h"
 #include "server/repl/replica/uplink_int.h"
 #include <stdio.h>
 #include <string.h>
@@ -219,7 +219,7 @@ static bool has_received_all(const struct uplink *u) {
 
 /* Less than half of the primary's data arrives. */
 static bool difference_fits(const struct uplink *u) {
-    uint64_t total = memory_limit_bytes(u->parts.io), here = (uint64_t)u->parts.keyspace->account->used;
+    uint64_t total = limits_memory_bytes(u->parts.io), here = (uint64_t)u->parts.keyspace->account->used;
     return rdb_receiver_used_mem(u->transfer.receiver) / 2 + here <= total - total / 16;
 }
 
@@ -253,7 +253,7 @@ static void check_memory(struct uplink *u) {
              here = (uint64_t)parts->keyspace->account->used;
     if (u->memory_checked || rdb_receiver_keys(u->transfer.receiver) == 0) return;
     u->memory_checked = true;
-    uint64_t total = memory_limit_bytes(parts->io);
+    uint64_t total = limits_memory_bytes(parts->io);
     bool fits = incoming + here <= total - total / 16;
     if (keyspace_count(parts->keyspace) == 0 || (fits && parts->conf->load_mode != REPL_LOAD_FLUSH)) return;
     if (u->discarded.wanted) {

@@ -1,0 +1,13 @@
+/* The memory and the cores available to this process: the machine's, or the limit of its control group if
+ * that is lower. The functions read a few small files of the kernel, synchronously. */
+#ifndef TORC_SERVICE_LIMITS_H
+#define TORC_SERVICE_LIMITS_H
+
+#include "common/io/io.h"
+
+uint64_t limits_memory_bytes(struct io *io);
+uint64_t limits_machine_memory_bytes(void);
+/* Also obeys the CPU affinity. A fraction of a core is rounded up. */
+unsigned limits_cores(struct io *io);
+
+#endif
