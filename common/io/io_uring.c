@@ -565,7 +565,10 @@ static bool setup_ring(struct uring *u, bool old_kernel, char *error) {
     for (size_t i = old_kernel; i < sizeof flags / sizeof *flags; i++) {
         struct io_uring_params params = {.flags = flags[i], .cq_entries = CQ_ENTRIES};
         outcome = io_uring_queue_init_params(SQ_ENTRIES, &u->ring, &params);
-        if (outcome == 0) return true;
+        if (outcome == 0) {
+            io_uring_ring_dontfork(&u->ring); /* a child's mapping would keep the ring's sockets open */
+            return true;
+        }
         if (outcome != -EINVAL) break;
     }
     snprintf(error, 160, "io_uring_setup: %s", strerror(-outcome));
