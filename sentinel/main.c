@@ -17,6 +17,7 @@
 static const char usage[] =
     "Usage: torc-sentinel [/path/to/sentinel.conf] [options] [-]\n"
     "       torc-sentinel - (read config from stdin)\n"
+    "       torc-sentinel /path/to/sentinel.conf --check (report errors in the file, and exit)\n"
     "       torc-sentinel -v or --version\n"
     "       torc-sentinel -h or --help\n"
     "\n"
@@ -95,8 +96,11 @@ int main(int argc, char **argv) {
     rng_seed_from_system(&s->rng);
     s->conf = conf_create("Torc " TORC_VERSION, &s->log);
     options_register(&s->options, s->conf);
-    if (!conf_load(s->conf, &conf_posix_files, argc - 1, argv + 1, &message)) {
+    bool only_checks = argc > 1 && strcmp(argv[argc - 1], "--check") == 0;
+    if (!conf_load(s->conf, &conf_posix_files, argc - 1 - only_checks, argv + 1, &message)) {
         fputs(buf_cstr(&message), stderr);
+    } else if (only_checks) {
+        code = 0;
     } else {
         set_log(s);
         version_announce(s->options.redis_version);

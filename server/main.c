@@ -18,23 +18,25 @@
 
 #define CRASH_REPORT_MS 10000
 
-static const char usage[] = "Usage: torc-server [/path/to/redis.conf] [options] [-]\n"
-                            "       torc-server - (read config from stdin)\n"
-                            "       torc-server -v or --version\n"
-                            "       torc-server -h or --help\n"
-                            "\n"
-                            "Options are those of the configuration file, with two dashes before their "
-                            "names; redis.conf, which comes\n"
-                            "with Torc, describes each. Those of redis-server are understood.\n"
-                            "\n"
-                            "Examples:\n"
-                            "       torc-server (run the server with default conf)\n"
-                            "       echo 'maxmemory 128mb' | torc-server -\n"
-                            "       torc-server /etc/torc/6379.conf\n"
-                            "       torc-server --port 7777\n"
-                            "       torc-server --port 7777 --requirepass \"not easy to guess\"\n"
-                            "       torc-server /etc/redis.conf --loglevel verbose -\n"
-                            "       torc-server --io-engine epoll\n";
+static const char usage[] =
+    "Usage: torc-server [/path/to/redis.conf] [options] [-]\n"
+    "       torc-server - (read config from stdin)\n"
+    "       torc-server /path/to/redis.conf --check (report errors in the file, and exit)\n"
+    "       torc-server -v or --version\n"
+    "       torc-server -h or --help\n"
+    "\n"
+    "Options are those of the configuration file, with two dashes before their "
+    "names; redis.conf, which comes\n"
+    "with Torc, describes each. Those of redis-server are understood.\n"
+    "\n"
+    "Examples:\n"
+    "       torc-server (run the server with default conf)\n"
+    "       echo 'maxmemory 128mb' | torc-server -\n"
+    "       torc-server /etc/torc/6379.conf\n"
+    "       torc-server --port 7777\n"
+    "       torc-server --port 7777 --requirepass \"not easy to guess\"\n"
+    "       torc-server /etc/redis.conf --loglevel verbose -\n"
+    "       torc-server --io-engine epoll\n";
 
 /* The word asks for a sentinel, unless it is the option of one ("--sentinel monitor …"). */
 static bool asks_for_sentinel(int argc, char **argv, int at) {
@@ -151,12 +153,14 @@ int main(int argc, char **argv) {
 #endif
     struct server_setup setup = {.program = argv[0], .leave_memory = leave_memory};
     struct buf message = {0};
-    struct server *s = server_configure(&setup, argc - 1, argv + 1, &message);
+    bool only_checks = argc > 1 && strcmp(argv[argc - 1], "--check") == 0;
+    struct server *s = server_configure(&setup, argc - 1 - only_checks, argv + 1, &message);
     if (s == NULL) {
         fputs(buf_cstr(&message), stderr);
         buf_deinit(&message);
         return supervisor_config_exit_code();
     }
+    if (only_checks) _exit(0);
     /* Relative paths begin at `dir`: those of the log, the pid file, a Unix socket, a core dump. */
     if (!process_enter_folder(s->compat.dir, &s->log)) return supervisor_config_exit_code();
     supervisor_start(&s->options.supervisor, &s->log, "/var/run/redis.pid", false);
