@@ -238,7 +238,7 @@ $(OUT)/torc-check: $(call obj,utils/torc-check.c utils/check_backup.c utils/chec
 	$(call link)
 
 $(OUT)/torc-ctl: $(call obj,ctl/main.c $(CTL_SRC)) $(SENTINEL_LIB) $(SERVER_LIB) $(COMMON_LIB)
-	$(call link)
+	$(call link,-lyaml)
 
 # build/torc-server is the release build, whatever else was built.
 $(addprefix build/,$(PROGRAMS)): build/%: build/release/%
@@ -260,6 +260,8 @@ $(OUT)/tests/%_test: LDFLAGS_ALL += $(if $(MOLD),-fuse-ld=mold)
 MOLD := $(shell command -v mold)
 endif
 $(OUT)/tests/unit/ctl/balance_test: $(call obj,ctl/scaling/balance.c)
+$(OUT)/tests/unit/ctl/layout_test: $(call obj,ctl/deployment/file.c ctl/deployment/layout.c)
+$(OUT)/tests/unit/ctl/layout_test: LIBS += -lyaml
 $(OUT)/tests/unit/ctl/whole_sets_test: $(call obj,ctl/scaling/balance.c ctl/scaling/whole_sets.c)
 $(SIM_TESTS) $(PROXY_SIM_TESTS) $(SENTINEL_SIM_TESTS): $(call obj,tests/unit/support/filter.c)
 $(SIM_TESTS): $(OUT)/%: $(OUT)/obj/%.o $(call obj,$(SIM_HELPERS)) $(SERVER_LIB) $(COMMON_LIB)

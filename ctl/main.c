@@ -5,6 +5,7 @@
 #include "common/base/version.h"
 #include "ctl/commands/commands.h"
 #include "ctl/core/colocation_pause.h"
+#include "ctl/deployment/access.h"
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,10 +14,14 @@
 
 #define SYNTAX_COLUMNS 36
 
-static const char usage_head[] = "Usage: torc-ctl [-s sentinel[,sentinel…]] [--user name] [-a password] "
-                                 "[--tls …] [--json] [--yes] command\n\n";
+static const char usage_head[] =
+    "Usage: torc-ctl [-f file | -s sentinel[,sentinel…]] [--user name] [-a password] "
+    "[--tls …] [--json] [--yes] command\n\n";
 static const char usage_tail[] =
     "\n"
+    "Without -s, the deployment file gives the sentinels, passwords and certificates. It is -f or\n"
+    "$TORC_DEPLOYMENT, or else " DEPLOYMENT_PATH " or ./" DEPLOYMENT_LOCAL_PATH ".\n"
+    "--machine host or $TORC_MACHINE says which of its machines this is, if the addresses do not.\n"
     "A sentinel is host:port (default 127.0.0.1:26379). --yes skips confirmations, and --dry-run shows a\n"
     "change without making it. For TLS, use --tls with --cacert file, --cert file, --key file as in\n"
     "redis-cli. If the servers have a password, give --server-password and --server-user; create passes\n"
@@ -57,7 +62,7 @@ struct command_line {
     const struct ctl_command *command; /* NULL: none was given */
     int count;                         /* of the command's own words, which are moved to the front of argv */
     const char *unknown;               /* a word before the command that is neither an option nor a command */
-    char *password_file, *server_password_file;
+    char *server_password_file;
     bool help, short_help, version;
 };
 
@@ -65,8 +70,10 @@ static void read_command_line(struct ctl *c, struct command_line *line, int argc
     struct tls_conf *tls = &c->link.tls.conf;
     const struct ctl_option options[] = {
         {"-s", .value = &c->sentinels},
+        {"-f", .value = &c->file},
+        {"--machine", .value = &c->machine},
         {"-a", .value = &c->link.login.password},
-        {"--password-file", .value = &line->password_file},
+        {"--password-file", .value = &c->password_file},
         {"--user", .value = &c->link.login.user},
         {"--server", .value = &c->server},
         {"--group", .value = &c->group},
@@ -116,27 +123,50 @@ static const char *why_not_obeyed(const struct ctl *c, const struct command_line
     if (c->link.login.user && c->link.login.password == NULL) return "--user needs -a";
     if (c->server_login.user && c->server_login.password == NULL)
         return "--server-user needs --server-password";
-    return ctl_is_list(c->sentinels) ? NULL : "-s takes host:port,host:port, without an empty item";
+    return c->sentinels == NULL || ctl_is_list(c->sentinels)
+               ? NULL
+               : "-s takes host:port,host:port, without an empty item";
 }
 
-static int run(struct ctl *c, const struct ctl_command *command, int count, char **words) {
-    if (!ctl_link_init(&c->link)) return ctl_fail("cannot start the I/O engine", c->link.why);
+/* Without -s or --server, a deployment file tells where the sentinels are. */
+static bool find_deployment(struct ctl *c, const struct ctl_command *command) {
+    static char default_sentinel[] = "127.0.0.1:26379";
+    bool needs_file = command->flags & CTL_NEEDS_FILE;
+    if (command->flags & CTL_OPENS_FILE) return true;
+    if (c->file || needs_file || (c->sentinels == NULL && c->server == NULL)) {
+        const char *path = access_find_file(c);
+        if (path) return access_open(c, path);
+    }
+    if (c->sentinels == NULL) c->sentinels = default_sentinel;
+    return !needs_file || ctl_error(c, "there is neither " DEPLOYMENT_PATH " nor " DEPLOYMENT_LOCAL_PATH
+                                       "; name the deployment file with -f");
+}
+
+static int run_connected(struct ctl *c, const struct ctl_command *command, int count, char **words) {
     bool ready = !(command->flags & CTL_NEEDS_SENTINEL) || ctl_connect_sentinel(c);
     if (ready && command->flags & CTL_PAUSES_MOVES) ctl_pause_colocation(c);
     int code = ready ? command->run(c, count, words) : ctl_no_sentinel(c);
     ctl_resume_colocation(c);
+    return code;
+}
+
+static int run(struct ctl *c, const struct ctl_command *command, int count, char **words) {
+    if (!ctl_link_init(&c->link)) return ctl_fail("cannot start the I/O engine", c->link.why);
+    int code = find_deployment(c, command) ? run_connected(c, command, count, words)
+                                           : ctl_fail(command->name, c->error);
     ctl_link_deinit(&c->link);
+    access_close(c);
     return code == CTL_USAGE ? print_usage(command, code) : code;
 }
 
 static int run_command_line(int argc, char **argv) {
-    struct ctl c = {.sentinels = "127.0.0.1:26379",
+    struct ctl c = {.machine = getenv("TORC_MACHINE"),
                     .link.login.password = getenv("REDISCLI_AUTH"),
                     .server_login.password = getenv("TORC_SERVER_PASSWORD")};
     struct command_line line = {0};
     read_command_line(&c, &line, argc, argv);
     static struct buf password, server_password; /* needed until the exit */
-    if (!ctl_read_password(line.password_file, &password, &c.link.login) ||
+    if (!ctl_read_password(c.password_file, &password, &c.link.login) ||
         !ctl_read_password(line.server_password_file, &server_password, &c.server_login))
         return CTL_USAGE;
     const struct ctl_command *command = line.command;

@@ -2,6 +2,13 @@
 #include "ctl/commands/commands.h"
 
 const struct ctl_command ctl_commands[] = {
+    {"up", ctl_up, 0, -1, CTL_OPENS_FILE,
+     "up\tstart this machine's part of the deployment file; without one, a shard for each core\n"
+     "  [--foreground | --detach]\trun the processes as children, even under systemd; or in the background\n"
+     "  [--timeout seconds]\tfail unless clients are served within this time\n"
+     "  [--new]\tcreate it although it has existed, after all its data was lost\n"
+     "  [--folder path] [--port number]\twithout a file; also --shards, --replicas and --password-file\n"},
+    {"down", ctl_down, 0, 0, CTL_NEEDS_FILE, "down\tstop this machine's processes; their data stays\n"},
     {"status", ctl_status, 0, 0, CTL_NEEDS_SENTINEL,
      "status\tshow the servers, their roles, and any problems\n"},
     {"check", ctl_check, 0, 0, CTL_NEEDS_SENTINEL,

@@ -14,6 +14,8 @@ enum {
     CTL_RAW_WORDS = 4,      /* its arguments may look like options, so common options must precede its name */
     CTL_HAS_SERVER = 8,     /* it obeys --server and --group; other commands refuse them */
     CTL_PAUSES_MOVES = 16,  /* with CTL_NEEDS_SENTINEL: automatic moves give way before the command runs */
+    CTL_NEEDS_FILE = 32,    /* c->deployment is loaded even with -s; without a file, the command fails */
+    CTL_OPENS_FILE = 64,    /* it calls access_open itself */
 };
 
 struct ctl_command {
@@ -27,7 +29,7 @@ struct ctl_command {
 extern const struct ctl_command ctl_commands[]; /* ends with {0} */
 
 ctl_command_fn ctl_status, ctl_check, ctl_export, ctl_top;
-ctl_command_fn ctl_create;
+ctl_command_fn ctl_up, ctl_down, ctl_create;
 ctl_command_fn ctl_add, ctl_remove, ctl_acks;
 ctl_command_fn ctl_failover;
 ctl_command_fn ctl_slots, ctl_pin, ctl_unpin;

@@ -12,12 +12,17 @@
 #define CTL_RELEASE_TRIES_MAX 30 /* enough for a failover of a slot's former owner */
 #define CTL_GIVE_UP_MS        5000
 
+struct deployment;
+
 struct ctl {
     struct ctl_link link; /* to a sentinel */
     char *sentinels;      /* "host:port,host:port" */
     char *server, *group; /* --server and --group, or NULL */
     struct resp_credentials server_login;
+    char *file, *machine, *password_file; /* -f, --machine and --password-file, or NULL */
+    struct deployment *deployment; /* what the deployment file says (ctl/deployment/access.h), or NULL */
     bool json, yes, dry_run;
+    bool is_quiet;     /* ctl_say prints nothing, for a command that runs as a step of another */
     char pause_id[24]; /* of its pause of automatic moves (colocation_pause.h); "": none */
     int64_t paused_us; /* when that pause was last asked for */
     char error[640];   /* of ctl_error; "": none */

@@ -1,0 +1,367 @@
+/* `torc-ctl up` and `down`: start and stop this machine's part of a deployment.
+ *
+ * `up` starts the processes that have a folder here, and then repeats one step until clients are served. What
+ * a step does depends on what it finds:
+ *
+ *      a record, and a majority      start what the layout has, stop what it lacks, let empty sentinels join
+ *      any other trace of a record   start what the last known layout has, and wait for the sentinels
+ *      none, but a note of one       start nothing more: the folders are lost, or the other machines are down
+ *      none                          start the first layout, and create it once all its processes answer
+ *
+ * It never changes a record that exists; `apply` does. */
+#include "common/base/num.h"
+#include "common/metrics/info_text.h"
+#include "ctl/commands/commands.h"
+#include "ctl/commands/up_create.h"
+#include "ctl/deployment/access.h"
+#include "ctl/deployment/all_cores.h"
+#include "ctl/deployment/children.h"
+#include <stdio.h>
+
+#define REACH_MS       1000
+#define POLL_MS        100
+#define POLL_MS_MAX    2000
+#define OTHERS_WAIT_MS 10000 /* for other machines, unless the command stays in the foreground */
+#define SERVE_WAIT_MS  60000 /* for a deployment whose processes all answer */
+#define SETTLE_MS      5000  /* for problems to pass that do not keep clients out */
+
+enum step { STEP_FAILED, STEP_DONE, STEP_WAITS_FOR_OTHERS, STEP_WAITS };
+
+struct up {
+    struct ctl *c;
+    struct machine machine;
+    struct layout first;  /* without a record */
+    struct layout layout; /* with the last record that is known */
+    struct existence found;
+    uint64_t deployment_id; /* of the record that the folder remembers, or 0 */
+    struct buf note;        /* the path of a note that the deployment has existed; empty: none */
+    struct buf waits_for;   /* what the last step has waited for, as a sentence */
+    bool has_started;       /* the processes of `layout` */
+    bool is_all_cores, is_lost;
+    int64_t serving_since_us;
+};
+
+static int64_t now_ms(const struct up *u) {
+    return io_now_us(u->c->link.io) / 1000;
+}
+
+/* Says what it waits for, whenever that changes. */
+__attribute__((format(printf, 3, 4))) static enum step waits(struct up *u, enum step step, const char *format,
+                                                             ...) {
+    struct buf text = {0};
+    va_list args;
+    va_start(args, format);
+    buf_vprintf(&text, format, args);
+    va_end(args);
+    if (!slice_eq(buf_slice(&text), buf_slice(&u->waits_for))) ctl_say(u->c, "%s\n", buf_cstr(&text));
+    buf_deinit(&u->waits_for);
+    u->waits_for = text;
+    return step;
+}
+
+static enum step wait_for_missing(struct up *u) {
+    return waits(u, STEP_WAITS_FOR_OTHERS, "Waiting for %s.", buf_cstr(&u->found.missing));
+}
+
+static bool compute(struct up *u, struct layout *l, const struct record *r) {
+    struct buf error = {0};
+    layout_deinit(l);
+    bool ok = layout_compute(l, u->c->deployment, r, &error) || ctl_error(u->c, "%s", buf_cstr(&error));
+    buf_deinit(&error);
+    return ok;
+}
+
+static bool start_once(struct up *u) {
+    if (u->has_started) return true;
+    return u->has_started = machine_start(&u->machine, &u->layout);
+}
+
+/* A sentinel without a record finds the others, or rebuilds their record, through a server that has one. */
+static void introduce_sentinels(struct up *u, const char *group, const char *server, int64_t quorum) {
+    struct ctl *c = u->c;
+    char address[LAYOUT_ADDRESS_MAX], digits[NUM_INT64_CHARS_MAX + 1];
+    snprintf(digits, sizeof(digits), "%lld", (long long)quorum);
+    LAYOUT_FOR(p, &u->layout) {
+        struct view v = {0};
+        if (p->kind == PROCESS_SENTINEL && !p->is_by_hand && machine_has(&u->machine, p) &&
+            ctl_link_reach(&c->link, layout_address(p, address), REACH_MS) && view_fetch(&v, &c->link) &&
+            v.record.group_count == 0)
+            ctl_send_with_address(c, "MONITOR", group, server, digits); /* a repetition is refused */
+        view_deinit(&v);
+    }
+}
+
+static void introduce_to_record(struct up *u) {
+    const struct record *r = &u->found.view.record;
+    char address[LAYOUT_ADDRESS_MAX];
+    struct ctl_link link;
+    ctl_server_link_init(u->c, &link);
+    LAYOUT_FOR(p, &u->layout) {
+        if (!p->is_primary || p->state == LAYOUT_JOINS ||
+            !ctl_link_reach(&link, layout_address(p, address), REACH_MS))
+            continue;
+        const struct record_group *g = &r->groups[p->group];
+        introduce_sentinels(u, g->name, address,
+                            record_setting_number(g, "quorum", r->sentinel_count / 2 + 1));
+        break;
+    }
+    ctl_link_deinit(&link);
+}
+
+/* --- a deployment that runs --- */
+
+static const struct layout_process *own_proxy(const struct up *u) {
+    LAYOUT_FOR(p, &u->layout) {
+        if (p->kind == PROCESS_PROXY && !p->is_by_hand && machine_has(&u->machine, p)) return p;
+    }
+    return NULL;
+}
+
+/* A proxy that rejects the file's password has been running since before that was changed. */
+static bool proxy_serves(struct up *u) {
+    char address[LAYOUT_ADDRESS_MAX];
+    struct ctl_link link;
+    if (own_proxy(u) == NULL) return true;
+    ctl_link_init_like(&link, &u->c->link);
+    link.login = (struct resp_credentials){.password = deployment_password(u->c->deployment, PROCESS_PROXY)};
+    bool serves =
+        ctl_link_reach(&link, machine_address(&u->machine, own_proxy(u), address), REACH_MS)
+            ? info_text_is(ctl_reply_bytes(ctl_command(&link, "INFO", "shards", NULL)), "proxy_state", "ok")
+            : link.login_rejected;
+    ctl_link_deinit(&link);
+    return serves;
+}
+
+static bool differs_from_file(const struct up *u) {
+    const struct record *r = &u->found.view.record;
+    for (unsigned i = 0; i < r->group_count; i++)
+        if (record_acks(&r->groups[i]) != u->c->deployment->acks) return true;
+    return layout_has_changes(&u->layout);
+}
+
+static void report(struct up *u) {
+    struct ctl *c = u->c;
+    const struct view *v = &u->found.view;
+    unsigned shards = v->record.group_count, suited = u->is_all_cores ? all_cores_shards(c->link.io) : shards;
+    char address[LAYOUT_ADDRESS_MAX];
+    for (const struct finding *f = v->findings.all; f < v->findings.all + v->findings.count; f++)
+        if (f->kind != FINDING_NOTICE) ctl_say(c, "%s\n  %s\n", f->text, f->fix);
+    if (differs_from_file(u))
+        ctl_say(c, "The deployment differs from %s. 'torc-ctl apply' shows how, and changes it.\n",
+                c->deployment->path);
+    else if (suited != shards)
+        ctl_say(c,
+                "This machine's cores and memory suit %u shard%s. To change the number, edit %s and run "
+                "'torc-ctl apply'.\n",
+                suited, suited == 1 ? "" : "s", c->deployment->path);
+    ctl_say(c, "Ready: %u shard%s", shards, shards == 1 ? "" : "s");
+    if (own_proxy(u)) ctl_say(c, " at %s", machine_address(&u->machine, own_proxy(u), address));
+    ctl_done(c, ".");
+}
+
+static enum step await_service(struct up *u) {
+    struct view *v = &u->found.view;
+    if (!ctl_link_reach(&u->c->link, u->found.sentinel, REACH_MS) || !view_check(v, &u->c->link))
+        return waits(u, STEP_WAITS, "Waiting for the sentinel at %s: %s", u->found.sentinel, u->c->link.why);
+    const struct finding *worst = findings_first(&v->findings, FINDING_NOT_SERVING);
+    if (worst && u->found.missing.len) return wait_for_missing(u);
+    if (worst) return waits(u, STEP_WAITS, "Waiting: %s", worst->text);
+    if (!proxy_serves(u)) return waits(u, STEP_WAITS, "Waiting for the proxy to reach all shards.");
+    if (u->serving_since_us == 0) u->serving_since_us = io_now_us(u->c->link.io);
+    if (v->findings.problem_count && u->found.missing.len == 0 &&
+        now_ms(u) < u->serving_since_us / 1000 + SETTLE_MS)
+        return STEP_WAITS;
+    report(u);
+    return STEP_DONE;
+}
+
+static enum step follow_record(struct up *u) {
+    const struct view *v = &u->found.view;
+    struct machine *m = &u->machine;
+    if (u->deployment_id && v->record.deployment && v->record.deployment != u->deployment_id) {
+        ctl_error(u->c,
+                  "the sentinel at %s has another deployment than the one that %s/" ACCESS_RECORD_NAME
+                  " remembers; see 'Two deployments' in docs/operations/recovery.md",
+                  u->found.sentinel, m->folder);
+        return STEP_FAILED;
+    }
+    if (!compute(u, &u->layout, &v->record) || !machine_start(m, &u->layout) ||
+        !existence_remember(m, buf_slice(&v->text)) ||
+        (u->found.has_majority && !machine_retire(m, &u->layout)))
+        return STEP_FAILED;
+    introduce_to_record(u);
+    if (u->found.has_majority) return await_service(u);
+    if (u->found.missing.len == 0)
+        return waits(u, STEP_WAITS, "Waiting for the sentinels to find each other.");
+    return wait_for_missing(u);
+}
+
+/* --- a deployment that does not run --- */
+
+static enum step await_rebuild(struct up *u) {
+    if (!start_once(u)) return STEP_FAILED;
+    introduce_sentinels(u, u->found.group, u->found.witness, u->c->deployment->sentinels / 2 + 1);
+    if (u->found.missing.len) return wait_for_missing(u);
+    return waits(u, STEP_WAITS, "Waiting for the sentinels to get the record from the servers.");
+}
+
+static enum step refuse_creation(struct up *u) {
+    u->is_lost = true;
+    waits(u, STEP_WAITS_FOR_OTHERS,
+          "This deployment has existed, as %s shows, but no process that answers has its record. Start the "
+          "other machines, or bring back the folder %s. Only if all data is lost, run 'torc-ctl up --new' on "
+          "each "
+          "machine, and restore a backup.",
+          buf_cstr(&u->note), u->machine.folder);
+    if (u->c->deployment->machine_count > 1) return STEP_WAITS_FOR_OTHERS;
+    ctl_error(u->c, "the deployment is not created a second time");
+    return STEP_FAILED;
+}
+
+static enum step create_when_complete(struct up *u) {
+    if (!u->has_started) return start_once(u) ? STEP_WAITS : STEP_FAILED;
+    if (u->found.missing.len) return wait_for_missing(u);
+    return up_create(&u->machine, &u->first) ? STEP_WAITS : STEP_FAILED;
+}
+
+static enum step take_step(struct up *u) {
+    struct machine *m = &u->machine;
+    existence_ask(&u->found, m, &u->layout);
+    bool has_record = u->found.view.record.group_count > 0, has_trace = has_record || u->found.witness[0];
+    u->is_lost = false;
+    if (!has_record && u->found.login_rejected) {
+        ctl_error(u->c, "cannot log in to %s. The password files must match those of the running processes",
+                  buf_cstr(&u->found.missing));
+        return STEP_FAILED;
+    }
+    if (u->note.len == 0 && m->index >= 0) {
+        if (has_trace && up_is_being_created(m, &u->first))
+            return waits(u, STEP_WAITS, "Another machine is creating the deployment.");
+        if (!has_trace || existence_is_unfinished(&u->found, m->deployment, &u->first) ||
+            (has_record && up_was_creating(m)))
+            return create_when_complete(u);
+    }
+    return has_record ? follow_record(u) : has_trace ? await_rebuild(u) : refuse_creation(u);
+}
+
+/* `timeout_ms` 0: none was given. */
+static int step_until_done(struct up *u, int64_t timeout_ms, bool stays) {
+    struct ctl *c = u->c;
+    int64_t began_ms = now_ms(u), others_since_ms = began_ms;
+    for (;;) {
+        enum step step = take_step(u);
+        int64_t waited_ms = now_ms(u) - began_ms;
+        if (step == STEP_DONE) return 0;
+        if (step == STEP_FAILED) return ctl_fail("up", c->error);
+        if (step != STEP_WAITS_FOR_OTHERS) others_since_ms = now_ms(u);
+        bool leaves = timeout_ms == 0 && !stays;
+        if (leaves && now_ms(u) - others_since_ms >= OTHERS_WAIT_MS) {
+            if (u->is_lost) return ctl_fail("up", "the deployment is not created a second time");
+            return ctl_done(
+                c, "This machine's processes run. Clients are served once 'torc-ctl up' has run on the "
+                   "other machines too.");
+        }
+        if (leaves ? step == STEP_WAITS && waited_ms >= SERVE_WAIT_MS : timeout_ms && waited_ms >= timeout_ms)
+            return ctl_fail(
+                "up", stays
+                          ? "clients are not served in time"
+                          : "clients are not served yet. The processes keep running; see 'torc-ctl status'");
+        /* Machines that have met at the lock must not meet there again. */
+        int64_t pause_ms = waited_ms / 20 < POLL_MS_MAX ? POLL_MS + waited_ms / 20 : POLL_MS_MAX;
+        ctl_sleep(&c->link, pause_ms + (u->machine.index + 1) % 8 * 10);
+    }
+}
+
+/* --- the commands --- */
+
+static int fail_unknown_machine(struct ctl *c) {
+    ctl_error(c, "%s lists no address of this machine; add it there, or name it with --machine",
+              c->deployment->path);
+    return ctl_fail("this machine is unknown", c->error);
+}
+
+struct up_options {
+    struct all_cores_options all_cores;
+    char *timeout;
+    bool foreground, detach, is_new;
+};
+
+static bool open_file(struct up *u, const struct all_cores_options *options) {
+    struct ctl *c = u->c;
+    const char *file = access_find_file(c);
+    struct buf path = {0};
+    u->is_all_cores =
+        c->file == NULL && (options->folder || file == NULL || strcmp(file, DEPLOYMENT_LOCAL_PATH) == 0);
+    if (!u->is_all_cores &&
+        (options->folder || options->port || options->shards || options->replicas || options->password_file))
+        return ctl_error(c,
+                         "%s describes the deployment, so --folder, --port, --shards, --replicas and "
+                         "--password-file do not apply",
+                         file);
+    bool ok = (!u->is_all_cores || all_cores_write_file(c, options, &path)) &&
+              access_open(c, u->is_all_cores ? buf_cstr(&path) : file);
+    buf_deinit(&path);
+    return ok;
+}
+
+static bool read_folder(struct up *u, bool is_new) {
+    struct record seen = {0};
+    if (is_new && !existence_forget(&u->machine)) return false;
+    existence_is_remembered(&u->machine, &u->note);
+    access_recall(u->c->link.io, u->machine.folder, &seen);
+    u->deployment_id = seen.deployment;
+    bool ok = compute(u, &u->first, NULL) && compute(u, &u->layout, &seen);
+    record_deinit(&seen);
+    return ok;
+}
+
+static int run_up(struct up *u, const struct up_options *options, int64_t timeout_ms) {
+    struct machine *m = &u->machine;
+    if (!open_file(u, &options->all_cores) || !machine_init(m, u->c)) return ctl_fail("up", u->c->error);
+    if (m->index < 0 && !machine_has_folders(m)) return fail_unknown_machine(u->c);
+    if (options->foreground || options->detach || u->is_all_cores) m->runner = &children_runner;
+    bool stays = options->foreground ||
+                 (m->runner == &children_runner && !options->detach && !children_have_parent(m));
+    if (!read_folder(u, options->is_new) || !machine_check_options(m, &u->first) ||
+        (stays && !children_stay_in_foreground(m)) || !machine_resume(m, &u->layout))
+        return ctl_fail("up", u->c->error);
+    return step_until_done(u, timeout_ms, stays);
+}
+
+int ctl_up(struct ctl *c, int count, char **words) {
+    struct up_options given = {0};
+    const struct ctl_option options[] = {
+        {"--foreground", .flag = &given.foreground},
+        {"--detach", .flag = &given.detach},
+        {"--new", .flag = &given.is_new},
+        {"--timeout", .value = &given.timeout},
+        {"--folder", .value = &given.all_cores.folder},
+        {"--port", .value = &given.all_cores.port},
+        {"--shards", .value = &given.all_cores.shards},
+        {"--replicas", .value = &given.all_cores.replicas},
+        {0},
+    };
+    int64_t timeout_s = 0;
+    if (!ctl_take_options(options, &count, words) || count || (given.foreground && given.detach) ||
+        (given.timeout && (!num_parse_int64(given.timeout, strlen(given.timeout), &timeout_s) ||
+                           timeout_s < 1 || timeout_s > INT32_MAX)))
+        return CTL_USAGE;
+    struct up u = {.c = c};
+    given.all_cores.password_file = c->password_file;
+    int code = run_up(&u, &given, timeout_s * 1000);
+    layout_deinit(&u.first);
+    layout_deinit(&u.layout);
+    existence_deinit(&u.found);
+    buf_deinit(&u.note);
+    buf_deinit(&u.waits_for);
+    return code;
+}
+
+int ctl_down(struct ctl *c, int count, char **words) {
+    struct machine m;
+    if (!machine_init(&m, c)) return ctl_fail("down", c->error);
+    if (m.index < 0 && !machine_has_folders(&m)) return fail_unknown_machine(c);
+    if (!machine_stop(&m)) return ctl_fail("down", c->error);
+    ctl_say(c, "This machine's processes have stopped. Their data stays in %s", m.folder);
+    return ctl_done(c, ".");
+}

@@ -1,0 +1,118 @@
+/* The machines exclude each other by the name of a connection to the first sentinel: each names its
+ * connection, and goes on only if it then finds no other of that name. This lock ends with its holder's
+ * process. */
+#include "ctl/commands/up_create.h"
+#include "common/base/mem.h"
+#include "ctl/commands/commands.h"
+#include <stdio.h>
+#include <unistd.h>
+
+#define LOCK_NAME "torc-ctl-up-creates"
+#define NOTE_NAME "creating" /* in the folder, until the groups have their settings too */
+#define REACH_MS  1000
+
+/* Returns how many connections have the name, or 0 if the sentinel does not answer. */
+static unsigned count_holders(struct ctl_link *link, const struct layout *first, bool joins) {
+    const struct layout_process *p = first->processes;
+    char address[LAYOUT_ADDRESS_MAX];
+    unsigned count = 0;
+    while (p->kind != PROCESS_SENTINEL)
+        p++;
+    if (!ctl_link_reach(link, layout_address(p, address), REACH_MS) ||
+        (joins && !ctl_is_ok(link, ctl_command(link, "CLIENT", "SETNAME", LOCK_NAME, NULL))))
+        return 0;
+    struct slice rest = ctl_reply_bytes(ctl_command(link, "CLIENT", "LIST", NULL));
+    const struct slice name = SLICE(" name=" LOCK_NAME " ");
+    for (const char *at; (at = memmem(rest.ptr, rest.len, name.ptr, name.len)); count++)
+        rest = (struct slice){at + 1, (size_t)(rest.ptr + rest.len - at - 1)};
+    return count;
+}
+
+bool up_is_being_created(struct machine *m, const struct layout *first) {
+    struct ctl_link link;
+    ctl_link_init_like(&link, &m->ctl->link);
+    bool is_held = count_holders(&link, first, false) > 0;
+    ctl_link_deinit(&link);
+    return is_held;
+}
+
+static const char *note_path(const struct machine *m, char out[PATH_MAX]) {
+    snprintf(out, PATH_MAX, "%s/" NOTE_NAME, m->folder);
+    return out;
+}
+
+bool up_was_creating(const struct machine *m) {
+    char path[PATH_MAX];
+    return access(note_path(m, path), F_OK) == 0;
+}
+
+static bool create_groups(struct ctl *c, const struct layout *first) {
+    char **words = mem_alloc(first->group_count * sizeof(*words));
+    for (unsigned i = 0; i < first->group_count; i++) {
+        struct buf word = {0};
+        buf_printf(&word, "%s=", first->groups[i].name);
+        layout_print_members(first, i, &word);
+        words[i] = mem_strdup(buf_cstr(&word));
+        buf_deinit(&word);
+    }
+    int code = ctl_create(c, (int)first->group_count, words);
+    for (unsigned i = 0; i < first->group_count; i++)
+        mem_free(words[i]);
+    mem_free(words);
+    return code == 0;
+}
+
+static bool set_up_group(struct ctl *c, struct layout_group group) {
+    const struct deployment *d = c->deployment;
+    char number[16], other_zone[] = "--other-zone";
+    char *words[] = {group.name, number, other_zone};
+    snprintf(number, sizeof(number), "%u", d->down_after_ms);
+    if (d->down_after_ms && !ctl_is_ok(&c->link, ctl_command(&c->link, "SENTINEL", "SET", group.name,
+                                                             "down-after-milliseconds", number, NULL)))
+        return !ctl_fail(group.name, c->link.why);
+    snprintf(number, sizeof(number), "%u", d->acks);
+    return d->acks == 0 || ctl_acks(c, d->acks_other_zone ? 3 : 2, words) == 0;
+}
+
+/* The commands that it uses print their errors, and nothing else. */
+static bool create(struct machine *m, const struct layout *first, bool has_groups) {
+    struct ctl *c = m->ctl;
+    struct buf sentinels = {0};
+    char path[PATH_MAX], *given = c->sentinels;
+    bool json = c->json;
+    if (!machine_make_folder(m, m->folder) || !machine_write(m, m->folder, NOTE_NAME, SLICE("")))
+        return false;
+    ctl_say(c, "Creating the deployment.\n");
+    layout_print_sentinels(first, &sentinels);
+    buf_cstr(&sentinels);
+    c->sentinels = sentinels.ptr;
+    c->is_quiet = c->yes = true;
+    c->json = false;
+    bool ok = has_groups ? ctl_connect_sentinel(c) : create_groups(c, first);
+    for (unsigned i = 0; ok && i < first->group_count; i++)
+        ok = set_up_group(c, first->groups[i]);
+    c->is_quiet = false;
+    c->json = json;
+    c->sentinels = given;
+    buf_deinit(&sentinels);
+    if (ok) unlink(note_path(m, path));
+    return ok || ctl_error(c, "the creation has not come to its end; run 'torc-ctl up' again to continue it");
+}
+
+bool up_create(struct machine *m, const struct layout *first) {
+    struct ctl_link lock;
+    struct existence e = {0};
+    bool ok = true;
+    ctl_link_init_like(&lock, &m->ctl->link);
+    if (count_holders(&lock, first, true) == 1) {
+        existence_ask(&e, m, first);
+        bool has_record = e.view.record.group_count > 0;
+        bool lacks_groups =
+            has_record ? existence_is_unfinished(&e, m->deployment, first) : e.witness[0] == '\0';
+        if (e.missing.len == 0 && (lacks_groups || (has_record && up_was_creating(m))))
+            ok = create(m, first, !lacks_groups);
+    }
+    existence_deinit(&e);
+    ctl_link_deinit(&lock);
+    return ok;
+}

@@ -1,0 +1,108 @@
+/* The sentinels come from the record that this machine has last seen, since the file alone does not say where
+ * they have stayed through changes. */
+#include "ctl/deployment/access.h"
+#include "common/base/mem.h"
+#include "common/io/io_private_file.h"
+#include "common/io/io_stream.h"
+#include <unistd.h>
+
+#define REACH_MS 1000
+
+/* What c->deployment points into. */
+struct access {
+    struct deployment deployment;
+    struct buf sentinels;
+};
+
+const char *access_find_file(const struct ctl *c) {
+    const char *named = c->file ? c->file : getenv("TORC_DEPLOYMENT");
+    if (named && named[0]) return named;
+    if (access(DEPLOYMENT_PATH, F_OK) == 0) return DEPLOYMENT_PATH;
+    return access(DEPLOYMENT_LOCAL_PATH, F_OK) == 0 ? DEPLOYMENT_LOCAL_PATH : NULL;
+}
+
+bool access_recall(struct io *io, const char *folder, struct record *out) {
+    struct buf text = {0}, error = {0};
+    bool known = io_private_file_read(io, folder, ACCESS_RECORD_NAME, &text) == 0 &&
+                 record_parse(out, buf_slice(&text), &error);
+    buf_deinit(&text);
+    buf_deinit(&error);
+    return known;
+}
+
+/* Leaves in *password one of the file's that the first process of this kind that answers accepts. */
+static void choose_password(struct ctl *c, const struct layout *l, enum process_kind kind, char **password) {
+    const struct texts *passwords = &c->deployment->passwords[kind];
+    char address[LAYOUT_ADDRESS_MAX];
+    struct ctl_link link;
+    *password = deployment_password(c->deployment, kind);
+    if (passwords->count < 2) return;
+    ctl_link_init_like(&link, &c->link);
+    bool is_accepted = false;
+    LAYOUT_FOR(p, l) {
+        for (size_t i = 0; p->kind == kind && !is_accepted && i < passwords->count; i++) {
+            link.login.password = passwords->items[i].bytes;
+            is_accepted = ctl_link_reach(&link, layout_address(p, address), REACH_MS);
+            if (is_accepted) *password = link.login.password;
+            if (!link.login_rejected) break;
+        }
+    }
+    ctl_link_deinit(&link);
+}
+
+static void fill_in(struct ctl *c, struct access *a, const struct layout *l) {
+    const struct deployment *d = &a->deployment;
+    struct tls_conf *tls = &c->link.tls.conf;
+    layout_print_sentinels(l, &a->sentinels);
+    buf_cstr(&a->sentinels);
+    if (c->sentinels == NULL) c->sentinels = a->sentinels.ptr;
+    if (d->tls.cert_file && !c->link.use_tls) {
+        c->link.use_tls = true;
+        tls->ca_file = d->tls.ca_file;
+        tls->client_cert_file = d->tls.cert_file;
+        tls->client_key_file = d->tls.key_file;
+    }
+    /* A user that was named for the sentinels is the servers' too. */
+    if (c->server_login.password == NULL && c->link.login.user == NULL)
+        choose_password(c, l, PROCESS_SERVER, &c->server_login.password);
+    if (c->link.login.password == NULL) choose_password(c, l, PROCESS_SENTINEL, &c->link.login.password);
+}
+
+bool access_open(struct ctl *c, const char *path) {
+    struct access *a = mem_zalloc(sizeof(*a));
+    struct deployment *d = c->deployment = &a->deployment;
+    struct buf error = {0};
+    struct record seen = {0};
+    struct layout l = {0};
+    bool ok = deployment_load(d, path, &error);
+    for (unsigned i = 0; ok && i < d->machine_count && seen.version == 0; i++)
+        access_recall(c->link.io, d->machines[i].folder, &seen);
+    ok = ok && layout_compute(&l, d, &seen, &error);
+    if (ok)
+        fill_in(c, a, &l);
+    else
+        ctl_error(c, "%s", buf_cstr(&error));
+    layout_deinit(&l);
+    record_deinit(&seen);
+    buf_deinit(&error);
+    return ok;
+}
+
+void access_close(struct ctl *c) {
+    if (c->deployment == NULL) return;
+    struct access *a = LIST_OWNER(c->deployment, struct access, deployment);
+    deployment_deinit(&a->deployment);
+    buf_deinit(&a->sentinels);
+    mem_free(a);
+    c->deployment = NULL;
+}
+
+void access_resolve_hosts(struct deployment *d) {
+    for (struct deployment_machine *m = d->machines; m < d->machines + d->machine_count; m++) {
+        struct io_addr address;
+        char text[IO_ADDR_TEXT_MAX];
+        if (m->addresses.count == 0 &&
+            (io_addr_parse(&address, m->host, 1) || io_addr_resolve(&address, m->host, 1) == 0))
+            texts_add(&m->addresses, slice_of(io_addr_host(&address, text)), 0);
+    }
+}

@@ -1,0 +1,22 @@
+/* How every command reaches a deployment that has a file: its sentinels, passwords and certificates.
+ * Functions that return false have put the reason into c->error. */
+#ifndef TORC_CTL_DEPLOYMENT_ACCESS_H
+#define TORC_CTL_DEPLOYMENT_ACCESS_H
+
+#include "ctl/core/ctl.h"
+#include "ctl/deployment/layout.h"
+
+#define ACCESS_RECORD_NAME "record"
+
+/* The path that -f or TORC_DEPLOYMENT gives, or else a default one at which a file exists, or NULL. */
+const char *access_find_file(const struct ctl *c);
+/* Loads the file into c->deployment, and gives `c` the sentinels, passwords and TLS options that it lacks.
+ * c->link must be initialised. Of several passwords, it takes one that a running process accepts. */
+bool access_open(struct ctl *c, const char *path);
+void access_close(struct ctl *c);
+/* Reads the record that a machine's folder remembers. Returns false, without an error, if there is none. */
+bool access_recall(struct io *io, const char *folder, struct record *out);
+/* Fills in the machines' `addresses`, so that the layout recognises them in the record. */
+void access_resolve_hosts(struct deployment *d);
+
+#endif

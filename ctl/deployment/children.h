@@ -1,0 +1,19 @@
+/* The runner for a machine without systemd, such as a container: one process of torc-ctl, the parent, has the
+ * others as its children. */
+#ifndef TORC_CTL_DEPLOYMENT_CHILDREN_H
+#define TORC_CTL_DEPLOYMENT_CHILDREN_H
+
+#include "ctl/deployment/machine.h"
+
+/* Its `start` detaches a parent if the machine's folder has none. */
+extern const struct runner children_runner;
+
+/* Whether a parent runs for the machine's folder. */
+bool children_have_parent(const struct machine *m);
+
+/* Makes this process the parent, until SIGTERM or SIGINT has stopped all children, and then exits. The
+ * caller's work goes on in a new process, where this returns true; if that process fails, the parent stops
+ * everything and exits with its code. No link but the ctl's own may exist. */
+bool children_stay_in_foreground(struct machine *m);
+
+#endif

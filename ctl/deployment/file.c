@@ -1,0 +1,629 @@
+/* Reads the deployment file with libyaml, which also handles CRLF, a byte order mark and UTF-16. Each mapping
+ * is first matched against its list of keys, so an unknown or repeated key is an error like a wrong value. */
+#include "ctl/deployment/file.h"
+#include "common/base/mem.h"
+#include "common/base/num.h"
+#include "common/conf/conf_posix.h"
+#include "common/io/io_stream.h"
+#include "common/record/record.h"
+#include <ctype.h>
+#include <yaml.h>
+
+#define ZONE_MAX     63
+#define FOLDER_MAX   2048
+#define ALPHANUMERIC "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
+#define BOM          "\xef\xbb\xbf"
+
+static const char *const kind_names[PROCESS_KINDS + 1] = {"server", "sentinel", "proxy", NULL};
+
+const char *process_kind_name(enum process_kind kind) {
+    return kind_names[kind];
+}
+
+struct reader {
+    struct deployment *d;
+    yaml_document_t document;
+    struct buf *error;
+};
+
+/* --- nodes. A function that reads a value accepts NULL for a missing key, and then changes nothing. --- */
+
+static unsigned line_of(const yaml_node_t *node) {
+    return (unsigned)node->start_mark.line + 1;
+}
+
+__attribute__((format(printf, 3, 4))) static bool fail(struct reader *r, unsigned line, const char *format,
+                                                       ...) {
+    va_list args;
+    va_start(args, format);
+    buf_printf(r->error, "%s:%u: ", r->d->path, line);
+    buf_vprintf(r->error, format, args);
+    va_end(args);
+    return false;
+}
+
+static yaml_node_t *node_at(struct reader *r, int index) {
+    return yaml_document_get_node(&r->document, index);
+}
+
+/* NULL unless the node is a scalar without zero bytes. */
+static const char *text_of(const yaml_node_t *node) {
+    if (node->type != YAML_SCALAR_NODE) return NULL;
+    const char *text = (const char *)node->data.scalar.value;
+    return strlen(text) == node->data.scalar.length ? text : NULL;
+}
+
+static bool is_plain(const yaml_node_t *node, const char *text) {
+    return text_of(node) && node->data.scalar.style == YAML_PLAIN_SCALAR_STYLE &&
+           strcasecmp(text_of(node), text) == 0;
+}
+
+static bool is_null(const yaml_node_t *node) {
+    return is_plain(node, "") || is_plain(node, "~") || is_plain(node, "null");
+}
+
+static bool is_made_of(const char *text, const char *allowed) {
+    return text && text[0] && text[strspn(text, allowed)] == '\0';
+}
+
+static int index_in(const char *const *names, const char *name) {
+    for (int i = 0; name && names[i]; i++)
+        if (strcmp(names[i], name) == 0) return i;
+    return -1;
+}
+
+/* The items of a list. Any other node counts as a list of itself. */
+static unsigned item_count(const yaml_node_t *node) {
+    if (node->type != YAML_SEQUENCE_NODE) return 1;
+    return (unsigned)(node->data.sequence.items.top - node->data.sequence.items.start);
+}
+
+static yaml_node_t *item_at(struct reader *r, yaml_node_t *node, unsigned i) {
+    return node->type == YAML_SEQUENCE_NODE ? node_at(r, node->data.sequence.items.start[i]) : node;
+}
+
+static bool fail_unknown_key(struct reader *r, const yaml_node_t *key, const char *const *keys) {
+    const char *name = text_of(key) ? text_of(key) : "";
+    int len = (int)strspn(name, ALPHANUMERIC "-_"); /* what follows may be a value, such as a password */
+    if (name[len] || len == 0)
+        return fail(
+            r, line_of(key),
+            "'%.*s' is followed by an unexpected character; write 'key: value' with an ordinary blank "
+            "after the colon, and indent with ordinary blanks",
+            len, name);
+    fail(r, line_of(key), "unknown key '%.60s'; the keys here are", name);
+    for (int i = 0; keys[i]; i++)
+        buf_printf(r->error, "%s %s", i ? "," : "", keys[i]);
+    return false;
+}
+
+/* Puts the value of keys[i] into values[i], which must be NULL before. */
+static bool read_mapping(struct reader *r, const yaml_node_t *node, const char *what, const char *const *keys,
+                         yaml_node_t **values) {
+    if (node->type != YAML_MAPPING_NODE)
+        return fail(r, line_of(node), "%s must consist of 'key: value' entries, with a blank after the colon",
+                    what);
+    for (yaml_node_pair_t *pair = node->data.mapping.pairs.start; pair < node->data.mapping.pairs.top;
+         pair++) {
+        const yaml_node_t *key = node_at(r, pair->key);
+        int i = index_in(keys, text_of(key));
+        if (i < 0) return fail_unknown_key(r, key, keys);
+        if (values[i]) return fail(r, line_of(key), "'%s' is given twice", keys[i]);
+        values[i] = node_at(r, pair->value);
+        if (is_null(values[i])) return fail(r, line_of(key), "'%s' has no value", keys[i]);
+    }
+    return true;
+}
+
+static bool read_number(struct reader *r, const yaml_node_t *node, const char *key, unsigned min,
+                        unsigned max, unsigned *out) {
+    uint64_t value;
+    if (node == NULL) return true;
+    const char *text = text_of(node);
+    if (text == NULL || !num_parse_uint64(text, strlen(text), &value) || value < min || value > max)
+        return fail(r, line_of(node), "'%s' must be a whole number from %u to %u", key, min, max);
+    *out = (unsigned)value;
+    return true;
+}
+
+/* A relative path begins at the file's folder. */
+static bool read_path(struct reader *r, const yaml_node_t *node, const char *key, char **out) {
+    if (node == NULL) return true;
+    const char *text = text_of(node), *file = r->d->path;
+    if (text == NULL || text[0] == '\0' || text[0] == '~' || strchr(text, '\n') ||
+        strlen(text) + strlen(file) > FOLDER_MAX)
+        return fail(r, line_of(node), "'%s' must be a path, absolute or relative to this file", key);
+    struct buf path = {0};
+    if (text[0] != '/') buf_append(&path, file, (size_t)(strrchr(file, '/') + 1 - file));
+    if (strcmp(text, ".") != 0) buf_append_str(&path, text);
+    while (path.len > 1 && path.ptr[path.len - 1] == '/')
+        path.len--;
+    mem_free(*out);
+    *out = mem_strdup(buf_cstr(&path));
+    buf_deinit(&path);
+    return true;
+}
+
+static bool read_named_file(struct reader *r, const yaml_node_t *node, const char *key, char **path,
+                            struct buf *content) {
+    struct conf_error err;
+    bool absent;
+    if (!read_path(r, node, key, path)) return false;
+    return conf_posix_files.read(NULL, *path, content, &absent, &err) ||
+           fail(r, line_of(node), "cannot read %s: %s", *path, err.text);
+}
+
+/* --- machines --- */
+
+static bool read_host(struct reader *r, const yaml_node_t *node, struct deployment_machine *machine) {
+    struct io_addr address;
+    const char *host = text_of(node);
+    bool is_address = is_made_of(host, ALPHANUMERIC ".:") && io_addr_parse(&address, host, 1);
+    bool is_name = is_made_of(host, ALPHANUMERIC ".-_") && !is_made_of(host, "0123456789.");
+    if ((!is_address && !is_name) || strlen(host) > RECORD_HOST_MAX || is_made_of(host, "0.:"))
+        return fail(r, line_of(node), "a host must be one machine's IP address or name, without a port");
+    if (deployment_machine_at(r->d, host) >= 0) return fail(r, line_of(node), "%s is listed twice", host);
+    machine->host = mem_strdup(host);
+    return true;
+}
+
+static bool read_zone(struct reader *r, const yaml_node_t *node, struct deployment_machine *machine) {
+    if (node == NULL) return true;
+    if (!is_made_of(text_of(node), ALPHANUMERIC ".-_") || strlen(text_of(node)) > ZONE_MAX)
+        return fail(r, line_of(node), "a zone's name has up to %d letters, digits, '.', '-' and '_'",
+                    ZONE_MAX);
+    machine->zone = mem_strdup(text_of(node));
+    return true;
+}
+
+static bool read_kinds(struct reader *r, yaml_node_t *node, struct deployment_machine *machine) {
+    for (int kind = 0; kind < PROCESS_KINDS; kind++)
+        machine->runs[kind] = node == NULL;
+    for (unsigned i = 0; node && i < item_count(node); i++) {
+        int kind = index_in(kind_names, text_of(item_at(r, node, i)));
+        if (kind < 0) return fail(r, line_of(node), "'run' must list some of [server, sentinel, proxy]");
+        machine->runs[kind] = true;
+    }
+    return true;
+}
+
+static bool read_by_hand(struct reader *r, yaml_node_t *node, struct deployment_machine *machine) {
+    if (node == NULL) return true;
+    machine->by_hand = mem_alloc(item_count(node) * sizeof(*machine->by_hand));
+    for (unsigned i = 0, port = 0; i < item_count(node); i++) {
+        if (!read_number(r, item_at(r, node, i), "by-hand", 1, UINT16_MAX, &port)) return false;
+        machine->by_hand[machine->by_hand_count++] = (uint16_t)port;
+    }
+    return true;
+}
+
+static bool read_machine(struct reader *r, yaml_node_t *node, struct deployment_machine *machine) {
+    enum { HOST, ZONE, FOLDER, RUN, BY_HAND, KEYS };
+    static const char *const keys[KEYS + 1] = {"host", "zone", "folder", "run", "by-hand"};
+    yaml_node_t *values[KEYS] = {0};
+    machine->line = line_of(node);
+    machine->folder = mem_strdup(r->d->folder);
+    if (node->type == YAML_SCALAR_NODE)
+        values[HOST] = node;
+    else if (!read_mapping(r, node, "a machine", keys, values))
+        return false;
+    if (values[HOST] == NULL) return fail(r, machine->line, "this machine has no 'host'");
+    return read_host(r, values[HOST], machine) && read_zone(r, values[ZONE], machine) &&
+           read_path(r, values[FOLDER], keys[FOLDER], &machine->folder) &&
+           read_kinds(r, values[RUN], machine) && read_by_hand(r, values[BY_HAND], machine);
+}
+
+static unsigned count_running(const struct deployment *d, enum process_kind kind) {
+    unsigned count = 0;
+    for (unsigned i = 0; i < d->machine_count; i++)
+        count += d->machines[i].runs[kind];
+    return count;
+}
+
+static bool read_machines(struct reader *r, yaml_node_t *node) {
+    struct deployment *d = r->d;
+    if (node == NULL)
+        return fail(r, 1, "'machines' is missing; it lists the hosts, such as [10.0.0.1, 10.0.0.2]");
+    if (item_count(node) < 1 || item_count(node) > DEPLOYMENT_MACHINES_MAX)
+        return fail(r, line_of(node), "'machines' must list 1 to %d machines", DEPLOYMENT_MACHINES_MAX);
+    d->machines = mem_zalloc(item_count(node) * sizeof(*d->machines));
+    for (unsigned i = 0; i < item_count(node); i++) {
+        struct deployment_machine *machine = &d->machines[d->machine_count++];
+        if (!read_machine(r, item_at(r, node, i), machine)) return false;
+        if (!machine->zone != !d->machines[0].zone)
+            return fail(r, machine->line, "give every machine a zone, or none");
+        if (deployment_is_loopback(machine->host) != deployment_is_loopback(d->machines[0].host))
+            return fail(r, machine->line, "a loopback address cannot be reached from the other machines");
+    }
+    for (int kind = PROCESS_SERVER; kind <= PROCESS_SENTINEL; kind++)
+        if (count_running(d, kind) == 0)
+            return fail(r, line_of(node), "no machine may run a %s", kind_names[kind]);
+    return true;
+}
+
+/* --- passwords, TLS, ports and memory --- */
+
+static void split_lines(struct slice text, struct texts *out) {
+    if (text.len >= strlen(BOM) && memcmp(text.ptr, BOM, strlen(BOM)) == 0)
+        text = (struct slice){text.ptr + strlen(BOM), text.len - strlen(BOM)};
+    for (size_t from = 0, at = 0; at <= text.len; at++) {
+        if (at < text.len && text.ptr[at] != '\n' && text.ptr[at] != '\r') continue;
+        if (at > from) texts_add(out, (struct slice){text.ptr + from, at - from}, 0);
+        from = at + 1;
+    }
+}
+
+static bool read_passwords(struct reader *r, const yaml_node_t *node, const char *key,
+                           enum process_kind kind) {
+    if (node == NULL) return true;
+    struct texts *passwords = &r->d->passwords[kind];
+    struct buf content = {0};
+    char *path = NULL;
+    bool ok = read_named_file(r, node, key, &path, &content);
+    split_lines(buf_slice(&content), passwords);
+    if (ok && strlen(buf_cstr(&content)) != content.len)
+        ok = fail(r, line_of(node), "%s has zero bytes; save it as UTF-8, not as UTF-16", path);
+    if (ok && passwords->count == 0) ok = fail(r, line_of(node), "%s has no password", path);
+    buf_deinit(&content);
+    mem_free(path);
+    return ok;
+}
+
+static bool read_tls(struct reader *r, const yaml_node_t *node) {
+    static const char *const keys[] = {"cert-file", "key-file", "ca-cert-file", NULL};
+    char **paths[] = {&r->d->tls.cert_file, &r->d->tls.key_file, &r->d->tls.ca_file};
+    yaml_node_t *values[3] = {0};
+    if (node == NULL) return true;
+    bool ok = read_mapping(r, node, "'tls'", keys, values);
+    for (int i = 0; ok && keys[i]; i++) {
+        struct buf content = {0};
+        ok = values[i] ? read_named_file(r, values[i], keys[i], paths[i], &content)
+                       : fail(r, line_of(node), "'tls' needs '%s'", keys[i]);
+        if (ok && !memmem(buf_cstr(&content), content.len, "-----BEGIN", 10))
+            ok = fail(r, line_of(values[i]), "%s is not in PEM format", *paths[i]);
+        buf_deinit(&content);
+    }
+    return ok;
+}
+
+static bool read_ports(struct reader *r, const yaml_node_t *node) {
+    enum { VIEW = PROCESS_KINDS, METRICS, KEYS };
+    static const char *const keys[KEYS + 1] = {"server", "sentinel", "proxy", "view", "metrics-offset"};
+    yaml_node_t *values[KEYS] = {0};
+    struct deployment *d = r->d;
+    if (node == NULL) return true;
+    d->ports_line = line_of(node);
+    if (!read_mapping(r, node, "'ports'", keys, values)) return false;
+    for (int kind = 0; kind < PROCESS_KINDS; kind++)
+        if (!read_number(r, values[kind], keys[kind], 1, UINT16_MAX, &d->ports[kind])) return false;
+    return read_number(r, values[VIEW], keys[VIEW], 0, UINT16_MAX, &d->view_port) &&
+           read_number(r, values[METRICS], keys[METRICS], 0, UINT16_MAX, &d->metrics_offset);
+}
+
+static bool read_memory(struct reader *r, const yaml_node_t *node) {
+    int64_t value;
+    if (node == NULL) return true;
+    const char *text = text_of(node) ? text_of(node) : "";
+    size_t len = strlen(text);
+    if (len && text[len - 1] == '%' && num_parse_int64(text, len - 1, &value) && value >= 1 && value <= 100)
+        r->d->memory_percent = (unsigned)value;
+    else if (num_parse_memory(text, len, &value) && value >= 1 << 20)
+        r->d->memory_bytes = (uint64_t)value;
+    else
+        return fail(r, line_of(node), "'memory' must be a share such as 75%%, or a size such as 8gb");
+    return true;
+}
+
+/* --- options --- */
+
+/* Options that the file derives, and what sets them instead. */
+static const char *derived_from(enum process_kind kind, const char *name) {
+    static const struct {
+        const char *names, *source;
+    } rows[] = {
+        {" port tls-port metrics-port ", "'ports'"},
+        {" dir ", "'folder'"},
+        {" requirepass requirepass-file masterauth masterauth-file primaryauth sentinel-password "
+         "sentinel-password-file server-password server-password-file ",
+         "'password-file'"},
+        {" tls-cert-file tls-key-file tls-ca-cert-file tls-replication tls-cluster server-tls sentinel-tls ",
+         "'tls'"},
+        {" availability-zone ", "a machine's 'zone'"},
+        {" replicaof slaveof sentinels shard replica pool ", "the layout"},
+        {" daemonize pidfile supervised sentinel-managed ", "'torc-ctl up'"},
+    };
+    char word[80];
+    snprintf(word, sizeof(word), " %.70s ", name);
+    if (kind == PROCESS_SENTINEL && strcmp(name, "view-port") == 0) return "'ports'";
+    for (size_t i = 0; i < sizeof(rows) / sizeof(*rows); i++)
+        if (strstr(rows[i].names, word)) return rows[i].source;
+    return NULL;
+}
+
+static bool read_option(struct reader *r, enum process_kind kind, const yaml_node_t *key,
+                        yaml_node_t *value) {
+    char name[64];
+    if (!is_made_of(text_of(key), ALPHANUMERIC "-_") || strlen(text_of(key)) >= sizeof(name))
+        return fail(r, line_of(key),
+                    "this is no option's name; write 'name: value' with a blank after the colon");
+    for (size_t i = 0; i <= strlen(text_of(key)); i++)
+        name[i] = (char)tolower(text_of(key)[i]);
+    if (derived_from(kind, name))
+        return fail(r, line_of(key), "'%s' cannot be an option here, because %s sets it", name,
+                    derived_from(kind, name));
+    if (deployment_option(r->d, kind, name))
+        return fail(r, line_of(key), "'%s' is given twice; a list gives it several lines", name);
+    if (item_count(value) == 0 || is_null(value))
+        return fail(r, line_of(key), "'%s' has no value; write \"\" for an empty one", name);
+    for (unsigned i = 0; i < item_count(value); i++) {
+        const yaml_node_t *item = item_at(r, value, i);
+        const char *text = is_plain(item, "true") ? "yes" : is_plain(item, "false") ? "no" : text_of(item);
+        if (text == NULL || strpbrk(text, "\r\n"))
+            return fail(r, line_of(item), "'%s' must be one line of text, or a list of them", name);
+        deployment_options_add(&r->d->options[kind], name, text, line_of(item));
+    }
+    return true;
+}
+
+static bool read_options(struct reader *r, const yaml_node_t *node, const char *key, enum process_kind kind) {
+    if (node == NULL) return true;
+    if (node->type != YAML_MAPPING_NODE)
+        return fail(r, line_of(node),
+                    "'%s' must consist of 'name: value' entries, with a blank after the colon", key);
+    for (yaml_node_pair_t *pair = node->data.mapping.pairs.start; pair < node->data.mapping.pairs.top; pair++)
+        if (!read_option(r, kind, node_at(r, pair->key), node_at(r, pair->value))) return false;
+    return true;
+}
+
+/* --- the whole file --- */
+
+enum {
+    MACHINES,
+    SHARDS,
+    REPLICAS,
+    SENTINELS,
+    ACKS,
+    ACKS_ZONE,
+    DOWN_AFTER,
+    PASSWORD,
+    SENTINEL_PASSWORD,
+    PROXY_PASSWORD,
+    TLS,
+    PORTS,
+    FOLDER,
+    MEMORY,
+    OPTIONS,
+    SENTINEL_OPTIONS,
+    PROXY_OPTIONS,
+    TOP_KEYS
+};
+static const char *const top_keys[TOP_KEYS + 1] = {
+    [MACHINES] = "machines",
+    [SHARDS] = "shards",
+    [REPLICAS] = "replicas",
+    [SENTINELS] = "sentinels",
+    [ACKS] = "acks",
+    [ACKS_ZONE] = "acks-zone",
+    [DOWN_AFTER] = "down-after-milliseconds",
+    [PASSWORD] = "password-file",
+    [SENTINEL_PASSWORD] = "sentinel-password-file",
+    [PROXY_PASSWORD] = "proxy-password-file",
+    [TLS] = "tls",
+    [PORTS] = "ports",
+    [FOLDER] = "folder",
+    [MEMORY] = "memory",
+    [OPTIONS] = "options",
+    [SENTINEL_OPTIONS] = "sentinel-options",
+    [PROXY_OPTIONS] = "proxy-options",
+};
+
+static bool has_servers_in_two_zones(const struct deployment *d) {
+    const char *first = NULL;
+    for (const struct deployment_machine *m = d->machines; m < d->machines + d->machine_count; m++) {
+        if (!m->runs[PROCESS_SERVER] || m->zone == NULL) continue;
+        if (first && strcmp(first, m->zone) != 0) return true;
+        first = m->zone;
+    }
+    return false;
+}
+
+static bool read_acks(struct reader *r, yaml_node_t **values) {
+    static const char *const zones[] = {"any", "other", NULL};
+    struct deployment *d = r->d;
+    if (!read_number(r, values[ACKS], top_keys[ACKS], 0, RECORD_MEMBERS_MAX - 1, &d->acks)) return false;
+    if (d->acks > d->replicas)
+        return fail(r, line_of(values[ACKS]), "'acks' is %u, but a shard has only %u replicas", d->acks,
+                    d->replicas);
+    if (values[ACKS_ZONE] == NULL) return true;
+    int choice = index_in(zones, text_of(values[ACKS_ZONE]));
+    if (choice < 0) return fail(r, line_of(values[ACKS_ZONE]), "'acks-zone' must be 'any' or 'other'");
+    d->acks_other_zone = choice == 1;
+    if (d->acks_other_zone && (d->acks == 0 || !has_servers_in_two_zones(d)))
+        return fail(r, line_of(values[ACKS_ZONE]),
+                    "'acks-zone: other' needs 'acks' of 1 or more, and servers in at least two zones");
+    return true;
+}
+
+static bool read_sizes(struct reader *r, yaml_node_t **values) {
+    struct deployment *d = r->d;
+    unsigned machines = count_running(d, PROCESS_SERVER);
+    d->shards = 1;
+    d->replicas = machines < 3 ? machines - 1 : 2;
+    if (!read_number(r, values[SHARDS], top_keys[SHARDS], 1, DEPLOYMENT_SHARDS_MAX, &d->shards) ||
+        !read_number(r, values[REPLICAS], top_keys[REPLICAS], 0, 15, &d->replicas))
+        return false;
+    d->sentinels = d->machine_count == 1 && d->replicas == 0 ? 1 : 3;
+    return read_number(r, values[SENTINELS], top_keys[SENTINELS], 1, RECORD_SENTINELS_MAX, &d->sentinels) &&
+           read_number(r, values[DOWN_AFTER], top_keys[DOWN_AFTER], 1, INT32_MAX, &d->down_after_ms) &&
+           read_acks(r, values);
+}
+
+/* What no single key shows. */
+static bool check_combinations(struct reader *r, yaml_node_t **values) {
+    const struct deployment *d = r->d;
+    const char *protected_mode = deployment_option(d, PROCESS_SERVER, "protected-mode");
+    if (values[MEMORY] && deployment_option(d, PROCESS_SERVER, "maxmemory"))
+        return fail(r, line_of(values[MEMORY]),
+                    "give either 'memory' for a machine, or the option 'maxmemory' for each server");
+    if (!deployment_has_slots(d) && d->shards > 1)
+        return fail(r, line_of(values[SHARDS]), "several shards need 'cluster-enabled: yes'");
+    if (values[PASSWORD] == NULL && !deployment_is_loopback(d->machines[0].host) &&
+        !(protected_mode && strcasecmp(protected_mode, "no") == 0))
+        return fail(
+            r, line_of(values[MACHINES]),
+            "servers on a network need 'password-file'. To let in everything that reaches them, give the "
+            "option 'protected-mode: no' instead");
+    return true;
+}
+
+static bool read_root(struct reader *r, const yaml_node_t *root) {
+    struct deployment *d = r->d;
+    yaml_node_t *values[TOP_KEYS] = {0};
+    if (root == NULL) return read_machines(r, NULL);
+    if (!read_mapping(r, root, "the file", top_keys, values) ||
+        !read_path(r, values[FOLDER], top_keys[FOLDER], &d->folder) || !read_machines(r, values[MACHINES]) ||
+        !read_sizes(r, values) || !read_tls(r, values[TLS]) || !read_ports(r, values[PORTS]) ||
+        !read_memory(r, values[MEMORY]))
+        return false;
+    for (int kind = 0; kind < PROCESS_KINDS; kind++)
+        if (!read_passwords(r, values[PASSWORD + kind], top_keys[PASSWORD + kind], kind) ||
+            !read_options(r, values[OPTIONS + kind], top_keys[OPTIONS + kind], kind))
+            return false;
+    for (int kind = PROCESS_SENTINEL; kind < PROCESS_KINDS; kind++)
+        if (values[PASSWORD + kind] == NULL) texts_copy(&d->passwords[kind], &d->passwords[PROCESS_SERVER]);
+    return check_combinations(r, values);
+}
+
+static bool fail_syntax(struct reader *r, const yaml_parser_t *parser, struct slice text) {
+    unsigned line = (unsigned)parser->problem_mark.line + 1, at_line = 1;
+    bool has_tab = false;
+    for (size_t i = 0; i < text.len; i++) {
+        if (parser->error == YAML_READER_ERROR && i <= parser->problem_offset) line = at_line;
+        has_tab |= at_line == line && text.ptr[i] == '\t';
+        at_line += text.ptr[i] == '\n';
+    }
+    if (parser->error == YAML_READER_ERROR)
+        return fail(r, line, "%s; save the file as plain text in UTF-8", parser->problem);
+    if (has_tab && parser->error == YAML_SCANNER_ERROR)
+        return fail(r, line, "this line has a tab; YAML is indented with blanks");
+    fail(r, line, "this is not valid YAML: %s", parser->problem ? parser->problem : "out of memory");
+    if (parser->context && parser->context_mark.line + 1 != line)
+        buf_printf(r->error, " (%s that begins in line %zu)", parser->context, parser->context_mark.line + 1);
+    return false;
+}
+
+static bool is_at_end(struct reader *r, yaml_parser_t *parser, struct slice text) {
+    yaml_document_t next;
+    if (!yaml_parser_load(parser, &next)) return fail_syntax(r, parser, text);
+    const yaml_node_t *root = yaml_document_get_root_node(&next);
+    bool ok =
+        root == NULL || is_null(root) || fail(r, line_of(root), "a second document begins; remove the '---'");
+    yaml_document_delete(&next);
+    return ok;
+}
+
+bool deployment_parse(struct deployment *d, const char *path, struct slice text, struct buf *error) {
+    struct reader r = {.d = d, .error = error};
+    yaml_parser_t parser;
+    *d = (struct deployment){
+        .path = mem_strdup(path),
+        .folder = mem_strdup(DEPLOYMENT_FOLDER),
+        .ports = {[PROCESS_SERVER] = 7001, [PROCESS_SENTINEL] = 26379, [PROCESS_PROXY] = 6379},
+        .ports_line = 1};
+    must(yaml_parser_initialize(&parser));
+    yaml_parser_set_input_string(&parser, (const unsigned char *)(text.ptr ? text.ptr : ""), text.len);
+    bool ok = yaml_parser_load(&parser, &r.document) || fail_syntax(&r, &parser, text);
+    if (ok) {
+        ok = is_at_end(&r, &parser, text) && read_root(&r, yaml_document_get_root_node(&r.document));
+        yaml_document_delete(&r.document);
+    }
+    yaml_parser_delete(&parser);
+    return ok;
+}
+
+bool deployment_load(struct deployment *d, const char *path, struct buf *error) {
+    struct buf text = {0}, absolute = {0};
+    struct conf_error err;
+    bool absent;
+    *d = (struct deployment){0};
+    bool ok = conf_posix_files.absolute(NULL, path, &absolute, &err) &&
+              conf_posix_files.read(NULL, buf_cstr(&absolute), &text, &absent, &err);
+    if (!ok) buf_printf(error, "%s: %s", path, err.text);
+    ok = ok && deployment_parse(d, buf_cstr(&absolute), buf_slice(&text), error);
+    buf_deinit(&text);
+    buf_deinit(&absolute);
+    return ok;
+}
+
+void deployment_deinit(struct deployment *d) {
+    for (unsigned i = 0; i < d->machine_count; i++) {
+        mem_free(d->machines[i].host);
+        mem_free(d->machines[i].zone);
+        mem_free(d->machines[i].folder);
+        mem_free(d->machines[i].by_hand);
+        texts_clear(&d->machines[i].addresses);
+    }
+    for (int kind = 0; kind < PROCESS_KINDS; kind++) {
+        texts_clear(&d->passwords[kind]);
+        deployment_options_deinit(&d->options[kind]);
+    }
+    mem_free(d->machines);
+    mem_free(d->tls.cert_file);
+    mem_free(d->tls.key_file);
+    mem_free(d->tls.ca_file);
+    mem_free(d->folder);
+    mem_free(d->path);
+    *d = (struct deployment){0};
+}
+
+/* --- lookups --- */
+
+void deployment_options_add(struct deployment_options *options, const char *name, const char *value,
+                            unsigned line) {
+    options->all = mem_realloc(options->all, (options->count + 1) * sizeof(*options->all));
+    options->all[options->count++] = (struct deployment_option){mem_strdup(name), mem_strdup(value), line};
+}
+
+void deployment_options_deinit(struct deployment_options *options) {
+    for (unsigned i = 0; i < options->count; i++) {
+        mem_free(options->all[i].name);
+        mem_free(options->all[i].value);
+    }
+    mem_free(options->all);
+    *options = (struct deployment_options){0};
+}
+
+int deployment_machine_at(const struct deployment *d, const char *host) {
+    for (unsigned i = 0; i < d->machine_count; i++)
+        if (d->machines[i].host && strcasecmp(d->machines[i].host, host) == 0) return (int)i;
+    for (unsigned i = 0; i < d->machine_count; i++)
+        if (texts_find(&d->machines[i].addresses, slice_of(host))) return (int)i;
+    return -1;
+}
+
+const char *deployment_option(const struct deployment *d, enum process_kind kind, const char *name) {
+    for (unsigned i = d->options[kind].count; i-- > 0;)
+        if (strcmp(d->options[kind].all[i].name, name) == 0) return d->options[kind].all[i].value;
+    return NULL;
+}
+
+bool deployment_has_slots(const struct deployment *d) {
+    const char *value = deployment_option(d, PROCESS_SERVER, "cluster-enabled");
+    return value == NULL || strcasecmp(value, "no") != 0;
+}
+
+char *deployment_password(const struct deployment *d, enum process_kind kind) {
+    return d->passwords[kind].count ? d->passwords[kind].items[0].bytes : NULL;
+}
+
+bool deployment_is_by_hand(const struct deployment_machine *machine, unsigned port) {
+    for (unsigned i = 0; i < machine->by_hand_count; i++)
+        if (machine->by_hand[i] == port) return true;
+    return false;
+}
+
+bool deployment_is_loopback(const char *host) {
+    struct io_addr address;
+    return io_addr_parse(&address, host, 1) ? io_addr_is_loopback(&address)
+                                            : strcasecmp(host, "localhost") == 0;
+}

@@ -1,0 +1,399 @@
+/* Servers and sentinels are placed in the same way. The sentinels count as one group, and each member of a
+ * group is a seat on a machine:
+ *
+ *      1. keep     the record's members on the file's machines get a seat where they are
+ *      2. trim     a group with too many gives up its worst seats
+ *      3. fill     a group with too few gets seats on the best machines
+ *      4. improve  a seat moves if that spreads its group better, or as well and evens out the machines
+ *
+ * A member whose seat is gone or has moved leaves, and a seat without a member joins. Each move in step 4
+ * lowers the pairs of a group on one machine, or else those in one zone, or else the sum of the squared
+ * loads, so it ends. */
+#include "ctl/deployment/layout.h"
+#include "common/base/mem.h"
+#include <stdio.h>
+
+struct seat {
+    unsigned machine;
+    int member; /* the record's member, as an index into the placement's `members`; -1: a new one */
+};
+
+struct seats {
+    struct seat all[RECORD_MEMBERS_MAX];
+    unsigned count;
+};
+
+/* A server or sentinel of the record. */
+struct member {
+    struct layout_process process;
+    bool is_unwanted; /* the record says that it is leaving */
+};
+
+struct placement {
+    const struct deployment *d;
+    enum process_kind kind;
+    struct seats *groups; /* owned */
+    unsigned group_count;
+    struct member *members; /* owned */
+    unsigned member_count;
+    unsigned load[DEPLOYMENT_MACHINES_MAX]; /* seats on each machine */
+    unsigned zone[DEPLOYMENT_MACHINES_MAX]; /* the first machine of the same zone */
+};
+
+static void placement_init(struct placement *p, const struct deployment *d, enum process_kind kind,
+                           unsigned group_count) {
+    *p = (struct placement){.d = d,
+                            .kind = kind,
+                            .groups = mem_zalloc(group_count * sizeof(*p->groups)),
+                            .group_count = group_count};
+    for (unsigned i = 0; i < d->machine_count; i++)
+        while (d->machines[i].zone && strcmp(d->machines[p->zone[i]].zone, d->machines[i].zone) != 0)
+            p->zone[i]++;
+}
+
+static void placement_deinit(struct placement *p) {
+    mem_free(p->groups);
+    mem_free(p->members);
+}
+
+static void add_seat(struct placement *p, struct seats *group, unsigned machine, int member) {
+    group->all[group->count++] = (struct seat){machine, member};
+    p->load[machine]++;
+}
+
+/* Step 1. */
+static void keep(struct placement *p, struct member member, const char *host, bool is_group_wanted) {
+    struct layout_process *process = &member.process;
+    process->kind = p->kind;
+    process->state = LAYOUT_LEAVES;
+    process->machine = deployment_machine_at(p->d, host);
+    snprintf(process->host, sizeof(process->host), "%s", host);
+    if (is_group_wanted && process->machine >= 0 && p->d->machines[process->machine].runs[p->kind])
+        add_seat(p, &p->groups[process->group], (unsigned)process->machine, (int)p->member_count);
+    p->members = mem_realloc(p->members, (p->member_count + 1) * sizeof(*p->members));
+    p->members[p->member_count++] = member;
+}
+
+/* How badly a seat on this machine would spread the group, apart from the seat `except`. Sharing a machine
+ * weighs more than any sharing of zones. */
+static unsigned crowding(const struct placement *p, const struct seats *group, unsigned machine,
+                         const struct seat *except) {
+    unsigned sum = 0;
+    for (const struct seat *s = group->all; s < group->all + group->count; s++)
+        if (s != except)
+            sum += (s->machine == machine) * RECORD_MEMBERS_MAX + (p->zone[s->machine] == p->zone[machine]);
+    return sum;
+}
+
+/* What it costs to give up a seat: nothing, a copy of the data, or a failover too. */
+static unsigned cost_of(const struct placement *p, const struct seat *s) {
+    return s->member < 0 ? 0 : 1 + p->members[s->member].process.is_primary;
+}
+
+/* Higher for a seat that should rather go. */
+static uint64_t badness(const struct placement *p, const struct seats *group, const struct seat *s) {
+    return (uint64_t)p->members[s->member].is_unwanted << 60 |
+           (uint64_t)crowding(p, group, s->machine, s) << 40 | (uint64_t)p->load[s->machine] << 8 |
+           (2 - cost_of(p, s));
+}
+
+/* Step 2. */
+static void trim(struct placement *p, struct seats *group, unsigned size) {
+    while (group->count > size) {
+        struct seat *worst = group->all;
+        for (struct seat *s = group->all; s < group->all + group->count; s++)
+            if (badness(p, group, s) >= badness(p, group, worst)) worst = s;
+        p->load[worst->machine]--;
+        memmove(worst, worst + 1, (size_t)(group->all + --group->count - worst) * sizeof(*worst));
+    }
+}
+
+/* Lower for a better machine for the seat `moving`, or for a further seat if that is NULL. */
+static uint64_t score(const struct placement *p, const struct seats *group, unsigned machine,
+                      const struct seat *moving) {
+    unsigned others = p->load[machine] - (moving && moving->machine == machine);
+    return (uint64_t)crowding(p, group, machine, moving) << 32 | others;
+}
+
+/* A seat that is `moving` stays on its machine unless another one is better. */
+static unsigned best_machine(const struct placement *p, const struct seats *group,
+                             const struct seat *moving) {
+    unsigned best = moving ? moving->machine : 0;
+    uint64_t best_score = moving ? score(p, group, best, moving) : UINT64_MAX;
+    for (unsigned machine = 0; machine < p->d->machine_count; machine++) {
+        uint64_t its = p->d->machines[machine].runs[p->kind] ? score(p, group, machine, moving) : UINT64_MAX;
+        if (its >= best_score) continue;
+        best = machine;
+        best_score = its;
+    }
+    return best;
+}
+
+/* Step 4: makes one move, and returns false if there is none. Moves for a better spread come first, since
+ * they are needed anyway; then the fullest machine gives its cheapest seat. */
+static bool improve(struct placement *p) {
+    struct seat *chosen = NULL;
+    unsigned target = 0;
+    uint64_t chosen_rank = 0;
+    for (struct seats *group = p->groups; group < p->groups + p->group_count; group++)
+        for (struct seat *s = group->all; s < group->all + group->count; s++) {
+            unsigned now = crowding(p, group, s->machine, s);
+            uint64_t rank = (uint64_t)p->load[s->machine] << 8 | (2 - cost_of(p, s));
+            if (now == 0 && rank <= chosen_rank) continue;
+            unsigned best = best_machine(p, group, s);
+            rank |= (uint64_t)(now - crowding(p, group, best, s)) << 40;
+            if (best == s->machine || rank <= chosen_rank) continue;
+            chosen = s;
+            chosen_rank = rank;
+            target = best;
+        }
+    if (chosen == NULL) return false;
+    p->load[chosen->machine]--;
+    p->load[target]++;
+    *chosen = (struct seat){target, -1};
+    return true;
+}
+
+/* `groups` says which are wanted; NULL: all. */
+static void place(struct placement *p, const struct layout_group *groups, unsigned size) {
+    for (unsigned i = 0; i < p->group_count; i++)
+        trim(p, &p->groups[i], size);
+    for (unsigned i = 0; i < p->group_count; i++)
+        while (p->groups[i].count < size && (groups == NULL || groups[i].state != LAYOUT_LEAVES))
+            add_seat(p, &p->groups[i], best_machine(p, &p->groups[i], NULL), -1);
+    while (improve(p)) {
+    }
+}
+
+/* --- from seats to processes --- */
+
+static struct layout_process *add_process(struct layout *l, const struct layout_process *process) {
+    l->processes = mem_realloc(l->processes, (l->process_count + 1) * sizeof(*l->processes));
+    l->processes[l->process_count] = *process;
+    return &l->processes[l->process_count++];
+}
+
+static struct layout_process *add_new(struct layout *l, const struct deployment *d, enum process_kind kind,
+                                      unsigned machine) {
+    struct layout_process process = {.kind = kind, .state = LAYOUT_JOINS, .machine = (int)machine};
+    snprintf(process.host, sizeof(process.host), "%s", d->machines[machine].host);
+    return add_process(l, &process);
+}
+
+/* A seat that has moved to a machine where a member of its group would leave goes to that member. */
+static bool seat_member(struct placement *p, unsigned group, const struct seat *s) {
+    for (struct member *m = p->members; m < p->members + p->member_count; m++)
+        if (m->process.group == group && m->process.machine == (int)s->machine &&
+            m->process.state == LAYOUT_LEAVES) {
+            m->process.state = LAYOUT_STAYS;
+            return true;
+        }
+    return false;
+}
+
+static void add_processes(struct layout *l, struct placement *p) {
+    for (unsigned i = 0; i < p->group_count; i++) {
+        const struct seats *group = &p->groups[i];
+        bool joins[RECORD_MEMBERS_MAX];
+        for (unsigned k = 0; k < group->count; k++)
+            if (group->all[k].member >= 0) p->members[group->all[k].member].process.state = LAYOUT_STAYS;
+        for (unsigned k = 0; k < group->count; k++)
+            joins[k] = group->all[k].member < 0 && !seat_member(p, i, &group->all[k]);
+        for (unsigned k = 0; k < p->member_count; k++)
+            if (p->members[k].process.group == i) add_process(l, &p->members[k].process);
+        for (unsigned k = 0; k < group->count; k++)
+            if (joins[k]) add_new(l, p->d, p->kind, group->all[k].machine)->group = i;
+    }
+}
+
+/* --- groups --- */
+
+static bool has_group(const struct layout *l, const char *name) {
+    for (unsigned i = 0; i < l->group_count; i++)
+        if (strcmp(l->groups[i].name, name) == 0) return true;
+    return false;
+}
+
+/* The groups whose names sort last leave. That does not depend on their slots, which change while they do. */
+static void choose_groups(struct layout *l, const struct deployment *d, const struct record *r) {
+    l->groups = mem_zalloc((r->group_count + d->shards) * sizeof(*l->groups));
+    for (; l->group_count < r->group_count; l->group_count++) {
+        struct layout_group *g = &l->groups[l->group_count];
+        unsigned earlier = 0;
+        memcpy(g->name, r->groups[l->group_count].name, sizeof(g->name));
+        for (unsigned k = 0; k < r->group_count; k++)
+            earlier += strverscmp(r->groups[k].name, g->name) < 0;
+        g->state = earlier < d->shards ? LAYOUT_STAYS : LAYOUT_LEAVES;
+    }
+    for (unsigned number = 1; l->group_count < d->shards; number++) {
+        struct layout_group g = {.state = LAYOUT_JOINS};
+        snprintf(g.name, sizeof(g.name), "shard-%u", number);
+        if (!has_group(l, g.name)) l->groups[l->group_count++] = g;
+    }
+}
+
+/* Each new group starts on its machine with the fewest primaries. */
+static void choose_primaries(struct layout *l) {
+    unsigned primaries[DEPLOYMENT_MACHINES_MAX] = {0};
+    struct layout_process *end = l->processes + l->process_count;
+    LAYOUT_FOR(p, l) {
+        if (p->is_primary && p->state == LAYOUT_STAYS) primaries[p->machine]++;
+    }
+    for (struct layout_process *p = l->processes; p < end;) {
+        struct layout_process *best = p;
+        bool joins = l->groups[p->group].state == LAYOUT_JOINS;
+        for (; p < end && p->group == best->group; p++)
+            if (joins && primaries[p->machine] < primaries[best->machine]) best = p;
+        if (!joins) continue;
+        best->is_primary = true;
+        primaries[best->machine]++;
+    }
+}
+
+static void place_servers(struct layout *l, const struct deployment *d, const struct record *r) {
+    struct placement p;
+    choose_groups(l, d, r);
+    placement_init(&p, d, PROCESS_SERVER, l->group_count);
+    for (unsigned i = 0; i < r->group_count; i++) {
+        const struct record_group *g = &r->groups[i];
+        for (const struct record_member *m = g->members; m < g->members + g->member_count; m++) {
+            struct layout_process process = {
+                .port = m->port, .group = i, .is_primary = m == record_primary(g)};
+            keep(&p, (struct member){process, m->leaving}, m->host, l->groups[i].state == LAYOUT_STAYS);
+        }
+    }
+    place(&p, l->groups, d->replicas + 1);
+    add_processes(l, &p);
+    placement_deinit(&p);
+    choose_primaries(l);
+}
+
+static void place_sentinels(struct layout *l, const struct deployment *d, const struct record *r) {
+    struct placement p;
+    placement_init(&p, d, PROCESS_SENTINEL, 1);
+    for (unsigned i = 0; i < r->sentinel_count; i++)
+        keep(&p, (struct member){.process.port = r->sentinels[i].port}, r->sentinels[i].host, true);
+    place(&p, NULL, d->sentinels);
+    add_processes(l, &p);
+    placement_deinit(&p);
+}
+
+/* --- ports --- */
+
+struct ports {
+    uint8_t used[(UINT16_MAX + 1) / 8];
+    const struct deployment *d;
+    const struct deployment_machine *machine;
+    struct buf *error;
+};
+
+static bool is_used(const struct ports *ports, unsigned port) {
+    return port <= UINT16_MAX && ports->used[port / 8] >> port % 8 & 1;
+}
+
+static bool use(struct ports *ports, unsigned port) {
+    if (port <= UINT16_MAX && !is_used(ports, port)) {
+        ports->used[port / 8] |= (uint8_t)(1 << port % 8);
+        return true;
+    }
+    buf_printf(ports->error, "%s:%u: the port %u of %s %s; change 'ports'", ports->d->path,
+               ports->d->ports_line, port, ports->machine->host,
+               port > UINT16_MAX ? "is too high" : "is needed twice");
+    return false;
+}
+
+static bool use_next(struct ports *ports, struct layout_process *p) {
+    unsigned port = ports->d->ports[p->kind];
+    while (is_used(ports, port) || deployment_is_by_hand(ports->machine, port))
+        port++;
+    p->port = (uint16_t)port;
+    return use(ports, port);
+}
+
+/* New processes get the lowest free ports, and the primaries come first. */
+static bool assign_ports(struct layout *l, const struct deployment *d, int machine, struct buf *error) {
+    struct ports ports = {.d = d, .machine = &d->machines[machine], .error = error};
+    struct layout_process *end = l->processes + l->process_count;
+    for (struct layout_process *p = l->processes; p < end; p++) {
+        if (p->machine != machine || p->port == 0) continue;
+        p->is_by_hand = deployment_is_by_hand(ports.machine, p->port);
+        if (!use(&ports, p->port)) return false;
+    }
+    for (int primaries = 1; primaries >= 0; primaries--)
+        for (struct layout_process *p = l->processes; p < end; p++)
+            if (p->machine == machine && p->port == 0 && p->is_primary == primaries && !use_next(&ports, p))
+                return false;
+    for (struct layout_process *p = l->processes; p < end; p++) {
+        if (p->machine != machine || p->is_by_hand) continue;
+        if (d->metrics_offset && !use(&ports, p->port + d->metrics_offset)) return false;
+        if (layout_view_port(d, p) && !use(&ports, layout_view_port(d, p))) return false;
+    }
+    return true;
+}
+
+bool layout_compute(struct layout *l, const struct deployment *d, const struct record *r, struct buf *error) {
+    static const struct record none;
+    *l = (struct layout){0};
+    place_servers(l, d, r ? r : &none);
+    place_sentinels(l, d, r ? r : &none);
+    for (unsigned i = 0; i < d->machine_count; i++) {
+        if (!d->machines[i].runs[PROCESS_PROXY]) continue;
+        struct layout_process *proxy = add_new(l, d, PROCESS_PROXY, i);
+        proxy->state = LAYOUT_STAYS;
+        proxy->port = (uint16_t)d->ports[PROCESS_PROXY];
+    }
+    for (unsigned i = 0; i < d->machine_count; i++)
+        if (!assign_ports(l, d, (int)i, error)) return false;
+    return true;
+}
+
+void layout_deinit(struct layout *l) {
+    mem_free(l->groups);
+    mem_free(l->processes);
+    *l = (struct layout){0};
+}
+
+/* --- lookups --- */
+
+bool layout_has_changes(const struct layout *l) {
+    LAYOUT_FOR(p, l) {
+        if (p->state != LAYOUT_STAYS) return true;
+    }
+    return false;
+}
+
+unsigned layout_view_port(const struct deployment *d, const struct layout_process *p) {
+    unsigned first = d->ports[PROCESS_SENTINEL];
+    bool has_view = d->view_port && p->kind == PROCESS_SENTINEL && p->port >= first;
+    return has_view ? d->view_port + p->port - first : 0;
+}
+
+const char *layout_address(const struct layout_process *p, char out[LAYOUT_ADDRESS_MAX]) {
+    snprintf(out, LAYOUT_ADDRESS_MAX, strchr(p->host, ':') ? "[%s]:%u" : "%s:%u", p->host, p->port);
+    return out;
+}
+
+static void print_item(const struct layout_process *p, size_t start, struct buf *out) {
+    char address[LAYOUT_ADDRESS_MAX];
+    buf_printf(out, "%s%s", out->len > start ? "," : "", layout_address(p, address));
+}
+
+void layout_print_members(const struct layout *l, unsigned group, struct buf *out) {
+    size_t start = out->len;
+    for (int primaries = 1; primaries >= 0; primaries--) {
+        LAYOUT_FOR(p, l) {
+            if (p->kind == PROCESS_SERVER && p->group == group && p->state != LAYOUT_LEAVES &&
+                p->is_primary == primaries)
+                print_item(p, start, out);
+        }
+    }
+}
+
+void layout_print_sentinels(const struct layout *l, struct buf *out) {
+    size_t start = out->len;
+    for (enum layout_state state = LAYOUT_STAYS; state <= LAYOUT_LEAVES; state++) {
+        LAYOUT_FOR(p, l) {
+            if (p->kind == PROCESS_SENTINEL && p->state == state) print_item(p, start, out);
+        }
+    }
+}

@@ -1,0 +1,59 @@
+/* The layout: which process runs where. It is a pure function of the deployment file and the record, so
+ * every machine computes the same one. */
+#ifndef TORC_CTL_DEPLOYMENT_LAYOUT_H
+#define TORC_CTL_DEPLOYMENT_LAYOUT_H
+
+#include "common/record/record.h"
+#include "ctl/deployment/file.h"
+
+#define LAYOUT_ADDRESS_MAX (RECORD_HOST_MAX + 16)
+
+enum layout_state {
+    LAYOUT_STAYS,  /* the record has it, and the file wants it. The record has no proxies: they always stay */
+    LAYOUT_JOINS,  /* only the file wants it */
+    LAYOUT_LEAVES, /* only the record has it; it must keep running until it is removed there */
+};
+
+struct layout_process {
+    enum process_kind kind;
+    enum layout_state state;
+    int machine;                    /* an index into the file's machines; -1: the file lacks its host */
+    char host[RECORD_HOST_MAX + 1]; /* as the record has it, or else as the file has it */
+    uint16_t port;
+    unsigned group;  /* of a server: an index into `groups` */
+    bool is_primary; /* in the record, or the first primary of a group that joins */
+    bool is_by_hand; /* torc-ctl neither configures, starts nor stops it */
+};
+
+struct layout_group {
+    char name[RECORD_NAME_MAX + 1];
+    enum layout_state state;
+};
+
+struct layout {
+    struct layout_group *groups; /* owned; the record's in its order, then those that join */
+    unsigned group_count;
+    struct layout_process *processes; /* owned; servers by group, then sentinels, then proxies */
+    unsigned process_count;
+};
+
+/* `r` is NULL or empty for a deployment that does not exist yet. Fails only if a machine's ports collide or
+ * run out, and then appends the reason to *error. Call layout_deinit either way. */
+bool layout_compute(struct layout *l, const struct deployment *d, const struct record *r, struct buf *error);
+void layout_deinit(struct layout *l);
+
+#define LAYOUT_FOR(p, l)                                                                                     \
+    for (const struct layout_process *p = (l)->processes; p < (l)->processes + (l)->process_count; p++)
+
+/* Whether anything joins or leaves. */
+bool layout_has_changes(const struct layout *l);
+/* The port of a sentinel's live view, or 0. */
+unsigned layout_view_port(const struct deployment *d, const struct layout_process *p);
+/* Writes "host:port", with brackets around an IPv6 address, and returns `out`. */
+const char *layout_address(const struct layout_process *p, char out[LAYOUT_ADDRESS_MAX]);
+/* Appends "host:port,host:port" of the group's members that do not leave, the primary first. */
+void layout_print_members(const struct layout *l, unsigned group, struct buf *out);
+/* The same for all sentinels; those that stay come first. */
+void layout_print_sentinels(const struct layout *l, struct buf *out);
+
+#endif

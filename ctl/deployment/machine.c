@@ -1,0 +1,389 @@
+/* A folder belongs to a process of the deployment if it has a process's name and a configuration file.
+ * Others, such as those of the package's own units, are never touched. */
+#include "ctl/deployment/machine.h"
+#include "common/base/mem.h"
+#include "common/base/num.h"
+#include "common/conf/conf_words.h"
+#include "common/io/io_private_file.h"
+#include "common/io/io_stream.h"
+#include "common/service/limits.h"
+#include "ctl/deployment/access.h"
+#include "ctl/deployment/children.h"
+#include <dirent.h>
+#include <errno.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define REACH_MS         1000
+#define POLL_MS          50
+#define ABSENT_POLLS_MAX 100 /* at which a process that was started does not run */
+#define SILENT_POLLS_MAX 1200
+
+/* --- which machine --- */
+
+static bool is_own_host(const char *host) {
+    struct io_addr address;
+    if (!io_addr_parse(&address, host, 1) && io_addr_resolve(&address, host, 1) != 0) return false;
+    struct ifaddrs *own = io_own_addrs();
+    bool is_own = io_addr_is_own(&address, own);
+    io_own_addrs_free(own);
+    return is_own;
+}
+
+static bool find_machine(struct machine *m) {
+    const struct deployment *d = m->deployment;
+    m->index = m->ctl->machine ? deployment_machine_at(d, m->ctl->machine) : -1;
+    for (unsigned i = 0; m->ctl->machine == NULL && i < d->machine_count; i++) {
+        const struct texts *addresses = &d->machines[i].addresses;
+        if (addresses->count == 0 || !is_own_host(addresses->items[0].bytes)) continue;
+        if (m->index >= 0)
+            return ctl_error(m->ctl,
+                             "both %s and %s are addresses of this machine; choose one with --machine",
+                             d->machines[m->index].host, d->machines[i].host);
+        m->index = (int)i;
+    }
+    return true;
+}
+
+static const struct runner *choose_runner(struct machine *m) {
+    return &children_runner;
+}
+
+bool machine_init(struct machine *m, struct ctl *c) {
+    *m = (struct machine){.ctl = c, .deployment = c->deployment, .owner = (uid_t)-1, .group = (gid_t)-1};
+    access_resolve_hosts(c->deployment);
+    if (!find_machine(m)) return false;
+    m->folder = m->index < 0 ? c->deployment->folder : c->deployment->machines[m->index].folder;
+    ssize_t len = readlink("/proc/self/exe", m->programs, sizeof(m->programs) - 1);
+    if (len <= 0) return ctl_error(c, "cannot find the programs through /proc/self/exe: %s", strerror(errno));
+    *strrchr(m->programs, '/') = '\0';
+    m->runner = choose_runner(m);
+    return true;
+}
+
+bool machine_has(const struct machine *m, const struct layout_process *p) {
+    if (m->index >= 0 || p->machine >= 0) return p->machine == m->index;
+    return m->ctl->machine ? strcasecmp(m->ctl->machine, p->host) == 0 : is_own_host(p->host);
+}
+
+/* --- folders --- */
+
+void machine_process(const struct machine *m, enum process_kind kind, uint16_t port,
+                     struct local_process *out) {
+    *out = (struct local_process){.kind = kind, .port = port};
+    render_name(kind, port, out->name);
+    snprintf(out->folder, sizeof(out->folder), "%s/%s", m->folder, out->name);
+    snprintf(out->conf, sizeof(out->conf), "%s/%s/" MACHINE_CONF_NAME, m->folder, out->name);
+    snprintf(out->program, sizeof(out->program), "%s/torc-%s", m->programs, process_kind_name(kind));
+}
+
+bool machine_process_named(const struct machine *m, const char *name, struct local_process *out) {
+    const char *dash = strchr(name, '-');
+    uint64_t port = m->deployment->ports[PROCESS_PROXY];
+    if (dash && (!num_parse_uint64(dash + 1, strlen(dash + 1), &port) || port > UINT16_MAX)) return false;
+    for (int kind = 0; kind < PROCESS_KINDS; kind++) {
+        machine_process(m, kind, (uint16_t)port, out);
+        if (strcmp(out->name, name) == 0) return true;
+    }
+    return false;
+}
+
+/* Processes of this machine, as the layout would have them. */
+struct processes {
+    struct layout_process *all; /* owned */
+    unsigned count;
+};
+
+static void add_process(struct processes *list, const struct layout_process *p) {
+    list->all = mem_realloc(list->all, (list->count + 1) * sizeof(*list->all));
+    list->all[list->count++] = *p;
+}
+
+static const struct layout_process *find_in_layout(const struct machine *m, const struct layout *l,
+                                                   const struct layout_process *like) {
+    LAYOUT_FOR(p, l) {
+        if (p->kind == like->kind && p->port == like->port && machine_has(m, p)) return p;
+    }
+    return NULL;
+}
+
+static int compare_processes(const void *a, const void *b) {
+    const struct layout_process *p = a, *q = b;
+    return p->kind != q->kind ? (int)p->kind - (int)q->kind : p->port - q->port;
+}
+
+/* Those that have a folder, in the order in which they start. */
+static struct processes list_folders(const struct machine *m) {
+    struct processes list = {0};
+    struct local_process local;
+    DIR *folder = opendir(m->folder);
+    for (const struct dirent *entry; folder && (entry = readdir(folder));) {
+        if (!machine_process_named(m, entry->d_name, &local) || access(local.conf, F_OK) != 0) continue;
+        struct layout_process p = {.kind = local.kind, .port = local.port, .machine = m->index};
+        if (m->index >= 0) {
+            snprintf(p.host, sizeof(p.host), "%s", m->deployment->machines[m->index].host);
+            if (deployment_is_by_hand(&m->deployment->machines[m->index], p.port)) continue;
+        }
+        add_process(&list, &p);
+    }
+    if (folder) closedir(folder);
+    if (list.count) qsort(list.all, list.count, sizeof(*list.all), compare_processes);
+    return list;
+}
+
+bool machine_has_folders(const struct machine *m) {
+    struct processes list = list_folders(m);
+    mem_free(list.all);
+    return list.count > 0;
+}
+
+static bool give_to_owner(struct machine *m, const char *path) {
+    return m->owner == (uid_t)-1 || lchown(path, m->owner, m->group) == 0 ||
+           ctl_error(m->ctl, "cannot change the owner of %s: %s", path, strerror(errno));
+}
+
+bool machine_make_folder(struct machine *m, const char *path) {
+    char parent[PATH_MAX];
+    for (const char *slash = path; (slash = strchr(slash + 1, '/'));) {
+        snprintf(parent, sizeof(parent), "%.*s", (int)(slash - path), path);
+        mkdir(parent, 0755); /* a failure shows below */
+    }
+    if (mkdir(path, 0750) == 0) return give_to_owner(m, path);
+    return errno == EEXIST || ctl_error(m->ctl, "cannot create the folder %s: %s", path, strerror(errno));
+}
+
+bool machine_write(struct machine *m, const char *folder, const char *name, struct slice content) {
+    struct buf path = {0}, old = {0};
+    struct io *io = m->ctl->link.io;
+    buf_printf(&path, "%s/%s", folder, name);
+    bool is_same = io_private_file_read(io, folder, name, &old) == 0 && slice_eq(buf_slice(&old), content);
+    int error = is_same ? 0 : io_private_file_replace(io, folder, name, content);
+    bool ok = error ? ctl_error(m->ctl, "cannot write %s: %s", buf_cstr(&path), strerror(error))
+                    : give_to_owner(m, buf_cstr(&path));
+    buf_deinit(&path);
+    buf_deinit(&old);
+    return ok;
+}
+
+static bool prepare(struct machine *m) {
+    return (m->runner->prepare == NULL || m->runner->prepare(m)) && machine_make_folder(m, m->folder);
+}
+
+bool machine_remember(struct machine *m, struct slice record_text) {
+    return prepare(m) && machine_write(m, m->folder, ACCESS_RECORD_NAME, record_text);
+}
+
+/* --- starting --- */
+
+/* A process that is about to start. */
+struct start {
+    struct local_process local;
+    const struct layout_process *process;
+    struct deployment_options options; /* empty on a machine that the file lacks, which keeps its files */
+    bool was_running;
+};
+
+static const char *option_of(const struct start *s, const char *name, const char *fallback) {
+    for (unsigned i = s->options.count; i-- > 0;)
+        if (strcmp(s->options.all[i].name, name) == 0) return s->options.all[i].value;
+    return fallback;
+}
+
+static bool is_port_free(struct machine *m, const struct start *s, const char *hosts, unsigned port) {
+    struct conf_line words;
+    bool is_free = true;
+    if (port == 0 || !conf_line_split(slice_of(hosts), &words)) return true;
+    for (int i = 0; is_free && i < words.count; i++) {
+        bool is_optional = words.word[i].ptr[0] == '-';
+        const char *host = words.word[i].ptr + is_optional;
+        struct io_addr address;
+        if (!io_addr_parse(&address, host, (uint16_t)port) && io_addr_resolve(&address, host, (uint16_t)port))
+            continue; /* the process will say so */
+        int error = io_listen_check(&address);
+        if (error == EADDRINUSE && !m->runner->is_running(m, &s->local))
+            is_free =
+                ctl_error(m->ctl,
+                          "%s needs the port %u, which another program has. Stop that program, or change "
+                          "'ports' in %s",
+                          s->local.name, port, m->deployment->path);
+        if (error == EADDRNOTAVAIL && !is_optional)
+            is_free = ctl_error(m->ctl, "%s cannot listen on %s, which is no address of this machine",
+                                s->local.name, host);
+    }
+    conf_line_deinit(&words);
+    return is_free;
+}
+
+static bool has_files(const char *path) {
+    unsigned entries = 0;
+    DIR *folder = opendir(path);
+    for (const struct dirent *entry; folder && (entry = readdir(folder));)
+        entries += entry->d_name[0] != '.' && strcmp(entry->d_name, "lost+found") != 0 &&
+                   strcmp(entry->d_name, MACHINE_CONF_NAME ".tmp") != 0;
+    if (folder) closedir(folder);
+    return entries > 0;
+}
+
+static bool can_start(struct machine *m, const struct start *s) {
+    const struct deployment *d = m->deployment;
+    if (access(s->local.program, X_OK) != 0)
+        return ctl_error(m->ctl, "cannot run %s: %s", s->local.program, strerror(errno));
+    if (s->options.count == 0) return true;
+    if (s->process->state == LAYOUT_JOINS && access(s->local.conf, F_OK) != 0 && has_files(s->local.folder))
+        return ctl_error(
+            m->ctl, "%s has files that 'torc-ctl up' did not make. Move them away, or change 'folder' in %s",
+            s->local.folder, d->path);
+    return is_port_free(m, s, option_of(s, "bind", ""), s->local.port) &&
+           is_port_free(m, s, option_of(s, "metrics-bind", ""),
+                        d->metrics_offset ? s->local.port + d->metrics_offset : 0) &&
+           is_port_free(m, s, option_of(s, "view-bind", "127.0.0.1"), layout_view_port(d, s->process));
+}
+
+static bool configure(struct machine *m, const struct start *s) {
+    struct buf text = {0};
+    if (s->options.count == 0) return true;
+    render_text(&s->options, &text);
+    bool ok = machine_make_folder(m, s->local.folder) &&
+              machine_write(m, s->local.folder, MACHINE_CONF_NAME, buf_slice(&text));
+    buf_deinit(&text);
+    return ok;
+}
+
+const char *machine_address(const struct machine *m, const struct layout_process *p,
+                            char out[LAYOUT_ADDRESS_MAX]) {
+    struct layout_process local = *p;
+    const char *bind = deployment_option(m->deployment, p->kind, "bind");
+    if (bind && !strpbrk(bind, "*") && !strstr(bind, "0.0.0.0") && !strstr(bind, p->host)) {
+        bind += bind[0] == '-';
+        snprintf(local.host, sizeof(local.host), "%.*s", (int)strcspn(bind, " "), bind);
+    }
+    return layout_address(&local, out);
+}
+
+static bool await_answer(struct machine *m, const struct start *s, struct ctl_link *link) {
+    char address[LAYOUT_ADDRESS_MAX];
+    unsigned absent = 0;
+    if (s->options.count == 0) return true;
+    machine_address(m, s->process, address);
+    for (unsigned polls = 0; polls < SILENT_POLLS_MAX && absent < ABSENT_POLLS_MAX; polls++) {
+        if (!m->runner->is_running(m, &s->local))
+            absent++;
+        else if (ctl_link_reach(link, address, REACH_MS) || link->login_rejected)
+            return true;
+        else if (link->timed_out)
+            polls += REACH_MS / POLL_MS;
+        ctl_sleep(link, POLL_MS);
+    }
+    struct buf log = {0};
+    m->runner->describe_log(m, &s->local, &log);
+    if (absent == ABSENT_POLLS_MAX)
+        ctl_error(m->ctl, "%s ends as soon as it starts; see %s", s->local.name, buf_cstr(&log));
+    else
+        ctl_error(m->ctl, "%s does not answer at %s (%s); see %s", s->local.name, address, link->why,
+                  buf_cstr(&log));
+    buf_deinit(&log);
+    return false;
+}
+
+static bool start_all(struct machine *m, const struct layout *l, struct processes *list) {
+    struct start *starts = mem_zalloc((list->count + 1) * sizeof(*starts)), *end = starts + list->count;
+    uint64_t memory_bytes = limits_memory_bytes(m->ctl->link.io);
+    struct ctl_link link;
+    bool ok = true;
+    for (struct start *s = starts; ok && s < end; s++) {
+        s->process = &list->all[s - starts];
+        machine_process(m, s->process->kind, s->process->port, &s->local);
+        if (m->index >= 0) render_options(m->deployment, l, s->process, memory_bytes, &s->options);
+        s->was_running = m->runner->is_running(m, &s->local);
+        ok = s->was_running || can_start(m, s);
+    }
+    ok = ok && (list->count == 0 || prepare(m));
+    for (struct start *s = starts; ok && s < end; s++)
+        ok = configure(m, s);
+    for (struct start *s = starts; ok && s < end; s++)
+        ok = m->runner->start(m, &s->local);
+    ctl_link_init_like(&link, &m->ctl->link);
+    for (struct start *s = starts; s < end; s++) {
+        ok = ok && (s->was_running || await_answer(m, s, &link));
+        if (ok && !s->was_running) ctl_say(m->ctl, "Started %s.\n", s->local.name);
+        deployment_options_deinit(&s->options);
+    }
+    ctl_link_deinit(&link);
+    mem_free(starts);
+    mem_free(list->all);
+    return ok;
+}
+
+bool machine_start(struct machine *m, const struct layout *l) {
+    struct processes list = {0};
+    struct local_process local;
+    LAYOUT_FOR(p, l) {
+        if (p->is_by_hand || !machine_has(m, p)) continue;
+        machine_process(m, p->kind, p->port, &local);
+        if (m->index >= 0 || access(local.conf, F_OK) == 0) add_process(&list, p);
+    }
+    return start_all(m, l, &list);
+}
+
+bool machine_resume(struct machine *m, const struct layout *l) {
+    struct processes list = list_folders(m);
+    for (unsigned i = 0; i < list.count; i++) {
+        const struct layout_process *known = find_in_layout(m, l, &list.all[i]);
+        if (known) list.all[i] = *known;
+    }
+    return start_all(m, l, &list);
+}
+
+/* --- stopping --- */
+
+static bool stop(struct machine *m, const struct local_process *p) {
+    bool was_running = m->runner->is_running(m, p);
+    if (!m->runner->stop(m, p)) return false;
+    if (was_running) ctl_say(m->ctl, "Stopped %s.\n", p->name);
+    return true;
+}
+
+static bool set_aside(struct machine *m, const struct local_process *p) {
+    struct buf path = {0};
+    buf_printf(&path, "%s/removed", m->folder);
+    bool ok = machine_make_folder(m, buf_cstr(&path));
+    size_t len = path.len;
+    for (unsigned number = 1; number == 1 || access(buf_cstr(&path), F_OK) == 0; number++) {
+        path.len = len;
+        buf_printf(&path, "/%s.%u", p->name, number);
+    }
+    if (ok && rename(p->folder, buf_cstr(&path)) != 0)
+        ok = ctl_error(m->ctl, "cannot move %s to %s: %s", p->folder, buf_cstr(&path), strerror(errno));
+    if (ok)
+        ctl_say(m->ctl,
+                "%s is no longer part of the deployment. Its files are in %s, which you may delete.\n",
+                p->name, buf_cstr(&path));
+    buf_deinit(&path);
+    return ok;
+}
+
+bool machine_retire(struct machine *m, const struct layout *l) {
+    struct processes list = list_folders(m);
+    struct local_process local;
+    bool ok = true;
+    for (unsigned i = list.count; ok && i-- > 0;) {
+        if (find_in_layout(m, l, &list.all[i])) continue;
+        machine_process(m, list.all[i].kind, list.all[i].port, &local);
+        ok = prepare(m) && stop(m, &local) && set_aside(m, &local);
+    }
+    mem_free(list.all);
+    return ok;
+}
+
+bool machine_stop(struct machine *m) {
+    struct processes list = list_folders(m);
+    struct local_process local;
+    bool ok = m->runner->stop_all == NULL || m->runner->stop_all(m);
+    for (unsigned i = list.count; i-- > 0;) {
+        machine_process(m, list.all[i].kind, list.all[i].port, &local);
+        ok &= stop(m, &local);
+    }
+    mem_free(list.all);
+    return ok;
+}

@@ -1,0 +1,91 @@
+/* This machine's part of a deployment: its folder, its processes' configuration files, and starting and
+ * stopping them through a runner.
+ *
+ *      <folder>/record                    the last record that this machine has seen
+ *      <folder>/server-7001/              a process's working directory; also sentinel-26379/ and proxy/
+ *      <folder>/server-7001/torc.conf     its configuration, mode 600; written anew by each `up`
+ *      <folder>/removed/                  the folders of processes that have left
+ *
+ * Functions that return false have put the reason into the ctl's `error` (ctl_error). */
+#ifndef TORC_CTL_DEPLOYMENT_MACHINE_H
+#define TORC_CTL_DEPLOYMENT_MACHINE_H
+
+#include "ctl/core/ctl.h"
+#include "ctl/deployment/render.h"
+#include <limits.h>
+#include <sys/types.h>
+
+#define MACHINE_CONF_NAME "torc.conf"
+
+/* A process of this machine. */
+struct local_process {
+    enum process_kind kind;
+    uint16_t port;
+    char name[RENDER_NAME_MAX];
+    char folder[PATH_MAX];  /* may be a symbolic link */
+    char conf[PATH_MAX];    /* the program's only argument */
+    char program[PATH_MAX]; /* beside this torc-ctl */
+};
+
+struct machine;
+
+/* What keeps processes alive: it starts one again whenever it ends, until `stop`. */
+struct runner {
+    /* Optional. Runs before any folder or file is written, and may set the machine's `owner` and `group`. */
+    bool (*prepare)(struct machine *m);
+    bool (*is_running)(struct machine *m, const struct local_process *p);
+    /* Is also called for a process that runs, and then leaves it running. Need not wait until it answers. */
+    bool (*start)(struct machine *m, const struct local_process *p);
+    /* Returns when the process has ended. Is also called for one that does not run. */
+    bool (*stop)(struct machine *m, const struct local_process *p);
+    /* Optional. Runs before `stop` is called for all processes. */
+    bool (*stop_all)(struct machine *m);
+    /* Appends where the operator finds the process's log. */
+    void (*describe_log)(struct machine *m, const struct local_process *p, struct buf *out);
+};
+
+struct machine {
+    struct ctl *ctl;                     /* borrowed */
+    const struct deployment *deployment; /* borrowed */
+    int index;                           /* among the file's machines; -1: the file does not have this one */
+    const char *folder;                  /* borrowed */
+    char programs[PATH_MAX / 2];         /* the folder of this torc-ctl */
+    const struct runner *runner;
+    uid_t owner; /* of the folders and files that are written; -1: the caller */
+    gid_t group;
+    bool shares_output; /* the processes write to the output of this torc-ctl */
+};
+
+/* Finds this machine in c->deployment, by --machine or TORC_MACHINE, or else by its addresses, and picks the
+ * runner. A machine that the file lacks is no failure. Nothing is written, and nothing needs to be freed. */
+bool machine_init(struct machine *m, struct ctl *c);
+void machine_process(const struct machine *m, enum process_kind kind, uint16_t port,
+                     struct local_process *out);
+/* The same for a name such as "server-7001". Returns false if it is no process's name. */
+bool machine_process_named(const struct machine *m, const char *name, struct local_process *out);
+/* Whether the process runs on this machine, which the file may lack. */
+bool machine_has(const struct machine *m, const struct layout_process *p);
+/* Like layout_address for a process of this machine, but an address that its option `bind` lets through. */
+const char *machine_address(const struct machine *m, const struct layout_process *p,
+                            char out[LAYOUT_ADDRESS_MAX]);
+/* Whether any process has a folder here. */
+bool machine_has_folders(const struct machine *m);
+/* Has the programs judge the file's options, and names the line of a wrong one. */
+bool machine_check_options(struct machine *m, const struct layout *l);
+/* Writes the configuration of this machine's processes, whether they stay, join or leave, starts those that
+ * do not run, and waits until they answer. A taken port fails it before anything starts. */
+bool machine_start(struct machine *m, const struct layout *l);
+/* The same for the processes that have a folder here, whether the layout has them or not. */
+bool machine_resume(struct machine *m, const struct layout *l);
+/* Stops the processes that the layout lacks, and moves their folders to removed/. The layout must come from
+ * the current record. */
+bool machine_retire(struct machine *m, const struct layout *l);
+/* Stops all processes: the proxy, the sentinels, then the servers. Their folders stay. */
+bool machine_stop(struct machine *m);
+/* Stores the record's text in the folder, for access_recall. */
+bool machine_remember(struct machine *m, struct slice record_text);
+/* Creates a folder and its parents, or replaces a file with mode 600, for the machine's `owner`. */
+bool machine_make_folder(struct machine *m, const char *path);
+bool machine_write(struct machine *m, const char *folder, const char *name, struct slice content);
+
+#endif

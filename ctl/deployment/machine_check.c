@@ -1,0 +1,91 @@
+/* Only the programs know their options, so each one reads a rendered configuration with --check. Its message
+ * names a line of that text, which leads back to the line of the deployment file. */
+#include "ctl/deployment/machine.h"
+#include <errno.h>
+#include <spawn.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#define MESSAGE_MAX 2048
+#define LINE_MARKER "at line "
+
+/* Returns whether the program accepts the text. If not, `message` has its output. */
+static bool run_check(const char *program, struct slice text, char message[MESSAGE_MAX]) {
+    int input = memfd_create("options", MFD_CLOEXEC), output = memfd_create("message", MFD_CLOEXEC),
+        status = 1;
+    const char *argv[] = {program, "-", "--check", NULL};
+    posix_spawn_file_actions_t actions;
+    pid_t pid;
+    posix_spawn_file_actions_init(&actions);
+    posix_spawn_file_actions_adddup2(&actions, input, STDIN_FILENO);
+    posix_spawn_file_actions_adddup2(&actions, output, STDOUT_FILENO);
+    posix_spawn_file_actions_adddup2(&actions, output, STDERR_FILENO);
+    int error = output < 0 || pwrite(input, text.ptr, text.len, 0) < 0
+                    ? errno
+                    : posix_spawn(&pid, program, &actions, NULL, (char *const *)(uintptr_t)argv, environ);
+    if (error) {
+        snprintf(message, MESSAGE_MAX, "cannot run %.1000s: %s", program, strerror(error));
+    } else {
+        waitpid(pid, &status, 0);
+        ssize_t len = pread(output, message, MESSAGE_MAX - 1, 0);
+        message[len < 0 ? 0 : len] = '\0';
+    }
+    posix_spawn_file_actions_destroy(&actions);
+    close(input);
+    close(output);
+    return status == 0;
+}
+
+static const char *next_line(const char *text) {
+    text += strcspn(text, "\n");
+    return text + (*text == '\n');
+}
+
+/* After the line with the marker come the rejected line, the reason, and "origin:line[: detail]". */
+static bool report(struct machine *m, const struct deployment_options *options, const char *message) {
+    const char *marker = strstr(message, LINE_MARKER);
+    unsigned long number = marker ? strtoul(marker + strlen(LINE_MARKER), NULL, 10) : 0;
+    const struct deployment_option *option =
+        number >= 1 && number <= options->count ? &options->all[number - 1] : NULL;
+    const char *reason = option ? next_line(next_line(marker)) : NULL,
+               *place = reason ? next_line(reason) : "";
+    if (option == NULL || option->line == 0 || strncmp(place, "-:", 2) != 0)
+        return ctl_error(m->ctl, "%s: %s", m->deployment->path, message);
+    const char *detail = strstr(place, ": ");
+    if (detail) reason = detail + 2;
+    return ctl_error(m->ctl, "%s:%u: %s: %.*s", m->deployment->path, option->line, option->name,
+                     (int)strcspn(reason, "\n"), reason);
+}
+
+static bool check_process(struct machine *m, const struct layout *l, const struct layout_process *p) {
+    struct deployment_options options = {0};
+    struct local_process local;
+    struct buf text = {0};
+    char message[MESSAGE_MAX];
+    machine_process(m, p->kind, p->port, &local);
+    render_options(m->deployment, l, p, 0, &options);
+    for (unsigned i = 0; i < options.count; i++) {
+        /* The folder does not exist yet, and the log must not be created for the caller. */
+        if (strcmp(options.all[i].name, "dir") == 0 || strcmp(options.all[i].name, "logfile") == 0)
+            buf_append_char(&text, '\n');
+        else
+            render_line(&options.all[i], &text);
+    }
+    bool ok = run_check(local.program, buf_slice(&text), message) || report(m, &options, message);
+    buf_deinit(&text);
+    deployment_options_deinit(&options);
+    return ok;
+}
+
+bool machine_check_options(struct machine *m, const struct layout *l) {
+    bool is_checked[PROCESS_KINDS] = {0};
+    LAYOUT_FOR(p, l) {
+        if (p->machine < 0 || is_checked[p->kind] || m->deployment->options[p->kind].count == 0) continue;
+        is_checked[p->kind] = true;
+        if (!check_process(m, l, p)) return false;
+    }
+    return true;
+}

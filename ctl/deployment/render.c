@@ -1,0 +1,183 @@
+/* Passwords go into the text itself, whose file only its owner may read. So a password file can belong to
+ * root, and an edit of it has no effect on a process that happens to restart. */
+#include "ctl/deployment/render.h"
+#include "common/conf/conf_words.h"
+#include "common/io/io_stream.h"
+#include <stdio.h>
+
+#define ALL_ADDRESSES "* -::*"
+
+struct rendering {
+    const struct deployment *d;
+    const struct deployment_machine *machine;
+    const struct layout_process *p;
+    struct deployment_options *out;
+};
+
+__attribute__((format(printf, 3, 4))) static void add(const struct rendering *r, const char *name,
+                                                      const char *format, ...) {
+    struct buf value = {0};
+    va_list args;
+    va_start(args, format);
+    buf_vprintf(&value, format, args);
+    va_end(args);
+    if (deployment_option(r->d, r->p->kind, name) == NULL || strcmp(name, "sentinel") == 0 ||
+        strcmp(name, "user") == 0)
+        deployment_options_add(r->out, name, buf_cstr(&value), 0);
+    buf_deinit(&value);
+}
+
+static void add_if(const struct rendering *r, const char *name, const char *value) {
+    if (value) add(r, name, "%s", value);
+}
+
+void render_name(enum process_kind kind, unsigned port, char out[RENDER_NAME_MAX]) {
+    if (kind == PROCESS_PROXY)
+        snprintf(out, RENDER_NAME_MAX, "%s", process_kind_name(kind));
+    else
+        snprintf(out, RENDER_NAME_MAX, "%s-%u", process_kind_name(kind), port);
+}
+
+/* Debian's /etc/hosts gives a machine's own name the address 127.0.1.1, which the others cannot reach. */
+static const char *own_address(const struct deployment_machine *machine) {
+    return texts_find(&machine->addresses, SLICE("127.0.1.1")) ? ALL_ADDRESSES : machine->host;
+}
+
+static void add_listeners(const struct rendering *r) {
+    const struct deployment *d = r->d;
+    bool serves_all = r->p->kind == PROCESS_PROXY && !deployment_is_loopback(r->machine->host);
+    add(r, "bind", "%s", serves_all ? ALL_ADDRESSES : own_address(r->machine));
+    add(r, "port", "%u", d->tls.cert_file ? 0 : r->p->port);
+    if (d->tls.cert_file) add(r, "tls-port", "%u", r->p->port);
+    add_if(r, "tls-cert-file", d->tls.cert_file);
+    add_if(r, "tls-key-file", d->tls.key_file);
+    add_if(r, "tls-ca-cert-file", d->tls.ca_file);
+    if (d->metrics_offset) {
+        add(r, "metrics-port", "%u", r->p->port + d->metrics_offset);
+        add(r, "metrics-bind", "%s", own_address(r->machine));
+    }
+    if (layout_view_port(d, r->p) == 0) return;
+    add(r, "view-port", "%u", layout_view_port(d, r->p));
+    if (deployment_is_loopback(r->machine->host)) add(r, "view-bind", "%s", r->machine->host);
+}
+
+static void add_accepted_passwords(const struct rendering *r) {
+    const struct texts *passwords = &r->d->passwords[r->p->kind];
+    if (passwords->count < 2 || r->p->kind == PROCESS_PROXY) {
+        add_if(r, "requirepass", deployment_password(r->d, r->p->kind));
+        return;
+    }
+    struct buf rules = {0}, rule = {0};
+    for (size_t i = 0; i < passwords->count; i++) {
+        buf_clear(&rule);
+        buf_printf(&rule, ">%s", passwords->items[i].bytes);
+        conf_word_append(&rules, buf_slice(&rule));
+        buf_append_char(&rules, ' ');
+    }
+    add(r, "user", "default on %s~* &* +@all", buf_cstr(&rules));
+    buf_deinit(&rule);
+    buf_deinit(&rules);
+}
+
+static uint64_t memory_share(const struct rendering *r, const struct layout *l, uint64_t machine_bytes) {
+    unsigned servers = 0;
+    LAYOUT_FOR(p, l) {
+        servers += p->kind == PROCESS_SERVER && p->machine == r->p->machine && p->state != LAYOUT_LEAVES;
+    }
+    uint64_t bytes = r->d->memory_bytes ? r->d->memory_bytes : machine_bytes / 100 * r->d->memory_percent;
+    return bytes / (servers ? servers : 1);
+}
+
+static void add_server_options(const struct rendering *r, uint64_t maxmemory) {
+    const struct deployment *d = r->d;
+    add(r, "cluster-enabled", "yes");
+    add(r, "sentinel-managed", "yes");
+    add(r, "repl-diskless-sync-delay", "0");
+    add(r, "replica-announce-ip", "%s", r->p->host);
+    add_if(r, "availability-zone", r->machine->zone);
+    add_if(r, "masterauth", deployment_password(d, PROCESS_SERVER));
+    add_if(r, "sentinel-password", deployment_password(d, PROCESS_SENTINEL));
+    if (maxmemory) add(r, "maxmemory", "%llu", (unsigned long long)maxmemory);
+    if (d->tls.cert_file == NULL) return;
+    add(r, "tls-replication", "yes");
+    add(r, "tls-cluster", "yes");
+}
+
+static bool has_names(const struct deployment *d) {
+    struct io_addr address;
+    for (unsigned i = 0; i < d->machine_count; i++)
+        if (!io_addr_parse(&address, d->machines[i].host, 1)) return true;
+    return false;
+}
+
+static void add_sentinel_options(const struct rendering *r) {
+    const struct deployment *d = r->d;
+    const char *password = deployment_password(d, PROCESS_SENTINEL);
+    if (has_names(d)) {
+        add(r, "sentinel", "resolve-hostnames yes");
+        add(r, "sentinel", "announce-hostnames yes");
+    }
+    add(r, "sentinel", "announce-ip %s", r->p->host);
+    add_if(r, "availability-zone", r->machine->zone);
+    add_if(r, "server-password", deployment_password(d, PROCESS_SERVER));
+    if (d->tls.cert_file) add(r, "tls-replication", "yes");
+    if (d->passwords[PROCESS_SENTINEL].count < 2) return;
+    struct buf word = {0};
+    conf_word_append(&word, slice_of(password));
+    add(r, "sentinel", "sentinel-pass %s", buf_cstr(&word));
+    buf_deinit(&word);
+}
+
+static void add_proxy_options(const struct rendering *r, const struct layout *l) {
+    const struct deployment *d = r->d;
+    struct buf sentinels = {0};
+    layout_print_sentinels(l, &sentinels);
+    add(r, "sentinels", "%s", buf_cstr(&sentinels));
+    buf_deinit(&sentinels);
+    add(r, "sentinels-map", "%s/proxy/torc-proxy.map", r->machine->folder);
+    add_if(r, "databases", deployment_option(d, PROCESS_SERVER, "databases"));
+    add_if(r, "server-password", deployment_password(d, PROCESS_SERVER));
+    add_if(r, "sentinel-password", deployment_password(d, PROCESS_SENTINEL));
+    if (d->tls.cert_file == NULL) return;
+    add(r, "server-tls", "yes");
+    add(r, "sentinel-tls", "yes");
+}
+
+void render_options(const struct deployment *d, const struct layout *l, const struct layout_process *p,
+                    uint64_t memory_bytes, struct deployment_options *out) {
+    const struct rendering r = {d, &d->machines[p->machine], p, out};
+    const struct deployment_options *given = &d->options[p->kind];
+    char name[RENDER_NAME_MAX];
+    render_name(p->kind, p->port, name);
+    if (p->kind != PROCESS_PROXY) add(&r, "dir", "%s/%s", r.machine->folder, name);
+    add_listeners(&r);
+    add_accepted_passwords(&r);
+    if (p->kind == PROCESS_SERVER) add_server_options(&r, memory_share(&r, l, memory_bytes));
+    if (p->kind == PROCESS_SENTINEL) add_sentinel_options(&r);
+    if (p->kind == PROCESS_PROXY) add_proxy_options(&r, l);
+    for (unsigned i = 0; i < given->count; i++)
+        deployment_options_add(out, given->all[i].name, given->all[i].value, given->all[i].line);
+}
+
+/* These take words, quoted as in a configuration file. Any other option accepts its value as one word. */
+static bool is_directive(const char *name) {
+    static const char *const directives[] = {"user", "rename-command", "sentinel", "pin"};
+    for (size_t i = 0; i < sizeof(directives) / sizeof(*directives); i++)
+        if (strcmp(name, directives[i]) == 0) return true;
+    return false;
+}
+
+void render_line(const struct deployment_option *option, struct buf *out) {
+    buf_printf(out, "%s ", option->name);
+    if (is_directive(option->name))
+        buf_append_str(out, option->value);
+    else
+        conf_word_append(out, slice_of(option->value));
+    buf_append_char(out, '\n');
+}
+
+void render_text(const struct deployment_options *options, struct buf *out) {
+    buf_append_str(out, "# 'torc-ctl up' replaces this file. Make changes in the deployment file.\n");
+    for (unsigned i = 0; i < options->count; i++)
+        render_line(&options->all[i], out);
+}

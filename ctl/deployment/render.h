@@ -1,0 +1,21 @@
+/* The configuration of one process, derived from the deployment file and the layout. */
+#ifndef TORC_CTL_DEPLOYMENT_RENDER_H
+#define TORC_CTL_DEPLOYMENT_RENDER_H
+
+#include "ctl/deployment/layout.h"
+
+#define RENDER_NAME_MAX 24
+
+/* The name of a process and of its folder: "server-7001", "sentinel-26379" or "proxy". */
+void render_name(enum process_kind kind, unsigned port, char out[RENDER_NAME_MAX]);
+/* Appends the options of `p`, which is on a machine of the file. Those of the file come last, and win.
+ * `memory_bytes` is that machine's memory, for a file that gives `memory` as a share; 0 leaves out the
+ * maxmemory that would follow from it. */
+void render_options(const struct deployment *d, const struct layout *l, const struct layout_process *p,
+                    uint64_t memory_bytes, struct deployment_options *out);
+/* Appends them as a configuration file: one line of comment, then a line for each. */
+void render_text(const struct deployment_options *options, struct buf *out);
+/* The same, for only the line of one option. */
+void render_line(const struct deployment_option *option, struct buf *out);
+
+#endif

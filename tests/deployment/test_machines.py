@@ -1,0 +1,150 @@
+"""`torc-ctl up` and `down` on several machines."""
+import os
+import pathlib
+import shutil
+import signal
+
+import pytest
+
+from lib import Certificates, succeeds, wait_until
+from lib.file_deployment import FileDeployment
+
+KEYS = {b"key:%d" % i: b"%d" % i for i in range(200)}
+
+
+def lines(deployment, kind):
+    return [line[1:] for line in deployment.record() if line[0] == kind]
+
+
+def has_keys(machine, **options):
+    return machine.client(**options).mget(list(KEYS)) == list(KEYS.values())
+
+
+def await_output(process, text):
+    wait_until(lambda: text in process.log_path.read_text(), "'%s' is printed" % text)
+
+
+@pytest.mark.quick
+def test_machines_come_up_in_any_order_and_keep_their_data(sandbox):
+    deployment = FileDeployment(sandbox, zones="abc", shards=2, replicas=1, acks=1, options={"maxmemory": "64mb", "save": "60 1"})
+    first, second, third = deployment.machines
+    waiting = third.spawn("up", "--detach", "--timeout", 90)
+    await_output(waiting, "Waiting for 127.0.0.2 (sentinel")
+    outputs = deployment.up(first, second)
+    assert waiting.wait() == 0
+    outputs.append(waiting.log_path.read_text())
+    assert "".join(outputs).count("Creating the deployment") == 1
+    assert all("Ready: 2 shards" in output and "differs" not in output for output in outputs)
+    assert [group[group.index("acks") + 1] for group in lines(deployment, "group")] == ["1", "1"]
+    assert len(lines(deployment, "member")) == 4 and len(lines(deployment, "sentinel")) == 3
+    first.client().mset(KEYS)
+    assert third.client(deployment.settings["ports"]["server"]).config_get("maxmemory") == {"maxmemory": str(64 << 20)}
+    second.ctl("check")
+
+    pids = first.pids()
+    assert "Started" not in first.up() and first.pids() == pids
+    for pid in pids.values():
+        assert deployment.password not in pathlib.Path("/proc/%d/cmdline" % pid).read_text()
+    for path in first.folder.rglob("*"):
+        if path.is_file() and deployment.password.encode() in path.read_bytes():
+            assert path.suffix != ".log" and path.stat().st_mode & 0o077 == 0, path
+
+    identity = lines(deployment, "deployment")
+    deployment.down()
+    assert not any(machine.pids() for machine in deployment.machines)
+    assert "Creating" not in "".join(deployment.up())
+    assert has_keys(second) and lines(deployment, "deployment") == identity
+
+
+def test_lost_folders_and_a_stale_file_create_nothing(sandbox):
+    deployment = FileDeployment(sandbox, shards=2, replicas=2, acks=1)
+    first, second, _ = deployment.machines
+    deployment.up()
+    first.client().mset(KEYS)
+    identity = lines(deployment, "deployment")
+
+    # A machine returns empty, with a file from the time when there was one shard.
+    first.ctl("down")
+    shutil.rmtree(first.home)
+    first.home.mkdir()
+    deployment.settings["shards"] = 1
+    deployment.write(first)
+    assert "differs from" in first.up()
+    assert len(first.pids()) == 4 and has_keys(first)
+    wait_until(lambda: second.ctl("check", check=False).returncode == 0, "it is a full member again", pause_s=0.2)
+    deployment.settings["shards"] = 2
+    deployment.write()
+
+    # All sentinels lose their state, and the machines their notes.
+    deployment.down()
+    for machine in deployment.machines:
+        shutil.rmtree(next(path for path in machine.folder.glob("sentinel-*") if path.is_dir()))
+        for note in (machine.folder / "record", *machine.home.glob("*.created-*")):
+            note.unlink()
+    assert "Creating" not in "".join(deployment.up())
+    assert has_keys(second) and lines(deployment, "deployment") == identity
+
+    # All data is lost. One machine that remembers is enough to keep the others from starting afresh.
+    deployment.down()
+    for machine in deployment.machines:
+        shutil.rmtree(machine.folder)
+    for machine in deployment.machines[1:]:
+        next(machine.home.glob("*.created-*")).unlink()
+    runs = [machine.spawn("up", "--detach", "--timeout", 90) for machine in deployment.machines[1:]]
+    done = first.ctl("up", "--detach", "--timeout", 1, check=False)
+    assert done.returncode == 1 and "up --new" in done.stdout and not first.pids()
+    first.ctl("up", "--detach", "--new", "--timeout", 90)
+    assert [run.wait() for run in runs] == [0, 0]
+    assert first.client().dbsize() == 0 and lines(deployment, "deployment") != identity
+
+
+def test_an_interrupted_creation_is_completed(sandbox):
+    deployment = FileDeployment(sandbox, machines=1, shards=3, replicas=1, acks=1)
+    machine = deployment[0]
+    run = machine.spawn("up", "--detach")
+    await_output(run, "Creating")
+    sentinel = machine.client(deployment.settings["ports"]["sentinel"])
+    wait_until(lambda: b"\ngroup " in sentinel.execute_command("SENTINEL", "RECORD"), "the first group exists")
+    run.kill()
+    assert "differs" not in machine.up()
+    machine.client().mset(KEYS)
+    assert [group[group.index("acks") + 1] for group in lines(deployment, "group")] == ["1"] * 3
+    assert len(lines(deployment, "member")) == 6
+
+
+def test_a_new_machine_starts_empty_and_a_removed_member_is_set_aside(sandbox):
+    deployment = FileDeployment(sandbox, machines=2, replicas=1)
+    first, second = deployment.machines
+    deployment.up()
+    first.client().mset(KEYS)
+    members = lines(deployment, "member")
+    third = deployment.add_machine()
+    deployment.settings["replicas"] = 2
+    deployment.write()
+    assert "differs from" in third.up()
+    assert has_keys(third) and [member[:3] for member in lines(deployment, "member")] == [member[:3] for member in members]
+
+    server = "server-%d" % deployment.settings["ports"]["server"]
+    deployment.settings["replicas"] = 0
+    deployment.write()
+    second.up()
+    assert server in second.pids(), "the record still has it"
+    first.ctl("--yes", "remove", "shard-1", "%s:%d" % (second.host, deployment.settings["ports"]["server"]))
+    assert "no longer part of the deployment" in second.up()
+    assert server not in second.pids() and (second.folder / "removed" / (server + ".1") / "dump.rdb").exists()
+
+
+def test_tls_and_a_failover(sandbox):
+    certificates = Certificates(sandbox.folder)
+    files = {"cert-file": certificates.path("node.crt"), "key-file": certificates.path("node.key"), "ca-cert-file": certificates.path("ca.crt")}
+    deployment = FileDeployment(sandbox, acks=1, tls={key: str(path) for key, path in files.items()})
+    deployment.up()
+    tls = certificates.client_options()
+    deployment[1].client(**tls).mset(KEYS)
+    server = "server-%d" % deployment.settings["ports"]["server"]
+    killed = deployment[0].pids()[server]
+    os.kill(killed, signal.SIGKILL)
+    wait_until(lambda: deployment[0].pids().get(server, killed) != killed, "it is started again")
+    wait_until(lambda: succeeds(deployment[2].client(**tls).set, "after", 1), "writes work")
+    assert has_keys(deployment[0], **tls)
+    wait_until(lambda: deployment[0].ctl("check", check=False).returncode == 0, "nothing is wrong", pause_s=0.2)

@@ -1,0 +1,119 @@
+"""A deployment that `torc-ctl up` runs from a file, on machines that are the loopback addresses 127.0.0.2, 127.0.0.3, ..."""
+import contextlib
+import os
+import signal
+import subprocess
+
+import redis
+import yaml
+
+from . import ports
+from .wait import TIMEOUT_S
+
+SERVERS_MAX = 8  # on one machine
+
+
+def running_in(folder):
+    found = {}
+    for path in folder.glob("*.pid"):
+        with contextlib.suppress(OSError, ValueError):
+            pid = int(path.read_text())
+            if os.path.samefile("/proc/%d/cwd" % pid, folder / path.stem):
+                found[path.stem] = pid
+    return found
+
+
+class Machine:
+    """It has a folder with its own copy of the file, as /etc/torc is, and its data in the folder `data` there."""
+
+    def __init__(self, deployment, host):
+        self.deployment, self.host = deployment, host
+        self.home = deployment.sandbox.folder / host
+        self.file, self.folder = self.home / "deployment.yaml", self.home / "data"
+        self.home.mkdir()
+        deployment.sandbox.on_close(self.close)
+
+    def command(self, *words):
+        return [self.deployment.sandbox.program("torc-ctl"), "-f", str(self.file), "--machine", self.host, *map(str, words)]
+
+    def ctl(self, *words, check=True):
+        """Returns the CompletedProcess, whose `stdout` has the errors too."""
+        done = subprocess.run(self.command(*words), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                              text=True, timeout=2 * TIMEOUT_S, check=False)
+        assert not check or done.returncode == 0, done.stdout
+        return done
+
+    def spawn(self, *words):
+        """Runs torc-ctl in the background, and returns its Process."""
+        return self.deployment.sandbox.spawn("ctl", *self.command(*words))
+
+    def up(self):
+        """Returns its output once clients are served."""
+        return self.ctl("up", "--detach", "--timeout", int(TIMEOUT_S)).stdout
+
+    def pids(self):
+        """The processes that run, by name, such as "server-10001" or "proxy"."""
+        return running_in(self.folder)
+
+    def client(self, port=None, **options):
+        """Of the proxy, unless a port is given."""
+        options = {"password": self.deployment.password, "socket_timeout": TIMEOUT_S, **options}
+        return redis.Redis(self.host, port or self.deployment.settings["ports"]["proxy"], **options)
+
+    def close(self):
+        """Works whatever a test has done to the file."""
+        if self.folder.exists():
+            self.file.write_text(yaml.safe_dump({"machines": [self.host], "folder": "data"}))
+            done = self.ctl("down", check=False)
+            for pid in self.pids().values():
+                os.kill(pid, signal.SIGKILL)
+            assert done.returncode == 0, done.stdout
+
+
+class FileDeployment:
+    """`settings` are the file's keys, with _ for -. Change `self.settings` and call write() to edit the file. Nothing runs until
+    up(), and everything ends with the sandbox."""
+
+    def __init__(self, sandbox, machines=3, zones="", password="a secret", **settings):
+        self.sandbox, self.password, self.machines = sandbox, password, []
+        claimed = ports.claim(4 + SERVERS_MAX)
+        sandbox.on_close(ports.release, *claimed)
+        self.settings = {"machines": [], "folder": "data", "down-after-milliseconds": 2000,
+                         "ports": {"proxy": claimed[0], "sentinel": claimed[1], "server": claimed[4]},
+                         **{key.replace("_", "-"): value for key, value in settings.items()}}
+        if password:
+            (sandbox.folder / "password").write_text(password + "\n")
+            self.settings["password-file"] = "../password"
+        for i in range(machines):
+            self.add_machine(zones[i] if zones else None)
+        self.write()
+
+    def __getitem__(self, index):
+        return self.machines[index]
+
+    def add_machine(self, zone=None):
+        """Adds it to `settings`, and returns it."""
+        self.machines.append(Machine(self, "127.0.0.%d" % (len(self.machines) + 2)))
+        self.settings["machines"].append({"host": self.machines[-1].host, **({"zone": zone} if zone else {})})
+        return self.machines[-1]
+
+    def write(self, *machines):
+        """Puts the file on these machines, or on all."""
+        for machine in machines or self.machines:
+            machine.file.write_text(yaml.safe_dump(self.settings))
+
+    def up(self, *machines):
+        """Runs `up` on these machines, or on all, at once. Returns their outputs once clients are served."""
+        runs = [machine.spawn("up", "--detach", "--timeout", int(TIMEOUT_S)) for machine in machines or self.machines]
+        codes = [run.wait(2 * TIMEOUT_S) for run in runs]
+        outputs = [run.log_path.read_text() for run in runs]
+        assert not any(codes), outputs
+        return outputs
+
+    def down(self):
+        for machine in self.machines:
+            machine.ctl("down")
+
+    def record(self, machine=0):
+        """The record's lines, each as a list of words."""
+        return [line.split() for line in self[machine].ctl("export").stdout.splitlines()]
