@@ -120,6 +120,13 @@ const char *backup_manifest_parse(struct backup_manifest *m, struct slice text) 
     char end[END_LINE_LEN + 1];
     if (text.len < strlen(FIRST_LINE) + END_LINE_LEN || memcmp(text.ptr, MARK, strlen(MARK)) != 0)
         return "is damaged, or not that of a Torc backup";
+    struct slice rest = {text.ptr + strlen(MARK), text.len - strlen(MARK)}, first = take(&rest, '\n');
+    uint64_t version;
+    if (first.len && first.ptr[first.len - 1] == '\r')
+        return "was changed: its lines end with CRLF. Copy the backup again in binary mode, or convert them "
+               "to LF";
+    if (!num_parse_uint64(first.ptr, first.len, &version) || version == 0)
+        return "is damaged: it has no version";
     if (memcmp(text.ptr, FIRST_LINE, strlen(FIRST_LINE)) != 0) return "was written by a newer release";
     struct slice lines = {text.ptr, text.len - END_LINE_LEN};
     print_end_line(lines, end);

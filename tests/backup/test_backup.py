@@ -108,6 +108,9 @@ def test_damaged_backups_change_nothing(sandbox, saved):
                (lambda f: (f / "shard-1.rdb").unlink(), "shard-1.rdb cannot be read"),
                (lambda f: flip_byte(f / "users.acl", 7), "users.acl is damaged"),
                (lambda f: flip_byte(f / "manifest", 25), "manifest is damaged"),
+               (lambda f: flip_byte(f / "manifest", 12), "manifest is damaged"),
+               (lambda f: (f / "manifest").write_bytes((f / "manifest").read_bytes().replace(b"\n", b"\r\n")), "lines end with CRLF"),
+               (lambda f: (f / "manifest").write_bytes(b"torc-backup 2" + (f / "manifest").read_bytes()[13:]), "a newer release"),
                (lambda f: (f / "manifest").write_text(""), "manifest is damaged"),
                (lambda f: (f / "manifest").unlink(), "has no manifest")]
     for i, (damage, message) in enumerate(damages):
