@@ -57,8 +57,10 @@ bool ctl_connect_sentinel(struct ctl *c) {
 
 int ctl_no_sentinel(const struct ctl *c) {
     if (c->link.login_rejected) return ctl_fail("cannot log in", c->link.why);
-    fprintf(stderr, "torc-ctl: no sentinel answers: %s (tried %s; -s names others)\n", c->link.why,
-            c->sentinels);
+    fprintf(stderr,
+            "torc-ctl: no sentinel answers: %s (tried %s; -s names others, and --server a server without "
+            "sentinels)\n",
+            c->link.why, c->sentinels);
     return 1;
 }
 
