@@ -156,7 +156,8 @@ void net_gate_opened(void *owner) {
 }
 
 /* Writes what `chain` holds again: messages as they are, each reply as the error. */
-static void write_failed(struct resp_writer *w, const struct resp_chunk *chain, const char *error) {
+static void write_failed(struct exec *x, struct resp_writer *w, const struct resp_chunk *chain,
+                         const char *error) {
     struct resp_scan scan = {0};
     struct buf element = {0};
     for (; chain; chain = chain->next) {
@@ -166,10 +167,12 @@ static void write_failed(struct resp_writer *w, const struct resp_chunk *chain, 
             must(result != RESP_ERR);
             if (scan.type == '>') buf_append(&element, bytes, used);
             if (result == RESP_MORE) continue;
-            if (scan.type == '>')
+            if (scan.type == '>') {
                 resp_raw(w, element.ptr, element.len);
-            else
+            } else {
                 resp_error(w, error);
+                exec_count_error(x, w->error_code);
+            }
             buf_clear(&element);
         }
     }
@@ -191,7 +194,7 @@ static void fail_part(struct client *c, struct resp_chunk *first, struct resp_ch
     last->next = NULL;
     struct resp_writer w;
     resp_writer_init(&w, c->net->parts.resp_pool);
-    write_failed(&w, first, error);
+    write_failed(c->net->exec, &w, first, error);
     resp_chunks_return(c->net->parts.resp_pool, first);
     c->out_bytes += resp_writer_bytes(&w);
     c->out_memory += w.chunk_bytes;
