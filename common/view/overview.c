@@ -5,11 +5,13 @@
 #include "common/backup/report.h"
 #include "common/base/mem.h"
 #include "common/metrics/info_text.h"
+#include "common/record/refusals.h"
 #include "common/view/printable.h"
 #include <math.h>
 #include <stdio.h>
 
 #define NEEDS_NEWER_RELEASE "This needs a newer release of Torc."
+#define SOURCE_IS_DOWN      "Not known without an answer."
 
 #define TEXT_BYTES_MAX 2000
 #define NAME_BYTES_MAX 200 /* of a key, and of a command with its arguments */
@@ -226,7 +228,7 @@ static const char *sentinel_state(struct slice others, const char *id) {
 
 static void add_failovers(struct overview *o, const struct poller *p) {
     struct overview_failovers *list = &o->failovers;
-    list->note = refusal_of(o, p, QUERY_FAILOVERS);
+    list->note = p->state == POLLER_DOWN ? SOURCE_IS_DOWN : refusal_of(o, p, QUERY_FAILOVERS);
     for (struct slice row = {0};
          list->count < QUERY_ROWS_MAX && resp_next_element(poller_reply(p, QUERY_FAILOVERS), &row);)
         list->rows[list->count++] = (struct overview_failover){
@@ -306,19 +308,12 @@ static void check_server(struct overview *o, const struct overview_server *s, st
         findings_add(out, FINDING_PROBLEM, NULL, "The server is not ready. %s", text_of(o, not_ready));
         findings_fix(out, "If this lasts, look up the error that clients get in troubleshooting.md.");
     }
-    if (info_text_is(info, "role", "master") && info_text_is(info, "min_slaves_good_slaves", "0")) {
-        findings_add(out, FINDING_PROBLEM, NULL, "The server has no replica in sync, and refuses writes.");
-        findings_fix(out, "Connect a replica, or lower min-replicas-to-write.");
-    }
+    refusals_find(info, "The server", NULL, out);
     if (info_text_is(info, "rdb_last_bgsave_status", "err") ||
         info_text_is(info, "aof_last_write_status", "err")) {
         findings_add(out, FINDING_PROBLEM, NULL,
                      "The server's last attempt to write its data to disk has failed.");
         findings_fix(out, "Make its dir writable, or free space there.");
-    }
-    if (s->memory_bytes > s->maxmemory_bytes && info_text_is(info, "maxmemory_policy", "noeviction")) {
-        findings_add(out, FINDING_PROBLEM, NULL, "The server has reached maxmemory, and refuses writes.");
-        findings_fix(out, "Delete keys, raise maxmemory, or set maxmemory-policy.");
     }
     if (info_text_field(info, "guard_group").len)
         findings_add(out, FINDING_NOTICE, NULL,
@@ -362,6 +357,12 @@ static void describe_single(struct overview *o, const struct collected_server *s
     check_backups(o, info);
 }
 
+static bool are_all_down(const struct collector *c) {
+    for (unsigned i = 0; i < c->server_count; i++)
+        if (c->servers[i]->poller.state != POLLER_DOWN) return false;
+    return c->server_count > 0;
+}
+
 void overview_init(struct overview *o, const struct collector *c) {
     *o = (struct overview){.collector = c,
                            .unchecked = "",
@@ -375,6 +376,7 @@ void overview_init(struct overview *o, const struct collector *c) {
         describe_deployment(o, c);
     else
         describe_single(o, c->servers[0]);
+    if (are_all_down(c)) o->hot.note = o->big.note = o->slow.note = SOURCE_IS_DOWN;
     finish_lists(o);
 }
 

@@ -20,7 +20,8 @@ static const struct {
     const char *words[WORDS_MAX];
 } queries[QUERIES] = {
     [QUERY_INFO] = {1,
-                    {"INFO", "clients", "memory", "persistence", "replication", "commandstats", "keyspace"}},
+                    {"INFO", "clients", "memory", "persistence", "stats", "replication", "commandstats",
+                     "keyspace", "tls"}},
     [QUERY_LATENCY] = {1, {"LATENCY", "HISTOGRAM"}},
     [QUERY_SLOW] = {1, {"SLOWLOG", "GET", SLOW_ROWS, "READABLE"}},
     [QUERY_HOT] = {2, {"MEMORY", "HOTKEYS", "COUNT", ROWS(QUERY_ROWS_MAX), "READABLE"}},

@@ -10,9 +10,9 @@
 /* --- counters --- */
 
 bool traffic_is_housekeeping(struct slice command) {
-    static const char *const names[] = {"auth",  "client",   "cluster", "config", "guard",
-                                        "hello", "info",     "latency", "memory", "ping",
-                                        "psync", "replconf", "slowlog"};
+    static const char *const names[] = {"acl",   "auth",     "client", "cluster", "command", "config",
+                                        "guard", "hello",    "info",   "latency", "memory",  "ping",
+                                        "psync", "replconf", "role",   "slowlog"};
     struct slice container = slice_take_until(&command, '|');
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++)
         if (slice_is(container, names[i])) return true;
@@ -21,12 +21,13 @@ bool traffic_is_housekeeping(struct slice command) {
 
 void traffic_take_info(struct traffic *t, struct slice info, int64_t now_us) {
     uint64_t requests = 0, busy_us = 0;
-    for (struct slice name, value; info_text_next(&info, &name, &value);) {
+    for (struct slice rest = info, name, value; info_text_next(&rest, &name, &value);) {
         struct slice command = info_text_after(name, "cmdstat_");
         if (command.len == 0 || traffic_is_housekeeping(command)) continue;
         requests += (uint64_t)info_text_number(info_text_item(value, "calls"));
         busy_us += (uint64_t)info_text_number(info_text_item(value, "usec"));
     }
+    requests -= (uint64_t)info_text_int(info, "own_requests");
     double seconds = (double)(now_us - t->counted_us) / 1e6;
     t->rates.known = t->counted_us && seconds > 0 && requests >= t->requests && busy_us >= t->busy_us;
     if (t->rates.known) {
@@ -88,7 +89,7 @@ double traffic_mean_us(const struct traffic_rates *r) {
 /* The durations are taken to be spread evenly within a bucket. */
 double traffic_p99_us(const struct traffic_rates *r) {
     double left = 0;
-    for (unsigned k = 0; r->known && k < TRAFFIC_BUCKETS; k++)
+    for (unsigned k = 0; r->known && r->requests > 0 && k < TRAFFIC_BUCKETS; k++)
         left += r->buckets[k] * 0.99;
     for (unsigned k = 0; left > 0 && k < TRAFFIC_BUCKETS; k++) {
         double upper = (double)(1U << k), lower = k ? upper / 2 : 0;

@@ -223,14 +223,16 @@ static void print_migration(struct screen *s, const struct overview *o) {
 }
 
 /* Prints the heading, and returns how many rows follow. The lists that are left share the rest of the screen.
- */
+ * A list without room for one of its rows is left out. */
 static unsigned begin_list(struct screen *s, unsigned *lists_left, const char *title, const char *note,
                            unsigned count) {
-    unsigned rows = s->style->rows, share = rows > s->rows ? (rows - s->rows) / *lists_left : 0;
-    --*lists_left;
+    unsigned rows = s->style->rows, free_rows = rows > s->rows ? rows - s->rows : 0;
+    unsigned share = free_rows / (*lists_left)--;
+    if (rows && count && free_rows < 2) return 0;
+    if (share < 2) share = 2;
     if (rows == 0 || share > 3) gap(s);
     line(s, BOLD, "%s%s%s", title, note[0] || count == 0 ? ": " : "", note[0] || count ? note : "none");
-    unsigned room = rows == 0 ? count : share > 3 ? share - 2 : share > 1 ? share - 1 : 0;
+    unsigned room = rows == 0 ? count : share > 3 ? share - 2 : share - 1;
     return count < room ? count : room;
 }
 

@@ -1,11 +1,13 @@
 /* Checks that a group's primary serves clients, and that enough replicas could take over. A server about
  * which nothing is known counts as failed. */
+#include "common/record/refusals.h"
 #include "common/resp/resp_reply.h"
 #include "sentinel/health/health.h"
 #include "sentinel/members/first_start.h"
 #include <stdio.h>
 
 #define LONG_TURN_MS  1000
+#define HELD_PING_MS  2000
 #define SILENT_LINK_S 3   /* a replica acknowledges every second */
 #define SILENT_MS     900 /* less than the time for which SENTINEL HEALTH waits for a server */
 
@@ -187,6 +189,7 @@ static void report_service(const struct health *h, const struct record_group *g,
                            struct findings *out) {
     const struct observed_state *o = controller_observed_state(h->controller, g->primary);
     int64_t silent_ms = (h->now_us - controller_last_heard_us(h->controller, g->primary)) / 1000;
+    int64_t held_ms = x->s->asked_us ? (h->now_us - x->s->asked_us) / 1000 : 0;
     if (o->state == MEMBER_FENCED) {
         findings_add(out, FINDING_NOT_SERVING, g->name, "%s has restarted, and is not confirmed yet.",
                      x->title);
@@ -205,6 +208,14 @@ static void report_service(const struct health *h, const struct record_group *g,
         findings_add(out, FINDING_NOT_SERVING, g->name, "%s answers PING with: %s.", x->title,
                      x->s->ping_error);
         findings_fix(out, "See its log. 'torc-ctl failover %s' moves its role to a replica.", g->name);
+    } else if (held_ms >= HELD_PING_MS) { /* its heartbeats go on, so no failover follows */
+        findings_add(out, FINDING_NOT_SERVING, g->name,
+                     "%s holds all commands: it has not answered PING for %lld ms.", x->title,
+                     (long long)held_ms);
+        findings_fix(out,
+                     "Wait if CLIENT PAUSE holds it. Otherwise see its log, or kill it to cause a failover.");
+    } else {
+        refusals_find(buf_slice(&x->s->info.text), x->title, g->name, out);
     }
 }
 

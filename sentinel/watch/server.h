@@ -15,11 +15,11 @@
 #include "common/base/log.h"
 #include "common/net/resp_client.h"
 #include "common/record/generation.h"
+#include "common/record/own_requests.h"
 #include "sentinel/watch/info.h"
 #include "sentinel/watch/settings.h"
 #include "sentinel/watch/shared_copy.h"
 
-#define HELLO_CHANNEL    "__torc__:hello" /* Redis sentinels use a different channel */
 #define SERVER_ERROR_MAX 160
 
 #define BACKUP_UNKNOWN UINT64_MAX

@@ -5,6 +5,7 @@
 #include "commands/command_ids.h"
 #include "common/base/glob.h"
 #include "common/commands/describe.h"
+#include "common/record/own_requests.h"
 #include "server/keyspace/request/call.h"
 #include "server/keyspace/request/trial.h"
 #include "server/pubsub/pubsub_int.h"
@@ -122,6 +123,7 @@ static size_t deliver_or_defer(const struct call *call, bool sharded) {
 }
 
 static void cmd_publish(struct call *call) {
+    call->keyspace->stats.own_requests += slice_eq(call->argv[1], SLICE(HELLO_CHANNEL));
     size_t receivers = deliver_or_defer(call, false);
     if (!call->keyspace->conf.slotted) tell_replicas(call); /* a cluster's servers tell each other */
     resp_int(call->reply, (int64_t)receivers);

@@ -22,6 +22,12 @@ class Certificates:
         self.openssl("req -x509 -nodes -days 2 -subj /CN={0} -keyout {0}.key -out {0}.crt -newkey {1} -addext {2} {3}".format(
             name, KEY_TYPES[key_type or self.key_type], KEY_USAGE, "-CA {0}.crt -CAkey {0}.key".format(signer) if signer else ""))
 
+    def issue_expired(self):
+        """Returns the path of a certificate for the key of "node", whose last second is the present one."""
+        self.openssl("req -new -key node.key -subj /CN=node -out node.csr")
+        self.openssl("x509 -req -in node.csr -CA ca.crt -CAkey ca.key -days 0 -out expired.crt")
+        return self.path("expired.crt")
+
     def openssl(self, arguments):
         subprocess.run(["openssl", *arguments.split()], check=True, timeout=TIMEOUT_S, cwd=self.folder, stdin=subprocess.DEVNULL,
                        capture_output=True)

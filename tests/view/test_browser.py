@@ -10,7 +10,7 @@ from lib.scaling import CLUSTER_MODE, fill
 from lib.view import HOSTILE_KEYS, add_view_port, make_big_and_hot
 
 webdriver = pytest.importorskip("selenium.webdriver", reason="run deps/install browser")
-WIDE, NARROW = 1360, 390
+WIDE, TABLET, NARROW = 1360, 768, 390
 
 
 class Browser:
@@ -47,10 +47,15 @@ class Browser:
         return self.driver.find_element("css selector", selector)
 
     def look(self, name):
-        """Nothing may stick out at the side, on a desktop or on a phone."""
-        for width in (NARROW, WIDE):
+        """Nothing may stick out at the side, on a desktop, a tablet or a phone, and the name of a shard stays on one line."""
+        for width in (NARROW, TABLET, WIDE):
             self.resize(width, 600)
             assert self.evaluate("document.documentElement.scrollWidth") <= width
+            assert self.evaluate("""[...document.querySelectorAll('#shards tr.first td:first-child:not(.server)')].every(cell => {
+                const name = new Range();
+                name.selectNode(cell.lastChild);
+                return new Set([...name.getClientRects()].map(line => line.top)).size === 1;
+            })""")
             if "TORC_SCREENSHOTS" in os.environ:
                 self.resize(width, self.evaluate("document.documentElement.scrollHeight"))
                 self.driver.save_screenshot("%s/%s-%d.png" % (os.environ["TORC_SCREENSHOTS"], name, width))

@@ -11,9 +11,10 @@ import termios
 
 import pytest
 
-from lib import TIMEOUT_S, wait_until
+from lib import TIMEOUT_S, Certificates, Deployment, wait_until
+from lib.metrics import add_metrics_port
 from lib.scaling import start_cluster
-from lib.view import HOSTILE_KEYS, make_big_and_hot
+from lib.view import HOSTILE_KEYS, add_view_port, make_big_and_hot
 
 ROWS, COLUMNS = 40, 80
 
@@ -21,11 +22,11 @@ ROWS, COLUMNS = 40, 80
 class Terminal:
     """Runs torc-ctl on a pseudo-terminal."""
 
-    def __init__(self, sandbox, *words):
+    def __init__(self, sandbox, *words, rows=ROWS):
         self.outer, self.inner = pty.openpty()
         sandbox.on_close(os.close, self.outer)
         sandbox.on_close(os.close, self.inner)
-        fcntl.ioctl(self.inner, termios.TIOCSWINSZ, struct.pack("HHHH", ROWS, COLUMNS, 0, 0))
+        fcntl.ioctl(self.inner, termios.TIOCSWINSZ, struct.pack("HHHH", rows, COLUMNS, 0, 0))
         self.mode, self.output = termios.tcgetattr(self.inner), b""
         self.process = sandbox.spawn("top", "env", "-i", "LANG=C.UTF-8", sandbox.program("torc-ctl"), *words,
                                      stdin=self.inner, stdout=self.inner)
@@ -103,3 +104,51 @@ def test_another_kind_of_program_is_named(sandbox):
         done = run_top(sandbox, option, node)
         assert done.returncode == 1 and "this is a " + kind in done.stderr
     assert "The server reports no problem." in run_top(sandbox, "--server", server).stdout
+
+
+def test_an_idle_deployment_shows_no_requests_and_all_three_name_a_full_primary(sandbox):
+    """The policy would evict, but no key has a TTL."""
+    deployment = Deployment(sandbox, {"shop": 2}, tolerant=True, server_options=["--maxmemory-policy", "volatile-lru"])
+    view = add_view_port(sandbox, deployment.sentinels[0])
+    deployment.start()
+    primary, proxy = deployment.primary("shop"), deployment.proxy
+    proxy.stop()
+    add_metrics_port(sandbox, proxy)
+    settled = wait_until(lambda: view.data()["history"], "the charts begin")[-1]["time_ms"] + 2000
+    wait_until(lambda: view.data()["history"][-1]["time_ms"] >= settled, "the write of the start has been shown")
+    before = primary.info("commandstats")
+    proxy.start()
+    wait_until(lambda: all(primary.info("commandstats").get(name) != before.get(name) for name in ("cmdstat_get", "cmdstat_publish")),
+               "the proxy and a sentinel have sent their requests")
+    shown = view.data()["history"][-1]["time_ms"] + 2000
+    wait_until(lambda: view.data()["history"][-1]["time_ms"] >= shown, "that time has been shown")
+    assert {(point["requests"], point["p99_us"]) for point in view.data()["history"] if point["time_ms"] > settled} == {(0, None)}
+
+    def problems(findings):
+        return [finding["text"] for finding in findings if finding["kind"] != "notice"]
+
+    primary.client().config_set("maxmemory", 1)
+    expected = "The primary of shop, %s, has reached maxmemory, and refuses writes." % primary.address
+    wait_until(lambda: expected in problems(view.data()["findings"]), "the view names the problem")
+    for command in ("check", "top"):
+        assert problems(json.loads(deployment.ctl("--json", command).output)["findings"]) == problems(view.data()["findings"])
+
+
+def test_a_small_terminal_and_a_dead_sentinel(sandbox):
+    deployment = Deployment(sandbox, {"one": 1, "two": 1}, sentinels=1, tolerant=True, use_ctl=True,
+                            server_options=["--cluster-enabled", "yes", "--slowlog-log-slower-than", 0]).start()
+    make_big_and_hot(deployment.proxy.client(), [b"key"])
+    terminal = Terminal(sandbox, "-s", deployment.sentinel_addresses(), "top", rows=24)
+    lines = wait_until(lambda: "Slow commands" in (screen := terminal.screen()) and screen.splitlines(), "the lists are shown")
+    for line, below in zip(lines, [*lines[1:], ""]):
+        assert line not in ("Slow commands", "Hot keys, by recent uses", "Big keys") or below.startswith(" "), lines
+    deployment.sentinels[0].kill()
+    wait_until(lambda: "Recent failovers: Not known" in terminal.screen(), "it does not claim that there were none")
+
+
+def test_an_expired_certificate_is_named(sandbox):
+    tls = Certificates(sandbox.folder / "tls", "ec")
+    server = sandbox.server("--tls-port", sandbox.port(), *tls.node_options())
+    assert "certificate" not in run_top(sandbox, "--server", server).stdout
+    server.run("CONFIG", "SET", "tls-cert-file", tls.issue_expired())
+    assert "has an expired certificate" in run_top(sandbox, "--server", server).stdout

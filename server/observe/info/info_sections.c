@@ -233,6 +233,7 @@ static void write_stats_data(struct buf *out, void *module) {
          (long long)(st->exceeded_ms + exceeded_ms), (long long)exceeded_ms);
     put_u64(out, "keyspace_hits", st->hits);
     put_u64(out, "keyspace_misses", st->misses);
+    put_u64(out, "own_requests", st->own_requests);
     LINE(out, "latest_fork_usec:0\r\ntotal_forks:0\r\n");
     put_u64(out, "slave_expires_tracked_keys", sys->repl->local_keys.keys.count);
     write_compaction(out, sys->compactor);

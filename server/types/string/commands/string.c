@@ -14,6 +14,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "common/record/own_requests.h"
 #include "server/commands/support/expiry_words.h"
 #include "server/commands/support/journal.h"
 #include "server/keyspace/reaper.h"
@@ -202,14 +203,21 @@ static void cmd_getset(struct call *call) {
 
 /* --- GET --- */
 
+static bool is_test_key(struct slice key) {
+    return key.len > strlen(TEST_KEY_PREFIX) &&
+           memcmp(key.ptr, TEST_KEY_PREFIX, strlen(TEST_KEY_PREFIX)) == 0;
+}
+
 static void cmd_get(struct call *call) {
     const struct entry *e;
     if (!key_read_typed(call, 1, VALUE_STRING, &e)) return;
 
-    if (likely(e != NULL))
+    if (likely(e != NULL)) {
         string_reply(call, e);
-    else
-        resp_null(call->reply);
+        return;
+    }
+    if (unlikely(is_test_key(call->argv[1]))) call->keyspace->stats.own_requests++;
+    resp_null(call->reply);
 }
 
 static void cmd_getdel(struct call *call) {

@@ -1,0 +1,12 @@
+/* The states in which a running primary refuses some of its clients, read from its INFO. The sentinels'
+ * health check, the live view of a single server and that server's metrics all use this one list. */
+#ifndef TORC_RECORD_REFUSALS_H
+#define TORC_RECORD_REFUSALS_H
+
+#include "common/record/findings.h"
+
+/* Adds a finding of the kind FINDING_NOT_SERVING for each such state. `title` names the server at the start
+ * of a sentence. `group` may be NULL. */
+void refusals_find(struct slice info, const char *title, const char *group, struct findings *out);
+
+#endif
