@@ -34,6 +34,10 @@ static void write_process(const struct thread *thread, const struct metrics_tota
                       (double)t->blocked);
     prometheus_single(out, "redis_config_maxclients", "gauge", "The option maxclients.",
                       (double)thread->conf->maxclients);
+    prometheus_single(out, "redis_max_clients", "gauge", "The option maxclients.",
+                      (double)thread->conf->maxclients);
+    prometheus_single(out, "redis_acl_access_denied_auth_total", "counter", "Logins that failed.",
+                      (double)s->denied_auth);
     prometheus_single(out, "redis_connections_received_total", "counter", "Clients that came.",
                       (double)s->connections);
     prometheus_single(out, "redis_rejected_connections_total", "counter",
@@ -189,6 +193,11 @@ static void collected(struct metrics_totals *t) {
     struct buf page = {0};
     if (!http_is_abandoned(scrape->request)) {
         write_process(c->thread, t, &page);
+        if (c->thread->conf->health_interval_ms)
+            prometheus_single(&page, "torc_proxy_serving", "gauge",
+                              "Every key has a primary that passes the checks.",
+                              health_serves_all_keys(c->servers));
+        monitoring_write_certificates(&c->config_ctx->options->tls, c->thread->io, &page);
         write_commands(t, &page);
         write_servers(t, &page);
         heat_write_metrics(c->servers, t, &page);

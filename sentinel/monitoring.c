@@ -45,6 +45,7 @@ static void scrape(struct monitoring *m, struct http_request *request) {
     struct buf page = {0};
     info_metrics_write(&context_of(m)->info, 0, &page);
     write_health(context_of(m), &page);
+    monitoring_write_certificates(context_of(m)->clients->tls, context_of(m)->io, &page);
     monitoring_send_metrics(m, request, &page);
 }
 

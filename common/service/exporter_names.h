@@ -8,6 +8,7 @@ struct exporter_name {
     const char *field;  /* NULL ends a table */
     const char *metric; /* without "redis_"; NULL: the same as the field */
     bool is_counter;
+    bool has_twin;  /* torc_<field> is exported too, because a release had only that name */
     double divisor; /* converts the unit; 0: none */
 };
 

@@ -6,6 +6,7 @@
 #include "common/base/split.h"
 #include "common/metrics/info_text.h"
 #include "common/metrics/prometheus.h"
+#include "common/record/refusals.h"
 #include "common/service/exporter_names.h"
 #include <ctype.h>
 #include <stdio.h>
@@ -94,7 +95,7 @@ static void write_named(const struct fields *fields, const struct exporter_name 
         char metric[NAME_BYTES_MAX];
         double value;
         if (f == NULL || !to_number(f->value, &value)) continue;
-        f->taken = true;
+        f->taken |= !n->has_twin;
         snprintf(metric, sizeof(metric), "redis_%s", n->metric ? n->metric : n->field);
         write_head(page, metric, n->is_counter ? "counter" : "gauge", n->field);
         write_sample(page, metric, labels, n->divisor ? value / n->divisor : value);
@@ -112,7 +113,6 @@ static void write_instance(const struct fields *fields, struct buf *page) {
         "role", "redis_version",    "torc_version", "redis_build_id", "redis_mode",
         "os",   "maxmemory_policy", "tcp_port",     "run_id",         "process_id"};
     struct buf labels = {0};
-    double now_us, up_s;
     for (size_t i = 0; i < INFO_COUNT(names); i++)
         add_label(&labels, names[i], value_of(fields, names[i]));
     write_labels_only(page, "redis_instance_info", "What this process is.", &labels);
@@ -122,11 +122,25 @@ static void write_instance(const struct fields *fields, struct buf *page) {
         add_label(&labels, "state", value_of(fields, "guard_state"));
         write_labels_only(page, "torc_member_info", "This server's group, and its state in it.", &labels);
     }
-    if (to_number(value_of(fields, "server_time_usec"), &now_us) &&
-        to_number(value_of(fields, "uptime_in_seconds"), &up_s))
-        prometheus_single(page, "redis_start_time_seconds", "gauge", "When the process started.",
-                          (double)(int64_t)(now_us / 1e6 - up_s));
+    if (find(fields, "guard_deployment")) {
+        buf_clear(&labels);
+        add_label(&labels, "id", value_of(fields, "guard_deployment"));
+        write_labels_only(page, "torc_deployment_info", "The id of this server's deployment.", &labels);
+    }
     buf_deinit(&labels);
+}
+
+/* Only for a primary without sentinels. Whether any other server has to serve is for the sentinels to say. */
+static void write_standalone(struct slice info, struct buf *page) {
+    struct findings found = {0};
+    if (!info_text_is(info, "role", "master") || info_text_has(info, "sentinel_managed") ||
+        info_text_int(info, "cluster_enabled"))
+        return;
+    refusals_find(info, "It", NULL, &found);
+    prometheus_single(page, "torc_standalone_serving", "gauge",
+                      "This primary without sentinels is ready, and takes writes and connections.",
+                      found.count == 0 && info_text_is(info, "not_ready_reason", "none"));
+    findings_deinit(&found);
 }
 
 static void write_replica(const struct fields *fields, struct buf *page) {
@@ -298,6 +312,7 @@ void info_metrics_write(const struct info_registry *registry, int databases, str
     struct fields fields = split(buf_slice(&info));
     write_instance(&fields, page);
     write_named(&fields, exporter_names, NULL, page);
+    write_standalone(buf_slice(&info), page);
     write_replica(&fields, page);
     for (size_t i = 0; i < INFO_COUNT(list_metrics); i++)
         write_list(&fields, &list_metrics[i], page);

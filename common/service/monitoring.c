@@ -35,6 +35,7 @@ bool monitoring_start(struct monitoring *m, const struct monitoring_options *opt
         {0},
     };
     if (options->port == 0) return true;
+    m->started_s = io_wall_us(io) / 1000000;
     struct http_config config = {.io = io,
                                  .log = log,
                                  .bind = &options->bind,
@@ -54,6 +55,20 @@ bool monitoring_start(struct monitoring *m, const struct monitoring_options *opt
     return ok;
 }
 
+void monitoring_write_certificates(const struct tls_options *tls, struct io *io, struct buf *page) {
+    static const char *const names[IO_TLS_ROLES] = {
+        [IO_TLS_ROLE_SERVER] = "torc_tls_server_cert_expires_in_seconds",
+        [IO_TLS_ROLE_CLIENT] = "torc_tls_client_cert_expires_in_seconds",
+        [IO_TLS_ROLE_CA] = "torc_tls_ca_cert_expires_in_seconds"};
+    for (enum io_tls_role role = 0; tls && tls->context && role < IO_TLS_ROLES; role++) {
+        const struct io_tls_certificate *c = io_tls_context_certificate(tls->context, role);
+        int64_t left_s = c->expires_s - io_wall_us(io) / 1000000;
+        if (c->serial[0])
+            prometheus_single(page, names[role], "gauge", "Time until the certificate expires.",
+                              left_s > 0 ? (double)left_s : 0);
+    }
+}
+
 static void write_common(struct monitoring *m, struct buf *page) {
     static const char *const reasons[HTTP_REFUSALS] = {[HTTP_MALFORMED] = "malformed",
                                                        [HTTP_TOO_LARGE] = "size",
@@ -61,6 +76,8 @@ static void write_common(struct monitoring *m, struct buf *page) {
                                                        [HTTP_TOO_FREQUENT] = "rate",
                                                        [HTTP_TOO_SLOW] = "timeout"};
     prometheus_single(page, "redis_up", "gauge", "The process answers.", 1);
+    prometheus_single(page, "redis_start_time_seconds", "gauge", "When the process started.",
+                      (double)m->started_s);
     prometheus_single(page, "torc_ready", "gauge", "Whether /readyz succeeds.", m->why_not_ready(m) == NULL);
     prometheus_head(page, "torc_http_refusals_total", "counter", "Requests that this port has refused.");
     for (enum http_refusal why = 0; why < HTTP_REFUSALS; why++)

@@ -29,12 +29,16 @@ struct monitoring {
     bool reuse_port; /* see struct http_config */
 
     struct http_server *http; /* owned; NULL without metrics-port */
+    int64_t started_s; /* since 1970; read once, so that setting the clock does not look like a restart */
 };
 
 /* Opens the port, if there is one. Returns false after logging the reason. In both cases `m->http` is later
  * closed, drained and destroyed with the functions of http.h. */
 bool monitoring_start(struct monitoring *m, const struct monitoring_options *options, struct io *io,
                       struct logger *log, struct tls_options *tls);
+/* For a program whose INFO lacks the section `tls`: the lifetimes of its certificates, named as a server's
+ * are. */
+void monitoring_write_certificates(const struct tls_options *tls, struct io *io, struct buf *page);
 /* Adds the figures that all programs have to `page`, responds, and frees `page`. */
 void monitoring_send_metrics(struct monitoring *m, struct http_request *request, struct buf *page);
 

@@ -5,6 +5,7 @@
  * PONG does not prove that a server serves data: a sentinel, a cluster server without slots, and a server
  * that denies the proxy's user all keys send it too. So for /readyz, primaries also get a test read. */
 #include "proxy/servers/health.h"
+#include "common/record/own_requests.h"
 #include "common/resp/resp_reply.h"
 #include "common/slots/slots.h"
 #include "proxy/servers/backend.h"
@@ -15,7 +16,6 @@
 #define EJECTED_INTERVAL_US 500000
 #define UNAVAILABLE_US      2000000
 #define TEST_READ_US        5000000 /* after one that passed; they are rare because each counts as a miss */
-#define TEST_KEY_PREFIX     "torc:ready:"
 
 static void failed(struct upstream *u, const char *why) {
     const struct proxy_options *conf = u->thread->conf;
@@ -208,6 +208,18 @@ const char *health_why_not_ready(const struct servers *s) {
         if (u->test_read.refusal[0]) reason = u->test_read.refusal;
     }
     return reason;
+}
+
+bool health_serves_all_keys(const struct servers *s) {
+    const struct proxy_options *conf = s->thread->conf;
+    if (health_why_not_ready(s)) return false;
+    if (s->map->is_pool && (conf->pool_auto_eject || conf->pool_copies > 1)) return true;
+    TOPOLOGY_FOR(i, s->map) {
+        const struct upstream *u = i < s->count ? s->of[i] : NULL;
+        bool has_keys = s->map->is_pool || topology_slots_of(s->map, i);
+        if (has_keys && !(u && u->sent_pong && !u->ejected && u->test_read.has_passed)) return false;
+    }
+    return true;
 }
 
 static void update_availability(struct servers *s, int64_t now_us) {

@@ -16,5 +16,8 @@ void health_check(struct servers *s, int64_t now_us, int64_t stalled_us);
 unsigned health_slots_served(const struct servers *s);
 /* NULL if a primary has proved that it serves clients, or else the reason. */
 const char *health_why_not_ready(const struct servers *s);
+/* Like readiness, but of every shard that has keys. In a pool whose servers stand in for each other, one is
+ * enough. */
+bool health_serves_all_keys(const struct servers *s);
 
 #endif

@@ -1,5 +1,5 @@
 # promtool test rules tests/monitoring/alerts_test.yml
-# Each rule has a case in which it fires, and cases close to it in which it must not.
+# Thresholds, real durations and texts of rules, with made-up series. test_alerts.py makes each rule fire with real processes.
 rule_files: [../../utils/prometheus/torc-alerts.yml]
 evaluation_interval: 30s
 tests:
@@ -22,6 +22,7 @@ tests:
   - interval: 1m
     input_series:
       - {series: 'up{job="node"}', values: 0x30}
+      - {series: 'up{job="ml/pytorch"}', values: 0x30}
     alert_rule_test: [{eval_time: 30m, alertname: TorcProcessDown, exp_alerts: []}]
 
   - interval: 1m
@@ -43,7 +44,7 @@ tests:
   - interval: 1m
     input_series:
       - {series: 'torc_health_findings{job="torc-sentinel",instance="a",group="shop",kind="not-serving"}', values: 1x30}
-      - {series: 'torc_ready{job="torc-sentinel",instance="a"}', values: 1x30}
+      - {series: 'torc_sentinel_majority{job="torc-sentinel",instance="a"}', values: 1x30}
     alert_rule_test:
       - eval_time: 30m
         alertname: TorcNotServing
@@ -55,18 +56,18 @@ tests:
   - interval: 1m
     input_series:
       - {series: 'torc_health_findings{job="torc-sentinel",instance="a",group="shop",kind="not-serving"}', values: 1x30}
-      - {series: 'torc_ready{job="torc-sentinel",instance="a"}', values: 0x30}
+      - {series: 'torc_sentinel_majority{job="torc-sentinel",instance="a"}', values: 0x30}
     alert_rule_test: [{eval_time: 30m, alertname: TorcNotServing, exp_alerts: []}]
   - interval: 1m
     input_series:
       - {series: 'torc_health_findings{job="torc-sentinel",instance="a",group="shop",kind="notice"}', values: 1x30}
-      - {series: 'torc_ready{job="torc-sentinel",instance="a"}', values: 1x30}
+      - {series: 'torc_sentinel_majority{job="torc-sentinel",instance="a"}', values: 1x30}
     alert_rule_test: [{eval_time: 30m, alertname: TorcNotServing, exp_alerts: []}]
 
   - interval: 1m
     input_series:
       - {series: 'torc_health_findings{job="torc-sentinel",instance="a",group="shop",kind="no-failover"}', values: 1x30}
-      - {series: 'torc_ready{job="torc-sentinel",instance="a"}', values: 1x30}
+      - {series: 'torc_sentinel_majority{job="torc-sentinel",instance="a"}', values: 1x30}
     alert_rule_test:
       - eval_time: 30m
         alertname: TorcNoFailover
@@ -78,13 +79,13 @@ tests:
   - interval: 1m
     input_series:
       - {series: 'torc_health_findings{job="torc-sentinel",instance="a",group="shop",kind="problem"}', values: 1x30}
-      - {series: 'torc_ready{job="torc-sentinel",instance="a"}', values: 1x30}
+      - {series: 'torc_sentinel_majority{job="torc-sentinel",instance="a"}', values: 1x30}
     alert_rule_test: [{eval_time: 30m, alertname: TorcNoFailover, exp_alerts: []}]
 
   - interval: 1m
     input_series:
       - {series: 'torc_health_findings{job="torc-sentinel",instance="a",group="shop",kind="problem"}', values: 1x30}
-      - {series: 'torc_ready{job="torc-sentinel",instance="a"}', values: 1x30}
+      - {series: 'torc_sentinel_majority{job="torc-sentinel",instance="a"}', values: 1x30}
     alert_rule_test:
       - eval_time: 30m
         alertname: TorcCheckFails
@@ -96,7 +97,7 @@ tests:
   - interval: 1m
     input_series:
       - {series: 'torc_health_findings{job="torc-sentinel",instance="a",group="shop",kind="notice"}', values: 1x30}
-      - {series: 'torc_ready{job="torc-sentinel",instance="a"}', values: 1x30}
+      - {series: 'torc_sentinel_majority{job="torc-sentinel",instance="a"}', values: 1x30}
     alert_rule_test: [{eval_time: 30m, alertname: TorcCheckFails, exp_alerts: []}]
 
   - interval: 1m
@@ -252,6 +253,7 @@ tests:
   - interval: 1m
     input_series:
       - {series: 'torc_transaction_oldest_lock_ms{job="torc-server",instance="a"}', values: 10000+60000x30}
+      - {series: 'redis_instance_info{job="torc-server",instance="a",role="master"}', values: 1x30}
     alert_rule_test:
       - eval_time: 30m
         alertname: TorcTransactionStuck
@@ -263,6 +265,7 @@ tests:
   - interval: 1m
     input_series:
       - {series: 'torc_transaction_oldest_lock_ms{job="torc-server",instance="a"}', values: 3x30}
+      - {series: 'redis_instance_info{job="torc-server",instance="a",role="master"}', values: 1x30}
     alert_rule_test: [{eval_time: 30m, alertname: TorcTransactionStuck, exp_alerts: []}]
 
   - interval: 1m
