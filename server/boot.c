@@ -265,6 +265,7 @@ static void start_transactions(struct server *s) {
                                       .exec = s->exec,
                                       .repl = &s->repl,
                                       .cluster = s->cluster,
+                                      .pubsub = s->pubsub,
                                       .guard = &s->guard,
                                       .lock_queue = s->lock_queue,
                                       .safe_waits = s->safe_waits,

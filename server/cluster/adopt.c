@@ -16,6 +16,7 @@
 #include "common/slots/slot_digest.h"
 #include "server/cluster/cluster_int.h"
 #include "server/keyspace/request/watch.h"
+#include "server/pubsub/bundle.h"
 
 struct cluster *cluster_create(void) {
     struct cluster *c = mem_zalloc(sizeof(*c));
@@ -30,8 +31,19 @@ bool cluster_enabled(const struct cluster *c) {
     return c->conf.enabled;
 }
 
-static void published(void *owner, struct slice channel, struct slice message) {
-    bus_publish(&((struct cluster *)owner)->bus, channel, message);
+static const struct slot_map *deployment_map(void *cluster, uint16_t *own_shard) {
+    const struct cluster *c = cluster;
+    if (!c->recorded || c->shard == SLOT_MAP_NONE) return NULL;
+    *own_shard = c->shard;
+    return &c->map;
+}
+
+static uint64_t forward(void *cluster, const struct slice *words, int count) {
+    return bus_publish(&((struct cluster *)cluster)->bus, words, count);
+}
+
+static bool awaits(void *cluster, const struct slot_map_member *member, uint64_t number) {
+    return bus_awaits(&((struct cluster *)cluster)->bus, member, number);
 }
 
 static void hide_others(struct cluster *c) {
@@ -70,7 +82,7 @@ bool cluster_start(struct cluster *c, const struct cluster_parts *parts) {
     c->bus.pool = parts->pool;
     c->bus.credentials = parts->credentials;
     c->bus.owner = parts->owner;
-    pubsub_on_publish(parts->pubsub, published, c);
+    bundles_start(parts->pubsub, &(struct bundle_cluster){c, parts->io, deployment_map, forward, awaits});
     return cluster_load(c);
 }
 
@@ -338,10 +350,21 @@ static void bind_commands(void *self, struct exec *exec) {
     exec_bind(exec, cluster_bindings, self);
 }
 
+static bool is_enabled(void *self) {
+    return cluster_enabled(self);
+}
+
+static void before_replies(void *self, struct loop *loop) {
+    const struct cluster *c = self;
+    if (c->started) bundles_end_turn(c->parts.pubsub);
+}
+
 const struct module cluster_module = {
     .options = cluster_register_options,
     .bind = bind_commands,
     .info = cluster_register_info,
+    .in_use = is_enabled,
+    .step = {[STAGE_BEFORE_REPLIES] = before_replies},
     .stop = cluster_stop,
     .stop_phase = STOP_CONNECTIONS,
 };

@@ -118,12 +118,18 @@ static void drop(struct peer *p) {
     mem_free_sized(p, sizeof(*p));
 }
 
-static struct peer *find_or_add(struct bus *b, const struct slot_map_member *m) {
+static struct peer *find_peer(const struct bus *b, const struct slot_map_member *m) {
     LIST_FOR(at, next, &b->peers) {
         struct peer *p = LIST_OWNER(at, struct peer, at);
         if (p->port == m->port && strcmp(p->host, m->host) == 0) return p;
     }
-    struct peer *p = mem_zalloc(sizeof(*p));
+    return NULL;
+}
+
+static struct peer *find_or_add(struct bus *b, const struct slot_map_member *m) {
+    struct peer *p = find_peer(b, m);
+    if (p) return p;
+    p = mem_zalloc(sizeof(*p));
     p->bus = b;
     resp_writer_init(&p->waiting, b->pool);
     p->port = m->port;
@@ -165,12 +171,8 @@ void bus_start_probing(struct bus *b) {
 }
 
 enum bus_health bus_health_of(const struct bus *b, const struct slot_map_member *m) {
-    if (!io_timer_is_set(&b->probe)) return BUS_ONLINE;
-    for (const struct link *at = b->peers.next; at != &b->peers; at = at->next) {
-        const struct peer *p = LIST_OWNER(at, struct peer, at);
-        if (p->port == m->port && strcmp(p->host, m->host) == 0) return p->health;
-    }
-    return BUS_ONLINE;
+    const struct peer *p = io_timer_is_set(&b->probe) ? find_peer(b, m) : NULL;
+    return p ? p->health : BUS_ONLINE;
 }
 
 /* --- the bus --- */
@@ -203,19 +205,29 @@ void bus_follow(struct bus *b, const struct slot_map *map, int self) {
     }
 }
 
-void bus_publish(struct bus *b, struct slice channel, struct slice message) {
-    const struct slice words[] = {SLICE("CLUSTER"), SLICE("DELIVER"), channel, message};
+uint64_t bus_publish(struct bus *b, const struct slice *words, int count) {
     LIST_FOR(at, next, &b->peers) {
         struct peer *p = LIST_OWNER(at, struct peer, at);
         ensure_link(p);
         bool is_full = resp_writer_bytes(&p->waiting) > WAITING_MAX;
         b->dropped += is_full;
         if (p->link == NULL || is_full) continue;
-        resp_bulk_array(&p->waiting, words, 4);
+        resp_array(&p->waiting, 2 + (size_t)count);
+        resp_bulk_cstr(&p->waiting, "CLUSTER");
+        resp_bulk_cstr(&p->waiting, "DELIVER");
+        for (int i = 0; i < count; i++)
+            resp_bulk_slice(&p->waiting, words[i]);
         p->waiting_count++;
         b->sent++;
         send_more(p);
     }
+    return ++b->published;
+}
+
+/* Every message goes to every peer, so the unanswered ones are the latest. */
+bool bus_awaits(const struct bus *b, const struct slot_map_member *m, uint64_t number) {
+    const struct peer *p = find_peer(b, m);
+    return p && p->link && p->silent_probes < 2 && p->unanswered + p->waiting_count > b->published - number;
 }
 
 size_t bus_link_count(const struct bus *b) {

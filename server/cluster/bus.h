@@ -27,14 +27,18 @@ struct bus {
     struct link closing;   /* links that have not drained yet */
     struct io_timer probe; /* set while it probes its peers */
     uint64_t sent, received;
-    uint64_t dropped;  /* messages for a peer whose buffer was full */
-    bool logged_error; /* an error reply from a peer has been logged */
+    uint64_t published; /* calls of bus_publish */
+    uint64_t dropped;   /* messages for a peer whose buffer was full */
+    bool logged_error;  /* an error reply from a peer has been logged */
 };
 
 void bus_init(struct bus *b);
 /* Sets the peers to all members of `map` except the one at index `self`. */
 void bus_follow(struct bus *b, const struct slot_map *map, int self);
-void bus_publish(struct bus *b, struct slice channel, struct slice message);
+/* The words are the arguments of CLUSTER DELIVER. Returns the message's number, from 1. */
+uint64_t bus_publish(struct bus *b, const struct slice *words, int count);
+/* Whether the member has yet to answer that message, and has not been silent for a second or two. */
+bool bus_awaits(const struct bus *b, const struct slot_map_member *m, uint64_t number);
 void bus_start_probing(struct bus *b);
 enum bus_health {
     BUS_ONLINE,      /* also for any member while the bus does not probe */

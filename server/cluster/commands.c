@@ -6,6 +6,7 @@
 #include "common/acl/rights.h"
 #include "common/commands/describe.h"
 #include "server/cluster/cluster_int.h"
+#include "server/pubsub/bundle.h"
 
 bool cluster_is_on(struct call *call) {
     const struct cluster *c = call->module;
@@ -100,7 +101,7 @@ static bool may_deliver(const struct cluster *c, const struct session *s, struct
 }
 
 /* A message that was published at another server: for the subscribers of this one. Without one it only says
- * who is there. A server that serves no clients replies -1. */
+ * who is there. Further words belong to a bundle. A server that serves no clients replies -1. */
 static void cmd_cluster_deliver(struct call *call) {
     struct cluster *c = call->module;
     if (!cluster_is_on(call)) return;
@@ -114,8 +115,7 @@ static void cmd_cluster_deliver(struct call *call) {
     }
     c->bus.received++;
     call->session->flags |= SESSION_PEER;
-    size_t receivers =
-        call->argc == 2 ? 0 : pubsub_publish(c->parts.pubsub, call->argv[2], call->argv[3], false);
+    size_t receivers = call->argc == 2 ? 0 : bundle_deliver(c->parts.pubsub, call->argv + 2, call->argc - 2);
     resp_int(call->reply, c->unavailable ? -1 : (int64_t)receivers);
 }
 

@@ -90,13 +90,6 @@ static void cmd_sunsubscribe(struct call *call) {
     unsubscribe(call, PUBSUB_SHARD);
 }
 
-void pubsub_on_publish(struct pubsub *ps,
-                       void (*published)(void *owner, struct slice channel, struct slice message),
-                       void *owner) {
-    ps->published = published;
-    ps->published_owner = owner;
-}
-
 /* Subscribers of replicas hear of it, too. */
 static void tell_replicas(struct call *call) {
     if (call->keyspace->frozen || (call->flags & CALL_REPLAYED)) return;
@@ -105,19 +98,16 @@ static void tell_replicas(struct call *call) {
     unit_route(call->keyspace, true, true);
 }
 
-static size_t deliver(struct pubsub *ps, bool sharded, struct slice channel, struct slice message) {
-    size_t receivers = pubsub_publish(ps, channel, message, sharded);
-    if (!sharded && ps->published) ps->published(ps->published_owner, channel, message);
-    return receivers;
-}
-
 static void deliver_deferred(void *pubsub, int64_t sharded, const struct slice *words, int count) {
-    deliver(pubsub, sharded, words[0], words[1]);
+    bundle_publish(pubsub, words[0], words[1], sharded, true);
 }
 
+/* A bundle that holds its messages is cancelled if its trial fails. */
 static size_t deliver_or_defer(const struct call *call, bool sharded) {
     struct trial *trial = call->keyspace->trial;
-    if (likely(trial == NULL)) return deliver(call->module, sharded, call->argv[1], call->argv[2]);
+    if (likely(trial == NULL) || bundle_holds(call->module))
+        return bundle_publish(call->module, call->argv[1], call->argv[2], sharded,
+                              call->flags & CALL_IN_EXEC);
     trial_defer(trial, deliver_deferred, call->module, sharded, call->argv + 1, 2);
     return pubsub_count_receivers(call->module, call->argv[1], sharded);
 }

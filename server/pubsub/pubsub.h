@@ -31,11 +31,6 @@ void pubsub_destroy(struct pubsub **ps);
  * Returns how many got it. Arguments are borrowed. */
 size_t pubsub_publish(struct pubsub *ps, struct slice channel, struct slice message, bool sharded);
 
-/* Hears of what clients publish here by PUBLISH. `owner` is borrowed. */
-void pubsub_on_publish(struct pubsub *ps,
-                       void (*published)(void *owner, struct slice channel, struct slice message),
-                       void *owner);
-
 /* Adds or removes one subscription, without a reply; false: it was (not) there. `name` is copied. */
 bool pubsub_subscribe(struct pubsub *ps, struct session *s, enum pubsub_kind kind, struct slice name);
 bool pubsub_unsubscribe(struct pubsub *ps, struct session *s, enum pubsub_kind kind, struct slice name);

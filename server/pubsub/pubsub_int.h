@@ -5,7 +5,7 @@
 #include "common/base/list.h"
 #include "common/base/map.h"
 #include "server/keyspace/request/unit.h"
-#include "server/pubsub/pubsub.h"
+#include "server/pubsub/bundle.h"
 
 /* A name with subscribers: gone with the last of them. */
 struct channel {
@@ -39,8 +39,13 @@ struct pubsub {
     struct buf message; /* the one being encoded; its memory is used again */
     int notify;         /* option notify-keyspace-events: enum notify_class */
     struct unit_observer observer;
-    void (*published)(void *owner, struct slice channel, struct slice message); /* NULL: nobody asks */
-    void *published_owner;
+
+    struct bundle_cluster cluster; /* all NULL without cluster mode */
+    struct map feeds;              /* id → session, of those that get the marks of bundles */
+    struct bundle *bundle;         /* that takes the messages now, or NULL */
+    struct bundle turn_bundle;     /* for transactions on this shard alone */
+    uint64_t clock;
+    struct buf mark; /* the one being encoded */
 };
 
 static inline struct slice channel_name(const struct channel *ch) {
@@ -57,5 +62,19 @@ void notify_start(struct pubsub *ps);
 
 /* What pubsub_publish would return. */
 size_t pubsub_count_receivers(const struct pubsub *ps, struct slice channel, bool sharded);
+/* Appends an encoded push, and sets its first byte for the session's protocol. */
+void pubsub_push(struct session *s, const struct session *running, const struct buf *message);
+
+/* --- bundle.c --- */
+static inline bool bundle_holds(const struct pubsub *ps) {
+    return ps->bundle && ps->bundle->holds;
+}
+/* Does PUBLISH or SPUBLISH, here and at the other servers. Returns the number of receivers here. */
+size_t bundle_publish(struct pubsub *ps, struct slice channel, struct slice message, bool sharded,
+                      bool in_transaction);
+/* While there is a bundle: the push that must precede a message to this session, or NULL. */
+const struct buf *bundle_mark_for(struct pubsub *ps, const struct session *s);
+void bundles_session_gone(struct pubsub *ps, const struct session *s);
+void bundles_deinit(struct pubsub *ps);
 
 #endif

@@ -30,6 +30,7 @@ void pubsub_start(struct pubsub *ps, struct keyspace *ks, struct exec *exec) {
     ps->exec = exec;
     for (int k = 0; k < PUBSUB_KINDS; k++)
         map_init(&ps->kinds[k].names, rng_next(&ks->rng));
+    map_init(&ps->feeds, 0);
     notify_start(ps);
 }
 
@@ -38,6 +39,7 @@ void pubsub_destroy(struct pubsub **ps) {
         must((*ps)->kinds[k].names.count == 0);
         map_deinit(&(*ps)->kinds[k].names);
     }
+    bundles_deinit(*ps);
     buf_deinit(&(*ps)->message);
     mem_free_sized(*ps, sizeof(**ps));
     *ps = NULL;
@@ -130,6 +132,7 @@ bool pubsub_unsubscribe(struct pubsub *ps, struct session *s, enum pubsub_kind k
 
 void pubsub_session_gone(struct pubsub *ps, struct session *s) {
     struct pubsub_member *m = s->pubsub;
+    bundles_session_gone(ps, s);
     if (m == NULL) return;
     for (int k = 0; k < PUBSUB_KINDS; k++)
         while (!list_empty(&m->order[k]))
@@ -195,7 +198,7 @@ static void encode(struct pubsub *ps, const char *header, struct slice pattern, 
 /* A message to the very session whose command is running must not land inside that command's reply: it waits
  * for the command's end. A session that ends with its last reply gets none behind that, or it might never
  * end. */
-static void push(struct session *s, const struct session *running, const struct buf *message) {
+void pubsub_push(struct session *s, const struct session *running, const struct buf *message) {
     struct resp_writer *w = &s->reply;
     if (unlikely(s->flags & SESSION_CLOSE_AFTER_REPLY)) return;
     if (unlikely(s == running)) {
@@ -210,7 +213,10 @@ static void push(struct session *s, const struct session *running, const struct 
 static size_t push_all(struct pubsub *ps, struct channel *ch) {
     const struct session *running = ps->exec ? exec_running_session(ps->exec) : NULL;
     LIST_FOR(it, tmp, &ch->subscriptions) {
-        push(LIST_OWNER(it, struct subscription, in_channel)->session, running, &ps->message);
+        struct session *s = LIST_OWNER(it, struct subscription, in_channel)->session;
+        const struct buf *mark = unlikely(ps->bundle != NULL) ? bundle_mark_for(ps, s) : NULL;
+        if (mark) pubsub_push(s, running, mark);
+        pubsub_push(s, running, &ps->message);
     }
     return ch->count;
 }
@@ -259,7 +265,7 @@ static void push_unsubscribed(struct pubsub *ps, struct session *s, struct slice
     buf_append_str(&ps->message, "*3\r\n$12\r\nsunsubscribe\r\n");
     add_bulk(&ps->message, channel);
     buf_printf(&ps->message, ":%zu\r\n", left);
-    push(s, ps->exec ? exec_running_session(ps->exec) : NULL, &ps->message);
+    pubsub_push(s, ps->exec ? exec_running_session(ps->exec) : NULL, &ps->message);
 }
 
 size_t pubsub_drop_sharded(struct pubsub *ps, bool (*lost)(void *owner, struct slice channel), void *owner) {

@@ -45,8 +45,12 @@ void batch_destroy(struct batch *b) {
     lock_queue_leave(b->parts->lock_queue, &b->turn);
     safe_wait_cancel(&b->safe);
     list_remove(&b->link);
-    for (size_t i = 0; i < b->shard_count; i++)
+    for (size_t i = 0; i < b->shard_count; i++) {
         buf_deinit(&b->shards[i].writes);
+        buf_deinit(&b->shards[i].positions);
+    }
+    if (b->read_only) bundle_end(b->parts->pubsub, &b->bundle); /* keys have expired all the same */
+    bundle_deinit(b->parts->pubsub, &b->bundle);
     key_list_deinit(&b->own_keys);
     buf_deinit(&b->id);
     evict_exempt(b->parts->keyspace, &b->foreign, 0);
@@ -153,6 +157,7 @@ void batch_take_conditions(struct batch *b, size_t shard, struct slice body) {
     if (lent > b->lent_level) b->lent_level = lent;
     int64_t clock_ms = (int64_t)fields_number(&in, INT64_MAX);
     note_times(b, clock_ms, (int64_t)fields_number(&in, INT64_MAX));
+    b->shards[shard].bundles_clock = fields_number(&in, INT64_MAX);
 }
 
 /* `shard` is shard_count for the coordinator. */
@@ -244,6 +249,27 @@ struct batch *batch_of_record(const struct transaction_parts *parts, struct link
     return NULL;
 }
 
+/* --- events and messages --- */
+
+static void begin_bundle(struct batch *b) {
+    uint64_t clock = 0;
+    for (size_t i = 0; i < b->shard_count; i++)
+        if (b->shards[i].bundles_clock > clock) clock = b->shards[i].bundles_clock;
+    bundle_begin(b->parts->pubsub, &b->bundle, clock);
+    if (clock || b->bundle.has_part) work_unit_track_position(b->parts->work, &b->bundle.position, SLICE(""));
+}
+
+void batch_publish(struct batch *b) {
+    for (size_t i = 0; i < b->shard_count; i++)
+        if (b->shards[i].bundles_clock) bundle_add_participant(&b->bundle, b->shards[i].link->group);
+    bundle_end(b->parts->pubsub, &b->bundle);
+}
+
+void batch_put_bundle(const struct batch *b, size_t shard, struct buf *body) {
+    fields_put_bytes(body, buf_slice(&b->bundle.parts));
+    fields_put_bytes(body, buf_slice(&b->shards[shard].positions));
+}
+
 /* --- execution --- */
 
 void batch_collect_own_keys(struct batch *b) {
@@ -296,6 +322,7 @@ bool batch_execute(struct batch *b) {
     struct keyspace *ks = b->parts->keyspace;
     int64_t now_ms = ks->now_ms;
     work_unit_begin(b->parts->work);
+    begin_bundle(b);
     ks->now_ms = b->time_ms;
     FOR_WORKS(r, b) {
         if (b->pops)
@@ -305,8 +332,11 @@ bool batch_execute(struct batch *b) {
         for (size_t i = 0; i < b->shard_count; i++) {
             const struct work_part *part = r->skipped ? NULL : part_at(r, i);
             fields_put_bytes(&b->shards[i].writes, part ? buf_slice(&part->writes) : SLICE(""));
+            if (part && part->positions.len)
+                buf_append_slice(&b->shards[i].positions, buf_slice(&part->positions));
         }
     }
+    bundles_pause(b->parts->pubsub);
     ks->now_ms = now_ms;
     bool is_undone = work_was_undone(batch_request_after(b, NULL)->work);
     must(!is_undone || b->request_count == 1);

@@ -3,6 +3,7 @@
 #ifndef TORC_TRANSACTION_BATCH_H
 #define TORC_TRANSACTION_BATCH_H
 
+#include "server/pubsub/bundle.h"
 #include "server/transaction/admission.h"
 #include "server/transaction/lock_queue.h"
 #include "server/transaction/request.h"
@@ -23,9 +24,11 @@ enum batch_stage {
 struct batch_shard {
     struct shard_link *link;
     uint64_t vote_epoch;
-    int64_t prepared_us; /* io_elapsed_us at a read-only PREPARE; 0: its link has been lost since */
-    unsigned level;      /* the highest feature level that its vote promises to apply */
-    struct buf writes;   /* the body of its COMMIT */
+    int64_t prepared_us;    /* io_elapsed_us at a read-only PREPARE; 0: its link has been lost since */
+    unsigned level;         /* the highest feature level that its vote promises to apply */
+    struct buf writes;      /* the body of its COMMIT */
+    uint64_t bundles_clock; /* in its vote; 0: it has no part in the bundle */
+    struct buf positions;   /* for that part */
     bool confirmed;
 };
 
@@ -51,6 +54,9 @@ struct batch {
     /* The borrowed values, and later the participants' writes. They are no data of this shard, and last only
      * as long as the batch. */
     struct evict_exemption foreign;
+    struct bundle bundle; /* its events and messages */
+    int64_t
+        relay_until_us; /* the replies wait so long at most for bundle_is_in_transit; 0: they do not wait */
     struct key_list own_keys;
     struct lock_request turn;
     struct safe_wait safe;
@@ -106,6 +112,10 @@ enum work_progress batch_load_step(struct batch *b);
 /* Runs all requests and writes the commit record, as one unit of the journal. Returns false, and leaves no
  * trace, if a script was undone. Its request is then alone in the batch. */
 bool batch_execute(struct batch *b);
+/* Once the commit record is safe: lets subscribers have the events and messages. */
+void batch_publish(struct batch *b);
+/* Appends the body of BUNDLE. */
+void batch_put_bundle(const struct batch *b, size_t shard, struct buf *body);
 /* Answers all requests, once every participant has confirmed. */
 void batch_reply(struct batch *b);
 

@@ -27,6 +27,7 @@
 #define SMALL_LOAN_BYTES   65536   /* are borrowed whatever other batches hold */
 #define SURELY_LOCKED_US   (READ_LOCK_MS * 1000 * 2 / 3) /* the rest is for clocks that differ in speed */
 #define CONFIRM_US         5000000
+#define RELAY_US           100000
 
 #define TIMEOUT_ERROR "TRYAGAIN The transaction could not get its locks in time. Nothing was executed"
 #define BUDGET_ERROR                                                                                         \
@@ -107,7 +108,13 @@ static void return_budget(struct batch *b) {
     b->borrowed_bytes = 0;
 }
 
+static void set_relay_wait(struct batch *b, int64_t until_us) {
+    b->coordinator->relaying += (unsigned)(until_us != 0) - (unsigned)(b->relay_until_us != 0);
+    b->relay_until_us = until_us;
+}
+
 static void end(struct batch *b) {
+    set_relay_wait(b, 0);
     return_budget(b);
     set_slicing(b, false);
     unlock_own_keys(b);
@@ -166,9 +173,18 @@ static void on_forget_turn(struct lock_request *request, enum lock_outcome outco
     end(b);
 }
 
+/* Otherwise a client's next message to the same channel could overtake that of its transaction. */
+static bool waits_for_relay(struct batch *b) {
+    int64_t until_us = b->relay_until_us ? b->relay_until_us : now_us(b->coordinator) + RELAY_US;
+    bool waits = bundle_is_in_transit(b->parts->pubsub, &b->bundle) && now_us(b->coordinator) < until_us;
+    set_relay_wait(b, waits ? until_us : 0);
+    return waits;
+}
+
 static void finish_if_confirmed(struct batch *b) {
     for (size_t i = 0; i < b->shard_count; i++)
         if (!b->shards[i].confirmed) return;
+    if (waits_for_relay(b)) return;
     batch_reply(b);
     if (b->read_only) {
         end(b);
@@ -177,6 +193,12 @@ static void finish_if_confirmed(struct batch *b) {
     set_stage(b, BATCH_FORGETTING);
     b->turn = (struct lock_request){.purpose = LOCK_TO_FINISH, .turn = on_forget_turn};
     lock_queue_enter(b->parts->lock_queue, &b->turn);
+}
+
+void coordinator_check_relays(struct coordinator *c) {
+    LIST_FOR(at, next, &c->running) {
+        if (batch_at(at)->relay_until_us) finish_if_confirmed(batch_at(at));
+    }
 }
 
 /* Whether a lock that is gone has ended by its age. One that ends with its server's role also ends the link.
@@ -211,8 +233,21 @@ static void take_confirmation(struct batch *b, size_t shard, bool held_lock) {
         finish_if_confirmed(b);
 }
 
+/* Only the primary that has voted is sure to know this message. */
+static void send_bundle(const struct batch *b, size_t shard) {
+    const struct batch_shard *to = &b->shards[shard];
+    const struct record_group *group = record_group(&b->parts->guard->record, slice_of(to->link->group));
+    struct buf body = {0};
+    if (group == NULL || group->epoch > to->vote_epoch) return;
+    batch_put_bundle(b, shard, &body);
+    shard_link_send(to->link,
+                    &(struct message){MESSAGE_BUNDLE, b->bundle.stamp, buf_slice(&b->id), buf_slice(&body)});
+    buf_deinit(&body);
+}
+
 static void send_commit(const struct batch *b, size_t shard) {
     must(b->stage == BATCH_COMMITTING && !b->safe.waiting);
+    if (b->shards[shard].bundles_clock) send_bundle(b, shard);
     send_to(b, shard, MESSAGE_COMMIT, buf_slice(&b->shards[shard].writes));
 }
 
@@ -221,6 +256,7 @@ static void on_record_safe(struct safe_wait *wait, bool safe) {
     struct batch *b = LIST_OWNER(wait, struct batch, safe);
     if (!safe) return;
     set_stage(b, BATCH_COMMITTING);
+    batch_publish(b);
     for (size_t i = 0; i < b->shard_count; i++)
         send_commit(b, i);
     finish_if_confirmed(b);

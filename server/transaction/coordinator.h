@@ -16,6 +16,7 @@ struct coordinator {
     struct link denials;   /* answers to inquiries that wait until the journal is safe */
     struct link line;      /* discovery.h */
     unsigned slicing;      /* batches that load values over several turns */
+    unsigned relaying;     /* batches whose replies wait until other shards have their published messages */
     uint64_t counter;      /* of ids */
     size_t borrowed_bytes; /* of all batches */
 };
@@ -32,6 +33,8 @@ void coordinator_lost_peer(struct coordinator *c, const struct shard_peer *peer)
 
 /* Continues the batches that are `slicing`. */
 void coordinator_work(struct coordinator *c);
+/* Answers the batches that are `relaying`, if they need wait no longer. */
+void coordinator_check_relays(struct coordinator *c);
 /* Begins the batches that need not wait. Call it before the links are flushed. */
 void coordinator_flush(struct coordinator *c);
 /* Retries and timeouts. Call it every few milliseconds while the coordinator is busy. */

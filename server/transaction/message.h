@@ -2,7 +2,7 @@
  *
  *      coordinator                     participant
  *      PREPARE ──────────────────────► VALUES … CONDITIONS VOTE, or RETRY, CHANGED, REFUSED
- *      COMMIT ───────────────────────► APPLIED, or UNKNOWN
+ *      BUNDLE, COMMIT ───────────────► APPLIED, or UNKNOWN
  *      ABORT ────────────────────────►
  *      ABORT, or no answer ◄────────── INQUIRE
  *
@@ -19,12 +19,15 @@ enum message_type {
     MESSAGE_VALUES = 'L', /* body: pairs of a request's number and a piece of the values for it */
     MESSAGE_VOTE = 'V',   /* epoch: the participant's; body: the last such pairs */
     /* Body: the highest feature level that the vote promises to apply, the highest among the lent values, the
-     * participant's clock, and the earliest deadline of its watched keys. Older servers neither send nor read
-     * it, and have the base level. */
+     * participant's clock, the earliest deadline of its watched keys, and bundles_clock. Older servers
+     * neither send nor read it, and have the base level. */
     MESSAGE_CONDITIONS = 'F',
     MESSAGE_RETRY = 'R',   /* nothing is locked, and a later attempt may work; body: an error reply */
     MESSAGE_CHANGED = 'W', /* nothing is locked, because a watched key has changed */
     MESSAGE_REFUSED = 'E', /* nothing is locked; body: an error reply */
+    /* Just before a COMMIT, if bundles_clock was not 0 (server/pubsub/bundle.h). Epoch: the stamp; body: the
+     * parts, and the position of each command and event in the writes. */
+    MESSAGE_BUNDLE = 'B',
     MESSAGE_COMMIT = 'C',  /* epoch: the vote's; body: the writes of each request */
     MESSAGE_APPLIED = 'D', /* body: the replies for each request */
     MESSAGE_UNKNOWN = 'U', /* the participant does not hold the lock, or no longer */

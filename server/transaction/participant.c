@@ -12,6 +12,7 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "server/keyspace/request/unit.h"
+#include "server/pubsub/bundle.h"
 #include "server/transaction/admission.h"
 #include "server/transaction/lock_queue.h"
 #include "server/transaction/safe.h"
@@ -56,6 +57,8 @@ struct job {
     struct work_writes **writes;
     size_t write_count;
     bool building_last;
+    struct buf bundle_message; /* the BUNDLE before it, encoded; may be empty, or of another transaction */
+    struct bundle bundle;
 };
 
 static const struct txn_record *lock_of(const struct participant *p, struct slice id) {
@@ -118,6 +121,8 @@ static void job_destroy(struct job *job) {
     key_list_deinit(&job->keys);
     buf_deinit(&job->message);
     buf_deinit(&job->answer_body);
+    buf_deinit(&job->bundle_message);
+    bundle_deinit(p->parts->pubsub, &job->bundle);
     evict_exempt(p->parts->keyspace, &job->buffers, 0);
     mem_free_sized(job, sizeof(*job));
 }
@@ -137,6 +142,7 @@ static void answer_now(struct job *job, enum message_type type, const char *erro
 
 static void on_safe(struct safe_wait *wait, bool safe) {
     struct job *job = LIST_OWNER(wait, struct job, safe);
+    if (safe) bundle_end(job->participant->parts->pubsub, &job->bundle);
     if (safe) tell(job, job->answer, buf_slice(&job->answer_body));
     job_destroy(job);
 }
@@ -214,6 +220,7 @@ static void tell_conditions(const struct job *job) {
     fields_put_number(&body, job->lent_level);
     fields_put_number(&body, (uint64_t)job->participant->parts->keyspace->now_ms);
     fields_put_number(&body, (uint64_t)job->watched_deadline_ms);
+    fields_put_number(&body, bundles_clock(job->participant->parts->pubsub));
     tell(job, MESSAGE_CONDITIONS, buf_slice(&body));
     buf_deinit(&body);
 }
@@ -318,6 +325,22 @@ void participant_prepare(struct participant *p, struct shard_peer *peer, const s
 
 /* --- COMMIT --- */
 
+void participant_note_bundle(struct shard_peer *peer, const struct message *m) {
+    buf_clear(&peer->bundle);
+    message_put(&peer->bundle, m);
+}
+
+static void join_bundle(struct job *job) {
+    const struct transaction_parts *parts = job->participant->parts;
+    struct message m;
+    if (!message_next(&(struct fields){.rest = buf_slice(&job->bundle_message)}, &m) ||
+        !slice_eq(m.id, job->id))
+        m = (struct message){0};
+    struct fields body = {.rest = m.body};
+    bundle_join(parts->pubsub, &job->bundle, m.epoch, fields_bytes(&body));
+    work_unit_track_position(parts->work, &job->bundle.position, fields_bytes(&body));
+}
+
 static void apply(struct job *job, const struct txn_record *lock) {
     const struct transaction_parts *parts = job->participant->parts;
     struct buf replies = {0};
@@ -326,6 +349,7 @@ static void apply(struct job *job, const struct txn_record *lock) {
     key_fields_put(&job->keys.fields, lock->keys, lock->key_count);
     key_list_index(&job->keys, parts->keyspace);
     work_unit_begin(parts->work);
+    join_bundle(job);
     txn_record_drop(parts->keyspace, lock);
     must_slow(!key_list_has_lock(&job->keys, parts->keyspace));
     for (size_t i = 0; i < job->write_count; i++) {
@@ -333,6 +357,7 @@ static void apply(struct job *job, const struct txn_record *lock) {
         if (job->writes[i]) work_writes_apply(job->writes[i], &replies);
         fields_put_bytes(&job->answer_body, buf_slice(&replies));
     }
+    bundles_pause(parts->pubsub);
     work_unit_end(parts->work);
     buf_deinit(&replies);
 }
@@ -401,6 +426,8 @@ void participant_commit(struct participant *p, struct shard_peer *peer, const st
         answer_when_safe(job, MESSAGE_UNKNOWN);
         return;
     }
+    job->bundle_message = peer->bundle;
+    peer->bundle = (struct buf){0};
     set_stage(job, BUILDING);
     struct budget budget = budget_for(p->parts->measured, TRANSACTION_WORK_US);
     build(job, &budget);

@@ -6,6 +6,7 @@
 #include "server/keyspace/background/evict.h"
 
 struct net;
+struct pubsub;
 
 #define TRANSACTION_WORK_US 500 /* of a turn, for lending, loading or building large values */
 
@@ -36,6 +37,7 @@ struct transaction_parts {
     struct exec *exec;
     struct repl *repl;
     struct cluster *cluster;
+    struct pubsub *pubsub;
     struct guard *guard;
     struct lock_queue *lock_queue; /* NULL without cluster mode */
     struct safe_waits *safe_waits;

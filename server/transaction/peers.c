@@ -81,6 +81,7 @@ void peers_session_gone(struct peers *peers, const struct session *s) {
     list_remove(&peer->in_peers);
     buf_deinit(&peer->inbox);
     buf_deinit(&peer->partial);
+    buf_deinit(&peer->bundle);
     buf_deinit(&peer->outbox);
     evict_exempt(peers->parts->keyspace, &peer->buffers, 0);
     mem_free(peer);

@@ -3,16 +3,18 @@
  * Both act for one primary in one epoch, and forget everything when that ends: what must outlast it is in the
  * locks and commit records. While the lease is expired, no message is handled or sent.
  *
- * A proxy sends two capabilities, which servers of older releases answer with OK:
+ * A proxy sends three capabilities, which servers of older releases answer with OK:
  *
  *      CLIENT CAPA torc-coordinate "<token> …"   UNDERSTOOD. The connection's requests may have keys of other
  *                                                shards. The tokens name the watches of its next MULTI.
- *      CLIENT CAPA torc-watcher ""               the token of this connection */
+ *      CLIENT CAPA torc-watcher ""               the token of this connection
+ *      CLIENT CAPA torc-bundles ""               UNDERSTOOD. See server/pubsub/bundle.h. */
 #include "server/transaction/transaction.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "server/exec/trials.h"
 #include "server/loop/loop.h"
+#include "server/pubsub/bundle.h"
 #include "server/transaction/admission.h"
 #include "server/transaction/discovery.h"
 #include "server/transaction/lock_queue.h"
@@ -50,6 +52,7 @@ static void connection_destroy(struct connection *c) {
 
 bool transactions_take_capability(void *transactions, struct call *call) {
     struct transactions *t = transactions;
+    if (t->enabled && bundles_take_capability(t->parts.pubsub, call)) return true;
     if (call->argc != 4 || (call->flags & CALL_IN_EXEC) || !t->enabled || t->parts.guard->group == NULL)
         return false;
     if (slice_is(call->argv[2], "torc-coordinate")) {
@@ -137,6 +140,7 @@ static void on_peer_message(void *owner, struct shard_peer *peer, const struct m
     struct transactions *t = owner;
     switch (m->type) {
     case MESSAGE_PREPARE: participant_prepare(&t->participant, peer, m); break;
+    case MESSAGE_BUNDLE: participant_note_bundle(peer, m); break;
     case MESSAGE_COMMIT: take_commit(t, peer, m); break;
     case MESSAGE_ABORT: take_abort(t, m->id); break;
     case MESSAGE_INQUIRE: coordinator_take_inquiry(&t->coordinator, peer, m->id); break;
@@ -200,6 +204,7 @@ static void receive_messages(struct transactions *t) {
     links_receive(&t->links);
     if (t->participant.slicing) participant_work(&t->participant);
     if (t->coordinator.slicing) coordinator_work(&t->coordinator);
+    if (t->coordinator.relaying) coordinator_check_relays(&t->coordinator);
     if (!t->tick_due) return;
     t->tick_due = false;
     coordinator_tick(&t->coordinator);

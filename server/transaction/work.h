@@ -35,6 +35,10 @@ void work_context_destroy(struct work_context **context);
  * written, and serves the clients that are blocked on them. */
 void work_unit_begin(struct work_context *context);
 void work_unit_end(struct work_context *context);
+/* For the rest of the unit, keeps *position at the place in the transaction of the events that are being
+ * reported. work_execute counts the places, and fills work_part.positions. work_writes_apply takes them from
+ * `positions` (borrowed), which are those of all works of the unit. */
+void work_unit_track_position(struct work_context *context, uint64_t *position, struct slice positions);
 
 enum work_progress { WORK_DONE, WORK_AGAIN, WORK_FAILED };
 
@@ -58,6 +62,7 @@ struct work_part {
     bool may_need_memory;   /* for a script that has keys here, and whose flags are unknown */
     struct buf request;     /* for work_lending_begin; empty: nothing is borrowed */
     struct buf writes;      /* for work_writes_open, after work_execute; may be empty */
+    struct buf positions;   /* of the commands and events in `writes`; see work_unit_track_position */
 };
 
 /* Plans the call: an ordinary command, or an EXEC with the queue of its session. The commands, the database

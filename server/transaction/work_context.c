@@ -30,7 +30,17 @@ void work_unit_begin(struct work_context *context) {
     exec_inner_begin_own(&context->inner, context->exec, &context->outer, &context->session);
 }
 
+void work_unit_track_position(struct work_context *context, uint64_t *position, struct slice positions) {
+    context->position = position;
+    context->positions = (struct fields){.rest = positions};
+}
+
+void work_put_position(struct work *w, size_t part) {
+    if (w->context->position) fields_put_number(&w->shards[part].part.positions, ++*w->context->position);
+}
+
 void work_unit_end(struct work_context *context) {
+    context->position = NULL;
     exec_inner_end_own(&context->inner);
     work_hand_over_waits(&context->session, NULL);
 }

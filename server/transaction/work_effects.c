@@ -2,7 +2,9 @@
  * on one shard goes to that shard as it is. Any other is split as its command declares
  * (command_split_effect), because no server has all its keys.
  *
- * Events travel apart from the records, so they keep the names that the original command gave them. */
+ * Events travel apart from the records, so they keep the names that the original command gave them. If their
+ * positions are needed, those of the coordinator's own keys take the same way, because the unit would report
+ * them only after the command or the trial. */
 #include "common/base/panic.h"
 #include "server/exec/levels.h"
 #include "server/keyspace/request/keys.h"
@@ -48,9 +50,10 @@ static bool take_change(void *owner, const struct change *change, bool changed) 
     struct work_key *key = work_find_key(fx->work, change->db->number, change->key);
     if (key == NULL) return false;
     key->changed |= changed;
-    if (key->part == OWN_PART) return false;
-    if (fx->step->rehearsed) return true;
+    if (key->part == OWN_PART && fx->work->context->position == NULL) return false;
+    if (key->part != OWN_PART && fx->step->rehearsed) return true;
     struct buf *writes = &fx->work->shards[key->part].part.writes;
+    work_put_position(fx->work, key->part);
     fields_put_number(writes, WRITE_EVENT);
     fields_put_number(writes, (uint64_t)key->id.db);
     fields_put_bytes(writes, key->id.name);

@@ -21,6 +21,7 @@ static void send_step(struct work *w, const struct work_step *step) {
     expire_borrowed_keys(w, step);
     struct buf *writes = &w->shards[step->part].part.writes;
     must(!step->spans); /* or its shard would lack some of its keys */
+    work_put_position(w, step->part);
     fields_put_number(writes, WRITE_RUN);
     fields_put_number(writes, w->proto);
     fields_put_number(writes, w->no_touch);
@@ -44,6 +45,7 @@ static void run_step(struct work_effects *fx, struct work_step *step) {
         if (w->scripts && !w->read_only && key->part == OWN_PART)
             exec_inner_wrote(&w->context->inner, key->id.name);
     }
+    if (w->context->position) ++*w->context->position;
     fx->hooks.has_result = step->has_result;
     fx->hooks.result = step->result;
     work_prepare_call(w->context, &call, &step->words);
@@ -139,6 +141,7 @@ void work_execute(struct work *w, const struct session *client) {
         execute_command(&effects, &w->commands[i]);
     work_effects_end(&effects);
     w->undone = w->needs_trial && !exec_trial_end(w->context->exec, s->reply.pool);
+    if (!w->undone) work_report_own_events(w);
 
     ks->now_ms = now_ms;
     s->user = NULL;

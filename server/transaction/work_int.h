@@ -21,7 +21,9 @@ struct work_context {
     struct exec *exec;
     struct session session; /* runs the commands of all works, one after the other */
     struct call outer;
-    struct exec_inner inner;    /* between work_unit_begin and _end */
+    struct exec_inner inner; /* between work_unit_begin and _end */
+    uint64_t *position;      /* of work_unit_track_position; NULL: it is not needed */
+    struct fields positions;
     struct database **borrowed; /* owned, by number, made on first use; empty between executions */
 };
 
@@ -157,6 +159,8 @@ void work_forget_discovered(struct work *w);
 void work_prepare_call(struct work_context *context, struct call *call, const struct command_words *words);
 /* Gives the positions that the session's replies would wait for to `to`, or forgets them if that is NULL. */
 void work_hand_over_waits(struct session *from, struct session *to);
+/* Gives the next position to the command or event that is being appended to the part's writes. */
+void work_put_position(struct work *w, size_t part);
 /* Journals a key's new value. */
 void work_journal_payload(struct keyspace *ks, struct txn_key key, int64_t deadline_ms, struct slice payload);
 
@@ -183,6 +187,10 @@ const struct entry *work_value_of(const struct work *w, const struct work_key *k
 
 /* Appends the fields that WRITE_RUN and WRITE_REPLAY have in common. */
 void work_put_command(struct buf *writes, const struct command_words *command);
+
+/* --- work_writes.c --- */
+/* Reports the events that work_effects has collected in the coordinator's own writes, and empties these. */
+void work_report_own_events(struct work *w);
 
 /* --- work_sizes.c --- */
 /* Whether a script's command keeps within the limits of work_limit_writes. */

@@ -424,6 +424,7 @@ void work_restart(struct work *w) {
     work_drop_values(w);
     for (size_t i = 0; i < w->shard_count; i++) {
         buf_deinit(&w->shards[i].part.writes);
+        buf_deinit(&w->shards[i].part.positions);
         buf_deinit(&w->shards[i].replies);
         w->shards[i].writes_max = 0;
     }

@@ -203,6 +203,28 @@ static void repeat_event(struct keyspace *ks, const struct op *op) {
     unit_end(ks, NULL);
 }
 
+static void take_position(const struct work_context *context, struct fields *positions) {
+    if (context->position && positions->rest.len) *context->position = fields_number(positions, INT64_MAX);
+}
+
+void work_report_own_events(struct work *w) {
+    struct work_part *own = &w->shards[OWN_PART].part;
+    if (own->writes.len == 0) return;
+    struct work_writes ws = {.context = w->context};
+    struct fields positions = {.rest = buf_slice(&own->positions)};
+    uint64_t last = *w->context->position;
+    for (struct fields in = {.rest = buf_slice(&own->writes)}; in.rest.len;) {
+        struct op op;
+        read_op(&ws, &in, &op);
+        must(op.kind == WRITE_EVENT && !in.damaged);
+        take_position(w->context, &positions);
+        repeat_event(w->context->keyspace, &op);
+    }
+    *w->context->position = last;
+    buf_deinit(&own->writes);
+    buf_deinit(&own->positions);
+}
+
 void work_writes_apply(struct work_writes *ws, struct buf *replies) {
     struct keyspace *ks = ws->context->keyspace;
     int64_t now_ms = ks->now_ms;
@@ -210,6 +232,8 @@ void work_writes_apply(struct work_writes *ws, struct buf *replies) {
     for (struct fields in = {ws->bytes, false}; in.rest.len;) {
         struct op op;
         read_op(ws, &in, &op);
+        if (op.kind == WRITE_RUN || op.kind == WRITE_EVENT)
+            take_position(ws->context, &ws->context->positions);
         switch (op.kind) {
         case WRITE_TIME: ks->now_ms = op.time_ms; break;
         case WRITE_RUN: run(ws->context, &op, replies); break;

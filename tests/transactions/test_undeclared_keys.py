@@ -95,10 +95,12 @@ def state(node, tag):
 
 
 def heard(listener, publisher):
-    """The events and messages up to now. A server expires due keys in any order, so those events are sorted."""
+    """The events and messages up to now. A server expires due keys in any order, and only a proxy puts the messages of a transaction
+    among its events, so these two kinds are sorted."""
     publisher.publish("news", "end")
     messages = list(iter(lambda: listener.read()[2:], [b"news", b"end"]))
-    return [m for m in messages if m[1] != b"expired"], sorted(m for m in messages if m[1] == b"expired")
+    unordered = [m for m in messages if m[1] == b"expired" or m[0] == b"news"]
+    return [m for m in messages if m not in unordered], sorted(unordered)
 
 
 def test_random_scripts_run_once_or_leave_no_trace(sandbox, rng):

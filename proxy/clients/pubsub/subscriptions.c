@@ -15,7 +15,7 @@
  *
  * Around a slot move a channel is on a second feed too: a sharded one at the target before the move, and an
  * ordinary one at the source after it (channel_moves.h). In a pool with copies, events come over several
- * feeds (copy_events.h). */
+ * feeds (copy_events.h). In a deployment, the messages of a transaction are put into order (merge.h). */
 #include "proxy/clients/pubsub/subscriptions.h"
 #include "commands/command_ids.h"
 #include "common/base/map.h"
@@ -26,6 +26,7 @@
 #include "proxy/clients/deferred.h"
 #include "proxy/clients/pubsub/channel_moves.h"
 #include "proxy/clients/pubsub/copy_events.h"
+#include "proxy/clients/pubsub/merge.h"
 #include "proxy/clients/pubsub/subscriber_counts.h"
 #include "proxy/clients/routing/redirect.h"
 #include "proxy/servers/backend.h"
@@ -84,15 +85,17 @@ struct subscriptions {
     int64_t pinged_us;
     unsigned pings; /* that are unanswered */
     struct copy_events copy_events;
-    bool broken;  /* a feed was lost */
-    bool moved;   /* a sharded channel was refused because its slot is somewhere else */
-    bool refused; /* or for another reason */
+    struct merge merge; /* a feed that takes part has its merge_feed as backend.owner */
+    bool broken;        /* a feed was lost */
+    bool moved;         /* a sharded channel was refused because its slot is somewhere else */
+    bool refused;       /* or for another reason */
     int64_t asked_again_us;
     int64_t waiting_us; /* when a channel last began to have waiting messages; 0: none has any */
     struct buf key;     /* room */
 };
 
 static void map_changed(struct map_listener *l, const struct topology *old, const struct topology *now);
+static void deliver_withheld(void *owner, struct slice message);
 
 struct subscriptions *subscriptions_create(struct clients *clients) {
     struct subscriptions *s = mem_zalloc(sizeof(*s));
@@ -105,6 +108,7 @@ struct subscriptions *subscriptions_create(struct clients *clients) {
     servers_listen(s->servers, &s->listener);
     map_init(&s->channels, (uint64_t)io_wall_us(t->io) * (t->index + 1u));
     copy_events_init(&s->copy_events, s->servers, s->channels.seed);
+    merge_init(&s->merge, s->channels.seed, deliver_withheld, s);
     return s;
 }
 
@@ -114,6 +118,7 @@ void subscriptions_destroy(struct subscriptions **subscriptions) {
     map_deinit(&s->channels);
     channel_moves_deinit(&s->moves);
     copy_events_deinit(&s->copy_events);
+    merge_deinit(&s->merge);
     buf_deinit(&s->key);
     mem_free_sized(s, sizeof(*s));
     *subscriptions = NULL;
@@ -139,6 +144,8 @@ static struct subscriptions *subscriptions_of(const struct backend *b) {
 }
 
 static void feed_lost(struct backend *b) {
+    if (b->owner) merge_remove_feed(&subscriptions_of(b)->merge, b->owner);
+    b->owner = NULL;
     if (b->upstream->push_conn != b) return;
     b->upstream->push_conn = NULL;
     subscriptions_of(b)->broken = true;
@@ -190,6 +197,17 @@ static void ask_for_gossip(struct upstream *u) {
                        (struct slice[]){SLICE("CLUSTER"), SLICE("INFO")}, 2);
 }
 
+static void on_bundles_answered(struct request *r) {
+    struct backend *b = r->owner;
+    if (slice_eq(buf_slice(&r->reply), SLICE("+UNDERSTOOD\r\n")) && b->upstream->push_conn == b)
+        b->owner = merge_add_feed(&subscriptions_of(b)->merge, b->upstream->shard);
+}
+
+static void ask_for_bundles(struct backend *feed) {
+    const struct slice words[] = {SLICE("CLIENT"), SLICE("CAPA"), SLICE("torc-bundles"), SLICE("")};
+    backend_send_words(feed, request_new(feed->upstream->thread, NULL, on_bundles_answered, feed), words, 4);
+}
+
 static bool belongs(const struct channel *ch, const struct upstream *u) {
     return ch->everywhere || ch->owner == u || ch->second == u;
 }
@@ -203,6 +221,7 @@ static struct backend *feed_of(struct subscriptions *s, struct upstream *u) {
         return NULL;
     }
     ask_for_gossip(u);
+    if (topology_is_deployment(s->servers->map)) ask_for_bundles(u->push_conn);
     copy_events_forget(&s->copy_events, u);
     size_t cursor = 0;
     struct slice key;
@@ -355,10 +374,15 @@ static void advance_moves_clock(struct subscriptions *s) {
         ping_feed(s, s->servers->unmapped[i]);
 }
 
-static void deliver_withheld(void *owner, struct slice message);
 static void deliver_waiting(struct subscriptions *s);
 
 void subscriptions_tend(struct subscriptions *s) {
+    const char *late = merge_tick(&s->merge);
+    if (late)
+        log_notice(
+            s->thread->log,
+            "Shard '%s' is late with a transaction's events or messages. Subscribers get the others first",
+            late);
     if (s->moves.slots) advance_moves_clock(s);
     if (channel_moves_tend(&s->moves, s->moves_clock_us, deliver_withheld, s)) relocate_channels(s);
     if (copy_events_tend(&s->copy_events)) relocate_channels(s);
@@ -492,12 +516,13 @@ static void feed_pushed(struct backend *b, struct slice message) {
     struct subscriptions *s = subscriptions_of(b);
     struct slice channel;
     struct channel *ch = subscription_of(s, message, &channel);
-    if (ch) {
-        if (!is_echo(s, b->upstream, ch, channel, message) &&
-            !waits_for_last_sender(s, ch, b->upstream, message))
-            deliver(ch, message);
+    if (ch && !is_echo(s, b->upstream, ch, channel, message) &&
+        !waits_for_last_sender(s, ch, b->upstream, message)) {
+        if (b->owner == NULL || !merge_take_message(&s->merge, b->owner, message)) deliver(ch, message);
         return;
     }
+    if (b->owner) merge_take_other(&s->merge, b->owner, message);
+    if (ch) return;
     const char *at = message.ptr, *end = message.ptr + message.len;
     struct resp_token head, what, name;
     if (!resp_token_next(&at, end, &head) || !resp_token_next(&at, end, &what)) return;

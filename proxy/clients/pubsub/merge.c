@@ -1,0 +1,412 @@
+/* A feed queues the parts that have begun to arrive, and each part holds the plain messages behind it.
+ *
+ * Two shards may apply transactions with different keys in opposite orders, so bundles can wait in a circle.
+ * A bundle may then pass those with greater stamps. They reached that shard after it had locked its keys
+ * there, so neither they nor the messages behind them concern its keys. */
+#include "proxy/clients/pubsub/merge.h"
+#include "common/base/mem.h"
+#include "common/base/panic.h"
+#include "common/base/split.h"
+#include "common/resp/resp_reply.h"
+#include <stdlib.h>
+
+#define WAIT_TICKS     20
+#define REMEMBER_TICKS 200                /* a part that comes later still begins a bundle of its own */
+#define BYTES_MAX      ((size_t)64 << 20) /* with more, no bundle waits any longer */
+
+struct merge_feed {
+    struct link link;
+    const char *shard;   /* NULL: the connection is lost */
+    struct link queue;   /* parts of waiting bundles */
+    struct part *marked; /* the next message belongs to it; NULL: that is a plain one */
+    int64_t position;    /* of that message */
+    bool is_late;
+};
+
+struct part {
+    struct link in_bundle, in_queue;
+    struct bundle *bundle;
+    struct merge_feed *feed; /* NULL: it is gone, and the part has ended */
+    bool is_relayed, has_ended;
+    struct buf messages;  /* each is a struct held and its bytes */
+    struct buf followers; /* whole pushes */
+};
+
+struct held {
+    int64_t position;
+    size_t len;
+};
+
+struct bundle {
+    struct link link;
+    struct link parts;
+    int64_t stamp;
+    uint64_t since_tick;
+    bool knows_parts, is_overdue, is_delivered;
+};
+
+#define FOR_PARTS(p, bundle)                                                                                 \
+    for (struct part *p = LIST_OWNER((bundle)->parts.next, struct part, in_bundle);                          \
+         &p->in_bundle != &(bundle)->parts; p = LIST_OWNER(p->in_bundle.next, struct part, in_bundle))
+
+static struct bundle *bundle_at(struct link *at) {
+    return LIST_OWNER(at, struct bundle, link);
+}
+
+static struct merge_feed *feed_at(struct link *at) {
+    return LIST_OWNER(at, struct merge_feed, link);
+}
+
+static struct part *queued_at(struct link *at) {
+    return LIST_OWNER(at, struct part, in_queue);
+}
+
+/* --- bundles and parts --- */
+
+static struct slice key_of(const int64_t *stamp) {
+    return (struct slice){(const char *)stamp, sizeof(*stamp)};
+}
+
+static struct bundle *bundle_of(struct merge *m, int64_t stamp) {
+    struct bundle *b = map_get(&m->by_stamp, key_of(&stamp));
+    if (b) return b;
+    b = mem_alloc(sizeof(*b));
+    *b = (struct bundle){.stamp = stamp, .since_tick = m->ticks};
+    list_init(&b->parts);
+    list_append(&m->waiting, &b->link);
+    map_put(&m->by_stamp, key_of(&stamp), b);
+    return b;
+}
+
+static struct part *part_of(struct bundle *b, struct merge_feed *feed, bool is_relayed) {
+    FOR_PARTS(p, b) {
+        if (p->feed == feed && p->is_relayed == is_relayed) return p;
+    }
+    struct part *p = mem_alloc(sizeof(*p));
+    *p = (struct part){.bundle = b, .feed = feed, .is_relayed = is_relayed};
+    list_init(&p->in_queue);
+    list_append(&b->parts, &p->in_bundle);
+    return p;
+}
+
+static void drop_messages(struct merge *m, struct part *p) {
+    if (!p->bundle->is_delivered) m->bytes -= p->messages.len;
+    buf_deinit(&p->messages);
+}
+
+static void bundle_destroy(struct merge *m, struct bundle *b) {
+    LIST_FOR(at, next, &b->parts) {
+        struct part *p = LIST_OWNER(at, struct part, in_bundle);
+        if (p->feed && p->feed->marked == p) p->feed->marked = NULL;
+        list_remove(&p->in_queue);
+        buf_deinit(&p->messages);
+        buf_deinit(&p->followers);
+        mem_free_sized(p, sizeof(*p));
+    }
+    map_remove(&m->by_stamp, key_of(&b->stamp));
+    list_remove(&b->link);
+    mem_free_sized(b, sizeof(*b));
+}
+
+/* --- delivering --- */
+
+struct sorted {
+    int64_t position;
+    struct slice message;
+};
+
+/* Messages with one position are in one part, in their order. */
+static int compare(const void *left, const void *right) {
+    const struct sorted *a = left, *b = right;
+    if (a->position != b->position) return a->position < b->position ? -1 : 1;
+    return (uintptr_t)a->message.ptr < (uintptr_t)b->message.ptr ? -1 : 1;
+}
+
+/* A relayed message was sent only once its transaction was certain. */
+static bool is_certain(const struct part *p) {
+    return p->has_ended || p->is_relayed;
+}
+
+static void deliver_certain(struct merge *m, struct bundle *b) {
+    struct buf all = {0};
+    FOR_PARTS(p, b) {
+        struct held head;
+        for (size_t at = 0; is_certain(p) && at < p->messages.len; at += sizeof(head) + head.len) {
+            memcpy(&head, p->messages.ptr + at, sizeof(head));
+            struct sorted one = {head.position, {p->messages.ptr + at + sizeof(head), head.len}};
+            buf_append(&all, &one, sizeof(one));
+        }
+    }
+    struct sorted *sorted = (void *)all.ptr;
+    size_t count = all.len / sizeof(*sorted);
+    if (count > 1) qsort(sorted, count, sizeof(*sorted), compare);
+    for (size_t i = 0; i < count; i++)
+        m->deliver(m->owner, sorted[i].message);
+    buf_deinit(&all);
+    FOR_PARTS(p, b) {
+        if (is_certain(p)) drop_messages(m, p);
+    }
+}
+
+/* The followers go to the part before this one, if there is one. */
+static void leave_queue(struct merge *m, struct part *p) {
+    struct link *before = p->in_queue.prev;
+    list_remove(&p->in_queue);
+    if (p->followers.len == 0) return;
+    if (before == &p->feed->queue) {
+        const char *at = p->followers.ptr, *end = at + p->followers.len;
+        for (const char *start = at; at < end && resp_value_skip(&at, end); start = at)
+            m->deliver(m->owner, (struct slice){start, (size_t)(at - start)});
+        m->bytes -= p->followers.len;
+    } else {
+        buf_append_slice(&queued_at(before)->followers, buf_slice(&p->followers));
+    }
+    buf_deinit(&p->followers);
+}
+
+static void destroy_if_ended(struct merge *m, struct bundle *b) {
+    FOR_PARTS(p, b) {
+        if (!p->has_ended) return;
+    }
+    bundle_destroy(m, b);
+}
+
+static void deliver_bundle(struct merge *m, struct bundle *b) {
+    FOR_PARTS(p, b) m->bytes -= p->messages.len;
+    b->is_delivered = true;
+    deliver_certain(m, b);
+    FOR_PARTS(p, b) leave_queue(m, p);
+    list_remove(&b->link);
+    list_append(&m->delivered, &b->link);
+    destroy_if_ended(m, b);
+}
+
+/* --- which bundle is next --- */
+
+static bool is_complete(const struct bundle *b) {
+    FOR_PARTS(p, b) {
+        if (!p->has_ended && !b->is_overdue && !p->feed->is_late) return false;
+    }
+    return true;
+}
+
+/* A bundle that is first on a feed where this one is not, or NULL. */
+static struct bundle *first_before(struct bundle *b) {
+    FOR_PARTS(p, b) {
+        struct bundle *first = list_linked(&p->in_queue) ? queued_at(p->feed->queue.next)->bundle : b;
+        if (first != b) return first;
+    }
+    return NULL;
+}
+
+/* A bundle with a smaller stamp that is before this one on a feed, or NULL. */
+static struct bundle *older_before(const struct bundle *b) {
+    FOR_PARTS(p, b) {
+        if (!list_linked(&p->in_queue)) continue;
+        for (struct link *at = p->feed->queue.next; at != &p->in_queue; at = at->next)
+            if (queued_at(at)->bundle->stamp < b->stamp) return queued_at(at)->bundle;
+    }
+    return NULL;
+}
+
+/* Returns `b`, or a bundle that it waits for, if that can be delivered now. Each step of the search leads to
+ * the first bundle of a feed, so more steps than feeds mean a circle. */
+static struct bundle *find_deliverable(const struct merge *m, struct bundle *b) {
+    for (size_t steps = 0; steps <= m->feed_count; steps++) {
+        if (!is_complete(b)) return NULL;
+        struct bundle *first = first_before(b);
+        if (first == NULL) return b;
+        b = first;
+    }
+    for (struct bundle *older; (older = older_before(b)) != NULL;)
+        b = older;
+    return is_complete(b) ? b : NULL;
+}
+
+static void advance(struct merge *m) {
+    for (bool progress = true; progress;) {
+        progress = false;
+        LIST_FOR(at, next, &m->feeds) {
+            const struct link *queue = &feed_at(at)->queue;
+            struct bundle *b;
+            while (!list_empty(queue) && (b = find_deliverable(m, queued_at(queue->next)->bundle)) != NULL) {
+                deliver_bundle(m, b);
+                progress = true;
+            }
+        }
+    }
+}
+
+/* Returns a shard that has become late, or NULL. */
+static const char *give_up_waiting(struct merge *m, uint64_t ticks) {
+    const char *late = NULL;
+    LIST_FOR(at, next, &m->waiting) {
+        struct bundle *b = bundle_at(at);
+        if (m->ticks - b->since_tick < ticks) break;
+        b->is_overdue = true;
+        FOR_PARTS(p, b) {
+            if (p->has_ended || p->feed->is_late) continue;
+            p->feed->is_late = true;
+            late = p->feed->shard;
+        }
+    }
+    advance(m);
+    return late;
+}
+
+static bool has_messages(const struct bundle *b) {
+    FOR_PARTS(p, b) {
+        if (p->messages.len) return true;
+    }
+    return false;
+}
+
+static void forget_feed(const struct link *bundles, const struct merge_feed *feed) {
+    LIST_FOR(at, next, bundles) {
+        FOR_PARTS(p, bundle_at(at)) {
+            if (p->feed == feed) p->feed = NULL;
+        }
+    }
+}
+
+static void feed_destroy(struct merge *m, struct merge_feed *feed) {
+    must(list_empty(&feed->queue));
+    forget_feed(&m->waiting, feed);
+    forget_feed(&m->delivered, feed);
+    list_remove(&feed->link);
+    m->feed_count--;
+    mem_free_sized(feed, sizeof(*feed));
+}
+
+const char *merge_tick(struct merge *m) {
+    m->ticks++;
+    const char *late = give_up_waiting(m, WAIT_TICKS);
+    LIST_FOR(at, next, &m->feeds) {
+        if (feed_at(at)->shard == NULL && list_empty(&feed_at(at)->queue)) feed_destroy(m, feed_at(at));
+    }
+    LIST_FOR(at, next, &m->delivered) {
+        struct bundle *b = bundle_at(at);
+        if (m->ticks - b->since_tick < REMEMBER_TICKS) break;
+        if (!has_messages(b)) bundle_destroy(m, b);
+    }
+    map_shrink(&m->by_stamp);
+    return late;
+}
+
+/* --- what feeds push --- */
+
+static struct part *arrive(struct merge *m, struct merge_feed *feed, int64_t stamp, bool is_relayed) {
+    struct part *p = part_of(bundle_of(m, stamp), feed, is_relayed);
+    if (!p->bundle->is_delivered && !list_linked(&p->in_queue)) list_append(&feed->queue, &p->in_queue);
+    return p;
+}
+
+static void expect_parts(struct merge *m, struct bundle *b, struct slice names) {
+    if (b->knows_parts) return;
+    b->knows_parts = true;
+    while (names.len) {
+        struct slice name = slice_take_until(&names, ' ');
+        bool is_relayed = name.len && name.ptr[0] == '@';
+        if (is_relayed) name = (struct slice){name.ptr + 1, name.len - 1};
+        LIST_FOR(at, next, &m->feeds) {
+            struct merge_feed *feed = feed_at(at);
+            if (feed->shard && slice_eq(name, slice_of(feed->shard))) part_of(b, feed, is_relayed);
+        }
+    }
+}
+
+static void end_part(struct merge *m, struct part *p) {
+    struct bundle *b = p->bundle;
+    p->has_ended = true;
+    p->feed->is_late = false;
+    if (b->is_delivered) {
+        deliver_certain(m, b);
+        destroy_if_ended(m, b);
+    }
+    advance(m);
+}
+
+void merge_take_other(struct merge *m, struct merge_feed *feed, struct slice push) {
+    const char *at = push.ptr, *end = push.ptr + push.len;
+    struct resp_token head, what, stamp, relayed, last = {0};
+    feed->marked = NULL;
+    if (!resp_token_next(&at, end, &head) || !resp_token_next(&at, end, &what) || what.type != '+' ||
+        !resp_token_next(&at, end, &stamp) || !resp_token_next(&at, end, &relayed))
+        return;
+    resp_token_next(&at, end, &last);
+    if (slice_eq(what.text, SLICE("bundle-next"))) {
+        feed->marked = arrive(m, feed, stamp.count, relayed.count);
+        feed->position = last.count;
+    } else if (slice_eq(what.text, SLICE("bundle-end"))) {
+        struct part *p = arrive(m, feed, stamp.count, relayed.count);
+        expect_parts(m, p->bundle, last.text);
+        end_part(m, p);
+    } else if (slice_eq(what.text, SLICE("bundle-cancel"))) {
+        struct part *p = arrive(m, feed, stamp.count, false);
+        drop_messages(m, p);
+        end_part(m, p);
+    }
+}
+
+bool merge_take_message(struct merge *m, struct merge_feed *feed, struct slice message) {
+    struct part *p = feed->marked;
+    feed->marked = NULL;
+    if (p ? p->bundle->is_delivered && is_certain(p) : list_empty(&feed->queue)) return false;
+    if (p) buf_append(&p->messages, &(struct held){feed->position, message.len}, sizeof(struct held));
+    buf_append_slice(p ? &p->messages : &queued_at(feed->queue.prev)->followers, message);
+    if (p && p->bundle->is_delivered) return true;
+    m->bytes += message.len + (p ? sizeof(struct held) : 0);
+    if (m->bytes > BYTES_MAX) give_up_waiting(m, 0);
+    return true;
+}
+
+/* --- feeds --- */
+
+struct merge_feed *merge_add_feed(struct merge *m, const char *shard) {
+    struct merge_feed *feed = mem_alloc(sizeof(*feed));
+    *feed = (struct merge_feed){.shard = shard};
+    list_init(&feed->queue);
+    list_append(&m->feeds, &feed->link);
+    m->feed_count++;
+    return feed;
+}
+
+static void end_parts_of(struct merge *m, const struct link *bundles, const struct merge_feed *feed) {
+    LIST_FOR(at, next, bundles) {
+        FOR_PARTS(p, bundle_at(at)) {
+            if (p->feed != feed) continue;
+            if (!is_certain(p)) drop_messages(m, p);
+            p->has_ended = true;
+        }
+    }
+}
+
+/* The feed stays until its queue is empty, so that the rest of its messages keep their order. */
+void merge_remove_feed(struct merge *m, struct merge_feed *feed) {
+    feed->shard = NULL;
+    feed->marked = NULL;
+    end_parts_of(m, &m->waiting, feed);
+    end_parts_of(m, &m->delivered, feed);
+}
+
+void merge_init(struct merge *m, uint64_t seed, void (*deliver)(void *owner, struct slice message),
+                void *owner) {
+    *m = (struct merge){.deliver = deliver, .owner = owner};
+    list_init(&m->feeds);
+    list_init(&m->waiting);
+    list_init(&m->delivered);
+    map_init(&m->by_stamp, seed);
+}
+
+void merge_deinit(struct merge *m) {
+    LIST_FOR(at, next, &m->waiting) {
+        bundle_destroy(m, bundle_at(at));
+    }
+    LIST_FOR(at, next, &m->delivered) {
+        bundle_destroy(m, bundle_at(at));
+    }
+    LIST_FOR(at, next, &m->feeds) {
+        feed_destroy(m, feed_at(at));
+    }
+    map_deinit(&m->by_stamp);
+}

@@ -1,0 +1,53 @@
+/* Puts the events and messages of a transaction, which come from several servers, into the order of its
+ * commands. Servers mark them as the parts of a bundle (server/pubsub/bundle.h).
+ *
+ *      feed a   T:1 T:4 end  x          ┐
+ *      feed b   y  T:2 end              ├─►  y  T:1 T:2 T:3 T:4  x
+ *      feed c   T:3 end                 ┘
+ *
+ * Each feed keeps its order: what follows a part waits for that bundle. A bundle is delivered when the parts
+ * on all feeds of this thread have ended, and are first on their feeds. If bundles wait for each other, their
+ * stamps decide.
+ *
+ * A part that has not ended may still be lost in a failover, and be applied again or never. So its messages
+ * are delivered only after its end, and are dropped with its feed. A bundle waits a second at most. Then it
+ * goes without the missing parts, and their feeds are not waited for until they end a part again. */
+#ifndef TORC_PROXY_MERGE_H
+#define TORC_PROXY_MERGE_H
+
+#include "common/base/buf.h"
+#include "common/base/list.h"
+#include "common/base/map.h"
+
+struct merge_feed;
+
+struct merge {
+    struct link feeds;
+    struct link waiting, delivered; /* bundles, by arrival; the second still expect parts */
+    struct map by_stamp;
+    size_t feed_count;
+    size_t bytes; /* of the messages that wait */
+    uint64_t ticks;
+    void (*deliver)(void *owner, struct slice message);
+    void *owner;
+};
+
+void merge_init(struct merge *m, uint64_t seed, void (*deliver)(void *owner, struct slice message),
+                void *owner);
+void merge_deinit(struct merge *m);
+
+/* For a connection whose server marks bundles. `shard` is borrowed until merge_remove_feed, which delivers
+ * nothing itself. */
+struct merge_feed *merge_add_feed(struct merge *m, const char *shard);
+void merge_remove_feed(struct merge *m, struct merge_feed *feed);
+
+/* Call with each push that is no message for a client. */
+void merge_take_other(struct merge *m, struct merge_feed *feed, struct slice push);
+/* Returns false if the caller is to deliver the message now. Otherwise it has been copied. */
+bool merge_take_message(struct merge *m, struct merge_feed *feed, struct slice message);
+
+/* Call every 50 ms. Waits are counted in these calls, so a thread that stalls gives up no part. Returns a
+ * shard that is no longer waited for since this call, or NULL. */
+const char *merge_tick(struct merge *m);
+
+#endif

@@ -1,0 +1,316 @@
+/* A stamp is a time in microseconds, followed by the number of the shard that made it. A server's clock is
+ * the greatest stamp that it has seen.
+ *
+ * A message of a bundle has three more words on the bus: the stamp, its position, and the parts if it is the
+ * last message for the owner of its channel. Older servers ignore these words. */
+#include "server/pubsub/bundle.h"
+#include "common/base/num.h"
+#include "common/base/panic.h"
+#include "common/base/split.h"
+#include "common/io/io.h"
+#include "server/keyspace/request/call.h"
+#include "server/pubsub/pubsub_int.h"
+#include <inttypes.h>
+
+#define SHARD_BITS 10
+_Static_assert(SLOT_MAP_SHARDS_MAX <= 1 << SHARD_BITS, "a stamp holds the number of any shard");
+#define STAMP_MAX ((uint64_t)1 << 62) /* of those that are received, so that the clock cannot overflow */
+
+enum bus_word { WORD_CHANNEL, WORD_MESSAGE, WORD_STAMP, WORD_POSITION, WORD_PARTS, BUS_WORDS };
+
+/* In bundle.held, followed by the bytes of the channel and the message. */
+struct held {
+    uint64_t position;
+    size_t channel_len, message_len;
+    bool sharded;
+};
+
+struct message {
+    uint64_t position;
+    struct slice channel, text;
+    bool sharded;
+};
+
+/* --- the cluster --- */
+
+void bundles_start(struct pubsub *ps, const struct bundle_cluster *cluster) {
+    ps->cluster = *cluster;
+}
+
+struct shards {
+    const struct slot_map *map; /* NULL outside a deployment */
+    uint16_t own;
+};
+
+static struct shards shards_of(const struct pubsub *ps) {
+    struct shards s = {0};
+    if (ps->cluster.map) s.map = ps->cluster.map(ps->cluster.owner, &s.own);
+    return s;
+}
+
+/* The shard at which proxies listen to the channel, or SLOT_MAP_NONE if that is this one. */
+static uint16_t other_owner(struct shards s, struct slice channel) {
+    uint16_t owner = s.map ? s.map->owner[slots_of_key(channel)] : SLOT_MAP_NONE;
+    return owner == s.own ? SLOT_MAP_NONE : owner;
+}
+
+/* --- feeds --- */
+
+static struct slice key_of(const struct session *s) {
+    return (struct slice){(const char *)&s->id, sizeof(s->id)};
+}
+
+bool bundles_take_capability(struct pubsub *ps, struct call *call) {
+    if (call->argc != 4 || !slice_is(call->argv[2], "torc-bundles") || (call->flags & CALL_IN_EXEC) ||
+        call->reply->proto != 3 || ps->cluster.map == NULL)
+        return false;
+    map_put(&ps->feeds, key_of(call->session), call->session);
+    resp_simple(call->reply, "UNDERSTOOD");
+    return true;
+}
+
+void bundles_session_gone(struct pubsub *ps, const struct session *s) {
+    if (ps->feeds.count) map_remove(&ps->feeds, key_of(s));
+}
+
+static bool feeds_have(const struct pubsub *ps, enum pubsub_kind kind) {
+    return ps->feeds.count && pubsub_count(ps, kind);
+}
+
+uint64_t bundles_clock(const struct pubsub *ps) {
+    bool events = ps->observer.wanted && (feeds_have(ps, PUBSUB_CHANNEL) || feeds_have(ps, PUBSUB_PATTERN));
+    return events || feeds_have(ps, PUBSUB_SHARD) ? ps->clock + 1 : 0;
+}
+
+static bool feeds_subscribe(const struct pubsub *ps) {
+    return feeds_have(ps, PUBSUB_CHANNEL) || feeds_have(ps, PUBSUB_PATTERN) || feeds_have(ps, PUBSUB_SHARD);
+}
+
+static void begin_mark(struct pubsub *ps, const struct bundle *b, const char *name, int elements) {
+    buf_clear(&ps->mark);
+    buf_printf(&ps->mark, ">%d\r\n+%s\r\n:%" PRIu64 "\r\n:%d\r\n", elements, name, b->stamp, b->is_relayed);
+}
+
+const struct buf *bundle_mark_for(struct pubsub *ps, const struct session *s) {
+    if (!ps->bundle->has_part || map_get(&ps->feeds, key_of(s)) == NULL) return NULL;
+    begin_mark(ps, ps->bundle, "bundle-next", 4);
+    buf_printf(&ps->mark, ":%" PRIu64 "\r\n", ps->bundle->position);
+    return &ps->mark;
+}
+
+static void push_mark_to_feeds(struct pubsub *ps) {
+    const struct session *running = ps->exec ? exec_running_session(ps->exec) : NULL;
+    struct slice key;
+    void *feed;
+    for (size_t cursor = 0; map_next(&ps->feeds, &cursor, &key, &feed);)
+        if (feed != running) pubsub_push(feed, running, &ps->mark);
+}
+
+static void end_part(struct pubsub *ps, struct bundle *b, struct slice parts) {
+    begin_mark(ps, b, "bundle-end", 4);
+    buf_printf(&ps->mark, "$%zu\r\n", parts.len);
+    buf_append_slice(&ps->mark, parts);
+    buf_append_str(&ps->mark, "\r\n");
+    push_mark_to_feeds(ps);
+    b->has_part = false;
+}
+
+/* --- beginning --- */
+
+static void see_stamp(struct pubsub *ps, uint64_t stamp) {
+    if (stamp > ps->clock && stamp < STAMP_MAX) ps->clock = stamp;
+}
+
+static uint64_t next_stamp(struct pubsub *ps) {
+    uint64_t now_us = (uint64_t)io_wall_us(ps->cluster.io), next_us = (ps->clock >> SHARD_BITS) + 1;
+    return ps->clock = (now_us > next_us ? now_us : next_us) << SHARD_BITS | shards_of(ps).own;
+}
+
+static void make_current(struct pubsub *ps, struct bundle *b) {
+    bundles_end_turn(ps);
+    must(ps->bundle == NULL && b->stamp == 0);
+    ps->bundle = b;
+}
+
+void bundle_begin(struct pubsub *ps, struct bundle *b, uint64_t clock) {
+    make_current(ps, b);
+    see_stamp(ps, clock);
+    b->stamp = next_stamp(ps);
+    b->has_part = bundles_clock(ps) != 0;
+    b->holds = true;
+}
+
+void bundle_join(struct pubsub *ps, struct bundle *b, uint64_t stamp, struct slice parts) {
+    if (stamp == 0 && bundles_clock(ps) == 0) return;
+    make_current(ps, b);
+    see_stamp(ps, stamp);
+    b->stamp = stamp ? stamp : next_stamp(ps);
+    b->has_part = true;
+    if (parts.len) buf_append_slice(&b->parts, parts);
+}
+
+void bundles_pause(struct pubsub *ps) {
+    if (ps->bundle != &ps->turn_bundle) ps->bundle = NULL;
+}
+
+/* --- publishing --- */
+
+static void hold(struct bundle *b, struct slice channel, struct slice message, bool sharded) {
+    struct held head = {b->position + 1, channel.len, message.len, sharded};
+    b->position += 2;
+    buf_append(&b->held, &head, sizeof(head));
+    buf_append_slice(&b->held, channel);
+    buf_append_slice(&b->held, message);
+}
+
+static bool next_held(const struct bundle *b, size_t *at, struct message *m) {
+    struct held head;
+    if (*at == b->held.len) return false;
+    memcpy(&head, b->held.ptr + *at, sizeof(head));
+    const char *bytes = b->held.ptr + *at + sizeof(head);
+    *m = (struct message){
+        head.position, {bytes, head.channel_len}, {bytes + head.channel_len, head.message_len}, head.sharded};
+    *at += sizeof(head) + head.channel_len + head.message_len;
+    return true;
+}
+
+size_t bundle_publish(struct pubsub *ps, struct slice channel, struct slice message, bool sharded,
+                      bool in_transaction) {
+    if (bundle_holds(ps)) {
+        hold(ps->bundle, channel, message, sharded);
+        return pubsub_count_receivers(ps, channel, sharded);
+    }
+    size_t receivers = pubsub_publish(ps, channel, message, sharded);
+    if (sharded || ps->cluster.forward == NULL) return receivers;
+    if (in_transaction && ps->bundle == NULL && other_owner(shards_of(ps), channel) != SLOT_MAP_NONE) {
+        ps->bundle = &ps->turn_bundle;
+        ps->bundle->stamp = next_stamp(ps);
+        ps->bundle->has_part = feeds_subscribe(ps);
+    }
+    if (ps->bundle == &ps->turn_bundle)
+        hold(ps->bundle, channel, message, false);
+    else
+        ps->cluster.forward(ps->cluster.owner, (struct slice[]){channel, message}, 2);
+    return receivers;
+}
+
+size_t bundle_deliver(struct pubsub *ps, const struct slice *words, int count) {
+    struct bundle relayed = {.has_part = true, .is_relayed = true};
+    if (count != BUS_WORDS || ps->feeds.count == 0 ||
+        other_owner(shards_of(ps), words[WORD_CHANNEL]) != SLOT_MAP_NONE ||
+        !num_parse_uint64(words[WORD_STAMP].ptr, words[WORD_STAMP].len, &relayed.stamp) ||
+        !num_parse_uint64(words[WORD_POSITION].ptr, words[WORD_POSITION].len, &relayed.position) ||
+        relayed.stamp >= STAMP_MAX || relayed.position > INT64_MAX)
+        return pubsub_publish(ps, words[WORD_CHANNEL], words[WORD_MESSAGE], false);
+    bundles_end_turn(ps);
+    see_stamp(ps, relayed.stamp);
+    struct bundle *outer = ps->bundle;
+    ps->bundle = &relayed;
+    size_t receivers = pubsub_publish(ps, words[WORD_CHANNEL], words[WORD_MESSAGE], false);
+    ps->bundle = outer;
+    if (words[WORD_PARTS].len) end_part(ps, &relayed, words[WORD_PARTS]);
+    return receivers;
+}
+
+/* --- ending --- */
+
+void bundle_add_participant(struct bundle *b, const char *shard) {
+    buf_printf(&b->parts, "%s ", shard);
+}
+
+static uint16_t relaying_shard(struct shards s, const struct message *m) {
+    return m->sharded ? SLOT_MAP_NONE : other_owner(s, m->channel);
+}
+
+/* Adds the relayed parts, and counts the messages of each shard. */
+static void add_relayed_parts(struct bundle *b, struct shards s, size_t *counts) {
+    struct message m;
+    for (size_t at = 0; next_held(b, &at, &m);) {
+        uint16_t shard = relaying_shard(s, &m);
+        if (shard != SLOT_MAP_NONE && counts[shard]++ == 0)
+            buf_printf(&b->parts, "@%s ", s.map->shards[shard].name);
+    }
+}
+
+static bool has_several_parts(const struct bundle *b) {
+    return b->parts.len && memchr(b->parts.ptr, ' ', b->parts.len - 1) != NULL;
+}
+
+static void forward(struct pubsub *ps, struct bundle *b, const struct message *m, bool is_part,
+                    bool is_last) {
+    char stamp[NUM_INT64_CHARS_MAX], position[NUM_INT64_CHARS_MAX];
+    const struct slice words[BUS_WORDS] = {m->channel,
+                                           m->text,
+                                           {stamp, num_format_uint64(stamp, b->stamp)},
+                                           {position, num_format_uint64(position, m->position)},
+                                           is_last ? buf_slice(&b->parts) : SLICE("")};
+    b->forwarded = ps->cluster.forward(ps->cluster.owner, words, is_part ? BUS_WORDS : WORD_STAMP);
+}
+
+static void publish_held(struct pubsub *ps, struct bundle *b, struct shards s) {
+    size_t left[SLOT_MAP_SHARDS_MAX];
+    struct message m;
+    memset(left, 0, (s.map ? s.map->shard_count : 0) * sizeof(*left));
+    add_relayed_parts(b, s, left);
+    bool merges = has_several_parts(b);
+    struct bundle *outer = ps->bundle;
+    ps->bundle = b;
+    for (size_t at = 0; next_held(b, &at, &m);) {
+        uint16_t shard = relaying_shard(s, &m);
+        bool is_part = merges && shard != SLOT_MAP_NONE;
+        b->position = m.position;
+        if (b->holds) pubsub_publish(ps, m.channel, m.text, m.sharded);
+        if (!m.sharded) forward(ps, b, &m, is_part, is_part && --left[shard] == 0);
+    }
+    ps->bundle = outer;
+    buf_deinit(&b->held);
+}
+
+/* Only the server that began the bundle knows all its parts. */
+void bundle_end(struct pubsub *ps, struct bundle *b) {
+    if (likely(!b->has_part && b->held.len == 0)) return;
+    bundles_end_turn(ps);
+    struct shards s = shards_of(ps);
+    if (b->holds) b->has_part |= feeds_subscribe(ps);
+    if (b->has_part && s.map && (b->holds || b == &ps->turn_bundle))
+        bundle_add_participant(b, s.map->shards[s.own].name);
+    if (b->held.len) publish_held(ps, b, s);
+    if (b->has_part) end_part(ps, b, b->parts.len ? buf_slice(&b->parts) : SLICE(""));
+}
+
+void bundles_end_turn(struct pubsub *ps) {
+    if (likely(ps->bundle != &ps->turn_bundle)) return;
+    ps->bundle = NULL;
+    bundle_end(ps, &ps->turn_bundle);
+    bundle_deinit(ps, &ps->turn_bundle);
+}
+
+bool bundle_is_in_transit(const struct pubsub *ps, const struct bundle *b) {
+    if (likely(b->forwarded == 0)) return false;
+    const struct slot_map *map = shards_of(ps).map;
+    for (struct slice parts = buf_slice(&b->parts); map && parts.len;) {
+        struct slice part = slice_take_until(&parts, ' ');
+        for (unsigned i = 0; part.ptr[0] == '@' && i < map->shard_count; i++)
+            if (slice_eq((struct slice){part.ptr + 1, part.len - 1}, slice_of(map->shards[i].name)) &&
+                ps->cluster.awaits(ps->cluster.owner, &map->members[map->shards[i].primary], b->forwarded))
+                return true;
+    }
+    return false;
+}
+
+void bundle_deinit(struct pubsub *ps, struct bundle *b) {
+    if (ps->bundle == b) ps->bundle = NULL;
+    if (b->has_part) {
+        begin_mark(ps, b, "bundle-cancel", 3);
+        push_mark_to_feeds(ps);
+    }
+    buf_deinit(&b->held);
+    buf_deinit(&b->parts);
+    *b = (struct bundle){0};
+}
+
+void bundles_deinit(struct pubsub *ps) {
+    bundle_deinit(ps, &ps->turn_bundle);
+    map_deinit(&ps->feeds);
+    buf_deinit(&ps->mark);
+}

@@ -1,0 +1,167 @@
+/* Merging the parts of bundles. A message is one letter. */
+#include "proxy/clients/pubsub/merge.h"
+#include "tests/unit/support/test.h"
+
+enum { A, B, C, FEEDS };
+#define WAIT_TICKS 20
+
+struct rig {
+    struct merge merge;
+    struct merge_feed *feeds[FEEDS];
+    struct buf heard;
+};
+
+static void hear(void *rig, struct slice message) {
+    buf_append_char(&((struct rig *)rig)->heard, message.ptr[1]);
+}
+
+static int up(void **state) {
+    static struct rig r;
+    r = (struct rig){0};
+    merge_init(&r.merge, 1, hear, &r);
+    r.feeds[A] = merge_add_feed(&r.merge, "a");
+    r.feeds[B] = merge_add_feed(&r.merge, "b");
+    r.feeds[C] = merge_add_feed(&r.merge, "c");
+    *state = &r;
+    return 0;
+}
+
+static int down(void **state) {
+    struct rig *r = *state;
+    assert_int_equal(r->merge.bytes, 0);
+    assert_int_equal(r->merge.by_stamp.count, 0);
+    merge_deinit(&r->merge);
+    buf_deinit(&r->heard);
+    return 0;
+}
+
+static void mark(struct rig *r, int feed, const char *name, int stamp, bool relayed, char type,
+                 const char *last) {
+    struct buf push = {0};
+    buf_printf(&push, ">4\r\n+bundle-%s\r\n:%d\r\n:%d\r\n%c%s\r\n", name, stamp, relayed, type, last);
+    merge_take_other(&r->merge, r->feeds[feed], buf_slice(&push));
+    buf_deinit(&push);
+}
+
+static void plain(struct rig *r, int feed, char letter) {
+    struct slice message = {(char[]){'+', letter, '\r', '\n'}, 4};
+    if (!merge_take_message(&r->merge, r->feeds[feed], message)) hear(r, message);
+}
+
+static void next(struct rig *r, int feed, int stamp, const char *position, char letter) {
+    mark(r, feed, "next", stamp, false, ':', position);
+    plain(r, feed, letter);
+}
+
+static void end(struct rig *r, int feed, int stamp, const char *parts) {
+    mark(r, feed, "end", stamp, false, '+', parts);
+}
+
+static void tick(struct rig *r, int times) {
+    while (times--)
+        merge_tick(&r->merge);
+}
+
+#define assert_heard(r, text) assert_string_equal(buf_cstr(&(r)->heard), text)
+
+static void test_parts_are_merged_by_position(void **state) {
+    struct rig *r = *state;
+    next(r, A, 1, "1", 'p');
+    next(r, A, 1, "4", 's');
+    next(r, A, 1, "4", 't');
+    end(r, A, 1, "a b @b unsubscribed ");
+    plain(r, A, 'x');
+    plain(r, B, 'y');
+    mark(r, B, "next", 1, true, ':', "3");
+    plain(r, B, 'r');
+    mark(r, B, "end", 1, true, '+', "a b @b unsubscribed ");
+    next(r, B, 1, "2", 'q');
+    assert_heard(r, "y");
+    end(r, B, 1, "a b @b unsubscribed ");
+    assert_heard(r, "ypqrstx");
+}
+
+static void test_a_feed_keeps_its_order_whatever_the_stamps(void **state) {
+    struct rig *r = *state;
+    next(r, A, 9, "1", 'p');
+    end(r, A, 9, "a b ");
+    next(r, A, 1, "1", 'q');
+    end(r, A, 1, "a c ");
+    end(r, C, 1, "a c ");
+    plain(r, C, 'r');
+    assert_heard(r, "");
+    end(r, B, 9, "a b ");
+    assert_heard(r, "pqr");
+}
+
+static void test_stamps_decide_a_circle(void **state) {
+    struct rig *r = *state;
+    next(r, A, 2, "1", 's');
+    end(r, A, 2, "a b ");
+    plain(r, A, 'u');
+    next(r, A, 1, "1", 'p');
+    end(r, A, 1, "a b ");
+    plain(r, A, 'v');
+    next(r, B, 1, "2", 'q');
+    end(r, B, 1, "a b ");
+    plain(r, B, 'r');
+    next(r, B, 2, "2", 't');
+    assert_heard(r, "");
+    end(r, B, 2, "a b ");
+    assert_heard(r, "pqrstuv");
+}
+
+static void test_a_part_without_an_end_is_never_delivered(void **state) {
+    struct rig *r = *state;
+    next(r, C, 1, "1", '!');
+    plain(r, C, 'p');
+    mark(r, C, "cancel", 1, false, ':', "0");
+    assert_heard(r, "p");
+    next(r, B, 2, "1", 'q');
+    end(r, B, 2, "a b ");
+    next(r, A, 2, "2", '!');
+    plain(r, A, 'r');
+    merge_remove_feed(&r->merge, r->feeds[A]);
+    tick(r, 1);
+    assert_heard(r, "pqr");
+    assert_int_equal(r->merge.feed_count, 2);
+}
+
+static void test_a_late_feed_is_waited_for_once(void **state) {
+    struct rig *r = *state;
+    next(r, A, 1, "1", 'r');
+    next(r, B, 1, "2", 'p');
+    end(r, B, 1, "a b ");
+    tick(r, WAIT_TICKS - 1);
+    assert_heard(r, "");
+    assert_string_equal(merge_tick(&r->merge), "a");
+    next(r, B, 2, "1", 'q');
+    end(r, B, 2, "a b ");
+    assert_heard(r, "pq");
+    end(r, A, 1, "a b ");
+    next(r, A, 2, "2", 's');
+    end(r, A, 2, "a b ");
+    next(r, B, 3, "2", 'u');
+    end(r, B, 3, "a b ");
+    assert_heard(r, "pqrs");
+    next(r, A, 3, "1", 't');
+    end(r, A, 3, "a b ");
+    assert_heard(r, "pqrstu");
+}
+
+static void test_a_part_that_never_comes_is_forgotten(void **state) {
+    struct rig *r = *state;
+    end(r, B, 1, "a b ");
+    tick(r, 1000);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, up, down)
+
+int main(void) {
+    const struct CMUnitTest tests[] = {
+        TEST(test_parts_are_merged_by_position),   TEST(test_a_feed_keeps_its_order_whatever_the_stamps),
+        TEST(test_stamps_decide_a_circle),         TEST(test_a_part_without_an_end_is_never_delivered),
+        TEST(test_a_late_feed_is_waited_for_once), TEST(test_a_part_that_never_comes_is_forgotten),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
