@@ -261,8 +261,8 @@ __attribute__((noreturn)) static void supervise(struct parent *parent) {
         kill(parent->worker, SIGKILL);
         waitpid(parent->worker, NULL, 0);
     }
-    for (int kind = PROCESS_KINDS; kind-- > 0;)
-        stop_kind(parent, kind);
+    for (int step = 0; step < PROCESS_KINDS; step++)
+        stop_kind(parent, machine_stop_order(parent->m, step));
     await_signal(parent, STOP_POLL_MS); /* leaves no zombie to a first process that reaps none */
     _exit(parent->code);
 }

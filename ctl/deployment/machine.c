@@ -376,14 +376,24 @@ bool machine_retire(struct machine *m, const struct layout *l) {
     return ok;
 }
 
+/* A primary that ends hands its role over, which needs the sentinels. That is of no use if there is no other
+ * machine. */
+enum process_kind machine_stop_order(const struct machine *m, int step) {
+    static const enum process_kind alone[] = {PROCESS_PROXY, PROCESS_SENTINEL, PROCESS_SERVER};
+    static const enum process_kind among_others[] = {PROCESS_PROXY, PROCESS_SERVER, PROCESS_SENTINEL};
+    return m->index >= 0 && m->deployment->machine_count == 1 ? alone[step] : among_others[step];
+}
+
 bool machine_stop(struct machine *m) {
     struct processes list = list_folders(m);
     struct local_process local;
     bool ok = m->runner->stop_all == NULL || m->runner->stop_all(m);
-    for (unsigned i = list.count; i-- > 0;) {
-        machine_process(m, list.all[i].kind, list.all[i].port, &local);
-        ok &= stop(m, &local);
-    }
+    for (int step = 0; step < PROCESS_KINDS; step++)
+        for (unsigned i = 0; i < list.count; i++) {
+            if (list.all[i].kind != machine_stop_order(m, step)) continue;
+            machine_process(m, list.all[i].kind, list.all[i].port, &local);
+            ok &= stop(m, &local);
+        }
     mem_free(list.all);
     return ok;
 }

@@ -80,7 +80,9 @@ bool machine_resume(struct machine *m, const struct layout *l);
 /* Stops the processes that the layout lacks, and moves their folders to removed/. The layout must come from
  * the current record. */
 bool machine_retire(struct machine *m, const struct layout *l);
-/* Stops all processes: the proxy, the sentinels, then the servers. Their folders stay. */
+/* The kind of process that stops in this step, from 0 to PROCESS_KINDS - 1. */
+enum process_kind machine_stop_order(const struct machine *m, int step);
+/* Stops all processes in that order. Their folders stay. */
 bool machine_stop(struct machine *m);
 /* Stores the record's text in the folder, for access_recall. */
 bool machine_remember(struct machine *m, struct slice record_text);
