@@ -20,6 +20,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#define ANY_PROGRAM       "torc-" /* a child is torc-ctl until it has executed its program */
 #define TICK_MS           250
 #define RESTART_TICKS     4 /* before a restart; it doubles while the process keeps ending early */
 #define RESTART_TICKS_MAX 32
@@ -47,13 +48,13 @@ static void read_start(const char *path, char *out, size_t size) {
     if (fd >= 0) close(fd);
 }
 
-static bool is_process(pid_t pid, const struct local_process *p) {
-    char path[40], name[8];
+static bool is_process(pid_t pid, const struct local_process *p, const char *name_start) {
+    char path[40], name[16];
     struct stat its, ours;
     snprintf(path, sizeof(path), "/proc/%d/comm", (int)pid);
-    read_start(path, name, sizeof("torc-"));
+    read_start(path, name, strlen(name_start) + 1);
     snprintf(path, sizeof(path), "/proc/%d/cwd", (int)pid);
-    return pid > 1 && pid != getpid() && strcmp(name, "torc-") == 0 && stat(path, &its) == 0 &&
+    return pid > 1 && pid != getpid() && strcmp(name, name_start) == 0 && stat(path, &its) == 0 &&
            stat(p->folder, &ours) == 0 && its.st_dev == ours.st_dev && its.st_ino == ours.st_ino;
 }
 
@@ -62,13 +63,18 @@ static pid_t pid_of(const struct machine *m, const struct local_process *p) {
     char path[PATH_MAX], text[16];
     read_start(path_of(m, p->name, ".pid", path), text, sizeof(text));
     pid_t pid = (pid_t)strtol(text, NULL, 10);
-    return is_process(pid, p) ? pid : 0;
+    return is_process(pid, p, ANY_PROGRAM) ? pid : 0;
 }
 
-/* The process group of a proxy also has its predecessors, which serve their last clients. */
+/* A proxy may have predecessors, which serve their last clients in the same folder. */
 static void send_signal(pid_t pid, const struct local_process *p, int signo) {
-    pid_t group = p->kind == PROCESS_PROXY ? getpgid(pid) : -1;
-    kill(group > 1 && group != getpgrp() ? -group : pid, signo);
+    DIR *all = p->kind == PROCESS_PROXY ? opendir("/proc") : NULL;
+    for (const struct dirent *entry; all && (entry = readdir(all));) {
+        pid_t other = (pid_t)strtol(entry->d_name, NULL, 10);
+        if (other != pid && is_process(other, p, "torc-proxy")) kill(other, signo);
+    }
+    if (all) closedir(all);
+    kill(pid, signo);
 }
 
 /* -1 if there is no parent, and 0 if it is in another container. Not for the parent, which would lose its
@@ -187,7 +193,9 @@ static void spawn(struct parent *parent, struct child *child) {
 /* Follows a proxy to its successor. */
 static void observe(const struct parent *parent, struct child *child) {
     pid_t named = pid_of(parent->m, &child->process);
-    child->pid = named ? named : child->pid && is_process(child->pid, &child->process) ? child->pid : 0;
+    child->pid = named                                                                ? named
+                 : child->pid && is_process(child->pid, &child->process, ANY_PROGRAM) ? child->pid
+                                                                                      : 0;
 }
 
 static void add_wanted(struct parent *parent) {
