@@ -33,10 +33,11 @@ struct up {
     struct layout first;  /* without a record */
     struct layout layout; /* with the last record that is known */
     struct existence found;
-    uint64_t deployment_id; /* of the record that the folder remembers, or 0 */
-    struct buf note;        /* the path of a note that the deployment has existed; empty: none */
-    struct buf waits_for;   /* what the last step has waited for, as a sentence */
-    bool has_started;       /* the processes of `layout` */
+    uint64_t deployment_id;    /* of the record that the folder remembers, or 0 */
+    uint64_t followed_version; /* of a majority's record to which the processes were adjusted, or 0 */
+    struct buf note;           /* the path of a note that the deployment has existed; empty: none */
+    struct buf waits_for;      /* what the last step has waited for, as a sentence */
+    bool has_started;          /* the processes of `layout` */
     bool is_all_cores, is_lost;
     int64_t serving_since_us;
 };
@@ -144,8 +145,9 @@ static void report(struct up *u) {
     const struct view *v = &u->found.view;
     unsigned shards = v->record.group_count, suited = u->is_all_cores ? all_cores_shards(c->link.io) : shards;
     char address[LAYOUT_ADDRESS_MAX];
+    if (c->deployment->replicas == 0) ctl_say(c, "The file asks for no replicas, so there is no failover.\n");
     for (const struct finding *f = v->findings.all; f < v->findings.all + v->findings.count; f++)
-        if (f->kind != FINDING_NOTICE) ctl_say(c, "%s\n  %s\n", f->text, f->fix);
+        if (c->deployment->replicas && f->kind != FINDING_NOTICE) ctl_say(c, "%s\n  %s\n", f->text, f->fix);
     if (differs_from_file(u))
         ctl_say(c, "The deployment differs from %s. 'torc-ctl apply' shows how, and changes it.\n",
                 c->deployment->path);
@@ -168,7 +170,7 @@ static enum step await_service(struct up *u) {
     if (worst) return waits(u, STEP_WAITS, "Waiting: %s", worst->text);
     if (!proxy_serves(u)) return waits(u, STEP_WAITS, "Waiting for the proxy to reach all shards.");
     if (u->serving_since_us == 0) u->serving_since_us = io_now_us(u->c->link.io);
-    if (v->findings.problem_count && u->found.missing.len == 0 &&
+    if (u->c->deployment->replicas && v->findings.problem_count && u->found.missing.len == 0 &&
         now_ms(u) < u->serving_since_us / 1000 + SETTLE_MS)
         return STEP_WAITS;
     report(u);
@@ -185,10 +187,13 @@ static enum step follow_record(struct up *u) {
                   u->found.sentinel, m->folder);
         return STEP_FAILED;
     }
-    if (!compute(u, &u->layout, &v->record) || !machine_start(m, &u->layout) ||
-        !existence_remember(m, buf_slice(&v->text)) ||
-        (u->found.has_majority && !machine_retire(m, &u->layout)))
-        return STEP_FAILED;
+    if (u->followed_version != v->record.version) {
+        if (!compute(u, &u->layout, &v->record) || !machine_start(m, &u->layout) ||
+            !existence_remember(m, buf_slice(&v->text)) ||
+            (u->found.has_majority && !machine_retire(m, &u->layout)))
+            return STEP_FAILED;
+        u->followed_version = u->found.has_majority ? v->record.version : 0;
+    }
     introduce_to_record(u);
     if (u->found.has_majority) return await_service(u);
     if (u->found.missing.len == 0)

@@ -80,6 +80,7 @@ bool ctl_error(struct ctl *c, const char *format, ...) {
 void ctl_say(const struct ctl *c, const char *format, ...) {
     FILE *out = c->json ? stderr : stdout;
     va_list args;
+    if (c->is_quiet) return;
     va_start(args, format);
     vfprintf(out, format, args);
     va_end(args);

@@ -12,6 +12,7 @@
 #define ZONE_MAX     63
 #define FOLDER_MAX   2048
 #define ALPHANUMERIC "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
+#define NBSP         "\xc2\xa0"
 #define BOM          "\xef\xbb\xbf"
 
 static const char *const kind_names[PROCESS_KINDS + 1] = {"server", "sentinel", "proxy", NULL};
@@ -334,6 +335,7 @@ static const char *derived_from(enum process_kind kind, const char *name) {
     };
     char word[80];
     snprintf(word, sizeof(word), " %.70s ", name);
+    if (strcmp(name, "down-after-milliseconds") == 0) return "the key of that name at the top of the file";
     if (kind == PROCESS_SENTINEL && strcmp(name, "view-port") == 0) return "'ports'";
     for (size_t i = 0; i < sizeof(rows) / sizeof(*rows); i++)
         if (strstr(rows[i].names, word)) return rows[i].source;
@@ -432,7 +434,7 @@ static bool read_acks(struct reader *r, yaml_node_t **values) {
     struct deployment *d = r->d;
     if (!read_number(r, values[ACKS], top_keys[ACKS], 0, RECORD_MEMBERS_MAX - 1, &d->acks)) return false;
     if (d->acks > d->replicas)
-        return fail(r, line_of(values[ACKS]), "'acks' is %u, but a shard has only %u replicas", d->acks,
+        return fail(r, line_of(values[ACKS]), "'acks' is %u, but a shard has only %u replica(s)", d->acks,
                     d->replicas);
     if (values[ACKS_ZONE] == NULL) return true;
     int choice = index_in(zones, text_of(values[ACKS_ZONE]));
@@ -512,6 +514,19 @@ static bool fail_syntax(struct reader *r, const yaml_parser_t *parser, struct sl
     return false;
 }
 
+/* Text that is copied from a web page may be indented with non-breaking spaces, which YAML takes for letters.
+ */
+static bool has_ordinary_blanks(struct reader *r, struct slice text) {
+    bool is_comment = false;
+    for (size_t i = 0, line = 1; i + 1 < text.len; i++) {
+        is_comment = text.ptr[i] == '#' || (is_comment && text.ptr[i] != '\n');
+        line += text.ptr[i] == '\n';
+        if (!is_comment && memcmp(text.ptr + i, NBSP, strlen(NBSP)) == 0)
+            return fail(r, (unsigned)line, "this line has a non-breaking space; use ordinary blanks");
+    }
+    return true;
+}
+
 static bool is_at_end(struct reader *r, yaml_parser_t *parser, struct slice text) {
     yaml_document_t next;
     if (!yaml_parser_load(parser, &next)) return fail_syntax(r, parser, text);
@@ -532,7 +547,8 @@ bool deployment_parse(struct deployment *d, const char *path, struct slice text,
         .ports_line = 1};
     must(yaml_parser_initialize(&parser));
     yaml_parser_set_input_string(&parser, (const unsigned char *)(text.ptr ? text.ptr : ""), text.len);
-    bool ok = yaml_parser_load(&parser, &r.document) || fail_syntax(&r, &parser, text);
+    bool ok = has_ordinary_blanks(&r, text) &&
+              (yaml_parser_load(&parser, &r.document) || fail_syntax(&r, &parser, text));
     if (ok) {
         ok = is_at_end(&r, &parser, text) && read_root(&r, yaml_document_get_root_node(&r.document));
         yaml_document_delete(&r.document);

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #define MESSAGE_MAX 2048
+#define ORIGIN      "standard input:"
 #define LINE_MARKER "at line "
 
 /* Returns whether the program accepts the text. If not, `message` has its output. */
@@ -52,7 +53,7 @@ static bool report(struct machine *m, const struct deployment_options *options, 
         number >= 1 && number <= options->count ? &options->all[number - 1] : NULL;
     const char *reason = option ? next_line(next_line(marker)) : NULL,
                *place = reason ? next_line(reason) : "";
-    if (option == NULL || option->line == 0 || strncmp(place, "-:", 2) != 0)
+    if (option == NULL || option->line == 0 || strncmp(place, ORIGIN, strlen(ORIGIN)) != 0)
         return ctl_error(m->ctl, "%s: %s", m->deployment->path, message);
     const char *detail = strstr(place, ": ");
     if (detail) reason = detail + 2;

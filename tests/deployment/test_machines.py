@@ -3,11 +3,14 @@ import os
 import pathlib
 import shutil
 import signal
+import urllib.request
 
 import pytest
+import redis
 
 from lib import Certificates, succeeds, wait_until
-from lib.file_deployment import FileDeployment
+from lib.file_deployment import FileDeployment, running_in
+from lib.network import run
 
 KEYS = {b"key:%d" % i: b"%d" % i for i in range(200)}
 
@@ -94,18 +97,18 @@ def test_lost_folders_and_a_stale_file_create_nothing(sandbox):
     done = first.ctl("up", "--detach", "--timeout", 1, check=False)
     assert done.returncode == 1 and "up --new" in done.stdout and not first.pids()
     first.ctl("up", "--detach", "--new", "--timeout", 90)
-    assert [run.wait() for run in runs] == [0, 0]
+    assert [process.wait() for process in runs] == [0, 0]
     assert first.client().dbsize() == 0 and lines(deployment, "deployment") != identity
 
 
 def test_an_interrupted_creation_is_completed(sandbox):
     deployment = FileDeployment(sandbox, machines=1, shards=3, replicas=1, acks=1)
     machine = deployment[0]
-    run = machine.spawn("up", "--detach")
-    await_output(run, "Creating")
+    creator = machine.spawn("up", "--detach")
+    await_output(creator, "Creating")
     sentinel = machine.client(deployment.settings["ports"]["sentinel"])
     wait_until(lambda: b"\ngroup " in sentinel.execute_command("SENTINEL", "RECORD"), "the first group exists")
-    run.kill()
+    creator.kill()
     assert "differs" not in machine.up()
     machine.client().mset(KEYS)
     assert [group[group.index("acks") + 1] for group in lines(deployment, "group")] == ["1"] * 3
@@ -148,3 +151,30 @@ def test_tls_and_a_failover(sandbox):
     wait_until(lambda: succeeds(deployment[2].client(**tls).set, "after", 1), "writes work")
     assert has_keys(deployment[0], **tls)
     wait_until(lambda: deployment[0].ctl("check", check=False).returncode == 0, "nothing is wrong", pause_s=0.2)
+
+
+def test_machines_know_themselves_by_their_names_on_a_network(sandbox, network):
+    hosts = network.add_machines(3)
+    (sandbox.folder / "hosts").write_text("127.0.0.1 localhost\n" + "".join("%s db%d\n" % (host.address, host.number) for host in hosts))
+    run("mount", "--bind", sandbox.folder / "hosts", "/etc/hosts")  # in the network's private mounts
+    sandbox.on_close(run, "umount", "/etc/hosts")
+    (sandbox.folder / "password").write_text("secret")
+    file = sandbox.folder / "deployment.yaml"
+    file.write_text("machines: [{host: db1, folder: one}, {host: db2, folder: two}, {host: db3, folder: three, run: [sentinel]}]\n"
+                    "shards: 2\npassword-file: password\ndown-after-milliseconds: 1000\nports: {metrics-offset: 2000}\n")
+
+    def ctl(host, *words):
+        return sandbox.spawn("ctl", *host.prefix(), sandbox.program("torc-ctl"), *words, env={"TORC_DEPLOYMENT": str(file)})
+
+    for host in hosts:
+        sandbox.on_close(lambda host=host: ctl(host, "down").wait())
+    assert [process.wait() for process in [ctl(host, "up", "--detach", "--timeout", 50) for host in hosts]] == [0, 0, 0]
+    assert list(running_in(sandbox.folder / "three")) == ["sentinel-26379"]
+    client = redis.Redis("db2", password="secret")
+    client.mset(KEYS)
+    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open("http://db1:9001/readyz") as page:
+        assert page.status == 200
+    assert ctl(hosts[0], "down").wait() == 0  # its primary hands over
+    assert client.mget(list(KEYS)) == list(KEYS.values()) and client.mset(KEYS)
+    stranger = sandbox.spawn("ctl", sandbox.program("torc-ctl"), "-f", file, "up")
+    assert stranger.wait() == 1 and "no address of this machine" in stranger.log_path.read_text()
