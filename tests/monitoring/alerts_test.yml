@@ -1,7 +1,7 @@
 # promtool test rules tests/monitoring/alerts_test.yml
 # Thresholds, real durations and texts of rules, with made-up series. test_alerts.py makes each rule fire with real processes.
 rule_files: [../../utils/prometheus/torc-alerts.yml]
-evaluation_interval: 30s
+evaluation_interval: 1m
 tests:
 
   - interval: 1m
@@ -327,3 +327,23 @@ tests:
       - {series: 'torc_backup_status{job="torc-server",instance="a"}', values: 1x24 0x5}
       - {series: 'redis_instance_info{job="torc-server",instance="a",role="master"}', values: 1x30}
     alert_rule_test: [{eval_time: 30m, alertname: TorcBackupFails, exp_alerts: []}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'torc_health_findings{job="torc-sentinel",instance="a",kind="placement"}', values: 1x30}
+      - {series: 'torc_sentinel_majority{job="torc-sentinel",instance="a"}', values: 1x30}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS)
+        eval_time: 30m
+        exp_samples: [{labels: '{alertname="TorcCheckFails",severity="warning"}', value: 1}]
+
+  # At the real durations, a burst of errors, as in a failover, raises no alert, and lasting errors do.
+  - interval: 30s
+    input_series:
+      - {series: 'redis_errors_total{job="torc-server",instance="a",err="UNCONFIRMED"}', values: 0x10 500x50}
+      - {series: 'redis_errors_total{job="torc-server",instance="a",err="OOM"}', values: 0+5x60}
+      - {series: 'redis_instance_info{job="torc-server",instance="a",role="master"}', values: 1x60}
+    promql_expr_test:
+      - expr: count by (alertname, err) (max_over_time(ALERTS{alertstate="firing"}[30m]))
+        eval_time: 30m
+        exp_samples: [{labels: '{alertname="TorcWritesRefused",err="OOM"}', value: 1}]

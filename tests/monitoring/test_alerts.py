@@ -7,7 +7,6 @@ import json
 import time
 
 import pytest
-import redis
 
 from lib import ROOT, Certificates, Deployment, wait_until
 from lib.prometheus import NAMESPACES, Prometheus, alert_rules
@@ -187,6 +186,13 @@ def the_application_has_an_old_password(sandbox, _):
     yield lambda: tries_old_password(proxy)
 
 
+@case(WITHOUT_SENTINELS, "TorcLoginsFail")
+def the_application_has_no_password(sandbox, _):
+    server = sandbox.server(password="new", start=False)
+    yield [server]
+    yield lambda: any(can_write(server, password=None) for _ in range(10))
+
+
 @case(WITHOUT_SENTINELS)
 def one_forgotten_client_has_an_old_password(sandbox, _):
     server = sandbox.server(password="new", start=False)
@@ -320,6 +326,13 @@ def a_primary_dies_and_is_replaced(deployment):
 def a_primary_hangs_and_is_replaced(deployment):
     with deployment.primary("one").paused():
         yield
+
+
+@case(RARE)
+def slots_move(deployment):
+    for group in ("two", "one"):
+        deployment.order("move", group, "0-99")
+    yield
 
 
 @case(COMMON, "TorcNotServing", check="has reached maxmemory")

@@ -121,7 +121,7 @@ def test_https_asks_for_a_certificate(sandbox, kind):
     port = HttpPort(plain.port, context)
     assert port.metrics()["redis_up"] == 1
     assert port.request("/" + "x" * 9000)[0] == 431
-    assert kind != "server" or port.metrics()["torc_tls_server_cert_expires_in_seconds"] > 0
+    assert port.metrics()["torc_tls_server_cert_expires_in_seconds"] > 0
 
 
 @every_program

@@ -51,7 +51,7 @@ groups:
       - alert: TorcNoPrimary
         expr: >-
           redis_master_link_up == 0 unless on (job, instance) torc_sentinel_managed
-          unless on (namespace, deployment) torc_standalone_serving
+          unless on (namespace, deployment) redis_instance_info{role="master"}
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -172,7 +172,7 @@ groups:
       - alert: TorcCheckFails
         expr: >-
           max by (namespace, deployment, job, group, kind)
-          (torc_health_findings{kind=~"problem|not-serving"} and on (job, instance) torc_sentinel_majority == 1)
+          (torc_health_findings{kind!~"notice|no-failover"} and on (job, instance) torc_sentinel_majority == 1)
         for: 10m
         labels: {severity: warning}
         annotations:
