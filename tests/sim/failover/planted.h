@@ -1,5 +1,5 @@
 /* Bugs that failover_test must find. Each removes one rule, through a function that the
- * linker wraps around the real one. tests/sim/README.md lists all rules, including the sentinels'. */
+ * linker wraps around the real one. The sentinels' are in tests/sim/sentinel/planted.h. */
 #ifndef TORC_TESTS_SIM_FAILOVER_PLANTED_H
 #define TORC_TESTS_SIM_FAILOVER_PLANTED_H
 
