@@ -178,6 +178,7 @@ static void drop_uplink(void *owner) {
 static bool take_capability(void *owner, struct call *call) {
     struct server *s = owner;
     return position_take_capability(&s->migration, call) ||
+           receipts_take_capability(s->receipts, call, s->guard.state == GUARD_PRIMARY) ||
            transactions_take_capability(&s->transactions, call) ||
            write_digests_take_capability(&s->scripts.runner.digests, call);
 }
@@ -269,6 +270,7 @@ static void start_transactions(struct server *s) {
                                       .guard = &s->guard,
                                       .lock_queue = s->lock_queue,
                                       .safe_waits = s->safe_waits,
+                                      .receipts = s->receipts,
                                       .pool = &s->pool,
                                       .tls = &s->tls,
                                       .credentials = credentials,
@@ -555,6 +557,7 @@ bool server_start(struct server *s, const struct server_setup *setup) {
     log_notice(&s->log, "Server initialized");
     start_replication(s);
     start_migration(s);
+    s->receipts = receipts_create(s->exec, s->io);
     start_transactions(s);
     server_register_modules(s);
     return start_guard(s) && start_promises(s) && start_persistence(s);
@@ -595,6 +598,7 @@ void server_destroy(struct server **server) {
     if (s->started) {
         scripts_deinit(&s->scripts);
         aof_deinit(&s->aof);
+        receipts_destroy(&s->receipts);
         exec_destroy(&s->exec);
         claims_deinit(&s->claims);
         lock_queue_destroy(&s->lock_queue);

@@ -1,6 +1,7 @@
 /* The list of the server's modules (server/module/module.h), and the loops that call them. */
 #include "server/commands/families.h"
 #include "server/exec/options.h"
+#include "server/exec/receipts.h"
 #include "server/keyspace/options.h"
 #include "server/keyspace/state/data_pins.h"
 #include "server/keyspace/state/move_mark.h"
@@ -36,6 +37,12 @@ static bool view_drained(void *self) {
 static const struct module view_module = {
     .stop_begins = view_close, .stop = view_drained, .stop_phase = STOP_CONNECTIONS};
 
+static void tick_receipts(void *self, struct loop *loop) {
+    receipts_tick(self);
+}
+
+static const struct module receipts_module = {.step[STAGE_TICK] = tick_receipts};
+
 /* --- the list --- */
 
 /* Called twice, because dispatch and the view exist only once the server has started. */
@@ -52,6 +59,7 @@ static void list_modules(struct server *s) {
         {&compactor_module, &s->compactor},
         {&exec_options_module, &s->exec_conf},
         {&exec_module, s->exec},
+        {&receipts_module, s->receipts},
         {&loop_module, &s->loop},
         {&persist_module, &s->persist},
         {&aof_module, &s->aof}, /* behind the background work that writes to it */
@@ -118,6 +126,7 @@ static void register_state(struct server *s) {
     state_register(ks, &claims_mark_state, &s->claims);
     state_register(ks, &eval_changes_state, &s->scripts.eval);
     state_register(ks, &resolutions_state, &s->transactions.stuck.resolutions);
+    state_register(ks, &receipts_state, s->receipts);
 }
 
 static void reset_stats(void *owner) {

@@ -90,6 +90,7 @@ struct server {
     struct repl repl;
     struct guard guard;
     struct migration migration;
+    struct receipts *receipts;
     struct transactions transactions;
     struct lock_queue *lock_queue; /* these two are NULL without cluster mode */
     struct safe_waits *safe_waits;

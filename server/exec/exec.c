@@ -348,7 +348,7 @@ static inline __attribute__((always_inline)) bool admit(struct exec *x, struct c
 
 /* The later hooks could hold or take it, and it is too late for either. */
 void exec_run_again(struct exec *x, struct call *call) {
-    if (admit(x, call, hook_set_intersection(hooks_of(x, call->session, call->spec), x->hooks.before_pause)))
+    if (admit(x, call, hook_set_intersection(hooks_of(x, call->session, call->spec), x->hooks.see_woken)))
         exec_run(x, call);
 }
 
@@ -429,6 +429,14 @@ static inline bool may_run_scripts(const struct exec *x, const struct session *s
     return spec->id != CMD_EXEC || multi_runs_scripts(s);
 }
 
+/* A name lasts for the request behind it, and from MULTI to EXEC (receipts.h). */
+static void advance_name(struct session *s) {
+    if (s->flags & SESSION_NAMES_NEXT)
+        s->flags = (s->flags & ~(uint64_t)SESSION_NAMES_NEXT) | SESSION_NAMED;
+    else if (!(s->flags & SESSION_MULTI))
+        s->flags &= ~(uint64_t)SESSION_NAMED;
+}
+
 void exec_run_request(struct exec *x, struct exec_request *r, const struct prepared *p) {
     struct session *s = r->session;
     if (unlikely(s->flags & (SESSION_BLOCKED | SESSION_PAUSED | SESSION_HELD))) {
@@ -436,9 +444,12 @@ void exec_run_request(struct exec *x, struct exec_request *r, const struct prepa
         return;
     }
     r->done = true;
-    if (unlikely(s->flags & (SESSION_CLOSE_NOW | SESSION_CLOSE_AFTER_REPLY | SESSION_HALTED))) {
+    const uint64_t skips = SESSION_CLOSE_NOW | SESSION_CLOSE_AFTER_REPLY | SESSION_HALTED;
+    if (unlikely(s->flags & (skips | SESSION_NAMES_NEXT | SESSION_NAMED))) {
+        bool is_skipped = s->flags & skips;
+        advance_name(s);
         if (s->flags & SESSION_HALTED) halt_skip(s, r->argv, r->argc);
-        return;
+        if (is_skipped) return;
     }
     if (unlikely(x->yield.listens) && x->yield.call.session == s) {
         yield_deliver_request(x, r->argv, r->argc);
@@ -458,7 +469,7 @@ void exec_run_request(struct exec *x, struct exec_request *r, const struct prepa
         dispatch(x, &call);
     x->running = NULL;
     if (unlikely(s->flags & SESSION_PAUSED)) { /* held just now */
-        s->flags |= SESSION_HELD;
+        s->flags |= SESSION_HELD | (s->flags & SESSION_NAMED ? SESSION_NAMES_NEXT : 0);
         r->done = false;
     }
     if (unlikely(s->flags & SESSION_PUSHES_WAIT)) session_output_pending(s);

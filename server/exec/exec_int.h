@@ -44,7 +44,7 @@ struct hooks {
     struct hook_set unlimited; /* have an `admit` for all sessions and commands */
     struct hook_set always;    /* have no `active` */
     struct link switched;      /* the entries whose `active` is asked at each look */
-    struct hook_set gates, holds, before_pause, see_replayed, hold_blocked;
+    struct hook_set gates, holds, see_woken, see_replayed, hold_blocked;
     struct hook_set holding; /* may have held sessions or skipped commands */
     struct hook_set observers[EXEC_EVENTS];
     struct hook_entry by_rank[HOOK_RANKS];

@@ -22,6 +22,7 @@ enum hook_rank {
     /* What the session may do. */
     HOOK_PROTECTED_COMMANDS,
     HOOK_AUTHENTICATION,
+    HOOK_NAMES,
     HOOK_NOT_IN_MULTI,
     HOOK_RIGHTS,
 
@@ -72,6 +73,7 @@ enum hook_rank {
 
     /* Commands that run elsewhere, or in another way. */
     HOOK_COORDINATOR = HOOK_HOLDS_END,
+    HOOK_RECEIPTS,
     HOOK_IMPORT_SOURCE,
 
     /* These only observe. */

@@ -33,7 +33,7 @@ static void update_sets(struct hooks *h, const struct exec_hook *hook, bool pres
         hook_set_put(&h->by_command[id], rank, present && hook->commands(command_by_id(id)));
     hook_set_put(&h->gates, rank, admits && rank >= HOOK_GATES_BEGIN && rank < HOOK_GATES_END);
     hook_set_put(&h->holds, rank, admits && rank >= HOOK_HOLDS_BEGIN && rank < HOOK_HOLDS_END);
-    hook_set_put(&h->before_pause, rank, admits && rank < HOOK_CLIENT_PAUSE);
+    hook_set_put(&h->see_woken, rank, admits && (rank < HOOK_CLIENT_PAUSE || rank == HOOK_RECEIPTS));
     hook_set_put(&h->see_replayed, rank, admits && hook->sees_replayed);
     hook_set_put(&h->hold_blocked, rank, admits && hook->holds_blocked);
     for (enum exec_event event = 0; event < EXEC_EVENTS; event++)

@@ -16,6 +16,7 @@
 #include "common/base/num.h"
 #include "common/commands/describe.h"
 #include "common/record/stream_epoch.h"
+#include "server/exec/receipts.h"
 #include "server/guard/guard_int.h"
 #include <stdio.h>
 
@@ -297,7 +298,7 @@ static void cmd_guard_status(struct call *call) {
     const struct guard *g = call->module;
     const struct repl *r = g->parts.repl;
     struct resp_writer *w = call->reply;
-    resp_map(w, 18);
+    resp_map(w, 19);
     guard_put_text(w, "member-id", g->store.now.member);
     guard_put_text(w, "group", g->group ? g->group->name : "");
     guard_put_number(w, "dropped",
@@ -321,6 +322,7 @@ static void cmd_guard_status(struct call *call) {
     guard_put_number(w, "backup", g->store.now.backup_digest);
     guard_put_number(w, "turn-ms", 0); /* this command would not run during a long turn; BEAT reports those */
     guard_put_number(w, "finds-scripts", cluster_enabled(g->parts.cluster)); /* at the other shards */
+    guard_put_number(w, "receipts", receipts_are_possible(g->parts.exec));
 }
 
 /* --- dispatch --- */

@@ -73,6 +73,7 @@ struct unit {
     uint32_t held_to_file, held_to_stream;   /* of them */
     bool several_to_file, several_to_stream; /* those that go there stand between MULTI and EXEC */
     bool patient;
+    bool encloses, enclosure_is_open; /* unit_enclose_begin; the stream has got its MULTI */
 };
 
 #endif

@@ -6,6 +6,7 @@
 #include "server/transaction/batch.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
+#include "server/transaction/batch_receipts.h"
 #include "server/transaction/watched_deadline.h"
 
 /* The requests whose work is executed. */
@@ -47,6 +48,7 @@ void batch_destroy(struct batch *b) {
     list_remove(&b->link);
     for (size_t i = 0; i < b->shard_count; i++) {
         buf_deinit(&b->shards[i].writes);
+        buf_deinit(&b->shards[i].replies);
         buf_deinit(&b->shards[i].positions);
     }
     if (b->read_only) bundle_end(b->parts->pubsub, &b->bundle); /* keys have expired all the same */
@@ -341,6 +343,7 @@ bool batch_execute(struct batch *b) {
     bool is_undone = work_was_undone(batch_request_after(b, NULL)->work);
     must(!is_undone || b->request_count == 1);
     if (!b->read_only && b->shard_count && !is_undone) write_record(b);
+    if (!b->read_only && !is_undone) batch_receipts_write(b);
     exempt_writes(b);
     work_unit_end(b->parts->work);
     return !is_undone;

@@ -29,6 +29,7 @@ struct batch_shard {
     struct buf writes;      /* the body of its COMMIT */
     uint64_t bundles_clock; /* in its vote; 0: it has no part in the bundle */
     struct buf positions;   /* for that part */
+    struct buf replies;     /* the body of its APPLIED, if the batch has receipts */
     bool confirmed;
 };
 

@@ -16,7 +16,7 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "server/keyspace/request/unit.h"
-#include "server/transaction/batch.h"
+#include "server/transaction/batch_receipts.h"
 #include "server/transaction/discovery.h"
 
 #define BATCH_REQUESTS_MAX 128
@@ -167,6 +167,7 @@ static void on_forget_turn(struct lock_request *request, enum lock_outcome outco
     const struct txn_record *record = txn_record_find(ks, TXN_COMMIT, buf_slice(&b->id));
     must(b->stage == BATCH_FORGETTING && outcome != LOCK_STUCK);
     if (outcome == LOCK_GRANTED && record) {
+        batch_receipts_complete(b);
         txn_record_drop(ks, record);
         unit_end(ks, NULL);
     }
@@ -287,6 +288,7 @@ static void retry_undone(struct batch *b) {
 }
 
 static void execute(void *batch) {
+    batch_receipts_refuse_fenced(batch);
     if (!batch_execute(batch)) {
         retry_undone(batch);
         return;
@@ -470,6 +472,7 @@ static void begin(struct coordinator *c, struct batch *b) {
     const struct guard *g = c->parts->guard;
     must(guard_is_primary(g));
     transaction_id_put(&b->id, g->group->name, g->epoch, g->parts.run_id, ++c->counter);
+    batch_receipts_mark_id(b);
     batch_seal(b);
     add_running(c, b);
     c->parts->stats->batches++;
@@ -542,6 +545,7 @@ void coordinator_take_answer(struct coordinator *c, const struct shard_link *lin
         take_vote(b, m);
     } else if (shard < b->shard_count && (m->type == MESSAGE_APPLIED || m->type == MESSAGE_UNKNOWN)) {
         batch_take_replies(b, shard, m->body);
+        batch_receipts_take_replies(b, shard, m->body);
         take_confirmation(b, shard, m->type == MESSAGE_APPLIED);
     }
 }

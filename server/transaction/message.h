@@ -30,7 +30,7 @@ enum message_type {
     MESSAGE_BUNDLE = 'B',
     MESSAGE_COMMIT = 'C',  /* epoch: the vote's; body: the writes of each request */
     MESSAGE_APPLIED = 'D', /* body: the replies for each request */
-    MESSAGE_UNKNOWN = 'U', /* the participant does not hold the lock, or no longer */
+    MESSAGE_UNKNOWN = 'U', /* it has no lock, or no longer; body: as for APPLIED, if it kept that */
     MESSAGE_ABORT = 'A',
     MESSAGE_INQUIRE = 'Q',
     /* These two belong to no transaction (script_search.h). */

@@ -14,6 +14,7 @@
 #include "server/keyspace/request/unit.h"
 #include "server/pubsub/bundle.h"
 #include "server/transaction/admission.h"
+#include "server/transaction/batch_receipts.h"
 #include "server/transaction/lock_queue.h"
 #include "server/transaction/safe.h"
 #include "server/transaction/watched_deadline.h"
@@ -152,6 +153,8 @@ static void answer_when_safe(struct job *job, enum message_type type) {
     set_stage(job, type == MESSAGE_VOTE ? VOTING : CONFIRMING);
     exempt_buffers(job);
     job->answer = type;
+    if (type == MESSAGE_UNKNOWN)
+        buf_append_slice(&job->answer_body, receipts_part(job->participant->parts->receipts, job->id));
     job->safe.done = on_safe;
     safe_wait_begin(job->participant->parts->safe_waits, &job->safe, job->keys.keys, job->keys.count);
 }
@@ -358,6 +361,8 @@ static void apply(struct job *job, const struct txn_record *lock) {
         fields_put_bytes(&job->answer_body, buf_slice(&replies));
     }
     bundles_pause(parts->pubsub);
+    if (batch_receipts_are_wanted(job->id))
+        receipts_write_part(parts->receipts, job->id, buf_slice(&job->answer_body));
     work_unit_end(parts->work);
     buf_deinit(&replies);
 }

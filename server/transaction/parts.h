@@ -2,6 +2,7 @@
 #ifndef TORC_TRANSACTION_PARTS_H
 #define TORC_TRANSACTION_PARTS_H
 
+#include "server/exec/receipts.h"
 #include "server/guard/guard.h"
 #include "server/keyspace/background/evict.h"
 
@@ -41,6 +42,7 @@ struct transaction_parts {
     struct guard *guard;
     struct lock_queue *lock_queue; /* NULL without cluster mode */
     struct safe_waits *safe_waits;
+    struct receipts *receipts;
     struct resp_pool *pool;
     struct tls_options *tls;
     /* The user and password with which this server logs in to others; either may be empty. */

@@ -205,6 +205,7 @@ struct txn_request *request_create(const struct transaction_parts *parts, struct
     list_init(&r->in_line);
     r->parts = parts;
     r->is_exec = call->spec->id == CMD_EXEC;
+    r->name = receipts_name_of(parts->receipts, call->session);
     r->begun_us = io_now_us(parts->io);
     r->deadline_us = r->begun_us + EXECUTE_US;
     if (watchers.len) buf_append_slice(&r->watchers, watchers);

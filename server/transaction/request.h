@@ -18,6 +18,7 @@ struct txn_request {
     struct txn_request **handle; /* points to the request until then */
     struct work *work;
     const struct acl_user *user; /* only compared */
+    struct request_name name;
     bool is_exec, is_pop;
     bool alone;          /* it may not share a batch */
     bool keeps_locks;    /* it only reads, and an attempt has outlasted its locks */

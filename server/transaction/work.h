@@ -147,6 +147,11 @@ void work_add_replies(struct work *w, size_t part, struct slice replies);
  * if replies are missing or damaged. */
 bool work_reply(struct work *w, struct session *client);
 bool work_reply_repetition(struct work *w, size_t repetition, struct session *client);
+/* After work_execute: lists the pieces of that reply. Those of part 0 are bytes, and any other is a position
+ * among its part's replies. Returns false if a command is split, because its reply is computed from several.
+ */
+typedef void work_piece_visitor(void *arg, size_t part, size_t position, struct slice bytes);
+bool work_list_reply(const struct work *w, size_t repetition, work_piece_visitor *visit, void *arg);
 
 /* --- a participant --- */
 

@@ -2,6 +2,7 @@
  */
 #include "common/base/num.h"
 #include "server/transaction/work_int.h"
+#include <stdio.h>
 
 void work_add_replies(struct work *w, size_t part, struct slice replies) {
     buf_clear(&w->shards[part].replies); /* a repeated confirmation replaces the earlier one */
@@ -77,6 +78,27 @@ static void write_reply(const struct work *w, const struct work_command *c, stru
         struct slice body = steps[i].skipped ? SLICE("") : body_of(reply_of(w, &steps[i]));
         if (body.len) resp_raw(out, body.ptr, body.len);
     }
+}
+
+bool work_list_reply(const struct work *w, size_t repetition, work_piece_visitor *visit, void *arg) {
+    char header[32];
+    size_t *positions = mem_zalloc(w->shard_count * sizeof(*positions)), i = 0;
+    size_t end = w->is_exec ? w->command_count : repetition + 1;
+    snprintf(header, sizeof(header), "*%zu\r\n", w->command_count);
+    if (w->is_exec) visit(arg, OWN_PART, 0, slice_of(header));
+    for (; i < end && w->commands[i].split == SPLIT_NONE; i++) {
+        const struct work_command *c = &w->commands[i];
+        const struct work_step *step = &w->steps[c->first_step];
+        size_t position = step->skipped ? 0 : positions[step->part]++;
+        if (i < repetition) continue;
+        if (c->refusal_len)
+            visit(arg, OWN_PART, 0,
+                  (struct slice){w->shards[OWN_PART].replies.ptr + c->refusal_at, c->refusal_len});
+        else
+            visit(arg, step->part, position, step->part == OWN_PART ? reply_of(w, step) : SLICE(""));
+    }
+    mem_free(positions);
+    return i == end;
 }
 
 bool work_reply(struct work *w, struct session *client) {

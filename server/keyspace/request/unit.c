@@ -237,8 +237,23 @@ static inline void append_to(const struct sink_list *list, uint64_t *position, i
 static void append(struct keyspace *ks, int db_index, const struct slice *argv, int argc) {
     struct unit *u = &ks->unit;
     if (likely(!u->not_to_file)) append_to(&u->sinks[SINK_FILE], &u->journal_position, db_index, argv, argc);
-    if (likely(!u->not_to_stream))
-        append_to(&u->sinks[SINK_STREAM], &u->stream_position, db_index, argv, argc);
+    if (unlikely(u->not_to_stream)) return;
+    if (unlikely(u->encloses) && !u->enclosure_is_open) {
+        u->enclosure_is_open = true;
+        append_to(&u->sinks[SINK_STREAM], &u->stream_position, -1, &SLICE("MULTI"), 1);
+    }
+    append_to(&u->sinks[SINK_STREAM], &u->stream_position, db_index, argv, argc);
+}
+
+void unit_enclose_begin(struct keyspace *ks) {
+    must(!ks->unit.encloses && !ks->unit.in_exec);
+    ks->unit.encloses = true;
+}
+
+void unit_enclose_end(struct keyspace *ks) {
+    struct unit *u = &ks->unit;
+    if (u->enclosure_is_open) append_to(&u->sinks[SINK_STREAM], &u->stream_position, -1, &SLICE("EXEC"), 1);
+    u->encloses = u->enclosure_is_open = false;
 }
 
 /* MULTI or EXEC, where there are several records between them. */
@@ -246,7 +261,7 @@ static void append_bracket(struct keyspace *ks, struct slice word) {
     struct unit *u = &ks->unit;
     bool not_to_file = u->not_to_file, not_to_stream = u->not_to_stream;
     u->not_to_file = !u->several_to_file;
-    u->not_to_stream = !u->several_to_stream;
+    u->not_to_stream = !u->several_to_stream || u->encloses;
     append(ks, -1, &word, 1);
     u->not_to_file = not_to_file;
     u->not_to_stream = not_to_stream;

@@ -79,6 +79,10 @@ void unit_hold(struct keyspace *ks);
 void unit_exec_begin(struct keyspace *ks);
 void unit_exec_end(struct keyspace *ks);
 void unit_end(struct keyspace *ks, struct call *call);
+/* Around a whole request, which may be an EXEC: the stream gets all records in between as one transaction.
+ * Unlike within unit_exec_begin, none is held back, so its position is known after each command. */
+void unit_enclose_begin(struct keyspace *ks);
+void unit_enclose_end(struct keyspace *ks);
 void unit_deinit(struct keyspace *ks);
 
 /* --- for borrowed.h --- */

@@ -35,6 +35,7 @@ struct state_kind {
     /* Removes all items when the data is replaced, and journals nothing. NULL: the kind is a cache, to which
      * new data only adds. */
     void (*clear)(void *owner);
+    bool is_never_saved; /* `each` shows none of its items, so `clear` is called whatever the new data has */
     /* For a kind on which the shadow's keys depend: sees each item as it arrives. False drops the item. */
     bool (*stage)(struct shadow *shadow, struct slice text);
     const char *digest_name; /* in common/record/hash_tree.h; NULL: replicas may differ from their primary */
