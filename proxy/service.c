@@ -149,6 +149,8 @@ bool service_start(struct service *s, const struct service_owner *owner, struct 
     struct rng rng;
     rng_seed_from_system(&rng);
     rng_hex(&rng, s->crew.run_id, sizeof(s->crew.run_id) - 1);
+    rng_seed_from_system(&rng);
+    rng_hex(&rng, s->crew.sender_id, sizeof(s->crew.sender_id) - 1);
     s->settings = proxy_settings_take(&s->options);
     for (int i = 0; i < threads; i++) {
         s->service_threads[i].service = s;

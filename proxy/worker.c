@@ -137,7 +137,8 @@ static const struct client_hooks hooks = {.comes = access_reset_client,
                                           .departs = departure_begin,
                                           .detours = detour_go_on,
                                           .run_across = across_run,
-                                          .block_across = waiters_block};
+                                          .block_across = waiters_block,
+                                          .requeue = requeue_reply};
 
 /* --- life --- */
 

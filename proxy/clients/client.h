@@ -51,6 +51,7 @@ enum client_flags {
     CLIENT_FENCED = 1 << 27,    /* is paused briefly for a repair, so its input runs even if it closes */
     CLIENT_DETOURS = 1 << 28,   /* has left a shared connection, until its queue is empty (detour.h) */
     CLIENT_REDIRECTS = 1 << 29, /* has sent CLIENT CAPA redirect; only filters look at it */
+    CLIENT_WORKER = 1 << 30,    /* has taken or recorded a job (routing/recovery.h) */
 };
 
 struct access;
@@ -61,6 +62,7 @@ struct backend;
 struct batch;
 struct acl_poller;
 struct client;
+struct clients;
 struct credentials;
 struct departure;
 struct fresh_client;
@@ -92,6 +94,9 @@ struct client_hooks {
     /* Take over a command whose slots have parted in a move: across_run and waiters_block. */
     void (*run_across)(struct request *whole, struct slice text);
     void (*block_across)(struct request *whole, struct slice text);
+    /* requeue_reply, for a recovered reply whose client has left. */
+    void (*requeue)(struct clients *c, int db, const struct command_spec *spec, struct slice text,
+                    struct slice reply);
 };
 
 /* Statistics of one command. */

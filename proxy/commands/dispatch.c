@@ -32,6 +32,7 @@
 #include "proxy/clients/routing/fresh_reads.h"
 #include "proxy/clients/routing/probe.h"
 #include "proxy/clients/routing/reads.h"
+#include "proxy/clients/routing/recovery.h"
 #include "proxy/clients/routing/redirect.h"
 #include "proxy/clients/routing/scripts.h"
 #include "proxy/clients/routing/use_reports.h"
@@ -96,6 +97,7 @@ static struct request *request_for(const struct way *way, uint32_t place) {
         if (scripts_applies(way->spec)) r->ops = &scripts_ops;
     }
     client_queue(way->client, r, way->text.len);
+    if (unlikely(way->client->flags & CLIENT_WORKER)) recovery_protect(r);
     return r;
 }
 
@@ -176,6 +178,12 @@ static bool same_group(const struct way *way, uint32_t place, uint32_t other) {
     return place == other || router_group(r, place) == router_group(r, other);
 }
 
+static struct request *deferred_for(const struct way *way) {
+    struct request *whole = deferred_create(way->client, way->spec);
+    if (way->client->flags & CLIENT_WORKER) recovery_protect(whole);
+    return whole;
+}
+
 /* `run` is across_run or waiters_block. */
 static void route_across(const struct way *way, void (*run)(struct request *whole, struct slice text)) {
     struct buf room = {0};
@@ -183,7 +191,7 @@ static void route_across(const struct way *way, void (*run)(struct request *whol
         refuse_apart(way->client);
         return;
     }
-    struct request *whole = deferred_create(way->client, way->spec);
+    struct request *whole = deferred_for(way);
     whole->flags |= REQUEST_RUNS_ALONE;
     run(whole, multibulk(way, &room));
     buf_deinit(&room);
@@ -199,8 +207,7 @@ static bool fits_batch(const struct way *way) {
 
 static void route_to_batch(const struct way *way) {
     struct buf room = {0};
-    batch_run(deferred_create(way->client, way->spec), multibulk(way, &room),
-              way->places.first == PLACE_CROSS);
+    batch_run(deferred_for(way), multibulk(way, &room), way->places.first == PLACE_CROSS);
     buf_deinit(&room);
 }
 
@@ -373,6 +380,13 @@ static bool has_block_option(const struct way *way) {
     return false;
 }
 
+/* Some workers exit at any error. */
+static bool worker_awaits_primary(const struct way *way, uint32_t place) {
+    const struct client *c = way->client;
+    return way->spec->acl & (ACL_LIST | ACL_SORTEDSET) && c->servers->map->has_acks &&
+           c->transaction == NULL && redirect_may_wait(c->servers, place);
+}
+
 static void route_blocking(const struct way *way) {
     struct client *c = way->client;
     int64_t place = way->places.first;
@@ -394,6 +408,10 @@ static void route_blocking(const struct way *way) {
         return;
     }
     struct backend *b = u ? private_take(c, u) : NULL;
+    if (b == NULL && u && place >= 0 && worker_awaits_primary(way, (uint32_t)place)) {
+        hold(way, (uint32_t)place);
+        return;
+    }
     if (b == NULL) {
         refuse_down(c, u);
         return;
@@ -719,6 +737,7 @@ bool dispatch(struct client *c, const struct resp_command *command, struct slice
     if (unlikely(--commands_of(c)->until_sample == 0))
         heat_sample(commands_of(c), c->db, way.spec, way.argv, way.argc);
     if (unlikely(c->clients->hot_cache_is_on)) hot_cache_observe(c, way.spec, way.argv, way.argc);
+    if (way.spec->acl & (ACL_LIST | ACL_SORTEDSET)) recovery_note_command(c, way.spec);
     if (unlikely(is_queued(&way))) {
         route_queued(&way);
         return true;

@@ -39,6 +39,7 @@ enum request_flags {
     REQUEST_RUNS_ALONE = 1 << 12,      /* it is first in its client's queue, and later commands wait for it */
     REQUEST_NEEDS_SHARE = 1 << 13,     /* a script, or it spans slots: see servers/backend_handshake.c */
     REQUEST_RUNS_SCRIPT = 1 << 14,     /* subject to require-script-checks; comes with REQUEST_NEEDS_SHARE */
+    REQUEST_PROTECTED = 1 << 15, /* a worker's, which outlasts a failover (clients/routing/recovery.h) */
 };
 
 struct request;
@@ -69,6 +70,8 @@ struct request {
     struct request
         *whole;      /* of a part: the request in the client's queue, valid until the part is answered */
     uint64_t serial; /* grows with each request of the thread; never 0 */
+    /* Of a protected write: its client's id, and the number under which it was last sent. 0: none. */
+    uint64_t sender, name;
     const struct command_spec *spec;
     uint64_t text_at; /* position of its bytes in its backend's outlet */
     size_t text_len;
@@ -99,6 +102,16 @@ void requests_deinit(struct thread *t); /* frees the spare requests */
 /* The request that stands for `r` in a client's queue, if any does. */
 static inline const struct request *request_whole(const struct request *r) {
     return r->whole ? r->whole : r;
+}
+
+/* A part that is sent for a protected write gets a name too. That of MULTI lasts until its EXEC. */
+static inline void request_protect_like(struct request *part, const struct request *whole) {
+    part->sender = whole->sender;
+    if (part->sender) part->flags |= REQUEST_PROTECTED;
+}
+static inline void request_share_name(struct request *exec, const struct request *multi) {
+    exec->sender = multi->sender;
+    exec->name = multi->name;
 }
 
 /* Drops the backend's hold on an answered request. */

@@ -28,11 +28,12 @@ struct watermarks;
 struct crew {
     struct thread *const *threads;
     unsigned count;
-    unsigned occupied;                 /* atomic: threads that have clients or still accept them */
-    unsigned clients;                  /* atomic: clients of all threads, for maxclients */
-    struct watermarks *watermarks;     /* atomic, owned: of fresh-reads-scope proxy; NULL: not used yet */
-    struct hints *hints;               /* atomic: the stale copies of a pool (servers/hints.h), or NULL */
-    char run_id[41];                   /* shown by INFO, like the next two fields */
+    unsigned occupied;             /* atomic: threads that have clients or still accept them */
+    unsigned clients;              /* atomic: clients of all threads, for maxclients */
+    struct watermarks *watermarks; /* atomic, owned: of fresh-reads-scope proxy; NULL: not used yet */
+    struct hints *hints;           /* atomic: the stale copies of a pool (servers/hints.h), or NULL */
+    char sender_id[25]; /* begins the names of its requests; a secret, because a name yields the reply */
+    char run_id[41];    /* shown by INFO, like the next two fields */
     const char *program, *config_file; /* borrowed; NULL: unknown */
 };
 
@@ -70,8 +71,9 @@ struct thread_stats {
     uint64_t copies_missed;          /* writes that failed on a server with a copy */
     uint64_t fresh_replica, fresh_primary, fresh_diverted, fresh_unplaced; /* commands/stats/reads_stats.c */
     uint64_t lagging_skipped, uses_sent, uses_dropped;
-    uint64_t given_back;          /* pops that were undone for disconnected clients (requeue.h) */
-    uint64_t bytes_in, bytes_out; /* client traffic */
+    uint64_t given_back; /* pops that were undone for disconnected clients (requeue.h) */
+    uint64_t replies_recovered, writes_resent;     /* after inquiries (recovery.h) */
+    uint64_t bytes_in, bytes_out;                  /* client traffic */
     uint64_t cache_hits, cache_fills, cache_joins; /* reads of hot keys (cache/hot_cache.h) */
     uint64_t cache_invalidations, cache_evictions, cache_flushes, cache_declined;
     uint64_t denied_auth, denied_command, denied_key, denied_channel,
@@ -96,6 +98,7 @@ struct thread {
     struct request *spare_requests; /* request.c */
     unsigned spare_count;
     uint64_t requests_made;
+    uint64_t last_name;  /* the number in the latest name of a request */
     struct link retries; /* retry.c */
     struct io_timer retry_timer;
     struct thread_stats stats;

@@ -91,14 +91,14 @@ static void append(struct backend *b, struct request *r, uint64_t text_at) {
 }
 
 void backend_send(struct backend *b, struct request *r, const char *text, size_t len) {
-    if (unlikely(r->flags & REQUEST_NEEDS_SHARE) && !backend_prepare_share(b, r)) return;
+    if (unlikely(r->flags & (REQUEST_NEEDS_SHARE | REQUEST_PROTECTED)) && !backend_prepare(b, r)) return;
     uint64_t at = outlet_position(&b->out);
     resp_raw(&b->out.writer, text, len);
     append(b, r, at);
 }
 
 void backend_send_words(struct backend *b, struct request *r, const struct slice *words, int count) {
-    if (unlikely(r->flags & REQUEST_NEEDS_SHARE) && !backend_prepare_share(b, r)) return;
+    if (unlikely(r->flags & (REQUEST_NEEDS_SHARE | REQUEST_PROTECTED)) && !backend_prepare(b, r)) return;
     uint64_t at = outlet_position(&b->out);
     backend_write_words(b, words, count);
     append(b, r, at);

@@ -12,8 +12,9 @@
  *      DNS lookup ─► connect ─► handshake: AUTH, GUARD STATUS (identity.h), HELLO, SELECT ─► requests are sent
  *
  * If the server rejects a database or a protocol in the handshake, only the requests that needed it fail.
- * When a connection breaks, writes that were sent fail and are never resent, because they may have been
- * executed. Until the next connection attempt is due, new requests fail at once. */
+ * When a connection breaks, writes that were sent may have been executed, so they fail unless a receipt
+ * tells their outcome (clients/routing/recovery.h). Until the next connection attempt is due, new requests
+ * fail at once. */
 #ifndef TORC_PROXY_BACKEND_H
 #define TORC_PROXY_BACKEND_H
 
@@ -51,6 +52,7 @@ struct backend {
     uint64_t restarts;                /* upstream.restarts when it was opened */
     bool ignores_share;               /* the server did not understand the last tell_share */
     bool marks_script_errors;         /* script_errors.h */
+    bool keeps_receipts;              /* its server has said so in the handshake */
     bool tracks;                      /* CLIENT TRACKING is on */
     unsigned greetings;               /* unanswered handshake commands; requests wait until it is 0 */
     struct client *holder;            /* the one client of a private connection, or NULL */
@@ -106,6 +108,9 @@ struct backend *backend_for_pushes(struct upstream *u,
 /* Sends `r`. `text` is a complete request in multibulk form. */
 void backend_send(struct backend *b, struct request *r, const char *text, size_t len);
 void backend_send_words(struct backend *b, struct request *r, const struct slice *words, int count);
+/* Sends `r` as CLIENT CAPA <capability> <the name of `named`>. */
+void backend_send_name(struct backend *b, struct request *r, const char *capability,
+                       const struct request *named);
 /* Resends `r` on `to`, copying its bytes from the outlet of `from`. */
 void backend_send_on(struct backend *to, struct backend *from, struct request *r);
 /* Resends on `b` requests that its server has skipped. They are linked by `behind`, in their former order. */

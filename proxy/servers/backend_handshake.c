@@ -10,6 +10,7 @@
 #include "proxy/servers/backend_int.h"
 #include "proxy/servers/hints.h"
 #include "proxy/servers/identity.h"
+#include <inttypes.h>
 #include <stdio.h>
 
 #define OTHER_ROLE_US 5000    /* pause before the next connection to a server whose role is about to change */
@@ -93,7 +94,7 @@ static void tell_share(struct backend *b) {
     buf_deinit(&pins);
 }
 
-bool backend_prepare_share(struct backend *b, struct request *r) {
+static bool prepare_share(struct backend *b, struct request *r) {
     tell_share(b);
     if (!(r->flags & REQUEST_RUNS_SCRIPT) || likely(!refuses_scripts(b))) return true;
     r->flags &= (uint16_t)~REQUEST_RUNS_SCRIPT;
@@ -102,6 +103,39 @@ bool backend_prepare_share(struct backend *b, struct request *r) {
         (struct slice[]){SLICE("EVAL"), SLICE("return {err=ARGV[1]}"), SLICE("0"), SLICE(UNCHECKED_ERROR)},
         4);
     return false;
+}
+
+/* --- names --- */
+
+void backend_send_name(struct backend *b, struct request *r, const char *capability,
+                       const struct request *named) {
+    char name[80];
+    snprintf(name, sizeof(name), "%s.%" PRIx64 " %" PRIu64, b->upstream->thread->crew->sender_id,
+             named->sender, named->name);
+    b->upstream->own_requests++;
+    backend_send_words(
+        b, r, (struct slice[]){SLICE("CLIENT"), SLICE("CAPA"), slice_of(capability), slice_of(name)}, 4);
+}
+
+/* Each attempt gets a new number, which is also the time at which it was given. The name counts as a part of
+ * `r`, so that a halt never puts it before another request (clients/routing/halts.c). */
+static void give_name(struct backend *b, struct request *r) {
+    const struct upstream *u = b->upstream;
+    struct thread *t = u->thread;
+    r->name = 0;
+    if (u->identity.answered && !u->identity.keeps_receipts) return;
+    uint64_t now_us = (uint64_t)io_elapsed_us(t->io);
+    r->name = t->last_name = now_us > t->last_name ? now_us : t->last_name + 1;
+    struct request *name = request_new(t, NULL, request_ignore, NULL);
+    name->whole = r->whole ? r->whole : r;
+    name->place = r->place;
+    backend_send_name(b, name, "torc-name", r);
+}
+
+bool backend_prepare(struct backend *b, struct request *r) {
+    if (r->flags & REQUEST_NEEDS_SHARE && !prepare_share(b, r)) return false;
+    if (r->sender) give_name(b, r);
+    return true;
 }
 
 /* --- the handshake --- */
@@ -159,6 +193,7 @@ static bool passes_identity_check(struct backend *b, struct slice reply) {
     const char *why = NULL;
     enum identity_result result = identity_check(*u->traffic->map, u, reply, &why);
     if (result == IDENTITY_PASSED) {
+        b->keeps_receipts = u->identity.keeps_receipts;
         upstream_note_up(u);
         return true;
     }

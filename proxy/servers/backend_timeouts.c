@@ -98,6 +98,10 @@ static void expire(struct backend *b, int64_t now_us, int64_t timeout_us) {
         next = r->behind;
         /* Already failed, or its reply is arriving. */
         if (r->flags & (REQUEST_ANSWERED | REQUEST_PASSING)) continue;
+        if (given_up && (r->flags & REQUEST_PROTECTED || r->name)) { /* it must leave the queue to go on */
+            backend_close(b, "it was replaced");
+            return;
+        }
         if (given_up) {
             request_fail(t, r, "ERR shard '%s': %s was replaced; if it was a write it may have happened",
                          u->shard, u->at);

@@ -8,7 +8,7 @@
 struct status {
     struct slice member, run;
     uint64_t deployment, epoch, version;
-    bool is_primary, redirects, finds_scripts;
+    bool is_primary, redirects, finds_scripts, keeps_receipts;
 };
 
 static bool parse_status(struct slice reply, struct status *out) {
@@ -27,6 +27,7 @@ static bool parse_status(struct slice reply, struct status *out) {
         if (slice_is(key.text, "role")) out->is_primary = slice_is(text, "primary");
         if (slice_is(key.text, "cluster")) out->redirects = slice_is(text, "1");
         if (slice_is(key.text, "finds-scripts")) out->finds_scripts = slice_is(text, "1");
+        if (slice_is(key.text, "receipts")) out->keeps_receipts = slice_is(text, "1");
     }
     return has_member;
 }
@@ -94,6 +95,7 @@ enum identity_result identity_check(const struct topology *map, struct upstream 
     u->identity.has_guard = parse_status(reply, &s);
     u->identity.in_cluster = s.redirects;
     u->identity.finds_scripts = s.finds_scripts && s.member.len;
+    u->identity.keeps_receipts = s.keeps_receipts && s.member.len;
     snprintf(u->identity.member, sizeof(u->identity.member), "%.*s", slice_shown(s.member),
              s.member.len ? s.member.ptr : "");
     if (!u->identity.has_guard) {

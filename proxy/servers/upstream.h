@@ -119,7 +119,8 @@ struct upstream {
     /* What the server said about itself in the last handshake (identity.c). */
     struct {
         bool answered, has_guard, in_cluster;
-        bool finds_scripts; /* it asks the other shards for a script that it lacks */
+        bool finds_scripts;  /* it asks the other shards for a script that it lacks */
+        bool keeps_receipts; /* of named requests */
         char member[RECORD_ID_LEN + 1];
         bool was_member; /* it was a member when it last passed the check */
         bool warned;     /* the log has said that it denies the check */

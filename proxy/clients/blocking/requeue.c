@@ -228,6 +228,7 @@ static void on_reply_requeued(struct request *r) {
 
 void requeue_reply(struct clients *c, int db, const struct command_spec *spec, struct slice text,
                    struct slice reply) {
+    if (!requeue_applies(spec)) return;
     int capacity = words_max(reply), count = 0;
     struct slice *words = mem_alloc((size_t)capacity * sizeof(*words));
     if (build_requeue(spec->id, pops_left(spec, text), reply.ptr, reply.ptr + reply.len, words, capacity,

@@ -215,7 +215,7 @@ static void on_tried(void *owner, struct buf *reply) {
         if (w->ticket) wait_queues_leave(&w->ticket, text.ptr[0] != '-' && w->whole->client);
         if (w->whole->client)
             buf_append_slice(&w->whole->reply, text);
-        else if (requeue_applies(w->whole->spec))
+        else
             requeue_reply(w->clients, w->db, w->whole->spec, buf_slice(&w->text), text);
         finish(w);
     }

@@ -11,6 +11,7 @@
 #include "proxy/clients/routing/detour.h"
 #include "proxy/clients/routing/probe.h"
 #include "proxy/clients/routing/reads.h"
+#include "proxy/clients/routing/recovery.h"
 #include "proxy/servers/tracking/tracking_conns.h"
 #include <stdio.h>
 
@@ -118,6 +119,13 @@ static void parked_free(struct parked *p) {
     mem_free_sized(p, sizeof(*p));
 }
 
+/* A client that closes its connection is not taken to block while its pop is parked, so it is still there. */
+static void close_if_departed(const struct parked *p) {
+    struct client *c = p->request->client;
+    if (p->is_private && p->request->flags & REQUEST_PROTECTED && c && c->flags & CLIENT_EOF)
+        client_close(c, false);
+}
+
 /* Resends a parked request, or fails it. A probe whose client has left is failed too, which resumes the
  * requests that wait for it. */
 static void resend(struct thread *t, struct retry *retry) {
@@ -129,6 +137,7 @@ static void resend(struct thread *t, struct retry *retry) {
         detour_wait(request_whole(r), retry, resend_aside);
         return;
     }
+    close_if_departed(p);
     bool late = !t->closing && retry_is_over(t, r->moved_us);
     struct upstream *to = NULL;
     uint32_t place = s->map->is_pool ? r->place : p->slot; /* a position on a ring is wider than a slot */
@@ -233,6 +242,7 @@ static void go_across(struct backend *b, struct request *r) {
 /* --- redirects --- */
 
 static bool waits_for_primary(struct backend *b, struct request *r);
+static bool recovers(struct backend *b, struct request *r);
 
 /* A WATCH that meets a handover succeeds, and its EXEC returns null as if the keys had changed. Returns false
  * for any other request. */
@@ -265,7 +275,8 @@ bool redirect_refused(struct backend *b, struct request *r) {
         return false;
     if (begins_with(&r->reply, "-READONLY ") || begins_with(&r->reply, "-UNBLOCKED force unblock"))
         return waits_for_primary(b, r); /* the server was just demoted */
-    if (s->map->is_pool) return false;  /* in a pool only the ring places keys */
+    if (recovery_is_unconfirmed(r)) return recovers(b, r);
+    if (s->map->is_pool) return false; /* in a pool only the ring places keys */
     if (r->spans && begins_with(&r->reply, "-" REDIRECT_PARTED) && joins_detour(b, r)) return true;
     if (may_go_across(r)) {
         go_across(b, r);
@@ -325,6 +336,15 @@ static void hold(struct thread *t, struct parked *p) {
     retry_after(t, &p->retry, r->redirects++, resend);
 }
 
+/* The command starts again, and so does its timeout. */
+static void block_later(struct thread *t, struct parked *p) {
+    struct request *r = p->request;
+    if (r->moved_us == 0) r->moved_us = io_now_us(t->io);
+    if (r->redirects < UINT8_MAX) r->redirects++;
+    p->waits = true;
+    retry_after(t, &p->retry, r->redirects - 1u, resend);
+}
+
 void redirect_hold(const struct client *c, struct request *r, struct slice text) {
     struct thread *t = c->thread;
     struct parked *p = mem_zalloc(sizeof(*p));
@@ -338,18 +358,15 @@ void redirect_hold(const struct client *c, struct request *r, struct slice text)
     buf_append_slice(&p->text, text);
     r->flags |= REQUEST_SENT; /* keeps it from being freed while it is parked */
     detour_begin_if_spanning(request_whole(r));
-    hold(t, p);
+    p->is_private = r->spec && r->spec->route_kind == ROUTE_KIND_BLOCKING;
+    if (p->is_private) r->flags |= REQUEST_RUNS_ALONE;
+    (p->is_private ? block_later : hold)(t, p);
 }
 
-/* The command starts again, and so does its timeout. */
 static bool block_at_next_primary(struct backend *b, struct request *r) {
     struct thread *t = b->upstream->thread;
     if (!backend_blocks(b, r) || r->client == NULL) return false;
-    struct parked *p = LIST_OWNER(park(b, r, (uint16_t)r->place, NULL), struct parked, retry);
-    if (r->moved_us == 0) r->moved_us = io_now_us(t->io);
-    if (r->redirects < UINT8_MAX) r->redirects++;
-    p->waits = true;
-    retry_after(t, &p->retry, r->redirects - 1u, resend);
+    block_later(t, LIST_OWNER(park(b, r, (uint16_t)r->place, NULL), struct parked, retry));
     return true;
 }
 
@@ -405,7 +422,43 @@ void redirect_resume(struct thread *t, struct retry *detained) {
     resend(t, detained);
 }
 
-/* A read can be retried elsewhere. Any other request is retried only if none of its bytes were sent. */
+/* --- protected requests --- */
+
+static void on_recovered(struct thread *t, struct request *r, bool may_resend, void *parked) {
+    struct parked *p = parked;
+    if (may_resend) {
+        (p->is_private ? block_later : hold)(t, p);
+        return;
+    }
+    close_if_departed(p);
+    if (r->client == NULL && p->is_private)
+        clients_of(t)->hooks->requeue(clients_of(t), p->db, r->spec, buf_slice(&p->text),
+                                      buf_slice(&r->reply));
+    request_answer(t, r);
+    request_let_go(t, r);
+    parked_free(p);
+}
+
+/* Takes over a protected request whose reply was lost or is UNCONFIRMED. It stops being a probe, because a
+ * recovered reply does not come from the address that it was trying. */
+static bool recovers(struct backend *b, struct request *r) {
+    struct thread *t = b->upstream->thread;
+    if (!(r->flags & REQUEST_PROTECTED)) return false;
+    if (r->sender == 0) return recovery_keeps_order(r) && waits_for_primary(b, r);
+    if (!recovery_is_possible(b, r)) return false;
+    if (r->flags & REQUEST_PROBES) probe_end(clients_of(t), r->place, r->serial, false);
+    r->flags &= (uint16_t) ~(REQUEST_PROBES | REQUEST_LEARNS_OWNER);
+    if (backend_blocks(b, r) && io_now_us(t->io) - r->sent_us > BLOCKED_US) r->moved_us = 0;
+    struct buf reply = r->reply; /* which parking would clear */
+    r->reply = (struct buf){0};
+    struct parked *p = LIST_OWNER(park(b, r, (uint16_t)r->place, NULL), struct parked, retry);
+    r->reply = reply;
+    recovery_begin(b, r, r, on_recovered, p);
+    return true;
+}
+
+/* A read can be retried elsewhere. Any other request is retried only if none of its bytes were sent, or if it
+ * is protected. */
 bool redirect_lost(struct backend *b, struct request *r) {
     if ((b->upstream->demoted_us || upstream_awaits_role(b->upstream)) && let_watch_pass(r)) {
         request_answer(b->upstream->thread, r);
@@ -417,7 +470,8 @@ bool redirect_lost(struct backend *b, struct request *r) {
         r->moved_us = 0;
         return waits_for_primary(b, r);
     }
-    return reads_ask_other(b, r) || (r->text_at >= b->out.given && waits_for_primary(b, r));
+    if (reads_ask_other(b, r)) return true;
+    return r->text_at >= b->out.given ? waits_for_primary(b, r) : recovers(b, r);
 }
 
 static void writes(struct request *r, uint64_t bit) {

@@ -8,6 +8,7 @@
 #include "common/commands/across.h"
 #include "common/resp/resp_reply.h"
 #include "proxy/clients/deferred.h"
+#include "proxy/clients/routing/recovery.h"
 #include "proxy/clients/routing/redirect.h"
 #include "proxy/clients/routing/scripts.h"
 #include "proxy/clients/transactions/exec_errors.h"
@@ -199,7 +200,9 @@ static bool has_error(struct slice reply, const char *start) {
 /* Nothing has run, and the cause should pass soon: a failover, or a new record that not all servers have. */
 static bool is_passing_error(const struct across *a, const struct request *r) {
     struct slice reply = buf_slice(&r->reply);
-    if (has_error(reply, "TRYAGAIN ")) return io_now_us(a->clients->thread->io) - a->begun_us < TRYAGAIN_US;
+    if (has_error(reply, "TRYAGAIN "))
+        return a->request.whole->flags & REQUEST_PROTECTED ||
+               io_now_us(a->clients->thread->io) - a->begun_us < TRYAGAIN_US;
     return has_error(reply, "READONLY ") ||
            (has_error(reply, "CLUSTERDOWN ") && !has_error(reply, "CLUSTERDOWN Hash slot not served"));
 }
@@ -278,18 +281,44 @@ static void on_broken(struct backend *b) {
     ((struct across *)b->owner)->backend = NULL;
 }
 
-static void send_part(struct across *a, struct slice text, void (*done)(struct request *r)) {
+static bool part_lost(struct backend *b, struct request *r) {
+    const struct client *c = client_of(r->owner);
+    return c && recovery_take_part(b, r, c->first);
+}
+
+static bool part_refused(struct backend *b, struct request *r) {
+    return recovery_is_unconfirmed(r) && part_lost(b, r);
+}
+
+static const struct request_ops reply_ops = {.refused = part_refused, .lost = part_lost};
+
+static struct request *part_new(struct across *a, void (*done)(struct request *r)) {
     struct request *r = request_new(a->clients->thread, NULL, done, a);
     if (a->is_script) r->flags |= REQUEST_NEEDS_SHARE | REQUEST_RUNS_SCRIPT;
+    if (done == on_reply) r->ops = &reply_ops;
+    return r;
+}
+
+static void send_part(struct across *a, struct request *r, struct slice text) {
     backend_send(a->backend, r, text.ptr, text.len);
 }
 
-static void send_commands_and_exec(struct across *a) {
+/* Joined requests get no name, because only the first of them is protected. */
+static struct request *send_first(struct across *a, struct slice text, void (*done)(struct request *r)) {
+    struct request *r = part_new(a, done);
+    if (a->request.may_have_run == NULL) request_protect_like(r, a->request.whole);
+    send_part(a, r, text);
+    return r;
+}
+
+static void send_commands_and_exec(struct across *a, const struct request *multi) {
     const size_t *lengths = (const size_t *)(const void *)a->lengths.ptr;
     const char *text = a->text.ptr;
     for (size_t i = 0; i < a->lengths.len / sizeof(*lengths); text += lengths[i++])
-        send_part(a, (struct slice){text, lengths[i]}, on_queued);
-    send_part(a, SLICE("*1\r\n$4\r\nEXEC\r\n"), on_reply);
+        send_part(a, part_new(a, on_queued), (struct slice){text, lengths[i]});
+    struct request *last = part_new(a, on_reply);
+    request_share_name(last, multi);
+    send_part(a, last, SLICE("*1\r\n$4\r\nEXEC\r\n"));
 }
 
 static void on_first_multi(struct request *r) {
@@ -299,15 +328,16 @@ static void on_first_multi(struct request *r) {
         return;
     }
     a->backend->allows_multi = true;
-    send_commands_and_exec(a);
+    send_commands_and_exec(a, r);
 }
 
 /* Joined requests need not be transactions, so the server-user may lack the right to MULTI. */
 static void send_multi(struct across *a) {
     bool asks_first = a->request.may_have_run && !a->backend->allows_multi;
     if (a->request.watches) watches_announce(a->request.watches, a->backend);
-    send_part(a, SLICE("*1\r\n$5\r\nMULTI\r\n"), asks_first ? on_first_multi : request_ignore);
-    if (!asks_first) send_commands_and_exec(a);
+    const struct request *multi =
+        send_first(a, SLICE("*1\r\n$5\r\nMULTI\r\n"), asks_first ? on_first_multi : request_ignore);
+    if (!asks_first) send_commands_and_exec(a, multi);
 }
 
 static void send_to_coordinator(struct across *a) {
@@ -341,7 +371,7 @@ static void send_to_coordinator(struct across *a) {
     if (a->request.is_multi)
         send_multi(a);
     else
-        send_part(a, buf_slice(&a->text), on_reply);
+        send_first(a, buf_slice(&a->text), on_reply);
 }
 
 /* --- caching clients --- */

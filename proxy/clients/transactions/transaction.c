@@ -13,6 +13,7 @@
 #include "proxy/clients/routing/detour.h"
 #include "proxy/clients/routing/halts.h"
 #include "proxy/clients/routing/probe.h"
+#include "proxy/clients/routing/recovery.h"
 #include "proxy/clients/routing/redirect.h"
 #include "proxy/clients/routing/scripts.h"
 #include "proxy/clients/tracking/tracking.h"
@@ -250,9 +251,18 @@ static bool may_wait(const struct transaction *t) {
 
 static void exec_done(struct request *r);
 
+/* A recovered reply does not come from the address that a probe was trying. */
+static bool part_lost(struct backend *b, struct request *r) {
+    struct transaction *t = r->owner;
+    if (r->done != exec_done || !recovery_take_part(b, r, t->whole)) return false;
+    probe_end(t->clients, goes_to(t), t->retry.serial, false);
+    return true;
+}
+
 /* Parts do not follow MOVED one by one. */
 static bool part_refused(struct backend *b, struct request *r) {
     struct transaction *t = r->owner;
+    if (recovery_is_unconfirmed(r)) return part_lost(b, r);
     bool demoted = begins_with(&r->reply, "-READONLY ") ||
                    begins_with(&r->reply, "-EXECABORT Transaction discarded because of: READONLY ");
     if (demoted && may_wait(t)) { /* it was primary a moment ago */
@@ -272,10 +282,6 @@ static bool part_refused(struct backend *b, struct request *r) {
         if (parted) buf_printf(&t->crossslot, "-%s\r\n", s->router.kind->apart);
         t->moved = !parted;
     }
-    return false;
-}
-
-static bool part_lost(struct backend *b, struct request *r) {
     return false;
 }
 
@@ -444,6 +450,7 @@ static void send_all(struct transaction *t, struct backend *b) {
     if (t->writes && t->whole->client) t->whole->client->wrote |= b->upstream->bit;
     struct request *first = part_new(t, request_ignore);
     if (t->places.spans || t->has_scripts) first->flags |= REQUEST_NEEDS_SHARE;
+    request_protect_like(first, t->whole);
     backend_send(b, first, multi, sizeof(multi) - 1);
     for (unsigned i = 0; i < t->count; text += queued[i++].len) {
         struct request *r = part_new(t, on_queued);
@@ -452,7 +459,9 @@ static void send_all(struct transaction *t, struct backend *b) {
         backend_send(b, r, text, queued[i].len);
     }
     if (t->selects) select_again(t, b);
-    backend_send(b, part_new(t, exec_done), exec, sizeof(exec) - 1);
+    struct request *last = part_new(t, exec_done);
+    request_share_name(last, first);
+    backend_send(b, last, exec, sizeof(exec) - 1);
 }
 
 /* Shows the queued commands as they run to who watches them, or remembers what they read. */
@@ -472,6 +481,12 @@ static void show_queued(const struct client *c, const struct transaction *t,
     resp_parser_deinit(&parser);
 }
 
+/* Celery records the job that it has taken in this way, on a connection that never pops. An error for its
+ * acknowledgement there would make it reconnect, and drop the reply to its next pop. */
+static bool records_job(const struct transaction *t) {
+    return t->count == 2 && queued_of(t)[0].spec->id == CMD_ZADD && queued_of(t)[1].spec->id == CMD_HSET;
+}
+
 /* Hands the transaction from the client to the request that answers EXEC. */
 static void begin_exec(struct client *c, const struct command_spec *spec) {
     struct transaction *t = c->transaction;
@@ -488,6 +503,8 @@ static void begin_exec(struct client *c, const struct command_spec *spec) {
     t->retry.serial = t->whole->serial;
     t->begun_us = io_now_us(c->thread->io);
     client_queue(c, t->whole, t->texts.len);
+    if (records_job(t)) c->flags |= CLIENT_WORKER;
+    if (unlikely(c->flags & CLIENT_WORKER) && !t->has_scripts) recovery_protect(t->whole);
     if (unlikely(monitor_watched(c->clients->monitor))) show_queued(c, t, monitor_show);
     if (unlikely(c->tracker != NULL)) show_queued(c, t, tracking_read);
 }

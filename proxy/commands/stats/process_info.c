@@ -76,6 +76,8 @@ void process_info_stats(const struct thread *t, const struct metrics_totals *tot
                 {"proxy_refused_down", st->refused_down},
                 {"proxy_copies_missed", st->copies_missed},
                 {"proxy_given_back", st->given_back},
+                {"proxy_replies_recovered", st->replies_recovered},
+                {"proxy_writes_resent", st->writes_resent},
                 {"sync_full", 0},
                 {"sync_partial_ok", 0},
                 {"sync_partial_err", 0},

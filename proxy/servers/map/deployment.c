@@ -109,6 +109,7 @@ static struct topology *map_of(const struct record *r, struct conf_error *err) {
         char group[TOPOLOGY_NAME_MAX + 2];
         struct buf slots = {0};
         if (!is_served(r, i)) continue;
+        map->has_acks |= record_acks(g) > 0;
         snprintf(group, sizeof(group), "@%s", g->name);
         put_slots(r, i, &slots);
         bool ok = topology_add_shard(map, slice_of(g->name), slice_of(group), buf_slice(&slots), err);
