@@ -1,8 +1,10 @@
 """Real workers drain a backlog through three shards with `acks 1`, while the queue's primary is killed and a shard is added.
 
-Each job appends its number to a file. `pytest-3 tests/applications/test_drain.py -m soak -s` prints the rates beside one Redis 8.8."""
+Each job appends its number to a file. `pytest-3 tests/applications/test_drain.py -m soak -s` prints the rates beside one Redis 8.8.
+DRAIN_JOBS sets the number of jobs."""
 import collections
 import concurrent.futures
+import os
 import pathlib
 import sys
 import time
@@ -13,18 +15,17 @@ from lib import wait_until
 from lib.scaling import group_of, new_shard, slot_counts, start_cluster
 
 HERE = pathlib.Path(__file__).parent / "drain"
+JOBS = int(os.environ.get("DRAIN_JOBS", "100000"))
 WORKERS = 2
 QUIET_S = 15  # without a finished job: longer than Laravel reserves one
 
-# `held` is how many jobs one worker has nowhere but in a reply or in its own memory. Those frameworks take a job with a plain pop, so
-# they lose it if the server's death costs them that reply, or the next one. Laravel reserves a job in the script that takes it.
-Framework = collections.namedtuple("Framework", "program worker queue held")
+Framework = collections.namedtuple("Framework", "program worker queue")
 FRAMEWORKS = {
     "sidekiq": Framework(["ruby", HERE / "sidekiq_drain.rb"], ["sidekiq", "-r", HERE / "sidekiq_drain.rb", "-c", 4, "-q", "high", "-q", "low"],
-                         "queue:high", 4),
-    "celery": Framework([sys.executable, HERE / "celery_drain.py"], None, "high", 1),
-    "rq": Framework([sys.executable, HERE / "rq_drain.py"], None, "rq:queue:high", 1),
-    "laravel": Framework(["php", HERE / "laravel_drain.php"], None, "laravel_database_queues:default", 0),
+                         "queue:high"),
+    "celery": Framework([sys.executable, HERE / "celery_drain.py"], None, "high"),
+    "rq": Framework([sys.executable, HERE / "rq_drain.py"], None, "rq:queue:high"),
+    "laravel": Framework(["php", HERE / "laravel_drain.php"], None, "laravel_database_queues:default"),
 }
 
 
@@ -91,18 +92,15 @@ def drain_under_faults(sandbox, framework, jobs):
     drain.poll()
     assert len(drain.runs) < jobs, "the workers had finished before the primary was killed"
     rate = drain.finish()
-    assert set(drain.runs) <= set(range(jobs))
-    assert jobs - len(drain.runs) <= WORKERS * framework.held
-    return drain, rate
+    assert not set(drain.runs) ^ set(range(jobs)), "jobs were lost"
+    return drain, rate, deployment.proxy.info("stats")
 
 
 @pytest.mark.soak
 @pytest.mark.parametrize("name", FRAMEWORKS)
-def test_100000_jobs(sandbox, redis8, name):
-    """No job is lost that a worker did not hold when the primary died."""
-    jobs = 100000
-    drain, rate = drain_under_faults(sandbox, FRAMEWORKS[name], jobs)
-    print("\n%s: %.0f jobs a second, %d lost, %d run twice, %d restarts of workers"
-          % (name, rate, jobs - len(drain.runs), drain.runs.total() - len(drain.runs), drain.restarts))
-    alone = Drain(sandbox, FRAMEWORKS[name], sandbox.server(program=redis8.server), jobs).finish()
+def test_no_job_is_lost(sandbox, redis8, name):
+    drain, rate, stats = drain_under_faults(sandbox, FRAMEWORKS[name], JOBS)
+    print("\n%s: %.0f jobs a second, none lost, %d run twice, %d restarts of workers; %d replies recovered, %d writes resent"
+          % (name, rate, drain.runs.total() - JOBS, drain.restarts, stats["proxy_replies_recovered"], stats["proxy_writes_resent"]))
+    alone = Drain(sandbox, FRAMEWORKS[name], sandbox.server(program=redis8.server), JOBS // 5).finish()
     print("%s: %.0f jobs a second on one Redis 8.8; ratio %.2f" % (name, alone, rate / alone))

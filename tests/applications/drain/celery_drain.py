@@ -5,7 +5,7 @@ import sys
 from celery import Celery
 
 app = Celery("drain", broker=os.environ["REDIS_URL"])
-app.conf.update(task_acks_late=True, broker_transport_options={"visibility_timeout": 5})
+app.conf.update(task_acks_late=True, task_ignore_result=True, broker_transport_options={"visibility_timeout": 5})
 
 
 @app.task(name="record")
@@ -22,6 +22,6 @@ def enqueue(count: int) -> None:
 
 if sys.argv[1] == "work":
     app.worker_main(["worker", "--pool", "solo", "--queues", "high,low", "--hostname", "worker%d" % os.getpid(), "--without-gossip",
-                     "--without-mingle"])
+                     "--without-mingle", "--without-heartbeat", "--loglevel", "WARNING"])
 else:
     enqueue(int(sys.argv[1]))

@@ -28,6 +28,10 @@ while ($argv[1] === "work") {
     $job = $queue->pop();
     $job ? $job->fire() : usleep(20000);
 }
-for ($number = 0; $number < (int) $argv[1]; $number++) {
-    $queue->push("Record", $number);
+foreach (array_chunk(range(0, (int) $argv[1] - 1), 100) as $numbers) {
+    $queue->getConnection()->pipeline(function () use ($queue, $numbers) {
+        foreach ($numbers as $number) {
+            $queue->push("Record", $number);
+        }
+    });
 }

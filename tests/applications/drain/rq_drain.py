@@ -21,6 +21,6 @@ def enqueue(count: int) -> None:
 
 
 if sys.argv[1] == "work":
-    SimpleWorker(queues, connection=connection).work(logging_level="WARNING")
+    SimpleWorker(queues, connection=connection, log_job_description=False).work(logging_level="WARNING")
 else:
     enqueue(int(sys.argv[1]))
