@@ -1,4 +1,4 @@
-"""The fresh tree and the package, which are made once for all tests here."""
+"""The tools, the fresh tree and the package, which are made once for all tests here."""
 import os
 import pathlib
 import shutil
@@ -7,7 +7,23 @@ import tempfile
 import pytest
 
 from lib import ROOT
-from lib.debian_tree import Tree, dockerfile_stages
+from lib.debian_tree import Tree, dockerfile_stages, output
+
+TOOLS = ["docker-compose=5.5.1", "etcd=3.4.16", "kubernetes-server=1.34", "kubernetes-helm=4.2.0"]
+
+
+@pytest.fixture(name="tools", scope="session")
+def tools_fixture():
+    """A folder of programs from conda-forge."""
+    prefix = ROOT / "build/container-tools"
+    if not (prefix / "complete").exists():
+        if not shutil.which("micromamba"):
+            pytest.skip("it needs micromamba, to install " + ", ".join(TOOLS))
+        shutil.rmtree(prefix, ignore_errors=True)
+        output("micromamba", "create", "--yes", "--quiet", "--root-prefix", ROOT / "build/peers/cache", "--prefix", prefix,
+               "--override-channels", "--channel", "conda-forge", *TOOLS)
+        (prefix / "complete").touch()
+    return prefix / "bin"
 
 
 @pytest.fixture(name="folder", scope="session")

@@ -1,0 +1,43 @@
+# docs/operations/kubernetes.md explains the chart.
+
+image: ""           # required: the image that Torc's Dockerfile builds, with its tag
+imagePullSecrets: []
+passwordSecret: ""  # required: a Secret with the keys "password", for applications, and "internal-password"
+
+shards: 1
+replicas: 2         # of each shard, besides its primary
+acks: 1             # replicas that have a write before it is acknowledged; with as many as `replicas`, writes wait for each restart
+
+# Three or more values of the nodes' label topology.kubernetes.io/zone. Each shard's servers, and the sentinels, take them in turn.
+# A volume cannot follow its pod to another zone, so do not change the list.
+zones: []
+acksZone: any       # "other": a replica in another zone than the primary's must have the write
+
+tls:
+  secret: ""        # a Secret with tls.crt, tls.key and ca.crt, as cert-manager writes it; all RESP ports then speak only TLS
+  authClients: false  # whether the proxies demand a certificate from applications
+
+podMonitor:         # for the Prometheus Operator
+  enabled: false
+  labels: {}        # those by which your Prometheus selects monitors
+
+patienceSeconds: 600  # how long the chart's Jobs wait for one step, such as the start of a pod; moving keys has no limit
+
+# `options` are those of each program's configuration file. A list gives several lines.
+server:
+  options: {appendonly: "yes", maxmemory: 1gb}
+  resources: {requests: {cpu: 500m, memory: 1536Mi}, limits: {memory: 1536Mi}}
+  storage: {size: 10Gi, className: ""}  # Kubernetes refuses to change these later
+sentinel:
+  options: {}
+  resources: {requests: {cpu: 100m, memory: 128Mi}, limits: {memory: 128Mi}}
+  storage: {size: 1Gi, className: ""}
+proxy:
+  count: 2
+  options: {threads: 2}
+  resources: {requests: {cpu: 500m, memory: 512Mi}, limits: {memory: 512Mi}}
+
+# For all pods.
+nodeSelector: {}
+tolerations: []
+podAnnotations: {}

@@ -1,0 +1,225 @@
+"""A Kubernetes control plane in a Network, with a stand-in for its nodes.
+
+etcd, the API server, the controllers and helm are the real programs. Kubelet does the work of the scheduler, the kubelets and the
+DNS: it runs each pod as a Container at a new address, and reports its probes. It ignores resources and the choice of nodes."""
+import base64
+import http.client
+import json
+import os
+import shutil
+import signal
+import ssl
+import subprocess
+import threading
+import time
+
+import yaml
+
+from .certificates import Certificates
+from .containers import Container, Names
+from .network import ADDRESS
+from .sandbox import ROOT
+from .wait import TIMEOUT_S, wait_until
+
+HOST, PORT, NAMESPACE, TOKEN = ADDRESS % 254, 6443, "shop", "token"
+CORE = "/api/v1/namespaces/%s/" % NAMESPACE
+CHART = ROOT / "packaging/helm"
+
+
+class ControlPlane:
+    """It enforces rights, and the restricted Pod Security Standard."""
+
+    def __init__(self, sandbox, tools):
+        self.sandbox, self.tools, self.folder = sandbox, tools, sandbox.folder / "kubernetes"
+        key, self.ca, self.config = Certificates(self.folder).path("node.key"), self.folder / "apiserver.crt", self.folder / "config"
+        (self.folder / "tokens").write_text(TOKEN + ",admin,admin,system:masters\n")
+        self.config.write_text(yaml.safe_dump({
+            "apiVersion": "v1", "kind": "Config", "current-context": "test", "users": [{"name": "test", "user": {"token": TOKEN}}],
+            "clusters": [{"name": "test", "cluster": {"server": "https://%s:%d" % (HOST, PORT), "certificate-authority": str(self.ca)}}],
+            "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test", "namespace": NAMESPACE}}]}))
+        self.spawn("etcd", "--data-dir", self.folder / "etcd")
+        self.spawn("kube-apiserver", "--etcd-servers=http://127.0.0.1:2379", "--cert-dir", self.folder, "--bind-address", HOST,
+                   "--advertise-address", HOST, "--service-cluster-ip-range=10.96.0.0/16", "--authorization-mode=RBAC",
+                   "--token-auth-file", self.folder / "tokens", "--service-account-issuer=torc", "--watch-cache=false",
+                   "--service-account-key-file", key, "--service-account-signing-key-file", key)
+        wait_until(self.is_ready, "the API server is ready", 3 * TIMEOUT_S, 0.05)
+        self.spawn("kube-controller-manager", "--kubeconfig", self.config, "--leader-elect=false", "--secure-port=0",
+                   "--kube-api-qps=200", "--controllers=statefulset,deployment,replicaset,job,disruption,garbagecollector,serviceaccount")
+        self.request("POST", "/api/v1/namespaces",
+                     {"metadata": {"name": NAMESPACE, "labels": {"pod-security.kubernetes.io/enforce": "restricted"}}})
+        wait_until(lambda: self.request("GET", CORE + "serviceaccounts/default"), "the controllers run", pause_s=0.05)
+
+    def spawn(self, program, *arguments):
+        self.sandbox.on_close(self.sandbox.spawn(program, self.tools / program, *arguments).kill)
+
+    def is_ready(self):
+        try:
+            return self.exchange("GET", "/readyz")[0] == 200
+        except OSError:
+            return False
+
+    def exchange(self, method, path, body=None):
+        connection = http.client.HTTPSConnection(HOST, PORT, timeout=TIMEOUT_S, context=ssl.create_default_context(cafile=self.ca))
+        try:
+            connection.request(method, path, body and json.dumps(body), {
+                "Authorization": "Bearer " + TOKEN, "Content-Type": "application/" + ("merge-patch+json" if method == "PATCH" else "json")})
+            response = connection.getresponse()
+            return response.status, response.read()
+        finally:
+            connection.close()
+
+    def request(self, method, path, body=None):
+        """None if the object is gone, or has been replaced."""
+        status, text = self.exchange(method, path, body)
+        assert status < 300 or status in (404, 409), text
+        return json.loads(text) if status < 300 else None
+
+    def set_secret(self, name, values):
+        self.request("DELETE", CORE + "secrets/" + name)
+        self.request("POST", CORE + "secrets", {"metadata": {"name": name}, "stringData": values})
+
+    def helm(self, *words):
+        return helm(self.tools, self.folder, *words, config=self.config)
+
+
+def helm(tools, home, *words, config="/dev/null"):
+    """It gets no other environment, so it knows no other cluster."""
+    return subprocess.run([tools / "helm", *map(str, words)], env={"HOME": home, "KUBECONFIG": config}, timeout=10 * TIMEOUT_S,
+                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+
+
+class Pod(Container):
+    def __init__(self, kubelet, item):
+        self.pod_name, self.uid, self.labels, self.spec = (*(item["metadata"][key] for key in ("name", "uid", "labels")), item["spec"])
+        (self.container,) = self.spec["containers"]
+        self.ports = {port["name"]: port["containerPort"] for port in self.container.get("ports", [])}
+        variables = {"KUBERNETES_SERVICE_HOST": HOST, "KUBERNETES_SERVICE_PORT": str(PORT),
+                     **{entry["name"]: entry.get("value", "") for entry in self.container.get("env", [])}}
+        assert not any(mark in word for word in self.container["args"] for mark in ("$$", *map("$({})".format, variables))), \
+            "Kubernetes would expand this"
+        (machine,) = kubelet.network.add_machines(1)
+        super().__init__(kubelet.sandbox, kubelet.sandbox.unique_name(self.pod_name), machine, self.container["args"],
+                         entrypoint=self.container.get("command"), user=self.spec["securityContext"]["runAsUser"], environment=variables,
+                         read_only=self.container["securityContext"]["readOnlyRootFilesystem"], port=self.ports.get("redis"))
+        volumes = {volume["name"]: volume for volume in self.spec["volumes"]}
+        for mount in self.container["volumeMounts"]:
+            self.mounts[mount["mountPath"]] = kubelet.make_volume(self, volumes[mount["name"]])
+        self.reported, self.pre_stop, self.is_stopping = None, None, False
+
+    def passes(self, probe):
+        request = self.container[probe]["httpGet"]
+        connection = http.client.HTTPConnection(self.host, self.ports[request["port"]], timeout=self.container[probe]["timeoutSeconds"])
+        try:
+            connection.request("GET", request["path"])
+            return connection.getresponse().status == 200
+        except OSError:
+            return False
+        finally:
+            connection.close()
+
+    def state(self):
+        """Its phase, and whether it is ready."""
+        if self.spec["restartPolicy"] == "Never":
+            return "Running" if self.is_running() else "Failed" if self.wait() else "Succeeded", False
+        if not self.is_stopping:
+            self.assert_running()
+        return "Running", self.passes("readinessProbe")
+
+    def continue_stopping(self):
+        hook = self.container.get("lifecycle", {}).get("preStop")
+        if hook and not self.pre_stop:
+            self.pre_stop = threading.Thread(target=self.execute, args=hook["exec"]["command"])
+            self.pre_stop.start()
+        if not self.is_stopping and not (hook and self.pre_stop.is_alive()):
+            self.is_stopping = True
+            self.signal(signal.SIGTERM)
+
+
+class Kubelet(threading.Thread):
+    """pods       name -> the Pod that has it now
+    stopped    (name, names of the other pods that were not ready then) for each pod that Kubernetes has had stopped
+    held       names of pods that stay pending, as without a node"""
+
+    def __init__(self, plane, network):
+        super().__init__(daemon=True)
+        self.plane, self.network, self.sandbox = plane, network, plane.sandbox
+        self.names, self.claims = Names(self.sandbox), self.sandbox.folder / "claims"
+        self.pods, self.stopped, self.held, self.lock, self.is_closing = {}, [], set(), threading.RLock(), False
+
+    def __enter__(self):
+        self.start()
+        return self
+
+    def __exit__(self, *_):
+        was_alive, self.is_closing = self.is_alive(), True
+        self.join()
+        for pod in self.pods.values():
+            pod.kill()
+        assert was_alive, "the kubelet has failed"
+
+    def make_volume(self, pod, volume):
+        """As with fsGroup, it belongs to root and the pod's group."""
+        claim = volume.get("persistentVolumeClaim")
+        folder = self.claims / claim["claimName"] if claim else pod.folder / volume["name"]
+        folder.mkdir(parents=True, exist_ok=True)
+        files, mode = {}, 0o440
+        if "secret" in volume:
+            secret = self.plane.request("GET", CORE + "secrets/" + volume["secret"]["secretName"])
+            files, mode = {key: base64.b64decode(value) for key, value in secret["data"].items()}, volume["secret"]["defaultMode"]
+        if "projected" in volume:  # the service account
+            token = self.plane.request("POST", CORE + "serviceaccounts/%s/token" % pod.spec["serviceAccountName"], {"spec": {}})
+            files = {"token": token["status"]["token"].encode(), "ca.crt": self.plane.ca.read_bytes()}
+        for name, content in files.items():
+            (folder / name).write_bytes(content)
+        for path in folder, *(folder / name for name in files):
+            os.chown(path, 0, pod.spec["securityContext"]["fsGroup"])
+            path.chmod(0o2775 if path is folder else mode)
+        return folder
+
+    def publish_names(self):
+        self.names.publish({"%s.%s.%s.svc" % (pod.spec["hostname"], pod.spec["subdomain"], NAMESPACE): pod.host
+                            for pod in self.pods.values() if "subdomain" in pod.spec})
+
+    def remove(self, name, loses_volume=False):
+        """At once, as when its node fails."""
+        with self.lock:
+            pod = self.pods.pop(name)
+            pod.kill()
+            pod.machine.power_off()
+            self.publish_names()
+            if loses_volume:
+                shutil.rmtree(pod.mounts["/data"])
+            self.plane.request("DELETE", CORE + "pods/" + name, {"gracePeriodSeconds": 0, "preconditions": {"uid": pod.uid}})
+
+    def sync(self, item):
+        name = item["metadata"]["name"]
+        if name not in self.pods:
+            binding = {"metadata": {"name": name, "uid": item["metadata"]["uid"]}, "target": {"name": "node"}}
+            if name in self.held or not self.plane.request("POST", CORE + "pods/%s/binding" % name, binding):
+                return
+            self.pods[name] = self.sandbox.add(Pod(self, item)).start()
+            self.publish_names()
+        pod = self.pods[name]
+        if "deletionTimestamp" in item["metadata"]:
+            if not pod.is_stopping and not pod.pre_stop:
+                self.stopped.append((name, [other.pod_name for other in self.pods.values()
+                                            if other is not pod and other.port in other.ports.values() and not other.state()[1]]))
+            if not pod.is_running():
+                self.remove(name)
+                return
+            pod.continue_stopping()
+        elif (state := pod.state()) != pod.reported:
+            pod.reported = state
+            conditions = [{"type": "Ready", "status": str(state[1]), "lastTransitionTime": item["metadata"]["creationTimestamp"]}]
+            self.plane.request("PATCH", CORE + "pods/%s/status" % name, {"status": {"phase": state[0], "conditions": conditions}})
+
+    def run(self):
+        while not self.is_closing:
+            with self.lock:
+                items = self.plane.request("GET", CORE + "pods")["items"]
+                present = {item["metadata"]["uid"] for item in items}
+                for pod in [pod for pod in self.pods.values() if pod.uid not in present]:
+                    self.remove(pod.pod_name)
+                for item in items:
+                    self.sync(item)
+            time.sleep(0.3)
