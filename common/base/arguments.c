@@ -9,7 +9,7 @@ static char **copy; /* one per process, as is the command line */
 
 static bool may_begin_secret(const char *word) {
     static const char *const parts[] = {"pass", "auth", "user", "seed", "@", ">"};
-    if (word[0] == '/') return false; /* a path, such as the configuration's under /home/user */
+    if (word[0] == '/') return false; /* a path, such as that of a user's configuration */
     for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++)
         if (strcasestr(word, parts[i])) return true;
     return strcmp(word, "-a") == 0;

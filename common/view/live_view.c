@@ -129,10 +129,21 @@ static void ask_for_login(const struct live_view *view, struct http_request *req
     buf_deinit(&j.text);
 }
 
-static void send_overview(struct http_request *request, const struct viewer *viewer) {
+/* Where no password is needed, any login succeeds, so having one proves nothing. */
+static void hide_keys_if_open(const struct live_view *view, struct overview *o) {
+    static const char note[] =
+        "Key names are shown only where a password is needed, or with view-key-names yes.";
+    if (view->parts.options->key_names || view->parts.needs_login(view->parts.owner)) return;
+    o->hot.count = o->big.count = o->slow.count = 0;
+    o->hot.note = o->big.note = o->slow.note = note;
+}
+
+static void send_overview(const struct live_view *view, struct http_request *request,
+                          const struct viewer *viewer) {
     struct overview o;
     struct json j = {0};
     overview_init(&o, viewer->collector);
+    hide_keys_if_open(view, &o);
     json_open(&j, NULL, '{');
     json_bool(&j, "logged_in", viewer->login.password != NULL);
     overview_json(&o, &j);
@@ -192,7 +203,7 @@ static bool try_to_respond(struct live_view *view, const struct waiting_request 
     else if (login != LOGIN_ACCEPTED)
         ask_for_login(view, w->request, w->viewer->login.password ? "The login is no longer valid." : "");
     else if (collector_is_ready(c) || waited_us >= DATA_WAIT_US)
-        send_overview(w->request, w->viewer);
+        send_overview(view, w->request, w->viewer);
     else
         return false;
     return true;

@@ -14,7 +14,7 @@ struct live_view;
 struct live_view_options {
     int port; /* 0: none */
     struct conf_words bind, hosts;
-    bool tls;
+    bool tls, key_names;
 };
 
 /* Rows for a program's table of options. `...` says how a change at run time is refused. */
@@ -22,6 +22,7 @@ struct live_view_options {
     CONF_OPT_INT("view-port", type, member.port, 0, 65535, "0", __VA_ARGS__),                                \
         CONF_OPT_WORDS("view-bind", type, member.bind, "127.0.0.1", __VA_ARGS__),                            \
         CONF_OPT_WORDS("view-hosts", type, member.hosts, "localhost", __VA_ARGS__),                          \
+        CONF_OPT_BOOL("view-key-names", type, member.key_names, "no", __VA_ARGS__),                          \
         CONF_OPT_BOOL("view-tls", type, member.tls, "no", __VA_ARGS__)
 
 /* All pointers are borrowed, and outlive the view. */

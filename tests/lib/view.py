@@ -64,7 +64,7 @@ class View:
 def add_view_port(sandbox: Sandbox, node: Node) -> View:
     """Takes effect at the node's next start."""
     port = sandbox.port()
-    node.options += ["--view-port", port]
+    node.options += ["--view-port", port, "--view-key-names", "yes"]
     return View(port)
 
 

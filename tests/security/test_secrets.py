@@ -9,6 +9,7 @@ import pytest
 import redis
 
 from lib import Deployment, wait_until
+from lib.view import View, make_big_and_hot
 from lib.wait import TIMEOUT_S, succeeds
 
 OLD, NEW = "first-s3cret", "second-s3cret"
@@ -164,3 +165,18 @@ def test_metrics_name_keys_only_on_request(sandbox, asked):
     assert "session:1234" in str(proxy.info("heat"))
     with urllib.request.build_opener(urllib.request.ProxyHandler({})).open("http://127.0.0.1:%d/metrics" % port, timeout=30) as page:
         assert (b"session:1234" in page.read()) == (asked == "yes")
+
+
+@pytest.mark.parametrize("password", [None, OLD])
+def test_the_live_view_names_keys_only_after_a_real_login(sandbox, password):
+    """Without a password, the user default accepts any."""
+    view = View(sandbox.port())
+    server = sandbox.server("--view-port", view.port, "--slowlog-log-slower-than", 0, password=password)
+    make_big_and_hot(server.client(), [b"session:1234"])
+    view.log_in("default", OLD)
+    if password:
+        wait_until(lambda: view.column("big_keys", "key") == ["session:1234"], "the key is listed")
+    else:
+        wait_until(lambda: view.data() and "cmdstat_slowlog|get" in server.info("commandstats"),
+                   "the view has fetched the lists")
+        assert "session:1234" not in str(view.data()) and "view-key-names" in view.data()["hot_keys"]["note"]

@@ -23,7 +23,8 @@ def servers_of(data):
 @pytest.mark.quick
 def test_off_without_a_port(sandbox):
     server = sandbox.server()
-    assert server.client().config_get("view-*") == {"view-port": "0", "view-bind": "127.0.0.1", "view-hosts": "localhost", "view-tls": "no"}
+    assert server.client().config_get("view-*") == {"view-port": "0", "view-bind": "127.0.0.1", "view-hosts": "localhost", "view-tls": "no",
+                                                    "view-key-names": "no"}
     assert "live view" not in server.log() and server.info("clients")["connected_clients"] == 1
 
 
