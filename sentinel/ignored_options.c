@@ -32,7 +32,6 @@ static const char *const names[] = {
     "array-sparse-kmin",
     "auto-aof-rewrite-min-size",
     "auto-aof-rewrite-percentage",
-    "availability-zone",
     "bgsave-cpulist",
     "bgsave_cpulist",
     "bind-source-addr",

@@ -19,6 +19,7 @@ struct options {
     struct live_view_options view;
     bool use_tls; /* tls-replication: use TLS towards servers and other sentinels */
     char *dir, *logfile;
+    char *zone; /* availability-zone */
     bool syslog;
     char *syslog_ident;
     int syslog_facility, loglevel, io_engine;

@@ -10,6 +10,7 @@
 
 static const char *const kind_names[] = {[FINDING_NOTICE] = "notice",
                                          [FINDING_PROBLEM] = "problem",
+                                         [FINDING_PLACEMENT] = "placement",
                                          [FINDING_NO_FAILOVER] = "no-failover",
                                          [FINDING_NOT_SERVING] = "not-serving"};
 

@@ -9,6 +9,7 @@
 
 enum finding_kind {
     FINDING_NOTICE,      /* worth knowing, but nothing is wrong */
+    FINDING_PLACEMENT,   /* a problem that only another layout cures: a zone or machine must not be lost */
     FINDING_PROBLEM,     /* needs an operator, although clients are served and a failover could happen */
     FINDING_NO_FAILOVER, /* a problem: a failed primary could not be replaced */
     FINDING_NOT_SERVING, /* a problem: clients get errors or no replies */
@@ -32,6 +33,10 @@ void findings_add(struct findings *f, enum finding_kind kind, const char *group,
     __attribute__((format(printf, 4, 5)));
 /* Says how to fix the finding that was added last. */
 void findings_fix(struct findings *f, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+/* Whether it is a problem that waiting, or a process that starts, may cure. */
+static inline bool finding_is_acute(const struct finding *f) {
+    return f->kind != FINDING_NOTICE && f->kind != FINDING_PLACEMENT;
+}
 /* The first finding of this kind, or NULL. */
 const struct finding *findings_first(const struct findings *f, enum finding_kind kind);
 const char *finding_kind_name(enum finding_kind kind);

@@ -53,7 +53,11 @@ static void print_group(const struct record_group *g, struct buf *out) {
         buf_printf(out, "member %s %s ", g->name, m->id);
         print_address(out, m->host, m->port);
         buf_printf(out, "%s%s\n", m->away ? " away" : "", m->leaving ? " leaving" : "");
+        if (m->zone[0]) buf_printf(out, "zone %s %s %s\n", g->name, m->id, m->zone);
     }
+    if (g->other_zone)
+        buf_printf(out, "setting %s " RECORD_ACKS_ZONE " other %llu\n", g->name,
+                   (unsigned long long)g->zones_proven);
     for (unsigned i = 0; i < g->setting_count; i++)
         buf_printf(out, "setting %s %s %s\n", g->name, g->settings[i].name, g->settings[i].value);
 }
@@ -115,6 +119,7 @@ static void print_head(const struct record *r, struct buf *out) {
         buf_printf(out, "sentinel %s ", s->id);
         print_address(out, s->host, s->port);
         buf_append_char(out, '\n');
+        if (s->zone[0]) buf_printf(out, "sentinel-zone %s %s\n", s->id, s->zone);
     }
 }
 
@@ -240,8 +245,18 @@ unsigned record_acks(const struct record_group *g) {
     return g->coming > g->acks ? g->coming : g->acks;
 }
 
+bool record_zones_differ(const struct record_member *a, const struct record_member *b) {
+    return a->zone[0] && b->zone[0] && strcmp(a->zone, b->zone) != 0;
+}
+
+/* A promotion that cancels the first `acks` may leave the flag behind. */
+bool record_demands_other_zone(const struct record_group *g) {
+    return g->other_zone && record_acks(g);
+}
+
 bool record_ack_counts(const struct record_group *g, const struct record_member *m) {
-    return !m->away && !m->leaving && strcmp(m->id, g->primary) != 0;
+    if (m->away || m->leaving || strcmp(m->id, g->primary) == 0) return false;
+    return !record_demands_other_zone(g) || record_zones_differ(m, record_primary(g));
 }
 
 /* With R replicas, any N that acknowledged a write and any F that fence overlap if N + F > R. Replicas

@@ -7,9 +7,11 @@
  *      deployment <16 hex digits>
  *      generation <counter> <random number>       absent until the register is first rebuilt
  *      sentinel <id> <host:port>
+ *      sentinel-zone <id> <zone>
  *      forgotten <id>                             a sentinel that must not join again
  *      group <name> epoch 5 primary <member-id> [run <run-id>] acks 1 changed 12 [coming 2]
  *      member <group> <member-id> <host:port> [away] [leaving]
+ *      zone <group> <member-id> <zone>            its availability-zone (zones.h)
  *      slots <group> 0-5460,9000
  *      releasing <group> <version> 100-199
  *      move …                                     the latest slot migration (move_line.h)
@@ -52,6 +54,7 @@
 #define RECORD_DEPLOYMENT_LEN 16
 #define RECORD_NAME_MAX       SLOT_MAP_NAME_MAX
 #define RECORD_HOST_MAX       SLOT_MAP_HOST_MAX
+#define RECORD_ZONE_MAX       63
 #define RECORD_SENTINELS_MAX  15
 #define RECORD_FORGOTTEN_MAX  8
 #define RECORD_GROUPS_MAX     8192
@@ -66,19 +69,23 @@
 #define RECORD_POSSIBLE_LOSS "possible-loss"
 /* The version that gave the group its first replica, until the primary is known to have that version. */
 #define RECORD_FIRST_REPLICA "first-replica-version"
+/* "other <zones_proven>". It is parsed into the group's fields, and is not among its `settings`. */
+#define RECORD_ACKS_ZONE "acks-zone"
 
 struct record_sentinel {
     char id[RECORD_ID_LEN + 1];
     char host[RECORD_HOST_MAX + 1]; /* a host name or an IP address (IPv6 without brackets) */
     uint16_t port;
+    char zone[RECORD_ZONE_MAX + 1]; /* "": not known */
 };
 
 struct record_member {
     char id[RECORD_ID_LEN + 1];
     char *host; /* owned */
     uint16_t port;
-    bool away;    /* returned without its data; counts in no quorum until it has resynced */
-    bool leaving; /* will be removed once no acknowledged write depends on it */
+    bool away;                      /* returned without its data; counts in no quorum until it has resynced */
+    bool leaving;                   /* will be removed once no acknowledged write depends on it */
+    char zone[RECORD_ZONE_MAX + 1]; /* "": not known */
 };
 
 struct record_setting {
@@ -94,6 +101,8 @@ struct record_group {
     char run[RECORD_ID_LEN + 1];     /* the primary's run id; "" allows any run that was not managed before */
     unsigned acks;                   /* replicas that must have a write before it is acknowledged */
     unsigned coming;                 /* a pending higher value of `acks`, or 0 */
+    bool other_zone;                 /* only replicas outside the primary's zone count for `acks` */
+    uint64_t zones_proven; /* the value of `changed` for which the primary has confirmed that; 0: none */
     struct record_member *members;   /* owned */
     struct record_setting *settings; /* owned */
     unsigned member_count, setting_count;
@@ -192,6 +201,10 @@ bool record_group_is_rebuilt(const struct record_group *g);
 
 /* How many eligible replicas must have a write before it is acknowledged. */
 unsigned record_acks(const struct record_group *g);
+/* Whether both zones are known, and differ. */
+bool record_zones_differ(const struct record_member *a, const struct record_member *b);
+/* Whether only replicas outside the primary's zone are eligible. */
+bool record_demands_other_zone(const struct record_group *g);
 /* Whether this member is eligible, so that its acknowledgement counts towards record_acks. */
 bool record_ack_counts(const struct record_group *g, const struct record_member *m);
 /* How many replicas must fence the old primary and report their position before one of them is promoted.

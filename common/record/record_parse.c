@@ -210,6 +210,31 @@ static bool take_member(struct reader *r, struct slice rest) {
     return true;
 }
 
+/* A sentinel of an older release keeps the line of a zone when it removes the process. `out` is NULL then. */
+static bool take_zone(struct reader *r, struct slice rest, char *out) {
+    struct slice zone = next_word(&rest);
+    if (zone.len > RECORD_ZONE_MAX || !record_is_name(zone))
+        return fail(r, "a zone must be 1 to %d printable characters without spaces, commas or quotes",
+                    RECORD_ZONE_MAX);
+    if (out) snprintf(out, RECORD_ZONE_MAX + 1, "%.*s", (int)zone.len, zone.ptr);
+    return at_end(r, rest);
+}
+
+/* zone <group> <member-id> <zone> */
+static bool take_member_zone(struct reader *r, struct slice rest) {
+    uintptr_t index = (uintptr_t)map_get(&r->names, next_word(&rest));
+    struct slice id = next_word(&rest);
+    struct record_member *m = index ? record_member(&r->record->groups[index - 1], id) : NULL;
+    return take_zone(r, rest, m ? m->zone : NULL);
+}
+
+/* sentinel-zone <id> <zone> */
+static bool take_sentinel_zone(struct reader *r, struct slice rest) {
+    struct record *record = r->record;
+    const struct record_sentinel *s = record_sentinel(record, next_word(&rest));
+    return take_zone(r, rest, s ? record->sentinels[s - record->sentinels].zone : NULL);
+}
+
 /* slots <group> 0-5460,9000 */
 static bool take_slots(struct reader *r, struct slice rest) {
     struct record_group *g = take_group(r, &rest);
@@ -263,6 +288,10 @@ static bool take_setting(struct reader *r, struct slice rest) {
     if (g == NULL) return false;
     struct slice name = next_word(&rest);
     if (!record_is_name(name) || rest.len == 0) return fail(r, "a setting needs a name and a value");
+    if (slice_eq(name, SLICE(RECORD_ACKS_ZONE))) {
+        g->other_zone = slice_eq(next_word(&rest), SLICE("other")) && take_number(&rest, &g->zones_proven);
+        return g->other_zone ? at_end(r, rest) : fail(r, RECORD_ACKS_ZONE " must be 'other' and a version");
+    }
     char text[RECORD_NAME_MAX + 1] = {0};
     memcpy(text, name.ptr, name.len);
     if (record_setting(g, text)) return fail(r, "duplicate setting '%s' in group '%s'", text, g->name);
@@ -296,6 +325,8 @@ static bool take_line(struct reader *r, struct slice line) {
     if (slice_eq(word, SLICE("forgotten"))) return take_forgotten(r, rest);
     if (slice_eq(word, SLICE("group"))) return take_group_line(r, rest);
     if (slice_eq(word, SLICE("member"))) return take_member(r, rest);
+    if (slice_eq(word, SLICE("zone"))) return take_member_zone(r, rest);
+    if (slice_eq(word, SLICE("sentinel-zone"))) return take_sentinel_zone(r, rest);
     if (slice_eq(word, SLICE("slots"))) return take_slots(r, rest);
     if (slice_eq(word, SLICE("releasing"))) return take_releasing(r, rest);
     if (slice_eq(word, SLICE("move")))

@@ -56,7 +56,8 @@ static const char *refusal_of(struct overview *o, const struct poller *p, enum q
 
 /* --- servers --- */
 
-static const struct overview_server no_figures = {.condition = "",
+static const struct overview_server no_figures = {.zone = "",
+                                                  .condition = "",
                                                   .lag_bytes = NAN,
                                                   .requests = NAN,
                                                   .p99_us = NAN,
@@ -211,8 +212,9 @@ static void add_shard(struct overview *o, const struct record_group *g,
     shard->servers[0] = describe_server(o, primary, SLICE(""));
     shard->servers[0].primary = true;
     for (unsigned k = 0; k < g->member_count; k++) {
-        if (members[k] != primary)
-            shard->servers[shard->server_count++] = describe_server(o, members[k], collected_info(primary));
+        struct overview_server *server = &shard->servers[members[k] == primary ? 0 : shard->server_count++];
+        if (members[k] != primary) *server = describe_server(o, members[k], collected_info(primary));
+        server->zone = text_of(o, slice_of(g->members[k].zone));
         add_lists(o, members[k], shard->name, members[k] == primary);
     }
 }
@@ -276,6 +278,7 @@ static void describe_deployment(struct overview *o, const struct collector *c) {
     for (; o->sentinel_count < r->sentinel_count; o->sentinel_count++) {
         const struct record_sentinel *s = &r->sentinels[o->sentinel_count];
         o->sentinels[o->sentinel_count].address = address_of(o, slice_of(s->host), s->port);
+        o->sentinels[o->sentinel_count].zone = text_of(o, slice_of(s->zone));
         o->sentinels[o->sentinel_count].state = sentinel_state(poller_reply(p, QUERY_SENTINELS), s->id);
     }
     plan_status_read(&o->plan, poller_reply(p, QUERY_PLAN));

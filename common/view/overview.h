@@ -8,8 +8,8 @@
 #include "common/view/collector.h"
 
 struct overview_server {
-    const char *address;
-    const char *condition; /* what is wrong with it, or why it has no figures; "": nothing */
+    const char *address, *zone; /* the zone is that of the record; "": none */
+    const char *condition;      /* what is wrong with it, or why it has no figures; "": nothing */
     bool primary, down;
     double lag_bytes, requests, p99_us, memory_bytes, maxmemory_bytes, keys, clients; /* NAN: not known */
 };
@@ -62,7 +62,7 @@ struct overview {
     struct overview_shard *shards;
     unsigned shard_count;
     struct {
-        const char *address;
+        const char *address, *zone;
         const char *state; /* "up", "down" or "unknown" */
     } sentinels[RECORD_SENTINELS_MAX];
     unsigned sentinel_count;

@@ -21,6 +21,7 @@ static void write_findings(const struct overview *o, struct json *j) {
 static void write_server(const struct overview_server *s, struct json *j) {
     json_open(j, NULL, '{');
     json_string(j, "address", s->address);
+    json_string(j, "zone", s->zone);
     json_string(j, "role", s->primary ? "primary" : "replica");
     json_string(j, "condition", s->condition);
     json_bool(j, "down", s->down);
@@ -52,6 +53,7 @@ static void write_shards(const struct overview *o, struct json *j) {
     for (unsigned i = 0; i < o->sentinel_count; i++) {
         json_open(j, NULL, '{');
         json_string(j, "address", o->sentinels[i].address);
+        json_string(j, "zone", o->sentinels[i].zone);
         json_string(j, "state", o->sentinels[i].state);
         json_close(j, '}');
     }

@@ -240,10 +240,12 @@ static bool prepare_group(struct new_shard *s) {
     char acks[24];
     snprintf(acks, sizeof(acks), "%lld", (long long)s->acks);
     bool created = s->reshard.new_group != NULL;
-    bool same_acks = s->acks == (created ? 0 : record_acks(&s->reshard.view.record.groups[s->index]));
+    const struct record_group *known = created ? NULL : &s->reshard.view.record.groups[s->index];
+    bool had_zones = known && record_demands_other_zone(known);
+    bool other_zone = s->acks && (had_zones || (s->model && record_demands_other_zone(s->model)));
+    bool same_acks = s->acks == (known ? record_acks(known) : 0) && other_zone == had_zones;
     if (!(created ? create_group(s) : add_missing_members(s)) || !copy_settings(s) ||
-        !wait_until_ready(s, 0) ||
-        !(same_acks || ctl_is_ok(&c->link, ctl_command(&c->link, "SENTINEL", "ACKS", s->name, acks, NULL))) ||
+        !wait_until_ready(s, 0) || !(same_acks || ctl_send_acks(c, s->name, acks, other_zone)) ||
         !wait_until_ready(s, s->acks))
         return ctl_error(c, "%s is not ready, and no slot has moved: %s. The command can be repeated",
                          s->name, c->link.why);

@@ -25,8 +25,9 @@ const struct ctl_command ctl_commands[] = {
     {"failover", ctl_failover, 1, 2, CTL_NEEDS_SENTINEL,
      "failover group\tpromote a replica without losing writes\n"
      "failover group --force\tpromote even if acknowledged writes may be lost\n"},
-    {"acks", ctl_acks, 2, 2, CTL_NEEDS_SENTINEL,
-     "acks group number\tset how many replicas must have a write before it is acknowledged\n"},
+    {"acks", ctl_acks, 2, 3, CTL_NEEDS_SENTINEL,
+     "acks group number\tset how many replicas must have a write before it is acknowledged\n"
+     "  --other-zone\tcount only replicas outside the primary's zone\n"},
     {"add-shard", ctl_add_shard, 1, -1, CTL_NEEDS_SENTINEL | CTL_PAUSES_MOVES | CTL_HAS_DRY_RUN,
      "add-shard group=primary[,replica…]\tmake a shard of empty servers, and move its share of the keys to "
      "it\n"

@@ -1,6 +1,7 @@
 /* `torc-ctl add`, `remove` and `acks`: the members of a group, and how many of them must have a write. */
 #include "common/base/num.h"
 #include "common/metrics/info_text.h"
+#include "common/record/zones.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/managed.h"
 #include "ctl/core/differences.h"
@@ -8,12 +9,14 @@
 #include <stdio.h>
 
 #define NOTE_TRIES 20
+#define ZONE_TRIES 60 /* for the sentinels to learn the zones of a new group */
 
 /* A change that takes two steps: higher `acks`, or the removal of a replica from a group with `acks`. A
  * promotion between the steps cancels it (docs/internals/failover.md). */
 struct group_change {
     const char *group;
     const char *acks, *address; /* one of them is set */
+    bool other_zone;
 };
 
 enum change_state { CHANGE_FAILED, CHANGE_PENDING, CHANGE_CANCELLED, CHANGE_IN_FORCE };
@@ -30,9 +33,10 @@ static enum change_state state_in(const struct record_group *g, const struct gro
         return m == NULL ? CHANGE_IN_FORCE : m->leaving ? CHANGE_PENDING : CHANGE_CANCELLED;
     }
     uint64_t acks;
-    if (!num_parse_uint64(change->acks, strlen(change->acks), &acks) || record_acks(g) != acks)
+    if (!num_parse_uint64(change->acks, strlen(change->acks), &acks) || record_acks(g) != acks ||
+        g->other_zone != change->other_zone)
         return CHANGE_CANCELLED;
-    return g->coming ? CHANGE_PENDING : CHANGE_IN_FORCE;
+    return g->coming || (g->other_zone && !zones_are_proven(g)) ? CHANGE_PENDING : CHANGE_IN_FORCE;
 }
 
 /* Also sets the group's epoch. A group that does not exist is left to the sentinel's error. */
@@ -46,9 +50,25 @@ static enum change_state fetch_state(struct ctl *c, const struct group_change *c
     return state;
 }
 
+/* SENTINEL HEALTH makes the sentinel ask the servers for their present zones. */
+bool ctl_send_acks(struct ctl *c, const char *group, const char *acks, bool other_zone) {
+    for (int tries = 0; tries < ZONE_TRIES; tries++) {
+        if (ctl_is_ok(&c->link, ctl_command(&c->link, "SENTINEL", "ACKS", group, acks,
+                                            other_zone ? "OTHER-ZONE" : NULL, NULL)))
+            return true;
+        if (!other_zone || !strstr(c->link.why, "is not known yet") || tries + 1 == ZONE_TRIES) break;
+        if (tries == 0) ctl_command(&c->link, "SENTINEL", "HEALTH", NULL);
+        ctl_sleep(&c->link, CTL_POLL_MS);
+    }
+    if (other_zone && strstr(c->link.why, "wrong number of arguments"))
+        snprintf(c->link.why, sizeof(c->link.why),
+                 "the sentinel runs a release that cannot demand another zone; upgrade it first");
+    return false;
+}
+
 static bool send_change(struct ctl *c, const struct group_change *change) {
     if (change->address) return ctl_send_with_address(c, "DROP", change->group, change->address, NULL);
-    return ctl_is_ok(&c->link, ctl_command(&c->link, "SENTINEL", "ACKS", change->group, change->acks, NULL));
+    return ctl_send_acks(c, change->group, change->acks, change->other_zone);
 }
 
 /* Sends the change, and again after each promotion that cancels it. Reports "Done." only once it is in force.
@@ -154,7 +174,16 @@ int ctl_remove(struct ctl *c, int count, char **words) {
 }
 
 int ctl_acks(struct ctl *c, int count, char **words) {
+    bool other_zone = false;
+    const struct ctl_option options[] = {{"--other-zone", .flag = &other_zone}, {0}};
+    if (!ctl_take_options(options, &count, words) || count != 2) return CTL_USAGE;
     const char *group = words[0], *number = words[1];
-    ctl_say(c, "Writes to %s are acknowledged when %s of its replicas have them.\n", group, number);
-    return make_change(c, &(struct group_change){group, .acks = number});
+    struct view v;
+    const struct record_group *g = view_fetch(&v, &c->link) ? record_group(&v.record, slice_of(group)) : NULL;
+    if (g && record_demands_other_zone(g) && !other_zone)
+        ctl_say(c, "%s will no longer demand another zone; --other-zone keeps that.\n", group);
+    view_deinit(&v);
+    ctl_say(c, "Writes to %s are acknowledged when %s of its replicas%s have them.\n", group, number,
+            other_zone ? " outside the primary's zone" : "");
+    return make_change(c, &(struct group_change){group, .acks = number, .other_zone = other_zone});
 }

@@ -136,7 +136,9 @@ static bool proxy_serves(struct up *u) {
 static bool differs_from_file(const struct up *u) {
     const struct record *r = &u->found.view.record;
     for (unsigned i = 0; i < r->group_count; i++)
-        if (record_acks(&r->groups[i]) != u->c->deployment->acks) return true;
+        if (record_acks(&r->groups[i]) != u->c->deployment->acks ||
+            record_demands_other_zone(&r->groups[i]) != u->c->deployment->acks_other_zone)
+            return true;
     return layout_has_changes(&u->layout);
 }
 

@@ -219,6 +219,7 @@ static void print_member(const struct record_member *member, const struct member
                         : m->down ? "does not answer"
                                   : m->condition;
     buf_printf(out, "  %s  %s:%u", m->primary ? "primary" : "replica", member->host, member->port);
+    if (member->zone[0]) buf_printf(out, "  zone %s", member->zone);
     if (m->lag_bytes >= 0) buf_printf(out, "  lag %lld bytes", (long long)m->lag_bytes);
     buf_printf(out, "%s%s\n", state[0] ? "  " : "", state);
 }
@@ -255,6 +256,7 @@ void view_print(const struct view *v, struct buf *out) {
         if (g->slots) buf_append_str(out, ", slots ");
         print_slots(r, i, out);
         if (g->acks) buf_printf(out, ", writes wait for %u of its replicas", g->acks);
+        if (g->acks && g->other_zone) buf_append_str(out, " in other zones");
         buf_append_char(out, '\n');
         for (unsigned k = 0; k < g->member_count; k++, m++)
             print_member(&g->members[k], m, out);
@@ -265,7 +267,8 @@ void view_print(const struct view *v, struct buf *out) {
     colocation_status_print(r, out);
     buf_printf(out, "sentinels:\n");
     for (unsigned i = 0; i < r->sentinel_count; i++)
-        buf_printf(out, "  %s:%u%s\n", r->sentinels[i].host, r->sentinels[i].port,
+        buf_printf(out, "  %s:%u%s%s%s\n", r->sentinels[i].host, r->sentinels[i].port,
+                   r->sentinels[i].zone[0] ? "  zone " : "", r->sentinels[i].zone,
                    v->sentinel_down[i] ? "  does not answer" : "");
     plan_status_print(&v->plan, out);
     print_findings(&v->findings, true, out);
@@ -287,6 +290,7 @@ static void write_member(struct json *j, const struct record_member *member, con
     json_string(j, "id", member->id);
     json_string(j, "host", member->host);
     json_int(j, "port", member->port);
+    json_string(j, "zone", member->zone);
     json_string(j, "role", m->primary ? "primary" : "replica");
     write_answers(j, m->known, m->down);
     json_bool(j, "copying", m->away && !m->down);
@@ -307,6 +311,7 @@ static void write_groups(struct json *j, const struct record *r, const struct me
         json_string(j, "name", g->name);
         json_uint(j, "epoch", g->epoch);
         json_int(j, "acks", g->acks);
+        json_string(j, "acks_zone", record_demands_other_zone(g) ? "other" : "any");
         json_string(j, "slots", buf_cstr(&slots));
         json_open(j, "members", '[');
         for (unsigned k = 0; k < g->member_count; k++, m++)
@@ -347,6 +352,7 @@ static void write_sentinels(struct json *j, const struct view *v) {
         json_string(j, "id", r->sentinels[i].id);
         json_string(j, "host", r->sentinels[i].host);
         json_int(j, "port", r->sentinels[i].port);
+        json_string(j, "zone", r->sentinels[i].zone);
         write_answers(j, v->sentinels_known, v->sentinel_down[i]);
         json_close(j, '}');
     }

@@ -78,7 +78,7 @@ static enum verdict look(struct health_gate *g, struct ctl *c, struct buf *why) 
     if (describe_idle_process(&g->view, why)) return NOT_ALL_WORK;
     for (unsigned i = 0; i < g->view.findings.count; i++) {
         const struct finding *f = &g->view.findings.all[i];
-        if (f->kind == FINDING_NOTICE || is_accepted(g, f)) continue;
+        if (!finding_is_acute(f) || is_accepted(g, f)) continue;
         buf_printf(why, "%s %s", f->text, f->fix);
         return HAS_PROBLEM;
     }
@@ -115,7 +115,7 @@ bool health_gate_open(struct health_gate *g, struct ctl *c, bool accepts_problem
                &why);
     for (unsigned i = 0; verdict <= enough && i < g->view.findings.count; i++) {
         const struct finding *f = &g->view.findings.all[i];
-        if (f->kind == FINDING_NOTICE) continue;
+        if (!finding_is_acute(f)) continue;
         findings_add(&g->accepted, f->kind, f->group, "%s", f->text);
         ctl_say(c, "This problem is accepted: %s\n", f->text);
     }

@@ -6,11 +6,14 @@
  * received them. */
 #include "common/base/glob.h"
 #include "common/base/num.h"
+#include "common/record/zones.h"
 #include "sentinel/commands/commands.h"
 #include "sentinel/commands/login_options.h"
 #include "sentinel/members/shared_settings.h"
 #include "sentinel/members/withdrawal.h"
 #include <stdio.h>
+
+#define ZONE_OPTION "availability-zone"
 
 static struct command_context *context_of(const struct call *call) {
     return call->owner;
@@ -345,6 +348,13 @@ static void config_get(struct call *call) {
         resp_bulk_slice(call->reply, buf_slice(&value));
         count++;
     }
+    if (config_matches(call, ZONE_OPTION)) {
+        buf_clear(&value);
+        conf_print(ctx->conf, ZONE_OPTION, &value);
+        resp_bulk_cstr(call->reply, ZONE_OPTION);
+        resp_bulk_slice(call->reply, buf_slice(&value));
+        count++;
+    }
     if (config_matches(call, "loglevel")) {
         const struct conf_choice *level = levels;
         while (level->value != *ctx->loglevel)
@@ -360,7 +370,7 @@ static void config_get(struct call *call) {
 static bool is_option(struct slice name) {
     for (const char *const *option = settings_globals; *option; option++)
         if (slice_is(name, *option)) return true;
-    return slice_is(name, "loglevel") || login_options_has(name);
+    return slice_is(name, "loglevel") || slice_is(name, ZONE_OPTION) || login_options_has(name);
 }
 
 /* Before any option is set, checks that each name is known, has a value and occurs once. */
@@ -383,6 +393,13 @@ static bool config_args_valid(struct call *call) {
     return true;
 }
 
+static bool set_zone(struct command_context *ctx, struct slice zone, struct conf_error *err) {
+    char text[RECORD_ZONE_MAX + 1];
+    if (zone.len && !zones_is_name(zone)) return false;
+    snprintf(text, sizeof(text), "%.*s", (int)zone.len, zone.ptr);
+    return conf_assign(ctx->conf, ZONE_OPTION, text, err);
+}
+
 static void config_set(struct call *call) {
     struct command_context *ctx = context_of(call);
     if (!config_args_valid(call)) return;
@@ -396,7 +413,9 @@ static void config_set(struct call *call) {
             if (!login_options_set(&parts, name, value, call->reply)) return;
             continue;
         }
-        bool ok = level || settings_set_global(ctx->settings, name, value, &err) == SETTINGS_OK;
+        bool ok = slice_is(name, ZONE_OPTION)
+                      ? set_zone(ctx, value, &err)
+                      : level || settings_set_global(ctx->settings, name, value, &err) == SETTINGS_OK;
         bool reads_file = slice_is(name, "sentinel-pass-file");
         if (level) *ctx->loglevel = level->value;
         if (level) ctx->log->level = (enum log_level)level->value;

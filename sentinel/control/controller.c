@@ -206,9 +206,9 @@ static void handle_line(struct controller *c, const char *from, struct slice lin
     if (slice_eq(word, SLICE("probe")) || slice_eq(word, SLICE("probed"))) {
         int64_t round = (int64_t)(next_number(&rest) & INT64_MAX);
         uint64_t number = next_number(&rest);
-        struct slice disk = next_word(&rest);
+        struct slice abilities = rest, disk = next_word(&rest);
         if (slice_eq(word, SLICE("probe")))
-            probe_on_request(c, from, round, number != 0, slice_is(disk, "pins"));
+            probe_on_request(c, from, round, number != 0, abilities);
         else
             probe_on_answer(c, from, round, number, disk, (unsigned)next_number(&rest));
         return;

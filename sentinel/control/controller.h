@@ -218,4 +218,20 @@ enum voter_state controller_voter_state(const struct controller *c, const char *
 /* Whether the final answer of this sentinel to a round since then may still arrive. */
 bool controller_awaits_voter(const struct controller *c, const char *id, int64_t since_us);
 
+/* --- zones --- */
+
+/* The availability-zone of this sentinel, and that in a member's fresh INFO. An invalid name counts as none.
+ */
+void controller_set_zone(struct controller *c, struct slice zone);
+void controller_member_zone(struct controller *c, const char *member_id, struct slice zone);
+/* Call on every tick. It brings those zones into the record. */
+void controller_zones_tick(struct controller *c, int64_t now_us);
+
+/* Whether the release of a member or a sentinel can demand another zone for `acks`. */
+enum zone_support { ZONES_UNKNOWN, ZONES_UNSUPPORTED, ZONES_SUPPORTED };
+enum zone_support controller_zone_support(const struct controller *c, const char *id);
+/* Whether all sentinels and all members of the group can. If not, it appends the reason. */
+bool controller_can_demand_zones(const struct controller *c, const struct record *r,
+                                 const struct record_group *g, struct buf *why);
+
 #endif

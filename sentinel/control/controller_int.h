@@ -8,6 +8,7 @@
  *      stalls.c         extra time for a primary after needless failovers
  *      migration.c      carries out the plan of slot moves
  *      probe.c          proof that the voters work
+ *      zones.c          copies zones into the record
  *      report.c         Redis Sentinel's failover events */
 #ifndef TORC_SENTINEL_CONTROLLER_INT_H
 #define TORC_SENTINEL_CONTROLLER_INT_H
@@ -35,7 +36,9 @@ struct watched_member {
     bool heard, down;
     bool was_linked;       /* it was linked to the primary at that primary's last heartbeat */
     uint64_t silent_epoch; /* the epoch in which it was the primary and is down by silence, or 0 */
-    enum reconf reconf;    /* the last +slave-reconf event emitted for it */
+    /* The zone in its latest INFO, and the one that the record had then. */
+    char reported_zone[RECORD_ZONE_MAX + 1], replaced_zone[RECORD_ZONE_MAX + 1];
+    enum reconf reconf; /* the last +slave-reconf event emitted for it */
 };
 
 /* Which events have been emitted for a group's latest failover. */
@@ -118,7 +121,7 @@ struct probe_peer {
     int64_t asked_us;           /* when its last probe arrived */
     uint64_t configuration;
     bool disk_fails, writing;
-    bool moves_pins; /* by its last probe */
+    bool moves_pins, knows_zones; /* by its last probe */
     unsigned rejected_logins;
     int64_t owed_round; /* its fresh round, which is answered again when the write ends; 0: none */
 };
@@ -155,6 +158,12 @@ struct pinning {
     bool deciding;
 };
 
+struct zone_changes {
+    char own[RECORD_ZONE_MAX + 1];
+    int64_t due_us; /* when to propose the differences; 0: there are none */
+    bool changing;
+};
+
 struct controller {
     const struct controller_ops *ops;
     void *owner;
@@ -174,6 +183,7 @@ struct controller {
     struct probes probes;
     struct migration migration;
     struct pinning pinning;
+    struct zone_changes zones;
 
     struct pending_change *pending; /* owned; the first `in_flight` entries are in the register */
     unsigned pending_count, in_flight, run;
@@ -267,7 +277,9 @@ void pins_tick(struct controller *c);
 void pins_record(struct controller *c, const struct record *before);
 
 /* --- probe.c --- */
-void probe_on_request(struct controller *c, const char *from, int64_t round, bool fresh, bool moves_pins);
+void probe_on_request(struct controller *c, const char *from, int64_t round, bool fresh,
+                      struct slice abilities);
+enum zone_support probe_zone_support(const struct controller *c, const char *id);
 /* Whether the sentinel is known to run a release that cannot move the keys of a pin. */
 bool probe_lacks_pin_moves(const struct controller *c, const char *id);
 void probe_on_answer(struct controller *c, const char *from, int64_t round, uint64_t configuration,

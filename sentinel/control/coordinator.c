@@ -73,6 +73,7 @@ static bool has_candidate(const struct controller *c, const struct watched_group
         const struct watched_member *m = w->members[i];
         if (m == p || m->down || m->observed.state != MEMBER_FOLLOWING) continue;
         if (serves && is_in_earlier_epoch(m, g)) continue;
+        if (record_demands_other_zone(g) && !m->observed.obeys_zones) continue;
         if (target ? strcmp(m->id, target) == 0 : m->observed.priority > 0) return true;
     }
     return false;

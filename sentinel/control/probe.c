@@ -2,19 +2,21 @@
  * current configuration and can write its state, which is all that a Paxos round or a fence needs of it.
  * Unlike a read of the register, it cannot pre-empt a failover's ballot, and it shows which voter fails.
  *
- *      probe <round> <fresh> pins                 if fresh is 1, write the state now and answer again then
+ *      probe <round> <fresh> pins zones           if fresh is 1, write the state now and answer again then
  *      probed <round> <configuration> <disk>      configuration 0: not a member; disk: ok, writing or failed
  *
  * If the sentinel's logins are rejected somewhere, `probed` ends with a number that says which (logins.c in
  * sentinel/health).
  *
- * Sentinels of release 0.1.0 ignore probes, and those of 0.2.0 send no `pins`. A round's number is its
+ * Sentinels of release 0.1.0 ignore probes, and those of 0.2.0 send no `pins zones`. A round's number is its
  * start time on the asking sentinel's clock. */
 #include "common/base/panic.h"
+#include "common/record/words.h"
 #include "sentinel/control/controller.h"
 #include "sentinel/control/controller_int.h"
 #include <stdio.h>
 
+#define ABILITIES    "pins zones"
 #define ROUND_US     1000000
 #define DISK_TEST_US 10000000
 #define JUST_TESTED_US                                                                                       \
@@ -61,11 +63,13 @@ static void answer(struct controller *c, const char *to, int64_t round, bool wri
                          (unsigned long long)configuration, fails ? "failed" : disk, logins);
 }
 
-void probe_on_request(struct controller *c, const char *from, int64_t round, bool fresh, bool moves_pins) {
+void probe_on_request(struct controller *c, const char *from, int64_t round, bool fresh,
+                      struct slice abilities) {
     struct probe_peer *asker = peer_entry(c, from);
     if (asker == NULL) return;
     asker->asked_us = c->now_us;
-    asker->moves_pins = moves_pins;
+    asker->moves_pins = slice_is(next_word(&abilities), "pins");
+    asker->knows_zones = slice_is(next_word(&abilities), "zones");
     if (fresh && c->now_us - c->probes.written_us > JUST_TESTED_US) {
         asker->owed_round = round;
         test_disk(c);
@@ -102,9 +106,9 @@ void controller_probe(struct controller *c, bool fresh, int64_t now_us) {
     char line[48];
     controller_enter(c, now_us);
     c->probes.round_us = now_us;
-    snprintf(line, sizeof(line), "probe %lld %d pins", (long long)now_us, fresh);
+    snprintf(line, sizeof(line), "probe %lld %d " ABILITIES, (long long)now_us, fresh);
     controller_broadcast_line(c, line);
-    probe_on_request(c, controller_id(c), now_us, fresh, true);
+    probe_on_request(c, controller_id(c), now_us, fresh, SLICE(ABILITIES));
     controller_leave(c);
 }
 
@@ -131,6 +135,13 @@ static bool is_older_release(const struct controller *c, const char *id, const s
 bool probe_lacks_pin_moves(const struct controller *c, const char *id) {
     const struct probe_peer *p = find_peer(c, id);
     return p && p->asked_us && !p->moves_pins;
+}
+
+enum zone_support probe_zone_support(const struct controller *c, const char *id) {
+    const struct probe_peer *p = find_peer(c, id);
+    return p == NULL || p->asked_us == 0 ? ZONES_UNKNOWN
+           : p->knows_zones              ? ZONES_SUPPORTED
+                                         : ZONES_UNSUPPORTED;
 }
 
 enum voter_state controller_voter_state(const struct controller *c, const char *id, int64_t since_us) {

@@ -5,6 +5,7 @@
  *      silence or lost connection ─► sdown ─► vote sent to all sentinels ─► quorum: odown ─► coordinator.c */
 #include "common/base/mem.h"
 #include "common/base/panic.h"
+#include "common/record/zones.h"
 #include "sentinel/control/controller_int.h"
 #include "sentinel/failover/rules.h"
 #include "sentinel/record/changes.h"
@@ -111,6 +112,12 @@ static bool lost_its_disk(const struct controller *c, const struct watched_group
            (m != watch_primary(c, w) || (g->run[0] && strcmp(g->run, s->run) != 0));
 }
 
+/* Whether the member, as the primary, would ignore the group's demand for another zone, or could never meet
+ * it. */
+static bool cannot_meet_zone_demand(const struct record_group *g, const struct watched_member *m) {
+    return record_demands_other_zone(g) && (!m->observed.obeys_zones || g->members[m->index].zone[0] == '\0');
+}
+
 /* Sends the record to a member that has an outdated one, at most once per PUSH_RETRY_US. */
 static void push_record(struct controller *c, struct watched_group *w, struct watched_member *m) {
     const struct record_group *g = watch_record_group(c, w);
@@ -118,6 +125,8 @@ static void push_record(struct controller *c, struct watched_group *w, struct wa
     if (!m->observed.guarded || silent || m->observed.version >= w->required_version ||
         lost_its_disk(c, w, m) || c->now_us < m->pushed_us + PUSH_RETRY_US)
         return;
+    /* It may win an election by its data. Without the record it takes no write, and soon counts as down. */
+    if (record_demands_other_zone(g) && !m->observed.obeys_zones && m == watch_primary(c, w)) return;
     struct buf text = {0};
     record_print_for(&c->record, g, &text);
     m->pushed_us = c->now_us;
@@ -298,6 +307,7 @@ enum repair_kind {
     REPAIR_RELEASE,
     REPAIR_PROMISED,
     REPAIR_FIRST_REPLICA,
+    REPAIR_PROVE_ZONES,
     REPAIR_FORGET_LOSS
 };
 
@@ -320,6 +330,7 @@ static bool apply_repair(void *arg, struct record *r, struct buf *why) {
     case REPAIR_RELEASE: return record_confirm_release(r, x->group, x->epoch, x->version, why);
     case REPAIR_PROMISED: return record_set_promised(r, x->group, x->epoch, x->promised, why);
     case REPAIR_FIRST_REPLICA: return record_confirm_first_replica(r, x->group, x->epoch, x->version, why);
+    case REPAIR_PROVE_ZONES: return record_prove_zones(r, x->group, x->epoch, x->version, why);
     case REPAIR_FORGET_LOSS: return record_set(r, x->group, RECORD_POSSIBLE_LOSS, NULL, why);
     case REPAIR_NONE: break;
     }
@@ -376,7 +387,9 @@ static enum repair_kind needs_repair(const struct controller *c, const struct wa
     bool coming = g->coming > 0;
     for (unsigned i = 0; i < g->member_count; i++)
         coming |= g->members[i].leaving;
-    return coming && rule_may_commit_pending(g, s->epoch, s->version) ? REPAIR_COMMIT_PENDING : REPAIR_NONE;
+    bool unproven = record_demands_other_zone(g) && s->obeys_zones && !zones_are_proven(g);
+    if (!(coming || unproven) || !rule_may_commit_pending(g, s->epoch, s->version)) return REPAIR_NONE;
+    return coming ? REPAIR_COMMIT_PENDING : REPAIR_PROVE_ZONES;
 }
 
 bool watch_is_misconfigured(const struct controller *c, const struct watched_group *w,
@@ -520,6 +533,7 @@ struct controller_answer controller_member_observed(struct controller *c, const 
     bool is_new_kind = !m->heard || m->observed.guarded != observed->guarded;
     note_silence(c, w, m, observed);
     m->observed = *observed;
+    if (cannot_meet_zone_demand(watch_record_group(c, w), m)) m->observed.priority = 0;
     m->heard_us = now_us;
     m->heard = true;
     if (is_new_kind) update_down_after(c, w);
@@ -531,7 +545,7 @@ struct controller_answer controller_member_observed(struct controller *c, const 
     bool lost = observed->unhealthy || (m == watch_primary(c, w) && is_unusable(c, w, m));
     set_down(c, m, lost);
     if (lost && lost_its_disk(c, w, m)) tell_failover_down(c, w, m); /* it may have been down already */
-    if (w->failover && !lost) failover_member_observed(w->failover, m->id, observed, now_us);
+    if (w->failover && !lost) failover_member_observed(w->failover, m->id, &m->observed, now_us);
     reconcile(c, w, m);
     struct controller_answer result = answer(c, w, observed);
     if (w->failover || m == watch_primary(c, w)) coordinator_run(c, w);
@@ -542,6 +556,7 @@ struct controller_answer controller_member_observed(struct controller *c, const 
 void controller_set_priority(struct controller *c, const char *member_id, unsigned priority) {
     struct watched_member *m = map_get(&c->members, slice_of(member_id));
     if (m == NULL) return;
+    if (cannot_meet_zone_demand(&c->record.groups[m->group], m)) priority = 0;
     m->observed.priority = priority;
     if (c->groups[m->group].failover)
         failover_member_priority(c->groups[m->group].failover, member_id, priority);

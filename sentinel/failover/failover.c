@@ -163,14 +163,18 @@ static const struct failover_member *best_candidate(const struct failover *f, bo
  * for the rest. */
 static bool has_report_quorum(const struct failover *f) {
     if (f->fence_quorum == 0) return true;
-    unsigned count = 0;
+    unsigned count = 0, counted = 0;
     struct member_position data;
     if (position_of(&f->members[f->primary], &data) && data.completeness == DATA_COMPLETE) return true;
     for (unsigned i = 0; i < f->member_count; i++) {
         const struct failover_member *m = &f->members[i];
-        count += !is_primary(f, m) && !m->away && position_of(m, &data) && data.completeness == DATA_COMPLETE;
+        if (is_primary(f, m) || m->away || !position_of(m, &data) || data.completeness != DATA_COMPLETE)
+            continue;
+        count++;
+        counted += m->counts;
     }
-    return rule_enough_reported(count, f->fence_quorum);
+    return rule_enough_reported(count, f->fence_quorum) ||
+           (f->zone_quorum && rule_enough_reported(counted, f->zone_quorum));
 }
 
 /* Whether every member that can hold an acknowledged write has reported. No better copy can turn up then,
@@ -456,6 +460,7 @@ struct failover *failover_create(enum failover_kind kind, const struct record *r
     f->forced = kind == FAILOVER_FORCED;
     f->last = *last;
     f->fence_quorum = rule_fence_quorum(g, last->promised);
+    f->zone_quorum = rule_zone_quorum(g);
     f->configuration_since_us = configuration_since_us;
     f->began_us = now_us;
     for (; f->sentinel_count < r->sentinel_count; f->sentinel_count++)
@@ -465,6 +470,7 @@ struct failover *failover_create(enum failover_kind kind, const struct record *r
         struct failover_member *m = &f->members[f->member_count];
         memcpy(m->id, g->members[f->member_count].id, sizeof(m->id));
         m->away = g->members[f->member_count].away;
+        m->counts = record_ack_counts(g, &g->members[f->member_count]);
         observe(m, &observed[f->member_count]);
         if (strcmp(m->id, g->primary) != 0) continue;
         f->primary = f->member_count;
@@ -533,6 +539,12 @@ void failover_member_priority(struct failover *f, const char *id, unsigned prior
     if (m) m->priority = priority;
 }
 
+/* What the primary confirmed before it failed may reach the record only now. */
+static void learn_confirmations(struct failover *f, const struct record_group *g) {
+    if (record_setting(g, RECORD_FIRST_REPLICA) == NULL) f->primary_may_be_alone = false;
+    f->zone_quorum = rule_zone_quorum(g);
+}
+
 void failover_record(struct failover *f, const struct record *r, int64_t now_us) {
     const struct record_group *g = record_group(r, slice_of(f->promotion.group));
     if (f->phase == PHASE_END) return;
@@ -542,8 +554,8 @@ void failover_record(struct failover *f, const struct record *r, int64_t now_us)
         end(f, NULL);
     else if (g->changed != f->promotion.changed || r->configuration != f->promotion.configuration)
         end(f, "the group or the sentinels changed");
-    else if (record_setting(g, RECORD_FIRST_REPLICA) == NULL)
-        f->primary_may_be_alone = false;
+    else
+        learn_confirmations(f, g);
     advance(f, now_us);
 }
 

@@ -2,6 +2,7 @@
  * time. */
 #include "sentinel/failover/rules.h"
 #include "common/base/panic.h"
+#include "common/record/zones.h"
 #include "sentinel/failover/state.h"
 #include <string.h>
 
@@ -24,6 +25,10 @@ bool rule_lease_is_over(int64_t ends_us, int64_t now_us) {
 unsigned rule_fence_quorum(const struct record_group *g, unsigned promised) {
     unsigned recorded = record_fence_quorum(g), observed = record_fence_quorum_for(g, promised);
     return g->acks == 0 && observed > recorded ? observed : recorded;
+}
+
+unsigned rule_zone_quorum(const struct record_group *g) {
+    return zones_are_proven(g) ? zones_fence_quorum(g) : 0;
 }
 
 bool rule_enough_reported(unsigned reported, unsigned needed) {
@@ -75,7 +80,7 @@ void rule_assert_detachable(const struct failover *f, int64_t lease_ends_us, int
 }
 
 void rule_assert_promotable(const struct failover *f, const struct member_position *chosen) {
-    unsigned complete = 0;
+    unsigned complete = 0, counted = 0;
     bool primary_is_complete = false;
     for (unsigned i = 0; i < f->member_count; i++) {
         const struct failover_member *m = &f->members[i];
@@ -85,9 +90,10 @@ void rule_assert_promotable(const struct failover *f, const struct member_positi
             primary_is_complete = true;
         else
             complete += !m->away;
+        counted += m->counts;
         if (m->data.epoch > f->promotion.epoch) continue; /* written in a group that it was in before */
         must(m->data.epoch <= chosen->epoch);
         must(m->data.epoch < chosen->epoch || m->data.offset <= chosen->offset);
     }
-    must(primary_is_complete || complete >= f->fence_quorum);
+    must(primary_is_complete || complete >= f->fence_quorum || (f->zone_quorum && counted >= f->zone_quorum));
 }

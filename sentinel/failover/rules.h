@@ -17,6 +17,9 @@ int64_t rule_last_renewal(int64_t reported_us, int64_t configuration_since_us);
 bool rule_lease_is_over(int64_t ends_us, int64_t now_us);
 /* The primary's own promises bind a failover as `acks` does, also before the record has them. */
 unsigned rule_fence_quorum(const struct record_group *g, unsigned promised);
+/* A quorum among the replicas of other zones will do only if the primary has confirmed, since the group's
+ * last change, that they have its writes. Earlier ones may be in its own zone alone. Returns 0 otherwise. */
+unsigned rule_zone_quorum(const struct record_group *g);
 /* A fence quorum of replicas with complete data includes at least one that has every acknowledged write. */
 bool rule_enough_reported(unsigned reported, unsigned needed);
 /* Orders positions by the epoch of the last entry, then by offset. The epoch comes first because a later

@@ -17,6 +17,7 @@ struct failover_sentinel {
 struct failover_member {
     char id[RECORD_ID_LEN + 1];
     bool away;
+    bool counts;      /* record_ack_counts */
     bool request_due; /* a fence or detach request is waiting in failover_next */
     /* Whether it has acknowledged the fence, and whether it has reported its position since. Invariant:
      * reported implies fenced. A restart of the member clears both. */
@@ -50,6 +51,7 @@ struct failover {
     char primary_run[RECORD_ID_LEN + 1]; /* run id of that epoch's primary */
     char target[RECORD_ID_LEN + 1];      /* the member to promote, or "" for the best one */
     unsigned fence_quorum;               /* replicas that must report (record_fence_quorum), or 0 */
+    unsigned zone_quorum; /* or this many of those that count (rule_zone_quorum); 0: no such shortcut */
     struct last_heartbeat last;
     bool forced; /* it was started as FAILOVER_FORCED, whatever `kind` is now */
     int64_t configuration_since_us, began_us, phase_us, retry_us, due_us;

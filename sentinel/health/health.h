@@ -77,6 +77,10 @@ health_group_check check_shared;
 health_deployment_check check_slot_owners, check_plan;
 health_group_check check_group_slots, check_transactions, check_wanted_pin;
 
+/* --- zones.c --- */
+health_deployment_check check_losses;
+health_group_check check_other_zone;
+
 /* --- elections.c --- */
 health_group_check check_elections;
 

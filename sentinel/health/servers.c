@@ -1,6 +1,7 @@
 /* Checks that a group's primary serves clients, and that enough replicas could take over. A server about
  * which nothing is known counts as failed. */
 #include "common/record/refusals.h"
+#include "common/record/zones.h"
 #include "common/resp/resp_reply.h"
 #include "sentinel/health/health.h"
 #include "sentinel/members/first_start.h"
@@ -327,11 +328,12 @@ static bool check_replica(const struct health *h, const struct record_group *g, 
 }
 
 void check_replicas(const struct health *h, const struct record_group *g, struct findings *out) {
-    unsigned working = 0, willing = 0, quorum = record_fence_quorum(g);
+    unsigned working = 0, counted = 0, willing = 0, quorum = record_fence_quorum(g);
     for (unsigned i = 0; i < g->member_count; i++) {
         const struct record_member *m = &g->members[i];
         if (m == record_primary(g) || !check_replica(h, g, m, out)) continue;
         working++;
+        counted += record_ack_counts(g, m);
         willing += monitored_find(h->monitored, m->id)->info.priority != 0;
     }
     /* Without a primary no replica is linked, and fewer acks or another replica would not end the wait. */
@@ -358,7 +360,7 @@ void check_replicas(const struct health *h, const struct record_group *g, struct
                      g->member_count > 1 ? " that works" : "");
         findings_fix(out, "%s a server and run 'torc-ctl add %s HOST:PORT'.",
                      g->member_count > 1 ? "Bring its replicas back, or start" : "Start", g->name);
-    } else if (working < quorum) {
+    } else if (working < quorum && !(zones_are_proven(g) && counted >= zones_fence_quorum(g))) {
         findings_add(out, FINDING_NO_FAILOVER, g->name, "A failover of %s needs %u replicas, and only %u %s.",
                      g->name, quorum, working, working == 1 ? "works" : "work");
         findings_fix(out, "Bring the others back, or drop them with 'torc-ctl remove %s HOST:PORT'.",

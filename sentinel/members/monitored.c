@@ -128,10 +128,17 @@ static bool is_gone(const struct monitored *mon, const struct server *s) {
     return record_group(controller_record(mon->controller), slice_of(s->group->name)) != NULL;
 }
 
+/* The INFO of a new member came before the record had it, and the next one is not due for a while. */
+static void request_zone(struct server *s) {
+    s->zone_is_reported = true;
+    if (server_info_field(&s->info, "availability_zone").len) server_refresh_info(s);
+}
+
 void monitored_tick(struct monitored *mon) {
     LIST_FOR(at, next, &mon->servers) {
         struct server *s = LIST_OWNER(at, struct server, link);
         server_tick(s);
+        if (!s->zone_is_reported && server_is_member(s)) request_zone(s);
         if (s->handover_until_us) retry_handover(mon, s);
         if (is_gone(mon, s)) remove_server(mon, s);
     }
@@ -166,6 +173,7 @@ static struct observed_state observe(const struct server *s) {
         observed.moves =
             s->beat.moves <= MOVE_NO_CLUSTER_MODE ? (enum move_support)s->beat.moves : MOVE_UNSUPPORTED;
         observed.moves_pins = s->beat.moves_pins;
+        observed.obeys_zones = s->beat.obeys_zones;
         observed.epoch = s->beat.epoch;
         observed.version = s->beat.version;
         observed.offset = s->beat.offset;
@@ -213,6 +221,9 @@ static void on_info_parsed(struct server *s) {
         report_observed(mon, s, false);
     else
         controller_set_priority(mon->controller, s->id, observe(s).priority);
+    if (server_is_member(s))
+        controller_member_zone(mon->controller, s->id, server_info_field(&s->info, "availability_zone"));
+    s->zone_is_reported = server_is_member(s);
     mon->ops->on_info_parsed(mon->owner, s);
 }
 

@@ -3,6 +3,7 @@
 #include "sentinel/record/changes.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
+#include "common/record/zones.h"
 #include "sentinel/record/rules.h"
 #include <stdio.h>
 
@@ -383,6 +384,10 @@ bool record_remove_member(struct record *r, const char *group, const char *membe
     if (m->leaving) return fail(why, "%s:%u is leaving already", m->host, m->port);
     if (g->acks && remaining_replicas(g) - 1 < record_acks(g))
         return fail(why, "writes of group '%s' need %u replicas", group, record_acks(g));
+    if (record_demands_other_zone(g) && record_zones_differ(m, record_primary(g)) &&
+        zones_replicas_elsewhere(g, record_primary(g)) <= record_acks(g))
+        return fail(why, "writes of group '%s' need %u of its replicas in other zones than the primary's",
+                    group, record_acks(g));
     if (g->acks || g->coming)
         m->leaving = true;
     else
@@ -390,13 +395,36 @@ bool record_remove_member(struct record *r, const char *group, const char *membe
     return bump_version(r, g);
 }
 
+static bool has_other_zones(const struct record_group *g, unsigned acks, struct buf *why) {
+    unsigned elsewhere = zones_replicas_elsewhere(g, record_primary(g));
+    if (acks == 0) return fail(why, "another zone can be demanded only of 1 or more acknowledgements");
+    for (const struct record_member *m = g->members; m < g->members + g->member_count; m++)
+        if (m->zone[0] == '\0' && !m->leaving)
+            return fail(why, "the zone of %s:%u is not known yet; it needs an availability-zone", m->host,
+                        m->port);
+    if (elsewhere >= acks && elsewhere >= record_setting_number(g, RECORD_PROMISED, 0)) return true;
+    return fail(
+        why,
+        "group '%s' has only %u of its replicas outside the primary's zone, so writes would wait forever",
+        g->name, elsewhere);
+}
+
 bool record_set_acks(struct record *r, const char *group, unsigned acks, struct buf *why) {
+    return record_set_zoned_acks(r, group, acks, false, why);
+}
+
+/* Counting fewer replicas leaves the usual fence quorum valid, so the demand itself takes one step. */
+bool record_set_zoned_acks(struct record *r, const char *group, unsigned acks, bool other_zone,
+                           struct buf *why) {
     struct record_group *g = group_named(r, group, why);
     if (g == NULL) return false;
     if (acks > remaining_replicas(g))
         return fail(why, "group '%s' has %u replicas", group, remaining_replicas(g));
-    if (acks == g->acks && g->coming == 0)
+    if (other_zone && !has_other_zones(g, acks, why)) return false;
+    if (acks == g->acks && g->coming == 0 && other_zone == g->other_zone)
         return fail(why, "the group already requires that many acknowledgements");
+    g->other_zone = other_zone;
+    g->zones_proven = 0;
     g->coming = acks > g->acks ? acks : 0;
     if (acks < g->acks) g->acks = acks;
     return bump_version(r, g);
@@ -460,6 +488,38 @@ bool record_set_promised(struct record *r, const char *group, uint64_t epoch, un
     return bump_version(r, g); /* a failover that began without knowing the promise must start again */
 }
 
+/* --- zones --- */
+
+static bool set_zone(char to[RECORD_ZONE_MAX + 1], const char *zone, struct buf *why) {
+    if (zone[0] && !zones_is_name(slice_of(zone)))
+        return fail(why, "'%.64s' is not the name of a zone", zone);
+    if (strcmp(to, zone) == 0) return fail(why, "the record has that zone already");
+    memcpy(to, zone, strlen(zone) + 1);
+    return true;
+}
+
+bool record_set_sentinel_zone(struct record *r, const char *id, const char *zone, struct buf *why) {
+    int at = sentinel_index(r, id, why);
+    return at >= 0 && set_zone(r->sentinels[at].zone, zone, why) && bump_version(r, NULL);
+}
+
+bool record_set_member_zone(struct record *r, const char *group, const char *member_id, const char *zone,
+                            struct buf *why) {
+    struct record_group *g = group_named(r, group, why);
+    struct record_member *m = g ? member_of(g, member_id, why) : NULL;
+    return m && set_zone(m->zone, zone, why) && bump_version(r, g->other_zone ? g : NULL);
+}
+
+bool record_prove_zones(struct record *r, const char *group, uint64_t epoch, uint64_t version,
+                        struct buf *why) {
+    struct record_group *g = group_named(r, group, why);
+    if (g == NULL) return false;
+    if (!g->other_zone || g->acks == 0 || zones_are_proven(g) || !rule_may_commit_pending(g, epoch, version))
+        return fail(why, "group '%s' changed meanwhile", group);
+    g->zones_proven = g->changed;
+    return bump_version(r, NULL);
+}
+
 /* --- the end of a failover --- */
 
 static void note_possible_loss(struct record_group *g, const struct record_promotion *p) {
@@ -482,6 +542,7 @@ bool record_promote(struct record *r, const struct record_promotion *p, struct b
     g->epoch = p->epoch + 1;
     if (p->loss != LOSS_NONE) note_possible_loss(g, p);
     g->coming = 0;
+    g->other_zone &= g->acks > 0;
     for (unsigned i = 0; i < g->member_count; i++)
         g->members[i].leaving = false;
     return bump_version(r, g);

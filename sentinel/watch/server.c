@@ -326,7 +326,7 @@ static uint64_t parse_uint(struct slice word) {
 }
 
 /* BEAT <seq> <role> <epoch> <version> <offset> <turn-ms> <state> <run-id> <promised> <linked> <moves>
- * <moves pins>. Words that were not sent are empty. */
+ * <moves pins> <obeys zones>. Words that were not sent are empty. */
 static void handle_beat(struct server *s, const struct slice *words) {
     struct slice run = words[8].len ? words[8] : SLICE("");
     if (!slice_eq(run, slice_of(s->reported_run_id))) { /* a different process now has this address */
@@ -342,6 +342,7 @@ static void handle_beat(struct server *s, const struct slice *words) {
                             .promised = words[9].len ? parse_uint(words[9]) : 0,
                             .moves = words[11].len ? parse_uint(words[11]) : MOVE_UNSUPPORTED,
                             .moves_pins = words[12].len && parse_uint(words[12]),
+                            .obeys_zones = words[13].len && parse_uint(words[13]),
                             .unlinked = words[10].len && parse_uint(words[10]) == 0};
     snprintf(s->beat.state, sizeof(s->beat.state), "%.*s", (int)(words[7].len < 15 ? words[7].len : 15),
              words[7].ptr);
@@ -361,11 +362,11 @@ static void handle_bye(struct server *s, struct slice candidate) {
 static void on_beat(void *owner, struct slice message) {
     struct server *s = server_of(owner);
     struct resp_token token;
-    struct slice words[13] = {0};
+    struct slice words[14] = {0};
     const char *at = message.ptr, *end = message.ptr + message.len;
     int count = 0;
     if (!resp_token_next(&at, end, &token) || (token.type != '*' && token.type != '>')) return;
-    while (count < 13 && resp_token_next(&at, end, &token))
+    while (count < 14 && resp_token_next(&at, end, &token))
         words[count++] = token.text;
     if (count >= 8 && slice_is(words[0], "BEAT"))
         handle_beat(s, words);

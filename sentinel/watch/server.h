@@ -35,6 +35,7 @@ struct beat {
     uint64_t promised; /* replicas that its configuration promises for some writes; 0: none, or not sent */
     uint64_t moves;    /* enum move_support */
     bool moves_pins;   /* it can move the keys of a pin */
+    bool obeys_zones;  /* it can demand another zone for `acks` */
     bool unlinked;     /* it says that it has no link to a primary */
     enum server_role role;
     char state[16];
@@ -120,7 +121,8 @@ struct server {
     uint64_t login_tested_digest; /* shared.users_digest at that time */
     bool login_is_stale;          /* that AUTH was rejected, so only the open connections still work */
 
-    int64_t info_us; /* when INFO was last requested or received */
+    bool zone_is_reported; /* the controller has, or will get, the zone of an INFO since it became a member */
+    int64_t info_us;       /* when INFO was last requested or received */
     struct server_info info;
     int64_t fast_info_until_us; /* until then, INFO is polled every second */
 

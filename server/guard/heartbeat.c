@@ -6,8 +6,8 @@
  *      replies may be sent until ◄────────── board ──────── the lease ◄─┘
  *
  * A heartbeat is `BEAT <seq> <role> <epoch> <version> <offset> <turn-ms> <state> <run> <promised>
- * <linked> <move support>`; earlier releases neither send nor read the last three. The replies are
- * `RENEWED <seq> <configuration>`, `SEEN <seq>` and `REFUSED <epoch>`. A primary gets a reply to every
+ * <linked> <move support> <pins> <zones>`; earlier releases neither send nor read the last words. The replies
+ * are `RENEWED <seq> <configuration>`, `SEEN <seq>` and `REFUSED <epoch>`. A primary gets a reply to every
  * heartbeat, a replica only to some. The send times of the last 32 heartbeats are kept, because a renewal
  * counts from when its heartbeat was sent. `SEEN <seq> 1` says that the server's record is out of date.
  * `PROMISED <generation>` tells each sentinel, once, of a rebuild of the register.
@@ -27,7 +27,7 @@
 #include <string.h>
 
 #define BEAT_US      100000
-#define BEAT_WORDS   13
+#define BEAT_WORDS   14
 #define BEATS_KEPT   32
 #define THROTTLED_US 1000000  /* interval of heartbeats to a sentinel that does not reply */
 #define SILENCE_US   30000000 /* a sentinel that is silent this long is dropped: its host may be gone */
@@ -182,7 +182,8 @@ static void beat(struct sentinel *s, int64_t now_us) {
                                            promised,
                                            BOARD_GET(b->linked) ? "1" : "0",
                                            moves,
-                                           "1" /* it can move the keys of a pin */};
+                                           "1", /* it can move the keys of a pin */
+                                           "1" /* it can demand another zone */};
     send_command(s, words, BEAT_WORDS);
     tell_promise(
         s); /* after the heartbeat, because a sentinel takes the first message for the reply to WATCH */

@@ -11,12 +11,14 @@ class Record:
     sentinels  id -> address
     slots      group name -> slot ranges
     settings   group name -> {option: value}
+    zones      id of a server or sentinel -> zone
     generation 0 until the register is first rebuilt"""
 
     def __init__(self, text):
         self.text = text
         self.groups, self.members, self.sentinels, self.slots = {}, [], {}, {}
         self.settings = collections.defaultdict(dict)
+        self.zones = {}
         self.generation, self.deployment_id = 0, None
         for kind, name, *rest in map(str.split, (text or "").splitlines()):
             if kind == "group":
@@ -27,6 +29,10 @@ class Record:
                 self.members.append(Member(name, rest[0], rest[1], int(rest[1].rsplit(":", 1)[1]), rest[2:]))
             elif kind == "sentinel":
                 self.sentinels[name] = rest[0]
+            elif kind == "zone":
+                self.zones[rest[0]] = rest[1]
+            elif kind == "sentinel-zone":
+                self.zones[name] = rest[0]
             elif kind == "generation":
                 self.generation = int(name)
             elif kind == "deployment":

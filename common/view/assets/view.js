@@ -220,7 +220,7 @@ function serverRow(data, index, server, isFirst) {
   const role = element('span', server.role === 'primary' && !server.down ? 'badge good' : 'badge', server.role);
   const condition = server.condition && element('span', server.down ? 'badge bad' : 'badge warn', server.condition);
   return element('tr', isFirst ? 'first' : '', ...data.kind === 'sentinel' ? shardCells : [],
-    element('td', 'server', role, ' ', server.address, ' ', condition), ...figures);
+    element('td', 'server', role, ' ', server.address, ' ', server.zone && element('span', 'muted', server.zone + ' '), condition), ...figures);
 }
 
 function drawServers(data) {
@@ -235,8 +235,9 @@ function drawServers(data) {
   const rows = data.shards.flatMap((shard, index) => shard.servers.map((server, k) => serverRow(data, index, server, k === 0)));
   fill(byId('shards'), rows.length ? element('table', '', element('thead', '', head), element('tbody', '', ...rows))
     : element('p', 'empty', 'None.'));
-  fill(byId('sentinels'), data.sentinels.length && element('span', 'muted', 'Sentinels'), ...data.sentinels.map(({address, state}) =>
-    element('span', {up: 'badge good', down: 'badge bad', unknown: 'badge'}[state], address, state === 'down' && ' does not answer')));
+  fill(byId('sentinels'), data.sentinels.length && element('span', 'muted', 'Sentinels'), ...data.sentinels.map(({address, zone, state}) =>
+    element('span', {up: 'badge good', down: 'badge bad', unknown: 'badge'}[state], address, zone && ` (${zone})`,
+      state === 'down' && ' does not answer')));
 }
 
 // --- lists ---

@@ -58,18 +58,56 @@ static void no_promised_write_is_lost(void **state) {
         &(struct failover_bounds){.writes = 1, .failovers = 1, .epochs = 2, .lean = true, .promised = true});
 }
 
-/* This model is too large to search exhaustively, so it is sampled by random walks. */
-static void no_write_is_lost_with_competing_failovers(void **state) {
+/* One change, at any time, lets a single replica elect: the demand for another zone begins, a replica moves
+ * to the primary's zone, or the primary moves to the other one. */
+#define ONE_ZONE_CHANGE                                                                                      \
+    .writes = 1, .failovers = 1, .epochs = 2, .lean = true, .outage = true, .one_sentinel = true,            \
+    .zone_changes = 1
+static const struct failover_bounds zone_changes[] = {
+    {ONE_ZONE_CHANGE, .zones = "xxy", .changing = 1 << 3},
+    {ONE_ZONE_CHANGE, .zones = "xyy", .other_zone = true, .changing = 1 << 1},
+    {ONE_ZONE_CHANGE, .zones = "xyx", .other_zone = true, .changing = 1 << 0},
+};
+
+static void no_write_is_lost_when_zones_change(void **state) {
+#ifdef TORC_SANITIZED
+    skip();
+#endif
+    for (size_t i = 0; i < sizeof(zone_changes) / sizeof(*zone_changes); i++)
+        holds(&zone_changes[i]);
+}
+
+static void planted_bugs_about_zones_are_found(void **state) {
+#ifdef TORC_SANITIZED
+    skip();
+#endif
+    for (size_t i = 0; i < sizeof(zone_changes) / sizeof(*zone_changes); i++) {
+        assert_non_null(explore_world(&zone_changes[i], PLANT_UNPROVEN_ZONES, false).violation);
+        assert_non_null(explore_world(&zone_changes[i], PLANT_EARLY_RULES, false).violation);
+    }
+}
+
+/* For a model that is too large to search exhaustively. */
+static void holds_on_random_walks(const struct failover_bounds *bounds) {
     const char *many = getenv("TORC_SIM_SEEDS");
     struct failover_world w;
-    failover_bounds =
-        (struct failover_bounds){.writes = 2, .crashes = 2, .failovers = 4, .epochs = 4, .lean = true};
+    failover_bounds = *bounds;
     failover_world_begin(&w);
     uint64_t walks = many ? strtoull(many, NULL, 10) * 100 : 5000;
     struct explore_result result = explore_at_random(&failover_model, &w, 1, walks, 80, true);
     failover_world_end(&w);
     failover_forget_messages();
     if (result.violation) fail_msg("%s", result.violation);
+}
+
+static void no_write_is_lost_with_competing_failovers(void **state) {
+    struct failover_bounds bounds = {.writes = 2, .crashes = 2, .failovers = 4, .epochs = 4, .lean = true};
+    holds_on_random_walks(&bounds);
+    bounds.zones = "xxy";
+    bounds.other_zone = true;
+    bounds.zone_changes = 2;
+    bounds.changing = 15;
+    holds_on_random_walks(&bounds);
 }
 
 static const struct {
@@ -98,8 +136,10 @@ int main(void) {
         cmocka_unit_test(no_write_is_lost_in_a_crash),
         cmocka_unit_test(the_best_copy_leads_after_an_outage),
         cmocka_unit_test(no_promised_write_is_lost),
+        cmocka_unit_test(no_write_is_lost_when_zones_change),
         cmocka_unit_test(no_write_is_lost_with_competing_failovers),
         cmocka_unit_test(planted_bugs_are_found),
+        cmocka_unit_test(planted_bugs_about_zones_are_found),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,6 +4,8 @@
 #include "tests/sim/sentinel/failover_world.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
+#include "common/record/zones.h"
+#include "sentinel/failover/rules.h"
 #include "sentinel/record/changes.h"
 #include "sentinel/record/rules.h"
 #include <stdio.h>
@@ -95,9 +97,10 @@ static void answer(struct failover_world *w, unsigned self) {
     const struct record_group *g = group_of(w);
     unsigned safe = 0;
     if (p->state != MEMBER_LEADING || p->stopped) return;
-    for (unsigned i = 0; i < 3; i++) /* a primary of an older epoch counts every replica */
-        if (i != self && (p->epoch != g->epoch || record_ack_counts(g, &g->members[i])) && p->had[i] > safe)
+    for (unsigned i = 0; i < 3; i++)
+        if (i != self && (!failover_bounds.zones || p->counted >> i & 1) && p->had[i] > safe)
             safe = p->had[i];
+    if (failover_bounds.zones && safe >= p->owed) p->satisfied = p->version;
     unsigned first = 0;
     while (first < p->len && p->log[first] != p->epoch << 4)
         first++;
@@ -122,12 +125,21 @@ static void lead(struct member_model *m, uint64_t epoch) {
     m->log[m->len++] = (uint8_t)(epoch << 4);
 }
 
+static void take_quorum(struct member_model *m, const struct record_group *g, bool is_primary) {
+    m->counted = 0;
+    m->owed = is_primary ? m->len : 0;
+    if (!is_primary) m->satisfied = 0;
+    for (unsigned i = 0; is_primary && i < 3; i++)
+        m->counted |= (uint8_t)(record_ack_counts(g, &g->members[i]) << i);
+}
+
 static void adopt(struct failover_world *w, unsigned self) {
     struct member_model *m = &w->members[self];
     const struct record_group *g = group_of(w);
     m->version = (uint8_t)w->record->record.version;
     if (primary_of(w) != self) {
         if (m->fence_epoch > g->epoch) return;
+        if (failover_bounds.zones) take_quorum(m, g, false);
         m->fence_epoch = m->epoch = (uint8_t)g->epoch;
         m->linked = true;
         m->state = m->uncertain ? MEMBER_JOINING : MEMBER_FOLLOWING;
@@ -142,6 +154,7 @@ static void adopt(struct failover_world *w, unsigned self) {
             m->linked = false;
         }
     }
+    if (failover_bounds.zones && primary_of(w) == self) take_quorum(m, g, true);
 }
 
 /* Replicates one more entry, or does a full sync if the histories diverge. */
@@ -228,13 +241,35 @@ static void begin(struct failover_world *w, unsigned c, enum failover_kind kind)
     w->failovers++;
 }
 
-static void promote(struct failover_world *w, const struct message *f) {
+typedef bool record_change(const struct failover_world *w, struct record *r, const void *arg,
+                           struct buf *why);
+
+static bool promote(const struct failover_world *w, struct record *r, const void *promotion,
+                    struct buf *why) {
+    return record_promote(r, promotion, why);
+}
+
+/* Moves one of the three members to the other zone, or else turns the demand on or off. */
+static bool change_zone(const struct failover_world *w, struct record *r, const void *arg, struct buf *why) {
+    const struct record_group *g = r->groups;
+    unsigned i = *(const unsigned *)arg;
+    if (i == 3) return record_set_zoned_acks(r, "g", 1, !g->other_zone, why);
+    return record_set_member_zone(r, "g", g->members[i].id, g->members[i].zone[0] == 'x' ? "y" : "x", why);
+}
+
+/* The primary's report may be from before its crash. */
+static bool prove_zones(const struct failover_world *w, struct record *r, const void *arg, struct buf *why) {
+    const struct member_model *p = &w->members[primary_of(w)];
+    return record_prove_zones(r, "g", p->epoch, p->satisfied, why);
+}
+
+static void change_record(struct failover_world *w, record_change *change, const void *arg) {
     struct shared_record *next = mem_zalloc(sizeof(*next));
     struct buf text = {0}, error = {0};
     next->refs = 1;
     record_print(&w->record->record, &text);
     must(record_parse(&next->record, buf_slice(&text), &error));
-    if (record_promote(&next->record, &f->promotion, &error)) {
+    if (change(w, &next->record, arg, &error)) {
         struct shared_record *before = w->record;
         w->record = next;
         next = before;
@@ -272,7 +307,7 @@ static void deliver(struct failover_world *w, const struct message *f, unsigned 
         id_of(m->run, '1', reply.data.run);
         reply.data.completeness = m->uncertain ? DATA_UNCERTAIN : DATA_COMPLETE;
         break;
-    case PROPOSE: promote(w, f); return;
+    case PROPOSE: change_record(w, promote, &f->promotion); return;
     case SENTINEL_FENCED:
         id_of(f->node, '0', id);
         failover_sentinel_fenced(coordinator, id, f->epoch, 0, 0);
@@ -302,7 +337,9 @@ enum event {
     SEE = 24,     /* per coordinator and member */
     CONFIRM = 30, /* per coordinator */
     HEAR = 32,    /* per coordinator: it learns of a newer record */
-    DELIVER = 34  /* per message and coordinator */
+    REZONE = 34,  /* per member, and once for the demand */
+    PROVE = 38,
+    DELIVER = 39 /* per message and coordinator */
 };
 
 static bool can_deliver(const struct failover_world *w, unsigned number) {
@@ -314,9 +351,12 @@ static bool can_deliver(const struct failover_world *w, unsigned number) {
 static bool is_possible(const struct failover_world *w, unsigned number) {
     const struct failover_bounds *b = &failover_bounds;
     if (number >= DELIVER) return can_deliver(w, number - DELIVER);
+    if (number >= PROVE) return group_of(w)->other_zone && !zones_are_proven(group_of(w));
+    if (number >= REZONE) return w->zone_changes < b->zone_changes && b->changing >> (number - REZONE) & 1;
     if (number >= HEAR) {
         const struct failover *f = w->coordinators[number - HEAR];
-        return f && f->promotion.changed != group_of(w)->changed;
+        return f && (f->promotion.changed != group_of(w)->changed ||
+                     f->zone_quorum != rule_zone_quorum(group_of(w)));
     }
     if (number >= CONFIRM) return w->coordinators[number - CONFIRM] != NULL;
     if (number >= SEE) return w->coordinators[(number - SEE) / 3] != NULL;
@@ -378,6 +418,11 @@ static void move(void *state, unsigned number) {
     if (number >= DELIVER) {
         c = (number - DELIVER) % 2;
         deliver(w, &messages[(number - DELIVER) / 2], c);
+    } else if (number >= PROVE) {
+        change_record(w, prove_zones, NULL);
+    } else if (number >= REZONE) {
+        change_record(w, change_zone, &(unsigned){number - REZONE});
+        w->zone_changes++;
     } else if (number >= HEAR) {
         c = number - HEAR;
         failover_record(w->coordinators[c], &w->record->record, 0);
@@ -440,13 +485,13 @@ static uint64_t mix(uint64_t h, uint64_t x) {
 
 static uint64_t failover_hash(const struct failover *f) {
     uint64_t h = mix(f->kind | f->phase << 8 | f->promotion.epoch << 16, f->promotion.changed);
-    h = mix(h, (uint64_t)f->promotion.primary[0] | f->promotion.loss << 8);
+    h = mix(h, (uint64_t)f->promotion.primary[0] | f->promotion.loss << 8 | f->zone_quorum << 16);
     for (unsigned i = 0; i < f->sentinel_count; i++)
         h = mix(h, f->sentinels[i].fenced);
     for (unsigned i = 0; i < f->member_count; i++) {
         const struct failover_member *m = &f->members[i];
-        h = mix(h, m->fenced | m->reported << 1 | (uint64_t)m->run[0] << 48 | m->state << 8 | m->epoch << 16 |
-                       m->offset << 32);
+        h = mix(h, m->fenced | m->reported << 1 | m->counts << 2 | (uint64_t)m->run[0] << 48 | m->state << 8 |
+                       m->epoch << 16 | m->offset << 32);
         if (m->reported)
             h = mix(h, m->data.epoch | m->data.offset << 16 | (uint64_t)m->data.completeness << 32 |
                            (uint64_t)m->data.run[0] << 40);
@@ -461,7 +506,10 @@ static uint64_t hash(const void *state) {
     h = mix(h, XXH3_64bits(w->messages, (message_count + 63) / 64 * 8));
     h = mix(h, g->epoch | g->changed << 8 | (uint64_t)g->primary[0] << 16 | (uint64_t)g->setting_count << 24);
     for (unsigned i = 0; i < 3; i++)
-        h = mix(h, w->sentinels[i] | (uint64_t)g->members[i].away << 8);
+        h = mix(h,
+                w->sentinels[i] | (uint64_t)g->members[i].away << 8 | (uint64_t)g->members[i].zone[0] << 16);
+    h = mix(h,
+            g->other_zone | g->zones_proven << 8 | w->zone_changes << 16 | w->record->record.version << 24);
     for (unsigned i = 0; i < 2; i++)
         h = mix(h, w->coordinators[i] ? failover_hash(w->coordinators[i]) : i);
     return mix(h, w->writes | w->crashes << 8 | w->failovers << 16 | (uint64_t)w->acknowledged << 24 |
@@ -480,7 +528,9 @@ static void print(const void *state, unsigned number) {
     static const struct {
         unsigned from;
         const char *text;
-    } events[] = {{HEAR, "coordinator hears of the record"},
+    } events[] = {{PROVE, "the primary's report proves the zones"},
+                  {REZONE, "member changes its zone (3: the demand changes)"},
+                  {HEAR, "coordinator hears of the record"},
                   {CONFIRM, "coordinator confirms"},
                   {SEE, "coordinator * 3 + member: sees it"},
                   {WAITED, "coordinator has waited"},
@@ -521,7 +571,7 @@ void failover_world_begin(struct failover_world *w) {
     struct record *r = &w->record->record;
     id_of(0, '0', id);
     record_bootstrap(r, id, "h", 1);
-    for (unsigned i = 1; i < 3; i++) {
+    for (unsigned i = 1; i < 3 && !failover_bounds.one_sentinel; i++) {
         id_of(i, '0', id);
         must(record_add_sentinel(r, id, "h", (uint16_t)(1 + i), &why));
     }
@@ -532,6 +582,10 @@ void failover_world_begin(struct failover_world *w) {
     }
     if (!failover_bounds.promised)
         must(record_set_acks(r, "g", 1, &why) && record_commit_pending(r, "g", 1, r->version, &why));
+    for (unsigned i = 0; failover_bounds.zones && i < 3; i++)
+        r->groups[0].members[i].zone[0] = failover_bounds.zones[i];
+    r->groups[0].other_zone = failover_bounds.other_zone;
+    r->groups[0].zones_proven = failover_bounds.other_zone;
     r->groups[0].changed = r->version = 1; /* versions must fit in a byte */
     lead(&w->members[0], 1);
     for (unsigned i = 0; i < 3; i++) {

@@ -31,6 +31,7 @@ enum plant {
     PLANT_OTHER_GROUP,          /* a promotion applies although the group changed after fencing */
     PLANT_EARLY_RULES,          /* a pending change is committed before the primary satisfies it */
     PLANT_IGNORES_PROMISES,     /* a failover ignores what the primary's configuration promises */
+    PLANT_UNPROVEN_ZONES,       /* the other zones elect before the primary has confirmed their data */
     PLANT_SOME_BACK,            /* the best copy leads before every member is back */
     PLANT_EMPTY_IS_BACK,        /* a member counts as back without its files */
     PLANT_STALE_IS_CURRENT,     /* a stale replica is promoted while the primary reboots */

@@ -1,5 +1,6 @@
 /* Planted bugs in the rules of failovers and of the record (see planted.h). Each wrapper calls the real
  * rule unless its bug is selected. */
+#include "common/record/zones.h"
 #include "sentinel/failover/rules.h"
 #include "sentinel/record/rules.h"
 #include "tests/sim/sentinel/planted.h"
@@ -98,6 +99,9 @@ bool __wrap_rule_is_current(const struct member_position *data, bool was_linked,
                             const struct last_heartbeat *last) {
     return planted == PLANT_STALE_IS_CURRENT || __real_rule_is_current(data, was_linked, last);
 }
+
+PLANTED_RULE(unsigned, rule_zone_quorum, (const struct record_group *g), (g), PLANT_UNPROVEN_ZONES,
+             zones_fence_quorum(g))
 
 SKIP_WHEN_PLANTED(rule_assert_renewable, (uint64_t epoch, uint64_t fence_epoch, uint64_t record_epoch),
                   (epoch, fence_epoch, record_epoch))

@@ -1,0 +1,135 @@
+"""Zones in the record, the proof of `torc-ctl check`, and `acks … --other-zone`."""
+import json
+
+import pytest
+import redis
+
+from lib import Counters, Deployment, wait_until
+from lib.deployment import GROUP
+
+
+def in_zones(sandbox, servers, sentinels="abc", **settings):
+    """One group, not started yet. Each letter is the zone of a process, and "-" is none."""
+    deployment = Deployment(sandbox, {GROUP: len(servers)}, sentinels=len(sentinels), use_ctl=True, **settings)
+    for node, zone in zip(deployment.servers + deployment.sentinels, servers + sentinels):
+        node.options += [] if zone == "-" else ["--availability-zone", zone]
+    return deployment
+
+
+def wait_for_zones(deployment, zones):
+    wait_until(lambda: sorted(deployment.record().zones.values()) == sorted(zones), "the record has the zones " + zones)
+
+
+def wait_for_check(deployment, status, *texts):
+    def agrees():
+        result = deployment.ctl("check")
+        return result.status == status and all(text in result.output for text in texts)
+
+    wait_until(agrees, "check exits with %d and says %s" % (status, texts))
+
+
+def move(deployment, server, zone):
+    server.run("CONFIG", "SET", "availability-zone", zone)
+    wait_until(lambda: "%s  zone %s" % (server.address, zone) in deployment.ctl("status").output, "the record has the new zone")
+
+
+def test_check_names_the_group_and_the_zone(sandbox):
+    deployment = in_zones(sandbox, "aabc", tolerant=True).start()
+    wait_for_zones(deployment, "aabcabc")
+    status = json.loads(deployment.order("--json", "status"))
+    assert {m["port"]: m["zone"] for m in status["groups"][0]["members"]} == {s.port: z for s, z in zip(deployment.servers, "aabc")}
+    assert sorted(s["zone"] for s in status["sentinels"]) == list("abc")
+    overview = json.loads(deployment.order("--json", "top"))
+    assert sorted(s["zone"] for s in overview["shards"][0]["servers"] + overview["sentinels"]) == sorted("aabcabc")
+    assert "\nsentinel-zone " in deployment.order("export")
+    wait_for_check(deployment, 0, "would survive the loss of any one zone, but a group with acks 0")
+
+    deployment.order("acks", GROUP, 1)
+    wait_for_check(deployment, 1, GROUP + " would not survive the loss of the zone a: the remaining servers might lack", "--other-zone")
+    deployment.order("acks", GROUP, 1, "--other-zone")
+    wait_for_check(deployment, 0, "would survive the loss of any one zone.")
+    assert "wait for 1 of its replicas in other zones" in deployment.order("status")
+
+    move(deployment, deployment.servers[3], "b")
+    wait_for_check(deployment, 1, "would not survive the loss of the zone a: too few replicas would remain")
+    move(deployment, deployment.servers[3], "c")
+    deployment.sentinels[2].run("SENTINEL", "CONFIG", "SET", "availability-zone", "b")
+    wait_for_check(deployment, 1, "The loss of the zone b would leave 1 of 3 sentinels")
+    deployment.sentinels[2].run("SENTINEL", "CONFIG", "SET", "availability-zone", "")
+    wait_for_check(deployment, 1, "The zone of %s is not known" % deployment.sentinels[2].address)
+
+
+@pytest.mark.parametrize("zones, notice", [("--", "Everything runs on the machine 127.0.0.1"), ("aa", "the loss of the zone a")])
+def test_without_zones_on_the_sentinels_it_is_a_notice(sandbox, zones, notice):
+    """Servers may have zones only for their clients."""
+    deployment = in_zones(sandbox, zones, "---", tolerant=True).start()
+    wait_for_check(deployment, 0, notice)
+    with pytest.raises(redis.ResponseError, match="needs an availability-zone" if zones == "--" else "would wait forever"):
+        deployment.sentinel().execute_command("SENTINEL", "ACKS", GROUP, 1, "OTHER-ZONE")
+
+
+def test_only_other_zones_acknowledge(sandbox):
+    deployment = in_zones(sandbox, "aab", tolerant=True, server_options=["--min-replicas-ack-timeout", 500]).start()
+    primary, near, far = deployment.servers
+    deployment.order("acks", GROUP, 1, "--other-zone")
+    assert "in other zones than the primary's" in deployment.ctl("--yes", "remove", GROUP, far.address).output
+    with far.paused():
+        with pytest.raises(redis.ResponseError, match="UNCONFIRMED"):
+            primary.client().set("key", 1)
+        wait_until(lambda: near.client().get("key") == b"1", "the replica in the same zone has the write")
+        primary.run("CONFIG", "SET", "min-replicas-ack-timeout", 60000)
+        move(deployment, near, "c")
+        assert primary.client().set("key", 2)
+    wait_until(lambda: "not confirmed" not in deployment.ctl("check").output, "the primary has confirmed the new zones")
+
+
+def test_a_zone_with_the_primary_and_a_replica_is_cut_off(sandbox, network):
+    """The usual quorum would need that replica. The two still reach each other, and clients reach them."""
+    machines = network.add_machines(4)
+    deployment = in_zones(sandbox, "abca", machines=machines).start()
+    deployment.order("acks", GROUP, 1, "--other-zone")
+    wait_for_check(deployment, 0, "would survive the loss of any one zone or machine.")
+    old, inside, outside = deployment.primary(), [machines[0], machines[3]], machines[1:3]
+    assert old.machine in inside
+    with Counters(deployment) as counters:
+        for machine in machines:
+            machine.drop_packets_to(outside if machine in inside else inside)
+        assert deployment.wait_for_failover(old).machine in outside
+        counters.wait_for_progress()
+        for machine in machines:
+            machine.allow_packets_to(outside if machine in inside else inside)
+        deployment.wait_until_healthy()
+    counters.assert_nothing_lost()
+    assert "possible-loss" not in deployment.record().text
+    wait_for_check(deployment, 0, "would survive the loss of any one zone or machine.")
+
+
+def test_the_last_release_is_refused(sandbox, released):
+    """Its sentinels and proxies carry the zones along, and its servers never lead a group that demands another zone."""
+    deployment = in_zones(sandbox, "abc", tolerant=True)
+    server, sentinel = deployment.servers[2], deployment.sentinels[0]
+    programs = {node: node.program for node in (server, sentinel)}
+    server.program, sentinel.program = str(released / "torc-server"), str(released / "torc-sentinel")
+    deployment.proxy.program = str(released / "torc-proxy")
+    deployment.start()
+    wait_for_zones(deployment, "abcbc")
+    sentinel.run("SENTINEL", "SET", GROUP, "parallel-syncs", 2)
+    wait_until(lambda: "parallel-syncs 2" in sentinel.run("SENTINEL", "RECORD"), "the older sentinel has written the record")
+    assert len(deployment.record().zones) == 5
+    deployment.wait_until_check_passes()
+
+    for node in sentinel, server:
+        for asked in deployment.sentinels:
+            result = deployment.ctl("-s", asked.address, "acks", GROUP, 1, "--other-zone")
+            assert result.status == 1 and "cannot demand another zone" in result.output, result
+        node.program = programs[node]
+        node.restart()
+        deployment.wait_until_check_passes()
+    deployment.order("acks", GROUP, 1, "--other-zone")
+
+    server.program = str(released / "torc-server")
+    server.options += ["--replica-priority", 1]
+    server.restart()
+    wait_for_check(deployment, 1, "which the release of %s cannot do" % server.address)
+    deployment.wait_until_healthy()
+    assert deployment.hand_over() is deployment.servers[1]
