@@ -136,6 +136,22 @@ def test_requests_that_have_not_run_are_resent(sandbox):
     assert proxy.info("stats")["proxy_writes_resent"] >= 3
 
 
+def test_the_job_of_a_worker_that_has_left_is_put_back(sandbox):
+    """A timeout ends the hold on the reply, and the inquiry waits for the replicas in turn."""
+    deployment = start(sandbox)
+    primary, client = deployment.primary("a"), deployment.proxy.connect()
+    wait_until_proxy_names_requests(deployment, "a")
+    client.run("RPUSH", "jobs", "first", "second")
+    primary.run("CONFIG", "SET", "min-replicas-ack", 3, "min-replicas-ack-timeout", 50)
+    primary.run("CONFIG", "RESETSTAT")
+    leaver = send(deployment.proxy.connect(), "BLPOP", "jobs", 0)
+    wait_until(lambda: primary.info("commandstats").get("cmdstat_client|capa", {"calls": 0})["calls"] >= 5, "the proxy keeps inquiring")
+    leaver.close()
+    primary.kill()
+    wait_until(lambda: deployment.proxy.info("stats")["proxy_given_back"], "the job is put back")
+    assert client.run("LRANGE", "jobs", 0, -1) == [b"first", b"second"]
+
+
 def test_a_successor_that_has_missed_receipts_says_so(sandbox):
     deployment = start(sandbox)
     primary, client = deployment.primary("a"), deployment.proxy.connect()
@@ -217,13 +233,15 @@ def test_transactions_across_shards(sandbox, victims):
     assert client.run("MGET", *keys) == [b"5", b"7", b"9"]
 
 
-def test_names_and_inquiries(sandbox):
+def test_names_and_inquiries(sandbox, redis8):
     """The protocol, as a proxy speaks it."""
     deployment = start(sandbox, {"a": 2})
     primary, replica = deployment.primary("a"), deployment.replicas("a")[0]
     primary.run("CONFIG", "SET", "appendonly", "yes")
     wait_until(lambda: not any(primary.info("persistence")[field] for field in ("aof_rewrite_in_progress", "aof_rewrite_scheduled")),
                "the append-only file is in use")
+    foreign = sandbox.server(program=redis8.server)
+    foreign.follow(primary)
     primary.run("ACL", "SETUSER", "lists", "on", "nopass", "~*", "+@list")
     connection, inquirer = primary.connect(), primary.connect()
 
@@ -256,6 +274,15 @@ def test_names_and_inquiries(sandbox):
     with pytest.raises(ReplyError, match="withdrawn"):
         connection.read()
     assert [inquirer.run("LLEN", key) for key in ("jobs", "empty")] == [1, 1]
+    wait_until(lambda: foreign.run("LLEN", "empty"), "Redis has applied the stream")
+    assert foreign.run("LRANGE", "jobs", 0, -1) == ["z"] and not foreign.info("errorstats")
+
+    connection = primary.connect()  # a halt ends the name
+    connection.run("CLIENT", "CAPA", "torc-halt", "")
+    name(6)
+    connection.send("RENAME", "jobs", "other slot")
+    assert connection.run("CLIENT", "CAPA", "torc-resume", "") == b"OK" and connection.take_pushes() == [[b"halt"]]
+    assert connection.run("LPOP", "jobs") == b"z" and inquire(6).startswith(b"ABSENT ")
 
     with pytest.raises(ReplyError, match="^TRYAGAIN"):
         replica.connect().run("CLIENT", "CAPA", "torc-receipt", "sender 1")
