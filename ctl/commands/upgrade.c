@@ -3,6 +3,7 @@
  */
 #include "common/base/num.h"
 #include "ctl/commands/commands.h"
+#include "ctl/deployment/layout.h"
 #include "ctl/upgrade/rolling.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -39,6 +40,20 @@ static unsigned select_processes(struct rolling *r) {
         count += p->is_selected;
     }
     return count;
+}
+
+/* The record has no proxies. */
+static bool list_proxies_of_file(struct ctl *c, struct texts *out) {
+    struct layout layout = {0};
+    struct buf error = {0};
+    char address[LAYOUT_ADDRESS_MAX];
+    bool ok = layout_compute(&layout, c->deployment, NULL, &error) || ctl_error(c, "%s", buf_cstr(&error));
+    LAYOUT_FOR(p, &layout) {
+        if (p->kind == PROCESS_PROXY) texts_add(out, slice_of(layout_address(p, address)), 0);
+    }
+    layout_deinit(&layout);
+    buf_deinit(&error);
+    return ok;
 }
 
 static int stop(struct ctl *c, const char *what) {
@@ -78,7 +93,8 @@ int ctl_upgrade(struct ctl *c, int count, char **words) {
     struct texts proxies = {0};
     for (const char *rest = list; rest && ctl_next_item(&rest, address, sizeof(address));)
         texts_add(&proxies, slice_of(address), 0);
-    int code = upgrade(&r, &proxies);
+    bool is_listed = list || c->deployment == NULL || list_proxies_of_file(c, &proxies);
+    int code = is_listed ? upgrade(&r, &proxies) : stop(c, "nothing was restarted");
     rolling_close(&r);
     texts_clear(&proxies);
     return code;

@@ -5,7 +5,9 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/metrics/info_text.h"
+#include "common/record/zones.h"
 #include "ctl/core/colocation_pause.h"
+#include "ctl/deployment/file.h"
 #include <stdio.h>
 
 #define TIMEOUT_S      600
@@ -19,9 +21,14 @@ static struct remote *find(const struct rolling *r, const char *host, uint16_t p
 }
 
 static struct remote *add(struct rolling *r, enum remote_kind kind, const char *host, uint16_t port) {
+    const struct deployment *d = r->ctl->deployment;
     struct remote *p = &r->all[r->count++];
     remote_init(p, r->ctl, kind, host, port);
-    if (kind == REMOTE_PROXY && r->proxy_login.password) p->link.login = r->proxy_login;
+    if (kind != REMOTE_PROXY) return p;
+    if (r->proxy_login.password)
+        p->link.login = r->proxy_login;
+    else if (d)
+        p->link.login = (struct resp_credentials){.password = deployment_password(d, PROCESS_PROXY)};
     return p;
 }
 
@@ -106,6 +113,9 @@ static int64_t replicas_needed(struct remote *p, const struct record_group *g) {
 static const char *downtime_reason(struct remote *p, const struct record_group *g) {
     if (g->member_count == 1) return "has no replica";
     if (replicas_needed(p, g) > g->member_count - 2) return "needs all its replicas for each write";
+    for (unsigned i = 0; record_demands_other_zone(g) && i < g->member_count; i++)
+        if (zones_replicas_elsewhere(g, &g->members[i]) <= record_acks(g))
+            return "has no replica to spare in another zone";
     return NULL;
 }
 

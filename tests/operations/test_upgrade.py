@@ -11,6 +11,7 @@ import pytest
 import redis
 
 from lib import TIMEOUT_S, Counters, Deployment, wait_until
+from lib.file_deployment import FileDeployment
 from lib.releases import VERSION, write_as_release
 
 OLD = "0.2.9"
@@ -173,6 +174,25 @@ def test_a_group_without_replicas_needs_persistence_and_force(sandbox):
     assert status == 0 and "with downtime" in output, output
     assert set(site.field("torc_version")) == {VERSION}
     assert site.deployment.proxy.client().get("key") == b"value"
+
+
+def test_a_deployment_from_a_file_needs_no_arguments(sandbox):
+    """Its processes are children of `up`. Writes need the one server in zone b, so there is downtime."""
+    def install(version):
+        for name in [*PROGRAMS, "torc-ctl"]:
+            write_as_release(build / name, sandbox.build / name, version)
+
+    build, sandbox.build = sandbox.build, sandbox.folder / "bin"
+    sandbox.build.mkdir()
+    install(OLD)
+    deployment = FileDeployment(sandbox, zones="aab", acks=1, acks_zone="other", down_after_milliseconds=10000)
+    deployment.up()
+    deployment[0].client().set("key", "value")
+    install(VERSION)
+    assert "no replica to spare in another zone" in deployment[0].ctl("--yes", "upgrade", check=False).stdout
+    assert deployment[0].ctl("--yes", "upgrade", "--force").stdout.count("Restarting") == 9
+    for machine in deployment.machines:
+        assert machine.client().info("server")["torc_version"] == VERSION and machine.client().get("key") == b"value"
 
 
 def test_the_last_release_is_restarted_by_hand(sandbox, released):
