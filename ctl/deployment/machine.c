@@ -9,6 +9,7 @@
 #include "common/service/limits.h"
 #include "ctl/deployment/access.h"
 #include "ctl/deployment/children.h"
+#include "ctl/deployment/units.h"
 #include <dirent.h>
 #include <errno.h>
 #include <stdio.h>
@@ -47,7 +48,7 @@ static bool find_machine(struct machine *m) {
 }
 
 static const struct runner *choose_runner(struct machine *m) {
-    return &children_runner;
+    return !children_have_parent(m) && units_are_available(m) ? &units_runner : &children_runner;
 }
 
 bool machine_init(struct machine *m, struct ctl *c) {

@@ -1,44 +1,11 @@
 /* Only the programs know their options, so each one reads a rendered configuration with --check. Its message
  * names a line of that text, which leads back to the line of the deployment file. */
 #include "ctl/deployment/machine.h"
-#include <errno.h>
-#include <spawn.h>
-#include <stdio.h>
+#include "ctl/deployment/subprocess.h"
 #include <stdlib.h>
-#include <sys/mman.h>
-#include <sys/wait.h>
-#include <unistd.h>
 
-#define MESSAGE_MAX 2048
 #define ORIGIN      "standard input:"
 #define LINE_MARKER "at line "
-
-/* Returns whether the program accepts the text. If not, `message` has its output. */
-static bool run_check(const char *program, struct slice text, char message[MESSAGE_MAX]) {
-    int input = memfd_create("options", MFD_CLOEXEC), output = memfd_create("message", MFD_CLOEXEC),
-        status = 1;
-    const char *argv[] = {program, "-", "--check", NULL};
-    posix_spawn_file_actions_t actions;
-    pid_t pid;
-    posix_spawn_file_actions_init(&actions);
-    posix_spawn_file_actions_adddup2(&actions, input, STDIN_FILENO);
-    posix_spawn_file_actions_adddup2(&actions, output, STDOUT_FILENO);
-    posix_spawn_file_actions_adddup2(&actions, output, STDERR_FILENO);
-    int error = output < 0 || pwrite(input, text.ptr, text.len, 0) < 0
-                    ? errno
-                    : posix_spawn(&pid, program, &actions, NULL, (char *const *)(uintptr_t)argv, environ);
-    if (error) {
-        snprintf(message, MESSAGE_MAX, "cannot run %.1000s: %s", program, strerror(error));
-    } else {
-        waitpid(pid, &status, 0);
-        ssize_t len = pread(output, message, MESSAGE_MAX - 1, 0);
-        message[len < 0 ? 0 : len] = '\0';
-    }
-    posix_spawn_file_actions_destroy(&actions);
-    close(input);
-    close(output);
-    return status == 0;
-}
 
 static const char *next_line(const char *text) {
     text += strcspn(text, "\n");
@@ -65,7 +32,7 @@ static bool check_process(struct machine *m, const struct layout *l, const struc
     struct deployment_options options = {0};
     struct local_process local;
     struct buf text = {0};
-    char message[MESSAGE_MAX];
+    char message[SUBPROCESS_OUTPUT_MAX];
     machine_process(m, p->kind, p->port, &local);
     render_options(m->deployment, l, p, 0, &options);
     for (unsigned i = 0; i < options.count; i++) {
@@ -75,7 +42,8 @@ static bool check_process(struct machine *m, const struct layout *l, const struc
         else
             render_line(&options.all[i], &text);
     }
-    bool ok = run_check(local.program, buf_slice(&text), message) || report(m, &options, message);
+    const char *argv[] = {local.program, "-", "--check", NULL};
+    bool ok = subprocess_run(argv, buf_slice(&text), message) || report(m, &options, message);
     buf_deinit(&text);
     deployment_options_deinit(&options);
     return ok;

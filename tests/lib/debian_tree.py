@@ -5,6 +5,7 @@ import pathlib
 import re
 import shutil
 import subprocess
+import tempfile
 
 from .process import Process
 from .sandbox import ROOT
@@ -30,9 +31,32 @@ def dockerfile_stages():
     return [re.findall(r"(?m)^([A-Z]+) (.*)", stage) for stage in re.split(r"(?m)^(?=FROM )", text)[1:]]
 
 
+@contextlib.contextmanager
+def own_control_group():
+    """Yields the words that run a command in a new control group. Two systemds in one group would end each other's services."""
+    own = dict(line.split(":", 2)[1:] for line in pathlib.Path("/proc/self/cgroup").read_text().splitlines())
+    mounts = {"/sys/fs/cgroup": "", "/sys/fs/cgroup/unified": "", "/sys/fs/cgroup/systemd": "name=systemd"}
+    parents = [mount + own[name] for mount, name in mounts.items() if os.path.exists(mount + "/cgroup.procs")]
+    name = os.path.basename(tempfile.mktemp(prefix="torc-test-"))  # the same in each hierarchy
+    groups = [os.path.join(parent, name) for parent in parents]
+
+    def remove(group):
+        with contextlib.suppress(OSError):  # until its last process is gone
+            for folder, _, _ in os.walk(group, topdown=False):
+                os.rmdir(folder)
+        return not os.path.exists(group)
+
+    try:
+        for group in groups:
+            os.mkdir(group)
+        yield ["sh", "-ec", "".join("echo $$ > '%s/cgroup.procs'; " % group for group in groups) + 'exec "$@"', "sh"]
+    finally:
+        wait_until(lambda: all([remove(group) for group in groups]), "the control groups are removed")
+
+
 class Tree:
     def __init__(self, folder):
-        self.folder, self.init = pathlib.Path(folder), None
+        self.folder, self.init, self.process = pathlib.Path(folder), None, None
 
     @classmethod
     def bootstrap(cls, folder, release=None, packages=PACKAGES):
@@ -78,9 +102,9 @@ class Tree:
         return output(*self.online(folder), "sh", "-ec", script)
 
     @contextlib.contextmanager
-    def started(self, log_path, *arguments):
-        """Runs its process 1 in a private network, so all ports are free."""
-        nspawn = Process("systemd-nspawn", log_path, self.nspawn("--private-network", "--kill-signal=SIGKILL", *arguments)).start()
+    def started(self, log_path, *arguments, machine=None):
+        """Runs its process 1 in a private network, so all ports are free, or on a machine of a Network."""
+        network = "--network-namespace-path=/proc/%d/ns/net" % machine.holder.pid if machine else "--private-network"
 
         def first_process():
             assert nspawn.is_running(), nspawn.log()
@@ -91,12 +115,15 @@ class Tree:
                         return pid
             return None
 
-        try:
-            self.init = wait_until(first_process, "the tree has started")
-            yield self
-        finally:
-            if nspawn.is_running():
-                nspawn.stop()
+        with own_control_group() as prefix:
+            words = prefix + self.nspawn(network, "--kill-signal=SIGKILL", *arguments)
+            nspawn = self.process = Process("systemd-nspawn", log_path, words).start()
+            try:
+                self.init = wait_until(first_process, "the tree has started")
+                yield self
+            finally:
+                if nspawn.is_running():
+                    nspawn.stop()
 
     def run(self, script):
         """Runs a script as root in the started tree."""

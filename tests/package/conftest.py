@@ -55,3 +55,13 @@ def package_fixture(folder, fresh):
     kept = pathlib.Path(shutil.copy(built, ROOT / "build"))
     shutil.rmtree(tree.folder)
     return kept
+
+
+@pytest.fixture(name="prepared", scope="session")
+def prepared_fixture(folder, fresh, package):
+    """apt has downloaded all that the tests install, so they need no network."""
+    tree = fresh.copy(folder / "prepared")
+    tree.add(package, "/srv")
+    tree.run_online("apt-get update; apt-get install -y --no-install-recommends redis-tools; "
+                    "apt-get install -y --no-install-recommends --download-only redis-server redis-sentinel /srv/torc_*.deb")
+    return tree

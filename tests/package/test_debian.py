@@ -15,16 +15,6 @@ TLS = "--tls --cacert /etc/torc/ca.crt --cert /etc/torc/node.crt --key /etc/torc
 TLS_OPTIONS = "'tls-cert-file /etc/torc/node.crt' 'tls-key-file /etc/torc/node.key' 'tls-ca-cert-file /etc/torc/ca.crt'"
 
 
-@pytest.fixture(name="prepared", scope="module")
-def prepared_fixture(folder, fresh, package):
-    """apt has downloaded all that the tests install, so they need no network."""
-    tree = fresh.copy(folder / "prepared")
-    tree.add(package, "/srv")
-    tree.run_online("apt-get update; apt-get install -y --no-install-recommends redis-tools; "
-                    "apt-get install -y --no-install-recommends --download-only redis-server redis-sentinel /srv/torc_*.deb")
-    return tree
-
-
 @pytest.fixture(name="machine")
 def machine_fixture(prepared, sandbox):
     tree = prepared.copy(sandbox.folder / "tree")
@@ -159,6 +149,40 @@ def test_errors_in_the_configuration_are_shown(machine):
     assert unit_property(machine, "torc-proxy", "MainPID") == proxy
 
 
+def test_up_and_down_use_units(machine):
+    """On one machine, in a folder that is not the default one, through a crash, `down`, and the package's removal."""
+    install(machine)
+    machine.run("""
+        (umask 077; echo very-secret > /etc/torc/password)
+        printf '%s\\n' 'machines: [127.0.0.1]' 'replicas: 1' 'password-file: password' 'folder: /tmp/data' > /etc/torc/deployment.yaml""")
+    assert "is hidden from Torc's units" in machine.run("! torc-ctl up")
+    machine.run("sed -i 's,/tmp/data,/srv/my data,' /etc/torc/deployment.yaml; torc-ctl up")
+    cli = "REDISCLI_AUTH=very-secret redis-cli -e "
+    machine.run(cli + "SET key value")
+    units = machine.run("systemctl list-units --plain --no-legend 'torc-*.service' | cut -d ' ' -f 1").split()
+    assert len(units) == 6 and machine.run("systemd-analyze verify " + " ".join(units)) == ""
+    for unit in units:
+        assert_confined(machine, unit)
+        assert machine.run("systemctl is-enabled " + unit) == "enabled"
+    assert "very-secret" not in machine.run("systemctl cat 'torc-*'; systemctl show 'torc-*'; ps axeww; journalctl --no-pager")
+    assert "Started" not in machine.run("torc-ctl up")
+
+    old_proxy = unit_property(machine, "torc-proxy@up", "MainPID")
+    machine.run("systemctl reload torc-proxy@up; " + cli + "-p 7002 SHUTDOWN || true")
+    machine.wait_for("! kill -0 %s && test $(systemctl show --value -p NRestarts torc-server@up-7002) = 1 && torc-ctl check" % old_proxy)
+    assert_confined(machine, "torc-proxy@up")
+
+    remains = "pgrep -u torc || true; find /etc/systemd -name 'torc-*'; systemctl list-units --all --no-legend 'torc-*.service'"
+    machine.run("torc-ctl down")
+    assert machine.run(remains) == ""
+    machine.run("torc-ctl up; apt-get remove -y torc; if pgrep -u torc; then exit 1; fi")
+    install(machine)
+    machine.run("torc-ctl up")
+    assert machine.run(cli + "GET key") == "value"
+    machine.run("apt-get purge -y torc; test -s '/srv/my data/server-7001/dump.rdb'")
+    assert machine.run("pgrep -u torc || true; find /etc/systemd -name 'torc-*'") == ""
+
+
 def test_scheduled_backups_under_their_unit(machine):
     install(machine)
     machine.run("""
@@ -213,7 +237,9 @@ def test_redis_is_not_disturbed_and_removal_keeps_the_data(machine):
                   "readlink -f $(which redis-server redis-sentinel redis-check-rdb redis-check-aof)"
     before = machine.run(redis_state)
     install(machine)
-    machine.run("if systemctl start torc-server; then exit 1; fi; grep 'Address already in use' /var/log/torc/server.log")
+    machine.run("if systemctl start torc-server; then exit 1; fi")
+    assert (unit_property(machine, "torc-server", "ActiveState"), unit_property(machine, "torc-server", "NRestarts")) == ("failed", "0")
+    machine.wait_for("(systemctl status --full --no-pager torc-server || true) | grep 'Address already in use'")
     machine.run("systemctl stop torc-server; systemctl reset-failed")
 
     follow(machine, "Run beside Redis")

@@ -1,0 +1,184 @@
+/* The drop-in is the only state. A unit belongs to a deployment if its drop-in names that one's folder, so
+ * the operator's own units, and those of another deployment, are never touched. */
+#include "ctl/deployment/units.h"
+#include "common/io/io_private_file.h"
+#include "ctl/deployment/subprocess.h"
+#include <errno.h>
+#include <glob.h>
+#include <pwd.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define UNITS_FOLDER "/etc/systemd/system"
+#define DROP_IN_NAME "deployment.conf"
+#define FOLDER_KEY   "\nWorkingDirectory="
+#define USER_NAME    "torc"
+
+struct unit {
+    char name[64];
+    char drop_ins[128]; /* its folder of drop-ins */
+};
+
+static struct unit unit_of(const struct local_process *p) {
+    struct unit u;
+    const char *port = strchr(p->name, '-');
+    snprintf(u.name, sizeof(u.name), "torc-%s@up%s.service", process_kind_name(p->kind), port ? port : "");
+    snprintf(u.drop_ins, sizeof(u.drop_ins), UNITS_FOLDER "/%s.d", u.name);
+    return u;
+}
+
+static bool systemctl(struct machine *m, const char *verb, const char *option, const struct unit *u) {
+    char output[SUBPROCESS_OUTPUT_MAX];
+    if (subprocess_run((const char *[]){"systemctl", verb, option, u->name, NULL}, SLICE(""), output))
+        return true;
+    return ctl_error(m->ctl, "'systemctl %s %s' has failed: %.*s", verb, u->name, (int)strcspn(output, "\n"),
+                     output);
+}
+
+/* --- whose unit it is --- */
+
+enum ownership { UNIT_ABSENT, UNIT_OURS, UNIT_FOREIGN };
+
+static enum ownership ownership(const struct machine *m, const char *drop_ins) {
+    struct buf text = {0};
+    size_t len = strlen(m->folder);
+    io_private_file_read(m->ctl->link.io, drop_ins, DROP_IN_NAME, &text);
+    const char *key = strstr(buf_cstr(&text), FOLDER_KEY), *folder = key ? key + strlen(FOLDER_KEY) : "";
+    bool is_ours = strncmp(folder, m->folder, len) == 0 && folder[len] == '/' &&
+                   folder[len + 1 + strcspn(folder + len + 1, "/\n")] == '\n';
+    buf_deinit(&text);
+    return is_ours ? UNIT_OURS : key ? UNIT_FOREIGN : UNIT_ABSENT;
+}
+
+static bool has_units(const struct machine *m) {
+    glob_t found = {0};
+    bool has = false;
+    glob(UNITS_FOLDER "/torc-*@up*.service.d", 0, NULL, &found);
+    for (size_t i = 0; i < found.gl_pathc && !has; i++)
+        has = ownership(m, found.gl_pathv[i]) == UNIT_OURS;
+    globfree(&found);
+    return has;
+}
+
+static bool is_installed(const struct machine *m) {
+    if (strcmp(m->programs, "/usr/local/bin") != 0 && strcmp(m->programs, "/usr/bin") != 0) return false;
+    return access("/lib/systemd/system/torc-server@.service", F_OK) == 0 ||
+           access("/usr/local/lib/systemd/system/torc-server@.service", F_OK) == 0;
+}
+
+bool units_are_available(const struct machine *m) {
+    return access("/run/systemd/system", F_OK) == 0 && (has_units(m) || (geteuid() == 0 && is_installed(m)));
+}
+
+/* --- what a unit cannot do --- */
+
+static bool is_root(struct machine *m) {
+    return geteuid() == 0 ||
+           ctl_error(m->ctl, "systemd runs this machine's processes, so run this command as root");
+}
+
+static bool is_visible(struct machine *m, const char *path) {
+    static const char *const hidden[] = {"/home/", "/root/", "/run/user/", "/tmp/", "/var/tmp/"};
+    for (size_t i = 0; path && i < sizeof(hidden) / sizeof(hidden[0]); i++)
+        if (strncmp(path, hidden[i], strlen(hidden[i])) == 0)
+            return ctl_error(m->ctl,
+                             "%s is hidden from Torc's units, like all of %s. Move it, or run 'torc-ctl up "
+                             "--foreground'",
+                             path, hidden[i]);
+    return true;
+}
+
+static bool prepare(struct machine *m) {
+    const struct deployment *d = m->deployment;
+    const struct passwd *user = getpwnam(USER_NAME);
+    if (!is_root(m) || !is_visible(m, m->folder) || !is_visible(m, d->tls.cert_file) ||
+        !is_visible(m, d->tls.key_file) || !is_visible(m, d->tls.ca_file))
+        return false;
+    if (strpbrk(m->folder, "\"'\\%$\n\r"))
+        return ctl_error(m->ctl, "a unit cannot name the folder %s; choose one without \" ' \\ %% and $",
+                         m->folder);
+    if (user == NULL)
+        return ctl_error(m->ctl, "there is no user " USER_NAME "; run %s/../share/torc/setup", m->programs);
+    m->owner = user->pw_uid;
+    m->group = user->pw_gid;
+    return true;
+}
+
+/* --- the runner --- */
+
+/* A unit counts while its start is queued, but not in the pause after a failure. */
+static bool is_running(struct machine *m, const struct local_process *p) {
+    struct unit u = unit_of(p);
+    char state[SUBPROCESS_OUTPUT_MAX];
+    const char *argv[] = {"systemctl", "show", "--all", "--property=MainPID,Job", u.name, NULL};
+    if (ownership(m, u.drop_ins) != UNIT_OURS || !subprocess_run(argv, SLICE(""), state)) return false;
+    return strstr(state, "MainPID=0\n") == NULL || strstr(state, "Job=\n") == NULL;
+}
+
+/* The process may write only its own folder, and not /etc/torc, from where root takes the deployment file. */
+static void print_drop_in(const struct local_process *p, struct buf *out) {
+    buf_append_str(out, "# 'torc-ctl up' replaces this file, and 'torc-ctl down' deletes it. Use 'systemctl "
+                        "edit' for changes.\n[Service]");
+    buf_printf(out, FOLDER_KEY "%s\nEnvironment=\"CONFIG=%s\"\n", p->folder, p->conf);
+    buf_printf(out, "StateDirectory=\nReadWritePaths=\nReadWritePaths=\"%s\"\nRestart=always\n", p->folder);
+}
+
+/* It holds no secret, and `systemctl cat` shows it to all users. */
+static bool write_drop_in(struct machine *m, const struct unit *u, struct slice text) {
+    char path[sizeof(u->drop_ins) + sizeof(DROP_IN_NAME) + 1];
+    snprintf(path, sizeof(path), "%s/" DROP_IN_NAME, u->drop_ins);
+    if (mkdir(u->drop_ins, 0755) == 0) chmod(u->drop_ins, 0755); /* a failure shows below */
+    int error = io_private_file_replace(m->ctl->link.io, u->drop_ins, DROP_IN_NAME, text);
+    if (error == 0 && chmod(path, 0644) != 0) error = errno;
+    return error == 0 || ctl_error(m->ctl, "cannot write %s: %s", path, strerror(error));
+}
+
+/* `systemctl enable` also makes systemd read the drop-in. */
+static bool install(struct machine *m, const struct local_process *p, const struct unit *u) {
+    struct buf text = {0}, old = {0};
+    struct stat link;
+    char path[sizeof(u->name) + 64];
+    snprintf(path, sizeof(path), UNITS_FOLDER "/multi-user.target.wants/%s", u->name);
+    print_drop_in(p, &text);
+    io_private_file_read(m->ctl->link.io, u->drop_ins, DROP_IN_NAME, &old);
+    bool ok = (slice_eq(buf_slice(&text), buf_slice(&old)) && lstat(path, &link) == 0) ||
+              (write_drop_in(m, u, buf_slice(&text)) && systemctl(m, "enable", "--quiet", u));
+    buf_deinit(&text);
+    buf_deinit(&old);
+    return ok;
+}
+
+static bool start(struct machine *m, const struct local_process *p) {
+    struct unit u = unit_of(p);
+    struct stat folder;
+    if (ownership(m, u.drop_ins) == UNIT_FOREIGN)
+        return ctl_error(m->ctl,
+                         "%s runs a deployment in another folder, which 'systemctl cat' shows. Run 'torc-ctl "
+                         "down' with that one's file first",
+                         u.name);
+    if (stat(p->folder, &folder) == 0 && folder.st_uid != m->owner)
+        return ctl_error(m->ctl, "%s belongs to another user. Run 'chown -R " USER_NAME ": %s'", p->folder,
+                         m->folder);
+    return install(m, p, &u) && systemctl(m, "start", "--no-block", &u);
+}
+
+static bool stop(struct machine *m, const struct local_process *p) {
+    struct unit u = unit_of(p);
+    char text[SUBPROCESS_OUTPUT_MAX];
+    if (ownership(m, u.drop_ins) != UNIT_OURS) return true;
+    if (!is_root(m) || !systemctl(m, "disable", "--now", &u)) return false;
+    subprocess_run((const char *[]){"systemctl", "reset-failed", u.name, NULL}, SLICE(""), text);
+    snprintf(text, sizeof(text), "%s/" DROP_IN_NAME, u.drop_ins);
+    if (unlink(text) != 0) return ctl_error(m->ctl, "cannot delete %s: %s", text, strerror(errno));
+    rmdir(u.drop_ins); /* unless it has the operator's own */
+    return true;
+}
+
+static void describe_log(struct machine *m, const struct local_process *p, struct buf *out) {
+    struct unit u = unit_of(p);
+    buf_printf(out, "'journalctl -u %s'", u.name);
+}
+
+const struct runner units_runner = {
+    .prepare = prepare, .is_running = is_running, .start = start, .stop = stop, .describe_log = describe_log};
