@@ -11,6 +11,7 @@
  * It never changes a record that exists; `apply` does. */
 #include "common/base/num.h"
 #include "common/metrics/info_text.h"
+#include "common/record/zones.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/up_create.h"
 #include "ctl/deployment/access.h"
@@ -39,7 +40,7 @@ struct up {
     struct buf waits_for;      /* what the last step has waited for, as a sentence */
     bool has_started;          /* the processes of `layout` */
     bool is_all_cores, is_lost;
-    int64_t serving_since_us;
+    int64_t began_ms, serving_since_us;
 };
 
 static int64_t now_ms(const struct up *u) {
@@ -169,8 +170,12 @@ static enum step await_service(struct up *u) {
         return waits(u, STEP_WAITS, "Waiting for the sentinel at %s: %s", u->found.sentinel, u->c->link.why);
     const struct finding *worst = findings_first(&v->findings, FINDING_NOT_SERVING);
     if (worst && u->found.missing.len) return wait_for_missing(u);
-    if (worst) return waits(u, STEP_WAITS, "Waiting: %s", worst->text);
-    if (!proxy_serves(u)) return waits(u, STEP_WAITS, "Waiting for the proxy to reach all shards.");
+    if (worst && now_ms(u) < u->began_ms + SETTLE_MS) return STEP_WAITS;
+    if (worst) return waits(u, STEP_WAITS, "Waiting: %s\n  %s", worst->text, worst->fix);
+    if (!proxy_serves(u))
+        return now_ms(u) < u->began_ms + SETTLE_MS
+                   ? STEP_WAITS
+                   : waits(u, STEP_WAITS, "Waiting for the proxy to reach all shards.");
     if (u->serving_since_us == 0) u->serving_since_us = io_now_us(u->c->link.io);
     if (u->c->deployment->replicas && v->findings.problem_count && u->found.missing.len == 0 &&
         now_ms(u) < u->serving_since_us / 1000 + SETTLE_MS)
@@ -254,10 +259,10 @@ static enum step take_step(struct up *u) {
 /* `timeout_ms` 0: none was given. */
 static int step_until_done(struct up *u, int64_t timeout_ms, bool stays) {
     struct ctl *c = u->c;
-    int64_t began_ms = now_ms(u), others_since_ms = began_ms;
+    int64_t others_since_ms = u->began_ms = now_ms(u);
     for (;;) {
         enum step step = take_step(u);
-        int64_t waited_ms = now_ms(u) - began_ms;
+        int64_t waited_ms = now_ms(u) - u->began_ms;
         if (step == STEP_DONE) return 0;
         if (step == STEP_FAILED) return ctl_fail("up", c->error);
         if (step != STEP_WAITS_FOR_OTHERS) others_since_ms = now_ms(u);
@@ -305,6 +310,8 @@ static bool open_file(struct up *u, const struct all_cores_options *options) {
                          "%s describes the deployment, so --folder, --port, --shards, --replicas and "
                          "--password-file do not apply",
                          file);
+    if (u->is_all_cores && c->dry_run)
+        return ctl_error(c, "--dry-run checks a deployment file; name it with -f");
     bool ok = (!u->is_all_cores || all_cores_write_file(c, options, &path)) &&
               access_open(c, u->is_all_cores ? buf_cstr(&path) : file);
     buf_deinit(&path);
@@ -313,24 +320,41 @@ static bool open_file(struct up *u, const struct all_cores_options *options) {
 
 static bool read_folder(struct up *u, bool is_new) {
     struct record seen = {0};
-    if (is_new && !existence_forget(&u->machine)) return false;
-    existence_is_remembered(&u->machine, &u->note);
-    access_recall(u->c->link.io, u->machine.folder, &seen);
+    if (!is_new && existence_is_remembered(&u->machine, &u->note))
+        access_recall(u->c->link.io, u->machine.folder, &seen);
     u->deployment_id = seen.deployment;
     bool ok = compute(u, &u->first, NULL) && compute(u, &u->layout, &seen);
     record_deinit(&seen);
     return ok;
 }
 
+static int show_layout(const struct up *u) {
+    char address[LAYOUT_ADDRESS_MAX];
+    LAYOUT_FOR(p, &u->layout) {
+        bool is_server = p->kind == PROCESS_SERVER;
+        ctl_say(u->c, "%-8s %s%s%s%s\n",
+                !is_server      ? process_kind_name(p->kind)
+                : p->is_primary ? "primary"
+                                : "replica",
+                layout_address(p, address), is_server ? " of " : "",
+                is_server ? u->layout.groups[p->group].name : "",
+                machine_has(&u->machine, p) ? ", on this machine" : "");
+    }
+    return ctl_done(u->c, "The file is valid. This is a dry run; nothing was started.");
+}
+
 static int run_up(struct up *u, const struct up_options *options, int64_t timeout_ms) {
     struct machine *m = &u->machine;
-    if (!open_file(u, &options->all_cores) || !machine_init(m, u->c)) return ctl_fail("up", u->c->error);
+    if (!open_file(u, &options->all_cores) || !machine_init(m, u->c) || !read_folder(u, options->is_new) ||
+        !machine_check_options(m, &u->first))
+        return ctl_fail("up", u->c->error);
+    if (u->c->dry_run) return show_layout(u);
     if (m->index < 0 && !machine_has_folders(m)) return fail_unknown_machine(u->c);
     if (options->foreground || options->detach || u->is_all_cores) m->runner = &children_runner;
     bool stays = options->foreground ||
                  (m->runner == &children_runner && !options->detach && !children_have_parent(m));
-    if (!read_folder(u, options->is_new) || !machine_check_options(m, &u->first) ||
-        (stays && !children_stay_in_foreground(m)) || !machine_resume(m, &u->layout))
+    if ((options->is_new && !existence_forget(m)) || (stays && !children_stay_in_foreground(m)) ||
+        !machine_resume(m, &u->layout))
         return ctl_fail("up", u->c->error);
     return step_until_done(u, timeout_ms, stays);
 }

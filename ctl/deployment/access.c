@@ -62,6 +62,10 @@ static void fill_in(struct ctl *c, struct access *a, const struct layout *l) {
         tls->client_cert_file = d->tls.cert_file;
         tls->client_key_file = d->tls.key_file;
     }
+    /* This variable is often set for redis-cli, to the password of applications. */
+    if (c->link.login.user == NULL && c->link.login.password == getenv("REDISCLI_AUTH") &&
+        deployment_password(d, PROCESS_SENTINEL))
+        c->link.login.password = NULL;
     /* A user that was named for the sentinels is the servers' too. */
     if (c->server_login.password == NULL && c->link.login.user == NULL)
         choose_password(c, l, PROCESS_SERVER, &c->server_login.password);

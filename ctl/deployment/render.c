@@ -135,6 +135,7 @@ static void add_proxy_options(const struct rendering *r, const struct layout *l)
     add(r, "sentinels", "%s", buf_cstr(&sentinels));
     buf_deinit(&sentinels);
     add(r, "sentinels-map", "%s/proxy/torc-proxy.map", r->machine->folder);
+    add_if(r, "protected-mode", deployment_option(d, PROCESS_SERVER, "protected-mode"));
     add_if(r, "databases", deployment_option(d, PROCESS_SERVER, "databases"));
     add_if(r, "server-password", deployment_password(d, PROCESS_SERVER));
     add_if(r, "sentinel-password", deployment_password(d, PROCESS_SENTINEL));

@@ -121,3 +121,13 @@ def test_a_process_that_cannot_start_ends_the_parent(place):
     (place.folder / "server-7001/dump.rdb").write_text("damaged")
     assert "server-7001 ends as soon as it starts" in place.ctl("up", code=1)
     assert not place.pids()
+
+
+def test_the_limits_of_a_container_count(place, sandbox):
+    limits = sandbox.folder / "cgroup"
+    limits.mkdir()
+    (limits / "cpu.max").write_text("50000 100000\n")
+    (limits / "memory.max").write_text("1000000000\n")
+    parent = place.up(prefix=["unshare", "--mount", "sh", "-c", 'mount --bind "$0" /sys/fs/cgroup && exec "$@"', limits])
+    assert "Ready: 1 shard " in parent.log_path.read_text()
+    assert redis.Redis(port=7001).config_get("maxmemory") == {"maxmemory": "750000000"}

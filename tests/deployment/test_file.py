@@ -4,6 +4,7 @@ import socket
 
 import pytest
 
+from lib import page_blocks
 from lib.file_deployment import FileDeployment
 
 START = "machines: [127.0.0.2]\nfolder: data\n"  # so the line under test is the third
@@ -91,3 +92,12 @@ def test_a_folder_with_other_data_is_not_used(sandbox):
     (folder / "dump.rdb").write_text("of another server")
     assert "did not make" in deployment[0].ctl("up", "--detach", check=False).stdout
     assert [path.name for path in folder.iterdir()] == ["dump.rdb"]
+
+
+def test_a_dry_run_lists_the_processes_of_the_manuals_example(sandbox):
+    machine = FileDeployment(sandbox, machines=1)[0]
+    example = page_blocks("deployment.md", "Three machines")[0].commands
+    machine.file.write_text(example.replace("10.0.0.1", machine.host).replace("10.0.0.", "127.0.0.1").replace("/etc/torc", "..") + "folder: data\n")
+    kinds = [line.split()[0] for line in machine.ctl("up", "--dry-run").stdout.splitlines() if line.endswith("on this machine")]
+    assert sorted(kinds) == ["primary"] * 2 + ["proxy"] + ["replica"] * 4 + ["sentinel"]
+    assert not machine.folder.exists()

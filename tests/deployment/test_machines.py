@@ -29,7 +29,8 @@ def await_output(process, text):
 
 @pytest.mark.quick
 def test_machines_come_up_in_any_order_and_keep_their_data(sandbox):
-    deployment = FileDeployment(sandbox, zones="abc", shards=2, replicas=1, acks=1, options={"maxmemory": "64mb", "save": "60 1"})
+    deployment = FileDeployment(sandbox, zones="abc", shards=2, acks=1, acks_zone="other",
+                                options={"maxmemory": "64mb", "save": "60 1"})
     first, second, third = deployment.machines
     waiting = third.spawn("up", "--detach", "--timeout", 90)
     await_output(waiting, "Waiting for 127.0.0.2 (sentinel")
@@ -39,10 +40,11 @@ def test_machines_come_up_in_any_order_and_keep_their_data(sandbox):
     assert "".join(outputs).count("Creating the deployment") == 1
     assert all("Ready: 2 shards" in output and "differs" not in output for output in outputs)
     assert [group[group.index("acks") + 1] for group in lines(deployment, "group")] == ["1", "1"]
-    assert len(lines(deployment, "member")) == 4 and len(lines(deployment, "sentinel")) == 3
+    assert first.ctl("status").stdout.count("in other zones") == 2
+    assert len(lines(deployment, "member")) == 6 and len(lines(deployment, "sentinel")) == 3
     first.client().mset(KEYS)
     assert third.client(deployment.settings["ports"]["server"]).config_get("maxmemory") == {"maxmemory": str(64 << 20)}
-    second.ctl("check")
+    wait_until(lambda: second.ctl("check", check=False).returncode == 0, "nothing is wrong", pause_s=0.2)
 
     pids = first.pids()
     assert "Started" not in first.up() and first.pids() == pids
