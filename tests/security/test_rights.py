@@ -16,7 +16,7 @@ def documented(heading):
     """Command -> the categories that grant it, from one table of the manual."""
     section = PAGE.read_text().split("## " + heading)[1].split("\n## ")[0]
     return {name.replace("\\", ""): set(re.findall(r"@(\w+)", granted))
-            for name, granted in re.findall(r"^\| `(\S+)` \| (.*?) \|", section, re.M)}
+            for names, granted in re.findall(r"^\| (`.+?`) \| (.*?) \|", section, re.M) for name in re.findall(r"`(\S+?)`", names)}
 
 
 def all_commands(connection):
