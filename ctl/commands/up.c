@@ -241,6 +241,14 @@ static enum step create_when_complete(struct up *u) {
     return up_create(&u->machine, &u->first) ? STEP_WAITS : STEP_FAILED;
 }
 
+/* Processes that are run by hand belong to a deployment that exists, and so does a machine that has left the
+ * file. */
+static bool may_create(const struct up *u) {
+    for (unsigned i = 0; i < u->c->deployment->machine_count; i++)
+        if (u->c->deployment->machines[i].by_hand_count) return false;
+    return u->note.len == 0 && u->machine.index >= 0;
+}
+
 static enum step take_step(struct up *u) {
     struct machine *m = &u->machine;
     existence_ask(&u->found, m, &u->layout);
@@ -251,14 +259,16 @@ static enum step take_step(struct up *u) {
                   buf_cstr(&u->found.missing));
         return STEP_FAILED;
     }
-    if (u->note.len == 0 && m->index >= 0) {
+    if (may_create(u)) {
         if (has_trace && up_is_being_created(m, &u->first))
             return waits(u, STEP_WAITS, "Another machine is creating the deployment.");
         if (!has_trace || existence_is_unfinished(&u->found, m->deployment, &u->first) ||
             (has_record && up_was_creating(m)))
             return create_when_complete(u);
     }
-    return has_record ? follow_record(u) : has_trace ? await_rebuild(u) : refuse_creation(u);
+    if (has_trace) return has_record ? follow_record(u) : await_rebuild(u);
+    if (u->note.len) return refuse_creation(u);
+    return waits(u, STEP_WAITS_FOR_OTHERS, "Waiting for a sentinel that has the deployment's record.");
 }
 
 /* `timeout_ms` 0: none was given. */

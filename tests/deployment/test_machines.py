@@ -180,3 +180,11 @@ def test_machines_know_themselves_by_their_names_on_a_network(sandbox, network):
     assert client.mget(list(KEYS)) == list(KEYS.values()) and client.mset(KEYS)
     stranger = sandbox.spawn("ctl", sandbox.program("torc-ctl"), "-f", file, "up")
     assert stranger.wait() == 1 and "no address of this machine" in stranger.log_path.read_text()
+
+
+def test_a_deployment_with_processes_by_hand_is_never_created(sandbox):
+    deployment = FileDeployment(sandbox, machines=1)
+    deployment.settings["machines"][0]["by-hand"] = [sandbox.port()]
+    deployment.write()
+    done = deployment[0].ctl("up", "--detach", "--timeout", 1, check=False)
+    assert done.returncode == 1 and "Waiting for a sentinel that has" in done.stdout and not deployment[0].pids()
