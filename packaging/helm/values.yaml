@@ -6,7 +6,7 @@ passwordSecret: ""  # required: a Secret with the keys "password", for applicati
 
 shards: 1
 replicas: 2         # of each shard, besides its primary
-acks: 1             # replicas that have a write before it is acknowledged; with as many as `replicas`, writes wait for each restart
+acks: 1             # replicas that have a write before it is acknowledged; with as many as `replicas`, writes stop during each restart
 
 # Three or more values of the nodes' label topology.kubernetes.io/zone. Each shard's servers, and the sentinels, take them in turn.
 # A volume cannot follow its pod to another zone, so do not change the list.

@@ -17,6 +17,7 @@ def test_last_stage_of_the_dockerfile_serves(fresh, package, sandbox):
     tree, stage = fresh.copy(sandbox.folder / "image"), dockerfile_stages()[-1]
     settings = dict(stage)
     tree.add(package, "/srv")  # systemd-nspawn hides /tmp, where the first COPY puts it
+    tree.run_online("groupdel systemd-journal")  # it has the id of the group redis, and the base image has no systemd
     tree.run_online("mv /srv/torc_*.deb /tmp; " + settings["RUN"])
     source, target = settings["COPY"].split()
     shutil.copytree(ROOT / source, tree.path(target), symlinks=True, dirs_exist_ok=True)

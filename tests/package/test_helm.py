@@ -183,6 +183,16 @@ def test_lost_volumes_are_refilled_but_never_start_an_empty_deployment(release):
             counters.wait_for_progress()
     counters.assert_nothing_lost()
 
+    release.proxy.client().mset(KEYS)
+    assert release.plane.helm("uninstall", "torc").returncode == 0
+    wait_until(lambda: not release.pods("server") + release.pods("sentinel") + release.pods("proxy"), "the pods are gone")
+    selector = "?labelSelector=app.kubernetes.io/name=torc,app.kubernetes.io/instance=torc"
+    assert [len(release.plane.request("GET", CORE + kind + selector)["items"]) for kind in ("persistentvolumeclaims", "configmaps")] == [9, 1]
+    release.upgrade()
+    release.assert_shape(2, 3)
+    status = release.pods("sentinel")[0].execute("torc-ctl", "--password-file", "/etc/torc/passwords/internal-password", "status")
+    assert status.returncode == 0, status.stdout
+
     release.restart_all(loses_volume=True)
     assert release.try_upgrade(wait=False, patienceSeconds=5).returncode == 0
     wait_until(lambda: "Gave up" in release.job_log("apply"), "the Job fails")
