@@ -64,6 +64,7 @@ extern const struct sentinel_command sentinel_commands[], deployment_commands[];
 /* SENTINEL RESET: removes the group's replicas that are down from the record. No client waits for it. */
 void deployment_drop_dead(struct command_context *ctx, const char *group);
 void migrate_run(struct call *call);                                        /* SENTINEL MIGRATE … */
+void own_options_run(struct call *call);                                    /* SENTINEL OPTIONS … */
 void pin_run(struct call *call);                                            /* SENTINEL PIN … */
 void recover_run(struct call *call);                                        /* SENTINEL RECOVER … */
 void client_command_run(struct call *call, const struct command_spec *sub); /* CLIENT … */

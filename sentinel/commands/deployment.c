@@ -8,6 +8,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "common/record/applied.h"
 #include "sentinel/commands/commands.h"
 #include "sentinel/record/changes.h"
 #include "sentinel/record/colocation_changes.h"
@@ -265,6 +266,30 @@ static void cmd_forget(struct call *call) {
     submit(call, forget_sentinel, pending_change_create(call));
 }
 
+/* The change's text is the expected one, a line break, and the new one. */
+static bool note_applied(void *arg, struct record *r, struct buf *why) {
+    struct pending_change *change = arg;
+    struct slice expected = {change->text, strcspn(change->text, "\n")},
+                 text = slice_of(change->text + expected.len + 1);
+    change->already_applied = slice_eq(applied_text(r), text);
+    return !change->already_applied && record_note_applied(r, expected, text, why);
+}
+
+static void cmd_applied(struct call *call) {
+    struct slice expected = call->argv[2], text = call->argv[3];
+    if ((expected.len && !applied_is_valid(expected)) || !applied_is_valid(text)) {
+        resp_errorf(call->reply, "ERR The text must be one line of at most %d printable characters",
+                    APPLIED_TEXT_MAX);
+        return;
+    }
+    struct pending_change *change = pending_change_create(call);
+    struct buf both = {0};
+    buf_printf(&both, "%.*s\n%.*s", slice_shown(expected), expected.ptr, slice_shown(text), text.ptr);
+    change->text = mem_strdup(buf_cstr(&both));
+    buf_deinit(&both);
+    submit(call, note_applied, change);
+}
+
 /* --- colocation: a change that has no effect finds the record as it should be --- */
 
 static uint64_t wall_ms_of(const struct pending_change *change) {
@@ -335,6 +360,10 @@ const struct sentinel_command deployment_commands[] = {
     {"colocate", -3, cmd_colocate, "ON [<lapse-seconds>] | OFF | PAUSE <id> | RESUME <id>",
      "Turn on, turn off or pause the automatic moves of slots that are used together."},
     {"crossings", 3, cmd_crossings, "<report>", "Report slots that are used together; sent by proxies."},
+    {"applied", 4, cmd_applied, "<expected> <text>",
+     "Replace the record's note of the applied deployment files; sent by torc-ctl apply."},
+    {"options", -4, own_options_run, "GET <option> | SET <option> <value> …",
+     "Get or set this sentinel's ordinary options, such as those of TLS."},
     {"forget", 3, cmd_forget, "<sentinel-id>", "Remove a permanently lost sentinel from the voters."},
     {"recover", -3, recover_run, "<step> [<argument> ...]",
      "Rebuild a lost register from the servers; sent by torc-ctl recover."},

@@ -3,6 +3,7 @@
 #include "sentinel/record/changes.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
+#include "common/record/applied.h"
 #include "common/record/zones.h"
 #include "sentinel/record/rules.h"
 #include <stdio.h>
@@ -235,6 +236,13 @@ bool record_set(struct record *r, const char *group, const char *name, const cha
         (value && (value[0] == '\0' || value[0] == ' ' || strpbrk(value, "\r\n"))))
         return fail(why, "a setting needs a name and a single-line value");
     put_setting(g, name, value);
+    return bump_version(r, NULL);
+}
+
+bool record_note_applied(struct record *r, struct slice expected, struct slice text, struct buf *why) {
+    if (!slice_eq(applied_text(r), expected))
+        return fail(why, "the note of applied files has changed meanwhile");
+    applied_set(r, text);
     return bump_version(r, NULL);
 }
 

@@ -23,6 +23,10 @@ bool record_forget_sentinel(struct record *r, const char *id, struct buf *why);
 bool record_replace_sentinel(struct record *r, const char *old_id, const char *new_id, const char *host,
                              uint16_t port, struct buf *why);
 
+/* Replaces the note of applied deployment files (common/record/applied.h), if it is still the expected one.
+ */
+bool record_note_applied(struct record *r, struct slice expected, struct slice text, struct buf *why);
+
 /* --- groups --- */
 
 /* Adds a group with one server, its primary in epoch 1. `member_id` must be unused. */
