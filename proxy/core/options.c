@@ -181,6 +181,7 @@ static const struct conf_option table[] = {
                     "normal 0 0 0 slave 256mb 64mb 60 pubsub 32mb 8mb 60", .flags = CONF_MULTI_ARG),
     CONF_OPT_BOOL("protected-mode", FIELD, protected_mode, "yes"),
     CONF_OPT_STRING("requirepass", FIELD, requirepass, NULL, .flags = CONF_SENSITIVE),
+    CONF_OPT_STRING("requirepass-next", FIELD, requirepass_next, NULL, .flags = CONF_SENSITIVE),
     CONF_OPT_ENUM("default-user", FIELD, default_user, default_users, "proxy", IMMUTABLE),
     CONF_OPT_STRING("server-user", FIELD, server_user, NULL),
     CONF_OPT_STRING("server-password", FIELD, server_password, NULL, .flags = CONF_SENSITIVE),
@@ -307,6 +308,7 @@ struct proxy_settings *proxy_settings_take(const struct proxy_options *o) {
     s->holders = 1;
     s->o = *o;
     s->o.requirepass = copy_text(o->requirepass);
+    s->o.requirepass_next = copy_text(o->requirepass_next);
     s->o.server_user = copy_text(o->server_user);
     s->o.server_password = copy_text(o->server_password);
     s->o.pool_hash_tag = copy_text(o->pool_hash_tag);
@@ -328,6 +330,7 @@ void proxy_settings_return(struct proxy_settings **settings) {
     *settings = NULL;
     if (s == NULL || __atomic_sub_fetch(&s->holders, 1, __ATOMIC_ACQ_REL)) return;
     mem_free(s->o.requirepass);
+    mem_free(s->o.requirepass_next);
     mem_free(s->o.server_user);
     mem_free(s->o.server_password);
     mem_free(s->o.pool_hash_tag);

@@ -52,6 +52,7 @@ struct proxy_options {
     bool require_script_checks; /* with several shards, scripts run only on servers that check them */
     bool atomic_multikey;       /* MGET, MSET, DEL and the like are never split */
     char *requirepass;          /* what clients say; NULL: nothing */
+    char *requirepass_next;     /* accepted beside it while the password changes; may be NULL */
     int default_user;           /* enum default_user */
     char *server_user, *server_password; /* what the proxy says to servers */
     struct tls_options tls;              /* of it threads use the context alone, which is held */

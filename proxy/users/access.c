@@ -63,6 +63,11 @@ static bool same_secret(struct slice given, const char *secret) {
     return differs == 0;
 }
 
+static bool is_own_password(const struct proxy_options *conf, struct slice password) {
+    return conf->requirepass == NULL || same_secret(password, conf->requirepass) ||
+           (conf->requirepass_next && same_secret(password, conf->requirepass_next));
+}
+
 bool access_asks_servers(const struct client *c, struct slice name) {
     return servers_define_default(c->clients) || !slice_eq(name, DEFAULT);
 }
@@ -84,7 +89,7 @@ bool access_login(struct client *c, struct slice name, struct slice password) {
         user = find(c->clients, name);
         if (user == NULL || !user_entry_may_log_in(user, password)) return false;
         credentials = credentials_create(name, password);
-    } else if (c->thread->conf->requirepass && !same_secret(password, c->thread->conf->requirepass)) {
+    } else if (!is_own_password(c->thread->conf, password)) {
         return false;
     }
     change_user(c, user, credentials);

@@ -17,6 +17,7 @@
 #include "proxy/servers/map/publisher.h"
 #include "proxy/topology/map_lines.h"
 #include "proxy/users/access.h"
+#include <sys/stat.h>
 
 #define FILES_US 1000000 /* between two looks at certificates */
 
@@ -219,8 +220,8 @@ static bool visit(void *member, struct crew_call *call) {
 
 static bool is_password_option(struct slice name) {
     static const char *const names[] = {
-        "server-password",   "sentinel-password",       "requirepass", "masterauth", "primaryauth",
-        "tls-key-file-pass", "tls-client-key-file-pass"};
+        "server-password", "sentinel-password", "requirepass",       "requirepass-next",
+        "masterauth",      "primaryauth",       "tls-key-file-pass", "tls-client-key-file-pass"};
     for (size_t i = 0; i < CONF_COUNT(names); i++)
         if (slice_is(name, names[i])) return true;
     return false;
@@ -448,10 +449,41 @@ static void spread(struct commands *c, bool remaps) {
     crew_start(c->thread, &reload->call, 0, c->thread->crew->count);
 }
 
+/* Returns whether the file has changed. */
+static bool follow_logins(struct config_context *config_ctx) {
+    static const char *const names[] = {"server-user",       "server-password", "sentinel-user",
+                                        "sentinel-password", "requirepass",     "requirepass-next"};
+    const char *path = conf_file(config_ctx->conf);
+    struct stat file;
+    if (!__atomic_load_n(&config_ctx->is_replaced, __ATOMIC_RELAXED) || path == NULL ||
+        stat(path, &file) != 0)
+        return false;
+    int64_t changed_ns = file.st_ctim.tv_sec * 1000000000 + file.st_ctim.tv_nsec;
+    if (changed_ns == config_ctx->file_changed_ns) return false;
+    config_ctx->file_changed_ns = changed_ns;
+    struct proxy_options options = {0};
+    struct buf text = {0};
+    struct conf_error err;
+    struct conf *conf = conf_create("Torc " TORC_VERSION, config_ctx->log);
+    proxy_options_register(&options, conf);
+    bool is_loaded = conf_load(conf, config_ctx->files, config_ctx->argc, config_ctx->argv, &text);
+    if (!is_loaded) log_warning(config_ctx->log, "The logins were not loaded again: %s", buf_cstr(&text));
+    for (size_t i = 0; is_loaded && i < CONF_COUNT(names); i++) {
+        buf_clear(&text);
+        conf_print(conf, names[i], &text);
+        (void)conf_assign(config_ctx->conf, names[i], buf_cstr(&text), &err); /* any text is valid */
+    }
+    buf_deinit(&text);
+    proxy_options_deinit(&options);
+    conf_destroy(&conf);
+    return is_loaded;
+}
+
 void config_tend(struct commands *c, int64_t now_us) {
     if (c->config_ctx == NULL || now_us - c->files_us < FILES_US) return;
     c->files_us = now_us;
-    if (tls_look_at_files(&c->config_ctx->options->tls)) spread(c, false);
+    bool has_certificates = tls_look_at_files(&c->config_ctx->options->tls);
+    if (follow_logins(c->config_ctx) || has_certificates) spread(c, false);
 }
 
 /* Takes over what the file says; the map is moved. */

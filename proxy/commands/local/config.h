@@ -21,12 +21,15 @@ struct config_context {
     struct logger *log;
     int argc; /* of the command line, without the program's name */
     char **argv;
+    bool is_replaced;        /* atomic, and set by any thread: a successor has taken over the listeners */
+    int64_t file_changed_ns; /* of the configuration file, when it was last read for its logins */
 };
 
 /* Loads the configuration again, by the first thread: options that can be set are, and all threads get the
  * map. An error leaves everything as it was; the log says why. */
 void config_reload(struct commands *c);
-/* Now and then: certificates that were renewed go to all threads. */
+/* Now and then: certificates that were renewed go to all threads. A process that was replaced takes no CONFIG
+ * SET from operators any more, so it follows the logins in its file, where its successor writes them. */
 void config_tend(struct commands *c, int64_t now_us);
 
 void config_run(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc);
