@@ -5,6 +5,7 @@
 #include "common/base/arguments.h"
 #include "common/base/mem.h"
 #include "common/base/version.h"
+#include "common/conf/conf_describe.h"
 #include "common/conf/conf_posix.h"
 #include "common/service/process.h"
 #include "common/service/restart.h"
@@ -121,6 +122,8 @@ static void on_quit(void *owner, int signo) {
     log_warning(&p->log, "Received SIGQUIT: no more clients are accepted, the last one ends the process");
     if (p->successor) supervisor_hand_over(supervisor_of(p), p->successor);
     __atomic_store_n(&p->retiring, true, __ATOMIC_SEQ_CST);
+    for (unsigned i = 0; p->successor && i < p->count; i++)
+        __atomic_store_n(&p->services[i].config_ctx.is_replaced, true, __ATOMIC_RELAXED);
     for_all(p, service_retire);
 }
 
@@ -314,7 +317,8 @@ int main(int argc, char **argv) {
     setenv("RES_OPTIONS", "timeout:2 attempts:2", 0); /* a dead name server delays the end of the process */
     struct proxy *p = mem_zalloc(sizeof(*p));
     char *plan = take_plan(&argc, argv);
-    bool only_checks = argc > 1 && strcmp(argv[argc - 1], "--check") == 0;
+    bool describes = argc > 1 && strcmp(argv[argc - 1], CONF_DESCRIBE_FLAG) == 0;
+    bool only_checks = describes || (argc > 1 && strcmp(argv[argc - 1], "--check") == 0);
     argc -= only_checks;
     struct buf message = {0};
     int code = supervisor_config_exit_code();
@@ -326,6 +330,9 @@ int main(int argc, char **argv) {
     p->owner = (struct service_owner){listens, ends, has_loop, p->program};
     if (!load(p, argc - 1, argv + 1, &message)) {
         fputs(buf_cstr(&message), stderr);
+    } else if (describes) {
+        conf_describe(p->services[0].conf, NULL);
+        code = 0;
     } else if (plan) {
         code = print_plan(p, plan);
     } else {

@@ -5,6 +5,7 @@
 #include "common/base/arguments.h"
 #include "common/base/mem.h"
 #include "common/base/version.h"
+#include "common/conf/conf_describe.h"
 #include "common/conf/conf_posix.h"
 #include "common/service/process.h"
 #include "common/service/restart.h"
@@ -96,10 +97,12 @@ int main(int argc, char **argv) {
     rng_seed_from_system(&s->rng);
     s->conf = conf_create("Torc " TORC_VERSION, &s->log);
     options_register(&s->options, s->conf);
-    bool only_checks = argc > 1 && strcmp(argv[argc - 1], "--check") == 0;
+    bool describes = argc > 1 && strcmp(argv[argc - 1], CONF_DESCRIBE_FLAG) == 0;
+    bool only_checks = describes || (argc > 1 && strcmp(argv[argc - 1], "--check") == 0);
     if (!conf_load(s->conf, &conf_posix_files, argc - 1 - only_checks, argv + 1, &message)) {
         fputs(buf_cstr(&message), stderr);
     } else if (only_checks) {
+        if (describes) conf_describe(s->conf, NULL);
         code = 0;
     } else {
         set_log(s);

@@ -4,12 +4,14 @@
  * signals. */
 #include "common/base/panic.h"
 #include "common/base/version.h"
+#include "common/conf/conf_describe.h"
 #include "common/service/process.h"
 #include "common/service/restart.h"
 #include "server/observe/process/crash.h"
 #include "server/observe/process/stack.h"
 #include "server/observe/process/watchdog.h"
 #include "server/server.h"
+#include "server/shared/options.h"
 #include <errno.h>
 #include <signal.h>
 #include <stdio.h>
@@ -138,6 +140,10 @@ static int run(struct server *s, const struct server_setup *setup, bool configur
     return 0;
 }
 
+static bool is_shared(const struct conf_option *option) {
+    return option_scope_of(option) == OPTION_SHARED;
+}
+
 int main(int argc, char **argv) {
     become_sentinel(argc, argv);
     argv = title_take_arguments(argc, argv);
@@ -153,13 +159,15 @@ int main(int argc, char **argv) {
 #endif
     struct server_setup setup = {.program = argv[0], .leave_memory = leave_memory};
     struct buf message = {0};
-    bool only_checks = argc > 1 && strcmp(argv[argc - 1], "--check") == 0;
+    bool describes = argc > 1 && strcmp(argv[argc - 1], CONF_DESCRIBE_FLAG) == 0;
+    bool only_checks = describes || (argc > 1 && strcmp(argv[argc - 1], "--check") == 0);
     struct server *s = server_configure(&setup, argc - 1 - only_checks, argv + 1, &message);
     if (s == NULL) {
         fputs(buf_cstr(&message), stderr);
         buf_deinit(&message);
         return supervisor_config_exit_code();
     }
+    if (describes) conf_describe(s->conf, is_shared);
     if (only_checks) _exit(0);
     /* Relative paths begin at `dir`: those of the log, the pid file, a Unix socket, a core dump. */
     if (!process_enter_folder(s->compat.dir, &s->log)) return supervisor_config_exit_code();

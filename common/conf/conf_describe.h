@@ -1,0 +1,17 @@
+/* The output of --print-options, from which `torc-ctl apply` learns what a configuration means. One line for
+ * each option that CONFIG GET shows, except for secrets, with words quoted as in a configuration file:
+ *
+ *      <name> <its alias, or ""> fixed|shared|own <value as CONFIG GET prints it>
+ *
+ * A fixed option changes only with a restart. A shared one is set once for a deployment. */
+#ifndef TORC_CONF_DESCRIBE_H
+#define TORC_CONF_DESCRIBE_H
+
+#include "common/conf/conf.h"
+
+#define CONF_DESCRIBE_FLAG "--print-options"
+
+/* Prints to standard output. `is_shared` is NULL for a program that shares no options. */
+void conf_describe(const struct conf *conf, bool (*is_shared)(const struct conf_option *option));
+
+#endif
