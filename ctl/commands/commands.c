@@ -9,6 +9,14 @@ const struct ctl_command ctl_commands[] = {
      "  [--new]\tcreate it although it has existed, after all its data was lost\n"
      "  [--folder path] [--port number]\twithout a file; also --shards, --replicas and --password-file\n"},
     {"down", ctl_down, 0, 0, CTL_NEEDS_FILE, "down\tstop this machine's processes; their data stays\n"},
+    {"apply", ctl_apply, 0, -1, CTL_NEEDS_FILE | CTL_HAS_DRY_RUN,
+     "apply\tshow how the deployment differs from its file, and change it\n"
+     "  [--shrink]\twith --yes, also remove members or protect the data less\n"
+     "  [--revert]\tthe same, even if a later version of the file was applied\n"
+     "  [--force]\trestart shards that have no replica to spare, if an option needs it\n"
+     "  [--no-local]\tstart and stop nothing on this machine\n"},
+    {"describe", ctl_describe, 0, 2, CTL_NEEDS_SENTINEL,
+     "describe [--proxies host:port,…]\tprint a deployment file for a deployment that was set up by hand\n"},
     {"status", ctl_status, 0, 0, CTL_NEEDS_SENTINEL,
      "status\tshow the servers, their roles, and any problems\n"},
     {"check", ctl_check, 0, 0, CTL_NEEDS_SENTINEL,

@@ -33,6 +33,7 @@ ctl_command_fn ctl_up, ctl_down, ctl_create;
 ctl_command_fn ctl_add, ctl_remove, ctl_acks;
 /* Sends SENTINEL ACKS, without waiting for the change to come into force. On failure, sets c->link.why. */
 bool ctl_send_acks(struct ctl *c, const char *group, const char *acks, bool other_zone);
+ctl_command_fn ctl_apply, ctl_describe;
 ctl_command_fn ctl_failover;
 ctl_command_fn ctl_slots, ctl_pin, ctl_unpin;
 ctl_command_fn ctl_add_shard, ctl_remove_shard, ctl_rebalance, ctl_move, ctl_watch, ctl_cancel;

@@ -4,6 +4,7 @@
 #include "ctl/commands/up_create.h"
 #include "common/base/mem.h"
 #include "ctl/commands/commands.h"
+#include "ctl/deployment/history.h"
 #include <stdio.h>
 #include <unistd.h>
 
@@ -91,6 +92,8 @@ static bool create(struct machine *m, const struct layout *first, bool has_group
     bool ok = has_groups ? ctl_connect_sentinel(c) : create_groups(c, first);
     for (unsigned i = 0; ok && i < first->group_count; i++)
         ok = set_up_group(c, first->groups[i]);
+    ok = ok && (history_store(c, &(struct history){0}, c->deployment, true) != HISTORY_FAILED ||
+                !ctl_fail("the sentinels cannot note the file", c->link.why));
     c->is_quiet = false;
     c->json = json;
     c->sentinels = given;

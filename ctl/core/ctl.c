@@ -128,6 +128,7 @@ void ctl_print_event(const char *event, const char *text) {
 }
 
 int ctl_done(const struct ctl *c, const char *sentence) {
+    if (c->is_step) return 0;
     ctl_say(c, "%s\n", sentence);
     if (c->json) ctl_print_event("done", NULL);
     return 0;

@@ -23,6 +23,7 @@ struct ctl {
     struct deployment *deployment; /* what the deployment file says (ctl/deployment/access.h), or NULL */
     bool json, yes, dry_run;
     bool is_quiet;     /* ctl_say prints nothing, for a command that runs as a step of another */
+    bool is_step;      /* ctl_done prints nothing, because the command is not the last one */
     char pause_id[24]; /* of its pause of automatic moves (colocation_pause.h); "": none */
     int64_t paused_us; /* when that pause was last asked for */
     char error[640];   /* of ctl_error; "": none */

@@ -265,6 +265,9 @@ static bool read_passwords(struct reader *r, const yaml_node_t *node, const char
     if (ok && strlen(buf_cstr(&content)) != content.len)
         ok = fail(r, line_of(node), "%s has zero bytes; save it as UTF-8, not as UTF-16", path);
     if (ok && passwords->count == 0) ok = fail(r, line_of(node), "%s has no password", path);
+    if (ok && passwords->count > 2)
+        ok = fail(r, line_of(node),
+                  "%s has more than two lines: the password, and during a change the next one", path);
     buf_deinit(&content);
     mem_free(path);
     return ok;
@@ -324,7 +327,8 @@ static const char *derived_from(enum process_kind kind, const char *name) {
     } rows[] = {
         {" port tls-port metrics-port ", "'ports'"},
         {" dir ", "'folder'"},
-        {" requirepass requirepass-file masterauth masterauth-file primaryauth sentinel-password "
+        {" requirepass requirepass-file requirepass-next requirepass-next-file "
+         "masterauth masterauth-file primaryauth sentinel-password "
          "sentinel-password-file server-password server-password-file ",
          "'password-file'"},
         {" tls-cert-file tls-key-file tls-ca-cert-file tls-replication tls-cluster server-tls sentinel-tls ",

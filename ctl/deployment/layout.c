@@ -331,11 +331,25 @@ static bool assign_ports(struct layout *l, const struct deployment *d, int machi
     return true;
 }
 
+/* Until a machine has seen the record of a deployment that was taken over, this is how it finds the
+ * sentinels. */
+static void expect_sentinels_by_hand(struct layout *l, const struct deployment *d) {
+    bool is_taken[DEPLOYMENT_MACHINES_MAX] = {0};
+    for (struct layout_process *p = l->processes; p < l->processes + l->process_count; p++) {
+        if (p->kind != PROCESS_SENTINEL || is_taken[p->machine] ||
+            !deployment_is_by_hand(&d->machines[p->machine], d->ports[PROCESS_SENTINEL]))
+            continue;
+        p->port = (uint16_t)d->ports[PROCESS_SENTINEL];
+        is_taken[p->machine] = true;
+    }
+}
+
 bool layout_compute(struct layout *l, const struct deployment *d, const struct record *r, struct buf *error) {
     static const struct record none;
     *l = (struct layout){0};
     place_servers(l, d, r ? r : &none);
     place_sentinels(l, d, r ? r : &none);
+    if (r == NULL || r->sentinel_count == 0) expect_sentinels_by_hand(l, d);
     for (unsigned i = 0; i < d->machine_count; i++) {
         if (!d->machines[i].runs[PROCESS_PROXY]) continue;
         struct layout_process *proxy = add_new(l, d, PROCESS_PROXY, i);

@@ -65,6 +65,7 @@ static void add_accepted_passwords(const struct rendering *r) {
     const struct texts *passwords = &r->d->passwords[r->p->kind];
     if (passwords->count < 2 || r->p->kind == PROCESS_PROXY) {
         add_if(r, "requirepass", deployment_password(r->d, r->p->kind));
+        if (passwords->count > 1) add_if(r, "requirepass-next", passwords->items[1].bytes);
         return;
     }
     struct buf rules = {0}, rule = {0};

@@ -1,29 +1,35 @@
-"""Runs docs/operations/passwords.md and changing-passwords.md as they are printed."""
-import contextlib
-
+"""Runs docs/operations/passwords.md, and the takeover of changing.md, as they are printed."""
 import pytest
 import redis
 
 from lib import Counters, Deployment, Host, Operator, page_blocks
 
+PASSWORDS = {"SERVER_PASSWORD": "server-secret", "SENTINEL_PASSWORD": "sentinel-secret", "PROXY_PASSWORD": "proxy-secret",
+             "SHOP_PASSWORD": "shop-secret", "NEW_SHOP_PASSWORD": "new-shop-secret", "NEW": "new-server-secret"}
+
 
 def set_up(sandbox):
-    """Returns the deployment that passwords.md sets up, and its operator."""
+    """Returns a deployment that was set up without a file and then taken over, and its operator."""
     deployment = Deployment(sandbox, {"shop": 3}, server_options=["--appendonly", "yes"], tolerant=True)
-    operator = Operator(sandbox, [*map(Host, deployment.servers, deployment.sentinels), Host(deployment.proxy)])
-    variables, *steps = page_blocks("passwords.md")
-    operator.run(variables)
-    operator.follow(*steps)
-    use_current_passwords(deployment, operator)
-    return deployment, operator
-
-
-def use_current_passwords(deployment, operator):
-    """Makes the test's own clients log in with the passwords in the page's variables."""
-    deployment.sentinel_password = operator.variables["SENTINEL_PASSWORD"]
+    first = Host(deployment.servers[0], deployment.sentinels[0], deployment.proxy)
+    operator = Operator(sandbox, [first, *map(Host, deployment.servers[1:], deployment.sentinels[1:])])
+    file = first.folder / "etc/deployment.yaml"
+    operator.variables.update(PASSWORDS, SENTINELS=deployment.sentinel_addresses())
+    operator.follow(*page_blocks("passwords.md", "Without a deployment file"))
+    deployment.sentinel_password = PASSWORDS["SENTINEL_PASSWORD"]
     for kind, nodes in (("SERVER", deployment.servers), ("SENTINEL", deployment.sentinels), ("PROXY", [deployment.proxy])):
         for node in nodes:
-            node.password = operator.variables[kind + "_PASSWORD"]
+            node.password = PASSWORDS[kind + "_PASSWORD"]
+    deployment.set_down_after(10000, "shop")
+    deployment.wait_until_check_passes()
+
+    describe, create_files, apply = page_blocks("changing.md", "Take over a deployment that was set up by hand")
+    operator.run(describe)
+    operator.run(create_files)
+    file.write_text(file.read_text() + "folder: ../data\n")
+    operator.variables["TORC_DEPLOYMENT"] = str(file)
+    assert "To match" not in operator.run(apply)
+    return deployment, operator
 
 
 def assert_rejects(nodes, **login):
@@ -32,7 +38,7 @@ def assert_rejects(nodes, **login):
             node.client(**login).ping()
 
 
-def assert_survives_restart_and_failover(deployment, shop_password):
+def restart_and_fail_over(deployment):
     """Every connection is made anew, with the passwords that the processes have stored."""
     nodes = [*deployment.servers, *deployment.sentinels, deployment.proxy]
     for node in nodes:
@@ -40,48 +46,39 @@ def assert_survives_restart_and_failover(deployment, shop_password):
     for node in nodes:
         node.start()
     deployment.wait_until_check_passes()
-    old = deployment.primary("shop")
-    old.kill()
-    deployment.wait_for_failover(old)
-    assert deployment.proxy.client(username="shop", password=shop_password).get("cart:1") == b"book"
-    deployment.recover()
+    deployment.order("failover", "shop")
+    deployment.wait_for_writes()
 
 
-def test_set_up_with_passwords(sandbox):
-    """No process serves a client without a password, and the application's user has only its own keys."""
-    deployment, operator = set_up(sandbox)
-    password = operator.variables["SHOP_PASSWORD"]
-    assert_survives_restart_and_failover(deployment, password)
-    assert_rejects([*deployment.servers, *deployment.sentinels, deployment.proxy], password=None)
-    with pytest.raises(redis.exceptions.NoPermissionError):
-        deployment.proxy.client(username="shop", password=password).get("other")
-
-
-def test_change_all_passwords_under_load(sandbox):
+def test_set_up_and_change_passwords_under_load(sandbox):
     """Clients see no error, no role changes, and the old passwords stay invalid after a restart."""
     deployment, operator = set_up(sandbox)
-    deployment.set_down_after(10000, "shop")
-    old, epoch = operator.variables, deployment.epoch("shop")
+    assert_rejects([*deployment.servers, *deployment.sentinels, deployment.proxy], password=None)
+    epoch = deployment.epoch("shop")
 
     def load(prefix, password):
-        return Counters(deployment, 2, "cart:" + prefix, pause_s=0.002, username="shop", password=password)
+        return Counters(deployment, 2, "cart:" + prefix, pause_s=0.002, username="shop", password=PASSWORDS[password])
 
-    accept_both, remove_old, *others = page_blocks("changing-passwords.md")
-    with contextlib.ExitStack() as stack:
-        with load("old:", old["SHOP_PASSWORD"]) as old_clients:
-            operator.follow(accept_both)
-            new_clients = stack.enter_context(load("new:", operator.variables["NEW"]))
-            old_clients.wait_for_progress()
-        for block in [remove_old, *others]:
-            operator.follow(block)
-            assert deployment.proxy.client(username="shop", password=operator.variables["SHOP_PASSWORD"]).get("cart:1") == b"book"
-        new_clients.wait_for_progress()
+    create_user, accept_both, remove_old = page_blocks("passwords.md", "Give each application a user")
+    operator.follow(create_user)
+    with load("old:", "SHOP_PASSWORD") as old_clients:
+        operator.follow(accept_both)
+        old_clients.wait_for_progress()
+    with load("new:", "NEW_SHOP_PASSWORD") as new_clients:
+        operator.follow(remove_old)
+        for block in page_blocks("passwords.md", "Change the deployment's password"):
+            operator.run(block)  # all processes have one address here, so the file has one machine
+            new_clients.wait_for_progress()
     old_clients.assert_undisturbed()
     new_clients.assert_undisturbed()
-    use_current_passwords(deployment, operator)
     assert deployment.epoch("shop") == epoch
 
-    assert_survives_restart_and_failover(deployment, operator.variables["SHOP_PASSWORD"])
-    assert_rejects(deployment.servers, password=old["SERVER_PASSWORD"])
-    assert_rejects(deployment.sentinels, password=old["SENTINEL_PASSWORD"])
-    assert_rejects([*deployment.servers, deployment.proxy], username="shop", password=old["SHOP_PASSWORD"])
+    for server in deployment.servers:
+        server.password = PASSWORDS["NEW"]
+    restart_and_fail_over(deployment)
+    shop = deployment.proxy.client(username="shop", password=PASSWORDS["NEW_SHOP_PASSWORD"])
+    assert int(shop.get("cart:new:count:0")) == new_clients.threads[0].value
+    with pytest.raises(redis.exceptions.NoPermissionError):
+        shop.get("other")
+    assert_rejects(deployment.servers, password=PASSWORDS["SERVER_PASSWORD"])
+    assert_rejects([*deployment.servers, deployment.proxy], username="shop", password=PASSWORDS["SHOP_PASSWORD"])

@@ -1,0 +1,302 @@
+/* The course of one run:
+ *
+ *      compare ─► show, refuse or ask ─► note the file in the record ─► run the steps ─► compare again ─► done
+ *                                                                            ▲               │
+ *                                                                            └─ steps remain ┘
+ *
+ * Every step follows from what the processes and the record show now. So a run needs no state, and a repeated
+ * one does what is left. The note in the record makes a run with an earlier file stop before its next step.
+ */
+#include "ctl/apply/apply.h"
+#include "common/base/json.h"
+#include "common/base/mem.h"
+#include "ctl/apply/options.h"
+#include "ctl/deployment/existence.h"
+
+#define OBSTACLE_TRIES 50 /* once steps have run, a process may be restarting */
+#define HEALTH_TRIES   3  /* the sentinels take a moment to see that a change has ended a problem */
+
+static bool fetch_record(struct apply *a) {
+    view_deinit(&a->view);
+    a->view = (struct view){0};
+    if (!apply_reach_sentinels(a)) return false;
+    if (!view_fetch(&a->view, &a->c->link))
+        return ctl_error(a->c, "the record cannot be read: %s", a->c->link.why);
+    history_read(&a->history, &a->view.record);
+    return a->view.record.group_count ||
+           ctl_error(a->c, "the sentinels have no deployment yet; 'torc-ctl up' creates it");
+}
+
+static bool compare(struct apply *a) {
+    plan_clear(a);
+    if (!fetch_record(a)) return false;
+    processes_survey(a);
+    members_compare(a);
+    passwords_compare(a);
+    return options_compare(a);
+}
+
+static bool compute_layout(struct apply *a, struct layout *out) {
+    struct buf error = {0};
+    bool ok = layout_compute(out, a->d, &a->view.record, &error) || ctl_error(a->c, "%s", buf_cstr(&error));
+    buf_deinit(&error);
+    return ok;
+}
+
+/* --- showing and asking --- */
+
+static void report(const struct apply *a, const char *event, const char *prefix, const char *text) {
+    ctl_say(a->c, "%s%s\n", prefix, text);
+    if (a->c->json) ctl_print_event(event, text);
+}
+
+static void show_plan(const struct apply *a) {
+    if (a->step_count) ctl_say(a->c, "To match %s:\n", a->d->path);
+    for (const struct step *step = a->steps; step < a->steps + a->step_count; step++) {
+        struct json j = {0};
+        ctl_say(a->c, "  %s\n", step->text.ptr);
+        if (!a->c->json) continue;
+        json_open(&j, NULL, '{');
+        json_string(&j, "event", "difference");
+        json_string(&j, "text", step->text.ptr);
+        json_bool(&j, "shrinks", step->shrinks);
+        json_close(&j, '}');
+        json_print(&j);
+    }
+    for (size_t i = 0; i < a->notices.count; i++)
+        report(a, "notice", "Notice: ", a->notices.items[i].bytes);
+}
+
+static bool has_no_obstacle(struct apply *a) {
+    struct buf machines = {0};
+    if (a->obstacles.count == 0) return true;
+    for (size_t i = 0; i < a->obstacles.count; i++)
+        report(a, "obstacle", "", a->obstacles.items[i].bytes);
+    for (size_t i = 0; a->c->json && i < a->machines_without_up.count; i++)
+        ctl_print_event("needs-up", a->machines_without_up.items[i].bytes);
+    plan_print_list(&a->machines_without_up, &machines);
+    if (machines.len)
+        ctl_error(
+            a->c,
+            "run 'torc-ctl up' with this file on %s, and repeat this command. If a machine is gone for good, "
+            "delete it from the file",
+            buf_cstr(&machines));
+    buf_deinit(&machines);
+    return ctl_error(a->c, "repeat this command when that is resolved");
+}
+
+static bool is_older(const struct apply *a) {
+    enum history_age age = history_age_of(&a->history, a->d);
+    return age == HISTORY_OLDER_FILE || age == HISTORY_OLDER_PASSWORDS;
+}
+
+/* An older copy that was edited looks like a new file. So --yes alone never shrinks. */
+static bool is_allowed(struct apply *a) {
+    const struct step *shrinking = NULL;
+    for (unsigned i = a->step_count; i-- > 0;)
+        if (a->steps[i].shrinks) shrinking = &a->steps[i];
+    if (is_older(a) && !a->options.revert && (a->step_count || a->obstacles.count))
+        return ctl_error(
+            a->c,
+            "%s was applied before, and another version after it, so nothing was changed. Copy the "
+            "current version to this machine, or go back to this one with --revert",
+            history_age_of(&a->history, a->d) == HISTORY_OLDER_FILE ? "this file" : "this password file");
+    if (!has_no_obstacle(a)) return false;
+    if (shrinking && a->c->yes && !a->c->dry_run && !a->options.shrink && !a->options.revert)
+        return ctl_error(a->c,
+                         "--yes alone does not cover this step, so nothing was changed: %s If this is the "
+                         "current file, add --shrink",
+                         shrinking->text.ptr);
+    return true;
+}
+
+/* --- running --- */
+
+static bool is_superseded(struct apply *a) {
+    return is_older(a) && !ctl_error(a->c, "another run has begun to apply another file, so this one stops");
+}
+
+/* The record may have changed since it was read. That is harmless if the other run has the same file. */
+static bool note_file(struct apply *a, bool is_applied) {
+    a->history.moves |= a->adds_shards;
+    if (!apply_reach_sentinels(a)) return false;
+    switch (history_store(a->c, &a->history, a->d, is_applied)) {
+    case HISTORY_STORED: return true;
+    case HISTORY_UNSUPPORTED:
+        if (is_applied)
+            report(
+                a, "notice", "Notice: ",
+                "The sentinels run an older release, and cannot remember this file. Until they are upgraded, "
+                "an older copy is not recognised, and an option that is deleted from the file keeps its "
+                "value.");
+        return true;
+    case HISTORY_CHANGED:
+        return fetch_record(a) && (history_age_of(&a->history, a->d) == HISTORY_LATEST ||
+                                   ctl_error(a->c, "another file was applied meanwhile, so this run stops"));
+    case HISTORY_FAILED: break;
+    }
+    return ctl_error(a->c, "the sentinels cannot note the file: %s", a->c->link.why);
+}
+
+/* What is left to do after these stages shows only in a new comparison. */
+static bool ends_round(const struct step *step) {
+    return step->stage == STAGE_START || step->stage == STAGE_MIGRATION;
+}
+
+static bool run_round(struct apply *a, const struct texts *confirmed, struct texts *finished) {
+    for (const struct step *step = a->steps; step < a->steps + a->step_count; step++) {
+        if (texts_find(finished, buf_slice(&step->text)) ||
+            (step->stage == STAGE_RESTART && texts_find(finished, SLICE("restart")))) {
+            show_plan(a);
+            return ctl_error(a->c, "these differences remain after their steps have run");
+        }
+        if (step->shrinks && !texts_find(confirmed, buf_slice(&step->text)))
+            return ctl_error(a->c, "the deployment has changed meanwhile; repeat this command");
+        if (!fetch_record(a) || is_superseded(a)) return false;
+        report(a, "step", "==> ", step->text.ptr);
+        if (!step->run(a, step))
+            return ctl_error(a->c, "this step has failed. Repeat the command to go on: %s", step->text.ptr);
+        if (step->stage != STAGE_MIGRATION) words_add(finished, step->text.ptr, NULL);
+        if (step->stage == STAGE_RESTART) words_add(finished, "restart", NULL);
+        if (ends_round(step)) break;
+    }
+    return true;
+}
+
+static bool compare_again(struct apply *a) {
+    for (int tries = 0; compare(a); tries++) {
+        if (a->obstacles.count == 0 || tries == OBSTACLE_TRIES) return has_no_obstacle(a);
+        ctl_sleep(&a->c->link, CTL_POLL_MS);
+    }
+    return false;
+}
+
+static bool run_steps(struct apply *a) {
+    struct texts confirmed = {0}, finished = {0};
+    bool ok = true;
+    for (unsigned i = 0; i < a->step_count; i++)
+        words_add(&confirmed, a->steps[i].text.ptr, NULL);
+    a->c->yes = a->c->is_step = true;
+    while (ok && a->step_count)
+        ok = run_round(a, &confirmed, &finished) && compare_again(a);
+    a->c->is_step = false;
+    texts_clear(&confirmed);
+    texts_clear(&finished);
+    return ok;
+}
+
+/* --- the end --- */
+
+static bool has_acute_finding(const struct view *v) {
+    for (unsigned i = 0; i < v->findings.count; i++)
+        if (finding_is_acute(&v->findings.all[i])) return true;
+    return false;
+}
+
+/* Some problems are not the file's to solve, such as an overdue backup. They are shown, and only those that
+ * keep clients from being served fail the run. */
+static bool is_serving(struct apply *a) {
+    struct ctl *c = a->c;
+    struct view v = {0};
+    bool ok = members_await(a, NULL);
+    for (int tries = 0; ok && tries < HEALTH_TRIES && (tries == 0 || has_acute_finding(&v)); tries++) {
+        if (tries) ctl_sleep(&c->link, 5 * CTL_POLL_MS);
+        view_deinit(&v);
+        ok = (view_fetch(&v, &c->link) && view_check(&v, &c->link)) ||
+             ctl_error(c, "the deployment's state cannot be read: %s", c->link.why);
+    }
+    for (unsigned i = 0; ok && i < v.findings.count; i++) {
+        struct buf text = {0};
+        buf_printf(&text, "%s %s", v.findings.all[i].text, v.findings.all[i].fix);
+        if (v.findings.all[i].kind != FINDING_NOTICE) report(a, "problem", "Problem: ", buf_cstr(&text));
+        buf_deinit(&text);
+    }
+    if (ok && findings_first(&v.findings, FINDING_NOT_SERVING))
+        ok = ctl_error(c, "the deployment matches the file, but does not serve all clients");
+    view_deinit(&v);
+    return ok;
+}
+
+/* Writes this machine's configuration files for the new record, and stops what has left. */
+static bool finish_here(struct apply *a) {
+    struct layout now;
+    struct machine *m = &a->machine;
+    bool ok = compute_layout(a, &now) &&
+              (!layout_has_changes(&now) ||
+               ctl_error(a->c, "the deployment's members have changed meanwhile; repeat this command"));
+    if (ok && m->index >= 0 && !a->options.no_local)
+        ok = machine_start(m, &now) && existence_remember(m, buf_slice(&a->view.text)) &&
+             machine_retire(m, &now);
+    layout_deinit(&now);
+    return ok;
+}
+
+static void name_leftovers(const struct apply *a) {
+    struct texts sentences = {0};
+    char address[LAYOUT_ADDRESS_MAX];
+    LAYOUT_FOR(p, &a->layout) {
+        if (p->state != LAYOUT_LEAVES) continue;
+        if (p->is_by_hand)
+            plan_note(&sentences, "Stop the %s %s, which has left.", process_kind_name(p->kind),
+                      layout_address(p, address));
+        else if (p->machine < 0)
+            plan_note(&sentences, "%s has left. Stop its processes: 'torc-ctl down' there.", p->host);
+        else if (p->machine != a->machine.index || a->options.no_local)
+            plan_note(&sentences, "Run 'torc-ctl up' on %s, to stop the processes that have left.",
+                      a->d->machines[p->machine].host);
+    }
+    for (size_t i = 0; i < sentences.count; i++)
+        report(a, "leftover", "", sentences.items[i].bytes);
+    texts_clear(&sentences);
+}
+
+/* The sentinels that stay come first, so that the run does not depend on one that it removes. */
+static bool prepare(struct apply *a, struct buf *sentinels) {
+    if (!machine_init(&a->machine, a->c) || !fetch_record(a) || !compute_layout(a, &a->layout) ||
+        !machine_check_options(&a->machine, &a->layout))
+        return false;
+    a->must_rewrite = a->history.is_unfinished;
+    a->is_repeated = a->history.is_unfinished && history_age_of(&a->history, a->d) == HISTORY_LATEST;
+    a->observed = mem_zalloc(a->layout.process_count * sizeof(*a->observed));
+    layout_print_sentinels(&a->layout, sentinels);
+    (void)buf_cstr(sentinels);
+    a->c->sentinels = sentinels->ptr;
+    return compare(a);
+}
+
+static int run(struct apply *a, struct buf *sentinels) {
+    struct ctl *c = a->c;
+    if (!prepare(a, sentinels)) return 1;
+    show_plan(a);
+    if (!is_allowed(a)) return 1;
+    bool differs = a->step_count > 0;
+    if (differs && !ctl_confirm(c)) return ctl_declined(c);
+    if (c->dry_run) return ctl_done(c, "The deployment matches the file.");
+    if (differs && !(note_file(a, false) && run_steps(a) && !is_superseded(a))) return 1;
+    if (!finish_here(a) || !note_file(a, true)) return 1;
+    name_leftovers(a);
+    if (!is_serving(a)) return 1;
+    return ctl_done(c,
+                    differs ? "Done. The deployment matches the file." : "The deployment matches the file.");
+}
+
+int apply_run(struct ctl *c, const struct apply_options *options) {
+    struct apply a = {.c = c,
+                      .d = c->deployment,
+                      .options = *options,
+                      .given_passwords = {c->link.login.password, c->server_login.password}};
+    struct buf sentinels = {0};
+    char *given = c->sentinels;
+    ctl_server_link_init(c, &a.link);
+    int code = run(&a, &sentinels);
+    if (code && c->error[0]) ctl_fail("apply", c->error);
+    c->sentinels = given;
+    buf_deinit(&sentinels);
+    plan_clear(&a);
+    history_deinit(&a.history);
+    view_deinit(&a.view);
+    layout_deinit(&a.layout);
+    mem_free(a.observed);
+    ctl_link_deinit(&a.link);
+    return code;
+}

@@ -1,0 +1,348 @@
+/* Compares the record with the layout: shards, replicas, sentinels, and the settings of groups. The steps
+ * are commands that an operator could type. */
+#include "common/metrics/info_text.h"
+#include "ctl/apply/plan.h"
+#include "ctl/core/differences.h"
+#include <stdio.h>
+
+#define NUMBER_MAX   16
+#define SETTLE_TRIES 50       /* a member that has just joined has yet to get the shared users and options */
+#define UNFIT_US     20000000 /* a full sync may take as long as it needs */
+
+static const char *number_text(unsigned number, char out[NUMBER_MAX]) {
+    snprintf(out, NUMBER_MAX, "%u", number);
+    return out;
+}
+
+/* Whether the file no longer has its machine for it. One that only moves to even out the machines takes
+ * nothing away. */
+static bool is_dropped(const struct apply *a, const struct layout_process *leaving) {
+    return leaving->machine < 0 || !a->d->machines[leaving->machine].runs[leaving->kind];
+}
+
+/* --- replicas --- */
+
+/* Returns the first member that stays and does not work, or NULL. */
+static const struct record_member *find_unfit(const struct apply *a, const struct view *v, const char *group,
+                                              struct member_view *out) {
+    LAYOUT_FOR(p, &a->layout) {
+        const char *id;
+        if (p->kind != PROCESS_SERVER || p->state == LAYOUT_LEAVES ||
+            !process_is_recorded(a, &v->record, p, &id))
+            continue;
+        const struct record_group *g = record_group_of(&v->record, slice_of(id));
+        const struct record_member *m = record_member(g, slice_of(id));
+        size_t index = (size_t)(m - g->members);
+        for (const struct record_group *earlier = v->record.groups; earlier < g; earlier++)
+            index += earlier->member_count;
+        *out = v->members[index];
+        if ((group == NULL || strcmp(group, g->name) == 0) && (m->away || out->down || out->condition[0]))
+            return m;
+    }
+    return NULL;
+}
+
+bool members_await(struct apply *a, const char *group) {
+    struct ctl *c = a->c;
+    int64_t until_us = 0;
+    bool announced = false, ok = true;
+    for (bool waits = true; ok && waits;) {
+        struct view v;
+        struct member_view state = {0};
+        ok = (view_fetch(&v, &c->link) && view_check(&v, &c->link)) ||
+             ctl_error(c, "the deployment's state cannot be read: %s", c->link.why);
+        const struct record_member *m = ok ? find_unfit(a, &v, group, &state) : NULL;
+        waits = m != NULL;
+        if (until_us == 0 || state.syncs) until_us = io_now_us(c->link.io) + UNFIT_US;
+        if (waits && state.syncs && !announced)
+            ctl_say(c, "Waiting until %s:%u has copied the data.\n", m->host, m->port);
+        announced |= waits && state.syncs;
+        if (waits && io_now_us(c->link.io) > until_us)
+            ok = ctl_error(c, "%s:%u does not work (%s); see 'torc-ctl status'", m->host, m->port,
+                           state.down           ? "it does not answer"
+                           : state.condition[0] ? state.condition
+                                                : "it lacks the data");
+        view_deinit(&v);
+        if (ok && waits) ctl_sleep(&c->link, CTL_POLL_MS);
+    }
+    return ok;
+}
+
+/* A new member that lacks the others' users must not take over from them. */
+static bool members_are_equal(struct apply *a, const struct record_group *g) {
+    struct buf members = {0};
+    struct findings found = {0};
+    differences_list_members(g, &members);
+    for (int tries = 0; tries < SETTLE_TRIES && (tries == 0 || found.problem_count); tries++) {
+        if (tries) ctl_sleep(&a->c->link, CTL_POLL_MS);
+        findings_deinit(&found);
+        differences_find(a->c, &(struct listed_group){.name = g->name, .members = buf_cstr(&members)}, NULL,
+                         &found);
+    }
+    const struct finding *problem = findings_first(&found, FINDING_PROBLEM);
+    bool ok =
+        problem == NULL || ctl_error(a->c, "%s %s Then repeat this command", problem->text, problem->fix);
+    findings_deinit(&found);
+    buf_deinit(&members);
+    return ok;
+}
+
+static bool run_words(struct apply *a, const char *command, const char *group, const char *address) {
+    struct texts words = {0};
+    words_add(&words, command, group, address, NULL);
+    bool ok = apply_command(a, &words);
+    texts_clear(&words);
+    return ok;
+}
+
+/* An interrupted run may have left a new member that still copies the data. The primary may be another one
+ * than when the plan was made. */
+static bool remove_server(struct apply *a, const struct step *step) {
+    const struct layout_process *p = step->process;
+    const char *group = a->layout.groups[p->group].name, *id = NULL;
+    char address[LAYOUT_ADDRESS_MAX];
+    struct view v;
+    if (step->stage == STAGE_LEAVE && !members_await(a, group)) return false;
+    bool known = view_fetch(&v, &a->c->link);
+    bool is_member = known && process_is_recorded(a, &v.record, p, &id);
+    bool is_primary = is_member && strcmp(record_group(&v.record, slice_of(group))->primary, id) == 0;
+    bool may_leave = !is_member || step->stage != STAGE_LEAVE ||
+                     members_are_equal(a, record_group(&v.record, slice_of(group)));
+    view_deinit(&v);
+    if (!may_leave) return false;
+    if (!known) return ctl_error(a->c, "the record cannot be read: %s", a->c->link.why);
+    if (is_primary && !run_words(a, "failover", group, NULL)) return false;
+    return !is_member || run_words(a, "remove", group, layout_address(p, address));
+}
+
+static void plan_removal(struct apply *a, const struct layout_process *p, const struct record_group *g,
+                         bool is_primary) {
+    char address[LAYOUT_ADDRESS_MAX];
+    bool answers = observed_of(a, p)->answers;
+    if (answers && a->layout.groups[p->group].state == LAYOUT_LEAVES) return;
+    bool has_too_many =
+        g->member_count > a->d->replicas + 1 && !a->is_repeated; /* a move has one more meanwhile */
+    struct step *step =
+        plan_add(a, answers ? STAGE_LEAVE : STAGE_DROP_SILENT, remove_server, "Remove %s from %s.",
+                 layout_address(p, address), a->layout.groups[p->group].name);
+    step->process = p;
+    step->shrinks = a->layout.groups[p->group].state == LAYOUT_LEAVES || is_dropped(a, p) || has_too_many;
+    if (is_primary)
+        plan_note(&a->notices, "%s is a primary, and hands over its role before it leaves.", address);
+}
+
+/* A primary leaves last, so that its successor is a member that stays. */
+static void compare_replicas(struct apply *a, unsigned group, const struct record_group *g) {
+    const struct layout_process *leaving_primary = NULL;
+    char address[LAYOUT_ADDRESS_MAX];
+    LAYOUT_FOR(p, &a->layout) {
+        const char *id;
+        if (p->kind != PROCESS_SERVER || p->group != group) continue;
+        bool is_member = process_is_recorded(a, &a->view.record, p, &id);
+        if (p->state != LAYOUT_LEAVES && !is_member) {
+            struct step *step = plan_add(a, STAGE_JOIN, step_run_command, "Add %s to %s.",
+                                         layout_address(p, address), g->name);
+            words_add(&step->words, "add", g->name, address, NULL);
+        } else if (p->state == LAYOUT_LEAVES && is_member && strcmp(id, g->primary) == 0) {
+            leaving_primary = p;
+        } else if (p->state == LAYOUT_LEAVES && is_member) {
+            plan_removal(a, p, g, false);
+        }
+    }
+    if (leaving_primary) plan_removal(a, leaving_primary, g, true);
+}
+
+/* --- settings of groups --- */
+
+static bool set_group_setting(struct apply *a, const struct step *step) {
+    struct ctl_link *l = &a->c->link;
+    const struct text *group = &step->words.items[2], *name = group + 1, *value = group + 2;
+    if (!ctl_is_ok(l, ctl_command_texts(l, &step->words, 0))) return ctl_error(a->c, "%s", l->why);
+    for (int tries = 0; tries < CTL_TRIES_MAX; tries++, ctl_sleep(l, CTL_POLL_MS)) {
+        struct view v;
+        const struct record_group *g = view_fetch(&v, l) ? record_group(&v.record, text_slice(group)) : NULL;
+        const char *recorded = g ? record_setting(g, name->bytes) : NULL;
+        bool is_set = recorded && strcmp(recorded, value->bytes) == 0;
+        view_deinit(&v);
+        if (is_set) return true;
+    }
+    return ctl_error(a->c, "the sentinels have not agreed on it; see 'torc-ctl status'");
+}
+
+static void plan_setting(struct apply *a, const struct record_group *g, const char *name, unsigned value) {
+    char text[NUMBER_MAX];
+    struct step *step =
+        plan_add(a, STAGE_LOWER_ACKS, set_group_setting, "Set %s of %s to %u.", name, g->name, value);
+    words_add(&step->words, "SENTINEL", "SET", g->name, name, number_text(value, text), NULL);
+}
+
+static void compare_acks(struct apply *a, const struct record_group *g) {
+    const struct deployment *d = a->d;
+    bool other_zone = d->acks_other_zone && d->acks, has_other_zone = g->other_zone;
+    if (g->acks == d->acks && g->coming == 0 && has_other_zone == other_zone) return;
+    char number[NUMBER_MAX];
+    bool lowers = d->acks < record_acks(g), weakens = lowers || (has_other_zone && !other_zone);
+    other_zone &=
+        has_other_zone || !weakens; /* the zones may not be set yet, so a later round demands them */
+    struct step *step = plan_add(a, weakens ? STAGE_LOWER_ACKS : STAGE_RAISE_ACKS, step_run_command,
+                                 "Let writes to %s wait for %u of its replicas%s.", g->name, d->acks,
+                                 other_zone       ? " in other zones"
+                                 : has_other_zone ? " in any zone"
+                                                  : "");
+    words_add(&step->words, "acks", g->name, number_text(d->acks, number), other_zone ? "--other-zone" : NULL,
+              NULL);
+    step->shrinks = weakens;
+}
+
+static void compare_settings(struct apply *a, const struct record_group *g) {
+    unsigned majority = a->d->sentinels / 2 + 1;
+    if (a->d->down_after_ms && record_setting_number(g, "down-after-milliseconds", 0) != a->d->down_after_ms)
+        plan_setting(a, g, "down-after-milliseconds", a->d->down_after_ms);
+    if (a->view.record.sentinel_count > a->d->sentinels && record_setting_number(g, "quorum", 0) > majority)
+        plan_setting(a, g, "quorum", majority);
+    compare_acks(a, g);
+}
+
+/* --- shards --- */
+
+/* Keeps slots away from the shards that leave after this one. */
+static void add_weights(const struct apply *a, struct step *step, unsigned group) {
+    struct buf weights = {0};
+    for (unsigned i = group + 1; i < a->layout.group_count; i++)
+        if (a->layout.groups[i].state == LAYOUT_LEAVES &&
+            record_group(&a->view.record, slice_of(a->layout.groups[i].name)))
+            buf_printf(&weights, "%s%s=0", weights.len ? "," : "", a->layout.groups[i].name);
+    if (weights.len) words_add(&step->words, "--weights", buf_cstr(&weights), NULL);
+    buf_deinit(&weights);
+}
+
+/* add-shard also completes a group that an interrupted run has left without slots. */
+static void plan_new_shard(struct apply *a, unsigned group) {
+    const char *name = a->layout.groups[group].name;
+    struct buf members = {0}, word = {0};
+    char acks[NUMBER_MAX];
+    layout_print_members(&a->layout, group, &members);
+    buf_printf(&word, "%s=%s", name, buf_cstr(&members));
+    struct step *step =
+        plan_add(a, STAGE_SHARDS, step_run_command,
+                 "Add the shard %s of %s, and move its share of the keys to it.", name, members.ptr);
+    words_add(&step->words, "add-shard", buf_cstr(&word), "--acks", number_text(a->d->acks, acks), NULL);
+    a->adds_shards = true;
+    buf_deinit(&members);
+    buf_deinit(&word);
+}
+
+static void compare_groups(struct apply *a) {
+    const struct record *r = &a->view.record;
+    for (unsigned i = 0; i < a->layout.group_count; i++) {
+        const struct layout_group *wanted = &a->layout.groups[i];
+        const struct record_group *g = record_group(r, slice_of(wanted->name));
+        if (g) compare_replicas(a, i, g);
+        if (g && wanted->state != LAYOUT_LEAVES) compare_settings(a, g);
+        bool lacks_slots = g && g->slots == 0 && r->owner && !record_is_moving(r, g->name);
+        if (wanted->state != LAYOUT_LEAVES && (g == NULL || lacks_slots)) plan_new_shard(a, i);
+        if (wanted->state != LAYOUT_LEAVES || g == NULL) continue;
+        struct step *step = plan_add(a, STAGE_SHARDS, step_run_command,
+                                     "Move the keys of %s to the other shards, and remove it.", g->name);
+        words_add(&step->words, "remove-shard", g->name, NULL);
+        add_weights(a, step, i);
+        step->shrinks = true;
+    }
+}
+
+static void compare_slots(struct apply *a) {
+    const struct record *r = &a->view.record;
+    bool is_moving = move_plan_is_active(&r->plan) && !move_plan_is_automatic(r->plan.id);
+    bool was_cut_short = a->history.moves &&
+                         (r->plan.state == PLAN_FAILED || r->plan.state == PLAN_CANCELLED) &&
+                         !move_plan_is_automatic(r->plan.id);
+    if (is_moving)
+        words_add(
+            &plan_add(a, STAGE_MIGRATION, step_run_command, "Wait for the migration that is running.")->words,
+            "watch", NULL);
+    if (was_cut_short && !a->adds_shards)
+        words_add(&plan_add(a, STAGE_LEAVE, step_run_command,
+                            "Even out the slots, since the migration to a new shard was not finished.")
+                       ->words,
+                  "rebalance", NULL);
+    if (r->owner == NULL && r->group_count > 1)
+        plan_note(&a->obstacles, "The sentinels manage several groups that are no shards. One file describes "
+                                 "one group or one cluster.");
+    else if (r->owner == NULL && deployment_has_slots(a->d))
+        plan_note(
+            &a->obstacles,
+            "%s is not in cluster mode. Add 'cluster-enabled: no' to the file's options, or follow 'From "
+            "one group to a cluster' in docs/operations/scaling.md first.",
+            r->groups[0].name);
+    else if (r->owner && !deployment_has_slots(a->d))
+        plan_note(&a->obstacles, "The servers are in cluster mode, which cannot be turned off. Remove "
+                                 "'cluster-enabled' from the file's options.");
+}
+
+/* --- sentinels --- */
+
+/* A sentinel finds the others through a primary, and joins by itself. It refuses the command if `up` has sent
+ * it. */
+static bool await_sentinel(struct apply *a, const struct step *step) {
+    struct ctl_link *l = &a->c->link;
+    const struct record_group *g = a->view.record.groups;
+    char port[NUMBER_MAX], quorum[NUMBER_MAX];
+    if (apply_reach(a, step->process) && !process_is_recorded(a, &a->view.record, step->process, NULL))
+        ctl_command(
+            &a->link, "SENTINEL", "MONITOR", g->name, record_primary(g)->host,
+            number_text(record_primary(g)->port, port),
+            number_text((unsigned)record_setting_number(g, "quorum", a->d->sentinels / 2 + 1), quorum), NULL);
+    for (int tries = 0; tries < CTL_TRIES_MAX; tries++, ctl_sleep(l, CTL_POLL_MS)) {
+        struct view v;
+        bool has_joined = view_fetch(&v, l) && process_is_recorded(a, &v.record, step->process, NULL);
+        view_deinit(&v);
+        if (has_joined) return true;
+    }
+    return ctl_error(a->c, "the sentinel on %s has not joined; see its log", step->process->host);
+}
+
+/* The others take a moment to form their new majority. Until then, the next step would choose the former
+ * voter. */
+static bool forget_sentinel(struct apply *a, const struct step *step) {
+    struct ctl_link *l = &a->c->link;
+    if (!ctl_is_ok(l, ctl_command_texts(l, &step->words, 0))) return ctl_error(a->c, "%s", l->why);
+    for (int tries = 0; tries < CTL_TRIES_MAX; tries++, ctl_sleep(l, CTL_POLL_MS)) {
+        bool is_settled = true;
+        LAYOUT_FOR(p, &a->layout) {
+            if (p->kind != PROCESS_SENTINEL || p->state == LAYOUT_LEAVES) continue;
+            struct view v = {0};
+            is_settled = is_settled && apply_reach(a, p) && view_fetch(&v, &a->link) &&
+                         !process_is_recorded(a, &v.record, step->process, NULL) &&
+                         info_text_is(ctl_reply_bytes(ctl_command(&a->link, "INFO", "sentinel", NULL)),
+                                      "sentinel_majority", "ok");
+            view_deinit(&v);
+        }
+        if (is_settled) return true;
+    }
+    return ctl_error(a->c, "the remaining sentinels have no majority; see 'torc-ctl status'");
+}
+
+static void compare_sentinels(struct apply *a) {
+    char address[LAYOUT_ADDRESS_MAX];
+    LAYOUT_FOR(p, &a->layout) {
+        const char *id;
+        if (p->kind != PROCESS_SENTINEL) continue;
+        bool is_recorded = process_is_recorded(a, &a->view.record, p, &id);
+        layout_address(p, address);
+        if (p->state != LAYOUT_LEAVES && !is_recorded)
+            plan_add(a, STAGE_JOIN, await_sentinel, "Add the sentinel %s.", address)->process = p;
+        if (p->state != LAYOUT_LEAVES || !is_recorded) continue;
+        struct step *step = plan_add(a, observed_of(a, p)->answers ? STAGE_LEAVE : STAGE_DROP_SILENT,
+                                     forget_sentinel, "Remove the sentinel %s.", address);
+        words_add(&step->words, "SENTINEL", "FORGET", id, NULL);
+        step->process = p;
+        step->shrinks = is_dropped(a, p) || a->d->sentinels < 3; /* its successor may have joined already */
+    }
+}
+
+void members_compare(struct apply *a) {
+    a->adds_shards = false;
+    compare_sentinels(a);
+    compare_groups(a);
+    compare_slots(a);
+}

@@ -1,0 +1,216 @@
+/* Compares each process's options with those that it is to have (wanted.h). How one changes depends on its
+ * scope:
+ *
+ *      shared   `torc-ctl config set`, once for all servers
+ *      own      on the process itself, which then writes its configuration file
+ *      fixed    `up` writes the file on the process's machine, and the process restarts */
+#include "ctl/apply/options.h"
+#include "common/metrics/info_text.h"
+#include "ctl/apply/wanted.h"
+#include "ctl/core/colocation_pause.h"
+#include "ctl/upgrade/rolling.h"
+#include <stdlib.h>
+
+/* Options that are set with one command. */
+struct changes {
+    struct texts pairs; /* names and values */
+    struct texts names;
+    struct buf text;
+    bool shrinks;
+};
+
+struct comparison {
+    struct wanted wanted;
+    struct changes shared[2];                     /* by whether they lower maxmemory */
+    struct texts fixed_names, restarts, machines; /* the last: other machines with processes to restart */
+};
+
+static void changes_add(struct changes *changes, const char *name, const char *value, const char *shown,
+                        const char *before) {
+    if (texts_find(&changes->names, slice_of(name))) return;
+    words_add(&changes->names, name, NULL);
+    words_add(&changes->pairs, name, value, NULL);
+    buf_printf(&changes->text, "%s%s from '%s' to '%s'", changes->text.len ? ", " : "", name, before, shown);
+}
+
+static void changes_deinit(struct changes *changes) {
+    texts_clear(&changes->pairs);
+    texts_clear(&changes->names);
+    buf_deinit(&changes->text);
+}
+
+static void add_pairs(struct step *step, const struct changes *changes) {
+    step->shrinks = changes->shrinks;
+    for (size_t i = 0; i < changes->pairs.count; i++)
+        words_add(&step->words, changes->pairs.items[i].bytes, NULL);
+}
+
+/* --- the steps --- */
+
+static bool set_own_options(struct apply *a, const struct step *step) {
+    if (!apply_reach(a, step->process)) return process_fail(a, step->process, "does not answer");
+    return process_change(a, step->process, &step->words);
+}
+
+static bool restart(struct apply *a, const struct step *step) {
+    struct rolling rolling = {.ctl = a->c, .accepts_problems = true, .accepts_downtime = a->options.force};
+    rolling.proxy_login.password = deployment_password(a->d, PROCESS_PROXY);
+    if (a->machine.index >= 0 && !a->options.no_local && !machine_start(&a->machine, &a->layout))
+        return false;
+    bool ok = rolling_open(&rolling, &step->words) && rolling_prepare(&rolling) && rolling_run(&rolling);
+    rolling_close(&rolling);
+    ctl_resume_colocation(a->c);
+    return ok;
+}
+
+/* --- comparing --- */
+
+/* The file's own words, unless it has several lines for the option. */
+static const char *shown_value(const struct apply *a, enum process_kind kind, const char *name,
+                               const char *value) {
+    unsigned lines = 0;
+    for (unsigned i = 0; i < a->d->options[kind].count; i++)
+        lines += strcmp(a->d->options[kind].all[i].name, name) == 0;
+    return lines == 1 ? deployment_option(a->d, kind, name) : value;
+}
+
+/* What `memory` gives a server depends on its machine. */
+static enum scope scope_of(const struct apply *a, const struct text *name) {
+    bool is_share = (a->d->memory_bytes || a->d->memory_percent) && strcmp(name->bytes, "maxmemory") == 0;
+    return is_share ? SCOPE_OWN : name->tag;
+}
+
+static bool lowers_maxmemory(const char *name, const char *value, const char *before) {
+    uint64_t limit = strtoull(value, NULL, 10), former = strtoull(before, NULL, 10);
+    return strcmp(name, "maxmemory") == 0 && limit && (former == 0 || limit < former);
+}
+
+/* Whether the change ends persistence, or leaves less memory than the server at a->link uses. */
+static bool endangers_data(struct apply *a, const char *name, const char *value, const char *before) {
+    if (strcmp(name, "appendonly") == 0) return strcmp(value, "no") == 0;
+    if (strcmp(name, "save") == 0) return value[0] == '\0';
+    return lowers_maxmemory(name, value, before) &&
+           info_text_int(ctl_reply_bytes(ctl_command(&a->link, "INFO", "memory", NULL)), "used_memory") >
+               strtoll(value, NULL, 10);
+}
+
+static void plan_own(struct apply *a, const struct layout_process *p, enum stage stage, struct changes *own) {
+    char address[LAYOUT_ADDRESS_MAX];
+    if (own->names.count == 0) return;
+    struct step *step = plan_add(a, stage, set_own_options, "On the %s %s, change %s.",
+                                 process_kind_name(p->kind), layout_address(p, address), own->text.ptr);
+    step->process = p;
+    if (p->kind == PROCESS_SENTINEL)
+        words_add(&step->words, "SENTINEL", "OPTIONS", "SET", NULL);
+    else
+        words_add(&step->words, "CONFIG", "SET", NULL);
+    add_pairs(step, own);
+    process_require_config_file(a, p);
+    changes_deinit(own);
+}
+
+static void plan_shared(struct apply *a, enum stage stage, struct changes *shared) {
+    if (shared->names.count == 0) return;
+    struct step *step = plan_add(a, stage, step_run_command, "On all servers, change %s.", shared->text.ptr);
+    words_add(&step->words, "config", "set", NULL);
+    add_pairs(step, shared);
+    changes_deinit(shared);
+}
+
+static void note_fixed(struct apply *a, struct comparison *found, const struct layout_process *p,
+                       const char *name) {
+    char address[LAYOUT_ADDRESS_MAX];
+    layout_address(p, address);
+    if (p->is_by_hand) {
+        plan_note(&a->obstacles,
+                  "The %s %s was started by hand, and its option '%s' differs. Change it in its own "
+                  "configuration file, and restart it.",
+                  process_kind_name(p->kind), address, name);
+    } else if (p->kind == PROCESS_SERVER && !process_is_recorded(a, &a->view.record, p, NULL)) {
+        plan_note(
+            &a->obstacles,
+            "The new server %s was started with another '%s'. Run 'torc-ctl down' and 'torc-ctl up' with "
+            "this file on its machine.",
+            address, name);
+    } else {
+        plan_note(&found->fixed_names, "%s", name);
+        plan_note(&found->restarts, "%s", address);
+        if (p->machine != a->machine.index || a->options.no_local)
+            plan_note(&found->machines, "%s", a->d->machines[p->machine].host);
+    }
+}
+
+static void compare_process(struct apply *a, struct comparison *found, const struct layout_process *p) {
+    const struct wanted *w = &found->wanted;
+    const char *kind = process_kind_name(p->kind);
+    struct changes own[2] = {0};
+    struct buf actual = {0};
+    char address[LAYOUT_ADDRESS_MAX];
+    layout_address(p, address);
+    for (size_t i = 0; i < w->names.count; i++) {
+        const char *name = w->names.items[i].bytes, *value = w->values.items[i].bytes;
+        enum scope scope = scope_of(a, &w->names.items[i]);
+        if (!process_get_option(a, p, name, &actual)) {
+            if (a->link.up)
+                plan_note(&a->obstacles, "The %s %s does not tell its option '%s'. Upgrade it first.", kind,
+                          address, name);
+        } else if (strcmp(buf_cstr(&actual), value) == 0) {
+            continue;
+        } else if (scope == SCOPE_FIXED) {
+            note_fixed(a, found, p, name);
+        } else {
+            bool is_late = lowers_maxmemory(name, value, buf_cstr(&actual));
+            struct changes *changes = scope == SCOPE_SHARED ? &found->shared[is_late] : &own[is_late];
+            changes_add(changes, name, value, shown_value(a, p->kind, name, value), buf_cstr(&actual));
+            changes->shrinks |= endangers_data(a, name, value, buf_cstr(&actual));
+        }
+    }
+    plan_own(a, p, STAGE_OWN_OPTIONS, &own[false]);
+    plan_own(a, p, STAGE_LESS_MEMORY, &own[true]);
+    for (size_t i = 0; history_age_of(&a->history, a->d) != HISTORY_LATEST && i < w->hidden.count; i++)
+        plan_note(
+            &a->notices,
+            "The %s option '%s' cannot be compared. A change takes effect when 'torc-ctl up' has run on "
+            "a machine and its processes restart.",
+            kind, w->hidden.items[i].bytes);
+    buf_deinit(&actual);
+}
+
+static void plan_restart(struct apply *a, const struct comparison *found) {
+    struct buf names = {0}, addresses = {0}, machines = {0};
+    plan_print_list(&found->fixed_names, &names);
+    plan_print_list(&found->restarts, &addresses);
+    plan_print_list(&found->machines, &machines);
+    struct step *step = plan_add(a, STAGE_RESTART, restart, "Restart %s, one at a time, to change %s.",
+                                 buf_cstr(&addresses), buf_cstr(&names));
+    texts_copy(&step->words, &found->restarts);
+    if (machines.len)
+        plan_note(
+            &a->notices,
+            "A restart reads what 'torc-ctl up' has written. So 'up' must have run with this file on %s.",
+            buf_cstr(&machines));
+    buf_deinit(&names);
+    buf_deinit(&addresses);
+    buf_deinit(&machines);
+}
+
+bool options_compare(struct apply *a) {
+    struct comparison found = {0};
+    bool ok = true;
+    LAYOUT_FOR(p, &a->layout) {
+        if (!ok || p->state == LAYOUT_LEAVES || !observed_of(a, p)->answers) continue;
+        if (apply_reach(a, p)) {
+            ok = wanted_compute(&found.wanted, a, p);
+            if (ok) compare_process(a, &found, p);
+        }
+        process_require_link(a, p);
+    }
+    plan_shared(a, STAGE_SHARED_OPTIONS, &found.shared[false]);
+    plan_shared(a, STAGE_LESS_MEMORY, &found.shared[true]);
+    if (found.restarts.count) plan_restart(a, &found);
+    wanted_deinit(&found.wanted);
+    texts_clear(&found.fixed_names);
+    texts_clear(&found.restarts);
+    texts_clear(&found.machines);
+    return ok;
+}

@@ -1,0 +1,278 @@
+/* Brings the passwords of the user `default` to the lines of the password files, in two steps:
+ *
+ *      new passwords   every process accepts all lines ─► every process logs in with the last line
+ *      old passwords   every process stops accepting what is in no line
+ *
+ * The last line is the one that remains when the operator deletes the first. So a process that is started
+ * from the shortened file accepts the others' logins, even before the next `apply`.
+ *
+ * A sentinel does not tell which password it sends, and a change in memory may not have reached a process's
+ * file. So the first step is repeated in full whenever anything differs, and always before the second. */
+#include "common/acl/users.h"
+#include "ctl/apply/plan.h"
+
+#define SHARE_TRIES 50 /* after TRYAGAIN, which a member answers until a sentinel has compared its copy */
+
+/* The options with which servers and proxies log in to others. */
+static const struct login {
+    enum process_kind from, to;
+    const char *password, *user;
+} logins[] = {
+    {PROCESS_PROXY, PROCESS_SERVER, "server-password", "server-user"},
+    {PROCESS_PROXY, PROCESS_SENTINEL, "sentinel-password", "sentinel-user"},
+    {PROCESS_SERVER, PROCESS_SENTINEL, "sentinel-password", "sentinel-user"},
+    {PROCESS_SERVER, PROCESS_SERVER, "masterauth", "masteruser"},
+};
+#define LOGINS_FOR(login)                                                                                    \
+    for (const struct login *login = logins; login < logins + CONF_COUNT(logins); login++)
+
+static char *last_password(const struct apply *a, enum process_kind kind) {
+    const struct texts *passwords = &a->d->passwords[kind];
+    return passwords->count ? passwords->items[passwords->count - 1].bytes : NULL;
+}
+
+/* The password that others are to send to this kind now, or NULL. */
+static char *login_password(const struct apply *a, enum process_kind kind) {
+    return a->only_open_kinds && !a->is_open[kind] ? NULL : last_password(a, kind);
+}
+
+static bool has_value(struct apply *a, const struct layout_process *p, const char *name, const char *value) {
+    struct buf actual = {0};
+    process_get_option(a, p, name, &actual);
+    bool has = strcmp(buf_cstr(&actual), value) == 0;
+    buf_deinit(&actual);
+    return has;
+}
+
+/* A login as another user than `default` is the operator's own. */
+static bool is_managed(struct apply *a, const struct layout_process *p, const struct login *login) {
+    return login->from == p->kind && login_password(a, login->to) &&
+           (has_value(a, p, login->user, "") || has_value(a, p, login->user, "default"));
+}
+
+static bool has_own_password(struct apply *a, const struct layout_process *proxy) {
+    return !has_value(a, proxy, "default-user", "servers");
+}
+
+/* --- comparing --- */
+
+struct differences {
+    bool lacks, has_surplus, sends_other;
+};
+
+static void compare_user(struct apply *a, const struct layout_process *p, struct differences *out) {
+    const struct texts *wanted = &a->d->passwords[p->kind];
+    const struct buf *reply = ctl_command(&a->link, "ACL", "LIST", NULL);
+    struct texts lines = {0};
+    struct users users = {0};
+    char address[LAYOUT_ADDRESS_MAX];
+    if (ctl_is_ok(&a->link, reply)) ctl_read_strings(reply, &lines);
+    for (size_t i = 0; i < lines.count; i++)
+        users_import(&users, text_slice(&lines.items[i]));
+    const struct acl_user *user = users_find(&users, SLICE("default"));
+    size_t accepted = 0;
+    for (size_t i = 0; user && !user->any_password && i < wanted->count; i++)
+        accepted += acl_user_accepts(user, text_slice(&wanted->items[i]));
+    if (user == NULL)
+        plan_note(&a->obstacles, "The %s %s does not list its users: %s.", process_kind_name(p->kind),
+                  layout_address(p, address), a->link.why);
+    a->is_open[p->kind] |= user && user->any_password && p->state == LAYOUT_STAYS;
+    out->lacks |= user && accepted < wanted->count;
+    out->has_surplus |= user && user->passwords.count > accepted;
+    users_clear(&users);
+    texts_clear(&lines);
+}
+
+static void compare_proxy(struct apply *a, const struct layout_process *p, struct differences *out) {
+    const struct texts *wanted = &a->d->passwords[p->kind];
+    struct buf first = {0}, next = {0};
+    char address[LAYOUT_ADDRESS_MAX];
+    process_get_option(a, p, "requirepass", &first);
+    size_t capacity = 1 + process_get_option(a, p, "requirepass-next", &next);
+    size_t present = (first.len > 0) + (next.len > 0);
+    size_t accepted =
+        (texts_find(wanted, buf_slice(&first)) != NULL) + (texts_find(wanted, buf_slice(&next)) != NULL);
+    if (wanted->count > capacity)
+        plan_note(&a->obstacles, "The proxy %s takes no second password until it is upgraded.",
+                  layout_address(p, address));
+    a->is_open[p->kind] |= first.len == 0;
+    out->lacks |= accepted < wanted->count;
+    out->has_surplus |= present > accepted;
+    buf_deinit(&first);
+    buf_deinit(&next);
+}
+
+static void compare_process(struct apply *a, const struct layout_process *p, struct differences *out) {
+    bool has_password = last_password(a, p->kind) != NULL;
+    if (has_password && p->kind != PROCESS_PROXY) compare_user(a, p, out);
+    if (has_password && p->kind == PROCESS_PROXY && has_own_password(a, p)) compare_proxy(a, p, out);
+    if (p->kind == PROCESS_PROXY && !has_password) return; /* it hides its logins from such a client */
+    LOGINS_FOR(login) {
+        if (is_managed(a, p, login))
+            out->sends_other |= !has_value(a, p, login->password, last_password(a, login->to));
+    }
+}
+
+/* --- changing --- */
+
+static void add_rules(const struct texts *passwords, bool only_these, struct texts *command) {
+    struct buf rule = {0};
+    words_add(command, "ACL", "SETUSER", "default", only_these ? "resetpass" : NULL, NULL);
+    for (size_t i = 0; i < passwords->count; i++) {
+        buf_clear(&rule);
+        buf_printf(&rule, ">%s", passwords->items[i].bytes);
+        words_add(command, buf_cstr(&rule), NULL);
+    }
+    buf_deinit(&rule);
+}
+
+/* Takes the command's words. */
+static bool change(struct apply *a, const struct layout_process *p, struct texts *command) {
+    bool ok = process_change(a, p, command);
+    texts_clear(command);
+    return ok;
+}
+
+/* A shared user overrides the configuration at each start, and reaches members that join later. */
+static bool share_user(struct apply *a, bool only_these) {
+    const struct layout_process *member = a->layout.processes;
+    struct texts command = {0};
+    const struct buf *reply = NULL;
+    if (last_password(a, PROCESS_SERVER) == NULL) return true;
+    while (member->kind == PROCESS_SERVER &&
+           !(observed_of(a, member)->answers && process_is_recorded(a, &a->view.record, member, NULL)))
+        member++;
+    if (member->kind != PROCESS_SERVER) return ctl_error(a->c, "no member answers");
+    words_add(&command, "GUARD", "SHARE", NULL);
+    add_rules(&a->d->passwords[PROCESS_SERVER], only_these, &command);
+    for (int tries = 0; tries < SHARE_TRIES && apply_reach(a, member);
+         tries++, ctl_sleep(&a->link, CTL_POLL_MS)) {
+        reply = ctl_command_texts(&a->link, &command, 0);
+        if (reply == NULL || !resp_is_error(buf_slice(reply), "TRYAGAIN")) break;
+        ctl_is_ok(&a->link, reply);
+        reply = NULL;
+    }
+    texts_clear(&command);
+    return ctl_is_ok(&a->link, reply) || (reply && resp_is_error(buf_slice(reply), "NOTSHARED")) ||
+           process_fail(a, member, "has not shared the passwords");
+}
+
+static bool set_proxy_passwords(struct apply *a, const struct layout_process *p, bool only_these) {
+    const struct texts *wanted = &a->d->passwords[p->kind];
+    struct differences found = {0};
+    struct texts command = {0};
+    if (!has_own_password(a, p)) return true;
+    compare_proxy(a, p, &found);
+    if (!found.lacks && !(only_these && found.has_surplus)) return true;
+    words_add(&command, "CONFIG", "SET", "requirepass", wanted->items[0].bytes, NULL);
+    if (wanted->count > 1 || !has_value(a, p, "requirepass-next", ""))
+        words_add(&command, "requirepass-next", wanted->count > 1 ? wanted->items[1].bytes : "", NULL);
+    return change(a, p, &command);
+}
+
+static bool set_passwords(struct apply *a, const struct layout_process *p, bool only_these) {
+    const struct texts *wanted = &a->d->passwords[p->kind];
+    struct texts command = {0};
+    if (wanted->count == 0) return true;
+    if (p->kind == PROCESS_PROXY) return set_proxy_passwords(a, p, only_these);
+    if (p->kind == PROCESS_SERVER && only_these &&
+        wanted->count == 1) { /* so that its file forgets the old one */
+        words_add(&command, "CONFIG", "SET", "requirepass", wanted->items[0].bytes, NULL);
+        if (!change(a, p, &command)) return false;
+    }
+    add_rules(wanted, only_these, &command);
+    if (!change(a, p, &command)) return false;
+    const struct buf *saved = p->kind == PROCESS_SENTINEL ? ctl_command(&a->link, "ACL", "SAVE", NULL) : NULL;
+    return p->kind != PROCESS_SENTINEL || ctl_is_ok(&a->link, saved) ||
+           ctl_reply_contains(saved, "not configured") || process_fail(a, p, "cannot write its ACL file");
+}
+
+static bool accept_all(struct apply *a, const struct layout_process *p) {
+    return set_passwords(a, p, false);
+}
+
+static bool accept_only(struct apply *a, const struct layout_process *p) {
+    return set_passwords(a, p, true);
+}
+
+/* An older sentinel has no server-password, and a group may have a login of its own. */
+static bool set_sentinel_logins(struct apply *a, const struct layout_process *p) {
+    struct ctl_link *l = &a->link;
+    const char *of_servers = login_password(a, PROCESS_SERVER),
+               *of_sentinels = login_password(a, PROCESS_SENTINEL);
+    const struct record *r = &a->view.record;
+    bool ok =
+        of_sentinels == NULL || ctl_is_ok(l, ctl_command(l, "SENTINEL", "CONFIG", "SET", "sentinel-user", "",
+                                                         "sentinel-pass", of_sentinels, NULL));
+    if (ok && of_servers)
+        ok = ctl_is_ok(l, ctl_command(l, "SENTINEL", "CONFIG", "SET", "server-password", of_servers, NULL)) ||
+             strstr(l->why, "Invalid argument");
+    for (unsigned i = 0; ok && of_servers && i < r->group_count; i++)
+        ok = ctl_is_ok(l, ctl_command(l, "SENTINEL", "SET", r->groups[i].name, "auth-user", "", "auth-pass",
+                                      of_servers, NULL)) ||
+             strstr(l->why, "No such master");
+    return ok || process_fail(a, p, "has not taken the new login");
+}
+
+static bool set_logins(struct apply *a, const struct layout_process *p) {
+    struct texts command = {0};
+    if (p->kind == PROCESS_SENTINEL) return set_sentinel_logins(a, p);
+    LOGINS_FOR(login) {
+        if (!is_managed(a, p, login)) continue;
+        if (command.count == 0) words_add(&command, "CONFIG", "SET", NULL);
+        words_add(&command, login->password, last_password(a, login->to), NULL);
+    }
+    return command.count == 0 || change(a, p, &command);
+}
+
+/* The servers come last, because a later comparison can see what they lack. */
+static bool for_all(struct apply *a, bool (*change_one)(struct apply *, const struct layout_process *)) {
+    static const enum process_kind order[] = {PROCESS_SENTINEL, PROCESS_PROXY, PROCESS_SERVER};
+    for (size_t i = 0; i < CONF_COUNT(order); i++)
+        LAYOUT_FOR(p, &a->layout) {
+            if (p->kind != order[i] || !observed_of(a, p)->answers) continue;
+            if (!apply_reach(a, p)) return process_fail(a, p, "does not answer");
+            if (!change_one(a, p)) return false;
+        }
+    return true;
+}
+
+/* A process without a password accepts any login. It must get logins before it demands them, or a connection
+ * that is opened in between would stay logged out. */
+static bool add_passwords(struct apply *a, const struct step *step) {
+    a->only_open_kinds = true;
+    bool ok = !(a->is_open[PROCESS_SERVER] || a->is_open[PROCESS_SENTINEL]) || for_all(a, set_logins);
+    a->only_open_kinds = false;
+    return ok && share_user(a, false) && for_all(a, accept_all) && for_all(a, set_logins);
+}
+
+static bool remove_passwords(struct apply *a, const struct step *step) {
+    LAYOUT_FOR(p, &a->layout) {
+        observed_of(a, p)->answers &= p->state != LAYOUT_LEAVES;
+    }
+    return share_user(a, true) && for_all(a, accept_only);
+}
+
+void passwords_compare(struct apply *a) {
+    struct differences found = {0};
+    memset(a->is_open, 0, sizeof(a->is_open));
+    LAYOUT_FOR(p, &a->layout) {
+        if (p->state == LAYOUT_LEAVES || !observed_of(a, p)->answers) continue;
+        if (apply_reach(a, p)) compare_process(a, p, &found);
+        process_require_link(a, p);
+    }
+    if (last_password(a, PROCESS_SERVER)) a->c->server_login.password = last_password(a, PROCESS_SERVER);
+    if (!found.lacks && !found.has_surplus && !found.sends_other) return;
+    LAYOUT_FOR(p, &a->layout) {
+        if (p->state != LAYOUT_LEAVES && observed_of(a, p)->answers) process_require_config_file(a, p);
+    }
+    plan_add(a, STAGE_NEW_PASSWORDS, add_passwords, "%s",
+             memchr(a->is_open, true, sizeof(a->is_open))
+                 ? "Require a password. Clients without it will be refused."
+             : found.lacks ? "Accept the new password too, and let all processes log in with it."
+                           : "Make sure that all processes log in with the newest password.");
+    if (found.has_surplus)
+        plan_add(a, STAGE_OLD_PASSWORDS, remove_passwords,
+                 "Stop accepting passwords that are not in the password files. Clients that still send one "
+                 "cannot connect again.");
+}

@@ -1,0 +1,132 @@
+/* What the files of ctl/apply share: the state of one run, and its list of steps. */
+#ifndef TORC_CTL_APPLY_PLAN_H
+#define TORC_CTL_APPLY_PLAN_H
+
+#include "ctl/core/view.h"
+#include "ctl/deployment/history.h"
+#include "ctl/deployment/machine.h"
+
+struct apply_options {
+    bool shrink;   /* --yes also covers steps that remove members, or protect the data less */
+    bool revert;   /* a file may be older than the one that was applied last; implies `shrink` */
+    bool force;    /* a restart may interrupt the clients of a group that has no replica to spare */
+    bool no_local; /* start and stop nothing on this machine */
+    /* Runs another command of torc-ctl, whose name is words[0], and returns its exit code. */
+    int (*run_command)(struct ctl *c, int count, char **words);
+};
+
+/* The order of the steps. Everything joins before a working member leaves, so that no group is ever weaker
+ * than before or after, and so that the ports of joining servers stay the same if the run is repeated. */
+enum stage {
+    STAGE_START,
+    STAGE_MIGRATION,     /* one that is running already */
+    STAGE_NEW_PASSWORDS, /* a new process may know only these */
+    STAGE_LOWER_ACKS,
+    STAGE_JOIN,
+    STAGE_DROP_SILENT, /* the next two stages need every member */
+    STAGE_SHARED_OPTIONS,
+    STAGE_RESTART, /* before STAGE_OWN_OPTIONS, whose CONFIG REWRITE would undo what `up` has written */
+    STAGE_OWN_OPTIONS,
+    STAGE_SHARDS,
+    STAGE_LEAVE,
+    STAGE_LESS_MEMORY, /* once keys have moved to new shards */
+    STAGE_RAISE_ACKS,
+    STAGE_OLD_PASSWORDS,
+    STAGE_REWRITE,
+};
+
+struct apply;
+
+struct step {
+    enum stage stage;
+    struct buf
+        text; /* a sentence for the operator; it also identifies the step when the plan is made again */
+    /* Returns false on failure, after ctl_error or after a command has printed the reason. */
+    bool (*run)(struct apply *a, const struct step *step);
+    struct texts words;                   /* for `run` */
+    const struct layout_process *process; /* for `run`; may be NULL */
+    bool shrinks;
+};
+
+/* What a comparison knows of one process of the layout. */
+struct observed {
+    bool answers;
+    bool has_config_file;
+};
+
+struct apply {
+    struct ctl *c;
+    const struct deployment *d;
+    struct apply_options options;
+    struct machine machine;
+    struct layout layout;      /* computed once, so that the run does what was confirmed */
+    struct observed *observed; /* owned; one for each process of the layout */
+    struct ctl_link link;      /* to the process that apply_reach was called for last */
+    char *given_passwords[2];  /* borrowed: the sentinels' and the servers', as the run began */
+    bool is_repeated;          /* the last run had this file, and did not finish */
+    bool must_rewrite;         /* the last run may have ended between a change and its CONFIG REWRITE */
+
+    /* Of the latest comparison. */
+    struct view view; /* only its record */
+    struct history history;
+    struct step *steps; /* owned; sorted by stage */
+    unsigned step_count;
+    bool adds_shards;
+    bool is_open[PROCESS_KINDS]; /* a process of this kind is to get its first password */
+    bool only_open_kinds;        /* logins to the other kinds stay as they are for now */
+    struct texts obstacles;      /* sentences; no step runs while there is one */
+    struct texts notices;
+    struct texts machines_without_up; /* hosts whose new processes do not answer */
+};
+
+/* --- plan.c --- */
+
+void plan_clear(struct apply *a);
+/* The result is valid until the next call. */
+struct step *plan_add(struct apply *a, enum stage stage, bool (*run)(struct apply *, const struct step *),
+                      const char *format, ...) __attribute__((format(printf, 4, 5)));
+/* Appends words, ended by NULL. */
+void words_add(struct texts *words, ...) __attribute__((sentinel));
+/* Adds a sentence to `obstacles` or `notices`, unless it is there. */
+void plan_note(struct texts *list, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Appends "a, b and c". */
+void plan_print_list(const struct texts *items, struct buf *out);
+/* A step's `run` whose words are a command of torc-ctl. */
+bool step_run_command(struct apply *a, const struct step *step);
+bool apply_command(struct apply *a, const struct texts *words);
+
+/* --- processes.c --- */
+
+static inline struct observed *observed_of(const struct apply *a, const struct layout_process *p) {
+    return &a->observed[p - a->layout.processes];
+}
+
+/* Connects c->link to a sentinel, with whichever password works. Returns false after ctl_error. */
+bool apply_reach_sentinels(struct apply *a);
+/* Connects a->link to the process. On failure, a->link.why has the reason. */
+bool apply_reach(struct apply *a, const struct layout_process *p);
+/* Fills `observed`, and notes the processes that are needed and do not answer. */
+void processes_survey(struct apply *a);
+/* Whether the record has this server or sentinel now. Sets *id unless that is NULL. */
+bool process_is_recorded(const struct apply *a, const struct record *r, const struct layout_process *p,
+                         const char **id);
+/* Reads an option through a->link. Returns false if the process does not tell it. */
+bool process_get_option(struct apply *a, const struct layout_process *p, const char *name, struct buf *out);
+/* Notes an obstacle if a->link has failed, so that a comparison through it proves nothing. */
+void process_require_link(struct apply *a, const struct layout_process *p);
+/* Notes an obstacle if the process could not keep a change over its next restart. */
+void process_require_config_file(struct apply *a, const struct layout_process *p);
+/* Sends a command through a->link, and has the process write its configuration file. Returns false after
+ * ctl_error. */
+bool process_change(struct apply *a, const struct layout_process *p, const struct texts *words);
+/* Sets the error "The <kind> <address> <what>: <a->link.why>", and returns false. */
+bool process_fail(struct apply *a, const struct layout_process *p, const char *what);
+
+/* --- each compares one subject, and adds its steps --- */
+
+void members_compare(struct apply *a);
+/* Waits until the members that stay work, in one group or with NULL in all. Returns false after ctl_error. */
+bool members_await(struct apply *a, const char *group);
+void passwords_compare(struct apply *a);
+
+#endif

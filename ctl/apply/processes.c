@@ -1,0 +1,194 @@
+/* Talks to the processes of the layout, one at a time. While a password changes, each may accept another
+ * line of the password file, so every connection tries them all. */
+#include "common/metrics/info_text.h"
+#include "ctl/apply/plan.h"
+
+#define HOW_TO_CHANGE                                                                                        \
+    "To change a password, keep the present one in the first line of its file, and add the new one as the "  \
+    "second. If it was changed from another machine, copy the password file from there"
+
+/* --- connections --- */
+
+/* The file's passwords, and then the one of the command line, which may be NULL. */
+static char *candidate(const struct apply *a, enum process_kind kind, size_t index) {
+    const struct texts *passwords = &a->d->passwords[kind];
+    return index < passwords->count ? passwords->items[index].bytes
+                                    : a->given_passwords[kind != PROCESS_SENTINEL];
+}
+
+static bool answers_with_other_transport(struct apply *a) {
+    struct ctl_link *l = &a->c->link;
+    l->use_tls = !l->use_tls;
+    bool answers = ctl_connect_sentinel(a->c) || l->login_rejected;
+    l->use_tls = !l->use_tls;
+    return answers;
+}
+
+bool apply_reach_sentinels(struct apply *a) {
+    struct ctl *c = a->c;
+    char why[sizeof(c->link.why)];
+    for (size_t i = 0; i <= a->d->passwords[PROCESS_SENTINEL].count; i++) {
+        c->link.login.password = candidate(a, PROCESS_SENTINEL, i);
+        if (ctl_connect_sentinel(c)) return true;
+        if (!c->link.login_rejected) break;
+    }
+    if (c->link.login_rejected)
+        return ctl_error(c, "the sentinels accept no password that %s names. " HOW_TO_CHANGE, a->d->path);
+    memcpy(why, c->link.why, sizeof(why));
+    if (c->link.use_tls && answers_with_other_transport(a))
+        return ctl_error(
+            c, "the sentinels answer only without TLS, and this command does not turn it on. Follow "
+               "'Turn TLS on without downtime' in docs/operations/tls.md first");
+    return ctl_error(c, "no sentinel answers: %s (tried %s). 'torc-ctl up' starts a deployment", why,
+                     c->sentinels);
+}
+
+bool apply_reach(struct apply *a, const struct layout_process *p) {
+    char address[LAYOUT_ADDRESS_MAX];
+    for (size_t i = 0; i <= a->d->passwords[p->kind].count; i++) {
+        a->link.login = (struct resp_credentials){.password = candidate(a, p->kind, i)};
+        if (ctl_link_reach(&a->link, layout_address(p, address), CTL_GIVE_UP_MS)) return true;
+        if (!a->link.login_rejected) break;
+    }
+    return false;
+}
+
+bool process_fail(struct apply *a, const struct layout_process *p, const char *what) {
+    char address[LAYOUT_ADDRESS_MAX];
+    return ctl_error(a->c, "the %s %s %s: %s", process_kind_name(p->kind), layout_address(p, address), what,
+                     a->link.why);
+}
+
+/* --- the survey --- */
+
+static bool is_at(const struct apply *a, const struct layout_process *p, const char *host, uint16_t port) {
+    return port == p->port && (strcmp(host, p->host) == 0 ||
+                               (p->machine >= 0 && deployment_machine_at(a->d, host) == p->machine));
+}
+
+bool process_is_recorded(const struct apply *a, const struct record *r, const struct layout_process *p,
+                         const char **id) {
+    const struct record_group *g =
+        p->kind == PROCESS_SERVER ? record_group(r, slice_of(a->layout.groups[p->group].name)) : NULL;
+    const char *found = NULL;
+    for (unsigned i = 0; g && i < g->member_count; i++)
+        if (is_at(a, p, g->members[i].host, g->members[i].port)) found = g->members[i].id;
+    for (unsigned i = 0; p->kind == PROCESS_SENTINEL && i < r->sentinel_count; i++)
+        if (is_at(a, p, r->sentinels[i].host, r->sentinels[i].port)) found = r->sentinels[i].id;
+    if (id) *id = found;
+    return found != NULL;
+}
+
+static bool start_here(struct apply *a, const struct step *step) {
+    return machine_start(&a->machine, &a->layout);
+}
+
+static bool rewrite(struct apply *a, const struct layout_process *p) {
+    const struct buf *reply = p->kind == PROCESS_SENTINEL
+                                  ? ctl_command(&a->link, "SENTINEL", "FLUSHCONFIG", NULL)
+                                  : ctl_command(&a->link, "CONFIG", "REWRITE", NULL);
+    return ctl_is_ok(&a->link, reply) || process_fail(a, p, "cannot write its configuration file");
+}
+
+static bool rewrite_all(struct apply *a, const struct step *step) {
+    LAYOUT_FOR(p, &a->layout) {
+        if (p->state == LAYOUT_LEAVES || !observed_of(a, p)->has_config_file) continue;
+        if (!(apply_reach(a, p) ? rewrite(a, p) : process_fail(a, p, "does not answer"))) return false;
+    }
+    a->must_rewrite = false;
+    return true;
+}
+
+static void note_silence(struct apply *a, const struct layout_process *p, struct texts *to_start) {
+    char address[LAYOUT_ADDRESS_MAX];
+    const char *kind = process_kind_name(p->kind);
+    layout_address(p, address);
+    if (a->link.login_rejected)
+        plan_note(&a->obstacles, "The %s %s accepts no password that the file names. " HOW_TO_CHANGE ".",
+                  kind, address);
+    else if (p->is_by_hand)
+        plan_note(&a->obstacles,
+                  "The %s %s does not answer (%s). Start it, since the file lists it under by-hand.", kind,
+                  address, a->link.why);
+    else if (p->machine == a->machine.index && !a->options.no_local)
+        plan_note(to_start, "the %s %s", kind, address);
+    else {
+        plan_note(&a->obstacles, "The %s %s does not answer (%s).", kind, address, a->link.why);
+        plan_note(&a->machines_without_up, "%s", a->d->machines[p->machine].host);
+    }
+}
+
+/* Joining a group discards a server's keys. Those of a former member are copies. */
+static void check_newcomer(struct apply *a, const struct layout_process *p) {
+    char address[LAYOUT_ADDRESS_MAX];
+    struct slice info = ctl_reply_bytes(ctl_command(&a->link, "INFO", "keyspace", NULL)), counts;
+    struct buf id = {0};
+    int db;
+    if (!info_text_next_database(&info, &db, &counts)) return;
+    ctl_field(ctl_reply_bytes(ctl_command(&a->link, "GUARD", "STATUS", NULL)), "deployment", &id);
+    if (id.len == 0 || record_parse_deployment(buf_slice(&id)) != a->view.record.deployment)
+        plan_note(&a->obstacles,
+                  "The server %s is to join, but it holds keys. Run FLUSHALL there if they are not needed.",
+                  layout_address(p, address));
+    buf_deinit(&id);
+}
+
+void processes_survey(struct apply *a) {
+    struct texts to_start = {0};
+    struct buf list = {0};
+    LAYOUT_FOR(p, &a->layout) {
+        bool is_recorded = process_is_recorded(a, &a->view.record, p, NULL);
+        bool has_left = p->state == LAYOUT_LEAVES && !is_recorded;
+        struct observed *o = observed_of(a, p);
+        *o = (struct observed){.answers = !has_left && apply_reach(a, p)};
+        if (!o->answers && p->state != LAYOUT_LEAVES) note_silence(a, p, &to_start);
+        if (!o->answers) continue;
+        struct slice info = ctl_reply_bytes(ctl_command(&a->link, "INFO", "server", NULL));
+        o->has_config_file = !info_text_has(info, "config_file") || info_text_field(info, "config_file").len;
+        if (p->kind == PROCESS_SERVER && !is_recorded) check_newcomer(a, p);
+    }
+    plan_print_list(&to_start, &list);
+    if (list.len) plan_add(a, STAGE_START, start_here, "Start %s on this machine.", buf_cstr(&list));
+    if (a->must_rewrite)
+        plan_add(a, STAGE_REWRITE, rewrite_all,
+                 "Make sure that the changes of the unfinished run are in the configuration files.");
+    buf_deinit(&list);
+    texts_clear(&to_start);
+}
+
+/* --- options --- */
+
+bool process_get_option(struct apply *a, const struct layout_process *p, const char *name, struct buf *out) {
+    const struct buf *reply = p->kind == PROCESS_SENTINEL
+                                  ? ctl_command(&a->link, "SENTINEL", "OPTIONS", "GET", name, NULL)
+                                  : ctl_command(&a->link, "CONFIG", "GET", name, NULL);
+    struct texts pair = {0};
+    if (ctl_is_ok(&a->link, reply)) ctl_read_strings(reply, &pair);
+    bool is_known = pair.count == 2;
+    buf_clear(out);
+    if (is_known) buf_append_slice(out, text_slice(&pair.items[1]));
+    texts_clear(&pair);
+    return is_known;
+}
+
+void process_require_link(struct apply *a, const struct layout_process *p) {
+    char address[LAYOUT_ADDRESS_MAX];
+    if (!a->link.up || a->link.login_rejected || a->link.timed_out)
+        plan_note(&a->obstacles, "The %s %s has stopped answering (%s).", process_kind_name(p->kind),
+                  layout_address(p, address), a->link.why);
+}
+
+void process_require_config_file(struct apply *a, const struct layout_process *p) {
+    char address[LAYOUT_ADDRESS_MAX];
+    if (!observed_of(a, p)->has_config_file)
+        plan_note(
+            &a->obstacles,
+            "The %s %s has no configuration file, so a restart would undo the change. Start it with one.",
+            process_kind_name(p->kind), layout_address(p, address));
+}
+
+bool process_change(struct apply *a, const struct layout_process *p, const struct texts *words) {
+    if (!ctl_is_ok(&a->link, ctl_command_texts(&a->link, words, 0)))
+        return process_fail(a, p, "has not taken the change");
+    return rewrite(a, p);
+}

@@ -1,0 +1,96 @@
+/* Chooses the options to compare, and has a program interpret their rendered lines (see wanted.h). */
+#include "ctl/apply/wanted.h"
+#include "common/conf/conf_words.h"
+#include "common/metrics/info_text.h"
+#include "ctl/apply/program.h"
+#include "ctl/deployment/render.h"
+
+static void add_name(struct texts *names, const char *name) {
+    if (texts_find(names, slice_of(name)) == NULL) texts_add(names, slice_of(name), 0);
+}
+
+/* A process that was started by hand keeps its own certificates and ports. */
+static void choose_names(const struct apply *a, const struct layout_process *p, struct texts *names) {
+    const struct deployment *d = a->d;
+    for (unsigned i = 0; i < d->options[p->kind].count; i++)
+        add_name(names, d->options[p->kind].all[i].name);
+    for (size_t i = 0; i < a->history.options.count; i++)
+        if (a->history.options.items[i].tag == p->kind) add_name(names, a->history.options.items[i].bytes);
+    if (p->kind == PROCESS_SERVER && (d->memory_bytes || d->memory_percent)) add_name(names, "maxmemory");
+    if (p->kind != PROCESS_PROXY && (d->machines[p->machine].zone || !p->is_by_hand))
+        add_name(names, "availability-zone");
+    if (p->is_by_hand) return;
+    add_name(names, "metrics-port");
+    if (p->kind == PROCESS_SENTINEL) add_name(names, "view-port");
+    if (p->kind == PROCESS_PROXY) add_name(names, "databases");
+    if (d->tls.cert_file == NULL) return;
+    add_name(names, "tls-cert-file");
+    add_name(names, "tls-key-file");
+    add_name(names, "tls-ca-cert-file");
+}
+
+static uint64_t memory_of_machine(struct apply *a, const struct layout_process *p) {
+    if (p->kind != PROCESS_SERVER || a->d->memory_percent == 0) return 0;
+    struct slice info = ctl_reply_bytes(ctl_command(&a->link, "INFO", "memory", NULL));
+    int64_t total = info_text_int(info, "total_system_memory"),
+            limit = info_text_int(info, "container_memory_limit");
+    return (uint64_t)(limit > 0 && limit < total ? limit : total);
+}
+
+/* Other lines may name what only the process's own machine has. A proxy must be told about some servers. */
+static void write_question(struct apply *a, const struct layout_process *p, const struct texts *names,
+                           struct buf *out) {
+    struct deployment_options all = {0};
+    render_options(a->d, &a->layout, p, memory_of_machine(a, p), &all);
+    buf_printf(out, "# %s\n", process_kind_name(p->kind));
+    for (const struct deployment_option *option = all.all; option < all.all + all.count; option++) {
+        bool is_needed = texts_find(names, slice_of(option->name)) || strcmp(option->name, "sentinels") == 0;
+        if (is_needed && strcmp(option->name, "sentinel") != 0) render_line(option, out);
+    }
+    deployment_options_deinit(&all);
+}
+
+/* Moves a name that this line of the answer describes from `hidden` to `names`. */
+static void take_line(struct wanted *w, struct slice text) {
+    struct conf_line line;
+    if (!conf_line_split(text, &line)) return;
+    for (int i = 0; line.count == 4 && i < 2; i++) {
+        const struct text *asked = texts_find(&w->hidden, line.word[i]);
+        if (asked == NULL) continue;
+        texts_remove(&w->hidden, (size_t)(asked - w->hidden.items));
+        if (texts_find(&w->names, line.word[0])) continue;
+        texts_add(&w->names, line.word[0],
+                  slice_is(line.word[2], "fixed")    ? SCOPE_FIXED
+                  : slice_is(line.word[2], "shared") ? SCOPE_SHARED
+                                                     : SCOPE_OWN);
+        texts_add(&w->values, line.word[3], 0);
+    }
+    conf_line_deinit(&line);
+}
+
+bool wanted_compute(struct wanted *w, struct apply *a, const struct layout_process *p) {
+    struct buf question = {0};
+    texts_clear(&w->names);
+    texts_clear(&w->values);
+    texts_clear(&w->hidden);
+    choose_names(a, p, &w->hidden);
+    write_question(a, p, &w->hidden, &question);
+    bool is_new = !slice_eq(buf_slice(&question), buf_slice(&w->question));
+    buf_deinit(&w->question);
+    w->question = question;
+    if (is_new) buf_clear(&w->answer);
+    if (is_new && !program_describe(p->kind, buf_slice(&question), &w->answer))
+        return ctl_error(a->c, "torc-%s cannot interpret the file's options: %s", process_kind_name(p->kind),
+                         buf_cstr(&w->answer));
+    for (const char *at = buf_cstr(&w->answer), *end; (end = strchr(at, '\n')); at = end + 1)
+        take_line(w, (struct slice){at, (size_t)(end - at)});
+    return true;
+}
+
+void wanted_deinit(struct wanted *w) {
+    buf_deinit(&w->question);
+    buf_deinit(&w->answer);
+    texts_clear(&w->names);
+    texts_clear(&w->values);
+    texts_clear(&w->hidden);
+}

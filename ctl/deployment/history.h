@@ -1,0 +1,47 @@
+/* What the record remembers of the deployment files that were applied (common/record/applied.h):
+ *
+ *      files <digest>,… passwords <digest>,… options server:maxmemory,… [unfinished] [moves]
+ *
+ * The digests are in the order of their use, and tell an older copy of the file or of a password file from a
+ * new one. A digest of passwords is too short to confirm a guess. The options are those that files have set,
+ * so that one which a file no longer names can be reset. `unfinished` stays until a run has come to its end,
+ * and so does `moves` after a run that adds shards. */
+#ifndef TORC_CTL_DEPLOYMENT_HISTORY_H
+#define TORC_CTL_DEPLOYMENT_HISTORY_H
+
+#include "common/record/record.h"
+#include "ctl/core/ctl.h"
+#include "ctl/deployment/file.h"
+
+struct history {
+    struct buf text; /* as it was read */
+    struct texts files, passwords;
+    struct texts options; /* the tag is the enum process_kind */
+    bool is_unfinished, moves;
+};
+
+enum history_age {
+    HISTORY_NEW, /* never applied, as far as the record remembers */
+    HISTORY_LATEST,
+    HISTORY_OLDER_FILE,
+    HISTORY_OLDER_PASSWORDS,
+};
+
+/* Replaces the contents of `h`, which is zeroed at first. */
+void history_read(struct history *h, const struct record *r);
+void history_deinit(struct history *h);
+enum history_age history_age_of(const struct history *h, const struct deployment *d);
+
+enum history_result {
+    HISTORY_STORED,
+    HISTORY_CHANGED,     /* the record no longer has the text that `h` was read from */
+    HISTORY_UNSUPPORTED, /* the sentinel runs an older release */
+    HISTORY_FAILED,      /* c->link.why has the reason */
+};
+
+/* Stores `h` with this file as the latest, through c->link. Once the file `is_applied`, the options of
+ * earlier files and the two marks are dropped. */
+enum history_result history_store(struct ctl *c, const struct history *h, const struct deployment *d,
+                                  bool is_applied);
+
+#endif
