@@ -1,5 +1,6 @@
 """docs/reference/commands.md: which commands there are, by group."""
 import syntax
+from speclang import Argument, Command
 
 TITLES = {"generic": "Keys", "string": "Strings", "bitmap": "Bitmaps", "hash": "Hashes", "list": "Lists", "set": "Sets",
           "sorted-set": "Sorted sets", "stream": "Streams", "geo": "Positions", "hyperloglog": "HyperLogLog",
@@ -27,33 +28,34 @@ The word after a colon says [how](../../common/commands/README.md#the-language).
 """
 
 
-def _cell(text):
+def _cell(text: str) -> str:
     return text.replace("|", "\\|").replace("<", "&lt;").replace("*", "\\*")
 
 
-def _name(command):
+def _name(command: Command) -> str:
     return command.name.upper().replace("|", " ")
 
 
-def _route(command):
+def _route(command: Command) -> str:
     return ":".join(filter(None, command.route))
 
 
-def _is_later(version):
+def _is_later(version: str | None) -> bool:
     return version is not None and tuple(map(int, version.split(".")[:2])) > BASELINE
 
 
-def _has_later_argument(arguments):
+def _has_later_argument(arguments: list[Argument]) -> bool:
     return any(_is_later(a.since) or _has_later_argument(a.children) for a in arguments)
 
 
-def _row(command):
+def _row(command: Command) -> str:
     args = syntax.of(command)
     return "| %s | %s | %s |" % (("**%s** %s" % (_name(command), _cell(args))).rstrip(), _cell(command.summary), _route(command))
 
 
-def _section(title, commands):
-    names, rows = {}, []
+def _section(title: str, commands: list[Command]) -> str:
+    names: dict[str, list[str]] = {}
+    rows = []
     for c in commands:
         if _is_later(c.since) or _has_later_argument(c.arguments):
             rows.append(_row(c))
@@ -65,7 +67,7 @@ def _section(title, commands):
     return "\n\n".join(filter(None, parts)) + "\n"
 
 
-def render(commands):
+def render(commands: list[Command]) -> str:
     leaves = sorted((c for c in commands if not c.is_container and not c.name.endswith("|help")), key=lambda c: c.name)
     missing = ", ".join(_name(c) for c in leaves if c.status != 0)
     sections = [_section(TITLES.get(group, group), [c for c in leaves if c.group == group and c.status == 0])
