@@ -37,7 +37,7 @@ def _name(command: Command) -> str:
 
 
 def _route(command: Command) -> str:
-    return ":".join(filter(None, command.route))
+    return ":".join(filter(None, command.route or ()))
 
 
 def _is_later(version: str | None) -> bool:
@@ -50,7 +50,7 @@ def _has_later_argument(arguments: list[Argument]) -> bool:
 
 def _row(command: Command) -> str:
     args = syntax.of(command)
-    return "| %s | %s | %s |" % (("**%s** %s" % (_name(command), _cell(args))).rstrip(), _cell(command.summary), _route(command))
+    return "| %s | %s | %s |" % (("**%s** %s" % (_name(command), _cell(args))).rstrip(), _cell(command.summary or ""), _route(command))
 
 
 def _section(title: str, commands: list[Command]) -> str:
