@@ -58,8 +58,8 @@ static void no_promised_write_is_lost(void **state) {
         &(struct failover_bounds){.writes = 1, .failovers = 1, .epochs = 2, .lean = true, .promised = true});
 }
 
-/* One change, at any time, lets a single replica elect: the demand for another zone begins, a replica moves
- * to the primary's zone, or the primary moves to the other one. */
+/* One change before the failover lets a single replica elect: the demand for another zone begins, a replica
+ * moves to the primary's zone, or the primary moves to the other one. */
 #define ONE_ZONE_CHANGE                                                                                      \
     .writes = 1, .failovers = 1, .epochs = 2, .lean = true, .outage = true, .one_sentinel = true,            \
     .zone_changes = 1

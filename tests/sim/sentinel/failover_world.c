@@ -361,7 +361,8 @@ static bool is_possible(const struct failover_world *w, unsigned number) {
     if (number >= CONFIRM) return w->coordinators[number - CONFIRM] != NULL;
     if (number >= SEE) return w->coordinators[(number - SEE) / 3] != NULL;
     if (number >= WAITED) return w->coordinators[number - WAITED] != NULL;
-    if (number >= BEGIN && b->outage && ((number - BEGIN) % 2 || w->crashes < b->crashes)) return false;
+    bool faults_remain = w->crashes < b->crashes || w->zone_changes < b->zone_changes;
+    if (number >= BEGIN && b->outage && ((number - BEGIN) % 2 || faults_remain)) return false;
     if (number >= BEGIN)
         return w->coordinators[(number - BEGIN) / 2] == NULL && (number < BEGIN + 2 || w->coordinators[0]) &&
                w->failovers < b->failovers && group_of(w)->epoch < b->epochs;

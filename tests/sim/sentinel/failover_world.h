@@ -15,13 +15,13 @@
 
 struct failover_bounds {
     unsigned writes, crashes, failovers, epochs;
-    bool lean;             /* drop messages that can no longer have an effect */
-    bool synced;           /* a crashed member keeps all of its data */
-    bool outage;           /* all crashes come before the first failover, which is unplanned */
-    bool promised;         /* the primary's configuration asks for the replica, and the record has no acks */
-    bool one_sentinel;     /* spares the orders of the sentinels' fences, where the members are the subject */
-    const char *zones;     /* 'x' or 'y' for each member at the start; NULL: no zones */
-    bool other_zone;       /* the group begins with a proven demand for another zone */
+    bool lean;         /* drop messages that can no longer have an effect */
+    bool synced;       /* a crashed member keeps all of its data */
+    bool outage;       /* all crashes and zone changes come before the first failover, which is unplanned */
+    bool promised;     /* the primary's configuration asks for the replica, and the record has no acks */
+    bool one_sentinel; /* spares the orders of the sentinels' fences, where the members are the subject */
+    const char *zones; /* 'x' or 'y' for each member at the start; NULL: no zones */
+    bool other_zone;   /* the group begins with a proven demand for another zone */
     unsigned zone_changes; /* a member changes its zone, or the demand is turned on or off */
     unsigned changing;     /* which of these may change: a bit for each member, and then one for the demand */
 };
