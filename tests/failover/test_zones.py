@@ -6,6 +6,7 @@ import redis
 
 from lib import Counters, Deployment, wait_until
 from lib.deployment import GROUP
+from lib.scaling import CLUSTER_MODE, assert_holds, fill
 
 
 def in_zones(sandbox, servers, sentinels="abc", **settings):
@@ -133,3 +134,15 @@ def test_the_last_release_is_refused(sandbox, released):
     wait_for_check(deployment, 1, "which the release of %s cannot do" % server.address)
     deployment.wait_until_healthy()
     assert deployment.hand_over() is deployment.servers[1]
+
+
+def test_a_new_shard_gets_the_demand(sandbox):
+    """Its keys arrive although only one of its replicas counts."""
+    deployment = in_zones(sandbox, "abc", tolerant=True, server_options=CLUSTER_MODE).start(replicate=False)
+    deployment.order("acks", GROUP, 1, "--other-zone")
+    data = fill(deployment, 200)
+    servers = [sandbox.server(*CLUSTER_MODE, "--availability-zone", zone) for zone in "aab"]
+    deployment.order("add-shard", "new=" + ",".join(server.address for server in servers))
+    assert [group["acks_zone"] for group in json.loads(deployment.order("--json", "status"))["groups"]] == ["other", "other"]
+    assert servers[2].client().dbsize() > 0
+    assert_holds(deployment, data)
