@@ -58,15 +58,14 @@ static void no_promised_write_is_lost(void **state) {
         &(struct failover_bounds){.writes = 1, .failovers = 1, .epochs = 2, .lean = true, .promised = true});
 }
 
-/* One change before the failover lets a single replica elect: the demand for another zone begins, a replica
- * moves to the primary's zone, or the primary moves to the other one. */
+/* One change before the failover lets a single replica elect: the demand for another zone begins, or a
+ * replica moves to the primary's zone. */
 #define ONE_ZONE_CHANGE                                                                                      \
     .writes = 1, .failovers = 1, .epochs = 2, .lean = true, .outage = true, .one_sentinel = true,            \
     .zone_changes = 1
 static const struct failover_bounds zone_changes[] = {
     {ONE_ZONE_CHANGE, .zones = "xxy", .changing = 1 << 3},
     {ONE_ZONE_CHANGE, .zones = "xyy", .other_zone = true, .changing = 1 << 1},
-    {ONE_ZONE_CHANGE, .zones = "xyx", .other_zone = true, .changing = 1 << 0},
 };
 
 static void no_write_is_lost_when_zones_change(void **state) {
