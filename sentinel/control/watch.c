@@ -125,7 +125,7 @@ static void push_record(struct controller *c, struct watched_group *w, struct wa
     if (!m->observed.guarded || silent || m->observed.version >= w->required_version ||
         lost_its_disk(c, w, m) || c->now_us < m->pushed_us + PUSH_RETRY_US)
         return;
-    /* It may win an election by its data. Without the record it takes no write, and soon counts as down. */
+    /* It may win an election by its data. Without the record it takes no write (see is_unusable). */
     if (record_demands_other_zone(g) && !m->observed.obeys_zones && m == watch_primary(c, w)) return;
     struct buf text = {0};
     record_print_for(&c->record, g, &text);

@@ -7,6 +7,7 @@ import redis
 from lib import Counters, Deployment, wait_until
 from lib.deployment import GROUP
 from lib.scaling import CLUSTER_MODE, assert_holds, fill
+from lib.wait import succeeds
 
 
 def in_zones(sandbox, servers, sentinels="abc", **settings):
@@ -146,3 +147,21 @@ def test_a_new_shard_gets_the_demand(sandbox):
     assert [group["acks_zone"] for group in json.loads(deployment.order("--json", "status"))["groups"]] == ["other", "other"]
     assert servers[2].client().dbsize() > 0
     assert_holds(deployment, data)
+
+
+def test_an_older_server_that_wins_the_election_takes_no_write(sandbox, released):
+    deployment = in_zones(sandbox, "ab", tolerant=True).start()
+    primary, older = deployment.servers
+    deployment.order("acks", GROUP, 1, "--other-zone")
+    older.stop()
+    older.program = str(released / "torc-server")
+    older.start()
+    deployment.wait_until_healthy()
+    wait_until(lambda: succeeds(primary.client().set, "key", 1), "the older server acknowledges writes")
+    primary.kill()
+    wait_until(lambda: deployment.primary() is older, "the record names the only server")
+    wait_for_check(deployment, 1, "is not allowed to become the primary")
+    assert older.info("replication")["role"] == "slave"
+    deployment.sentinel().execute_command("SENTINEL", "ACKS", GROUP, 0)
+    deployment.wait_for_writes()
+    assert deployment.proxy.client().get("key") == b"1"
