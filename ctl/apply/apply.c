@@ -250,7 +250,16 @@ static void name_leftovers(const struct apply *a) {
     texts_clear(&sentences);
 }
 
-/* The sentinels that stay come first, so that the run does not depend on one that it removes. */
+/* A sentinel that was removed keeps answering, so one that leaves is asked only if no voter stays. */
+static void list_sentinels(const struct layout *l, struct buf *out) {
+    char address[LAYOUT_ADDRESS_MAX];
+    LAYOUT_FOR(p, l) {
+        if (p->kind == PROCESS_SENTINEL && p->state == LAYOUT_STAYS)
+            buf_printf(out, "%s%s", out->len ? "," : "", layout_address(p, address));
+    }
+    if (out->len == 0) layout_print_sentinels(l, out);
+}
+
 static bool prepare(struct apply *a, struct buf *sentinels) {
     if (!machine_init(&a->machine, a->c) || !fetch_record(a) || !compute_layout(a, &a->layout) ||
         !machine_check_options(&a->machine, &a->layout))
@@ -258,7 +267,7 @@ static bool prepare(struct apply *a, struct buf *sentinels) {
     a->must_rewrite = a->history.is_unfinished;
     a->is_repeated = a->history.is_unfinished && history_age_of(&a->history, a->d) == HISTORY_LATEST;
     a->observed = mem_zalloc(a->layout.process_count * sizeof(*a->observed));
-    layout_print_sentinels(&a->layout, sentinels);
+    list_sentinels(&a->layout, sentinels);
     (void)buf_cstr(sentinels);
     a->c->sentinels = sentinels->ptr;
     return compare(a);

@@ -108,6 +108,26 @@ def test_grow_and_shrink_under_load(sandbox):
     assert d[0].ctl("status").stdout.count("wait for 1 of its replicas in other zones") == 2
 
 
+def test_remove_shards_and_a_primary_machine(sandbox):
+    """Two shards go at once, the last primary hands over as its machine leaves, and the remaining servers get the freed memory."""
+    d = start(sandbox, shards=3, replicas=1, memory="600mb")
+    d[0].client().mset(KEYS)
+    assert on_servers(d, "maxmemory") == {str(300 << 20)}
+    now = record(d)
+    primary, = [member.address for member in now.members if member.id == now.groups["shard-1"].primary_id]
+    index, = [i for i, machine in enumerate(d.machines) if primary.startswith(machine.host)]
+    del d.machines[index], d.settings["machines"][index]
+    with load(d) as counters:
+        edit(d, shards=1)
+        d.up()
+        output = d[0].ctl("--yes", "apply", "--shrink").stdout
+        counters.wait_for_progress()
+    counters.assert_undisturbed()
+    assert "%s is a primary" % primary in output and "shard-2 -> shard-3" not in output
+    assert list(record(d).groups) == ["shard-1"] and on_servers(d, "maxmemory") == {str(600 << 20)}
+    assert d[1].client().mget(*KEYS) == list(KEYS.values())
+
+
 def test_replace_a_failed_machine(sandbox):
     """A machine that is down blocks changes until the file drops it. Then a new password and new options work in the same run."""
     d = start(sandbox, replicas=2, acks=1)
@@ -130,7 +150,7 @@ def test_replace_a_failed_machine(sandbox):
 @pytest.mark.quick
 def test_options_and_outdated_files(sandbox):
     """Options are set and reset. Neither an older file nor an edited copy of one takes anything away on --yes."""
-    d = start(sandbox, machines=1, replicas=1, sentinels=1, options={"timeout": 300})
+    d = start(sandbox, machines=1, replicas=1, options={"timeout": 300})
     first = copy.deepcopy(d.settings)
     d[0].ctl("config", "set", "hz", 20)
     edit(d, acks=1, options={"maxmemory": "100mb", "save": ["60 1", "10 100"], "replica-priority": 7},
@@ -247,7 +267,7 @@ def test_new_certificate(sandbox):
         connection = client(d, address, **tls.client_options()).connection_pool.get_connection("PING")
         return ssl.DER_cert_to_PEM_cert(connection._sock.getpeercert(True))
 
-    d = start(sandbox, machines=1, replicas=1, sentinels=1, tls=files("node"))
+    d = start(sandbox, machines=1, replicas=1, tls=files("node"))
     with load(d, **tls.client_options()) as counters:
         edit(d, tls=files("renewed"))
         d[0].ctl("--yes", "apply")
@@ -297,6 +317,7 @@ def test_killed_in_each_step(sandbox):
     assert_large_change_is_made(d)
 
 
+@pytest.mark.soak
 def test_two_at_once(sandbox):
     """One of them may give up, but together they do no harm, and a repetition finishes."""
     d = prepare_large_change(sandbox)

@@ -1,9 +1,11 @@
 """A deployment that was set up by hand with the last release is taken over by a file, and then changed through it."""
+import subprocess
+
 import pytest
 import redis
 import yaml
 
-from lib import Counters, Deployment, Host, wait_until
+from lib import TIMEOUT_S, Counters, Deployment, Host, wait_until
 from lib.file_deployment import FileDeployment
 from lib.relay import Relays
 
@@ -68,6 +70,18 @@ def test_take_over_and_grow(sandbox, released):
     assert [node.info("server")["run_id"] for node in nodes] == run_ids
     assert {server.client().config_get("maxmemory")["maxmemory"] for server in kept} == {str(300 << 20)}
     d[0].ctl("check")
+
+    replica = next(server for server in kept if server.info("replication")["role"] == "slave")
+    keys = replica.client().dbsize()
+    replica.stop()
+    d.settings["machines"][0]["by-hand"].remove(replica.port)
+    d.settings["machines"][0]["folder"] = "first"
+    d.write()
+    first = [sandbox.program("torc-ctl"), "-f", d[0].file, "--machine", replica.host]
+    sandbox.on_close(subprocess.run, [*first, "down"])
+    subprocess.run([*first, "up", "--detach"], check=True, timeout=TIMEOUT_S)
+    wait_until(lambda: d[0].ctl("check", check=False).returncode == 0, "the server that `up` has started is a member", pause_s=0.2)
+    assert replica.client().dbsize() == keys and "first" in replica.info("server")["config_file"]
 
 
 @pytest.mark.soak
