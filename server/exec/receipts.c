@@ -274,15 +274,17 @@ static void write_reply(struct receipts *r, const struct request_name *name, con
 }
 
 /* The reply waits for an offset inside the stream's transaction, which a replica acknowledges only as a
- * whole. A script is refused because it may yield, which would leave that transaction open. */
+ * whole. A script is refused because it may yield, which would leave that transaction open. Commands that use
+ * no data need no receipt, and may come while another session's script has yielded. */
 static struct exec_verdict run_named(void *receipts, struct call *call) {
     struct receipts *r = receipts;
     struct keyspace *ks = call->keyspace;
     struct request_name name = receipts_name_of(r, call->session);
-    if (call->spec->id == CMD_MULTI) return EXEC_PASS;
-    if (receipts_is_fenced(r, &name)) return exec_refusal(RECEIPT_FENCED_ERROR);
     if (call->spec->acl & ACL_SCRIPTING || multi_runs_scripts(call->session))
         return exec_refusal("ERR A request with a script cannot have a name");
+    if (call->spec->id != CMD_EXEC && !(call->spec->flags & (COMMAND_WRITE | COMMAND_READONLY)))
+        return EXEC_PASS;
+    if (receipts_is_fenced(r, &name)) return exec_refusal(RECEIPT_FENCED_ERROR);
     struct resp_mark mark = resp_mark(call->reply);
     uint64_t dirty = ks->dirty;
     unit_enclose_begin(ks);
@@ -305,16 +307,19 @@ static void on_refused(void *receipts, const struct call *call) {
 
 /* --- inquiries --- */
 
+/* Without `acks`, a successor could have the request's writes and lack the fence. So absence proves nothing.
+ */
 static void answer_inquiry(const struct receipts *r, const struct request_name *name,
                            struct resp_writer *reply) {
     const struct receipt *e = map_get(&r->outcomes.by_key, sender_of(name));
     char text[64];
-    if (e == NULL || e->number < name->number) {
+    bool has_run = e && e->number == name->number;
+    if ((e == NULL || e->number < name->number) && r->exec->durability.all) {
         snprintf(text, sizeof(text), "ABSENT %" PRId64, io_elapsed_us(r->io) - r->outcomes.complete_since_us);
         resp_simple(reply, text);
-    } else if (e->number == name->number && e->kind == RECEIPT_REPLY) {
+    } else if (has_run && e->kind == RECEIPT_REPLY) {
         resp_bulk_slice(reply, contents_of(e));
-    } else if (e->number == name->number && e->kind == RECEIPT_DRAFT) {
+    } else if (has_run && e->kind == RECEIPT_DRAFT) {
         resp_error(reply, "TRYAGAIN Not all shards have confirmed the transaction yet");
     } else {
         resp_simple(reply, "UNKNOWN");
@@ -322,7 +327,18 @@ static void answer_inquiry(const struct receipts *r, const struct request_name *
 }
 
 /* The answer waits until the fence is on the replicas. So it holds for every successor, and a primary that
- * was replaced without knowing it gives none. */
+ * was replaced without knowing it gives none. It may repeat the reply to a write of any key, so it waits for
+ * every promise. The fence counts as a write to its sender's name alone, and delays no reader. */
+static void await_fence(struct exec *x, struct session *s, const struct request_name *name) {
+    struct durability *d = &x->durability;
+    uint64_t hash = hash_slice(&x->keyspace->secret, sender_of(name));
+    for (unsigned line = PROMISE_REPLICAS; line < PROMISE_LINES; line++)
+        if (d->active >> line & 1)
+            commit_gate_wrote(&d->lines[line], hash, x->keyspace->unit.stream_position);
+    durability_note_all(d, s, false);
+    if (x->gate.promised) commit_gate_saw_all(&x->gate, s);
+}
+
 bool receipts_take_capability(struct receipts *r, struct call *call, bool may_write) {
     struct request_name name;
     if (call->argc != 4 || call->flags & CALL_IN_EXEC || !slice_is(call->argv[2], "torc-receipt"))
@@ -333,7 +349,7 @@ bool receipts_take_capability(struct receipts *r, struct call *call, bool may_wr
         return true;
     }
     write_entry(r, KIND_FENCE, name.number, sender_of(&name), SLICE(""));
-    durability_note_all(&r->exec->durability, call->session, true);
+    await_fence(r->exec, call->session, &name);
     answer_inquiry(r, &name, call->reply);
     return true;
 }

@@ -291,6 +291,41 @@ def test_names_and_inquiries(sandbox, redis8):
     assert any(b"RPUSH" in data for data in files) and not any(b"torc-receipt" in data for data in files)
 
 
+def test_an_inquiry_delays_no_other_key(sandbox):
+    """While replicas are missing, only the keys with unconfirmed writes wait for them."""
+    deployment = start(sandbox)
+    primary, client = deployment.primary("a"), deployment.proxy.connect()
+    wait_until_proxy_names_requests(deployment, "a")
+    client.run("RPUSH", "jobs", "first")
+    client.run("SET", "other", "value")
+    primary.run("CONFIG", "SET", "min-replicas-ack", 3, "min-replicas-ack-timeout", 50)
+    popper = send(deployment.proxy.connect(), "BLPOP", "jobs", 0)
+    wait_until(lambda: primary.info("errorstats").get("errorstat_UNCONFIRMED"), "the proxy inquires")
+    for reader in primary.connect(), client, deployment.proxy.connect():
+        seen = primary.info("commandstats")["cmdstat_client|capa"]["calls"]
+        wait_until(lambda r=reader, n=seen: r.run("GET", "other") == b"value" and
+                   primary.info("commandstats")["cmdstat_client|capa"]["calls"] > n + 1, "two more inquiries have come")
+    primary.run("CONFIG", "SET", "min-replicas-ack", 0)
+    assert popper.read() == [b"jobs", b"first"]
+
+
+def test_without_acks_absence_proves_nothing(sandbox):
+    """A further successor could have the write and lack the fence."""
+    primary = start(sandbox, {"a": 1}).primary("a")
+    assert primary.connect().run("CLIENT", "CAPA", "torc-receipt", "sender 1") == b"UNKNOWN"
+
+
+def test_a_name_during_a_busy_script(sandbox):
+    server = sandbox.server("--busy-reply-threshold", 1)
+    connection = server.connect()
+    script = send(server.connect(), "EVAL", "while true do end", 0)
+    wait_until(lambda: read_or_error(send(connection, "GET", "key")), "the script is busy")
+    connection.run("CLIENT", "CAPA", "torc-name", "sender 1")
+    assert connection.run("UNWATCH") == b"OK"
+    connection.run("SCRIPT", "KILL")
+    assert "killed" in read_or_error(script)
+
+
 def test_others_get_no_receipts(sandbox):
     deployment = Deployment(sandbox, {"a": 2}, use_ctl=True, tolerant=True, server_options=CLUSTER_MODE).start(replicate=False)
     replica, producer = deployment.replicas("a")[0], deployment.proxy.connect()

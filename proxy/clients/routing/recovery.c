@@ -1,10 +1,12 @@
 /* An inquiry goes to the shard that got the request, wherever its keys are by now. It is repeated with
- * backoff (retry.c) until a primary answers, for at most request-timeout. */
+ * backoff (retry.c) until a primary answers, for at most request-timeout. The answer waits for replicas, so
+ * it takes a side connection and not the one that all clients share. */
 #include "proxy/clients/routing/recovery.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "proxy/core/retry.h"
+#include "proxy/servers/tracking/tracking_conns.h"
 
 #define DRIFT_DIVISOR 32 /* as for leases, a server's clock may run about 3 % faster than the proxy's */
 
@@ -113,7 +115,7 @@ static void ask(struct thread *t, struct retry *retry) {
         give_up(q);
         return;
     }
-    struct backend *b = backend_shared(servers_upstream(s, shard), 0, 2);
+    struct backend *b = backend_for_client(servers_upstream(s, shard), 0, 2, conns_side(0, 0), NULL);
     if (b)
         backend_send_name(b, request_new(t, NULL, on_answer, q), "torc-receipt", q->request);
     else
