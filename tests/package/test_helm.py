@@ -97,7 +97,9 @@ def test_chart_passes_lint(tools, tmp_path):
 @pytest.mark.parametrize("values, message", [
     ({"image": ""}, "image is missing"), ({"passwordSecret": ""}, "passwordSecret is missing"), ({"shard": 3}, "'shard' not allowed"),
     ({"shards": 0}, "minimum"), ({"replicas": 0}, "lower acks"), ({"zones": ["a", "b"]}, "three names"), ({"acksZone": "other"}, "needs zones"),
-    ({"server": {"options": {"requirepass": "secret"}}}, "would show a password")])
+    ({"server": {"options": {"requirepass": "secret"}}}, "would show a password"),
+    ({"server": {"options": {"user": ["app on >secret +@all"]}}}, "would show a password"),
+    ({"sentinel": {"options": {"sentinel": "auth-pass shard-1 secret"}}}, "would show a password")])
 def test_wrong_values_are_refused(tools, tmp_path, values, message):
     done = render(tools, tmp_path, **values)
     assert done.returncode and message in done.stdout

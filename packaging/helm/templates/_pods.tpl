@@ -76,10 +76,10 @@ resources: {{ toJson $settings.resources }}
 args:
 - torc-{{ .kind }}
 {{- range $name, $lines := $settings.options }}
-{{- if regexMatch "(requirepass|masterauth|primaryauth|password|-pass)( |$)" (lower $name) }}
-{{- fail (printf "%s.options.%s would show a password in the manifest; passwords come from passwordSecret" $.kind $name) }}
-{{- end }}
 {{- range $value := kindIs "slice" $lines | ternary $lines (list $lines) }}
+{{- if regexMatch `^(sentinel +)?\S*(requirepass|masterauth|primaryauth|password|-pass) |^user .* ["']?[<>]` (printf "%s %v" $name $value | lower) }}
+{{- fail (printf "%s.options.%s would show a password in the manifest; passwords come from passwordSecret, and a user takes a #hash" $.kind $name) }}
+{{- end }}
 {{- if kindIs "bool" $value }}{{ $value = ternary "yes" "no" $value }}{{ end }}
 - {{ printf "--%s %s" $name (and (kindIs "string" $value) $value | default (toJson $value)) | quote }}
 {{- end }}
