@@ -11,7 +11,7 @@ services:
     command: torc-ctl up --shards 2 --replicas 1 --password-file /run/secrets/password
     secrets: [password]
     ports: ["127.0.0.1:${TORC_PORT:-6379}:6379"]
-    volumes: ["data:/data"]
+    volumes: ["data:/data", "server1:/data-0.2.0:ro"]  # the second only stops a start that would hide the data of release 0.2.0
     user: redis
     cap_drop: [ALL]
     restart: unless-stopped
@@ -22,4 +22,4 @@ services:
       start_period: 60s
 
 secrets: {password: {environment: TORC_PASSWORD}}
-volumes: {data: {}}
+volumes: {data: {}, server1: {}}

@@ -4,6 +4,13 @@ set -eu
 
 [[ $# -gt 0 && $1 != -* && $1 != *.conf ]] || set -- redis-server "$@"
 
+# compose.yaml mounts a volume of release 0.2.0's Compose file here. An empty deployment must not take that one's place.
+if [ -d /data-0.2.0/appendonlydir ]; then
+    echo "This Compose project has the volumes of Torc 0.2.0, which this file would not use. Go on with the old file, or move" \
+        "the data: see 'From release 0.2.0' in docs/operations/containers.md." >&2
+    exit 1
+fi
+
 # The image of release 0.2.0 wrote as the user torc. Its volumes keep their owner, and the default command that filled them.
 user=redis
 if [ "$(stat --format %U .)" = torc ]; then

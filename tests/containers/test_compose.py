@@ -36,6 +36,16 @@ def test_deployment_survives_a_crash_and_a_new_container_with_another_password(s
     assert client.mget(list(DATA)) == list(DATA.values())
 
 
+def test_volumes_of_the_released_compose_file_are_not_hidden_by_an_empty_deployment(sandbox, network):
+    (settings,) = yaml.safe_load((ROOT / "packaging/compose.yaml").read_text())["services"].values()
+    old = sandbox.folder / "server1"
+    (old / "appendonlydir").mkdir(parents=True)
+    old.chmod(0o755)
+    target = dict(volume.split(":")[:2] for volume in settings["volumes"])["server1"]
+    service = Service(sandbox, *network.add_machines(1), settings, mounts={target: old}).start()
+    assert service.wait() == 1 and "volumes of Torc 0.2.0" in service.log()
+
+
 def test_up_leaves_root_and_needs_only_its_volume(sandbox, network):
     service = Service(sandbox, *network.add_machines(1), {"command": "torc-ctl up", "read_only": True}).start()
     wait_until(lambda: service.assert_running() or "Ready: " in service.log(), "it is ready")
