@@ -43,13 +43,13 @@ tests:
 
   - interval: 1m
     input_series:
-      - {series: 'torc_health_findings{job="torc-sentinel",instance="a",group="shop",kind="not-serving"}', values: 1x30}
-      - {series: 'torc_sentinel_majority{job="torc-sentinel",instance="a"}', values: 1x30}
+      - {series: 'torc_health_findings{job="torc-sentinel",instance="a",team="web",group="shop",kind="not-serving"}', values: 1x30}
+      - {series: 'torc_sentinel_majority{job="torc-sentinel",instance="a",team="web"}', values: 1x30}
     alert_rule_test:
       - eval_time: 30m
         alertname: TorcNotServing
         exp_alerts:
-          - exp_labels: {job: torc-sentinel, group: shop, kind: not-serving, severity: critical}
+          - exp_labels: {job: torc-sentinel, team: web, group: shop, kind: not-serving, severity: critical}
             exp_annotations:
               summary: shop does not serve its clients.
               runbook: docs/operations/alerts.md#torcnotserving

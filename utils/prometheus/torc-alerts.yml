@@ -2,6 +2,7 @@
 #
 # Targets with the same `namespace` and `deployment` are one deployment; either label may be absent. Each kind of process has its own
 # job. The rules about findings listen only to sentinels that reach a majority, because the others may be cut off.
+# Alerts about a whole deployment keep its targets' other labels, by which they may be routed.
 groups:
   - name: torc
     rules:
@@ -27,7 +28,8 @@ groups:
       # Two sentinels must agree, unless only one is scraped: a single one may be cut off from the primary.
       - alert: TorcNotServing
         expr: >-
-          count by (namespace, deployment, job, group, kind)
+          max without (instance, pod, node) (torc_health_findings{kind="not-serving"}) and on (namespace, deployment, job, group)
+          count by (namespace, deployment, job, group)
           (torc_health_findings{kind="not-serving"} and on (job, instance) torc_sentinel_majority == 1)
           >= on (namespace, deployment, job) group_left () clamp_max(count by (namespace, deployment, job) (torc_sentinel_majority == 1), 2)
         for: 30s
@@ -116,7 +118,7 @@ groups:
       # --- critical: the next failure would stop clients for long, or lose data ---
 
       - alert: TorcSentinelsHaveNoMajority
-        expr: max by (namespace, deployment, job) (torc_sentinel_majority) == 0
+        expr: max without (instance, pod, node) (torc_sentinel_majority) unless on (namespace, deployment, job) torc_sentinel_majority == 1
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -161,7 +163,7 @@ groups:
 
       - alert: TorcNoFailover
         expr: >-
-          max by (namespace, deployment, job, group, kind)
+          max without (instance, pod, node)
           (torc_health_findings{kind="no-failover"} and on (job, instance) torc_sentinel_majority == 1)
         for: 5m
         labels: {severity: warning}
@@ -171,7 +173,7 @@ groups:
 
       - alert: TorcCheckFails
         expr: >-
-          max by (namespace, deployment, job, group, kind)
+          max without (instance, pod, node)
           (torc_health_findings{kind!~"notice|no-failover"} and on (job, instance) torc_sentinel_majority == 1)
         for: 10m
         labels: {severity: warning}
