@@ -136,10 +136,15 @@ void work_execute(struct work *w, const struct session *client) {
     send_time(w, ks->now_ms);
 
     work_effects_begin(&effects, w);
-    if (w->needs_trial) exec_trial_begin(w->context->exec);
+    struct rng rng = ks->rng;
+    if (w->needs_trial) {
+        exec_trial_begin(w->context->exec);
+        ks->rng = w->draws;
+    }
     for (size_t i = 0; i < w->command_count && !(ks->trial && ks->trial->stopped); i++)
         execute_command(&effects, &w->commands[i]);
     work_effects_end(&effects);
+    if (w->needs_trial) ks->rng = rng;
     w->undone = w->needs_trial && !exec_trial_end(w->context->exec, s->reply.pool);
     if (!w->undone) work_report_own_events(w);
 

@@ -112,6 +112,7 @@ struct work {
     size_t command_count, step_count, use_count, key_count, shard_count;
     struct map by_name;          /* to the index of a key, plus 1; filled only if there are many */
     struct txn_key *lock_ids;    /* the keys of all parts */
+    struct rng draws;            /* the same for each attempt, so that SPOP leads to the same keys */
     bool needs_trial;            /* a script may use undeclared keys */
     bool has_unknown_script;     /* a script has not declared whether it needs memory */
     uint64_t script_flags;       /* the command flags of all scripts */

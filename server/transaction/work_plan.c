@@ -300,6 +300,7 @@ struct work *work_plan(struct work_context *context, const struct call *call, co
                        .last_db = s->db_index};
     map_init(&w->by_name, rng_next(&context->keyspace->rng));
     map_init(&w->missed, w->by_name.seed);
+    rng_seed(&w->draws, w->by_name.seed);
     *APPEND(w->shards, w->shard_count) = (struct work_shard){.part.shard = map->own_shard};
     struct planner p = {.work = w, .map = map};
     if (!w->is_exec) add_command(&p, call->spec, call->argv, call->argc);

@@ -170,6 +170,17 @@ def test_workers_share_a_queue_that_is_never_copied(sandbox):
     assert set(client.mget(["many:%d" % i for i in range(1, 301)])) == {b"1"}
 
 
+@pytest.mark.parametrize("form", ["%d", "id-%d"])
+def test_keys_named_by_random_members(sandbox, form):
+    deployment, _ = start(sandbox)
+    client = deployment.proxy.client()
+    client.sadd("ids", *(form % i for i in range(500)))
+    script = "local ids = redis.call('spop', KEYS[1], 10) for _, id in ipairs(ids) do redis.call('incr', 'job:' .. id) end return ids"
+    taken = [member for _ in range(5) for member in client.eval(script, 1, "ids")]
+    assert client.mget(b"job:" + member for member in taken) == [b"1"] * 50
+    assert (client.scard("ids"), client.dbsize()) == (450, 51)
+
+
 def test_a_script_without_declared_keys_returns_its_own_error(sandbox):
     deployment, tags = start(sandbox)
     script = "for _, key in ipairs(ARGV) do redis.call('incr', key) end return redis.error_reply('MOVED away')"
