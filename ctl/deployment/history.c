@@ -1,16 +1,19 @@
 /* Reads and writes the record's line of applied files (see history.h). A digest covers what the file means,
  * so comments and spacing do not count. */
 #include "ctl/deployment/history.h"
-#include "common/base/sha1.h"
+#include "common/base/panic.h"
 #include "common/record/applied.h"
 #include "common/record/words.h"
+#include <openssl/evp.h>
+#include <openssl/rand.h>
+#include <stdio.h>
 
-#define DIGESTS_MAX         64
-#define FILE_DIGEST_LEN     12
-#define PASSWORD_DIGEST_LEN 6
+#define DIGESTS_MAX   64
+#define DIGEST_LEN    12
+#define DIGEST_ROUNDS 100000
 
 struct digests {
-    char file[SHA1_HEX_CHARS + 1], passwords[SHA1_HEX_CHARS + 1];
+    char salt[HISTORY_SALT_LEN + 1], file[DIGEST_LEN + 1], passwords[DIGEST_LEN + 1];
 };
 
 static void add_text(struct buf *out, const char *text) {
@@ -37,19 +40,29 @@ static void describe_file(const struct deployment *d, struct buf *out) {
     }
 }
 
-static struct digests digests_of(const struct deployment *d) {
-    struct digests digests;
+static void digest(const struct buf *text, const char *salt, char out[DIGEST_LEN + 1]) {
+    unsigned char bytes[DIGEST_LEN / 2];
+    must(PKCS5_PBKDF2_HMAC(text->ptr, (int)text->len, (const unsigned char *)salt, (int)strlen(salt),
+                           DIGEST_ROUNDS, EVP_sha256(), sizeof(bytes), bytes));
+    for (size_t i = 0; i < sizeof(bytes); i++)
+        snprintf(out + 2 * i, 3, "%02x", bytes[i]);
+}
+
+/* A run of torc-ctl has only one file, so the last result holds while the salt is the same. */
+static struct digests digests_of(const struct deployment *d, const char *salt) {
+    static struct digests digests;
     struct buf text = {0};
+    if (digests.file[0] && strcmp(digests.salt, salt) == 0) return digests;
+    snprintf(digests.salt, sizeof(digests.salt), "%s", salt);
     describe_file(d, &text);
-    sha1_hex(buf_slice(&text), digests.file);
+    digest(&text, salt, digests.file);
     buf_clear(&text);
     for (enum process_kind kind = 0; kind < PROCESS_KINDS; kind++) {
         for (size_t i = 0; i < d->passwords[kind].count; i++)
             add_text(&text, d->passwords[kind].items[i].bytes);
         add_text(&text, NULL);
     }
-    sha1_hex(buf_slice(&text), digests.passwords);
-    digests.file[FILE_DIGEST_LEN] = digests.passwords[PASSWORD_DIGEST_LEN] = '\0';
+    digest(&text, salt, digests.passwords);
     buf_deinit(&text);
     return digests;
 }
@@ -84,6 +97,10 @@ void history_read(struct history *h, const struct record *r) {
     (void)buf_cstr(&h->text);
     while (rest.len) {
         struct slice word = next_word(&rest);
+        if (slice_is(word, "salt")) {
+            struct slice salt = next_word(&rest);
+            snprintf(h->salt, sizeof(h->salt), "%.*s", slice_shown(salt), salt.ptr);
+        }
         if (slice_is(word, "files")) read_list(next_word(&rest), &h->files);
         if (slice_is(word, "passwords")) read_list(next_word(&rest), &h->passwords);
         if (slice_is(word, "options")) read_options(next_word(&rest), &h->options);
@@ -106,7 +123,8 @@ static enum history_age age_in(const struct texts *list, const char *digest, enu
 }
 
 enum history_age history_age_of(const struct history *h, const struct deployment *d) {
-    struct digests digests = digests_of(d);
+    if (h->salt[0] == '\0') return HISTORY_NEW;
+    struct digests digests = digests_of(d, h->salt);
     enum history_age file = age_in(&h->files, digests.file, HISTORY_OLDER_FILE),
                      passwords = age_in(&h->passwords, digests.passwords, HISTORY_OLDER_PASSWORDS);
     return file == HISTORY_OLDER_FILE || passwords == HISTORY_LATEST ? file : passwords;
@@ -144,9 +162,13 @@ static void print_options(const struct history *h, const struct deployment *d, b
 
 enum history_result history_store(struct ctl *c, const struct history *h, const struct deployment *d,
                                   bool is_applied) {
-    struct digests digests = digests_of(d);
+    char new_salt[HISTORY_SALT_LEN + 1];
+    unsigned long long bits;
+    must(RAND_bytes((unsigned char *)&bits, sizeof(bits)) == 1);
+    snprintf(new_salt, sizeof(new_salt), "%016llx", bits);
+    struct digests digests = digests_of(d, h->salt[0] ? h->salt : new_salt);
     struct buf text = {0};
-    buf_append_str(&text, "files ");
+    buf_printf(&text, "salt %s files ", digests.salt);
     print_digests(&h->files, digests.file, &text);
     buf_append_str(&text, " passwords ");
     print_digests(&h->passwords, digests.passwords, &text);

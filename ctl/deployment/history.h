@@ -1,11 +1,11 @@
 /* What the record remembers of the deployment files that were applied (common/record/applied.h):
  *
- *      files <digest>,… passwords <digest>,… options server:maxmemory,… [unfinished] [moves]
+ *      salt <hex> files <digest>,… passwords <digest>,… options server:maxmemory,… [unfinished] [moves]
  *
  * The digests are in the order of their use, and tell an older copy of the file or of a password file from a
- * new one. A digest of passwords is too short to confirm a guess. The options are those that files have set,
- * so that one which a file no longer names can be reset. `unfinished` stays until a run has come to its end,
- * and so does `moves` after a run that adds shards. */
+ * new one. The record is no secret, and options can hold passwords too, so all digests are salted and slow.
+ * The options are those that files have set, so that one which a file no longer names can be reset.
+ * `unfinished` stays until a run has come to its end, and so does `moves` after a run that adds shards. */
 #ifndef TORC_CTL_DEPLOYMENT_HISTORY_H
 #define TORC_CTL_DEPLOYMENT_HISTORY_H
 
@@ -13,8 +13,11 @@
 #include "ctl/core/ctl.h"
 #include "ctl/deployment/file.h"
 
+#define HISTORY_SALT_LEN 16
+
 struct history {
-    struct buf text; /* as it was read */
+    struct buf text;                 /* as it was read */
+    char salt[HISTORY_SALT_LEN + 1]; /* empty until a file is stored */
     struct texts files, passwords;
     struct texts options; /* the tag is the enum process_kind */
     bool is_unfinished, moves;

@@ -1,0 +1,31 @@
+"""Typing errors, outdated files and other users' files do no harm to a deployment that `torc-ctl up` runs."""
+import hashlib
+import os
+import subprocess
+
+import pytest
+
+from lib.file_deployment import FileDeployment
+
+OTHER_USER = 65534
+needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="gives files to another user")
+
+
+def start(sandbox, **settings):
+    deployment = FileDeployment(sandbox, machines=1, down_after_milliseconds=10000, **settings)
+    deployment.up()
+    return deployment, deployment[0]
+
+
+def refusal(machine, *words):
+    done = machine.ctl(*words, check=False)
+    assert done.returncode == 1, done.stdout
+    return done.stdout
+
+
+def test_the_record_has_only_a_salted_and_slow_digest_of_the_passwords(sandbox):
+    deployment, _ = start(sandbox)
+    words, = [line[1:] for line in deployment.record() if line[0] == "applied"]
+    note = dict(zip(words[::2], words[1::2]))
+    passwords = (deployment.password + "\n\n").encode() * 3
+    assert note["passwords"] == hashlib.pbkdf2_hmac("sha256", passwords, note["salt"].encode(), 100000, 6).hex()
