@@ -40,7 +40,7 @@ static bool compute_layout(struct apply *a, struct layout *out) {
     struct buf error = {0};
     bool ok = layout_compute(out, a->d, &a->view.record, &error) || ctl_error(a->c, "%s", buf_cstr(&error));
     buf_deinit(&error);
-    return ok;
+    return ok && machine_check_names(&a->machine, out);
 }
 
 /* --- showing and asking --- */

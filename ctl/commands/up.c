@@ -69,7 +69,7 @@ static bool compute(struct up *u, struct layout *l, const struct record *r) {
     layout_deinit(l);
     bool ok = layout_compute(l, u->c->deployment, r, &error) || ctl_error(u->c, "%s", buf_cstr(&error));
     buf_deinit(&error);
-    return ok;
+    return ok && machine_check_names(&u->machine, l);
 }
 
 static bool start_once(struct up *u) {
@@ -150,6 +150,9 @@ static void report(struct up *u) {
     if (c->deployment->replicas == 0) ctl_say(c, "The file asks for no replicas, so there is no failover.\n");
     for (const struct finding *f = v->findings.all; f < v->findings.all + v->findings.count; f++)
         if (c->deployment->replicas && f->kind != FINDING_NOTICE) ctl_say(c, "%s\n  %s\n", f->text, f->fix);
+    if (u->machine.index < 0)
+        ctl_say(c, "%s does not list this machine. If it has left, 'torc-ctl down' stops its processes.\n",
+                c->deployment->path);
     if (differs_from_file(u))
         ctl_say(c, "The deployment differs from %s. 'torc-ctl apply' shows how, and changes it.\n",
                 c->deployment->path);

@@ -68,6 +68,24 @@ bool machine_has(const struct machine *m, const struct layout_process *p) {
     return m->ctl->machine ? strcasecmp(m->ctl->machine, p->host) == 0 : is_own_host(p->host);
 }
 
+bool machine_check_names(struct machine *m, const struct layout *l) {
+    const struct deployment *d = m->deployment;
+    struct texts asked = {0};
+    bool ok = true;
+    LAYOUT_FOR(p, l) {
+        struct io_addr address;
+        char text[IO_ADDR_TEXT_MAX];
+        if (!ok || p->machine >= 0 || texts_find(&asked, slice_of(p->host))) continue;
+        texts_add(&asked, slice_of(p->host), 0);
+        if (io_addr_parse(&address, p->host, 1) || io_addr_resolve(&address, p->host, 1) != 0) continue;
+        int same = deployment_machine_at(d, io_addr_host(&address, text));
+        ok = same < 0 || ctl_error(m->ctl, "%s:%u: the deployment knows %s as %s; write that name", d->path,
+                                   d->machines[same].line, d->machines[same].host, p->host);
+    }
+    texts_clear(&asked);
+    return ok;
+}
+
 /* --- folders --- */
 
 void machine_process(const struct machine *m, enum process_kind kind, uint16_t port,
@@ -365,6 +383,7 @@ static bool set_aside(struct machine *m, const struct local_process *p) {
 }
 
 bool machine_retire(struct machine *m, const struct layout *l) {
+    if (m->index < 0) return true; /* under a wrong name, all its members would seem to have left */
     struct processes list = list_folders(m);
     struct local_process local;
     bool ok = true;

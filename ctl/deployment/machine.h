@@ -68,6 +68,9 @@ bool machine_has(const struct machine *m, const struct layout_process *p);
 /* Like layout_address for a process of this machine, but an address that its option `bind` lets through. */
 const char *machine_address(const struct machine *m, const struct layout_process *p,
                             char out[LAYOUT_ADDRESS_MAX]);
+/* Fails if the file has a machine under another name than the record. Its members would seem to leave, and
+ * to join again on the same ports. */
+bool machine_check_names(struct machine *m, const struct layout *l);
 /* Whether any process has a folder here. */
 bool machine_has_folders(const struct machine *m);
 /* Has the programs judge the file's options, and names the line of a wrong one. */
@@ -78,7 +81,7 @@ bool machine_start(struct machine *m, const struct layout *l);
 /* The same for the processes that have a folder here, whether the layout has them or not. */
 bool machine_resume(struct machine *m, const struct layout *l);
 /* Stops the processes that the layout lacks, and moves their folders to removed/. The layout must come from
- * the current record. */
+ * the current record. A machine that the file lacks stops nothing. */
 bool machine_retire(struct machine *m, const struct layout *l);
 /* The kind of process that stops in this step, from 0 to PROCESS_KINDS - 1. */
 enum process_kind machine_stop_order(const struct machine *m, int step);

@@ -29,3 +29,22 @@ def test_the_record_has_only_a_salted_and_slow_digest_of_the_passwords(sandbox):
     note = dict(zip(words[::2], words[1::2]))
     passwords = (deployment.password + "\n\n").encode() * 3
     assert note["passwords"] == hashlib.pbkdf2_hmac("sha256", passwords, note["salt"].encode(), 100000, 6).hex()
+
+
+def test_a_mistyped_machine_stops_nothing(sandbox):
+    _, machine = start(sandbox)
+    pids = machine.pids()
+    assert "does not list this machine" in machine.ctl("up", "--detach", "--machine", "127.0.0.22").stdout
+    assert machine.pids() == pids and not (machine.folder / "removed").exists()
+
+
+def test_a_machine_under_another_name_is_no_new_one(sandbox):
+    deployment = FileDeployment(sandbox, machines=1)
+    machine = deployment[0]
+    machine.host = deployment.settings["machines"][0]["host"] = "localhost"
+    deployment.write()
+    machine.up()
+    machine.host = deployment.settings["machines"][0]["host"] = "127.0.0.1"
+    deployment.write()
+    for words in ["up", "--detach"], ["--yes", "apply", "--shrink"]:
+        assert "knows 127.0.0.1 as localhost" in refusal(machine, *words)
