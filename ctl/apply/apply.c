@@ -85,17 +85,12 @@ static bool has_no_obstacle(struct apply *a) {
     return ctl_error(a->c, "repeat this command when that is resolved");
 }
 
-static bool is_older(const struct apply *a) {
-    enum history_age age = history_age_of(&a->history, a->d);
-    return age == HISTORY_OLDER_FILE || age == HISTORY_OLDER_PASSWORDS;
-}
-
 /* An older copy that was edited looks like a new file. So --yes alone never shrinks. */
 static bool is_allowed(struct apply *a) {
     const struct step *shrinking = NULL;
     for (unsigned i = a->step_count; i-- > 0;)
         if (a->steps[i].shrinks) shrinking = &a->steps[i];
-    if (is_older(a) && !a->options.revert && (a->step_count || a->obstacles.count))
+    if (history_is_older(&a->history, a->d) && !a->options.revert)
         return ctl_error(
             a->c,
             "%s was applied before, and another version after it, so nothing was changed. Copy the "
@@ -113,7 +108,8 @@ static bool is_allowed(struct apply *a) {
 /* --- running --- */
 
 static bool is_superseded(struct apply *a) {
-    return is_older(a) && !ctl_error(a->c, "another run has begun to apply another file, so this one stops");
+    return history_is_older(&a->history, a->d) &&
+           !ctl_error(a->c, "another run has begun to apply another file, so this one stops");
 }
 
 /* The record may have changed since it was read. That is harmless if the other run has the same file. */

@@ -336,7 +336,9 @@ static void compare_sentinels(struct apply *a) {
                                      forget_sentinel, "Remove the sentinel %s.", address);
         words_add(&step->words, "SENTINEL", "FORGET", id, NULL);
         step->process = p;
-        step->shrinks = is_dropped(a, p) || a->d->sentinels < 3; /* its successor may have joined already */
+        /* A sentinel that only moves has a successor, which may have joined already. */
+        unsigned kept = a->d->sentinels;
+        step->shrinks = is_dropped(a, p) || kept < 3 || a->view.record.sentinel_count > kept + 1;
     }
 }
 

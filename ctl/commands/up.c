@@ -16,6 +16,7 @@
 #include "ctl/deployment/access.h"
 #include "ctl/deployment/all_cores.h"
 #include "ctl/deployment/children.h"
+#include "ctl/deployment/history.h"
 #include <stdio.h>
 
 #define REACH_MS       1000
@@ -142,6 +143,14 @@ static bool differs_from_file(const struct up *u) {
     return layout_has_changes(&u->layout);
 }
 
+static bool has_older_file(const struct up *u) {
+    struct history h = {0};
+    history_read(&h, &u->found.view.record);
+    bool is_older = history_is_older(&h, u->c->deployment);
+    history_deinit(&h);
+    return is_older;
+}
+
 static void report(struct up *u) {
     struct ctl *c = u->c;
     const struct view *v = &u->found.view;
@@ -152,6 +161,11 @@ static void report(struct up *u) {
         if (c->deployment->replicas && f->kind != FINDING_NOTICE) ctl_say(c, "%s\n  %s\n", f->text, f->fix);
     if (u->machine.index < 0)
         ctl_say(c, "%s does not list this machine. If it has left, 'torc-ctl down' stops its processes.\n",
+                c->deployment->path);
+    if (has_older_file(u))
+        ctl_say(c,
+                "A later version of %s or of its passwords has been applied. Copy that here and repeat this "
+                "command, or this machine's processes start with the older settings.\n",
                 c->deployment->path);
     if (differs_from_file(u))
         ctl_say(c, "The deployment differs from %s. 'torc-ctl apply' shows how, and changes it.\n",

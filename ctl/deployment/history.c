@@ -130,6 +130,11 @@ enum history_age history_age_of(const struct history *h, const struct deployment
     return file == HISTORY_OLDER_FILE || passwords == HISTORY_LATEST ? file : passwords;
 }
 
+bool history_is_older(const struct history *h, const struct deployment *d) {
+    enum history_age age = history_age_of(h, d);
+    return age == HISTORY_OLDER_FILE || age == HISTORY_OLDER_PASSWORDS;
+}
+
 /* --- writing --- */
 
 static void print_digests(const struct texts *list, const char *latest, struct buf *out) {

@@ -34,6 +34,8 @@ enum history_age {
 void history_read(struct history *h, const struct record *r);
 void history_deinit(struct history *h);
 enum history_age history_age_of(const struct history *h, const struct deployment *d);
+/* Whether the age is one of the two older ones. */
+bool history_is_older(const struct history *h, const struct deployment *d);
 
 enum history_result {
     HISTORY_STORED,
