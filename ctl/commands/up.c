@@ -280,7 +280,7 @@ static enum step take_step(struct up *u) {
         if (has_trace && up_is_being_created(m, &u->first))
             return waits(u, STEP_WAITS, "Another machine is creating the deployment.");
         if (!has_trace || existence_is_unfinished(&u->found, m->deployment, &u->first) ||
-            (has_record && up_was_creating(m)))
+            (has_record && up_was_creating(m, &u->found.view.record)))
             return create_when_complete(u);
     }
     if (has_trace) return has_record ? follow_record(u) : await_rebuild(u);

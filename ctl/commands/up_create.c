@@ -3,6 +3,7 @@
  * process. */
 #include "ctl/commands/up_create.h"
 #include "common/base/mem.h"
+#include "common/record/applied.h"
 #include "ctl/commands/commands.h"
 #include "ctl/deployment/history.h"
 #include <stdio.h>
@@ -42,9 +43,10 @@ static const char *note_path(const struct machine *m, char out[PATH_MAX]) {
     return out;
 }
 
-bool up_was_creating(const struct machine *m) {
+/* Once a file is noted, another machine has completed the creation, or `apply` has run. */
+bool up_was_creating(const struct machine *m, const struct record *r) {
     char path[PATH_MAX];
-    return access(note_path(m, path), F_OK) == 0;
+    return applied_text(r).len == 0 && access(note_path(m, path), F_OK) == 0;
 }
 
 static bool create_groups(struct ctl *c, const struct layout *first) {
@@ -112,7 +114,7 @@ bool up_create(struct machine *m, const struct layout *first) {
         bool has_record = e.view.record.group_count > 0;
         bool lacks_groups =
             has_record ? existence_is_unfinished(&e, m->deployment, first) : e.witness[0] == '\0';
-        if (e.missing.len == 0 && (lacks_groups || (has_record && up_was_creating(m))))
+        if (e.missing.len == 0 && (lacks_groups || (has_record && up_was_creating(m, &e.view.record))))
             ok = create(m, first, !lacks_groups);
     }
     existence_deinit(&e);

@@ -10,6 +10,6 @@ bool up_create(struct machine *m, const struct layout *first);
 /* Whether another machine is creating the deployment now. */
 bool up_is_being_created(struct machine *m, const struct layout *first);
 /* Whether this machine has begun a creation, and was interrupted. */
-bool up_was_creating(const struct machine *m);
+bool up_was_creating(const struct machine *m, const struct record *r);
 
 #endif

@@ -60,3 +60,14 @@ def test_an_older_file_is_named_even_without_a_visible_difference(sandbox):
     machine.file.write_text(older)
     assert "--revert" in refusal(machine, "--yes", "apply")
     assert "later version" in machine.up()
+
+
+def test_a_creation_that_another_machine_completed_is_not_repeated(sandbox):
+    deployment, machine = start(sandbox)
+    for note in (machine.folder / "record", *machine.home.glob("*.created-*")):
+        note.unlink()
+    (machine.folder / "creating").touch()
+    deployment.settings["shards"] = 2
+    deployment.write()
+    output = machine.up()
+    assert "Creating" not in output and "differs from" in output
