@@ -135,7 +135,7 @@ static bool find_deployment(struct ctl *c, const struct ctl_command *command) {
     if (command->flags & CTL_OPENS_FILE) return true;
     if (c->file || needs_file || (c->sentinels == NULL && c->server == NULL)) {
         const char *path = access_find_file(c);
-        if (path) return access_open(c, path);
+        if (path) return access_trusts(c, path) && access_open(c, path);
     }
     if (c->sentinels == NULL) c->sentinels = default_sentinel;
     return !needs_file || ctl_error(c, "there is neither " DEPLOYMENT_PATH " nor " DEPLOYMENT_LOCAL_PATH

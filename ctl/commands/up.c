@@ -17,7 +17,9 @@
 #include "ctl/deployment/all_cores.h"
 #include "ctl/deployment/children.h"
 #include "ctl/deployment/history.h"
+#include <errno.h>
 #include <stdio.h>
+#include <unistd.h>
 
 #define REACH_MS       1000
 #define POLL_MS        100
@@ -342,6 +344,7 @@ static bool open_file(struct up *u, const struct all_cores_options *options) {
                          "%s describes the deployment, so --folder, --port, --shards, --replicas and "
                          "--password-file do not apply",
                          file);
+    if (u->is_all_cores && options->folder == NULL && !access_trusts(c, DEPLOYMENT_LOCAL_PATH)) return false;
     if (u->is_all_cores && c->dry_run)
         return ctl_error(c, "--dry-run checks a deployment file; name it with -f");
     bool ok = (!u->is_all_cores || all_cores_write_file(c, options, &path)) &&
@@ -424,7 +427,12 @@ int ctl_down(struct ctl *c, int count, char **words) {
     struct machine m;
     if (!machine_init(&m, c)) return ctl_fail("down", c->error);
     if (m.index < 0 && !machine_has_folders(&m)) return fail_unknown_machine(c);
+    if (access(m.folder, R_OK | X_OK) != 0 && errno != ENOENT) return ctl_fail(m.folder, strerror(errno));
     if (!machine_stop(&m)) return ctl_fail("down", c->error);
+    if (!machine_has_folders(&m)) {
+        ctl_say(c, "No process has a folder in %s, so nothing was stopped", m.folder);
+        return ctl_done(c, ".");
+    }
     ctl_say(c, "This machine's processes have stopped. Their data stays in %s", m.folder);
     return ctl_done(c, ".");
 }

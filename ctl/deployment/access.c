@@ -4,6 +4,7 @@
 #include "common/base/mem.h"
 #include "common/io/io_private_file.h"
 #include "common/io/io_stream.h"
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define REACH_MS 1000
@@ -19,6 +20,14 @@ const char *access_find_file(const struct ctl *c) {
     if (named && named[0]) return named;
     if (access(DEPLOYMENT_PATH, F_OK) == 0) return DEPLOYMENT_PATH;
     return access(DEPLOYMENT_LOCAL_PATH, F_OK) == 0 ? DEPLOYMENT_LOCAL_PATH : NULL;
+}
+
+bool access_trusts(struct ctl *c, const char *path) {
+    struct stat folder;
+    return c->file || strcmp(path, DEPLOYMENT_LOCAL_PATH) != 0 ||
+           lstat(DEPLOYMENT_LOCAL_FOLDER, &folder) != 0 || folder.st_uid == geteuid() ||
+           ctl_error(c, "./" DEPLOYMENT_LOCAL_FOLDER " belongs to another user. If you trust its file, name "
+                        "it with -f " DEPLOYMENT_LOCAL_PATH);
 }
 
 bool access_recall(struct io *io, const char *folder, struct record *out) {

@@ -10,6 +10,9 @@
 
 /* The path that -f or TORC_DEPLOYMENT gives, or else a default one at which a file exists, or NULL. */
 const char *access_find_file(const struct ctl *c);
+/* Fails for another user's file that was only found in the working directory. It could name any file as the
+ * password, and any host to send that to. */
+bool access_trusts(struct ctl *c, const char *path);
 /* Loads the file into c->deployment, and gives `c` the sentinels, passwords and TLS options that it lacks.
  * c->link must be initialised. Of several passwords, it takes one that a running process accepts. */
 bool access_open(struct ctl *c, const char *path);

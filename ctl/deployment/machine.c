@@ -12,6 +12,7 @@
 #include "ctl/deployment/units.h"
 #include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -157,9 +158,8 @@ bool machine_has_folders(const struct machine *m) {
     return list.count > 0;
 }
 
-static bool give_to_owner(struct machine *m, const char *path) {
-    return m->owner == (uid_t)-1 || lchown(path, m->owner, m->group) == 0 ||
-           ctl_error(m->ctl, "cannot change the owner of %s: %s", path, strerror(errno));
+static bool give_to_owner(const struct machine *m, const char *path) {
+    return m->owner == (uid_t)-1 || lchown(path, m->owner, m->group) == 0;
 }
 
 bool machine_make_folder(struct machine *m, const char *path) {
@@ -168,18 +168,38 @@ bool machine_make_folder(struct machine *m, const char *path) {
         snprintf(parent, sizeof(parent), "%.*s", (int)(slash - path), path);
         mkdir(parent, 0755); /* a failure shows below */
     }
-    if (mkdir(path, 0750) == 0) return give_to_owner(m, path);
-    return errno == EEXIST || ctl_error(m->ctl, "cannot create the folder %s: %s", path, strerror(errno));
+    return (mkdir(path, 0750) == 0 ? give_to_owner(m, path) : errno == EEXIST) ||
+           ctl_error(m->ctl, "cannot create the folder %s: %s", path, strerror(errno));
+}
+
+/* The owner can replace a folder by a link. Root follows one only to a folder of the owner's. */
+static int open_folder(struct machine *m, const char *folder) {
+    struct stat target;
+    int fd = open(folder, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    if (fd >= 0) return fd;
+    fd = open(folder, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0) ctl_error(m->ctl, "cannot open %s: %s", folder, strerror(errno));
+    if (fd < 0 || m->owner == (uid_t)-1 || strcmp(folder, m->folder) == 0 ||
+        (fstat(fd, &target) == 0 && target.st_uid == m->owner))
+        return fd;
+    close(fd);
+    ctl_error(m->ctl, "%s is a link to a folder that does not belong to the processes' user", folder);
+    return -1;
 }
 
 bool machine_write(struct machine *m, const char *folder, const char *name, struct slice content) {
     struct buf path = {0}, old = {0};
     struct io *io = m->ctl->link.io;
-    buf_printf(&path, "%s/%s", folder, name);
-    bool is_same = io_private_file_read(io, folder, name, &old) == 0 && slice_eq(buf_slice(&old), content);
-    int error = is_same ? 0 : io_private_file_replace(io, folder, name, content);
-    bool ok = error ? ctl_error(m->ctl, "cannot write %s: %s", buf_cstr(&path), strerror(error))
-                    : give_to_owner(m, buf_cstr(&path));
+    char opened[32];
+    int fd = open_folder(m, folder);
+    if (fd < 0) return false;
+    snprintf(opened, sizeof(opened), "/proc/self/fd/%d", fd);
+    buf_printf(&path, "%s/%s", opened, name);
+    bool is_same = io_private_file_read(io, opened, name, &old) == 0 && slice_eq(buf_slice(&old), content);
+    int error = is_same ? 0 : io_private_file_replace(io, opened, name, content);
+    if (error == 0 && !give_to_owner(m, buf_cstr(&path))) error = errno;
+    bool ok = error == 0 || ctl_error(m->ctl, "cannot write %s/%s: %s", folder, name, strerror(error));
+    close(fd);
     buf_deinit(&path);
     buf_deinit(&old);
     return ok;

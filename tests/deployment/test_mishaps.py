@@ -71,3 +71,31 @@ def test_a_creation_that_another_machine_completed_is_not_repeated(sandbox):
     deployment.write()
     output = machine.up()
     assert "Creating" not in output and "differs from" in output
+
+
+@needs_root
+def test_another_users_file_in_the_working_directory_is_not_used(sandbox, network):  # pylint: disable=unused-argument
+    folder = sandbox.folder / "torc-data"
+    folder.mkdir()
+    (folder / "deployment.yaml").write_text("machines: [127.0.0.2]\nfolder: .\n")
+    os.chown(folder, OTHER_USER, OTHER_USER)
+
+    def ctl(*words):
+        return subprocess.run([sandbox.program("torc-ctl"), *words], cwd=sandbox.folder, capture_output=True, text=True, check=False)
+
+    for words in ["status"], ["up", "--dry-run"]:
+        assert "belongs to another user" in ctl(*words).stderr
+    assert "nothing was stopped" in ctl("-f", "torc-data/deployment.yaml", "down").stdout
+
+
+@needs_root
+def test_root_follows_no_link_out_of_another_users_folders(sandbox):
+    _, machine = start(sandbox)
+    os.chown(machine.folder / "parent.lock", OTHER_USER, OTHER_USER)  # as if that user had run `up`
+    elsewhere = sandbox.folder / "elsewhere"
+    (machine.folder / "proxy").rename(elsewhere)
+    (machine.folder / "proxy").symlink_to(elsewhere)
+    assert "is a link to a folder" in refusal(machine, "up", "--detach")
+    assert (elsewhere / "torc.conf").stat().st_uid == 0
+    os.chown(elsewhere, OTHER_USER, OTHER_USER)
+    machine.up()
