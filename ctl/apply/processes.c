@@ -133,6 +133,17 @@ static void check_newcomer(struct apply *a, const struct layout_process *p) {
     buf_deinit(&id);
 }
 
+/* The process was reached with the password of the command line. A file without one does not match it. */
+static void check_unnamed_password(struct apply *a, const struct layout_process *p) {
+    char address[LAYOUT_ADDRESS_MAX];
+    a->link.login.password = NULL;
+    if (!ctl_link_reach(&a->link, layout_address(p, address), CTL_GIVE_UP_MS) && a->link.login_rejected)
+        plan_note(&a->obstacles,
+                  "The %s %s has a password, which this command does not remove. Give the file its "
+                  "'password-file'.",
+                  process_kind_name(p->kind), address);
+}
+
 void processes_survey(struct apply *a) {
     struct texts to_start = {0};
     struct buf list = {0};
@@ -146,6 +157,7 @@ void processes_survey(struct apply *a) {
         struct slice info = ctl_reply_bytes(ctl_command(&a->link, "INFO", "server", NULL));
         o->has_config_file = !info_text_has(info, "config_file") || info_text_field(info, "config_file").len;
         if (p->kind == PROCESS_SERVER && !is_recorded) check_newcomer(a, p);
+        if (a->d->passwords[p->kind].count == 0 && a->link.login.password) check_unnamed_password(a, p);
     }
     plan_print_list(&to_start, &list);
     if (list.len) plan_add(a, STAGE_START, start_here, "Start %s on this machine.", buf_cstr(&list));

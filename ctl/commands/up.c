@@ -166,8 +166,9 @@ static void report(struct up *u) {
                 c->deployment->path);
     if (has_older_file(u))
         ctl_say(c,
-                "A later version of %s or of its passwords has been applied. Copy that here and repeat this "
-                "command, or this machine's processes start with the older settings.\n",
+                "A later version of %s or of its passwords has been applied. This machine's processes now "
+                "start with the older settings; unless you mean to go back, copy the later version here and "
+                "repeat this command.\n",
                 c->deployment->path);
     if (differs_from_file(u))
         ctl_say(c, "The deployment differs from %s. 'torc-ctl apply' shows how, and changes it.\n",

@@ -99,3 +99,19 @@ def test_root_follows_no_link_out_of_another_users_folders(sandbox):
     assert (elsewhere / "torc.conf").stat().st_uid == 0
     os.chown(elsewhere, OTHER_USER, OTHER_USER)
     machine.up()
+
+
+def test_a_file_without_the_password_does_not_match(sandbox):
+    deployment, machine = start(sandbox)
+    del deployment.settings["password-file"]
+    deployment.write()
+    assert "does not remove" in refusal(machine, "-a", deployment.password, "--yes", "apply", "--shrink")
+    assert "requirepass" in (machine.folder / "proxy/torc.conf").read_text()
+
+
+def test_yes_alone_removes_no_two_sentinels(sandbox):
+    deployment = FileDeployment(sandbox, machines=2, sentinels=5, replicas=0, down_after_milliseconds=10000)
+    deployment.up()
+    deployment.settings["sentinels"] = 3
+    deployment.write()
+    assert "add --shrink" in refusal(deployment[0], "--yes", "apply")
