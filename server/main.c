@@ -94,6 +94,27 @@ static void describe_session(const struct session *session, struct buf *out) {
     if (net_session_is_client(session)) net_session_describe(session, out);
 }
 
+/* The options that say from which files a start loads the data, and their values at this start. */
+static struct data_option {
+    const char *name;
+    struct buf at_start;
+} data_options[] = {{.name = "appendonly"}, {.name = "dir"}, {.name = "dbfilename"}};
+
+static void note_data_options(struct conf *conf) {
+    for (struct data_option *o = data_options; o < data_options + CONF_COUNT(data_options); o++)
+        conf_print(conf, o->name, &o->at_start);
+}
+
+/* The configuration file may not know what CONFIG SET has changed, and would then lead to outdated files. */
+static void pass_on_data_options(struct conf *conf) {
+    for (struct data_option *o = data_options; o < data_options + CONF_COUNT(data_options); o++) {
+        struct buf now = {0};
+        conf_print(conf, o->name, &now);
+        if (!slice_eq(buf_slice(&now), buf_slice(&o->at_start))) restart_add_option(o->name, buf_cstr(&now));
+        buf_deinit(&now);
+    }
+}
+
 static int run(struct server *s, const struct server_setup *setup, bool configured) {
     log_notice(&s->log, "oO0OoO0OoO0Oo Torc is starting oO0OoO0OoO0Oo");
     log_notice(&s->log, "Torc version=%s, behaves as Redis version=%s, bits=%zu, pid=%d, just started",
@@ -106,6 +127,7 @@ static int run(struct server *s, const struct server_setup *setup, bool configur
             "Warning: no config file specified, using the default config. In order to specify a config file "
             "use torc-server /path/to/redis.conf");
     conf_log_no_effect(s->conf);
+    note_data_options(s->conf);
     stack_log_on_alarm(&s->log);
     if (!server_start(s, setup)) {
         server_let_go(s);
@@ -133,6 +155,7 @@ static int run(struct server *s, const struct server_setup *setup, bool configur
     if (s->failed || s->persist.failed) return s->ready ? 1 : process_start_failed(s->conf, &s->log);
     if (restart_is_requested()) {
         oom_stop(&s->oom);
+        pass_on_data_options(s->conf);
         restart_run(&s->log);
         return 1;
     }

@@ -1,6 +1,8 @@
 /* The program is found by the name that started it, because a link on its path, or another folder of PATH,
  * may lead to a new file by now. */
 #include "common/service/restart.h"
+#include "common/base/buf.h"
+#include "common/base/mem.h"
 #include "common/base/version.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -118,6 +120,19 @@ void restart_request(bool wanted) {
 
 bool restart_is_requested(void) {
     return process.is_requested;
+}
+
+/* The memory is never freed, since the process is about to be replaced. */
+void restart_add_option(const char *name, const char *value) {
+    struct buf flag = {0};
+    size_t count = 0;
+    while (process.argv[count])
+        count++;
+    process.argv = memcpy(mem_zalloc((count + 3) * sizeof(char *)), process.argv, count * sizeof(char *));
+    buf_printf(&flag, "--%s", name);
+    process.argv[count] = mem_strdup(buf_cstr(&flag));
+    process.argv[count + 1] = mem_strdup(value);
+    buf_deinit(&flag);
 }
 
 /* A SIGTERM that has come since the last turn of the loop ends the process when it is unblocked. */

@@ -31,6 +31,8 @@ enum restart_command restart_take_command(const struct slice *argv, int argc, co
 /* Says whether the shutdown that follows is a restart. */
 void restart_request(bool wanted);
 bool restart_is_requested(void);
+/* Adds "--name value" to the arguments of this restart, and so of all later ones. */
+void restart_add_option(const char *name, const char *value);
 /* Call it after the shutdown. Returns only if the program cannot be executed, and logs why. */
 void restart_run(struct logger *log);
 

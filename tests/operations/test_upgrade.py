@@ -247,6 +247,28 @@ def test_a_restart_keeps_the_process_id_and_leaks_nothing(sandbox, kind):
     assert process.stop() == 0
 
 
+@pytest.mark.parametrize("at_start, name, value", [("yes", "appendonly", "no"), ("no", "appendonly", "yes"),
+                                                   ("no", "dbfilename", "other.rdb"), ("no", "dir", "other")])
+def test_a_restart_loads_the_files_that_config_set_has_chosen(sandbox, at_start, name, value):
+    server = sandbox.server("--appendonly", at_start, "--save", "" if value == "yes" else "3600 1", "--enable-protected-configs", "yes")
+    client = server.client()
+    (server.folder / "other").mkdir()
+    client.config_set(name, str(server.folder / value) if name == "dir" else value)
+    wait_until(lambda: not server.info("persistence")["aof_rewrite_in_progress"], "the AOF is written")
+
+    def runs_anew():
+        with contextlib.suppress(redis.RedisError):
+            return client.ping() and client.info("server")["run_id"] != run
+
+    for count in (1, 2):
+        assert client.incr("count") == count
+        run = client.info("server")["run_id"]
+        with pytest.raises(redis.ConnectionError):
+            client.execute_command("SHUTDOWN", "RESTART")
+        wait_until(runs_anew, "it runs anew")
+    assert client.get("count") == b"2"
+
+
 def lasting_files(process_folder):
     """The descriptors of sockets, rings and the like. A file may be open only for a moment."""
     found = []

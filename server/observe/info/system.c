@@ -31,7 +31,6 @@ void system_init(struct system *sys, const char *program, struct rng *rng) {
     rng_hex(rng, sys->run_id, 40);
     sys->run_id[40] = 0;
     sys->started_us = io_now_us(sys->io);
-    sys->appended_at_start = sys->aof->conf.appendonly;
     char path[4096];
     ssize_t len = readlink("/proc/self/exe", path, sizeof(path) - 1);
     if (len > 0) {
@@ -259,10 +258,6 @@ static void cmd_shutdown(struct call *call) {
             resp_error(call->reply, "ERR No shutdown in progress.");
         return;
     }
-    /* The configuration file may not know of this AOF, and the next start would then load only the snapshot.
-     */
-    if (restart == RESTART_ACCEPTED && sys->aof->conf.appendonly && !sys->appended_at_start)
-        actions = SHUTDOWN_SAVE;
     const char *error = shut_down(sys, call, actions, restart == RESTART_ACCEPTED);
     if (error) resp_error(call->reply, error);
     if (error || !sys->stopping) return;

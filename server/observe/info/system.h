@@ -51,7 +51,6 @@ struct system {
     const char *executable;          /* owned: absolute path */
     int64_t started_us;              /* on the clock that nobody sets */
     struct run_samples turn_samples; /* DEBUG TURN-SAMPLES: the loop takes them */
-    bool appended_at_start;          /* the option appendonly was on then */
     bool cron_paused;                /* DEBUG PAUSE-CRON: the timers look at it and do nothing */
     bool stopping;                   /* SHUTDOWN was accepted: the loop ends after this turn */
     bool saving;                     /* it was, and the last snapshot is being made: no requests are run */
