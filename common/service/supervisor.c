@@ -14,6 +14,7 @@
 
 #define SYSTEMD_VARIABLE "NOTIFY_SOCKET"
 #define UPSTART_VARIABLE "UPSTART_JOB"
+#define DAEMON_VARIABLE  "TORC_DAEMON_PID"
 
 const struct conf_choice supervisor_kinds[] = {{"upstart", SUPERVISOR_UPSTART},
                                                {"systemd", SUPERVISOR_SYSTEMD},
@@ -37,9 +38,15 @@ static void find(struct supervisor *s, struct logger *log) {
         log_warning(log, "Systemd supervision requested, but " SYSTEMD_VARIABLE " is not set");
 }
 
+/* After SHUTDOWN RESTART it is a daemon already, and a unit of Type=forking would end with this process. */
 static void daemonize(void) {
+    const char *daemon = getenv(DAEMON_VARIABLE);
+    char pid[16];
+    if (daemon && strtol(daemon, NULL, 10) == getpid()) return;
     if (fork() != 0) exit(0);
     setsid();
+    snprintf(pid, sizeof(pid), "%d", (int)getpid());
+    setenv(DAEMON_VARIABLE, pid, 1);
     int null = open("/dev/null", O_RDWR);
     if (null < 0) return;
     dup2(null, STDIN_FILENO);

@@ -9,11 +9,12 @@ import subprocess
 import time
 
 import pytest
+import redis
 
 from lib.certificates import Certificates
 from lib.metrics import HttpPort, add_metrics_port
 from lib.process import Process
-from lib.wait import TIMEOUT_S, wait_until
+from lib.wait import TIMEOUT_S, succeeds, wait_until
 
 KINDS = ["server", "sentinel", "proxy"]
 every_program = pytest.mark.parametrize("kind", KINDS)
@@ -163,6 +164,12 @@ def test_a_daemon_has_a_pid_file_while_it_serves(sandbox, kind):
         if kind == "proxy":
             os.kill(first, signal.SIGUSR2)
             wait_until(lambda: first != pid() == node.info("server")["process_id"], "the pid file names its successor")
+        else:
+            run = node.info("server")["run_id"]
+            with pytest.raises(redis.ConnectionError):
+                node.client().execute_command("SHUTDOWN", "RESTART")
+            wait_until(lambda: succeeds(node.client().ping) and node.info("server")["run_id"] != run, "it runs anew")
+            assert pid() == node.info("server")["process_id"] == first
     finally:
         os.kill(pid(), signal.SIGTERM)
     wait_until(lambda: not pidfile.exists(), "the pid file is removed")
