@@ -229,6 +229,7 @@ static void rebuild_group(const struct rebuild *b, struct record_group *g, uint6
         if (b->kind == REBUILD_FORCED && torc && !is_present(b, m)) m->away = true;
     }
     if (b->kind == REBUILD_CLONE) keep_present_members(b, g);
+    g->other_zone &= g->acks > 0;
 }
 
 /* --- results --- */
