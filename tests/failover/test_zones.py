@@ -66,8 +66,8 @@ def test_without_zones_on_the_sentinels_it_is_a_notice(sandbox, zones, notice):
     """Servers may have zones only for their clients."""
     deployment = in_zones(sandbox, zones, "---", tolerant=True).start()
     wait_for_check(deployment, 0, notice)
-    with pytest.raises(redis.ResponseError, match="needs an availability-zone" if zones == "--" else "would wait forever"):
-        deployment.sentinel().execute_command("SENTINEL", "ACKS", GROUP, 1, "OTHER-ZONE")
+    status, output = deployment.ctl("acks", GROUP, 1, "--other-zone")
+    assert status == 1 and ("needs an availability-zone" if zones == "--" else "would wait forever") in output, output
 
 
 def test_only_other_zones_acknowledge(sandbox):
