@@ -62,6 +62,12 @@ void findings_fix(struct findings *f, const char *fmt, ...) {
     buf_deinit(&text);
 }
 
+bool findings_are_acute(const struct findings *f) {
+    for (unsigned i = 0; i < f->count; i++)
+        if (finding_is_acute(&f->all[i])) return true;
+    return false;
+}
+
 const struct finding *findings_first(const struct findings *f, enum finding_kind kind) {
     for (unsigned i = 0; i < f->count; i++)
         if (f->all[i].kind == kind) return &f->all[i];

@@ -37,6 +37,7 @@ void findings_fix(struct findings *f, const char *fmt, ...) __attribute__((forma
 static inline bool finding_is_acute(const struct finding *f) {
     return f->kind != FINDING_NOTICE && f->kind != FINDING_PLACEMENT;
 }
+bool findings_are_acute(const struct findings *f); /* whether any is */
 /* The first finding of this kind, or NULL. */
 const struct finding *findings_first(const struct findings *f, enum finding_kind kind);
 const char *finding_kind_name(enum finding_kind kind);

@@ -183,19 +183,14 @@ static bool run_steps(struct apply *a) {
 
 /* --- the end --- */
 
-static bool has_acute_finding(const struct view *v) {
-    for (unsigned i = 0; i < v->findings.count; i++)
-        if (finding_is_acute(&v->findings.all[i])) return true;
-    return false;
-}
-
 /* Some problems are not the file's to solve, such as an overdue backup. They are shown, and only those that
  * keep clients from being served fail the run. */
 static bool is_serving(struct apply *a) {
     struct ctl *c = a->c;
     struct view v = {0};
     bool ok = members_await(a, NULL);
-    for (int tries = 0; ok && tries < HEALTH_TRIES && (tries == 0 || has_acute_finding(&v)); tries++) {
+    for (int tries = 0; ok && tries < HEALTH_TRIES && (tries == 0 || findings_are_acute(&v.findings));
+         tries++) {
         if (tries) ctl_sleep(&c->link, 5 * CTL_POLL_MS);
         view_deinit(&v);
         ok = (view_fetch(&v, &c->link) && view_check(&v, &c->link)) ||

@@ -183,12 +183,6 @@ static void report(struct up *u) {
     ctl_done(c, ".");
 }
 
-static bool has_acute_finding(const struct findings *findings) {
-    for (unsigned i = 0; i < findings->count; i++)
-        if (finding_is_acute(&findings->all[i])) return true;
-    return false;
-}
-
 static enum step await_service(struct up *u) {
     struct view *v = &u->found.view;
     if (!ctl_link_reach(&u->c->link, u->found.sentinel, REACH_MS) || !view_check(v, &u->c->link))
@@ -202,7 +196,7 @@ static enum step await_service(struct up *u) {
                    ? STEP_WAITS
                    : waits(u, STEP_WAITS, "Waiting for the proxy to reach all shards.");
     if (u->serving_since_us == 0) u->serving_since_us = io_now_us(u->c->link.io);
-    if (u->c->deployment->replicas && has_acute_finding(&v->findings) && u->found.missing.len == 0 &&
+    if (u->c->deployment->replicas && findings_are_acute(&v->findings) && u->found.missing.len == 0 &&
         now_ms(u) < u->serving_since_us / 1000 + SETTLE_MS)
         return STEP_WAITS;
     report(u);
