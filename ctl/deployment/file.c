@@ -7,7 +7,13 @@
 #include "common/io/io_stream.h"
 #include "common/record/record.h"
 #include <ctype.h>
+#include <pwd.h>
+#include <sys/stat.h>
+#include <unistd.h>
 #include <yaml.h>
+
+#define PLANTED_ERROR                                                                                        \
+    "belongs to the user " SERVICE_USER ", so root does not trust it. Check it, and give it to root"
 
 #define ZONE_MAX     63
 #define FOLDER_MAX   2048
@@ -145,11 +151,20 @@ static bool read_path(struct reader *r, const yaml_node_t *node, const char *key
     return true;
 }
 
+/* /etc/torc belongs to the services' user, who must not choose what root reads and writes. Returns the mode
+ * of such a file or link, or 0. */
+static mode_t mode_if_planted(const char *path) {
+    const struct passwd *user = geteuid() == 0 ? getpwnam(SERVICE_USER) : NULL;
+    struct stat file;
+    return user && lstat(path, &file) == 0 && file.st_uid == user->pw_uid ? file.st_mode : 0;
+}
+
 static bool read_named_file(struct reader *r, const yaml_node_t *node, const char *key, char **path,
                             struct buf *content) {
     struct conf_error err;
     bool absent;
     if (!read_path(r, node, key, path)) return false;
+    if (S_ISLNK(mode_if_planted(*path))) return fail(r, line_of(node), "%s " PLANTED_ERROR, *path);
     return conf_posix_files.read(NULL, *path, content, &absent, &err) ||
            fail(r, line_of(node), "cannot read %s: %s", *path, err.text);
 }
@@ -566,6 +581,10 @@ bool deployment_load(struct deployment *d, const char *path, struct buf *error) 
     struct conf_error err;
     bool absent;
     *d = (struct deployment){0};
+    if (mode_if_planted(path)) {
+        buf_printf(error, "%s " PLANTED_ERROR, path);
+        return false;
+    }
     bool ok = conf_posix_files.absolute(NULL, path, &absolute, &err) &&
               conf_posix_files.read(NULL, buf_cstr(&absolute), &text, &absent, &err);
     if (!ok) buf_printf(error, "%s: %s", path, err.text);

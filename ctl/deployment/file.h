@@ -6,6 +6,7 @@
 #include "common/acl/texts.h"
 #include "common/base/buf.h"
 
+#define SERVICE_USER            "torc" /* of the units */
 #define DEPLOYMENT_PATH         "/etc/torc/deployment.yaml"
 #define DEPLOYMENT_FOLDER       "/var/lib/torc"
 #define DEPLOYMENT_LOCAL_FOLDER "torc-data" /* of `up` without a file, which writes its own file there */

@@ -13,7 +13,6 @@
 #define UNITS_FOLDER "/etc/systemd/system"
 #define DROP_IN_NAME "deployment.conf"
 #define FOLDER_KEY   "\nWorkingDirectory="
-#define USER_NAME    "torc"
 
 struct unit {
     char name[64];
@@ -91,7 +90,7 @@ static bool is_visible(struct machine *m, const char *path) {
 
 static bool prepare(struct machine *m) {
     const struct deployment *d = m->deployment;
-    const struct passwd *user = getpwnam(USER_NAME);
+    const struct passwd *user = getpwnam(SERVICE_USER);
     if (!is_root(m) || !is_visible(m, m->folder) || !is_visible(m, d->tls.cert_file) ||
         !is_visible(m, d->tls.key_file) || !is_visible(m, d->tls.ca_file))
         return false;
@@ -99,7 +98,8 @@ static bool prepare(struct machine *m) {
         return ctl_error(m->ctl, "a unit cannot name the folder %s; choose one without \" ' \\ %% and $",
                          m->folder);
     if (user == NULL)
-        return ctl_error(m->ctl, "there is no user " USER_NAME "; run %s/../share/torc/setup", m->programs);
+        return ctl_error(m->ctl, "there is no user " SERVICE_USER "; run %s/../share/torc/setup",
+                         m->programs);
     m->owner = user->pw_uid;
     m->group = user->pw_gid;
     return true;
@@ -158,7 +158,7 @@ static bool start(struct machine *m, const struct local_process *p) {
                          "down' with that one's file first",
                          u.name);
     if (stat(p->folder, &folder) == 0 && folder.st_uid != m->owner)
-        return ctl_error(m->ctl, "%s belongs to another user. Run 'chown -R " USER_NAME ": %s'", p->folder,
+        return ctl_error(m->ctl, "%s belongs to another user. Run 'chown -R " SERVICE_USER ": %s'", p->folder,
                          m->folder);
     return install(m, p, &u) && systemctl(m, "start", "--no-block", &u);
 }

@@ -155,6 +155,8 @@ def test_up_and_down_use_units(machine):
     machine.run("""
         (umask 077; echo very-secret > /etc/torc/password)
         printf '%s\\n' 'machines: [127.0.0.1]' 'replicas: 1' 'password-file: password' 'folder: /tmp/data' > /etc/torc/deployment.yaml""")
+    assert "root does not trust it" in machine.run("chown torc /etc/torc/deployment.yaml; ! torc-ctl up")
+    machine.run("chown root /etc/torc/deployment.yaml")
     assert "is hidden from Torc's units" in machine.run("! torc-ctl up")
     machine.run("sed -i 's,/tmp/data,/srv/my data,' /etc/torc/deployment.yaml; torc-ctl up")
     cli = "REDISCLI_AUTH=very-secret redis-cli -e "
