@@ -431,8 +431,10 @@ void participant_commit(struct participant *p, struct shard_peer *peer, const st
         answer_when_safe(job, MESSAGE_UNKNOWN);
         return;
     }
-    job->bundle_message = peer->bundle;
-    peer->bundle = (struct buf){0};
+    if (peer) { /* an operator's resolution has none */
+        job->bundle_message = peer->bundle;
+        peer->bundle = (struct buf){0};
+    }
     set_stage(job, BUILDING);
     struct budget budget = budget_for(p->parts->measured, TRANSACTION_WORK_US);
     build(job, &budget);
