@@ -1,6 +1,7 @@
 """The image's entry point in place of that of Redis's official image. lib/containers.py says what stands in for an engine."""
 import os
 import resource
+import socket
 
 import pytest
 import redis
@@ -67,8 +68,9 @@ def test_protected_mode_is_off_only_by_default_and_only_for_redis_server(service
         assert container.stop() == 0
         container.arguments = arguments
         wait_until(container.start().is_listening, "it listens")
-        with pytest.raises(redis.RedisError, match="protected mode"):
-            container.client().ping()
+        client = container.client().connection_pool.connection_kwargs
+        with socket.create_connection((client["host"], client["port"]), 30) as connection:
+            assert b"protected mode" in connection.makefile("rb").readline()
 
 
 @pytest.mark.parametrize("settings", [{}, {"entrypoint": "redis-server"}], ids=["entry point", "bypassed"])
