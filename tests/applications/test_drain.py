@@ -96,6 +96,10 @@ def drain_under_faults(sandbox, framework, jobs):
     return drain, rate, deployment.proxy.info("stats")
 
 
+def test_a_short_drain(sandbox):
+    drain_under_faults(sandbox, FRAMEWORKS["sidekiq"], 20000)
+
+
 @pytest.mark.soak
 @pytest.mark.parametrize("name", FRAMEWORKS)
 def test_no_job_is_lost(sandbox, redis8, name):
