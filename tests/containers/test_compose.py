@@ -21,8 +21,9 @@ def test_deployment_survives_a_crash_and_a_new_container_with_another_password(s
         wait_until(service.is_healthy, "the service is healthy", pause_s=0.05)
         return service.client()
 
-    assert up("with a $pace").mset(DATA)
+    client = up("with a $pace")
     wait_until(lambda: service.execute("torc-ctl", "check").returncode == 0, "the replicas follow", pause_s=0.05)
+    assert client.mset(DATA)
     assert service.execute("torc-ctl", "status").stdout.count("  replica ") == 2
     assert not any(service.password in line for _, _, line in service.processes())
     assert service.stop() == 0
