@@ -113,7 +113,8 @@ void scripts_memory(const struct scripts *s, struct scripts_memory *out) {
         .evicted = s->eval.evicted,
         .function_vm = s->functions.vm ? s->functions.vm->bytes : 0,
         .function_libraries = s->functions.set.bytes,
-        .library_count = s->functions.set.libraries.count,
+        /* A library from a file is compiled only at its first use. */
+        .library_count = s->functions.texts ? s->functions.texts->count : 0,
         .function_count = s->functions.set.functions.count,
     };
 }

@@ -129,3 +129,13 @@ def test_commands_for_all_shards_are_answered_before_the_proxy_knows_any(sandbox
     for command in commands:
         assert replies(client, [command.split()])[0].startswith("CLUSTERDOWN"), command
     assert b"threads" in client.run("CONFIG", "GET", "thread*")
+
+
+def test_a_library_is_counted_before_its_first_use(sandbox):
+    """The sentinels compare this number between the shards."""
+    server = sandbox.server()
+    server.run("FUNCTION", "LOAD", "#!lua name=kept\nredis.register_function('one', function() return 1 end)")
+    server.run("SAVE")
+    server.stop()
+    server.start()
+    assert server.info("memory")["number_of_libraries"] == 1
