@@ -4,7 +4,6 @@ import resource
 import socket
 
 import pytest
-import redis
 import yaml
 
 from lib import ROOT, wait_until
