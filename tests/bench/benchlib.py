@@ -8,7 +8,6 @@ import contextlib
 import json
 import os
 import pathlib
-import pathlib
 import shutil
 import socket
 import subprocess
@@ -34,6 +33,7 @@ BINARIES = {
 TITLES = {"torc": "Torc", "ok": "ok_server", "redis": "Redis", "redis8": "Redis 8.8", "valkey": "Valkey 9.1"}
 PEERS = ("redis8", "valkey")  # deps/peers knows their paths
 OTHERS = ("redis", *PEERS)  # the servers that Torc is compared with
+TARGETS_VARIABLE = "BENCH_TARGETS"  # of the environment: the file that target() appends to
 
 
 class BenchError(Exception):
@@ -321,6 +321,15 @@ def results_write(name, text, folder=None):
     with open(path, "w") as f:
         f.write(text)
     return os.path.relpath(path, REPO_DIR)
+
+
+def target(name: str, figure: float, limit: float, form: str = ".2f") -> str:
+    """Judges a figure that may be at most `limit`: "pass" or "MISS". In `make bench` it also becomes a line of the summary."""
+    verdict = "pass" if figure <= limit else "MISS"
+    if path := os.environ.get(TARGETS_VARIABLE):
+        with open(path, "a", encoding="utf-8") as lines:
+            print(name, format(figure, form), format(limit, form), verdict, sep="\t", file=lines)
+    return verdict
 
 
 # ---- the machine, in the words that results may use ----
