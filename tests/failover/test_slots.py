@@ -3,6 +3,7 @@ import pytest
 import redis
 
 from lib import Deployment, succeeds, wait_until
+from lib.resp import read_or_error
 
 KEY = "foo"  # slot 12182, which belongs to the group "two" at first
 ALL_SLOTS = "0-16383"
@@ -59,6 +60,23 @@ def test_the_new_owner_waits_for_the_former_one(deployment):
         assert redirects(one, two)
     wait_until(lambda: write(one) == "OK", "the new owner serves the slot")
     assert redirects(two, one)
+
+
+def test_the_proxy_waits_for_an_owner_that_lacks_the_record(deployment):
+    """A stopped server reads the request before it can fetch the record that gives it the slot."""
+    one, two = deployment.servers
+    deployment.order("slots", "two", "")
+    wait_until(lambda: "not served" in write(one) and "not served" in write(two), "the slot has no owner")
+    wait_until(lambda: deployment.proxy.info("shards")["proxy_state"] == "partial", "the proxy knows that")
+    connection = deployment.proxy.connect()
+    connection.send("GET", "bar")  # opens the proxy's connection to the group "one"
+    assert "CLUSTERDOWN" in str(read_or_error(connection))
+    with one.paused():
+        deployment.sentinel().execute_command("SENTINEL", "SLOTS", "one", ALL_SLOTS)
+        wait_until(lambda: deployment.proxy.info("shards")["proxy_state"] == "ok", "the proxy has the record")
+        connection.send("SET", KEY, "value")
+        deployment.proxy.run("PING")
+    assert connection.read() == b"OK"
 
 
 def test_removing_a_dead_former_owner_frees_its_slots(deployment):

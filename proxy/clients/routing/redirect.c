@@ -262,6 +262,13 @@ static bool joins_detour(struct backend *b, struct request *r) {
     return true;
 }
 
+/* Whether the record that gives every slot an owner has reached the proxy before the server that replied. */
+static bool lacks_record(const struct servers *s, const struct buf *reply) {
+    return (begins_with(reply, "-CLUSTERDOWN Hash slot not served") ||
+            begins_with(reply, "-CLUSTERDOWN The cluster is down")) &&
+           topology_slots_owned(s->map) == SLOTS_COUNT;
+}
+
 bool redirect_refused(struct backend *b, struct request *r) {
     struct thread *t = b->upstream->thread;
     struct servers *s = t->members[CREW_SERVERS];
@@ -275,6 +282,7 @@ bool redirect_refused(struct backend *b, struct request *r) {
         return false;
     if (begins_with(&r->reply, "-READONLY ") || begins_with(&r->reply, "-UNBLOCKED force unblock"))
         return waits_for_primary(b, r); /* the server was just demoted */
+    if (lacks_record(s, &r->reply)) return waits_for_primary(b, r);
     if (recovery_is_unconfirmed(r)) return recovers(b, r);
     if (s->map->is_pool) return false; /* in a pool only the ring places keys */
     if (r->spans && begins_with(&r->reply, "-" REDIRECT_PARTED) && joins_detour(b, r)) return true;
