@@ -6,7 +6,8 @@
 static void check_record(const struct health *h, struct findings *out) {
     if (h->record->group_count || h->monitored->settings->count) return;
     findings_add(out, FINDING_NO_FAILOVER, NULL, "This sentinel monitors no group.");
-    findings_fix(out, "Run 'torc-ctl create', or 'torc-ctl recover' if the sentinels have lost their state.");
+    findings_fix(out, "Run 'torc-ctl up' on every machine, or without a deployment file 'torc-ctl create'. "
+                      "If the sentinels have lost their state, run 'torc-ctl recover'.");
 }
 
 static void check_withdrawal(const struct health *h, const struct record_group *g, struct findings *out) {
