@@ -336,9 +336,11 @@ static void compare_sentinels(struct apply *a) {
                                      forget_sentinel, "Remove the sentinel %s.", address);
         words_add(&step->words, "SENTINEL", "FORGET", id, NULL);
         step->process = p;
-        /* A sentinel that only moves has a successor, which may have joined already. */
+        /* A sentinel that only moves has a successor, which may have joined already. So what counts is how
+         * many sentinels may fail, not how many there are. */
         unsigned kept = a->d->sentinels;
-        step->shrinks = is_dropped(a, p) || kept < 3 || a->view.record.sentinel_count > kept + 1;
+        step->shrinks =
+            is_dropped(a, p) || kept < 3 || (a->view.record.sentinel_count - 1) / 2 > (kept - 1) / 2;
     }
 }
 

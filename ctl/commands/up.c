@@ -1,7 +1,7 @@
 /* `torc-ctl up` and `down`: start and stop this machine's part of a deployment.
  *
- * `up` starts the processes that have a folder here, and then repeats one step until clients are served. What
- * a step does depends on what it finds:
+ * `up` checks the passwords, starts the processes that have a folder here, and then repeats one step until
+ * clients are served. What a step does depends on what it finds:
  *
  *      a record, and a majority      start what the layout has, stop what it lacks, let empty sentinels join
  *      any other trace of a record   start what the last known layout has, and wait for the sentinels
@@ -36,6 +36,7 @@ struct up {
     struct layout first;  /* without a record */
     struct layout layout; /* with the last record that is known */
     struct existence found;
+    struct history history;    /* of the record that was found */
     uint64_t deployment_id;    /* of the record that the folder remembers, or 0 */
     uint64_t followed_version; /* of a majority's record to which the processes were adjusted, or 0 */
     struct buf note;           /* the path of a note that the deployment has existed; empty: none */
@@ -78,6 +79,25 @@ static bool compute(struct up *u, struct layout *l, const struct record *r) {
 static bool start_once(struct up *u) {
     if (u->has_started) return true;
     return u->has_started = machine_start(&u->machine, &u->layout);
+}
+
+/* Asks which processes answer, and which record they have. */
+static void look_around(struct up *u) {
+    existence_ask(&u->found, &u->machine, &u->layout);
+    history_read(&u->history, &u->found.view.record);
+}
+
+/* A process that starts from an outdated password file would accept a password that was revoked. */
+static bool has_current_passwords(struct up *u) {
+    if (history_has_later_passwords(&u->history, u->c->deployment))
+        return ctl_error(u->c,
+                         "the deployment's passwords have been changed, and the password files that %s names "
+                         "are outdated. Copy the current ones to this machine, and repeat this command",
+                         u->c->deployment->path);
+    return u->found.view.record.group_count || !u->found.login_rejected ||
+           ctl_error(u->c,
+                     "cannot log in to %s. The password files must match those of the running processes",
+                     buf_cstr(&u->found.missing));
 }
 
 /* A sentinel without a record finds the others, or rebuilds their record, through a server that has one. */
@@ -145,14 +165,6 @@ static bool differs_from_file(const struct up *u) {
     return layout_has_changes(&u->layout);
 }
 
-static bool has_older_file(const struct up *u) {
-    struct history h = {0};
-    history_read(&h, &u->found.view.record);
-    bool is_older = history_is_older(&h, u->c->deployment);
-    history_deinit(&h);
-    return is_older;
-}
-
 static void report(struct up *u) {
     struct ctl *c = u->c;
     const struct view *v = &u->found.view;
@@ -164,9 +176,9 @@ static void report(struct up *u) {
     if (u->machine.index < 0)
         ctl_say(c, "%s does not list this machine. If it has left, 'torc-ctl down' stops its processes.\n",
                 c->deployment->path);
-    if (has_older_file(u))
+    if (history_is_older(&u->history, c->deployment))
         ctl_say(c,
-                "A later version of %s or of its passwords has been applied. This machine's processes now "
+                "A later version of %s has been applied. This machine's processes now "
                 "start with the older settings; unless you mean to go back, copy the later version here and "
                 "repeat this command.\n",
                 c->deployment->path);
@@ -214,9 +226,9 @@ static enum step follow_record(struct up *u) {
         return STEP_FAILED;
     }
     if (u->followed_version != v->record.version) {
+        bool may_retire = u->found.has_majority && !history_is_older(&u->history, m->deployment);
         if (!compute(u, &u->layout, &v->record) || !machine_start(m, &u->layout) ||
-            !existence_remember(m, buf_slice(&v->text)) ||
-            (u->found.has_majority && !machine_retire(m, &u->layout)))
+            !existence_remember(m, buf_slice(&v->text)) || (may_retire && !machine_retire(m, &u->layout)))
             return STEP_FAILED;
         u->followed_version = u->found.has_majority ? v->record.version : 0;
     }
@@ -265,12 +277,12 @@ static bool may_create(const struct up *u) {
 
 static enum step take_step(struct up *u) {
     struct machine *m = &u->machine;
-    existence_ask(&u->found, m, &u->layout);
+    look_around(u);
     bool has_record = u->found.view.record.group_count > 0, has_trace = has_record || u->found.witness[0];
     u->is_lost = false;
-    if (!has_record && u->found.login_rejected) {
-        ctl_error(u->c, "cannot log in to %s. The password files must match those of the running processes",
-                  buf_cstr(&u->found.missing));
+    if (!has_current_passwords(u)) {
+        /* No process could tell before these started. */
+        if (history_has_later_passwords(&u->history, m->deployment)) machine_stop(m);
         return STEP_FAILED;
     }
     if (may_create(u)) {
@@ -380,6 +392,8 @@ static int run_up(struct up *u, const struct up_options *options, int64_t timeou
         return ctl_fail("up", u->c->error);
     if (u->c->dry_run) return show_layout(u);
     if (m->index < 0 && !machine_has_folders(m)) return fail_unknown_machine(u->c);
+    look_around(u);
+    if (!has_current_passwords(u)) return ctl_fail("up", u->c->error);
     if (options->foreground || options->detach || u->is_all_cores) m->runner = &children_runner;
     bool stays = options->foreground ||
                  (m->runner == &children_runner && !options->detach && !children_have_parent(m));
@@ -413,6 +427,7 @@ int ctl_up(struct ctl *c, int count, char **words) {
     layout_deinit(&u.first);
     layout_deinit(&u.layout);
     existence_deinit(&u.found);
+    history_deinit(&u.history);
     buf_deinit(&u.note);
     buf_deinit(&u.waits_for);
     return code;

@@ -135,6 +135,11 @@ bool history_is_older(const struct history *h, const struct deployment *d) {
     return age == HISTORY_OLDER_FILE || age == HISTORY_OLDER_PASSWORDS;
 }
 
+bool history_has_later_passwords(const struct history *h, const struct deployment *d) {
+    return h->salt[0] && age_in(&h->passwords, digests_of(d, h->salt).passwords, HISTORY_OLDER_PASSWORDS) ==
+                             HISTORY_OLDER_PASSWORDS;
+}
+
 /* --- writing --- */
 
 static void print_digests(const struct texts *list, const char *latest, struct buf *out) {

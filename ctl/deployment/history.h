@@ -36,6 +36,8 @@ void history_deinit(struct history *h);
 enum history_age history_age_of(const struct history *h, const struct deployment *d);
 /* Whether the age is one of the two older ones. */
 bool history_is_older(const struct history *h, const struct deployment *d);
+/* Whatever the age of the file itself. */
+bool history_has_later_passwords(const struct history *h, const struct deployment *d);
 
 enum history_result {
     HISTORY_STORED,

@@ -62,6 +62,38 @@ def test_an_older_file_is_named_even_without_a_visible_difference(sandbox):
     assert "later version" in machine.up()
 
 
+def test_an_outdated_password_file_revives_no_password(sandbox):
+    """`up` refuses it beside running processes, and takes its start back if only that has shown the file's age."""
+    deployment, machine = start(sandbox)
+    file, revoked = sandbox.folder / "password", deployment.password
+    for text in revoked + "\nnew\n", "new\n":
+        file.write_text(text)
+        machine.ctl("--yes", "apply")
+    for text, reason in (revoked + "\n", "must match"), (revoked + "\nnew\n", "are outdated"):
+        file.write_text(text)
+        assert reason in refusal(machine, "up", "--detach")
+        assert revoked not in (machine.folder / "proxy/torc.conf").read_text()
+    machine.ctl("down")
+    assert "are outdated" in refusal(machine, "up", "--detach") and not machine.pids()
+    file.write_text("new\n")
+    machine.up()
+    assert machine.client(password="new").set("key", "value")
+
+
+def test_an_older_file_stops_no_proxy(sandbox):
+    deployment = FileDeployment(sandbox, machines=1, down_after_milliseconds=10000)
+    machine, entry = deployment[0], deployment.settings["machines"][0]
+    entry["run"] = ["server", "sentinel"]
+    deployment.write()
+    machine.up()
+    older = machine.file.read_text()
+    del entry["run"]
+    deployment.write()
+    machine.ctl("--yes", "apply")
+    machine.file.write_text(older)
+    assert "later version" in machine.up() and "proxy" in machine.pids()
+
+
 def test_a_creation_that_another_machine_completed_is_not_repeated(sandbox):
     deployment, machine = start(sandbox)
     for note in (machine.folder / "record", *machine.home.glob("*.created-*")):
@@ -109,9 +141,10 @@ def test_a_file_without_the_password_does_not_match(sandbox):
     assert "requirepass" in (machine.folder / "proxy/torc.conf").read_text()
 
 
-def test_yes_alone_removes_no_two_sentinels(sandbox):
+def test_yes_alone_lets_no_fewer_sentinels_fail(sandbox):
     deployment = FileDeployment(sandbox, machines=2, sentinels=5, replicas=0, down_after_milliseconds=10000)
     deployment.up()
-    deployment.settings["sentinels"] = 3
-    deployment.write()
-    assert "add --shrink" in refusal(deployment[0], "--yes", "apply")
+    for count in 4, 3:
+        deployment.settings["sentinels"] = count
+        deployment.write()
+        assert "add --shrink" in refusal(deployment[0], "--yes", "apply")
