@@ -126,7 +126,8 @@ UNIT_TESTS := $(patsubst %.c,$(OUT)/%,$(call find,tests/unit,*_test.c))
 # The server, the proxy and the sentinel have names in common, so a test links only one of them.
 PROXY_UNIT_TESTS := $(filter $(OUT)/tests/unit/proxy/%,$(UNIT_TESTS))
 SENTINEL_UNIT_TESTS := $(filter $(OUT)/tests/unit/sentinel/%,$(UNIT_TESTS))
-SERVER_UNIT_TESTS := $(filter-out $(PROXY_UNIT_TESTS) $(SENTINEL_UNIT_TESTS),$(UNIT_TESTS))
+KERNEL_UNIT_TEST := $(OUT)/tests/unit/kernels/kernels_test
+SERVER_UNIT_TESTS := $(filter-out $(KERNEL_UNIT_TEST) $(PROXY_UNIT_TESTS) $(SENTINEL_UNIT_TESTS),$(UNIT_TESTS))
 PROXY_SIM_TESTS := $(patsubst %.c,$(OUT)/%,$(wildcard tests/sim/proxy/*_test.c))
 SENTINEL_SIM_TESTS := $(patsubst %.c,$(OUT)/%,$(wildcard tests/sim/sentinel/*_test.c))
 SIM_TESTS := $(filter-out $(PROXY_SIM_TESTS) $(SENTINEL_SIM_TESTS),$(patsubst %.c,$(OUT)/%,$(call find,tests/sim,*_test.c)))
@@ -254,6 +255,10 @@ $(PROXY_UNIT_TESTS): $(OUT)/%: $(OUT)/obj/%.o $(call obj,$(BASIC_UNIT_HELPERS)) 
 	$(call link,-lcmocka $(PROXY_LIBS))
 $(SENTINEL_UNIT_TESTS): $(OUT)/%: $(OUT)/obj/%.o $(call obj,$(BASIC_UNIT_HELPERS)) $(SENTINEL_LIB) $(COMMON_LIB)
 	$(call link,-lcmocka)
+# It links few files, so that building it for another architecture takes seconds.
+$(KERNEL_UNIT_TEST): $(OUT)/%: $(OUT)/obj/%.o $(call obj,$(BASIC_UNIT_HELPERS) $(wildcard common/kernels/*.c) \
+	$(addprefix common/base/,clock.c log.c panic.c rng.c))
+	$(call link,-lcmocka)
 # mold links the many test programs several times faster. It is not for torc-ctl, which has two libraries with names in common.
 ifeq ($(filter release arm64,$(BUILD)),)
 $(OUT)/tests/%_test: LDFLAGS_ALL += $(if $(MOLD),-fuse-ld=mold)
@@ -339,7 +344,7 @@ test: ## checks, lint and one pass over all parts, under ten minutes; ends in "N
 
 .PHONY: test-full
 test-full: ## all the tests that make test leaves out: the release build, sanitizers, more seeds; under 30 minutes
-	@deps/install build test applications browser
+	@deps/install build test applications browser arm64
 	@WERROR=yes utils/test-all --full $(STEPS)
 
 .PHONY: test-package

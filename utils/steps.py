@@ -118,6 +118,12 @@ BUILD_RELEASED = computes("build-released", "utils/build-released", timeout_s=HO
 BUILD_NPM = Step("build-npm", Kind.WAITS, 600, "tests/interop/run --install")
 BUILD_PEERS = Step("build-peers", Kind.WAITS, 600, "deps/peers")
 
+QEMU = "qemu-aarch64"
+BUILD_FOREIGN = computes("build-foreign", "deps/foreign arm64", tool=QEMU)
+RUN_ON_ARM64 = ("env QEMU_LD_PREFIX=/usr/aarch64-linux-gnu "
+                "QEMU_SET_ENV=LD_LIBRARY_PATH=build/foreign/aarch64-linux-gnu/usr/lib/aarch64-linux-gnu "
+                "utils/run-cmocka --timeout 1800 --emulator " + QEMU)
+
 # Under ten minutes on two cores, builds included. Processor time is the limit: the summary shows what each step takes.
 TEST = [
     BUILD_PROGRAMS,
@@ -151,6 +157,9 @@ TEST_FULL = [
     build("asan", "asan", "programs"),
     BUILD_SIMS,
     build("fuzz-sources", "fuzz", FUZZ_OBJECTS, tool="clang"),  # running the fuzzers takes a fifth build, so the soak does that
+    BUILD_FOREIGN,
+    build("kernels-arm64", "arm64", "build/arm64/tests/unit/kernels/kernels_test", ("build-foreign",), QEMU),
+    computes("kernels-arm64", RUN_ON_ARM64 + " --only kernels_test build/arm64/tests/unit", ("build-kernels-arm64",), tool=QEMU),
     waits("proxy-pools", "tests/proxy/pools", RELEASE, tool="nutcracker"),
     waits("exchange-replication", "pytest-3 tests/interop/exchange/test_replication.py", RELEASE + PEERS, REDIS),
     *pytest_files(),
@@ -177,9 +186,6 @@ TEST_FULL = [
     simulation("sim-replication", "TORC_SIM_SEEDS=10 TORC_SIM_JOBS=2 " + NO_PLANTS, "build/debug/tests/sim/replication", SIMS),
     simulation("sim-proxy", NO_PLANTS, "build/debug/tests/sim/proxy", SIMS),
 ]
-
-FOREIGN = "build/foreign/aarch64-linux-gnu/usr/lib/aarch64-linux-gnu"
-QEMU = "qemu-aarch64"
 
 # The long runs, the tests of test tools, and second runs of tests with another build or server.
 SOAK = [
@@ -221,10 +227,9 @@ SOAK = [
     alone("sim-sentinel", "env TORC_SIM_SEEDS=10000 utils/run-cmocka --timeout 3500 build/debug/tests/sim/sentinel", SIMS, HOUR),
     alone("sim-failover", "env TORC_SIM_SEEDS=1500 TORC_SIM_JOBS=2 utils/run-cmocka --timeout 3500 "
           "build/debug/tests/sim/failover", SIMS, HOUR),
-    computes("build-foreign", "deps/foreign arm64", tool=QEMU),
+    BUILD_FOREIGN,
     build("arm64", "arm64", "programs unit-programs", ("build-foreign",), QEMU),
-    alone("unit-arm64", "env QEMU_LD_PREFIX=/usr/aarch64-linux-gnu QEMU_SET_ENV=LD_LIBRARY_PATH=%s utils/run-cmocka "
-          "--timeout 1800 --emulator %s build/arm64/tests/unit" % (FOREIGN, QEMU), ("build-arm64",), 2 * HOUR, QEMU),
+    alone("unit-arm64", RUN_ON_ARM64 + " build/arm64/tests/unit", ("build-arm64",), 2 * HOUR, QEMU),
     build("fuzz", "fuzz", "fuzz-programs", tool="clang"),
     alone("fuzz-same", "utils/run-fuzz --same build/fuzz", ("build-fuzz",), HOUR, "clang"),
     alone("fuzz", "utils/run-fuzz --seconds 900 build/fuzz", ("build-fuzz",), 3 * HOUR, "clang"),

@@ -2,8 +2,8 @@
  * allows. Otherwise the keys are extracted, and each selector is tried on the command, its databases, its
  * keys and its channels, in that order. */
 #include "common/acl/rights.h"
-#include "common/base/glob.h"
 #include "common/commands/keys.h"
+#include "common/kernels/glob.h"
 
 struct checked_command {
     const struct command_spec *spec;

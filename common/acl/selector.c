@@ -1,8 +1,8 @@
 /* Parses and prints the key and channel rules of a selector; command rules go to allowed.c, and database
  * rules to databases.c. See selector.h. */
 #include "common/acl/selector.h"
-#include "common/base/glob.h"
 #include "common/base/mem.h"
+#include "common/kernels/glob.h"
 #include <ctype.h>
 
 #define ALL_KEYS                                                                                             \

@@ -9,8 +9,8 @@
  */
 #include "common/commands/describe.h"
 #include "commands/command_ids.h"
-#include "common/base/glob.h"
 #include "common/commands/keys.h"
+#include "common/kernels/glob.h"
 #include <ctype.h>
 
 static void field(struct resp_writer *w, const char *name, const char *value) {

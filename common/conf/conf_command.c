@@ -7,9 +7,9 @@
  *   3. swap     all copies with their fields; the old values are kept aside
  *   4. apply    once per callback (new listeners, new limits); after a failure the old values are swapped
  * back and what had been applied is applied again */
-#include "common/base/glob.h"
 #include "common/base/mem.h"
 #include "common/conf/conf_int.h"
+#include "common/kernels/glob.h"
 
 /* --- GET --- */
 

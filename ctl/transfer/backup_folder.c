@@ -2,7 +2,7 @@
  * other files are synced. So a folder with a manifest is complete, and one with "unfinished" holds only
  * leftovers that the next backup may remove. */
 #include "ctl/transfer/backup_folder.h"
-#include "common/base/glob.h"
+#include "common/kernels/glob.h"
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>

@@ -2,8 +2,8 @@
  * verifies the file's checksum. */
 #include "ctl/transfer/rdb_input.h"
 #include "common/base/crc.h"
-#include "common/base/glob.h"
 #include "common/base/mem.h"
+#include "common/kernels/glob.h"
 #include "server/persist/files/script_store.h"
 #include "server/rdb/rdb_format.h"
 #include "server/value/value.h"

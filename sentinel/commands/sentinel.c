@@ -4,8 +4,8 @@
  * New groups and shared settings, such as down-after-milliseconds, go into the record, so a command sent to
  * one sentinel affects all. Passwords, scripts, renamed commands and REMOVE stay local to the sentinel that
  * received them. */
-#include "common/base/glob.h"
 #include "common/base/num.h"
+#include "common/kernels/glob.h"
 #include "common/record/zones.h"
 #include "sentinel/commands/commands.h"
 #include "sentinel/commands/login_options.h"

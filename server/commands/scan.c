@@ -1,27 +1,31 @@
 /* SCAN and KEYS.
  *
- * KEYS over many keys would hold everybody up, so it runs as a task: a bucket or two per slice, replies
+ * KEYS over many keys would hold everybody up, so it runs as a task: a few buckets per slice, replies
  * gathered in a writer of its own, the answer when all is seen. The table is pinned meanwhile (it may grow,
  * not shrink), so no key is met twice. Inside EXEC, and for few keys, it runs to completion. */
 #include "server/commands/scan.h"
 #include "commands/command_ids.h"
-#include "common/base/glob.h"
 #include "common/base/mem.h"
+#include "common/kernels/glob.h"
 #include "server/keyspace/request/keys.h"
 #include "server/keyspace/request/task.h"
 #include "server/value/value.h"
 
-#define KEYS_AT_ONCE_MAX  5000 /* keys that KEYS looks at without giving the loop back */
-#define SCAN_BUCKETS_EACH 10   /* SCAN gives up after so many empty steps per element asked for */
+#define KEYS_AT_ONCE_MAX   5000 /* keys that KEYS looks at without giving the loop back */
+#define SCAN_BUCKETS_EACH  10   /* SCAN gives up after so many empty steps per element asked for */
+#define KEYS_STEPS         8    /* of the cursor in one slice, so that their cache misses overlap */
+#define KEY_PREFETCH_BYTES 31   /* of an entry: its header and a short key */
 
 /* --- SCAN --- */
 
 static void find(void *arg, void *item) {
     struct scan_found *f = arg;
     if (f->count == f->cap) {
-        f->cap = f->cap ? f->cap * 2 : 32;
+        f->cap = f->cap ? f->cap * 2 : 128;
         f->entries = mem_realloc(f->entries, f->cap * sizeof(*f->entries));
     }
+    prefetch(item);
+    prefetch((const char *)item + KEY_PREFETCH_BYTES);
     f->entries[f->count++] = item;
 }
 
@@ -42,14 +46,18 @@ uint64_t scan_find_keys(struct call *call, const struct scan_options *options, u
 }
 
 void scan_answer_keys(struct call *call, const struct scan_options *options, struct scan_found *found) {
+    /* The matches move to the front, in their order. */
     size_t matches = 0;
-    for (size_t i = 0; i < found->count; i++)
-        matches += wanted(options, found->entries[i], call->now_ms);
+    for (size_t i = 0; i < found->count; i++) {
+        struct entry *e = found->entries[i];
+        if (!wanted(options, e, call->now_ms)) continue;
+        found->entries[i] = found->entries[matches];
+        found->entries[matches++] = e;
+    }
     resp_array(call->reply, matches);
-    for (size_t i = 0; i < found->count; i++)
-        if (wanted(options, found->entries[i], call->now_ms))
-            resp_bulk_slice(call->reply, entry_key(found->entries[i]));
-    for (size_t i = 0; i < found->count; i++)
+    for (size_t i = 0; i < matches; i++)
+        resp_bulk_slice(call->reply, entry_key(found->entries[i]));
+    for (size_t i = matches; i < found->count; i++)
         key_met_due(call, found->entries[i]);
     mem_free(found->entries);
 }
@@ -75,13 +83,12 @@ struct keys_task {
     bool pinned, all;
     int64_t now_ms;
     size_t count;
+    struct scan_found batch; /* the entries of one slice */
     struct resp_writer found;
     struct slice pattern; /* owned */
 };
 
-static void keys_visit(void *arg, void *item) {
-    struct keys_task *k = arg;
-    const struct entry *e = item;
+static void keys_visit(struct keys_task *k, const struct entry *e) {
     struct slice key = entry_key(e);
     if (value_has_expired(e, k->now_ms)) return;
     if (!k->all && !glob_match(k->pattern.ptr, k->pattern.len, key.ptr, key.len, false)) return;
@@ -102,11 +109,18 @@ static bool keys_pin_next(struct keys_task *k) {
     return false;
 }
 
-/* One step of the cursor, which sees a bucket or two. A table that was emptied meanwhile is through. */
+/* Some steps of the cursor, each of which sees a bucket or two. A table that was emptied meanwhile is
+ * through. */
 static void keys_walk(struct keys_task *k) {
     struct keytable *kt = &k->tables[k->table];
     if (kt->generation == k->generation) {
-        k->cursor = table_scan(&kt->table, k->cursor, keys_visit, k);
+        unsigned steps = KEYS_STEPS;
+        k->batch.count = 0;
+        do
+            k->cursor = table_scan(&kt->table, k->cursor, find, &k->batch);
+        while (k->cursor && --steps);
+        for (size_t i = 0; i < k->batch.count; i++)
+            keys_visit(k, k->batch.entries[i]);
         if (k->cursor) return;
         kt->table.pins--;
     }
@@ -117,6 +131,7 @@ static void keys_walk(struct keys_task *k) {
 static void keys_free(struct keys_task *k) {
     if (k->pinned && k->tables[k->table].generation == k->generation) k->tables[k->table].table.pins--;
     resp_writer_deinit(&k->found);
+    mem_free(k->batch.entries);
     mem_free((char *)k->pattern.ptr);
     mem_free(k);
 }

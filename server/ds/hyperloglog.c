@@ -20,6 +20,9 @@
  * estimate from the histogram of registers is Otmar Ertl's ("New cardinality estimation algorithms for
  * HyperLogLog sketches", 2017, algorithm 6), which needs no correction tables. */
 #include "server/ds/hyperloglog.h"
+#include "common/base/panic.h"
+#include "common/kernels/kernels.h"
+#include <endian.h>
 #include <math.h>
 
 #define INDEX_BITS 14
@@ -84,10 +87,9 @@ static uint64_t hash_bytes(const char *bytes, size_t len) {
     const uint64_t multiplier = 0xc6a4a7935bd1e995u;
     uint64_t hash = HASH_SEED ^ (len * multiplier);
     for (; len >= 8; bytes += 8, len -= 8) {
-        uint64_t word = 0;
-        for (int i = 7; i >= 0; i--)
-            word = word << 8 | (uint8_t)bytes[i];
-        word *= multiplier;
+        uint64_t word;
+        memcpy(&word, bytes, sizeof(word));
+        word = le64toh(word) * multiplier;
         word ^= word >> 47;
         hash = (hash ^ word * multiplier) * multiplier;
     }
@@ -109,48 +111,26 @@ struct hll_element hll_element_of(struct slice value) {
 
 /* --- dense --- */
 
-/* Registers are visited four at a time: they fill three bytes. */
-static inline void unpack4(const uint8_t *packed, uint8_t out[4]) {
-    uint32_t bits = packed[0] | (uint32_t)packed[1] << 8 | (uint32_t)packed[2] << 16;
-    for (unsigned i = 0; i < 4; i++)
-        out[i] = bits >> 6 * i & 63;
-}
-
-static inline void pack4(uint8_t *packed, const uint8_t in[4]) {
-    uint32_t bits = in[0] | (uint32_t)in[1] << 6 | (uint32_t)in[2] << 12 | (uint32_t)in[3] << 18;
-    packed[0] = (uint8_t)bits;
-    packed[1] = (uint8_t)(bits >> 8);
-    packed[2] = (uint8_t)(bits >> 16);
-}
-
-static void dense_run(char *hll, unsigned first, unsigned length, unsigned value) {
-    uint8_t *packed = (uint8_t *)hll + HLL_HEADER_BYTES;
-    for (unsigned i = first; i < first + length; i++) {
-        uint8_t four[4];
-        unpack4(packed + i / 4 * 3, four);
-        four[i % 4] = (uint8_t)value;
-        pack4(packed + i / 4 * 3, four);
-    }
-}
-
 bool hll_dense_raise(char *hll, struct hll_element e) {
-    uint8_t *packed = (uint8_t *)hll + HLL_HEADER_BYTES + e.index / 4 * 3;
-    uint8_t four[4];
-    unpack4(packed, four);
-    if (four[e.index % 4] >= e.value) return false;
-    four[e.index % 4] = (uint8_t)e.value;
-    pack4(packed, four);
+    /* Four registers fill three bytes, and two neighbouring bytes of those hold any one of them. */
+    char *at = hll + HLL_HEADER_BYTES + e.index / 4 * 3 + e.index % 4 / 2;
+    unsigned shift = e.index % 4 * 6 - e.index % 4 / 2 * 8;
+    uint16_t pair;
+    memcpy(&pair, at, sizeof(pair));
+    unsigned bits = le16toh(pair), before = bits >> shift & 63;
+    if (before >= e.value) return false;
+    pair = htole16((uint16_t)(bits ^ (before ^ e.value) << shift));
+    memcpy(at, &pair, sizeof(pair));
     return true;
 }
 
 void hll_dense_fill(char *hll, const uint8_t *registers) {
-    for (unsigned i = 0; i < HLL_REGISTERS; i += 4)
-        pack4((uint8_t *)hll + HLL_HEADER_BYTES + i / 4 * 3, registers + i);
+    kernels.pack_registers(hll + HLL_HEADER_BYTES, registers, HLL_REGISTERS);
 }
 
 /* --- sparse: reading --- */
 
-static bool run_at(struct slice hll, size_t at, struct hll_run *run, size_t *bytes) {
+static inline bool run_at(struct slice hll, size_t at, struct hll_run *run, size_t *bytes) {
     if (at >= hll.len) return false;
     uint8_t first = (uint8_t)hll.ptr[at];
     *bytes = 1;
@@ -176,19 +156,32 @@ bool hll_sparse_run(struct slice hll, size_t *at, struct hll_run *run) {
 
 /* Goes over all runs, which must add up and leave no byte over. */
 #define EACH_RUN(hll, at, first, run)                                                                        \
-    for (first = 0, at = HLL_HEADER_BYTES;                                                                   \
-         first < HLL_REGISTERS && hll_sparse_run(hll, &at, &run) && run.length <= HLL_REGISTERS - first;     \
-         first += run.length)
+    first = 0;                                                                                               \
+    at = HLL_HEADER_BYTES;                                                                                   \
+    for (size_t bytes; run_at(hll, at, &run, &bytes) && run.length <= HLL_REGISTERS - first;                 \
+         first += run.length, at += bytes)
 
 bool hll_sparse_to_dense(struct slice hll, char *out) {
-    struct hll_run run;
-    size_t at;
-    unsigned first;
-    memset(out, 0, HLL_DENSE_BYTES);
+    uint8_t registers[HLL_REGISTERS] = {0};
+    bool sound = hll_merge_into(hll, registers);
     memcpy(out, hll.ptr, HLL_HEADER_BYTES);
     out[4] = 0;
-    EACH_RUN(hll, at, first, run) if (run.value) dense_run(out, first, run.length, run.value);
-    return first == HLL_REGISTERS && at == hll.len;
+    hll_dense_fill(out, registers);
+    return sound;
+}
+
+/* The run before `place`, which lies behind `start`. A byte that does not look like the first of a wide run
+ * ends a run, so the number of those that do tells whether the last byte is the second of one. */
+static struct hll_place run_before(struct slice hll, size_t start, struct hll_place place) {
+    size_t last = place.at - 1, from = last, bytes;
+    while (from > start && (hll.ptr[from - 1] & 0xc0) == 0x40)
+        from--;
+    place.at = last - (last - from) % 2;
+    struct hll_run run;
+    bool whole = run_at(hll, place.at, &run, &bytes);
+    must(whole);
+    place.first -= run.length;
+    return place;
 }
 
 /* --- sparse: changing --- */
@@ -208,17 +201,14 @@ enum hll_result hll_sparse_raise(struct slice hll, struct hll_element e, uint64_
                                  struct hll_place *place, struct hll_patch *patch) {
     if (e.value > HLL_SPARSE_VALUE_MAX) return HLL_TOO_LARGE;
     if (place->at == 0) *place = (struct hll_place){HLL_HEADER_BYTES, 0};
-    struct hll_place before = *place, here = *place; /* *place stays one run behind `before`, for joins */
+    size_t start = place->at, bytes;
+    unsigned into_run = e.index - place->first;
+    struct hll_place here = {.at = start + kernels.skip_runs(hll.ptr + start, hll.len - start, &into_run)};
+    here.first = e.index - into_run;
     struct hll_run run;
-    size_t bytes;
-    for (;;) {
-        if (!run_at(hll, here.at, &run, &bytes)) return HLL_DAMAGED;
-        if (e.index < here.first + run.length) break;
-        *place = before;
-        before = here;
-        here.at += bytes;
-        here.first += run.length;
-    }
+    if (!run_at(hll, here.at, &run, &bytes)) return HLL_DAMAGED;
+    struct hll_place before = here.at > start ? run_before(hll, start, here) : here;
+    if (before.at > start) *place = run_before(hll, start, before); /* joins may change `before` */
     if (run.value >= e.value) return HLL_UNCHANGED;
 
     uint8_t *out = patch->bytes;
@@ -262,12 +252,7 @@ size_t hll_sparse_apply(char *hll, size_t len, const struct hll_patch *patch) {
 
 bool hll_merge_into(struct slice hll, uint8_t *registers) {
     if (hll_is_dense(hll.ptr)) {
-        for (unsigned i = 0; i < HLL_REGISTERS; i += 4) {
-            uint8_t four[4];
-            unpack4((const uint8_t *)hll.ptr + HLL_HEADER_BYTES + i / 4 * 3, four);
-            for (unsigned j = 0; j < 4; j++)
-                if (four[j] > registers[i + j]) registers[i + j] = four[j];
-        }
+        kernels.raise_registers(registers, hll.ptr + HLL_HEADER_BYTES, HLL_REGISTERS);
         return true;
     }
     struct hll_run run;
@@ -316,13 +301,9 @@ static uint64_t estimate(const unsigned count_of[64]) {
 }
 
 uint64_t hll_estimate_registers(const uint8_t *registers) {
-    unsigned count_of[4][64] = {0};
-    for (unsigned i = 0; i < HLL_REGISTERS; i++)
-        count_of[i % 4][registers[i] & 63]++; /* four counters: no waiting for the one before */
-    for (unsigned value = 0; value < 64; value++)
-        for (unsigned j = 1; j < 4; j++)
-            count_of[0][value] += count_of[j][value];
-    return estimate(count_of[0]);
+    unsigned count_of[KERNEL_REGISTER_VALUES];
+    kernels.count_registers(registers, HLL_REGISTERS, count_of);
+    return estimate(count_of);
 }
 
 bool hll_estimate(struct slice hll, uint64_t *count) {

@@ -4,6 +4,9 @@
  * predicted. */
 #include "server/ds/intset.h"
 #include "common/base/panic.h"
+#include "common/kernels/kernels.h"
+
+#define SIFT_RATIO_MAX 128 /* integers of the set per value; beyond that, a search for each is faster */
 
 static void set_header(void *is, uint32_t width, uint32_t count) {
     memcpy(is, &width, sizeof(width));
@@ -63,6 +66,26 @@ static bool search(const void *is, int64_t value, uint32_t *at) {
 bool intset_contains(const void *is, int64_t value) {
     uint32_t at;
     return width_of(value) <= intset_width(is) && search(is, value, &at);
+}
+
+void intset_read(const void *is, uint32_t first, size_t count, int64_t *values) {
+    uint32_t width = intset_width(is);
+    for (size_t i = 0; i < count; i++)
+        values[i] = get(is, width, first + (uint32_t)i);
+}
+
+size_t intset_sift(const void *is, int64_t *values, size_t count, bool present) {
+    if (count == 0) return 0;
+    uint32_t width = intset_width(is), from, to;
+    search(is, values[0], &from);
+    bool has_last = search(is, values[count - 1], &to);
+    struct sorted_integers range = {(const char *)is + INTSET_EMPTY_BYTES + (size_t)from * width,
+                                    to + has_last - from, width};
+    if (range.count <= count * SIFT_RATIO_MAX) return kernels.sift_integers(values, count, range, present);
+    size_t kept = 0;
+    for (size_t i = 0; i < count; i++)
+        if (intset_contains(is, values[i]) == present) values[kept++] = values[i];
+    return kept;
 }
 
 size_t intset_bytes_with(const void *is, int64_t value) {

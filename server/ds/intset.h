@@ -30,6 +30,11 @@ static inline size_t intset_bytes(const void *is) {
 void intset_init(void *is);
 int64_t intset_get(const void *is, uint32_t index);
 bool intset_contains(const void *is, int64_t value);
+/* Copies `count` integers from index `first` on, all of which exist. */
+void intset_read(const void *is, uint32_t first, size_t count, int64_t *values);
+/* Keeps those of the ascending `values` that the set has (if `present`) or lacks, and returns their number.
+ */
+size_t intset_sift(const void *is, int64_t *values, size_t count, bool present);
 /* Bytes that the set will have with `value` added (the same as now if it is there). */
 size_t intset_bytes_with(const void *is, int64_t value);
 bool intset_add(void *is, int64_t value);    /* room as intset_bytes_with says; false: it was there */

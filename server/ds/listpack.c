@@ -17,13 +17,15 @@
  *
  * Looking for a value decides once whether it is an integer; then an element is passed over by its first
  * byte, its length and its last character before any bytes are compared: names in one collection tend to
- * begin alike.
+ * begin alike. In a longer listpack, a kernel first searches the raw bytes for a text: if they lack it, no
+ * element is visited, and otherwise the elements before it are only counted, from the nearer end.
  *
  * All but listpack_valid trust the bytes. What comes from outside goes through a deep listpack_valid first.
  */
 #include "server/ds/listpack.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "common/kernels/kernels.h"
 
 #define HEADER_BYTES  6
 #define END           0xff
@@ -32,6 +34,10 @@
 
 #define STRING_6_MAX  63
 #define STRING_12_MAX 4095
+
+/* Searching the raw bytes pays for many short elements. */
+#define SEARCH_ELEMENTS_MIN 16
+#define SEARCH_BYTES_MAX    96 /* of the text, and of the average element */
 
 static uint32_t load_32(const uint8_t *p) {
     uint32_t v;
@@ -313,11 +319,40 @@ bool listpack_equals(const void *lp, uint32_t at, struct slice value) {
     return string_equals(p, value);
 }
 
+/* Of the elements at `at` and every `step`-th after it, the first that may be the string `text`; or the end.
+ */
+static uint32_t first_possible(const void *lp, uint32_t at, struct slice text, unsigned step) {
+    const uint8_t *base = lp, *p = base + at, *end = base + listpack_bytes(lp) - 1;
+    const uint8_t *found = kernels.find(p, (size_t)(end - p), text.ptr, text.len);
+    if (found == NULL) return (uint32_t)(end - base);
+
+    /* Only a walk shows which element has those bytes. The index counts from `at`, and matters modulo `step`.
+     */
+    unsigned index = 0;
+    if (end - found < found - p && (step == 1 || (at == HEADER_BYTES && stored_count(lp) != COUNT_UNKNOWN))) {
+        for (p = end, index = stored_count(lp); p > found; index--)
+            p = likely(p[-1] < 0x80) ? p - 1 - p[-1] : base + element_before(lp, (uint32_t)(p - base));
+    } else {
+        for (const uint8_t *next; (next = p + size_at(p)) <= found; index++)
+            p = next;
+    }
+    for (; index % step != 0 && p < end; index++)
+        p += size_at(p);
+    return (uint32_t)(p - base);
+}
+
+static inline bool search_pays(const void *lp, struct slice text) {
+    unsigned count = stored_count(lp);
+    return count >= SEARCH_ELEMENTS_MIN && text.len > 0 && text.len <= SEARCH_BYTES_MAX &&
+           listpack_bytes(lp) <= count * SEARCH_BYTES_MAX;
+}
+
 uint32_t listpack_find(const void *lp, uint32_t at, struct slice value, unsigned skip) {
     if (at == 0) return 0;
     const uint8_t *base = lp, *p = base + at;
     int64_t number = 0;
     bool numeric = text_is_int(value, &number);
+    if (!numeric && search_pays(lp, value)) p = base + first_possible(lp, at, value, skip + 1);
     while (*p != END) {
         /* A value that is an integer may still stand as a string: other writers need not be thorough. */
         if (is_int(*p) ? numeric && int_at(p) == number : string_equals(p, value))

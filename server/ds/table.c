@@ -325,6 +325,9 @@ void table_each(const struct table *t, table_visit_fn visit, void *arg) {
         table_each_in_bucket(t, i, visit, arg);
 }
 
+#define SCAN_AHEAD           6 /* steps of the cursor */
+#define SCAN_AHEAD_LEVEL_MIN 6
+
 static uint64_t reverse_bits(uint64_t v) {
     v = __builtin_bswap64(v);
     v = (v >> 4 & 0x0f0f0f0f0f0f0f0fULL) | (v & 0x0f0f0f0f0f0f0f0fULL) << 4;
@@ -339,6 +342,11 @@ uint64_t table_scan(const struct table *t, uint64_t cursor, table_visit_fn visit
     if (t->buckets.count == 0) return 0;
     uint64_t mask = ((uint64_t)1 << t->level) - 1;
     size_t index = cursor & mask;
+    if (t->level >= SCAN_AHEAD_LEVEL_MIN) { /* this order jumps all over the table */
+        size_t ahead = reverse_bits(reverse_bits(index) + ((uint64_t)SCAN_AHEAD << (64 - t->level)));
+        prefetch(table_bucket(t, ahead));
+        if (ahead + mask + 1 < t->buckets.count) prefetch(table_bucket(t, ahead + mask + 1));
+    }
     table_each_in_bucket(t, index, visit, arg);
     if (index + mask + 1 < t->buckets.count) table_each_in_bucket(t, index + mask + 1, visit, arg);
     return reverse_bits(reverse_bits(cursor | ~mask) + 1);

@@ -1,10 +1,10 @@
 /* The `promise` option (parsing and printing), and the index that finds the promises of a key. See
  * promises.h. */
 #include "server/exec/promises.h"
-#include "common/base/glob.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "common/kernels/glob.h"
 #include <string.h>
 
 /* --- the option --- */

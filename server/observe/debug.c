@@ -1,9 +1,9 @@
 /* DEBUG: what tests and the curious need. Its subcommands are not part of the command table, as in Redis. */
 #include "commands/command_ids.h"
-#include "common/base/glob.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "common/kernels/glob.h"
 #include "server/compression/compression.h"
 #include "server/ds/listpack.h"
 #include "server/exec/exec.h"

@@ -10,10 +10,10 @@
  * A message is encoded once. The two protocols differ in its first byte only ('*' or '>'), which is set per
  * receiver; the rest is a copy into the receiver's writer. */
 #include "common/base/buf.h"
-#include "common/base/glob.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "common/kernels/glob.h"
 #include "server/pubsub/pubsub_int.h"
 
 /* --- life --- */

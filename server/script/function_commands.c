@@ -1,9 +1,9 @@
 /* Argument parsing and replies of FUNCTION and FCALL. The work is done by functions.c and run.c. */
 #include "commands/command_ids.h"
 #include "common/base/clock.h"
-#include "common/base/glob.h"
 #include "common/base/mem.h"
 #include "common/commands/describe.h"
+#include "common/kernels/glob.h"
 #include "server/script/function_dump.h"
 #include "server/script/functions.h"
 

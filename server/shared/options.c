@@ -1,6 +1,6 @@
 /* An option is shared unless its flags or the list below say otherwise. */
 #include "server/shared/options.h"
-#include "common/base/glob.h"
+#include "common/kernels/glob.h"
 
 static const char *const of_process[] = {
     "*announce*",

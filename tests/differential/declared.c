@@ -5,8 +5,8 @@
  * them COMMAND): if its replies do not differ in just this way, the line is out of date and the run fails.
  */
 #include "tests/differential/declared.h"
-#include "common/base/glob.h"
 #include "common/base/mem.h"
+#include "common/kernels/glob.h"
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>

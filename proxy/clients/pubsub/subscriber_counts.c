@@ -5,9 +5,9 @@
  *
  * Changes are buffered, then applied to every thread's copy by one cross-thread call. */
 #include "proxy/clients/pubsub/subscriber_counts.h"
-#include "common/base/glob.h"
 #include "common/base/map.h"
 #include "common/base/mem.h"
+#include "common/kernels/glob.h"
 
 struct subscriber_counts {
     struct clients *clients;

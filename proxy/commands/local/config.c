@@ -2,10 +2,10 @@
  * context does its part. So an error of a server leaves the proxy as it was. */
 #include "proxy/commands/local/config.h"
 #include "commands/command_ids.h"
-#include "common/base/glob.h"
 #include "common/base/log.h"
 #include "common/base/mem.h"
 #include "common/base/version.h"
+#include "common/kernels/glob.h"
 #include "common/resp/resp_reply.h"
 #include "proxy/cache/hot_cache.h"
 #include "proxy/clients/clients.h"

@@ -2,8 +2,8 @@
  * an empty text as well, and stops at a zero byte, and so do we. */
 #include "server/commands/support/scan_options.h"
 #include "commands/command_ids.h"
-#include "common/base/glob.h"
 #include "common/base/num.h"
+#include "common/kernels/glob.h"
 #include "server/keyspace/request/keys.h"
 #include <string.h>
 

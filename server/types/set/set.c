@@ -366,6 +366,20 @@ size_t set_group_fill(struct set_group *g, const struct slice *members, size_t c
     return g->count;
 }
 
+size_t set_group_fill_integers(struct set_group *g, const int64_t *values, size_t count) {
+    g->count = count < SET_GROUP ? count : SET_GROUP;
+    g->hashed = false;
+    g->ahead = NULL;
+    for (size_t i = 0; i < g->count; i++)
+        g->member[i] = (struct slice){g->scratch[i], num_format_int64(g->scratch[i], values[i])};
+    return g->count;
+}
+
+const void *set_intset_of(const struct entry *e) {
+    must(set_is_intset(e));
+    return set_small(e);
+}
+
 uint32_t set_has_group(const struct entry *e, struct set_group *g) {
     uint32_t found = 0;
     if (!set_is_large(e)) {

@@ -93,6 +93,7 @@ bool set_walk_next(struct set_walk *w, struct set_group *g);
 
 /* A group of given members, at most SET_GROUP of `count`; returns how many. */
 size_t set_group_fill(struct set_group *g, const struct slice *members, size_t count);
+size_t set_group_fill_integers(struct set_group *g, const int64_t *values, size_t count);
 /* Advice: the group will be looked for in this set, after some other work. The first call sends for buckets,
  * the second one, best when they have come, for what lies behind them. */
 void set_prefetch_group(const struct entry *e, struct set_group *g);
@@ -105,5 +106,7 @@ struct entry *set_remove_group(struct entry *e, struct set_group *g, size_t *rem
 
 /* The table of a large set, for statistics and for walks; NULL if it is small. */
 struct table *set_table_of(const struct entry *e);
+/* The bytes of a set that is an intset (server/ds/intset.h); borrowed. */
+const void *set_intset_of(const struct entry *e);
 
 #endif

@@ -207,19 +207,28 @@ struct entry *string_create(struct slice key, struct slice value, int64_t deadli
     return string_create_bytes(key, value, deadline_ms);
 }
 
-struct entry *string_create_raw(struct slice key, size_t len, int64_t deadline_ms, char **bytes) {
+static struct entry *create_raw(struct slice key, size_t len, int64_t deadline_ms, bool zeroed,
+                                char **bytes) {
     struct entry *e;
     if (len <= GROWN_INLINE_MAX) {
         e = entry_create(VALUE_STRING, ENC_BYTES, key, deadline_ms, NULL, len);
         *bytes = entry_payload(e);
-        memset(*bytes, 0, len);
+        if (zeroed) memset(*bytes, 0, len);
     } else {
-        struct heap_string *heap = heap_create(len, len, true);
+        struct heap_string *heap = heap_create(len, len, zeroed);
         e = create_with(key, heap, deadline_ms);
         *bytes = heap->bytes;
     }
     e->flags |= ENTRY_GREW;
     return e;
+}
+
+struct entry *string_create_raw(struct slice key, size_t len, int64_t deadline_ms, char **bytes) {
+    return create_raw(key, len, deadline_ms, true, bytes);
+}
+
+struct entry *string_create_unfilled(struct slice key, size_t len, int64_t deadline_ms, char **bytes) {
+    return create_raw(key, len, deadline_ms, false, bytes);
 }
 
 /* --- setting --- */

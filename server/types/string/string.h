@@ -59,6 +59,8 @@ struct entry *string_create_int(struct slice key, int64_t value, int64_t deadlin
 struct entry *string_create_bytes(struct slice key, struct slice value, int64_t deadline_ms);
 /* A new raw string of `len` zero bytes; *bytes is their place for writing. */
 struct entry *string_create_raw(struct slice key, size_t len, int64_t deadline_ms, char **bytes);
+/* The same for a caller that writes all bytes. Zeroed memory is new pages, which cost a fault each. */
+struct entry *string_create_unfilled(struct slice key, size_t len, int64_t deadline_ms, char **bytes);
 
 /* Memory for `len` bytes that come in pieces and may become a string's where they are; NULL: there is none to
  * be had. The caller holds it. */

@@ -91,25 +91,25 @@ static void test_ranges(void **state) {
 
 static uint8_t slow_combine(enum bits_op op, const struct slice *sources, size_t count, size_t at) {
     uint8_t result = 0;
-    for (size_t s = 0; s < count; s++) {
-        uint8_t byte = at < sources[s].len ? (uint8_t)sources[s].ptr[at] : 0;
-        if (s == 0)
-            result = op == BITS_NOT ? (uint8_t)~byte : byte;
-        else if (op == BITS_AND)
-            result &= byte;
-        else if (op == BITS_OR)
-            result |= byte;
-        else
-            result ^= byte;
+    for (unsigned bit = 0; bit < 8; bit++) {
+        size_t ones = 0;
+        for (size_t s = 0; s < count; s++)
+            ones += at < sources[s].len && sources[s].ptr[at] >> bit & 1;
+        bool first = at < sources[0].len && sources[0].ptr[at] >> bit & 1, others = ones > first;
+        const bool results[] = {[BITS_AND] = ones == count,     [BITS_OR] = ones > 0,
+                                [BITS_XOR] = ones % 2,          [BITS_NOT] = !first,
+                                [BITS_DIFF] = first && !others, [BITS_DIFF1] = !first && others,
+                                [BITS_ANDOR] = first && others, [BITS_ONE] = ones == 1};
+        result |= (uint8_t)(results[op] << bit);
     }
     return result;
 }
 
 static void test_combine(void **state) {
     struct rng rng = test_rng();
-    for (unsigned round = 0; round < (unsigned)test_rounds(400); round++) {
-        enum bits_op op = (enum bits_op)rng_below(&rng, 4);
-        size_t count = op == BITS_NOT ? 1 : 1 + rng_below(&rng, 5), longest = 0;
+    for (unsigned round = 0; round < (unsigned)test_rounds(250); round++) {
+        enum bits_op op = (enum bits_op)rng_below(&rng, BITS_ONE + 1);
+        size_t count = op == BITS_NOT ? 1 : 1 + bits_op_needs_two(op) + rng_below(&rng, 4), longest = 0;
         struct sample samples[5];
         struct slice sources[5];
         for (size_t s = 0; s < count; s++) {

@@ -109,13 +109,38 @@ static void test_damaged_bytes_are_refused(void **state) {
     assert_false(intset_valid(is, 12, false));
 }
 
+/* Few values in a long range are searched for one by one; many go through the kernel. */
+static void test_sifting(void **state) {
+    struct rng rng = test_rng();
+    for (int round = test_rounds(300); round > 0; round--) {
+        char is[INTSET_EMPTY_BYTES + 8 * MODEL_MAX];
+        int64_t scale = (int64_t)1 << (16 * rng_below(&rng, 3)), all[MODEL_MAX];
+        intset_init(is);
+        for (uint64_t n = rng_below(&rng, MODEL_MAX); n > 0; n--)
+            intset_add(is, ((int64_t)rng_below(&rng, 1000) - 500) * scale);
+        intset_read(is, 0, intset_count(is), all);
+        for (uint32_t i = 0; i < intset_count(is); i++)
+            assert_true(all[i] == intset_get(is, i));
+
+        int64_t values[1200], expected[1200];
+        size_t count = 0, kept = 0;
+        bool present = rng_below(&rng, 2);
+        uint64_t step_max = round % 2 ? 5 : 1000;
+        for (int64_t at = -600 + (int64_t)rng_below(&rng, 300); at < 600;
+             at += 1 + (int64_t)rng_below(&rng, step_max)) {
+            values[count++] = at * scale;
+            if (intset_contains(is, at * scale) == present) expected[kept++] = at * scale;
+        }
+        assert_int_equal(intset_sift(is, values, count, present), kept);
+        assert_int_equal(memcmp(values, expected, kept * sizeof(*values)), 0);
+    }
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_bytes),
-        cmocka_unit_test(test_random_narrow),
-        cmocka_unit_test(test_random_middle),
-        cmocka_unit_test(test_random_wide),
-        cmocka_unit_test(test_damaged_bytes_are_refused),
+        cmocka_unit_test(test_sifting),       cmocka_unit_test(test_bytes),
+        cmocka_unit_test(test_random_narrow), cmocka_unit_test(test_random_middle),
+        cmocka_unit_test(test_random_wide),   cmocka_unit_test(test_damaged_bytes_are_refused),
     };
     return cmocka_run_group_tests_name("ds/intset", tests, NULL, NULL);
 }

@@ -259,6 +259,31 @@ static void test_random_operations(void **state) {
     }
 }
 
+/* Texts that also occur inside other elements, across their borders, and in elements that are skipped. */
+static void test_finding_among_similar_texts(void **state) {
+    enum { COUNT_MAX = 80, LONG = 200 };
+    struct rng rng = test_rng();
+    for (int round = test_rounds(300); round > 0; round--) {
+        char lp[LISTPACK_EMPTY_BYTES + COUNT_MAX * (LONG + LISTPACK_ELEMENT_ROOM)], text[LONG];
+        listpack_init(lp);
+        for (int n = (int)rng_below(&rng, COUNT_MAX), query = 0; query < 60; n--) {
+            struct slice value = {text, rng_below(&rng, 30) ? rng_below(&rng, 5) : LONG};
+            for (size_t i = 0; i < value.len; i++)
+                text[i] = "ab1\x82\x03"[rng_below(&rng, 5)];
+            if (n >= 0) {
+                listpack_append(lp, value);
+                continue;
+            }
+            unsigned skip = (unsigned)rng_below(&rng, 3);
+            uint32_t from = listpack_at(lp, query++ % 2 ? 0 : (int64_t)rng_below(&rng, listpack_count(lp)));
+            uint32_t expected = from;
+            for (unsigned i = 0; expected && (i % (skip + 1) || !listpack_equals(lp, expected, value)); i++)
+                expected = listpack_next(lp, expected);
+            assert_int_equal(listpack_find(lp, from, value, skip), expected);
+        }
+    }
+}
+
 /* Integers of all widths, taken one by one, and what stands between them passed over. */
 static void test_taking_and_skipping(void **state) {
     static const int64_t values[] = {0,     127,      128,       -1,        -4096,    4095,
@@ -418,6 +443,7 @@ int main(void) {
         cmocka_unit_test(test_bytes_of_strings),
         cmocka_unit_test(test_back_lengths),
         cmocka_unit_test(test_random_operations),
+        cmocka_unit_test(test_finding_among_similar_texts),
         cmocka_unit_test(test_taking_and_skipping),
         cmocka_unit_test(test_more_elements_than_the_header_counts),
         cmocka_unit_test(test_room_in_front),

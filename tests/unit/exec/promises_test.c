@@ -1,6 +1,6 @@
 /* Compares the promise index with matching every pattern in turn, and tests the option's syntax. */
 #include "common/base/buf.h"
-#include "common/base/glob.h"
+#include "common/kernels/glob.h"
 #include "server/exec/promises.h"
 #include "tests/unit/support/test.h"
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* Channels and patterns against a model that remembers who listens to what in a plain table. */
 #include "common/base/buf.h"
-#include "common/base/glob.h"
 #include "common/base/mem.h"
+#include "common/kernels/glob.h"
 #include "server/pubsub/pubsub.h"
 #include "tests/unit/support/engine.h"
 #include "tests/unit/support/test.h"

@@ -10,12 +10,16 @@
  * first and removes the others' members from the copy, whichever promises less work.
  *   - A union adds them all to the result.
  *
+ * Where all operands of a walk are intsets, their integers are compared directly, and only the result becomes
+ * text.
+ *
  * A stored result has the form that Redis gives it. It begins as an intset (an intersection as a listpack
  * unless its smallest set is an intset) and becomes what its members make of it; an intersection of nothing
  * but integers ends as an intset when they are few enough. */
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "server/ds/intset.h"
 #include "server/keyspace/reaper.h"
 #include "server/keyspace/request/keys.h"
 #include "server/types/set/commands/set_common.h"
@@ -68,6 +72,7 @@ static int larger_first(const void *a, const void *b) {
 /* Where members go, a group at a time; false: no more are wanted. */
 struct sink {
     bool (*take)(struct sink *sink, struct set_group *g);
+    bool counts_only; /* it reads nothing of a group but its count, which may then be any */
 };
 
 struct reply_sink {
@@ -116,7 +121,7 @@ static bool set_take(struct sink *sink, struct set_group *g) {
 
 static void set_sink_open(struct set_sink *s, const struct call *call, struct slice key,
                           enum value_encoding encoding) {
-    s->sink.take = set_take;
+    s->sink = (struct sink){set_take, false};
     s->rules = set_rules_of(call);
     s->set = set_create(key, encoding, &s->rules);
     s->integers = false;
@@ -177,9 +182,44 @@ static void next_group(const struct question *q, struct set_walk *walk, struct s
     if (set_walk_next(walk, g) && q->count && is_asked(q, 0)) set_prefetch_group(q->others[0], g);
 }
 
+static bool is_all_intsets(const struct question *q) {
+    for (size_t i = 0; i < q->count; i++)
+        if (is_asked(q, i) && entry_encoding(q->others[i]) != ENC_INTSET) return false;
+    return entry_encoding(q->first) == ENC_INTSET;
+}
+
+static bool take_integers(struct sink *sink, const int64_t *values, size_t count) {
+    struct set_group g;
+    g.count = count;
+    if (sink->counts_only) return sink->take(sink, &g);
+    for (size_t done = 0; done < count;) {
+        done += set_group_fill_integers(&g, values + done, count - done);
+        if (!sink->take(sink, &g)) return false;
+    }
+    return true;
+}
+
+#define INTEGERS_AT_ONCE 256
+
+static void sift_intsets(const struct question *q, struct sink *sink) {
+    const void *first = set_intset_of(q->first);
+    int64_t values[INTEGERS_AT_ONCE];
+    for (size_t at = 0, total = intset_count(first); at < total; at += INTEGERS_AT_ONCE) {
+        size_t count = total - at < INTEGERS_AT_ONCE ? total - at : INTEGERS_AT_ONCE;
+        intset_read(first, (uint32_t)at, count, values);
+        for (size_t i = 0; i < q->count; i++)
+            if (is_asked(q, i)) count = intset_sift(set_intset_of(q->others[i]), values, count, q->present);
+        if (!take_integers(sink, values, count)) return;
+    }
+}
+
 /* Hands those members to `sink`. The walk is two groups ahead: when one is looked for, the items that it may
  * be among are there, and the buckets of the next one. */
 static void sift(const struct question *q, struct sink *sink) {
+    if (is_all_intsets(q)) {
+        sift_intsets(q, sink);
+        return;
+    }
     struct set_group groups[3];
     struct set_walk walk;
     set_walk_begin(&walk, q->first);
@@ -210,7 +250,7 @@ static void cmd_sinter(struct call *call) {
     } else if (o.count == 1) {
         set_answer_all(call, o.sets[0]);
     } else {
-        struct reply_sink sink = {{reply_take}, call->reply, 0};
+        struct reply_sink sink = {{reply_take, false}, call->reply, 0};
         struct resp_deferred head = resp_deferred(call->reply);
         qsort(o.sets, o.count, sizeof(*o.sets), smaller_first);
         intersect(&o, &sink.sink);
@@ -257,7 +297,7 @@ static void cmd_sintercard(struct call *call) {
     struct operands o;
     if (!operands_read(call, 2, (size_t)keys, &o)) return;
 
-    struct count_sink sink = {{count_take}, 0, limit ? (size_t)limit : SIZE_MAX};
+    struct count_sink sink = {{count_take, true}, 0, limit ? (size_t)limit : SIZE_MAX};
     if (!o.absent) {
         qsort(o.sets, o.count, sizeof(*o.sets), smaller_first);
         intersect(&o, &sink.sink);
@@ -360,7 +400,7 @@ static void cmd_sdiff(struct call *call) {
     } else if (o.count == 1) {
         set_answer_all(call, o.sets[0]);
     } else if (asking_pays(&o)) {
-        struct reply_sink sink = {{reply_take}, call->reply, 0};
+        struct reply_sink sink = {{reply_take, false}, call->reply, 0};
         struct resp_deferred head = resp_deferred(call->reply);
         ask_others(&o, &sink.sink);
         resp_deferred_fill(call->reply, head, RESP_SET, sink.count);

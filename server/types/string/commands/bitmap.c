@@ -186,7 +186,7 @@ static void store_combined(struct call *call, enum bits_op op, const struct slic
     struct entry *result = NULL;
     char *bytes = NULL;
     if (len) {
-        result = string_create_raw(call->argv[2], len, ENTRY_NO_DEADLINE, &bytes);
+        result = string_create_unfilled(call->argv[2], len, ENTRY_NO_DEADLINE, &bytes);
         bits_combine(op, bytes, len, sources, count);
     }
     /* The destination may be a source: it is replaced when all is read. */

@@ -7,6 +7,7 @@
 #include "commands/command_ids.h"
 #include "common/base/buf.h"
 #include "common/base/mem.h"
+#include "common/kernels/kernels.h"
 #include "server/keyspace/request/keys.h"
 #include "server/types/string/string.h"
 #include <stdlib.h>
@@ -163,10 +164,12 @@ static void cmd_pfmerge(struct call *call) {
 
     if (dense && !hll_is_dense(o.bytes)) make_dense(&o); /* which was found sound */
     struct hll_place place = {0};
-    for (unsigned i = 0; i < HLL_REGISTERS && !hll_is_dense(o.bytes); i++)
-        if (registers[i])
-            raise_register(&o, (struct hll_element){i, registers[i]},
-                           call->keyspace->conf.hll_sparse_max_bytes, &place);
+    for (unsigned i = 0; !hll_is_dense(o.bytes); i++) {
+        i += (unsigned)kernels.span(registers + i, HLL_REGISTERS - i, 0);
+        if (i == HLL_REGISTERS) break;
+        raise_register(&o, (struct hll_element){i, registers[i]}, call->keyspace->conf.hll_sparse_max_bytes,
+                       &place);
+    }
     if (hll_is_dense(o.bytes)) hll_dense_fill(o.bytes, registers);
     tell_changed(call, &o);
 

@@ -1,6 +1,6 @@
 /* Glob patterns of KEYS, SCAN, PSUBSCRIBE and CONFIG GET: * ? [set] [^set] [a-z] and backslash. */
-#ifndef TORC_BASE_GLOB_H
-#define TORC_BASE_GLOB_H
+#ifndef TORC_KERNELS_GLOB_H
+#define TORC_KERNELS_GLOB_H
 
 #include <stdbool.h>
 #include <stddef.h>

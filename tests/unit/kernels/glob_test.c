@@ -1,6 +1,6 @@
 /* Globs against a matcher that simply tries everything. */
-#include "common/base/glob.h"
 #include "common/base/mem.h"
+#include "common/kernels/glob.h"
 #include "tests/unit/support/test.h"
 #include <stdio.h>
 #include <string.h>
@@ -99,10 +99,10 @@ static void random_patterns(void **state) {
     struct rng rng = test_rng();
     int matches = 0, rounds = test_rounds(100000);
     for (int i = 0; i < rounds; i++) {
-        char pattern[64] = "", text[16];
+        char pattern[64] = "", text[100];
         for (uint64_t n = rng_below(&rng, 9); n > 0; n--)
             strcat(pattern, parts[rng_below(&rng, sizeof(parts) / sizeof(parts[0]))]);
-        size_t len = rng_below(&rng, 10);
+        size_t len = rng_below(&rng, i % 20 ? 10 : sizeof(text)); /* some are long enough for vectors */
         test_letters(&rng, text, len, 3);
         text[len] = '\0';
         bool expected = model_match(pattern, text);

@@ -8,9 +8,14 @@
  *                        ▲                                   ▲
  *                        star: return here, with the text one byte further
  *
+ * Where plain characters follow a star, the text is searched for them with a kernel, instead of trying each
+ * byte.
+ *
  * A set that is not closed ends with the pattern, a range may run backwards, and a backslash at the very end
  * stands for itself, as users of KEYS expect. */
-#include "common/base/glob.h"
+#include "common/kernels/glob.h"
+#include "common/kernels/kernels.h"
+#include <string.h>
 
 static unsigned char fold(unsigned char c, bool ignore_case) {
     return ignore_case && c >= 'A' && c <= 'Z' ? (unsigned char)(c + 32) : c;
@@ -51,15 +56,34 @@ static bool match_one(const char **at, const char *end, unsigned char c, bool ig
     return (*p == '?' && !escaped) || fold((unsigned char)*p, ignore_case) == fold(c, ignore_case);
 }
 
+static inline bool is_literal(char c) {
+    static const bool special[256] = {['*'] = true, ['?'] = true, ['['] = true, ['\\'] = true};
+    return !special[(unsigned char)c];
+}
+
+/* The first place in the text where the literal characters at the start of `p` match, or NULL. If they are
+ * the whole rest of the pattern, only the end of the text can match. */
+static const char *find_literals(const char *p, const char *p_end, const char *t, const char *t_end) {
+    size_t len = 0, text_len = (size_t)(t_end - t);
+    while (p + len < p_end && is_literal(p[len]))
+        len++;
+    if (len == 0) return t;
+    if (p + len < p_end) return kernels.find(t, text_len, p, len);
+    return len <= text_len && t_end[-1] == p_end[-1] && memcmp(t_end - len, p, len) == 0 ? t_end - len : NULL;
+}
+
 /* As Redis, which follows no more stars than this: a pattern that needs more matches nothing. */
 #define STARS_MAX 1000
 
 bool glob_match(const char *pattern, size_t pattern_len, const char *text, size_t text_len,
                 bool ignore_case) {
     if (text_len == 0) return pattern_len == 0; /* a quirk to keep: stars do not match the empty text */
-    if (pattern_len == 1 && pattern[0] == '*') return true;
     const char *p = pattern, *p_end = pattern + pattern_len;
     const char *t = text, *t_end = text + text_len;
+    /* Most patterns begin with a literal prefix, and most texts fail there. */
+    for (; !ignore_case && p < p_end && t < t_end && is_literal(*p); p++, t++)
+        if (*p != *t) return false;
+
     const char *star = NULL,
                *star_text = NULL; /* where the pattern goes on behind the star, what it has not taken */
     unsigned stars = 0;
@@ -67,17 +91,21 @@ bool glob_match(const char *pattern, size_t pattern_len, const char *text, size_
         if (p < p_end && *p == '*') {
             if (p == pattern || p[-1] != '*') stars++;
             if (stars > STARS_MAX) return false;
-            star = ++p;
+            star = p + 1;
+            if (star == p_end) return true; /* a star at the end takes the rest */
             star_text = t;
         } else if (p < p_end && match_one(&p, p_end, (unsigned char)*t, ignore_case)) {
             t++;
+            continue;
         } else if (star) {
-            p = star;
-            t = ++star_text;
+            star_text++;
         } else {
             return false;
         }
-        if (p == p_end && star == p_end) return true; /* a star at the end takes the rest */
+        if (!ignore_case) star_text = find_literals(star, p_end, star_text, t_end);
+        if (star_text == NULL) return false;
+        p = star;
+        t = star_text;
     }
     while (p < p_end && *p == '*')
         p++;
