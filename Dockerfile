@@ -1,10 +1,13 @@
-# One image with all of Torc's programs, which can replace Redis's official one. docs/operations/containers.md explains it.
+# The image with all of Torc's programs. docs/operations/containers.md explains it.
+#
+#     docker build -t torc .                          never runs as root
+#     docker build -t torc:redis --target redis .     starts as Redis's official image does, and replaces it
 FROM debian:bookworm-slim AS build
 WORKDIR /src
 COPY . .
 RUN apt-get update && apt-get install -y --no-install-recommends git make && make deb
 
-FROM debian:bookworm-slim
+FROM debian:bookworm-slim AS programs
 COPY --from=build /src/build/torc_*.deb /tmp/
 # The users have the ids that existing volumes have: redis that of Redis's image, and torc that of release 0.2.0.
 # The Helm chart's hooks use curl and jq. Debian's check tools would reject Torc's files.
@@ -14,10 +17,20 @@ RUN groupadd --gid 999 redis && useradd --uid 999 --gid redis --home-dir /data -
     && apt-get update && apt-get install -y --no-install-recommends /tmp/torc_*.deb curl jq redis-tools tini tzdata \
     && rm -rf /tmp/torc_*.deb /var/lib/apt/lists/* /usr/bin/redis-check-* \
     && ln -sf bash /bin/sh \
-    && install -d -o redis -g redis /data
+    && install -d -o torc -g torc /data
 COPY packaging/container/ /usr/local/bin/
 WORKDIR /data
-VOLUME /data
 EXPOSE 6379
 ENTRYPOINT ["docker-entrypoint.sh"]
+
+# One first user cannot serve both: only root can take over the volumes of Redis's image, and a root without capabilities can neither
+# write the volumes of the user torc nor become that user.
+FROM programs AS redis
+RUN chown redis:redis /data
+VOLUME /data
 CMD ["redis-server"]
+
+FROM programs
+USER 6379:6379
+VOLUME /data
+CMD ["torc-server", "--appendonly", "yes"]

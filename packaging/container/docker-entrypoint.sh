@@ -4,14 +4,11 @@ set -eu
 
 [[ $# -gt 0 && $1 != -* && $1 != *.conf ]] || set -- redis-server "$@"
 
-# compose.yaml mounts a volume of release 0.2.0's Compose file here. An empty deployment must not take that one's place.
-if [ -d /data-0.2.0/appendonlydir ]; then
-    echo "This Compose project has the volumes of Torc 0.2.0, which this file would not use. Go on with the old file, or move" \
-        "the data: see 'From release 0.2.0' in docs/operations/containers.md." >&2
-    exit 1
+if [[ $EUID = 6379 && ${1##*/} = redis-* && ! -w . ]]; then
+    echo "The user torc cannot write $PWD. In place of Redis's image, use the one from 'docker build --target redis'." >&2
 fi
 
-# The image of release 0.2.0 wrote as the user torc. Its volumes keep their owner, and the default command that filled them.
+# The default image writes as the user torc. Its volumes keep their owner, and the default command that filled them.
 user=redis
 if [ "$(stat --format %U .)" = torc ]; then
     user=torc
@@ -30,8 +27,8 @@ if [[ $EUID = 0 && (${1##*/} =~ ^(redis|torc)-(server|sentinel|proxy)$ || ${1##*
     fi
 fi
 
-[ "$(umask)" != 0022 ] || umask 0077
+[[ $(umask) != 0022 || $EUID = 6379 ]] || umask 0077
 
-# Process 1 must collect orphans, such as those of health checks. tini runs as the server's user, so that it may pass on signals.
-[ $$ != 1 ] || set -- tini -- "$@"
+# tini runs as the server's user, so that it may pass on signals.
+[ $$ != 1 ] || set -- run-under-tini "$@"
 exec "${switch_user[@]}" "$@"

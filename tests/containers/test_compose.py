@@ -1,54 +1,135 @@
-"""Runs a whole deployment in one container: the service of packaging/compose.yaml, and `torc-ctl up` without arguments."""
+"""Runs whole deployments: the Compose files in packaging, that of release 0.2.0, and `torc-ctl up` without arguments."""
+import pathlib
+
 import pytest
 import redis
 import yaml
 
 from lib import ROOT, succeeds, wait_until
-from lib.containers import USERS, Service
+from lib.containers import USERS, Names, Service, built_image, released_image, run_block
+from lib.debian_tree import output
+from lib.manual import page_blocks
 
 DATA = {b"key%d" % i: b"%d" % i for i in range(20)}
+LIBRARY = "#!lua name=shop\nredis.register_function('answer', function() return 42 end)"
 
 
-def test_deployment_survives_a_crash_and_a_new_container_with_another_password(sandbox, network):
-    (settings,) = yaml.safe_load((ROOT / "packaging/compose.yaml").read_text().replace("$$", "$"))["services"].values()
-    secret = sandbox.folder / "secret"
-    service = Service(sandbox, None, settings, mounts={"/run/secrets/" + settings["secrets"][0]: secret})
+def shipped(name):
+    return (ROOT / "packaging" / name).read_text()
 
-    def up(password):
-        secret.write_text(password)
-        service.password, (service.machine,) = password, network.add_machines(1)
-        service.start()
-        wait_until(service.is_healthy, "the service is healthy", pause_s=0.05)
-        return service.client()
 
-    client = up("with a $pace")
+class Project:
+    """Does the work of Compose. Its containers keep their volumes."""
+
+    def __init__(self, sandbox, network):
+        self.sandbox, self.network, self.names = sandbox, network, Names(sandbox)
+        self.containers, self.volumes, self.secret = {}, {}, sandbox.folder / "secret"
+
+    def up(self, text, password, image=None):
+        """As `up --wait`. Each container is new and has a new address. The file lists it after those that it depends on."""
+        file = yaml.safe_load(text.replace("${TORC_PASSWORD:?choose a password}", password).replace("$$", "$"))
+        self.secret.write_text(password)
+        for name, service in file["services"].items():
+            assert (service["read_only"], service["cap_drop"], service["security_opt"]) == (True, ["ALL"], ["no-new-privileges:true"])
+            if isinstance(service.get("depends_on"), dict):
+                assert service["depends_on"] == {"setup": {"condition": "service_completed_successfully"}}
+                assert self.containers["setup"].wait() == 0
+            service["environment"] = {**service.get("environment", {}), "HOSTNAME": service.get("hostname", "random")}
+            container = Service(self.sandbox, *self.network.add_machines(1), service, image=image, password=password,
+                                mounts={"/run/secrets/" + secret: self.secret for secret in service.get("secrets", [])})
+            for source, target in (volume.split(":") for volume in service.get("volumes", [])):
+                container.mounts[target] = self.volumes.setdefault((file["name"], source), container.folder)
+            self.containers[name] = container.start()
+            self.names.publish({name: other.host for name, other in self.containers.items()})
+        for container in map(self.containers.get, file["services"]):
+            if container.health_check:
+                wait_until(container.is_healthy, container.name + " is healthy", pause_s=0.05)
+                assert image or not any(password in line for _, _, line in container.processes())  # release 0.2.0 shows it
+                status = pathlib.Path("/proc/%d/status" % container.first_process()).read_text()
+                assert all(line in status for line in ("Uid:\t6379", "CapPrm:\t0000000000000000", "NoNewPrivs:\t1"))
+                assert "Read-only" in container.execute("touch", "/tmp/file").stdout
+        return container
+
+    def down(self, names=None):
+        for name in names or list(self.containers)[::-1]:
+            container = self.containers.pop(name)
+            assert not container.is_running() or container.stop() == 0
+            container.machine.power_off()
+        self.names.publish({name: other.host for name, other in self.containers.items()})
+
+    def run_command(self, words, data):
+        match words[2:]:
+            case ["stop", name]:
+                return self.down([name])
+            case ["down"]:
+                return self.down([name for name in self.containers if name != "torc"])
+            case ["-f", file, "up", "--wait"]:
+                return self.up(shipped(file), "for one container")
+            case (["exec", "-T", name, *command] | ["exec", name, *command] |
+                  ["-f", _, "exec", "-T", name, *command] | ["-f", _, "exec", name, *command]):
+                return self.containers[name].pipe(command, data)
+        raise AssertionError(words)
+
+
+@pytest.fixture(name="project")
+def project_fixture(sandbox, network):
+    return Project(sandbox, network)
+
+
+def test_one_container_survives_a_crash_and_another_password(project):
+    file = shipped("compose.single.yaml")
+    service = project.up(file, "with a $pace")
     wait_until(lambda: service.execute("torc-ctl", "check").returncode == 0, "the replicas follow", pause_s=0.05)
-    assert client.mset(DATA)
+    assert service.client().mset(DATA)
     assert service.execute("torc-ctl", "status").stdout.count("  replica ") == 2
-    assert not any(service.password in line for _, _, line in service.processes())
-    assert service.stop() == 0
+    project.down()
 
-    assert up("second").mget(list(DATA)) == list(DATA.values())
+    service = project.up(file, "second")
+    assert service.client().mget(list(DATA)) == list(DATA.values())
     with pytest.raises(redis.RedisError, match="invalid"):
         service.client(password="with a $pace").ping()
     service.kill()
-    client = up("second")
+    client = project.up(file, "second").client()
     wait_until(lambda: succeeds(client.mget, list(DATA)), "all shards serve")
     assert client.mget(list(DATA)) == list(DATA.values())
 
 
-def test_volumes_of_the_released_compose_file_are_not_hidden_by_an_empty_deployment(sandbox, network):
-    (settings,) = yaml.safe_load((ROOT / "packaging/compose.yaml").read_text())["services"].values()
-    old = sandbox.folder / "server1"
-    (old / "appendonlydir").mkdir(parents=True)
-    old.chmod(0o755)
-    target = dict(volume.split(":")[:2] for volume in settings["volumes"])["server1"]
-    service = Service(sandbox, *network.add_machines(1), settings, mounts={target: old}).start()
-    assert service.wait() == 1 and "volumes of Torc 0.2.0" in service.log()
+def test_new_project_fails_over_between_its_containers(project):
+    client = project.up(shipped("compose.yaml"), "with a $pace").client()
+    servers = [project.containers["server%d" % i] for i in (1, 2, 3, 4)]
+    next(server for server in servers if server.info("replication")["role"] == "master").kill()
+    wait_until(lambda: succeeds(client.mset, DATA), "the replica has taken over")
+
+
+def test_project_of_the_last_release_goes_on_and_moves_into_one_container(sandbox, project, released):
+    """First only the image is new, and then also the file and the password."""
+    def assert_whole(service, starts):
+        client = service.client(username="app", password="own")
+        assert client.mget(list(DATA)) == list(DATA.values()) and client.ttl("expiring") > 0
+        assert (client.execute_command("FCALL", "answer", 0), client.incr("starts")) == (42, starts)
+
+    old_file = output("git", "show", "4e80c21:packaging/compose.yaml", cwd=ROOT)
+    proxy = project.up(old_file, "with a $pace", released_image(released))
+    assert proxy.client().mset(DATA) and proxy.client().set("expiring", 1, ex=1000)
+    proxy.run("FUNCTION", "LOAD", LIBRARY)
+    proxy.run("ACL", "SETUSER", "app", "on", ">own", "~*", "+@all")
+    assert_whole(proxy, 1)
+    project.down()
+    assert_whole(project.up(old_file, "with a $pace"), 2)
+    project.down()
+    assert_whole(project.up(shipped("compose.yaml"), "second"), 3)
+
+    (move,) = page_blocks("containers.md", "From release 0.2.0")
+    run_block(move, project.run_command)
+    (service,) = project.containers.values()
+    assert_whole(service, 4)
+    project.down()
+    assert_whole(project.up(shipped("compose.single.yaml"), "for one container"), 5)
 
 
 def test_up_leaves_root_and_needs_only_its_volume(sandbox, network):
-    service = Service(sandbox, *network.add_machines(1), {"command": "torc-ctl up", "read_only": True}).start()
+    settings = {"command": "torc-ctl up", "read_only": True}
+    service = Service(sandbox, *network.add_machines(1), settings, image=built_image(sandbox, "redis")).start()
     wait_until(lambda: service.assert_running() or "Ready: " in service.log(), "it is ready")
     assert service.execute("redis-cli", "MSET", "a", "1", "b", "2").stdout == "OK\n"
     assert {uid for uid, _, _ in service.processes()} == {USERS["redis"]}

@@ -1,4 +1,4 @@
-"""The image's entry point in place of that of Redis's official image. lib/containers.py says what stands in for an engine."""
+"""The image in place of Redis's official one, and of release 0.2.0's. lib/containers.py says what stands in for an engine."""
 import os
 import resource
 import socket
@@ -7,7 +7,7 @@ import pytest
 import yaml
 
 from lib import ROOT, wait_until
-from lib.containers import USERS, Service
+from lib.containers import USERS, Service, built_image, released_image
 from lib.network import run
 
 PUBLIC = yaml.safe_load((ROOT / "tests/containers/services.yaml").read_text())
@@ -17,7 +17,11 @@ PUBLIC = yaml.safe_load((ROOT / "tests/containers/services.yaml").read_text())
 def service_fixture(sandbox, network):
     """Makes a stopped service. The test is its client, on another machine."""
     (machine,) = network.add_machines(1)
-    return lambda password=None, mounts=None, **service: Service(sandbox, machine, service, password=password, mounts=mounts)
+
+    def make(password=None, mounts=None, image=built_image(sandbox, "redis"), **service):
+        return Service(sandbox, machine, service, password=password, mounts=mounts, image=image)
+
+    return make
 
 
 def fill_volume(sandbox, container, program, owner, *options):
@@ -73,8 +77,11 @@ def test_protected_mode_is_off_only_by_default_and_only_for_redis_server(service
 
 
 @pytest.mark.parametrize("settings", [{}, {"entrypoint": "redis-server"}], ids=["entry point", "bypassed"])
-def test_orphans_are_collected(service, settings):
-    container = service(**settings).up()
+def test_first_process_collects_orphans_and_shows_no_password(service, settings):
+    password = "it's a \"$ecret\"\n*"
+    container = service(password, command=["--save", "", "--requirepass", password], **settings).up()
+    assert container.run("CONFIG", "GET", "save") == ["save", ""]
+    assert not any("ecret" in line for _, _, line in container.processes())
     assert container.execute("sh", "-c", "sleep 0.1 >/dev/null 2>&1 &").returncode == 0
     wait_until(lambda: len(container.processes()) == 2, "only tini and the server are left", pause_s=0.05)
     assert container.stop() == 0
@@ -102,7 +109,29 @@ def test_check_tools_understand_torcs_files(service):
         assert done.returncode == 0, done.stdout
 
 
-def test_volume_of_the_last_release_keeps_its_owner_and_its_append_only_file(sandbox, service):
+def test_service_of_the_last_release_starts_unchanged_without_capabilities(sandbox, service, released):
+    """It keeps its user, its append-only file, protected mode, and the modes of new files."""
+    container = service(image=released_image(released), cap_drop=["ALL"], read_only=True)
+    seen = []
+    for count in ("1\n", "2\n"):
+        container.start()
+        wait_until(lambda: container.execute("redis-cli", "PING").stdout == "PONG\n", "it has loaded", pause_s=0.05)
+        assert container.execute("redis-cli", "INCR", "starts").stdout == count
+        options = [container.execute("redis-cli", "CONFIG", "GET", name).stdout for name in ("appendonly", "protected-mode")]
+        assert container.execute("redis-cli", "SAVE").stdout == "OK\n"
+        seen.append((users_of(container), options, (container.folder / "dump.rdb").stat().st_mode))
+        assert container.stop() == 0
+        container.image = built_image(sandbox)
+    assert seen[0] == seen[1]
+
+
+def test_default_image_on_a_volume_of_redis_names_the_other_image(sandbox, service):
+    container = service(image=built_image(sandbox), command="redis-server --appendonly yes")
+    os.chown(container.folder, USERS["redis"], USERS["redis"])
+    assert container.start().wait() == 1 and "--target redis" in container.log()
+
+
+def test_volume_of_the_default_image_keeps_its_owner_and_its_append_only_file(sandbox, service):
     container = service()
     fill_volume(sandbox, container, sandbox.program("torc-server"), USERS["torc"], "--appendonly", "yes")
     container.start()

@@ -1,7 +1,8 @@
 """What a container engine gives its containers, for tests that run them on the machines of a Network. Needs root.
 
-A container has its own mounts and process ids, made by bubblewrap. Its image is this machine's /usr, with the programs under test
-and packaging/container in /usr/local, and the users, entry point and command that the Dockerfile names."""
+A container has its own mounts and process ids, made by bubblewrap, and always no-new-privileges. Its image is this machine's /usr,
+with the programs under test and packaging/container in /usr/local, and the users, entry point and command that the Dockerfile names."""
+import collections
 import contextlib
 import json
 import os
@@ -14,17 +15,38 @@ import subprocess
 
 import pytest
 
-from .debian_tree import dockerfile_stages
+from .debian_tree import image_instructions
 from .network import run
 from .nodes import Node
 from .process import Process
 from .sandbox import ROOT
 from .wait import TIMEOUT_S, wait_until
 
-IMAGE = dict(dockerfile_stages()[-1])
+IMAGE = dict(image_instructions("programs"))
 USERS = {"root": 0, **{name: int(uid) for uid, name in re.findall(r"useradd --uid (\d+) --gid (\w+)", IMAGE["RUN"])}}
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 DEFAULT_CAPABILITIES = ("CHOWN", "DAC_OVERRIDE", "FOWNER", "KILL", "NET_BIND_SERVICE", "SETGID", "SETPCAP", "SETUID")
+
+Image = collections.namedtuple("Image", "programs user entrypoint command volume_owner")
+
+
+def built_image(sandbox, target=None):
+    settings = dict(image_instructions(target))
+    owner = re.search(r"(?:chown|install -d -o) (\w+)", settings["RUN"])[1]
+    return Image(sandbox.build, settings.get("USER"), json.loads(settings["ENTRYPOINT"]), json.loads(settings["CMD"]), USERS[owner])
+
+
+def released_image(programs):
+    """That of release 0.2.0."""
+    return Image(programs, "6379:6379", [], ["torc-server", "--appendonly", "yes"], 6379)
+
+
+def run_block(block, run_command):
+    """Runs a block of the manual. `run_command(words, standard input)` does the work of docker or kubectl, and returns the output."""
+    for line in block.commands.replace("\\\n", "").splitlines():
+        output = b""
+        for command in line.split(" | "):
+            output = run_command(shlex.split(command), output)
 
 
 class Names:
@@ -41,7 +63,7 @@ class Names:
         """`addresses` maps each name that resolves from now on to its address."""
         lines = ["%s %s\n" % (address, name) for name, address in addresses.items()]
         with open(self.path, "r+", encoding="ascii") as hosts:  # in place, and never empty
-            hosts.write("".join(["127.0.0.1 localhost\n", *lines]).ljust(4000))
+            hosts.write("".join(["127.0.0.1 localhost\n", *lines]).ljust(16000))
 
 
 def as_user(user):
@@ -62,16 +84,16 @@ class Container(Node):
     """Its folder is the volume /data, unless `mounts` (target -> source) has another. Other mounts are read-only. The other
     attributes are those of a Compose service."""
 
-    def __init__(self, sandbox, name, machine, arguments=None, *, entrypoint=None, user=None, environment=None, mounts=None,
+    def __init__(self, sandbox, name, machine, arguments=None, *, image=None, entrypoint=None, user=None, environment=None, mounts=None,
                  capabilities=DEFAULT_CAPABILITIES, read_only=False, **settings):
         for program in ("bwrap", "tini"):
             if not shutil.which(program):
                 pytest.skip(program + " is not installed")
         super().__init__(sandbox, name, "bwrap", machine=machine, **{"port": int(IMAGE["EXPOSE"]), **settings})
-        self.build, self.user, self.capabilities, self.read_only = sandbox.build, user, capabilities, read_only
+        self.image, self.user, self.capabilities, self.read_only = image or built_image(sandbox), user, capabilities, read_only
         self.entrypoint, self.arguments = entrypoint, arguments
         self.environment = {"PATH": PATH, **(environment or {})}
-        os.chown(self.folder, USERS["redis"], USERS["redis"])  # a new volume is a copy of the image's folder
+        os.chown(self.folder, self.image.volume_owner, self.image.volume_owner)  # a new volume is a copy of the image's folder
         self.mounts = {"/data": self.folder, **(mounts or {})}
         for file, line in (("passwd", "{0}:x:{1}:{1}::/data:/usr/sbin/nologin\n"), ("group", "{0}:x:{1}:\n")):
             self.mounts["/etc/" + file] = sandbox.folder / ("%s.%s" % (name, file))
@@ -81,7 +103,8 @@ class Container(Node):
         # The outer namespace ends everything when unshare is killed, whichever user the container has changed to.
         words = [*self.machine.prefix(), "unshare", "--pid", "--mount-proc", "--kill-child", "bwrap", "--unshare-pid", "--as-pid-1",
                  "--ro-bind", "/usr", "/usr", "--proc", "/proc", "--dev", "/dev", "--perms", "1777", "--dir", "/tmp",
-                 "--ro-bind", self.build, "/usr/local/sbin", "--ro-bind", ROOT / IMAGE["COPY"].split()[0], IMAGE["COPY"].split()[1],
+                 "--ro-bind", self.image.programs, "/usr/local/sbin",
+                 "--ro-bind", ROOT / IMAGE["COPY"].split()[0], IMAGE["COPY"].split()[1],
                  "--ro-bind", "/usr/bin/bash", os.path.realpath("/bin/sh"), "--chdir", IMAGE["WORKDIR"], "--clearenv"]
         for name in ("bin", "sbin", "lib", "lib64"):
             words += ["--symlink", "usr/" + name, "/" + name]
@@ -92,10 +115,11 @@ class Container(Node):
             words += ["--setenv", name, value]
         words += ["--remount-ro", "/"] if self.read_only else []
         words += ["--cap-drop", "ALL"]
-        for capability in ("SETUID", "SETGID") if self.user else self.capabilities:  # a change of user drops them
+        user = self.user or self.image.user
+        for capability in ("SETUID", "SETGID") if user else self.capabilities:  # a change of user drops them
             words += ["--cap-add", "CAP_" + capability]
-        default = [] if self.entrypoint else json.loads(IMAGE["CMD"])
-        return [*words, *as_user(self.user), *(self.entrypoint or json.loads(IMAGE["ENTRYPOINT"])), *(self.arguments or default)]
+        default = [] if self.entrypoint else self.image.command
+        return [*words, *as_user(user), *(self.entrypoint or self.image.entrypoint), *(self.arguments or default)]
 
     def start(self, **popen_options):
         """Does not wait until it answers."""
@@ -120,8 +144,15 @@ class Container(Node):
         """As `docker exec`."""
         pid = wait_until(self.first_process, self.name + " has started")
         enter = [shutil.which("nsenter"), "--target", str(pid), "--mount", "--pid", "--net", "--root", "--wd"]
-        return subprocess.run([*enter, *as_user(self.user), *words], env=self.environment, timeout=TIMEOUT_S, check=False, text=True,
-                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, **options)
+        options = {"text": True, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, **options}
+        return subprocess.run([*enter, *as_user(self.user or self.image.user), *words], env=self.environment, timeout=TIMEOUT_S,
+                              check=False, **options)
+
+    def pipe(self, words, data):
+        """As a part of a pipeline, which must succeed."""
+        done = self.execute(*words, input=data, text=False, stderr=subprocess.PIPE)
+        assert done.returncode == 0, (words, done.stdout[-2000:], done.stderr)
+        return done.stdout
 
     def processes(self):
         """(user id, state, command line) of each, but for `ps` itself."""

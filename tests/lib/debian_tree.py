@@ -31,6 +31,15 @@ def dockerfile_stages():
     return [re.findall(r"(?m)^([A-Z]+) (.*)", stage) for stage in re.split(r"(?m)^(?=FROM )", text)[1:]]
 
 
+def image_instructions(target=None):
+    """The pairs that make the image of `docker build --target`, beginning with those of the stages on which it stands."""
+    stages = dockerfile_stages()
+    named = {stage[0][1].split()[-1]: stage for stage in stages if " AS " in stage[0][1]}
+    stage = named[target] if target else stages[-1]
+    base = stage[0][1].split()[0]
+    return (image_instructions(base) if base in named else []) + stage
+
+
 @contextlib.contextmanager
 def own_control_group():
     """Yields the words that run a command in a new control group. Two systemds in one group would end each other's services."""

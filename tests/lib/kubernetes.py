@@ -6,6 +6,7 @@ import base64
 import http.client
 import json
 import os
+import re
 import shutil
 import signal
 import ssl
@@ -78,6 +79,9 @@ class ControlPlane:
         self.request("DELETE", CORE + "secrets/" + name)
         self.request("POST", CORE + "secrets", {"metadata": {"name": name}, "stringData": values})
 
+    def secret(self, name):
+        return {key: base64.b64decode(value) for key, value in self.request("GET", CORE + "secrets/" + name)["data"].items()}
+
     def helm(self, *words):
         return helm(self.tools, self.folder, *words, config=self.config)
 
@@ -93,16 +97,24 @@ class Pod(Container):
         self.pod_name, self.uid, self.labels, self.spec = (*(item["metadata"][key] for key in ("name", "uid", "labels")), item["spec"])
         (self.container,) = self.spec["containers"]
         self.ports = {port["name"]: port["containerPort"] for port in self.container.get("ports", [])}
-        variables = {"KUBERNETES_SERVICE_HOST": HOST, "KUBERNETES_SERVICE_PORT": str(PORT),
-                     **{entry["name"]: entry.get("value", "") for entry in self.container.get("env", [])}}
-        assert not any(mark in word for word in self.container["args"] for mark in ("$$", *map("$({})".format, variables))), \
-            "Kubernetes would expand this"
+        variables = {"KUBERNETES_SERVICE_HOST": HOST, "KUBERNETES_SERVICE_PORT": str(PORT)}
+        for source in self.container.get("envFrom", []):
+            variables.update({key: value.decode() for key, value in kubelet.plane.secret(source["secretRef"]["name"]).items()})
+        for entry in self.container.get("env", []):
+            field = entry.get("valueFrom", {}).get("fieldRef", {}).get("fieldPath")
+            variables[entry["name"]] = item["metadata"][field.removeprefix("metadata.")] if field else entry.get("value", "")
+
+        def expanded(key):
+            return [re.sub(r"\$(\$)|\$\((\w+)\)", lambda match: match[1] or variables.get(match[2], match[0]), word)
+                    for word in self.container.get(key, [])]
+
         (machine,) = kubelet.network.add_machines(1)
-        super().__init__(kubelet.sandbox, kubelet.sandbox.unique_name(self.pod_name), machine, self.container["args"],
-                         entrypoint=self.container.get("command"), user=self.spec["securityContext"]["runAsUser"], environment=variables,
+        super().__init__(kubelet.sandbox, kubelet.sandbox.unique_name(self.pod_name), machine, expanded("args"),
+                         image=kubelet.images.get(self.container["image"]), entrypoint=expanded("command"),
+                         user=self.spec["securityContext"]["runAsUser"], environment=variables,
                          read_only=self.container["securityContext"]["readOnlyRootFilesystem"], port=self.ports.get("redis"))
-        volumes = {volume["name"]: volume for volume in self.spec["volumes"]}
-        for mount in self.container["volumeMounts"]:
+        volumes = {volume["name"]: volume for volume in self.spec.get("volumes", [])}
+        for mount in self.container.get("volumeMounts", []):
             self.mounts[mount["mountPath"]] = kubelet.make_volume(self, volumes[mount["name"]])
         self.reported, self.pre_stop, self.is_stopping = None, None, False
 
@@ -119,7 +131,7 @@ class Pod(Container):
 
     def state(self):
         """Its phase, and whether it is ready."""
-        if self.spec["restartPolicy"] == "Never":
+        if self.spec["restartPolicy"] != "Always":
             return "Running" if self.is_running() else "Failed" if self.wait() else "Succeeded", False
         if not self.is_stopping:
             self.assert_running()
@@ -138,12 +150,13 @@ class Pod(Container):
 class Kubelet(threading.Thread):
     """pods       name -> the Pod that has it now
     stopped    (name, names of the other pods that were not ready then) for each pod that Kubernetes has had stopped
-    held       names of pods that stay pending, as without a node"""
+    held       names of pods that stay pending, as without a node
+    images     name -> Image, for those that are not the Dockerfile's"""
 
     def __init__(self, plane, network):
         super().__init__(daemon=True)
         self.plane, self.network, self.sandbox = plane, network, plane.sandbox
-        self.names, self.claims = Names(self.sandbox), self.sandbox.folder / "claims"
+        self.names, self.claims, self.images = Names(self.sandbox), self.sandbox.folder / "claims", {}
         self.pods, self.stopped, self.held, self.lock, self.is_closing = {}, [], set(), threading.RLock(), False
 
     def __enter__(self):
@@ -164,8 +177,7 @@ class Kubelet(threading.Thread):
         folder.mkdir(parents=True, exist_ok=True)
         files, mode = {}, 0o440
         if "secret" in volume:
-            secret = self.plane.request("GET", CORE + "secrets/" + volume["secret"]["secretName"])
-            files, mode = {key: base64.b64decode(value) for key, value in secret["data"].items()}, volume["secret"]["defaultMode"]
+            files, mode = self.plane.secret(volume["secret"]["secretName"]), volume["secret"]["defaultMode"]
         if "projected" in volume:  # the service account
             token = self.plane.request("POST", CORE + "serviceaccounts/%s/token" % pod.spec["serviceAccountName"], {"spec": {}})
             files = {"token": token["status"]["token"].encode(), "ca.crt": self.plane.ca.read_bytes()}
@@ -177,8 +189,8 @@ class Kubelet(threading.Thread):
         return folder
 
     def publish_names(self):
-        self.names.publish({"%s.%s.%s.svc" % (pod.spec["hostname"], pod.spec["subdomain"], NAMESPACE): pod.host
-                            for pod in self.pods.values() if "subdomain" in pod.spec})
+        self.names.publish({"{0}.{1}.{2}.svc {0}.{1}".format(pod.spec["hostname"], pod.spec["subdomain"], NAMESPACE): pod.host
+                            for pod in self.pods.values() if "subdomain" in pod.spec})  # the short name is that of the search list
 
     def remove(self, name, loses_volume=False):
         """At once, as when its node fails."""

@@ -1,0 +1,27 @@
+# Two shards with a replica each, their sentinels, and a proxy on 127.0.0.1:6379, in one container (docs/operations/containers.md):
+#
+#     docker build -t torc .
+#     TORC_PASSWORD_FILE=~/.torc/password docker compose -f packaging/compose.single.yaml up --wait
+name: torc-single
+
+services:
+  torc:
+    image: torc
+    pull_policy: never
+    command: torc-ctl up --shards 2 --replicas 1 --password-file /run/secrets/password
+    secrets: [password]
+    ports: ["127.0.0.1:${TORC_PORT:-6379}:6379"]
+    volumes: ["data:/data"]
+    read_only: true
+    cap_drop: [ALL]
+    security_opt: ["no-new-privileges:true"]
+    restart: unless-stopped
+    stop_grace_period: 60s
+    healthcheck:
+      test: REDISCLI_AUTH=$$(cat /run/secrets/password) redis-cli INFO shards | grep -q proxy_state:ok
+      interval: 5s
+      start_period: 60s
+
+# A file, because Compose cannot put a secret from a variable into a read-only container. The user 6379 must be able to read it.
+secrets: {password: {file: "${TORC_PASSWORD_FILE:?name a file with the password}"}}
+volumes: {data: {}}
