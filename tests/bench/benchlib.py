@@ -30,7 +30,8 @@ BINARIES = {
     "ok": os.path.join(REPO_DIR, "build", "release", "ok_server"),
     "redis": "redis-server",
 }
-TITLES = {"torc": "Torc", "ok": "ok_server", "redis": "Redis", "redis8": "Redis 8.8", "valkey": "Valkey 9.1"}
+TITLES = {"torc": "Torc", "ok": "ok_server", "redis": "Redis", "redis8": "Redis 8.8", "valkey": "Valkey 9.1",
+          "baseline": "baseline"}  # another build of Torc, given by --binary
 PEERS = ("redis8", "valkey")  # deps/peers knows their paths
 OTHERS = ("redis", *PEERS)  # the servers that Torc is compared with
 TARGETS_VARIABLE = "BENCH_TARGETS"  # of the environment: the file that target() appends to
@@ -137,7 +138,7 @@ class Server:
         command = [binary_of(kind), "--port", str(self.port)]
         if kind in OTHERS:
             command += ["--save", "", "--appendonly", "no"]
-        elif kind == "torc":
+        elif kind != "ok":
             command += ["--save", ""]
         if engine and kind not in OTHERS:
             command += ["--io-engine", engine]
@@ -210,6 +211,15 @@ def tls_options(folder: str) -> list[str]:
     subprocess.run(["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-days", "2", "-subj", "/CN=bench",
                     "-keyout", key, "-out", cert], check=True, timeout=60, capture_output=True)
     return ["--tls-cert-file", cert, "--tls-key-file", key, "--tls-auth-clients", "no"]
+
+
+def sample_turns(client: Client) -> bool:
+    """Starts the sampling of turns. False: the server is no Torc, or the kernel refuses it or would drop samples."""
+    try:
+        often = int(pathlib.Path("/proc/sys/kernel/perf_event_max_sample_rate").read_text(encoding="ascii")) >= 5000
+        return often and client.call("DEBUG", "TURN-SAMPLES", "1") == "OK"
+    except (OSError, ReplyError):  # without the file the kernel has no such events
+        return False
 
 
 def cpu_ns(pids):

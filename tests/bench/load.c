@@ -41,10 +41,10 @@ struct options {
     const char *host, *name, *channel, *login;
     const char *commands[COMMANDS_MAX];
     unsigned commands_len, connections, pipeline, subscribers, timeout_s;
-    uint64_t requests, keyspace, seed, sequence, handshakes;
+    uint64_t requests, keyspace, seed, sequence, handshakes, primer, reply_bytes;
     double seconds, warmup_s, probe_s, rate; /* rate: requests a second at most, 0: as many as go */
     enum net_engine engine;
-    bool pairs, sends, tls, hold, scheduled;
+    bool pairs, sends, tls, hold, scheduled, at_rest;
     uint16_t port;
     pid_t pid;
 };
@@ -61,7 +61,7 @@ struct lane {
 
 /* Everything counted up to one moment. */
 struct mark {
-    uint64_t at_ns, own_cpu_ns, completed, deliveries;
+    uint64_t at_ns, own_cpu_ns, completed, deliveries, bytes_sent;
     struct reply_counts counts;
     struct stat_cpu cpu;
 };
@@ -74,7 +74,7 @@ struct load {
     struct reply_counts counts, subscriber_counts;
     struct request_source source;
     struct stat_histogram latency;
-    uint64_t issued, completed, begin_ns;
+    uint64_t issued, completed, begin_ns, bytes_sent;
     unsigned *paced, paced_first, paced_len; /* connections that wait for their turn: a ring, in order */
     uint64_t delivery_bytes_each;            /* 0 until the first one was seen */
     uint64_t delivery_bytes;
@@ -118,6 +118,7 @@ static void lane_issue(struct load *l, unsigned conn) {
     request_refresh(&lane->batch, &l->source, first, n);
     uint32_t begin = request_begin(&lane->batch, first), end = lane->batch.ends[first + n - 1];
     net_send(l->net, conn, lane->batch.bytes + begin, end - begin);
+    l->bytes_sent += end - begin;
     lane->waiting = n;
     if (l->o.scheduled) lane->due_ns = l->begin_ns + (uint64_t)((double)l->issued / l->o.rate * 1e9);
     lane->window = (lane->window + 1) % (lane->batch.slots / l->o.pipeline);
@@ -213,6 +214,7 @@ static void turn(struct load *l) {
 }
 
 static void mark_take(struct load *l, struct mark *m) {
+    if (l->o.at_rest) stat_wait_for_rest(l->o.pid);
     m->at_ns = stat_now_ns();
     m->own_cpu_ns = stat_own_cpu_ns();
     if (l->o.pid && !stat_cpu_read(l->o.pid, &m->cpu)) {
@@ -221,6 +223,7 @@ static void mark_take(struct load *l, struct mark *m) {
     }
     m->completed = l->completed;
     m->deliveries = deliveries(l);
+    m->bytes_sent = l->bytes_sent;
     m->counts = l->counts;
 }
 
@@ -291,6 +294,16 @@ static void run(struct load *l, struct mark *from, struct mark *to) {
     if (!to_marked) mark_take(l, to);
 }
 
+/* Runs the primer to its last reply, and then the requests that count. */
+static void run_primed(struct load *l, struct mark *from, struct mark *to) {
+    uint64_t counted = l->o.requests;
+    l->o.requests = l->o.primer;
+    run(l, from, to);
+    l->o.requests += counted;
+    l->latency = (struct stat_histogram){0};
+    run(l, from, to);
+}
+
 /* ---- the report ---- */
 
 static void json_text(const char *s) {
@@ -342,6 +355,8 @@ static void report(const struct load *l, const struct mark *from, const struct m
                "\"server_cpu_ns_per_delivery\":%.1f,\"load_cpu_ns_per_delivery\":%.1f",
                l->o.subscribers, arrived, s > 0 ? (double)arrived / s : 0, per(cpu, arrived),
                per(own, arrived));
+    printf(",\"bytes_sent\":%" PRIu64 ",\"zeros\":%" PRIu64, to->bytes_sent - from->bytes_sent,
+           l->counts.zeros);
     printf(",\"bytes_received\":%" PRIu64 ",\"nulls\":%" PRIu64 ",\"types\":{",
            to->counts.bytes - from->counts.bytes, l->counts.nulls);
     const char *comma = "";
@@ -414,12 +429,16 @@ static void usage(FILE *out) {
         "                      the keyspace), __seq__ (counting), __again__ (the last number of\n"
         "                      the same connection),\n"
         "                      __between:A:B__, __data:BYTES__, __zipf__ (skewed), __noise:BYTES__\n"
+        "                      __nth:M__ (each number below M in turn). \\xHH is a byte\n"
         "  --host H --port N   the server (127.0.0.1)\n"
         "  --tls 1             through TLS\n"
         "  --login LINE        what each connection sends first, such as 'AUTH user password'\n"
         "  --pid N             the server's process: its CPU time is reported\n"
         "  --connections N     (50)      --pipeline N   requests under way on each (1)\n"
         "  --requests N        at most; --seconds S  at most; --warmup S  before it counts\n"
+        "  --primer N          so many requests before the --requests that count\n"
+        "  --at-rest 1         read the CPU time only while --pid sleeps: exact for a few --requests\n"
+        "  --reply-bytes N     the expected size of a reply, for the receive buffers (64)\n"
         "  --rate N            requests a second at most, of all connections together\n"
         "  --scheduled 1       latency counts from when --rate called for a request, even if it had to wait\n"
         "  --keyspace N        (1000000) --sequence N   where __seq__ begins (0)   --seed N\n"
@@ -455,20 +474,37 @@ static enum net_engine engine_arg(const char *text) {
 
 static void options_parse(struct options *o, int argc, char **argv) {
     static const struct option known[] = {
-        {"command", 1, 0, 'c'},     {"host", 1, 0, 'H'},
-        {"port", 1, 0, 'p'},        {"pid", 1, 0, 'P'},
-        {"connections", 1, 0, 'n'}, {"pipeline", 1, 0, 'd'},
-        {"requests", 1, 0, 'r'},    {"seconds", 1, 0, 's'},
-        {"warmup", 1, 0, 'w'},      {"keyspace", 1, 0, 'k'},
-        {"sequence", 1, 0, 'q'},    {"seed", 1, 0, 'S'},
-        {"subscribers", 1, 0, 'u'}, {"channel", 1, 0, 'C'},
-        {"engine", 1, 0, 'e'},      {"name", 1, 0, 'N'},
-        {"timeout", 1, 0, 't'},     {"idle-probe", 1, 0, 'i'},
-        {"pairs", 1, 0, 'b'},       {"rate", 1, 0, 'R'},
-        {"sends", 1, 0, 'o'},       {"tls", 1, 0, 'T'},
-        {"login", 1, 0, 'l'},       {"handshakes", 1, 0, 'a'},
-        {"hold", 1, 0, 'O'},        {"scheduled", 1, 0, 'D'},
-        {"help", 0, 0, 'h'},        {0},
+        {"command", 1, 0, 'c'},
+        {"host", 1, 0, 'H'},
+        {"port", 1, 0, 'p'},
+        {"pid", 1, 0, 'P'},
+        {"connections", 1, 0, 'n'},
+        {"pipeline", 1, 0, 'd'},
+        {"requests", 1, 0, 'r'},
+        {"seconds", 1, 0, 's'},
+        {"warmup", 1, 0, 'w'},
+        {"keyspace", 1, 0, 'k'},
+        {"sequence", 1, 0, 'q'},
+        {"seed", 1, 0, 'S'},
+        {"subscribers", 1, 0, 'u'},
+        {"channel", 1, 0, 'C'},
+        {"engine", 1, 0, 'e'},
+        {"name", 1, 0, 'N'},
+        {"timeout", 1, 0, 't'},
+        {"idle-probe", 1, 0, 'i'},
+        {"pairs", 1, 0, 'b'},
+        {"rate", 1, 0, 'R'},
+        {"sends", 1, 0, 'o'},
+        {"tls", 1, 0, 'T'},
+        {"login", 1, 0, 'l'},
+        {"handshakes", 1, 0, 'a'},
+        {"hold", 1, 0, 'O'},
+        {"scheduled", 1, 0, 'D'},
+        {"primer", 1, 0, 'M'},
+        {"at-rest", 1, 0, 'A'},
+        {"reply-bytes", 1, 0, 'B'},
+        {"help", 0, 0, 'h'},
+        {0},
     };
     *o = (struct options){.host = "127.0.0.1",
                           .channel = "bench",
@@ -476,6 +512,7 @@ static void options_parse(struct options *o, int argc, char **argv) {
                           .pipeline = 1,
                           .keyspace = 1000000,
                           .seed = 1,
+                          .reply_bytes = 64,
                           .timeout_s = 30};
     for (int c, i = 0; (c = getopt_long(argc, argv, "", known, &i)) != -1;) {
         const char *name = c == '?' ? "" : known[i].name;
@@ -509,6 +546,9 @@ static void options_parse(struct options *o, int argc, char **argv) {
         case 'a': o->handshakes = (uint64_t)number_arg(name, optarg, 1, 1e9); break;
         case 'O': o->hold = number_arg(name, optarg, 0, 1) > 0; break;
         case 'D': o->scheduled = number_arg(name, optarg, 0, 1) > 0; break;
+        case 'M': o->primer = (uint64_t)number_arg(name, optarg, 0, 1e15); break;
+        case 'A': o->at_rest = number_arg(name, optarg, 0, 1) > 0; break;
+        case 'B': o->reply_bytes = (uint64_t)number_arg(name, optarg, 1, 1e10); break;
         case 'h': usage(stdout); exit(0);
         default: usage(stderr); exit(2);
         }
@@ -519,7 +559,7 @@ static void options_parse(struct options *o, int argc, char **argv) {
         exit(2);
     }
     if (optind != argc || !o->port || !o->commands_len || (!o->requests && o->seconds <= 0) ||
-        (o->scheduled && o->rate <= 0)) {
+        (o->scheduled && o->rate <= 0) || (o->at_rest && !o->pid) || (o->primer && o->seconds > 0)) {
         usage(stderr);
         exit(2);
     }
@@ -569,7 +609,8 @@ int main(int argc, char **argv) {
     if (l.o.handshakes) return storm_main(&l);
     l.source = (struct request_source){.random_state = l.o.seed * 0x9e3779b97f4a7c15u | 1,
                                        .keyspace = l.o.keyspace,
-                                       .sequence = l.o.sequence};
+                                       .sequence = l.o.sequence,
+                                       .first_round = l.o.sequence};
     l.lanes = calloc(l.o.connections, sizeof *l.lanes);
     l.subscribers = calloc(l.o.subscribers + 1, sizeof *l.subscribers);
     l.paced = calloc(l.o.connections, sizeof *l.paced);
@@ -587,13 +628,13 @@ int main(int argc, char **argv) {
                               .connections = sockets,
                               .engine = l.o.engine,
                               .tls = l.o.tls,
-                              .reply_bytes = (size_t)l.o.pipeline * 64,
+                              .reply_bytes = l.o.pipeline * l.o.reply_bytes,
                               .receive = receive,
                               .context = &l};
     net_open(&l.net, &net);
     bool admitted = !l.o.login || log_in(&l);
     if (admitted && l.o.subscribers) subscribe(&l);
-    if (admitted && !l.subscriber_counts.errors) run(&l, &from, &to);
+    if (admitted && !l.subscriber_counts.errors) (l.o.primer ? run_primed : run)(&l, &from, &to);
     const char *problem = problem_of(&l);
     report(&l, &from, &to, problem);
     net_close(&l.net);

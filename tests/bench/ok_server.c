@@ -5,7 +5,11 @@
  *
  * What torc-server needs beyond this is its own work; what this needs is the kernel's and ours. It is also
  * the smallest example of how the two modules are used together: tails of incomplete commands are kept by the
- * connection, buffers go back at the end of the turn. */
+ * connection, buffers go back at the end of the turn.
+ *
+ * After `CANNED REQUEST-BYTES REPLIES REPLY-BYTES` a connection parses nothing more. For every REQUEST-BYTES
+ * that arrive it sends REPLIES replies, about REPLY-BYTES in all, and copies no long one. That leaves the
+ * kernel's share of requests and replies of any size. */
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/io/io_stream.h"
@@ -17,6 +21,16 @@
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
+
+#define CANNED_LEND_MIN 4096
+
+static char filler[1 << 20]; /* the contents of canned replies */
+
+struct canned {
+    int64_t request_bytes; /* 0: the connection parses its requests */
+    int64_t replies, reply_bytes;
+    int64_t unanswered_bytes;
+};
 
 struct server {
     struct io *io;
@@ -40,11 +54,49 @@ struct connection {
     struct resp_chunk *sent; /* with the kernel */
     char *tail;              /* the beginning of an incomplete command */
     size_t tail_len, tail_cap;
+    struct canned canned;
     bool close_when_sent;
 };
 
 static void make_dirty(struct connection *c) {
     if (!list_linked(&c->dirty)) list_append(&c->server->dirty, &c->dirty);
+}
+
+static void lender_ignore(void *owner) {}
+
+static void write_filler(struct resp_writer *w, size_t len) {
+    static const struct resp_lender lender = {.hold = lender_ignore, .release = lender_ignore};
+    if (len < CANNED_LEND_MIN) {
+        resp_bulk(w, filler, len);
+        return;
+    }
+    resp_array(w, (len + sizeof filler - 1) / sizeof filler);
+    for (size_t at = 0; at < len; at += sizeof filler)
+        resp_bulk_lend(w, filler, len - at < sizeof filler ? len - at : sizeof filler, &lender, NULL);
+}
+
+static void answer_canned(struct connection *c, size_t received) {
+    struct canned *canned = &c->canned;
+    int64_t beyond_ok = canned->reply_bytes - canned->replies * (int64_t)strlen("+OK\r\n");
+    for (canned->unanswered_bytes += (int64_t)received; canned->unanswered_bytes >= canned->request_bytes;
+         canned->unanswered_bytes -= canned->request_bytes) {
+        for (int64_t i = beyond_ok > 2; i < canned->replies; i++)
+            resp_ok(&c->writer);
+        if (beyond_ok > 2) write_filler(&c->writer, (size_t)beyond_ok - 2);
+    }
+}
+
+static void start_canned(struct connection *c, const struct slice *argv) {
+    int64_t numbers[3];
+    for (unsigned i = 0; i < 3; i++)
+        if (!num_parse_int64(argv[i + 1].ptr, argv[i + 1].len, &numbers[i]) || numbers[i] < 1 ||
+            numbers[i] > INT32_MAX) {
+            resp_error(&c->writer, "ERR CANNED takes three positive numbers");
+            return;
+        }
+    c->canned =
+        (struct canned){.request_bytes = numbers[0], .replies = numbers[1], .reply_bytes = numbers[2]};
+    resp_ok(&c->writer);
 }
 
 /* Answers all complete commands in `bytes`; returns how many bytes are not needed any more. */
@@ -55,7 +107,10 @@ static size_t answer(struct connection *c, const char *bytes, size_t len) {
     while ((result = resp_parse(&c->parser, &c->server->arena, bytes + at, len - at, &consumed, &command)) ==
            RESP_OK) {
         at += consumed;
-        resp_ok(&c->writer);
+        if (command.argc == 4 && slice_is(command.argv[0], "canned"))
+            start_canned(c, command.argv);
+        else
+            resp_ok(&c->writer);
     }
     if (result == RESP_ERR) {
         resp_errorf(&c->writer, "ERR %s", c->parser.error);
@@ -80,7 +135,9 @@ static void on_recv(struct io_stream *s, struct io_buf buf) {
         io_buf_return(s->io, buf);
         return;
     }
-    if (c->tail_len == 0) {
+    if (c->canned.request_bytes) {
+        answer_canned(c, buf.len);
+    } else if (c->tail_len == 0) {
         size_t used = answer(c, buf.bytes, buf.len);
         if (used < buf.len) keep_tail(c, buf.bytes + used, buf.len - used);
     } else {
@@ -226,6 +283,7 @@ int main(int argc, char **argv) {
         return 1;
     }
     printf("%s: %s\n", io_engine_name(server.io), io_engine_reason(server.io));
+    memset(filler, 'x', sizeof filler); /* untouched, all its pages would be the one page of zeros */
     list_init(&server.dirty);
     resp_pool_init(&server.pool);
     resp_arena_init(&server.arena);

@@ -43,8 +43,11 @@ static bool line_take(struct reply_state *s, struct reply_counts *c, const char 
         c->by_type[type & 127]++;
     }
     switch (type) {
-    case '+':
     case ':':
+        c->zeros += n > 1 && (line[1] == '0' || line[1] == '-');
+        s->pending--;
+        return true;
+    case '+':
     case ',':
     case '#':
     case '(': s->pending--; return true;
@@ -61,6 +64,7 @@ static bool line_take(struct reply_state *s, struct reply_counts *c, const char 
     case '!':
         if (!line_number(line + 1, n - 1, &v) || v < -1) return false;
         if (type == '!') error_note(c, "!blob error", 11);
+        c->zeros += v == 0;
         s->pending--;
         if (v < 0)
             c->nulls++;
@@ -72,6 +76,7 @@ static bool line_take(struct reply_state *s, struct reply_counts *c, const char 
     case '>':
     case '%':
         if (!line_number(line + 1, n - 1, &v) || v < -1) return false;
+        c->zeros += v == 0;
         s->pending--;
         if (v < 0)
             c->nulls++;

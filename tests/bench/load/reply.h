@@ -11,6 +11,7 @@ struct reply_counts {
     uint64_t replies;      /* complete top-level replies, errors included */
     uint64_t errors;       /* of these, errors; an error inside an array counts too */
     uint64_t nulls;        /* nulls, nested ones included: keys that were not there */
+    uint64_t zeros;        /* integers below 1, empty strings and empty aggregates, nested ones included */
     uint64_t bytes;        /* received */
     uint64_t by_type[128]; /* top-level replies by their first byte */
     char first_error[160]; /* text of the first error line, cut */

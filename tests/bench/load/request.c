@@ -6,6 +6,7 @@
  */
 #include "request.h"
 
+#include <ctype.h>
 #include <inttypes.h>
 #include <math.h>
 #include <stdbool.h>
@@ -14,6 +15,7 @@
 #include <string.h>
 
 #define ZIPF_EXPONENT 0.99
+#define NTH_PRIME     2654435761
 #define SCATTER_PRIME 2305843009213693951 /* 2^61 - 1: greater than any keyspace */
 
 static _Noreturn void bad_template(const char *line, const char *why) {
@@ -108,6 +110,11 @@ static size_t placeholder_render(struct text *t, const char *p, const char *line
         text_patch(t, (struct request_patch){.digits = 12, .draw = REQUEST_AGAIN});
         return 9;
     }
+    if (sscanf(p, "__nth:%" SCNu64 "__%n", &low, &used) == 1 && used) {
+        if (low == 0 || low > 1000000) bad_template(line, "an __nth__ that is not of 1 to 1000000");
+        text_patch(t, (struct request_patch){.digits = 6, .draw = REQUEST_NTH, .span = low});
+        return (size_t)used;
+    }
     if (sscanf(p, "__between:%" SCNu64 ":%" SCNu64 "__%n", &low, &high, &used) == 2 && used) {
         if (high < low || high - low == UINT64_MAX) bad_template(line, "an empty range");
         int digits = snprintf(NULL, 0, "%" PRIu64, high);
@@ -129,6 +136,10 @@ static const char *word_render(struct text *t, const char *p, const char *line) 
         size_t used;
         if (*p == '\\' && p[1] == '"') {
             text_put(t, ++p, 1);
+        } else if (*p == '\\' && p[1] == 'x' && isxdigit((unsigned char)p[2]) &&
+                   isxdigit((unsigned char)p[3])) {
+            text_put(t, &(char){(char)strtol((char[]){p[2], p[3], 0}, NULL, 16)}, 1);
+            p += 3;
         } else if (*p == '"') {
             quoted = !quoted;
         } else if (*p == '_' && (used = placeholder_render(t, p, line)) > 0) {
@@ -171,6 +182,7 @@ void request_batch_init(struct request_batch *b, const char *const *lines, unsig
     for (unsigned i = 0; i < n; i++)
         line_render(&requests[i], lines[i]);
     b->slots = slots;
+    b->lines = n;
     b->ends = need(calloc(slots, sizeof *b->ends));
     b->patch_ends = need(calloc(slots, sizeof *b->patch_ends));
     for (unsigned i = 0; i < slots; i++) {
@@ -227,7 +239,9 @@ static void digits_store(char *p, unsigned digits, uint64_t v) {
 
 void request_refresh(struct request_batch *b, struct request_source *s, unsigned first, unsigned n) {
     uint32_t i = first ? b->patch_ends[first - 1] : 0, end = n ? b->patch_ends[first + n - 1] : i;
-    for (; i < end; i++) {
+    for (unsigned slot = first; i < end; i++) {
+        while (i >= b->patch_ends[slot])
+            slot++;
         const struct request_patch *patch = &b->patches[i];
         uint64_t span = patch->span ? patch->span : s->keyspace, v;
         switch (patch->draw) {
@@ -237,6 +251,10 @@ void request_refresh(struct request_batch *b, struct request_source *s, unsigned
             break;
         case REQUEST_ZIPF: v = zipf_next(s); break;
         case REQUEST_NOISE: noise_store(b->bytes + patch->offset, span, s); continue;
+        case REQUEST_NTH:
+            v = (s->first_round + (s->requests + slot - first) / b->lines) % span * NTH_PRIME % span;
+            digits_store(b->bytes + patch->offset, patch->digits, v);
+            continue; /* not drawn, so __again__ does not repeat it */
         case REQUEST_AGAIN: v = b->last; break;
         default:
             /* The upper half of a 128-bit product: uniform without a division. */
@@ -245,4 +263,5 @@ void request_refresh(struct request_batch *b, struct request_source *s, unsigned
         b->last = patch->low + v;
         digits_store(b->bytes + patch->offset, patch->digits, b->last);
     }
+    s->requests += n;
 }

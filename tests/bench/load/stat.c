@@ -17,6 +17,7 @@
 #include <dirent.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <time.h>
 
 static uint64_t timespec_ns(struct timespec t) {
@@ -92,6 +93,30 @@ bool stat_cpu_read(pid_t pid, struct stat_cpu *out) {
     }
     closedir(dir);
     return true;
+}
+
+static bool any_thread_runs(pid_t pid) {
+    char path[64], line[128];
+    bool runs = false;
+    snprintf(path, sizeof path, "/proc/%d/task", (int)pid);
+    DIR *dir = opendir(path);
+    if (!dir) return false;
+    for (struct dirent *e; !runs && (e = readdir(dir));) {
+        snprintf(path, sizeof path, "/proc/%d/task/%d/stat", (int)pid, atoi(e->d_name));
+        FILE *f = fopen(path, "re");
+        if (!f) continue;
+        runs = fgets(line, sizeof line, f) && strstr(line, ") R ");
+        fclose(f);
+    }
+    closedir(dir);
+    return runs;
+}
+
+void stat_wait_for_rest(pid_t pid) {
+    uint64_t give_up = stat_now_ns() + 2000000000u;
+    do
+        nanosleep(&(struct timespec){.tv_nsec = 50000}, NULL);
+    while (any_thread_runs(pid) && stat_now_ns() < give_up);
 }
 
 uint64_t stat_own_cpu_ns(void) {

@@ -37,6 +37,10 @@ uint64_t stat_quantile_ns(const struct stat_histogram *h, double fraction);
 /* Reads the CPU time of process `pid`; false when it is not there or not readable. */
 bool stat_cpu_read(pid_t pid, struct stat_cpu *out);
 
+/* Waits until no thread of process `pid` runs, for two seconds at most. The CPU time of a thread that runs
+ * on another core is up to a tick old. */
+void stat_wait_for_rest(pid_t pid);
+
 /* CPU time of this process. */
 uint64_t stat_own_cpu_ns(void);
 
