@@ -412,14 +412,18 @@ bench-programs: $(BENCH_PROGRAMS)
 # --- measuring -----------------------------------------------------------------------------------------------------
 
 .PHONY: bench
-bench: ## Torc beside Redis 8.8 and Valkey 9.1, then workloads and TLS; results go to tests/bench/results (ARGS: tests/bench/run alone; --short takes 6 min)
+bench: ## every performance target beside Redis 8.8 and Valkey 9.1, in 15 min; results go to tests/bench/results (with ARGS: tests/bench/run instead)
 	@deps/install build test
 	@-deps/peers redis8 valkey
 	@$(SUBMAKE) -s -j2 BUILD=release programs bench-programs
-	@tests/bench/run $(ARGS)
-	$(if $(ARGS),,@tests/bench/floor)
-	$(if $(ARGS),,@tests/bench/workloads)
-	$(if $(ARGS),,@tests/bench/encrypted)
+	@tests/bench/$(if $(ARGS),run $(ARGS),whole)
+
+.PHONY: bench-commands
+bench-commands: ## every command in each encoding beside both peers, worst rows first (ARGS for tests/bench/all_commands)
+	@deps/install build test
+	@-deps/peers redis8 valkey
+	@$(SUBMAKE) -s -j2 BUILD=release programs build/release/ok_server
+	@tests/bench/all_commands $(ARGS)
 
 .PHONY: bench-floor
 bench-floor: ## CPU above ok_server's as a share of the better peer's, and the cost of hash slots (ARGS for tests/bench/floor)
