@@ -19,6 +19,7 @@ PIPELINE = 16
 CONNECTIONS = 20
 CYCLES_MAX = 16000  # with its primer, a window adds at most 20,000 elements: no data changes its encoding by that
 BATCHES_MIN = 4  # that each connection sends in a window
+SLOW_NS = 20_000_000  # a request this slow is a long window by itself, and is repeated less
 SIZES_TOLERANCE = 1.2
 LONG_TURN_US = 5000
 FIRST_KEY = "key:000000"
@@ -96,7 +97,7 @@ class Runner:
         if not lines:
             return 0
         return int(b.load(self.servers[kind], lines, connections=1, pipeline=min(cycles, 1024) * len(lines), at_rest=1,
-                          requests=cycles * len(lines), sequence=sequence, keyspace=10**12)["server_cpu_ns"])
+                          engine="epoll", requests=cycles * len(lines), sequence=sequence, keyspace=10**12)["server_cpu_ns"])
 
     def fill(self, kind: str, data: Data) -> None:
         self.clients[kind].call("FLUSHALL", "SYNC")
@@ -160,18 +161,20 @@ class Runner:
         return report
 
     def begin(self, row: Row) -> Measurement:
-        """Finds the load that fills a window, by growing trials on a peer."""
+        """Finds the load that fills a window, by growing trials on a peer. A trial of few requests mostly shows the cost
+        of waking the server, and one pause would make it look slow, so it is believed only the second time."""
         result = Measurement(row, self.kinds_for(row))
-        if "refill" in row.attributes:
-            return result
-        trial = Shape()
-        while True:
+        doubted = False
+        while "refill" not in row.attributes:
+            trial = result.shape
             report = self.window(result.kinds[-1], row, trial, self.advance(row, trial))
-            cost_ns, reply_bytes = max(report["server_cpu_ns"], report["before_ns"] / 2, 1) / trial.cycles, report["bytes_received"] // trial.cycles
-            if (larger := shape_for(cost_ns, reply_bytes, self.window_ns / 4)).cycles < 3 * trial.cycles:
-                result.shape = shape_for(cost_ns, reply_bytes, self.window_ns)
-                return result
-            trial = larger
+            cost_ns = max(report["server_cpu_ns"], report["before_ns"] / 2, 1) / trial.cycles
+            result.shape = shape_for(cost_ns, report["bytes_received"] // trial.cycles, self.window_ns)
+            if result.shape.cycles <= 3 * trial.cycles:
+                if doubted or result.shape.pipeline > 1 or cost_ns > SLOW_NS:
+                    break
+                doubted = True
+        return result
 
     def add_rounds(self, result: Measurement, count: int) -> None:
         wanted = len(result.rounds) + count
