@@ -3,7 +3,9 @@
 #include "ctl/core/view.h"
 #include <stdio.h>
 
-static int show(struct ctl *c, bool fail_on_problems) {
+enum fails_on { NO_PROBLEM, ACUTE_PROBLEM, ANY_PROBLEM };
+
+static int show(struct ctl *c, enum fails_on fails_on) {
     struct view v;
     struct buf out = {0};
     bool ok = view_fetch(&v, &c->link) && view_check(&v, &c->link);
@@ -12,7 +14,7 @@ static int show(struct ctl *c, bool fail_on_problems) {
     else if (ok)
         view_print(&v, &out);
     fputs(buf_cstr(&out), stdout);
-    int code = !ok || (fail_on_problems && v.findings.problem_count);
+    int code = !ok || (fails_on == ANY_PROBLEM && v.findings.problem_count) || (fails_on == ACUTE_PROBLEM && findings_are_acute(&v.findings));
     if (!ok) ctl_fail("the deployment cannot be shown", c->link.why);
     view_deinit(&v);
     buf_deinit(&out);
@@ -20,11 +22,14 @@ static int show(struct ctl *c, bool fail_on_problems) {
 }
 
 int ctl_status(struct ctl *c, int count, char **words) {
-    return show(c, false);
+    return show(c, NO_PROBLEM);
 }
 
 int ctl_check(struct ctl *c, int count, char **words) {
-    return show(c, true);
+    bool ignores_placement = false;
+    const struct ctl_option options[] = {{"--ignore-placement", .flag = &ignores_placement}, {0}};
+    if (!ctl_take_options(options, &count, words) || count) return CTL_USAGE;
+    return show(c, ignores_placement ? ACUTE_PROBLEM : ANY_PROBLEM);
 }
 
 int ctl_export(struct ctl *c, int count, char **words) {
