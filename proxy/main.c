@@ -9,6 +9,7 @@
 #include "common/conf/conf_posix.h"
 #include "common/service/process.h"
 #include "common/service/restart.h"
+#include "common/service/restart_check.h"
 #include "proxy/forecast.h"
 #include "proxy/handover.h"
 #include "proxy/nutcracker.h"
@@ -201,7 +202,7 @@ static int run(struct proxy *p) {
     handover_deinit(&p->inherited);
     if (all_listen(p) && !(p->successor && is_retiring(p))) supervisor_remove_pidfile(supervisor_of(p));
     if (getpid() == 1 && p->successor) return handover_stay(p->successor, &p->log);
-    if (!ok && !all_listen(p)) return process_start_failed(p->services[0].conf, &p->log);
+    if (!ok && !all_listen(p)) return process_start_failed(&p->log);
     log_warning(&p->log, "Torc is now ready to exit, bye bye...");
     return ok ? 0 : 1;
 }
@@ -318,10 +319,11 @@ int main(int argc, char **argv) {
     struct proxy *p = mem_zalloc(sizeof(*p));
     char *plan = take_plan(&argc, argv);
     bool describes = argc > 1 && strcmp(argv[argc - 1], CONF_DESCRIBE_FLAG) == 0;
-    bool only_checks = describes || (argc > 1 && strcmp(argv[argc - 1], "--check") == 0);
+    bool checks_restart = argc > 1 && strcmp(argv[argc - 1], RESTART_CHECK_FLAG) == 0;
+    bool only_checks = describes || checks_restart || (argc > 1 && strcmp(argv[argc - 1], "--check") == 0);
     argc -= only_checks;
     struct buf message = {0};
-    int code = supervisor_config_exit_code();
+    int code = 1;
     p->log = log_default;
     p->log.role = 'P';
     p->argv = argv;
@@ -330,6 +332,7 @@ int main(int argc, char **argv) {
     p->owner = (struct service_owner){listens, ends, has_loop, p->program};
     if (!load(p, argc - 1, argv + 1, &message)) {
         fputs(buf_cstr(&message), stderr);
+        code = process_load_failed(p->services[0].conf);
     } else if (describes) {
         conf_describe(p->services[0].conf, NULL);
         code = 0;
@@ -339,7 +342,11 @@ int main(int argc, char **argv) {
         proxy_options_apply_log(&p->services[0].options, &p->log);
         p->log.path = p->services[0].options.logfile;
         version_announce(p->services[0].options.redis_version);
-        if (process_enter_folder(NULL, &p->log)) code = only_checks ? 0 : run(p);
+        if (process_enter_folder(NULL, &p->log))
+            code = checks_restart
+                       ? restart_check_answer(p->services[0].conf, NULL, &p->services[0].options.tls)
+                   : only_checks ? 0
+                                 : run(p);
     }
     buf_deinit(&message);
     unload(p);

@@ -5,6 +5,7 @@
  *      flush:   each server and each client that has something to get gets one send */
 #include "proxy/worker.h"
 #include "common/base/mem.h"
+#include "common/io/io_job.h"
 #include "proxy/cache/hot_cache.h"
 #include "proxy/clients/blocking/departure.h"
 #include "proxy/clients/blocking/requeue.h"
@@ -258,7 +259,7 @@ static bool is_deserted(struct worker *w) {
 static bool drained(const struct worker *w) {
     return http_server_drained(w->exporter.monitoring.http) && listeners_drained(&w->listeners) &&
            list_empty(&w->clients.all) && servers_drained(&w->servers) &&
-           sentinels_drained(w->servers.sentinels);
+           sentinels_drained(w->servers.sentinels) && io_jobs_pending(w->thread.io) == 0;
 }
 
 bool worker_turn(struct worker *w) {

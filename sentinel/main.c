@@ -9,6 +9,7 @@
 #include "common/conf/conf_posix.h"
 #include "common/service/process.h"
 #include "common/service/restart.h"
+#include "common/service/restart_check.h"
 #include "sentinel/service.h"
 #include <signal.h>
 #include <stdio.h>
@@ -57,7 +58,7 @@ static int run(struct service *s) {
         log_notice(
             &s->log,
             "'sentinel myid' has no effect: a sentinel's id is stored with its votes, in its state files");
-    if (!service_start(s)) return process_start_failed(s->conf, &s->log);
+    if (!service_start(s)) return process_start_failed(&s->log);
     supervisor_write_pidfile(&s->options.supervisor);
     io_signal_watch(s->io, SIGTERM, on_signal, s);
     io_signal_watch(s->io, SIGINT, on_signal, s);
@@ -90,7 +91,7 @@ int main(int argc, char **argv) {
     restart_init(argv);
     struct service *s = mem_zalloc(sizeof(*s));
     struct buf message = {0};
-    int code = supervisor_config_exit_code();
+    int code = 1;
     s->log = log_default;
     s->log.role = 'X';
     s->files = &conf_posix_files;
@@ -98,9 +99,15 @@ int main(int argc, char **argv) {
     s->conf = conf_create("Torc " TORC_VERSION, &s->log);
     options_register(&s->options, s->conf);
     bool describes = argc > 1 && strcmp(argv[argc - 1], CONF_DESCRIBE_FLAG) == 0;
-    bool only_checks = describes || (argc > 1 && strcmp(argv[argc - 1], "--check") == 0);
+    bool checks_restart = argc > 1 && strcmp(argv[argc - 1], RESTART_CHECK_FLAG) == 0;
+    bool only_checks = describes || checks_restart || (argc > 1 && strcmp(argv[argc - 1], "--check") == 0);
     if (!conf_load(s->conf, &conf_posix_files, argc - 1 - only_checks, argv + 1, &message)) {
         fputs(buf_cstr(&message), stderr);
+        code = process_load_failed(NULL);
+    } else if (checks_restart) {
+        s->log.path = s->options.logfile;
+        s->options.tls.log = &s->log;
+        if (enter_folder(s)) code = restart_check_answer(s->conf, &s->options.users, &s->options.tls);
     } else if (only_checks) {
         if (describes) conf_describe(s->conf, NULL);
         code = 0;

@@ -7,9 +7,12 @@
 #include "common/conf/conf_describe.h"
 #include "common/service/process.h"
 #include "common/service/restart.h"
+#include "common/service/restart_check.h"
+#include "server/acl/shared_users.h"
 #include "server/observe/process/crash.h"
 #include "server/observe/process/stack.h"
 #include "server/observe/process/watchdog.h"
+#include "server/restart.h"
 #include "server/server.h"
 #include "server/shared/options.h"
 #include <errno.h>
@@ -94,27 +97,6 @@ static void describe_session(const struct session *session, struct buf *out) {
     if (net_session_is_client(session)) net_session_describe(session, out);
 }
 
-/* The options that say from which files a start loads the data, and their values at this start. */
-static struct data_option {
-    const char *name;
-    struct buf at_start;
-} data_options[] = {{.name = "appendonly"}, {.name = "dir"}, {.name = "dbfilename"}};
-
-static void note_data_options(struct conf *conf) {
-    for (struct data_option *o = data_options; o < data_options + CONF_COUNT(data_options); o++)
-        conf_print(conf, o->name, &o->at_start);
-}
-
-/* The configuration file may not know what CONFIG SET has changed, and would then lead to outdated files. */
-static void pass_on_data_options(struct conf *conf) {
-    for (struct data_option *o = data_options; o < data_options + CONF_COUNT(data_options); o++) {
-        struct buf now = {0};
-        conf_print(conf, o->name, &now);
-        if (!slice_eq(buf_slice(&now), buf_slice(&o->at_start))) restart_add_option(o->name, buf_cstr(&now));
-        buf_deinit(&now);
-    }
-}
-
 static int run(struct server *s, const struct server_setup *setup, bool configured) {
     log_notice(&s->log, "oO0OoO0OoO0Oo Torc is starting oO0OoO0OoO0Oo");
     log_notice(&s->log, "Torc version=%s, behaves as Redis version=%s, bits=%zu, pid=%d, just started",
@@ -127,11 +109,11 @@ static int run(struct server *s, const struct server_setup *setup, bool configur
             "Warning: no config file specified, using the default config. In order to specify a config file "
             "use torc-server /path/to/redis.conf");
     conf_log_no_effect(s->conf);
-    note_data_options(s->conf);
+    server_restart_init(s);
     stack_log_on_alarm(&s->log);
     if (!server_start(s, setup)) {
         server_let_go(s);
-        return process_start_failed(s->conf, &s->log);
+        return process_start_failed(&s->log);
     }
     struct crash_context crash = {.log = &s->log,
                                   .info = &s->info,
@@ -152,10 +134,10 @@ static int run(struct server *s, const struct server_setup *setup, bool configur
     stack_ignore_alarm();
     server_let_go(s);
     if (!s->failed) supervisor_remove_pidfile(&s->options.supervisor);
-    if (s->failed || s->persist.failed) return s->ready ? 1 : process_start_failed(s->conf, &s->log);
+    if (s->failed || s->persist.failed) return s->ready ? 1 : process_start_failed(&s->log);
     if (restart_is_requested()) {
         oom_stop(&s->oom);
-        pass_on_data_options(s->conf);
+        server_restart_pass_on_options(s);
         restart_run(&s->log);
         return 1;
     }
@@ -183,17 +165,19 @@ int main(int argc, char **argv) {
     struct server_setup setup = {.program = argv[0], .leave_memory = leave_memory};
     struct buf message = {0};
     bool describes = argc > 1 && strcmp(argv[argc - 1], CONF_DESCRIBE_FLAG) == 0;
-    bool only_checks = describes || (argc > 1 && strcmp(argv[argc - 1], "--check") == 0);
+    bool checks_restart = argc > 1 && strcmp(argv[argc - 1], RESTART_CHECK_FLAG) == 0;
+    bool only_checks = describes || checks_restart || (argc > 1 && strcmp(argv[argc - 1], "--check") == 0);
     struct server *s = server_configure(&setup, argc - 1 - only_checks, argv + 1, &message);
     if (s == NULL) {
         fputs(buf_cstr(&message), stderr);
         buf_deinit(&message);
-        return supervisor_config_exit_code();
+        return process_load_failed(NULL);
     }
     if (describes) conf_describe(s->conf, is_shared);
-    if (only_checks) _exit(0);
+    if (only_checks && !checks_restart) _exit(0);
     /* Relative paths begin at `dir`: those of the log, the pid file, a Unix socket, a core dump. */
-    if (!process_enter_folder(s->compat.dir, &s->log)) return supervisor_config_exit_code();
+    if (!process_enter_folder(s->compat.dir, &s->log)) return 1;
+    if (checks_restart) _exit(restart_check_answer(s->conf, acl_registry_of(s->acl), &s->tls));
     supervisor_start(&s->options.supervisor, &s->log, "/var/run/redis.pid", false);
     int code = run(s, &setup, argc > 1);
     if (leave_memory) _exit(code); /* helpers may still be freeing: nothing waits for them */

@@ -2,6 +2,7 @@
  * users is parsed completely before it replaces the current one, so an error changes nothing. */
 #include "common/acl/registry.h"
 #include "common/base/mem.h"
+#include "common/conf/conf_changes.h"
 
 #define DEFAULT SLICE("default")
 
@@ -112,6 +113,7 @@ static void replace(struct acl_registry *r, struct users *users, void *by) {
         }
     }
     users_clear(users);
+    users_clear(&r->unsaved);
     r->first = users_find(&r->users, DEFAULT);
 }
 
@@ -177,6 +179,7 @@ bool acl_registry_start(struct acl_registry *r, const struct acl_registry_parts 
 void acl_registry_deinit(struct acl_registry *r) {
     users_clear(&r->users);
     users_clear(&r->declared);
+    users_clear(&r->unsaved);
     texts_clear(&r->lines);
     acl_log_clear(&r->denials);
 }
@@ -195,9 +198,20 @@ void acl_registry_change(struct acl_registry *r, struct acl_user *user, const st
     r->parts.ops->changed(r->parts.owner, user, by);
 }
 
+bool acl_registry_has_unsaved(const struct acl_registry *r) {
+    return r->conf.file || r->times_saved == conf_times_saved(r->options, "user");
+}
+
+void acl_registry_mark_unsaved(struct acl_registry *r, struct slice name) {
+    if (!acl_registry_has_unsaved(r)) users_clear(&r->unsaved);
+    r->times_saved = conf_times_saved(r->options, "user");
+    if (users_find(&r->unsaved, name) == NULL) users_add(&r->unsaved, acl_user_create(name, false));
+}
+
 void acl_registry_require(struct acl_registry *r, struct slice password) {
     if (r->first == NULL) return;
     acl_user_set_password(r->first, password);
+    acl_registry_mark_unsaved(r, DEFAULT);
     r->parts.ops->changed(r->parts.owner, r->first, NULL);
 }
 

@@ -66,6 +66,7 @@ static void run_setuser(struct acl_registry *r, const struct acl_request *q) {
     if (ok && known) acl_registry_change(r, known, user, q->by);
     if (ok && !known) users_add(&r->users, user);
     if (!ok || known) acl_user_destroy(user);
+    if (ok) acl_registry_mark_unsaved(r, name);
     if (ok) resp_ok(q->reply);
 }
 
@@ -81,6 +82,7 @@ static void run_deluser(struct acl_registry *r, const struct acl_request *q) {
         if (user == NULL) continue;
         r->parts.ops->ended(r->parts.owner, user, q->by);
         users_remove(&r->users, user);
+        acl_registry_mark_unsaved(r, q->argv[i]);
         deleted++;
     }
     resp_int(q->reply, deleted);
@@ -107,6 +109,7 @@ static void run_save(struct acl_registry *r, const struct acl_request *q) {
     if (r->conf.file == NULL) {
         resp_error(q->reply, NO_FILE);
     } else if (acl_registry_save(r, &err)) {
+        users_clear(&r->unsaved);
         resp_ok(q->reply);
     } else {
         log_warning(r->parts.log, "The ACL file cannot be written: %s", err.text);

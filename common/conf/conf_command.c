@@ -225,6 +225,7 @@ static void set_all(struct set *set, const struct slice *pairs, struct conf_call
     for (int i = 0; i < set->count; i++) {
         const struct change *change = &set->changes[i];
         change->entry->was_set = true;
+        change->entry->is_unsaved |= change->is_changed;
         if (change->by_twin || change->is_changed) change->entry->source.in_force = change->by_twin;
         conf_announce(set->conf, change->entry);
     }

@@ -24,8 +24,10 @@ struct conf_entry {
                                  allocation */
     struct conf_password_file source; /* of a secret that its twin has set */
     bool was_set;                     /* by file, command line or CONFIG SET */
-    bool in_this_load;                /* a line of it came already in the load that is going on */
-    bool announced;                   /* the log said that it has no effect */
+    bool is_on_command_line;
+    bool is_unsaved;   /* changed by CONFIG SET, and not saved by CONFIG REWRITE since */
+    bool in_this_load; /* a line of it came already in the load that is going on */
+    bool announced;    /* the log said that it has no effect */
 };
 
 struct conf {
@@ -33,7 +35,8 @@ struct conf {
     struct logger *logger; /* borrowed */
     struct conf_entry *entries;
     size_t count, cap;
-    char *file; /* absolute path, or NULL */
+    char *file;        /* absolute path, or NULL */
+    unsigned rewrites; /* that have succeeded */
 };
 
 /* The entry of a name or an alias (case does not matter), or NULL. */

@@ -217,6 +217,7 @@ static bool load_option(struct load *load, const struct conf_place *place, struc
     }
     if (!ok) return fatal_value(load, place, err.text, words, count);
     entry->was_set = entry->in_this_load = true;
+    entry->is_on_command_line |= place->origin == NULL;
     entry->source.in_force = false;
     if (option->kind != CONF_LINE) note_included(load, entry);
     if (option->refused || option->settled) note_place(entry, place);

@@ -16,7 +16,14 @@
 
 #define FILE_BYTES_MAX (64 << 20) /* no configuration is larger; /dev/zero is */
 
+static __thread bool has_failed;
+
+bool conf_posix_has_failed(void) {
+    return has_failed;
+}
+
 static bool fail_errno(struct conf_error *err) {
+    has_failed = true;
     return conf_fail(err, "%s", strerror(errno));
 }
 

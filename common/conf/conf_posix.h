@@ -6,5 +6,7 @@
 #include "common/conf/conf.h"
 
 extern const struct conf_files conf_posix_files;
+/* Whether a system call has failed in this thread, as for a file or a folder that is missing. */
+bool conf_posix_has_failed(void);
 
 #endif

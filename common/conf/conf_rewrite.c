@@ -259,8 +259,10 @@ static void build(struct rewrite *rw, struct buf *out) {
 
 /* An included option's new line now stands in this file: it is what the next load leaves. */
 static void note_written(struct conf *conf) {
+    conf->rewrites++;
     for (size_t i = 0; i < conf->count; i++) {
         struct conf_entry *entry = &conf->entries[i];
+        entry->is_unsaved &= entry->is_on_command_line;
         if (!entry->included_text) continue;
         struct buf text = {0};
         conf_value_print(entry->option, conf_field(entry), &text);

@@ -2,7 +2,7 @@
 #include "common/service/process.h"
 #include "common/base/mem.h"
 #include "common/base/version.h"
-#include "common/io/io_stream.h"
+#include "common/conf/conf_posix.h"
 #include "common/service/supervisor.h"
 #include <errno.h>
 #include <signal.h>
@@ -61,29 +61,25 @@ static void copy_log_to_stderr(const struct logger *log) {
     fclose(file);
 }
 
-static bool lacks_address(struct conf *conf, const char *option) {
-    struct buf hosts = {0};
+static bool lacks_certificate(struct conf *conf) {
+    static const char *const options[] = {"tls-cert-file",   "tls-key-file",         "tls-ca-cert-file",
+                                          "tls-ca-cert-dir", "tls-client-cert-file", "tls-client-key-file"};
+    struct buf path = {0};
     bool lacks = false;
-    char *rest;
-    conf_print(conf, option, &hosts);
-    buf_append_char(&hosts, '\0');
-    for (char *host = strtok_r(hosts.ptr, " ", &rest); host; host = strtok_r(NULL, " ", &rest)) {
-        struct io_addr addr;
-        if (host[0] == '-') continue; /* optional */
-        bool is_known = io_addr_parse(&addr, host, 0) || io_addr_resolve(&addr, host, 0) == 0;
-        lacks |= !is_known || io_listen_check(&addr) == EADDRNOTAVAIL;
-    }
-    buf_deinit(&hosts);
+    for (size_t i = 0; i < CONF_COUNT(options); i++, buf_clear(&path))
+        lacks |= conf_print(conf, options[i], &path) && path.len && access(buf_cstr(&path), R_OK) != 0;
+    buf_deinit(&path);
     return lacks;
 }
 
-int process_start_failed(struct conf *conf, const struct logger *log) {
-    int code = supervisor_config_exit_code();
-    if (code == 1) return code; /* not under systemd */
-    copy_log_to_stderr(log);
-    bool may_pass = lacks_address(conf, "bind") || lacks_address(conf, "metrics-bind") ||
-                    lacks_address(conf, "view-bind");
-    return may_pass ? 1 : code;
+int process_load_failed(struct conf *conf) {
+    bool may_pass = conf_posix_has_failed() || (conf && lacks_certificate(conf));
+    return may_pass ? 1 : supervisor_config_exit_code();
+}
+
+int process_start_failed(const struct logger *log) {
+    if (supervisor_config_exit_code() != 1) copy_log_to_stderr(log); /* under systemd */
+    return 1;
 }
 
 void process_write_info(struct buf *out, const struct process_facts *f) {

@@ -3,10 +3,10 @@
 #include "common/service/restart.h"
 #include "common/base/buf.h"
 #include "common/base/mem.h"
-#include "common/base/version.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
+#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -21,7 +21,7 @@ static struct {
     bool searches_path, reads_stdin, is_requested;
 } process;
 
-static bool is_running_file(const char *path) {
+bool restart_is_running_file(const char *path) {
     struct stat own, other;
     return stat(OWN_FILE, &own) == 0 && stat(path, &other) == 0 && own.st_dev == other.st_dev &&
            own.st_ino == other.st_ino;
@@ -53,7 +53,7 @@ void restart_init(char **argv) {
     bool has_folder = strchr(argv[0], '/') != NULL;
     bool found =
         has_folder ? find_in(SLICE(""), argv[0], process.program) : find_on_path(argv[0], process.program);
-    if (found && (is_running_file(process.program) || access(OWN_FILE, F_OK) != 0)) {
+    if (found && (restart_is_running_file(process.program) || access(OWN_FILE, F_OK) != 0)) {
         process.searches_path = !has_folder;
         return;
     }
@@ -83,23 +83,6 @@ static bool refuse(const char *program, const char *config_file, struct resp_wri
     return true;
 }
 
-static void describe(const char *program, struct resp_writer *reply) {
-    char head[VERSION_HEAD_BYTES], release[VERSION_RELEASE_MAX];
-    int fd = open(program, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-    ssize_t len = fd < 0 ? 0 : read(fd, head, sizeof(head));
-    if (fd >= 0) close(fd);
-    version_release_of(head, len > 0 ? (size_t)len : 0, release);
-    resp_map(reply, 4);
-    resp_bulk_cstr(reply, "program");
-    resp_bulk_cstr(reply, program);
-    resp_bulk_cstr(reply, "running");
-    resp_bulk_cstr(reply, version_release());
-    resp_bulk_cstr(reply, "installed");
-    resp_bulk_cstr(reply, release);
-    resp_bulk_cstr(reply, "replaced");
-    resp_bulk_cstr(reply, is_running_file(program) ? "no" : "yes");
-}
-
 enum restart_command restart_take_command(const struct slice *argv, int argc, const char *config_file,
                                           struct resp_writer *reply) {
     char program[PATH_MAX];
@@ -110,8 +93,7 @@ enum restart_command restart_take_command(const struct slice *argv, int argc, co
         return RESTART_ANSWERED;
     }
     if (refuse(restart_program(program), config_file, reply)) return RESTART_ANSWERED;
-    if (only_checks) describe(program, reply);
-    return only_checks ? RESTART_ANSWERED : RESTART_ACCEPTED;
+    return only_checks ? RESTART_CHECK : RESTART_ACCEPTED;
 }
 
 void restart_request(bool wanted) {
@@ -122,16 +104,36 @@ bool restart_is_requested(void) {
     return process.is_requested;
 }
 
-/* The memory is never freed, since the process is about to be replaced. */
-void restart_add_option(const char *name, const char *value) {
-    struct buf flag = {0};
+/* Returns a copy of the arguments, with two more words. The second may be NULL. */
+static char **extend_arguments(const char *first, const char *second) {
     size_t count = 0;
     while (process.argv[count])
         count++;
-    process.argv = memcpy(mem_zalloc((count + 3) * sizeof(char *)), process.argv, count * sizeof(char *));
+    char **argv = memcpy(mem_zalloc((count + 3) * sizeof(char *)), process.argv, count * sizeof(char *));
+    argv[count] = (char *)(uintptr_t)first;
+    argv[count + 1] = (char *)(uintptr_t)second;
+    return argv;
+}
+
+int restart_spawn(const char *program, const char *flag, int input_fd, int output_fd, pid_t *pid) {
+    char **argv = extend_arguments(flag, NULL);
+    posix_spawn_file_actions_t actions;
+    posix_spawn_file_actions_init(&actions);
+    posix_spawn_file_actions_adddup2(&actions, input_fd, STDIN_FILENO);
+    posix_spawn_file_actions_adddup2(&actions, output_fd, STDOUT_FILENO);
+    posix_spawn_file_actions_adddup2(&actions, output_fd, STDERR_FILENO);
+    if (access(process.folder, X_OK) == 0) posix_spawn_file_actions_addchdir_np(&actions, process.folder);
+    int error = posix_spawn(pid, program, &actions, NULL, argv, environ);
+    posix_spawn_file_actions_destroy(&actions);
+    mem_free(argv);
+    return error;
+}
+
+/* The memory is never freed, since the process is about to be replaced. */
+void restart_add_option(const char *name, const char *value) {
+    struct buf flag = {0};
     buf_printf(&flag, "--%s", name);
-    process.argv[count] = mem_strdup(buf_cstr(&flag));
-    process.argv[count + 1] = mem_strdup(value);
+    process.argv = extend_arguments(mem_strdup(buf_cstr(&flag)), mem_strdup(value));
     buf_deinit(&flag);
 }
 

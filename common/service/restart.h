@@ -11,20 +11,25 @@
 #include "common/base/log.h"
 #include "common/resp/resp_writer.h"
 #include <limits.h>
+#include <sys/types.h>
 
 /* Call it in main, before the folder changes and before any thread starts. `argv` is borrowed for ever.
  * Without this call, a restart is refused. */
 void restart_init(char **argv);
 /* Writes where the program is installed now, and returns `out`. */
 const char *restart_program(char out[PATH_MAX]);
+bool restart_is_running_file(const char *path);
+/* Starts `program` as a restart would, but as a child, and with `flag` as its last argument. Returns 0 or an
+ * errno. Any thread may call it. */
+int restart_spawn(const char *program, const char *flag, int input_fd, int output_fd, pid_t *pid);
 
 enum restart_command {
     RESTART_ABSENT,   /* the words ask for no restart */
-    RESTART_ANSWERED, /* they only ask whether it is possible, or it is not: `reply` has the answer */
+    RESTART_ANSWERED, /* it is not possible: `reply` has the error */
+    RESTART_CHECK,    /* they ask for a check (restart_check.h); nothing is replied yet */
     RESTART_ACCEPTED, /* nothing is replied yet */
 };
-/* Handles the words RESTART and CHECK of SHUTDOWN. `config_file` may be NULL. It reads the start of the
- * program's file. */
+/* Handles the words RESTART and CHECK of SHUTDOWN. `config_file` may be NULL. */
 enum restart_command restart_take_command(const struct slice *argv, int argc, const char *config_file,
                                           struct resp_writer *reply);
 

@@ -14,7 +14,8 @@ static int show(struct ctl *c, enum fails_on fails_on) {
     else if (ok)
         view_print(&v, &out);
     fputs(buf_cstr(&out), stdout);
-    int code = !ok || (fails_on == ANY_PROBLEM && v.findings.problem_count) || (fails_on == ACUTE_PROBLEM && findings_are_acute(&v.findings));
+    int code = !ok || (fails_on == ANY_PROBLEM && v.findings.problem_count) ||
+               (fails_on == ACUTE_PROBLEM && findings_are_acute(&v.findings));
     if (!ok) ctl_fail("the deployment cannot be shown", c->link.why);
     view_deinit(&v);
     buf_deinit(&out);

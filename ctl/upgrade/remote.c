@@ -24,6 +24,8 @@ void remote_init(struct remote *p, const struct ctl *c, enum remote_kind kind, c
 
 void remote_deinit(struct remote *p) {
     ctl_link_deinit(&p->link);
+    buf_deinit(&p->problem);
+    buf_deinit(&p->unsaved);
 }
 
 /* Returns NULL, with the reason in the link's `why`, unless the process answers. */
@@ -39,16 +41,20 @@ static void copy_field(const struct buf *reply, const char *name, char out[VERSI
 }
 
 /* Redis and older releases reject the words, and shut nothing down. */
-static bool read_releases(struct remote *p, struct ctl *c) {
+bool remote_check(struct remote *p, struct ctl *c) {
     char replaced[VERSION_RELEASE_MAX];
     const struct buf *reply = ctl_command(&p->link, "SHUTDOWN", "RESTART", "CHECK", NULL);
     if (reply == NULL) return ctl_error(c, "%s does not answer: %s", p->title, p->link.why);
     p->obstacle[0] = p->installed[0] = '\0';
     p->is_replaced = false;
+    buf_clear(&p->problem);
+    buf_clear(&p->unsaved);
     if (ctl_is_ok(&p->link, reply)) {
         copy_field(reply, "running", p->running);
         copy_field(reply, "installed", p->installed);
         copy_field(reply, "replaced", replaced);
+        ctl_field(buf_slice(reply), "problem", &p->problem);
+        ctl_field(buf_slice(reply), "unsaved", &p->unsaved);
         p->is_replaced = strcmp(replaced, "yes") == 0;
     } else if (strstr(p->link.why, "syntax error") || strstr(p->link.why, "does not pass on")) {
         snprintf(p->obstacle, sizeof(p->obstacle), "it runs %s, which cannot restart itself", p->running);
@@ -78,7 +84,7 @@ static bool introduce(struct remote *p, struct ctl *c) {
     bool knows_claims = info_text_has(buf_slice(info), "data_incomplete");
     ctl_info_field(buf_slice(info), "run_id", p->run_id, sizeof(p->run_id));
     read_running_release(p, buf_slice(info));
-    if (!read_releases(p, c)) return false;
+    if (!remote_check(p, c)) return false;
     return p->kind != REMOTE_SERVER || !knows_claims ||
            operation_claim_link(c, &p->link, p->address, OPERATION_UPGRADE);
 }

@@ -27,6 +27,8 @@ struct remote {
     char installed[VERSION_RELEASE_MAX]; /* "": not known */
     bool is_replaced;                    /* the installed file is not the one that runs */
     char obstacle[200];                  /* why it cannot restart itself; "": it can */
+    struct buf problem;                  /* why the installed program would not start */
+    struct buf unsaved;                  /* the settings that a restart would lose */
 };
 
 /* `p` is zeroed, and must not move afterwards. */
@@ -36,6 +38,8 @@ void remote_deinit(struct remote *p);
 /* Makes sure that the link works. A new link reads the process's state, and to a server it announces the
  * upgrade (ctl/transfer/operation.h). */
 bool remote_connect(struct remote *p, struct ctl *c);
+/* Reads again what the connected process says about a restart. */
+bool remote_check(struct remote *p, struct ctl *c);
 /* Has a connected process restart, or with an obstacle asks the operator to. Returns when the new process
  * answers, and a server has its data and its role. */
 bool remote_restart(struct remote *p, struct ctl *c, int64_t timeout_s);

@@ -119,6 +119,22 @@ static const char *downtime_reason(struct remote *p, const struct record_group *
     return NULL;
 }
 
+static bool keeps_its_settings(struct remote *p, struct ctl *c) {
+    static const char *const how_to_save[] = {[REMOTE_SENTINEL] =
+                                                  "SENTINEL FLUSHCONFIG (ACL SAVE with an ACL file)",
+                                              [REMOTE_SERVER] = "CONFIG REWRITE (ACL SAVE with an ACL file)",
+                                              [REMOTE_PROXY] = "CONFIG REWRITE"};
+    return p->unsaved.len == 0 ||
+           ctl_error(c,
+                     "a restart of %s would undo what was changed at run time: %.120s. Save that with %s, or "
+                     "change it back. %s",
+                     p->title, buf_cstr(&p->unsaved), how_to_save[p->kind],
+                     p->kind == REMOTE_SERVER
+                         ? "The command line overrides the file, and 'torc-ctl config set' "
+                           "and 'user set' override both"
+                         : "The command line overrides the file");
+}
+
 static bool may_restart(struct rolling *r, struct remote *p) {
     struct ctl *c = r->ctl;
     if (p->obstacle[0] && !r->accepts_by_hand)
@@ -127,6 +143,10 @@ static bool may_restart(struct rolling *r, struct remote *p) {
     if (!p->obstacle[0] && !p->installed[0])
         return ctl_error(c, "the program of %s is not Torc 0.3.0 or later. Install the package on %s",
                          p->title, p->host);
+    if (p->problem.len)
+        return ctl_error(c, "%s would not start again. Mend this on %s: %s", p->title, p->host,
+                         buf_cstr(&p->problem));
+    if (!keeps_its_settings(p, c)) return false;
     if (p->kind != REMOTE_SERVER) return true;
     const struct record_group *g = group_of(r, p);
     if (g == NULL) return ctl_error(c, "the group %s was removed meanwhile", p->group);
@@ -153,13 +173,19 @@ static void describe(struct rolling *r, struct remote *p) {
 }
 
 bool rolling_prepare(struct rolling *r) {
+    bool has_unchecked = false;
     ROLLING_FOR(p, r) {
         if (p->is_selected && !may_restart(r, p)) return false;
+        has_unchecked |= p->is_selected && p->obstacle[0];
     }
     ctl_say(r->ctl, "These processes will restart one at a time. A primary hands over its role meanwhile.\n");
     ROLLING_FOR(p, r) {
         if (p->is_selected) describe(r, p);
     }
+    if (has_unchecked)
+        ctl_say(r->ctl,
+                "Note: a process that is restarted by hand cannot tell whether its settings are saved. "
+                "Run CONFIG REWRITE on it first, and ACL SAVE if it has an ACL file.\n");
     return true;
 }
 
@@ -171,7 +197,9 @@ static bool settle(struct rolling *r) {
 
 static bool restart(struct rolling *r, struct remote *p) {
     struct ctl *c = r->ctl;
-    if (!remote_connect(p, c) || !may_restart(r, p) || !remote_restart(p, c, r->timeout_s)) return false;
+    if (!remote_connect(p, c) || !remote_check(p, c) || !may_restart(r, p) ||
+        !remote_restart(p, c, r->timeout_s))
+        return false;
     p->is_selected = false;
     if (r->release && strcmp(p->running, r->release) != 0)
         return ctl_error(c, "%s runs %s after its restart, not %s. Install the package on %s", p->title,

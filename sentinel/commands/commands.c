@@ -9,6 +9,7 @@
 #include "common/commands/describe.h"
 #include "common/connection/login.h"
 #include "common/service/restart.h"
+#include "common/service/restart_check.h"
 #include "sentinel/clients/client.h"
 #include "sentinel/members/invitation.h"
 #include <stdio.h>
@@ -63,11 +64,27 @@ static void cmd_role(struct call *call) {
     }
 }
 
+static void on_restart_checked(struct restart_check *check, void *owner, uint64_t client) {
+    struct command_context *ctx = owner;
+    struct client *c = ctx->clients ? clients_find(ctx->clients, client) : NULL;
+    restart_check_finish(check, c ? &c->out.writer : NULL);
+    if (c) client_unblock(c);
+}
+
+static void check_restart(struct call *call) {
+    struct command_context *ctx = context_of(call);
+    struct restart_check *check = restart_check_create();
+    restart_check_add_changes(check, ctx->conf, ctx->clients->users, NULL, NULL);
+    client_block(call->client);
+    restart_check_start(check, ctx->io, on_restart_checked, ctx, call->client->id);
+}
+
 static void cmd_shutdown(struct call *call) {
     static const char *const words[] = {"nosave", "save", "now", "force", "abort", "safe", "failover"};
     enum restart_command restart =
         restart_take_command(call->argv, call->argc, conf_file(context_of(call)->conf), call->reply);
-    if (restart == RESTART_ANSWERED) return;
+    if (restart == RESTART_CHECK) check_restart(call);
+    if (restart == RESTART_ANSWERED || restart == RESTART_CHECK) return;
     for (int i = 1; i < call->argc && restart == RESTART_ABSENT; i++) {
         bool known = false;
         for (unsigned k = 0; k < sizeof(words) / sizeof(words[0]); k++)
@@ -394,6 +411,7 @@ void commands_init(struct command_context *ctx) {
 
 void commands_deinit(struct command_context *ctx) {
     if (ctx->health_requests.next) health_requests_deinit(ctx);
+    ctx->clients = NULL; /* a check of a restart may still end */
     info_registry_deinit(&ctx->info);
     command_names_deinit(&ctx->names);
 }

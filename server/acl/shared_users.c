@@ -4,6 +4,10 @@
 #include "common/base/crc.h"
 #include "server/acl/acl_int.h"
 
+struct acl_registry *acl_registry_of(struct acl *acl) {
+    return &acl->registry;
+}
+
 void acl_describe_user(const struct acl *acl, struct slice name, struct buf *out) {
     const struct acl_user *user = acl_find(acl, name);
     if (user) acl_user_describe(user, out);

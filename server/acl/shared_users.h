@@ -4,6 +4,7 @@
 
 #include "server/acl/acl.h"
 
+struct acl_registry *acl_registry_of(struct acl *acl);
 /* Appends the user's line of ACL LIST, or nothing if there is no such user. */
 void acl_describe_user(const struct acl *acl, struct slice name, struct buf *out);
 /* Creates or replaces the user from such a line. An empty line deletes it. Returns false, and changes

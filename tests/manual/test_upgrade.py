@@ -29,6 +29,7 @@ def start_released(sandbox, released):
                             server_options=["--cluster-enabled", "yes", "--appendonly", "yes"])
     operator = Operator.of(deployment)
     operator.variables["RELEASE"] = str(sandbox.build)
+    operator.variables["CTL"] = sandbox.program("torc-ctl")
     for host in operator.hosts.values():
         host.install(released)
     deployment.ctl_program = released / "torc-ctl"

@@ -3,14 +3,17 @@ import contextlib
 import json
 import os
 import pathlib
+import re
 import signal
+import socket
 import subprocess
 import threading
 
 import pytest
 import redis
 
-from lib import TIMEOUT_S, Counters, Deployment, wait_until
+from lib import TIMEOUT_S, Counters, Deployment, page_blocks, wait_until
+from lib.certificates import Certificates
 from lib.file_deployment import FileDeployment
 from lib.releases import VERSION, write_as_release
 
@@ -133,7 +136,7 @@ def test_an_interrupted_upgrade_is_finished_and_disturbs_no_client(sandbox):
 
 
 def test_it_stops_at_a_process_that_does_not_come_back(sandbox):
-    """The servers' program is replaced by another file of the same release, which is damaged."""
+    """The servers' program is replaced by another file of the same release, which is damaged at first. Then the data is."""
     site = Installation(sandbox, {"one": 2}, sandbox.build)
     deployment = site.deployment
     primary, (replica,) = deployment.primary("one"), deployment.replicas("one")
@@ -141,6 +144,8 @@ def test_it_stops_at_a_process_that_does_not_come_back(sandbox):
     write_as_release(sandbox.program("torc-server"), sandbox.folder / "torc-server", VERSION)
     os.truncate(sandbox.folder / "torc-server", 8192)
     site.install(sandbox.folder, deployment.servers)
+    site.assert_refused("would not start again")
+    write_as_release(sandbox.program("torc-server"), sandbox.folder / "torc-server", VERSION)
     deployment.set_acks(1, "one")
     site.assert_refused("one needs all its replicas for each write")
     deployment.set_acks(0, "one")
@@ -149,13 +154,14 @@ def test_it_stops_at_a_process_that_does_not_come_back(sandbox):
         site.assert_refused("a restore is running")
 
     deployment.wait_until_check_passes()
+    (replica.folder / "dump.rdb").write_text("damaged")
     status, output = site.upgrade("--timeout", 3)
     assert status == 1 and "the server %s has not come back" % replica.address in output, output
     assert replica.wait() != 0 and primary.info("server")["run_id"] == run_id
     status, output = site.upgrade("--force", "--timeout", 1)
     assert status == 1 and replica.address + " does not answer" in output, output
 
-    write_as_release(sandbox.program("torc-server"), sandbox.folder / "torc-server", VERSION)
+    (replica.folder / "dump.rdb").unlink()
     deployment.recover()
     deployment.wait_until_check_passes()
     assert deployment.order(*site.words).count("Restarting") == 1 and primary.info("server")["run_id"] != run_id
@@ -177,7 +183,7 @@ def test_a_group_without_replicas_needs_persistence_and_force(sandbox):
 
 
 def test_a_deployment_from_a_file_needs_no_arguments(sandbox):
-    """Its processes are children of `up`. Writes need the one server in zone b, so there is downtime."""
+    """Its processes are children of `up`. Writes need the one server in zone b, so there is downtime. All ports have TLS."""
     def install(version):
         for name in [*PROGRAMS, "torc-ctl"]:
             write_as_release(build / name, sandbox.build / name, version)
@@ -185,14 +191,156 @@ def test_a_deployment_from_a_file_needs_no_arguments(sandbox):
     build, sandbox.build = sandbox.build, sandbox.folder / "bin"
     sandbox.build.mkdir()
     install(OLD)
-    deployment = FileDeployment(sandbox, zones="aab", acks=1, acks_zone="other", down_after_milliseconds=10000)
+    tls = Certificates(sandbox.folder / "tls", "ec")
+    deployment = FileDeployment(sandbox, zones="aab", acks=1, acks_zone="other", down_after_milliseconds=10000,
+                                tls={"cert-file": tls.path("node.crt"), "key-file": tls.path("node.key"), "ca-cert-file": tls.path("ca.crt")})
     deployment.up()
-    deployment[0].client().set("key", "value")
+    deployment[0].client(**tls.client_options()).set("key", "value")
+    deployment.password = "another secret"
+    (sandbox.folder / "password").write_text("a secret\nanother secret\n")
+    deployment.settings.update({key: {"timeout": 1000} for key in ("options", "sentinel-options", "proxy-options")})
+    deployment.write()
+    deployment[0].ctl("--yes", "apply")
     install(VERSION)
     assert "no replica to spare in another zone" in deployment[0].ctl("--yes", "upgrade", check=False).stdout
     assert deployment[0].ctl("--yes", "upgrade", "--force").stdout.count("Restarting") == 9
     for machine in deployment.machines:
-        assert machine.client().info("server")["torc_version"] == VERSION and machine.client().get("key") == b"value"
+        client = machine.client(**tls.client_options())
+        assert client.info("server")["torc_version"] == VERSION and client.get("key") == b"value"
+
+    assert deployment[0].ctl("check", check=False).returncode == 1  # two zones
+    page = "".join(block.commands for block in page_blocks("upgrade.md", "Restart by hand"))
+    sentinel_loop, server_loop = re.findall(r"until \$CTL.*", page)
+    sentinel = "%s:%d" % (deployment[0].host, deployment.settings["ports"]["sentinel"])
+    subprocess.run(["sh", "-c", sentinel_loop.replace("127.0.0.1:26379", sentinel) + "\n" + server_loop], timeout=TIMEOUT_S, check=True,
+                   env={**os.environ, "CTL": " ".join(deployment[0].command()), "SENTINELS": sentinel})
+
+
+def test_unsaved_settings_are_found_before_any_restart(sandbox):
+    """The processes have no configuration file, and speak only TLS."""
+    site = Installation(sandbox, {"one": 2}, tls=Certificates(sandbox.folder / "tls", "ec"))
+    deployment, server = site.deployment, site.deployment.servers[1]
+    site.install(sandbox.build)
+    wait_until(lambda: deployment.ctl("--yes", "user", "set", "shop", "on", ">secret", "+@all").status == 0, "the user is shared")
+    deployment.order("config", "set", "maxmemory-samples", 9)
+    for node, name, change, undo in [
+            (server, "user guest", "ACL SETUSER guest on", "ACL DELUSER guest"),
+            (server, "replica-priority", "CONFIG SET replica-priority 7", "CONFIG SET replica-priority 100"),
+            (deployment.sentinels[2], "timeout", "SENTINEL OPTIONS SET timeout 900", "SENTINEL OPTIONS SET timeout 0"),
+            (deployment.proxy, "timeout", "CONFIG SET timeout 900", "CONFIG SET timeout 0")]:
+        node.run(*change.split())
+        site.assert_refused("%s would undo what was changed at run time: %s." % (node.address, name), "--force")
+        node.run(*undo.split())
+    server.run("ACL", "SETUSER", "shop", "off")
+    assert check_restart(server.client())["unsaved"] == "user shop"
+    server.run("ACL", "SETUSER", "shop", "on")
+
+    deployment.wait_until_check_passes()
+    with Counters(deployment, 2) as counters:
+        deployment.order(*site.words)
+        counters.wait_for_progress()
+    counters.assert_undisturbed()
+    assert set(site.field("torc_version")) == {VERSION}
+    assert server.client(username="shop", password="secret").config_get("maxmemory-samples") == {"maxmemory-samples": "9"}
+
+
+def check_restart(client):
+    words = [word.decode() for word in client.execute_command("SHUTDOWN RESTART", "CHECK")]
+    return dict(zip(words[::2], words[1::2]))
+
+
+def start_from_file(sandbox, kind, lines="", words=()):
+    """Returns the file, and a client that keeps one connection."""
+    port, path = sandbox.port(), sandbox.folder / "torc.conf"
+    shard = "threads 2\nshard one %s 0-16383\n" % sandbox.server().address if kind == "proxy" else ""
+    path.write_text("bind 127.0.0.1\nport %d\n%s%s" % (port, shard, lines))
+    sandbox.spawn(kind, sandbox.program("torc-" + kind), path.name, *words, cwd=sandbox.folder)
+
+    def connect():
+        with contextlib.suppress(redis.RedisError):
+            client = redis.Redis("127.0.0.1", port, single_connection_client=True, socket_timeout=TIMEOUT_S)
+            return client.ping() and client
+
+    return path, wait_until(connect, "it answers")
+
+
+@pytest.mark.parametrize("kind", ["server", "sentinel", "proxy"])
+def test_the_check_finds_what_would_stop_the_start(sandbox, kind):
+    path, client = start_from_file(sandbox, kind)
+    good = path.read_text()
+    (sandbox.folder / "users.acl").write_text("user shop on +no-such-command\n")
+    cases = {"requirepas swordfish": "requirepas", "logfile absent/log": "absent/log",
+             "tls-port 1\ntls-cert-file absent.crt\ntls-key-file absent.key\ntls-auth-clients no": "absent."}
+    if kind != "proxy":
+        cases.update({"dir absent": "absent", "aclfile users.acl": "users.acl"})
+    for lines, text in cases.items():
+        path.write_text(good + lines + "\n")
+        problem = check_restart(client)["problem"]
+        assert text in problem and "swordfish" not in problem, lines
+    path.write_text(good)
+    assert check_restart(client)["problem"] == ""
+
+
+@pytest.mark.parametrize("kind", ["server", "sentinel", "proxy"])
+def test_a_process_serves_and_stops_cleanly_during_a_slow_check(sandbox, kind):
+    path, client = start_from_file(sandbox, kind)
+    pid, address = client.info("server")["process_id"], client.connection_pool.connection_kwargs
+    os.mkfifo(sandbox.folder / "slow.conf")
+    path.write_text(path.read_text() + "include slow.conf\n")
+    with socket.create_connection((address["host"], address["port"]), TIMEOUT_S) as asking:
+        asking.sendall(b"SHUTDOWN RESTART CHECK\r\n")
+        with open(sandbox.folder / "slow.conf", "wb"):  # returns when the installed program reads it
+            assert client.ping()
+            os.kill(pid, signal.SIGTERM)
+            if kind != "server":  # which leaves its connections to the end of the process
+                assert asking.recv(1) == b""
+    assert os.waitid(os.P_PID, pid, os.WEXITED | os.WNOWAIT).si_status == 0
+
+
+@pytest.mark.parametrize("kind", ["server", "proxy"])
+def test_a_change_is_unsaved_until_the_next_start_would_have_it(sandbox, kind):
+    path, client = start_from_file(sandbox, kind, words=["--timeout", 800])
+    client.config_set("requirepass", "secret")
+    client.auth("secret")
+    assert check_restart(client)["unsaved"] == ("requirepass, user default" if kind == "server" else "requirepass")
+    path.write_text(path.read_text() + "requirepass secret\n")
+    assert check_restart(client)["unsaved"] == ""
+    client.config_set("loglevel", "warning", "timeout", 900)
+    client.config_rewrite()
+    path.write_text(path.read_text().replace("warning", "verbose"))  # a later edit is meant to take effect
+    assert check_restart(client)["unsaved"] == "timeout"  # the argument overrides the file
+
+
+@pytest.mark.parametrize("kind, has_acl_file", [("server", False), ("server", True), ("sentinel", True)])
+def test_users_are_unsaved_until_their_file_is_written(sandbox, kind, has_acl_file):
+    users = sandbox.folder / "users.acl"
+    users.write_text("user former on\n")
+    path, client = start_from_file(sandbox, kind, "aclfile users.acl\n" if has_acl_file else users.read_text())
+    client.execute_command("ACL", "SETUSER", "shop", "on", ">secret")
+    client.execute_command("ACL", "DELUSER", "former")
+    assert check_restart(client)["unsaved"] == "user former, user shop"
+    client.execute_command(*(("CONFIG", "REWRITE") if kind == "server" else ("SENTINEL", "FLUSHCONFIG")))
+    if has_acl_file:
+        assert check_restart(client)["unsaved"] == "user former, user shop"
+        client.execute_command("ACL", "SAVE")
+    edited = users if has_acl_file else path
+    edited.write_text(edited.read_text().replace("user shop on", "user shop off"))
+    assert check_restart(client)["unsaved"] == ""
+
+
+def test_the_proxy_restarts_only_for_a_user_with_that_right(sandbox):
+    server = sandbox.server(password="secret")
+    server.run("ACL", "SETUSER", "shop", "on", ">shop", "+@all", "-@dangerous")
+    server.run("ACL", "SETUSER", "admin", "on", ">admin", "+@all")
+    proxy = sandbox.proxy("--shard", "one", server.address, "0-16383", "--server-password", "secret")
+    for client in (proxy.client(), proxy.client(username="shop", password="shop")):
+        for words in ((), ("CHECK",)):
+            with pytest.raises(redis.exceptions.NoPermissionError):
+                client.execute_command("SHUTDOWN RESTART", *words)
+    admin = proxy.client(username="admin", password="admin")
+    assert check_restart(admin)["problem"] == ""
+    with pytest.raises(redis.ResponseError, match="does not pass on"):
+        admin.execute_command("SHUTDOWN")
 
 
 def test_the_last_release_is_restarted_by_hand(sandbox, released):

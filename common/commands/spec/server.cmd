@@ -859,7 +859,8 @@ SHUTDOWN -1
     restart-block? block
       restart token RESTART
       check? token CHECK
-  reply       simple "OK" | nothing | {program: bulk, running: bulk, installed: bulk, replaced: bulk}
+  reply       simple "OK" | nothing | {program: bulk, running: bulk, installed: bulk, replaced: bulk,
+              problem: bulk, unsaved: bulk}
 
 SLOWLOG -2
   summary     Look at the commands that took long

@@ -7,7 +7,6 @@
 #include "common/base/version.h"
 #include "common/commands/describe.h"
 #include "common/connection/client_args.h"
-#include "common/service/restart.h"
 #include "proxy/clients/monitor.h"
 #include "proxy/clients/pubsub/subscriptions.h"
 #include "proxy/clients/tracking/tracking.h"
@@ -15,12 +14,12 @@
 #include "proxy/commands/local/acl_command.h"
 #include "proxy/commands/local/client_command.h"
 #include "proxy/commands/local/login.h"
+#include "proxy/commands/local/restart_command.h"
 #include "proxy/commands/local/tracking_command.h"
 #include "proxy/commands/stats/heat.h"
 #include "proxy/commands/stats/info.h"
 #include "proxy/commands/stats/process_info.h"
 #include "proxy/users/access.h"
-#include <signal.h>
 #include <stdio.h>
 #include <unistd.h>
 
@@ -183,14 +182,6 @@ static void local_role(struct local_call *call) {
     resp_array(call->reply, 0);
 }
 
-/* Only SHUTDOWN RESTART comes here. The thread that takes signals starts the new process. */
-static void local_restart(struct local_call *call) {
-    const char *config_file = call->client->thread->crew->config_file;
-    if (restart_take_command(call->argv, call->argc, config_file, call->reply) != RESTART_ACCEPTED) return;
-    kill(getpid(), SIGUSR2);
-    resp_ok(call->reply);
-}
-
 /* --- the table --- */
 
 enum {
@@ -245,7 +236,7 @@ static const struct local_entry {
     {CMD_CLIENT_NO_EVICT, 0, client_command_switch},
     {CMD_CLIENT_NO_TOUCH, WAITS, client_command_switch},
     {CMD_ROLE, 0, local_role},
-    {CMD_SHUTDOWN, 0, local_restart},
+    {CMD_SHUTDOWN, DEFERS, restart_command},
     {CMD_ACL_CAT, 0, acl_command_answer},
     {CMD_ACL_DRYRUN, DEFERS, acl_command_ask},
     {CMD_ACL_GENPASS, 0, acl_command_answer},

@@ -226,7 +226,8 @@ static void cmd_shutdown(struct call *call) {
     struct system *sys = call->module;
     enum restart_command restart =
         restart_take_command(call->argv, call->argc, conf_file(sys->conf), call->reply);
-    if (restart == RESTART_ANSWERED) return;
+    if (restart == RESTART_CHECK) sys->check_restart(sys->restart_owner, call->session);
+    if (restart == RESTART_ANSWERED || restart == RESTART_CHECK) return;
     for (int i = 1; i < call->argc && restart == RESTART_ABSENT; i++) {
         if (slice_is(call->argv[i], "nosave"))
             actions |= SHUTDOWN_NOSAVE;

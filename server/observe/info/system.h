@@ -68,6 +68,9 @@ struct system {
     void (*client_bytes)(void *owner, uint64_t *normal, uint64_t *replicas);
     size_t (*client_count)(void *owner);
     void *client_owner;
+    /* Blocks the session, and answers its SHUTDOWN RESTART CHECK. Set wherever restart_init was called. */
+    void (*check_restart)(void *owner, struct session *session);
+    void *restart_owner;
 };
 
 /* The borrowed members have been set by the caller. */

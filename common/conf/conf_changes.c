@@ -1,0 +1,16 @@
+/* conf_command.c marks an entry as unsaved, and conf_rewrite.c takes the mark away. */
+#include "common/conf/conf_changes.h"
+#include "common/conf/conf_int.h"
+
+const struct conf_option *conf_next_unsaved(const struct conf *conf, size_t *at) {
+    while (*at < conf->count) {
+        const struct conf_entry *entry = &conf->entries[(*at)++];
+        if (entry->is_unsaved) return entry->option;
+    }
+    return NULL;
+}
+
+unsigned conf_times_saved(struct conf *conf, const char *name) {
+    const struct conf_entry *entry = conf_find(conf, slice_of(name));
+    return entry && !entry->is_on_command_line ? conf->rewrites : 0;
+}

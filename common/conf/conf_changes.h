@@ -1,0 +1,14 @@
+/* What was changed at run time, and may therefore be lost by a restart. */
+#ifndef TORC_CONF_CHANGES_H
+#define TORC_CONF_CHANGES_H
+
+#include "common/conf/conf.h"
+
+/* Iterates over the options that CONFIG SET has changed and CONFIG REWRITE has not saved since. `*at` is 0
+ * at first. Returns NULL after the last one. */
+const struct conf_option *conf_next_unsaved(const struct conf *conf, size_t *at);
+/* How often CONFIG REWRITE has saved this option. That is never for one on the command line, which
+ * overrides the file. */
+unsigned conf_times_saved(struct conf *conf, const char *name);
+
+#endif

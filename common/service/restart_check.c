@@ -1,0 +1,260 @@
+/* The two programs may be of different releases. Words are quoted as in a configuration file:
+ *
+ *      input     option <name> <value as CONFIG GET prints it>
+ *                user <name> <its line of ACL LIST, or "" if it was deleted>
+ *      output    anything, then one last line: "checked:" and the settings that differ, if all could be
+ * loaded
+ */
+#include "common/service/restart_check.h"
+#include "common/base/mem.h"
+#include "common/base/version.h"
+#include "common/conf/conf_changes.h"
+#include "common/conf/conf_posix.h"
+#include "common/conf/conf_words.h"
+#include "common/io/io_job.h"
+#include "common/service/restart.h"
+#include <ctype.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <sys/mman.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#define RESULT_MARK "\nchecked:"
+#define SILENCE_MS  4000 /* less than torc-ctl waits for a reply */
+#define OUTPUT_MAX  (1 << 20)
+#define PROBLEM_MAX 400
+
+static const char *const kind_names[] = {[SETTING_OPTION] = "option", [SETTING_USER] = "user"};
+
+struct restart_check {
+    struct io_job job;
+    void (*done)(struct restart_check *check, void *owner, uint64_t client);
+    void *owner;
+    uint64_t client;
+    struct buf input, problem, unsaved;
+    char program[PATH_MAX], installed[VERSION_RELEASE_MAX];
+    bool is_replaced;
+};
+
+static void append_name(struct buf *list, enum setting_kind kind, struct slice name) {
+    buf_printf(list, "%s%s%.*s", list->len ? ", " : "", kind == SETTING_USER ? "user " : "",
+               slice_shown(name), name.ptr);
+}
+
+/* `name` is terminated. */
+static void print_setting(struct conf *conf, const struct acl_registry *users, enum setting_kind kind,
+                          struct slice name, struct buf *out) {
+    const struct acl_user *user = kind == SETTING_USER && users ? users_find(&users->users, name) : NULL;
+    if (user) acl_user_describe(user, out);
+    if (kind == SETTING_OPTION) conf_print(conf, name.ptr, out);
+}
+
+/* --- the running process --- */
+
+struct restart_check *restart_check_create(void) {
+    return mem_zalloc(sizeof(struct restart_check));
+}
+
+static void add_setting(struct restart_check *check, struct conf *conf, const struct acl_registry *users,
+                        enum setting_kind kind, struct slice name) {
+    struct buf value = {0};
+    print_setting(conf, users, kind, name, &value);
+    buf_printf(&check->input, "%s ", kind_names[kind]);
+    conf_word_append(&check->input, name);
+    buf_append_char(&check->input, ' ');
+    conf_word_append(&check->input, buf_slice(&value));
+    buf_append_char(&check->input, '\n');
+    buf_deinit(&value);
+}
+
+void restart_check_add_changes(struct restart_check *check, struct conf *conf,
+                               const struct acl_registry *users, restart_check_filter *is_stored_elsewhere,
+                               void *owner) {
+    size_t at = 0;
+    for (const struct conf_option *option; (option = conf_next_unsaved(conf, &at));) {
+        struct slice name = slice_of(option->name);
+        if (!is_stored_elsewhere || !is_stored_elsewhere(owner, SETTING_OPTION, name))
+            add_setting(check, conf, users, SETTING_OPTION, name);
+    }
+    for (size_t i = 0; users && i < users->unsaved.count; i++) {
+        struct slice name = slice_of(users->unsaved.list[i]->name);
+        if (acl_registry_has_unsaved(users) &&
+            (!is_stored_elsewhere || !is_stored_elsewhere(owner, SETTING_USER, name)))
+            add_setting(check, conf, users, SETTING_USER, name);
+    }
+}
+
+void restart_check_add_loss(struct restart_check *check, enum setting_kind kind, struct slice name) {
+    append_name(&check->unsaved, kind, name);
+}
+
+static void read_installed_release(struct restart_check *check) {
+    char head[VERSION_HEAD_BYTES];
+    int fd = open(check->program, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    ssize_t len = fd < 0 ? 0 : read(fd, head, sizeof(head));
+    if (fd >= 0) close(fd);
+    version_release_of(head, len > 0 ? (size_t)len : 0, check->installed);
+}
+
+/* Returns false if the output has not ended in time. */
+static bool read_output(int fd, struct buf *out) {
+    char piece[4096];
+    while (out->len < OUTPUT_MAX) {
+        int ready = poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, SILENCE_MS);
+        if (ready < 0 && errno == EINTR) continue;
+        if (ready <= 0) return false;
+        ssize_t len = read(fd, piece, sizeof(piece));
+        if (len <= 0) return true;
+        buf_append(out, piece, (size_t)len);
+    }
+    return false;
+}
+
+/* Appends what the program has printed, or else what became of it. */
+static void run_program(const struct restart_check *check, struct buf *out) {
+    int input = memfd_create("settings", MFD_CLOEXEC), output[2] = {-1, -1}, status = 0;
+    pid_t pid = 0;
+    bool is_prepared = input >= 0 && pipe2(output, O_CLOEXEC) == 0 &&
+                       (check->input.len == 0 ||
+                        pwrite(input, check->input.ptr, check->input.len, 0) == (ssize_t)check->input.len);
+    int error =
+        is_prepared ? restart_spawn(check->program, RESTART_CHECK_FLAG, input, output[1], &pid) : errno;
+    if (input >= 0) close(input);
+    if (output[1] >= 0) close(output[1]);
+    if (pid > 0 && !read_output(output[0], out)) {
+        kill(pid, SIGKILL);
+        buf_clear(out);
+        buf_append_str(out, "The program does not finish reading its configuration");
+    }
+    if (output[0] >= 0) close(output[0]);
+    while (pid > 0 && waitpid(pid, &status, 0) < 0 && errno == EINTR) {
+    }
+    if (pid <= 0)
+        buf_printf(out, "The program cannot be run: %s", strerror(error));
+    else if (out->len == 0)
+        buf_printf(out, "The program ends with %s %d", WIFSIGNALED(status) ? "signal" : "code",
+                   WIFSIGNALED(status) ? WTERMSIG(status) : WEXITSTATUS(status));
+}
+
+static void append_as_one_line(struct buf *out, const char *text) {
+    for (; *text && out->len < PROBLEM_MAX; text++) {
+        if (!isspace((unsigned char)*text))
+            buf_append_char(out, *text);
+        else if (out->len && text[1] && !isspace((unsigned char)text[1]))
+            buf_append_char(out, ' ');
+    }
+}
+
+/* A program without a release may not know the flag, and could start to serve. */
+static void work(struct io_job *job) {
+    struct restart_check *check = LIST_OWNER(job, struct restart_check, job);
+    struct buf output = {0};
+    read_installed_release(check);
+    check->is_replaced = !restart_is_running_file(check->program);
+    if (check->installed[0] == '\0') {
+        buf_append_str(&check->problem, "The program is not Torc 0.3.0 or later, so it cannot be asked");
+        return;
+    }
+    run_program(check, &output);
+    const char *result = strstr(buf_cstr(&output), RESULT_MARK);
+    if (result == NULL) {
+        append_as_one_line(&check->problem, buf_cstr(&output));
+    } else {
+        result += strlen(RESULT_MARK);
+        int len = (int)strcspn(result, "\n");
+        buf_printf(&check->unsaved, "%s%.*s", check->unsaved.len && len ? ", " : "", len, result);
+    }
+    buf_deinit(&output);
+}
+
+static void on_done(struct io_job *job) {
+    struct restart_check *check = LIST_OWNER(job, struct restart_check, job);
+    check->done(check, check->owner, check->client);
+}
+
+void restart_check_start(struct restart_check *check, struct io *io,
+                         void (*done)(struct restart_check *check, void *owner, uint64_t client), void *owner,
+                         uint64_t client) {
+    check->done = done;
+    check->owner = owner;
+    check->client = client;
+    restart_program(check->program);
+    io_job_submit(io, &check->job, IO_LANE_NAMES, work, on_done); /* the lane of long waits */
+}
+
+void restart_check_finish(struct restart_check *check, struct resp_writer *reply) {
+    const char *fields[][2] = {{"program", check->program},
+                               {"running", version_release()},
+                               {"installed", check->installed},
+                               {"replaced", check->is_replaced ? "yes" : "no"},
+                               {"problem", buf_cstr(&check->problem)},
+                               {"unsaved", buf_cstr(&check->unsaved)}};
+    if (reply) resp_map(reply, CONF_COUNT(fields));
+    for (size_t i = 0; reply && i < CONF_COUNT(fields); i++) {
+        resp_bulk_cstr(reply, fields[i][0]);
+        resp_bulk_cstr(reply, fields[i][1]);
+    }
+    buf_deinit(&check->input);
+    buf_deinit(&check->problem);
+    buf_deinit(&check->unsaved);
+    mem_free(check);
+}
+
+/* --- the installed program --- */
+
+static void ignore_user(void *owner, const struct acl_user *user, void *by) {}
+
+static bool load_users(struct acl_registry *users) {
+    static const struct acl_registry_ops ops = {ignore_user, ignore_user};
+    static struct logger log; /* to the output, not to the running process's file */
+    log = log_default;
+    return acl_registry_start(
+        users, &(struct acl_registry_parts){.log = &log, .files = &conf_posix_files, .ops = &ops});
+}
+
+static bool load_certificates(struct conf *conf, struct tls_options *tls) {
+    struct buf port = {0};
+    struct conf_error err;
+    conf_print(conf, "tls-port", &port);
+    bool ok = strcmp(buf_cstr(&port), "0") == 0 || tls_to_accept(tls, &err);
+    if (!ok) printf("TLS cannot be set up: %s\n", err.text);
+    buf_deinit(&port);
+    return ok;
+}
+
+static void compare(struct conf *conf, const struct acl_registry *users, struct slice text,
+                    struct buf *list) {
+    struct conf_line line;
+    struct buf value = {0};
+    if (!conf_line_split(text, &line)) return;
+    if (line.count == 3) {
+        enum setting_kind kind =
+            slice_is(line.word[0], kind_names[SETTING_USER]) ? SETTING_USER : SETTING_OPTION;
+        print_setting(conf, users, kind, line.word[1], &value);
+        if (!slice_eq(buf_slice(&value), line.word[2])) append_name(list, kind, line.word[1]);
+    }
+    buf_deinit(&value);
+    conf_line_deinit(&line);
+}
+
+int restart_check_answer(struct conf *conf, struct acl_registry *users, struct tls_options *tls) {
+    struct buf input = {0}, list = {0};
+    struct conf_error err;
+    bool absent;
+    bool ok = (users == NULL || load_users(users)) && load_certificates(conf, tls) &&
+              conf_posix_files.read(NULL, "-", &input, &absent, &err);
+    for (const char *at = buf_cstr(&input); ok && *at;) {
+        size_t len = strcspn(at, "\n");
+        compare(conf, users, (struct slice){at, len}, &list);
+        at += len + (at[len] == '\n');
+    }
+    if (ok) printf(RESULT_MARK "%s\n", buf_cstr(&list));
+    fflush(stdout);
+    buf_deinit(&input);
+    buf_deinit(&list);
+    return !ok;
+}

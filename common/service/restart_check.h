@@ -1,0 +1,46 @@
+/* SHUTDOWN RESTART CHECK: the installed program tries the configuration that it would read at a restart.
+ *
+ *      running process                           installed program, with the same arguments and the flag
+ *      settings changed at run time ─ stdin ───► loads the configuration, the ACL file and the certificates
+ *      the reply ◄──────────────────── stdout ── its error, or the settings that would have another value
+ *
+ * A helper thread waits for the program. Values go only into its input, so the reply shows no secret. */
+#ifndef TORC_SERVICE_RESTART_CHECK_H
+#define TORC_SERVICE_RESTART_CHECK_H
+
+#include "common/acl/registry.h"
+#include "common/io/io.h"
+#include "common/net/tls.h"
+
+#define RESTART_CHECK_FLAG "--check-restart" /* the last argument */
+
+/* --- the running process --- */
+
+struct restart_check;
+
+enum setting_kind { SETTING_OPTION, SETTING_USER };
+/* Tells whether a start takes this setting from somewhere else than the configuration. */
+typedef bool restart_check_filter(void *owner, enum setting_kind kind, struct slice name);
+
+struct restart_check *restart_check_create(void);
+/* Adds what was changed at run time and not saved. `users` and `is_stored_elsewhere` may be NULL. */
+void restart_check_add_changes(struct restart_check *check, struct conf *conf,
+                               const struct acl_registry *users, restart_check_filter *is_stored_elsewhere,
+                               void *owner);
+/* Adds a setting that is known to be lost. */
+void restart_check_add_loss(struct restart_check *check, enum setting_kind kind, struct slice name);
+/* Takes the check. `done` runs on the loop, possibly as late as io_destroy, and calls restart_check_finish.
+ * `client` is only passed on. */
+void restart_check_start(struct restart_check *check, struct io *io,
+                         void (*done)(struct restart_check *check, void *owner, uint64_t client), void *owner,
+                         uint64_t client);
+/* Writes the reply, unless `reply` is NULL, and frees the check. */
+void restart_check_finish(struct restart_check *check, struct resp_writer *reply);
+
+/* --- the installed program --- */
+
+/* Call it with the loaded configuration, in the folder that the program works in. `users` may be NULL.
+ * Returns the exit code. */
+int restart_check_answer(struct conf *conf, struct acl_registry *users, struct tls_options *tls);
+
+#endif
