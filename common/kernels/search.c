@@ -45,15 +45,18 @@ VECTOR_CODE static size_t span_vector(const void *bytes, size_t len, uint8_t byt
     return at + span_plain(base + at, len - at, byte);
 }
 
-/* Compares the needle's first and last byte at many positions at once, and the rest only where both fit. */
+/* Compares three of the needle's bytes at many positions at once, and the rest only where those fit. Two are
+ * the last ones, because names in one collection tend to begin alike. */
 VECTOR_CODE static const void *find_vector(const void *bytes, size_t len, const void *needle_bytes,
                                            size_t needle_len) {
     if (len + 1 < needle_len + VECTOR_BYTES) return find_plain(bytes, len, needle_bytes, needle_len);
     const uint8_t *at = bytes, *needle = needle_bytes, *last = at + (len + 1 - needle_len - VECTOR_BYTES);
-    const vector head = (vector){0} + needle[0], tail = (vector){0} + needle[needle_len - 1];
+    size_t end = needle_len - 1, near_end = end - (end > 0);
+    const uint8_t head = needle[0], tail = needle[end], near_tail = needle[near_end];
     for (;;) {
         uint64_t fits =
-            vector_mask((vector)((vector_load(at) == head) & (vector_load(at + needle_len - 1) == tail)));
+            vector_mask((vector)((vector_load(at) == head) & (vector_load(at + near_end) == near_tail) &
+                                 (vector_load(at + end) == tail)));
         for (; __builtin_expect(fits != 0, 0); fits &= fits - 1) {
             const uint8_t *candidate = at + vector_first_lane(fits);
             if (middle_equals(candidate, needle, needle_len)) return candidate;

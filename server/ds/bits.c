@@ -101,8 +101,10 @@ static struct slice set_in_one(struct block block, const struct slice *sources, 
     struct slice odd = part_of(sources[0], block), repeated = SLICE("");
     for (size_t s = 1; s < count; s++) {
         struct slice part = part_of(sources[s], block);
-        struct slice both = apply(KERNEL_AND, s == 1 ? repeated_bytes : both_bytes, odd, part);
-        repeated = apply(KERNEL_OR, repeated_bytes, repeated, both);
+        if (s + 1 < count) { /* a bit that only the last source repeats is cleared by the XOR */
+            struct slice both = apply(KERNEL_AND, s == 1 ? repeated_bytes : both_bytes, odd, part);
+            repeated = apply(KERNEL_OR, repeated_bytes, repeated, both);
+        }
         odd = apply(KERNEL_XOR, block.out, odd, part);
     }
     return apply(KERNEL_AND_NOT, block.out, odd, repeated);
@@ -120,8 +122,7 @@ static struct slice combine_block(enum bits_op op, struct block block, const str
         return apply(KERNEL_AND_NOT, block.out, apply_all(KERNEL_OR, block, sources + 1, count - 1), first);
     case BITS_ANDOR:
         return apply(KERNEL_AND, block.out, apply_all(KERNEL_OR, block, sources + 1, count - 1), first);
-    case BITS_ONE:
-        return count <= 2 ? apply_all(KERNEL_XOR, block, sources, count) : set_in_one(block, sources, count);
+    case BITS_ONE: return set_in_one(block, sources, count);
     case BITS_NOT:
         kernels.combine(KERNEL_NOT, block.out, first.ptr, first.ptr, first.len);
         memset(block.out + first.len, 0xff, block.len - first.len);

@@ -162,7 +162,7 @@ bool hll_sparse_run(struct slice hll, size_t *at, struct hll_run *run) {
          first += run.length, at += bytes)
 
 bool hll_sparse_to_dense(struct slice hll, char *out) {
-    uint8_t registers[HLL_REGISTERS] = {0};
+    HLL_ALIGNED uint8_t registers[HLL_REGISTERS] = {0};
     bool sound = hll_merge_into(hll, registers);
     memcpy(out, hll.ptr, HLL_HEADER_BYTES);
     out[4] = 0;
@@ -308,7 +308,7 @@ uint64_t hll_estimate_registers(const uint8_t *registers) {
 
 bool hll_estimate(struct slice hll, uint64_t *count) {
     if (hll_is_dense(hll.ptr)) {
-        uint8_t registers[HLL_REGISTERS] = {0};
+        HLL_ALIGNED uint8_t registers[HLL_REGISTERS] = {0};
         hll_merge_into(hll, registers);
         *count = hll_estimate_registers(registers);
         return true;

@@ -76,6 +76,8 @@ bool hll_sparse_to_dense(struct slice hll, char *out);
 
 /* --- all registers --- */
 
+#define HLL_ALIGNED _Alignas(64) /* for arrays of registers: no vector then spans two cache lines */
+
 /* Raises `registers` (HLL_REGISTERS of them) to those of `hll`; false if it is damaged. */
 bool hll_merge_into(struct slice hll, uint8_t *registers);
 /* Sets the registers of a dense one. */

@@ -30,7 +30,12 @@ static inline int64_t get(const void *is, uint32_t width, uint32_t index) {
 }
 
 static inline void put(void *is, uint32_t width, uint32_t index, int64_t value) {
-    memcpy((char *)is + INTSET_EMPTY_BYTES + (size_t)index * width, &value, width); /* little-endian */
+    char *at = (char *)is + INTSET_EMPTY_BYTES + (size_t)index * width;
+    switch (width) { /* little-endian; a constant size saves a call */
+    case 2: memcpy(at, &value, 2); break;
+    case 4: memcpy(at, &value, 4); break;
+    default: memcpy(at, &value, 8); break;
+    }
 }
 
 void intset_init(void *is) {
@@ -113,6 +118,26 @@ bool intset_add(void *is, int64_t value) {
     put(is, width, at, value);
     set_header(is, width, count + 1);
     return true;
+}
+
+size_t intset_bytes_extended(const void *is, const int64_t *values, size_t count) {
+    uint32_t width = intset_width(is), low = width_of(values[0]), high = width_of(values[count - 1]);
+    if (low > width) width = low;
+    if (high > width) width = high;
+    return INTSET_EMPTY_BYTES + width * (intset_count(is) + count);
+}
+
+void intset_extend(void *is, const int64_t *values, size_t count) {
+    must(intset_count(is) == 0 || intset_get(is, intset_count(is) - 1) < values[0]);
+    for (size_t i = 0; i < count; i++) {
+        uint32_t width = intset_width(is), at = intset_count(is);
+        if (width_of(values[i]) > width) {
+            intset_add(is, values[i]);
+            continue;
+        }
+        put(is, width, at, values[i]);
+        set_header(is, width, at + 1);
+    }
 }
 
 bool intset_remove(void *is, int64_t value) {

@@ -315,6 +315,20 @@ struct entry *set_remove(struct entry *e, const struct slice *members, size_t co
     return e;
 }
 
+struct entry *set_extend(struct entry *e, const int64_t *values, size_t count,
+                         const struct set_rules *rules) {
+    if (count > 0 && set_is_intset(e) && set_count(e) + count <= intset_max(rules)) {
+        e = entry_reshape(e, ENC_INTSET, intset_bytes_extended(set_small(e), values, count));
+        intset_extend(set_small(e), values, count);
+        return e;
+    }
+    for (size_t i = 0, added = 0; i < count; i++) {
+        char digits[LISTPACK_INT_CHARS];
+        e = set_add(e, &(struct slice){digits, num_format_int64(digits, values[i])}, 1, rules, &added);
+    }
+    return e;
+}
+
 struct entry *set_to_intset(struct entry *e, const struct set_rules *rules) {
     size_t count = set_count(e);
     if (set_is_intset(e) || count > intset_max(rules)) return e;
@@ -363,15 +377,6 @@ size_t set_group_fill(struct set_group *g, const struct slice *members, size_t c
     g->hashed = false;
     g->ahead = NULL;
     memcpy(g->member, members, g->count * sizeof(*members));
-    return g->count;
-}
-
-size_t set_group_fill_integers(struct set_group *g, const int64_t *values, size_t count) {
-    g->count = count < SET_GROUP ? count : SET_GROUP;
-    g->hashed = false;
-    g->ahead = NULL;
-    for (size_t i = 0; i < g->count; i++)
-        g->member[i] = (struct slice){g->scratch[i], num_format_int64(g->scratch[i], values[i])};
     return g->count;
 }
 

@@ -39,6 +39,8 @@ struct entry *set_expect(struct entry *e, size_t expected, const struct set_rule
 /* Adds `count` members, and to *added how many are new. */
 struct entry *set_add(struct entry *e, const struct slice *members, size_t count,
                       const struct set_rules *rules, size_t *added);
+/* Adds ascending integers that are greater than all members. */
+struct entry *set_extend(struct entry *e, const int64_t *values, size_t count, const struct set_rules *rules);
 /* Removes `count` members and adds to *removed how many were there. The set may end up empty: delete its key
  * then. */
 struct entry *set_remove(struct entry *e, const struct slice *members, size_t count, size_t *removed);
@@ -93,7 +95,6 @@ bool set_walk_next(struct set_walk *w, struct set_group *g);
 
 /* A group of given members, at most SET_GROUP of `count`; returns how many. */
 size_t set_group_fill(struct set_group *g, const struct slice *members, size_t count);
-size_t set_group_fill_integers(struct set_group *g, const int64_t *values, size_t count);
 /* Advice: the group will be looked for in this set, after some other work. The first call sends for buckets,
  * the second one, best when they have come, for what lies behind them. */
 void set_prefetch_group(const struct entry *e, struct set_group *g);

@@ -262,9 +262,24 @@ struct entry *string_assign_heap(struct entry *e, struct heap_string *heap) {
     return assign_with(e, heap);
 }
 
+/* The memory of the string, if a new value of `len` bytes may be written over it. */
+static struct heap_string *reusable_heap(const struct entry *e, size_t len) {
+    if (entry_encoding(e) != ENC_HEAP) return NULL;
+    struct heap_string *heap = string_heap(e);
+    return heap->cap == heap_cap(len) && !heap->walk && !is_shared(heap) ? heap : NULL;
+}
+
+char *string_overwrite(struct entry *e, size_t len) {
+    struct heap_string *heap = len > GROWN_INLINE_MAX ? reusable_heap(e, len) : NULL;
+    if (heap == NULL) return NULL;
+    e->flags = (uint8_t)((e->flags & ~OLD_VALUE_FLAGS) | ENTRY_GREW);
+    heap->len = len;
+    return heap->bytes;
+}
+
 static struct entry *assign_copy(struct entry *e, struct slice value) {
-    struct heap_string *heap = entry_encoding(e) == ENC_HEAP ? string_heap(e) : NULL;
-    if (heap == NULL || heap->cap != heap_cap(value.len) || heap->walk || is_shared(heap)) {
+    struct heap_string *heap = reusable_heap(e, value.len);
+    if (heap == NULL) {
         heap = heap_create(value.len, value.len, false);
         e = assign_with(e, heap);
     }

@@ -78,6 +78,9 @@ struct entry *string_assign(struct entry *e, struct slice value); /* as if newly
 struct entry *string_assign_int(struct entry *e, int64_t value);
 struct entry *string_assign_bytes(struct entry *e, struct slice value);      /* not stored as an integer */
 struct entry *string_assign_heap(struct entry *e, struct heap_string *heap); /* holds it, too */
+/* Makes the value a raw one of `len` bytes in the memory that it has, and returns that for the caller to
+ * fill. NULL: the memory has another size or other users, and nothing was changed. */
+char *string_overwrite(struct entry *e, size_t len);
 /* Makes the value exactly `len` bytes long (raw, zero-filled beyond the old end) and *bytes its place for
  * writing, once string_before_write was told where. */
 struct entry *string_resize(struct entry *e, size_t len, char **bytes);

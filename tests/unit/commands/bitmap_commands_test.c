@@ -136,6 +136,24 @@ static void test_combine(void **state) {
     expect_reply(&f, "+string\n", "TYPE h");
 }
 
+/* A destination of the result's size is written over, which must not show. */
+static void test_combine_over_the_old_result(void **state) {
+    fixture_run(&f, "SETBIT a 79999 1");
+    fixture_run(&f, "SETBIT b 79000 1");
+    expect_reply(&f, ":10000\n", "BITOP NOT d a");
+    fixture_run(&f, "EXPIRE d 100");
+    forget_told();
+    expect_reply(&f, ":9876\n", "BITOP OR d b none");
+    expect_changed("set d", 1);
+    expect_reply(&f, ":9876\n", "STRLEN d");
+    expect_reply(&f, ":1\n", "BITCOUNT d");
+    expect_reply(&f, ":-1\n", "TTL d");
+    fixture_run(&f, "SETBIT d 79990 0");
+    expect_reply(&f, ":1\n", "BITCOUNT d");
+    expect_reply(&f, ":10000\n", "BITOP XOR d a b d"); /* not where it is still to be read */
+    expect_reply(&f, ":79999\n", "BITPOS d 1");
+}
+
 static void test_fields(void **state) {
     expect_reply(&f, "*0\n", "BITFIELD k");
     expect_reply(&f, "*1\n:0\n", "BITFIELD k GET u8 100");
@@ -215,9 +233,10 @@ static void test_many_fields(void **state) {
 int main(void) {
 #define TEST(name) IN_FORM(name, usual)
     const struct CMUnitTest tests[] = {
-        TEST(test_single_bits),    TEST(test_far_bits),       TEST(test_count),
-        TEST(test_position),       TEST(test_combine),        TEST(test_fields),
-        TEST(test_field_overflow), TEST(test_fields_refused), TEST(test_many_fields),
+        TEST(test_single_bits), TEST(test_far_bits),       TEST(test_count),
+        TEST(test_position),    TEST(test_combine),        TEST(test_combine_over_the_old_result),
+        TEST(test_fields),      TEST(test_field_overflow), TEST(test_fields_refused),
+        TEST(test_many_fields),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -409,6 +409,27 @@ static void test_algebra_against_a_model(void **state) {
     }
 }
 
+/* Intsets of different widths, longer than one batch of integers. */
+static void test_algebra_of_intsets(void **state) {
+    add_numbers("narrow", 0, 500);
+    add_numbers("wide", 200, 700);
+    fixture_run(&f, "SADD wide -70000 5000000000");
+    add_numbers("few", 497, 503);
+    expect_members("497 498 499", "SINTER wide few narrow");
+    expect_members("500 501 502", "SDIFF few narrow none");
+    expect_reply(&f, ":300\n", "SINTERCARD 2 wide narrow");
+    expect_reply(&f, ":70\n", "SINTERCARD 2 wide narrow LIMIT 70");
+    expect_reply(&f, ":202\n", "SDIFFSTORE d wide narrow");
+    expect_form("d", "intset");
+    expect_reply(&f, "*5\n:1\n:0\n:1\n:1\n:1\n", "SMISMEMBER d -70000 499 500 699 5000000000");
+
+    f.keyspace.conf.limits.set_max_intset_entries = 299;
+    expect_reply(&f, ":300\n", "SINTERSTORE d wide narrow");
+    expect_form("d", "hashtable");
+    expect_reply(&f, ":300\n", "SINTERCARD 3 d wide narrow");
+    fixture_events(&f), fixture_journal(&f);
+}
+
 /* --- some at a time --- */
 
 static void test_scan(void **state) {
@@ -555,6 +576,7 @@ int main(void) {
         BOTH(test_counts_hits_and_misses),
         ONCE(test_forms),
         ONCE(test_forms_of_results),
+        ONCE(test_algebra_of_intsets),
         BOTH(test_intersection),
         BOTH(test_intersection_counted),
         BOTH(test_union),

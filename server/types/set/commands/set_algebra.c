@@ -10,8 +10,8 @@
  * first and removes the others' members from the copy, whichever promises less work.
  *   - A union adds them all to the result.
  *
- * Where all operands of a walk are intsets, their integers are compared directly, and only the result becomes
- * text.
+ * Where all operands of a walk are intsets, their integers are compared directly, and never
+ * parsed from text.
  *
  * A stored result has the form that Redis gives it. It begins as an intset (an intersection as a listpack
  * unless its smallest set is an intset) and becomes what its members make of it; an intersection of nothing
@@ -72,7 +72,7 @@ static int larger_first(const void *a, const void *b) {
 /* Where members go, a group at a time; false: no more are wanted. */
 struct sink {
     bool (*take)(struct sink *sink, struct set_group *g);
-    bool counts_only; /* it reads nothing of a group but its count, which may then be any */
+    bool (*take_integers)(struct sink *sink, const int64_t *values, size_t count); /* all ascend */
 };
 
 struct reply_sink {
@@ -89,17 +89,32 @@ static bool reply_take(struct sink *sink, struct set_group *g) {
     return true;
 }
 
+static bool reply_take_integers(struct sink *sink, const int64_t *values, size_t count) {
+    struct reply_sink *r = (struct reply_sink *)sink;
+    for (size_t i = 0; i < count; i++)
+        resp_bulk_int(r->reply, values[i]);
+    r->count += count;
+    return true;
+}
+
 struct count_sink {
     struct sink sink;
     size_t count, limit;
 };
 
-static bool count_take(struct sink *sink, struct set_group *g) {
-    struct count_sink *c = (struct count_sink *)sink;
-    c->count += g->count;
+static bool count_more(struct count_sink *c, size_t count) {
+    c->count += count;
     if (c->count < c->limit) return true;
     c->count = c->limit;
     return false;
+}
+
+static bool count_take(struct sink *sink, struct set_group *g) {
+    return count_more((struct count_sink *)sink, g->count);
+}
+
+static bool count_take_integers(struct sink *sink, const int64_t *values, size_t count) {
+    return count_more((struct count_sink *)sink, count);
 }
 
 struct set_sink {
@@ -119,9 +134,15 @@ static bool set_take(struct sink *sink, struct set_group *g) {
     return true;
 }
 
+static bool set_take_integers(struct sink *sink, const int64_t *values, size_t count) {
+    struct set_sink *s = (struct set_sink *)sink;
+    s->set = set_extend(s->set, values, count, &s->rules);
+    return true;
+}
+
 static void set_sink_open(struct set_sink *s, const struct call *call, struct slice key,
                           enum value_encoding encoding) {
-    s->sink = (struct sink){set_take, false};
+    s->sink = (struct sink){set_take, set_take_integers};
     s->rules = set_rules_of(call);
     s->set = set_create(key, encoding, &s->rules);
     s->integers = false;
@@ -188,17 +209,6 @@ static bool is_all_intsets(const struct question *q) {
     return entry_encoding(q->first) == ENC_INTSET;
 }
 
-static bool take_integers(struct sink *sink, const int64_t *values, size_t count) {
-    struct set_group g;
-    g.count = count;
-    if (sink->counts_only) return sink->take(sink, &g);
-    for (size_t done = 0; done < count;) {
-        done += set_group_fill_integers(&g, values + done, count - done);
-        if (!sink->take(sink, &g)) return false;
-    }
-    return true;
-}
-
 #define INTEGERS_AT_ONCE 256
 
 static void sift_intsets(const struct question *q, struct sink *sink) {
@@ -209,7 +219,7 @@ static void sift_intsets(const struct question *q, struct sink *sink) {
         intset_read(first, (uint32_t)at, count, values);
         for (size_t i = 0; i < q->count; i++)
             if (is_asked(q, i)) count = intset_sift(set_intset_of(q->others[i]), values, count, q->present);
-        if (!take_integers(sink, values, count)) return;
+        if (!sink->take_integers(sink, values, count)) return;
     }
 }
 
@@ -250,7 +260,7 @@ static void cmd_sinter(struct call *call) {
     } else if (o.count == 1) {
         set_answer_all(call, o.sets[0]);
     } else {
-        struct reply_sink sink = {{reply_take, false}, call->reply, 0};
+        struct reply_sink sink = {{reply_take, reply_take_integers}, call->reply, 0};
         struct resp_deferred head = resp_deferred(call->reply);
         qsort(o.sets, o.count, sizeof(*o.sets), smaller_first);
         intersect(&o, &sink.sink);
@@ -297,7 +307,7 @@ static void cmd_sintercard(struct call *call) {
     struct operands o;
     if (!operands_read(call, 2, (size_t)keys, &o)) return;
 
-    struct count_sink sink = {{count_take, true}, 0, limit ? (size_t)limit : SIZE_MAX};
+    struct count_sink sink = {{count_take, count_take_integers}, 0, limit ? (size_t)limit : SIZE_MAX};
     if (!o.absent) {
         qsort(o.sets, o.count, sizeof(*o.sets), smaller_first);
         intersect(&o, &sink.sink);
@@ -400,7 +410,7 @@ static void cmd_sdiff(struct call *call) {
     } else if (o.count == 1) {
         set_answer_all(call, o.sets[0]);
     } else if (asking_pays(&o)) {
-        struct reply_sink sink = {{reply_take, false}, call->reply, 0};
+        struct reply_sink sink = {{reply_take, reply_take_integers}, call->reply, 0};
         struct resp_deferred head = resp_deferred(call->reply);
         ask_others(&o, &sink.sink);
         resp_deferred_fill(call->reply, head, RESP_SET, sink.count);

@@ -181,16 +181,43 @@ static bool read_sources(struct call *call, struct slice *slices, char *digits, 
     return true;
 }
 
+static bool destination_is_source(const struct call *call) {
+    for (int i = 3; i < call->argc; i++)
+        if (slice_eq(call->argv[i], call->argv[2])) return true;
+    return false;
+}
+
+/* Writes the result over the destination's old value if that has the right size, because such memory needs no
+ * page faults and may be in the cache. Returns the bytes of the result. */
+static char *store_over(struct call *call, enum bits_op op, const struct slice *sources, size_t count,
+                        size_t len) {
+    struct key_ref ref;
+    key_open(call, 2, &ref);
+    struct entry *old = key_entry(&ref), *fresh = NULL;
+    if (old) key_overwritten(call, &ref, entry_type(old), VALUE_STRING);
+    char *bytes = old && entry_type(old) == VALUE_STRING ? string_overwrite(old, len) : NULL;
+    if (bytes == NULL) fresh = string_create_unfilled(ref.name, len, ENTRY_NO_DEADLINE, &bytes);
+    bits_combine(op, bytes, len, sources, count);
+    if (fresh)
+        key_store(call, &ref, fresh);
+    else if (entry_deadline(old) != ENTRY_NO_DEADLINE)
+        key_set_deadline(call, &ref, ENTRY_NO_DEADLINE);
+    key_changed(call, &ref, NOTIFY_STRING, "set");
+    return bytes;
+}
+
 static void store_combined(struct call *call, enum bits_op op, const struct slice *sources, size_t count,
                            size_t len) {
-    struct entry *result = NULL;
     char *bytes = NULL;
-    if (len) {
-        result = string_create_unfilled(call->argv[2], len, ENTRY_NO_DEADLINE, &bytes);
+    if (len == 0) {
+        key_store_result(call, 2, NULL, NOTIFY_STRING, "set", 1);
+    } else if (destination_is_source(call)) { /* it is opened when all is read */
+        struct entry *result = string_create_unfilled(call->argv[2], len, ENTRY_NO_DEADLINE, &bytes);
         bits_combine(op, bytes, len, sources, count);
+        key_store_result(call, 2, result, NOTIFY_STRING, "set", 1);
+    } else {
+        bytes = store_over(call, op, sources, count, len);
     }
-    /* The destination may be a source: it is replaced when all is read. */
-    key_store_result(call, 2, result, NOTIFY_STRING, "set", 1);
     if (op <= BITS_NOT) return;
     /* Redis 7 and Valkey lack the other operations, so the journal gets the result. */
     if (len)

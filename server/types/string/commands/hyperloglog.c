@@ -157,7 +157,7 @@ static bool merge(struct call *call, int first, uint8_t *registers, bool *dense)
 }
 
 static void cmd_pfmerge(struct call *call) {
-    uint8_t registers[HLL_REGISTERS];
+    HLL_ALIGNED uint8_t registers[HLL_REGISTERS];
     bool dense, created;
     struct opened o;
     if (!merge(call, 1, registers, &dense) || !open_one(call, 1, true, &o, &created)) return;
@@ -205,7 +205,7 @@ static void cmd_pfcount(struct call *call) {
         count_one(call);
         return;
     }
-    uint8_t registers[HLL_REGISTERS];
+    HLL_ALIGNED uint8_t registers[HLL_REGISTERS];
     bool dense;
     if (!merge(call, 1, registers, &dense)) return;
 
@@ -234,7 +234,7 @@ static void debug_decode(struct call *call, struct slice bytes) {
 }
 
 static void debug_registers(struct call *call, const char *dense) {
-    uint8_t registers[HLL_REGISTERS] = {0};
+    HLL_ALIGNED uint8_t registers[HLL_REGISTERS] = {0};
     hll_merge_into((struct slice){dense, HLL_DENSE_BYTES}, registers);
     resp_array(call->reply, HLL_REGISTERS);
     for (unsigned i = 0; i < HLL_REGISTERS; i++)
@@ -310,7 +310,7 @@ static const char *self_test(char *dense, char *sparse, uint8_t *registers) {
 
 static void cmd_pfselftest(struct call *call) {
     char dense[HLL_DENSE_BYTES], sparse[HLL_DENSE_BYTES];
-    uint8_t registers[HLL_REGISTERS] = {0};
+    HLL_ALIGNED uint8_t registers[HLL_REGISTERS] = {0};
     hll_init_dense(dense);
     hll_init_sparse(sparse);
     const char *failed = self_test(dense, sparse, registers);
