@@ -202,7 +202,7 @@ static int run(struct proxy *p) {
     handover_deinit(&p->inherited);
     if (all_listen(p) && !(p->successor && is_retiring(p))) supervisor_remove_pidfile(supervisor_of(p));
     if (getpid() == 1 && p->successor) return handover_stay(p->successor, &p->log);
-    if (!ok && !all_listen(p)) return process_start_failed(&p->log);
+    if (!ok && !all_listen(p)) return process_start_failed(p->services[0].conf, &p->log);
     log_warning(&p->log, "Torc is now ready to exit, bye bye...");
     return ok ? 0 : 1;
 }

@@ -58,7 +58,7 @@ static int run(struct service *s) {
         log_notice(
             &s->log,
             "'sentinel myid' has no effect: a sentinel's id is stored with its votes, in its state files");
-    if (!service_start(s)) return process_start_failed(&s->log);
+    if (!service_start(s)) return process_start_failed(s->conf, &s->log);
     supervisor_write_pidfile(&s->options.supervisor);
     io_signal_watch(s->io, SIGTERM, on_signal, s);
     io_signal_watch(s->io, SIGINT, on_signal, s);

@@ -113,7 +113,7 @@ static int run(struct server *s, const struct server_setup *setup, bool configur
     stack_log_on_alarm(&s->log);
     if (!server_start(s, setup)) {
         server_let_go(s);
-        return process_start_failed(&s->log);
+        return process_start_failed(s->conf, &s->log);
     }
     struct crash_context crash = {.log = &s->log,
                                   .info = &s->info,
@@ -134,7 +134,7 @@ static int run(struct server *s, const struct server_setup *setup, bool configur
     stack_ignore_alarm();
     server_let_go(s);
     if (!s->failed) supervisor_remove_pidfile(&s->options.supervisor);
-    if (s->failed || s->persist.failed) return s->ready ? 1 : process_start_failed(&s->log);
+    if (s->failed || s->persist.failed) return s->ready ? 1 : process_start_failed(s->conf, &s->log);
     if (restart_is_requested()) {
         oom_stop(&s->oom);
         server_restart_pass_on_options(s);

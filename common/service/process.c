@@ -3,6 +3,7 @@
 #include "common/base/mem.h"
 #include "common/base/version.h"
 #include "common/conf/conf_posix.h"
+#include "common/io/io_stream.h"
 #include "common/service/supervisor.h"
 #include <errno.h>
 #include <signal.h>
@@ -77,9 +78,28 @@ int process_load_failed(struct conf *conf) {
     return may_pass ? 1 : supervisor_config_exit_code();
 }
 
-int process_start_failed(const struct logger *log) {
-    if (supervisor_config_exit_code() != 1) copy_log_to_stderr(log); /* under systemd */
-    return 1;
+static bool lacks_address(struct conf *conf, const char *option) {
+    struct buf hosts = {0};
+    bool lacks = false;
+    char *rest;
+    conf_print(conf, option, &hosts);
+    buf_append_char(&hosts, '\0');
+    for (char *host = strtok_r(hosts.ptr, " ", &rest); host; host = strtok_r(NULL, " ", &rest)) {
+        struct io_addr addr;
+        if (host[0] == '-') continue; /* optional */
+        bool is_known = io_addr_parse(&addr, host, 0) || io_addr_resolve(&addr, host, 0) == 0;
+        lacks |= !is_known || io_listen_check(&addr) == EADDRNOTAVAIL;
+    }
+    buf_deinit(&hosts);
+    return lacks;
+}
+
+int process_start_failed(struct conf *conf, const struct logger *log) {
+    if (supervisor_config_exit_code() == 1) return 1; /* not under systemd */
+    copy_log_to_stderr(log);
+    bool may_pass = lacks_address(conf, "bind") || lacks_address(conf, "metrics-bind") ||
+                    lacks_address(conf, "view-bind");
+    return may_pass ? 1 : process_load_failed(conf);
 }
 
 void process_write_info(struct buf *out, const struct process_facts *f) {

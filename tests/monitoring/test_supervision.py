@@ -64,18 +64,22 @@ def test_the_proxy_checks_its_file(sandbox):
 
 
 @pytest.mark.parametrize("kind", ["server", "sentinel", "proxy"])
-def test_a_start_that_may_succeed_later_is_explained_and_repeated(sandbox, kind):
+def test_a_failed_start_is_explained_and_repeated_only_if_something_is_missing(sandbox, kind):
+    """Another start would take the port as soon as its owner stops for a moment."""
     port = sandbox.port()
     words = ["--port", str(port), "--logfile", "log", *(["--shard", "one", "127.0.0.1:%d" % port, "0-16383"] if kind == "proxy" else [])]
     systemd = {"NOTIFY_SOCKET": str(sandbox.folder / "notify")}
     with socket.create_server(("127.0.0.1", port)):
         done = run(sandbox, kind, *words, "--bind", "127.0.0.1", **systemd)
-    assert done.returncode == 1 and "Address already in use" in done.stderr
+    assert done.returncode == os.EX_CONFIG and "Address already in use" in done.stderr
     done = run(sandbox, kind, *words, "--bind", "203.0.113.1", **systemd)
     assert done.returncode == 1 and "Cannot assign requested address" in done.stderr and "already in use" not in done.stderr
+    if kind == "server":
+        done = run(sandbox, kind, *words, "--bind", "127.0.0.1", "--aclfile", "missing.acl", **systemd)
+        assert done.returncode == os.EX_CONFIG and "missing.acl" in done.stderr
     missing = [["--logfile", "unmounted/log"], ["--include", "unmounted/more.conf"], ["--requirepass-file", "unmounted/password"],
                ["--tls-port", str(sandbox.port()), "--tls-cert-file", "unmounted/crt", "--tls-key-file", "unmounted/key",
                 "--tls-auth-clients", "no"]]
-    for more in missing + ([] if kind == "proxy" else [["--dir", "unmounted"], ["--aclfile", "unmounted/acl"]]):
+    for more in missing + ([] if kind == "proxy" else [["--dir", "unmounted"]]):
         done = run(sandbox, kind, *words, "--bind", "127.0.0.1", *more, **systemd)
         assert done.returncode == 1 and "unmounted" in done.stderr, more

@@ -240,7 +240,7 @@ def test_redis_is_not_disturbed_and_removal_keeps_the_data(machine):
     before = machine.run(redis_state)
     install(machine)
     machine.run("if systemctl start torc-server; then exit 1; fi")
-    machine.wait_for("test $(systemctl show --value -p NRestarts torc-server) -gt 0")
+    assert (unit_property(machine, "torc-server", "ActiveState"), unit_property(machine, "torc-server", "NRestarts")) == ("failed", "0")
     machine.wait_for("(systemctl status --full --no-pager torc-server || true) | grep 'Address already in use'")
     machine.run("systemctl stop torc-server; systemctl reset-failed")
 
