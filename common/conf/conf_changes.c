@@ -10,6 +10,14 @@ const struct conf_option *conf_next_unsaved(const struct conf *conf, size_t *at)
     return NULL;
 }
 
+const struct conf_option *conf_next_fixed(const struct conf *conf, size_t *at) {
+    while (*at < conf->count) {
+        const struct conf_option *option = conf->entries[(*at)++].option;
+        if (option->flags & (CONF_IMMUTABLE | CONF_PROTECTED)) return option;
+    }
+    return NULL;
+}
+
 unsigned conf_times_saved(struct conf *conf, const char *name) {
     const struct conf_entry *entry = conf_find(conf, slice_of(name));
     return entry && !entry->is_on_command_line ? conf->rewrites : 0;

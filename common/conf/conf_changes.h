@@ -1,4 +1,4 @@
-/* What was changed at run time, and may therefore be lost by a restart. */
+/* What was changed at run time, and may therefore be lost by a restart, and what only a restart changes. */
 #ifndef TORC_CONF_CHANGES_H
 #define TORC_CONF_CHANGES_H
 
@@ -7,6 +7,8 @@
 /* Iterates over the options that CONFIG SET has changed and CONFIG REWRITE has not saved since. `*at` is 0
  * at first. Returns NULL after the last one. */
 const struct conf_option *conf_next_unsaved(const struct conf *conf, size_t *at);
+/* The same for the options that only a restart changes. */
+const struct conf_option *conf_next_fixed(const struct conf *conf, size_t *at);
 /* How often CONFIG REWRITE has saved this option. That is never for one on the command line, which
  * overrides the file. */
 unsigned conf_times_saved(struct conf *conf, const char *name);

@@ -2,8 +2,10 @@
  *
  *      input     option <name> <value as CONFIG GET prints it>
  *                user <name> <its line of ACL LIST, or "" if it was deleted>
- *      output    anything, then one last line: "checked:" and the settings that differ, if all could be
- * loaded
+ *                fixed <name> <value>, for an option that only a restart changes
+ *      output    anything, then these two lines if all could be loaded:
+ *                checked:<the options and users that differ>
+ *                changes:<the fixed options that differ>
  */
 #include "common/service/restart_check.h"
 #include "common/base/mem.h"
@@ -23,19 +25,21 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define RESULT_MARK "\nchecked:"
-#define SILENCE_MS  4000 /* less than torc-ctl waits for a reply */
-#define OUTPUT_MAX  (1 << 20)
-#define PROBLEM_MAX 400
+#define RESULT_MARK  "\nchecked:"
+#define CHANGES_MARK "\nchanges:"
+#define SILENCE_MS   4000 /* less than torc-ctl waits for a reply */
+#define OUTPUT_MAX   (1 << 20)
+#define PROBLEM_MAX  400
 
-static const char *const kind_names[] = {[SETTING_OPTION] = "option", [SETTING_USER] = "user"};
+static const char *const kind_names[] = {
+    [SETTING_OPTION] = "option", [SETTING_USER] = "user", [SETTING_FIXED] = "fixed"};
 
 struct restart_check {
     struct io_job job;
     void (*done)(struct restart_check *check, void *owner, uint64_t client);
     void *owner;
     uint64_t client;
-    struct buf input, problem, unsaved;
+    struct buf input, problem, unsaved, changes;
     char program[PATH_MAX], installed[VERSION_RELEASE_MAX];
     bool is_replaced;
 };
@@ -50,7 +54,7 @@ static void print_setting(struct conf *conf, const struct acl_registry *users, e
                           struct slice name, struct buf *out) {
     const struct acl_user *user = kind == SETTING_USER && users ? users_find(&users->users, name) : NULL;
     if (user) acl_user_describe(user, out);
-    if (kind == SETTING_OPTION) conf_print(conf, name.ptr, out);
+    if (kind != SETTING_USER) conf_print(conf, name.ptr, out);
 }
 
 /* --- the running process --- */
@@ -80,6 +84,9 @@ void restart_check_add_changes(struct restart_check *check, struct conf *conf,
         if (!is_stored_elsewhere || !is_stored_elsewhere(owner, SETTING_OPTION, name))
             add_setting(check, conf, users, SETTING_OPTION, name);
     }
+    at = 0;
+    for (const struct conf_option *option; (option = conf_next_fixed(conf, &at));)
+        add_setting(check, conf, users, SETTING_FIXED, slice_of(option->name));
     for (size_t i = 0; users && i < users->unsaved.count; i++) {
         struct slice name = slice_of(users->unsaved.list[i]->name);
         if (acl_registry_has_unsaved(users) &&
@@ -149,6 +156,13 @@ static void append_as_one_line(struct buf *out, const char *text) {
     }
 }
 
+/* `result` begins with the mark. */
+static void append_result(struct buf *list, const char *result, const char *mark) {
+    result += strlen(mark);
+    int len = (int)strcspn(result, "\n");
+    buf_printf(list, "%s%.*s", list->len && len ? ", " : "", len, result);
+}
+
 /* A program without a release may not know the flag, and could start to serve. */
 static void work(struct io_job *job) {
     struct restart_check *check = LIST_OWNER(job, struct restart_check, job);
@@ -161,12 +175,12 @@ static void work(struct io_job *job) {
     }
     run_program(check, &output);
     const char *result = strstr(buf_cstr(&output), RESULT_MARK);
-    if (result == NULL) {
+    const char *changes = result ? strstr(result, CHANGES_MARK) : NULL;
+    if (changes == NULL) {
         append_as_one_line(&check->problem, buf_cstr(&output));
     } else {
-        result += strlen(RESULT_MARK);
-        int len = (int)strcspn(result, "\n");
-        buf_printf(&check->unsaved, "%s%.*s", check->unsaved.len && len ? ", " : "", len, result);
+        append_result(&check->unsaved, result, RESULT_MARK);
+        append_result(&check->changes, changes, CHANGES_MARK);
     }
     buf_deinit(&output);
 }
@@ -192,7 +206,8 @@ void restart_check_finish(struct restart_check *check, struct resp_writer *reply
                                {"installed", check->installed},
                                {"replaced", check->is_replaced ? "yes" : "no"},
                                {"problem", buf_cstr(&check->problem)},
-                               {"unsaved", buf_cstr(&check->unsaved)}};
+                               {"unsaved", buf_cstr(&check->unsaved)},
+                               {"changes", buf_cstr(&check->changes)}};
     if (reply) resp_map(reply, CONF_COUNT(fields));
     for (size_t i = 0; reply && i < CONF_COUNT(fields); i++) {
         resp_bulk_cstr(reply, fields[i][0]);
@@ -201,6 +216,7 @@ void restart_check_finish(struct restart_check *check, struct resp_writer *reply
     buf_deinit(&check->input);
     buf_deinit(&check->problem);
     buf_deinit(&check->unsaved);
+    buf_deinit(&check->changes);
     mem_free(check);
 }
 
@@ -227,34 +243,35 @@ static bool load_certificates(struct conf *conf, struct tls_options *tls) {
 }
 
 static void compare(struct conf *conf, const struct acl_registry *users, struct slice text,
-                    struct buf *list) {
+                    struct buf *unsaved, struct buf *changes) {
     struct conf_line line;
     struct buf value = {0};
     if (!conf_line_split(text, &line)) return;
-    if (line.count == 3) {
-        enum setting_kind kind =
-            slice_is(line.word[0], kind_names[SETTING_USER]) ? SETTING_USER : SETTING_OPTION;
+    for (enum setting_kind kind = 0; line.count == 3 && kind < CONF_COUNT(kind_names); kind++) {
+        if (!slice_is(line.word[0], kind_names[kind])) continue;
         print_setting(conf, users, kind, line.word[1], &value);
-        if (!slice_eq(buf_slice(&value), line.word[2])) append_name(list, kind, line.word[1]);
+        if (!slice_eq(buf_slice(&value), line.word[2]))
+            append_name(kind == SETTING_FIXED ? changes : unsaved, kind, line.word[1]);
     }
     buf_deinit(&value);
     conf_line_deinit(&line);
 }
 
 int restart_check_answer(struct conf *conf, struct acl_registry *users, struct tls_options *tls) {
-    struct buf input = {0}, list = {0};
+    struct buf input = {0}, unsaved = {0}, changes = {0};
     struct conf_error err;
     bool absent;
     bool ok = (users == NULL || load_users(users)) && load_certificates(conf, tls) &&
               conf_posix_files.read(NULL, "-", &input, &absent, &err);
     for (const char *at = buf_cstr(&input); ok && *at;) {
         size_t len = strcspn(at, "\n");
-        compare(conf, users, (struct slice){at, len}, &list);
+        compare(conf, users, (struct slice){at, len}, &unsaved, &changes);
         at += len + (at[len] == '\n');
     }
-    if (ok) printf(RESULT_MARK "%s\n", buf_cstr(&list));
+    if (ok) printf(RESULT_MARK "%s" CHANGES_MARK "%s\n", buf_cstr(&unsaved), buf_cstr(&changes));
     fflush(stdout);
     buf_deinit(&input);
-    buf_deinit(&list);
+    buf_deinit(&unsaved);
+    buf_deinit(&changes);
     return !ok;
 }

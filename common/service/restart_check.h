@@ -18,12 +18,13 @@
 
 struct restart_check;
 
-enum setting_kind { SETTING_OPTION, SETTING_USER };
+enum setting_kind { SETTING_OPTION, SETTING_USER, SETTING_FIXED };
 /* Tells whether a start takes this setting from somewhere else than the configuration. */
 typedef bool restart_check_filter(void *owner, enum setting_kind kind, struct slice name);
 
 struct restart_check *restart_check_create(void);
-/* Adds what was changed at run time and not saved. `users` and `is_stored_elsewhere` may be NULL. */
+/* Adds what was changed at run time and not saved, and the options that only a restart changes. `users` and
+ * `is_stored_elsewhere` may be NULL. */
 void restart_check_add_changes(struct restart_check *check, struct conf *conf,
                                const struct acl_registry *users, restart_check_filter *is_stored_elsewhere,
                                void *owner);

@@ -21,8 +21,8 @@ struct changes {
 
 struct comparison {
     struct wanted wanted;
-    struct changes shared[2];                     /* by whether they lower maxmemory */
-    struct texts fixed_names, restarts, machines; /* the last: other machines with processes to restart */
+    struct changes shared[2];        /* by whether they lower maxmemory */
+    struct texts restarts, machines; /* the last: other machines with processes to restart */
 };
 
 static void changes_add(struct changes *changes, const char *name, const char *value, const char *shown,
@@ -52,12 +52,35 @@ static bool set_own_options(struct apply *a, const struct step *step) {
     return process_change(a, step->process, &step->words);
 }
 
+static bool would_change_option(const struct apply *a, struct remote *p) {
+    for (const char *at = buf_cstr(&p->changes); *at; at += strspn(at, ", ")) {
+        size_t len = strcspn(at, ",");
+        if (texts_find(&a->fixed_names, (struct slice){at, len})) return true;
+        at += len;
+    }
+    return false;
+}
+
+/* A restart reads the configuration that `up` has written on the process's machine. */
+static bool has_new_configurations(const struct apply *a, struct rolling *rolling) {
+    ROLLING_FOR(p, rolling) {
+        if (p->is_selected && !would_change_option(a, p))
+            return ctl_error(
+                a->c,
+                "the configuration of %s lacks the change, so nothing was restarted. Run 'torc-ctl "
+                "up' with this file on every machine, and repeat this command",
+                p->title);
+    }
+    return true;
+}
+
 static bool restart(struct apply *a, const struct step *step) {
     struct rolling rolling = {.ctl = a->c, .accepts_problems = true, .accepts_downtime = a->options.force};
     rolling.proxy_login.password = deployment_password(a->d, PROCESS_PROXY);
     if (a->machine.index >= 0 && !a->options.no_local && !machine_start(&a->machine, &a->layout))
         return false;
-    bool ok = rolling_open(&rolling, &step->words) && rolling_prepare(&rolling) && rolling_run(&rolling);
+    bool ok = rolling_open(&rolling, &step->words) && rolling_prepare(&rolling) &&
+              has_new_configurations(a, &rolling) && rolling_run(&rolling);
     rolling_close(&rolling);
     ctl_resume_colocation(a->c);
     return ok;
@@ -133,7 +156,7 @@ static void note_fixed(struct apply *a, struct comparison *found, const struct l
             "this file on its machine.",
             address, name);
     } else {
-        plan_note(&found->fixed_names, "%s", name);
+        plan_note(&a->fixed_names, "%s", name);
         plan_note(&found->restarts, "%s", address);
         if (p->machine != a->machine.index || a->options.no_local)
             plan_note(&found->machines, "%s", a->d->machines[p->machine].host);
@@ -178,7 +201,7 @@ static void compare_process(struct apply *a, struct comparison *found, const str
 
 static void plan_restart(struct apply *a, const struct comparison *found) {
     struct buf names = {0}, addresses = {0}, machines = {0};
-    plan_print_list(&found->fixed_names, &names);
+    plan_print_list(&a->fixed_names, &names);
     plan_print_list(&found->restarts, &addresses);
     plan_print_list(&found->machines, &machines);
     struct step *step = plan_add(a, STAGE_RESTART, restart, "Restart %s, one at a time, to change %s.",
@@ -209,7 +232,6 @@ bool options_compare(struct apply *a) {
     plan_shared(a, STAGE_LESS_MEMORY, &found.shared[true]);
     if (found.restarts.count) plan_restart(a, &found);
     wanted_deinit(&found.wanted);
-    texts_clear(&found.fixed_names);
     texts_clear(&found.restarts);
     texts_clear(&found.machines);
     return ok;

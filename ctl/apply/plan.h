@@ -76,6 +76,7 @@ struct apply {
     bool only_open_kinds;        /* logins to the other kinds stay as they are for now */
     struct texts obstacles;      /* sentences; no step runs while there is one */
     struct texts notices;
+    struct texts fixed_names;         /* the options that need a restart */
     struct texts machines_without_up; /* hosts whose new processes do not answer */
 };
 

@@ -26,6 +26,7 @@ void remote_deinit(struct remote *p) {
     ctl_link_deinit(&p->link);
     buf_deinit(&p->problem);
     buf_deinit(&p->unsaved);
+    buf_deinit(&p->changes);
 }
 
 /* Returns NULL, with the reason in the link's `why`, unless the process answers. */
@@ -49,12 +50,14 @@ bool remote_check(struct remote *p, struct ctl *c) {
     p->is_replaced = false;
     buf_clear(&p->problem);
     buf_clear(&p->unsaved);
+    buf_clear(&p->changes);
     if (ctl_is_ok(&p->link, reply)) {
         copy_field(reply, "running", p->running);
         copy_field(reply, "installed", p->installed);
         copy_field(reply, "replaced", replaced);
         ctl_field(buf_slice(reply), "problem", &p->problem);
         ctl_field(buf_slice(reply), "unsaved", &p->unsaved);
+        ctl_field(buf_slice(reply), "changes", &p->changes);
         p->is_replaced = strcmp(replaced, "yes") == 0;
     } else if (strstr(p->link.why, "syntax error") || strstr(p->link.why, "does not pass on")) {
         snprintf(p->obstacle, sizeof(p->obstacle), "it runs %s, which cannot restart itself", p->running);

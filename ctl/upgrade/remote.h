@@ -29,6 +29,7 @@ struct remote {
     char obstacle[200];                  /* why it cannot restart itself; "": it can */
     struct buf problem;                  /* why the installed program would not start */
     struct buf unsaved;                  /* the settings that a restart would lose */
+    struct buf changes;                  /* the fixed options that a restart would change */
 };
 
 /* `p` is zeroed, and must not move afterwards. */

@@ -179,11 +179,14 @@ def test_options_and_outdated_files(sandbox):
 
 
 def test_option_that_needs_a_restart(sandbox):
-    """Only after `up` on every machine does the restart change it, and `apply` never claims otherwise."""
+    """Only after `up` on every machine can a restart change it. Until then, `apply` restarts nothing."""
     d = start(sandbox, machines=2, replicas=1)
     with load(d) as counters:
         edit(d, options={"tcp-backlog": 100})
-        assert "'up' must have run with this file on %s" % d[1].host in refused(d[0])
+        runs = [client(d, address).info("server")["run_id"] for address in addresses(d)[0]]
+        output = refused(d[0])
+        assert "'up' must have run with this file on %s" % d[1].host in output and "lacks the change" in output
+        assert runs == [client(d, address).info("server")["run_id"] for address in addresses(d)[0]]
         d.up(d[1])
         d[0].ctl("--yes", "apply")
         counters.wait_for_progress()

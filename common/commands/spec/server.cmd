@@ -860,7 +860,7 @@ SHUTDOWN -1
       restart token RESTART
       check? token CHECK
   reply       simple "OK" | nothing | {program: bulk, running: bulk, installed: bulk, replaced: bulk,
-              problem: bulk, unsaved: bulk}
+              problem: bulk, unsaved: bulk, changes: bulk}
 
 SLOWLOG -2
   summary     Look at the commands that took long
