@@ -5,6 +5,7 @@
  * Everything is checked here, so that whoever holds a map can trust it: names, addresses and slots are
  * unique, every member belongs to a shard, every index is in range. */
 #include "common/slots/slot_map.h"
+#include "common/base/map.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include <ctype.h>
@@ -79,6 +80,7 @@ struct reader {
     struct slot_map *map;
     struct buf *error;
     unsigned line;
+    struct map names, addresses; /* to the shard's index + 1 */
 };
 
 static bool fail(struct reader *r, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
@@ -91,10 +93,18 @@ static bool fail(struct reader *r, const char *fmt, ...) {
     return false;
 }
 
-static int shard_named(const struct slot_map *m, struct slice name) {
-    for (unsigned i = 0; i < m->shard_count; i++)
-        if (slice_eq(name, slice_of(m->shards[i].name))) return (int)i;
-    return -1;
+static int shard_named(const struct reader *r, struct slice name) {
+    return (int)(uintptr_t)map_get(&r->names, name) - 1;
+}
+
+/* Notes that the member's shard has its address. Returns the shard that had it before, or -1. */
+static int claim_address(struct reader *r, const struct slot_map_member *member) {
+    char key[sizeof(member->port) + SLOT_MAP_HOST_MAX];
+    size_t len = sizeof(member->port);
+    memcpy(key, &member->port, len);
+    for (const char *c = member->host; *c; c++)
+        key[len++] = (char)tolower((unsigned char)*c);
+    return (int)(uintptr_t)map_put(&r->addresses, (struct slice){key, len}, (void *)(member->shard + (uintptr_t)1)) - 1;
 }
 
 static bool is_name(struct slice name) {
@@ -115,10 +125,10 @@ static bool add_member(struct reader *r, struct slice address, unsigned shard, b
     if (!slot_map_parse_address(address, member.host, &member.port))
         return fail(r, "'%.*s' is not host:port", shown(address), address.ptr);
     if (m->member_count == SLOT_MAP_MEMBERS_MAX) return fail(r, "more than %d members", SLOT_MAP_MEMBERS_MAX);
-    for (unsigned i = 0; i < m->member_count; i++)
-        if (m->members[i].port == member.port && strcasecmp(m->members[i].host, member.host) == 0)
-            return fail(r, "%s:%d is a member of shard '%s' already", member.host, member.port,
-                        m->shards[m->members[i].shard].name);
+    int holder = claim_address(r, &member);
+    if (holder >= 0)
+        return fail(r, "%s:%d is a member of shard '%s' already", member.host, member.port,
+                    m->shards[holder].name);
     m->members = mem_realloc(m->members, (m->member_count + 1) * sizeof(*m->members));
     m->members[m->member_count++] = member;
     return true;
@@ -148,14 +158,14 @@ static bool take_shard(struct reader *r, const struct slice *words, int count) {
     if (!is_name(words[1]))
         return fail(r, "a shard's name has 1 to %d letters, digits, hyphens, dots or underscores",
                     SLOT_MAP_NAME_MAX);
-    if (shard_named(m, words[1]) >= 0)
+    if (shard_named(r, words[1]) >= 0)
         return fail(r, "there is a shard '%.*s' already", shown(words[1]), words[1].ptr);
     if (m->shard_count == SLOT_MAP_SHARDS_MAX) return fail(r, "more than %d shards", SLOT_MAP_SHARDS_MAX);
     unsigned shard = m->shard_count;
     m->shards = mem_realloc(m->shards, (shard + 1) * sizeof(*m->shards));
     m->shards[shard] = (struct slot_map_shard){.primary = (uint16_t)m->member_count};
     memcpy(m->shards[shard].name, words[1].ptr, words[1].len);
-    m->shard_count++;
+    map_put(&r->names, words[1], (void *)(uintptr_t)++m->shard_count);
     if (!add_member(r, words[2], shard, false)) return false;
     return count == 3 || take_slots(r, (uint16_t)shard, words[3]);
 }
@@ -163,7 +173,7 @@ static bool take_shard(struct reader *r, const struct slice *words, int count) {
 /* replica <shard> <host:port> */
 static bool take_replica(struct reader *r, const struct slice *words, int count) {
     if (count != 3) return fail(r, "a replica has the name of its shard and host:port");
-    int shard = shard_named(r->map, words[1]);
+    int shard = shard_named(r, words[1]);
     if (shard < 0)
         return fail(r, "there is no shard '%.*s'; its line comes first", shown(words[1]), words[1].ptr);
     return add_member(r, words[2], (unsigned)shard, true);
@@ -213,11 +223,15 @@ static bool take_lines(struct reader *r, struct slice text) {
 }
 
 bool slot_map_parse(struct slot_map *m, struct slice text, struct buf *error) {
-    struct reader r = {m, error, 0};
+    struct reader r = {.map = m, .error = error};
     slot_map_deinit(m);
-    if (take_lines(&r, text)) return true;
-    slot_map_deinit(m);
-    return false;
+    map_init(&r.names, text.len);
+    map_init(&r.addresses, text.len);
+    bool ok = take_lines(&r, text);
+    map_deinit(&r.names);
+    map_deinit(&r.addresses);
+    if (!ok) slot_map_deinit(m);
+    return ok;
 }
 
 /* --- text --- */
