@@ -1,6 +1,6 @@
 /* A map is a 32 KiB array of slot owners and a short array of shards. Finding a shard by name or address
- * is a linear search, which happens when a map is built or a redirect names a server, but not for ordinary
- * commands. */
+ * is a linear search, unless the index has it. That happens when a map is built, a server is connected or a
+ * redirect names one, but not for ordinary commands. */
 #include "proxy/topology/topology.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
@@ -58,6 +58,8 @@ struct topology *topology_copy(const struct topology *from) {
         t->shards[i].group = s->group ? mem_strdup(s->group) : NULL;
         copy_members(&t->shards[i], s);
     }
+    t->index = (struct map){0};
+    if (from->index.count) topology_index(t);
     return t;
 }
 
@@ -74,6 +76,7 @@ void topology_return(const struct topology **topology) {
     for (unsigned i = 0; i < t->shard_count; i++)
         free_shard(&t->shards[i]);
     mem_free(t->shards);
+    map_deinit(&t->index);
     colocation_deinit(&t->colocation);
     mem_free_sized(t, sizeof(*t));
 }
@@ -91,7 +94,27 @@ void topology_set_colocation(struct topology *t, const struct colocation *coloca
 
 /* --- queries --- */
 
+void topology_index(struct topology *t) {
+    map_deinit(&t->index);
+    TOPOLOGY_FOR(i, t) {
+        const struct topology_shard *s = &t->shards[i];
+        void *entry = (void *)(i + (uintptr_t)1);
+        map_put(&t->index, slice_of(s->name), entry);
+        map_put(&t->index, slice_of(s->primary.at), entry);
+        for (unsigned k = 0; k < s->replica_count; k++)
+            map_put(&t->index, slice_of(s->replica[k].at), entry);
+    }
+}
+
+/* The shard that the index names, or NULL. The map may have changed since, so the caller checks it. */
+static const struct topology_shard *indexed(const struct topology *t, struct slice key) {
+    uintptr_t number = (uintptr_t)map_get(&t->index, key) - 1;
+    return number < t->shard_count && t->shards[number].name ? &t->shards[number] : NULL;
+}
+
 uint16_t topology_shard_named(const struct topology *t, struct slice name) {
+    const struct topology_shard *s = indexed(t, name);
+    if (s && slice_eq(name, slice_of(s->name))) return (uint16_t)(s - t->shards);
     TOPOLOGY_FOR(i, t)
     if (slice_eq(name, slice_of(t->shards[i].name))) return i;
     return TOPOLOGY_NONE;
@@ -105,11 +128,15 @@ static unsigned replica_at(const struct topology_shard *s, const char *at) {
     return i;
 }
 
+static bool has_server(const struct topology_shard *s, const char *at) {
+    return strcmp(s->primary.at, at) == 0 || replica_at(s, at) < s->replica_count;
+}
+
 uint16_t topology_shard_at(const struct topology *t, const char *at) {
-    TOPOLOGY_FOR(i, t) {
-        const struct topology_shard *s = &t->shards[i];
-        if (strcmp(s->primary.at, at) == 0 || replica_at(s, at) < s->replica_count) return i;
-    }
+    const struct topology_shard *s = indexed(t, slice_of(at));
+    if (s && has_server(s, at)) return (uint16_t)(s - t->shards);
+    TOPOLOGY_FOR(i, t)
+    if (has_server(&t->shards[i], at)) return i;
     return TOPOLOGY_NONE;
 }
 
@@ -214,6 +241,17 @@ static bool add_named(struct topology *t, struct slice name, struct slice addres
     };
     t->is_pool = of_pool;
     return true;
+}
+
+uint16_t topology_add_group(struct topology *t, const char *group) {
+    char address[TOPOLOGY_NAME_MAX + 2];
+    uint16_t number = free_number(t);
+    snprintf(address, sizeof(address), "@%s", group);
+    if (number != TOPOLOGY_NONE)
+        t->shards[number] = (struct topology_shard){.name = mem_strdup(group),
+                                                    .group = mem_strdup(group),
+                                                    .primary = {.at = mem_strdup(address), .weight = 1}};
+    return number;
 }
 
 bool topology_add_node(struct topology *t, struct slice name, struct slice address, int64_t weight,
@@ -326,22 +364,27 @@ static bool same_members(const struct topology_shard *s, const char *primary, co
     return true;
 }
 
+bool topology_set_members(struct topology *t, uint16_t shard, const char *primary, const char *const *replicas,
+                          unsigned count) {
+    struct topology_shard *s = &t->shards[shard];
+    must(is_unshared(t));
+    if (count > TOPOLOGY_REPLICAS_MAX) count = TOPOLOGY_REPLICAS_MAX;
+    if (same_members(s, primary, replicas, count)) return false;
+    unsigned weight = s->primary.weight;
+    free_members(s);
+    s->primary = (struct topology_server){.at = mem_strdup(primary), .weight = weight};
+    s->replica_count = count;
+    for (unsigned k = 0; k < count; k++)
+        s->replica[k] = (struct topology_server){.at = mem_strdup(replicas[k]), .weight = 1};
+    return true;
+}
+
 bool topology_set_group(struct topology *t, const char *group, const char *primary,
                         const char *const *replicas, unsigned count) {
     bool changed = false;
-    must(is_unshared(t));
-    if (count > TOPOLOGY_REPLICAS_MAX) count = TOPOLOGY_REPLICAS_MAX;
     TOPOLOGY_FOR(i, t) {
-        struct topology_shard *s = &t->shards[i];
-        if (s->group == NULL || strcmp(s->group, group) != 0) continue;
-        if (same_members(s, primary, replicas, count)) continue;
-        unsigned weight = s->primary.weight;
-        free_members(s);
-        s->primary = (struct topology_server){.at = mem_strdup(primary), .weight = weight};
-        s->replica_count = count;
-        for (unsigned k = 0; k < count; k++)
-            s->replica[k] = (struct topology_server){.at = mem_strdup(replicas[k]), .weight = 1};
-        changed = true;
+        if (t->shards[i].group && strcmp(t->shards[i].group, group) == 0)
+            changed |= topology_set_members(t, i, primary, replicas, count);
     }
     return changed;
 }

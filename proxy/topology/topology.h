@@ -10,6 +10,7 @@
 #ifndef TORC_PROXY_TOPOLOGY_H
 #define TORC_PROXY_TOPOLOGY_H
 
+#include "common/base/map.h"
 #include "common/base/slice.h"
 #include "common/conf/conf.h"
 #include "common/record/record.h"
@@ -57,6 +58,7 @@ struct topology {
     uint8_t set_of[SLOTS_COUNT];   /* 1 + the index of the slot's set in `colocation`; 0: it is in none */
     bool has_acks;                 /* some group of the record has `acks` above 0 */
     bool is_pool;                  /* keys are placed by a hash ring, and no slots are assigned */
+    struct map index; /* name or address -> 1 + the shard's number at the time of topology_index */
 };
 
 /* Return an empty map, or a copy that may be changed, with one reference. */
@@ -109,6 +111,12 @@ bool topology_add_node(struct topology *t, struct slice name, struct slice addre
 bool topology_add_replica(struct topology *t, struct slice shard, struct slice address, int64_t weight,
                           struct conf_error *err);
 
+/* Adds a shard without slots for a group of the record, whose names are known to be unique. Returns
+ * TOPOLOGY_NONE if the map is full. */
+uint16_t topology_add_group(struct topology *t, const char *group);
+/* Lets the current names and addresses be found in constant time. They must be unique. */
+void topology_index(struct topology *t);
+
 /* Copies the sets into a map that has none. */
 void topology_set_colocation(struct topology *t, const struct colocation *colocation);
 
@@ -118,6 +126,9 @@ void topology_follow(struct topology *fresh, const struct topology *old);
 /* Records that the server at `at` serves the slot. A configured replica is promoted to primary of its
  * shard, and an unknown server becomes a new shard named by its address. Returns false if nothing changed. */
 bool topology_move(struct topology *t, uint16_t slot, const char *at);
+/* Sets one shard's members. Returns false if nothing changed. */
+bool topology_set_members(struct topology *t, uint16_t shard, const char *primary, const char *const *replicas,
+                          unsigned count);
 /* Sets a group's members as Sentinel reported them. Returns false if nothing changed. */
 bool topology_set_group(struct topology *t, const char *group, const char *primary,
                         const char *const *replicas, unsigned count);

@@ -11,6 +11,7 @@
 #include <stdio.h>
 
 #define WARN_AGAIN_US 60000000
+#define POLLED_BYTES_PER_S 16384
 
 struct deployment {
     struct servers *servers;
@@ -53,20 +54,6 @@ static bool is_served(const struct record *r, unsigned group) {
            (r->move.state == MOVE_COPY && strcmp(r->move.target, g->name) == 0);
 }
 
-static void put_slots(const struct record *r, unsigned group, struct buf *out) {
-    if (r->owner == NULL) {
-        buf_append_str(out, "0-16383");
-        return;
-    }
-    for (unsigned slot = 0, last; slot < SLOTS_COUNT; slot = last + 1) {
-        last = slot;
-        if (r->owner[slot] != group) continue;
-        while (last + 1 < SLOTS_COUNT && r->owner[last + 1] == group)
-            last++;
-        buf_printf(out, "%s%u-%u", out->len ? "," : "", slot, last);
-    }
-}
-
 static void set_identities(struct topology_shard *shard, const struct record_group *g) {
     char at[TOPOLOGY_TEXT_MAX + 1];
     shard->epoch = g->epoch;
@@ -86,7 +73,6 @@ static void set_members(struct topology *map, const struct record_group *g) {
     const struct record_member *primary_member = record_primary(g);
     uint16_t number = topology_shard_named(map, slice_of(g->name));
     unsigned count = 0;
-    if (number == TOPOLOGY_NONE) return;
     put_address(primary_member->host, primary_member->port, primary);
     for (unsigned i = 0; i < g->member_count && count < TOPOLOGY_REPLICAS_MAX; i++) {
         if (&g->members[i] == primary_member || g->members[i].away) continue;
@@ -94,7 +80,7 @@ static void set_members(struct topology *map, const struct record_group *g) {
         replicas[count] = at[count];
         count++;
     }
-    topology_set_group(map, g->name, primary, replicas, count);
+    topology_set_members(map, number, primary, replicas, count);
     set_identities(&map->shards[number], g);
 }
 
@@ -104,21 +90,19 @@ static struct topology *map_of(const struct record *r, struct conf_error *err) {
     map->deployment = r->deployment;
     map->pins = r->pins;
     topology_set_colocation(map, &r->colocation);
+    uint16_t numbers[RECORD_GROUPS_MAX];
     for (unsigned i = 0; i < r->group_count; i++) {
-        const struct record_group *g = &r->groups[i];
-        char group[TOPOLOGY_NAME_MAX + 2];
-        struct buf slots = {0};
         if (!is_served(r, i)) continue;
-        map->has_acks |= record_acks(g) > 0;
-        snprintf(group, sizeof(group), "@%s", g->name);
-        put_slots(r, i, &slots);
-        bool ok = topology_add_shard(map, slice_of(g->name), slice_of(group), buf_slice(&slots), err);
-        buf_deinit(&slots);
-        if (!ok) {
-            topology_return(&held);
-            return NULL;
-        }
-        set_members(map, g);
+        map->has_acks |= record_acks(&r->groups[i]) > 0;
+        numbers[i] = topology_add_group(map, r->groups[i].name);
+        if (numbers[i] != TOPOLOGY_NONE) continue;
+        conf_fail(err, "more than %d shards", TOPOLOGY_SHARDS_MAX);
+        topology_return(&held);
+        return NULL;
+    }
+    for (unsigned slot = 0; r->group_count && slot < SLOTS_COUNT; slot++) {
+        uint16_t group = r->owner ? r->owner[slot] : 0;
+        if (group != SLOT_MAP_NONE) map->owner[slot] = numbers[group];
     }
     return map;
 }
@@ -141,9 +125,10 @@ static bool apply(struct proposal *p, struct topology **next) {
     }
     const struct topology *old = *next;
     topology_follow(map, old);
-    for (unsigned i = 0; i < record_proposal->record.group_count;
-         i++) /* topology_follow may have restored older members */
-        set_members(map, &record_proposal->record.groups[i]);
+    topology_index(map);
+    for (unsigned i = 0; i < record_proposal->record.group_count; i++)
+        if (is_served(&record_proposal->record, i)) set_members(map, &record_proposal->record.groups[i]);
+    topology_index(map); /* with the new addresses */
     set_move(map, &record_proposal->record);
     topology_return(&old);
     *next = map;
@@ -314,6 +299,14 @@ void deployment_ask(struct deployment *d, struct backend *b, unsigned position) 
     if (d->file.thread == NULL) open_file(d); /* the option `sentinels` was set after the start */
     r->part = position;
     backend_send_words(b, r, (struct slice[]){SLICE("SENTINEL"), SLICE("RECORD")}, 2);
+}
+
+uint64_t deployment_version(const struct deployment *d) {
+    return d->last.version;
+}
+
+int64_t deployment_poll_us(const struct deployment *d) {
+    return d->only_from_file ? 0 : (int64_t)d->last_text.len * 1000000 / POLLED_BYTES_PER_S;
 }
 
 void deployment_add_sentinels(const struct deployment *d, struct buf *list) {

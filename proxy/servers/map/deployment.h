@@ -24,6 +24,9 @@ bool deployment_wanted(const struct deployment *d);
 /* Asks one sentinel for its record. `position` is its place in the option `sentinels`, from 1, or 0 if only
  * the record names it. */
 void deployment_ask(struct deployment *d, struct backend *b, unsigned position);
+uint64_t deployment_version(const struct deployment *d); /* of the latest record, or 0 */
+/* The time between two polls that keeps their traffic the same for a record of any size. */
+int64_t deployment_poll_us(const struct deployment *d);
 /* Appends ",host:port" for each sentinel in the record, since sentinels can move or be replaced. */
 void deployment_add_sentinels(const struct deployment *d, struct buf *list);
 

@@ -1,5 +1,8 @@
 /* Polls the sentinels, and subscribes to their events in order to poll again at once. Each sentinel is an
- * upstream like any server, with the same DNS lookup, connection handling and handshake. */
+ * upstream like any server, with the same DNS lookup, connection handling and handshake.
+ *
+ * A large record is fetched once for each announced version, and polled only rarely as long as the
+ * subscription works. */
 #include "proxy/servers/map/sentinels.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
@@ -28,6 +31,9 @@ struct sentinel {
     struct upstream *upstream;
     struct report *reports; /* owned; its latest report of each group */
     unsigned report_count;
+    bool subscribed;
+    int64_t asked_us;   /* when it was last asked for the record; 0: it may have announced one unheard */
+    uint64_t announced; /* the version in its last +record since then, or 0 */
 };
 
 struct group {
@@ -44,6 +50,7 @@ struct sentinels {
     struct group *groups; /* owned */
     unsigned group_count;
     int64_t asked_us;
+    uint64_t asked_version; /* the highest announced version that has been asked for */
     bool has_warned; /* that a sentinel refuses reports */
     struct deployment *deployment;
 };
@@ -215,7 +222,31 @@ static unsigned position_in(const char *sentinels, const char *at) {
 static void ask_for_record(struct sentinel *of) {
     struct upstream *u = of->upstream;
     struct backend *b = backend_shared(u, 0, 2);
-    if (b) deployment_ask(of->all->deployment, b, position_in(u->thread->conf->sentinels, u->at));
+    if (b == NULL) return;
+    of->asked_us = io_now_us(u->thread->io);
+    if (of->announced > of->all->asked_version) of->all->asked_version = of->announced;
+    of->announced = 0;
+    deployment_ask(of->all->deployment, b, position_in(u->thread->conf->sentinels, u->at));
+}
+
+static bool record_is_large(const struct sentinels *all) {
+    return deployment_wanted(all->deployment) && deployment_poll_us(all->deployment) > ASK_US;
+}
+
+static void fetch_announced(struct sentinel *of) {
+    if (of->announced <= deployment_version(of->all->deployment)) return;
+    struct backend *b = backend_shared(of->upstream, 0, 2);
+    if (b && b->first == NULL) ask_for_record(of);
+}
+
+/* In place of a poll, a PING proves that the subscription works. */
+static void poll_record(struct sentinel *of) {
+    struct upstream *u = of->upstream;
+    if (!record_is_large(of->all) || !of->subscribed || of->asked_us == 0 ||
+        io_now_us(u->thread->io) - of->asked_us >= deployment_poll_us(of->all->deployment))
+        ask_for_record(of);
+    else if (u->push_conn && u->push_conn->first == NULL)
+        backend_send_words(u->push_conn, request_new(u->thread, NULL, request_ignore, NULL), &SLICE("PING"), 1);
 }
 
 /* If the map comes from the record, per-group reports are not used: a lagging sentinel could roll the map
@@ -224,7 +255,7 @@ static void ask_all(struct sentinels *all) {
     all->asked_us = io_now_us(all->servers->thread->io);
     for (unsigned i = 0; i < all->count; i++)
         if (deployment_wanted(all->deployment))
-            ask_for_record(all->of[i]);
+            poll_record(all->of[i]);
         else
             for (unsigned k = 0; k < all->group_count; k++)
                 ask(all->of[i], all->groups[k].name);
@@ -252,12 +283,32 @@ void sentinels_report(struct sentinels *all, struct slice crossings) {
 
 /* --- events --- */
 
+/* Returns NULL if it has been removed. */
+static struct sentinel *sentinel_of(const struct sentinels *all, const struct upstream *u) {
+    for (unsigned i = 0; i < all->count; i++)
+        if (all->of[i]->upstream == u) return all->of[i];
+    return NULL;
+}
+
 static void pushed(struct backend *b, struct slice message) {
     struct sentinels *all = ((struct servers *)b->upstream->thread->members[CREW_SERVERS])->sentinels;
     const char *at = message.ptr, *end = at + message.len;
-    struct resp_token head, what;
+    struct sentinel *of = sentinel_of(all, b->upstream);
+    struct resp_token head, what, channel, text;
+    if (of == NULL || b->upstream->thread->closing) return;
     if (!resp_token_next(&at, end, &head) || !resp_token_next(&at, end, &what)) return;
-    if (slice_eq(what.text, SLICE("message")) && !b->upstream->thread->closing) ask_all(all);
+    if (slice_eq(what.text, SLICE("subscribe"))) {
+        of->subscribed = true;
+        of->asked_us = 0;
+    }
+    if (!slice_eq(what.text, SLICE("message"))) return;
+    if (!record_is_large(all))
+        ask_all(all);
+    else if (resp_token_next(&at, end, &channel) && slice_eq(channel.text, SLICE("+record")) &&
+             resp_token_next(&at, end, &text) &&
+             num_parse_uint64(text.text.ptr, text.text.len, &of->announced) &&
+             of->announced > all->asked_version)
+        fetch_announced(of);
 }
 
 static void push_conn_lost(struct backend *b) {
@@ -267,6 +318,7 @@ static void push_conn_lost(struct backend *b) {
 static void listen_to(struct sentinel *of) {
     struct upstream *u = of->upstream;
     if (u->push_conn) return;
+    of->subscribed = false;
     u->push_conn = backend_for_pushes(u, pushed, push_conn_lost);
     if (u->push_conn == NULL) return;
     backend_write_words(u->push_conn,
@@ -350,6 +402,8 @@ void sentinels_tend(struct sentinels *all, int64_t now_us) {
     if (all == NULL) return;
     for (unsigned i = 0; i < all->count; i++)
         backends_expire(all->of[i]->upstream, now_us);
+    for (unsigned i = 0; i < all->count; i++)
+        fetch_announced(all->of[i]); /* if it was busy, or the sentinel that was asked has not answered */
     if (all->asked_us && now_us - all->asked_us < ASK_US) return;
     take_groups(all);
     choose_sentinels(all);
