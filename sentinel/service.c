@@ -15,6 +15,7 @@
 #include "common/base/panic.h"
 #include "sentinel/control/controller.h"
 #include "sentinel/health/health.h"
+#include "sentinel/members/failure_reports.h"
 #include "sentinel/members/own_address.h"
 #include "sentinel/members/shared_settings.h"
 #include "sentinel/members/withdrawal.h"
@@ -243,7 +244,7 @@ static void server_heard(void *owner, struct server *s, struct slice hello) {
 static void server_informed(void *owner, struct server *s) {
     struct service *service = LIST_OWNER(owner, struct service, bootstrap);
     const struct record_group *g =
-        record_group(controller_record(service->controller), slice_of(s->group->name));
+        controller_group(service->controller, s->group->name);
     if (g) switch_primary(service, g);
 }
 static const struct monitored_ops monitored_ops = {server_up, server_heard, server_informed};
@@ -290,6 +291,7 @@ static void on_tick(struct io_timer *timer) {
     find_own_address(s);
     shared_settings_retry(&s->monitored);
     withdrawal_tick(&s->monitored);
+    failure_reports_tick(&s->monitored);
     clients_tick(&s->clients);
     tls_look_at_files(&s->options.tls);
     scripts_tick(&s->events.scripts);

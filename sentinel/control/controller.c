@@ -273,6 +273,7 @@ static void read_record(struct controller *c) {
     buf_clear(&c->text);
     buf_append_slice(&c->text, register_value(c->reg));
     membership_record(c);
+    distribution_record(c, &before);
     watch_record(c, &before);
     migration_record(c, &before);
     pins_record(c, &before);
@@ -333,6 +334,7 @@ struct controller *controller_create(const struct controller_ops *ops, void *own
     c->ops = ops;
     c->owner = owner;
     c->now_us = c->started_us = c->swept_us = now_us;
+    c->failover_due_us = INT64_MAX;
     controller_set_address(c, host, port);
     rng_seed(&c->rng, seed);
     map_init(&c->members, rng_next(&c->rng));
@@ -365,6 +367,8 @@ void controller_destroy(struct controller **c) {
         buf_deinit(&dying->pending[i].why);
     }
     watch_deinit(dying);
+    distribution_deinit(&dying->distribution);
+    map_deinit(&dying->names);
     map_deinit(&dying->members);
     for (unsigned i = 0; i < dying->held_count; i++)
         buf_deinit(&dying->held[i].text);

@@ -36,8 +36,8 @@ struct controller_ops {
     void (*record)(void *owner, const struct record *before, const struct record *now);
 
     /* Send GUARD ADOPT <member-id> <text>, GUARD REFUSE or GUARD DETACH to a member. `text` is the
-     * member's subset of the record. Pass the replies of the last two to controller_member_fenced and
-     * controller_member_detached. */
+     * member's subset of the record, or a delta of it. Pass the replies of the last two to
+     * controller_member_fenced and controller_member_detached. */
     void (*adopt)(void *owner, const struct record_group *g, const struct record_member *m,
                   struct slice text);
     void (*fence)(void *owner, const struct record_group *g, const struct record_member *m, uint64_t epoch);
@@ -113,6 +113,8 @@ void controller_set_priority(struct controller *c, const char *member_id, unsign
  * down-after-milliseconds. */
 void controller_member_lost(struct controller *c, const char *member_id, int64_t now_us);
 
+/* The member has rejected a delta, because its stored text is not the one that this sentinel has. */
+void controller_member_needs_whole(struct controller *c, const char *member_id, int64_t now_us);
 /* Replies to GUARD REFUSE (the member's fence epoch and the time since it last renewed a lease) and to
  * GUARD DETACH. */
 void controller_member_fenced(struct controller *c, const char *member_id, uint64_t epoch, int64_t age_us,
@@ -142,6 +144,8 @@ void controller_abort_failover(struct controller *c, const char *group, int64_t 
 
 const struct record *controller_record(const struct controller *c); /* has version 0 if there is none yet */
 struct slice controller_record_text(const struct controller *c);
+/* Like record_group on that record, but in constant time. */
+const struct record_group *controller_group(const struct controller *c, const char *name);
 /* Returns NULL if there is no such member. */
 const struct observed_state *controller_observed_state(const struct controller *c, const char *member_id);
 int64_t controller_last_heard_us(const struct controller *c, const char *member_id); /* 0 if never */
@@ -155,6 +159,8 @@ int64_t controller_extra_down_after_us(const struct controller *c, const char *g
 const char *controller_promoter(const struct controller *c, const char *group);
 /* Whether this sentinel has recently heard from a majority of sentinels, counting itself. */
 bool controller_has_majority(const struct controller *c);
+/* Whether it is in the record, and has not recently heard from a sentinel that comes before it there. */
+bool controller_is_first(const struct controller *c);
 
 /* --- pins (pins.c) --- */
 

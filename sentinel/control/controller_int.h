@@ -4,6 +4,7 @@
  *      membership.c     adds, replaces and drops sentinels
  *      change_queue.c   batches changes of the record
  *      watch.c          members' observed state, failure detection, lease renewal, repairs
+ *      distribution.c   sends members the record or a delta, and paces that
  *      coordinator.c    starts failovers and carries out their actions; this sentinel's fences
  *      stalls.c         extra time for a primary after needless failovers
  *      migration.c      carries out the plan of slot moves
@@ -30,10 +31,13 @@ struct watched_member {
     struct observed_state observed;
     int64_t heard_us;    /* last sign of life; initially the time at which monitoring began */
     int64_t pushed_us;   /* when it was last sent the record or REPLICAOF */
+    int64_t paced_us;    /* when it was last sent a record that had to wait for its turn */
+    int64_t outdated_us; /* since when such a record has been due and its version has not changed, or 0 */
     int64_t behind_us;   /* since when it has been the recorded primary without starting its epoch, or 0 */
     int64_t fenced_us;   /* since when it has been MEMBER_FENCED, or 0 */
     int64_t mismatch_us; /* since when its state and the record have disagreed, or 0 */
     bool heard, down;
+    bool needs_whole;      /* it has rejected a delta */
     bool was_linked;       /* it was linked to the primary at that primary's last heartbeat */
     uint64_t silent_epoch; /* the epoch in which it was the primary and is down by silence, or 0 */
     /* The zone in its latest INFO, and the one that the record had then. */
@@ -55,6 +59,8 @@ struct watched_group {
     struct watched_member **members; /* owned, in the record's order */
     unsigned member_count;
     uint64_t required_version;         /* members with an older record are sent the current one */
+    uint64_t own_version;              /* the last of those versions that concerned this group itself */
+    uint64_t slots_version;            /* the version since which it has had slots */
     int64_t down_after_us, timeout_us; /* down-after-milliseconds and failover-timeout */
     int64_t voted_us;
     int64_t promoted_us; /* when this sentinel learned of the current epoch */
@@ -164,6 +170,13 @@ struct zone_changes {
     bool changing;
 };
 
+struct distribution {
+    struct buf excerpt;    /* of the groups that have slots; empty if there are none */
+    struct buf delta;      /* the latest steps that led to it */
+    unsigned steps;        /* their number */
+    int64_t busy_until_us; /* when the paced sends so far are over, at the permitted rate */
+};
+
 struct controller {
     const struct controller_ops *ops;
     void *owner;
@@ -178,8 +191,11 @@ struct controller {
     uint64_t generation;          /* the register_generation from which `record` was parsed */
     struct watched_group *groups; /* owned, in the record's order */
     unsigned group_count;
+    struct map names;   /* name -> an entry of `groups` */
     struct map members; /* id -> struct watched_member, owned */
     int64_t sentinels_heard_us[RECORD_SENTINELS_MAX];
+    int64_t failover_due_us; /* no failover needs a tick before this time */
+    struct distribution distribution;
     struct probes probes;
     struct migration migration;
     struct pinning pinning;
@@ -245,9 +261,19 @@ bool watch_is_misconfigured(const struct controller *c, const struct watched_gro
 /* How long this sentinel lets those before it in the record act first, so that usually only one does a job
  * that all could do. */
 int64_t watch_stagger_us(const struct controller *c);
+/* This sentinel's place, from 0, among the `live` ones: itself and those that it has recently heard. */
+unsigned watch_rank(const struct controller *c, unsigned *live);
+
+/* Call after c->record has been replaced, and before watch_record. */
+void distribution_record(struct controller *c, const struct record *before);
+void distribution_deinit(struct distribution *d);
+/* Returns false if the member has to wait for its turn. */
+bool distribution_send(struct controller *c, const struct watched_group *w, struct watched_member *m);
 
 /* Starts a failover if the group needs one, and advances or ends the one in progress. */
 void coordinator_run(struct controller *c, struct watched_group *w);
+/* Call after an input to the group's failover that coordinator_run does not follow. */
+void coordinator_note_due(struct controller *c, const struct watched_group *w);
 /* Handles sentinel `from`'s request to fence primaries below `epoch`. */
 void coordinator_fence(struct controller *c, struct watched_group *w, const char *from, uint64_t epoch);
 /* Resets the timers that applied to the previous epoch. */

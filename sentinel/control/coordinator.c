@@ -157,6 +157,12 @@ void coordinator_run(struct controller *c, struct watched_group *w) {
     report_steps(c, w);
     while (w->failover && failover_next(w->failover, &out))
         step(c, w, &out);
+    coordinator_note_due(c, w);
+}
+
+void coordinator_note_due(struct controller *c, const struct watched_group *w) {
+    if (w->failover && failover_wakes_at(w->failover) < c->failover_due_us)
+        c->failover_due_us = failover_wakes_at(w->failover);
 }
 
 /* --- fencing --- */

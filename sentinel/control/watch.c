@@ -24,8 +24,7 @@
 /* --- mirroring the record's groups and members --- */
 
 struct watched_group *watch_group(const struct controller *c, const char *name) {
-    const struct record_group *g = record_group(&c->record, slice_of(name));
-    return g ? &c->groups[g - c->record.groups] : NULL;
+    return map_get(&c->names, slice_of(name));
 }
 
 const struct record_group *watch_record_group(const struct controller *c, const struct watched_group *w) {
@@ -127,11 +126,17 @@ static void push_record(struct controller *c, struct watched_group *w, struct wa
         return;
     /* It may win an election by its data. Without the record it takes no write (see is_unusable). */
     if (record_demands_other_zone(g) && !m->observed.obeys_zones && m == watch_primary(c, w)) return;
-    struct buf text = {0};
-    record_print_for(&c->record, g, &text);
-    m->pushed_us = c->now_us;
-    c->ops->adopt(c->owner, g, &g->members[m->index], buf_slice(&text));
-    buf_deinit(&text);
+    if (distribution_send(c, w, m)) m->pushed_us = c->now_us;
+}
+
+void controller_member_needs_whole(struct controller *c, const char *member_id, int64_t now_us) {
+    struct watched_member *m = map_get(&c->members, slice_of(member_id));
+    if (m == NULL) return;
+    controller_enter(c, now_us);
+    m->needs_whole = true;
+    m->pushed_us = 0;
+    push_record(c, &c->groups[m->group], m);
+    controller_leave(c);
 }
 
 /* Reads a setting in milliseconds, capped so that adding it to a time cannot overflow. */
@@ -161,19 +166,19 @@ static void next_epoch(struct controller *c, struct watched_group *w, const stru
 void watch_record(struct controller *c, const struct record *before) {
     struct watched_group *old = c->groups;
     unsigned old_count = c->group_count;
-    bool sentinels = same_sentinels(before, &c->record);
+    bool sentinels = same_sentinels(before, &c->record), moves_differ = migration_differs(before, &c->record);
     bool map = !same_table(before->owner, c->record.owner) ||
-               !same_table(before->releaser, c->record.releaser) || migration_differs(before, &c->record) ||
+               !same_table(before->releaser, c->record.releaser) || moves_differ ||
                colocation_is_on(&before->colocation) != colocation_is_on(&c->record.colocation) ||
                before->pin_change.id != c->record.pin_change.id ||
                before->pin_change.state != c->record.pin_change.state ||
                before->pin_change.stage != c->record.pin_change.stage;
     c->group_count = c->record.group_count;
     c->groups = mem_zalloc((c->group_count + 1) * sizeof(*c->groups));
-    struct map names;
-    map_init(&names, rng_next(&c->rng));
-    for (unsigned i = 0; i < old_count; i++)
-        map_put(&names, slice_of(old[i].name), &old[i]);
+    struct map names = c->names;
+    map_init(&c->names, rng_next(&c->rng));
+    for (unsigned i = 0; i < c->group_count; i++)
+        map_put(&c->names, slice_of(c->record.groups[i].name), &c->groups[i]);
     for (unsigned i = 0; i < c->group_count; i++) {
         const struct record_group *g = &c->record.groups[i];
         struct watched_group *w = &c->groups[i], *previous = map_remove(&names, slice_of(g->name));
@@ -186,7 +191,10 @@ void watch_record(struct controller *c, const struct record *before) {
         }
         memcpy(w->name, g->name, sizeof(g->name));
         if (!same || !sentinels || before->deployment != c->record.deployment)
-            w->required_version = c->record.version;
+            w->required_version = w->own_version = c->record.version;
+        if (moves_differ && (move_involves(&before->move, g->name) || move_involves(&c->record.move, g->name)))
+            w->own_version = c->record.version;
+        if (previous_group == NULL || previous_group->slots == 0) w->slots_version = c->record.version;
         if (!same && (g->slots || g->release_version || record_is_moving(&c->record, g->name))) map = true;
         if (!sentinels) memset(w->votes, 0, sizeof(w->votes));
         if (w->renewed_us == 0) w->renewed_us = c->started_us; /* it may have renewed until the restart */
@@ -231,11 +239,26 @@ void watch_record(struct controller *c, const struct record *before) {
     }
 }
 
+unsigned watch_rank(const struct controller *c, unsigned *live) {
+    int own = controller_own_index(c);
+    unsigned before = 0;
+    *live = 1;
+    for (int i = 0; i < (int)c->record.sentinel_count; i++) {
+        if (i == own || !c->sentinels_heard_us[i] || c->now_us - c->sentinels_heard_us[i] >= 2 * VOTE_REPEAT_US)
+            continue;
+        before += i < own;
+        ++*live;
+    }
+    return before;
+}
+
 int64_t watch_stagger_us(const struct controller *c) {
-    int own = controller_own_index(c), before = 0;
-    for (int i = 0; i < own; i++)
-        before += c->sentinels_heard_us[i] && c->now_us - c->sentinels_heard_us[i] < 2 * VOTE_REPEAT_US;
-    return before * STAGGER_US;
+    unsigned live;
+    return (int64_t)watch_rank(c, &live) * STAGGER_US;
+}
+
+bool controller_is_first(const struct controller *c) {
+    return controller_own_index(c) >= 0 && watch_stagger_us(c) == 0;
 }
 
 /* --- failure detection --- */
@@ -279,11 +302,12 @@ static void vote(struct controller *c, struct watched_group *w) {
     update_odown(c, w);
 }
 
-static void tell_failover_down(const struct controller *c, struct watched_group *w,
+static void tell_failover_down(struct controller *c, struct watched_group *w,
                                const struct watched_member *m) {
     struct observed_state silent = m->observed;
     silent.state = MEMBER_SILENT;
     if (w->failover) failover_member_observed(w->failover, m->id, &silent, c->now_us);
+    coordinator_note_due(c, w);
 }
 
 static void set_down(struct controller *c, struct watched_member *m, bool down) {
@@ -532,6 +556,7 @@ struct controller_answer controller_member_observed(struct controller *c, const 
     report_observed_state(c, w, m, observed);
     bool is_new_kind = !m->heard || m->observed.guarded != observed->guarded;
     note_silence(c, w, m, observed);
+    if (m->observed.version != observed->version) m->outdated_us = 0;
     m->observed = *observed;
     if (cannot_meet_zone_demand(watch_record_group(c, w), m)) m->observed.priority = 0;
     m->heard_us = now_us;
@@ -560,6 +585,7 @@ void controller_set_priority(struct controller *c, const char *member_id, unsign
     m->observed.priority = priority;
     if (c->groups[m->group].failover)
         failover_member_priority(c->groups[m->group].failover, member_id, priority);
+    coordinator_note_due(c, &c->groups[m->group]);
 }
 
 void controller_member_lost(struct controller *c, const char *member_id, int64_t now_us) {
@@ -594,6 +620,7 @@ void watch_tick(struct controller *c) {
     int64_t gap_us = c->now_us - c->swept_us;
     bool sweeps = gap_us >= SWEEP_US;
     if (sweeps) sweep(c, gap_us);
+    c->failover_due_us = INT64_MAX;
     for (unsigned i = 0; i < c->group_count; i++)
         if (sweeps || c->groups[i].failover) coordinator_run(c, &c->groups[i]);
 }
@@ -602,10 +629,7 @@ int64_t controller_wakes_at(const struct controller *c) {
     int64_t at_us = register_wakes_at(c->reg);
     if (c->group_count && c->swept_us + SWEEP_US < at_us) at_us = c->swept_us + SWEEP_US;
     if (c->join_port && c->join_us < at_us) at_us = c->join_us;
-    for (unsigned i = 0; i < c->group_count; i++)
-        if (c->groups[i].failover && failover_wakes_at(c->groups[i].failover) < at_us)
-            at_us = failover_wakes_at(c->groups[i].failover);
-    return at_us;
+    return c->failover_due_us < at_us ? c->failover_due_us : at_us;
 }
 
 /* --- queries --- */
@@ -627,6 +651,11 @@ int64_t controller_last_heard_us(const struct controller *c, const char *member_
 bool controller_is_sdown(const struct controller *c, const char *member_id) {
     const struct watched_member *m = member_named(c, member_id);
     return m && m->down;
+}
+
+const struct record_group *controller_group(const struct controller *c, const char *name) {
+    const struct watched_group *w = watch_group(c, name);
+    return w ? watch_record_group(c, w) : NULL;
 }
 
 bool controller_is_odown(const struct controller *c, const char *group) {

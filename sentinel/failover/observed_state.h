@@ -23,6 +23,7 @@ struct observed_state {
     uint64_t offset;
     enum move_support moves;
     bool moves_pins;
+    bool takes_deltas;                      /* common/record/delta.h */
     bool obeys_zones;                       /* as a primary, it can count only the replicas of other zones */
     unsigned priority;                      /* replica-priority; 0 asks never to be promoted */
     char primary_host[RECORD_HOST_MAX + 1]; /* the primary of a real Redis replica, or "" */

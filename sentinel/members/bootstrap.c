@@ -191,7 +191,7 @@ static struct server *rendezvous_primary(struct bootstrap *b) {
 static bool explain_obstacle(struct bootstrap *b, const struct server *s) {
     const char *group = s->group->name;
     if (s->id[0] || now_of(b) - s->since_us < SETUP_MS * 1000) return false;
-    if (record_group(controller_record(b->controller), slice_of(group))) return false;
+    if (controller_group(b->controller, group)) return false;
     if (server_rejects_login(s)) {
         log_warning(b->log, "%s:%u %s. Set 'sentinel auth-pass %s PASSWORD', and auth-user if needed",
                     s->host, s->port,

@@ -112,7 +112,7 @@ static bool is_alias(const struct server *s) {
 /* Records the primary of a new group, or a new replica of a recorded group. A removed server keeps
  * replicating, but is not added again. */
 static void consider_new_server(struct monitored *mon, const struct server *s) {
-    const struct record_group *g = record_group(controller_record(mon->controller), slice_of(s->group->name));
+    const struct record_group *g = controller_group(mon->controller, s->group->name);
     if (g == NULL && first_start_is_held(s, NULL)) return;
     if (g == NULL && s->info.role == ROLE_PRIMARY)
         propose_member(mon, s, s->group->name, true);

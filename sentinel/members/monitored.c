@@ -35,8 +35,7 @@ struct server *monitored_find_at(const struct monitored *mon, const struct group
 }
 
 struct server *monitored_primary(const struct monitored *mon, const struct group_settings *g) {
-    const struct record *record = controller_record(mon->controller);
-    const struct record_group *group = record_group(record, slice_of(g->name));
+    const struct record_group *group = controller_group(mon->controller, g->name);
     return group ? monitored_find(mon, group->primary) : monitored_find_at(mon, g, g->host, g->port);
 }
 
@@ -107,7 +106,7 @@ bool monitored_drained(const struct monitored *mon) {
 /* Starts a planned failover for a primary that sent BYE. Returns true if it started, or if the server is
  * no longer the primary. */
 static bool start_handover(struct monitored *mon, const struct server *s, struct buf *why) {
-    const struct record_group *g = record_group(controller_record(mon->controller), slice_of(s->group->name));
+    const struct record_group *g = controller_group(mon->controller, s->group->name);
     const struct record_member *primary = g ? record_primary(g) : NULL;
     if (primary && strcmp(primary->id, s->id) != 0) return true;
     return controller_failover(mon->controller, s->group->name, FAILOVER_PLANNED,
@@ -125,7 +124,7 @@ static void retry_handover(struct monitored *mon, struct server *s) {
 static bool is_gone(const struct monitored *mon, const struct server *s) {
     if (s->id[0] || watch_now_us(&mon->watch) - (s->reply_us ? s->reply_us : s->since_us) < GONE_US)
         return false;
-    return record_group(controller_record(mon->controller), slice_of(s->group->name)) != NULL;
+    return controller_group(mon->controller, s->group->name) != NULL;
 }
 
 /* The INFO of a new member came before the record had it, and the next one is not due for a while. */
@@ -157,6 +156,7 @@ static struct observed_state observe(const struct server *s) {
     struct observed_state observed = {.state =
                                           guarded || s->info.role != ROLE_REPLICA ? MEMBER_FREE : follows,
                                       .guarded = guarded,
+                                      .takes_deltas = s->takes_deltas,
                                       .is_replica = s->info.role == ROLE_REPLICA,
                                       .link_down = !guarded && !s->info.link_up,
                                       .offset = s->info.offset,

@@ -8,6 +8,7 @@
  * Nothing is queued or retried here: the controller repeats a command until it sees the effect. */
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "common/record/delta.h"
 #include "sentinel/members/monitored_int.h"
 #include <stdio.h>
 
@@ -54,11 +55,21 @@ bool monitored_release(const struct monitored *mon, struct server *s) {
     return true;
 }
 
+static void on_adopted(void *owner, struct slice reply) {
+    const struct server *s = owner;
+    const struct monitored *mon = s->watch->owner;
+    if (reply.ptr && resp_is_error(reply, "MISFIT"))
+        controller_member_needs_whole(mon->controller, s->id, watch_now_us(&mon->watch));
+    else
+        log_if_error(owner, reply);
+}
+
 void monitored_send_adopt(struct monitored *mon, const struct record_member *m, struct slice text) {
     struct server *s = reachable_member(mon, m);
     if (s == NULL || s->kind != SERVER_TORC) return;
+    if (!s->takes_deltas && record_delta_version(text)) return; /* an older release has just taken its place */
     const struct slice words[] = {SLICE("GUARD"), SLICE("ADOPT"), slice_of(m->id), text};
-    resp_client_send_argv(&s->commands, words, 4, log_if_error, s);
+    resp_client_send_argv(&s->commands, words, 4, on_adopted, s);
 }
 
 /* Parses an array that starts with `count` numbers. A further element is stored in *trailing. */

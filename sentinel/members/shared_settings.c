@@ -99,7 +99,7 @@ static void applied(void *arg, const char *why_not) {
             if (has(g->unpublished, i) && !arrived) left |= 1u << i;
         }
         g->unpublished = left;
-        const struct record_group *now = record_group(controller_record(mon->controller), slice_of(g->name));
+        const struct record_group *now = controller_group(mon->controller, g->name);
         if (now) load_from_record(g, now);
     }
     mem_free_sized(change, sizeof(*change));
@@ -121,7 +121,7 @@ void shared_settings_publish(struct monitored *mon, struct group_settings *g, st
     for (unsigned i = 0; i < OPTIONS; i++) {
         if (!slice_is(option, options[i].name)) continue;
         g->unpublished |= 1u << i;
-        if (record_group(controller_record(mon->controller), slice_of(g->name))) propose(mon, g);
+        if (controller_group(mon->controller, g->name)) propose(mon, g);
     }
 }
 
@@ -129,7 +129,7 @@ void shared_settings_retry(struct monitored *mon) {
     LIST_FOR(at, next, &mon->settings->groups) {
         struct group_settings *g = LIST_OWNER(at, struct group_settings, link);
         if (g->unpublished == 0 || g->publishing) continue;
-        if (record_group(controller_record(mon->controller), slice_of(g->name))) propose(mon, g);
+        if (controller_group(mon->controller, g->name)) propose(mon, g);
     }
 }
 

@@ -257,6 +257,10 @@ static void on_status(void *owner, struct slice reply) {
     status_field(reply, "deployment", deployment, sizeof(deployment));
     s->reported_deployment = record_parse_deployment(slice_of(deployment));
     read_generation(s, reply);
+    char flag[2];
+    s->takes_deltas = status_field(reply, "deltas", flag, sizeof(flag));
+    s->takes_failure_reports = status_field(reply, "failure-reports", flag, sizeof(flag));
+    s->failures_told_us = 0;
     s->identified = true;
     update_beats_connection(s);
     s->watch->ops->up(s);

@@ -12,6 +12,7 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/conf/conf_file.h"
+#include "common/record/own_requests.h"
 #include "common/record/record.h"
 #include "common/slots/slot_digest.h"
 #include "server/cluster/cluster_int.h"
@@ -38,8 +39,10 @@ static const struct slot_map *deployment_map(void *cluster, uint16_t *own_shard)
     return &c->map;
 }
 
+/* The sentinels publish their hellos at every primary themselves. */
 static uint64_t forward(void *cluster, const struct slice *words, int count) {
-    return bus_publish(&((struct cluster *)cluster)->bus, words, count);
+    struct cluster *c = cluster;
+    return c->recorded && slice_eq(words[0], SLICE(HELLO_CHANNEL)) ? 0 : bus_publish(&c->bus, words, count);
 }
 
 static bool awaits(void *cluster, const struct slot_map_member *member, uint64_t number) {
@@ -93,6 +96,7 @@ static bool cluster_stop(void *self) {
 
 void cluster_destroy(struct cluster **c) {
     mem_free((*c)->ids);
+    bus_deinit(&(*c)->bus);
     slot_map_deinit(&(*c)->map);
     mem_free_sized(*c, sizeof(**c));
     *c = NULL;
@@ -243,6 +247,18 @@ bool cluster_load(struct cluster *c) {
 
 /* --- from a record --- */
 
+/* For maps from records, whose members are in order, this is same_maps without the epoch. */
+static bool same_layout(const struct slot_map *a, const struct slot_map *b) {
+    if (a->shard_count != b->shard_count || a->member_count != b->member_count) return false;
+    for (unsigned i = 0; i < a->shard_count; i++)
+        if (strcmp(a->shards[i].name, b->shards[i].name) != 0) return false;
+    for (unsigned i = 0; i < a->member_count; i++) {
+        const struct slot_map_member *x = &a->members[i], *y = &b->members[i];
+        if (x->port != y->port || x->shard != y->shard || strcmp(x->host, y->host) != 0) return false;
+    }
+    return memcmp(a->owner, b->owner, sizeof(a->owner)) == 0;
+}
+
 static bool same_maps(const struct slot_map *a, const struct slot_map *b) {
     struct buf text_a = {0}, text_b = {0};
     slot_map_print(a, &text_a);
@@ -261,20 +277,28 @@ void cluster_set_unavailable(struct cluster *c, bool unavailable) {
     c->unavailable = unavailable;
 }
 
+void cluster_take_failures(struct cluster *c, struct slice down, struct slice unavailable) {
+    bus_take_report(&c->bus, down, unavailable);
+}
+
 static int find_member(const struct slot_map *map, const struct record_member *m) {
     for (unsigned i = 0; m && i < map->member_count; i++)
         if (map->members[i].port == m->port && strcasecmp(map->members[i].host, m->host) == 0) return (int)i;
     return CLUSTER_NOBODY;
 }
 
-/* Of the members of the map that it has, which came from this record. */
+/* Of the members of the map that it has, which came from this record and has its groups in the same order. */
 static void take_ids(struct cluster *c, const struct record *r) {
     mem_free(c->ids);
     c->ids = mem_zalloc((c->map.member_count + 1) * sizeof(*c->ids));
+    const struct record_group *g = r->groups;
     for (unsigned i = 0; i < c->map.member_count; i++) {
         const struct slot_map_member *at = &c->map.members[i];
-        const struct record_group *g = record_group(r, slice_of(c->map.shards[at->shard].name));
-        const struct record_member *m = g ? record_member_at(g, at->host, at->port) : NULL;
+        while (strcmp(g->name, c->map.shards[at->shard].name) != 0) {
+            g++;
+            must(g < r->groups + r->group_count);
+        }
+        const struct record_member *m = record_member_at(g, at->host, at->port);
         if (m)
             memcpy(c->ids[i], m->id, sizeof(*c->ids));
         else
@@ -292,10 +316,8 @@ void cluster_take_record(struct cluster *c, const struct record *r, const struct
     slot_map_init(&map);
     if (record_slot_map(r, group, &map, &error)) {
         int self = find_member(&map, record_member(group, slice_of(member)));
-        uint64_t epoch = map.epoch;
-        map.epoch = c->map.epoch;
-        bool same = c->recorded && self == c->self && same_maps(&map, &c->map);
-        map.epoch = c->map.epoch = epoch;
+        bool same = c->recorded && self == c->self && same_layout(&map, &c->map);
+        c->map.epoch = map.epoch;
         c->recorded = true;
         bool imports = r->move.state == MOVE_COPY && group && strcmp(r->move.target, group->name) == 0;
         c->incoming_slots = imports ? r->move.slots : (struct slot_set){.bits = {0}};

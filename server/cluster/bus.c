@@ -1,15 +1,20 @@
 /* Forwards PUBLISH to the other cluster members (see bus.h). Each member has one outgoing link, opened when
- * the member appears in the slot map. After a failure the next message reopens it. When
+ * the member appears in a small slot map, or else by the first message. After a failure the next message reopens it. When
  * tls-cluster changes, a link is replaced as soon as all its messages are answered, so that none is lost. */
 #include "server/cluster/bus.h"
 #include "common/base/mem.h"
 #include "common/base/split.h"
+#include "common/record/failure_report.h"
+#include <stdio.h>
 #include <string.h>
 
 #define WAITING_MAX    ((size_t)16 << 20) /* bytes queued for a slow peer; further messages are dropped */
 #define RETRY_US       100000
 #define PROBE_US       1000000
 #define DEPARTED_US    2000000
+#define IDLE_US        60000000 /* without a message, after which a large cluster's links are closed */
+#define UNREPORTED_MAX 10 /* probe periods that a large cluster waits for a sentinel's first report */
+#define ADDRESS_MAX    (SLOT_MAP_HOST_MAX + 8)
 #define UNANSWERED_MAX 3 /* probes in a row, after which a peer counts as disconnected */
 
 struct peer {
@@ -19,6 +24,7 @@ struct peer {
     char host[SLOT_MAP_HOST_MAX + 1];
     uint16_t port;
     bool known;             /* mark used by bus_follow: the new map lists it */
+    bool is_next;           /* it follows this server in the map */
     bool up;                /* it has replied on this link */
     int64_t failed_us;      /* when the last connection attempt failed; 0: it did not */
     int64_t departed_us;    /* since when the map does not list it; 0: it does */
@@ -111,7 +117,13 @@ static void on_tls_changed(void *owner) {
 
 /* --- the peers --- */
 
+static struct slice address_of(const char *host, uint16_t port, char out[ADDRESS_MAX]) {
+    return (struct slice){out, (size_t)snprintf(out, ADDRESS_MAX, "%s:%u", host, port)};
+}
+
 static void drop(struct peer *p) {
+    char address[ADDRESS_MAX];
+    map_remove(&p->bus->addresses, address_of(p->host, p->port, address));
     if (p->link) resp_client_destroy(&p->link, &p->bus->closing);
     list_remove(&p->at);
     resp_writer_deinit(&p->waiting);
@@ -119,11 +131,8 @@ static void drop(struct peer *p) {
 }
 
 static struct peer *find_peer(const struct bus *b, const struct slot_map_member *m) {
-    LIST_FOR(at, next, &b->peers) {
-        struct peer *p = LIST_OWNER(at, struct peer, at);
-        if (p->port == m->port && strcmp(p->host, m->host) == 0) return p;
-    }
-    return NULL;
+    char address[ADDRESS_MAX];
+    return map_get(&b->addresses, address_of(m->host, m->port, address));
 }
 
 static struct peer *find_or_add(struct bus *b, const struct slot_map_member *m) {
@@ -135,10 +144,21 @@ static struct peer *find_or_add(struct bus *b, const struct slot_map_member *m) 
     p->port = m->port;
     memcpy(p->host, m->host, sizeof(p->host));
     list_append(&b->peers, &p->at);
+    char address[ADDRESS_MAX];
+    map_put(&b->addresses, address_of(p->host, p->port, address), p);
     return p;
 }
 
 /* --- probing --- */
+
+static bool probes_all(const struct bus *b) {
+    return !b->is_large || (!b->has_report && b->unreported > UNREPORTED_MAX);
+}
+
+/* One link always stays: proxies take a server that has sent nothing for one that forwards nothing. */
+static bool keeps_link(const struct peer *p) {
+    return p->is_next || probes_all(p->bus);
+}
 
 /* A silent link is replaced, because the peer's host may have dropped it without notice. */
 static void probe(struct peer *p) {
@@ -157,12 +177,16 @@ static void probe(struct peer *p) {
 static void on_probe(struct io_timer *timer) {
     struct bus *b = LIST_OWNER(timer, struct bus, probe);
     io_timer_set(b->io, timer, io_now_us(b->io) + PROBE_US);
+    b->unreported += b->is_large && b->unreported <= UNREPORTED_MAX;
+    bool is_idle = b->published == 0 || io_now_us(b->io) - b->published_us > IDLE_US;
     LIST_FOR(at, next, &b->peers) {
         struct peer *p = LIST_OWNER(at, struct peer, at);
         if (p->departed_us && io_now_us(b->io) - p->departed_us > DEPARTED_US)
             drop(p);
-        else
+        else if (keeps_link(p) || (p->link && p->unanswered && !is_idle))
             probe(p);
+        else if (p->link && is_idle)
+            lose_link(p);
     }
 }
 
@@ -170,7 +194,24 @@ void bus_start_probing(struct bus *b) {
     if (b->io && !io_timer_is_set(&b->probe)) io_timer_set(b->io, &b->probe, io_now_us(b->io) + PROBE_US);
 }
 
+static void note_failures(struct bus *b, struct slice list, enum bus_health health) {
+    _Static_assert(BUS_ONLINE == 0, "a member that is not listed is online");
+    while (list.len)
+        map_put(&b->failures, slice_take_until(&list, ' '), (void *)(uintptr_t)health);
+}
+
+void bus_take_report(struct bus *b, struct slice down, struct slice unavailable) {
+    b->has_report = true;
+    map_deinit(&b->failures);
+    map_init(&b->failures, 1);
+    note_failures(b, down, BUS_DISCONNECTED);
+    note_failures(b, unavailable, BUS_UNAVAILABLE);
+}
+
 enum bus_health bus_health_of(const struct bus *b, const struct slot_map_member *m) {
+    char address[ADDRESS_MAX];
+    if (!probes_all(b))
+        return (enum bus_health)(uintptr_t)map_get(&b->failures, address_of(m->host, m->port, address));
     const struct peer *p = io_timer_is_set(&b->probe) ? find_peer(b, m) : NULL;
     return p ? p->health : BUS_ONLINE;
 }
@@ -181,19 +222,31 @@ void bus_init(struct bus *b) {
     io_timer_init(&b->probe, on_probe);
     list_init(&b->peers);
     list_init(&b->closing);
+    map_init(&b->addresses, 1); /* a fixed seed is safe: only operators choose addresses */
+    map_init(&b->failures, 1);
+}
+
+void bus_deinit(struct bus *b) {
+    map_deinit(&b->addresses);
+    map_deinit(&b->failures);
 }
 
 void bus_follow(struct bus *b, const struct slot_map *map, int self) {
     if (b->io == NULL) return;
     b->tls->cluster_changed = on_tls_changed;
     b->tls->cluster_owner = b;
-    for (unsigned i = 0; i < map->member_count; i++)
-        if ((int)i != self) find_or_add(b, &map->members[i])->known = true;
+    b->is_large = map->member_count > SMALL_CLUSTER_MEMBERS_MAX;
+    for (unsigned i = 0; i < map->member_count; i++) {
+        if ((int)i == self) continue;
+        struct peer *p = find_or_add(b, &map->members[i]);
+        p->known = true;
+        p->is_next = i == (unsigned)(self + 1) % map->member_count;
+    }
     LIST_FOR(at, next, &b->peers) {
         struct peer *p = LIST_OWNER(at, struct peer, at);
         if (!p->known) {
             /* Proxies still listen for a moment at a group that has just given up its last slot. */
-            if (!p->up || !io_timer_is_set(&b->probe))
+            if ((!p->up && probes_all(b)) || !io_timer_is_set(&b->probe))
                 drop(p);
             else if (p->departed_us == 0)
                 p->departed_us = io_now_us(b->io);
@@ -201,7 +254,7 @@ void bus_follow(struct bus *b, const struct slot_map *map, int self) {
         }
         p->known = false;
         p->departed_us = 0;
-        ensure_link(p); /* connect now, so that the first message need not wait */
+        if (keeps_link(p)) ensure_link(p); /* connect now, so that the first message need not wait */
     }
 }
 
@@ -221,6 +274,7 @@ uint64_t bus_publish(struct bus *b, const struct slice *words, int count) {
         b->sent++;
         send_more(p);
     }
+    if (b->io) b->published_us = io_now_us(b->io);
     return ++b->published;
 }
 

@@ -13,6 +13,17 @@ static enum bus_health member_health(const struct cluster *c, unsigned index) {
     return bus_health_of(&c->bus, &c->map.members[index]);
 }
 
+/* Chains each shard's members from its primary on, in the map's order. 0 ends a chain. */
+static void chain_members(const struct slot_map *m, uint16_t next[SLOT_MAP_MEMBERS_MAX]) {
+    memset(next, 0, m->member_count * sizeof(*next));
+    for (unsigned i = m->member_count; i-- > 0;) {
+        if (!m->members[i].replica) continue;
+        uint16_t primary = m->shards[m->members[i].shard].primary;
+        next[i] = next[primary];
+        next[primary] = (uint16_t)i;
+    }
+}
+
 /* --- CLUSTER INFO --- */
 
 static unsigned failed_slots(const struct cluster *c) {
@@ -211,6 +222,8 @@ void cmd_cluster_slots(struct call *call) {
     unsigned from = 0, first, last;
     size_t count = 0;
     struct resp_deferred header = resp_deferred(call->reply);
+    uint16_t next[SLOT_MAP_MEMBERS_MAX];
+    chain_members(&c->map, next);
     while (next_run(&c->map, &from, &first, &last)) {
         uint16_t shard = c->map.owner[first];
         struct resp_deferred run = resp_deferred(call->reply);
@@ -218,8 +231,7 @@ void cmd_cluster_slots(struct call *call) {
         resp_int(call->reply, first);
         resp_int(call->reply, last);
         reply_slots_member(call, c->map.shards[shard].primary);
-        for (unsigned i = 0; i < c->map.member_count; i++) {
-            if (c->map.members[i].shard != shard || !c->map.members[i].replica) continue;
+        for (unsigned i = next[c->map.shards[shard].primary]; i; i = next[i]) {
             reply_slots_member(call, i);
             parts++;
         }
@@ -267,7 +279,7 @@ static void reply_shard_slots(struct resp_writer *w, const struct slot_map *m, u
     resp_deferred_fill(w, header, RESP_ARRAY, count);
 }
 
-static void reply_shard(struct call *call, uint16_t shard) {
+static void reply_shard(struct call *call, uint16_t shard, const uint16_t *next) {
     const struct cluster *c = call->module;
     char id[CLUSTER_ID_CHARS + 1];
     size_t count = 0;
@@ -276,9 +288,8 @@ static void reply_shard(struct call *call, uint16_t shard) {
     reply_shard_slots(call->reply, &c->map, shard);
     resp_bulk_cstr(call->reply, "nodes");
     struct resp_deferred header = resp_deferred(call->reply);
-    for (unsigned i = 0; i < c->map.member_count; i++) {
+    for (unsigned i = c->map.shards[shard].primary; i || count == 0; i = next[i]) {
         const struct slot_map_member *m = &c->map.members[i];
-        if (m->shard != shard) continue;
         reply_node(call->reply, cluster_member_id(c, i, id), m->host, m->port, m->replica,
                    member_health(c, i));
         count++;
@@ -304,8 +315,10 @@ void cmd_cluster_shards(struct call *call) {
     const struct cluster *c = call->module;
     if (!cluster_is_on(call)) return;
     bool alone = c->self == CLUSTER_NOBODY;
+    uint16_t next[SLOT_MAP_MEMBERS_MAX];
+    chain_members(&c->map, next);
     resp_array(call->reply, c->map.shard_count + alone);
     for (unsigned i = 0; i < c->map.shard_count; i++)
-        reply_shard(call, (uint16_t)i);
+        reply_shard(call, (uint16_t)i, next);
     if (alone) reply_single_node_shard(call);
 }

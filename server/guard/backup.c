@@ -134,7 +134,7 @@ void guard_cmd_promise(struct call *call) {
 static bool is_own_record(struct call *call) {
     const struct guard *g = call->module;
     struct record r = {0};
-    if (!guard_read_record(call, 4, &r)) return false;
+    if (!guard_read_record(call, call->argv[4], &r)) return false;
     bool own = record_same_deployment(&r, &g->record), obeyed = own && guard_obeys(call, r.generation);
     record_deinit(&r);
     if (!own) resp_error(call->reply, "OTHER This server belongs to another deployment");

@@ -1,11 +1,11 @@
 /* The GUARD commands, which sentinels send to a server.
  *
- *      ADOPT   store a newer record and take the role that it gives
+ *      ADOPT   store a newer record, sent whole or as a delta, and take the role that it gives
  *      FOUND   store the bootstrap record of a deployment; the first one wins
  *      REFUSE  store a fence: never link to, or serve as, a primary below this epoch
  *      DETACH  drop the link to a fenced primary, and report how much data this server has
  *      WATCH   turn this connection into a heartbeat connection
- *      PROBE   test the disk and the rights that a failover needs
+ *      PROBE   test the disk and the rights that a failover needs; or take a report of failed members
  *      STATUS  report the guard's state
  *      BACKUP, REPORT and PROMISE are in backup.c
  *
@@ -15,6 +15,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/commands/describe.h"
+#include "common/record/delta.h"
 #include "common/record/stream_epoch.h"
 #include "server/exec/receipts.h"
 #include "server/guard/guard_int.h"
@@ -43,9 +44,9 @@ static bool parse_id(struct call *call, int arg) {
     return ok;
 }
 
-bool guard_read_record(struct call *call, int arg, struct record *r) {
+bool guard_read_record(struct call *call, struct slice text, struct record *r) {
     struct buf error = {0};
-    bool ok = record_parse(r, call->argv[arg], &error);
+    bool ok = record_parse(r, text, &error);
     if (!ok) resp_errorf(call->reply, "ERR Invalid record: %s", buf_cstr(&error));
     buf_deinit(&error);
     return ok;
@@ -92,7 +93,7 @@ static void forget_group(struct durable_state *durable) {
     durable->backup_digest = 0;
 }
 
-static void adopt(struct call *call, const struct record *r) {
+static void adopt(struct call *call, const struct record *r, struct slice text) {
     struct guard *g = call->module;
     struct durable_state *next = &g->store.next;
     bool comparable =
@@ -119,7 +120,7 @@ static void adopt(struct call *call, const struct record *r) {
         if (group == NULL || has_left(next, call->argv[2], group)) forget_group(next);
         next->promise = (struct generation){0};
         buf_clear(&next->record);
-        buf_append_slice(&next->record, call->argv[3]);
+        buf_append_slice(&next->record, text);
         bool named_primary = group && slice_eq(call->argv[2], slice_of(group->primary));
         if (named_primary && record_may_lead(group, g->parts.run_id, next->member[0] != 0))
             next->primary_epoch = group->epoch;
@@ -128,11 +129,41 @@ static void adopt(struct call *call, const struct record *r) {
     guard_wait_for_disk(call, same ? g->store.wanted : guard_store_write(&g->store), guard_answer_ok);
 }
 
-static void cmd_guard_adopt(struct call *call) {
+/* Several sentinels send the same text, and a large one takes long to parse. */
+static bool is_repeat(const struct call *call, const struct durable_state *next, struct slice text) {
+    return next->promise.counter == 0 && slice_eq(call->argv[2], slice_of(next->member)) &&
+           slice_eq(text, buf_slice(&next->record));
+}
+
+static void adopt_text(struct call *call, struct slice text) {
+    struct guard *g = call->module;
     struct record r = {0};
-    if (!parse_id(call, 2) || !guard_read_record(call, 3, &r)) return;
-    adopt(call, &r);
+    if (!is_repeat(call, &g->store.next, text)) {
+        if (guard_read_record(call, text, &r)) adopt(call, &r, text);
+    } else if (g->store.wanted == g->store.written) {
+        resp_ok(call->reply);
+    } else {
+        guard_wait_for_disk(call, g->store.wanted, guard_answer_ok);
+    }
     record_deinit(&r);
+}
+
+/* A delta only restores the sender's text, which is then judged as if it had been sent whole. */
+static void cmd_guard_adopt(struct call *call) {
+    const struct guard *g = call->module;
+    struct slice stored = buf_slice(&g->store.next.record);
+    uint64_t delta_version = record_delta_version(call->argv[3]);
+    struct buf text = {0};
+    if (!parse_id(call, 2)) return;
+    if (delta_version == 0)
+        adopt_text(call, call->argv[3]);
+    else if (delta_version < record_version(stored))
+        resp_errorf(call->reply, "STALE %llu", (unsigned long long)record_version(stored));
+    else if (record_delta_apply(stored, call->argv[3], &text))
+        adopt_text(call, buf_slice(&text));
+    else
+        resp_error(call->reply, RECORD_DELTA_MISFIT);
+    buf_deinit(&text);
 }
 
 /* The reply to GUARD FOUND. A managed server without a bootstrap record already belongs to a deployment,
@@ -150,7 +181,7 @@ static void cmd_guard_found(struct call *call) {
     struct guard *g = call->module;
     struct durable_state *next = &g->store.next;
     struct record r = {0};
-    if (!guard_read_record(call, 2, &r)) return;
+    if (!guard_read_record(call, call->argv[2], &r)) return;
     record_deinit(&r);
     if (bootstrap_of(&g->store.now)->len) {
         answer_bootstrap(g, call->session);
@@ -270,11 +301,23 @@ static const char *missing_right(const struct call *call) {
     return NULL;
 }
 
+static void take_failure_report(struct call *call) {
+    const struct guard *g = call->module;
+    if (call->argc != 4) {
+        resp_error(call->reply, ERR_SYNTAX);
+        return;
+    }
+    cluster_take_failures(g->parts.cluster, call->argv[2], call->argv[3]);
+    resp_ok(call->reply);
+}
+
 /* A write that is in progress serves as the test. An unmanaged server has no state file. */
 static void cmd_guard_probe(struct call *call) {
     struct guard *g = call->module;
     const char *missing = missing_right(call);
-    if (missing)
+    if (call->argc > 2)
+        take_failure_report(call);
+    else if (missing)
         resp_errorf(call->reply, "NOPERM this user may not run '%s'", missing);
     else if (g->group == NULL || g->server_stopping || guard_state_is_loading(g->state))
         resp_ok(call->reply);
@@ -298,7 +341,7 @@ static void cmd_guard_status(struct call *call) {
     const struct guard *g = call->module;
     const struct repl *r = g->parts.repl;
     struct resp_writer *w = call->reply;
-    resp_map(w, 19);
+    resp_map(w, 21);
     guard_put_text(w, "member-id", g->store.now.member);
     guard_put_text(w, "group", g->group ? g->group->name : "");
     guard_put_number(w, "dropped",
@@ -323,6 +366,8 @@ static void cmd_guard_status(struct call *call) {
     guard_put_number(w, "turn-ms", 0); /* this command would not run during a long turn; BEAT reports those */
     guard_put_number(w, "finds-scripts", cluster_enabled(g->parts.cluster)); /* at the other shards */
     guard_put_number(w, "receipts", receipts_are_possible(g->parts.exec));
+    guard_put_number(w, "deltas", 1);
+    guard_put_number(w, "failure-reports", 1);
 }
 
 /* --- dispatch --- */

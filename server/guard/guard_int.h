@@ -30,8 +30,8 @@ void stale_data_start(struct guard *g);
 /* Blocks the session until store write number `write` has finished, and then calls `answer`. */
 void guard_wait_for_disk(struct call *call, uint64_t write, void (*answer)(struct guard *, struct session *));
 void guard_answer_ok(struct guard *g, struct session *s);
-/* Parses argument `arg` as a record. On failure the error is replied. */
-bool guard_read_record(struct call *call, int arg, struct record *r);
+/* Parses a record that the call has brought. On failure the error is replied. */
+bool guard_read_record(struct call *call, struct slice text, struct record *r);
 void guard_put_text(struct resp_writer *w, const char *name, const char *value);
 void guard_put_number(struct resp_writer *w, const char *name, uint64_t value);
 

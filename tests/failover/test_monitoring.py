@@ -194,3 +194,23 @@ def test_a_silent_primary_fails_the_check_before_it_counts_as_down(sandbox):
     with deployment.primary().paused():
         wait_until(lambda: "has sent no heartbeat" in deployment.ctl("check").output, "the check reports the silence")
     deployment.wait_until_check_passes()
+
+
+def test_a_large_cluster_reports_failures_and_forwards_messages_without_standing_links(sandbox):
+    deployment = started(sandbox, {"one": 7, "two": 7}, use_ctl=True, server_options=CLUSTER)
+    witness, *others = [deployment.primary("one"), *deployment.replicas("one"), deployment.primary("two"), *deployment.replicas("two")]
+
+    def text(subcommand):
+        return subprocess.check_output(["redis-cli", "-p", str(witness.port), "CLUSTER", subcommand], text=True)
+
+    wait_until(lambda: text("NODES").count(" connected") == 14 and "fail" not in text("NODES"), "all members are online")
+    wait_until(lambda: witness.info("clients")["cluster_connections"] == 1, "one link is left")
+    others.pop().kill()
+    wait_until(lambda: text("NODES").count("slave,fail") == 1, "the dead replica is flagged")
+    assert "cluster_state:ok" in text("INFO") and text("SHARDS").split().count("fail") == 1
+    subscribers = [server.client().pubsub() for server in others]
+    for subscriber in subscribers:
+        subscriber.subscribe("news")
+        assert subscriber.get_message(timeout=30)["type"] == "subscribe"
+    witness.run("PUBLISH", "news", "text")
+    assert [subscriber.get_message(timeout=30)["data"] for subscriber in subscribers] == [b"text"] * len(others)

@@ -105,13 +105,17 @@ GUARD REFUSE -4
     generation string optional
   reply       [int >=0, int >=0]
 
-GUARD PROBE 2
+GUARD PROBE -2
   status      built
-  summary     Test that the state file can be written, and that this user may run a failover
+  summary     Test the state file and this user's right to run a failover, or report which members have failed
   since       7.2.0
   flags       admin noscript loading stale no_multi allow_busy internal
-  complexity  O(1)
+  complexity  O(N) where N is the number of failed members
   route       refused
+  args
+    failures block optional
+      down string
+      unavailable string
   reply       simple
 
 GUARD REPORT -2

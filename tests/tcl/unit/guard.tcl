@@ -40,6 +40,13 @@ start_server {tags {guard torc external:skip}} {
         assert_error "OTHER [member 1]" {r guard adopt [member 2] [guard_record 2 1 1 [srv port] 2]}
     }
 
+    test "A delta that was made for another text changes nothing" {
+        assert_error "MISFIT *" {r guard adopt [member 1] "delta 1 2 7 20\ninsert 10\nversion 2\n"}
+        assert_error "MISFIT *" {r guard adopt [member 1] "delta 1 2 7 14\ncopy 5 999999\n"}
+        assert_equal 1 [guard_field r version]
+        assert_error "ERR syntax*" {r guard probe 127.0.0.1:1}
+    }
+
     test "Only sentinels choose the primary of a managed server" {
         assert_error "ERR REPLICAOF not allowed*" {r replicaof no one}
         assert_error "ERR No sentinel watches*" {r failover}

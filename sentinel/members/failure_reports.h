@@ -1,0 +1,9 @@
+/* Tells the servers of a large cluster which members have failed (common/record/failure_report.h). */
+#ifndef TORC_SENTINEL_FAILURE_REPORTS_H
+#define TORC_SENTINEL_FAILURE_REPORTS_H
+
+#include "sentinel/members/monitored.h"
+
+void failure_reports_tick(struct monitored *mon); /* call every second */
+
+#endif
