@@ -279,7 +279,7 @@ $(REPLICATION_SIM): PLANT := $(addprefix -Wl$(,)--wrap=,$(FAKE_PROCESS) apply_be
 $(REPLICATION_SIM): $(call obj,$(addprefix tests/sim/replication/,planted.c world.c))
 # Servers, sentinels and a proxy in one program: they have names in common, so all but the servers show only what the test
 # asks of them.
-FAILOVER_SIM := $(addprefix $(OUT)/tests/sim/failover/,failover_test fresh_test)
+FAILOVER_SIM := $(addprefix $(OUT)/tests/sim/failover/,failover_test fresh_test scale_test)
 TRANSACTION_RULES := $(shell sed -n 's/^WRAP.[^,]*, \([a-z_]*\),.*/\1/p' $(wildcard tests/sim/failover/planted_transactions.c) /dev/null)
 $(FAILOVER_SIM): PLANT := $(addprefix -Wl$(,)--wrap=,$(FAKE_PROCESS) cluster_take_record guard_check_lease guard_replica_counts guard_min_epoch guard_poll \
 	guard_ready guard_satisfied_version guard_store_open lease_counts lease_of_all lease_of_majority move_mark_write record_acks record_may_lead record_version repl_promote \
@@ -361,6 +361,11 @@ test-fresh: ## make run and make test in fresh Debian 12 and 13 trees; needs roo
 unit: ## unit tests (ONLY=word for those whose name contains it)
 	@$(SUBMAKE) -s -j2 BUILD=$(TEST_BUILD) unit-programs
 	@utils/run-cmocka --only "$(ONLY)" build/$(TEST_BUILD)/tests/unit
+
+.PHONY: sim-scale
+sim-scale: ## messages, bytes and CPU time of 10, 100 and 1,000 simulated shards; two minutes (SHARDS="10 300")
+	@$(SUBMAKE) -s -j2 BUILD=debug build/debug/tests/sim/failover/scale_test
+	@TORC_SIM_SHARDS="$(or $(SHARDS),10 100 1000)" TORC_TEST_ONLY='costs*' build/debug/tests/sim/failover/scale_test
 
 .PHONY: sim
 sim: ## whole servers and clients in a simulated world (ONLY=word)

@@ -243,8 +243,7 @@ static void server_heard(void *owner, struct server *s, struct slice hello) {
 }
 static void server_informed(void *owner, struct server *s) {
     struct service *service = LIST_OWNER(owner, struct service, bootstrap);
-    const struct record_group *g =
-        controller_group(service->controller, s->group->name);
+    const struct record_group *g = controller_group(service->controller, s->group->name);
     if (g) switch_primary(service, g);
 }
 static const struct monitored_ops monitored_ops = {server_up, server_heard, server_informed};

@@ -227,6 +227,7 @@ SOAK = [
     alone("sim-sentinel", "env TORC_SIM_SEEDS=10000 utils/run-cmocka --timeout 3500 build/debug/tests/sim/sentinel", SIMS, HOUR),
     alone("sim-failover", "env TORC_SIM_SEEDS=1500 TORC_SIM_JOBS=2 utils/run-cmocka --timeout 3500 "
           "build/debug/tests/sim/failover", SIMS, HOUR),
+    simulation("sim-thousand-shards", "TORC_SIM_SHARDS='10 100 1000'", "--only scale_test build/debug/tests/sim", SIMS),
     BUILD_FOREIGN,
     build("arm64", "arm64", "programs unit-programs", ("build-foreign",), QEMU),
     alone("unit-arm64", RUN_ON_ARM64 + " build/arm64/tests/unit", ("build-arm64",), 2 * HOUR, QEMU),

@@ -141,8 +141,10 @@ static void run_turn(struct sim_loop *loop) {
     if (!loop->turn || loop->stopped) return;
     loop->busy_until_us = w->now_us + 1 + sim_draw(w, w->config.turn_max_us);
     loop->sleep_us = -1;
-    unsigned id = loop->id;
+    unsigned id = loop->id, machine = loop->machine;
+    int64_t began_ns = w->config.cpu_ns ? w->config.cpu_ns() : 0;
     loop->turn(loop->owner);
+    if (w->config.cpu_ns) w->usage[machine].cpu_ns += (uint64_t)(w->config.cpu_ns() - began_ns);
     /* The turn may have ended its loop. */
     if (id >= w->loop_count || w->loops[id] != loop) return;
     bool more = loop->inbox || io->callbacks || !list_empty(&io->arm) || !list_empty(&io->yielded) ||
@@ -410,4 +412,7 @@ uint64_t sim_trace(const struct sim_world *w) {
 }
 uint64_t sim_events(const struct sim_world *w) {
     return w->events;
+}
+struct sim_usage sim_usage_of(const struct sim_world *w, unsigned machine) {
+    return w->usage[machine];
 }

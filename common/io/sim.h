@@ -24,6 +24,7 @@ struct sim_config {
     uint32_t window_bytes;                      /* what a socket takes before its reader has read (64 KiB) */
     uint32_t recv_bytes_max, segment_bytes_max; /* pieces that are received and sent at once (8 KiB each) */
     uint32_t resets_per_million; /* segments that break their connection instead of arriving (0) */
+    int64_t (*cpu_ns)(void);     /* a real clock that times the turns for sim_usage_of (none) */
 };
 
 struct sim_world *sim_create(const struct sim_config *config); /* copied */
@@ -54,6 +55,14 @@ void sim_run_until(struct sim_world *world, int64_t until_us);
 int64_t sim_now_us(const struct sim_world *world);
 uint64_t sim_trace(const struct sim_world *world);  /* hash over everything that happened so far */
 uint64_t sim_events(const struct sim_world *world); /* and how much that was */
+
+/* What the loops of one machine have done so far. */
+struct sim_usage {
+    uint64_t sends, bytes; /* a send holds all that a turn has written to one connection */
+    uint64_t connections;  /* that it has opened, and that were accepted */
+    uint64_t cpu_ns;
+};
+struct sim_usage sim_usage_of(const struct sim_world *world, unsigned machine);
 
 /* SIGSTOP and SIGCONT of the process that the loop is: while it stands, it takes no turn. Its kernel goes on:
  * connections are made, and what is sent to it waits in its sockets. */

@@ -88,6 +88,7 @@ struct sim_loop {
 struct sim_listener {
     struct io_listener *l;
     struct io_addr addr;
+    uint16_t port; /* of `addr` */
 };
 
 struct sim_world {
@@ -102,12 +103,14 @@ struct sim_world {
     unsigned loop_count;
     struct sim_socket **sockets; /* one allocation each: their addresses stay */
     int socket_count;
+    int first_free; /* no socket below this number is free */
     struct sim_listener *listeners;
     int listener_count;
     uint16_t next_port;
     bool unplugged[SIM_MACHINES];
     unsigned machine;                                  /* of the loops that are made */
     struct sim_link links[SIM_MACHINES][SIM_MACHINES]; /* from, to */
+    struct sim_usage usage[SIM_MACHINES];
 };
 
 static inline struct sim_loop *sim_loop_of(struct io *io) {

@@ -21,9 +21,10 @@ static struct sim_socket *socket_of(struct io_stream *s) {
 
 static int socket_new(struct sim_world *w, struct io *io) {
     struct mem_account *before = mem_account_enter(&w->account);
-    int number = 0;
+    int number = w->first_free;
     while (number < w->socket_count && w->sockets[number]->generation)
         number++;
+    w->first_free = number + 1;
     if (number == w->socket_count) {
         w->sockets = mem_realloc(w->sockets, ((size_t)w->socket_count + 1) * sizeof(struct sim_socket *));
         w->sockets[w->socket_count++] = mem_zalloc(sizeof(struct sim_socket));
@@ -82,6 +83,7 @@ static struct sim_event *post_to(struct sim_world *w, enum sim_kind kind, int to
 
 void sim_send_start(struct io_stream *s) {
     struct sim_world *w = sim_world_of(s->io);
+    w->usage[sim_loop_of(s->io)->machine].sends++;
     if (socket_of(s)->peer < 0 && !socket_of(s)->cut)
         post_sent(w, s->fd, EPIPE);
     else
@@ -118,6 +120,7 @@ static void send_event(struct sim_world *w, int number) {
         size_t len = 1 + (size_t)sim_draw(w, w->config.segment_bytes_max - 1);
         if (len > room) len = room;
         if (len > s->iov->iov_len) len = s->iov->iov_len;
+        w->usage[sim_place_of(socket)].bytes += len;
         if (socket->cut)
             socket->swallowed += len;
         else
@@ -160,7 +163,7 @@ static void segment_event(struct sim_world *w, struct sim_event *e) {
 
 static bool listens_at(const struct sim_listener *listener, const struct io_addr *addr) {
     const struct io_addr *at = &listener->addr;
-    if (at->sa.ss_family != addr->sa.ss_family || io_addr_port(at) != io_addr_port(addr)) return false;
+    if (at->sa.ss_family != addr->sa.ss_family) return false;
     if (at->len == addr->len && memcmp(&at->sa, &addr->sa, at->len) == 0) return true;
     char host[IO_ADDR_TEXT_MAX];
     io_addr_host(at, host);
@@ -177,7 +180,9 @@ static unsigned machine_of(const struct io_addr *addr) {
 /* Where several listen on one port, one of them is drawn. machine 0: any. */
 static int find_listener(struct sim_world *w, const struct io_addr *addr, unsigned machine) {
     int found = -1, count = 0;
+    uint16_t port = io_addr_port(addr);
     for (int i = 0; i < w->listener_count; i++) {
+        if (w->listeners[i].port != port) continue;
         if (machine && sim_loop_of(w->listeners[i].l->io)->machine != machine) continue;
         if (listens_at(&w->listeners[i], addr) && (count++ == 0 || rng_below(&w->rng, (uint64_t)count) == 0))
             found = i;
@@ -221,6 +226,7 @@ static void syn_event(struct sim_world *w, struct sim_event *e) {
         to->peer = (int)e->number;
         to->far = near;
         from->peer = number;
+        w->usage[near].connections++;
         sim_post(w, EV_ACCEPT, l->io, sim_draw(w, w->config.operation_max_us), number)->object = l;
     }
     sim_post(w, EV_CONNECTED, from->io, back_us, e->number)->object = (void *)(intptr_t)error;
@@ -424,6 +430,7 @@ static void socket_close(struct sim_world *w, int number) {
         }
     }
     socket_free(w, socket);
+    if (number < w->first_free) w->first_free = number;
 }
 
 void sim_close_end(struct io_stream *s) {
@@ -483,7 +490,7 @@ int sim_listen(struct io_listener *l, const struct io_listen_options *options) {
     struct mem_account *before = mem_account_enter(&w->account);
     w->listeners = mem_realloc(w->listeners, ((size_t)w->listener_count + 1) * sizeof *w->listeners);
     mem_account_enter(before);
-    w->listeners[w->listener_count++] = (struct sim_listener){l, addr};
+    w->listeners[w->listener_count++] = (struct sim_listener){l, addr, io_addr_port(&addr)};
     l->fd = -1 - (int)++w->generation;
     return 0;
 }

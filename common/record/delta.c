@@ -116,9 +116,9 @@ struct slice record_delta_rest(struct slice delta) {
 static bool run_step(struct slice base, struct slice instructions, struct buf *out) {
     size_t limit = base.len + instructions.len;
     while (instructions.len) {
-        struct slice words = next_words(&instructions), word = next_word(&words), rest = base, bytes;
+        struct slice words = next_words(&instructions), word = next_word(&words), rest = base, skipped, bytes;
         bool ok = slice_eq(word, SLICE("copy"))
-                      ? take_bytes(&rest, &words, &bytes) && take_bytes(&rest, &words, &bytes)
+                      ? take_bytes(&rest, &words, &skipped) && take_bytes(&rest, &words, &bytes)
                       : slice_eq(word, SLICE("insert")) && take_bytes(&instructions, &words, &bytes);
         if (!ok || out->len + bytes.len > limit) return false;
         buf_append_slice(out, bytes);

@@ -104,7 +104,9 @@ static int claim_address(struct reader *r, const struct slot_map_member *member)
     memcpy(key, &member->port, len);
     for (const char *c = member->host; *c; c++)
         key[len++] = (char)tolower((unsigned char)*c);
-    return (int)(uintptr_t)map_put(&r->addresses, (struct slice){key, len}, (void *)(member->shard + (uintptr_t)1)) - 1;
+    return (int)(uintptr_t)map_put(&r->addresses, (struct slice){key, len},
+                                   (void *)(member->shard + (uintptr_t)1)) -
+           1;
 }
 
 static bool is_name(struct slice name) {

@@ -364,8 +364,8 @@ static bool same_members(const struct topology_shard *s, const char *primary, co
     return true;
 }
 
-bool topology_set_members(struct topology *t, uint16_t shard, const char *primary, const char *const *replicas,
-                          unsigned count) {
+bool topology_set_members(struct topology *t, uint16_t shard, const char *primary,
+                          const char *const *replicas, unsigned count) {
     struct topology_shard *s = &t->shards[shard];
     must(is_unshared(t));
     if (count > TOPOLOGY_REPLICAS_MAX) count = TOPOLOGY_REPLICAS_MAX;

@@ -127,8 +127,8 @@ void topology_follow(struct topology *fresh, const struct topology *old);
  * shard, and an unknown server becomes a new shard named by its address. Returns false if nothing changed. */
 bool topology_move(struct topology *t, uint16_t slot, const char *at);
 /* Sets one shard's members. Returns false if nothing changed. */
-bool topology_set_members(struct topology *t, uint16_t shard, const char *primary, const char *const *replicas,
-                          unsigned count);
+bool topology_set_members(struct topology *t, uint16_t shard, const char *primary,
+                          const char *const *replicas, unsigned count);
 /* Sets a group's members as Sentinel reported them. Returns false if nothing changed. */
 bool topology_set_group(struct topology *t, const char *group, const char *primary,
                         const char *const *replicas, unsigned count);

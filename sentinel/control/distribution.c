@@ -3,10 +3,10 @@
  * All groups with slots get the same excerpt. It is printed once for each version, and the latest steps from
  * one version to the next are kept as a delta (common/record/delta.h).
  *
- * While that excerpt is small, every sentinel sends every change at once. With a large one that holds only for
- * news of the member's own group. Other news comes from one sentinel, at a limited rate, and collects between
- * two sends. The other sentinels step in if the member stays behind. Delays never affect safety: a member acts
- * only on the record that it has. */
+ * While that excerpt is small, every sentinel sends every change at once. With a large one that holds only
+ * for news of the member's own group. Other news comes from one sentinel, at a limited rate, and collects
+ * between two sends. The other sentinels step in if the member stays behind. Delays never affect safety: a
+ * member acts only on the record that it has. */
 #include "common/record/delta.h"
 #include "sentinel/control/controller_int.h"
 

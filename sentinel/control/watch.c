@@ -192,7 +192,8 @@ void watch_record(struct controller *c, const struct record *before) {
         memcpy(w->name, g->name, sizeof(g->name));
         if (!same || !sentinels || before->deployment != c->record.deployment)
             w->required_version = w->own_version = c->record.version;
-        if (moves_differ && (move_involves(&before->move, g->name) || move_involves(&c->record.move, g->name)))
+        if (moves_differ &&
+            (move_involves(&before->move, g->name) || move_involves(&c->record.move, g->name)))
             w->own_version = c->record.version;
         if (previous_group == NULL || previous_group->slots == 0) w->slots_version = c->record.version;
         if (!same && (g->slots || g->release_version || record_is_moving(&c->record, g->name))) map = true;
@@ -244,7 +245,8 @@ unsigned watch_rank(const struct controller *c, unsigned *live) {
     unsigned before = 0;
     *live = 1;
     for (int i = 0; i < (int)c->record.sentinel_count; i++) {
-        if (i == own || !c->sentinels_heard_us[i] || c->now_us - c->sentinels_heard_us[i] >= 2 * VOTE_REPEAT_US)
+        if (i == own || !c->sentinels_heard_us[i] ||
+            c->now_us - c->sentinels_heard_us[i] >= 2 * VOTE_REPEAT_US)
             continue;
         before += i < own;
         ++*live;

@@ -67,7 +67,8 @@ static void on_adopted(void *owner, struct slice reply) {
 void monitored_send_adopt(struct monitored *mon, const struct record_member *m, struct slice text) {
     struct server *s = reachable_member(mon, m);
     if (s == NULL || s->kind != SERVER_TORC) return;
-    if (!s->takes_deltas && record_delta_version(text)) return; /* an older release has just taken its place */
+    if (!s->takes_deltas && record_delta_version(text))
+        return; /* an older release has just taken its place */
     const struct slice words[] = {SLICE("GUARD"), SLICE("ADOPT"), slice_of(m->id), text};
     resp_client_send_argv(&s->commands, words, 4, on_adopted, s);
 }

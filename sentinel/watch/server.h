@@ -95,13 +95,13 @@ struct server {
     /* GUARD STATUS was answered on the current connection. An address can pass to another server, so the
      * identity is checked again after each connect. */
     bool identified;
-    bool knows_generations;       /* it is not Redis, nor of an older release */
-    struct generation generation; /* the highest that it has promised or stored */
-    uint64_t backup_digest;       /* of its backup of the record; 0: it has none */
+    bool knows_generations;                   /* it is not Redis, nor of an older release */
+    struct generation generation;             /* the highest that it has promised or stored */
+    uint64_t backup_digest;                   /* of its backup of the record; 0: it has none */
     bool takes_deltas, takes_failure_reports; /* as GUARD STATUS announces */
-    uint64_t failures_digest;     /* of the last failure report that it was sent */
-    int64_t failures_told_us;     /* when that was; 0: not on this connection */
-    bool unconfirmed;             /* no reply to a heartbeat has confirmed its current record yet */
+    uint64_t failures_digest;                 /* of the last failure report that it was sent */
+    int64_t failures_told_us;                 /* when that was; 0: not on this connection */
+    bool unconfirmed; /* no reply to a heartbeat has confirmed its current record yet */
 
     /* Liveness. Times are on the watch_now_us clock; 0 means never. */
     int64_t ok_us, reply_us; /* last valid reply to PING, or heartbeat; last reply of any kind */

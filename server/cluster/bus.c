@@ -1,6 +1,7 @@
 /* Forwards PUBLISH to the other cluster members (see bus.h). Each member has one outgoing link, opened when
- * the member appears in a small slot map, or else by the first message. After a failure the next message reopens it. When
- * tls-cluster changes, a link is replaced as soon as all its messages are answered, so that none is lost. */
+ * the member appears in a small slot map, or else by the first message. After a failure the next message
+ * reopens it. When tls-cluster changes, a link is replaced as soon as all its messages are answered, so that
+ * none is lost. */
 #include "server/cluster/bus.h"
 #include "common/base/mem.h"
 #include "common/base/split.h"
@@ -13,7 +14,7 @@
 #define PROBE_US       1000000
 #define DEPARTED_US    2000000
 #define IDLE_US        60000000 /* without a message, after which a large cluster's links are closed */
-#define UNREPORTED_MAX 10 /* probe periods that a large cluster waits for a sentinel's first report */
+#define UNREPORTED_MAX 10       /* probe periods that a large cluster waits for a sentinel's first report */
 #define ADDRESS_MAX    (SLOT_MAP_HOST_MAX + 8)
 #define UNANSWERED_MAX 3 /* probes in a row, after which a peer counts as disconnected */
 

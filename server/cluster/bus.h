@@ -28,10 +28,10 @@ struct bus {
     resp_credentials_fn credentials; /* for logging in to peers */
     void *owner;
     struct link peers;
-    struct map addresses;  /* host:port -> struct peer */
-    struct map failures;   /* host:port -> enum bus_health, from a sentinel's last report */
+    struct map addresses; /* host:port -> struct peer */
+    struct map failures;  /* host:port -> enum bus_health, from a sentinel's last report */
     bool is_large, has_report;
-    unsigned unreported;   /* probe periods for which a large cluster has had no report at all */
+    unsigned unreported; /* probe periods for which a large cluster has had no report at all */
     int64_t published_us;
     struct link closing;   /* links that have not drained yet */
     struct io_timer probe; /* set while it probes its peers */

@@ -10,7 +10,7 @@
 #include "proxy/servers/map/publisher.h"
 #include <stdio.h>
 
-#define WARN_AGAIN_US 60000000
+#define WARN_AGAIN_US      60000000
 #define POLLED_BYTES_PER_S 16384
 
 struct deployment {

@@ -51,7 +51,7 @@ struct sentinels {
     unsigned group_count;
     int64_t asked_us;
     uint64_t asked_version; /* the highest announced version that has been asked for */
-    bool has_warned; /* that a sentinel refuses reports */
+    bool has_warned;        /* that a sentinel refuses reports */
     struct deployment *deployment;
 };
 
@@ -246,7 +246,8 @@ static void poll_record(struct sentinel *of) {
         io_now_us(u->thread->io) - of->asked_us >= deployment_poll_us(of->all->deployment))
         ask_for_record(of);
     else if (u->push_conn && u->push_conn->first == NULL)
-        backend_send_words(u->push_conn, request_new(u->thread, NULL, request_ignore, NULL), &SLICE("PING"), 1);
+        backend_send_words(u->push_conn, request_new(u->thread, NULL, request_ignore, NULL), &SLICE("PING"),
+                           1);
 }
 
 /* If the map comes from the record, per-group reports are not used: a lagging sentinel could roll the map

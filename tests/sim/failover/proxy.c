@@ -59,6 +59,18 @@ uint64_t sim_proxy_replica_reads(const struct sim_proxy *p) {
     return sum;
 }
 
+bool sim_proxy_follows(const struct sim_proxy *p, const struct record *r) {
+    for (unsigned i = 0; i < p->program.crew.count; i++) {
+        const struct topology *map = p->program.workers[i]->servers.map;
+        for (unsigned slot = 0; slot < SLOTS_COUNT; slot++) {
+            if (map->owner[slot] == TOPOLOGY_NONE) return false;
+            const char *primary = map->shards[map->owner[slot]].primary.member;
+            if (strcmp(primary, r->groups[r->owner[slot]].primary) != 0) return false;
+        }
+    }
+    return true;
+}
+
 /* --- planted bugs --- */
 
 enum identity_result __real_identity_check(const struct topology *map, struct upstream *u, struct slice reply,

@@ -4,6 +4,7 @@
 #define TORC_TESTS_SIM_FAILOVER_PROXY_H
 
 #include "common/io/sim.h"
+#include "common/record/record.h"
 
 #define PROXY_PORT 6379
 
@@ -17,5 +18,7 @@ void sim_proxy_pause(struct sim_proxy *proxy, bool paused);
 /* If it is set, proxies start with read-policy fresh and this fresh-reads-scope. */
 extern const char *sim_proxy_fresh_scope;
 uint64_t sim_proxy_replica_reads(const struct sim_proxy *p); /* under that policy */
+/* Whether every thread sends each slot to the primary that `r` names. All slots of `r` have an owner. */
+bool sim_proxy_follows(const struct sim_proxy *p, const struct record *r);
 
 #endif

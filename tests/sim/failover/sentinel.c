@@ -146,6 +146,7 @@ bool sim_sentinel_is_voter(const struct sim_sentinel *s) {
 struct change {
     const char *name; /* borrowed: a group's name or a sentinel's id */
     unsigned acks;
+    char slots[16];
 };
 
 static void change_done(void *arg, const char *why_not) {
@@ -165,7 +166,18 @@ static bool set_acks(void *arg, struct record *r, struct buf *why) {
 }
 
 void sim_sentinel_set_acks(struct sim_sentinel *s, const char *group, unsigned acks) {
-    start_change(s, set_acks, (struct change){group, acks});
+    start_change(s, set_acks, (struct change){.name = group, .acks = acks});
+}
+
+static bool assign_slots(void *arg, struct record *r, struct buf *why) {
+    const struct change *change = arg;
+    return record_assign_slots(r, change->name, change->slots, why);
+}
+
+void sim_sentinel_assign_slots(struct sim_sentinel *s, const char *group, unsigned first, unsigned last) {
+    struct change change = {.name = group};
+    snprintf(change.slots, sizeof(change.slots), "%u-%u", first, last);
+    start_change(s, assign_slots, change);
 }
 
 static bool remove_sentinel(void *arg, struct record *r, struct buf *why) {

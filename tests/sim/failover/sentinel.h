@@ -30,6 +30,7 @@ bool sim_sentinel_is_voter(const struct sim_sentinel *s);
 
 /* These start an operation and return. Only the record shows whether it succeeded. */
 void sim_sentinel_set_acks(struct sim_sentinel *s, const char *group, unsigned acks);
+void sim_sentinel_assign_slots(struct sim_sentinel *s, const char *group, unsigned first, unsigned last);
 void sim_sentinel_join(struct sim_sentinel *s, unsigned peer_host, int peer_port);
 void sim_sentinel_remove(struct sim_sentinel *s, const struct sim_sentinel *removed);
 void sim_sentinel_planned_failover(struct sim_sentinel *s, const char *group);
