@@ -120,24 +120,27 @@ bool intset_add(void *is, int64_t value) {
     return true;
 }
 
-size_t intset_bytes_extended(const void *is, const int64_t *values, size_t count) {
+static uint32_t width_with(const void *is, const int64_t *values, size_t count) {
     uint32_t width = intset_width(is), low = width_of(values[0]), high = width_of(values[count - 1]);
     if (low > width) width = low;
-    if (high > width) width = high;
-    return INTSET_EMPTY_BYTES + width * (intset_count(is) + count);
+    return high > width ? high : width;
 }
 
-void intset_extend(void *is, const int64_t *values, size_t count) {
-    must(intset_count(is) == 0 || intset_get(is, intset_count(is) - 1) < values[0]);
-    for (size_t i = 0; i < count; i++) {
-        uint32_t width = intset_width(is), at = intset_count(is);
-        if (width_of(values[i]) > width) {
-            intset_add(is, values[i]);
-            continue;
-        }
-        put(is, width, at, values[i]);
-        set_header(is, width, at + 1);
+size_t intset_bytes_merged(const void *is, const int64_t *values, size_t count) {
+    return INTSET_EMPTY_BYTES + width_with(is, values, count) * (intset_count(is) + count);
+}
+
+/* From the end, since the new places overlap the old ones. */
+void intset_merge(void *is, const int64_t *values, size_t count) {
+    uint32_t width = intset_width(is), needed = width_with(is, values, count);
+    uint32_t old = intset_count(is), at = old + (uint32_t)count;
+    set_header(is, needed, at);
+    while (count > 0) {
+        bool takes_old = old > 0 && get(is, width, old - 1) > values[count - 1];
+        put(is, needed, --at, takes_old ? get(is, width, --old) : values[--count]);
     }
+    while (needed > width && old-- > 0)
+        put(is, needed, old, get(is, width, old));
 }
 
 bool intset_remove(void *is, int64_t value) {

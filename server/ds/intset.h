@@ -39,9 +39,9 @@ size_t intset_sift(const void *is, int64_t *values, size_t count, bool present);
 size_t intset_bytes_with(const void *is, int64_t value);
 bool intset_add(void *is, int64_t value);    /* room as intset_bytes_with says; false: it was there */
 bool intset_remove(void *is, int64_t value); /* false: it was not there */
-/* The same pair for appending ascending `values`, at least one, that are greater than all in the set. */
-size_t intset_bytes_extended(const void *is, const int64_t *values, size_t count);
-void intset_extend(void *is, const int64_t *values, size_t count);
+/* The same pair for ascending `values`, at least one, that the set does not have. */
+size_t intset_bytes_merged(const void *is, const int64_t *values, size_t count);
+void intset_merge(void *is, const int64_t *values, size_t count);
 /* True if the bytes are a well-formed set of at least one integer; `deep` looks at their order. */
 bool intset_valid(const void *bytes, size_t len, bool deep);
 

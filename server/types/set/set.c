@@ -315,16 +315,24 @@ struct entry *set_remove(struct entry *e, const struct slice *members, size_t co
     return e;
 }
 
-struct entry *set_extend(struct entry *e, const int64_t *values, size_t count,
-                         const struct set_rules *rules) {
-    if (count > 0 && set_is_intset(e) && set_count(e) + count <= intset_max(rules)) {
-        e = entry_reshape(e, ENC_INTSET, intset_bytes_extended(set_small(e), values, count));
-        intset_extend(set_small(e), values, count);
-        return e;
+struct entry *set_add_new_integers(struct entry *e, const int64_t *values, size_t count,
+                                   const struct set_rules *rules) {
+    if (count > 0 && set_is_intset(e)) {
+        if (set_count(e) + count <= intset_max(rules)) {
+            e = entry_reshape(e, ENC_INTSET, intset_bytes_merged(set_small(e), values, count));
+            intset_merge(set_small(e), values, count);
+            return e;
+        }
+        e = make_large(e, rules);
     }
-    for (size_t i = 0, added = 0; i < count; i++) {
-        char digits[LISTPACK_INT_CHARS];
-        e = set_add(e, &(struct slice){digits, num_format_int64(digits, values[i])}, 1, rules, &added);
+    for (size_t i = 0, added = 0; i < count;) {
+        struct set_group g;
+        g.hashed = false;
+        g.ahead = NULL;
+        for (g.count = 0; g.count < SET_GROUP && i < count; g.count++)
+            g.member[g.count] =
+                (struct slice){g.scratch[g.count], num_format_int64(g.scratch[g.count], values[i++])};
+        e = set_add_group(e, &g, rules, &added);
     }
     return e;
 }

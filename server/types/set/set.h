@@ -39,8 +39,9 @@ struct entry *set_expect(struct entry *e, size_t expected, const struct set_rule
 /* Adds `count` members, and to *added how many are new. */
 struct entry *set_add(struct entry *e, const struct slice *members, size_t count,
                       const struct set_rules *rules, size_t *added);
-/* Adds ascending integers that are greater than all members. */
-struct entry *set_extend(struct entry *e, const int64_t *values, size_t count, const struct set_rules *rules);
+/* Adds ascending integers that the set does not have. */
+struct entry *set_add_new_integers(struct entry *e, const int64_t *values, size_t count,
+                                   const struct set_rules *rules);
 /* Removes `count` members and adds to *removed how many were there. The set may end up empty: delete its key
  * then. */
 struct entry *set_remove(struct entry *e, const struct slice *members, size_t count, size_t *removed);

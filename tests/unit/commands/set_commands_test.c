@@ -379,9 +379,9 @@ static void expect_mask(const char *command, uint64_t mask) {
 static void test_algebra_against_a_model(void **state) {
     struct rng rng = test_rng();
     for (int round = 0; round < 300; round++) {
-        uint64_t masks[4], inter = ~0ull, all = 0, minus = 0;
+        uint64_t masks[6], inter = ~0ull, all = 0, minus = 0;
         char keys[64] = "";
-        size_t n = 1 + rng_below(&rng, 4);
+        size_t n = 1 + rng_below(&rng, 6);
         for (size_t k = 0; k < n; k++) {
             masks[k] = rng_next(&rng) | (rng_below(&rng, 2) ? rng_next(&rng) : 0);
             if (rng_below(&rng, 4) == 0) masks[k] &= rng_next(&rng) & rng_next(&rng);
@@ -422,6 +422,15 @@ static void test_algebra_of_intsets(void **state) {
     expect_reply(&f, ":202\n", "SDIFFSTORE d wide narrow");
     expect_form("d", "intset");
     expect_reply(&f, "*5\n:1\n:0\n:1\n:1\n:1\n", "SMISMEMBER d -70000 499 500 699 5000000000");
+
+    expect_reply(&f, ":205\n", "SUNIONSTORE u few none d few d"); /* too many operands for asking */
+    fixture_run(&f, "SADD low -3 498 600");
+    expect_members("-3 497 498 499 500 501 502 600", "SUNION low few none low");
+    expect_reply(&f, ":206\n", "SUNIONSTORE u few low d");
+    expect_form("u", "intset");
+    expect_reply(&f, "*5\n:1\n:1\n:1\n:1\n:1\n", "SMISMEMBER u -70000 -3 498 600 5000000000");
+    expect_reply(&f, ":702\n", "SUNIONSTORE u narrow wide");
+    expect_form("u", "hashtable");
 
     f.keyspace.conf.limits.set_max_intset_entries = 299;
     expect_reply(&f, ":300\n", "SINTERSTORE d wide narrow");

@@ -136,11 +136,34 @@ static void test_sifting(void **state) {
     }
 }
 
+static void test_merging(void **state) {
+    struct rng rng = test_rng();
+    for (int round = test_rounds(300); round > 0; round--) {
+        char merged[INTSET_EMPTY_BYTES + 8 * MODEL_MAX], added[sizeof(merged)];
+        intset_init(merged);
+        intset_init(added);
+        for (int batch = 0; batch < 4; batch++) {
+            int64_t values[100], scale = (int64_t)1 << (16 * rng_below(&rng, 3));
+            size_t count = 0;
+            for (int64_t at = -(int64_t)rng_below(&rng, 50); at < 50; at += 1 + (int64_t)rng_below(&rng, 9))
+                if (intset_add(added, at * scale)) values[count++] = at * scale;
+            if (count == 0) continue;
+            assert_int_equal(intset_bytes_merged(merged, values, count), intset_bytes(added));
+            intset_merge(merged, values, count);
+            assert_memory_equal(merged, added, intset_bytes(added));
+        }
+    }
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_sifting),       cmocka_unit_test(test_bytes),
-        cmocka_unit_test(test_random_narrow), cmocka_unit_test(test_random_middle),
-        cmocka_unit_test(test_random_wide),   cmocka_unit_test(test_damaged_bytes_are_refused),
+        cmocka_unit_test(test_sifting),
+        cmocka_unit_test(test_merging),
+        cmocka_unit_test(test_bytes),
+        cmocka_unit_test(test_random_narrow),
+        cmocka_unit_test(test_random_middle),
+        cmocka_unit_test(test_random_wide),
+        cmocka_unit_test(test_damaged_bytes_are_refused),
     };
     return cmocka_run_group_tests_name("ds/intset", tests, NULL, NULL);
 }

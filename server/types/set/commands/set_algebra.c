@@ -8,7 +8,8 @@
  *   - An intersection walks over the smallest set and asks the others, the next smallest first.
  *   - A difference either walks over the first set and asks the others, the largest first, or copies the
  * first and removes the others' members from the copy, whichever promises less work.
- *   - A union adds them all to the result.
+ *   - A union adds them all to the result. With few operands, it may instead take from each what those before
+ * lack.
  *
  * Where all operands of a walk are intsets, their integers are compared directly, and never
  * parsed from text.
@@ -72,7 +73,8 @@ static int larger_first(const void *a, const void *b) {
 /* Where members go, a group at a time; false: no more are wanted. */
 struct sink {
     bool (*take)(struct sink *sink, struct set_group *g);
-    bool (*take_integers)(struct sink *sink, const int64_t *values, size_t count); /* all ascend */
+    /* Ascending, and none was taken before. */
+    bool (*take_integers)(struct sink *sink, const int64_t *values, size_t count);
 };
 
 struct reply_sink {
@@ -136,7 +138,7 @@ static bool set_take(struct sink *sink, struct set_group *g) {
 
 static bool set_take_integers(struct sink *sink, const int64_t *values, size_t count) {
     struct set_sink *s = (struct set_sink *)sink;
-    s->set = set_extend(s->set, values, count, &s->rules);
+    s->set = set_add_new_integers(s->set, values, count, &s->rules);
     return true;
 }
 
@@ -329,6 +331,20 @@ static void unite(const struct operands *o, struct set_sink *sink) {
     }
 }
 
+#define UNION_BY_ASKING_MAX 4 /* operands; each is asked about the members of all later ones */
+
+/* Hands on each member once, without a set of those seen. */
+static void unite_by_asking(const struct operands *o, struct sink *sink) {
+    for (size_t i = 0; i < o->count; i++)
+        if (o->sets[i]) sift(&(struct question){o->sets[i], o->sets, i, false}, sink);
+}
+
+static bool has_only_intsets(const struct operands *o) {
+    for (size_t i = 0; i < o->count; i++)
+        if (o->sets[i] && entry_encoding(o->sets[i]) != ENC_INTSET) return false;
+    return true;
+}
+
 static void answer_result(struct call *call, struct entry *result) {
     set_answer_all(call, result);
     reaper_dispose(call->keyspace->reaper, result);
@@ -342,6 +358,12 @@ static void cmd_sunion(struct call *call) {
         resp_set(call->reply, 0);
     } else if (o.count == 1) {
         set_answer_all(call, o.sets[0]);
+    } else if (o.count <= UNION_BY_ASKING_MAX) {
+        struct reply_sink sink = {{reply_take, reply_take_integers}, call->reply, 0};
+        struct resp_deferred head = resp_deferred(call->reply);
+        qsort(o.sets, o.count, sizeof(*o.sets), larger_first);
+        unite_by_asking(&o, &sink.sink);
+        resp_deferred_fill(call->reply, head, RESP_SET, sink.count);
     } else {
         struct set_sink sink;
         set_sink_open(&sink, call, (struct slice){NULL, 0}, ENC_TREE);
@@ -357,7 +379,10 @@ static void cmd_sunionstore(struct call *call) {
 
     struct set_sink sink;
     set_sink_open(&sink, call, call->argv[1], ENC_INTSET);
-    unite(&o, &sink);
+    if (o.count <= UNION_BY_ASKING_MAX && has_only_intsets(&o))
+        unite_by_asking(&o, &sink.sink);
+    else
+        unite(&o, &sink);
     operands_deinit(&o);
 
     store(call, sink.set, "sunionstore");
