@@ -2,10 +2,11 @@
  *
  * Linear hashing: with n buckets and level = floor(log2 n), an item lives in bucket (hash mod 2^(level+1)) if
  * that exists, else in (hash mod 2^level). Bucket n is made by splitting bucket n - 2^level on hash bit
- * `level`; merging is the reverse. Between TARGET_LOAD / 4 and TARGET_LOAD items per bucket nothing happens.
+ * `level`; merging is the reverse. Between a quarter of its capacity and all of it the table stays as it is.
  *
- * The slots keep hash bits 12 to 27, so tables of up to 2^28 buckets split without a look at their items once
- * they have 2^12 buckets; below, hash_of is asked (the items are in the cache then).
+ * A bucket's depth is the number of hash bits that lead to it. An item is inserted with the four hash bits
+ * above those, its split bits. A split uses up the lowest, and a merge puts it back. After four splits none
+ * may be left, so every fifth split of a bucket asks hash_of and renews them (renews_split_bits).
  *
  * A chain is kept dense: removal fills the hole from the chain's last bucket and frees that when it is empty.
  */
@@ -16,11 +17,13 @@
 #include "common/base/slab_pool.h"
 #include <string.h>
 
-#define TARGET_LOAD    5
-#define CROWDED_LOAD   7 /* see defers_split */
+#define PAIR_LOAD      13 /* items in two buckets */
+#define CROWDED_LOAD   9 /* see defers_split */
 #define CROWDED_BYTES  ((size_t)16 << 20)
 #define BUCKETS_MIN    4
-#define RANDOM_BOUND   14 /* rejection sampling: items of a bucket that have an equal chance */
+#define RESERVED_MAX   4096 /* buckets */
+#define SPLIT_MASK     ((1u << SLOT_SPLIT_BITS) - 1)
+#define RANDOM_BOUND   18 /* rejection sampling: items of a bucket that have an equal chance */
 #define RANDOM_DRAWS   2000
 #define DRAIN_AHEAD    4 /* buckets whose items are fetched while others are freed */
 #define PREFETCH_GROUP 64
@@ -28,8 +31,8 @@
 #define WALK_AHEAD     4 /* the same for visits; and as far beyond, for the buckets themselves */
 #define WALK_VISITS    4 /* items of a step: each may be a page that is slow to come */
 
-static uint64_t slot_word(uint64_t hash, const void *item) {
-    return (hash >> SLOT_HASH_SHIFT << ITEM_BITS) | (uint64_t)(uintptr_t)item;
+static size_t capacity(const struct table *t) {
+    return t->buckets.count * PAIR_LOAD / 2;
 }
 
 void table_init(struct table *t, table_hash_fn hash_of, const void *owner) {
@@ -63,35 +66,38 @@ bool table_deinit_step(struct table *t, size_t bytes) {
 
 /* --- one bucket --- */
 
-static void bucket_put(struct bucket *b, unsigned slot, uint8_t tag, unsigned mark, uint64_t word) {
-    b->tags[slot] = tag;
-    b->slots[slot] = word;
-    b->marks = (uint8_t)((b->marks & ~(1u << slot)) | mark << slot);
+/* What a slot holds. */
+struct hand {
+    uint8_t tag, bits;
+    void *item;
+};
+
+static struct hand bucket_get(const struct bucket *b, unsigned slot) {
+    return (struct hand){b->tags[slot], b->bits[slot], bucket_item(b, slot)};
 }
 
-static unsigned bucket_mark(const struct bucket *b, unsigned slot) {
-    return (b->marks >> slot) & 1;
+static void bucket_put(struct bucket *b, unsigned slot, struct hand h) {
+    b->tags[slot] = h.tag;
+    b->bits[slot] = h.bits;
+    bucket_set_item(b, slot, h.item);
 }
 
-/* Makes slot 6 of a full bucket the pointer to a new overflow bucket, into which the item of slot 6 moves. */
+/* Makes the last slot of a full bucket the pointer to a new overflow bucket, into which its item moves. */
 static struct bucket *chain_extend(struct table *t, struct bucket *b) {
     struct bucket *more = slab_alloc(sizeof(*more));
     memset(more, 0, sizeof(*more)); /* a write first, as in table_split */
-    unsigned last = BUCKET_SLOTS - 1;
-    bucket_put(more, 0, b->tags[last], bucket_mark(b, last), b->slots[last]);
-    b->tags[last] = BUCKET_CHAINED;
-    b->slots[last] = (uint64_t)(uintptr_t)more;
+    bucket_put(more, 0, bucket_get(b, BUCKET_SLOTS - 1));
+    bucket_put(b, BUCKET_SLOTS - 1, (struct hand){.tag = BUCKET_CHAINED, .item = more});
     t->chained++;
     return more;
 }
 
-static struct table_pos bucket_append(struct table *t, struct bucket *b, uint8_t tag, unsigned mark,
-                                      uint64_t word) {
+static struct table_pos bucket_append(struct table *t, struct bucket *b, struct hand h) {
     for (uint32_t depth = 0;; depth++) {
         unsigned free = bucket_match(b, 0);
         if (free) {
             unsigned slot = (unsigned)__builtin_ctz(free);
-            bucket_put(b, slot, tag, mark, word);
+            bucket_put(b, slot, h);
             if (depth > t->chain_max) t->chain_max = depth;
             return (struct table_pos){b, slot};
         }
@@ -101,12 +107,7 @@ static struct table_pos bucket_append(struct table *t, struct bucket *b, uint8_t
 
 /* --- growth --- */
 
-/* What a chain held, while it is dealt out anew. */
-struct hand {
-    uint8_t tag, mark;
-    uint64_t word;
-};
-#define HAND_STACK 64
+#define HAND_STACK 64 /* items of a chain that is dealt out anew */
 
 static size_t chain_count(const struct bucket *b) {
     size_t n = 0;
@@ -119,19 +120,20 @@ static size_t chain_count(const struct bucket *b) {
 static size_t chain_pick_up(struct table *t, struct bucket *b, struct hand *hand) {
     size_t n = 0;
     for (const struct bucket *c = b; c; c = bucket_next(c))
-        for (unsigned used = bucket_occupied(c); used; used &= used - 1) {
-            unsigned slot = (unsigned)__builtin_ctz(used);
-            hand[n++] = (struct hand){c->tags[slot], (uint8_t)bucket_mark(c, slot), c->slots[slot]};
-        }
+        for (unsigned used = bucket_occupied(c); used; used &= used - 1)
+            hand[n++] = bucket_get(c, (unsigned)__builtin_ctz(used));
     chain_free(t, bucket_next(b));
     memset(b, 0, sizeof(*b));
     return n;
 }
 
-static bool hash_bit(const struct table *t, const struct hand *h, unsigned bit) {
-    if (bit >= SLOT_HASH_SHIFT && bit < SLOT_HASH_SHIFT + 16)
-        return (h->word >> (ITEM_BITS + bit - SLOT_HASH_SHIFT)) & 1;
-    return (t->hash_of(t->owner, (const void *)(uintptr_t)(h->word & ITEM_MASK)) >> bit) & 1;
+static uint8_t with_split_bits(uint8_t bits, uint64_t split_bits) {
+    return (uint8_t)((bits & ~SPLIT_MASK) | (split_bits & SPLIT_MASK));
+}
+
+/* The low bits of the index, which both halves of a split inherit, spread the renewals over the levels. */
+static bool renews_split_bits(const struct table *t, size_t index) {
+    return (t->level + index % BUCKETS_MIN) % (SLOT_SPLIT_BITS + 1) == 0;
 }
 
 static void table_split(struct table *t) {
@@ -140,13 +142,18 @@ static void table_split(struct table *t) {
     struct bucket *from = table_bucket(t, from_index), *to = table_bucket(t, to_index);
     /* A fresh page wants a write first: a read would map the zero page, and the write behind it would have to
      * tell all cores that it is gone. */
-    to->marks = 0;
+    to->tags[0] = 0;
     size_t n = chain_count(from);
     struct hand stack[HAND_STACK], *hand = n <= HAND_STACK ? stack : mem_alloc(n * sizeof(*hand));
     chain_pick_up(t, from, hand);
-    for (size_t i = 0; i < n; i++)
-        bucket_append(t, hash_bit(t, &hand[i], t->level) ? to : from, hand[i].tag, hand[i].mark,
-                      hand[i].word);
+    bool renews = renews_split_bits(t, from_index);
+    for (size_t i = 0; renews && i < n; i++)
+        prefetch(hand[i].item);
+    for (size_t i = 0; i < n; i++) {
+        uint64_t above = renews ? t->hash_of(t->owner, hand[i].item) >> t->level : hand[i].bits & SPLIT_MASK;
+        hand[i].bits = with_split_bits(hand[i].bits, above >> 1);
+        bucket_append(t, above & 1 ? to : from, hand[i]);
+    }
     if (hand != stack) mem_free(hand);
     if (t->deadlines) {
         deadlines_resize(t->deadlines, t->buckets.count);
@@ -156,15 +163,24 @@ static void table_split(struct table *t) {
     if (t->buckets.count == (size_t)2 << t->level) t->level++;
 }
 
+/* Puts back the split bit that the items of this chain have in common. */
+static void chain_unsplit(struct bucket *b, unsigned bit) {
+    for (; b; b = bucket_next(b))
+        for (unsigned slot = 0; slot < BUCKET_SLOTS; slot++)
+            b->bits[slot] = with_split_bits(b->bits[slot], (unsigned)b->bits[slot] << 1 | bit);
+}
+
 static void table_merge(struct table *t) {
     if (t->buckets.count == (size_t)1 << t->level) t->level--;
     size_t from_index = t->buckets.count - 1, to_index = from_index - ((size_t)1 << t->level);
     struct bucket *from = table_bucket(t, from_index), *to = table_bucket(t, to_index);
+    chain_unsplit(to, 0);
+    chain_unsplit(from, 1);
     size_t n = chain_count(from);
     struct hand stack[HAND_STACK], *hand = n <= HAND_STACK ? stack : mem_alloc(n * sizeof(*hand));
     chain_pick_up(t, from, hand);
     for (size_t i = 0; i < n; i++)
-        bucket_append(t, to, hand[i].tag, hand[i].mark, hand[i].word);
+        bucket_append(t, to, hand[i]);
     if (hand != stack) mem_free(hand);
     segvec_pop(&t->buckets);
     if (t->deadlines) {
@@ -185,7 +201,7 @@ static void table_create_buckets(struct table *t) {
 void table_reserve(struct table *t, size_t count) {
     if (t->count || count == 0) return;
     if (t->buckets.count == 0) table_create_buckets(t);
-    while (t->buckets.count * TARGET_LOAD < count && t->level < SLOT_HASH_SHIFT)
+    while (capacity(t) < count && t->buckets.count < RESERVED_MAX)
         table_split(t);
 }
 
@@ -199,15 +215,17 @@ static bool defers_split(const struct table *t) {
 }
 
 struct table_pos table_insert(struct table *t, uint64_t hash, void *item) {
-    must(((uint64_t)(uintptr_t)item & ~ITEM_MASK) == 0);
+    must((uintptr_t)item >> ITEM_BITS == 0);
     if (unlikely(t->buckets.count == 0)) {
         table_create_buckets(t);
-    } else if (t->count >= t->buckets.count * TARGET_LOAD && !defers_split(t)) {
+    } else if (t->count >= capacity(t) && !defers_split(t)) {
         table_split(t);
     }
     t->count++;
-    struct bucket *b = table_bucket(t, table_bucket_index(t, hash));
-    return bucket_append(t, b, table_tag(hash), t->parity, slot_word(hash, item));
+    size_t half = (size_t)1 << t->level;
+    unsigned depth = t->level + ((hash & (half - 1)) + half < t->buckets.count);
+    struct hand h = {table_tag(hash), with_split_bits(t->parity | table_check(hash), hash >> depth), item};
+    return bucket_append(t, table_bucket(t, table_bucket_index(t, hash)), h);
 }
 
 /* --- removal --- */
@@ -222,7 +240,7 @@ static void chain_close_hole(struct table *t, struct bucket *first, struct table
     }
     if (last != pos.bucket) {
         unsigned slot = (unsigned)__builtin_ctz(bucket_occupied(last));
-        bucket_put(pos.bucket, pos.slot, last->tags[slot], bucket_mark(last, slot), last->slots[slot]);
+        bucket_put(pos.bucket, pos.slot, bucket_get(last, slot));
         pos = (struct table_pos){last, slot};
     }
     pos.bucket->tags[pos.slot] = 0;
@@ -234,7 +252,7 @@ static void chain_close_hole(struct table *t, struct bucket *first, struct table
 }
 
 static bool table_sparse(const struct table *t) {
-    return t->count * 4 < t->buckets.count * TARGET_LOAD && t->buckets.count > BUCKETS_MIN && !t->pins;
+    return t->count * 4 < capacity(t) && t->buckets.count > BUCKETS_MIN && !t->pins;
 }
 
 bool table_trim(struct table *t, size_t budget) {
@@ -395,16 +413,17 @@ static void fetch_unwalked(const struct table *t, size_t index) {
     if (index >= t->buckets.count) return;
     const struct bucket *b = table_bucket(t, index);
     if (bucket_next(b)) prefetch(bucket_next(b));
-    unsigned walked = t->parity ? b->marks : ~(unsigned)b->marks;
-    for (unsigned left = bucket_occupied(b) & ~walked; left; left &= left - 1) {
-        const char *item = bucket_item(b, (unsigned)__builtin_ctz(left));
+    for (unsigned used = bucket_occupied(b); used; used &= used - 1) {
+        unsigned slot = (unsigned)__builtin_ctz(used);
+        if ((b->bits[slot] & SLOT_MARK) == t->parity) continue;
+        const char *item = bucket_item(b, slot);
         prefetch(item);
         prefetch(item + 64);
     }
 }
 
 void table_walk_begin(struct table *t) {
-    t->parity ^= 1;
+    t->parity ^= SLOT_MARK;
     t->pins++;
 }
 

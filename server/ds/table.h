@@ -1,16 +1,17 @@
 /* The hash table of the keyspace and of large hashes and sets.
  *
  * Items are opaque pointers (below 2^48); the table knows of an item its hash alone. Buckets are one cache
- * line of seven slots; a byte of the hash (the tag) is compared for all seven at once, so a lookup touches
+ * line of eight slots; a byte of the hash (the tag) is compared for all eight at once, so a lookup touches
  * the bucket and the item it finds, seldom more:
  *
- *      ┌───────┬─────────────────────┬──────────────────────────────────────────┐
- *      │ marks │ tag0 … tag6         │ slot0 … slot6: 16 bits of hash | pointer │   64 bytes
- *      └───────┴─────────────────────┴──────────────────────────────────────────┘
- *        tag 0: empty      tag6 = 1: slot6 points to an overflow bucket of the same shape
+ *      ┌─────────────┬───────────────┬─────────────────────────────┐
+ *      │ tag0 … tag7 │ bits0 … bits7 │ item0 … item7, 6 bytes each │   64 bytes
+ *      └─────────────┴───────────────┴─────────────────────────────┘
+ *        tag 0: empty      tag7 = 1: item7 points to an overflow bucket of the same shape
+ *        bits: the mark for walks (1), more of the tag (3), the hash bits that the next splits ask for (4)
  *
- * It grows by linear hashing: one bucket is split per five insertions, so it is well filled at any size and
- * no insertion does more than one split. The bits of hash kept in the slots let a split decide without
+ * It grows by linear hashing: two buckets are split per 13 insertions, so it is well filled at any size and
+ * no insertion does more than one split. Four splits of five decide by the bits in the slots, without
  * touching the items. It shrinks the same way.
  *
  * Positions (bucket and slot) are valid until the next insertion or removal. Items may be exchanged in place.
@@ -27,31 +28,34 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 #if defined(__SSE2__)
 #include <emmintrin.h>
 #endif
 
-#define BUCKET_SLOTS    7
+#define BUCKET_SLOTS    8
 #define BUCKET_SHIFT    6 /* log2 of a bucket's size */
-#define BUCKET_CHAINED  1 /* tag of slot 6 when it holds the overflow pointer */
+#define BUCKET_CHAINED  1 /* tag of the last slot when it holds the overflow pointer */
 #define ITEM_BITS       48
-#define ITEM_MASK       (((uint64_t)1 << ITEM_BITS) - 1)
-#define SLOT_HASH_SHIFT 12 /* the first hash bit kept in a slot's upper 16 */
+#define ITEM_BYTES      (ITEM_BITS / 8)
+#define SLOT_MARK       0x80 /* the walk parity of the item */
+#define SLOT_CHECK      0x70
+#define SLOT_SPLIT_BITS 4
 
 struct bucket {
-    uint8_t marks; /* bit per slot: the walk parity of the item */
     uint8_t tags[BUCKET_SLOTS];
-    uint64_t slots[BUCKET_SLOTS];
+    uint8_t bits[BUCKET_SLOTS];
+    uint8_t items[BUCKET_SLOTS][ITEM_BYTES];
 };
 _Static_assert(sizeof(struct bucket) == 1 << BUCKET_SHIFT, "a bucket is one cache line");
 
-/* Hash of an item, as it was inserted with. Called for splits of small tables only. */
+/* Hash of an item, as it was inserted with. Called for some of the splits. */
 typedef uint64_t (*table_hash_fn)(const void *owner, const void *item);
 
 struct table {
     size_t count;       /* items */
     uint32_t level;     /* buckets [0, 2^level) exist, and those split so far beyond */
-    uint8_t parity;     /* mark that new items get; items with the other one are still to be walked */
+    uint8_t parity;     /* 0 or SLOT_MARK, which new items get; items with the other are still to be walked */
     uint8_t pins;       /* while not 0 the table does not shrink (walks, scans in slices) */
     uint32_t chained;   /* overflow buckets in use */
     uint32_t chain_max; /* longest chain seen, in buckets beyond the first */
@@ -79,6 +83,11 @@ static inline uint8_t table_tag(uint64_t hash) {
     return tag < 2 ? tag + 2 : tag;
 }
 
+/* The hash bits beside the tag, at their place in a slot's `bits`. */
+static inline uint8_t table_check(uint64_t hash) {
+    return (uint8_t)(hash >> 48) & SLOT_CHECK;
+}
+
 static inline size_t table_bucket_index(const struct table *t, uint64_t hash) {
     size_t index = hash & (((size_t)2 << t->level) - 1);
     return index - ((size_t)(index >= t->buckets.count) << t->level); /* a branch could only be guessed */
@@ -88,12 +97,12 @@ static inline struct bucket *table_bucket(const struct table *t, size_t index) {
     return segvec_at_shift(&t->buckets, index, BUCKET_SHIFT);
 }
 
-/* Bit i set: slot i carries `tag`. Bit 0 of the loaded word is `marks`, hence the shift. */
+/* Bit i set: slot i carries `tag`. */
 static inline unsigned bucket_match(const struct bucket *b, uint8_t tag) {
 #if defined(__SSE2__)
     __m128i line = _mm_loadl_epi64((const __m128i *)(const void *)b);
     __m128i hits = _mm_cmpeq_epi8(line, _mm_set1_epi8((char)tag));
-    return ((unsigned)_mm_movemask_epi8(hits) & 0xff) >> 1;
+    return (unsigned)_mm_movemask_epi8(hits) & 0xff;
 #else
     unsigned hits = 0;
     for (unsigned i = 0; i < BUCKET_SLOTS; i++)
@@ -102,23 +111,30 @@ static inline unsigned bucket_match(const struct bucket *b, uint8_t tag) {
 #endif
 }
 
+/* One load, which begins in the field before the item so that it never leaves the bucket. */
+static inline void *bucket_item(const struct bucket *b, unsigned slot) {
+    uint64_t word;
+    size_t end = offsetof(struct bucket, items) + ((size_t)slot + 1) * ITEM_BYTES;
+    memcpy(&word, (const char *)b + end - sizeof(word), sizeof(word));
+    return (void *)(uintptr_t)(word >> (64 - ITEM_BITS));
+}
+static inline void bucket_set_item(struct bucket *b, unsigned slot, const void *item) {
+    memcpy(b->items[slot], &item, ITEM_BYTES); /* little-endian: the low bytes come first */
+}
 static inline bool bucket_chained(const struct bucket *b) {
     return b->tags[BUCKET_SLOTS - 1] == BUCKET_CHAINED;
 }
 static inline struct bucket *bucket_next(const struct bucket *b) {
-    return bucket_chained(b) ? (struct bucket *)(uintptr_t)b->slots[BUCKET_SLOTS - 1] : NULL;
+    return bucket_chained(b) ? bucket_item(b, BUCKET_SLOTS - 1) : NULL;
 }
 /* Bit i set: slot i holds an item. */
 static inline unsigned bucket_occupied(const struct bucket *b) {
     unsigned free = bucket_match(b, 0);
     return ~(free | (unsigned)bucket_chained(b) << (BUCKET_SLOTS - 1)) & ((1u << BUCKET_SLOTS) - 1);
 }
-static inline void *bucket_item(const struct bucket *b, unsigned slot) {
-    return (void *)(uintptr_t)(b->slots[slot] & ITEM_MASK);
-}
-/* Whether the bits of hash that a slot keeps are those of `hash`. */
-static inline bool slot_has_hash(uint64_t word, uint64_t hash) {
-    return word >> ITEM_BITS == (uint16_t)(hash >> SLOT_HASH_SHIFT);
+/* Whether a slot whose tag matches also has the check bits of `hash`. */
+static inline bool slot_has_hash(const struct bucket *b, unsigned slot, uint64_t hash) {
+    return (b->bits[slot] & SLOT_CHECK) == table_check(hash);
 }
 static inline void *table_item(struct table_pos pos) {
     return bucket_item(pos.bucket, pos.slot);
@@ -170,24 +186,25 @@ struct table_step {
 /* Made without branches, which could only be guessed. */
 static inline struct table_step table_next_step(const struct bucket *at, uint64_t hash) {
     unsigned hits = bucket_match(at, table_tag(hash));
-    uint64_t word = at->slots[__builtin_ctz(hits | 1u << (BUCKET_SLOTS - 1))];
+    unsigned slot = (unsigned)__builtin_ctz(hits | 1u << (BUCKET_SLOTS - 1));
+    uintptr_t word = (uintptr_t)bucket_item(at, slot);
     bool item = hits != 0, goes_on = item | bucket_chained(at);
-    const char *to = (const char *)(goes_on ? (uintptr_t)(word & ITEM_MASK) : (uintptr_t)at);
-    bool found = item & slot_has_hash(word, hash);
+    const char *to = (const char *)(goes_on ? word : (uintptr_t)at);
+    bool found = item & slot_has_hash(at, slot, hash);
     return (struct table_step){to, item, goes_on != item, goes_on == found};
 }
 static inline struct table_step table_first_step(const struct table *t, uint64_t hash) {
     const struct bucket *home = table_home(t, hash);
     return home ? table_next_step(home, hash) : (struct table_step){.to = (const char *)t, .final = true};
 }
-/* The first item that agrees with all bits of the hash that the table keeps: nearly always the one that a
+/* The first item that agrees with the hash in its tag and check bits: nearly always the one that a
  * search would find. NULL: a search would find none. It touches no item. */
 static inline __attribute__((always_inline)) void *table_guess_at(const struct table *t, uint64_t hash,
                                                                   struct table_pos *pos) {
     for (struct bucket *b = table_home(t, hash); b; b = bucket_next(b))
         for (unsigned hits = bucket_match(b, table_tag(hash)); hits; hits &= hits - 1) {
             unsigned slot = (unsigned)__builtin_ctz(hits);
-            if (!slot_has_hash(b->slots[slot], hash)) continue;
+            if (!slot_has_hash(b, slot, hash)) continue;
             *pos = (struct table_pos){b, slot};
             return bucket_item(b, slot);
         }
@@ -199,7 +216,7 @@ void table_prefetch_steps(const struct table_step *steps, const uint64_t *hashes
 /* Items and chains for all of these, whose buckets were prefetched. */
 void table_prefetch_items(const struct table *t, const uint64_t *hashes, size_t count);
 
-/* Grows an empty table for `count` items, but only as far as splits would have to hash the items again. */
+/* Grows an empty table for `count` items, but no further than is quickly done. */
 void table_reserve(struct table *t, size_t count);
 /* Adds an item whose key is known to be absent; it counts as walked. */
 struct table_pos table_insert(struct table *t, uint64_t hash, void *item);
@@ -210,8 +227,7 @@ void table_remove(struct table *t, uint64_t hash, struct table_pos pos);
 bool table_trim(struct table *t, size_t budget);
 /* Puts `item`, of the same key and hash, in the place of the one at `pos`. */
 static inline void table_replace(struct table_pos pos, void *item) {
-    uint64_t *slot = &pos.bucket->slots[pos.slot];
-    *slot = (*slot & ~ITEM_MASK) | (uint64_t)(uintptr_t)item;
+    bucket_set_item(pos.bucket, pos.slot, item);
 }
 
 /* Calls `visit` for the items of the bucket that `cursor` names and returns the next cursor, 0 at the end.
@@ -224,7 +240,7 @@ uint64_t table_scan(const struct table *t, uint64_t cursor, table_visit_fn visit
 void table_each_in_bucket(const struct table *t, size_t index, table_visit_fn visit, void *arg);
 void table_each(const struct table *t, table_visit_fn visit, void *arg);
 
-/* An item drawn uniformly (but for buckets of more than 14 items, and for tables that a walk keeps from
+/* An item drawn uniformly (but for buckets of more than 18 items, and for tables that a walk keeps from
  * shrinking and that are all but empty), or NULL when empty. */
 void *table_random(const struct table *t, struct rng *rng);
 
@@ -248,11 +264,10 @@ void table_release_slack(struct table *t);
 /* Begins a walk: every item now in the table is to be visited. The one before must have ended. */
 void table_walk_begin(struct table *t);
 static inline bool table_walked(const struct table *t, struct table_pos pos) {
-    return ((pos.bucket->marks >> pos.slot) & 1) == t->parity;
+    return (pos.bucket->bits[pos.slot] & SLOT_MARK) == t->parity;
 }
 static inline void table_set_walked(const struct table *t, struct table_pos pos) {
-    pos.bucket->marks =
-        (uint8_t)((pos.bucket->marks & ~(1u << pos.slot)) | ((unsigned)t->parity << pos.slot));
+    pos.bucket->bits[pos.slot] = (uint8_t)((pos.bucket->bits[pos.slot] & ~SLOT_MARK) | t->parity);
 }
 /* Visits a few of the items that are left to visit in the bucket at *cursor (a bucket number, from 0 up; the
  * table grows only beyond it) and marks them; false when the walk is through. With visit NULL it only marks,

@@ -28,11 +28,13 @@ struct world {
     struct deadlines deadlines;
     struct thing *things;
     uint32_t count, present;
+    size_t hashed; /* calls of item_hash */
 };
 
 static struct world *world; /* of the test under way: call-backs get items only */
 
 static uint64_t item_hash(const void *owner, const void *item) {
+    world->hashed++;
     assert_ptr_equal(owner, world);
     return world->things[((const struct item *)item)->number].key.hash;
 }
@@ -182,7 +184,7 @@ static void world_check(struct world *w) {
             chained += b != table_bucket(t, i);
             /* only the last of a chain has room, and none hangs on empty */
             if (bucket_chained(b))
-                assert_int_equal(bucket_occupied(b), 0x3f);
+                assert_int_equal(bucket_occupied(b), 0x7f);
             else if (b != table_bucket(t, i))
                 assert_int_not_equal(bucket_occupied(b), 0);
         }
@@ -268,10 +270,11 @@ static void test_growth_keeps_buckets_filled(void **state) {
     world_open(&w, 200000, GOOD, 8);
     for (uint32_t i = 0; i < w.count; i++) {
         world_insert(&w, i);
-        if (i > 100) assert_true(w.table.buckets.count * 5 + 5 >= i && w.table.buckets.count * 5 <= i + 25);
+        if (i > 100) assert_true(w.table.buckets.count * 13 / 2 >= i && w.table.buckets.count * 13 / 2 <= i + 7);
     }
     assert_true(w.table.chain_max <= 3);
-    assert_true(w.table.chained < w.table.buckets.count);
+    assert_true(w.table.chained < w.table.buckets.count / 3);
+    assert_true(w.hashed < w.count / 2);
     world_check(&w);
     world_close(&w);
 }
@@ -484,10 +487,10 @@ static void test_removals_catch_up(void **state) {
     for (uint32_t i = 200; i < w.count; i++)
         world_remove(&w, i);
     w.table.pins--;
-    assert_int_equal(w.table.buckets.count, 800);
+    assert_int_equal(w.table.buckets.count, 616);
     for (uint32_t i = 0; i < 100; i++)
         world_remove(&w, i);
-    assert_true(w.table.buckets.count <= 80);
+    assert_true(w.table.buckets.count <= 62);
     world_check(&w);
     world_close(&w);
 }
