@@ -193,7 +193,7 @@ static struct rank_item *seek_next(struct rank_cursor *c, const struct rank_tree
     if (t->levels == 0 || last == NULL) return rank_cursor_seek(c, t, 0, 0);
     struct slice member = rank_item_member(last);
     *c = (struct rank_cursor){.tree = t, .path[0].node = t->root};
-    rank_cursor_descend(c, 0, rank_score_order(last->score), &member);
+    rank_cursor_descend(c, 0, rank_score_order(rank_item_score(last)), &member);
     return settle(c);
 }
 
@@ -205,7 +205,7 @@ bool rank_tree_walk_step(struct rank_tree *t) {
     struct rank_leaf *leaf = (struct rank_leaf *)bottom(&c)->node;
     const struct rank_item *last = leaf_item(leaf, visit_some(t, leaf, bottom(&c)->at) - 1);
     if (w->last) rank_item_destroy(&w->last);
-    w->last = rank_item_create(rank_item_member(last), last->score);
+    w->last = rank_item_create(rank_item_member(last), rank_item_score(last));
     return true;
 }
 
@@ -229,7 +229,7 @@ static size_t verify_node(const struct rank_tree *t, const void *node, unsigned 
             const struct rank_item *item = leaf_item(leaf, i);
             must(*before == NULL || rank_item_cmp(*before, item) < 0);
             must(t->walk || is_walked(t, leaf, i));
-            must(leaf->words[i] == leaf_word(leaf, rank_score_order(item->score), item, leaf_mark(leaf, i)));
+            must(leaf->words[i] == leaf_word(leaf, rank_score_order(rank_item_score(item)), item, leaf_mark(leaf, i)));
             *before = item;
         }
         return leaf->count;
@@ -242,7 +242,7 @@ static size_t verify_node(const struct rank_tree *t, const void *node, unsigned 
         const void *child = inner->child[i];
         const struct rank_item *first =
             height == 1 ? leaf_item(child, 0) : ((const struct rank_inner *)child)->first[0];
-        must(inner->first[i] == first && inner->order[i] == rank_score_order(first->score));
+        must(inner->first[i] == first && inner->order[i] == rank_score_order(rank_item_score(first)));
         must(inner->below[i] == verify_node(t, child, height - 1, before, leaves, inners));
         items += inner->below[i];
     }

@@ -17,23 +17,45 @@
 
 /* --- items --- */
 
-static size_t item_size(size_t len) {
-    return sizeof(struct rank_item) + len + (len < RANK_ITEM_LONG ? 0 : sizeof(size_t));
+static struct rank_item *item_create(uint8_t head, struct slice member, double score) {
+    size_t len_bytes = head < RANK_ITEM_LENGTH_16 ? 0 : head == RANK_ITEM_LENGTH_16 ? 2 : sizeof(member.len);
+    size_t omitted = rank_item_omitted(&(struct rank_item){head}), score_bytes = sizeof(score) - omitted;
+    struct rank_item *item = slab_alloc(sizeof(*item) + score_bytes + len_bytes + member.len);
+    uint64_t bits;
+    memcpy(&bits, &score, sizeof(bits));
+    bits >>= 8 * omitted;
+    item->head = head;
+    memcpy(item->rest, &bits, sizeof(bits)); /* the member overwrites what is too much */
+    if (unlikely(len_bytes)) memcpy(item->rest + score_bytes, &member.len, len_bytes); /* little-endian */
+    if (member.len) memcpy(item->rest + score_bytes + len_bytes, member.ptr, member.len);
+    return item;
 }
 
+static uint8_t wide_head(size_t len) {
+    if (likely(len < RANK_ITEM_LENGTH_16 / 2)) return (uint8_t)(2 * len);
+    return len <= UINT16_MAX ? RANK_ITEM_LENGTH_16 : RANK_ITEM_LENGTH_64;
+}
+
+struct rank_item *rank_item_create_wide(struct slice member, double score) {
+    return item_create(wide_head(member.len), member, score);
+}
+
+/* A score is read as 8 bytes, which must lie within the item: so the member has at least as many. */
 struct rank_item *rank_item_create(struct slice member, double score) {
-    struct rank_item *item = slab_alloc(item_size(member.len));
-    item->score = score;
-    char *at = item->rest;
-    if (likely(member.len < RANK_ITEM_LONG)) {
-        item->len = (uint8_t)member.len;
-    } else {
-        item->len = RANK_ITEM_LONG;
-        memcpy(at, &member.len, sizeof(member.len));
-        at += sizeof(member.len);
-    }
-    if (member.len) memcpy(at, member.ptr, member.len);
-    return item;
+    uint8_t head = wide_head(member.len);
+    bool is_short = member.len >= sizeof(score) && head < RANK_ITEM_LENGTH_16 &&
+                    rank_item_can_hold(&(struct rank_item){head | RANK_ITEM_SHORT}, score);
+    return item_create(head | is_short, member, score);
+}
+
+void rank_item_set_score(struct rank_item *item, double score) {
+    must(rank_item_can_hold(item, score));
+    unsigned omitted_bits = 8 * rank_item_omitted(item);
+    uint64_t word, bits;
+    memcpy(&word, item->rest, sizeof(word));
+    memcpy(&bits, &score, sizeof(bits));
+    word = (word & ~(UINT64_MAX >> omitted_bits)) | bits >> omitted_bits;
+    memcpy(item->rest, &word, sizeof(word));
 }
 
 void rank_item_destroy(struct rank_item **item) {
@@ -42,7 +64,8 @@ void rank_item_destroy(struct rank_item **item) {
 }
 
 size_t rank_item_size(const struct rank_item *item) {
-    return item_size(rank_item_member(item).len);
+    struct slice member = rank_item_member(item);
+    return (size_t)(member.ptr - (const char *)item) + member.len;
 }
 
 size_t rank_item_memory(const struct rank_item *item) {
@@ -56,8 +79,8 @@ void leaf_rescale(struct rank_leaf *leaf) {
     if (n == 0) return;
     for (size_t i = 0; i < n; i++)
         prefetch(leaf_item(leaf, i));
-    uint64_t low = rank_score_order(leaf_item(leaf, 0)->score);
-    uint64_t span = rank_score_order(leaf_item(leaf, n - 1)->score) - low;
+    uint64_t low = rank_score_order(rank_item_score(leaf_item(leaf, 0)));
+    uint64_t span = rank_score_order(rank_item_score(leaf_item(leaf, n - 1))) - low;
     if (span) {
         int bits = 64 - __builtin_clzl(span);
         leaf->shift = (uint8_t)(bits > SPAN_BITS ? bits - SPAN_BITS : 0);
@@ -66,7 +89,7 @@ void leaf_rescale(struct rank_leaf *leaf) {
     leaf->base = low > room ? low - room : 0;
     for (size_t i = 0; i < n; i++) {
         const struct rank_item *item = leaf_item(leaf, i);
-        leaf->words[i] = leaf_word(leaf, rank_score_order(item->score), item, leaf_mark(leaf, i));
+        leaf->words[i] = leaf_word(leaf, rank_score_order(rank_item_score(item)), item, leaf_mark(leaf, i));
     }
 }
 

@@ -85,7 +85,7 @@ static size_t node_items(const void *node, unsigned height) {
 }
 
 static void set_first(struct rank_inner *inner, size_t at, const struct rank_item *item) {
-    inner->order[at] = rank_score_order(item->score);
+    inner->order[at] = rank_score_order(rank_item_score(item));
     inner->first[at] = item;
 }
 
@@ -129,7 +129,7 @@ static inline bool member_before(const struct rank_item *item, const struct boun
 }
 
 static bool item_before(const struct rank_item *item, const struct bound *b) {
-    uint64_t order = rank_score_order(item->score);
+    uint64_t order = rank_score_order(rank_item_score(item));
     if (order != b->order && !b->by_member) return order < b->order;
     return b->member ? member_before(item, b) : b->after;
 }
@@ -254,7 +254,7 @@ size_t rank_descents_step(struct rank_descent *descents, size_t count) {
  * compared, none is followed. */
 static void find_item(const struct rank_tree *t, const struct rank_item *item, struct rank_step *path) {
     struct slice member = rank_item_member(item);
-    struct bound b = {rank_score_order(item->score), &member, true, false};
+    struct bound b = {rank_score_order(rank_item_score(item)), &member, true, false};
     const void *node = t->root;
     unsigned depth = 0;
     for (; depth + 1 < t->levels; depth++) {
@@ -358,7 +358,7 @@ static void insert(struct rank_tree *t, struct rank_item *item, const struct bou
     struct rank_leaf *leaf = node;
     size_t at = b ? leaf_search(leaf, b) : leaf->count;
     leaf_open(leaf, at);
-    leaf->words[at] = leaf_word(leaf, rank_score_order(item->score), item, t->parity);
+    leaf->words[at] = leaf_word(leaf, rank_score_order(rank_item_score(item)), item, t->parity);
     t->count++;
     /* by now it shows what scores the leaf is going to hold */
     if (leaf->count == 8 || leaf->count == 24) leaf_rescale(leaf);
@@ -366,7 +366,7 @@ static void insert(struct rank_tree *t, struct rank_item *item, const struct bou
 
 void rank_tree_insert(struct rank_tree *t, struct rank_item *item) {
     struct slice member = rank_item_member(item);
-    insert(t, item, &(struct bound){rank_score_order(item->score), &member, true, false});
+    insert(t, item, &(struct bound){rank_score_order(rank_item_score(item)), &member, true, false});
 }
 
 void rank_tree_append(struct rank_tree *t, struct rank_item *item) {
@@ -495,12 +495,12 @@ void rank_tree_rescore(struct rank_tree *t, struct rank_item *item, double score
     size_t at = path[t->levels - 1].at;
     if (stays(leaf, at, score)) {
         item_changes(t, leaf, at);
-        item->score = score;
+        rank_item_set_score(item, score);
         leaf->words[at] = leaf_word(leaf, rank_score_order(score), item, t->parity);
         return;
     }
     remove_path(t, path);
-    item->score = score;
+    rank_item_set_score(item, score);
     rank_tree_insert(t, item);
 }
 

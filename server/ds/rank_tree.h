@@ -46,7 +46,7 @@ void rank_tree_append(struct rank_tree *t, struct rank_item *item);
 void rank_tree_remove(struct rank_tree *t, struct rank_item *item);
 /* Takes the item of that rank (below count) out and returns it. */
 struct rank_item *rank_tree_remove_at(struct rank_tree *t, size_t rank);
-/* Gives an item, which must be there, another score, and moves it to where it belongs. */
+/* Gives an item, which must be there, another score that it can hold, and moves it to where it belongs. */
 void rank_tree_rescore(struct rank_tree *t, struct rank_item *item, double score);
 
 /* Compaction (common/base/slab.h): moves nodes, and items by way of `move`, which returns an item's new

@@ -106,7 +106,7 @@ static void prefetch_places(const struct searches *s, const struct place *places
         const struct place *p = &places[i];
         const struct rank_item *item = table_guess(s->table[p->search], s->hash[p->search]);
         double score;
-        if (item) descents[n++] = rank_descent_to(p->ranks, item->score);
+        if (item) descents[n++] = rank_descent_to(p->ranks, rank_item_score(item));
         if (p->score && num_parse_double(p->score->ptr, p->score->len, &score))
             descents[n++] = rank_descent_to(p->ranks, score);
     }

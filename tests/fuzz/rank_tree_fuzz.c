@@ -75,7 +75,7 @@ static void remove_one(struct world *w, unsigned which) {
 
 static void rescore(struct world *w, unsigned which, double score) {
     struct rank_item *item = item_at(w, which);
-    if (!item) return;
+    if (!item || !rank_item_can_hold(item, score)) return;
     rank_tree_rescore(&w->tree, item, score);
     size_t rank = rank_tree_rank(&w->tree, item);
     must(rank >= rank_tree_count_below(&w->tree, score, false));

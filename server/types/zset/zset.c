@@ -101,13 +101,13 @@ static void large_add_one(struct zset_large *z, uint64_t hash, const struct zset
                           struct zset_added *out) {
     struct table_pos pos;
     struct rank_item *item = zset_large_find(zset_table_of(z), hash, pair->member, &pos);
-    double current = item ? item->score : 0;
+    double current = item ? rank_item_score(item) : 0;
     switch (judge(pair->score, item ? &current : NULL, flags, out)) {
     case LEAVE:
     case KEEP: return;
     case CHANGE:
         out->updated++;
-        rank_tree_rescore(&z->ranks, item, out->score);
+        zset_large_rescore(z, pos, out->score);
         return;
     case INSERT: break;
     }
@@ -204,7 +204,7 @@ void zset_score_group(const struct entry *e, const struct slice *members, size_t
         struct table_pos pos;
         const struct rank_item *item = zset_large_find(zset_table_of(z), hashes[i], members[i], &pos);
         out->found[i] = item != NULL;
-        out->score[i] = item ? item->score : 0;
+        out->score[i] = item ? rank_item_score(item) : 0;
     }
 }
 
@@ -222,7 +222,7 @@ bool zset_rank(const struct entry *e, struct slice member, size_t *rank, double 
         zset_large_find(zset_table_of(z), zset_member_hash(zset_table_of(z), member), member, &pos);
     if (!item) return false;
     *rank = rank_tree_rank(&z->ranks, item);
-    *score = item->score;
+    *score = rank_item_score(item);
     return true;
 }
 
@@ -239,7 +239,7 @@ size_t zset_count_before(const struct entry *e, struct slice member, bool includ
 /* --- visiting --- */
 
 static void visit_item(const struct rank_item *item, zset_visit *visit, void *arg) {
-    visit(arg, rank_item_member(item), item->score);
+    visit(arg, rank_item_member(item), rank_item_score(item));
 }
 
 static void large_range(const struct rank_tree *ranks, size_t start, size_t count, bool reverse,
@@ -273,10 +273,10 @@ static void large_spans(const struct rank_tree *ranks, const struct zset_span *s
     for (size_t i = 0; i < count; i++) {
         if (i == 0 || spans[i].min < spans[i - 1].max)
             item = rank_cursor_seek_score(&c, ranks, spans[i].min, SPAN_AHEAD);
-        else if (item && item->score < spans[i].min)
+        else if (item && rank_item_score(item) < spans[i].min)
             item = rank_cursor_forward(&c, spans[i].min);
-        for (; item && item->score < spans[i].max; item = rank_cursor_next(&c))
-            if (!visit(arg, rank_item_member(item), item->score, i)) return;
+        for (; item && rank_item_score(item) < spans[i].max; item = rank_cursor_next(&c))
+            if (!visit(arg, rank_item_member(item), rank_item_score(item), i)) return;
     }
 }
 

@@ -43,7 +43,7 @@ void zset_build_add(struct zset_build *b, struct slice member, double score) {
         b->cap = b->cap ? 2 * b->cap : 16;
         b->pairs = mem_realloc(b->pairs, b->cap * sizeof(*b->pairs));
     }
-    struct rank_item *item = rank_item_create(member, score);
+    struct rank_item *item = b->large ? rank_item_create_wide(member, score) : rank_item_create(member, score);
     b->pairs[b->count++].item = item;
     if (member.len > b->member_len_max) b->member_len_max = member.len;
     if (b->large) index_item(b->large, item);
@@ -57,19 +57,19 @@ static int cmp_built(const void *a, const void *b) {
 
 void zset_build_sort(struct zset_build *b) {
     for (size_t i = 0; i < b->count; i++)
-        b->pairs[i].order = rank_score_order(b->pairs[i].item->score);
+        b->pairs[i].order = rank_score_order(rank_item_score(b->pairs[i].item));
     if (b->count > 1) qsort(b->pairs, b->count, sizeof(*b->pairs), cmp_built);
 }
 
 static struct entry *finish_small(struct zset_build *b, struct slice key) {
     size_t bytes = LISTPACK_EMPTY_BYTES;
     for (size_t i = 0; i < b->count; i++)
-        bytes += zset_small_pair_bytes(rank_item_member(b->pairs[i].item), b->pairs[i].item->score);
+        bytes += zset_small_pair_bytes(rank_item_member(b->pairs[i].item), rank_item_score(b->pairs[i].item));
     struct entry *e = entry_create(VALUE_ZSET, ENC_LISTPACK, key, ENTRY_NO_DEADLINE, NULL, bytes);
     void *lp = entry_payload(e);
     listpack_init(lp);
     for (size_t i = 0; i < b->count; i++)
-        zset_small_append(lp, rank_item_member(b->pairs[i].item), b->pairs[i].item->score);
+        zset_small_append(lp, rank_item_member(b->pairs[i].item), rank_item_score(b->pairs[i].item));
     zset_build_deinit(b);
     return e;
 }

@@ -24,7 +24,7 @@ struct zset_build {
 void zset_build_init(struct zset_build *b, const struct zset_rules *rules, bool indexed);
 void zset_build_deinit(struct zset_build *b);
 
-/* The item of a member, whose score may be changed; NULL if it is not there. */
+/* The item of a member, which can hold any score; NULL if it is not there. */
 struct rank_item *zset_build_find(const struct zset_build *b, struct slice member);
 /* Adds a member (copied) that is not there. */
 void zset_build_add(struct zset_build *b, struct slice member, double score);

@@ -65,6 +65,7 @@ void zset_large_look_ahead(const struct table *members, const struct slice *firs
 void zset_large_append(struct zset_large *z, struct slice member, double score);
 /* A new member; one that is there gets another score; one that is there goes. */
 void zset_large_insert(struct zset_large *z, uint64_t hash, struct slice member, double score);
+void zset_large_rescore(struct zset_large *z, struct table_pos pos, double score);
 bool zset_large_remove(struct zset_large *z, uint64_t hash, struct slice member);
 void zset_large_remove_ranks(struct zset_large *z, size_t start, size_t count);
 /* Forgets the items, which are somebody else's now, and frees the rest. */

@@ -6,8 +6,8 @@
  *                                          ranks: leaves ─────┘
  *
  * An item is found by its bytes through the table and by its place through the tree; neither holds a copy of
- * member or score. With sixteen bytes of member that is 32 for the item, some 15 for the table and 8 to 13
- * for the tree.
+ * member or score. With sixteen bytes of member that is 24 or 32 for the item, some 13 for the table and 8 to
+ * 13 for the tree.
  *
  * A snapshot goes by the tree: every change of an item passes it, and it hands out what is about to change
  * (rank_tree_walk_begin). */
@@ -42,7 +42,7 @@ static size_t item_memory(const void *item) {
 }
 
 static void *copy_item(const void *item) {
-    return rank_item_create(rank_item_member(item), ((const struct rank_item *)item)->score);
+    return rank_item_create(rank_item_member(item), rank_item_score(item));
 }
 
 static const struct items_kind kind = {item_hash, free_item, item_memory, copy_item};
@@ -91,6 +91,19 @@ void zset_large_append(struct zset_large *z, struct slice member, double score) 
     items_note_size(zset_table_of(z), member.len);
     table_insert(zset_table_of(z), zset_member_hash(zset_table_of(z), member), item);
     rank_tree_append(&z->ranks, item);
+}
+
+void zset_large_rescore(struct zset_large *z, struct table_pos pos, double score) {
+    struct rank_item *item = table_item(pos);
+    if (likely(rank_item_can_hold(item, score))) {
+        rank_tree_rescore(&z->ranks, item, score);
+        return;
+    }
+    struct rank_item *wide = rank_item_create_wide(rank_item_member(item), score);
+    rank_tree_remove(&z->ranks, item);
+    rank_tree_insert(&z->ranks, wide);
+    table_replace(pos, wide);
+    rank_item_destroy(&item);
 }
 
 bool zset_large_remove(struct zset_large *z, uint64_t hash, struct slice member) {

@@ -40,7 +40,7 @@ static struct value_walk *walk_of(const struct entry *e) {
 
 static void tell_ranked(void *walk, struct rank_item *const *items, size_t count) {
     for (size_t i = 0; i < count; i++)
-        value_walk_tell(walk, &(struct zset_pair){rank_item_member(items[i]), items[i]->score});
+        value_walk_tell(walk, &(struct zset_pair){rank_item_member(items[i]), rank_item_score(items[i])});
 }
 
 static void walk_begin(struct value_walk *w, const struct entry *e) {

@@ -127,10 +127,11 @@ static void rescore_one(struct world *w) {
     size_t at = rng_below(&w->rng, w->count);
     struct rank_item *item = w->items[at];
     double score = w->kind == EQUAL || rng_below(&w->rng, 2) ? draw_score(w)
-                                                             : item->score * (1 + 1e-6 * rng_unit(&w->rng));
+                                                             : rank_item_score(item) * (1 + 1e-6 * rng_unit(&w->rng));
+    if (!rank_item_can_hold(item, score)) return;
     model_take(w, at);
     rank_tree_rescore(&w->tree, item, score);
-    assert_true(item->score == score);
+    assert_true(rank_item_score(item) == score);
     model_add(w, item);
 }
 
@@ -152,11 +153,11 @@ static void check_one(struct world *w) {
     struct rank_item *item = w->items[at];
     assert_int_equal(rank_tree_rank(&w->tree, item), at);
 
-    double score = rng_below(&w->rng, 2) ? item->score : draw_score(w);
+    double score = rng_below(&w->rng, 2) ? rank_item_score(item) : draw_score(w);
     size_t below = 0, including = 0;
     for (size_t i = 0; i < w->count; i++) {
-        below += w->items[i]->score < score;
-        including += w->items[i]->score <= score;
+        below += rank_item_score(w->items[i]) < score;
+        including += rank_item_score(w->items[i]) <= score;
     }
     assert_int_equal(rank_tree_count_below(&w->tree, score, false), below);
     assert_int_equal(rank_tree_count_below(&w->tree, score, true), including);
@@ -196,7 +197,7 @@ static void check_cursor(struct world *w) {
 
 static size_t model_below(const struct world *w, double score) {
     size_t below = 0;
-    while (below < w->count && w->items[below]->score < score)
+    while (below < w->count && rank_item_score(w->items[below]) < score)
         below++;
     return below;
 }
@@ -205,7 +206,7 @@ static size_t model_below(const struct world *w, double score) {
 static void check_forward(struct world *w) {
     struct rank_cursor c;
     double score =
-        w->count && rng_below(&w->rng, 2) ? w->items[rng_below(&w->rng, w->count)]->score : draw_score(w);
+        w->count && rng_below(&w->rng, 2) ? rank_item_score(w->items[rng_below(&w->rng, w->count)]) : draw_score(w);
     size_t at = model_below(w, score);
     struct rank_item *item =
         rank_cursor_seek_score(&c, &w->tree, score, rng_below(&w->rng, 2) ? PTRDIFF_MAX : 0);
@@ -219,8 +220,8 @@ static void check_forward(struct world *w) {
             if (!item) return;
         }
         size_t far = at + rng_below(&w->rng, rng_below(&w->rng, 2) ? 20 : w->count);
-        score = far < w->count ? w->items[far]->score : INFINITY;
-        if (score < w->items[at]->score || isnan(score)) return;
+        score = far < w->count ? rank_item_score(w->items[far]) : INFINITY;
+        if (score < rank_item_score(w->items[at]) || isnan(score)) return;
         size_t there = model_below(w, score);
         if (there < at) continue; /* some of equal scores have been passed */
         at = there;
@@ -316,7 +317,7 @@ static void note_leaf(void *arg, struct rank_item *const *items, size_t count) {
     struct world *w = arg;
     for (size_t i = 0; i < count; i++) {
         assert_true(w->visited_count < w->epoch_count);
-        w->visited[w->visited_count++] = (struct seen){number_of(items[i]), items[i]->score};
+        w->visited[w->visited_count++] = (struct seen){number_of(items[i]), rank_item_score(items[i])};
     }
 }
 
@@ -328,7 +329,7 @@ static int by_number(const void *a, const void *b) {
 static void walk_begin(struct world *w, bool aborted) {
     w->epoch_count = w->visited_count = 0;
     for (size_t i = 0; i < w->count; i++)
-        w->epoch[w->epoch_count++] = (struct seen){number_of(w->items[i]), w->items[i]->score};
+        w->epoch[w->epoch_count++] = (struct seen){number_of(w->items[i]), rank_item_score(w->items[i])};
     rank_tree_walk_begin(&w->tree, &w->walk, aborted ? NULL : note_leaf, w);
 }
 
@@ -369,7 +370,7 @@ static void test_walks(void **state) {
 static void test_long_members(void **state) {
     struct mem_account account = {0}, *outer = mem_account_enter(&account);
     static char text[100000];
-    static const size_t lengths[] = {0, 1, 254, 255, 256, 65536, sizeof(text)};
+    static const size_t lengths[] = {0, 1, 126, 127, 65535, 65536, sizeof(text)};
     struct rank_tree t;
     rank_tree_init(&t);
     struct rank_item *items[7];
@@ -377,7 +378,7 @@ static void test_long_members(void **state) {
     for (size_t i = 0; i < 7; i++) {
         items[i] = rank_item_create((struct slice){text, lengths[i]}, 1);
         assert_int_equal(rank_item_member(items[i]).len, lengths[i]);
-        assert_true(rank_item_memory(items[i]) >= lengths[i] + 9);
+        assert_true(rank_item_memory(items[i]) >= lengths[i] + 2);
         rank_tree_insert(&t, items[i]);
     }
     for (size_t i = 0; i < 7; i++)
@@ -411,8 +412,40 @@ static void test_order_of_scores(void **state) {
     assert_true(rank_score_order(0.0) == rank_score_order(-0.0));
 }
 
+/* Every score that an item says it can hold comes back bit for bit, and leaves the member as it was. */
+static void test_short_scores(void **state) {
+    static const double scores[] = {0, -0.0, 2, -31, 8191, 1e6, 1.7e9 + 1, 1.7e12 + 1, 0.1, INFINITY, 5e-324};
+    const size_t count = sizeof(scores) / sizeof(*scores);
+    struct mem_account account = {0}, *outer = mem_account_enter(&account);
+    char text[140];
+    for (size_t i = 0; i < sizeof(text); i++)
+        text[i] = (char)(255 - i);
+    for (size_t len = 0; len < sizeof(text); len++)
+        for (size_t first = 0; first < count; first++) {
+            struct slice member = {text, len};
+            struct rank_item *item = rank_item_create(member, scores[first]);
+            struct rank_item *wide = rank_item_create_wide(member, scores[first]);
+            assert_int_equal(rank_item_memory(item) + rank_item_memory(wide), account.used);
+            assert_int_equal(rank_item_cmp(item, wide), 0);
+            if (len == 16) assert_int_equal(rank_item_memory(item), scores[first] == 0.1 || first == count - 1 ? 32 : 24);
+            for (size_t next = 0; next < count; next++) {
+                assert_true(rank_item_can_hold(wide, scores[next]));
+                assert_true(rank_item_can_hold(item, scores[first]));
+                if (!rank_item_can_hold(item, scores[next])) continue;
+                rank_item_set_score(item, scores[next]);
+                double score = rank_item_score(item);
+                assert_memory_equal(&score, &scores[next], sizeof(score));
+                assert_true(slice_eq(rank_item_member(item), member));
+            }
+            rank_item_destroy(&item);
+            rank_item_destroy(&wide);
+        }
+    mem_account_enter(outer);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_short_scores),
         cmocka_unit_test(test_order_of_scores),
         cmocka_unit_test(test_long_members),
         cmocka_unit_test(test_against_model),

@@ -431,7 +431,7 @@ static void test_building(void **state) {
                 if (indexed) {
                     struct rank_item *item = zset_build_find(&b, slice_of(name));
                     assert_non_null(item);
-                    item->score = ++score;
+                    rank_item_set_score(item, ++score);
                     assert_null(zset_build_find(&b, SLICE("nobody")));
                 }
                 model_put(&w, name, score);

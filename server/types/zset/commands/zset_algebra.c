@@ -138,7 +138,7 @@ static bool unite(void *arg, struct slice member, double score) {
     struct combining *c = arg;
     struct rank_item *item = zset_build_find(c->build, member);
     if (item)
-        item->score = combine(c->r->aggregate, item->score, score);
+        rank_item_set_score(item, combine(c->r->aggregate, rank_item_score(item), score));
     else
         zset_build_add(c->build, member, score);
     return true;
@@ -268,7 +268,7 @@ static const struct result_steps result_steps = {is_input, begin_steps, take_ste
 static void answer(struct call *call, const struct request *r, const struct zset_build *build) {
     struct zset_answer out = zset_answer_begin(call, build->count, r->with_scores);
     for (size_t i = 0; i < build->count; i++)
-        zset_answer_pair(&out, rank_item_member(build->pairs[i].item), build->pairs[i].item->score);
+        zset_answer_pair(&out, rank_item_member(build->pairs[i].item), rank_item_score(build->pairs[i].item));
 }
 
 static const char *const events[] = {"zunionstore", "zinterstore", "zdiffstore"};
