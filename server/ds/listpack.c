@@ -31,6 +31,7 @@
 #define END           0xff
 #define COUNT_UNKNOWN 65535
 #define HEAD_MAX      9 /* of an encoded integer; strings have a head of at most 5 */
+#define SHORT_COPY    32
 
 #define STRING_6_MAX  63
 #define STRING_12_MAX 4095
@@ -98,6 +99,10 @@ static inline size_t back_size(size_t encoded) {
 static inline size_t size_at(const uint8_t *p) {
     size_t encoded = encoded_size(p);
     return encoded + back_size(encoded);
+}
+
+static inline size_t size_in(const uint8_t *p, bool lean) {
+    return lean ? encoded_size(p) : size_at(p);
 }
 
 static uint8_t *write_back(uint8_t *p, size_t encoded) {
@@ -187,20 +192,28 @@ static inline __attribute__((always_inline)) struct encoded encode(struct slice 
     return e;
 }
 
-static void write_encoded(uint8_t *p, const struct encoded *e, struct slice value) {
+static void write_lean(uint8_t *p, const struct encoded *e, struct slice value) {
     if (likely(e->head_len == 1))
         p[0] = e->head[0];
     else
         memcpy(p, e->head, e->head_len);
     if (e->size > e->head_len) memcpy(p + e->head_len, value.ptr, value.len);
+}
+
+static void write_encoded(uint8_t *p, const struct encoded *e, struct slice value) {
+    write_lean(p, e, value);
     write_back(p + e->size, e->size);
 }
 
-uint32_t listpack_element_bytes(struct slice value) {
+static inline size_t value_size(struct slice value) {
     uint8_t head[HEAD_MAX];
     int64_t number;
-    size_t size = text_is_int(value, &number) ? encode_int(head, number)
-                                              : encode_string_head(head, value.len) + value.len;
+    return text_is_int(value, &number) ? encode_int(head, number)
+                                       : encode_string_head(head, value.len) + value.len;
+}
+
+uint32_t listpack_element_bytes(struct slice value) {
+    size_t size = value_size(value);
     return (uint32_t)(size + back_size(size));
 }
 
@@ -321,7 +334,7 @@ bool listpack_equals(const void *lp, uint32_t at, struct slice value) {
 
 /* Of the elements at `at` and every `step`-th after it, the first that may be the string `text`; or the end.
  */
-static uint32_t first_possible(const void *lp, uint32_t at, struct slice text, unsigned step) {
+static inline __attribute__((always_inline)) uint32_t first_possible(const void *lp, uint32_t at, struct slice text, unsigned step, bool lean) {
     const uint8_t *base = lp, *p = base + at, *end = base + listpack_bytes(lp) - 1;
     const uint8_t *found = kernels.find(p, (size_t)(end - p), text.ptr, text.len);
     if (found == NULL) return (uint32_t)(end - base);
@@ -329,15 +342,15 @@ static uint32_t first_possible(const void *lp, uint32_t at, struct slice text, u
     /* Only a walk shows which element has those bytes. The index counts from `at`, and matters modulo `step`.
      */
     unsigned index = 0;
-    if (end - found < found - p && (step == 1 || (at == HEADER_BYTES && stored_count(lp) != COUNT_UNKNOWN))) {
+    if (!lean && end - found < found - p && (step == 1 || (at == HEADER_BYTES && stored_count(lp) != COUNT_UNKNOWN))) {
         for (p = end, index = stored_count(lp); p > found; index--)
             p = likely(p[-1] < 0x80) ? p - 1 - p[-1] : base + element_before(lp, (uint32_t)(p - base));
     } else {
-        for (const uint8_t *next; (next = p + size_at(p)) <= found; index++)
+        for (const uint8_t *next; (next = p + size_in(p, lean)) <= found; index++)
             p = next;
     }
     for (; index % step != 0 && p < end; index++)
-        p += size_at(p);
+        p += size_in(p, lean);
     return (uint32_t)(p - base);
 }
 
@@ -347,21 +360,25 @@ static inline bool search_pays(const void *lp, struct slice text) {
            listpack_bytes(lp) <= count * SEARCH_BYTES_MAX;
 }
 
-uint32_t listpack_find(const void *lp, uint32_t at, struct slice value, unsigned skip) {
+static inline __attribute__((always_inline)) uint32_t find(const void *lp, uint32_t at, struct slice value, unsigned skip, bool lean) {
     if (at == 0) return 0;
     const uint8_t *base = lp, *p = base + at;
     int64_t number = 0;
     bool numeric = text_is_int(value, &number);
-    if (!numeric && search_pays(lp, value)) p = base + first_possible(lp, at, value, skip + 1);
+    if (!numeric && search_pays(lp, value)) p = base + first_possible(lp, at, value, skip + 1, lean);
     while (*p != END) {
         /* A value that is an integer may still stand as a string: other writers need not be thorough. */
         if (is_int(*p) ? numeric && int_at(p) == number : string_equals(p, value))
             return (uint32_t)(p - base);
-        p += size_at(p);
+        p += size_in(p, lean);
         for (unsigned i = 0; i < skip && *p != END; i++)
-            p += size_at(p);
+            p += size_in(p, lean);
     }
     return 0;
+}
+
+uint32_t listpack_find(const void *lp, uint32_t at, struct slice value, unsigned skip) {
+    return find(lp, at, value, skip, false);
 }
 
 /* --- changing --- */
@@ -425,16 +442,20 @@ uint32_t listpack_replace_int(void *lp, uint32_t at, int64_t value) {
     return at;
 }
 
-uint32_t listpack_erase_n(void *lp, uint32_t at, uint32_t count) {
+static inline uint32_t erase_n(void *lp, uint32_t at, uint32_t count, bool lean) {
     uint8_t *p = (uint8_t *)lp + at;
     size_t gone = 0;
     uint32_t n = 0;
     for (; n < count && p[gone] != END; n++)
-        gone += size_at(p + gone);
+        gone += size_in(p + gone, lean);
     resize_gap(lp, p, gone, 0);
     unsigned known = stored_count(lp);
     if (known != COUNT_UNKNOWN) set_count(lp, known - n);
     return *p == END ? 0 : at;
+}
+
+uint32_t listpack_erase_n(void *lp, uint32_t at, uint32_t count) {
+    return erase_n(lp, at, count, false);
 }
 
 uint32_t listpack_erase(void *lp, uint32_t at) {
@@ -468,6 +489,107 @@ void *listpack_behead(void *lp, uint32_t bytes, uint32_t count) {
     unsigned known = stored_count(shorter);
     if (known != COUNT_UNKNOWN) set_count(shorter, known - count);
     return shorter;
+}
+
+/* --- lean listpacks --- */
+
+uint32_t listpack_lean_count(const void *lp) {
+    uint32_t count = stored_count(lp);
+    if (likely(count != COUNT_UNKNOWN)) return count;
+    count = 0;
+    for (uint32_t at = listpack_first(lp); at; at = listpack_lean_next(lp, at))
+        count++;
+    return count;
+}
+
+uint32_t listpack_lean_size_at(const void *lp, uint32_t at) {
+    return (uint32_t)encoded_size((const uint8_t *)lp + at);
+}
+
+uint32_t listpack_lean_next(const void *lp, uint32_t at) {
+    uint32_t next = at + listpack_lean_size_at(lp, at);
+    return ((const uint8_t *)lp)[next] == END ? 0 : next;
+}
+
+uint32_t listpack_lean_at(const void *lp, size_t index) {
+    const uint8_t *base = lp, *p = base + HEADER_BYTES;
+    for (; index > 0; index--)
+        p += encoded_size(p);
+    return *p == END ? 0 : (uint32_t)(p - base);
+}
+
+uint32_t listpack_lean_find(const void *lp, uint32_t at, struct slice value, unsigned skip) {
+    return find(lp, at, value, skip, true);
+}
+
+uint32_t listpack_lean_element_bytes(struct slice value) {
+    return (uint32_t)value_size(value);
+}
+
+void listpack_lean_append(void *lp, struct slice value) {
+    struct encoded e = encode(value);
+    uint8_t *p = (uint8_t *)lp + listpack_bytes(lp) - 1;
+    write_lean(p, &e, value);
+    p[e.size] = END;
+    set_bytes(lp, listpack_bytes(lp) + (uint32_t)e.size);
+    add_to_count(lp, 1);
+}
+
+void listpack_lean_replace(void *lp, uint32_t at, struct slice value) {
+    struct encoded e = encode(value);
+    uint8_t *p = (uint8_t *)lp + at;
+    resize_gap(lp, p, encoded_size(p), e.size);
+    write_lean(p, &e, value);
+}
+
+void listpack_lean_erase_n(void *lp, uint32_t at, uint32_t count) {
+    erase_n(lp, at, count, true);
+}
+
+/* The target is at least `left` bytes long, as is the source. Most elements then take one fixed move. */
+static inline void copy_element(uint8_t *to, const uint8_t *from, size_t size, size_t left) {
+    if (likely(size <= SHORT_COPY && left >= SHORT_COPY))
+        memcpy(to, from, SHORT_COPY);
+    else
+        memcpy(to, from, size);
+}
+
+static void finish_copy(uint8_t *copy, uint8_t *end, const void *original) {
+    *end = END;
+    set_bytes(copy, (uint32_t)(end + 1 - copy));
+    set_count(copy, stored_count(original));
+}
+
+void listpack_to_lean(void *lean, const void *lp) {
+    const uint8_t *from = (const uint8_t *)lp + HEADER_BYTES, *end = (const uint8_t *)lp + listpack_bytes(lp);
+    uint8_t *to = (uint8_t *)lean + HEADER_BYTES;
+    while (*from != END) {
+        size_t size = encoded_size(from);
+        copy_element(to, from, size, (size_t)(end - from) / 2); /* at most half are back lengths */
+        to += size;
+        from += size + back_size(size);
+    }
+    finish_copy(lean, to, lp);
+}
+
+void listpack_from_lean(void *lp, const void *lean) {
+    const uint8_t *from = (const uint8_t *)lean + HEADER_BYTES, *end = (const uint8_t *)lean + listpack_bytes(lean);
+    uint8_t *to = (uint8_t *)lp + HEADER_BYTES;
+    while (*from != END) {
+        size_t size = encoded_size(from);
+        copy_element(to, from, size, (size_t)(end - from));
+        to = write_back(to + size, size);
+        from += size;
+    }
+    finish_copy(lp, to, lean);
+}
+
+size_t listpack_lean_full_bytes(const void *lean) {
+    size_t bytes = listpack_bytes(lean);
+    if (back_size(bytes) == 1) return bytes + listpack_lean_count(lean);
+    for (const uint8_t *p = (const uint8_t *)lean + HEADER_BYTES; *p != END; p += encoded_size(p))
+        bytes += back_size(encoded_size(p));
+    return bytes;
 }
 
 /* --- what comes from outside --- */

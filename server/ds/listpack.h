@@ -71,6 +71,26 @@ uint32_t listpack_replace_int(void *lp, uint32_t at, int64_t value);
 /* Size of the element at `at`, back length included. */
 uint32_t listpack_size_at(const void *lp, uint32_t at);
 
+/* --- lean listpacks ---
+ *
+ * Hashes and sets are only read forwards, so they keep their listpack without the back lengths, a byte less
+ * for each element. Such bytes never leave the memory. listpack_init, _bytes, _first, _get, _get_int and
+ * _equals serve both kinds; for all else a lean one needs these, which work as their namesakes do. */
+uint32_t listpack_lean_count(const void *lp);
+uint32_t listpack_lean_next(const void *lp, uint32_t at);
+uint32_t listpack_lean_at(const void *lp, size_t index); /* at most the count */
+uint32_t listpack_lean_find(const void *lp, uint32_t at, struct slice value, unsigned skip);
+uint32_t listpack_lean_element_bytes(struct slice value);
+uint32_t listpack_lean_size_at(const void *lp, uint32_t at);
+void listpack_lean_append(void *lp, struct slice value);
+void listpack_lean_replace(void *lp, uint32_t at, struct slice value);
+void listpack_lean_erase_n(void *lp, uint32_t at, uint32_t count);
+/* `lean` needs room for the bytes of `lp`, less one for each element. */
+void listpack_to_lean(void *lean, const void *lp);
+/* `lp` needs room for listpack_lean_full_bytes. */
+void listpack_from_lean(void *lp, const void *lean);
+size_t listpack_lean_full_bytes(const void *lean);
+
 /* True if the bytes are a well-formed listpack of exactly `len` bytes; `deep` walks every element. */
 bool listpack_valid(const void *bytes, size_t len, bool deep);
 

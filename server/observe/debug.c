@@ -257,9 +257,9 @@ static bool print_element(void *arg, struct slice value) {
     return true;
 }
 
-static void print_listpack(const void *lp) {
+static void print_listpack(const void *lp, bool lean) {
     size_t n = 0;
-    for (uint32_t at = listpack_first(lp); at; at = listpack_next(lp, at)) {
+    for (uint32_t at = listpack_first(lp); at; at = (lean ? listpack_lean_next : listpack_next)(lp, at)) {
         char digits[LISTPACK_INT_CHARS];
         print_element(&n, listpack_get(lp, at, digits));
     }
@@ -280,7 +280,7 @@ static void debug_elements(struct call *call, const char *encoding, const char *
     if (entry_type(e) == VALUE_LIST)
         list_range(e, 0, SIZE_MAX, false, print_element, &at);
     else
-        print_listpack(entry_payload(e));
+        print_listpack(entry_payload(e), entry_type(e) != VALUE_ZSET);
     fflush(stdout);
     resp_simple(call->reply, done);
 }

@@ -21,7 +21,7 @@ enum value_encoding {
     ENC_INT,      /* string: an int64_t */
     ENC_BYTES,    /* string: bytes inline, `size` of them */
     ENC_HEAP,     /* string: pointer to a struct heap_string */
-    ENC_LISTPACK, /* collection: a listpack inline */
+    ENC_LISTPACK, /* collection: a listpack inline; that of a hash or set is lean (listpack.h) */
     ENC_INTSET,   /* set: an intset inline */
     ENC_TREE,     /* pointer to the large form of the type: hash table, deque of listpacks, B+ tree, stream */
     ENC_COMPRESSED, /* string: compressed inline (compressed.h), in `size` bytes */

@@ -210,6 +210,16 @@ static enum rdb_status blame(const struct rdb_blob_form *f, struct rdb_in *in) {
     return RDB_BAD;
 }
 
+static struct entry *copy_blob(const struct rdb_blob_form *f, struct slice key, struct slice blob) {
+    enum value_encoding encoding = f->form == BLOB_INTSET ? ENC_INTSET : ENC_LISTPACK;
+    if (!f->is_kept_lean)
+        return entry_create(f->collection->type, encoding, key, ENTRY_NO_DEADLINE, blob.ptr, blob.len);
+    size_t room = blob.len - listpack_count(blob.ptr);
+    struct entry *e = entry_create(f->collection->type, encoding, key, ENTRY_NO_DEADLINE, NULL, room);
+    listpack_to_lean(entry_payload(e), blob.ptr);
+    return entry_shrunk(e, room);
+}
+
 static enum rdb_status read_blob(struct rdb_build *b, const struct value_rules *rules,
                                  const struct rdb_blob_form *form, struct slice key, struct slice blob,
                                  struct rdb_in *in, struct entry **out) {
@@ -239,12 +249,8 @@ static enum rdb_status read_blob(struct rdb_build *b, const struct value_rules *
         b->mended = "its elements were put in order, and count once";
         return status;
     }
-    if (dated) {
-        *out = form->copy_dated(key, blob);
-        return RDB_DONE;
-    }
-    *out = entry_create(form->collection->type, s.form->form == BLOB_INTSET ? ENC_INTSET : ENC_LISTPACK, key,
-                        ENTRY_NO_DEADLINE, blob.ptr, blob.len);
+    *out = copy_blob(form, key, blob);
+    if (dated) (*out)->flags |= ENTRY_ELEMENTS_EXPIRE;
     return RDB_DONE;
 }
 

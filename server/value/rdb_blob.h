@@ -9,10 +9,10 @@ struct rdb_blob_form {
     const struct rdb_collection *collection;
     enum { BLOB_LISTPACK, BLOB_INTSET, BLOB_ZIPLIST, BLOB_ZIPMAP } form;
     size_t copied_max; /* a listpack or intset with more elements is taken apart */
-    /* Both NULL, unless a deadline (0: none) follows each element of a listpack. The first checks those, and
-     * says whether they are in the order of the small encoding; the second copies such a listpack. */
+    bool is_kept_lean; /* the type keeps a listpack without its back lengths */
+    /* NULL, unless a deadline (0: none) follows each element of a listpack. It checks those, and says whether
+     * they are in the order of the small encoding. */
     bool (*deadlines_valid)(const void *listpack, bool *sorted);
-    struct entry *(*copy_dated)(struct slice key, struct slice listpack);
 };
 
 /* Makes *out (the caller's) of the string, with the help of `b`, which is unused before and after. RDB_DONE,

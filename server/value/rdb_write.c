@@ -1,6 +1,8 @@
 /* A small value is written at once; any other as its head, its pieces and its tail (see rdb_write.h). A
  * snapshot calls the same three functions of the type for a value that it walks. */
 #include "server/value/rdb_write.h"
+#include "server/ds/listpack.h"
+#include "server/rdb/rdb_format.h"
 #include "server/rdb/rdb_format.h"
 
 int rdb_version_of_traits(unsigned traits, int version) {
@@ -47,4 +49,12 @@ void rdb_put_count(const struct rdb_writer *w) {
 
 void rdb_put_payload(struct rdb_out *out, const struct entry *e) {
     rdb_put_string(out, (struct slice){entry_payload(e), entry_payload_size(e)});
+}
+
+void rdb_put_lean(struct rdb_out *out, const void *lean) {
+    size_t bytes = listpack_lean_full_bytes(lean);
+    rdb_put_string_head(out, bytes, bytes <= RDB_COMPRESS_MAX);
+    buf_reserve(&out->bytes, bytes);
+    listpack_from_lean(out->bytes.ptr + out->bytes.len, lean);
+    out->bytes.len += bytes;
 }

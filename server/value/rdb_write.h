@@ -29,5 +29,7 @@ bool rdb_put_step(struct rdb_out *out, const struct entry *e, uint8_t code, stru
 void rdb_put_count(const struct rdb_writer *w);
 /* The entry's payload as one string: a listpack or an intset. */
 void rdb_put_payload(struct rdb_out *out, const struct entry *e);
+/* The listpack that a lean one stands for, as one string. */
+void rdb_put_lean(struct rdb_out *out, const void *lean);
 
 #endif

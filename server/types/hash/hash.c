@@ -1,6 +1,6 @@
 /* Both forms of a hash.
  *
- *      small   entry: header │ key │ listpack: field, value, field, value …
+ *      small   entry: header │ key │ lean listpack: field, value, field, value …
  *      large   entry: header │ key │ pointer ──► struct items ──► buckets ──► one item per field
  *
  * The large form is the keyspace's own table (items.h); one item is one allocation.
@@ -30,7 +30,7 @@ struct table *hash_table_of(const struct entry *e) {
 
 size_t hash_count(const struct entry *e) {
     if (!hash_is_small(e)) return hash_large(e)->table.count;
-    return listpack_count(hash_small(e)) / hash_width(e) - e->size;
+    return listpack_lean_count(hash_small(e)) / hash_width(e) - e->size;
 }
 
 /* --- large --- */
@@ -133,22 +133,22 @@ static size_t large_delete(struct table *t, const struct slice *fields, size_t c
 static struct entry *small_set_one(struct entry *e, struct slice field, struct slice value, bool keep,
                                    bool *created) {
     void *lp = hash_small(e);
-    size_t bytes = listpack_bytes(lp), value_bytes = listpack_element_bytes(value);
+    size_t bytes = listpack_bytes(lp), value_bytes = listpack_lean_element_bytes(value);
     bool triple = entry_elements_expire(e);
     uint32_t at = hash_small_find(e, field);
     *created = at == 0;
     if (at == 0) {
-        size_t more = triple ? listpack_element_bytes(NO_DEADLINE) : 0;
-        e = hash_small_reserve(e, bytes + listpack_element_bytes(field) + value_bytes + more);
-        listpack_append(hash_small(e), field);
-        listpack_append(hash_small(e), value);
-        if (triple) listpack_append(hash_small(e), NO_DEADLINE);
+        size_t more = triple ? listpack_lean_element_bytes(NO_DEADLINE) : 0;
+        e = hash_small_reserve(e, bytes + listpack_lean_element_bytes(field) + value_bytes + more);
+        listpack_lean_append(hash_small(e), field);
+        listpack_lean_append(hash_small(e), value);
+        if (triple) listpack_lean_append(hash_small(e), NO_DEADLINE);
         return e;
     }
-    uint32_t value_at = listpack_next(lp, at);
-    size_t after = bytes - listpack_size_at(lp, value_at) + value_bytes;
+    uint32_t value_at = listpack_lean_next(lp, at);
+    size_t after = bytes - listpack_lean_size_at(lp, value_at) + value_bytes;
     if (after > bytes) e = hash_small_reserve(e, after);
-    listpack_replace(hash_small(e), value_at, value);
+    listpack_lean_replace(hash_small(e), value_at, value);
     if (after < bytes) e = entry_shrunk(e, bytes);
     return triple && !keep ? hash_small_set_deadline(e, at, ENTRY_NO_DEADLINE) : e;
 }
@@ -172,9 +172,9 @@ static struct entry *make_large(struct entry *e, const struct hash_rules *rules)
     bool triples = entry_elements_expire(e);
     if (triples) field_deadlines_attach(t, deadlines_epoch(rules->now_ms));
     char field_digits[LISTPACK_INT_CHARS], value_digits[LISTPACK_INT_CHARS];
-    for (uint32_t at = listpack_first(lp); at; at = listpack_next(lp, at)) {
+    for (uint32_t at = listpack_first(lp); at; at = listpack_lean_next(lp, at)) {
         struct slice field = listpack_get(lp, at, field_digits);
-        at = listpack_next(lp, at);
+        at = listpack_lean_next(lp, at);
         struct slice value = listpack_get(lp, at, value_digits);
         items_note_size(t, field.len + value.len);
         struct hash_item *item = item_create(field, value);
@@ -183,7 +183,7 @@ static struct entry *make_large(struct entry *e, const struct hash_rules *rules)
         if (deadline != ENTRY_NO_DEADLINE) item = item_set_deadline(item, deadline);
         table_insert(t, hash, item);
         if (deadline != ENTRY_NO_DEADLINE) field_deadlines_note(t, hash, deadline);
-        if (triples) at = listpack_next(lp, at);
+        if (triples) at = listpack_lean_next(lp, at);
     }
     e = entry_reshape(e, ENC_TREE, sizeof(h));
     entry_set_pointer(e, h);
@@ -197,7 +197,7 @@ struct entry *hash_create(struct slice key, const struct slice *pairs, size_t co
     size_t bytes = LISTPACK_EMPTY_BYTES;
     bool fits = count <= rules->listpack_entries_max && fits_small(pairs, count, rules);
     for (size_t i = 0; fits && i < 2 * count; i++) {
-        bytes += listpack_element_bytes(pairs[i]);
+        bytes += listpack_lean_element_bytes(pairs[i]);
         fits = bytes <= LISTPACK_BYTES_MAX;
     }
     if (!fits) {
@@ -214,10 +214,10 @@ struct entry *hash_create(struct slice key, const struct slice *pairs, size_t co
     for (size_t i = 0; i < count; i++) {
         uint32_t at = i ? hash_small_find(e, pairs[2 * i]) : 0;
         if (at) {
-            listpack_replace(lp, listpack_next(lp, at), pairs[2 * i + 1]);
+            listpack_lean_replace(lp, listpack_lean_next(lp, at), pairs[2 * i + 1]);
         } else {
-            listpack_append(lp, pairs[2 * i]);
-            listpack_append(lp, pairs[2 * i + 1]);
+            listpack_lean_append(lp, pairs[2 * i]);
+            listpack_lean_append(lp, pairs[2 * i + 1]);
         }
     }
     return listpack_bytes(lp) < bytes ? entry_shrunk(e, bytes) : e;
@@ -263,7 +263,7 @@ struct entry *hash_delete(struct entry *e, const struct slice *fields, size_t co
     for (size_t i = 0; i < count; i++) {
         uint32_t at = hash_small_find(e, fields[i]);
         if (at == 0) continue;
-        listpack_erase_n(lp, at, hash_width(e));
+        listpack_lean_erase_n(lp, at, hash_width(e));
         ++*deleted;
     }
     return listpack_bytes(lp) < before ? entry_shrunk(e, before) : e;
@@ -274,7 +274,7 @@ struct entry *hash_delete(struct entry *e, const struct slice *fields, size_t co
 static bool small_get(const struct entry *e, struct slice field, char *scratch, struct slice *value) {
     const void *lp = hash_small(e);
     uint32_t at = hash_small_find(e, field);
-    if (at) *value = listpack_get(lp, listpack_next(lp, at), scratch);
+    if (at) *value = listpack_get(lp, listpack_lean_next(lp, at), scratch);
     return at != 0;
 }
 
@@ -320,10 +320,10 @@ static void visit_item(void *arg, void *item) {
 /* Visits the field at `at` of a small hash and returns the offset of the next one. */
 static uint32_t visit_small(const void *lp, unsigned width, uint32_t at, hash_visit *visit, void *arg) {
     char field_digits[LISTPACK_INT_CHARS], value_digits[LISTPACK_INT_CHARS];
-    uint32_t value_at = listpack_next(lp, at);
+    uint32_t value_at = listpack_lean_next(lp, at);
     visit(arg, listpack_get(lp, at, field_digits), listpack_get(lp, value_at, value_digits));
-    if (unlikely(width == 3)) value_at = listpack_next(lp, value_at);
-    return listpack_next(lp, value_at);
+    if (unlikely(width == 3)) value_at = listpack_lean_next(lp, value_at);
+    return listpack_lean_next(lp, value_at);
 }
 
 void hash_each(const struct entry *e, hash_visit *visit, void *arg) {
@@ -358,14 +358,14 @@ static void small_random(const struct entry *e, struct rng *rng, size_t count, h
     unsigned width = hash_width(e);
     size_t n = hash_count(e);
     if (count == 1) {
-        visit_small(lp, width, listpack_at(lp, (int64_t)(width * (e->size + rng_below(rng, n)))), visit, arg);
+        visit_small(lp, width, listpack_lean_at(lp, width * (e->size + rng_below(rng, n))), visit, arg);
         return;
     }
     uint32_t *offsets = mem_alloc(n * sizeof(*offsets)), at = hash_small_first(e);
     for (size_t i = 0; i < n; i++) {
         offsets[i] = at;
         for (unsigned w = width; w; w--)
-            at = listpack_next(lp, at);
+            at = listpack_lean_next(lp, at);
     }
     for (size_t i = 0; i < count && (!go_on || go_on(arg)); i++)
         visit_small(lp, width, offsets[rng_below(rng, n)], visit, arg);

@@ -21,22 +21,22 @@
 
 int64_t hash_small_deadline(const void *lp, uint32_t value_at) {
     int64_t when = 0;
-    bool number = listpack_get_int(lp, listpack_next(lp, value_at), &when);
+    bool number = listpack_get_int(lp, listpack_lean_next(lp, value_at), &when);
     must(number);
     return when ? when : ENTRY_NO_DEADLINE;
 }
 
 static uint32_t next_triple(const void *lp, uint32_t at) {
-    return listpack_next(lp, listpack_next(lp, listpack_next(lp, at)));
+    return listpack_lean_next(lp, listpack_lean_next(lp, listpack_lean_next(lp, at)));
 }
 
 /* Where the triple at `at` belongs: the offset of the one that it goes before, or of the end. */
 static uint32_t place_of(const void *lp, uint32_t at) {
     uint32_t end = listpack_bytes(lp) - 1;
-    int64_t when = hash_small_deadline(lp, listpack_next(lp, at));
+    int64_t when = hash_small_deadline(lp, listpack_lean_next(lp, at));
     if (when == ENTRY_NO_DEADLINE) return end;
     for (uint32_t other = listpack_first(lp); other; other = next_triple(lp, other)) {
-        int64_t its = hash_small_deadline(lp, listpack_next(lp, other));
+        int64_t its = hash_small_deadline(lp, listpack_lean_next(lp, other));
         if (other != at && (its == ENTRY_NO_DEADLINE || its > when)) return other;
     }
     return end;
@@ -63,15 +63,15 @@ static void settle(void *lp, uint32_t at) {
 
 struct entry *hash_small_set_deadline(struct entry *e, uint32_t at, int64_t deadline_ms) {
     void *lp = hash_small(e);
-    uint32_t value_at = listpack_next(lp, at), deadline_at = listpack_next(lp, value_at);
+    uint32_t value_at = listpack_lean_next(lp, at), deadline_at = listpack_lean_next(lp, value_at);
     if (hash_small_deadline(lp, value_at) == deadline_ms) return e;
     char digits[LISTPACK_INT_CHARS];
     int64_t stored = deadline_ms == ENTRY_NO_DEADLINE ? 0 : deadline_ms;
     struct slice text = {digits, num_format_int64(digits, stored)};
     size_t before = listpack_bytes(lp);
-    size_t after = before - listpack_size_at(lp, deadline_at) + listpack_element_bytes(text);
+    size_t after = before - listpack_lean_size_at(lp, deadline_at) + listpack_lean_element_bytes(text);
     if (after > before) e = hash_small_reserve(e, after);
-    listpack_replace(hash_small(e), deadline_at, text);
+    listpack_lean_replace(hash_small(e), deadline_at, text);
     settle(hash_small(e), at);
     return after < before ? entry_shrunk(e, before) : e;
 }
@@ -80,14 +80,14 @@ struct entry *hash_small_set_deadline(struct entry *e, uint32_t at, int64_t dead
 static struct entry *widen(struct entry *e) {
     const void *lp = hash_small(e);
     const struct slice none = SLICE("0");
-    size_t bytes = listpack_bytes(lp) + listpack_count(lp) / 2 * listpack_element_bytes(none);
+    size_t bytes = listpack_bytes(lp) + listpack_lean_count(lp) / 2 * listpack_lean_element_bytes(none);
     char *wide = mem_alloc(bytes), digits[LISTPACK_INT_CHARS];
     listpack_init(wide);
-    for (uint32_t at = listpack_first(lp); at; at = listpack_next(lp, at)) {
-        listpack_append(wide, listpack_get(lp, at, digits));
-        at = listpack_next(lp, at);
-        listpack_append(wide, listpack_get(lp, at, digits));
-        listpack_append(wide, none);
+    for (uint32_t at = listpack_first(lp); at; at = listpack_lean_next(lp, at)) {
+        listpack_lean_append(wide, listpack_get(lp, at, digits));
+        at = listpack_lean_next(lp, at);
+        listpack_lean_append(wide, listpack_get(lp, at, digits));
+        listpack_lean_append(wide, none);
     }
     must(listpack_bytes(wide) == bytes);
     e = hash_small_reserve(e, bytes);
@@ -101,7 +101,7 @@ static struct entry *widen(struct entry *e) {
 static uint32_t small_due(const void *lp, int64_t now_ms) {
     uint32_t due = 0;
     for (uint32_t at = listpack_first(lp); at; at = next_triple(lp, at), due++) {
-        int64_t when = hash_small_deadline(lp, listpack_next(lp, at));
+        int64_t when = hash_small_deadline(lp, listpack_lean_next(lp, at));
         if (when == ENTRY_NO_DEADLINE || when >= now_ms) break;
     }
     return due;
@@ -117,7 +117,7 @@ static struct entry *small_expire(struct entry *e, int64_t now_ms, hash_gone *go
     for (uint32_t i = 0; i < triples; i++, at = next_triple(lp, at))
         gone(arg, listpack_get(lp, at, digits));
     size_t before = listpack_bytes(lp);
-    listpack_erase_n(lp, first, 3 * triples);
+    listpack_lean_erase_n(lp, first, 3 * triples);
     *count += triples;
     return entry_shrunk(e, before);
 }
@@ -349,12 +349,12 @@ void hash_each_deadline(const struct entry *e, hash_visit_deadline *visit, void 
     const void *lp = hash_small(e);
     char field_digits[LISTPACK_INT_CHARS], value_digits[LISTPACK_INT_CHARS];
     bool triples = entry_elements_expire(e);
-    for (uint32_t at = hash_small_first(e); at; at = listpack_next(lp, at)) {
+    for (uint32_t at = hash_small_first(e); at; at = listpack_lean_next(lp, at)) {
         struct slice field = listpack_get(lp, at, field_digits);
-        at = listpack_next(lp, at);
+        at = listpack_lean_next(lp, at);
         visit(arg, field, listpack_get(lp, at, value_digits),
               triples ? hash_small_deadline(lp, at) : ENTRY_NO_DEADLINE);
-        if (triples) at = listpack_next(lp, at);
+        if (triples) at = listpack_lean_next(lp, at);
     }
 }
 
@@ -373,20 +373,13 @@ bool hash_triples_valid(const void *lp, bool *sorted) {
     return true;
 }
 
-struct entry *hash_of_triples(struct slice key, struct slice listpack) {
-    struct entry *e =
-        entry_create(VALUE_HASH, ENC_LISTPACK, key, ENTRY_NO_DEADLINE, listpack.ptr, listpack.len);
-    e->flags |= ENTRY_ELEMENTS_EXPIRE;
-    return e;
-}
-
 /* --- both --- */
 
 int64_t hash_next_deadline_of(const struct entry *e) {
     if (!hash_is_small(e)) return large_next_deadline(field_deadlines_of(&hash_large(e)->table));
     const void *lp = hash_small(e);
     uint32_t first = listpack_first(lp);
-    return first ? hash_small_deadline(lp, listpack_next(lp, first)) : ENTRY_NO_DEADLINE;
+    return first ? hash_small_deadline(lp, listpack_lean_next(lp, first)) : ENTRY_NO_DEADLINE;
 }
 
 /* A large one is told once a millisecond: what it left then it would leave again. */
@@ -398,7 +391,7 @@ bool hash_maybe_due_of(const struct entry *e, int64_t now_ms) {
 
 bool hash_all_due(const struct entry *e, int64_t now_ms) {
     if (!hash_is_small(e)) return large_all_due(&hash_large(e)->table, now_ms);
-    return 3 * (size_t)small_due(hash_small(e), now_ms) == listpack_count(hash_small(e));
+    return 3 * (size_t)small_due(hash_small(e), now_ms) == listpack_lean_count(hash_small(e));
 }
 
 int64_t hash_hide(struct entry *e, int64_t now_ms) {
@@ -414,7 +407,7 @@ bool hash_deadline(const struct entry *e, struct slice field, int64_t *deadline_
     uint32_t at = hash_small_find(e, field);
     if (at == 0) return false;
     *deadline_ms =
-        entry_elements_expire(e) ? hash_small_deadline(lp, listpack_next(lp, at)) : ENTRY_NO_DEADLINE;
+        entry_elements_expire(e) ? hash_small_deadline(lp, listpack_lean_next(lp, at)) : ENTRY_NO_DEADLINE;
     return true;
 }
 

@@ -51,8 +51,6 @@ void hash_each_deadline(const struct entry *e, hash_visit_deadline *visit, void 
 /* Whether the bytes of a listpack, which is valid, are those of a small hash with deadlines: whole triples
  * with a time (or 0) each; *sorted: in the order that they must have. Fields are not compared. */
 bool hash_triples_valid(const void *listpack, bool *sorted);
-/* Such a hash, of sorted triples with different fields, which are copied. */
-struct entry *hash_of_triples(struct slice key, struct slice listpack);
 
 /* Called for each field before it goes. */
 typedef void hash_gone(void *arg, struct slice field);

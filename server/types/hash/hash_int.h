@@ -28,10 +28,10 @@ static inline unsigned hash_width(const struct entry *e) {
  * fields before it, which hash_hide has hidden. */
 static inline uint32_t hash_small_first(const struct entry *e) {
     const void *lp = hash_small(e);
-    return likely(e->size == 0) ? listpack_first(lp) : listpack_at(lp, 3 * (int64_t)e->size);
+    return likely(e->size == 0) ? listpack_first(lp) : listpack_lean_at(lp, 3 * (size_t)e->size);
 }
 static inline uint32_t hash_small_find(const struct entry *e, struct slice field) {
-    return listpack_find(hash_small(e), hash_small_first(e), field, hash_width(e) - 1);
+    return listpack_lean_find(hash_small(e), hash_small_first(e), field, hash_width(e) - 1);
 }
 /* The deadline of the triple whose value is at `value_at`; ENTRY_NO_DEADLINE if it has none. */
 int64_t hash_small_deadline(const void *lp, uint32_t value_at);

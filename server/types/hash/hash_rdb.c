@@ -23,8 +23,8 @@ static uint8_t rdb_code(const struct value_head *head, int version) {
 static void put_without_hidden(struct rdb_out *out, const struct entry *e) {
     size_t bytes = listpack_bytes(hash_small(e));
     void *lp = memcpy(mem_alloc(bytes), hash_small(e), bytes);
-    listpack_erase_n(lp, listpack_first(lp), 3 * (uint32_t)e->size);
-    rdb_put_string(out, (struct slice){lp, listpack_bytes(lp)});
+    listpack_lean_erase_n(lp, listpack_first(lp), 3 * (uint32_t)e->size);
+    rdb_put_lean(out, lp);
     mem_free_sized(lp, bytes);
 }
 
@@ -34,7 +34,7 @@ static bool put_small(struct rdb_out *out, const struct entry *e, uint8_t code) 
     if (e->size)
         put_without_hidden(out, e);
     else
-        rdb_put_payload(out, e);
+        rdb_put_lean(out, hash_small(e));
     return true;
 }
 
@@ -129,11 +129,9 @@ static enum rdb_status read_step(struct rdb_value *v, struct rdb_in *in, size_t 
                                  .form = v->type == RDB_HASH_ZIPMAP    ? BLOB_ZIPMAP
                                          : v->type == RDB_HASH_ZIPLIST ? BLOB_ZIPLIST
                                                                        : BLOB_LISTPACK,
-                                 .copied_max = hash_rules_from(v->rules).listpack_entries_max};
-    if (v->type == RDB_HASH_LISTPACK_TTLS) {
-        form.deadlines_valid = hash_triples_valid;
-        form.copy_dated = hash_of_triples;
-    }
+                                 .is_kept_lean = true,
+.copied_max = hash_rules_from(v->rules).listpack_entries_max};
+    if (v->type == RDB_HASH_LISTPACK_TTLS) form.deadlines_valid = hash_triples_valid;
     return rdb_read_blob(v, &form, in);
 }
 

@@ -28,7 +28,7 @@
 
 size_t set_count(const struct entry *e) {
     if (set_is_large(e)) return set_large(e)->table.count;
-    return set_is_intset(e) ? intset_count(set_small(e)) : listpack_count(set_small(e));
+    return set_is_intset(e) ? intset_count(set_small(e)) : listpack_lean_count(set_small(e));
 }
 
 struct table *set_table_of(const struct entry *e) {
@@ -153,7 +153,7 @@ static struct entry *intset_to_listpack(struct entry *e) {
     listpack_init(lp);
     for (uint32_t i = 0; i < count; i++) {
         char digits[LISTPACK_INT_CHARS];
-        listpack_append(lp, (struct slice){digits, num_format_int64(digits, intset_get(is, i))});
+        listpack_lean_append(lp, (struct slice){digits, num_format_int64(digits, intset_get(is, i))});
     }
     e = replace_payload(e, ENC_LISTPACK, lp, listpack_bytes(lp));
     mem_free(lp);
@@ -200,13 +200,13 @@ static struct entry *small_add(struct entry *e, struct slice member, const struc
     }
     if (!set_is_large(e)) {
         const void *lp = set_small(e);
-        *added = listpack_find(lp, listpack_first(lp), member, 0) == 0;
+        *added = listpack_lean_find(lp, listpack_first(lp), member, 0) == 0;
         if (!*added) return e;
         size_t bytes = listpack_bytes(lp);
-        if (listpack_count(lp) < rules->listpack_entries_max && member.len <= rules->listpack_value_max &&
+        if (listpack_lean_count(lp) < rules->listpack_entries_max && member.len <= rules->listpack_value_max &&
             bytes + member.len <= LISTPACK_BYTES_MAX) {
-            e = entry_reshape(e, ENC_LISTPACK, bytes + listpack_element_bytes(member));
-            listpack_append(set_small(e), member);
+            e = entry_reshape(e, ENC_LISTPACK, bytes + listpack_lean_element_bytes(member));
+            listpack_lean_append(set_small(e), member);
             return e;
         }
         e = make_large(e, rules);
@@ -221,8 +221,8 @@ static bool small_remove(struct entry *e, struct slice member) {
     void *payload = set_small(e);
     int64_t value;
     if (set_is_intset(e)) return is_int(member, &value) && intset_remove(payload, value);
-    uint32_t at = listpack_find(payload, listpack_first(payload), member, 0);
-    if (at) listpack_erase(payload, at);
+    uint32_t at = listpack_lean_find(payload, listpack_first(payload), member, 0);
+    if (at) listpack_lean_erase_n(payload, at, 1);
     return at != 0;
 }
 
@@ -366,7 +366,7 @@ static bool small_has(const struct entry *e, struct slice member) {
     const void *payload = set_small(e);
     int64_t value;
     if (set_is_intset(e)) return is_int(member, &value) && intset_contains(payload, value);
-    return listpack_find(payload, listpack_first(payload), member, 0) != 0;
+    return listpack_lean_find(payload, listpack_first(payload), member, 0) != 0;
 }
 
 static bool large_has(const struct table *t, uint64_t hash, struct slice member) {

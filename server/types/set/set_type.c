@@ -52,7 +52,8 @@ static uint8_t rdb_code(const struct value_head *head, int version) {
 }
 
 static bool put_small(struct rdb_out *out, const struct entry *e, uint8_t code) {
-    if (code != RDB_SET) rdb_put_payload(out, e);
+    if (code == RDB_SET_INTSET) rdb_put_payload(out, e);
+    if (code == RDB_SET_LISTPACK) rdb_put_lean(out, set_small(e));
     return code != RDB_SET;
 }
 
@@ -79,7 +80,8 @@ static enum rdb_status read_step(struct rdb_value *v, struct rdb_in *in, size_t 
     bool integers = v->type == RDB_SET_INTSET;
     struct rdb_blob_form form = {.collection = &collection,
                                  .form = integers ? BLOB_INTSET : BLOB_LISTPACK,
-                                 .copied_max =
+                                 .is_kept_lean = !integers,
+.copied_max =
                                      integers ? rules.intset_entries_max : rules.listpack_entries_max};
     return rdb_read_blob(v, &form, in);
 }

@@ -34,7 +34,7 @@ static void next_of_listpack(struct set_walk *w, struct set_group *g) {
     const void *lp = set_small(w->set);
     for (; g->count < SET_GROUP && w->at; g->count++) {
         g->member[g->count] = listpack_get(lp, w->at, g->scratch[g->count]);
-        w->at = listpack_next(lp, w->at);
+        w->at = listpack_lean_next(lp, w->at);
     }
 }
 
@@ -119,13 +119,13 @@ static void random_of_intset(const void *is, struct rng *rng, size_t count, set_
 static void random_of_listpack(const void *lp, struct rng *rng, size_t count, set_visit *visit,
                                bool (*go_on)(void *), void *arg) {
     char digits[LISTPACK_INT_CHARS];
-    size_t n = listpack_count(lp);
+    size_t n = listpack_lean_count(lp);
     if (count == 1) {
-        visit(arg, listpack_get(lp, listpack_at(lp, (int64_t)rng_below(rng, n)), digits));
+        visit(arg, listpack_get(lp, listpack_lean_at(lp, rng_below(rng, n)), digits));
         return;
     }
     uint32_t *offsets = mem_alloc(n * sizeof(*offsets)), at = listpack_first(lp);
-    for (size_t i = 0; i < n; i++, at = listpack_next(lp, at))
+    for (size_t i = 0; i < n; i++, at = listpack_lean_next(lp, at))
         offsets[i] = at;
     for (size_t i = 0; i < count && (!go_on || go_on(arg)); i++)
         visit(arg, listpack_get(lp, offsets[rng_below(rng, n)], digits));
@@ -179,10 +179,10 @@ static void pop_of_intset(void *is, struct rng *rng, const struct visitor *v) {
 }
 
 static void pop_of_listpack(void *lp, struct rng *rng, const struct visitor *v) {
-    uint32_t at = listpack_at(lp, (int64_t)rng_below(rng, listpack_count(lp)));
+    uint32_t at = listpack_lean_at(lp, rng_below(rng, listpack_lean_count(lp)));
     char digits[LISTPACK_INT_CHARS];
     v->visit(v->arg, listpack_get(lp, at, digits));
-    listpack_erase(lp, at);
+    listpack_lean_erase_n(lp, at, 1);
 }
 
 static bool is_item(const void *item, const void *wanted) {

@@ -259,6 +259,13 @@ static void test_random_operations(void **state) {
     }
 }
 
+static uint32_t place_in_lean(const char *lean, const char *lp, uint32_t at) {
+    size_t index = 0;
+    for (uint32_t i = listpack_first(lp); i != at; i = listpack_next(lp, i))
+        index++;
+    return listpack_lean_at(lean, index);
+}
+
 /* Texts that also occur inside other elements, across their borders, and in elements that are skipped. */
 static void test_finding_among_similar_texts(void **state) {
     enum { COUNT_MAX = 80, LONG = 200 };
@@ -280,8 +287,62 @@ static void test_finding_among_similar_texts(void **state) {
             for (unsigned i = 0; expected && (i % (skip + 1) || !listpack_equals(lp, expected, value)); i++)
                 expected = listpack_next(lp, expected);
             assert_int_equal(listpack_find(lp, from, value, skip), expected);
+            char lean[sizeof(lp)];
+            listpack_to_lean(lean, lp);
+            assert_int_equal(listpack_lean_find(lean, place_in_lean(lean, lp, from), value, skip),
+                             place_in_lean(lean, lp, expected));
         }
     }
+}
+
+/* Each form converts to the other, byte for byte, within exactly the room that the header promises. */
+static void compare_lean(const char *lean, const char *lp) {
+    assert_int_equal(listpack_lean_count(lean), listpack_count(lp));
+    assert_int_equal(listpack_lean_full_bytes(lean), listpack_bytes(lp));
+    char *full = malloc(listpack_bytes(lp)), *again = malloc(listpack_bytes(lp) - listpack_count(lp));
+    listpack_from_lean(full, lean);
+    assert_memory_equal(full, lp, listpack_bytes(lp));
+    listpack_to_lean(again, lp);
+    assert_memory_equal(again, lean, listpack_bytes(lean));
+    free(full);
+    free(again);
+}
+
+static void test_lean_changes_as_a_listpack_does(void **state) {
+    struct rng rng = test_rng();
+    struct pack p, lean;
+    pack_open(&p);
+    pack_open(&lean);
+    char room[8192];
+    for (unsigned op = 0; op < 5000; op++) {
+        struct slice value = draw_value(&rng, room);
+        uint32_t count = listpack_count(p.lp), index = count ? (uint32_t)rng_below(&rng, count) : 0;
+        uint32_t at = listpack_at(p.lp, index), lean_at = listpack_lean_at(lean.lp, index);
+        unsigned what = (unsigned)rng_below(&rng, 4), skip = (unsigned)rng_below(&rng, 3);
+        uint32_t expected = place_in_lean(lean.lp, p.lp, listpack_find(p.lp, at, value, skip));
+        assert_int_equal(listpack_lean_find(lean.lp, lean_at, value, skip), expected);
+        lean.lp = realloc(lean.lp, listpack_bytes(lean.lp) + listpack_lean_element_bytes(value));
+        if (count == 0 || (what < 2 && count < 40)) {
+            pack_insert(&p, 0, value);
+            listpack_lean_append(lean.lp, value);
+        } else if (what < 3) {
+            pack_replace(&p, at, value);
+            listpack_lean_replace(lean.lp, lean_at, value);
+            assert_int_equal(listpack_lean_size_at(lean.lp, lean_at), listpack_lean_element_bytes(value));
+        } else {
+            listpack_erase_n(p.lp, at, skip + 1);
+            listpack_lean_erase_n(lean.lp, lean_at, skip + 1);
+        }
+        pack_fit(&p);
+        pack_fit(&lean);
+        compare_lean(lean.lp, p.lp);
+        assert_int_equal(listpack_lean_at(lean.lp, listpack_count(p.lp)), 0);
+    }
+    memset(p.lp + 4, 0xff, 2); /* another writer's "count them" */
+    memset(lean.lp + 4, 0xff, 2);
+    compare_lean(lean.lp, p.lp);
+    free(p.lp);
+    free(lean.lp);
 }
 
 /* Integers of all widths, taken one by one, and what stands between them passed over. */
@@ -444,6 +505,7 @@ int main(void) {
         cmocka_unit_test(test_back_lengths),
         cmocka_unit_test(test_random_operations),
         cmocka_unit_test(test_finding_among_similar_texts),
+        cmocka_unit_test(test_lean_changes_as_a_listpack_does),
         cmocka_unit_test(test_taking_and_skipping),
         cmocka_unit_test(test_more_elements_than_the_header_counts),
         cmocka_unit_test(test_room_in_front),

@@ -4,6 +4,7 @@
 #include "common/base/slab.h"
 #include "server/types/hash/hash_deadlines.h"
 #include "server/types/hash/hash_item.h"
+#include "tests/unit/support/lean.h"
 #include "tests/unit/support/test.h"
 #include <stdio.h>
 
@@ -186,11 +187,11 @@ static void visit(void *arg, struct slice field, struct slice value) {
 
 static void check_order(const struct entry *e) {
     const void *lp = entry_payload(e);
-    assert_true(listpack_valid(lp, listpack_bytes(lp), true));
+    assert_true(lean_is_valid(lp));
     int64_t last = 0;
-    for (uint32_t at = listpack_first(lp); at; at = listpack_next(lp, at)) {
+    for (uint32_t at = listpack_first(lp); at; at = listpack_lean_next(lp, at)) {
         int64_t when;
-        at = listpack_next(lp, listpack_next(lp, at));
+        at = listpack_lean_next(lp, listpack_lean_next(lp, at));
         assert_true(listpack_get_int(lp, at, &when));
         if (when == 0) when = INT64_MAX;
         assert_true(when >= last);

@@ -3,6 +3,7 @@
 #include "common/base/slab.h"
 #include "server/types/hash/hash.h"
 #include "server/types/hash/hash_item.h"
+#include "tests/unit/support/lean.h"
 #include "tests/unit/support/test.h"
 #include <stdio.h>
 
@@ -126,7 +127,7 @@ static void compare(struct world *w, const struct entry *e) {
     for (uint32_t i = 0; i < w->fields; i++)
         assert_int_equal(w->cells[i].visits, w->cells[i].value != NULL);
     if (entry_encoding(e) == ENC_LISTPACK) {
-        assert_true(listpack_valid(entry_payload(e), listpack_bytes(entry_payload(e)), true));
+        assert_true(lean_is_valid(entry_payload(e)));
         assert_true(w->present <= w->rules.listpack_entries_max);
     }
     assert_int_equal(slab_good_size(entry_size(e)) + hash_ops.memory(e, 0), w->account.used);

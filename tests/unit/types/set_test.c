@@ -4,6 +4,7 @@
 #include "server/ds/intset.h"
 #include "server/types/set/set.h"
 #include "server/types/set/set_member.h"
+#include "tests/unit/support/lean.h"
 #include "tests/unit/support/test.h"
 #include <stdio.h>
 
@@ -123,7 +124,7 @@ static void expect_valid(struct world *w, const struct entry *e) {
         assert_true(w->present <= w->rules.intset_entries_max);
         break;
     case ENC_LISTPACK:
-        assert_true(listpack_valid(payload, listpack_bytes(payload), true));
+        assert_true(lean_is_valid(payload));
         assert_true(w->present <= w->rules.listpack_entries_max);
         break;
     default: break;
