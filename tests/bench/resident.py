@@ -1,4 +1,4 @@
-"""Resident memory, beside the peers: per key, a minute after most data has gone, and under maxmemory."""
+"""Resident memory, beside the peers: per key and as keys are added, a minute after most data has gone, and under maxmemory."""
 
 import contextlib
 import threading
@@ -8,6 +8,8 @@ from typing import Callable, Iterator, NamedTuple
 import benchlib as b
 
 OVERHEAD_SHARE = 0.75  # of the better peer's resident bytes beyond the data
+GROWTH_SHARE = 0.6  # the same for GROWING
+GROWTH_STEPS = (0.7, 1, 1.2)  # of the number of keys; the peers' tables double, so their overhead depends on it
 RESIDENT_SHARE = 1.15
 LIMIT_MB_MIN = 192  # below it, the process itself leaves too little of the 15 %
 RETURN_S = 60
@@ -32,10 +34,19 @@ def strings(size: int) -> list[Shape]:
             Shape("string of %d, TTL" % size, command + " EX 1000000", KEY_BYTES + size + TTL_BYTES)]
 
 
+SMALL_HASH = Shape("hash of 5", "HSET key:__seq__" + "".join(" f%d __data:10__" % i for i in range(5)), KEY_BYTES + 5 * 12)
+
+GROWING = [
+    strings(32)[0],
+    SMALL_HASH,
+    Shape("sorted set member, whole score", "ZADD board __rand__ mem:__seq__", KEY_BYTES + 8),
+    Shape("sorted set member, fractional score", "ZADD board 0.__rand__1 mem:__seq__", KEY_BYTES + 8),
+]
+
 SHAPES = [
     Shape("counter", "INCRBY key:__seq__ 123456789012", KEY_BYTES + 8),
     *(shape for size in (32, 100, 300, 1000, 2000, 4096) for shape in strings(size)),
-    Shape("hash of 5", "HSET key:__seq__" + "".join(" f%d __data:10__" % i for i in range(5)), KEY_BYTES + 5 * 12),
+    SMALL_HASH,
     Shape("set of 5", "SADD key:__seq__" + "".join(" m%d__data:8__" % i for i in range(5)), KEY_BYTES + 5 * 10),
     Shape("sorted set of 5", "ZADD key:__seq__" + "".join(" %d m%d__data:8__" % (1000 + i, i) for i in range(5)), KEY_BYTES + 5 * 12),
 ]
@@ -82,14 +93,35 @@ def started(kind: str, slots: bool = False, options: tuple = ()) -> Iterator[tup
         yield server, server.rss_bytes()
 
 
-def overheads(kinds: list[str], shape: Shape, slots: bool, keys: int) -> dict[str, float]:
-    """Resident bytes per key beyond the data's own."""
+def overheads(kinds: list[str], shape: Shape, slots: bool, counts: list[int]) -> list[dict[str, float]]:
+    """Resident bytes per key beyond the data's own, at each of these ascending numbers of keys."""
+    figures = []
     with contextlib.ExitStack() as stack:
         servers = {kind: stack.enter_context(started(kind, slots)) for kind in kinds}
-        for server, _ in servers.values():
-            b.preload(server, shape.command, keys)
-        time.sleep(SETTLE_S)
-        return {kind: (b.settled(server.rss_bytes) - empty) / keys - shape.data_bytes for kind, (server, empty) in servers.items()}
+        for before, keys in zip([0, *counts], counts):
+            for server, _ in servers.values():
+                b.preload(server, shape.command, keys - before, sequence=before)
+            time.sleep(SETTLE_S)
+            figures.append({kind: (b.settled(server.rss_bytes) - empty) / keys - shape.data_bytes
+                            for kind, (server, empty) in servers.items()})
+    return figures
+
+
+def overhead_while_growing(kinds: list[str], keys: int, only: str, say: Say) -> Part:
+    rows, verdicts, counts = [], [], [round(step * keys) for step in GROWTH_STEPS]
+    for shape in GROWING:
+        if only not in shape.name:
+            continue
+        for count, figures in zip(counts, overheads(kinds, shape, False, counts)):
+            verdict = ""
+            if best := b.best_other(figures):
+                verdict = b.target("%s, %s of them: resident overhead as a share of the better peer's" % (shape.name, format(count, ",")),
+                                   figures["torc"] / best, GROWTH_SHARE)
+                verdicts.append(verdict == "pass")
+            rows.append([shape.name, count, shape.data_bytes, *("%.1f" % figures[kind] for kind in kinds), b.ratio_text(figures), verdict])
+            say(" ".join(map(str, rows[-1])))
+    return Part("Resident bytes per key or member beyond the data, as more are added (target: %.2f of the better peer's)" % GROWTH_SHARE,
+                b.table(["", "count", "data", *(b.TITLES[kind] for kind in kinds), "Torc/best", ""], rows) if rows else "", verdicts)
 
 
 def tight_allocation(kinds: list[str], keys: int, only: str, say: Say) -> Part:
@@ -99,7 +131,7 @@ def tight_allocation(kinds: list[str], keys: int, only: str, say: Say) -> Part:
             name, count = shape.name + (", slots" if slots else ""), min(keys, DATA_BYTES_MAX // shape.data_bytes)
             if only not in name:
                 continue
-            figures = overheads(kinds, shape, slots, count)
+            figures = overheads(kinds, shape, slots, [count])[0]
             best = b.best_other(figures)
             if best:
                 verdicts.append(figures["torc"] <= OVERHEAD_SHARE * best)
@@ -198,7 +230,7 @@ def under_maxmemory(kinds: list[str], keys: int, only: str, say: Say) -> Part:
                 b.table(["`maxmemory` %d MB" % (limit // MB), *(b.TITLES[kind] for kind in kinds), ""], rows) if rows else "", verdicts)
 
 
-PARTS = {"tight": tight_allocation, "back": memory_comes_back, "limit": under_maxmemory}
+PARTS = {"growth": overhead_while_growing, "tight": tight_allocation, "back": memory_comes_back, "limit": under_maxmemory}
 
 
 def measure(names: list[str], kinds: list[str], keys: int, only: str = "", say: Say = lambda text: None) -> list[Part]:
