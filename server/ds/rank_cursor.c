@@ -217,14 +217,15 @@ void rank_tree_walk_end(struct rank_tree *t) {
 
 /* --- checking --- */
 
-/* Checks a subtree whose items are greater than *before, which becomes the last of them; returns its items.
- */
+/* Checks a subtree whose items are greater than *before, which becomes the last of them; returns its items,
+ * and adds its nodes to `sum`. */
 static size_t verify_node(const struct rank_tree *t, const void *node, unsigned height,
-                          const struct rank_item **before, size_t *leaves, size_t *inners) {
+                          const struct rank_item **before, struct rank_tree *sum) {
     if (height == 0) {
         const struct rank_leaf *leaf = node;
-        must(leaf->count > 0 && leaf->count <= LEAF_ITEMS);
-        ++*leaves;
+        must(leaf->count > 0 && leaf->count <= leaf->room && leaf->room <= LEAF_ITEMS);
+        sum->leaves++;
+        sum->leaf_bytes += LEAF_BYTES(leaf->room);
         for (size_t i = 0; i < leaf->count; i++) {
             const struct rank_item *item = leaf_item(leaf, i);
             must(*before == NULL || rank_item_cmp(*before, item) < 0);
@@ -236,24 +237,25 @@ static size_t verify_node(const struct rank_tree *t, const void *node, unsigned 
     }
     const struct rank_inner *inner = node;
     must(inner->count > 0 && inner->count <= INNER_CHILDREN);
-    ++*inners;
+    sum->inners++;
     size_t items = 0;
     for (size_t i = 0; i < inner->count; i++) {
         const void *child = inner->child[i];
         const struct rank_item *first =
             height == 1 ? leaf_item(child, 0) : ((const struct rank_inner *)child)->first[0];
         must(inner->first[i] == first && inner->order[i] == rank_score_order(rank_item_score(first)));
-        must(inner->below[i] == verify_node(t, child, height - 1, before, leaves, inners));
+        must(inner->below[i] == verify_node(t, child, height - 1, before, sum));
         items += inner->below[i];
     }
     return items;
 }
 
 void rank_tree_verify(const struct rank_tree *t) {
-    size_t leaves = 0, inners = 0, items = 0;
+    struct rank_tree sum = {0};
+    size_t items = 0;
     const struct rank_item *before = NULL;
     must((t->root == NULL) == (t->levels == 0));
-    if (t->levels) items = verify_node(t, t->root, t->levels - 1, &before, &leaves, &inners);
+    if (t->levels) items = verify_node(t, t->root, t->levels - 1, &before, &sum);
     must(t->levels < 2 || ((const struct rank_inner *)t->root)->count > 1);
-    must(items == t->count && leaves == t->leaves && inners == t->inners);
+    must(items == t->count && sum.leaves == t->leaves && sum.leaf_bytes == t->leaf_bytes && sum.inners == t->inners);
 }

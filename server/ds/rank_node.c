@@ -105,7 +105,7 @@ static void rescale_if_coarse(struct rank_leaf *leaf) {
 }
 
 void leaf_split(struct rank_leaf *leaf, struct rank_leaf *more, size_t cut) {
-    must(more->count == 0 && cut <= leaf->count);
+    must(more->count == 0 && cut <= leaf->count && leaf->count - cut <= more->room);
     more->base = leaf->base;
     more->shift = leaf->shift;
     more->count = (uint16_t)(leaf->count - cut);
@@ -116,7 +116,7 @@ void leaf_split(struct rank_leaf *leaf, struct rank_leaf *more, size_t cut) {
 }
 
 void leaf_balance(struct rank_leaf *left, struct rank_leaf *right, size_t left_count) {
-    must(left_count <= LEAF_ITEMS && left_count <= (size_t)left->count + right->count);
+    must(left_count <= left->room && left_count <= (size_t)left->count + right->count);
     if (left_count > left->count) {
         size_t n = left_count - left->count;
         words_move(left->words + left->count, right->words, n);
@@ -124,7 +124,7 @@ void leaf_balance(struct rank_leaf *left, struct rank_leaf *right, size_t left_c
         right->count = (uint16_t)(right->count - n);
     } else {
         size_t n = left->count - left_count;
-        must(right->count + n <= LEAF_ITEMS);
+        must(right->count + n <= right->room);
         words_move(right->words + n, right->words, right->count);
         words_move(right->words, left->words + left_count, n);
         right->count = (uint16_t)(right->count + n);

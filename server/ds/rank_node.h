@@ -1,7 +1,7 @@
 /* The nodes of a rank tree. Internal to the tree.
  *
- *      leaf, 512 bytes    ┌──────┬─────────────────────┬──────────────────────────────────────────┐
- *                         │ base │ count, shift, mark  │ word0 … word61: 16 bits of hint | item   │
+ *      leaf, 320 to 512   ┌──────┬─────────────────────┬──────────────────────────────────────────┐
+ *                         │ base │ count, shift, room  │ word0 … word61: 16 bits of hint | item   │
  *                         └──────┴─────────────────────┴──────────────────────────────────────────┘
  *      inner, 2,032 bytes ┌───────┬─────────────┬──────────────┬──────────────┬─────────────┐
  *                         │ count │ order[0…62] │ first[0…62]  │ child[0…62]  │ below[0…62] │
@@ -13,6 +13,9 @@
  * looks at hints first and follows a pointer only where they are equal, which is seldom while scores differ.
  * That costs no memory and saves six cache misses of seven. A leaf gets a new scale when it is joined or
  * filled up, and when it was split so often that the old one tells too little.
+ *
+ * A leaf has room for what it holds, in whole cache lines, and moves when it needs another. At one size for
+ * all, a third of the slots would be empty.
  *
  * An inner node keeps of each child the first item below it (its score as rank_score_order has it) and the
  * number of items. */
@@ -32,9 +35,11 @@ struct rank_leaf {
     uint64_t base;
     uint16_t count;
     uint8_t shift;
-    uint64_t words[LEAF_ITEMS];
+    uint8_t room; /* words, at most LEAF_ITEMS */
+    uint64_t words[];
 };
-_Static_assert(sizeof(struct rank_leaf) == 512, "a leaf fills its size class");
+#define LEAF_BYTES(room) (sizeof(struct rank_leaf) + (room) * sizeof(uint64_t))
+_Static_assert(LEAF_BYTES(LEAF_ITEMS) == 512, "a leaf fills its size class");
 
 struct rank_inner {
     size_t count;
@@ -67,7 +72,8 @@ void leaf_rescale(struct rank_leaf *leaf);
 
 /* Moves all but the first `cut` items to an empty leaf. */
 void leaf_split(struct rank_leaf *leaf, struct rank_leaf *more, size_t cut);
-/* Moves items (children) between neighbours so that `left` has `left_count`; the rest is in `right`. */
+/* Moves items (children) between neighbours so that `left` has `left_count`; the rest is in `right`. Both
+ * must have the room. */
 void leaf_balance(struct rank_leaf *left, struct rank_leaf *right, size_t left_count);
 void inner_balance(struct rank_inner *left, struct rank_inner *right, size_t left_count);
 

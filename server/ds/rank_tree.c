@@ -27,6 +27,7 @@
 #define LEAF_JOIN   (LEAF_ITEMS * 7 / 8)
 #define INNER_MIN   (INNER_CHILDREN / 4)
 #define INNER_JOIN  (INNER_CHILDREN * 7 / 8)
+#define LINE_BYTES  64
 #define FIRST_SHIFT 34 /* steps of a new tree, until its scores tell better: whole numbers differ in them */
 
 void rank_tree_init(struct rank_tree *t) {
@@ -34,19 +35,41 @@ void rank_tree_init(struct rank_tree *t) {
 }
 
 size_t rank_tree_bytes(const struct rank_tree *t) {
-    return t->leaves * slab_good_size(sizeof(struct rank_leaf)) +
+    return t->leaf_bytes +
            t->inners * slab_good_size(sizeof(struct rank_inner));
 }
 
 /* --- nodes --- */
 
-static struct rank_leaf *leaf_create(struct rank_tree *t) {
-    struct rank_leaf *leaf = slab_alloc(sizeof(*leaf));
+/* The room of the shortest leaf that holds so many. */
+static uint8_t room_for(size_t count) {
+    size_t lines = (LEAF_BYTES(count) + LINE_BYTES - 1) / LINE_BYTES;
+    return (uint8_t)((lines * LINE_BYTES - sizeof(struct rank_leaf)) / sizeof(uint64_t));
+}
+
+static struct rank_leaf *leaf_create(struct rank_tree *t, uint8_t room) {
+    struct rank_leaf *leaf = slab_alloc(LEAF_BYTES(room));
+    leaf->room = room;
+    t->leaf_bytes += LEAF_BYTES(room);
     leaf->base = 0;
     leaf->count = 0;
     leaf->shift = FIRST_SHIFT;
     t->leaves++;
     return leaf;
+}
+
+static struct rank_leaf *leaf_resize(struct rank_tree *t, struct rank_leaf *leaf, uint8_t room) {
+    must(leaf->count <= room && room <= LEAF_ITEMS);
+    t->leaf_bytes = t->leaf_bytes - LEAF_BYTES(leaf->room) + LEAF_BYTES(room);
+    leaf = slab_realloc(leaf, LEAF_BYTES(leaf->room), LEAF_BYTES(room));
+    leaf->room = room;
+    return leaf;
+}
+
+/* Makes room for `count` items in the leaf that *link points to, and returns it. */
+static inline struct rank_leaf *leaf_reserve(struct rank_tree *t, void **link, size_t count) {
+    if (unlikely(count > ((struct rank_leaf *)*link)->room)) *link = leaf_resize(t, *link, room_for(count));
+    return *link;
 }
 
 static struct rank_inner *inner_create(struct rank_tree *t) {
@@ -57,7 +80,8 @@ static struct rank_inner *inner_create(struct rank_tree *t) {
 }
 
 static void leaf_free(struct rank_tree *t, struct rank_leaf *leaf) {
-    slab_free(leaf, sizeof(*leaf));
+    t->leaf_bytes -= LEAF_BYTES(leaf->room);
+    slab_free(leaf, LEAF_BYTES(leaf->room));
     t->leaves--;
 }
 
@@ -107,8 +131,8 @@ static inline void item_changes(struct rank_tree *t, struct rank_leaf *leaf, siz
 /* Fetches what a search reads of a node, which lies anywhere in memory: its halving would wait for one line
  * after the other. */
 static inline void fetch_node(const void *node) {
-    _Static_assert(offsetof(struct rank_inner, first) <= sizeof(struct rank_leaf), "as far as this fetches");
-    for (size_t byte = 0; byte < sizeof(struct rank_leaf); byte += 64)
+    _Static_assert(offsetof(struct rank_inner, first) <= LEAF_BYTES(LEAF_ITEMS), "as far as this fetches");
+    for (size_t byte = 0; byte < LEAF_BYTES(LEAF_ITEMS); byte += LINE_BYTES)
         prefetch((const char *)node + byte);
 }
 
@@ -298,7 +322,10 @@ static void split_child(struct rank_tree *t, struct rank_inner *parent, size_t a
                         size_t cut) {
     void *left = parent->child[at], *right;
     if (height == 0) {
-        leaf_split(left, right = leaf_create(t), cut);
+        /* After an uneven cut, one part is full and the other is about to be filled. */
+        uint8_t room = cut == LEAF_ITEMS / 2 ? room_for(cut + 1) : LEAF_ITEMS;
+        leaf_split(left, right = leaf_create(t, room), cut);
+        left = leaf_resize(t, left, room);
     } else {
         struct rank_inner *more = inner_create(t);
         inner_balance(left, more, cut);
@@ -331,15 +358,15 @@ static size_t place_in(const void *node, unsigned height, const struct bound *b)
 /* `b` NULL: behind all. */
 static void insert(struct rank_tree *t, struct rank_item *item, const struct bound *b) {
     if (t->levels == 0) {
-        t->root = leaf_create(t);
+        t->root = leaf_create(t, LEAF_ITEMS);
         t->levels = 1;
     } else if (node_full(t->root, t->levels - 1)) {
         grow_root(t);
     }
-    void *node = t->root;
+    void **node = &t->root;
     bool left_edge = true, right_edge = true;
     for (unsigned height = t->levels - 1; height > 0; height--) {
-        struct rank_inner *inner = node;
+        struct rank_inner *inner = *node;
         size_t at = child_for(inner, b);
         fetch_node(inner->child[at]);
         if (unlikely(node_full(inner->child[at], height - 1))) {
@@ -353,9 +380,9 @@ static void insert(struct rank_tree *t, struct rank_item *item, const struct bou
         right_edge = right_edge && at == inner->count - 1;
         inner->below[at]++;
         if (unlikely(left_edge) && b && !item_before(inner->first[0], b)) set_first(inner, 0, item);
-        node = inner->child[at];
+        node = &inner->child[at];
     }
-    struct rank_leaf *leaf = node;
+    struct rank_leaf *leaf = leaf_reserve(t, node, node_count(*node, 0) + 1);
     size_t at = b ? leaf_search(leaf, b) : leaf->count;
     leaf_open(leaf, at);
     leaf->words[at] = leaf_word(leaf, rank_score_order(rank_item_score(item)), item, t->parity);
@@ -390,7 +417,10 @@ static void mend_child(struct rank_tree *t, struct rank_inner *parent, size_t at
     size_t sum = node_count(left, height) + node_count(right, height);
     bool join = sum <= (height ? INNER_JOIN : LEAF_JOIN);
     if (height == 0) {
-        leaf_balance(left, right, join ? sum : sum / 2);
+        size_t left_count = join ? sum : sum / 2;
+        left = leaf_reserve(t, &parent->child[l], left_count);
+        right = leaf_reserve(t, &parent->child[r], sum - left_count);
+        leaf_balance(left, right, left_count);
     } else {
         inner_balance(left, right, join ? sum : sum / 2);
     }
@@ -519,7 +549,7 @@ static struct rank_leaf *compact_path(struct rank_tree *t, size_t rank, struct r
         path[depth] = (struct rank_step){inner, at};
         node = &inner->child[at];
     }
-    return *node = slab_move(*node, sizeof(struct rank_leaf));
+    return *node = slab_move(*node, LEAF_BYTES(((struct rank_leaf *)*node)->room));
 }
 
 bool rank_tree_compact(struct rank_tree *t, size_t *rank, size_t *budget,

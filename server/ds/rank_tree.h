@@ -24,9 +24,9 @@ struct rank_tree {
     void *root;      /* a leaf when there is one level; NULL when empty */
     size_t count;    /* items */
     unsigned levels; /* 0 when empty */
-    size_t leaves, inners;
+    uint8_t parity; /* mark that new items get; those with the other are still to be walked */
+    size_t leaves, leaf_bytes, inners;
     struct rank_walk *walk; /* the walk under way, or NULL; borrowed */
-    uint8_t parity;         /* mark that new items get; those with the other are still to be walked */
 };
 
 void rank_tree_init(struct rank_tree *t);

@@ -6,8 +6,8 @@
  *                                          ranks: leaves ─────┘
  *
  * An item is found by its bytes through the table and by its place through the tree; neither holds a copy of
- * member or score. With sixteen bytes of member that is 24 or 32 for the item, some 13 for the table and 8 to
- * 13 for the tree.
+ * member or score. With sixteen bytes of member that is 24 or 32 for the item, some 13 for the table and 9 to
+ * 11 for the tree.
  *
  * A snapshot goes by the tree: every change of an item passes it, and it hands out what is about to change
  * (rank_tree_walk_begin). */

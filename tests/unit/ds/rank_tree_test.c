@@ -282,14 +282,14 @@ static void test_removal_from_either_end(void **state) {
     }
 }
 
-/* What comes in order packs its leaves; a bulk at random leaves them two thirds full. */
+/* What comes in order packs its leaves; a bulk at random leaves them two thirds full, but shorter. */
 static void test_fill(void **state) {
     static const struct {
         enum scores kind;
         bool append;
         double bytes_max;
     } cases[] = {
-        {ASCENDING, true, 9.5}, {ASCENDING, false, 9.5}, {DESCENDING, false, 9.5}, {UNIFORM, false, 13.5}};
+        {ASCENDING, true, 9.5}, {ASCENDING, false, 9.5}, {DESCENDING, false, 9.5}, {UNIFORM, false, 11}};
     for (size_t k = 0; k < sizeof(cases) / sizeof(*cases); k++) {
         struct world w;
         size_t n = 30000;
