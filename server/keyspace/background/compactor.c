@@ -19,8 +19,10 @@
 #include "common/base/num.h"
 #include "common/conf/conf.h"
 #include "server/keyspace/background/expire.h"
+#include "server/keyspace/big_keys.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/reaper.h"
+#include "server/value/value.h"
 
 #define TICKS_PER_SECOND  10
 #define BACKOFF_TICKS_MAX 160
@@ -142,8 +144,19 @@ void compactor_review(struct compactor *c) {
     if (c->effort > c->conf.cycle_max) c->effort = c->conf.cycle_max;
 }
 
-/* With slots, each table is too small to have slack. */
+static void release_slack_of_value(struct keyspace *ks, const struct big_key *k) {
+    if (k->bytes < MEM_HUGE_PAGE || k->db_index >= ks->conf.databases) return; /* the latter: of a shadow */
+    struct slice name = {k->name, k->name_len};
+    const struct entry *e = database_find(ks->databases[k->db_index], name, k->hash).entry;
+    if (e && entry_encoding(e) == ENC_TREE && type_of(e)->storage->members)
+        table_release_slack((struct table *)type_of(e)->storage->members(e));
+}
+
+/* With slots, each table of keys is too small to have slack. */
 static void release_slack_of_tables(struct keyspace *ks) {
+    for (const struct big_keys_top *top = ks->big_keys->top; top < ks->big_keys->top + VALUE_TYPES; top++)
+        for (unsigned i = 0; i < top->count; i++)
+            release_slack_of_value(ks, &top->keys[i]);
     for (int i = 0; i < ks->databases_end && !ks->conf.slotted; i++)
         if (ks->databases[i]) table_release_slack(&ks->databases[i]->tables->table);
 }
