@@ -334,7 +334,8 @@ bool listpack_equals(const void *lp, uint32_t at, struct slice value) {
 
 /* Of the elements at `at` and every `step`-th after it, the first that may be the string `text`; or the end.
  */
-static inline __attribute__((always_inline)) uint32_t first_possible(const void *lp, uint32_t at, struct slice text, unsigned step, bool lean) {
+static inline __attribute__((always_inline)) uint32_t
+first_possible(const void *lp, uint32_t at, struct slice text, unsigned step, bool lean) {
     const uint8_t *base = lp, *p = base + at, *end = base + listpack_bytes(lp) - 1;
     const uint8_t *found = kernels.find(p, (size_t)(end - p), text.ptr, text.len);
     if (found == NULL) return (uint32_t)(end - base);
@@ -342,7 +343,8 @@ static inline __attribute__((always_inline)) uint32_t first_possible(const void 
     /* Only a walk shows which element has those bytes. The index counts from `at`, and matters modulo `step`.
      */
     unsigned index = 0;
-    if (!lean && end - found < found - p && (step == 1 || (at == HEADER_BYTES && stored_count(lp) != COUNT_UNKNOWN))) {
+    if (!lean && end - found < found - p &&
+        (step == 1 || (at == HEADER_BYTES && stored_count(lp) != COUNT_UNKNOWN))) {
         for (p = end, index = stored_count(lp); p > found; index--)
             p = likely(p[-1] < 0x80) ? p - 1 - p[-1] : base + element_before(lp, (uint32_t)(p - base));
     } else {
@@ -360,7 +362,8 @@ static inline bool search_pays(const void *lp, struct slice text) {
            listpack_bytes(lp) <= count * SEARCH_BYTES_MAX;
 }
 
-static inline __attribute__((always_inline)) uint32_t find(const void *lp, uint32_t at, struct slice value, unsigned skip, bool lean) {
+static inline __attribute__((always_inline)) uint32_t find(const void *lp, uint32_t at, struct slice value,
+                                                           unsigned skip, bool lean) {
     if (at == 0) return 0;
     const uint8_t *base = lp, *p = base + at;
     int64_t number = 0;
@@ -573,7 +576,8 @@ void listpack_to_lean(void *lean, const void *lp) {
 }
 
 void listpack_from_lean(void *lp, const void *lean) {
-    const uint8_t *from = (const uint8_t *)lean + HEADER_BYTES, *end = (const uint8_t *)lean + listpack_bytes(lean);
+    const uint8_t *from = (const uint8_t *)lean + HEADER_BYTES,
+                  *end = (const uint8_t *)lean + listpack_bytes(lean);
     uint8_t *to = (uint8_t *)lp + HEADER_BYTES;
     while (*from != END) {
         size_t size = encoded_size(from);

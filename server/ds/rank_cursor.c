@@ -230,7 +230,8 @@ static size_t verify_node(const struct rank_tree *t, const void *node, unsigned 
             const struct rank_item *item = leaf_item(leaf, i);
             must(*before == NULL || rank_item_cmp(*before, item) < 0);
             must(t->walk || is_walked(t, leaf, i));
-            must(leaf->words[i] == leaf_word(leaf, rank_score_order(rank_item_score(item)), item, leaf_mark(leaf, i)));
+            must(leaf->words[i] ==
+                 leaf_word(leaf, rank_score_order(rank_item_score(item)), item, leaf_mark(leaf, i)));
             *before = item;
         }
         return leaf->count;
@@ -257,5 +258,6 @@ void rank_tree_verify(const struct rank_tree *t) {
     must((t->root == NULL) == (t->levels == 0));
     if (t->levels) items = verify_node(t, t->root, t->levels - 1, &before, &sum);
     must(t->levels < 2 || ((const struct rank_inner *)t->root)->count > 1);
-    must(items == t->count && sum.leaves == t->leaves && sum.leaf_bytes == t->leaf_bytes && sum.inners == t->inners);
+    must(items == t->count && sum.leaves == t->leaves && sum.leaf_bytes == t->leaf_bytes &&
+         sum.inners == t->inners);
 }

@@ -64,7 +64,8 @@ static inline bool rank_item_can_hold(const struct rank_item *item, double score
 /* The item must have room for it. In a tree, only rank_tree_rescore calls this. */
 void rank_item_set_score(struct rank_item *item, double score);
 
-/* The member's bytes are copied. The first makes the smallest item, the second one that can hold any score. */
+/* The member's bytes are copied. The first makes the smallest item, the second one that can hold any score.
+ */
 struct rank_item *rank_item_create(struct slice member, double score);
 struct rank_item *rank_item_create_wide(struct slice member, double score);
 void rank_item_destroy(struct rank_item **item);

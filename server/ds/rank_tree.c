@@ -35,8 +35,7 @@ void rank_tree_init(struct rank_tree *t) {
 }
 
 size_t rank_tree_bytes(const struct rank_tree *t) {
-    return t->leaf_bytes +
-           t->inners * slab_good_size(sizeof(struct rank_inner));
+    return t->leaf_bytes + t->inners * slab_good_size(sizeof(struct rank_inner));
 }
 
 /* --- nodes --- */

@@ -24,7 +24,7 @@ struct rank_tree {
     void *root;      /* a leaf when there is one level; NULL when empty */
     size_t count;    /* items */
     unsigned levels; /* 0 when empty */
-    uint8_t parity; /* mark that new items get; those with the other are still to be walked */
+    uint8_t parity;  /* mark that new items get; those with the other are still to be walked */
     size_t leaves, leaf_bytes, inners;
     struct rank_walk *walk; /* the walk under way, or NULL; borrowed */
 };

@@ -18,7 +18,7 @@
 #include <string.h>
 
 #define PAIR_LOAD      13 /* items in two buckets */
-#define CROWDED_LOAD   9 /* see defers_split */
+#define CROWDED_LOAD   9  /* see defers_split */
 #define CROWDED_BYTES  ((size_t)16 << 20)
 #define BUCKETS_MIN    4
 #define RESERVED_MAX   4096 /* buckets */

@@ -3,7 +3,6 @@
 #include "server/value/rdb_write.h"
 #include "server/ds/listpack.h"
 #include "server/rdb/rdb_format.h"
-#include "server/rdb/rdb_format.h"
 
 int rdb_version_of_traits(unsigned traits, int version) {
     int needed = traits & TRAIT_BIT(TRAIT_RDB_14)   ? 14

@@ -69,6 +69,13 @@ def test_memory_returns_after_values_shrank(sandbox):
     m.wait_until_tight()
 
 
+def test_a_large_value_returns_what_its_table_prepared_for_growth(sandbox):
+    """Its buckets take 3 MB, the last of them in a huge page, and another huge page is prepared."""
+    m = Measured(sandbox)
+    m.each(300000, "redis.call('sadd', 'set', struct.pack('i4', i))")  # members this short take only their slots
+    wait_until(lambda: m.rss() < m.empty + 5 * MB, "the unused pages are released", 30, 0.1)
+
+
 def test_a_flush_returns_memory_without_compaction(sandbox):
     m = Measured(sandbox, "--activedefrag", "no")
     m.each(100000, KINDS["strings"], 400)

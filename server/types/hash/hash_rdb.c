@@ -130,7 +130,7 @@ static enum rdb_status read_step(struct rdb_value *v, struct rdb_in *in, size_t 
                                          : v->type == RDB_HASH_ZIPLIST ? BLOB_ZIPLIST
                                                                        : BLOB_LISTPACK,
                                  .is_kept_lean = true,
-.copied_max = hash_rules_from(v->rules).listpack_entries_max};
+                                 .copied_max = hash_rules_from(v->rules).listpack_entries_max};
     if (v->type == RDB_HASH_LISTPACK_TTLS) form.deadlines_valid = hash_triples_valid;
     return rdb_read_blob(v, &form, in);
 }

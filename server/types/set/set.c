@@ -203,8 +203,8 @@ static struct entry *small_add(struct entry *e, struct slice member, const struc
         *added = listpack_lean_find(lp, listpack_first(lp), member, 0) == 0;
         if (!*added) return e;
         size_t bytes = listpack_bytes(lp);
-        if (listpack_lean_count(lp) < rules->listpack_entries_max && member.len <= rules->listpack_value_max &&
-            bytes + member.len <= LISTPACK_BYTES_MAX) {
+        if (listpack_lean_count(lp) < rules->listpack_entries_max &&
+            member.len <= rules->listpack_value_max && bytes + member.len <= LISTPACK_BYTES_MAX) {
             e = entry_reshape(e, ENC_LISTPACK, bytes + listpack_lean_element_bytes(member));
             listpack_lean_append(set_small(e), member);
             return e;

@@ -81,7 +81,7 @@ static enum rdb_status read_step(struct rdb_value *v, struct rdb_in *in, size_t 
     struct rdb_blob_form form = {.collection = &collection,
                                  .form = integers ? BLOB_INTSET : BLOB_LISTPACK,
                                  .is_kept_lean = !integers,
-.copied_max =
+                                 .copied_max =
                                      integers ? rules.intset_entries_max : rules.listpack_entries_max};
     return rdb_read_blob(v, &form, in);
 }

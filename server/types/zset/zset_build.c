@@ -43,7 +43,8 @@ void zset_build_add(struct zset_build *b, struct slice member, double score) {
         b->cap = b->cap ? 2 * b->cap : 16;
         b->pairs = mem_realloc(b->pairs, b->cap * sizeof(*b->pairs));
     }
-    struct rank_item *item = b->large ? rank_item_create_wide(member, score) : rank_item_create(member, score);
+    struct rank_item *item =
+        b->large ? rank_item_create_wide(member, score) : rank_item_create(member, score);
     b->pairs[b->count++].item = item;
     if (member.len > b->member_len_max) b->member_len_max = member.len;
     if (b->large) index_item(b->large, item);

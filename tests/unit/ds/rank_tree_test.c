@@ -126,8 +126,9 @@ static void rescore_one(struct world *w) {
     if (w->count == 0) return;
     size_t at = rng_below(&w->rng, w->count);
     struct rank_item *item = w->items[at];
-    double score = w->kind == EQUAL || rng_below(&w->rng, 2) ? draw_score(w)
-                                                             : rank_item_score(item) * (1 + 1e-6 * rng_unit(&w->rng));
+    double score = w->kind == EQUAL || rng_below(&w->rng, 2)
+                       ? draw_score(w)
+                       : rank_item_score(item) * (1 + 1e-6 * rng_unit(&w->rng));
     if (!rank_item_can_hold(item, score)) return;
     model_take(w, at);
     rank_tree_rescore(&w->tree, item, score);
@@ -205,8 +206,8 @@ static size_t model_below(const struct world *w, double score) {
 /* From score to score, forward, with a few steps in between. */
 static void check_forward(struct world *w) {
     struct rank_cursor c;
-    double score =
-        w->count && rng_below(&w->rng, 2) ? rank_item_score(w->items[rng_below(&w->rng, w->count)]) : draw_score(w);
+    double score = w->count && rng_below(&w->rng, 2) ? rank_item_score(w->items[rng_below(&w->rng, w->count)])
+                                                     : draw_score(w);
     size_t at = model_below(w, score);
     struct rank_item *item =
         rank_cursor_seek_score(&c, &w->tree, score, rng_below(&w->rng, 2) ? PTRDIFF_MAX : 0);
@@ -427,7 +428,9 @@ static void test_short_scores(void **state) {
             struct rank_item *wide = rank_item_create_wide(member, scores[first]);
             assert_int_equal(rank_item_memory(item) + rank_item_memory(wide), account.used);
             assert_int_equal(rank_item_cmp(item, wide), 0);
-            if (len == 16) assert_int_equal(rank_item_memory(item), scores[first] == 0.1 || first == count - 1 ? 32 : 24);
+            if (len == 16)
+                assert_int_equal(rank_item_memory(item),
+                                 scores[first] == 0.1 || first == count - 1 ? 32 : 24);
             for (size_t next = 0; next < count; next++) {
                 assert_true(rank_item_can_hold(wide, scores[next]));
                 assert_true(rank_item_can_hold(item, scores[first]));

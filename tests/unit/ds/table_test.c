@@ -270,7 +270,8 @@ static void test_growth_keeps_buckets_filled(void **state) {
     world_open(&w, 200000, GOOD, 8);
     for (uint32_t i = 0; i < w.count; i++) {
         world_insert(&w, i);
-        if (i > 100) assert_true(w.table.buckets.count * 13 / 2 >= i && w.table.buckets.count * 13 / 2 <= i + 7);
+        if (i > 100)
+            assert_true(w.table.buckets.count * 13 / 2 >= i && w.table.buckets.count * 13 / 2 <= i + 7);
     }
     assert_true(w.table.chain_max <= 3);
     assert_true(w.table.chained < w.table.buckets.count / 3);

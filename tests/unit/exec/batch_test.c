@@ -149,8 +149,7 @@ static void find_lookalikes(const struct hash_secret *secret, unsigned pair[2]) 
         assert_true(n < sizeof(numbers) / sizeof(*numbers));
         char key[16];
         uint64_t hash = hash_bytes(secret, key, (size_t)snprintf(key, sizeof(key), "k%u", n));
-        uint32_t kept =
-            (uint32_t)table_tag(hash) << 24 | (uint32_t)table_check(hash) << 8 | (hash & 7);
+        uint32_t kept = (uint32_t)table_tag(hash) << 24 | (uint32_t)table_check(hash) << 8 | (hash & 7);
         numbers[n] = n;
         const unsigned *other =
             map_put(&seen, (struct slice){(const char *)&kept, sizeof(kept)}, &numbers[n]);

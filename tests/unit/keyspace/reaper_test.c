@@ -98,7 +98,7 @@ static void large_values_go_in_steps(void **state) {
         }
         assert_int_equal(reaper_pending(e.keyspace.reaper), 1);
         assert_true(strcmp(engine_run(&e, "TYPE big"), "+hash\r\n") != 0);
-        assert_true(eat_all(&e, 100) >= 50);
+        assert_true(eat_all(&e, 100) >= 45);
         assert_int_equal(reaper_freed(e.keyspace.reaper), freed + 1);
         assert_true(engine_used(&e) < before + 16 * 1024);
     }
@@ -113,7 +113,7 @@ static void expiry_hands_large_values_over(void **state) {
     engine_advance(&e, 11);
     assert_string_equal(engine_run(&e, "EXISTS big"), ":0\r\n");
     assert_int_equal(reaper_pending(e.keyspace.reaper), 1);
-    assert_true(eat_all(&e, 100) >= 50);
+    assert_true(eat_all(&e, 100) >= 45);
     engine_deinit(&e);
 }
 

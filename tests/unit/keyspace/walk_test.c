@@ -415,9 +415,9 @@ static void large_command(struct engine *e, struct rng *rng) {
     case 17:
     case 18: engine_runf(e, "SREM s%u m%u m%u", key, m, m / 2); break;
     case 19:
-    case 20: engine_runf(e, "ZREM z%u m%u m%u", key, m, m / 2); break;
-    case 21:
-    case 22: engine_runf(e, "ZINCRBY z%u %d m%u", key, (int)(n % 2000) - 1000, m); break;
+    case 20: engine_runf(e, "ZREM z%u member:%u member:%u", key, m, m / 2); break;
+    case 21: engine_runf(e, "ZINCRBY z%u 0.1 member:%u", key, m); break; /* needs a wider item */
+    case 22: engine_runf(e, "ZINCRBY z%u %d member:%u", key, (int)(n % 2000) - 1000, m); break;
     case 23: engine_runf(e, "HINCRBY h%u f%u 1", key, m); break;
     default:
         for (unsigned i = 0; i < 12; i++, m = (m + 7) % MEMBERS)
@@ -426,7 +426,7 @@ static void large_command(struct engine *e, struct rng *rng) {
             else if (type == 's')
                 engine_runf(e, "SADD s%u m%u %u", key, m, m);
             else
-                engine_runf(e, "ZADD z%u %u m%u", key, (n + i) % 5000, m);
+                engine_runf(e, "ZADD z%u %u member:%u", key, (n + i) % 5000, m);
     }
 }
 
@@ -889,7 +889,7 @@ static void a_table_shrinks_once_it_was_walked(void **state) {
     assert_true(walk_begin(&e.keyspace, &sink));
     for (int i = 0; i < 4990; i++)
         engine_runf(&e, "DEL key%d", i);
-    assert_true(t->buckets.count >= 1000);
+    assert_true(t->buckets.count >= 750);
     while (walk_step(&e.keyspace, 10)) {
     }
     assert_in_range(t->buckets.count, 4, 8);

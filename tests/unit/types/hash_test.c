@@ -248,14 +248,14 @@ static void test_random_long_values(void **state) {
 
 /* --- form and size --- */
 
-static void test_five_fields_take_112_bytes(void **state) {
+static void test_five_fields_take_104_bytes(void **state) {
     struct world w;
     world_open(&w, 1, 5);
     struct slice pairs[10] = {SLICE("f1"), SLICE("abcdefghij"), SLICE("f2"), SLICE("abcdefghij"),
                               SLICE("f3"), SLICE("abcdefghij"), SLICE("f4"), SLICE("abcdefghij"),
                               SLICE("f5"), SLICE("abcdefghij")};
     struct entry *e = hash_create(SLICE("key:000000000016"), pairs, 5, &w.rules);
-    assert_int_equal(w.account.used, 112);
+    assert_int_equal(w.account.used, 104);
     assert_int_equal(hash_ops.memory(e, 0), 0);
     assert_int_equal(hash_ops.effort(e), 1);
     assert_string_equal(type_tables[VALUE_HASH]->name, "hash");
@@ -510,7 +510,7 @@ static void test_sampled_memory_is_near(void **state) {
 
 int main(void) {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_five_fields_take_112_bytes),
+        cmocka_unit_test(test_five_fields_take_104_bytes),
         cmocka_unit_test(test_items_in_one_allocation),
         cmocka_unit_test(test_limits_of_the_small_form),
         cmocka_unit_test(test_repeated_fields_count_once),

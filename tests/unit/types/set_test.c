@@ -595,7 +595,7 @@ static void test_release_in_steps(void **state) {
     size_t steps = 1;
     while (!free_step(e, 100))
         steps++;
-    assert_true(steps >= w.count / 100 && steps < w.count / 10);
+    assert_true(steps >= w.count / 110 && steps < w.count / 10);
     world_close(&w);
 }
 

@@ -11,7 +11,7 @@
 #define MEMBERS 400
 
 struct model {
-    char name[8];
+    char name[16];
     double score;
     bool seen;
 };
@@ -74,7 +74,7 @@ static void model_cut(struct world *w, size_t at, size_t count) {
 }
 
 static void draw_name(struct world *w, char *name) {
-    sprintf(name, rng_below(&w->rng, 2) ? "m%03u" : "%u", (unsigned)rng_below(&w->rng, MEMBERS / 2));
+    sprintf(name, rng_below(&w->rng, 2) ? "member:%03u" : "%u", (unsigned)rng_below(&w->rng, MEMBERS / 2));
 }
 
 static double draw_score(struct world *w) {

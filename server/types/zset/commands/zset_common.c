@@ -140,7 +140,8 @@ void zset_journal_result(struct call *call, const struct zset_build *b) {
     struct journal_elements journal = {.call = call, .name = SLICE("ZADD"), .key = call->argv[1]};
     for (size_t i = 0; i < b->count; i++) {
         char digits[NUM_DOUBLE_CHARS_MAX];
-        journal_element(&journal, (struct slice){digits, num_format_double(digits, rank_item_score(b->pairs[i].item))});
+        journal_element(&journal,
+                        (struct slice){digits, num_format_double(digits, rank_item_score(b->pairs[i].item))});
         journal_element(&journal, rank_item_member(b->pairs[i].item));
     }
     journal_elements_end(&journal);
