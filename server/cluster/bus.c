@@ -28,6 +28,7 @@ struct peer {
     bool is_next;           /* it follows this server in the map */
     bool up;                /* it has replied on this link */
     int64_t failed_us;      /* when the last connection attempt failed; 0: it did not */
+    int64_t message_us;     /* when a message for it was last published; 0: never */
     int64_t departed_us;    /* since when the map does not list it; 0: it does */
     unsigned silent_probes; /* probe periods since its last reply */
     enum bus_health health;
@@ -179,9 +180,9 @@ static void on_probe(struct io_timer *timer) {
     struct bus *b = LIST_OWNER(timer, struct bus, probe);
     io_timer_set(b->io, timer, io_now_us(b->io) + PROBE_US);
     b->unreported += b->is_large && b->unreported <= UNREPORTED_MAX;
-    bool is_idle = b->published == 0 || io_now_us(b->io) - b->published_us > IDLE_US;
     LIST_FOR(at, next, &b->peers) {
         struct peer *p = LIST_OWNER(at, struct peer, at);
+        bool is_idle = p->message_us == 0 || io_now_us(b->io) - p->message_us > IDLE_US;
         if (p->departed_us && io_now_us(b->io) - p->departed_us > DEPARTED_US)
             drop(p);
         else if (keeps_link(p) || (p->link && p->unanswered && !is_idle))
@@ -263,6 +264,7 @@ uint64_t bus_publish(struct bus *b, const struct slice *words, int count) {
     LIST_FOR(at, next, &b->peers) {
         struct peer *p = LIST_OWNER(at, struct peer, at);
         ensure_link(p);
+        p->message_us = io_now_us(b->io);
         bool is_full = resp_writer_bytes(&p->waiting) > WAITING_MAX;
         b->dropped += is_full;
         if (p->link == NULL || is_full) continue;
@@ -275,7 +277,6 @@ uint64_t bus_publish(struct bus *b, const struct slice *words, int count) {
         b->sent++;
         send_more(p);
     }
-    if (b->io) b->published_us = io_now_us(b->io);
     return ++b->published;
 }
 

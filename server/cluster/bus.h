@@ -32,7 +32,6 @@ struct bus {
     struct map failures;  /* host:port -> enum bus_health, from a sentinel's last report */
     bool is_large, has_report;
     unsigned unreported; /* probe periods for which a large cluster has had no report at all */
-    int64_t published_us;
     struct link closing;   /* links that have not drained yet */
     struct io_timer probe; /* set while it probes its peers */
     uint64_t sent, received;
