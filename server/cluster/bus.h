@@ -31,7 +31,7 @@ struct bus {
     struct map addresses; /* host:port -> struct peer */
     struct map failures;  /* host:port -> enum bus_health, from a sentinel's last report */
     bool is_large, has_report;
-    unsigned unreported; /* probe periods for which a large cluster has had no report at all */
+    unsigned unreported;   /* probe periods for which a large cluster has had no report at all */
     struct link closing;   /* links that have not drained yet */
     struct io_timer probe; /* set while it probes its peers */
     uint64_t sent, received;
