@@ -101,8 +101,11 @@ static void read_stream(struct io_stream *s) {
         io_stream_starve(s);
         return;
     }
+    bool is_short = unlikely(s->state & S_SHORT) && !s->into;
+    if (is_short && len > IO_RECV_SHORT_BYTES) len = IO_RECV_SHORT_BYTES;
     ssize_t n = recv_bytes(s->fd, at, len);
     if (likely(n > 0)) {
+        if (is_short) s->state &= ~S_SHORT;
         bool again = (size_t)n == len || s->state & E_HANGUP;
         if (likely(!again)) s->state &= ~E_READABLE;
         if (unlikely(at == s->into))

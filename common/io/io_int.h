@@ -39,6 +39,7 @@ enum {
     S_LIMBO = 1 << 7,     /* closing and quiet: on_closed is due */
     S_RELEASED = 1 << 16, /* the socket is to go on without it */
     S_TLS = 1 << 17,      /* the user's side of an encrypted connection: no operation is its own */
+    S_SHORT = 1 << 18,    /* see io_stream_recv_short */
     S_LAZY = 1 << 15,     /* nobody is in a hurry for the on_sent of the send under way */
 
     E_RECV = 1 << 8,         /* a receive is with the engine */

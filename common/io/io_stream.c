@@ -202,6 +202,13 @@ void io_stream_recv_into(struct io_stream *s, char *into, size_t len) {
         recv_stop(s);
 }
 
+void io_stream_recv_short(struct io_stream *s) {
+    check(s);
+    if (s->state & (S_CLOSING | S_EOF | S_TLS)) return;
+    s->state |= S_SHORT;
+    if (!s->into) recv_stop(s);
+}
+
 size_t io_stream_recv_into_left(const struct io_stream *s) {
     return s->into ? s->into_left : 0;
 }

@@ -142,6 +142,10 @@ bool io_stream_recv_paused(const struct io_stream *s);
  * their final allocation. A paused stream stays paused. */
 void io_stream_recv_into(struct io_stream *s, char *into, size_t len);
 size_t io_stream_recv_into_left(const struct io_stream *s); /* bytes still to come; 0: none asked for */
+/* Advice that a head may come next, and behind it bytes for io_stream_recv_into. The next receive through
+ * on_recv then takes at most IO_RECV_SHORT_BYTES, and leaves those bytes in the kernel. */
+#define IO_RECV_SHORT_BYTES 1024
+void io_stream_recv_short(struct io_stream *s);
 
 /* Says to the peer that nothing more will be sent (FIN). Not while sending. */
 void io_stream_shutdown(struct io_stream *s);

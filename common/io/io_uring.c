@@ -196,7 +196,11 @@ static void recv_start(struct io_stream *s) {
         sqe->len = s->into_left < INTO_RECV_BYTES_MAX ? (uint32_t)s->into_left : INTO_RECV_BYTES_MAX;
         return;
     }
-    sqe->ioprio = IORING_RECV_MULTISHOT;
+    if (unlikely(s->state & S_SHORT))
+        sqe->len = IO_RECV_SHORT_BYTES;
+    else
+        sqe->ioprio = IORING_RECV_MULTISHOT;
+    s->state &= ~S_SHORT;
     sqe->flags = IOSQE_BUFFER_SELECT;
     sqe->buf_group = BUF_GROUP;
 }

@@ -284,6 +284,8 @@ static void receive(struct io_stream *s, struct sim_socket *socket) {
         return;
     }
     if (len > s->io->bufs.bytes) len = s->io->bufs.bytes;
+    if ((s->state & S_SHORT) && len > IO_RECV_SHORT_BYTES) len = IO_RECV_SHORT_BYTES;
+    s->state &= ~S_SHORT;
     memcpy(s->io->bufs.slots[id].base, from, len);
     took(w, socket, len);
     struct io_buf buf = io_bufs_give(&s->io->bufs, (uint32_t)id, (uint32_t)len);

@@ -13,8 +13,8 @@
  * Requests that dispatch did not run are "unconsumed": the input's position goes back to where the first of
  * them began, and they are parsed again later. So no second form of waiting command exists. An argument that
  * is received into its own storage (struct large_arg) therefore is begun only when nothing of the same client
- * is undecided. SET makes a string of that storage: the bytes of a large value are copied by the kernel only.
- */
+ * is undecided. SET makes a string of that storage. What has arrived by then is copied there, so a client
+ * that has just sent a very large argument is asked for the head of its next command alone. */
 #include "common/base/clock.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
@@ -25,6 +25,9 @@
 
 #define QUERY_SLACK 1024  /* bytes that a query keeps beyond what it holds */
 #define HTTP_LOG_MS 60000 /* between two warnings of HTTP */
+
+#define EARLY_LOOK_BYTES (8 * 1024)  /* a segment of this size may begin a large argument */
+#define HEAD_FIRST_BYTES (64 * 1024) /* copying a shorter argument costs less than two more receives */
 
 /* --- the query --- */
 
@@ -84,9 +87,23 @@ static void query_shrink(struct query *q) {
     q->cap = cap;
 }
 
-static void query_restart_parser(struct query *q) {
+static void restart_parser(struct resp_parser *p) {
+    resp_parser_deinit(p);
+    resp_parser_init(p);
+}
+
+/* The net's parser stands inside a command that begins with these bytes: the query goes on with both. */
+static void query_take_over(struct client *c, const char *bytes, size_t len) {
+    struct query *q = query_of(c);
     resp_parser_deinit(&q->parser);
-    resp_parser_init(&q->parser);
+    q->parser = c->net->parser;
+    resp_parser_init(&c->net->parser);
+    query_append(q, bytes, len);
+}
+
+static inline void set_limits(const struct client *c, struct resp_parser *p) {
+    p->trusted = !(c->session.flags & SESSION_NEEDS_AUTH);
+    p->bulk_len_max = client_is_unlimited(c) ? INT64_MAX : (int64_t)c->net->keyspace->conf.proto_max_bulk_len;
 }
 
 size_t client_query_bytes(const struct client *c) {
@@ -209,6 +226,74 @@ static void refuse_http(struct client *c) {
         client_addr(c, true, addr));
 }
 
+/* --- large arguments --- */
+
+static void add_large(struct query *q, struct heap_string *heap) {
+    struct large_arg *arg = mem_alloc(sizeof(*arg));
+    *arg = (struct large_arg){q->large, heap};
+    q->large = arg;
+    q->large_bytes += heap->len;
+    q->large_memory += mem_good_size(sizeof(*arg)) + string_heap_memory(heap);
+}
+
+/* The query's parser awaits an argument of `len` bytes that begins with `start`: lets it arrive where it will
+ * stay. False: the client is being closed. */
+static bool receive_in_place(struct client *c, size_t len, struct slice start) {
+    struct heap_string *heap = string_heap_try(len);
+    if (heap == NULL) {
+        log_warning(c->net->log, "No memory for an argument of %zu bytes: closing its client", len);
+        client_close_soon(c, NULL);
+        return false;
+    }
+    add_large(c->query, heap);
+    memcpy(heap->bytes, start.ptr, start.len);
+    resp_parser_detach(&c->query->parser, heap->bytes);
+    c->state |= CLIENT_FILLING;
+    io_stream_recv_into(&c->stream, heap->bytes + start.len, len - start.len);
+    if (len >= HEAD_FIRST_BYTES) io_stream_recv_short(&c->stream);
+    return true;
+}
+
+/* What is left in the query is incomplete, perhaps inside a large argument. */
+static void detach_large(struct client *c) {
+    struct query *q = c->query;
+    size_t have, len;
+    if (q == NULL || (c->state & CLIENT_FILLING)) return;
+    len = resp_parser_awaits(&q->parser, q->len - q->pos, &have);
+    if (len < RESP_DETACH_MIN) {
+        over_query_limit(c, client_query_bytes(c));
+        return;
+    }
+    if (have < len) { /* otherwise only its line end is missing */
+        if (over_query_limit(c, client_query_bytes(c) + len - have)) return;
+        if (!receive_in_place(c, len, (struct slice){q->bytes + q->len - have, have})) return;
+        q->len -= have;
+    }
+    query_shrink(q);
+}
+
+/* For a client without other input: if `buf` ends inside a large argument of its first command, takes `buf`.
+ * The further pieces of this turn then bypass the query. */
+static bool detach_early(struct client *c, struct io_buf buf) {
+    struct net *net = c->net;
+    struct resp_command command;
+    size_t skipped, have = 0, len = 0;
+    if (c->session.flags & (SESSION_BLOCKED | SESSION_PAUSED)) return false;
+    set_limits(c, &net->parser);
+    if (resp_parse(&net->parser, &net->arena, buf.bytes, buf.len, &skipped, &command) == RESP_MORE)
+        len = resp_parser_awaits(&net->parser, buf.len - skipped, &have);
+    if (len < RESP_DETACH_MIN || have == len) {
+        restart_parser(&net->parser);
+        return false;
+    }
+    query_take_over(c, buf.bytes + skipped, buf.len - skipped - have);
+    if (!over_query_limit(c, client_query_bytes(c) + len))
+        receive_in_place(c, len, (struct slice){buf.bytes + buf.len - have, have});
+    io_buf_return(net->io, buf);
+    client_memory_changed(c);
+    return true;
+}
+
 /* --- receiving --- */
 
 void client_input_ready(struct client *c) {
@@ -233,6 +318,7 @@ void client_received(struct client *c, struct io_buf buf) {
     }
     c->active_ms = net_now_ms(net);
     if (likely(!c->query && !(c->state & CLIENT_HAS_SEG))) {
+        if (unlikely(buf.len >= EARLY_LOOK_BYTES) && detach_early(c, buf)) return;
         c->seg = buf;
         c->seg_pos = 0;
         c->state |= CLIENT_HAS_SEG;
@@ -252,45 +338,6 @@ void client_filled(struct client *c) {
     c->active_ms = net_now_ms(c->net);
 }
 
-static void add_large(struct query *q, struct heap_string *heap) {
-    struct large_arg *arg = mem_alloc(sizeof(*arg));
-    *arg = (struct large_arg){q->large, heap};
-    q->large = arg;
-    q->large_bytes += heap->len;
-    q->large_memory += mem_good_size(sizeof(*arg)) + string_heap_memory(heap);
-}
-
-/* What is left is incomplete. The parser may wait for a large argument: then let it arrive where it will
- * stay. */
-static void detach_large(struct client *c) {
-    struct query *q = c->query;
-    size_t have, len;
-    if (q == NULL || (c->state & CLIENT_FILLING)) return;
-    len = resp_parser_awaits(&q->parser, q->len - q->pos, &have);
-    if (len < RESP_DETACH_MIN) {
-        over_query_limit(c, client_query_bytes(c));
-        return;
-    }
-    if (have == len) { /* only its line end is missing */
-        query_shrink(q);
-        return;
-    }
-    if (over_query_limit(c, client_query_bytes(c) + len - have)) return;
-    struct heap_string *heap = string_heap_try(len);
-    if (heap == NULL) {
-        log_warning(c->net->log, "No memory for an argument of %zu bytes: closing its client", len);
-        client_close_soon(c, NULL);
-        return;
-    }
-    add_large(q, heap);
-    q->len -= have;
-    memcpy(heap->bytes, q->bytes + q->len, have);
-    query_shrink(q);
-    resp_parser_detach(&q->parser, heap->bytes);
-    c->state |= CLIENT_FILLING;
-    io_stream_recv_into(&c->stream, heap->bytes + have, len - have);
-}
-
 /* --- filling a batch --- */
 
 /* Cuts one command; for a segment that ends inside one, the tail becomes a query with the parser's place. */
@@ -300,8 +347,7 @@ static enum resp_result cut(struct client *c, struct resp_command *out, size_t *
     bool in_query = q != NULL;
     struct resp_parser *p = in_query ? &q->parser : &net->parser;
     size_t consumed = 0;
-    p->trusted = !(c->session.flags & SESSION_NEEDS_AUTH);
-    p->bulk_len_max = client_is_unlimited(c) ? INT64_MAX : (int64_t)net->keyspace->conf.proto_max_bulk_len;
+    set_limits(c, p);
     if (in_query) {
         if (q->pos == q->len) return RESP_MORE;
         enum resp_result result =
@@ -316,11 +362,7 @@ static enum resp_result cut(struct client *c, struct resp_command *out, size_t *
     c->seg_pos += (uint32_t)consumed;
     *end = c->seg_pos;
     if (result == RESP_OK || (result == RESP_MORE && c->seg_pos == c->seg.len)) return result;
-    q = query_of(c);
-    resp_parser_deinit(&q->parser);
-    q->parser = net->parser;
-    resp_parser_init(&net->parser);
-    query_append(q, c->seg.bytes + c->seg_pos, c->seg.len - c->seg_pos);
+    query_take_over(c, c->seg.bytes + c->seg_pos, c->seg.len - c->seg_pos);
     return result;
 }
 
@@ -456,9 +498,15 @@ static void unconsume(struct client *c, const struct net_run *run, uint32_t k) {
         return;
     }
     struct query *q = c->query;
-    query_restart_parser(q);
+    restart_parser(&q->parser);
     q->pos = start;
     if (k == 0 && c->session.large) keep_large(c, run);
+}
+
+static inline bool has_very_large_argument(const struct exec_request *r) {
+    for (int i = 1; i < r->argc; i++)
+        if (unlikely(r->argv[i].len >= HEAD_FIRST_BYTES)) return true;
+    return false;
 }
 
 static void settle(struct net *net, const struct net_run *run) {
@@ -490,6 +538,8 @@ static void settle(struct net *net, const struct net_run *run) {
     } else if (!list_linked(&c->input)) {
         return_seg(c);
     }
+    if (unlikely(has_very_large_argument(&net->requests[run->first + run->count - 1])))
+        io_stream_recv_short(&c->stream);
     client_memory_changed(c);
     client_output_ready(c);
 }

@@ -15,6 +15,7 @@
 struct end {
     struct io_stream stream;
     struct buf got;
+    size_t first_len;   /* of the first on_recv */
     struct io_buf kept; /* with `keep`, the latest buffer is not returned */
     bool keep, holds;
     int connected; /* 1, or minus the errno */
@@ -35,6 +36,7 @@ static void on_connected(struct io_stream *s, int error) {
 static void on_recv(struct io_stream *s, struct io_buf buf) {
     struct end *e = LIST_OWNER(s, struct end, stream);
     assert_true(buf.len > 0 && e->eof == 0 && e->closed == 0);
+    if (e->got.len == 0) e->first_len = buf.len;
     buf_append(&e->got, buf.bytes, buf.len);
     if (e->keep && !e->holds) {
         e->kept = buf;
@@ -387,6 +389,24 @@ static void a_paused_stream_waits(void **state) {
     io_stream_recv_resume(&server->stream);
     TURN_UNTIL(io, server->got.len == 10);
     end_close(io, &client);
+    finish(io);
+}
+
+static void a_short_receive_takes_only_a_head(void **state) {
+    char bytes[8 * IO_RECV_SHORT_BYTES];
+    struct io *io = start(state, NULL);
+    struct end client, *server = meet(io, &client);
+    for (size_t i = 0; i < sizeof bytes; i++)
+        bytes[i] = (char)(i * 7 + i / 1000);
+    io_turn(io, 0); /* an ordinary receive is under way */
+    io_stream_recv_short(&server->stream);
+    io_stream_send(&client.stream, &(struct iovec){bytes, sizeof bytes}, 1);
+    TURN_UNTIL(io, server->got.len == sizeof bytes && client.sent == 1);
+    assert_in_range(server->first_len, 1, IO_RECV_SHORT_BYTES);
+    assert_memory_equal(server->got.ptr, bytes, sizeof bytes);
+    io_stream_recv_short(&server->stream);
+    end_close(io, &client);
+    TURN_UNTIL(io, server->eof == 1);
     finish(io);
 }
 
@@ -874,6 +894,7 @@ int main(void) {
         FOR_ENGINES(descriptors_are_adopted),
         FOR_ENGINES(a_descriptor_that_cannot_be_watched),
         FOR_ENGINES_AND_TLS(a_paused_stream_waits),
+        FOR_ENGINES(a_short_receive_takes_only_a_head),
         FOR_ENGINES_AND_TLS(large_arguments_arrive_in_their_place),
         FOR_ENGINES_AND_TLS(held_buffers_delay_but_do_not_disconnect),
         FOR_ENGINES_AND_TLS(a_greedy_stream_yields),

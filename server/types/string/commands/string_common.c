@@ -2,7 +2,7 @@
 #include "server/types/string/commands/string_common.h"
 #include "common/base/num.h"
 
-#define LEND_MIN ((size_t)32 << 10)
+#define LEND_MIN ((size_t)16 << 10)
 
 static void hold(void *heap) {
     string_heap_hold(heap);
