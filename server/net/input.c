@@ -408,10 +408,8 @@ static void fill(struct net *net, struct client *c) {
     *run = (struct net_run){.client = c, .first = net->request_count, .from_query = c->query != NULL};
     run->base = run->from_query ? c->query->pos : c->seg_pos;
     c->run_bytes = (uint32_t)client_query_bytes(c);
-    uint32_t limit = NET_BATCH_MAX - net->request_count;
-    if (limit > NET_RUN_MAX) limit = NET_RUN_MAX;
-    /* Each command may lift the limits for the next one. */
-    if (unlikely(c->session.flags & SESSION_NEEDS_AUTH)) limit = 1;
+    /* Before authentication, each command may lift the limits for the next one. */
+    uint32_t limit = unlikely(c->session.flags & SESSION_NEEDS_AUTH) ? 1 : NET_RUN_MAX;
     enum resp_result result = RESP_OK;
     while (run->count < limit) {
         struct resp_command command;
@@ -465,7 +463,7 @@ static void fill_batch(struct net *net, uint64_t until) {
         next = it->next;
         more = it != last;
         fill(net, LIST_OWNER(it, struct client, input));
-        if (net->request_count == NET_BATCH_MAX || clock_cycles() > until) more = false;
+        if (net->request_count >= NET_BATCH_FULL || clock_cycles() > until) more = false;
     }
 }
 

@@ -20,8 +20,11 @@
 #include "server/keyspace/background/evict.h"
 #include "server/net/net.h"
 
-#define NET_BATCH_MAX     1024          /* requests of one exec_batch */
-#define NET_RUN_MAX       256           /* of them, of one client: a flood must leave room for others */
+/* A batch with so many requests takes no further client. Its input then stays in the cache until it runs, and
+ * little is parsed twice when the turn's time ends. */
+#define NET_BATCH_FULL    256
+#define NET_RUN_MAX       256 /* requests of one client in a batch: a flood must leave room for others */
+#define NET_BATCH_MAX     (NET_BATCH_FULL + NET_RUN_MAX)
 #define NET_BINDS_MAX     16            /* addresses of `bind` */
 #define NET_LENT_BYTES    (16 * 1024)   /* so much of a client may stay in receive buffers over turns */
 #define NET_BLOCKED_BYTES (64 * 1024)   /* a blocked client may send ahead that much, then it is paused */
