@@ -29,7 +29,8 @@ static struct database *create(struct keyspace *ks, int index, int number, bool 
     db->keyspace = ks;
     map_init(&db->waited, rng_next(&ks->rng));
     db->table_count = slotted ? SLOTS_COUNT : 1;
-    db->tables = mem_alloc(db->table_count * sizeof(*db->tables));
+    /* Each lookup reads one of the slots' tables at random, so they get a huge page. */
+    db->tables = slotted ? mem_map(SLOTS_COUNT * sizeof(*db->tables)) : mem_alloc(sizeof(*db->tables));
     for (uint32_t i = 0; i < db->table_count; i++)
         keytable_init(&db->tables[i], ks);
     if (slotted) db->slots = slot_index_create(ks->now_ms);
@@ -66,7 +67,10 @@ void database_destroy(struct database **db) {
         keytable_destroy(&(*db)->tables[i]);
     map_deinit(&(*db)->waited);
     slot_index_destroy(&(*db)->slots);
-    mem_free((*db)->tables);
+    if ((*db)->table_count > 1)
+        mem_unmap((*db)->tables, SLOTS_COUNT * sizeof(*(*db)->tables));
+    else
+        mem_free((*db)->tables);
     mem_free(*db);
     *db = NULL;
 }
