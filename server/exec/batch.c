@@ -48,7 +48,10 @@ static inline __attribute__((always_inline)) void prepare_key(struct exec *x, st
                                                               const struct database *db, struct slice key) {
     uint64_t hash = g->hashes[index] = hash_slice(&x->keyspace->secret, key);
     uint16_t slot = g->slots[index] = db->table_count > 1 ? database_slot(db, key) : 0;
-    prefetch(&db->tables[slot].table); /* those of the slots are too many to stay in the cache */
+    if (db->table_count > 1) { /* too many to stay in the cache; what a lookup reads may span two lines */
+        prefetch(&db->tables[slot].table.level);
+        prefetch(&db->tables[slot].table.buckets.segments);
+    }
     prefetcher_add(&x->prefetcher, &db->tables[slot].table, hash);
 }
 
@@ -72,8 +75,24 @@ static __attribute__((noinline)) struct key_range movable_keys(const struct comm
     return range;
 }
 
+/* The same without a search, where a single digit counts all keys. False: the request is not like that. */
+static inline bool counted_keys(const struct command_spec *spec, const struct exec_request *r,
+                                struct key_range *range) {
+    const struct command_key_spec *key = spec->key_specs;
+    if (spec->key_spec_count != 1 || spec->extractor || (key->flags & KEY_NOT_KEY) ||
+        key->begin != KEY_BEGIN_INDEX || key->find != KEY_FIND_KEYNUM || key->step != 1 ||
+        key->at + key->count_at >= r->argc)
+        return false;
+    struct slice count = r->argv[key->at + key->count_at];
+    if (count.len != 1 || count.ptr[0] < '1' || count.ptr[0] > '9') return false;
+    int first = key->at + key->first;
+    *range = (struct key_range){first, first + (count.ptr[0] - '1'), 1, true};
+    return range->last < r->argc;
+}
+
 static struct key_range keys_of(const struct command_spec *spec, const struct exec_request *r) {
-    if (spec->first_key <= 0) return movable_keys(spec, r);
+    struct key_range range;
+    if (spec->first_key <= 0) return counted_keys(spec, r, &range) ? range : movable_keys(spec, r);
     int last = spec->last_key < 0 ? r->argc + spec->last_key : spec->last_key;
     return (struct key_range){spec->first_key, last < r->argc ? last : r->argc - 1, spec->key_step, false};
 }

@@ -93,6 +93,7 @@ static void forget(struct eval *e, struct eval_script *s) {
     map_remove(&e->scripts, (struct slice){s->digest, SHA1_HEX_CHARS});
     struct eval_script **slot = &e->by_hash[s->hash % EVAL_CACHE_SLOTS];
     if (*slot == s) *slot = NULL;
+    if (e->latest == s) e->latest = NULL;
     if (list_linked(&s->used)) {
         list_remove(&s->used);
         e->used_count--;
@@ -183,6 +184,14 @@ static struct eval_script *find_digest(const struct eval *e, struct slice digest
     return map_get(&e->scripts, (struct slice){lower, SHA1_HEX_CHARS});
 }
 
+/* Clients mostly call the same script again. */
+static struct eval_script *find_called_digest(struct eval *e, struct slice digest) {
+    if (!e->latest || digest.len != SHA1_HEX_CHARS ||
+        memcmp(e->latest->digest, digest.ptr, SHA1_HEX_CHARS) != 0)
+        e->latest = find_digest(e, digest);
+    return e->latest;
+}
+
 static const struct eval_script *find_digest_of(const struct eval *e, struct slice text) {
     char digest[SHA1_HEX_CHARS + 1];
     sha1_hex(text, digest);
@@ -219,7 +228,7 @@ static bool by_text(const struct call *call) {
 static struct eval_script *find(struct eval *e, const struct call *call) {
     struct slice name = call->argv[1];
     if (e->found_by == name.ptr && e->found) return e->found;
-    e->found = by_text(call) ? find_text(e, name) : find_digest(e, name);
+    e->found = by_text(call) ? find_text(e, name) : find_called_digest(e, name);
     e->found_by = name.ptr;
     return e->found;
 }

@@ -44,6 +44,7 @@ struct eval {
     struct eval_script *by_hash[EVAL_CACHE_SLOTS]; /* by text hash, to avoid computing the digest */
     struct eval_script *found; /* the script of the current command; NULL: not looked up */
     const char *found_by;
+    struct eval_script *latest; /* the last one that a command named by its digest, or NULL */
 };
 
 void eval_init(struct eval *e, struct runner *runner);

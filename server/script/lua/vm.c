@@ -11,19 +11,63 @@
 
 /* --- memory --- */
 
+/* Each script leaves a few small objects, and the collector frees hundreds at once: more than the allocator
+ * caches. So up to SPARE_BYTES_MAX of them are kept on a list per size class. */
+#ifdef TORC_SANITIZED
+#define SPARE_BYTES_MAX 1 /* a block on a list would hide its use after free */
+#else
+#define SPARE_BYTES_MAX (64 * 1024)
+#endif
+
+static inline bool is_small(size_t size) {
+    return size > 8 && size <= VM_SPARE_CLASSES * VM_SPARE_STEP;
+}
+
+static inline size_t class_of(size_t size) {
+    return (size - 1) / VM_SPARE_STEP;
+}
+
+static inline size_t bytes_of(size_t size_class) {
+    return (size_class + 1) * VM_SPARE_STEP;
+}
+
+static inline void *take_spare(struct vm *vm, size_t size_class) {
+    void *block = vm->spare[size_class];
+    vm->spare[size_class] = *(void **)block;
+    vm->spare_bytes -= bytes_of(size_class);
+    return block;
+}
+
+static inline void give_back(struct vm *vm, void *block, size_t size) {
+    if (!is_small(size) || vm->spare_bytes >= SPARE_BYTES_MAX) {
+        mem_free_sized(block, size);
+        return;
+    }
+    *(void **)block = vm->spare[class_of(size)];
+    vm->spare[class_of(size)] = block;
+    vm->spare_bytes += bytes_of(class_of(size));
+}
+
+static __attribute__((noinline)) void *resize(struct vm *vm, void *ptr, size_t old, size_t size) {
+    size_t room = is_small(size) ? bytes_of(class_of(size)) : size;
+    void *moved = ptr ? mem_try_realloc(ptr, room) : mem_try_alloc(room);
+    if (likely(moved != NULL)) vm->bytes += size - old;
+    return moved;
+}
+
 static void *allocate(void *owner, void *ptr, size_t old, size_t size) {
     struct vm *vm = owner;
     if (size == 0) {
         if (ptr == NULL) return NULL;
         vm->bytes -= old;
-        mem_free_sized(ptr, old);
+        give_back(vm, ptr, old);
         return NULL;
     }
     if (ptr == NULL) old = 0;
     if (unlikely(size > old && vm->bytes + (size - old) > vm->bytes_max)) return NULL;
-    void *moved = ptr ? mem_try_realloc(ptr, size) : mem_try_alloc(size);
-    if (likely(moved != NULL)) vm->bytes += size - old;
-    return moved;
+    if (ptr || !is_small(size) || vm->spare[class_of(size)] == NULL) return resize(vm, ptr, old, size);
+    vm->bytes += size;
+    return take_spare(vm, class_of(size));
 }
 
 /* --- create and destroy --- */
@@ -56,7 +100,10 @@ struct vm *vm_create(void (*on_interrupt)(void *owner, lua_State *L), void *owne
 void vm_destroy(struct vm **vm) {
     if (*vm == NULL) return;
     if ((*vm)->L) lua_close((*vm)->L);
-    must((*vm)->bytes == 0);
+    for (size_t size_class = 0; size_class < VM_SPARE_CLASSES; size_class++)
+        while ((*vm)->spare[size_class])
+            mem_free_sized(take_spare(*vm, size_class), bytes_of(size_class));
+    must((*vm)->bytes == 0 && (*vm)->spare_bytes == 0);
     mem_free_sized(*vm, sizeof(**vm));
     *vm = NULL;
 }

@@ -22,11 +22,16 @@
 /* The values that are always at the bottom of the Lua stack. */
 enum { VM_SLOT_ON_ERROR = 1, VM_SLOT_RUN, VM_SLOTS = VM_SLOT_RUN };
 
+#define VM_SPARE_STEP    ((size_t)16) /* as the size classes of mem.h */
+#define VM_SPARE_CLASSES 8
+
 struct vm {
     lua_State *L; /* the main thread's */
     size_t bytes; /* of memory */
     size_t bytes_max;
-    size_t bytes_tidy; /* `bytes` after the last collection by vm_tidy */
+    size_t bytes_tidy;             /* `bytes` after the last collection by vm_tidy */
+    void *spare[VM_SPARE_CLASSES]; /* owned: lists of freed blocks, which `bytes` does not count */
+    size_t spare_bytes;
     volatile int interrupted;
     lua_Hook on_line; /* the debugger's hook, or NULL */
     /* Set by the owner. Called soon after vm_interrupt, at a point where it is safe to yield or raise an

@@ -24,10 +24,11 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#define LIBRARY_US    500000             /* time limit for loading a library */
-#define VM_BYTES_MIN  ((size_t)16 << 20) /* allowance beyond maxmemory, so a script can still free data */
-#define LOOK_AHEAD_US 100000 /* time that a script gets to find more keys after its trial has failed */
-#define SLICE_US      2000   /* time that a slow script gets in each turn */
+#define LIBRARY_US       500000             /* time limit for loading a library */
+#define VM_BYTES_MIN     ((size_t)16 << 20) /* allowance beyond maxmemory, so a script can still free data */
+#define LOOK_AHEAD_US    100000 /* time that a script gets to find more keys after its trial has failed */
+#define SLICE_US         2000   /* time that a slow script gets in each turn */
+#define KEPT_REPLY_BYTES 1024
 
 /* --- init and deinit --- */
 
@@ -379,6 +380,15 @@ static void free_returned_chunks(struct runner *r, size_t bytes) {
     resp_pool_step(r->parts.pool, (unsigned)(bytes / 1024));
 }
 
+/* Empties the writer of the commands' replies. After a short reply, its chunk stays for the next one. */
+static inline void clear_reply(struct resp_writer *w) {
+    if (w->first == NULL) return;
+    if (likely(w->first == w->last && w->chunk_bytes <= KEPT_REPLY_BYTES && !w->discards))
+        w->pos = w->first->bytes;
+    else
+        resp_writer_deinit(w);
+}
+
 static void push_reply(struct runner *r, lua_State *L) {
     struct resp_writer *w = &r->session.reply;
     if (likely(w->first == w->last)) {
@@ -433,7 +443,7 @@ int run_command(lua_State *L, bool raise) {
     if (count == 0) return fail(L, raise, "ERR Please specify at least one argument for this redis lib call");
     if (!collect_arguments(r, L, count))
         return fail(L, raise, "ERR Lua redis lib command arguments must be strings or integers");
-    if (r->session.reply.first) resp_writer_deinit(&r->session.reply);
+    clear_reply(&r->session.reply);
     struct call call;
     exec_inner_prepare(&r->inner, &call, r->argv, count);
     const char *error = rejection_of(r, &call);
@@ -684,7 +694,7 @@ void run_script(struct runner *r, struct call *call, const struct script_request
     if (is_undone) exec_trial_refuse(r->parts.exec, call, r->mark);
     unit_route(call->keyspace, true, true);
     call->flags |= CALL_COUNTED;
-    if (s->reply.first) resp_writer_deinit(&s->reply);
+    clear_reply(&s->reply);
 }
 
 bool run_library(struct runner *r, struct vm *vm, struct call *call) {
