@@ -15,7 +15,7 @@
 #include "common/base/panic.h"
 #include "server/value/entry.h"
 
-#define STEP_KEYS      6
+#define STEP_KEYS      4
 #define LINE_BYTES     64
 #define PREFETCHED_MAX 256 /* bytes of an entry; the processor follows a longer copy by itself */
 #define SAMPLE_EVERY   8   /* steps */
