@@ -7,13 +7,19 @@
  * empty its queue gets: the loop over it still needs it.
  *
  * Whether a key is worth a try is asked at the moment of serving, not when it changed: the type may be
- * another by then, and several changes of one command count once. */
+ * another by then, and several changes of one command count once.
+ *
+ * A timeout may be answered a little late, so that an idle server wakes up once for many of them. The heap is
+ * ordered by that latest time, and each turn answers from its top whatever has timed out. */
 #include "server/keyspace/request/waiting.h"
 #include "common/base/mem.h"
+#include "common/base/num.h"
 #include "server/keyspace/database.h"
 
-#define NOT_IN_HEAP UINT32_MAX
-#define HEAP_MIN    16
+#define NOT_IN_HEAP  UINT32_MAX
+#define HEAP_MIN     16
+#define SLACK_SHARE  16 /* of a timeout: by so much it may be late */
+#define SLACK_MS_MAX 100
 
 struct waited_key {
     struct link waits, ready;
@@ -30,6 +36,12 @@ static struct slice name_of(const struct waited_key *key) {
 
 /* --- the heap: who times out next is at 0 --- */
 
+static int64_t latest_ms(const struct blocked_state *state) {
+    int64_t ms = state->timeout_ms;
+    if (state->until_ms < ms) return state->until_ms; /* a retry is never late */
+    return ms < INT64_MAX - state->slack_ms ? ms + state->slack_ms : INT64_MAX;
+}
+
 static void heap_put(struct waiting *w, struct blocked_state *state, uint32_t at) {
     w->timeouts[at] = state;
     state->heap_at = at;
@@ -38,12 +50,12 @@ static void heap_put(struct waiting *w, struct blocked_state *state, uint32_t at
 /* Moves what is at `at` to where its deadline belongs. */
 static void heap_settle(struct waiting *w, uint32_t at) {
     struct blocked_state *state = w->timeouts[at];
-    for (; at > 0 && w->timeouts[(at - 1) / 2]->until_ms > state->until_ms; at = (at - 1) / 2)
+    for (; at > 0 && latest_ms(w->timeouts[(at - 1) / 2]) > latest_ms(state); at = (at - 1) / 2)
         heap_put(w, w->timeouts[(at - 1) / 2], at);
     for (uint32_t child; (child = 2 * at + 1) < w->timeout_count; at = child) {
-        if (child + 1 < w->timeout_count && w->timeouts[child + 1]->until_ms < w->timeouts[child]->until_ms)
+        if (child + 1 < w->timeout_count && latest_ms(w->timeouts[child + 1]) < latest_ms(w->timeouts[child]))
             child++;
-        if (w->timeouts[child]->until_ms >= state->until_ms) break;
+        if (latest_ms(w->timeouts[child]) >= latest_ms(state)) break;
         heap_put(w, w->timeouts[child], at);
     }
     heap_put(w, state, at);
@@ -147,6 +159,7 @@ void waiting_begin(struct call *call, const struct block *block) {
     state->owner = block->owner;
     state->silent = s->flags & SESSION_REPLY_SKIP;
     state->until_ms = state->timeout_ms = block->until_ms ? block->until_ms : INT64_MAX;
+    state->slack_ms = (int)num_clamp((state->timeout_ms - ks->now_ms) / SLACK_SHARE, 0, SLACK_MS_MAX);
     state->heap_at = NOT_IN_HEAP;
     state->wait_count = 0;
     state->cycles = 0;
@@ -303,9 +316,10 @@ void waiting_clock_was_set(struct keyspace *ks, int64_t by_ms) {
 }
 
 struct blocked_state *waiting_timed_out(const struct keyspace *ks) {
-    return waiting_next_ms(ks) <= ks->now_ms ? ks->waiting.timeouts[0] : NULL;
+    const struct waiting *w = &ks->waiting;
+    return w->timeout_count && w->timeouts[0]->until_ms <= ks->now_ms ? w->timeouts[0] : NULL;
 }
 
 int64_t waiting_next_ms(const struct keyspace *ks) {
-    return ks->waiting.timeout_count ? ks->waiting.timeouts[0]->until_ms : INT64_MAX;
+    return ks->waiting.timeout_count ? latest_ms(ks->waiting.timeouts[0]) : INT64_MAX;
 }

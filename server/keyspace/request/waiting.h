@@ -54,7 +54,8 @@ struct blocked_state {
     void (*timed_out)(void *owner, struct session *s);
     void *owner;        /* of that */
     int64_t timeout_ms; /* INT64_MAX: never */
-    int64_t until_ms;   /* its key in the heap: the timeout, or the time of a retry before that */
+    int64_t until_ms;   /* the timeout, or the time of a retry before that */
+    int slack_ms;       /* by so much the timeout may be late */
     uint32_t heap_at;   /* in waiting.timeouts */
     int wait_count;
     uint64_t cycles; /* dispatch's: what it has cost so far */
@@ -102,7 +103,7 @@ void waiting_visit(struct keyspace *ks, void (*visit)(void *arg, struct blocked_
 void waiting_clock_was_set(struct keyspace *ks, int64_t by_ms);
 /* One whose timeout or retry is due, or NULL. */
 struct blocked_state *waiting_timed_out(const struct keyspace *ks);
-/* When the next one will time out, in ms since 1970; INT64_MAX: never. */
+/* By when the next one has to be answered, in ms since 1970; INT64_MAX: never. */
 int64_t waiting_next_ms(const struct keyspace *ks);
 
 #endif

@@ -174,7 +174,7 @@ static void timeouts_answer_null_in_both_protocols(void **state) {
     waits(r, 0, "BZPOPMIN a 0.2");
     waits(r, 1, "BZMPOP 0.1 1 a MIN");
     waits(r, 2, "BZPOPMIN a 0");
-    assert_int_equal(exec_next_due_ms(r->e.exec), r->e.keyspace.now_ms + 100);
+    assert_int_equal(exec_next_due_ms(r->e.exec), r->e.keyspace.now_ms + 106);
     engine_advance(&r->e, 99);
     exec_run_due(r->e.exec);
     still_waits(r, 1);
@@ -187,6 +187,22 @@ static void timeouts_answer_null_in_both_protocols(void **state) {
     hears(r, 0, "*-1\r\n");
     still_waits(r, 2);
     assert_int_equal(exec_next_due_ms(r->e.exec), INT64_MAX);
+}
+
+static void long_timeouts_share_a_wake_up(void **state) {
+    struct rig *r = *state;
+    waits(r, 0, "BZPOPMIN a 10");
+    waits(r, 1, "BZPOPMIN a 10.05");
+    assert_int_equal(exec_next_due_ms(r->e.exec), r->e.keyspace.now_ms + 10100);
+    engine_advance(&r->e, 10000);
+    waits(r, 2, "BZPOPMIN a 0.016");
+    assert_int_equal(exec_next_due_ms(r->e.exec), r->e.keyspace.now_ms + 17);
+    engine_advance(&r->e, 17);
+    exec_run_due(r->e.exec);
+    hears(r, 2, "*-1\r\n");
+    hears(r, 0, "*-1\r\n");
+    still_waits(r, 1);
+    assert_int_equal(exec_next_due_ms(r->e.exec), r->e.keyspace.now_ms + 133);
 }
 
 static void a_clock_that_is_set_changes_no_timeout(void **state) {
@@ -598,6 +614,7 @@ int main(void) {
         cmocka_unit_test_setup_teardown(a_due_key_serves_nobody, rig_up, rig_down),
         cmocka_unit_test_setup_teardown(time_that_a_unit_slept_has_passed_behind_it, rig_up, rig_down),
         cmocka_unit_test_setup_teardown(timeouts_answer_null_in_both_protocols, rig_up, rig_down),
+        cmocka_unit_test_setup_teardown(long_timeouts_share_a_wake_up, rig_up, rig_down),
         cmocka_unit_test_setup_teardown(a_clock_that_is_set_changes_no_timeout, rig_up, rig_down),
         cmocka_unit_test_setup_teardown(transactions_do_not_wait, rig_up, rig_down),
         cmocka_unit_test_setup_teardown(unblocking_answers_as_asked, rig_up, rig_down),
