@@ -6,7 +6,7 @@
 struct figures {
     const char *state;
     struct compression_totals totals;
-    uint64_t dictionaries, trainings, margin_bytes;
+    uint64_t dictionaries, trainings, swept_keys, margin_bytes;
 };
 
 static const struct info_field fields[] = {
@@ -17,6 +17,7 @@ static const struct info_field fields[] = {
     INFO_FIELD("compression_saved", INFO_BYTES, struct figures, totals.saved_bytes),
     INFO_FIELD("compression_dictionaries", INFO_U64, struct figures, dictionaries),
     INFO_FIELD("compression_trainings", INFO_U64, struct figures, trainings),
+    INFO_FIELD("compression_swept_keys", INFO_U64, struct figures, swept_keys),
     INFO_FIELD("compression_margin_bytes", INFO_U64, struct figures, margin_bytes),
 };
 
@@ -33,6 +34,7 @@ static void write_fields(struct buf *out, void *module) {
     struct figures f = {.state = state_of(c),
                         .dictionaries = c->dictionary_count,
                         .trainings = c->trainings,
+                        .swept_keys = c->sweep.visited,
                         .margin_bytes = c->parts.keyspace->compression_margin};
     f.totals = rounds_totals(c);
     info_write_fields(out, fields, INFO_COUNT(fields), &f);
