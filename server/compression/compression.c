@@ -1,5 +1,5 @@
-/* The option, and the module's share of the thread. An ordinary round (rounds.c) pauses between its slices.
- * An urgent one (fitting.c) does not. */
+/* The option, and the module's share of the thread. An ordinary round (rounds.c) works in short pieces, with
+ * pauses. An urgent one (fitting.c) takes slice after slice. */
 #include "server/compression/compression.h"
 #include "common/base/clock.h"
 #include "common/base/num.h"
@@ -11,9 +11,9 @@
 
 #define PERIOD_US 10000000
 
-#define SLICE_US_MIN     50
-#define SLICE_US_MAX     200
-#define BUSY_PAUSES      7 /* slices of pause for one of work, while commands run; otherwise one */
+#define SLICE_US         200
+#define BUSY_PERCENT     12 /* of the thread, while commands run */
+#define IDLE_PERCENT     50
 #define STEPS_UNMEASURED 64
 
 static const struct conf_choice modes[] = {
@@ -43,8 +43,20 @@ static int64_t run_steps(struct compression *c, int64_t budget_us) {
     return took_us;
 }
 
-static void compression_run_slice(struct compression *c) {
+static void run_piece(struct compression *c, int percent, int64_t requests_us) {
+    struct share_rate rate = {percent, SLICE_US};
     int64_t now = rounds_now_us(c);
+    int64_t piece_us = share_piece_us(&c->share, rate, now, c->parts.measured ? requests_us : SLICE_US);
+    share_spend(&c->share, rate, now, run_steps(c, piece_us));
+    if (rounds_have_steps(c))
+        c->percent = *c->parts.commands == c->ran_commands ? IDLE_PERCENT : BUSY_PERCENT;
+    c->ran_commands = *c->parts.commands;
+}
+
+static void compression_run_slice(struct compression *c, int64_t requests_us) {
+    int64_t now = rounds_now_us(c);
+    int percent = c->percent ? c->percent : BUSY_PERCENT;
+    c->percent = 0;
     c->next_us = now + num_clamp(c->period_us, 1, ROUNDS_LOOK_US);
     rounds_check_scope(c);
     rounds_drop_unused(c);
@@ -55,17 +67,12 @@ static void compression_run_slice(struct compression *c) {
     if (!rounds_have_steps(c)) return;
 
     if (c->urgent.running) {
-        run_steps(c, SLICE_US_MAX);
+        run_steps(c, SLICE_US);
         fitting_update(c);
         c->next_us = now;
         return;
     }
-    int64_t pauses = *c->parts.commands == c->ran_commands ? 1 : BUSY_PAUSES;
-    int64_t took_us = run_steps(
-        c, pauses == 1 ? SLICE_US_MAX : num_clamp((now - c->ran_us) / pauses, SLICE_US_MIN, SLICE_US_MAX));
-    c->ran_us = now + took_us;
-    c->ran_commands = *c->parts.commands;
-    c->next_us = c->ran_us + pauses * (pauses == 1 ? took_us : num_clamp(took_us, 0, SLICE_US_MIN));
+    run_piece(c, percent, requests_us);
 }
 
 void compression_file_progressed(struct compression *c) {
@@ -102,18 +109,25 @@ void compression_set_period(struct compression *c, int64_t period_ms) {
 
 /* --- the module --- */
 
+static int64_t wait_us(const struct compression *c) {
+    if (fitting_is_due(c)) return 0;
+    if (unlikely(c->percent) && !c->urgent.running)
+        return share_wait_us(&c->share, (struct share_rate){c->percent, SLICE_US}, rounds_now_us(c));
+    return num_clamp(c->next_us - rounds_now_us(c), 0, ROUNDS_LOOK_US);
+}
+
 static int64_t next_due_us(void *self, const struct loop *loop) {
     const struct compression *c = self;
-    if (fitting_is_due(c)) return 0;
-    return rounds_have_steps(c) ? num_clamp(c->next_us - rounds_now_us(c), 0, ROUNDS_LOOK_US) : MODULE_IDLE;
+    return rounds_have_steps(c) || fitting_is_due(c) ? wait_us(c) : MODULE_IDLE;
 }
 
 static void compress_strings(void *self, struct loop *loop) {
     struct compression *c = self;
-    if (likely(rounds_now_us(c) < c->next_us && !fitting_is_due(c)) || !loop_enters(loop, LOOP_COMPRESS))
-        return;
+    if (likely(wait_us(c) > 0) || loop_turn_is_over(loop)) return;
+    /* A look at whether there is work needs no turn of its own. */
+    if ((rounds_have_steps(c) || fitting_is_due(c)) && !loop_enters(loop, LOOP_COMPRESS)) return;
     int64_t begun_us = clock_monotonic_us();
-    compression_run_slice(c);
+    compression_run_slice(c, loop->requests_took_us);
     loop_note_slice(loop, "compress", begun_us);
 }
 

@@ -5,6 +5,7 @@
 #include "server/compression/survey.h"
 #include "server/compression/sweep.h"
 #include "server/keyspace/background/evict.h"
+#include "server/loop/share.h"
 
 #define COMPRESSION_DICTIONARIES_MAX 8
 
@@ -57,8 +58,9 @@ struct compression {
     int64_t period_us;            /* the least time between two sweeps; all other times are multiples of it */
     int64_t next_us;              /* nothing is due before */
     int64_t rest_until_us;
-    int64_t ran_us;        /* when the latest slice ended */
-    uint64_t ran_commands; /* executed by then */
+    struct share share;    /* of an ordinary round */
+    uint64_t ran_commands; /* executed by its latest piece */
+    int percent;           /* its share since then; 0: its next step waits for `next_us` instead */
 
     struct survey survey;
     struct sweep sweep;

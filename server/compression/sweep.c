@@ -4,7 +4,7 @@
  *      written ──sweep──► ENTRY_UNWRITTEN ──sweep──► compressed, or ENTRY_INCOMPRESSIBLE
  *
  * The value stays the same, so a change of form is no write: snapshots, WATCH and the journal are not told.
- * A table that grows or shrinks meanwhile may show an entry twice or not at all; the next sweep makes up for
+ * A table that changes meanwhile may show an entry twice or not at all; the next sweep makes up for
  * it. */
 #include "server/compression/sweep.h"
 #include "server/keyspace/background/shadow.h"
@@ -45,24 +45,33 @@ static void prefetch_entries(const struct bucket *b) {
         prefetch(bucket_item(b, (unsigned)__builtin_ctz(slots)));
 }
 
-static void visit_bucket(struct sweep *sweep, const struct table *t, const struct sweep_rules *rules) {
+/* Returns whether it is through. Compressing one string takes as long as a request should wait. */
+static bool visit_bucket(struct sweep *sweep, const struct table *t, const struct sweep_rules *rules) {
     if (sweep->bucket + 1 < t->buckets.count) prefetch_entries(table_bucket(t, sweep->bucket + 1));
-    for (struct bucket *b = table_bucket(t, sweep->bucket++); b; b = bucket_next(b))
+    unsigned seen = 0;
+    for (struct bucket *b = table_bucket(t, sweep->bucket); b; b = bucket_next(b))
         for (unsigned slots = bucket_occupied(b); slots; slots &= slots - 1) {
+            if (seen++ < sweep->passed) continue;
+            sweep->passed++;
             sweep->visited++;
-            sweep->changed += sweep_entry((struct table_pos){b, (unsigned)__builtin_ctz(slots)}, rules);
+            if (!sweep_entry((struct table_pos){b, (unsigned)__builtin_ctz(slots)}, rules)) continue;
+            sweep->changed++;
+            if (!rules->at_once) return false;
         }
+    return true;
 }
 
 static bool step_in_database(struct sweep *sweep, struct database *db, const struct sweep_rules *rules) {
     if (sweep->table >= db->table_count) return false;
     const struct table *t = &db->tables[sweep->table].table;
     if (sweep->bucket < t->buckets.count) {
-        visit_bucket(sweep, t, rules);
+        if (!visit_bucket(sweep, t, rules)) return true;
+        sweep->bucket++;
     } else {
         sweep->table = db->slots ? slot_index_next(db->slots, sweep->table + 1, NULL) : db->table_count;
         sweep->bucket = 0;
     }
+    sweep->passed = 0;
     return true;
 }
 
@@ -72,6 +81,7 @@ bool sweep_step(struct sweep *sweep, struct keyspace *ks, const struct sweep_rul
     if (db == NULL || !step_in_database(sweep, db, rules)) {
         sweep->position++;
         sweep->table = 0;
+        sweep->passed = 0;
         sweep->bucket = 0;
     }
     return true;

@@ -18,10 +18,12 @@ struct sweep {
     size_t position; /* of the database, as for stored_database */
     uint32_t table;
     size_t bucket;
+    unsigned passed;           /* keys of that bucket which were visited */
     uint64_t visited, changed; /* keys so far */
 };
 
-/* Visits one bucket. Returns false at the end of the keyspace. */
+/* Visits one bucket, but without `at_once` only up to the first key that changes. Returns false at the end of
+ * the keyspace. */
 bool sweep_step(struct sweep *sweep, struct keyspace *ks, const struct sweep_rules *rules);
 /* Visits one entry, which may move. Returns whether its form changed. */
 bool sweep_entry(struct table_pos pos, const struct sweep_rules *rules);

@@ -9,7 +9,7 @@
  * took, within bounds that keep the turn below 5 ms, so that ten million keys that die together neither stall
  * others nor wait for ever.
  *
- *      idle:    | io | urgent 0.5 ms | walk |                      (io is what the kernel does for all)
+ *      idle:    | io | urgent 50 µs | walk |                       (io is what the kernel does for all)
  *      busy:    | io | requests 0.5 ms |  then  | io | urgent up to 1 ms | walk 0.5 ms |
  *
  * That is far below 5 ms, and slices are of microseconds, because memory is not always fast: there are
@@ -24,9 +24,9 @@
  * every 100 µs waits for 25 at most. The other half the thread sleeps, since the clients may need the
  * processor, and the helper that writes does. Without clients nobody does, and the walk goes on.
  *
- * Compaction gets the share of the time that it asks for, busy or idle: a pause follows each of its slices.
- * Compaction and compression only join a turn that has done little else. Otherwise their slice gets a turn of
- * its own, so that the replies leave before it. */
+ * Compaction and compression get the share of the time that they ask for, busy or idle (share.h). They only
+ * join a turn that has run no command and done little else. Otherwise their piece gets a turn of its own, so
+ * that the replies leave before it. */
 #include "server/loop/loop.h"
 #include "common/base/clock.h"
 #include "common/base/list.h"
@@ -52,7 +52,9 @@
 #define REQUESTS_US            1000 /* page faults of some milliseconds on top stay below five */
 #define REQUESTS_BESIDE_US     500  /* while background work is due */
 #define REQUESTS_US_MIN        200  /* however long io took */
-#define BACKGROUND_US_MIN      500
+#define BACKGROUND_US_MIN      50
+#define BACKGROUND_PER_GAP     2 /* of the time between two slices, which includes io */
+#define BACKGROUND_GAP_US_MAX  500
 #define BACKGROUND_US_MAX      1000
 #define BACKGROUND_PER_REQUEST 1.4 /* of their time: makes up for io's share, which is the requests' */
 #define WALK_PER_REQUEST       0.25
@@ -67,6 +69,7 @@
 void loop_init(struct loop *loop, struct keyspace *ks, struct exec *exec, struct run_samples *samples,
                bool measured) {
     *loop = (struct loop){.keyspace = ks, .exec = exec, .samples = samples, .measured = measured};
+    loop->executed = &exec_stats(exec)->commands;
     loop->stats.turn_max_command = "";
     if (!measured) return;
     loop->cpu_us = clock_thread_cpu_us();
@@ -81,7 +84,7 @@ void loop_turn_begin(struct loop *loop) {
     loop->background = NULL;
     loop->background_us = 0;
     exec_turn_begin(loop->exec);
-    loop->commands = exec_stats(loop->exec)->commands;
+    loop->commands = *loop->executed;
     if (!loop->measured) return;
     loop->began_us = clock_monotonic_us();
     /* Sleeping took time, too, but no CPU time. */
@@ -103,7 +106,8 @@ static bool enters_by(struct loop *loop, enum loop_stage stage, int64_t latest_u
 }
 
 bool loop_enters(struct loop *loop, enum loop_stage stage) {
-    return enters_by(loop, stage, stage >= LOOP_COMPACT ? SHORT_US : LATE_US);
+    if (stage < LOOP_COMPACT) return enters_by(loop, stage, LATE_US);
+    return enters_by(loop, stage, *loop->executed == loop->commands ? SHORT_US : -1);
 }
 
 /* What took most of it: a command, a kind of background work, or io. */
@@ -130,7 +134,7 @@ void loop_turn_end(struct loop *loop) {
     st->turns++;
     st->turn_usec_total += wall_us;
     if (wall_us > st->turn_max_usec) st->turn_max_usec = wall_us;
-    uint64_t commands = exec_stats(loop->exec)->commands - loop->commands;
+    uint64_t commands = *loop->executed - loop->commands;
     if (commands > st->turn_commands_max && commands <= INT64_MAX) st->turn_commands_max = commands;
     int64_t with_io_us = now_us - loop->ended_us;
     loop->ended_us = now_us;
@@ -216,16 +220,15 @@ static bool walk_sleeps(const struct loop *loop, int64_t now_us) {
     return loop->measured && now_us < loop->walk_next_us;
 }
 
-/* Until compaction's next slice; -1: it has no work. A pause shrinks as soon as the effort grows: at 1 % it
- * lasts 50 ms, in which evictions can leave megabytes of holes. */
+static struct share_rate compaction_rate(const struct loop *loop) {
+    return (struct share_rate){compactor_share(loop->compactor),
+                               compactor_slice_us(loop->compactor, loop->requests_took_us)};
+}
+
+/* Until compaction's next piece; -1: it has no work. */
 static int64_t compaction_wait_us(const struct loop *loop) {
     if (likely(!compactor_has_work(loop->compactor))) return -1;
-    if (!loop->measured || loop->compacted.percent == 0) return 0;
-    int effort = loop->compactor->effort;
-    int percent = effort > loop->compacted.percent ? effort : loop->compacted.percent;
-    int64_t pause_us = loop->compacted.took_us * (100 - percent) / percent;
-    int64_t wait_us = loop->compacted.ended_us + pause_us - clock_monotonic_us();
-    return wait_us > 0 ? wait_us : 0;
+    return loop->measured ? share_wait_us(&loop->compaction, compaction_rate(loop), clock_monotonic_us()) : 0;
 }
 
 static int64_t walk_wait_us(const struct loop *loop) {
@@ -253,17 +256,24 @@ int64_t loop_request_slice_us(const struct loop *loop) {
     return slice_us > REQUESTS_US_MIN ? slice_us : REQUESTS_US_MIN;
 }
 
+/* Short while requests are few, because each of them waits for it. */
+static int64_t urgent_budget_us(const struct loop *loop, int64_t now_us) {
+    int64_t gap_us = loop->urgent_left_us ? now_us - loop->urgent_left_us : 0;
+    int64_t least_us = num_clamp(BACKGROUND_PER_GAP * gap_us, BACKGROUND_US_MIN, BACKGROUND_GAP_US_MAX);
+    return num_clamp((int64_t)((double)loop->requests_took_us * BACKGROUND_PER_REQUEST), least_us,
+                     BACKGROUND_US_MAX);
+}
+
 static void run_urgent(struct loop *loop, int64_t *now_us) {
     if (!is_urgent(loop->keyspace) || !loop_enters(loop, LOOP_URGENT)) return;
-    int64_t start_us = *now_us;
-    int64_t budget_us = num_clamp((int64_t)((double)loop->requests_took_us * BACKGROUND_PER_REQUEST),
-                                  BACKGROUND_US_MIN, BACKGROUND_US_MAX);
+    int64_t start_us = *now_us, budget_us = urgent_budget_us(loop, start_us);
     if (!enters_by(loop, LOOP_URGENT, LATE_US - budget_us)) return;
     bool more;
     int slices = 0;
     do {
         more = urgent_slice(loop, now_us);
     } while (more && (loop->measured ? *now_us - start_us < budget_us : ++slices < SLICES_UNMEASURED));
+    loop->urgent_left_us = more ? *now_us : 0;
     if (more && loop->expire_left) loop->keyspace->stats.expire_capped++;
 }
 
@@ -282,7 +292,7 @@ static int64_t walk_credit(struct loop *loop, bool gap, int64_t start_us, int64_
 
 /* `start_us`: when the background work of this turn began. */
 static void run_walk(struct loop *loop, int64_t start_us, int64_t *now_us) {
-    bool gap = exec_stats(loop->exec)->commands == loop->walked_commands;
+    bool gap = *loop->executed == loop->walked_commands;
     if (!walk_due(loop->keyspace) || (gap && walk_sleeps(loop, *now_us)) || !loop_enters(loop, LOOP_WALK))
         return;
     int64_t begun_us = *now_us;
@@ -299,15 +309,17 @@ static void run_walk(struct loop *loop, int64_t start_us, int64_t *now_us) {
     loop->walk_next_us = gap && !alone ? 2 * *now_us - begun_us : *now_us;
 }
 
+/* Over maxmemory it is urgent, and takes whole slices. */
 static void run_compaction(struct loop *loop, int64_t *now_us) {
     if (compaction_wait_us(loop) != 0 || !loop_enters(loop, LOOP_COMPACT)) return;
-    int64_t begun_us = *now_us, slice_us = compactor_slice_us(loop->compactor, loop->requests_took_us);
-    loop->compacted.percent = compactor_share(loop->compactor);
+    struct share_rate rate = compaction_rate(loop);
+    int64_t begun_us = *now_us;
+    int64_t piece_us = loop->compactor->over_limit
+                           ? rate.slice_us
+                           : share_piece_us(&loop->compaction, rate, begun_us, loop->requests_took_us);
     for (int steps = 1; compactor_step(loop->compactor); steps++)
-        if (loop->measured ? clock_monotonic_us() - begun_us >= slice_us : steps == SLICES_UNMEASURED) break;
-    /* Time that the thread lost to others within the slice does not lengthen the pause without bound. */
-    loop->compacted.took_us = at_most(note_slice(loop, "compact", now_us), slice_us + BACKGROUND_US_MIN);
-    loop->compacted.ended_us = *now_us;
+        if (loop->measured ? clock_monotonic_us() - begun_us >= piece_us : steps == SLICES_UNMEASURED) break;
+    share_spend(&loop->compaction, rate, begun_us, note_slice(loop, "compact", now_us));
     latency_note(loop->keyspace->latency, "active-defrag-cycle", *now_us - begun_us);
 }
 
@@ -319,7 +331,7 @@ void loop_background(struct loop *loop) {
     run_compaction(loop, &now_us);
     if (!loop->over) {
         loop->walked_us = now_us;
-        loop->walked_commands = exec_stats(loop->exec)->commands;
+        loop->walked_commands = *loop->executed;
     }
     latency_note(loop->keyspace->latency, "expire-cycle", loop->turn_expire_us);
     latency_note(loop->keyspace->latency, "eviction-cycle", loop->turn_evict_us);

@@ -4,6 +4,7 @@
 
 #include "common/metrics/info.h"
 #include "common/metrics/rate.h"
+#include "server/loop/share.h"
 #include "server/module/module.h"
 #include <stdint.h>
 
@@ -32,10 +33,7 @@ struct loop {
     struct exec *exec;
     struct compactor *compactor; /* borrowed; set by boot */
     const bool *saving;          /* the same: the final snapshot is being saved, so no data may change */
-    struct {
-        int64_t ended_us, took_us;
-        int percent;             /* its share of the thread */
-    } compacted;                 /* its latest slice */
+    struct share compaction;
     struct run_samples *samples; /* borrowed: of this thread, when somebody asked for them */
     int64_t cpu_us, cpu_read_us; /* the thread's CPU time when it was last read, and when that was */
     int64_t ended_us, began_us;  /* the turn before this one, and this one */
@@ -44,11 +42,13 @@ struct loop {
     bool over;                   /* the turn is late: its next stage is the next turn's first */
     enum loop_stage first;       /* with which the turn begins, or the next one if this is over */
     uint64_t commands;           /* executed, at the begin of the turn */
+    const uint64_t *executed;    /* borrowed: so far */
     struct rate turns_rate, usec_rate;
     const char *background; /* the kind of background work that the turn spent longest on, or NULL */
     int64_t background_us;
     int64_t turn_expire_us, turn_evict_us; /* of this turn's background work */
     bool expire_left;                      /* the last slice left due keys */
+    int64_t urgent_left_us;                /* when urgent work last stopped with more to do; 0: it had none */
     int64_t walk_credit_us;                /* that the snapshot's walk may take; below 0: it took more */
     int64_t walked_us, requests_us;        /* when it was last stepped; when requests last ran meanwhile */
     uint64_t walked_commands;              /* executed by then */
@@ -77,8 +77,8 @@ bool loop_background_due(const struct loop *loop);
 /* What requests may take of a turn, in µs: less while there is background work. 0: all they need. */
 int64_t loop_request_slice_us(const struct loop *loop);
 /* Runs slices of background work. What is urgent (tasks of commands, expiry, freeing without helpers) goes on
- * for about as long as this turn's requests took, so that it gets half of a busy thread; half a ms at
- * least. A snapshot's walk gets a fifth of a busy thread and half of what is idle. */
+ * for about as long as this turn's requests took, so that it gets half of a busy thread. A snapshot's walk
+ * gets a fifth of a busy thread and half of what is idle. */
 void loop_background(struct loop *loop);
 
 /* Background work outside loop_background has run since `begun_us`. `kind` may become the turn's name. */
