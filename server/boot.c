@@ -362,8 +362,7 @@ static void start_system(struct server *s, const struct server_setup *setup) {
     s->system.client_count = client_count;
     s->system.client_owner = s->net;
     system_init(&s->system, setup->program, &s->keyspace.rng);
-    if (setup->world == NULL)
-        memory_watch_start(&s->system.memory_watch, s->io, &s->log, &s->keyspace, s->system.rss_bytes);
+    if (setup->world == NULL) memory_watch_start(&s->system.memory_watch, s->io, &s->log, &s->keyspace);
 }
 
 static bool start_metrics(struct server *s) {
@@ -486,8 +485,7 @@ static bool start_net(struct server *s) {
                               .uplink = {&s->repl, uplink_ends, drop_uplink},
                               .replica_count = &s->repl.replicas.count,
                               .ack_timeout_ms = &s->exec_conf.replicas_ack_timeout_ms,
-                              .backlog_size = &s->repl.conf.backlog_size,
-                              .cron_paused = &s->system.cron_paused};
+                              .backlog_size = &s->repl.conf.backlog_size};
     return net_start(s->net, &parts);
 }
 
@@ -552,7 +550,7 @@ bool server_start(struct server *s, const struct server_setup *setup) {
     if (!net_listen(s->net) || !start_metrics(s) || !start_view(s)) return false;
     title_set(&s->title, s->conf, setup->program ? setup->program : "torc-server");
     oom_start(&s->oom, s->io, &s->log);
-    server_start_sampling(s);
+    server_start_ticks(s);
     s->system.startup_bytes = (uint64_t)s->account.used;
     log_notice(&s->log, "Server initialized");
     start_replication(s);

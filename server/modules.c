@@ -9,8 +9,6 @@
 #include "server/keyspace/state/txn_records.h"
 #include "server/server_int.h"
 
-#define TLS_TICKS 10 /* between two looks at the certificates */
-
 /* --- parts of common, which knows no modules --- */
 
 static void tls_options(void *self, struct conf *conf) {
@@ -19,12 +17,12 @@ static void tls_options(void *self, struct conf *conf) {
     tls_register_cluster_option(&s->tls, conf);
 }
 
-static void tls_tick(void *self, struct loop *loop) {
+static void reload_certificates(void *self, struct loop *loop) {
     struct server *s = self;
-    if (s->ticks % TLS_TICKS == 0) tls_look_at_files(&s->tls);
+    tls_look_at_files(&s->tls);
 }
 
-static const struct module tls_module = {.options = tls_options, .step[STAGE_TICK] = tls_tick};
+static const struct module tls_module = {.options = tls_options, .step[STAGE_SECOND] = reload_certificates};
 
 static void view_close(void *self) {
     live_view_close(self);
@@ -171,6 +169,15 @@ void server_register_modules(struct server *s) {
     for (enum module_stage stage = 0; stage < MODULE_STAGES; stage++)
         collect_steps(&s->modules, stage);
     collect_deadlines(&s->modules);
+}
+
+/* --- turns --- */
+
+bool modules_need_ticks(const struct modules *modules) {
+    MODULES_FOR(m, modules) {
+        if (m->module->needs_ticks && is_in_use(m) && m->module->needs_ticks(m->self)) return true;
+    }
+    return false;
 }
 
 /* --- stopping --- */

@@ -103,8 +103,6 @@ struct server {
     struct acl *acl;
     struct tracking *tracking;
     struct tls_options tls;
-    unsigned ticks;            /* of the periodic work so far */
-    uint64_t sampled_commands; /* executed by the latest tick */
     struct cluster *cluster;
     struct net *net;
     struct observe observe;
@@ -113,8 +111,13 @@ struct server {
     struct live_view *view; /* owned; NULL without view-port */
     struct loop loop;
     struct modules modules;
-    struct io_timer sampling; /* every 100 ms */
-    int64_t wall_ahead_ms;    /* of the clock that nobody sets */
+    struct {
+        struct io_timer timer;
+        int64_t due_us, second_due_us;
+        uint64_t commands, dirty; /* the totals at the latest tick */
+        bool resting;             /* the timer is set for the second, not for the tick */
+    } tick;
+    int64_t wall_ahead_ms; /* of the clock that nobody sets */
     bool started, closing;
     bool failed;       /* it ends because it could not start */
     bool ready;        /* what there was is loaded */

@@ -10,6 +10,7 @@
 void server_register_options(struct server *s);
 /* Registers all else that the modules have: commands, INFO sections, and their steps of a turn. */
 void server_register_modules(struct server *s);
+bool modules_need_ticks(const struct modules *modules);
 void modules_begin_stop(const struct modules *modules);
 /* Whether all modules of this phase have drained. */
 bool modules_stop(const struct modules *modules, enum module_stop_phase phase);
@@ -18,7 +19,7 @@ void modules_deinit(struct modules *modules);
 /* --- turn.c --- */
 
 /* Starts the timer of the periodic work. */
-void server_start_sampling(struct server *s);
+void server_start_ticks(struct server *s);
 /* The data is loaded, so the server is ready. `owner` is the server. */
 void server_on_loaded(void *owner);
 /* How far the wall clock is ahead of the monotonic clock. */

@@ -13,13 +13,14 @@
 #include "server/keyspace/state/txn_records.h"
 #include "server/server_int.h"
 
-#define SAMPLE_US     100000
-#define TRIM_TICKS    10 /* between two trims of a busy server's reply pool */
-#define LOAD_SLICE_US 2000
-#define LISTEN_US     10000 /* how long the loop sleeps while a script waits for its debugger */
-#define LOAD_STEPS    4     /* per turn, where time stands still */
-#define CHUNKS_FREED  512   /* of abandoned replies, per turn */
-#define CLOCK_SET_MS  500   /* what is less comes from reading two clocks, or adds up */
+#define TICK_US          100000
+#define SECOND_US        1000000
+#define RESTING_COMMANDS 10 /* since the latest tick: about what sentinels, replicas and proxies send */
+#define LOAD_SLICE_US    2000
+#define LISTEN_US        10000 /* how long the loop sleeps while a script waits for its debugger */
+#define LOAD_STEPS       4     /* per turn, where time stands still */
+#define CHUNKS_FREED     512   /* of abandoned replies, per turn */
+#define CLOCK_SET_MS     500   /* what is less comes from reading two clocks, or adds up */
 
 static inline __attribute__((always_inline)) void run_stage(struct server *s, enum module_stage stage) {
     for (const struct module_step *step = s->modules.steps[stage]; step->run; step++)
@@ -28,32 +29,54 @@ static inline __attribute__((always_inline)) void run_stage(struct server *s, en
 
 /* --- periodic work --- */
 
-/* A busy server trims too, or one long reply would stay in used_memory for as long as any command runs. */
-static void trim_reply_pool(struct server *s) {
-    uint64_t commands = exec_stats(s->exec)->commands;
-    if (commands == s->sampled_commands || s->ticks % TRIM_TICKS == 0) resp_pool_trim(&s->pool);
-    s->sampled_commands = commands;
+/* Timers of one period share a turn if they are on its grid. */
+static int64_t next_on_grid(int64_t now_us, int64_t period_us) {
+    return now_us - now_us % period_us + period_us;
 }
 
-static void on_sample(struct io_timer *timer) {
-    struct server *s = LIST_OWNER(timer, struct server, sampling);
+static void run_periodic_steps(struct server *s, bool is_second) {
+    if (is_second) run_stage(s, STAGE_SECOND);
+    run_stage(s, STAGE_TICK);
+    /* A busy server trims too, or one long reply would stay in used_memory as long as any command runs. */
+    if (is_second || exec_stats(s->exec)->commands == s->tick.commands) resp_pool_trim(&s->pool);
+    loop_sample(&s->loop, io_now_us(s->io));
+}
+
+static void on_tick(struct io_timer *timer) {
+    struct server *s = LIST_OWNER(timer, struct server, tick.timer);
     int64_t start_us = clock_monotonic_us(), now_us = io_now_us(s->io);
     const char *refusal = io_disk_refusal(s->io);
     if (unlikely(refusal != NULL)) log_notice(&s->log, "%s", refusal);
-    if (!s->system.cron_paused) {
-        s->ticks++;
-        run_stage(s, STAGE_TICK);
-        trim_reply_pool(s);
-        loop_sample(&s->loop, now_us);
-    }
-    /* On the grid of its period, where net's timer is as well: one turn for both. */
-    io_timer_set(s->io, timer, now_us - now_us % SAMPLE_US + SAMPLE_US);
+    if (!s->system.cron_paused) run_periodic_steps(s, now_us >= s->tick.second_due_us);
+    s->tick.commands = exec_stats(s->exec)->commands;
+    s->tick.dirty = s->keyspace.dirty;
+    s->tick.due_us = next_on_grid(now_us, TICK_US);
+    s->tick.second_due_us = next_on_grid(now_us, SECOND_US);
+    s->tick.resting = true;
+    io_timer_set(s->io, timer, s->tick.second_due_us);
     if (s->loop.measured) loop_cron_took(&s->loop, clock_monotonic_us() - start_us);
 }
 
-void server_start_sampling(struct server *s) {
-    io_timer_init(&s->sampling, on_sample);
-    io_timer_set(s->io, &s->sampling, io_now_us(s->io) + SAMPLE_US);
+void server_start_ticks(struct server *s) {
+    io_timer_init(&s->tick.timer, on_tick);
+    s->tick.second_due_us = next_on_grid(io_now_us(s->io), SECOND_US);
+    io_timer_set(s->io, &s->tick.timer, io_now_us(s->io) + TICK_US);
+}
+
+static bool needs_next_tick(const struct server *s) {
+    return exec_stats(s->exec)->commands - s->tick.commands > RESTING_COMMANDS ||
+           s->keyspace.dirty != s->tick.dirty || modules_need_ticks(&s->modules);
+}
+
+/* A wake-up costs more than all that an idle tick does. So a server at rest sleeps through its ticks, and has
+ * one when something else wakes it. */
+static void turn_io_at_rest(struct server *s, int64_t timeout_us) {
+    if (needs_next_tick(s)) {
+        s->tick.resting = false;
+        io_timer_set(s->io, &s->tick.timer, s->tick.due_us);
+    }
+    io_turn(s->io, timeout_us);
+    if (s->tick.resting && io_now_us(s->io) >= s->tick.due_us) on_tick(&s->tick.timer);
 }
 
 /* --- the loop --- */
@@ -86,7 +109,8 @@ static bool wind_down(struct server *s) {
         net_stop_listening(s->net); /* before any client hears of the end */
         modules_begin_stop(&s->modules);
         s->closing = true;
-        io_timer_cancel(s->io, &s->sampling);
+        s->tick.resting = false;
+        io_timer_cancel(s->io, &s->tick.timer);
     }
     for (enum module_stop_phase phase = 0; phase < STOP_FILES; phase++)
         if (!modules_stop(&s->modules, phase)) return false;
@@ -170,7 +194,10 @@ bool server_turn(struct server *s) {
     mem_account_enter(&s->account);
     if (s->persist.failed || s->failed) return false;
     if (s->system.stopping && wind_down(s)) return false;
-    io_turn(s->io, patience_us(s));
+    if (unlikely(s->tick.resting))
+        turn_io_at_rest(s, patience_us(s));
+    else
+        io_turn(s->io, patience_us(s));
     loop_turn_begin(&s->loop);
     if (loop_turn_is_over(&s->loop) && !s->closing) {
         loop_turn_end(&s->loop);

@@ -5,7 +5,8 @@
 
 #include <stdint.h>
 
-#define RATE_SAMPLES 16
+#define RATE_SAMPLES   16
+#define RATE_PERIOD_US 100000
 
 struct rate {
     int64_t last_us;
@@ -14,7 +15,7 @@ struct rate {
     unsigned next;
 };
 
-/* Called every 100 ms or so with the counter's present value. */
+/* Called about once a period with the counter's present value. A late call counts for all periods since. */
 void rate_sample(struct rate *rate, int64_t now_us, uint64_t value);
 uint64_t rate_per_s(const struct rate *rate);
 void rate_reset(struct rate *rate); /* after the counter was made zero */

@@ -98,7 +98,9 @@ static void send_sync(struct relay *relay, struct server *s, const char *progres
     buf_deinit(&entries);
 }
 
-static bool is_due(const struct relay *relay, const struct shared_copy *copy, bool settled, int64_t now_us) {
+/* The poll joins a PING if it can, so that the server wakes up once for both. */
+static bool is_due(const struct relay *relay, const struct server *s, bool settled, int64_t now_us) {
+    const struct shared_copy *copy = &s->shared;
     int64_t idle_us = copy->asked_us ? now_us - copy->asked_us : INT64_MAX;
     if (copy->asking) return false;
     switch (copy->state) {
@@ -107,7 +109,7 @@ static bool is_due(const struct relay *relay, const struct shared_copy *copy, bo
     case SHARED_COPY_DENIED: return idle_us >= DENIED_US;
     case SHARED_COPY_KNOWN: break;
     }
-    if (copy->changed || idle_us >= POLL_US) return true;
+    if (copy->changed || idle_us >= (s->last_ping_us == now_us ? POLL_US / 2 : POLL_US)) return true;
     return is_behind(relay, copy) ? copy->misses < MISSES_AT_ONCE : copy->waiting && settled;
 }
 
@@ -142,7 +144,7 @@ void relay_tick(struct relay *relay, const struct controller *controller, struct
     LIST_FOR(at, next, servers) {
         struct server *s = LIST_OWNER(at, struct server, link);
         if (server_is_member(s) && server_is_up(s) && s->kind == SERVER_TORC &&
-            is_due(relay, &s->shared, settled, now_us))
+            is_due(relay, s, settled, now_us))
             send_sync(relay, s, mixed ? "mixed" : settled ? "settled" : "spreading");
     }
 }

@@ -536,8 +536,14 @@ static void bind_commands(void *self, struct exec *exec) {
     exec_bind(exec, command_bindings, self);
 }
 
+/* A hold may end with time alone. */
+static bool needs_ticks(void *self) {
+    return !hook_set_is_empty(((const struct exec *)self)->hooks.holding);
+}
+
 const struct module exec_module = {
     .bind = bind_commands,
     .info = exec_register_info,
     .reset_stats = exec_reset_stats,
+    .needs_ticks = needs_ticks,
 };

@@ -8,7 +8,8 @@
 #include "server/guard/announcer.h"
 #include <stdio.h>
 
-#define CHECK_US      250000
+#define SECOND_US     1000000
+#define CHECK_US      250000  /* while it is not watched */
 #define UNWATCHED_US  1000000 /* silence of most sentinels after which it announces */
 #define TIMEOUT_US    1000000 /* for one announcement */
 #define WARN_AGAIN_US 60000000
@@ -68,8 +69,11 @@ static void on_check(struct io_timer *timer) {
     bool managed = repl_is_managed(link->membership);
     if (!managed || io_now_us(link->io) - b->caller.began_us >= TIMEOUT_US) resp_client_close(&b->caller);
     if (!managed) return;
-    announcer_begin(b);
-    if (is_watched(b) || !resp_client_is_idle(&b->caller) || r->sentinel_count == 0) return;
+    int64_t now_us = io_now_us(link->io);
+    bool watched = is_watched(b);
+    /* The loop turns at each whole second anyway. */
+    io_timer_set(link->io, timer, watched ? now_us - now_us % SECOND_US + SECOND_US : now_us + CHECK_US);
+    if (watched || !resp_client_is_idle(&b->caller) || r->sentinel_count == 0) return;
     const struct record_sentinel *s = &r->sentinels[b->calls++ % r->sentinel_count];
     resp_client_open(&b->caller, s->host, s->port, true, &b->login, link->conf->encrypted ? link->tls : NULL);
 }

@@ -83,6 +83,10 @@ static void open_stack(struct heartbeat_stack *stack, struct io *io, void (*on_w
 
 /* --- the lease --- */
 
+bool heartbeat_lease_is_low(const struct heartbeat *w, int64_t now_us) {
+    return BOARD_GET(w->board.lease_until_us) - now_us < LEASE_LOW_US;
+}
+
 static void update_lease(struct heartbeat *w) {
     int64_t asked_us[RECORD_SENTINELS_MAX] = {0};
     LIST_FOR(it, tmp, &w->sentinels) {
@@ -214,7 +218,10 @@ static void on_beat(struct io_timer *timer) {
     struct heartbeat *w = LIST_OWNER(timer, struct heartbeat, beat);
     drop_silent(w);
     beat_all(w);
-    if (!list_empty(&w->sentinels)) io_timer_set(w->io, timer, io_now_us(w->io) + BEAT_US);
+    /* The data thread may be asleep, and has to ask the replicas in time. */
+    bool is_low = heartbeat_lease_is_low(w, io_elapsed_us(w->io));
+    if (is_low && BOARD_GET(w->board.primary)) io_waker_fire(&w->lease_waker);
+    if (!list_empty(&w->sentinels) || !is_low) io_timer_set(w->io, timer, io_now_us(w->io) + BEAT_US);
 }
 
 /* --- receiving --- */

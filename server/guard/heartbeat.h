@@ -69,8 +69,8 @@ struct heartbeat {
     struct logger *log;
     const char *run_id;             /* borrowed */
     enum move_support move_support; /* constant after the start */
-    void (*renewed)(
-        void *owner); /* on the data thread: an expired lease was renewed, or `confirmed` is set */
+    /* On the data thread: the lease is low, an expired one was renewed, or `confirmed` is set. */
+    void (*renewed)(void *owner);
     void *owner;
     struct heartbeat_board board;
     struct heartbeat_stack in, out;
@@ -88,7 +88,9 @@ struct heartbeat {
 };
 
 void heartbeat_init(struct heartbeat *w, struct io *io, struct logger *log);
-/* All functions are called by the data thread. This one takes the socket of a sentinel, which receives
+/* For either thread: whether less than LEASE_LOW_US is left. `now_us` is of io_elapsed_us. */
+bool heartbeat_lease_is_low(const struct heartbeat *w, int64_t now_us);
+/* All other functions are called by the data thread. This one takes the socket of a sentinel, which receives
  * heartbeats from now on. */
 void heartbeat_add(struct heartbeat *w, struct io_socket socket, const char *id);
 void heartbeat_set_voters(struct heartbeat *w, const struct heartbeat_voters *voters);

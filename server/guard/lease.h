@@ -9,6 +9,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+/* With less than this left of the sentinels' lease, a renewal has been missed, and the replicas are asked. */
+#define LEASE_LOW_US 250000
+
 /* Whether a renewal that was granted under the sentinel configuration `told` counts for a server that
  * knows `known`. Majorities of two different configurations need not overlap. */
 bool lease_counts(uint64_t told, uint64_t known);

@@ -12,8 +12,7 @@
 #include "server/guard/guard_int.h"
 #include "server/guard/lease.h"
 
-#define ASK_REPLICAS_US 250000 /* replicas are asked when less than this is left of the lease */
-#define ASK_AGAIN_US    100000
+#define ASK_AGAIN_US 100000
 
 static const char unconfirmed_error[] =
     "UNCONFIRMED this server is no primary any more: the write may be lost, or survive";
@@ -61,7 +60,7 @@ void guard_check_lease(struct guard *g, bool ran) {
         set_expired(g, false, ran);
         return;
     }
-    if (unlikely(until_us - now_us < ASK_REPLICAS_US)) {
+    if (unlikely(until_us - now_us < LEASE_LOW_US)) {
         update_replica_lease(g, now_us);
         if (g->replicas_until_us > until_us) until_us = g->replicas_until_us;
     }

@@ -20,10 +20,18 @@ static void publish(void *self, struct loop *loop) {
     if (unlikely(guard_state_is_managed(g->state))) guard_publish(g);
 }
 
+/* The heartbeat thread wakes the loop when a lease runs low. */
+static bool needs_ticks(void *self) {
+    const struct guard *g = self;
+    if (g->state == GUARD_PRIMARY) return heartbeat_lease_is_low(&g->heartbeat, io_elapsed_us(g->parts.io));
+    return guard_state_is_managed(g->state) && g->state != GUARD_FOLLOWING;
+}
+
 const struct module guard_module = {
     .options = guard_register_options,
     .bind = bind_commands,
     .info = guard_register_info,
+    .needs_ticks = needs_ticks,
     .step = {[STAGE_ROLE] = settle_role, [STAGE_BEFORE_REPLIES] = check_lease, [STAGE_END] = publish},
     .session_gone = guard_session_gone,
     .stop_begins = guard_freeze_role,

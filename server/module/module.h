@@ -33,7 +33,9 @@ enum module_stage {
     STAGE_BACKGROUND,     /* a slice of long work */
     STAGE_END,
 
-    STAGE_TICK, /* every 100 ms, between two turns */
+    /* These two come between turns. A server at rest does not wake up for a tick (`needs_ticks`). */
+    STAGE_SECOND,
+    STAGE_TICK, /* every 100 ms, or before the next turn after that; at least once a second */
     MODULE_STAGES
 };
 
@@ -56,10 +58,12 @@ struct module {
     void (*info)(void *self, struct info_registry *registry);
     void (*reset_stats)(void *self); /* CONFIG RESETSTAT */
 
-    /* Asked once, at boot. If it says no, the next three are never called, and cost nothing. */
+    /* Asked once, at boot. If it says no, the next four are never called, and cost nothing. */
     bool (*in_use)(void *self);
     /* How long the loop may sleep: 0 if the module has work, MODULE_IDLE if it has no deadline. */
     int64_t (*next_due_us)(void *self, const struct loop *loop);
+    /* Whether it waits for a time that it has no timer for. Then the loop turns at least every 100 ms. */
+    bool (*needs_ticks)(void *self);
     void (*step[MODULE_STAGES])(void *self, struct loop *loop);
     /* The session is about to be freed. Also called after the module has stopped. */
     void (*session_gone)(void *self, struct session *s);

@@ -5,7 +5,8 @@
 #include "server/net/net_int.h"
 #include <string.h>
 
-#define ACTIVE_MS 512 /* active_clients counts those that sent something within this time */
+#define ACTIVE_MS       512  /* active_clients counts those that sent something within this time */
+#define RESTING_CLIENTS 1000 /* so many can be looked at in one tick */
 
 /* --- ten times a second --- */
 
@@ -31,9 +32,10 @@ static bool is_idle(const struct net *net, const struct client *c, int64_t now_m
            now_ms - c->active_ms > (int64_t)net->conf.timeout_s * 1000;
 }
 
-/* Looks at a tenth of the clients, so that each is seen once a second and no turn is long. */
-static void look_at_some(struct net *net, int64_t now_ms) {
-    size_t count = net->live_count / 10 + 5;
+/* Looks at a tenth of the clients for each of `ticks`, so that each is seen once a second and no turn is
+ * long. */
+static void look_at_some(struct net *net, int64_t ticks, int64_t now_ms) {
+    size_t count = (net->live_count / 10 + 5) * (net->live_count > RESTING_CLIENTS ? 1 : (size_t)ticks);
     if (count > net->live_count) count = net->live_count;
     while (count-- > 0 && !list_empty(&net->clients)) {
         struct client *c = LIST_OWNER(net->clients.next, struct client, all);
@@ -50,19 +52,22 @@ static void look_at_some(struct net *net, int64_t now_ms) {
     }
 }
 
-void net_cron(struct io_timer *timer) {
-    struct net *net = LIST_OWNER(timer, struct net, cron);
+bool net_needs_ticks(void *self) {
+    const struct net *net = self;
+    return net->live_count > RESTING_CLIENTS || !list_empty(&net->gated);
+}
+
+void net_tick(void *self, struct loop *loop) {
+    struct net *net = self;
     struct io_stats io;
-    int64_t now_us = io_now_us(net->io);
-    /* On the grid of its period: timers of the same period share their turns. */
-    io_timer_set(net->io, timer, now_us - now_us % NET_CRON_US + NET_CRON_US);
-    if (net->parts.cron_paused && *net->parts.cron_paused) return;
+    int64_t now_us = io_now_us(net->io), ticks = now_us / NET_TICK_US - net->ticked_us / NET_TICK_US;
+    net->ticked_us = now_us;
     io_stats(net->io, &io);
     rate_sample(&net->net_in, now_us, io.recv_bytes - net->in_base);
     rate_sample(&net->net_out, now_us, io.send_bytes - net->out_base);
     if (unlikely(!list_empty(&net->gated))) net_durability_check(net);
     next_second(net, net_now_ms(net));
-    look_at_some(net, net_now_ms(net));
+    look_at_some(net, ticks, net_now_ms(net));
 }
 
 /* --- INFO --- */
@@ -158,7 +163,7 @@ static void write_port(struct buf *out, const struct net *net, int line, const c
 static void write_server(struct buf *out, void *module) {
     const struct net *net = module;
     int line = 0;
-    buf_printf(out, "clients_hz:%d\r\n", 1000000 / NET_CRON_US);
+    buf_printf(out, "clients_hz:%d\r\n", 1000000 / NET_TICK_US);
     if (net->bound_port) write_port(out, net, line++, "tcp", net->bound_port);
     if (net->conf.unixsocket)
         buf_printf(out, "listener%d:name=unix,bind=%s\r\n", line++, net->conf.unixsocket);

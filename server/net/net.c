@@ -45,8 +45,7 @@ bool net_start(struct net *net, const struct net_parts *parts) {
     net->requests = mem_alloc(NET_BATCH_MAX * sizeof(*net->requests));
     net->ends = mem_alloc(NET_BATCH_MAX * sizeof(*net->ends));
     net->runs = mem_alloc(NET_BATCH_MAX * sizeof(*net->runs));
-    io_timer_init(&net->cron, net_cron);
-    io_timer_set(net->io, &net->cron, io_now_us(net->io) + NET_CRON_US);
+    net->ticked_us = io_now_us(net->io);
     net->memory.limited = net->conf.maxmemory_clients != 0;
     net->started = true;
     return net_raise_descriptor_limit(net);
@@ -61,7 +60,6 @@ bool net_close(struct net *net) {
     }
     if (!net->started) return true;
     net->closing = true;
-    io_timer_cancel(net->io, &net->cron);
     net_stop_listening(net);
     LIST_FOR(it, tmp, &net->clients) {
         client_close_soon(LIST_OWNER(it, struct client, all), NULL);
@@ -172,4 +170,6 @@ const struct module net_module = {
     .bind = bind_commands,
     .info = net_register_info,
     .reset_stats = net_reset_stats,
+    .needs_ticks = net_needs_ticks,
+    .step[STAGE_TICK] = net_tick,
 };

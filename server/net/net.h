@@ -53,7 +53,6 @@ struct net_parts {
     const unsigned *replica_count; /* of the connections; replicas are no clients */
     const int *ack_timeout_ms;     /* how long replies wait for replicas */
     const uint64_t *backlog_size;  /* a replica that is behind by less is not closed for it */
-    const bool *cron_paused; /* while it is true, clients are not looked at once a second; NULL: never */
 };
 
 /* `log` is borrowed. */

@@ -30,7 +30,7 @@
 #define NET_BLOCKED_BYTES (64 * 1024)   /* a blocked client may send ahead that much, then it is paused */
 #define NET_AHEAD_BYTES   (1024 * 1024) /* any client: beyond it nothing more is read before some was run */
 #define NET_UNREAD_MAX    (256 * 1024 * 1024) /* replies not taken: beyond it, no further commands are run */
-#define NET_CRON_US       100000
+#define NET_TICK_US       100000
 #define NET_FDS_RESERVED  32 /* descriptors beside those of clients */
 
 struct net_conf {
@@ -198,7 +198,7 @@ struct net {
 
     struct net_memory memory;
 
-    struct io_timer cron;
+    int64_t ticked_us;
     struct rate net_in, net_out;
     uint64_t in_base, out_base, reads_base, writes_base; /* io's counters at the last RESETSTAT */
     size_t recent_max_in[8], recent_max_out[8];          /* per second, the last ones */
@@ -309,7 +309,8 @@ void net_register_options(void *self, struct conf *conf);
 bool net_raise_descriptor_limit(struct net *net);
 
 /* --- info.c --- */
-void net_cron(struct io_timer *timer);
+void net_tick(void *self, struct loop *loop);
+bool net_needs_ticks(void *self);
 void net_note_peaks(struct net *net, size_t in, size_t out);
 
 /* --- describe.c --- */

@@ -443,6 +443,11 @@ static void tick(void *self, struct loop *loop) {
     if (p->wanted == PERSIST_NOTHING && can_begin(p) && point_reached(p)) p->wanted = PERSIST_BGSAVE;
 }
 
+static bool needs_ticks(void *self) {
+    const struct persist *p = self;
+    return p->snapshot || p->wanted != PERSIST_NOTHING;
+}
+
 void persist_save_soon(struct persist *p) {
     if (p->conf.save.count > 0 && p->wanted == PERSIST_NOTHING) p->wanted = PERSIST_BGSAVE;
 }
@@ -636,6 +641,7 @@ const struct module persist_module = {
     .bind = bind_commands,
     .info = persist_register_info,
     .reset_stats = persist_reset_stats,
+    .needs_ticks = needs_ticks,
     .step = {[STAGE_PREPARE] = prepare_turn, [STAGE_TICK] = tick},
     .session_gone = session_gone,
     .stop = persist_close,

@@ -538,6 +538,16 @@ static int64_t next_due_us(void *self, const struct loop *loop) {
     return has_work(self) ? 0 : MODULE_IDLE;
 }
 
+/* Only an established link, or none, has no deadlines that are shorter than a second. */
+static bool needs_ticks(void *self) {
+    const struct repl *r = self;
+    LIST_FOR(it, tmp, &r->replicas.all) {
+        if (LIST_OWNER(it, const struct replica, link)->state != REPLICA_ONLINE) return true;
+    }
+    return r->failover.state != FAILOVER_NONE || r->verify.run ||
+           (r->uplink.state != UPLINK_NONE && r->uplink.state != UPLINK_UP);
+}
+
 static void apply_stream(void *self, struct loop *loop) {
     struct repl *r = self;
     if (unlikely(has_work(r))) uplink_turn(&r->uplink, loop_request_slice_us(loop));
@@ -559,6 +569,7 @@ const struct module repl_module = {
     .info = repl_register_info,
     .reset_stats = repl_reset_stats,
     .next_due_us = next_due_us,
+    .needs_ticks = needs_ticks,
     .step =
         {[STAGE_REQUESTS] = apply_stream, [STAGE_PROPAGATE] = propagate, [STAGE_BESIDE_SCRIPT] = propagate},
     .session_gone = session_gone,

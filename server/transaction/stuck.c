@@ -315,10 +315,15 @@ static void tick(void *self, struct loop *loop) {
         resolutions_inquire(&s->resolutions, s->participant->links);
 }
 
+static bool needs_ticks(void *self) {
+    return ((const struct stuck *)self)->resolutions.by_id.count > 0;
+}
+
 const struct module stuck_module = {
     .bind = bind_commands,
     .info = register_info,
     .in_use = is_in_use,
+    .needs_ticks = needs_ticks,
     .step = {[STAGE_TICK] = tick},
 };
 

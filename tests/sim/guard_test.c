@@ -135,18 +135,57 @@ static void end(struct world *w, struct peer **talks, int count) {
     sim_destroy(&w->sim);
 }
 
+static void become_primary(struct world *w, struct peer *sentinel, struct peer *admin) {
+    begin(w);
+    connect_peer(w, sentinel);
+    connect_peer(w, admin);
+    send_text(sentinel, "GUARD WATCH " SENTINEL "\r\n");
+    run(w, 10000);
+    adopt(admin);
+    run(w, 100000);
+    assert_string_equal(buf_cstr(&admin->in), "+OK\r\n");
+}
+
+static uint64_t turns_during(struct world *w, int64_t us) {
+    struct io_stats before, after;
+    io_stats(w->server->io, &before);
+    run(w, us);
+    io_stats(w->server->io, &after);
+    return after.turns - before.turns;
+}
+
+static void a_server_at_rest_wakes_up_once_a_second(void **state) {
+    struct world w;
+    struct peer client = {0};
+    begin(&w);
+    connect_peer(&w, &client);
+    run(&w, 1000000);
+    assert_in_range(turns_during(&w, 10000000), 10, 22); /* the simulator takes two turns for a wake-up */
+    send_text(&client, "SET key value\r\n");
+    run(&w, 110000);
+    assert_int_equal(w.server->tick.dirty, 1); /* a change is followed by its tick */
+    end(&w, (struct peer *[]){&client}, 1);
+}
+
+/* It has to ask its replicas before the lease ends. */
+static void a_primary_at_rest_ticks_while_its_lease_is_low(void **state) {
+    struct world w;
+    struct peer sentinel = {.renews = true}, admin = {0};
+    become_primary(&w, &sentinel, &admin);
+    run(&w, 2000000);
+    assert_true(w.server->tick.resting);
+    sentinel.renews = false;
+    run(&w, 250000);
+    assert_false(w.server->tick.resting);
+    assert_int_equal(w.server->guard.state, GUARD_PRIMARY);
+    end(&w, (struct peer *[]){&sentinel, &admin}, 2);
+}
+
 static void commands_wait_while_the_lease_is_expired(void **state) {
     struct world w;
     struct peer sentinel = {.renews = true}, admin = {0}, client = {0};
-    begin(&w);
-    connect_peer(&w, &sentinel);
-    connect_peer(&w, &admin);
+    become_primary(&w, &sentinel, &admin);
     connect_peer(&w, &client);
-    send_text(&sentinel, "GUARD WATCH " SENTINEL "\r\n");
-    run(&w, 10000);
-    adopt(&admin);
-    run(&w, 100000);
-    assert_string_equal(buf_cstr(&admin.in), "+OK\r\n");
     send_text(&client, "INCR n\r\n");
     run(&w, 50000);
     assert_string_equal(buf_cstr(&client.in), ":1\r\n");
@@ -179,7 +218,9 @@ static void a_promotion_stored_during_shutdown_is_not_applied(void **state) {
 }
 
 int main(void) {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(commands_wait_while_the_lease_is_expired),
+    const struct CMUnitTest tests[] = {cmocka_unit_test(a_server_at_rest_wakes_up_once_a_second),
+                                       cmocka_unit_test(a_primary_at_rest_ticks_while_its_lease_is_low),
+                                       cmocka_unit_test(commands_wait_while_the_lease_is_expired),
                                        cmocka_unit_test(a_promotion_stored_during_shutdown_is_not_applied)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

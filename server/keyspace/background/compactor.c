@@ -24,7 +24,6 @@
 #include "server/keyspace/reaper.h"
 #include "server/value/value.h"
 
-#define TICKS_PER_SECOND  10
 #define BACKOFF_TICKS_MAX 160
 #define USEFUL_SHARE      8   /* a useful pass empties at least this share of its slabs */
 #define REVIEW_SHARE      256 /* slabs that grow by this share are reviewed at once */
@@ -161,15 +160,6 @@ static void release_slack_of_tables(struct keyspace *ks) {
         if (ks->databases[i]) table_release_slack(&ks->databases[i]->tables->table);
 }
 
-void compactor_tick(struct compactor *c) {
-    if (++c->ticks % TICKS_PER_SECOND == 0) {
-        slab_pool_age(c->pool);
-        release_slack_of_tables(c->keyspace);
-    }
-    if (c->pause_ticks) c->pause_ticks--;
-    compactor_review(c);
-}
-
 void compactor_turn(struct compactor *c) {
     if (slab_pool_active_bytes(c->pool) > c->review_at_bytes ||
         c->keyspace->stats.evicted_keys > c->review_at_evicted)
@@ -266,12 +256,25 @@ static void begin_turn(void *self, struct loop *loop) {
     compactor_turn(self);
 }
 
+static void release_idle(void *self, struct loop *loop) {
+    struct compactor *c = self;
+    slab_pool_age(c->pool);
+    release_slack_of_tables(c->keyspace);
+}
+
 static void tick(void *self, struct loop *loop) {
-    compactor_tick(self);
+    struct compactor *c = self;
+    if (c->pause_ticks) c->pause_ticks--;
+    compactor_review(c);
+}
+
+static bool needs_ticks(void *self) {
+    return ((const struct compactor *)self)->pause_ticks > 0;
 }
 
 const struct module compactor_module = {
     .options = compactor_register_options,
     .reset_stats = compactor_reset_stats,
-    .step = {[STAGE_BEGIN] = begin_turn, [STAGE_TICK] = tick},
+    .needs_ticks = needs_ticks,
+    .step = {[STAGE_BEGIN] = begin_turn, [STAGE_SECOND] = release_idle, [STAGE_TICK] = tick},
 };

@@ -28,9 +28,8 @@ struct compactor {
     int effort;      /* percent of the thread's time for this pass; 0 while idle */
     bool over_limit; /* the waste takes the server over maxmemory */
     struct compact_scan scan;
-    size_t review_at_bytes;     /* the slabs' size at which the next review is due before its tick */
-    uint64_t review_at_evicted; /* the same for evicted keys */
-    unsigned ticks;
+    size_t review_at_bytes;              /* the slabs' size at which the next review is due before its tick */
+    uint64_t review_at_evicted;          /* the same for evicted keys */
     unsigned pause_ticks, backoff_ticks; /* left until the next pass; and in all, after the last one */
     size_t left_bytes;                   /* reclaimable after the last pass */
     int64_t began_ms, total_ms;          /* of the pass under way; of earlier ones */
@@ -41,8 +40,6 @@ struct compactor {
 void compactor_start(struct compactor *c, struct keyspace *ks);
 void compactor_deinit(struct compactor *c);
 
-/* Every 100 ms. */
-void compactor_tick(struct compactor *c);
 /* Decides now whether there is work. */
 void compactor_review(struct compactor *c);
 /* For each turn: under eviction, the waste can grow by a tenth between two ticks. */

@@ -2,6 +2,7 @@
  * counts as data: so the share of data is an upper bound, as in Redis. */
 #include "server/observe/info/memory_report.h"
 #include "common/base/slab_pool.h"
+#include "common/service/process.h"
 #include "server/cluster/cluster.h"
 #include "server/keyspace/database.h"
 #include "server/script/scripts.h"
@@ -64,7 +65,7 @@ static void add_up_buffers(struct system *sys, struct memory_report *r) {
 
 void memory_report(struct system *sys, struct memory_report *r) {
     const struct keyspace *ks = sys->keyspace;
-    *r = (struct memory_report){.startup = sys->startup_bytes, .rss = sys->rss_bytes};
+    *r = (struct memory_report){.startup = sys->startup_bytes, .rss = process_resident_bytes()};
     system_note_peak(sys);
     add_up_buffers(sys, r);
     r->used = (uint64_t)ks->account->used;

@@ -23,8 +23,7 @@ static void sample(struct system *sys) {
     rate_sample(&sys->repl_input_rate, io_now_us(sys->io), sys->repl->uplink.bytes_in);
     rate_sample(&sys->repl_output_rate, io_now_us(sys->io), sys->repl->replicas.bytes_out);
     system_note_peak(sys);
-    sys->rss_bytes = process_resident_bytes();
-    memory_watch_tick(&sys->memory_watch, sys->rss_bytes);
+    memory_watch_tick(&sys->memory_watch);
 }
 
 void system_init(struct system *sys, const char *program, struct rng *rng) {
@@ -300,6 +299,15 @@ static void tick(void *self, struct loop *loop) {
     sample(sys);
 }
 
+static bool needs_ticks(void *self) {
+    const struct system *sys = self;
+    return sys->asked_by || shutdown_drain_active(&sys->drain);
+}
+
+static void watch_memory(void *self, struct loop *loop) {
+    memory_watch_second(&((struct system *)self)->memory_watch);
+}
+
 static void session_gone(void *self, struct session *s) {
     shutdown_drain_session_gone(&((struct system *)self)->drain, s);
 }
@@ -308,6 +316,7 @@ const struct module system_module = {
     .bind = bind_commands,
     .info = info_sections_register,
     .reset_stats = system_reset_stats,
-    .step[STAGE_TICK] = tick,
+    .needs_ticks = needs_ticks,
+    .step = {[STAGE_SECOND] = watch_memory, [STAGE_TICK] = tick},
     .session_gone = session_gone,
 };

@@ -51,7 +51,7 @@ struct system {
     const char *executable;          /* owned: absolute path */
     int64_t started_us;              /* on the clock that nobody sets */
     struct run_samples turn_samples; /* DEBUG TURN-SAMPLES: the loop takes them */
-    bool cron_paused;                /* DEBUG PAUSE-CRON: the timers look at it and do nothing */
+    bool cron_paused;                /* DEBUG PAUSE-CRON: the ticks do nothing */
     bool stopping;                   /* SHUTDOWN was accepted: the loop ends after this turn */
     bool saving;                     /* it was, and the last snapshot is being made: no requests are run */
     bool forced;                     /* even if that fails */
@@ -61,7 +61,6 @@ struct system {
     struct memory_watch memory_watch;
     struct rate ops_rate, repl_input_rate, repl_output_rate;
     int64_t peak_bytes, peak_time_s; /* the peak of used_memory, and when it was first seen */
-    uint64_t rss_bytes;              /* sampled at each tick */
     uint64_t startup_bytes;          /* used_memory of the empty server */
     uint64_t freed_at_reset, repl_errors_at_reset;
     /* Memory of all clients, and their number; registered by boot. */

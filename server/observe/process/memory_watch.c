@@ -8,14 +8,14 @@
 #include "common/base/heap.h"
 #include "common/base/log.h"
 #include "common/service/limits.h"
+#include "common/service/process.h"
 #include "server/keyspace/keyspace.h"
 
 #define MIB              ((uint64_t)1 << 20)
 #define RESIDENT_PERCENT 115
 #define EMPTY_SERVER     (32 * MIB)
-#define TICKS_PER_SECOND 10
 #define AHEAD_SHARE      64 /* of maxmemory: what the heap may keep ready for growth */
-#define READ_TICKS       50
+#define READ_SECONDS     5
 #define PURGE_OVER_SHARE 16  /* resident memory exceeds maxmemory by this share, */
 #define PURGE_IDLE_SHARE 128 /* and this share is idle in the heap */
 
@@ -58,13 +58,13 @@ static void warn_once(struct memory_watch *w) {
     buf_deinit(&advice);
 }
 
-void memory_watch_start(struct memory_watch *w, struct io *io, struct logger *log, const struct keyspace *ks,
-                        uint64_t rss_bytes) {
+void memory_watch_start(struct memory_watch *w, struct io *io, struct logger *log,
+                        const struct keyspace *ks) {
     *w = (struct memory_watch){.io = io,
                                .log = log,
                                .keyspace = ks,
                                .limit_bytes = limits_memory_bytes(io),
-                               .empty_rss_bytes = rss_bytes};
+                               .empty_rss_bytes = process_resident_bytes()};
     warn_once(w);
 }
 
@@ -88,21 +88,23 @@ static void submit(struct memory_watch *w, uint64_t purge_bytes) {
     io_job_submit(w->io, &w->job, IO_LANE_CPU, job_work, job_done);
 }
 
-static bool exceeds_maxmemory(const struct memory_watch *w, uint64_t rss_bytes) {
+static bool exceeds_maxmemory(const struct memory_watch *w) {
     uint64_t limit = w->keyspace->conf.maxmemory, used = (uint64_t)w->keyspace->account->used;
-    if (limit == 0 || limit > rss_bytes) return false;
+    if (limit == 0) return false;
     if (used > limit) limit = used;
-    return rss_bytes > w->empty_rss_bytes + limit + limit / PURGE_OVER_SHARE;
+    return process_resident_bytes() > w->empty_rss_bytes + limit + limit / PURGE_OVER_SHARE;
 }
 
-void memory_watch_tick(struct memory_watch *w, uint64_t rss_bytes) {
+void memory_watch_tick(struct memory_watch *w) {
     if (w->io == NULL) return;
     warn_once(w);
     uint64_t maxmemory = w->keyspace->conf.maxmemory;
-    if (w->ticks++ % TICKS_PER_SECOND == 0) heap_age(maxmemory ? maxmemory / AHEAD_SHARE : SIZE_MAX);
-    if (w->job_out) return;
-    if (w->ticks % READ_TICKS == 0)
-        submit(w, 0);
-    else if (exceeds_maxmemory(w, rss_bytes))
-        submit(w, maxmemory / PURGE_IDLE_SHARE + 1);
+    if (!w->job_out && exceeds_maxmemory(w)) submit(w, maxmemory / PURGE_IDLE_SHARE + 1);
+}
+
+void memory_watch_second(struct memory_watch *w) {
+    if (w->io == NULL) return;
+    uint64_t maxmemory = w->keyspace->conf.maxmemory;
+    heap_age(maxmemory ? maxmemory / AHEAD_SHARE : SIZE_MAX);
+    if (++w->seconds % READ_SECONDS == 0 && !w->job_out) submit(w, 0);
 }

@@ -16,7 +16,7 @@ struct memory_watch {
     uint64_t limit_bytes;                      /* of the container, or else the machine's memory */
     uint64_t checked_limit, checked_maxmemory; /* the values that the log has had its warning for */
     uint64_t empty_rss_bytes;
-    unsigned ticks;
+    unsigned seconds;
 
     struct io_job job;
     bool job_out;
@@ -25,11 +25,11 @@ struct memory_watch {
     uint64_t job_limit_bytes;
 };
 
-/* `rss_bytes` is the resident memory of the empty server. */
-void memory_watch_start(struct memory_watch *w, struct io *io, struct logger *log, const struct keyspace *ks,
-                        uint64_t rss_bytes);
-/* Every 100 ms. */
-void memory_watch_tick(struct memory_watch *w, uint64_t rss_bytes);
+/* While the server is empty. */
+void memory_watch_start(struct memory_watch *w, struct io *io, struct logger *log, const struct keyspace *ks);
+/* In STAGE_TICK and in STAGE_SECOND. */
+void memory_watch_tick(struct memory_watch *w);
+void memory_watch_second(struct memory_watch *w);
 
 /* 0 if no container limits the server below the machine's memory. */
 uint64_t memory_watch_container_bytes(const struct memory_watch *w);

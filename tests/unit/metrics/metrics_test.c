@@ -139,6 +139,8 @@ static void rates(void **state) {
     assert_int_equal(rate_per_s(&r), 100);
     rate_sample(&r, now_us += 100000, 0); /* the counter was reset behind its back */
     assert_int_equal(rate_per_s(&r), 93);
+    rate_sample(&r, now_us += 7 * RATE_PERIOD_US, 0); /* the caller has slept */
+    assert_int_equal(rate_per_s(&r), 50);
     rate_reset(&r);
     assert_int_equal(rate_per_s(&r), 0);
 }
