@@ -3,9 +3,11 @@
 import contextlib
 import os
 import random
+import signal
 import statistics
 import sys
 import time
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 
@@ -18,6 +20,8 @@ SESSION_TTL_S = 1800
 CACHE_VALUE_BYTES = 256
 SCORE_BANDS, PAIRS_PER_ZADD = 100, 10
 SERVER_CORE, LOAD_CORE = (0, 1) if len(os.sched_getaffinity(0)) > 1 else (None, None)
+WINDOW_S, BUSY_WINDOWS_MIN = 0.1, 3
+COMPRESSION_PERIOD_MS = 1000  # a tenth of the usual time between two sweeps, so that many windows meet one
 PLAIN = "Torc, uncompressed"
 
 Servers = dict[str, b.Server]  # by title
@@ -31,6 +35,7 @@ class Settings:
     rounds: int
     seconds: float
     rate: int
+    windows: int
 
 
 @dataclass
@@ -61,19 +66,73 @@ def resident(servers: Servers) -> Figures:
     return {title: server.rss_bytes() for title, server in servers.items()}
 
 
-def in_rounds(servers: Servers, settings: Settings, commands: list[str], **options: object) -> dict[str, list[dict]]:
-    """The generator's reports by server. The servers take turns, in an order that rotates."""
+def in_rounds(servers: Servers, rounds: int, run: Callable[[b.Server, int], dict]) -> dict[str, list[dict]]:
+    """The reports of run(server, seed) by server. The servers take turns, in an order that rotates. The others are stopped
+    meanwhile, so that each does its background work in its own time."""
     titles = list(servers)
     reports: dict[str, list[dict]] = {title: [] for title in titles}
-    for server in servers.values():
-        if SERVER_CORE is not None:
-            server.pin_main_thread(SERVER_CORE)
-    for i in range(settings.rounds):
-        seed = random.randrange(1, 1 << 30)
-        for title in titles[i % len(titles):] + titles[:i % len(titles)]:
-            reports[title].append(b.load(servers[title], commands, LOAD_CORE, seconds=settings.seconds, warmup=settings.seconds / 5,
-                                         seed=seed, **options))
+    try:
+        for server in servers.values():
+            if SERVER_CORE is not None:
+                server.pin_main_thread(SERVER_CORE)
+            os.kill(server.pid, signal.SIGSTOP)
+        for i in range(rounds):
+            seed = random.randrange(1, 1 << 30)
+            for title in titles[i % len(titles):] + titles[:i % len(titles)]:
+                os.kill(servers[title].pid, signal.SIGCONT)
+                reports[title].append(run(servers[title], seed))
+                os.kill(servers[title].pid, signal.SIGSTOP)
+    finally:
+        for server in servers.values():
+            os.kill(server.pid, signal.SIGCONT)
     return reports
+
+
+def at_full_speed(servers: Servers, settings: Settings, commands: list[str], keyspace: int) -> dict[str, list[dict]]:
+    return in_rounds(servers, settings.rounds, lambda server, seed: b.load(
+        server, commands, LOAD_CORE, seconds=settings.seconds, warmup=settings.seconds / 5, seed=seed, keyspace=keyspace, pipeline=16))
+
+
+def background_progress(server: b.Server) -> tuple[int, int]:
+    """Counters that compaction and compression advance. The peers do neither."""
+    if server.kind != "torc":
+        return 0, 0
+    fields = info(server)
+    return int(fields["active_defrag_hits"]) + int(fields["active_defrag_misses"]), int(fields["compression_swept_keys"])
+
+
+def at_fixed_rate(servers: Servers, settings: Settings, commands: list[str], keyspace: int) -> dict[str, list[dict]]:
+    """Many short windows, so that most of them meet no pause of the machine. Each says whether it had background work."""
+    def window(server: b.Server, seed: int) -> dict:
+        before = background_progress(server)
+        report = b.load(server, commands, LOAD_CORE, seconds=WINDOW_S, warmup=WINDOW_S / 4, seed=seed, keyspace=keyspace,
+                        rate=settings.rate, scheduled=1)
+        return report | {"background": background_progress(server) != before}
+
+    return in_rounds(servers, settings.windows, window)
+
+
+def typical_latency(windows: list[dict], name: str) -> float:
+    """The median of all windows, or of those with background work if that is higher."""
+    busy = [window[name] for window in windows if window["background"]]
+    return max(statistics.median(window[name] for window in windows), statistics.median(busy) if len(busy) >= BUSY_WINDOWS_MIN else 0)
+
+
+def add_latencies(result: Result, paced: dict[str, list[dict]]) -> None:
+    peers = [b.TITLES[kind] for kind in b.PEERS if b.TITLES[kind] in paced]
+    verdicts = []
+    for name, title in (("p50", "median"), ("p99", "99th percentile")):
+        figures = result.figures[name] = {server: typical_latency(windows, name + "_us") for server, windows in paced.items()}
+        if peers:
+            ratio = figures["Torc"] / min(figures[peer] for peer in peers)
+            verdict = b.target(f"{result.name}: {title} of latency, as a share of the better peer's", ratio, 1)
+            verdicts.append(f"{title} {ratio:.2f} ({verdict})")
+    result.figures["p99_worst"] = {server: statistics.quantiles([window["p99_us"] for window in windows], n=10, method="inclusive")[-1]
+                                   for server, windows in paced.items()}
+    busy = sum(window["background"] for window in paced["Torc"])
+    result.notes.append(f"Torc compressed or compacted in {busy} of {len(paced['Torc'])} windows.")
+    if verdicts:
+        result.notes.append(f"Its latency as a share of the better peer's (target: at most 1): {', '.join(verdicts)}.")
 
 
 def medians(reports: dict[str, list[dict]], name: str, unit: float = 1) -> Figures:
@@ -83,10 +142,9 @@ def medians(reports: dict[str, list[dict]], name: str, unit: float = 1) -> Figur
 def measure(result: Result, servers: Servers, settings: Settings, commands: list[str], keyspace: int) -> dict[str, list[dict]]:
     """Adds throughput, CPU and latencies. Returns the reports of the runs at full speed."""
     say(f"{result.name}: measuring")
-    fast = in_rounds(servers, settings, commands, keyspace=keyspace, pipeline=16)
-    paced = in_rounds(servers, settings, commands, keyspace=keyspace, rate=settings.rate, scheduled=1)
-    result.figures |= {"throughput": medians(fast, "requests_per_second", 1000), "cpu": medians(fast, "server_cpu_ns_per_request"),
-                       **{name: medians(paced, name + "_us") for name in ("p50", "p99", "p999")}}
+    fast = at_full_speed(servers, settings, commands, keyspace)
+    result.figures |= {"throughput": medians(fast, "requests_per_second", 1000), "cpu": medians(fast, "server_cpu_ns_per_request")}
+    add_latencies(result, at_fixed_rate(servers, settings, commands, keyspace))
     idle = [f"{title} {busy:.0%}" for title, busy in medians(fast, "server_busy").items() if busy < 0.9]
     if idle:
         result.notes.append(f"The load generator limited the throughput of servers that did not fill a core ({'; '.join(idle)}).")
@@ -131,7 +189,7 @@ def wait_for_compression(server: b.Server, count: int) -> None:
 
 def compare_reads(result: Result, servers: Servers, settings: Settings, count: int) -> None:
     """Uniform keys, because a popular one would be decoded from the processor's cache."""
-    reports = in_rounds(servers, settings, ["GET " + SESSION_KEY % "__rand__"], keyspace=count, pipeline=16)
+    reports = at_full_speed(servers, settings, ["GET " + SESSION_KEY % "__rand__"], count)
     assert_all_found(reports)
     cpu, memory = medians(reports, "server_cpu_ns_per_request"), result.figures["memory"]
     result.notes.append(f"Compression saves {1 - memory['Torc'] / memory[PLAIN]:.0%} of Torc's resident memory (target: 60%). A "
@@ -142,7 +200,9 @@ def compare_reads(result: Result, servers: Servers, settings: Settings, count: i
 def session_store(settings: Settings) -> Result:
     count = max(int(SESSIONS * settings.scale) // 1000, 10) * 1000
     with contextlib.ExitStack() as stack:
-        servers = start_servers(stack, settings)
+        servers = start_servers(stack, settings, "--enable-debug-command", "local")
+        with contextlib.closing(servers["Torc"].client()) as client:
+            client.call("DEBUG", "COMPRESSION-PERIOD", COMPRESSION_PERIOD_MS)
         plain = stack.enter_context(b.Server("torc", options=("--string-compression", "no")))
         servers = {"Torc": servers["Torc"], PLAIN: plain, **servers}
         empty = resident(servers)
@@ -153,7 +213,8 @@ def session_store(settings: Settings) -> Result:
         mean_bytes = int(info(servers["Torc"])["compression_original_bytes"]) // count
         result = Result("sessions", "Session store", f"{count:,} JSON sessions of {mean_bytes} bytes, sliding TTL, 90% reads, skewed",
                         f"{count:,} generated JSON sessions of {mean_bytes} bytes on average. Nine requests in ten are `GETEX`, which "
-                        "renews the TTL, and one is `SET`. Memory is that of the sessions at rest, before the load.")
+                        "renews the TTL, and one is `SET`. Memory is that of the sessions at rest, before the load. Torc looks for sessions to "
+                        "compress ten times as often as usual.")
         full = resident(servers)
         result.figures["memory"] = {title: size / 1e6 for title, size in full.items()}
         result.bytes_per_key = {f"JSON sessions of {mean_bytes} bytes with a TTL": (full["Torc"] - empty["Torc"]) / count,

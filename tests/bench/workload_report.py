@@ -13,7 +13,7 @@ DATA_SHARE = 0.75  # of a machine's memory, as the sizing guide says
 # What was measured, its title, and whether more is better.
 FIGURES = [("throughput", "Thousand requests a second", True), ("cpu", "CPU per request, ns", False),
            ("memory", "Resident memory, MB", False), ("keys", "Thousand keys held", True), ("p50", "Median latency, µs", False),
-           ("p99", "99th percentile of latency, µs", False), ("p999", "99.9th percentile of latency, µs", False)]
+           ("p99", "99th percentile of latency, µs", False), ("p99_worst", "The same in the worst tenth of windows", False)]
 
 
 def paragraph(text: str) -> str:
