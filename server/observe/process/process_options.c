@@ -38,7 +38,7 @@ static bool is_one_line(void *owner, const void *value, struct conf_error *err) 
            conf_fail(err, "it must not contain a line break");
 }
 
-/* An idle loop turns every 100 ms. */
+/* With a watchdog, an idle loop turns every 100 ms. */
 static void raise_watchdog(void *owner, void *value) {
     int *period_ms = value;
     if (*period_ms > 0 && *period_ms < 200) *period_ms = 200;
@@ -89,4 +89,8 @@ static void tell_supervisor(void *self) {
     supervisor_stopping(&((struct server_options *)self)->supervisor);
 }
 
-const struct module process_module = {.options = server_options_register, .stop_begins = tell_supervisor};
+static bool has_watchdog(void *self) {
+    return ((const struct server_options *)self)->watchdog_period_ms != 0;
+}
+
+const struct module process_module = {.options = server_options_register, .needs_ticks = has_watchdog, .stop_begins = tell_supervisor};

@@ -170,6 +170,9 @@ start_server {tags {debug needs:debug external:skip}} {
 
     test "The watchdog logs where a server is held up" {
         r config set watchdog-period 200
+        set turns [s eventloop_cycles]
+        r blpop nothing 1
+        assert {[s eventloop_cycles] - $turns > 6} ;# an idle loop feeds it
         r debug sleep 0.3
         wait_for_log_messages 0 {"*WATCHDOG TIMER EXPIRED*"} 0 300 10
         r config set watchdog-period 0
