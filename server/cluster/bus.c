@@ -178,7 +178,9 @@ static void probe(struct peer *p) {
 
 static void on_probe(struct io_timer *timer) {
     struct bus *b = LIST_OWNER(timer, struct bus, probe);
-    io_timer_set(b->io, timer, io_now_us(b->io) + PROBE_US);
+    /* The loop turns at each whole second anyway. A probe still gets most of a period for its reply. */
+    int64_t due_us = io_now_us(b->io) + PROBE_US * 3 / 2;
+    io_timer_set(b->io, timer, due_us - due_us % PROBE_US);
     b->unreported += b->is_large && b->unreported <= UNREPORTED_MAX;
     LIST_FOR(at, next, &b->peers) {
         struct peer *p = LIST_OWNER(at, struct peer, at);
