@@ -2,7 +2,7 @@
 #include "server/loop/share.h"
 #include "common/base/num.h"
 
-#define PIECE_PER_REQUEST 3   /* of their time: enough for a share of 75 % */
+#define TURN_PER_REQUESTS 5   /* their time leaves out io, which can take four times as long */
 #define OVERRUN_US        500 /* what is longer than a slice by more than this was lost to other threads */
 
 static int64_t credit_at(const struct share *s, struct share_rate rate, int64_t now_us) {
@@ -13,7 +13,8 @@ static int64_t credit_at(const struct share *s, struct share_rate rate, int64_t 
 int64_t share_piece_us(const struct share *s, struct share_rate rate, int64_t now_us, int64_t requests_us) {
     int64_t credit_us = credit_at(s, rate, now_us) / 100;
     int64_t least_us = rate.slice_us < SHARE_PIECE_US ? rate.slice_us : SHARE_PIECE_US;
-    return credit_us < least_us ? 0 : num_clamp(PIECE_PER_REQUEST * requests_us, least_us, credit_us);
+    int64_t owed_us = TURN_PER_REQUESTS * requests_us * rate.percent / (100 - rate.percent);
+    return credit_us < least_us ? 0 : num_clamp(owed_us, least_us, credit_us);
 }
 
 int64_t share_wait_us(const struct share *s, struct share_rate rate, int64_t now_us) {

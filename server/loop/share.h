@@ -13,7 +13,7 @@
 #define SHARE_PIECE_US 20
 
 struct share_rate {
-    int percent;      /* of the time; above 0 */
+    int percent;      /* of the time; 1 to 99 */
     int64_t slice_us; /* the most credit that it can save up */
 };
 

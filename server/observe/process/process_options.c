@@ -93,4 +93,5 @@ static bool has_watchdog(void *self) {
     return ((const struct server_options *)self)->watchdog_period_ms != 0;
 }
 
-const struct module process_module = {.options = server_options_register, .needs_ticks = has_watchdog, .stop_begins = tell_supervisor};
+const struct module process_module = {
+    .options = server_options_register, .needs_ticks = has_watchdog, .stop_begins = tell_supervisor};
