@@ -39,7 +39,8 @@ WERROR ?= $(if $(filter release,$(BUILD)),no,yes)
 INCLUDE := -I. -I$(GEN)
 # -g1 gives stack traces their lines. CFLAGS=-g adds variables for a debugger, and takes longer to compile and to link.
 COMMON_CFLAGS := $(CSTD) $(WARN) $(INCLUDE) -D_GNU_SOURCE= -g1 -fno-omit-frame-pointer -MMD -MP
-ARCH_CFLAGS := $(if $(filter x86_64%,$(TARGET)),-msse4.2)
+# No flag may ask for more than the base instruction set: common/kernels chooses extensions at run time.
+ARCH_CFLAGS :=
 # Libraries for another machine, where deps/foreign has unpacked them.
 FOREIGN := $(wildcard build/foreign/$(TARGET)/usr)
 ifneq ($(FOREIGN),)

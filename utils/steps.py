@@ -4,6 +4,7 @@ Steps start in the order of their list, as soon as the builds that they need are
 import enum
 import glob
 import os
+import platform
 import re
 from dataclasses import dataclass
 from typing import Optional
@@ -123,6 +124,12 @@ BUILD_FOREIGN = computes("build-foreign", "deps/foreign arm64", tool=QEMU)
 RUN_ON_ARM64 = ("env QEMU_LD_PREFIX=/usr/aarch64-linux-gnu "
                 "QEMU_SET_ENV=LD_LIBRARY_PATH=build/foreign/aarch64-linux-gnu/usr/lib/aarch64-linux-gnu "
                 "utils/run-cmocka --timeout 1800 --emulator " + QEMU)
+# The first x86-64 processor has none of the extensions that a compiler flag could bring in.
+ON_OLDEST_X86 = [
+    build("kernels", "debug", "build/debug/tests/unit/kernels/kernels_test"),
+    computes("kernels-oldest-x86", "env QEMU_CPU=Opteron_G1 utils/run-cmocka --emulator qemu-x86_64 --only kernels_test "
+             "build/debug/tests/unit", ("build-kernels",), tool="qemu-x86_64"),
+] if platform.machine() == "x86_64" else []
 
 # Under ten minutes on two cores, builds included. Processor time is the limit: the summary shows what each step takes.
 TEST = [
@@ -160,6 +167,7 @@ TEST_FULL = [
     BUILD_FOREIGN,
     build("kernels-arm64", "arm64", "build/arm64/tests/unit/kernels/kernels_test", ("build-foreign",), QEMU),
     computes("kernels-arm64", RUN_ON_ARM64 + " --only kernels_test build/arm64/tests/unit", ("build-kernels-arm64",), tool=QEMU),
+    *ON_OLDEST_X86,
     waits("proxy-pools", "tests/proxy/pools", RELEASE, tool="nutcracker"),
     waits("exchange-replication", "pytest-3 tests/interop/exchange/test_replication.py", RELEASE + PEERS, REDIS),
     *pytest_files(),

@@ -23,15 +23,13 @@
 
 #include "common/base/prefetch.h"
 #include "common/base/rng.h"
+#include "common/kernels/match.h"
 #include "server/ds/deadlines.h"
 #include "server/ds/segvec.h"
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
-#if defined(__SSE2__)
-#include <emmintrin.h>
-#endif
 
 #define BUCKET_SLOTS    8
 #define BUCKET_SHIFT    6 /* log2 of a bucket's size */
@@ -99,16 +97,7 @@ static inline struct bucket *table_bucket(const struct table *t, size_t index) {
 
 /* Bit i set: slot i carries `tag`. */
 static inline unsigned bucket_match(const struct bucket *b, uint8_t tag) {
-#if defined(__SSE2__)
-    __m128i line = _mm_loadl_epi64((const __m128i *)(const void *)b);
-    __m128i hits = _mm_cmpeq_epi8(line, _mm_set1_epi8((char)tag));
-    return (unsigned)_mm_movemask_epi8(hits) & 0xff;
-#else
-    unsigned hits = 0;
-    for (unsigned i = 0; i < BUCKET_SLOTS; i++)
-        hits |= (unsigned)(b->tags[i] == tag) << i;
-    return hits;
-#endif
+    return match_eight(b->tags, tag);
 }
 
 /* One load, which begins in the field before the item so that it never leaves the bucket. */
