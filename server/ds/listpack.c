@@ -31,7 +31,6 @@
 #define END           0xff
 #define COUNT_UNKNOWN 65535
 #define HEAD_MAX      9 /* of an encoded integer; strings have a head of at most 5 */
-#define SHORT_COPY    32
 
 #define STRING_6_MAX  63
 #define STRING_12_MAX 4095
@@ -496,25 +495,84 @@ void *listpack_behead(void *lp, uint32_t bytes, uint32_t count) {
 
 /* --- lean listpacks --- */
 
-uint32_t listpack_lean_count(const void *lp) {
-    uint32_t count = stored_count(lp);
-    if (likely(count != COUNT_UNKNOWN)) return count;
-    count = 0;
-    for (uint32_t at = listpack_first(lp); at; at = listpack_lean_next(lp, at))
-        count++;
-    return count;
+/* Whether, as a lean listpack, it lacks the back lengths. */
+static inline bool is_short(const void *lp) {
+    return stored_count(lp) <= LISTPACK_LEAN_MAX;
 }
 
-uint32_t listpack_lean_size_at(const void *lp, uint32_t at) {
-    return (uint32_t)encoded_size((const uint8_t *)lp + at);
+/* `to` may be `lp`, here and in add_back_lengths. */
+static void drop_back_lengths(uint8_t *to, const uint8_t *lp) {
+    uint8_t *end = to + HEADER_BYTES;
+    for (const uint8_t *p = lp + HEADER_BYTES; *p != END;) {
+        size_t size = encoded_size(p);
+        memmove(end, p, size);
+        end += size;
+        p += size + back_size(size);
+    }
+    *end = END;
+    set_bytes(to, (uint32_t)(end + 1 - to));
+    set_count(to, stored_count(lp));
+}
+
+static void add_back_lengths(uint8_t *to, const uint8_t *lean) {
+    size_t sizes[LISTPACK_LEAN_MAX], count = stored_count(lean), from = HEADER_BYTES, at = HEADER_BYTES;
+    must(count <= LISTPACK_LEAN_MAX);
+    for (size_t i = 0; i < count; i++) {
+        sizes[i] = encoded_size(lean + from);
+        from += sizes[i];
+        at += sizes[i] + back_size(sizes[i]);
+    }
+    to[at] = END;
+    set_bytes(to, (uint32_t)at + 1);
+    set_count(to, (unsigned)count);
+    while (count-- > 0) {
+        size_t size = sizes[count];
+        from -= size;
+        at -= size + back_size(size);
+        memmove(to + at, lean + from, size);
+        write_back(to + at + size, size);
+    }
+}
+
+/* What the back lengths of a short listpack take, whether it has them or not. */
+static size_t back_length_bytes(const void *lp, bool lean) {
+    if (back_size(listpack_bytes(lp)) == 1) return stored_count(lp);
+    size_t bytes = 0;
+    for (const uint8_t *p = (const uint8_t *)lp + HEADER_BYTES; *p != END; p += size_in(p, lean))
+        bytes += back_size(encoded_size(p));
+    return bytes;
+}
+
+size_t listpack_lean_bytes(const void *lp) {
+    return listpack_bytes(lp) - (is_short(lp) ? back_length_bytes(lp, false) : 0);
+}
+
+size_t listpack_lean_full_bytes(const void *lean) {
+    return listpack_bytes(lean) + (is_short(lean) ? back_length_bytes(lean, true) : 0);
+}
+
+void listpack_to_lean(void *lean, const void *lp) {
+    if (is_short(lp))
+        drop_back_lengths(lean, lp);
+    else
+        memcpy(lean, lp, listpack_bytes(lp));
+}
+
+void listpack_from_lean(void *lp, const void *lean) {
+    if (is_short(lean))
+        add_back_lengths(lp, lean);
+    else
+        memcpy(lp, lean, listpack_bytes(lean));
 }
 
 uint32_t listpack_lean_next(const void *lp, uint32_t at) {
-    uint32_t next = at + listpack_lean_size_at(lp, at);
+    if (!is_short(lp)) return listpack_next(lp, at);
+    uint32_t next = at + (uint32_t)encoded_size((const uint8_t *)lp + at);
     return ((const uint8_t *)lp)[next] == END ? 0 : next;
 }
 
 uint32_t listpack_lean_at(const void *lp, size_t index) {
+    if (!is_short(lp)) return listpack_at(lp, (int64_t)index);
     const uint8_t *base = lp, *p = base + HEADER_BYTES;
     for (; index > 0; index--)
         p += encoded_size(p);
@@ -522,14 +580,28 @@ uint32_t listpack_lean_at(const void *lp, size_t index) {
 }
 
 uint32_t listpack_lean_find(const void *lp, uint32_t at, struct slice value, unsigned skip) {
-    return find(lp, at, value, skip, true);
+    return is_short(lp) ? find(lp, at, value, skip, true) : listpack_find(lp, at, value, skip);
 }
 
-uint32_t listpack_lean_element_bytes(struct slice value) {
-    return (uint32_t)value_size(value);
+size_t listpack_lean_bytes_with(const void *lp, const struct slice *values, size_t count) {
+    bool lean = stored_count(lp) + count <= LISTPACK_LEAN_MAX;
+    size_t bytes = lean ? listpack_bytes(lp) : listpack_lean_full_bytes(lp);
+    for (size_t i = 0; i < count; i++)
+        bytes += lean ? value_size(values[i]) : listpack_element_bytes(values[i]);
+    return bytes;
+}
+
+size_t listpack_lean_bytes_replaced(const void *lp, uint32_t at, struct slice value) {
+    size_t rest = listpack_bytes(lp) - size_in((const uint8_t *)lp + at, is_short(lp));
+    return rest + (is_short(lp) ? value_size(value) : listpack_element_bytes(value));
 }
 
 void listpack_lean_append(void *lp, struct slice value) {
+    if (stored_count(lp) >= LISTPACK_LEAN_MAX) {
+        if (is_short(lp)) add_back_lengths(lp, lp);
+        listpack_append(lp, value);
+        return;
+    }
     struct encoded e = encode(value);
     uint8_t *p = (uint8_t *)lp + listpack_bytes(lp) - 1;
     write_lean(p, &e, value);
@@ -539,6 +611,10 @@ void listpack_lean_append(void *lp, struct slice value) {
 }
 
 void listpack_lean_replace(void *lp, uint32_t at, struct slice value) {
+    if (!is_short(lp)) {
+        listpack_replace(lp, at, value);
+        return;
+    }
     struct encoded e = encode(value);
     uint8_t *p = (uint8_t *)lp + at;
     resize_gap(lp, p, encoded_size(p), e.size);
@@ -546,54 +622,9 @@ void listpack_lean_replace(void *lp, uint32_t at, struct slice value) {
 }
 
 void listpack_lean_erase_n(void *lp, uint32_t at, uint32_t count) {
-    erase_n(lp, at, count, true);
-}
-
-/* The target is at least `left` bytes long, as is the source. Most elements then take one fixed move. */
-static inline void copy_element(uint8_t *to, const uint8_t *from, size_t size, size_t left) {
-    if (likely(size <= SHORT_COPY && left >= SHORT_COPY))
-        memcpy(to, from, SHORT_COPY);
-    else
-        memcpy(to, from, size);
-}
-
-static void finish_copy(uint8_t *copy, uint8_t *end, const void *original) {
-    *end = END;
-    set_bytes(copy, (uint32_t)(end + 1 - copy));
-    set_count(copy, stored_count(original));
-}
-
-void listpack_to_lean(void *lean, const void *lp) {
-    const uint8_t *from = (const uint8_t *)lp + HEADER_BYTES, *end = (const uint8_t *)lp + listpack_bytes(lp);
-    uint8_t *to = (uint8_t *)lean + HEADER_BYTES;
-    while (*from != END) {
-        size_t size = encoded_size(from);
-        copy_element(to, from, size, (size_t)(end - from) / 2); /* at most half are back lengths */
-        to += size;
-        from += size + back_size(size);
-    }
-    finish_copy(lean, to, lp);
-}
-
-void listpack_from_lean(void *lp, const void *lean) {
-    const uint8_t *from = (const uint8_t *)lean + HEADER_BYTES,
-                  *end = (const uint8_t *)lean + listpack_bytes(lean);
-    uint8_t *to = (uint8_t *)lp + HEADER_BYTES;
-    while (*from != END) {
-        size_t size = encoded_size(from);
-        copy_element(to, from, size, (size_t)(end - from));
-        to = write_back(to + size, size);
-        from += size;
-    }
-    finish_copy(lp, to, lean);
-}
-
-size_t listpack_lean_full_bytes(const void *lean) {
-    size_t bytes = listpack_bytes(lean);
-    if (back_size(bytes) == 1) return bytes + listpack_lean_count(lean);
-    for (const uint8_t *p = (const uint8_t *)lean + HEADER_BYTES; *p != END; p += encoded_size(p))
-        bytes += back_size(encoded_size(p));
-    return bytes;
+    bool was_short = is_short(lp);
+    erase_n(lp, at, count, was_short);
+    if (!was_short && is_short(lp)) drop_back_lengths(lp, lp);
 }
 
 /* --- what comes from outside --- */

@@ -73,23 +73,25 @@ uint32_t listpack_size_at(const void *lp, uint32_t at);
 
 /* --- lean listpacks ---
  *
- * Hashes and sets are only read forwards, so they keep their listpack without the back lengths, a byte less
- * for each element. Such bytes never leave the memory. listpack_init, _bytes, _first, _get, _get_int and
- * _equals serve both kinds; for all else a lean one needs these, which work as their namesakes do. */
-uint32_t listpack_lean_count(const void *lp);
+ * Hashes and sets keep their listpack lean: while it has at most LISTPACK_LEAN_MAX elements, these have no
+ * back lengths. In a longer one, searching from the nearer end is worth that byte. Lean bytes never leave the
+ * memory. listpack_init, _bytes, _count, _first, _get, _get_int and _equals serve both kinds; for all else a
+ * lean one needs these functions. Appending and erasing may change the offsets of all elements. */
+#define LISTPACK_LEAN_MAX 24
 uint32_t listpack_lean_next(const void *lp, uint32_t at);
 uint32_t listpack_lean_at(const void *lp, size_t index); /* at most the count */
 uint32_t listpack_lean_find(const void *lp, uint32_t at, struct slice value, unsigned skip);
-uint32_t listpack_lean_element_bytes(struct slice value);
-uint32_t listpack_lean_size_at(const void *lp, uint32_t at);
+/* Its bytes once these values are appended, or once the element at `at` is replaced. */
+size_t listpack_lean_bytes_with(const void *lp, const struct slice *values, size_t count);
+size_t listpack_lean_bytes_replaced(const void *lp, uint32_t at, struct slice value);
 void listpack_lean_append(void *lp, struct slice value);
 void listpack_lean_replace(void *lp, uint32_t at, struct slice value);
 void listpack_lean_erase_n(void *lp, uint32_t at, uint32_t count);
-/* `lean` needs room for the bytes of `lp`, less one for each element. */
-void listpack_to_lean(void *lean, const void *lp);
-/* `lp` needs room for listpack_lean_full_bytes. */
-void listpack_from_lean(void *lp, const void *lean);
+/* The bytes of a listpack in the other form, and the conversions, which need that much room. */
+size_t listpack_lean_bytes(const void *lp);
 size_t listpack_lean_full_bytes(const void *lean);
+void listpack_to_lean(void *lean, const void *lp);
+void listpack_from_lean(void *lp, const void *lean);
 
 /* True if the bytes are a well-formed listpack of exactly `len` bytes; `deep` walks every element. */
 bool listpack_valid(const void *bytes, size_t len, bool deep);

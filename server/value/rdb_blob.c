@@ -214,10 +214,10 @@ static struct entry *copy_blob(const struct rdb_blob_form *f, struct slice key, 
     enum value_encoding encoding = f->form == BLOB_INTSET ? ENC_INTSET : ENC_LISTPACK;
     if (!f->is_kept_lean)
         return entry_create(f->collection->type, encoding, key, ENTRY_NO_DEADLINE, blob.ptr, blob.len);
-    size_t room = blob.len - listpack_count(blob.ptr);
-    struct entry *e = entry_create(f->collection->type, encoding, key, ENTRY_NO_DEADLINE, NULL, room);
+    size_t bytes = listpack_lean_bytes(blob.ptr);
+    struct entry *e = entry_create(f->collection->type, encoding, key, ENTRY_NO_DEADLINE, NULL, bytes);
     listpack_to_lean(entry_payload(e), blob.ptr);
-    return entry_shrunk(e, room);
+    return e;
 }
 
 static enum rdb_status read_blob(struct rdb_build *b, const struct value_rules *rules,

@@ -30,7 +30,7 @@ struct table *hash_table_of(const struct entry *e) {
 
 size_t hash_count(const struct entry *e) {
     if (!hash_is_small(e)) return hash_large(e)->table.count;
-    return listpack_lean_count(hash_small(e)) / hash_width(e) - e->size;
+    return listpack_count(hash_small(e)) / hash_width(e) - e->size;
 }
 
 /* --- large --- */
@@ -133,20 +133,20 @@ static size_t large_delete(struct table *t, const struct slice *fields, size_t c
 static struct entry *small_set_one(struct entry *e, struct slice field, struct slice value, bool keep,
                                    bool *created) {
     void *lp = hash_small(e);
-    size_t bytes = listpack_bytes(lp), value_bytes = listpack_lean_element_bytes(value);
+    size_t bytes = listpack_bytes(lp);
     bool triple = entry_elements_expire(e);
     uint32_t at = hash_small_find(e, field);
     *created = at == 0;
     if (at == 0) {
-        size_t more = triple ? listpack_lean_element_bytes(NO_DEADLINE) : 0;
-        e = hash_small_reserve(e, bytes + listpack_lean_element_bytes(field) + value_bytes + more);
+        const struct slice added[] = {field, value, NO_DEADLINE};
+        e = hash_small_reserve(e, listpack_lean_bytes_with(lp, added, hash_width(e)));
         listpack_lean_append(hash_small(e), field);
         listpack_lean_append(hash_small(e), value);
         if (triple) listpack_lean_append(hash_small(e), NO_DEADLINE);
         return e;
     }
     uint32_t value_at = listpack_lean_next(lp, at);
-    size_t after = bytes - listpack_lean_size_at(lp, value_at) + value_bytes;
+    size_t after = listpack_lean_bytes_replaced(lp, value_at, value);
     if (after > bytes) e = hash_small_reserve(e, after);
     listpack_lean_replace(hash_small(e), value_at, value);
     if (after < bytes) e = entry_shrunk(e, bytes);
@@ -194,13 +194,11 @@ static struct entry *make_large(struct entry *e, const struct hash_rules *rules)
 
 struct entry *hash_create(struct slice key, const struct slice *pairs, size_t count,
                           const struct hash_rules *rules) {
-    size_t bytes = LISTPACK_EMPTY_BYTES;
+    char empty[LISTPACK_EMPTY_BYTES];
+    listpack_init(empty);
     bool fits = count <= rules->listpack_entries_max && fits_small(pairs, count, rules);
-    for (size_t i = 0; fits && i < 2 * count; i++) {
-        bytes += listpack_lean_element_bytes(pairs[i]);
-        fits = bytes <= LISTPACK_BYTES_MAX;
-    }
-    if (!fits) {
+    size_t bytes = fits ? listpack_lean_bytes_with(empty, pairs, 2 * count) : SIZE_MAX;
+    if (bytes > LISTPACK_BYTES_MAX) {
         /* Perhaps only because fields repeat, which hash_set finds out. */
         struct entry *e =
             entry_create(VALUE_HASH, ENC_LISTPACK, key, ENTRY_NO_DEADLINE, NULL, LISTPACK_EMPTY_BYTES);

@@ -69,7 +69,7 @@ struct entry *hash_small_set_deadline(struct entry *e, uint32_t at, int64_t dead
     int64_t stored = deadline_ms == ENTRY_NO_DEADLINE ? 0 : deadline_ms;
     struct slice text = {digits, num_format_int64(digits, stored)};
     size_t before = listpack_bytes(lp);
-    size_t after = before - listpack_lean_size_at(lp, deadline_at) + listpack_lean_element_bytes(text);
+    size_t after = listpack_lean_bytes_replaced(lp, deadline_at, text);
     if (after > before) e = hash_small_reserve(e, after);
     listpack_lean_replace(hash_small(e), deadline_at, text);
     settle(hash_small(e), at);
@@ -80,8 +80,8 @@ struct entry *hash_small_set_deadline(struct entry *e, uint32_t at, int64_t dead
 static struct entry *widen(struct entry *e) {
     const void *lp = hash_small(e);
     const struct slice none = SLICE("0");
-    size_t bytes = listpack_bytes(lp) + listpack_lean_count(lp) / 2 * listpack_lean_element_bytes(none);
-    char *wide = mem_alloc(bytes), digits[LISTPACK_INT_CHARS];
+    size_t room = listpack_lean_full_bytes(lp) + listpack_count(lp) / 2 * listpack_element_bytes(none);
+    char *wide = mem_alloc(room), digits[LISTPACK_INT_CHARS];
     listpack_init(wide);
     for (uint32_t at = listpack_first(lp); at; at = listpack_lean_next(lp, at)) {
         listpack_lean_append(wide, listpack_get(lp, at, digits));
@@ -89,10 +89,11 @@ static struct entry *widen(struct entry *e) {
         listpack_lean_append(wide, listpack_get(lp, at, digits));
         listpack_lean_append(wide, none);
     }
-    must(listpack_bytes(wide) == bytes);
+    size_t bytes = listpack_bytes(wide);
+    must(bytes <= room);
     e = hash_small_reserve(e, bytes);
     memcpy(hash_small(e), wide, bytes);
-    mem_free_sized(wide, bytes);
+    mem_free_sized(wide, room);
     e->flags |= ENTRY_ELEMENTS_EXPIRE;
     return e;
 }
@@ -391,7 +392,7 @@ bool hash_maybe_due_of(const struct entry *e, int64_t now_ms) {
 
 bool hash_all_due(const struct entry *e, int64_t now_ms) {
     if (!hash_is_small(e)) return large_all_due(&hash_large(e)->table, now_ms);
-    return 3 * (size_t)small_due(hash_small(e), now_ms) == listpack_lean_count(hash_small(e));
+    return 3 * (size_t)small_due(hash_small(e), now_ms) == listpack_count(hash_small(e));
 }
 
 int64_t hash_hide(struct entry *e, int64_t now_ms) {

@@ -28,7 +28,7 @@
 
 size_t set_count(const struct entry *e) {
     if (set_is_large(e)) return set_large(e)->table.count;
-    return set_is_intset(e) ? intset_count(set_small(e)) : listpack_lean_count(set_small(e));
+    return set_is_intset(e) ? intset_count(set_small(e)) : listpack_count(set_small(e));
 }
 
 struct table *set_table_of(const struct entry *e) {
@@ -203,9 +203,9 @@ static struct entry *small_add(struct entry *e, struct slice member, const struc
         *added = listpack_lean_find(lp, listpack_first(lp), member, 0) == 0;
         if (!*added) return e;
         size_t bytes = listpack_bytes(lp);
-        if (listpack_lean_count(lp) < rules->listpack_entries_max &&
-            member.len <= rules->listpack_value_max && bytes + member.len <= LISTPACK_BYTES_MAX) {
-            e = entry_reshape(e, ENC_LISTPACK, bytes + listpack_lean_element_bytes(member));
+        if (listpack_count(lp) < rules->listpack_entries_max && member.len <= rules->listpack_value_max &&
+            bytes + member.len <= LISTPACK_BYTES_MAX) {
+            e = entry_reshape(e, ENC_LISTPACK, listpack_lean_bytes_with(lp, &member, 1));
             listpack_lean_append(set_small(e), member);
             return e;
         }

@@ -119,7 +119,7 @@ static void random_of_intset(const void *is, struct rng *rng, size_t count, set_
 static void random_of_listpack(const void *lp, struct rng *rng, size_t count, set_visit *visit,
                                bool (*go_on)(void *), void *arg) {
     char digits[LISTPACK_INT_CHARS];
-    size_t n = listpack_lean_count(lp);
+    size_t n = listpack_count(lp);
     if (count == 1) {
         visit(arg, listpack_get(lp, listpack_lean_at(lp, rng_below(rng, n)), digits));
         return;
@@ -179,7 +179,7 @@ static void pop_of_intset(void *is, struct rng *rng, const struct visitor *v) {
 }
 
 static void pop_of_listpack(void *lp, struct rng *rng, const struct visitor *v) {
-    uint32_t at = listpack_lean_at(lp, rng_below(rng, listpack_lean_count(lp)));
+    uint32_t at = listpack_lean_at(lp, rng_below(rng, listpack_count(lp)));
     char digits[LISTPACK_INT_CHARS];
     v->visit(v->arg, listpack_get(lp, at, digits));
     listpack_lean_erase_n(lp, at, 1);

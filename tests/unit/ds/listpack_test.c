@@ -297,9 +297,10 @@ static void test_finding_among_similar_texts(void **state) {
 
 /* Each form converts to the other, byte for byte, within exactly the room that the header promises. */
 static void compare_lean(const char *lean, const char *lp) {
-    assert_int_equal(listpack_lean_count(lean), listpack_count(lp));
+    assert_int_equal(listpack_count(lean), listpack_count(lp));
+    assert_int_equal(listpack_lean_bytes(lp), listpack_bytes(lean));
     assert_int_equal(listpack_lean_full_bytes(lean), listpack_bytes(lp));
-    char *full = malloc(listpack_bytes(lp)), *again = malloc(listpack_bytes(lp) - listpack_count(lp));
+    char *full = malloc(listpack_bytes(lp)), *again = malloc(listpack_bytes(lean));
     listpack_from_lean(full, lean);
     assert_memory_equal(full, lp, listpack_bytes(lp));
     listpack_to_lean(again, lp);
@@ -321,14 +322,18 @@ static void test_lean_changes_as_a_listpack_does(void **state) {
         unsigned what = (unsigned)rng_below(&rng, 4), skip = (unsigned)rng_below(&rng, 3);
         uint32_t expected = place_in_lean(lean.lp, p.lp, listpack_find(p.lp, at, value, skip));
         assert_int_equal(listpack_lean_find(lean.lp, lean_at, value, skip), expected);
-        lean.lp = realloc(lean.lp, listpack_bytes(lean.lp) + listpack_lean_element_bytes(value));
-        if (count == 0 || (what < 2 && count < 40)) {
+        if (count == 0 || (what < 2 && count < 2 * LISTPACK_LEAN_MAX)) {
+            size_t bytes = listpack_lean_bytes_with(lean.lp, &value, 1);
+            lean.lp = realloc(lean.lp, bytes);
             pack_insert(&p, 0, value);
             listpack_lean_append(lean.lp, value);
+            assert_int_equal(listpack_bytes(lean.lp), bytes);
         } else if (what < 3) {
             pack_replace(&p, at, value);
+            size_t bytes = listpack_lean_bytes_replaced(lean.lp, lean_at, value);
+            if (bytes > listpack_bytes(lean.lp)) lean.lp = realloc(lean.lp, bytes);
             listpack_lean_replace(lean.lp, lean_at, value);
-            assert_int_equal(listpack_lean_size_at(lean.lp, lean_at), listpack_lean_element_bytes(value));
+            assert_int_equal(listpack_bytes(lean.lp), bytes);
         } else {
             listpack_erase_n(p.lp, at, skip + 1);
             listpack_lean_erase_n(lean.lp, lean_at, skip + 1);
@@ -339,7 +344,8 @@ static void test_lean_changes_as_a_listpack_does(void **state) {
         assert_int_equal(listpack_lean_at(lean.lp, listpack_count(p.lp)), 0);
     }
     memset(p.lp + 4, 0xff, 2); /* another writer's "count them" */
-    memset(lean.lp + 4, 0xff, 2);
+    lean.lp = realloc(lean.lp, listpack_lean_bytes(p.lp));
+    listpack_to_lean(lean.lp, p.lp);
     compare_lean(lean.lp, p.lp);
     free(p.lp);
     free(lean.lp);
