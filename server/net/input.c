@@ -347,7 +347,6 @@ static enum resp_result cut(struct client *c, struct resp_command *out, size_t *
     bool in_query = q != NULL;
     struct resp_parser *p = in_query ? &q->parser : &net->parser;
     size_t consumed = 0;
-    set_limits(c, p);
     if (in_query) {
         if (q->pos == q->len) return RESP_MORE;
         enum resp_result result =
@@ -410,6 +409,7 @@ static void fill(struct net *net, struct client *c) {
     c->run_bytes = (uint32_t)client_query_bytes(c);
     /* Before authentication, each command may lift the limits for the next one. */
     uint32_t limit = unlikely(c->session.flags & SESSION_NEEDS_AUTH) ? 1 : NET_RUN_MAX;
+    set_limits(c, run->from_query ? &c->query->parser : &net->parser);
     enum resp_result result = RESP_OK;
     while (run->count < limit) {
         struct resp_command command;
