@@ -15,11 +15,12 @@
 #include "common/base/panic.h"
 #include "server/value/entry.h"
 
-#define STEP_KEYS      4
+#define STEP_KEYS      3
+#define LAG_KEYS       6 /* between two stages, so that a prefetch has time to arrive */
 #define LINE_BYTES     64
 #define PREFETCHED_MAX 256 /* bytes of an entry; the processor follows a longer copy by itself */
-#define SAMPLE_EVERY   8   /* steps */
-#define CLOCK_EVERY    4   /* steps in a row */
+#define SAMPLE_EVERY   16  /* steps */
+#define CLOCK_EVERY    8   /* steps in a row */
 
 /* What a step prefetches. */
 struct targets {
@@ -39,9 +40,9 @@ static inline unsigned step_towards(unsigned position, unsigned limit) {
     return limit <= position ? position : limit < position + STEP_KEYS ? limit : position + STEP_KEYS;
 }
 
-/* A stage leaves the latest step of the stage before it alone, until that one has run out of keys. */
+/* A stage leaves the latest keys of the stage before it alone, until that one has run out of keys. */
 static inline unsigned step_behind(const struct prefetcher *p, unsigned position, unsigned ahead) {
-    return step_towards(position, ahead == p->added ? ahead : ahead > STEP_KEYS ? ahead - STEP_KEYS : 0);
+    return step_towards(position, ahead == p->added ? ahead : ahead > LAG_KEYS ? ahead - LAG_KEYS : 0);
 }
 
 static inline void add_entries(struct prefetcher *p, unsigned end, struct targets *t) {
