@@ -13,16 +13,21 @@ size_t memory_slots_bytes(const struct database *db) {
     return db->slots ? db->table_count * sizeof(*db->tables) + sizeof(*db->slots) : 0;
 }
 
+/* Slots without keys are left out: reading all 16,384 tables takes a millisecond, and sentinels ask often. */
+static uint32_t next_table(const struct database *db, uint32_t from) {
+    return db->slots ? slot_index_next(db->slots, from, NULL) : from;
+}
+
 size_t memory_tables_bytes(const struct database *db) {
     size_t bytes = 0;
-    for (uint32_t t = 0; t < db->table_count; t++)
+    for (uint32_t t = next_table(db, 0); t < db->table_count; t = next_table(db, t + 1))
         bytes += table_bytes(&db->tables[t].table);
     return bytes;
 }
 
 size_t memory_deadlines_bytes(const struct database *db) {
     size_t bytes = 0;
-    for (uint32_t t = 0; t < db->table_count; t++)
+    for (uint32_t t = next_table(db, 0); t < db->table_count; t = next_table(db, t + 1))
         if (db->tables[t].table.deadlines) bytes += deadlines_bytes(db->tables[t].table.deadlines);
     return bytes;
 }
