@@ -98,8 +98,8 @@ int process_start_failed(struct conf *conf, const struct logger *log) {
     if (supervisor_config_exit_code() == 1) return 1; /* not under systemd */
     copy_log_to_stderr(log);
     bool may_pass = lacks_address(conf, "bind") || lacks_address(conf, "metrics-bind") ||
-                    lacks_address(conf, "view-bind");
-    return may_pass ? 1 : process_load_failed(conf);
+                    lacks_address(conf, "view-bind") || lacks_certificate(conf);
+    return may_pass ? 1 : supervisor_config_exit_code();
 }
 
 void process_write_info(struct buf *out, const struct process_facts *f) {

@@ -19,9 +19,9 @@ bool process_enter_folder(const char *dir, const struct logger *log);
  * load has included the certificates. */
 int process_load_failed(struct conf *conf);
 /* Returns the exit code of a start that has failed later and has logged why. Under systemd it copies those
- * lines to stderr for `systemctl status`, and the code asks for another start only if an address or a file is
- * missing, as it may be while the machine boots. Any other start would fail again, or take a port at the
- * moment when its owner lets go of it. */
+ * lines to stderr for `systemctl status`, and the code asks for another start only if an address or a
+ * certificate is missing, as it may be while the machine boots. Any other start would fail again, or take a
+ * port at the moment when its owner lets go of it. */
 int process_start_failed(struct conf *conf, const struct logger *log);
 
 struct process_facts {

@@ -67,7 +67,7 @@ def test_the_proxy_checks_its_file(sandbox):
 def test_a_failed_start_is_explained_and_repeated_only_if_something_is_missing(sandbox, kind):
     """Another start would take the port as soon as its owner stops for a moment."""
     port = sandbox.port()
-    words = ["--port", str(port), "--logfile", "log", *(["--shard", "one", "127.0.0.1:%d" % port, "0-16383"] if kind == "proxy" else [])]
+    words = ["--port", str(port), "--logfile", "log", *(["--sentinels", "127.0.0.1:%d" % port] if kind == "proxy" else [])]
     systemd = {"NOTIFY_SOCKET": str(sandbox.folder / "notify")}
     with socket.create_server(("127.0.0.1", port)):
         done = run(sandbox, kind, *words, "--bind", "127.0.0.1", **systemd)
