@@ -202,16 +202,24 @@ bool acl_registry_has_unsaved(const struct acl_registry *r) {
     return r->conf.file || r->times_saved == conf_times_saved(r->options, "user");
 }
 
-void acl_registry_mark_unsaved(struct acl_registry *r, struct slice name) {
+/* A user that was created and deleted again leaves no mark, or temporary users would fill the memory. */
+void acl_registry_mark_unsaved(struct acl_registry *r, struct slice name, bool existed) {
     if (!acl_registry_has_unsaved(r)) users_clear(&r->unsaved);
     r->times_saved = conf_times_saved(r->options, "user");
-    if (users_find(&r->unsaved, name) == NULL) users_add(&r->unsaved, acl_user_create(name, false));
+    struct acl_user *mark = users_find(&r->unsaved, name);
+    if (mark == NULL) {
+        mark = acl_user_create(name, false);
+        mark->on = existed;
+        users_add(&r->unsaved, mark);
+    } else if (!mark->on && users_find(&r->users, name) == NULL) {
+        users_remove(&r->unsaved, mark);
+    }
 }
 
 void acl_registry_require(struct acl_registry *r, struct slice password) {
     if (r->first == NULL) return;
     acl_user_set_password(r->first, password);
-    acl_registry_mark_unsaved(r, DEFAULT);
+    acl_registry_mark_unsaved(r, DEFAULT, true);
     r->parts.ops->changed(r->parts.owner, r->first, NULL);
 }
 

@@ -41,7 +41,7 @@ struct acl_registry {
     struct texts lines;     /* words of the `user` lines until they are parsed; tag: the line number */
     unsigned line_count;
     struct users declared; /* the users of those lines, until acl_registry_start */
-    struct users unsaved;  /* only the names count: users that were changed at run time */
+    struct users unsaved;  /* the names of users changed at run time; `on`: it existed before */
     unsigned times_saved;  /* conf_times_saved at the latest of those changes */
     struct acl_log denials;
     uint64_t denied[DENIED_REASONS]; /* counters, indexed by enum denied */
@@ -63,7 +63,7 @@ const struct acl_user *acl_registry_login(const struct acl_registry *r, struct s
                                           struct slice password);
 /* Sets the default user's password, for `requirepass`. Empty means `nopass`. */
 void acl_registry_require(struct acl_registry *r, struct slice password);
-/* Whether `unsaved` holds, or CONFIG REWRITE has saved those users meanwhile. */
+/* Returns false if CONFIG REWRITE has saved the users in `unsaved` meanwhile. */
 bool acl_registry_has_unsaved(const struct acl_registry *r);
 /* Records a denial in ACL LOG and in the counters. */
 void acl_registry_note(struct acl_registry *r, const struct acl_denial *denial, int64_t now_ms);
@@ -86,7 +86,8 @@ void acl_registry_run(struct acl_registry *r, const struct acl_request *q);
 /* Load and save the ACL file. On failure they return false with an error for the client or the log. */
 bool acl_registry_load(struct acl_registry *r, void *by, struct buf *error);
 bool acl_registry_save(const struct acl_registry *r, struct conf_error *err);
-void acl_registry_mark_unsaved(struct acl_registry *r, struct slice name);
+/* Call it after a change of the user. `existed`: the user was there before that change. */
+void acl_registry_mark_unsaved(struct acl_registry *r, struct slice name, bool existed);
 /* Copies the rules of `now` into `user`, and notifies the owner. */
 void acl_registry_change(struct acl_registry *r, struct acl_user *user, const struct acl_user *now, void *by);
 

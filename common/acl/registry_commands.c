@@ -66,7 +66,7 @@ static void run_setuser(struct acl_registry *r, const struct acl_request *q) {
     if (ok && known) acl_registry_change(r, known, user, q->by);
     if (ok && !known) users_add(&r->users, user);
     if (!ok || known) acl_user_destroy(user);
-    if (ok) acl_registry_mark_unsaved(r, name);
+    if (ok) acl_registry_mark_unsaved(r, name, known != NULL);
     if (ok) resp_ok(q->reply);
 }
 
@@ -82,7 +82,7 @@ static void run_deluser(struct acl_registry *r, const struct acl_request *q) {
         if (user == NULL) continue;
         r->parts.ops->ended(r->parts.owner, user, q->by);
         users_remove(&r->users, user);
-        acl_registry_mark_unsaved(r, q->argv[i]);
+        acl_registry_mark_unsaved(r, q->argv[i], true);
         deleted++;
     }
     resp_int(q->reply, deleted);

@@ -328,6 +328,20 @@ def test_users_are_unsaved_until_their_file_is_written(sandbox, kind, has_acl_fi
     assert check_restart(client)["unsaved"] == ""
 
 
+def test_temporary_users_leave_nothing_behind(sandbox):
+    path, client = start_from_file(sandbox, "server")
+    before, pipeline = client.info("memory")["used_memory"], client.pipeline(transaction=False)
+    for number in range(2000):
+        name = "%0500d" % number
+        pipeline.execute_command("ACL", "SETUSER", name, "on").execute_command("ACL", "DELUSER", name)
+    pipeline.execute()
+    wait_until(lambda: client.info("memory")["used_memory"] < before + 500_000, "the users' memory is free")
+    client.execute_command("ACL", "SETUSER", "saved", "on")
+    client.config_rewrite()
+    client.execute_command("ACL", "DELUSER", "saved")
+    assert check_restart(client)["unsaved"] == "user saved"
+
+
 def test_the_proxy_restarts_only_for_a_user_with_that_right(sandbox):
     server = sandbox.server(password="secret")
     server.run("ACL", "SETUSER", "shop", "on", ">shop", "+@all", "-@dangerous")
