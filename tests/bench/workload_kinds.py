@@ -1,6 +1,7 @@
 """The workloads of tests/bench/workloads: how each fills its servers, what it sends, and what it measures."""
 
 import contextlib
+import math
 import os
 import random
 import signal
@@ -21,6 +22,7 @@ CACHE_VALUE_BYTES = 256
 SCORE_BANDS, PAIRS_PER_ZADD = 100, 10
 SERVER_CORE, LOAD_CORE = (0, 1) if len(os.sched_getaffinity(0)) > 1 else (None, None)
 WINDOW_S, BUSY_WINDOWS_MIN = 0.1, 3
+OVERLOADED_US = 500  # of the better peer's median
 COMPRESSION_PERIOD_MS = 1000  # a tenth of the usual time between two sweeps, so that many windows meet one
 PLAIN = "Torc, uncompressed"
 
@@ -120,11 +122,14 @@ def typical_latency(windows: list[dict], name: str) -> float:
 
 def add_latencies(result: Result, paced: dict[str, list[dict]]) -> None:
     peers = [b.TITLES[kind] for kind in b.PEERS if b.TITLES[kind] in paced]
+    overloaded = peers and min(typical_latency(paced[peer], "p50_us") for peer in peers) > OVERLOADED_US
+    if overloaded:
+        result.notes.append("The machine was too busy for the fixed rate, so the latencies prove nothing.")
     verdicts = []
     for name, title in (("p50", "median"), ("p99", "99th percentile")):
         figures = result.figures[name] = {server: typical_latency(windows, name + "_us") for server, windows in paced.items()}
         if peers:
-            ratio = figures["Torc"] / min(figures[peer] for peer in peers)
+            ratio = math.nan if overloaded else figures["Torc"] / min(figures[peer] for peer in peers)
             verdict = b.target(f"{result.name}: {title} of latency, as a share of the better peer's", ratio, 1)
             verdicts.append(f"{title} {ratio:.2f} ({verdict})")
     result.figures["p99_worst"] = {server: statistics.quantiles([window["p99_us"] for window in windows], n=10, method="inclusive")[-1]
