@@ -2,6 +2,7 @@
  * acl_user_describe and parsing again, because ACL SAVE and CONFIG REWRITE store users that way. */
 #include "common/acl/user.h"
 #include "common/base/mem.h"
+#include "common/base/num.h"
 #include <ctype.h>
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
@@ -52,8 +53,7 @@ void acl_user_copy(struct acl_user *to, const struct acl_user *from) {
 static void hash_password(struct slice password, char *hash) {
     unsigned char digest[ACL_HASH_LEN / 2] = {0};
     EVP_Digest(password.ptr, password.len, digest, NULL, EVP_sha256(), NULL);
-    for (int i = 0; i < ACL_HASH_LEN / 2; i++)
-        snprintf(hash + (ptrdiff_t)2 * i, 3, "%02x", digest[i]);
+    num_format_hex(hash, digest, sizeof(digest));
 }
 
 static bool is_hash(struct slice text) {

@@ -35,8 +35,7 @@ void backup_sum_end(struct backup_sum *sum, char out[BACKUP_SUM_CHARS + 1]) {
     must(EVP_DigestFinal_ex(sum->state, digest, NULL));
     EVP_MD_CTX_free(sum->state);
     sum->state = NULL;
-    for (size_t i = 0; i < sizeof(digest); i++)
-        snprintf(out + 2 * i, 3, "%02x", digest[i]);
+    num_format_hex(out, digest, sizeof(digest));
 }
 
 static void print_end_line(struct slice lines, char out[END_LINE_LEN + 1]) {

@@ -2,6 +2,7 @@
  * writes, so the terminator never costs a growth of its own. */
 #include "common/base/buf.h"
 #include "common/base/mem.h"
+#include "common/base/num.h"
 #include "common/base/panic.h"
 #include <ctype.h>
 #include <stdio.h>
@@ -42,9 +43,55 @@ void buf_append_char(struct buf *b, char c) {
     b->ptr[b->len++] = c;
 }
 
+/* Appends the conversion whose text begins at `at`, after the percent sign. Returns the rest of the format,
+ * or NULL if it is left to libc. */
+static const char *append_conversion(struct buf *b, const char *at, va_list *args) {
+    _Static_assert(sizeof(long) == sizeof(long long) && sizeof(long) == sizeof(size_t),
+                   "one type of wide integers");
+    if (*at == 's') {
+        const char *text = va_arg(*args, const char *);
+        if (text == NULL) return NULL;
+        buf_append_str(b, text);
+        return at + 1;
+    }
+    char digits[NUM_FIXED_CHARS_MAX];
+    size_t len = 0, wide = *at == 'z' ? 1 : *at == 'l' ? 1 + (size_t)(at[1] == 'l') : 0;
+    at += wide;
+    if (*at == 'd') {
+        len = num_format_int64(digits, wide ? va_arg(*args, long) : va_arg(*args, int));
+    } else if (*at == 'u') {
+        len = num_format_uint64(digits, wide ? va_arg(*args, unsigned long) : va_arg(*args, unsigned));
+    } else if (*at == '.' && isdigit((unsigned char)at[1]) && at[2] == 'f') {
+        len = num_format_fixed(digits, va_arg(*args, double), at[1] - '0');
+        at += 2;
+    }
+    buf_append(b, digits, len);
+    return len ? at + 1 : NULL;
+}
+
+/* INFO and CLIENT LIST are hundreds of plain conversions, for which libc is several times slower. */
+static bool append_plain_format(struct buf *b, const char *fmt, va_list *args) {
+    while (fmt) {
+        const char *percent = strchrnul(fmt, '%');
+        buf_append(b, fmt, (size_t)(percent - fmt));
+        if (*percent == '\0') return true;
+        fmt = append_conversion(b, percent + 1, args);
+    }
+    return false;
+}
+
 void buf_vprintf(struct buf *b, const char *fmt, va_list args) {
     buf_reserve(b, 1);
+    size_t start = b->len;
     va_list again;
+    va_copy(again, args);
+    bool done = append_plain_format(b, fmt, &again);
+    va_end(again);
+    if (done) {
+        b->ptr[b->len] = '\0';
+        return;
+    }
+    b->len = start;
     va_copy(again, args);
     size_t room = b->cap - b->len + 1; /* the terminator's byte counts for vsnprintf */
     int len = vsnprintf(b->ptr + b->len, room, fmt, args);

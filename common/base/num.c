@@ -2,8 +2,8 @@
  *
  * Integers are written four digits at a time from the right, into their final place, since their length is
  * computed first. Doubles: most that clients store have few digits, and for those m / 10^k with an exact m
- * and an exact 10^k is correctly rounded by the processor, in both directions; only the rest goes through
- * libc.
+ * and an exact 10^k is correctly rounded by the processor, in both directions. Most others are written with
+ * integers of 128 bits; only the rest goes through libc.
  *
  * The look of a double: shortest digits that read back as the same value; plain where that is short,
  * otherwise with an exponent that has no leading zeros ("1e+21", "1.5e-9"). */
@@ -59,14 +59,20 @@ bool num_parse_int64(const char *text, size_t len, int64_t *out) {
 
 /* --- floating point from text --- */
 
-/* [-]digits[.digits] of at most fifteen digits: both halves of the fraction are exact. */
-static bool parse_short_decimal(const char *text, size_t len, double *out) {
+/* A number that was written as [-]digits[.digits]. */
+struct plain {
+    uint64_t mantissa;
+    unsigned behind_point;
+    bool negative;
+};
+
+/* At most nineteen digits, which cannot overflow. */
+static inline bool parse_plain(const char *text, size_t len, struct plain *out) {
     const char *at = text, *end = text + len;
-    bool negative = at < end && *at == '-';
-    at += negative;
-    if (len > 17 || at == end || *at == '.') return false;
-    uint64_t mantissa = 0;
-    unsigned digits = 0, behind_point = 0;
+    *out = (struct plain){.negative = at < end && *at == '-'};
+    at += out->negative;
+    if (len > 21 || at == end || *at == '.') return false;
+    unsigned digits = 0;
     bool point = false;
     for (; at < end; at++) {
         unsigned digit = (unsigned char)*at - (unsigned)'0';
@@ -74,12 +80,19 @@ static bool parse_short_decimal(const char *text, size_t len, double *out) {
             point = true;
             continue;
         }
-        if (digit > 9 || ++digits > 15) return false;
-        mantissa = mantissa * 10 + digit;
-        behind_point += point;
+        if (digit > 9 || ++digits > 19) return false;
+        out->mantissa = out->mantissa * 10 + digit;
+        out->behind_point += point;
     }
-    double value = (double)mantissa / powers_of_ten[behind_point];
-    *out = negative ? -value : value;
+    return true;
+}
+
+/* Succeeds where both halves of the fraction are exact. */
+static bool parse_short_decimal(const char *text, size_t len, double *out) {
+    struct plain p;
+    if (!parse_plain(text, len, &p) || p.mantissa > (uint64_t)1 << DBL_MANT_DIG) return false;
+    double value = (double)p.mantissa / powers_of_ten[p.behind_point];
+    *out = p.negative ? -value : value;
     return true;
 }
 
@@ -112,6 +125,8 @@ bool num_parse_double(const char *text, size_t len, double *out) {
 }
 
 bool num_parse_strtod(const char *text, size_t len, double *out, bool *in_range) {
+    *in_range = true;
+    if (parse_short_decimal(text, len, out)) return true;
     char room[256], *end;
     char *copy = terminated(room, sizeof(room), text, len);
     if (copy == NULL) return false;
@@ -125,13 +140,13 @@ bool num_parse_strtod(const char *text, size_t len, double *out, bool *in_range)
     return whole && !isnan(*out);
 }
 
-/* A long double holds every integer of so many digits. */
-#define WHOLE_DIGITS_MAX 18
-
 bool num_parse_long_double(const char *text, size_t len, long double *out) {
-    int64_t whole; /* which is what most timeouts are */
-    if (len <= WHOLE_DIGITS_MAX && num_parse_int64(text, len, &whole)) {
-        *out = (long double)whole;
+    _Static_assert(LDBL_MANT_DIG >= 64, "both halves of a plain fraction are exact");
+    struct plain p;
+    if (parse_plain(text, len, &p)) {
+        long double value = (long double)p.mantissa;
+        if (p.behind_point) value /= (long double)num_powers_of_ten[p.behind_point];
+        *out = p.negative ? -value : value;
         return true;
     }
     if (len == 0 || len >= NUM_LONG_DOUBLE_CHARS_MAX || isspace((unsigned char)text[0])) return false;
@@ -260,6 +275,39 @@ static bool decimal_from_short(struct decimal *d, double magnitude) {
     return false;
 }
 
+static uint64_t power_of_five(int n) { /* up to 5^27 */
+    return n < 20 ? num_powers_of_ten[n] >> n
+                  : (num_powers_of_ten[19] >> 19) * (num_powers_of_ten[n - 19] >> (n - 19));
+}
+
+/* value / 2^shift, to the nearest integer; ties go to the even one, as in printf. */
+static uint64_t shift_rounded(__uint128_t value, int shift) {
+    __uint128_t half = (__uint128_t)1 << (shift - 1);
+    return (uint64_t)((value + half - 1 + (value >> shift & 1)) >> shift);
+}
+
+/* For a value that decimal_from_short has refused, and that therefore needs 16 or 17 digits. It is m / 2^e,
+ * so times 10^k it is m * 5^k / 2^(e - k). In units of that denominator, the neighbouring doubles are 5^k
+ * away. */
+static bool decimal_from_integers(struct decimal *d, double magnitude) {
+    if (magnitude < 1e-5 || magnitude >= 1e15) return false;
+    int exponent;
+    uint64_t m = (uint64_t)(frexp(magnitude, &exponent) * 0x1p53);
+    if (m == (uint64_t)1 << 52) return false; /* its lower neighbour is nearer */
+    for (int k = 1; k <= 22; k++) {
+        if (magnitude * powers_of_ten[k] < 1e15) continue;
+        int shift = 53 - exponent - k;
+        __uint128_t exact = (__uint128_t)m * power_of_five(k);
+        uint64_t digits = shift_rounded(exact, shift);
+        __uint128_t written = (__uint128_t)digits << shift;
+        if (2 * (written > exact ? written - exact : exact - written) >= power_of_five(k)) continue;
+        d->count = (int)num_format_uint64(d->digits, digits);
+        d->scale = -k;
+        return true;
+    }
+    return false;
+}
+
 /* Fifteen digits always survive text, seventeen always suffice; subnormals have fewer, so fewer may do. */
 static void decimal_from_libc(struct decimal *d, double magnitude) {
     char text[40];
@@ -331,19 +379,50 @@ size_t num_format_double(char *out, double value) {
     struct decimal d = {.count = 0};
     size_t sign = value < 0;
     if (sign) *out = '-';
-    if (!decimal_from_short(&d, fabs(value))) decimal_from_libc(&d, fabs(value));
+    if (!decimal_from_short(&d, fabs(value)) && !decimal_from_integers(&d, fabs(value)))
+        decimal_from_libc(&d, fabs(value));
     decimal_trim(&d);
     return sign + decimal_format(&d, out + sign);
+}
+
+/* The fraction is taken as an integer of 88 bits, which leaves room for a factor of 5^17. */
+size_t num_format_fixed(char *out, long double value, int decimals) {
+    long double magnitude = fabsl(value);
+    if (!(magnitude < 0x1p62L) || decimals < 1 || decimals > 17) return 0;
+    int64_t whole = (int64_t)magnitude;
+    long double upper = (magnitude - (long double)whole) * 0x1p44L;
+    int64_t high = (int64_t)upper;
+    long double lower = (upper - (long double)high) * 0x1p44L;
+    int64_t low = (int64_t)lower;
+    if ((long double)low != lower) return 0;
+    __uint128_t fraction = (__uint128_t)high << 44 | (uint64_t)low;
+    uint64_t one = num_powers_of_ten[decimals];
+    uint64_t digits = shift_rounded(fraction * power_of_five(decimals), 88 - decimals);
+    char *at = out;
+    if (signbit(value)) *at++ = '-';
+    at += num_format_int64(at, whole + (digits == one));
+    num_format_uint64(at, digits == one ? one : one + digits); /* the leading 1 keeps the zeros after it */
+    *at = '.';
+    return (size_t)(at - out) + 1 + (size_t)decimals;
 }
 
 size_t num_format_long_double(char *out, long double value) {
     if (isnan(value)) return put_word(out, "nan");
     if (isinf(value)) return put_word(out, value > 0 ? "inf" : "-inf");
-    size_t len = (size_t)snprintf(out, NUM_LONG_DOUBLE_CHARS_MAX, "%.17Lf", value);
+    size_t len = num_format_fixed(out, value, 17);
+    if (len == 0) len = (size_t)snprintf(out, NUM_LONG_DOUBLE_CHARS_MAX, "%.17Lf", value);
     while (out[len - 1] == '0')
         len--;
     if (out[len - 1] == '.') len--;
     return len == 2 && memcmp(out, "-0", 2) == 0 ? put_word(out, "0") : len;
+}
+
+void num_format_hex(char *out, const void *bytes, size_t len) {
+    for (const unsigned char *at = bytes; len > 0; len--, at++) {
+        *out++ = "0123456789abcdef"[*at >> 4];
+        *out++ = "0123456789abcdef"[*at & 15];
+    }
+    *out = '\0';
 }
 
 void num_format_memory_human(char *out, uint64_t bytes) {
@@ -358,5 +437,7 @@ void num_format_memory_human(char *out, uint64_t bytes) {
         amount /= 1024;
         unit++;
     }
-    snprintf(out, 32, "%.2f%c", amount, units[unit]);
+    size_t len = num_format_fixed(out, amount, 2);
+    out[len] = units[unit];
+    out[len + 1] = '\0';
 }

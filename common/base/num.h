@@ -9,6 +9,7 @@
 /* Longest text of an int64 / of num_format_double, without terminator. */
 #define NUM_INT64_CHARS_MAX       20
 #define NUM_DOUBLE_CHARS_MAX      32
+#define NUM_FIXED_CHARS_MAX       40
 #define NUM_LONG_DOUBLE_CHARS_MAX (5 * 1024)
 
 /* Canonical decimal only: no spaces, no plus, no leading zeros, no "-0"; false leaves *out alone. */
@@ -31,8 +32,13 @@ size_t num_format_uint64(char *out, uint64_t value);
 /* Shortest text that reads back as the same double: integers plainly, "inf", "-inf", "nan", otherwise %.17g.
  */
 size_t num_format_double(char *out, double value);
+/* As %.*Lf does, with 1 to 17 decimals. Returns 0, and leaves the value to libc, unless it is below 2^62 and
+ * a multiple of 2^-88. `out` has NUM_FIXED_CHARS_MAX bytes. */
+size_t num_format_fixed(char *out, long double value, int decimals);
 /* %.17Lf with trailing zeros removed, as INCRBYFLOAT stores it. `out` has NUM_LONG_DOUBLE_CHARS_MAX bytes. */
 size_t num_format_long_double(char *out, long double value);
+/* Two lower-case digits for each byte; terminated. */
+void num_format_hex(char *out, const void *bytes, size_t len);
 /* "1.50M" and the like, as used_memory_human prints. `out` has at least 32 bytes; terminated. */
 void num_format_memory_human(char *out, uint64_t bytes);
 

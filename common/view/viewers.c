@@ -2,6 +2,7 @@
  * They are compared in constant time, as tokens are, and wiped at the end. */
 #include "common/view/viewers.h"
 #include "common/base/mem.h"
+#include "common/base/num.h"
 #include <openssl/crypto.h>
 #include <openssl/rand.h>
 #include <stdio.h>
@@ -75,8 +76,7 @@ const char *viewer_issue_token(struct viewer *v) {
     unsigned char random[VIEWER_TOKEN_LEN / 2];
     if (RAND_bytes(random, sizeof(random)) != 1) return NULL;
     char *token = v->tokens[v->tokens_issued++ % VIEWER_TOKENS];
-    for (size_t i = 0; i < sizeof(random); i++)
-        snprintf(token + 2 * i, 3, "%02x", random[i]);
+    num_format_hex(token, random, sizeof(random));
     return token;
 }
 

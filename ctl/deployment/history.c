@@ -1,6 +1,7 @@
 /* Reads and writes the record's line of applied files (see history.h). A digest covers what the file means,
  * so comments and spacing do not count. */
 #include "ctl/deployment/history.h"
+#include "common/base/num.h"
 #include "common/base/panic.h"
 #include "common/record/applied.h"
 #include "common/record/words.h"
@@ -44,8 +45,7 @@ static void digest(const struct buf *text, const char *salt, char out[DIGEST_LEN
     unsigned char bytes[DIGEST_LEN / 2];
     must(PKCS5_PBKDF2_HMAC(text->ptr, (int)text->len, (const unsigned char *)salt, (int)strlen(salt),
                            DIGEST_ROUNDS, EVP_sha256(), sizeof(bytes), bytes));
-    for (size_t i = 0; i < sizeof(bytes); i++)
-        snprintf(out + 2 * i, 3, "%02x", bytes[i]);
+    num_format_hex(out, bytes, sizeof(bytes));
 }
 
 /* A run of torc-ctl has only one file, so the last result holds while the salt is the same. */

@@ -87,8 +87,7 @@ static char *digest_of(const char *kind, const char *text, char *out) {
     sha1_update(&sha, kind, strlen(kind));
     sha1_update(&sha, text, strlen(text));
     sha1_final(&sha, digest);
-    for (int i = 0; i < 20; i++)
-        snprintf(out + 2 * i, 3, "%02x", digest[i]);
+    num_format_hex(out, digest, 20);
     return out;
 }
 

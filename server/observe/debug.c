@@ -109,8 +109,7 @@ static void debug_help(struct call *call) {
 
 static void reply_digest(struct call *call, const unsigned char digest[DIGEST_BYTES]) {
     char hex[DIGEST_BYTES * 2 + 1];
-    for (int i = 0; i < DIGEST_BYTES; i++)
-        snprintf(hex + i * 2, 3, "%02x", digest[i]);
+    num_format_hex(hex, digest, DIGEST_BYTES);
     resp_simple(call->reply, hex);
 }
 

@@ -94,10 +94,31 @@ static void what_was_large_is_not_kept(void **state) {
     assert_null(b.ptr);
 }
 
+#define ASSERT_AS_LIBC(...)                                                                                  \
+    do {                                                                                                     \
+        char expected[512];                                                                                  \
+        struct buf got = {0};                                                                                \
+        buf_append_str(&got, "kept");                                                                        \
+        buf_printf(&got, __VA_ARGS__);                                                                       \
+        assert_int_equal(got.len, snprintf(expected, sizeof(expected), "kept" __VA_ARGS__));                 \
+        assert_string_equal(got.ptr, expected);                                                              \
+        buf_deinit(&got);                                                                                    \
+    } while (0)
+
+static void printf_writes_what_libc_does(void **state) {
+    ASSERT_AS_LIBC("%s=%d %u,%ld %lu", "name", INT32_MIN, UINT32_MAX, INT64_MIN, UINT64_MAX);
+    ASSERT_AS_LIBC("%lld%llu%zu%zd%s", -1ll, 0ull, SIZE_MAX, (ssize_t)-5, "");
+    ASSERT_AS_LIBC("%.2f %.6f %.3f %.1f", 0.125, -1.5, -0.0001, 9.96);
+    ASSERT_AS_LIBC("%s %d %.2f %d", "falls back", 1, 1e30, 2);
+    ASSERT_AS_LIBC("%d %.0f %.12f", 1, 2.5, 0.1);
+    ASSERT_AS_LIBC("%d %lx %5d %.*s %c 100%%", 1, 255ul, 2, 2, "abc", 'z');
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(an_empty_one_is_valid),
         cmocka_unit_test(printf_around_the_capacity),
+        cmocka_unit_test(printf_writes_what_libc_does),
         cmocka_unit_test(quoting),
         cmocka_unit_test(random_appends),
         cmocka_unit_test(what_was_large_is_not_kept),

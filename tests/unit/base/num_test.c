@@ -286,8 +286,52 @@ static void sizes_of_memory(void **state) {
     assert_string_equal(text, "16384.00P");
 }
 
+static void fixed_decimals_are_those_of_libc(void **state) {
+    struct rng rng = test_rng();
+    int written = 0, rounds = test_rounds(20000);
+    for (int i = 0; i < rounds; i++) {
+        long double value =
+            ldexpl((long double)(rng_next(&rng) >> rng_below(&rng, 64)), -(int)rng_below(&rng, 90));
+        if (i % 4 == 0) value = 1 - value;
+        int decimals = 1 + (int)rng_below(&rng, 17);
+        char text[NUM_FIXED_CHARS_MAX], expected[64];
+        size_t len = num_format_fixed(text, value, decimals);
+        if (len == 0) continue;
+        written++;
+        assert_int_equal(len, snprintf(expected, sizeof(expected), "%.*Lf", decimals, value));
+        assert_memory_equal(text, expected, len);
+    }
+    assert_true(written > rounds * 0.9);
+}
+
+static void long_fractions_are_written_and_read_as_by_libc(void **state) {
+    struct rng rng = test_rng();
+    for (int i = 0; i < test_rounds(20000); i++) {
+        double value = (1 + rng_unit(&rng)) * pow(10, (double)rng_below(&rng, 22) - 6), back;
+        if (i % 2) value = ldexp(round(ldexp(value, 12)), -12); /* few bits make ties */
+        char text[NUM_DOUBLE_CHARS_MAX + 1], expected[40];
+        if (value == floor(value)) continue;
+        size_t len = num_format_double(text, value);
+        text[len] = '\0';
+        for (int digits = 15; digits == 15 || strtod(expected, NULL) != value; digits++)
+            snprintf(expected, sizeof(expected), "%.*g", digits, value);
+        long double precise;
+        assert_true(num_parse_double(text, len, &back) && back == value);
+        assert_true(num_parse_long_double(text, len, &precise) && precise == strtold(expected, NULL));
+    }
+}
+
+static void bytes_become_hexadecimal(void **state) {
+    char text[7];
+    num_format_hex(text, "\x00\x9f\xa1", 3);
+    assert_string_equal(text, "009fa1");
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(fixed_decimals_are_those_of_libc),
+        cmocka_unit_test(long_fractions_are_written_and_read_as_by_libc),
+        cmocka_unit_test(bytes_become_hexadecimal),
         cmocka_unit_test(integers_go_there_and_back),
         cmocka_unit_test(limits_of_integers),
         cmocka_unit_test(texts_of_doubles),

@@ -2,6 +2,7 @@
  * positions (server/ds/geo.h). */
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
+#include "common/base/num.h"
 #include "server/types/zset/commands/geo_common.h"
 #include "server/types/zset/commands/zset_common.h"
 
@@ -35,7 +36,12 @@ void geo_reply_point(struct resp_writer *w, struct geo_point p) {
 }
 
 void geo_reply_distance(struct call *call, double distance) {
-    resp_bulkf(call->reply, "%.4f", distance);
+    char digits[NUM_FIXED_CHARS_MAX];
+    size_t len = num_format_fixed(digits, distance, 4);
+    if (len)
+        resp_bulk(call->reply, digits, len);
+    else
+        resp_bulkf(call->reply, "%.4f", distance);
 }
 
 /* --- GEOADD --- */
