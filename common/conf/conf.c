@@ -42,8 +42,7 @@ void conf_destroy(struct conf **conf) {
 struct conf_entry *conf_find(struct conf *conf, struct slice name) {
     for (size_t i = 0; i < conf->count; i++) {
         const struct conf_option *option = conf->entries[i].option;
-        if (slice_is(name, option->name) || (option->alias && slice_is(name, option->alias)))
-            return &conf->entries[i];
+        if (conf_is_name(name, option->name) || conf_is_name(name, option->alias)) return &conf->entries[i];
     }
     return NULL;
 }

@@ -256,4 +256,9 @@ bool conf_is_twin(const struct conf_option *option, struct slice name);
 void conf_take_password_files(struct conf *conf, struct conf *from);
 bool conf_was_set(struct conf *conf, const char *name); /* by a file, the command line or CONFIG SET */
 
+/* As slice_is, for a search through all options: most names are refused unmeasured. `name` may be NULL. */
+static inline bool conf_is_name(struct slice text, const char *name) {
+    return name && text.len > 0 && ((text.ptr[0] ^ name[0]) & ~0x20) == 0 && slice_is(text, name);
+}
+
 #endif

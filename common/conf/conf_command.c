@@ -45,11 +45,12 @@ static void get_one(struct get *get, struct slice pattern) {
     for (size_t i = 0; i < get->conf->count; i++) {
         const struct conf_option *option = get->conf->entries[i].option;
         if (option->kind == CONF_LINE || (is_glob && (option->flags & CONF_HIDDEN))) continue;
-        if (conf_is_twin(option, pattern)) show(get, i, SHOWN_TWIN, pattern);
+        if ((option->flags & CONF_SENSITIVE) && conf_is_twin(option, pattern))
+            show(get, i, SHOWN_TWIN, pattern);
         for (int which = SHOWN_NAME; which <= SHOWN_ALIAS; which++) {
             const char *name = which == SHOWN_NAME ? option->name : option->alias;
             if (!name) continue;
-            if (!is_glob && slice_is(pattern, name)) show(get, i, which, pattern);
+            if (!is_glob && conf_is_name(pattern, name)) show(get, i, which, pattern);
             if (is_glob && glob_match(pattern.ptr, pattern.len, name, strlen(name), true))
                 show(get, i, which, slice_of(name));
         }

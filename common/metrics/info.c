@@ -13,6 +13,7 @@
 struct info_entry {
     const struct info_section *section; /* borrowed */
     void *module;                       /* borrowed */
+    bool is_first;                      /* of the entries of its section */
 };
 
 void info_registry_init(struct info_registry *registry) {
@@ -32,7 +33,10 @@ void info_register(struct info_registry *registry, const struct info_section *se
     size_t at = registry->count++;
     for (; at > 0 && registry->entries[at - 1].section->rank > section->rank; at--)
         registry->entries[at] = registry->entries[at - 1];
-    registry->entries[at] = (struct info_entry){section, module};
+    registry->entries[at] = (struct info_entry){section, module, true};
+    for (size_t i = 0; i < registry->count; i++)
+        if (i != at && strcmp(registry->entries[i].section->name, section->name) == 0)
+            registry->entries[i > at ? i : at].is_first = false;
 }
 
 static bool is_wanted(const struct info_section *section, const struct slice *names, size_t count) {
@@ -46,19 +50,12 @@ static bool is_wanted(const struct info_section *section, const struct slice *na
     return false;
 }
 
-static bool is_first_of_section(const struct info_registry *registry, size_t at) {
-    for (size_t i = 0; i < at; i++)
-        if (strcmp(registry->entries[i].section->name, registry->entries[at].section->name) == 0)
-            return false;
-    return true;
-}
-
 void info_write(const struct info_registry *registry, const struct slice *names, size_t count,
                 struct buf *out) {
     bool any = false;
     for (size_t i = 0; i < registry->count; i++) {
         const struct info_section *section = registry->entries[i].section;
-        if (!is_first_of_section(registry, i) || !is_wanted(section, names, count)) continue;
+        if (!registry->entries[i].is_first || !is_wanted(section, names, count)) continue;
         buf_printf(out, "%s# %s\r\n", any ? "\r\n" : "", section->title);
         any = true;
         for (size_t j = i; j < registry->count; j++)
@@ -90,7 +87,8 @@ static void write_value(struct buf *out, const struct info_field *field, const v
 
 void info_write_fields(struct buf *out, const struct info_field *table, size_t count, const void *base) {
     for (size_t i = 0; i < count; i++) {
-        buf_printf(out, "%s:", table[i].name);
+        buf_append_str(out, table[i].name);
+        buf_append_char(out, ':');
         write_value(out, &table[i], base);
         buf_append_str(out, "\r\n");
         if (table[i].kind != INFO_BYTES) continue;
