@@ -64,5 +64,9 @@ struct geo_range {
  * but for those of the block around the centre, which come first: who wants any few gets near ones. Returns
  * how many there are. */
 size_t geo_cover(const struct geo_shape *shape, struct geo_range ranges[GEO_RANGES_MAX]);
+/* The same in three ranges that hold every code below 2^52, for when testing all members costs less than
+ * covering. */
+size_t geo_cover_globe(const struct geo_shape *shape, struct geo_range ranges[GEO_RANGES_MAX]);
+#define GEO_CODES ((uint64_t)1 << 52)
 
 #endif

@@ -153,6 +153,9 @@ static void choose_grid(struct cover *c) {
     uint64_t centre = geo_encode(c->shape->centre);
     c->block_min = centre >> 2 * block_level << 2 * block_level;
     c->block_max = c->block_min + ((uint64_t)1 << 2 * block_level);
+}
+
+static void measure_rows(struct cover *c) {
     c->all = (struct interval){INT64_MAX, INT64_MIN};
     for (int64_t row = 0; row < c->rows; row++) {
         measure_row(c, row);
@@ -245,7 +248,18 @@ size_t geo_cover(const struct geo_shape *shape, struct geo_range ranges[GEO_RANG
     c.ranges = ranges;
     c.count = 0;
     choose_grid(&c);
+    measure_rows(&c);
     visit_block(&c, 0, 0, GLOBE_LEVEL, 0);
     block_first(&c);
     return c.count;
+}
+
+size_t geo_cover_globe(const struct geo_shape *shape, struct geo_range ranges[GEO_RANGES_MAX]) {
+    struct cover c;
+    c.shape = shape;
+    choose_grid(&c);
+    ranges[0] = (struct geo_range){c.block_min, c.block_max, false};
+    ranges[1] = (struct geo_range){0, c.block_min, false};
+    ranges[2] = (struct geo_range){c.block_max, c.block_max > GEO_CODES ? c.block_max : GEO_CODES, false};
+    return 3;
 }

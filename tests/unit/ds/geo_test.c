@@ -192,12 +192,44 @@ static void test_order(void **state) {
     fail_msg("the centre is not covered");
 }
 
+/* Which of two codes is met first; both are covered. */
+static bool comes_before(const struct geo_range *ranges, uint64_t a, uint64_t b) {
+    for (;; ranges++) {
+        bool has_a = a >= ranges->min && a < ranges->max, has_b = b >= ranges->min && b < ranges->max;
+        if (has_a || has_b) return has_a && (!has_b || a < b);
+    }
+}
+
+static void test_globe_has_the_same_order(void **state) {
+    struct rng rng = test_rng();
+    int compared = 0;
+    for (int i = test_rounds(2000); i > 0; i--) {
+        struct geo_point centre = draw_centre(&rng);
+        double length = draw_length(&rng), degrees = fmin(length / DEGREE_M / 2, 180);
+        struct geo_shape shape = geo_circle(centre, length);
+        struct geo_range fine[GEO_RANGES_MAX], globe[GEO_RANGES_MAX];
+        uint64_t a = geo_encode(near(&rng, centre, degrees)), b = geo_encode(near(&rng, centre, degrees));
+        if (a >= GEO_CODES || !geo_shape_has(&shape, geo_decode((double)a), NULL)) continue;
+        if (b >= GEO_CODES || !geo_shape_has(&shape, geo_decode((double)b), NULL)) continue;
+        geo_cover(&shape, fine);
+        geo_cover_globe(&shape, globe);
+        assert_int_equal(comes_before(fine, a, b), comes_before(globe, a, b));
+        compared++;
+    }
+    assert_true(compared > 0);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_known_codes),    cmocka_unit_test(test_validity),
-        cmocka_unit_test(test_odd_scores),     cmocka_unit_test(test_round_trip),
-        cmocka_unit_test(test_distance),       cmocka_unit_test(test_cover),
-        cmocka_unit_test(test_cover_is_tight), cmocka_unit_test(test_order),
+        cmocka_unit_test(test_known_codes),
+        cmocka_unit_test(test_validity),
+        cmocka_unit_test(test_odd_scores),
+        cmocka_unit_test(test_round_trip),
+        cmocka_unit_test(test_distance),
+        cmocka_unit_test(test_cover),
+        cmocka_unit_test(test_cover_is_tight),
+        cmocka_unit_test(test_order),
+        cmocka_unit_test(test_globe_has_the_same_order),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

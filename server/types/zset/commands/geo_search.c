@@ -17,6 +17,8 @@
 
 #define ERR_NO_MEMBER "ERR could not decode requested zset member"
 
+#define TESTED_MEMBERS_MAX 32 /* testing each of so many costs less than covering the shape */
+
 /* --- requests --- */
 
 /* What the name of a command fixes. */
@@ -320,7 +322,9 @@ static void search(const struct request *r, struct hits *h) {
                : r->by_box ? geo_box(r->centre, r->width * r->unit, r->height * r->unit)
                            : geo_circle(r->centre, r->radius * r->unit);
     struct zset_span spans[GEO_RANGES_MAX];
-    size_t count = geo_cover(&h->shape, h->ranges);
+    size_t members = zset_count(r->e);
+    bool few = members <= TESTED_MEMBERS_MAX && zset_count_below(r->e, (double)GEO_CODES, false) == members;
+    size_t count = few ? geo_cover_globe(&h->shape, h->ranges) : geo_cover(&h->shape, h->ranges);
     for (size_t i = 0; i < count; i++)
         spans[i] = (struct zset_span){(double)h->ranges[i].min, (double)h->ranges[i].max};
     zset_visit_spans(r->e, spans, count, visit_member, h);
