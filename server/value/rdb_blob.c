@@ -81,7 +81,11 @@ static bool in_order(const void *lp) {
         struct slice member = listpack_get(lp, at, digits[turn]);
         double score;
         at = listpack_next(lp, at);
-        if (!score_of(listpack_get(lp, at, score_digits), &score)) return false;
+        int64_t whole;
+        if (listpack_get_int(lp, at, &whole))
+            score = (double)whole;
+        else if (!score_of(listpack_get(lp, at, score_digits), &score))
+            return false;
         at = listpack_next(lp, at);
         if (score < last_score) return false;
         if (last.ptr && score == last_score && slice_cmp(last, member) >= 0) return false;

@@ -39,14 +39,24 @@ size_t zset_small_rank(const void *lp, uint32_t member_at) {
     return rank;
 }
 
+static bool is_below(const void *lp, uint32_t score_place, double score, bool including) {
+    double here = score_at(lp, score_place);
+    return including ? here <= score : here < score;
+}
+
+/* Walks from the end whose score is nearer. */
 size_t zset_small_count_below(const void *lp, double score, bool including) {
-    size_t count = 0;
-    for (uint32_t at = listpack_first(lp); at; count++) {
-        uint32_t score_place = listpack_next(lp, at);
-        double here = score_at(lp, score_place);
-        if (including ? here > score : here >= score) break;
-        at = listpack_next(lp, score_place);
+    uint32_t first = listpack_first(lp), last = listpack_last(lp);
+    if (first == 0) return 0;
+    first = listpack_next(lp, first);
+    size_t count = 0, all = listpack_count(lp) / 2;
+    if (score > score_at(lp, first) / 2 + score_at(lp, last) / 2) {
+        for (uint32_t at = last; !is_below(lp, at, score, including) && ++count < all;)
+            at = listpack_prev(lp, listpack_prev(lp, at));
+        return all - count;
     }
+    for (uint32_t at = first; is_below(lp, at, score, including) && ++count < all;)
+        at = listpack_skip(lp, at, 2);
     return count;
 }
 
@@ -67,6 +77,7 @@ size_t zset_small_count_before(const void *lp, struct slice member, bool includi
 /* The first pair that a new one goes before; 0: none. */
 static uint32_t place_for(const void *lp, struct slice member, double score) {
     uint32_t at = listpack_first(lp);
+    if (at && score > score_at(lp, listpack_last(lp))) return 0; /* as with times for scores */
     while (at) {
         uint32_t score_place = listpack_next(lp, at);
         double here = score_at(lp, score_place);
