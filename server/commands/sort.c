@@ -40,7 +40,10 @@ struct piece {
 
 struct item {
     struct piece element, weight;
-    double number;    /* the weight, unless it is compared as text */
+    union {
+        double number; /* the weight, unless it is compared as text */
+        uint64_t lead; /* otherwise its first eight bytes after those that all weights share */
+    };
     bool without;     /* there is no such key or field to take a weight from */
     uint32_t arrival; /* decides where all else is equal */
 };
@@ -259,9 +262,30 @@ static bool weigh(struct sorting *s, struct slice by) {
     return right;
 }
 
+/* Lets most comparisons of texts do without reading them. */
+static void note_leads(struct sorting *s) {
+    struct slice first = text_of(s, s->items[0].weight);
+    size_t shared = first.len;
+    for (size_t i = 1; i < s->count && shared > 0; i++) {
+        struct slice weight = text_of(s, s->items[i].weight);
+        size_t same = 0;
+        while (same < shared && same < weight.len && weight.ptr[same] == first.ptr[same])
+            same++;
+        shared = same;
+    }
+    for (size_t i = 0; i < s->count; i++) {
+        struct slice weight = text_of(s, s->items[i].weight);
+        uint64_t lead = 0;
+        for (size_t at = shared; at < shared + sizeof(lead); at++)
+            lead = lead << 8 | (at < weight.len ? (unsigned char)weight.ptr[at] : 0);
+        s->items[i].lead = lead;
+    }
+}
+
 static int compare_weights(const struct sorting *s, const struct item *a, const struct item *b) {
     if (!s->r->alphabetic) return a->number < b->number ? -1 : a->number > b->number;
     if (a->without || b->without) return b->without - a->without;
+    if (a->lead != b->lead) return a->lead < b->lead ? -1 : 1;
     return slice_cmp(text_of(s, a->weight), text_of(s, b->weight));
 }
 
@@ -345,6 +369,7 @@ static void run(struct sorting *s, const struct entry *e) {
             resp_error(call->reply, "ERR One or more scores can't be converted into double");
             return;
         }
+        if (r->alphabetic) note_leads(s);
         qsort_r(s->items, s->count, sizeof(*s->items), compare, s);
     }
     const struct item *items = count ? s->items + start : NULL;

@@ -163,6 +163,11 @@ void set_random_unique(const struct entry *e, struct rng *rng, size_t count, set
     } else if (set_is_large(e) && count < n / 8) {
         struct visitor v = {visit, arg};
         items_draw(set_large(e), rng, count, visit_item, &v);
+    } else if (set_is_intset(e)) { /* only those that are taken become text */
+        struct sieve sieve = {rng, count, n};
+        char digits[LISTPACK_INT_CHARS];
+        for (uint32_t i = 0; sieve.wanted > 0; i++)
+            if (sieve_takes(&sieve)) visit(arg, intset_member(set_small(e), i, digits));
     } else if (count > 0) {
         struct chosen c = {{rng, count, n}, {visit, arg}};
         visit_all(e, visit_chosen, &c);

@@ -28,6 +28,8 @@ static void test_orders(void **state) {
     expect_elements("3 2 1", "SORT s DESC");
     expect_elements("1 2", "SORT s BY nosort LIMIT 0 2");
     expect_elements("", "SORT none");
+    fixture_run(&f, "RPUSH alike id:12345678b id:2 id: id:12345678a id:1234567 id:\xc3\xa9");
+    expect_elements("id: id:1234567 id:12345678a id:12345678b id:2 id:\xc3\xa9", "SORT alike ALPHA");
 }
 
 static void test_limits(void **state) {
