@@ -238,14 +238,27 @@ bool slot_map_parse(struct slot_map *m, struct slice text, struct buf *error) {
 
 /* --- text --- */
 
+#define RUN_BLOCK 256 /* slots that are compared at once */
+
+/* The first slot after `slot` that has another owner, or SLOTS_COUNT. */
+static unsigned run_end(const struct slot_map *m, unsigned slot) {
+    const uint16_t *owner = m->owner;
+    while (slot + RUN_BLOCK < SLOTS_COUNT && owner[slot + RUN_BLOCK] == owner[slot] &&
+           memcmp(owner + slot, owner + slot + 1, RUN_BLOCK * sizeof(*owner)) == 0)
+        slot += RUN_BLOCK;
+    uint16_t shard = owner[slot];
+    while (slot < SLOTS_COUNT && owner[slot] == shard)
+        slot++;
+    return slot;
+}
+
 bool slot_map_next_range(const struct slot_map *m, uint16_t shard, unsigned *from, unsigned *first,
                          unsigned *last) {
     unsigned slot = *from;
     while (slot < SLOTS_COUNT && m->owner[slot] != shard)
-        slot++;
+        slot = run_end(m, slot);
     *first = slot;
-    while (slot < SLOTS_COUNT && m->owner[slot] == shard)
-        slot++;
+    if (slot < SLOTS_COUNT) slot = run_end(m, slot);
     *from = slot;
     *last = slot - 1;
     return *first < SLOTS_COUNT;
