@@ -84,8 +84,8 @@ bool glob_match(const char *pattern, size_t pattern_len, const char *text, size_
     for (; !ignore_case && p < p_end && t < t_end && is_literal(*p); p++, t++)
         if (*p != *t) return false;
 
-    const char *star = NULL,
-               *star_text = NULL; /* where the pattern goes on behind the star, what it has not taken */
+    const char *star = NULL;      /* the pattern after the latest star */
+    const char *star_text = NULL; /* the text after what that star has matched */
     unsigned stars = 0;
     while (t < t_end) {
         if (p < p_end && *p == '*') {

@@ -28,8 +28,8 @@ static void pack_registers_plain(void *packed, const uint8_t *registers, size_t 
 
 static void count_registers_plain(const uint8_t *registers, size_t count,
                                   unsigned count_of[KERNEL_REGISTER_VALUES]) {
-    unsigned parts[4][KERNEL_REGISTER_VALUES] = {
-        0}; /* so that an increment does not wait for the one before */
+    /* Four sets of counters, so that an increment does not wait for the one before. */
+    unsigned parts[4][KERNEL_REGISTER_VALUES] = {0};
     for (size_t i = 0; i < count; i++)
         parts[i % 4][registers[i] % KERNEL_REGISTER_VALUES]++;
     for (unsigned value = 0; value < KERNEL_REGISTER_VALUES; value++)

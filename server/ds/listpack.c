@@ -331,16 +331,15 @@ bool listpack_equals(const void *lp, uint32_t at, struct slice value) {
     return string_equals(p, value);
 }
 
-/* Of the elements at `at` and every `step`-th after it, the first that may be the string `text`; or the end.
- */
+/* Looks at every `step`-th element from `at` on. Returns the offset of the first that may be the string
+ * `text`, or of the end. */
 static inline __attribute__((always_inline)) uint32_t
 first_possible(const void *lp, uint32_t at, struct slice text, unsigned step, bool lean) {
     const uint8_t *base = lp, *p = base + at, *end = base + listpack_bytes(lp) - 1;
     const uint8_t *found = kernels.find(p, (size_t)(end - p), text.ptr, text.len);
     if (found == NULL) return (uint32_t)(end - base);
 
-    /* Only a walk shows which element has those bytes. The index counts from `at`, and matters modulo `step`.
-     */
+    /* Walks to the element that has those bytes. `index` counts from `at`; only its remainder matters. */
     unsigned index = 0;
     if (!lean && end - found < found - p &&
         (step == 1 || (at == HEADER_BYTES && stored_count(lp) != COUNT_UNKNOWN))) {
@@ -495,7 +494,7 @@ void *listpack_behead(void *lp, uint32_t bytes, uint32_t count) {
 
 /* --- lean listpacks --- */
 
-/* Whether, as a lean listpack, it lacks the back lengths. */
+/* Whether its lean form has no back lengths. One with an unknown count keeps them, however short it is. */
 static inline bool is_short(const void *lp) {
     return stored_count(lp) <= LISTPACK_LEAN_MAX;
 }

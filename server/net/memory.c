@@ -7,7 +7,7 @@
  *                                       └─► evicted from here downwards, until the sum is below the limit
  *
  * Noting is a dozen additions, so it is done wherever a client's memory may have changed, but only while
- * there is a limit; without one the timer notes a tenth of the clients each 100 ms. Within a bucket the one
+ * there is a limit; without one the tick notes each client once a second. Within a bucket the one
  * that entered it first goes first. Replies of this very turn do not count yet: they are on their way, and
  * asking for a long one must not cost another client its connection. Output limits come before: a client that
  * is being closed for one is not counted any more. */

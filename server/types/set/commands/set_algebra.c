@@ -8,11 +8,9 @@
  *   - An intersection walks over the smallest set and asks the others, the next smallest first.
  *   - A difference either walks over the first set and asks the others, the largest first, or copies the
  * first and removes the others' members from the copy, whichever promises less work.
- *   - A union adds them all to the result. With few operands, it may instead take from each what those before
- * lack.
+ *   - A union adds all members to a result. A union of few sets instead asks earlier sets about each member.
  *
- * Where all operands of a walk are intsets, their integers are compared directly, and never
- * parsed from text.
+ * Where all operands of a walk are intsets, their integers are compared directly, not as text.
  *
  * A stored result has the form that Redis gives it. It begins as an intset (an intersection as a listpack
  * unless its smallest set is an intset) and becomes what its members make of it; an intersection of nothing
