@@ -74,6 +74,15 @@ start_server {tags {dump}} {
         r exists new
     } {0} {needs:debug}
 
+    test "A restored hash that holds a number as text can get deadlines" {
+        set listpack "\x0d\x00\x00\x00\x02\x00\x81\x61\x02\x81\x35\x02\xff"
+        r debug set-skip-checksum-validation 1
+        r restore h 0 "\x10\x0d$listpack\x0a\x00--------" replace
+        r debug set-skip-checksum-validation 0
+        assert_equal 1 [r hexpireat h 33177117420 fields 1 a]
+        list [r hgetall h] [r hexpiretime h fields 1 a] [r del h]
+    } {{a 5} 33177117420 1} {needs:debug torc}
+
     test "rdb-version says what is written at least" {
         r del small
         r sadd small a b
