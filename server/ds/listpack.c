@@ -637,6 +637,7 @@ static size_t valid_element(const uint8_t *p, const uint8_t *end) {
     if (first == 0xf0 && room < 5) return 0;
     size_t encoded = encoded_size(p), back = back_size(encoded);
     if (encoded > room || room - encoded < back) return 0;
+    if (likely(back == 1)) return p[encoded] == encoded ? encoded + 1 : 0;
     uint8_t expected[5];
     write_back(expected, encoded);
     return memcmp(p + encoded, expected, back) == 0 ? encoded + back : 0;
