@@ -119,6 +119,18 @@ static bool exceeds(size_t bytes, size_t count, const struct list_rules *rules, 
            count > l->count_max / (by_count ? divisor : 1);
 }
 
+/* list_expect measures elements as text, which is at most twice as long: pushing them would give this form,
+ * too. */
+struct entry *list_create_from(struct slice key, struct slice listpack, const struct list_rules *rules) {
+    if (listpack.len >= VALUE_EFFORT_BYTES || exceeds(2 * listpack.len, 0, rules, 1)) return NULL;
+    if (!listpack_valid(listpack.ptr, listpack.len, true)) return NULL;
+    size_t count = listpack_count(listpack.ptr);
+    if (count == 0 || exceeds(0, count, rules, 1)) return NULL;
+    struct entry *e =
+        entry_create(VALUE_LIST, ENC_LISTPACK, key, ENTRY_NO_DEADLINE, listpack.ptr, listpack.len);
+    return listpack.len <= INLINE_MAX ? e : make_large(e, true);
+}
+
 struct entry *list_expect(struct entry *e, const struct slice *values, size_t count,
                           const struct list_rules *rules) {
     if (!named_listpack(e)) return e;

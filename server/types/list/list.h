@@ -37,6 +37,9 @@ struct list_piece {
 
 /* --- changing --- */
 struct entry *list_create(struct slice key); /* empty */
+/* A list made by copying bytes from outside, which it checks. NULL unless they are a valid listpack that is
+ * neither empty nor near a limit. */
+struct entry *list_create_from(struct slice key, struct slice listpack, const struct list_rules *rules);
 /* Adds elements one after the other, so that in front the last one becomes the first. */
 struct entry *list_push(struct entry *e, const struct slice *values, size_t count, bool front,
                         const struct list_rules *rules);

@@ -119,6 +119,11 @@ static bool read_node(struct rdb_value *v, struct rdb_in *in) {
     bool old = v->type == RDB_LIST_QUICKLIST;
     uint64_t container = RDB_NODE_PACKED;
     if ((!old && !rdb_get_length(in, &container)) || !rdb_get_text(in, &v->text)) return false;
+    if (container == RDB_NODE_PACKED && !old && b->entry == NULL) {
+        struct list_rules rules = list_rules_from(b->rules);
+        b->entry = list_create_from(b->key, v->text.s, &rules);
+        if (b->entry) return true;
+    }
     if (container == RDB_NODE_PACKED) return rdb_blob_append(b, old ? &ziplist : &listpack, v->text.s, in);
     if (container != RDB_NODE_PLAIN) return rdb_fail(in, "unknown container %d", (int)container);
     if (v->text.s.len == 0) return rdb_fail(in, "a plain node without bytes"); /* no server writes one */

@@ -274,6 +274,35 @@ static void test_expecting(void **state) {
 
 /* --- as a whole --- */
 
+/* The longest integers are the elements whose text exceeds their encoding most. */
+static void test_creating_from_a_listpack(void **state) {
+    static const int64_t limits[] = {-2, -1, 100};
+    const struct slice value = SLICE("-9223372036854775808");
+    for (size_t i = 0; i < sizeof(limits) / sizeof(*limits); i++) {
+        char lp[8192];
+        renew();
+        w.rules = list_rules(limits[i], 0, 0);
+        listpack_init(lp);
+        assert_null(list_create_from(SLICE("key"), (struct slice){lp, listpack_bytes(lp)}, &w.rules));
+        for (;;) {
+            listpack_append(lp, value);
+            struct slice bytes = {lp, listpack_bytes(lp)};
+            assert_null(list_create_from(SLICE("key"), (struct slice){lp, bytes.len - 1}, &w.rules));
+            struct entry *e = list_create_from(SLICE("key"), bytes, &w.rules);
+            if (e == NULL) break;
+            model_insert(w.count, value);
+            w.e = list_push(w.e, &value, 1, false, &w.rules);
+            compare(e);
+            assert_int_equal(entry_encoding(e), entry_encoding(w.e));
+            assert_string_equal(value_encoding_name(e), value_encoding_name(w.e));
+            value_free(e);
+        }
+        assert_true(w.count >= 100);
+        while (w.count > 0)
+            model_remove(w.count - 1);
+    }
+}
+
 static void test_copy_and_memory(void **state) {
     for (int round = 0; round < 3; round++) {
         int64_t before = w.account.used;
@@ -298,9 +327,9 @@ static void test_copy_and_memory(void **state) {
 int main(void) {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, world_open, world_close)
     const struct CMUnitTest tests[] = {
-        TEST(test_against_model),  TEST(test_limit_in_elements),  TEST(test_zero_counts_as_one),
-        TEST(test_limit_in_bytes), TEST(test_shrinking_by_bytes), TEST(test_place_of_a_listpack),
-        TEST(test_expecting),      TEST(test_copy_and_memory),
+        TEST(test_against_model),  TEST(test_limit_in_elements),        TEST(test_zero_counts_as_one),
+        TEST(test_limit_in_bytes), TEST(test_shrinking_by_bytes),       TEST(test_place_of_a_listpack),
+        TEST(test_expecting),      TEST(test_creating_from_a_listpack), TEST(test_copy_and_memory),
     };
     return cmocka_run_group_tests_name("types/list", tests, NULL, NULL);
 }
