@@ -4,6 +4,7 @@
 #include "server/types/zset/zset.h"
 #include "tests/unit/commands/command_fixture.h"
 #include "tests/unit/commands/visit_checks.h"
+#include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -399,6 +400,32 @@ static void test_scan_of_long_scores(void **state) {
         expect_reply(&f, "*2\n$1\n0\n*2\n$1\na\n$18\n3.1000000000000001\n", "ZSCAN z 0");
 }
 
+static void expect_scanned_score(double score) {
+    char text[32], reply[96];
+    int len = snprintf(text, sizeof(text), "%.17g", score);
+    fixture_run(&f, "DEL z");
+    fixture_run(&f, "ZADD z %s a", text);
+    snprintf(reply, sizeof(reply), "*2\n$1\n0\n*2\n$1\na\n$%d\n%s\n", len, text);
+    expect_reply(&f, reply, "ZSCAN z 0");
+}
+
+static void test_long_scores_look_as_in_printf(void **state) {
+    struct rng rng = test_rng();
+    expect_scanned_score(0);
+    expect_scanned_score(-0.0);
+    expect_scanned_score(INFINITY);
+    expect_scanned_score(-INFINITY);
+    for (int exponent = -2; exponent <= 20; exponent++) {
+        double power = pow(10, exponent);
+        expect_scanned_score(power);
+        expect_scanned_score(power + 0.5);
+        expect_scanned_score(nextafter(power, 0));
+        expect_scanned_score(-nextafter(power, INFINITY));
+        for (int i = 0; i < 100; i++)
+            expect_scanned_score(power * ((double)(int64_t)rng_next(&rng) / 0x1p63));
+    }
+}
+
 static void test_scan_goes_over_all(void **state) {
     check_scan_goes_over_all(&f, "ZSCAN", "z", "ZADD z %2$d member%1$d");
 }
@@ -433,6 +460,7 @@ int main(void) {
         BOTH(test_wrong_type),
         BOTH(test_scan),
         BOTH(test_scan_of_long_scores),
+        IN_FORM(test_long_scores_look_as_in_printf, large),
         IN_FORM(test_scan_goes_over_all, small),
         BOTH(test_random_members),
     };

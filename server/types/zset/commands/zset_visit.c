@@ -29,10 +29,18 @@ static void find(void *arg, struct slice member, double score) {
 
 /* Scores of large ones come with seventeen digits here, as Redis has it. */
 static void answer_long_score(struct resp_writer *reply, double score) {
-    if (isinf(score))
-        resp_bulk_cstr(reply, score > 0 ? "inf" : "-inf");
-    else
+    char text[NUM_FIXED_CHARS_MAX];
+    double magnitude = fabs(score);
+    if (isinf(score) || (magnitude < 1e17 && score == (double)(int64_t)score)) {
+        resp_bulk(reply, text, num_format_double(text, score));
+    } else if (magnitude > 1 && magnitude < 1e16) {
+        size_t len = num_format_fixed(text, score, 17 - num_uint64_digits((uint64_t)magnitude));
+        while (text[len - 1] == '0') /* seventeen digits tell it from a whole number, so a decimal stays */
+            len--;
+        resp_bulk(reply, text, len);
+    } else {
         resp_bulkf(reply, "%.17Lg", (long double)score);
+    }
 }
 
 /* Slices into items stay good until the reply is written, so nothing is copied. */
