@@ -96,6 +96,7 @@ static void copy_item(void *arg, void *item) {
 struct items *items_copy(const struct items *items, const struct items_kind *kind) {
     struct items *to = items_create(kind, items->table.owner);
     to->heavy = items->heavy;
+    table_reserve(&to->table, items->table.count);
     struct copy c = {kind, &to->table};
     items_each(items, copy_item, &c);
     return to;

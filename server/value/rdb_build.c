@@ -54,5 +54,5 @@ void rdb_build_drop(struct rdb_build *b) {
 void rdb_build_deinit(struct rdb_build *b) {
     rdb_build_drop(b);
     for (size_t i = 0; i < sizeof(b->text) / sizeof(b->text[0]); i++)
-        rdb_text_deinit(&b->text[i]);
+        if (b->text[i].room) rdb_text_deinit(&b->text[i]);
 }
