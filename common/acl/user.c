@@ -1,11 +1,12 @@
 /* Passwords, flags and the selector list of a user (see user.h). Every accepted rule must survive
  * acl_user_describe and parsing again, because ACL SAVE and CONFIG REWRITE store users that way. */
+#define OPENSSL_SUPPRESS_DEPRECATED /* see hash_password */
 #include "common/acl/user.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include <ctype.h>
 #include <openssl/crypto.h>
-#include <openssl/evp.h>
+#include <openssl/sha.h>
 #include <stdio.h>
 
 struct acl_user *acl_user_create(struct slice name, bool all_channels) {
@@ -50,9 +51,13 @@ void acl_user_copy(struct acl_user *to, const struct acl_user *from) {
 
 /* --- passwords --- */
 
+/* Not through EVP, which looks for a provider each time, and fails if OpenSSL's configuration allows none. */
 static void hash_password(struct slice password, char *hash) {
-    unsigned char digest[ACL_HASH_LEN / 2] = {0};
-    EVP_Digest(password.ptr, password.len, digest, NULL, EVP_sha256(), NULL);
+    unsigned char digest[SHA256_DIGEST_LENGTH];
+    SHA256_CTX context;
+    SHA256_Init(&context);
+    SHA256_Update(&context, password.ptr, password.len);
+    SHA256_Final(digest, &context);
     num_format_hex(hash, digest, sizeof(digest));
 }
 

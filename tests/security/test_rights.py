@@ -114,3 +114,12 @@ def test_open_proxy_warns_and_hides_passwords(sandbox):
 def test_open_sentinel_warns(sandbox, options, warns):
     """It runs in a private network, where no real host can reach it."""
     assert ("without a password" in sandbox.sentinel(*options).log()) == warns
+
+
+def test_passwords_count_where_openssl_has_no_provider(sandbox):
+    conf = sandbox.folder / "openssl.cnf"
+    conf.write_text("openssl_conf = init\n[init]\nalg_section = algorithms\n[algorithms]\ndefault_properties = provider=absent\n")
+    server = sandbox.server(password="secret", env={"OPENSSL_CONF": str(conf)})
+    assert server.run("AUTH", "secret")
+    with pytest.raises(redis.RedisError, match="invalid username-password pair"):
+        server.run("AUTH", "wrong")
