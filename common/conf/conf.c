@@ -6,18 +6,21 @@
  *      │ offset, …   │    │  was_set, …  │    └──────────────────┘
  *      └─────────────┘    └──────────────┘
  *
- * A few hundred names and commands that nobody sends often: names are searched from front to back, which
- * keeps the order of registration as the one order of everything (CONFIG GET, CONFIG REWRITE). */
+ * The order of registration is the one order of everything (CONFIG GET, CONFIG REWRITE). */
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/conf/conf_int.h"
 #include "common/conf/conf_words.h"
+#include <ctype.h>
 #include <stdio.h>
+
+#define NAME_LEN_MAX 128
 
 struct conf *conf_create(const char *program, struct logger *log) {
     struct conf *conf = mem_zalloc(sizeof(*conf));
     conf->program = program;
     conf->logger = log;
+    map_init(&conf->names, 0); /* clients add no names, so the seed need not be secret */
     return conf;
 }
 
@@ -35,16 +38,18 @@ void conf_destroy(struct conf **conf) {
         conf_password_file_deinit(&entry->source);
     }
     mem_free(c->entries);
+    map_deinit(&c->names);
     mem_free(c->file);
     mem_free(c);
 }
 
 struct conf_entry *conf_find(struct conf *conf, struct slice name) {
-    for (size_t i = 0; i < conf->count; i++) {
-        const struct conf_option *option = conf->entries[i].option;
-        if (conf_is_name(name, option->name) || conf_is_name(name, option->alias)) return &conf->entries[i];
-    }
-    return NULL;
+    char lower[NAME_LEN_MAX];
+    if (name.len == 0 || name.len > sizeof(lower)) return NULL;
+    for (size_t i = 0; i < name.len; i++)
+        lower[i] = (char)tolower((unsigned char)name.ptr[i]);
+    uintptr_t number = (uintptr_t)map_get(&conf->names, (struct slice){lower, name.len});
+    return number ? &conf->entries[number - 1] : NULL;
 }
 
 /* --- secrets from files --- */
@@ -54,7 +59,7 @@ bool conf_is_twin(const struct conf_option *option, struct slice name) {
     if (!(option->flags & CONF_SENSITIVE) || option->kind == CONF_LINE || name.len <= suffix) return false;
     struct slice stem = {name.ptr, name.len - suffix};
     return slice_is((struct slice){stem.ptr + stem.len, suffix}, CONF_FILE_SUFFIX) &&
-           (slice_is(stem, option->name) || (option->alias && slice_is(stem, option->alias)));
+           (conf_is_name(stem, option->name) || conf_is_name(stem, option->alias));
 }
 
 struct conf_entry *conf_find_by_twin(struct conf *conf, struct slice name) {
@@ -103,13 +108,19 @@ static void add_entry(struct conf *conf, const struct conf_option *option, void 
     write_default(entry);
 }
 
+/* Makes it a name of the latest entry. */
+static void add_name(struct conf *conf, const char *name) {
+    if (map_put(&conf->names, slice_of(name), (void *)(uintptr_t)conf->count))
+        panic("option %s is declared twice", name);
+    must(conf_find(conf, slice_of(name))); /* it is in lower case, and not too long */
+}
+
 void conf_register(struct conf *conf, const struct conf_option *table, size_t count, void *base,
                    void *owner) {
     for (size_t i = 0; i < count; i++) {
-        if (conf_find(conf, slice_of(table[i].name)) ||
-            (table[i].alias && conf_find(conf, slice_of(table[i].alias))))
-            panic("option %s is declared twice", table[i].name);
         add_entry(conf, &table[i], base, owner);
+        add_name(conf, table[i].name);
+        if (table[i].alias) add_name(conf, table[i].alias);
     }
 }
 

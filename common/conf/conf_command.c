@@ -38,23 +38,34 @@ static void show(struct get *get, size_t entry, enum shown which, struct slice n
     buf_deinit(&text);
 }
 
+static void get_named(struct get *get, struct slice name) {
+    const struct conf_entry *entry = conf_find(get->conf, name);
+    enum shown which = !entry ? SHOWN_TWIN : slice_is(name, entry->option->name) ? SHOWN_NAME : SHOWN_ALIAS;
+    if (entry == NULL) entry = conf_find_by_twin(get->conf, name);
+    if (entry && entry->option->kind != CONF_LINE)
+        show(get, (size_t)(entry - get->conf->entries), which, name);
+}
+
+static void get_matching(struct get *get, struct slice pattern) {
+    for (size_t i = 0; i < get->conf->count; i++) {
+        const struct conf_option *option = get->conf->entries[i].option;
+        if (option->kind == CONF_LINE || (option->flags & CONF_HIDDEN)) continue;
+        for (int which = SHOWN_NAME; which <= SHOWN_ALIAS; which++) {
+            const char *name = which == SHOWN_NAME ? option->name : option->alias;
+            if (name && glob_match(pattern.ptr, pattern.len, name, strlen(name), true))
+                show(get, i, which, slice_of(name));
+        }
+    }
+}
+
 static void get_one(struct get *get, struct slice pattern) {
     bool is_glob = false;
     for (size_t i = 0; i < pattern.len; i++)
         is_glob = is_glob || memchr("*?[", pattern.ptr[i], 3);
-    for (size_t i = 0; i < get->conf->count; i++) {
-        const struct conf_option *option = get->conf->entries[i].option;
-        if (option->kind == CONF_LINE || (is_glob && (option->flags & CONF_HIDDEN))) continue;
-        if ((option->flags & CONF_SENSITIVE) && conf_is_twin(option, pattern))
-            show(get, i, SHOWN_TWIN, pattern);
-        for (int which = SHOWN_NAME; which <= SHOWN_ALIAS; which++) {
-            const char *name = which == SHOWN_NAME ? option->name : option->alias;
-            if (!name) continue;
-            if (!is_glob && conf_is_name(pattern, name)) show(get, i, which, pattern);
-            if (is_glob && glob_match(pattern.ptr, pattern.len, name, strlen(name), true))
-                show(get, i, which, slice_of(name));
-        }
-    }
+    if (is_glob)
+        get_matching(get, pattern);
+    else
+        get_named(get, pattern);
 }
 
 void conf_get_reply(struct conf *conf, const struct slice *patterns, int count, struct resp_writer *reply) {

@@ -2,6 +2,7 @@
 #ifndef TORC_CONF_INT_H
 #define TORC_CONF_INT_H
 
+#include "common/base/map.h"
 #include "common/conf/conf.h"
 #include "common/conf/conf_password.h"
 
@@ -35,6 +36,7 @@ struct conf {
     struct logger *logger; /* borrowed */
     struct conf_entry *entries;
     size_t count, cap;
+    struct map names;  /* each name and alias → 1 + the index of its entry */
     char *file;        /* absolute path, or NULL */
     unsigned rewrites; /* that have succeeded */
 };
