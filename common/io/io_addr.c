@@ -1,4 +1,5 @@
 /* Addresses: texts to socket addresses and back. */
+#include "common/base/num.h"
 #include "common/base/panic.h"
 #include "common/io/io_stream.h"
 #include <arpa/inet.h>
@@ -116,13 +117,22 @@ struct io_addr_short io_addr_shorten(const struct io_addr *addr) {
     return out;
 }
 
+/* Without libc, whose formatting was a fifth of CLIENT LIST. */
+static char *short_v4_text(const struct io_addr_short *addr, char *out) {
+    char *at = out;
+    for (int i = 0; i < 4; i++) {
+        at += num_format_uint64(at, addr->ip[i]);
+        *at++ = i < 3 ? '.' : ':';
+    }
+    at[num_format_uint64(at, ntohs(addr->port))] = '\0';
+    return out;
+}
+
 char *io_addr_short_text(const struct io_addr_short *addr, char *out) {
+    if (addr->family == AF_INET) return short_v4_text(addr, out);
     struct io_addr full = {0};
-    struct in_addr v4;
     struct in6_addr v6;
-    memcpy(&v4, addr->ip, sizeof v4);
     memcpy(&v6, addr->ip, sizeof v6);
-    if (addr->family == AF_INET) set_v4(&full, v4, ntohs(addr->port));
     if (addr->family == AF_INET6) set_v6(&full, v6, ntohs(addr->port));
     return io_addr_text(&full, out);
 }

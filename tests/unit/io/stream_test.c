@@ -183,6 +183,9 @@ static void names_of_both_ends(void **state) {
     assert_int_equal(io_stream_keepalive(&client.stream, 0), 0);
     end_close(io, &client);
     finish(io);
+    assert_true(io_addr_parse(&a, "255.0.10.109", 65534));
+    struct io_addr_short brief = io_addr_shorten(&a);
+    assert_string_equal(io_addr_short_text(&brief, text), "255.0.10.109:65534");
     assert_string_equal(io_addr_text(&(struct io_addr){0}, text), "?:0");
     a = fixture_addr("::1", 7);
     assert_string_equal(io_addr_text(&a, text), "[::1]:7");
