@@ -6,8 +6,19 @@ static const struct command_names *names_of(const struct call *call) {
     return ((const struct exec *)call->module)->names;
 }
 
+/* Cluster clients ask for it whenever they start, and the table does not change while the server runs. */
 static void cmd_command(struct call *call) {
-    describe_commands(call->reply, names_of(call));
+    struct exec *x = call->module;
+    struct buf *reply = &x->command_replies[call->reply->proto == 3];
+    if (reply->len == 0) {
+        struct resp_writer w;
+        resp_writer_init(&w, call->reply->pool);
+        w.proto = call->reply->proto;
+        describe_commands(&w, x->names);
+        resp_writer_move(&w, reply);
+        resp_writer_deinit(&w);
+    }
+    resp_raw(call->reply, reply->ptr, reply->len);
 }
 
 static void cmd_command_count(struct call *call) {

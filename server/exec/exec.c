@@ -47,6 +47,8 @@ void exec_destroy(struct exec **x) {
     stats_deinit(*x);
     trials_deinit(&(*x)->trials);
     mem_free((*x)->gone_listeners);
+    buf_deinit(&(*x)->command_replies[0]);
+    buf_deinit(&(*x)->command_replies[1]);
     map_deinit(&(*x)->proxy_pins);
     commit_gate_deinit(&(*x)->gate);
     durability_deinit(&(*x)->durability);

@@ -122,6 +122,7 @@ struct exec {
     const struct command_spec *turn_longest;
     uint64_t turn_longest_cycles;
     struct prefetcher prefetcher;
+    struct buf command_replies[2]; /* of COMMAND in RESP2 and RESP3; empty until first asked for */
 };
 
 /* What every call begins with; spec, command_flags and hashes are the caller's to fill in. */

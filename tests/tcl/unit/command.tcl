@@ -12,6 +12,14 @@ start_server {tags {command}} {
         }
     }
 
+    test "COMMAND repeats what COMMAND INFO says, in each protocol" {
+        foreach protocol {3 2} {
+            r hello $protocol
+            assert {[r command] eq [r command info]}
+        }
+        reconnect
+    }
+
     test "Every command has its ten parts" {
         set wrong {}
         foreach info [r command] {
