@@ -152,6 +152,7 @@ static void cmd_memory_malloc_stats(struct call *call) {
 struct purge_task {
     struct task task;
     struct compactor *compactor;
+    struct memory_sample *sample;
     size_t freed_goal; /* reaper_freed, once all that was deleted before the command is freed */
     bool releasing;
 };
@@ -172,24 +173,27 @@ static bool purge_step(struct task *task, struct keyspace *ks) {
         return false;
     }
     mem_purge();
+    p->sample->valid_until_us = 0;
     resp_ok(&task->session->reply);
     purge_free(task, ks);
     return true;
 }
 
 static void cmd_memory_purge(struct call *call) {
-    const struct system *sys = call->module;
+    struct system *sys = call->module;
     const struct reaper *reaper = call->keyspace->reaper;
     if ((call->flags & CALL_IN_EXEC) ||
         (call->session->flags & (SESSION_INTERNAL | SESSION_REPLY_OFF | SESSION_REPLY_SKIP))) {
         compactor_purge(sys->compactor); /* it cannot wait: the slabs follow in the background */
         mem_purge();
+        sys->memory_sample.valid_until_us = 0;
         resp_ok(call->reply);
         return;
     }
     struct purge_task *p = mem_alloc(sizeof(*p));
     *p = (struct purge_task){.task = {.step = purge_step, .cancel = purge_free},
                              .compactor = sys->compactor,
+                             .sample = &sys->memory_sample,
                              .freed_goal = reaper_freed(reaper) + reaper_pending(reaper)};
     task_start(call->keyspace, &p->task, call->session);
 }

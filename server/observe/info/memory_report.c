@@ -6,8 +6,11 @@
 #include "server/cluster/cluster.h"
 #include "server/keyspace/database.h"
 #include "server/script/scripts.h"
+#include <stdlib.h>
 
-#define MIB ((uint64_t)1 << 20)
+#define MIB              ((uint64_t)1 << 20)
+#define SAMPLE_VALID_US  10000
+#define SAMPLE_DRIFT_MAX (256 * 1024) /* bytes of used_memory */
 
 size_t memory_slots_bytes(const struct database *db) {
     return db->slots ? db->table_count * sizeof(*db->tables) + sizeof(*db->slots) : 0;
@@ -68,9 +71,21 @@ static void add_up_buffers(struct system *sys, struct memory_report *r) {
     r->snapshot_buffers = (uint64_t)persist_buffer_bytes(sys->persist);
 }
 
+/* A sample costs several times the rest of a report, so reports in quick succession share one. */
+static const struct memory_sample *recent_sample(struct system *sys) {
+    struct memory_sample *s = &sys->memory_sample;
+    int64_t now_us = io_now_us(sys->io), used = sys->keyspace->account->used;
+    if (now_us < s->valid_until_us && llabs(used - s->used) < SAMPLE_DRIFT_MAX) return s;
+    *s = (struct memory_sample){
+        .valid_until_us = now_us + SAMPLE_VALID_US, .used = used, .rss = process_resident_bytes()};
+    mem_allocator_stats(&s->heap);
+    return s;
+}
+
 void memory_report(struct system *sys, struct memory_report *r) {
     const struct keyspace *ks = sys->keyspace;
-    *r = (struct memory_report){.startup = sys->startup_bytes, .rss = process_resident_bytes()};
+    const struct memory_sample *sample = recent_sample(sys);
+    *r = (struct memory_report){.startup = sys->startup_bytes, .rss = sample->rss, .heap = sample->heap};
     system_note_peak(sys);
     add_up_buffers(sys, r);
     r->used = (uint64_t)ks->account->used;
@@ -91,7 +106,6 @@ void memory_report(struct system *sys, struct memory_report *r) {
     uint64_t net = r->used > r->startup ? r->used - r->startup : 1;
     r->dataset_percent = (double)r->dataset * 100 / (double)net;
     r->peak_percent = ratio(r->used, r->peak) * 100;
-    mem_allocator_stats(&r->heap);
     add_slabs(ks->account->slabs, &r->heap);
     compare_heap(r);
 }

@@ -4,6 +4,7 @@
 #define TORC_OBSERVE_SYSTEM_H
 
 #include "common/base/log.h"
+#include "common/base/mem.h"
 #include "common/base/run_samples.h"
 #include "common/conf/conf.h"
 #include "common/io/io.h"
@@ -23,6 +24,14 @@ struct hot_keys;
 struct server_options;
 
 struct scripts;
+
+/* What only the kernel and the allocator know about memory, as they last told it. */
+struct memory_sample {
+    int64_t valid_until_us;
+    int64_t used; /* used_memory at that time */
+    uint64_t rss;
+    struct mem_allocator_stats heap;
+};
 
 struct system {
     /* borrowed */
@@ -59,6 +68,7 @@ struct system {
     unsigned asked_actions;
     struct shutdown_drain drain; /* to replicas */
     struct memory_watch memory_watch;
+    struct memory_sample memory_sample;
     struct rate ops_rate, repl_input_rate, repl_output_rate;
     int64_t peak_bytes, peak_time_s; /* the peak of used_memory, and when it was first seen */
     uint64_t startup_bytes;          /* used_memory of the empty server */

@@ -42,6 +42,19 @@ start_server {tags {memory}} {
         dict exists [r memory stats] db.9
     } {0} {needs:debug}
 
+    test "The allocator's figures follow a large change at once" {
+        r flushall sync
+        r multi
+        r memory stats
+        r setrange large 4000000 x
+        r memory stats
+        lassign [r exec] before - after
+        r del large
+        if {[string match jemalloc* [s mem_allocator]]} {
+            assert_morethan [dict get $after allocator.allocated] [expr {[dict get $before allocator.allocated] + 2000000}]
+        }
+    }
+
     test "What clients take is overhead" {
         set rd [redis_deferring_client]
         set before [stat clients.normal]
