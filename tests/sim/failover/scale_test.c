@@ -13,6 +13,7 @@
  * TORC_SIM_SHARDS="10 100 1000" sets the sizes, and TORC_SIM_REAL the number of real shards. */
 #include "common/base/mem.h"
 #include "common/net/resp_client.h"
+#include "common/record/failure_report.h"
 #include "server/cluster/cluster_int.h"
 #include "server/guard/guard_int.h"
 #include "tests/sim/failover/planted.h"
@@ -425,7 +426,9 @@ static void check_growth(enum event event, const struct counts *small, const str
     expect_at_most(event, "the number of connections", large->connections, linear * (small->connections + 5));
     expect_at_most(event, "a server's number of messages", large->server_messages,
                    constant * longer * small->server_messages);
-    expect_at_most(event, "a server's number of connections", large->server_connections, 4 * longer);
+    /* While a new cluster is still small, its servers connect to each other. */
+    expect_at_most(event, "a server's number of connections", large->server_connections,
+                   4 * longer + (event == START ? SMALL_CLUSTER_MEMBERS_MAX : 0));
     /* Every server must learn every shard's members once, and each new primary of a lost zone. */
     double record_bytes = event == START  ? 8000 + 1.5 * large->record_size
                           : event == ZONE ? 2000 + 0.15 * large->record_size
