@@ -329,7 +329,7 @@ def test_users_are_unsaved_until_their_file_is_written(sandbox, kind, has_acl_fi
 
 
 def test_temporary_users_leave_nothing_behind(sandbox):
-    path, client = start_from_file(sandbox, "server")
+    _, client = start_from_file(sandbox, "server")
     before, pipeline = client.info("memory")["used_memory"], client.pipeline(transaction=False)
     for number in range(2000):
         name = "%0500d" % number
