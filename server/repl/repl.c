@@ -314,7 +314,8 @@ void repl_promises_changed(struct repl *r) {
 static void ping_replicas(struct repl *r, int64_t now_us) {
     if (r->replicas.count == 0) r->pinged_us = now_us; /* the period starts when the first replica connects */
     if (r->replicas.count == 0 || r->stream.follows || r->failover.state != FAILOVER_NONE) return;
-    bool is_due = now_us - r->pinged_us >= (int64_t)r->conf.ping_period_s * SECOND_US;
+    /* In whole seconds, because the timer is late by another amount each time. */
+    bool is_due = now_us / SECOND_US - r->pinged_us / SECOND_US >= r->conf.ping_period_s;
     if (r->parts.keyspace->paused || !(is_due || use_reports_ping_is_due(&r->use_reports))) return;
     r->pinged_us = now_us;
     use_reports_ping(&r->use_reports);
