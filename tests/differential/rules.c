@@ -104,6 +104,7 @@ static const struct exception exceptions[] = {
     {"guard|report", 0, -1, GENERATE_NEVER, NULL, "tests/failover sends it"},
     {"guard|backup", 0, -1, GENERATE_NEVER, NULL, "sentinels send it to a guarded server"},
     {"guard|watch", 0, -1, GENERATE_NEVER, NULL, "tests/guard sends it"},
+    {"guard|probe", 0, -1, GENERATE_NEVER, NULL, "tests/tcl and sentinels send it"},
     {"verify|begin", 0, -1, GENERATE_NEVER, NULL, "tests/repair sends it"},
     {"verify|keys", 0, -1, GENERATE_NEVER, NULL, "tests/repair sends it"},
     {"verify|leaves", 0, -1, GENERATE_NEVER, NULL, "tests/repair sends it"},
