@@ -418,7 +418,7 @@ bench-programs: $(BENCH_PROGRAMS)
 # --- measuring -----------------------------------------------------------------------------------------------------
 
 .PHONY: bench
-bench: ## every performance target beside Redis 8.8 and Valkey 9.1, in 15 min; results go to tests/bench/results (with ARGS: tests/bench/run instead)
+bench: ## every performance target beside Redis 8.8 and Valkey 9.1, in 10 min; results go to tests/bench/results (with ARGS: tests/bench/run instead)
 	@deps/install build test
 	@-deps/peers redis8 valkey
 	@$(SUBMAKE) -s -j2 BUILD=release programs bench-programs
