@@ -1,5 +1,6 @@
 /* Checks that a group's primary serves clients, and that enough replicas could take over. A server about
  * which nothing is known counts as failed. */
+#include "common/base/num.h"
 #include "common/record/refusals.h"
 #include "common/record/zones.h"
 #include "common/resp/resp_reply.h"
@@ -186,6 +187,13 @@ static bool is_in_role(const struct record_group *g, const struct observed_state
     return o->guarded ? o->state == MEMBER_LEADING && o->epoch == g->epoch : !o->is_replica;
 }
 
+/* A check asks for a new INFO, so that shows another sentinel's fence before the next heartbeat does. */
+static bool knows_later_epoch(const struct record_group *g, const struct server *s) {
+    struct slice text = server_info_field(&s->info, "guard_epoch");
+    uint64_t epoch;
+    return text.len && num_parse_uint64(text.ptr, text.len, &epoch) && epoch > g->epoch;
+}
+
 static void report_service(const struct health *h, const struct record_group *g, const struct subject *x,
                            struct findings *out) {
     const struct observed_state *o = controller_observed_state(h->controller, g->primary);
@@ -197,7 +205,8 @@ static void report_service(const struct health *h, const struct record_group *g,
         advise_on_lost_primary(h, g, out);
     } else if (report_busy(x, FINDING_NOT_SERVING, out) || report_disk(x, FINDING_NOT_SERVING, out)) {
         return;
-    } else if (!is_in_role(g, o) || controller_in_failover(h->controller, g->name)) {
+    } else if (!is_in_role(g, o) || knows_later_epoch(g, x->s) ||
+               controller_in_failover(h->controller, g->name)) {
         findings_add(out, FINDING_NOT_SERVING, g->name,
                      "%s is changing its primary, or has not started it yet.", g->name);
         findings_fix(out, "Run 'torc-ctl check' again in a moment. If this lasts, see the log of %s.", x->at);
