@@ -83,7 +83,7 @@ LDFLAGS_ALL := $(LDFLAGS_$(BUILD)) $(ARCH_LDFLAGS) $(LDFLAGS)
 COMPILE = $(CC) $(if $(filter yes,$(WERROR)),-Werror) $(CFLAGS_ALL)
 AR_LTO := $(if $(filter release,$(BUILD)),gcc-ar,ar)
 # These are linked statically if the system has them in that form. LIBS_FILE holds the resulting options.
-STATIC_LIBS := uring xxhash lz4 zstd luajit-5.1 $(if $(filter asan fuzz,$(BUILD)),,jemalloc)
+STATIC_LIBS := uring xxhash lz4 zstd luajit-5.1 stemmer utf8proc pcre2-8 $(if $(filter asan fuzz,$(BUILD)),,jemalloc)
 LIBS_FILE := $(OUT)/libs
 LIBS := -Wl,--as-needed @$(LIBS_FILE) -llzf -lssl -lcrypto -lm -lpthread -ldl
 
