@@ -65,6 +65,15 @@ enum acl_category {
     ACL_CONNECTION = 1 << 18,
     ACL_TRANSACTION = 1 << 19,
     ACL_SCRIPTING = 1 << 20,
+    ACL_JSON = 1 << 21,
+    ACL_SEARCH = 1 << 22,
+    ACL_BLOOM = 1 << 23,
+    ACL_CUCKOO = 1 << 24,
+    ACL_CMS = 1 << 25,
+    ACL_TOPK = 1 << 26,
+    ACL_TDIGEST = 1 << 27,
+    ACL_TIMESERIES = 1 << 28,
+    ACL_ARRAY = 1 << 29,
 };
 
 /* What a command does with a key, in the order in which COMMAND GETKEYSANDFLAGS prints it. */
