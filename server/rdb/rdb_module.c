@@ -32,10 +32,37 @@ void rdb_put_module_id(struct rdb_out *out, const char *name, unsigned version) 
     rdb_put_length(out, id << MODULE_VERSION_BITS | version);
 }
 
+void rdb_put_module_unsigned(struct rdb_out *out, uint64_t value) {
+    rdb_put_length(out, RDB_ITEM_UNSIGNED);
+    rdb_put_length(out, value);
+}
+
+void rdb_put_module_double(struct rdb_out *out, double value) {
+    rdb_put_length(out, RDB_ITEM_DOUBLE);
+    rdb_put_double(out, value);
+}
+
+void rdb_put_module_string(struct rdb_out *out, struct slice value) {
+    rdb_put_length(out, RDB_ITEM_STRING);
+    rdb_put_string(out, value);
+}
+
 bool rdb_expect_module_item(struct rdb_in *in, enum rdb_module_item kind) {
     uint64_t found;
     return rdb_get_length(in, &found) &&
            (found == kind || rdb_fail(in, "an item of a module's value is misplaced"));
+}
+
+bool rdb_get_module_unsigned(struct rdb_in *in, uint64_t *out) {
+    return rdb_expect_module_item(in, RDB_ITEM_UNSIGNED) && rdb_get_length(in, out);
+}
+
+bool rdb_get_module_double(struct rdb_in *in, double *out) {
+    return rdb_expect_module_item(in, RDB_ITEM_DOUBLE) && rdb_get_double(in, out);
+}
+
+bool rdb_get_module_string(struct rdb_in *in, struct rdb_text *out) {
+    return rdb_expect_module_item(in, RDB_ITEM_STRING) && rdb_get_text(in, out);
 }
 
 static bool skip_item(struct rdb_in *in, uint64_t *kind, bool *has_data) {

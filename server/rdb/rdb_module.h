@@ -24,8 +24,16 @@ enum rdb_module_item {
 #define RDB_METADATA_NAME_CHARS 4
 
 void rdb_put_module_id(struct rdb_out *out, const char *name, unsigned version);
+void rdb_put_module_unsigned(struct rdb_out *out, uint64_t value); /* Redis writes signed ones so, too */
+void rdb_put_module_double(struct rdb_out *out, double value);
+void rdb_put_module_string(struct rdb_out *out, struct slice value);
+
 /* Reads the kind of the next item, and fails if it is another. */
 bool rdb_expect_module_item(struct rdb_in *in, enum rdb_module_item kind);
+/* These read an item's kind and its value. */
+bool rdb_get_module_unsigned(struct rdb_in *in, uint64_t *out);
+bool rdb_get_module_double(struct rdb_in *in, double *out);
+bool rdb_get_module_string(struct rdb_in *in, struct rdb_text *out);
 
 /* Each of these starts behind the opcode, or behind the key. */
 
