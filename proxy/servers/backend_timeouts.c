@@ -23,9 +23,12 @@ bool backend_blocks(const struct backend *b, const struct request *r) {
     return b->is_private && is_blocking(r) && r->spec->route_kind != ROUTE_KIND_WAIT;
 }
 
-/* A replaced primary either replies promptly or is stalled or cut off, so its requests time out early. */
+/* A replaced primary may be stalled or cut off, so its requests time out early. One that has stepped down
+ * will answer them, but first stores its new role, which takes long on a slow disk. */
 static bool is_given_up(const struct upstream *u, const struct request *r, int64_t now_us) {
-    return u->demoted_us && r->sent_us <= u->demoted_us && now_us - u->demoted_us > DEMOTED_US;
+    int64_t wait_us =
+        u->identity.stepped_down ? (int64_t)u->thread->conf->request_timeout_ms * 1000 : DEMOTED_US;
+    return u->demoted_us && r->sent_us <= u->demoted_us && now_us - u->demoted_us > wait_us;
 }
 
 /* The primary can answer a fresh read in time. */
@@ -67,10 +70,9 @@ static void expire(struct backend *b, int64_t now_us, int64_t timeout_us) {
         backend_close(b, u->down_why);
         return;
     }
-    /* A blocked read may stay on a replica that answers its health checks: it receives the same writes. A
-     * blocked write waits there for its refusal, which comes late if the server's disk is slow. */
+    /* A blocked read may stay on a replica that answers its health checks: it receives the same writes. */
     bool may_stay = b->retired && backend_blocks(b, b->first) && u->latency_us &&
-                    ((b->first->spec->flags & COMMAND_READONLY) || now_us - u->demoted_us <= timeout_us);
+                    (b->first->spec->flags & COMMAND_READONLY);
     if (b->retired && !may_stay && is_given_up(u, b->first, now_us)) {
         backend_close(b, "it was replaced");
         return;

@@ -174,6 +174,14 @@ static void send_to_shared(struct upstream *u, struct slice command) {
     }
 }
 
+static void ignore_close(struct backend *b) {}
+
+/* The open connections may be held behind a request. The handshake of a new one shows whether the server is
+ * alive and knows of its replacement. */
+static void ask_identity(struct upstream *u) {
+    create(u, 0, 2, NULL, NULL, ignore_close)->retired = true;
+}
+
 void backends_demote(struct upstream *u) {
     LIST_FOR(at, next, &u->backends) {
         struct backend *b = LIST_OWNER(at, struct backend, all);
@@ -181,6 +189,8 @@ void backends_demote(struct upstream *u) {
                      b->greetings == 0;
         if (b->is_private && !b->retired) backend_close(b, "it is a replica now");
     }
+    u->identity.stepped_down = false;
+    if (u->outstanding && u->identity.has_guard) ask_identity(u);
     send_to_shared(u, SLICE("READONLY"));
 }
 

@@ -6,7 +6,7 @@ import threading
 import pytest
 import redis
 
-from lib import Deployment, wait_until
+from lib import ROOT, Counters, Deployment, wait_until
 from lib.deployment import GROUP
 
 HANDOVERS = 4
@@ -42,6 +42,22 @@ def hand_over_while(deployment, work, threads):
 def test_transactions_run_once(deployment):
     count = hand_over_while(deployment, lambda client: client.pipeline().incr("n").get("n").execute(), 6)
     assert int(deployment.proxy.client().get("n")) == count
+
+
+def test_primary_with_a_slow_disk_gives_no_error(sandbox):
+    """It holds requests until it has stored its new role, long after the proxy has learned of its successor."""
+    deployment, slow = Deployment(sandbox, use_ctl=True, tolerant=True), sandbox.folder / "slow"
+    deployment.servers[0].env.update(LD_PRELOAD=sandbox.preload_library(ROOT / "tests/failover/slow_disk.c"), TORC_TEST_SLOW_DISK=str(slow))
+    deployment.start()
+    with concurrent.futures.ThreadPoolExecutor() as pool, Counters(deployment, 2, pause_s=0.01) as counters:
+        job = pool.submit(deployment.proxy.client().blpop, "jobs", 30)
+        wait_until(lambda: deployment.primary().info("clients")["blocked_clients"], "the worker waits")
+        slow.touch()
+        deployment.hand_over()
+        deployment.proxy.client().rpush("jobs", "job")
+        assert job.result() == (b"jobs", b"job")
+        counters.wait_for_progress()
+    counters.assert_undisturbed()
 
 
 def test_watches_see_no_error(deployment):
