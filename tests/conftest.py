@@ -107,6 +107,12 @@ def valkey():
     return peer_or_skip("valkey")
 
 
+@pytest.fixture(scope="session")
+def redisvl_python():
+    """The path of a Python that has RedisVL."""
+    return peer_or_skip("redisvl").server
+
+
 def release_or_skip(folder, variable, command):
     if variable not in os.environ and not (folder / "torc-server").exists():
         pytest.skip("%s is missing: `%s` builds it from the git history" % (folder, command))
