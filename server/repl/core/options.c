@@ -51,6 +51,7 @@ static const struct conf_option options[] = {
     CONF_OPT_INT("repl-ping-replica-period", FIELD, ping_period_s, 1, INT_MAX, "10",
                  ALIAS("repl-ping-slave-period")),
     CONF_OPT_BOOL("tls-replication", FIELD, encrypted, "no", .apply = check_tls),
+    CONF_OPT_BOOL("redis-replicas-have-modules", FIELD, redis_replicas_have_modules, "no"),
     CONF_OPT_INT("repl-timeout", FIELD, timeout_s, 1, INT_MAX, "60"),
     CONF_OPT_MEMORY("repl-backlog-size", FIELD, backlog_size, 1, INT64_MAX, "1mb", .adjust = raise_backlog,
                     .apply = notify_changed),

@@ -23,6 +23,7 @@ struct repl_conf {
     struct tls_options *tls; /* borrowed; NULL until replication has started */
     bool diskless;
     int sync_delay_s, sync_replicas_max, load_mode;
+    bool redis_replicas_have_modules;
     int ping_period_s, timeout_s;
     uint64_t backlog_size;
     uint64_t sync_buffer_max; /* bytes of the stream that a replica buffers during a full sync; 0: no limit */
