@@ -9,6 +9,7 @@
  */
 #include "common/commands/describe.h"
 #include "commands/command_ids.h"
+#include "common/commands/builtin_modules.h"
 #include "common/commands/keys.h"
 #include "common/kernels/glob.h"
 #include <ctype.h>
@@ -257,7 +258,7 @@ static bool list_shows(const struct list_filter *filter, const struct command_na
     if (!command_names_has(called, spec)) return false;
     switch (filter->kind) {
     case FILTER_NONE: return true;
-    case FILTER_MODULE: return false; /* nothing in the table comes from a module */
+    case FILTER_MODULE: return builtin_module_has(filter->pattern, spec);
     case FILTER_ACLCAT: return (spec->acl & filter->category) != 0;
     case FILTER_PATTERN:
         return glob_match(filter->pattern.ptr, filter->pattern.len, spec->name, spec->name_len, true);

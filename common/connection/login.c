@@ -2,6 +2,7 @@
 #include "common/connection/login.h"
 #include "common/base/num.h"
 #include "common/base/version.h"
+#include "common/commands/builtin_modules.h"
 #include "common/connection/client_args.h"
 #include "common/connection/client_names.h"
 
@@ -55,7 +56,10 @@ void hello_reply(struct resp_writer *w, uint64_t client_id, const char *mode, co
     resp_bulk_cstr(w, "role");
     resp_bulk_cstr(w, role);
     resp_bulk_cstr(w, "modules");
-    resp_array(w, 0);
+    if (strcmp(mode, "sentinel") == 0)
+        resp_array(w, 0);
+    else
+        builtin_modules_reply(w);
     if (zone == NULL) return;
     resp_bulk_cstr(w, "availability_zone");
     resp_bulk_cstr(w, zone);

@@ -5,6 +5,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/version.h"
+#include "common/commands/builtin_modules.h"
 #include "common/commands/describe.h"
 #include "common/connection/client_args.h"
 #include "proxy/clients/monitor.h"
@@ -172,7 +173,7 @@ static void local_memory_malloc_stats(struct local_call *call) {
 
 /* Of the proxy's process; a server tells its own. */
 static void local_module_list(struct local_call *call) {
-    resp_array(call->reply, 0);
+    builtin_modules_reply(call->reply);
 }
 
 static void local_role(struct local_call *call) {

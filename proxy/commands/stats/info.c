@@ -8,6 +8,7 @@
 #include "proxy/commands/stats/info.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
+#include "common/commands/builtin_modules.h"
 #include "common/slots/slots.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/commands/fanout/copies.h"
@@ -123,6 +124,10 @@ static void write_latencystats(const struct page *p, struct buf *out) {
     }
 }
 
+static void write_modules(const struct page *p, struct buf *out) {
+    builtin_modules_info(out);
+}
+
 static void write_across(const struct page *p, struct buf *out) {
     across_stats_write_info(p->t, p->names_keys, out);
 }
@@ -149,6 +154,7 @@ static const struct section {
                 {"stats", "Stats", true, NULL, process_info_stats, true},
                 {"replication", "Replication", true, NULL, process_info_replication, false},
                 {"cpu", "CPU", true, NULL, process_info_cpu, false},
+                {"modules", "Modules", true, write_modules, NULL, false},
                 {"commandstats", "Commandstats", false, write_commandstats, NULL, false},
                 {"latencystats", "Latencystats", false, write_latencystats, NULL, false},
                 {"errorstats", "Errorstats", true, NULL, NULL, true},

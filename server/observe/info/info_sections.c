@@ -4,6 +4,7 @@
 #include "common/base/clock.h"
 #include "common/base/crc.h"
 #include "common/base/num.h"
+#include "common/commands/builtin_modules.h"
 #include "common/net/tls.h"
 #include "common/record/safeguards.h"
 #include "common/service/process.h"
@@ -253,7 +254,9 @@ static void write_cpu(struct buf *out, void *module) {
     process_write_cpu(out, true);
 }
 
-static void write_modules(struct buf *out, void *module) {}
+static void write_modules(struct buf *out, void *module) {
+    builtin_modules_info(out);
+}
 
 /* --- keyspace --- */
 

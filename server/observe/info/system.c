@@ -5,6 +5,7 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/base/version.h"
+#include "common/commands/builtin_modules.h"
 #include "common/commands/describe.h"
 #include "common/service/process.h"
 #include "common/service/restart.h"
@@ -267,7 +268,7 @@ static void cmd_shutdown(struct call *call) {
 
 /* None can be loaded. */
 static void cmd_module_list(struct call *call) {
-    resp_array(call->reply, 0);
+    builtin_modules_reply(call->reply);
 }
 
 static void cmd_module_help(struct call *call) {

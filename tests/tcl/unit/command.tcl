@@ -153,8 +153,11 @@ start_server {tags {command}} {
         }
     }
 
-    test "No module is there, and loading one is protected" {
-        assert_equal {} [r module list]
+    test "Built-in families are listed as modules, and loading one is protected" {
+        assert_equal {name ReJSON ver 80800 path {} args {}} [lindex [r module list] 0]
+        assert_equal [r module list] [dict get [r hello] modules]
+        assert_match "*module:name=search,ver=80800,*" [r info]
+        assert_equal [lsort [r command list filterby pattern json.*]] [lsort [r command list filterby module ReJSON]]
         foreach command {{load x.so} {loadex x.so} {unload x}} {
             assert_error "ERR MODULE command not allowed.*" {r module {*}$command}
         }
