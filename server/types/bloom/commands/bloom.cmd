@@ -1,0 +1,175 @@
+group bf
+acl   bloom
+
+BF.RESERVE -4
+  status      todo
+  summary     Create an empty Bloom filter
+  since       8.0.0
+  level       modules
+  flags       write denyoom fast
+  complexity  O(1)
+  key         RW insert at 1
+  route       one-slot
+  copies      same
+  args
+    key key @0
+    error_rate double
+    capacity integer
+    expansion? integer EXPANSION
+    nonscaling? token NONSCALING
+  reply       simple "OK"
+
+BF.ADD 3
+  status      todo
+  summary     Add an item to a Bloom filter, creating the filter if needed
+  since       8.0.0
+  level       modules
+  flags       write denyoom
+  complexity  O(K) for each item and sub-filter, where K is the number of hash functions.
+  key         RW insert at 1
+  route       one-slot
+  copies      same
+  args
+    key key @0
+    item string
+  reply       bool
+
+BF.MADD -3
+  status      todo
+  summary     Add items to a Bloom filter, creating the filter if needed
+  since       8.0.0
+  level       modules
+  flags       write denyoom
+  complexity  O(K) for each item and sub-filter, where K is the number of hash functions.
+  key         RW insert at 1
+  route       one-slot
+  copies      same
+  args
+    key key @0
+    item+ string
+  reply       array of bool
+
+BF.INSERT -4
+  status      todo
+  summary     Add items to a Bloom filter, with options for its creation
+  since       8.0.0
+  level       modules
+  flags       write denyoom
+  complexity  O(K) for each item and sub-filter, where K is the number of hash functions.
+  key         RW insert at 1
+  route       one-slot
+  copies      same
+  args
+    key key @0
+    capacity? integer CAPACITY
+    error? double ERROR
+    expansion? integer EXPANSION
+    nocreate? token NOCREATE
+    nonscaling? token NONSCALING
+    seed? string SEED
+    ratio? double TIGHTENING
+    item+ string ITEMS
+  reply       array of bool
+
+BF.EXISTS 3
+  status      todo
+  summary     Whether an item may be in a Bloom filter
+  since       8.0.0
+  level       modules
+  flags       readonly fast
+  complexity  O(K) for each item and sub-filter, where K is the number of hash functions.
+  key         RO access at 1
+  route       one-slot
+  args
+    key key @0
+    item string
+  reply       bool
+
+BF.MEXISTS -3
+  status      todo
+  summary     Whether each of the items may be in a Bloom filter
+  since       8.0.0
+  level       modules
+  flags       readonly fast
+  complexity  O(K) for each item and sub-filter, where K is the number of hash functions.
+  key         RO access at 1
+  route       one-slot
+  args
+    key key @0
+    item+ string
+  reply       array of bool
+
+BF.CARD 2
+  status      todo
+  summary     How many items were added to a Bloom filter
+  since       8.0.0
+  level       modules
+  flags       readonly fast
+  complexity  O(1)
+  key         RO access at 1
+  route       one-slot
+  args
+    key key @0
+  reply       int
+
+BF.INFO -2
+  status      todo
+  summary     The capacity, size and item count of a Bloom filter
+  since       8.0.0
+  level       modules
+  flags       readonly fast
+  complexity  O(1)
+  key         RO access at 1
+  route       one-slot
+  args
+    key key @0
+    field? oneof
+      capacity token CAPACITY
+      size token SIZE
+      filters token FILTERS
+      items token ITEMS
+      expansion token EXPANSION
+  reply       resp2 [int | null] | map of simple -> (int | null)
+
+BF.DEBUG 2
+  status      todo
+  summary     The parameters of each sub-filter of a Bloom filter
+  since       8.0.0
+  level       modules
+  flags       readonly fast
+  complexity  O(F) where F is the number of sub-filters.
+  key         RO access at 1
+  route       one-slot
+  args
+    key key @0
+  reply       array of bulk
+
+BF.SCANDUMP 3
+  status      todo
+  summary     The next chunk of a Bloom filter, for BF.LOADCHUNK
+  since       8.0.0
+  level       modules
+  flags       readonly fast
+  complexity  O(N) where N is the size of the chunk.
+  key         RO access at 1
+  route       one-slot
+  args
+    key key @0
+    iterator integer
+  reply       [int, bulk]
+
+BF.LOADCHUNK 4
+  status      todo
+  summary     Restore a chunk that BF.SCANDUMP returned
+  since       8.0.0
+  level       modules
+  flags       write denyoom
+  complexity  O(N) where N is the size of the chunk.
+  key         RW update at 1
+  route       one-slot
+  copies      same
+  args
+    key key @0
+    iterator integer
+    data string
+  reply       simple "OK"
