@@ -2,14 +2,13 @@
  * not report are not compared. */
 #include "proxy/servers/identity.h"
 #include "common/base/num.h"
-#include "common/record/member_state.h"
 #include "common/resp/resp_reply.h"
 #include <stdio.h>
 
 struct status {
     struct slice member, run;
-    uint64_t deployment, epoch, version;
-    bool is_primary, leads, redirects, finds_scripts, keeps_receipts;
+    uint64_t deployment, epoch, fence_epoch, version;
+    bool is_primary, redirects, finds_scripts, keeps_receipts;
 };
 
 static bool parse_status(struct slice reply, struct status *out) {
@@ -26,7 +25,7 @@ static bool parse_status(struct slice reply, struct status *out) {
         if (slice_is(key.text, "epoch")) num_parse_uint64(text.ptr, text.len, &out->epoch);
         if (slice_is(key.text, "version")) num_parse_uint64(text.ptr, text.len, &out->version);
         if (slice_is(key.text, "role")) out->is_primary = slice_is(text, "primary");
-        if (slice_is(key.text, "state")) out->leads = slice_is(text, member_state_name(MEMBER_LEADING));
+        if (slice_is(key.text, "refused")) num_parse_uint64(text.ptr, text.len, &out->fence_epoch);
         if (slice_is(key.text, "cluster")) out->redirects = slice_is(text, "1");
         if (slice_is(key.text, "finds-scripts")) out->finds_scripts = slice_is(text, "1");
         if (slice_is(key.text, "receipts")) out->keeps_receipts = slice_is(text, "1");
@@ -98,7 +97,7 @@ enum identity_result identity_check(const struct topology *map, struct upstream 
     u->identity.in_cluster = s.redirects;
     u->identity.finds_scripts = s.finds_scripts && s.member.len;
     u->identity.keeps_receipts = s.keeps_receipts && s.member.len;
-    u->identity.stepped_down = !s.leads && s.member.len;
+    u->identity.stepped_down = s.member.len && (!s.is_primary || s.fence_epoch > s.epoch);
     snprintf(u->identity.member, sizeof(u->identity.member), "%.*s", slice_shown(s.member),
              s.member.len ? s.member.ptr : "");
     if (!u->identity.has_guard) {
