@@ -445,6 +445,13 @@ bench-limits: ## what a rate limit costs, beside INCR and the peers' scripts (AR
 	@$(SUBMAKE) -s -j2 BUILD=release programs
 	@tests/bench/limits $(ARGS)
 
+.PHONY: bench-search
+bench-search: ## JSON, search and vectors, beside the modules in VALKEY_MODULES and REDIS8_MODULES (ARGS for tests/bench/search)
+	@deps/install build test bench-search
+	@-deps/peers redis8 valkey
+	@$(SUBMAKE) -s -j2 BUILD=release programs
+	@tests/bench/search $(ARGS)
+
 .PHONY: bench-workloads
 bench-workloads: ## a session store, a leaderboard and a cache, beside both peers; draws the manual's charts (ARGS for tests/bench/workloads)
 	@deps/install build test
