@@ -1,0 +1,36 @@
+/* The cursors of FT.AGGREGATE. A cursor holds the finished rows of its result, so it depends on no index and
+ * no shard. Only the user that opened it can use it, from any connection. A store has no lock of its own. */
+#ifndef TORC_SEARCH_CURSORS_H
+#define TORC_SEARCH_CURSORS_H
+
+#include "common/resp/resp_writer.h"
+
+#define SEARCH_CURSORS_MAX                    1024
+#define SEARCH_CURSORS_PER_USER_AND_INDEX_MAX 128
+#define SEARCH_CURSORS_BYTES_MAX              ((size_t)1 << 30)
+#define SEARCH_CURSOR_IDLE_MS_MAX             300000
+
+/* Zero-initialised is empty and valid. */
+struct search_cursors {
+    struct search_cursor *first;
+    size_t count, bytes;
+};
+
+/* The caller of a command that opens or uses a cursor. */
+struct search_cursor_client {
+    struct search_cursors *cursors;
+    struct slice user;
+    int64_t now_ms;
+    uint64_t random; /* for the id of a new cursor */
+};
+
+void search_cursors_deinit(struct search_cursors *cursors);
+/* Frees the cursors that have been idle for too long, and returns their number. Call it about once a second.
+ */
+size_t search_cursors_expire(struct search_cursors *cursors, int64_t now_ms);
+
+/* FT.CURSOR READ, DEL or GC. `argv` begins with that word. */
+void search_cursors_command(const struct search_cursor_client *client, const struct slice *argv, size_t argc,
+                            struct resp_writer *out);
+
+#endif

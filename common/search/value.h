@@ -1,0 +1,69 @@
+/* The values of fields and expressions. A value borrows its bytes and items. */
+#ifndef TORC_SEARCH_VALUE_H
+#define TORC_SEARCH_VALUE_H
+
+#include "common/base/buf.h"
+#include "common/search/arena.h"
+
+/* The numbers are part of the wire form. */
+enum search_value_kind {
+    SEARCH_VALUE_MISSING, /* the document has no such field, and replies leave it out */
+    SEARCH_VALUE_NULL,
+    SEARCH_VALUE_NUMBER,
+    SEARCH_VALUE_STRING,
+    SEARCH_VALUE_ARRAY,
+    SEARCH_VALUE_UNREAD, /* only within a pipeline's rows */
+};
+
+struct search_value {
+    enum search_value_kind kind;
+    uint32_t len; /* bytes of a string, items of an array */
+    union {
+        double number;
+        const char *bytes;
+        const struct search_value *items;
+    };
+};
+
+#define SEARCH_MISSING ((struct search_value){.kind = SEARCH_VALUE_MISSING})
+#define SEARCH_NULL    ((struct search_value){.kind = SEARCH_VALUE_NULL})
+
+static inline struct search_value search_value_number(double number) {
+    return (struct search_value){.kind = SEARCH_VALUE_NUMBER, .number = number};
+}
+static inline struct search_value search_value_string(struct slice text) {
+    return (struct search_value){
+        .kind = SEARCH_VALUE_STRING, .len = (uint32_t)text.len, .bytes = text.len ? text.ptr : ""};
+}
+static inline struct search_value search_value_array(const struct search_value *items, size_t count) {
+    return (struct search_value){.kind = SEARCH_VALUE_ARRAY, .len = (uint32_t)count, .items = items};
+}
+static inline struct slice search_value_slice(struct search_value string) {
+    return (struct slice){string.bytes, string.len};
+}
+static inline bool search_value_is_absent(struct search_value value) {
+    return value.kind <= SEARCH_VALUE_NULL;
+}
+
+/* False unless the value is a number, or a string that spells one. */
+bool search_value_to_number(struct search_value value, double *number);
+bool search_value_is_true(struct search_value value);
+/* A total order: absent values, numbers with NaN last, strings, arrays. */
+int search_value_order(struct search_value a, struct search_value b);
+
+#define SEARCH_NUMBER_CHARS_MAX 32
+/* As replies show a number: an integer in full, any other with 12 significant digits. */
+struct slice search_format_number(char text[SEARCH_NUMBER_CHARS_MAX], double number);
+
+/* The bytes that a copy of the value's strings and items takes, a multiple of 8. */
+size_t search_value_size(struct search_value value);
+/* Copies these to `*space`, and advances it. */
+struct search_value search_value_copy_to(char **space, struct search_value value);
+struct search_value search_value_copy(struct search_arena *arena, struct search_value value);
+
+/* Sets the text of an error reply, unless there is one already. Returns false. */
+bool search_refuse(struct buf *error, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* The arguments for "%.*s" that quote a client's word in an error. */
+#define SEARCH_QUOTED(word) (int)((word).len < 200 ? (word).len : 200), (word).ptr
+
+#endif
