@@ -1,0 +1,44 @@
+/* The index of one vector field, FLAT or HNSW. Its vectors are labelled by document numbers, which should be
+ * dense and may be used again. vector_search.h searches it. */
+#ifndef TORC_VECTOR_VECTOR_INDEX_H
+#define TORC_VECTOR_VECTOR_INDEX_H
+
+#include "common/base/budget.h"
+#include "server/vector/space.h"
+
+struct vector_index;
+
+struct vector_index_conf {
+    struct vector_space space;
+    bool is_hnsw;
+    uint32_t m, ef_construction; /* of HNSW; the graph uses at most 512 and 4,096 */
+    /* Optional. With it, the index keeps only 8-bit copies of long vectors, and reads the few that it needs
+     * exactly from their documents, in any call. Returns the label's vector number `position`, either in
+     * place or written to `buffer` (of vector_bytes); NULL if it is gone. The result must stay valid during
+     * one more call. */
+    const void *(*read)(void *owner, uint32_t label, uint32_t position, void *buffer);
+    void *owner;
+};
+
+struct vector_index *vector_index_create(const struct vector_index_conf *conf);
+/* Frees a part, or all if `budget` is NULL. True: nothing is left, and *index is NULL. After the first call
+ * `read` is not called, and open searches find nothing more. */
+bool vector_index_destroy(struct vector_index **index, struct budget *budget);
+
+/* Replaces the label's vectors by these `count` adjacent ones (copied). It is cheap if they equal those that
+ * it replaces, or those of the label that was removed last. */
+void vector_index_set(struct vector_index *index, uint32_t label, const void *vectors, size_t count);
+/* The label may be absent. */
+void vector_index_remove(struct vector_index *index, uint32_t label);
+bool vector_index_has(const struct vector_index *index, uint32_t label);
+size_t vector_index_count(const struct vector_index *index); /* of vectors */
+size_t vector_index_memory(const struct vector_index *index);
+
+/* For an empty index that is about to get existing keys: until the first vector_index_step, new vectors are
+ * only stored. Searches are complete at all times, because they scan while the graph is incomplete. */
+void vector_index_defer(struct vector_index *index);
+/* Whether vector_index_step has work. A label with very many vectors also leaves some. */
+bool vector_index_has_work(const struct vector_index *index);
+void vector_index_step(struct vector_index *index, struct budget *budget);
+
+#endif
