@@ -5,7 +5,7 @@ from speclang import Argument, Command
 TITLES = {"generic": "Keys", "string": "Strings", "bitmap": "Bitmaps", "hash": "Hashes", "list": "Lists", "set": "Sets",
           "sorted-set": "Sorted sets", "stream": "Streams", "geo": "Positions", "hyperloglog": "HyperLogLog",
           "bf": "Bloom filters", "cf": "Cuckoo filters", "cms": "Count-min sketches", "topk": "Top-k", "tdigest": "T-digests",
-          "pubsub": "Publish and subscribe", "transactions": "Transactions", "connection": "Connections",
+          "vectorset": "Vector sets", "pubsub": "Publish and subscribe", "transactions": "Transactions", "connection": "Connections",
           "server": "Server", "scripting": "Scripts and functions", "cluster": "Cluster"}
 BASELINE = (7, 0)
 INTRODUCTION = """# Commands
