@@ -1,0 +1,738 @@
+group search
+acl   search
+
+FT.AGGREGATE -3
+  status      todo
+  summary     Group, compute and sort over the documents that match a query
+  since       8.0.0
+  level       modules
+  flags       readonly
+  complexity  O(N) for N matching documents
+  route       all-shards:ok
+  across      refused
+  args
+    index string
+    query string
+    option* string
+  reply       any
+
+FT.ALIASADD 3
+  status      todo
+  summary     Give an index another name
+  since       8.0.0
+  level       modules
+  flags       write denyoom
+  complexity  O(1)
+  route       all-shards:ok
+  across      refused keeps_keys
+  args
+    alias string
+    index string
+  reply       simple "OK"
+
+FT.ALIASDEL 2
+  status      todo
+  summary     Remove an alias
+  since       8.0.0
+  level       modules
+  flags       write
+  complexity  O(1)
+  route       all-shards:ok
+  across      refused keeps_keys
+  args
+    alias string
+  reply       simple "OK"
+
+FT.ALIASUPDATE 3
+  status      todo
+  summary     Point an alias at an index, whether or not the alias exists
+  since       8.0.0
+  level       modules
+  flags       write denyoom
+  complexity  O(1)
+  route       all-shards:ok
+  across      refused keeps_keys
+  args
+    alias string
+    index string
+  reply       simple "OK"
+
+FT.ALTER -5
+  status      todo
+  summary     Add fields to an index
+  since       8.0.0
+  level       modules
+  flags       write denyoom
+  complexity  O(N) for N keys, in the background
+  route       all-shards:ok
+  across      refused keeps_keys
+  args
+    index string
+    skipinitialscan? token SKIPINITIALSCAN
+    schema token SCHEMA
+    add token ADD
+    field+ string
+  reply       simple "OK"
+
+FT.CONFIG -2
+  summary     The options of search, by their names in Redis Stack
+  since       8.0.0
+  acl         -
+  complexity  Depends on subcommand.
+
+FT.CONFIG GET 3
+  status      todo
+  summary     The value of a search option, or of all
+  since       8.0.0
+  level       modules
+  flags       readonly
+  complexity  O(1)
+  route       all-shards:ok
+  across      refused
+  args
+    option string
+  reply       resp2 (array of [bulk, bulk]) | resp3 (map of bulk -> bulk)
+
+FT.CONFIG HELP -2
+  status      todo
+  summary     The description and value of a search option
+  since       8.0.0
+  level       modules
+  flags       readonly
+  complexity  O(1)
+  route       all-shards:ok
+  across      refused
+  args
+    option? string
+  reply       any
+
+FT.CONFIG SET 4
+  status      todo
+  summary     Change a search option
+  since       8.0.0
+  level       modules
+  flags       admin noscript
+  complexity  O(1)
+  route       all-shards:ok
+  across      refused
+  args
+    option string
+    value string
+  reply       simple "OK"
+
+FT.CREATE -2
+  status      todo
+  summary     Define an index over hashes or JSON documents
+  since       8.0.0
+  level       modules
+  flags       write denyoom
+  complexity  O(N) for N keys, in the background
+  route       all-shards:ok
+  across      refused keeps_keys
+  args
+    index string
+    type? oneof ON
+      hash token HASH
+      json token JSON
+    prefixes? block PREFIX
+      count integer
+      prefix+ string
+    filter? string FILTER
+    language? string LANGUAGE
+    language-field? string LANGUAGE_FIELD
+    score? double SCORE
+    score-field? string SCORE_FIELD
+    payload-field? string PAYLOAD_FIELD
+    seconds? integer TEMPORARY
+    stopwords? block STOPWORDS
+      count integer
+      word* string
+    maxtextfields? token MAXTEXTFIELDS
+    nooffsets? token NOOFFSETS
+    nohl? token NOHL
+    nofields? token NOFIELDS
+    nofreqs? token NOFREQS
+    skipinitialscan? token SKIPINITIALSCAN
+    schema token SCHEMA
+    field+ block
+      path string
+      name? string AS
+      type oneof
+        text token TEXT
+        tag token TAG
+        numeric token NUMERIC
+        geo token GEO
+        vector token VECTOR
+      option* string
+  reply       simple "OK"
+
+FT.CURSOR -2
+  summary     Read the result of an aggregation in pages
+  since       8.0.0
+  acl         -
+  complexity  Depends on subcommand.
+
+FT.CURSOR DEL 4
+  status      todo
+  summary     Close a cursor
+  since       8.0.0
+  level       modules
+  flags       readonly
+  complexity  O(1)
+  route       all-shards:ok
+  across      refused
+  args
+    index string
+    cursor integer
+  reply       simple "OK"
+
+FT.CURSOR HELP 2
+  status      todo
+  summary     The subcommands of FT.CURSOR
+  since       8.0.0
+  level       modules
+  flags       loading stale
+  complexity  O(1)
+  route       local
+  reply       array of simple
+
+FT.CURSOR READ -4
+  status      todo
+  summary     The next page of a cursor
+  since       8.0.0
+  level       modules
+  flags       readonly
+  complexity  O(N) for N returned rows
+  route       all-shards:ok
+  across      refused
+  args
+    index string
+    cursor integer
+    count? integer COUNT
+  reply       any
+
+FT.DICTADD -3
+  status      todo
+  summary     Add words to a spelling dictionary
+  since       8.0.0
+  level       modules
+  flags       write denyoom
+  complexity  O(N) for N words in the dictionaries
+  route       all-shards:ok
+  across      refused keeps_keys
+  args
+    dictionary string
+    word+ string
+  reply       int >=0
+
+FT.DICTDEL -3
+  status      todo
+  summary     Remove words from a spelling dictionary
+  since       8.0.0
+  level       modules
+  flags       write
+  complexity  O(N) for N words in the dictionaries
+  route       all-shards:ok
+  across      refused keeps_keys
+  args
+    dictionary string
+    word+ string
+  reply       int >=0
+
+FT.DICTDUMP 2
+  status      todo
+  summary     The words of a spelling dictionary
+  since       8.0.0
+  level       modules
+  flags       readonly
+  complexity  O(N) for N words in the dictionaries
+  route       all-shards:ok
+  across      refused
+  args
+    dictionary string
+  reply       set of bulk
+
+FT.DROP -2
+  status      todo
+  summary     Remove an index, and its documents unless told to keep them
+  since       8.0.0
+  level       modules
+  flags       write
+  acl         search dangerous
+  complexity  O(1), or O(N) for N deleted documents
+  route       all-shards:ok
+  across      refused keeps_keys
+  args
+    index string
+    keepdocs? token KEEPDOCS
+  reply       simple "OK"
+
+FT.DROPINDEX -2
+  status      todo
+  summary     Remove an index, and with DD its documents
+  since       8.0.0
+  level       modules
+  flags       write
+  acl         search dangerous
+  complexity  O(1), or O(N) for N deleted documents
+  route       all-shards:ok
+  across      refused keeps_keys
+  args
+    index string
+    dd? token DD
+  reply       simple "OK"
+
+FT.EXPLAIN -3
+  status      todo
+  summary     How a query is parsed
+  since       8.0.0
+  level       modules
+  flags       readonly
+  complexity  O(1)
+  route       all-shards:ok
+  across      refused
+  args
+    index string
+    query string
+    option* string
+  reply       any
+
+FT.EXPLAINCLI -3
+  status      todo
+  summary     How a query is parsed, as a list of lines
+  since       8.0.0
+  level       modules
+  flags       readonly
+  complexity  O(1)
+  route       all-shards:ok
+  across      refused
+  args
+    index string
+    query string
+    option* string
+  reply       any
+
+FT.HYBRID -3
+  status      todo
+  summary     Combine a text search with a vector search
+  since       8.4.0
+  level       modules
+  flags       readonly
+  complexity  O(N) for N matching documents
+  route       all-shards:ok
+  across      refused
+  args
+    index string
+    query string SEARCH
+    field string VSIM
+    vector string
+    option* string
+  reply       any
+
+FT.INFO 2
+  status      todo
+  summary     The definition and statistics of an index
+  since       8.0.0
+  level       modules
+  flags       readonly
+  complexity  O(1)
+  route       all-shards:ok
+  across      refused
+  args
+    index string
+  reply       map of simple -> any
+
+FT.PROFILE -5
+  status      todo
+  summary     Run a query and report its work
+  since       8.0.0
+  level       modules
+  flags       readonly
+  complexity  O(N) for N matching documents
+  route       all-shards:ok
+  across      refused
+  args
+    index string
+    kind oneof
+      search token SEARCH
+      aggregate token AGGREGATE
+      hybrid token HYBRID
+    limited? token LIMITED
+    query string QUERY
+    option* string
+  reply       any
+
+FT.SEARCH -3
+  status      todo
+  summary     The documents that match a query
+  since       8.0.0
+  level       modules
+  flags       readonly
+  complexity  O(N) for N matching documents
+  route       all-shards:ok
+  across      refused
+  args
+    index string
+    query string
+    option* string
+  reply       any
+
+FT.SPELLCHECK -3
+  status      todo
+  summary     Corrections for the unknown terms of a query
+  since       8.0.0
+  level       modules
+  flags       readonly
+  complexity  O(N) for N terms in the index
+  route       all-shards:ok
+  across      refused
+  args
+    index string
+    query string
+    option* string
+  reply       any
+
+FT.SYNDUMP 2
+  status      todo
+  summary     The synonym groups of each term
+  since       8.0.0
+  level       modules
+  flags       readonly
+  complexity  O(N) for N synonyms
+  route       all-shards:ok
+  across      refused
+  args
+    index string
+  reply       map of bulk -> (array of bulk)
+
+FT.SYNUPDATE -4
+  status      todo
+  summary     Add terms to a group of synonyms
+  since       8.0.0
+  level       modules
+  flags       write denyoom
+  complexity  O(N) for N synonyms
+  route       all-shards:ok
+  across      refused keeps_keys
+  args
+    index string
+    group string
+    skipinitialscan? token SKIPINITIALSCAN
+    term+ string
+  reply       simple "OK"
+
+FT.TAGVALS 3
+  status      todo
+  summary     The distinct values of a tag field
+  since       8.0.0
+  level       modules
+  flags       readonly
+  acl         search dangerous
+  complexity  O(N) for N tags
+  route       all-shards:ok
+  across      refused
+  args
+    index string
+    field string
+  reply       set of bulk
+
+FT._LIST 1
+  status      todo
+  summary     The names of the database's indexes
+  since       8.0.0
+  level       modules
+  flags       readonly
+  complexity  O(N) for N indexes
+  route       all-shards:ok
+  across      refused
+  reply       set of (simple | bulk)
+
+# Between a proxy and a shard.
+
+_FT.CHANGE -2
+  status      todo
+  summary     Run a proxy's change of the search definitions
+  since       8.0.0
+  level       modules
+  flags       write
+  syscmd
+  complexity  O(1)
+  route       refused
+  across      refused keeps_keys
+  args
+    argument+ string
+  reply       any
+
+_FT.PARTIAL -2
+  status      todo
+  summary     Run one shard's part of a query
+  since       8.0.0
+  level       modules
+  flags       readonly
+  syscmd
+  complexity  O(N) for N matching documents
+  route       refused
+  across      refused
+  args
+    argument+ string
+  reply       any
+
+_FT.PURGE 2
+  status      todo
+  summary     Delete the documents of an index
+  since       8.0.0
+  level       modules
+  flags       write
+  acl         search dangerous
+  syscmd
+  complexity  O(N) for N documents
+  route       refused
+  across      refused keeps_keys
+  args
+    index string
+  reply       simple "OK"
+
+_FT.SYNC 2
+  status      todo
+  summary     Replace all search definitions by a newer version
+  since       8.0.0
+  level       modules
+  flags       write
+  acl         search admin dangerous
+  syscmd
+  complexity  O(1)
+  route       refused
+  across      refused keeps_keys
+  args
+    definitions string
+  reply       simple "OK"
+
+# In the replication streams and append-only files of Redis Stack (FT) and Redis 8 (_FT).
+
+FT._ALIASADDIFNX 3
+  status      todo
+  summary     FT.ALIASADD, unless the alias exists
+  since       8.0.0
+  level       modules
+  flags       write denyoom
+  syscmd
+  complexity  O(1)
+  route       refused
+  across      refused keeps_keys
+  args
+    argument+ string
+  reply       simple "OK"
+
+FT._ALIASDELIFX 2
+  status      todo
+  summary     FT.ALIASDEL, if the alias exists
+  since       8.0.0
+  level       modules
+  flags       write
+  syscmd
+  complexity  O(1)
+  route       refused
+  across      refused keeps_keys
+  args
+    argument+ string
+  reply       simple "OK"
+
+FT._ALTERIFNX -5
+  status      todo
+  summary     FT.ALTER, unless the field exists
+  since       8.0.0
+  level       modules
+  flags       write denyoom
+  syscmd
+  complexity  O(1)
+  route       refused
+  across      refused keeps_keys
+  args
+    argument+ string
+  reply       simple "OK"
+
+FT._CREATEIFNX -2
+  status      todo
+  summary     FT.CREATE, unless the index exists
+  since       8.0.0
+  level       modules
+  flags       write denyoom
+  syscmd
+  complexity  O(1)
+  route       refused
+  across      refused keeps_keys
+  args
+    argument+ string
+  reply       simple "OK"
+
+FT._DROPIFX -2
+  status      todo
+  summary     FT.DROP, if the index exists
+  since       8.0.0
+  level       modules
+  flags       write
+  acl         search dangerous
+  syscmd
+  complexity  O(1)
+  route       refused
+  across      refused keeps_keys
+  args
+    argument+ string
+  reply       simple "OK"
+
+FT._DROPINDEXIFX -2
+  status      todo
+  summary     FT.DROPINDEX, if the index exists
+  since       8.0.0
+  level       modules
+  flags       write
+  acl         search dangerous
+  syscmd
+  complexity  O(1)
+  route       refused
+  across      refused keeps_keys
+  args
+    argument+ string
+  reply       simple "OK"
+
+_FT._ALIASADDIFNX 3
+  status      todo
+  summary     FT.ALIASADD, unless the alias exists
+  since       8.0.0
+  level       modules
+  flags       write denyoom
+  syscmd
+  complexity  O(1)
+  route       refused
+  across      refused keeps_keys
+  args
+    argument+ string
+  reply       simple "OK"
+
+_FT._ALIASDELIFX 2
+  status      todo
+  summary     FT.ALIASDEL, if the alias exists
+  since       8.0.0
+  level       modules
+  flags       write
+  syscmd
+  complexity  O(1)
+  route       refused
+  across      refused keeps_keys
+  args
+    argument+ string
+  reply       simple "OK"
+
+_FT._ALTERIFNX -5
+  status      todo
+  summary     FT.ALTER, unless the field exists
+  since       8.0.0
+  level       modules
+  flags       write denyoom
+  syscmd
+  complexity  O(1)
+  route       refused
+  across      refused keeps_keys
+  args
+    argument+ string
+  reply       simple "OK"
+
+_FT._CREATEIFNX -2
+  status      todo
+  summary     FT.CREATE, unless the index exists
+  since       8.0.0
+  level       modules
+  flags       write denyoom
+  syscmd
+  complexity  O(1)
+  route       refused
+  across      refused keeps_keys
+  args
+    argument+ string
+  reply       simple "OK"
+
+_FT._DROPIFX -2
+  status      todo
+  summary     FT.DROP, if the index exists
+  since       8.0.0
+  level       modules
+  flags       write
+  acl         search dangerous
+  syscmd
+  complexity  O(1)
+  route       refused
+  across      refused keeps_keys
+  args
+    argument+ string
+  reply       simple "OK"
+
+_FT._DROPINDEXIFX -2
+  status      todo
+  summary     FT.DROPINDEX, if the index exists
+  since       8.0.0
+  level       modules
+  flags       write
+  acl         search dangerous
+  syscmd
+  complexity  O(1)
+  route       refused
+  across      refused keeps_keys
+  args
+    argument+ string
+  reply       simple "OK"
+
+_FT.ALIASUPDATE 3
+  status      todo
+  summary     The same as FT.ALIASUPDATE
+  since       8.0.0
+  level       modules
+  flags       write denyoom
+  syscmd
+  complexity  O(1)
+  route       refused
+  across      refused keeps_keys
+  args
+    argument+ string
+  reply       simple "OK"
+
+_FT.DICTADD -3
+  status      todo
+  summary     The same as FT.DICTADD
+  since       8.0.0
+  level       modules
+  flags       write denyoom
+  syscmd
+  complexity  O(1)
+  route       refused
+  across      refused keeps_keys
+  args
+    argument+ string
+  reply       int >=0
+
+_FT.DICTDEL -3
+  status      todo
+  summary     The same as FT.DICTDEL
+  since       8.0.0
+  level       modules
+  flags       write
+  syscmd
+  complexity  O(1)
+  route       refused
+  across      refused keeps_keys
+  args
+    argument+ string
+  reply       int >=0
+
+_FT.SYNUPDATE -4
+  status      todo
+  summary     The same as FT.SYNUPDATE
+  since       8.0.0
+  level       modules
+  flags       write denyoom
+  syscmd
+  complexity  O(1)
+  route       refused
+  across      refused keeps_keys
+  args
+    argument+ string
+  reply       simple "OK"

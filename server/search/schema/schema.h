@@ -1,0 +1,81 @@
+/* The definition of an index, as FT.CREATE gives it. A schema never changes, and is shared by counting
+ * references. FT.ALTER makes a new one, in which the old fields keep their numbers. Every text is followed by
+ * a zero byte; one that was not given has a NULL pointer. */
+#ifndef TORC_SEARCH_SCHEMA_SCHEMA_H
+#define TORC_SEARCH_SCHEMA_SCHEMA_H
+
+#include "common/base/buf.h"
+#include "common/search/arena.h"
+#include "server/vector/space.h"
+
+#define SEARCH_FIELDS_MAX      1024
+#define SEARCH_TEXT_FIELDS_MAX 128
+#define SEARCH_PREFIXES_MAX    1024
+#define SEARCH_STOP_WORDS_MAX  1024
+
+enum search_field_type {
+    SEARCH_FIELD_TEXT,
+    SEARCH_FIELD_NUMERIC,
+    SEARCH_FIELD_GEO,
+    SEARCH_FIELD_TAG,
+    SEARCH_FIELD_VECTOR,
+};
+
+struct search_field {
+    struct slice name; /* in queries; the path unless AS was given */
+    struct slice path; /* a hash's field, or a valid JSON path */
+    enum search_field_type type;
+    uint32_t number; /* its position in the schema */
+    bool sortable, unnormalized, no_index, index_empty, index_missing, suffix_trie;
+
+    /* TEXT */
+    uint32_t text_number; /* its position among the text fields */
+    double weight;
+    bool no_stem;
+
+    /* TAG */
+    char separator; /* 0: a value is one tag, the default for JSON */
+    bool case_sensitive;
+
+    /* VECTOR */
+    struct vector_space space;
+    bool is_hnsw;
+    uint32_t m, ef_construction, ef_runtime;
+    double epsilon;
+};
+
+struct search_schema {
+    struct slice name;
+    bool on_json;
+    struct slice *prefixes; /* at least one, which may be empty */
+    uint32_t prefix_count;
+    struct slice filter_text;
+    struct search_expr *filter; /* NULL: none. It reads fields by their names, and __key. */
+    struct slice language;      /* in lower case; always set */
+    double score;
+    struct slice language_field, score_field, payload_field; /* like a field's path */
+    bool has_stop_words;                                     /* false: the default list */
+    struct slice *stop_words;                                /* as they were given */
+    uint32_t stop_word_count;
+    bool no_offsets, no_highlight, no_fields, no_frequencies, max_text_fields;
+    int64_t temporary_ms; /* 0: it stays */
+
+    struct search_field *fields;
+    uint32_t field_count, text_field_count;
+
+    uint32_t references;
+    struct search_arena arena; /* holds all of the above */
+};
+
+/* `args` are FT.CREATE's, from the index's name on (copied). Returns one reference, or NULL and an error
+ * reply's text. */
+const struct search_schema *search_schema_parse(const struct slice *args, size_t count, struct buf *error);
+const struct search_schema *search_schema_retain(const struct search_schema *schema);
+void search_schema_release(const struct search_schema **schema);
+
+/* NULL if no field has that name. */
+const struct search_field *search_schema_field(const struct search_schema *schema, struct slice name);
+bool search_schema_has_prefix_of(const struct search_schema *schema, struct slice key);
+const char *search_field_type_name(enum search_field_type type); /* "TEXT" */
+
+#endif
