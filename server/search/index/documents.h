@@ -1,0 +1,91 @@
+/* The document table of an index. A key keeps its number while it is indexed; a new key gets the lowest free
+ * one. Documents that are due or in a hidden slot stay in all postings, but are not visible. */
+#ifndef TORC_SEARCH_DOCUMENTS_H
+#define TORC_SEARCH_DOCUMENTS_H
+
+#include "common/base/hash.h"
+#include "server/ds/table.h"
+
+#define SEARCH_NO_DOCUMENT    UINT32_MAX
+#define SEARCH_PAGE_DOCUMENTS 256
+
+/* The part of a document that few queries read. */
+struct search_record {
+    /* Versions of the index. A query that yields must skip documents created after its start, or it could
+     * find a key twice. Any write to the key counts as a change. */
+    uint64_t created, changed;
+    uint32_t number, key_len;
+    uint32_t max_frequency; /* of its terms */
+    uint16_t slot;
+    char key[];
+};
+
+struct search_document {
+    struct search_record *record; /* NULL: the number is free */
+    uint64_t key_order;           /* where these differ, they are ordered as the keys are */
+    uint32_t length;              /* its words without stop words, each counted by its field's weight */
+    float score;
+};
+
+/* What a document has in one column; all zero if nothing. */
+union search_cell {
+    uint64_t bits;
+    void *pointer;
+};
+
+struct search_page {
+    struct search_document documents[SEARCH_PAGE_DOCUMENTS];
+    union search_cell *columns[]; /* each NULL until it is written */
+};
+
+struct search_documents {
+    uint32_t end;               /* above all numbers in use; it never shrinks within a generation */
+    uint32_t count;             /* of visible documents */
+    uint32_t hidden_count;      /* of the others */
+    uint64_t total_length;      /* of visible documents */
+    uint64_t *visible;          /* a bit for each number below `end` */
+    uint64_t *used, *full;      /* a bit for each number; for each word of `used` */
+    struct search_page **pages; /* NULL where no number is in use */
+    uint32_t page_capacity, column_count;
+    uint32_t first_free; /* no lower number is free */
+    struct table by_key; /* of records */
+    const struct hash_secret *secret;
+};
+
+static inline bool search_document_is_visible(const struct search_documents *d, uint32_t number) {
+    return number < d->end && (d->visible[number / 64] >> (number % 64) & 1);
+}
+/* The first visible document from this number on, or SEARCH_NO_DOCUMENT. */
+uint32_t search_documents_next(const struct search_documents *d, uint32_t from);
+
+/* For these three, the number must be in use. */
+static inline struct search_document *search_document(const struct search_documents *d, uint32_t number) {
+    return &d->pages[number / SEARCH_PAGE_DOCUMENTS]->documents[number % SEARCH_PAGE_DOCUMENTS];
+}
+static inline struct slice search_document_key(const struct search_documents *d, uint32_t number) {
+    const struct search_record *record = search_document(d, number)->record;
+    return (struct slice){record->key, record->key_len};
+}
+static inline union search_cell search_document_cell(const struct search_documents *d, uint32_t number,
+                                                     uint32_t column) {
+    const union search_cell *cells = d->pages[number / SEARCH_PAGE_DOCUMENTS]->columns[column];
+    return cells ? cells[number % SEARCH_PAGE_DOCUMENTS] : (union search_cell){0};
+}
+
+/* --- for this folder --- */
+
+void search_documents_init(struct search_documents *d, const struct hash_secret *secret,
+                           uint32_t column_count);
+void search_documents_deinit(struct search_documents *d); /* it must be empty */
+uint32_t search_documents_find(const struct search_documents *d, struct slice key);
+uint32_t search_documents_next_used(const struct search_documents *d, uint32_t from);
+/* The new document is visible. */
+uint32_t search_documents_add(struct search_documents *d, struct slice key);
+/* Its cells must be zero. */
+void search_documents_remove(struct search_documents *d, uint32_t number);
+void search_document_set_visible(struct search_documents *d, uint32_t number, bool visible);
+void search_document_set_length(struct search_documents *d, uint32_t number, uint32_t length);
+void search_document_set_cell(struct search_documents *d, uint32_t number, uint32_t column,
+                              union search_cell cell);
+
+#endif

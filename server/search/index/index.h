@@ -1,0 +1,77 @@
+/* The contents of a search index: the keys of one database, as one schema sees them.
+ *
+ * A query calls search_index_prepare at the start of each slice, and then reads documents.h, terms.h and
+ * numbers.h. Their pointers and readers are valid while `version` stays the same. */
+#ifndef TORC_SEARCH_INDEX_H
+#define TORC_SEARCH_INDEX_H
+
+#include "common/base/budget.h"
+#include "common/base/buf.h"
+#include "common/base/list.h"
+#include "server/search/index/documents.h"
+
+struct entry;
+struct keyspace;
+struct search_schema;
+
+/* Keeps all indexes of a server up to date. It listens to the change feed only while there is an index. */
+struct search_indexer;
+struct search_indexer *search_indexer_create(struct keyspace *ks);
+void search_indexer_destroy(struct search_indexer **indexer); /* after its indexes */
+/* Background work: building, linking vectors, freeing. */
+bool search_indexer_has_work(const struct search_indexer *indexer);
+void search_indexer_step(struct search_indexer *indexer, struct budget *budget);
+struct search_stemmers *search_indexer_stemmers(struct search_indexer *indexer);
+
+struct search_failures {
+    uint64_t count;
+    struct buf last_error, last_key;
+};
+
+/* Read-only outside this folder. */
+struct search_index {
+    struct search_indexer *indexer;
+    const struct search_schema *schema;
+    struct keyspace *keyspace;
+    int db;
+    uint64_t version; /* grows with each change */
+    /* Grows when keys are replaced in bulk or slots change. A query that began before must start again. */
+    uint64_t generation;
+    struct search_documents *documents; /* within `contents` */
+    struct search_contents *contents;
+    struct search_failures failures, *field_failures;
+    uint64_t indexing_cycles;
+    struct link link;
+};
+
+/* The schema is borrowed until search_index_destroy. Existing keys are indexed in slices. */
+struct search_index *search_index_create(struct search_indexer *indexer, const struct search_schema *schema,
+                                         int db);
+/* The contents are freed in the background. */
+void search_index_destroy(struct search_index **index);
+
+/* Continues the build, and hides what is due or in a hidden slot. True: the visible documents and all
+ * statistics are exact at the keyspace's time. False: the budget is spent. NULL is an unlimited budget. */
+bool search_index_prepare(struct search_index *index, struct budget *budget);
+bool search_index_is_building(const struct search_index *index);
+double search_index_progress(const struct search_index *index); /* of the build, 0 to 1 */
+
+bool search_index_is_stop_word(const struct search_index *index, struct slice folded);
+/* SEARCH_NO_DOCUMENT unless the key is a visible document. */
+uint32_t search_index_find(const struct search_index *index, struct slice key);
+/* The hash or JSON value of a document. Read a hash with hash_fields.h, which leaves out due fields. */
+const struct entry *search_index_entry(const struct search_index *index, uint32_t document);
+/* Fields are numbered by their position in the schema. This may hold documents that are not visible. */
+struct vector_index *search_index_vectors(const struct search_index *index, uint32_t field);
+/* The first value of a SORTABLE text or tag field, in lower case unless it is UNF. False: it has none. */
+bool search_index_sort_text(const struct search_index *index, uint32_t field, uint32_t document,
+                            struct slice *text);
+
+struct search_index_stats {
+    uint64_t terms, records, positions, position_bytes, blocks;
+    /* `total_bytes` is the sum of the others. */
+    size_t total_bytes, document_bytes, term_bytes, number_bytes, sortable_bytes, vector_bytes;
+};
+struct search_index_stats search_index_stats(const struct search_index *index);
+
+#endif
