@@ -1,0 +1,414 @@
+group json
+acl   json
+
+JSON.SET -4
+  status      todo
+  summary     Set the values at a path, or create a document
+  since       8.0.0
+  level       modules
+  flags       write denyoom
+  complexity  O(M+N) where M is the number of values that the path visits, and N is the size of the old and new values.
+  key         RW update at 1
+  route       one-slot
+  copies      same
+  args
+    key key @0
+    path string
+    value string
+    condition? oneof
+      nx token NX
+      xx token XX
+    fpha? oneof FPHA since=8.8.0
+      fp16 token FP16
+      bf16 token BF16
+      fp32 token FP32
+      fp64 token FP64
+  reply       simple "OK" | null
+
+JSON.MSET -4
+  status      todo
+  summary     Set values in several documents at once
+  since       8.0.0
+  level       modules
+  flags       write denyoom
+  complexity  That of JSON.SET for each key.
+  key         RW update at 1 to -1 step 3
+  route       one-slot
+  copies      same
+  effect      values
+  args
+    triplet+ block
+      key key @0
+      path string
+      value string
+  reply       simple "OK" | null
+
+JSON.MERGE -4
+  status      todo
+  summary     Apply a merge patch to the values at a path
+  since       8.0.0
+  level       modules
+  flags       write denyoom
+  complexity  O(M+N) where M is the number of values that the path visits, and N is the size of the patch.
+  key         RW update at 1
+  route       one-slot
+  copies      same
+  args
+    key key @0
+    path string
+    value string
+  reply       simple "OK" | null
+
+JSON.GET -2
+  status      todo
+  summary     The values at one or more paths, as JSON text
+  since       8.0.0
+  level       modules
+  flags       readonly
+  complexity  O(M+N) where M is the number of values that the path visits, and N is the size of the reply.
+  key         RO access at 1
+  route       one-slot
+  args
+    key key @0
+    indent? string INDENT
+    newline? string NEWLINE
+    space? string SPACE
+    path* string
+  reply       bulk | null
+
+JSON.MGET -3
+  status      todo
+  summary     The values at one path in several documents
+  since       8.0.0
+  level       modules
+  flags       readonly
+  complexity  That of JSON.GET for each key.
+  key         RO access at 1 to -2
+  route       one-slot
+  args
+    key+ key @0
+    path string
+  reply       array of (bulk | null)
+
+JSON.DEL -2
+  status      todo
+  summary     Delete the values at a path
+  since       8.0.0
+  level       modules
+  flags       write
+  complexity  O(M+N) where M is the number of values that the path visits, and N is the size of the deleted values.
+  key         RW delete at 1
+  route       one-slot
+  copies      same
+  args
+    key key @0
+    path? string
+  reply       int >=0
+
+JSON.FORGET -2
+  status      todo
+  summary     Another name for JSON.DEL
+  since       8.0.0
+  level       modules
+  flags       write
+  complexity  O(M+N) where M is the number of values that the path visits, and N is the size of the deleted values.
+  key         RW delete at 1
+  route       one-slot
+  copies      same
+  args
+    key key @0
+    path? string
+  reply       int >=0
+
+JSON.CLEAR -2
+  status      todo
+  summary     Empty the arrays and objects at a path, and set the numbers there to zero
+  since       8.0.0
+  level       modules
+  flags       write
+  complexity  O(M+N) where M is the number of values that the path visits, and N is the size of the deleted values.
+  key         RW update at 1
+  route       one-slot
+  copies      same
+  args
+    key key @0
+    path? string
+  reply       int >=0
+
+JSON.TYPE -2
+  status      todo
+  summary     The types of the values at a path
+  since       8.0.0
+  level       modules
+  flags       readonly
+  complexity  O(M) where M is the number of values that the path visits.
+  key         RO access at 1
+  route       one-slot
+  args
+    key key @0
+    path? string
+  reply       any
+
+JSON.RESP -2
+  status      todo
+  summary     The values at a path, as nested replies
+  since       8.0.0
+  level       modules
+  flags       readonly
+  complexity  O(M+N) where M is the number of values that the path visits, and N is the size of the reply.
+  key         RO access at 1
+  route       one-slot
+  args
+    key key @0
+    path? string
+  reply       any
+
+JSON.TOGGLE 3
+  status      todo
+  summary     Negate the booleans at a path
+  since       8.0.0
+  level       modules
+  flags       write
+  complexity  O(M) where M is the number of values that the path visits.
+  key         RW access update at 1
+  route       one-slot
+  copies      same
+  args
+    key key @0
+    path string
+  reply       bulk | array of (int | null)
+
+JSON.NUMINCRBY 4
+  status      todo
+  summary     Add to the numbers at a path
+  since       8.0.0
+  level       modules
+  flags       write
+  complexity  O(M) where M is the number of values that the path visits.
+  key         RW access update at 1
+  route       one-slot
+  copies      same
+  args
+    key key @0
+    path string
+    value double
+  reply       resp2 bulk | resp3 array of (int | double | null)
+
+JSON.NUMMULTBY 4
+  status      todo
+  summary     Multiply the numbers at a path
+  since       8.0.0
+  level       modules
+  flags       write
+  complexity  O(M) where M is the number of values that the path visits.
+  key         RW access update at 1
+  route       one-slot
+  copies      same
+  args
+    key key @0
+    path string
+    value double
+  reply       resp2 bulk | resp3 array of (int | double | null)
+
+JSON.NUMPOWBY 4
+  status      todo
+  summary     Raise the numbers at a path to a power
+  since       8.0.0
+  level       modules
+  flags       write
+  complexity  O(M) where M is the number of values that the path visits.
+  key         RW access update at 1
+  route       one-slot
+  copies      same
+  args
+    key key @0
+    path string
+    value double
+  reply       resp2 bulk | resp3 array of (int | double | null)
+
+JSON.STRAPPEND -3
+  status      todo
+  summary     Append to the strings at a path
+  since       8.0.0
+  level       modules
+  flags       write denyoom
+  complexity  O(M) where M is the number of values that the path visits.
+  key         RW access update at 1
+  route       one-slot
+  copies      same
+  args
+    key key @0
+    path? string
+    value string
+  reply       int | null | array of (int | null)
+
+JSON.STRLEN -2
+  status      todo
+  summary     The lengths of the strings at a path
+  since       8.0.0
+  level       modules
+  flags       readonly
+  complexity  O(M) where M is the number of values that the path visits.
+  key         RO access at 1
+  route       one-slot
+  args
+    key key @0
+    path? string
+  reply       int | null | array of (int | null)
+
+JSON.ARRAPPEND -4
+  status      todo
+  summary     Append values to the arrays at a path
+  since       8.0.0
+  level       modules
+  flags       write denyoom
+  complexity  O(M) where M is the number of values that the path visits.
+  key         RW access update at 1
+  route       one-slot
+  copies      same
+  args
+    key key @0
+    path string
+    value+ string
+  reply       int | null | array of (int | null)
+
+JSON.ARRINSERT -5
+  status      todo
+  summary     Insert values into the arrays at a path
+  since       8.0.0
+  level       modules
+  flags       write denyoom
+  complexity  O(M) where M is the number of values that the path visits.
+  key         RW access update at 1
+  route       one-slot
+  copies      same
+  args
+    key key @0
+    path string
+    index integer
+    value+ string
+  reply       int | null | array of (int | null)
+
+JSON.ARRINDEX -4
+  status      todo
+  summary     The first index of a value in each array at a path
+  since       8.0.0
+  level       modules
+  flags       readonly
+  complexity  O(M+N) where M is the number of values that the path visits, and N is the size of the arrays.
+  key         RO access at 1
+  route       one-slot
+  args
+    key key @0
+    path string
+    value string
+    range? block
+      start integer
+      stop? integer
+  reply       int | null | array of (int | null)
+
+JSON.ARRLEN -2
+  status      todo
+  summary     The lengths of the arrays at a path
+  since       8.0.0
+  level       modules
+  flags       readonly
+  complexity  O(M) where M is the number of values that the path visits.
+  key         RO access at 1
+  route       one-slot
+  args
+    key key @0
+    path? string
+  reply       int | null | array of (int | null)
+
+JSON.ARRPOP -2
+  status      todo
+  summary     Remove and return one element of each array at a path
+  since       8.0.0
+  level       modules
+  flags       write
+  complexity  O(M) where M is the number of values that the path visits.
+  key         RW access update at 1
+  route       one-slot
+  copies      same
+  args
+    key key @0
+    target? block
+      path string
+      index? integer
+  reply       bulk | null | array of (bulk | null)
+
+JSON.ARRTRIM 5
+  status      todo
+  summary     Keep only a range of each array at a path
+  since       8.0.0
+  level       modules
+  flags       write
+  complexity  O(M+N) where M is the number of values that the path visits, and N is the size of the deleted values.
+  key         RW access update at 1
+  route       one-slot
+  copies      same
+  args
+    key key @0
+    path string
+    start integer
+    stop integer
+  reply       int | null | array of (int | null)
+
+JSON.OBJKEYS -2
+  status      todo
+  summary     The names of the members of the objects at a path
+  since       8.0.0
+  level       modules
+  flags       readonly
+  complexity  O(M+N) where M is the number of values that the path visits, and N is the size of the reply.
+  key         RO access at 1
+  route       one-slot
+  args
+    key key @0
+    path? string
+  reply       null | array of (bulk | null | array of bulk)
+
+JSON.OBJLEN -2
+  status      todo
+  summary     The numbers of members of the objects at a path
+  since       8.0.0
+  level       modules
+  flags       readonly
+  complexity  O(M) where M is the number of values that the path visits.
+  key         RO access at 1
+  route       one-slot
+  args
+    key key @0
+    path? string
+  reply       int | null | array of (int | null)
+
+JSON.DEBUG -2
+  summary     Inspect JSON documents
+  since       8.0.0
+  level       modules
+  complexity  Depends on subcommand.
+
+JSON.DEBUG MEMORY -3
+  status      todo
+  summary     The memory of the values at a path, in bytes
+  since       8.0.0
+  level       modules
+  flags       readonly
+  complexity  O(M) where M is the number of values that the path visits.
+  key         RO at 2
+  route       one-slot
+  args
+    key key @0
+    path? string
+  reply       int | array of int
+
+JSON.DEBUG HELP 2
+  status      todo
+  summary     The subcommands of JSON.DEBUG
+  since       8.0.0
+  level       modules
+  flags       readonly
+  complexity  O(1)
+  route       local
+  reply       array of any
