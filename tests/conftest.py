@@ -102,6 +102,17 @@ def redis8():
     return peer_or_skip("redis8")
 
 
+@pytest.fixture
+def redis8_with(sandbox, redis8):
+    """`redis8_with("BF.ADD", *options)` starts a Redis 8.8, and skips the test unless it has that command of a module."""
+    def start(command, *options):
+        server = sandbox.server(*options, program=redis8.server)
+        if server.connect().run("COMMAND", "INFO", command) == [None]:
+            pytest.skip("REDIS8_MODULES names no module with " + command)
+        return server
+    return start
+
+
 @pytest.fixture(scope="session")
 def valkey():
     return peer_or_skip("valkey")

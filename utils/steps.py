@@ -82,7 +82,7 @@ REDIS = "redis-server"
 NO_PLANTS = "TORC_TEST_SKIP=*planted*"  # planted bugs test the checkers, so the soak searches for them
 
 # The build step behind each fixture of tests/conftest.py that needs one.
-FIXTURE_NEEDS = {"peer|redis7|redis8|valkey|redisvl_python": PEERS, "npm_packages": NPM, "released": RELEASED}
+FIXTURE_NEEDS = {"peer|redis7|redis8|redis8_with|valkey|redisvl_python": PEERS, "npm_packages": NPM, "released": RELEASED}
 # Steps of pytest_files(), by the beginning of their names.
 BUSY_FILES = ("matrix", "applications", "compression", "differential", "memory", "scaling-grow", "view-browser")
 LONG_FILES = ("matrix", "migration", "failover", "transactions", "manual-upgrade")

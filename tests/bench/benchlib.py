@@ -17,6 +17,7 @@ import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import Connection, ReplyError, ports, wait_until
+from lib.peers import module_options
 from lib.process import Process
 from lib.resp import encode
 
@@ -137,7 +138,7 @@ class Server:
         self.title = TITLES[kind] + (" (epoll)" if engine == "epoll" else "")
         command = [binary_of(kind), "--port", str(self.port)]
         if kind in OTHERS:
-            command += ["--save", "", "--appendonly", "no"]
+            command += ["--save", "", "--appendonly", "no", *module_options(command[0])]
         elif kind != "ok":
             command += ["--save", ""]
         if engine and kind not in OTHERS:

@@ -99,9 +99,18 @@ class Runner:
         return int(b.load(self.servers[kind], lines, connections=1, pipeline=min(cycles, 1024) * len(lines), at_rest=1,
                           engine="epoll", requests=cycles * len(lines), sequence=sequence, keyspace=10**12)["server_cpu_ns"])
 
+    def knows(self, kind: str, lines: list[str]) -> bool:
+        names = [rowlib.command_of(line, self.commands).replace(" ", "|") for line in lines]
+        return kind not in b.OTHERS or not names or all(self.clients[kind].call("COMMAND", "INFO", *names))
+
+    def can_hold(self, kind: str, data: Data) -> bool:
+        return all(self.knows(kind, data.expand(data.variables.get(step, ""))) for step in ("once", "first", "fill", "then"))
+
     def fill(self, kind: str, data: Data) -> None:
         self.clients[kind].call("FLUSHALL", "SYNC")
-        for step, cycles in (("once", 1), ("fill", data.keys * data.elements), ("then", data.keys)):
+        if not self.can_hold(kind, data):
+            return
+        for step, cycles in (("once", 1), ("first", data.keys), ("fill", data.keys * data.elements), ("then", data.keys)):
             self.send(kind, data.expand(data.variables.get(step, "")), cycles, 0)
         self.check_data(kind, data)
 
@@ -125,8 +134,7 @@ class Runner:
     def kinds_for(self, row: Row) -> list[str]:
         """The servers that have the row's commands."""
         def serves(kind: str) -> bool:
-            names = [rowlib.command_of(line, self.commands).replace(" ", "|") for line in self.lines_for(kind, row)]
-            return not row.has("without", kind) and all(self.clients[kind].call("COMMAND", "INFO", *names))
+            return not row.has("without", kind) and self.can_hold(kind, row.data) and self.knows(kind, self.lines_for(kind, row))
         return [kind for kind in self.clients if kind not in b.OTHERS or serves(kind)]
 
     def advance(self, row: Row, shape: Shape) -> int:

@@ -68,6 +68,7 @@ bool dialect_compares(enum dialect dialect, const struct command_spec *spec) {
         CMD_XACK,   CMD_XPENDING, CMD_XRANGE, CMD_XDEL};
     if (is_one_of(spec->id, supporting, sizeof supporting / sizeof *supporting)) return true;
     if (strcmp(spec->docs->group, "cluster") == 0) return false; /* cluster mode is off here */
+    if (spec->feature_level) return dialect == REDIS_8;
     if (spec->id == CMD_BITCOUNT) return dialect == VALKEY;
     for (size_t i = 0; i < NEWER_WORDS; i++)
         if (newer_words[i].command == spec->id && (newer_words[i].dialects & dialect)) return true;

@@ -9,6 +9,7 @@
  */
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
+#include "common/commands/feature_level.h"
 #include "tests/differential/duel.h"
 #include "tests/differential/edges.h"
 #include "tests/differential/shrink.h"
@@ -141,14 +142,15 @@ static bool probe(struct duel *d, const struct declared *declared) {
     return shows;
 }
 
-/* Every built command was called and answered; those that cannot be are named with their reason. */
+/* Every built command of the base level was called and answered; those that cannot be are named with their
+ * reason. */
 static bool all_exercised(const struct duel *d, bool same_program) {
     bool all = true;
     unsigned built = 0, exempt = 0;
     for (unsigned id = 0; id < command_count_all(); id++) {
         const struct command_spec *spec = command_by_id(id);
         const struct rule *rule = rule_of(spec);
-        if (spec->todo || !spec->docs->reply || command_is_container(spec)) continue;
+        if (spec->todo || !spec->docs->reply || command_is_container(spec) || spec->feature_level) continue;
         built++;
         if (rule->reason) {
             exempt++;
@@ -174,6 +176,10 @@ static bool pool_exercised(const struct duel *d, const struct generator *g) {
         all = false;
     }
     printf("%zu commands were compared\n", g->pool_count);
+    unsigned lacking = 0;
+    for (unsigned id = 0; id < command_count_all(); id++)
+        lacking += command_by_id(id)->feature_level == FEATURE_LEVEL_MODULES && !d->reference_arity[id];
+    if (lacking) printf("%u were left out: the reference lacks them (see REDIS8_MODULES)\n", lacking);
     return all;
 }
 

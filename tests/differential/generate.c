@@ -646,6 +646,7 @@ static void one(struct generator *g, unsigned session, const struct command_spec
 /* --- rounds --- */
 
 static bool in_scope(const struct generator *g, const struct command_spec *spec) {
+    if (spec->feature_level && g->scope != SCOPE_NEWER) return false; /* only Redis 8 can have such data */
     switch (g->scope) {
     case SCOPE_ALL: return true;
     case SCOPE_SCRIPTS: return strcmp(spec->docs->group, "scripting") == 0;

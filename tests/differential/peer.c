@@ -20,6 +20,7 @@
 #include <unistd.h>
 
 #define START_TRIES 1000 /* of 10 ms */
+#define ARGS_MAX    64
 #define SILENCE_MS  20000
 
 static int connect_to_port(uint16_t port) {
@@ -48,6 +49,23 @@ static int connect_to(const struct peer *peer) {
     return fd;
 }
 
+/* The files that Redis 8 is to load, between colons; NULL for any other program. */
+static char *modules_of(const struct peer *peer) {
+    char *modules = getenv("REDIS8_MODULES"), version[128] = "";
+    int ends[2];
+    if (modules == NULL || pipe2(ends, O_CLOEXEC) < 0) return NULL;
+    pid_t child = fork();
+    if (child == 0) {
+        dup2(ends[1], 1);
+        execl(peer->program, peer->program, "--version", (char *)NULL);
+        _exit(127);
+    }
+    close(ends[1]);
+    waitpid(child, NULL, 0);
+    bool is_redis_8 = read(ends[0], version, sizeof version - 1) > 0 && strstr(version, "Redis server v=8.");
+    return is_redis_8 && strcmp(peer->name, "redis") == 0 ? mem_strdup(modules) : NULL;
+}
+
 static void run_program(const struct peer *peer) {
     char socket_path[96];
     snprintf(socket_path, sizeof socket_path, "%s/socket", peer->folder);
@@ -57,10 +75,20 @@ static void run_program(const struct peer *peer) {
     dup2(null, 0);
     dup2(log, 1);
     dup2(log, 2);
-    execl(peer->program, peer->program, "--port", "0", "--unixsocket", socket_path, "--save", "",
+    // clang-format off
+    const char *argv[ARGS_MAX] = {peer->program, "--port", "0", "--unixsocket", socket_path, "--save", "",
           "--appendonly", "no", "--enable-debug-command", "yes", "--enable-protected-configs", "yes",
-          "--proto-max-bulk-len", "1mb", "--client-output-buffer-limit", "pubsub 0 0 0", "--daemonize", "no",
-          (char *)NULL);
+          "--proto-max-bulk-len", "1mb", "--client-output-buffer-limit", "pubsub 0 0 0", "--daemonize", "no"};
+    // clang-format on
+    size_t argc = 0;
+    while (argv[argc])
+        argc++;
+    for (char *rest = modules_of(peer); rest && *rest;) {
+        must(argc + 2 < ARGS_MAX);
+        argv[argc++] = "--loadmodule";
+        argv[argc++] = strsep(&rest, ":");
+    }
+    execv(peer->program, (char **)argv);
     _exit(127);
 }
 

@@ -7,6 +7,7 @@ import redis
 import redis.backoff
 import redis.retry
 
+from .peers import module_options
 from .process import Process
 from .resp import Connection
 from .wait import TIMEOUT_S, wait_until
@@ -127,7 +128,8 @@ class Server(Node):
 
     def leading_arguments(self):
         return ["--dir", self.folder, "--save", "", "--repl-diskless-sync-delay", 0, "--enable-debug-command", "local",
-                "--protected-mode", "no" if self.machine else "yes", *(["--tls-replication", "yes"] if self.tls else [])]
+                "--protected-mode", "no" if self.machine else "yes", *(["--tls-replication", "yes"] if self.tls else []),
+                *module_options(self.program)]
 
     def follows(self, primary):
         """Whether it is a replica of `primary`, and its link is up."""

@@ -34,3 +34,11 @@ def find_peer(name: str) -> Peer:
     if found.returncode != 0:
         raise PeerMissing(found.stderr.strip())
     return Peer(name, found.stdout.strip())
+
+
+def module_options(program: str) -> list[str]:
+    """If the program is the Redis 8 peer: the options that load the files in REDIS8_MODULES, which colons separate."""
+    files = [file for file in os.environ.get("REDIS8_MODULES", "").split(":") if file]
+    if not files or str(program) != find_peer("redis8").server:
+        return []
+    return [word for file in files for word in ("--loadmodule", file)]
