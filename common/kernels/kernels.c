@@ -4,6 +4,15 @@
 
 struct kernels kernels;
 
+#if defined(__x86_64__)
+#include <cpuid.h>
+
+static bool has_f16c(void) { /* clang 14 has no builtin for it */
+    unsigned eax, ebx, ecx, edx;
+    return __get_cpuid(1, &eax, &ebx, &ecx, &edx) && (ecx & bit_F16C);
+}
+#endif
+
 unsigned kernels_cpu_features(void) {
     unsigned features = 0;
 #if defined(__x86_64__)
@@ -12,7 +21,7 @@ unsigned kernels_cpu_features(void) {
     if (__builtin_cpu_supports("pclmul")) features |= CPU_CARRYLESS;
     if (!__builtin_cpu_supports("popcnt")) return features; /* code for vectors may use it */
     features |= CPU_POPCOUNT;
-    if (!__builtin_cpu_supports("avx2")) return features;
+    if (!__builtin_cpu_supports("avx2") || !has_f16c()) return features;
     features |= CPU_VECTORS;
     if (__builtin_cpu_supports("avx512f") && __builtin_cpu_supports("avx512vpopcntdq"))
         features |= CPU_VECTOR_POPCOUNT;
@@ -28,6 +37,7 @@ struct kernels kernels_for(unsigned features) {
     struct kernels table = {0};
     kernels_choose_bitwise(&table, features);
     kernels_choose_crc64(&table, features);
+    kernels_choose_distance(&table, features);
     kernels_choose_integers(&table, features);
     kernels_choose_registers(&table, features);
     kernels_choose_search(&table, features);

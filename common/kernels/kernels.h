@@ -18,6 +18,16 @@ struct sorted_integers {
     unsigned width; /* 2, 4 or 8 bytes */
 };
 
+enum kernel_number {
+    KERNEL_FLOAT32,
+    KERNEL_FLOAT64,
+    KERNEL_BFLOAT16,
+    KERNEL_FLOAT16,
+    KERNEL_INT8,
+    KERNEL_UINT8
+};
+
+#define KERNEL_COMPONENTS_MAX  65536
 #define KERNEL_REGISTER_VALUES 64 /* a register of a HyperLogLog has six bits */
 
 struct kernels {
@@ -44,6 +54,15 @@ struct kernels {
     /* Passes over sparse runs while they fit into *registers, which it reduces. Returns their bytes. */
     size_t (*skip_runs)(const void *runs, size_t len, unsigned *registers);
 
+    /* Of two vectors with at most KERNEL_COMPONENTS_MAX components: the sum of a[i] * b[i], and that of the
+     * squares of a[i] - b[i]. Integers are summed exactly, and 16-bit floats as 32-bit ones. */
+    double (*dot)(enum kernel_number type, const void *a, const void *b, size_t count);
+    double (*squared_distance)(enum kernel_number type, const void *a, const void *b, size_t count);
+    /* A faster `dot` for components from -127 to 127. */
+    int32_t (*dot_codes)(const int8_t *a, const int8_t *b, size_t count);
+    /* The number of bits that differ in so many words of 64 bits. */
+    uint32_t (*hamming)(const void *a, const void *b, size_t words);
+
     /* CRC64-Jones of the bytes, continuing from `crc`. */
     uint64_t (*crc64)(uint64_t crc, const void *bytes, size_t len);
 };
@@ -54,7 +73,7 @@ extern struct kernels kernels;
 enum cpu_feature {
     CPU_POPCOUNT = 1,        /* x86-64: POPCNT */
     CPU_CARRYLESS = 2,       /* x86-64: PCLMULQDQ; arm64: PMULL */
-    CPU_VECTORS = 4,         /* x86-64: AVX2; arm64: NEON */
+    CPU_VECTORS = 4,         /* x86-64: AVX2 and F16C; arm64: NEON */
     CPU_VECTOR_POPCOUNT = 8, /* x86-64: AVX-512 with VPOPCNTDQ */
 };
 

@@ -6,6 +6,7 @@
 
 void kernels_choose_bitwise(struct kernels *table, unsigned features);
 void kernels_choose_crc64(struct kernels *table, unsigned features);
+void kernels_choose_distance(struct kernels *table, unsigned features);
 void kernels_choose_integers(struct kernels *table, unsigned features);
 void kernels_choose_registers(struct kernels *table, unsigned features);
 void kernels_choose_search(struct kernels *table, unsigned features);

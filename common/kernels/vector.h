@@ -22,7 +22,7 @@ ALWAYS_INLINE uint64_t load_word(const uint8_t *at) {
 #include <immintrin.h>
 #define VECTOR_BYTES     32
 #define VECTOR_MASK_STEP 1
-#define VECTOR_CODE      __attribute__((target("avx2,popcnt")))
+#define VECTOR_CODE      __attribute__((target("avx2,f16c,popcnt")))
 #elif defined(__aarch64__)
 #include <arm_neon.h>
 #define VECTOR_BYTES     16

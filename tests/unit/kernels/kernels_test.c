@@ -69,6 +69,41 @@ static void compare_combine(struct rng *rng) {
     assert_output(out, expected, len);
 }
 
+/* Floats are finite, and close enough in size that the order of a sum shows in its result. */
+static const uint8_t *draw_numbers(struct rng *rng, unsigned area, enum kernel_number type, size_t count) {
+    static const size_t widths[] = {4, 8, 2, 2, 1, 1};
+    size_t width = widths[type];
+    uint8_t *bytes = draw_bytes(rng, area, count * width);
+    for (size_t i = width - 1; width > 1 && i < count * width; i += width)
+        bytes[i] = type == KERNEL_FLOAT16 ? bytes[i] & 0xbf : (bytes[i] & 0x80) | 0x3f;
+    return bytes;
+}
+
+static void compare_distances(struct rng *rng) {
+    enum kernel_number type = (enum kernel_number)rng_below(rng, KERNEL_UINT8 + 1);
+    size_t count = draw_len(rng) / 4;
+    const uint8_t *a = draw_numbers(rng, 1, type, count), *b = draw_numbers(rng, 2, type, count);
+    assert_true(tested.dot(type, a, b, count) == plain.dot(type, a, b, count));
+    assert_true(tested.squared_distance(type, a, b, count) == plain.squared_distance(type, a, b, count));
+}
+
+static void compare_dot_codes(struct rng *rng) {
+    size_t count = draw_len(rng);
+    int8_t *a = (int8_t *)draw_bytes(rng, 1, count), *b = (int8_t *)draw_bytes(rng, 2, count);
+    for (size_t i = 0; i < count; i++) {
+        a[i] += a[i] == INT8_MIN;
+        b[i] += b[i] == INT8_MIN;
+    }
+    assert_true(tested.dot_codes(a, b, count) == plain.dot(KERNEL_INT8, a, b, count));
+}
+
+static void compare_hamming(struct rng *rng) {
+    size_t words = draw_len(rng) / 8;
+    uint8_t different[LEN_MAX], *a = draw_bytes(rng, 1, 8 * words), *b = draw_bytes(rng, 2, 8 * words);
+    plain.combine(KERNEL_XOR, different, a, b, 8 * words);
+    assert_int_equal(tested.hamming(a, b, words), plain.count_bits(different, 8 * words));
+}
+
 static void compare_span(struct rng *rng) {
     size_t len = draw_len(rng);
     uint8_t *bytes = draw_bytes(rng, 0, len), byte = (uint8_t)rng_next(rng);
@@ -243,6 +278,9 @@ int main(void) {
         COMPARISON(pack_registers),
         COMPARISON(count_registers),
         COMPARISON(skip_runs),
+        COMPARISON(distances),
+        COMPARISON(dot_codes),
+        COMPARISON(hamming),
         COMPARISON(crc64),
         COMPARISON(match_eight),
     };
