@@ -37,4 +37,12 @@ void vector_to_floats(const struct vector_space *space, const void *vector, floa
 /* Rounded to a float unless the type is FLOAT64. Never NaN: infinity takes its place. */
 double vector_distance(const struct vector_space *space, const void *a, const void *b);
 
+/* The same, for a caller that has kept the vector_square of both. */
+double vector_distance_with_squares(const struct vector_space *space, const void *a, double a_square,
+                                    const void *b, double b_square);
+double vector_square(const struct vector_space *space, const void *vector);
+
+/* Rounds finite values to codes from -127 to 127. Returns the largest magnitude, for which 127 stands. */
+float vector_quantize(const float *values, size_t count, int8_t *codes);
+
 #endif

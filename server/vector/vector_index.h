@@ -6,6 +6,8 @@
 #include "common/base/budget.h"
 #include "server/vector/space.h"
 
+struct buf;
+struct saved_graph;
 struct vector_index;
 
 struct vector_index_conf {
@@ -40,5 +42,15 @@ void vector_index_defer(struct vector_index *index);
 /* Whether vector_index_step has work. A label with very many vectors also leaves some. */
 bool vector_index_has_work(const struct vector_index *index);
 void vector_index_step(struct vector_index *index, struct budget *budget);
+
+/* Appends the next part of the saved graph (saved_graph.h), which may be empty. The cursor starts as 0, and
+ * the index may change between calls. False: no part is left. */
+bool vector_index_save(const struct vector_index *index, uint32_t *cursor, struct buf *out);
+/* Takes a saved graph, whose links the next steps use for the vectors that the index then has. False: it is
+ * not taken, because the index is not deferring. */
+bool vector_index_restore(struct vector_index *index, struct saved_graph *saved);
+/* The vectors that wait to be linked, and those that were linked from a saved graph. */
+size_t vector_index_unlinked_count(const struct vector_index *index);
+size_t vector_index_restored_count(const struct vector_index *index);
 
 #endif

@@ -36,7 +36,8 @@ enum vector_search_status {
 struct vector_search *vector_search_create(struct vector_index *index, const struct vector_query *query);
 void vector_search_destroy(struct vector_search **search);
 /* For a selective filter: before the first vector_search_next, offer each label that passes it. The search is
- * then exact among those. That is faster than `accepts` alone below about sqrt(20 * ef * count) labels. */
+ * then exact among those, if there was any. That is faster than `accepts` alone below about sqrt(20 * ef *
+ * count) labels. */
 void vector_search_offer(struct vector_search *search, uint32_t label);
 /* `budget` may be NULL. */
 enum vector_search_status vector_search_next(struct vector_search *search, struct budget *budget,

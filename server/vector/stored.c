@@ -1,0 +1,125 @@
+/* Quantization. Two vectors that are hardly farther apart than their rounding errors are compared exactly, so
+ * data that quantizes badly makes the graph slower, but not worse. */
+#include "server/vector/stored.h"
+#include "common/base/hash.h"
+#include "common/base/mem.h"
+#include "common/kernels/kernels.h"
+#include <float.h>
+#include <math.h>
+
+#define QUANTIZED_DIMENSIONS_MIN 64
+#define SQUARE_MIN               1e-20 /* beyond these, sums of floats lose their precision */
+#define SQUARE_MAX               1e30
+#define SUM_ERROR                2e-4 /* relative, of the longest sum of floats */
+#define RELIABLE_ERRORS          2    /* an estimate is used for vectors that are so many errors apart */
+#define DEVIATIONS               4    /* that a bound allows for, unless it is strict */
+
+static const void *exact_of(const struct vector_store *store, const struct stored_vector *stored,
+                            void *buffer) {
+    if (stored->label == LABEL_GIVEN) return store->given;
+    if (stored->label == LABEL_NONE) return NULL;
+    return store->conf.read(store->conf.owner, stored->label, stored->position, buffer);
+}
+
+bool stored_exact_distance(const struct vector_store *store, const struct stored_vector *a,
+                           const struct stored_vector *b, double *distance) {
+    const struct vector_space *space = &store->conf.space;
+    if (!store->is_quantized) {
+        *distance = vector_distance_with_squares(space, a->data, a->square, b->data, b->square);
+        return true;
+    }
+    const void *exact_a = exact_of(store, a, store->buffers);
+    const void *exact_b = exact_of(store, b, store->buffers + vector_bytes(space));
+    if (!exact_a || !exact_b) return false;
+    *distance = vector_distance(space, exact_a, exact_b);
+    return true;
+}
+
+static float estimate_distance(const struct graph *graph, const void *first, const void *second) {
+    const struct vector_store *store = (const struct vector_store *)graph;
+    const struct vector_space *space = &store->conf.space;
+    const struct stored_vector *a = first, *b = second;
+    if (!store->is_quantized)
+        return (float)vector_distance_with_squares(space, a->data, a->square, b->data, b->square);
+
+    double dot = (double)a->scale * b->scale * kernels.dot_codes(a->data, b->data, space->dimensions);
+    double gap = a->square + b->square - 2 * dot, reliable = RELIABLE_ERRORS * (a->error + b->error), exact;
+    if (gap < reliable * reliable && a->fingerprint != b->fingerprint &&
+        stored_exact_distance(store, a, b, &exact))
+        return (float)exact;
+    if (space->metric == VECTOR_IP) return (float)(1 - dot);
+    return (float)(space->metric == VECTOR_L2 ? gap : gap / 2);
+}
+
+double stored_lower_bound(const struct vector_store *store, const struct stored_vector *a,
+                          const struct stored_vector *b, double estimate, bool is_strict) {
+    const struct vector_space *space = &store->conf.space;
+    if (!store->is_quantized)
+        return space->type == VECTOR_FLOAT64 ? nextafterf((float)estimate, -INFINITY) : estimate;
+    double error = (double)a->error + b->error;
+    if (isinf(error)) return -INFINITY;
+    double share = is_strict ? 1 : DEVIATIONS / sqrt(space->dimensions); /* of the error, in one direction */
+    if (space->metric == VECTOR_IP) {
+        double a_length = sqrt(a->square) + a->error, b_length = sqrt(b->square) + b->error;
+        return estimate - share * (a->error * b_length + b->error * a_length) -
+               SUM_ERROR * a_length * b_length - 2 * FLT_EPSILON;
+    }
+    double gap = space->metric == VECTOR_L2 ? estimate : 2 * estimate;
+    if (gap <= 0) return 0;
+    double bound = gap * (1 - SUM_ERROR) - 2 * share * error * sqrt(gap) - error * error;
+    return space->metric == VECTOR_L2 ? bound : bound / 2 - SUM_ERROR;
+}
+
+static void quantize(const struct vector_store *store, const void *vector, struct stored_vector *stored) {
+    const struct vector_space *space = &store->conf.space;
+    size_t count = space->dimensions;
+    float *values = (void *)store->buffers;
+    vector_to_floats(space, vector, values);
+    double square = kernels.dot(KERNEL_FLOAT32, values, values, count);
+    if (!(square > SQUARE_MIN && square < SQUARE_MAX)) {
+        stored->error = INFINITY;
+        return;
+    }
+    stored->scale = vector_quantize(values, count, stored->data) / INT8_MAX;
+    int32_t code_square = kernels.dot_codes(stored->data, stored->data, count);
+    float factor = 1;
+    if (space->metric == VECTOR_COSINE) {
+        stored->scale = (float)(1 / sqrt(code_square));
+        factor = (float)(1 / sqrt(square));
+    }
+    float scale = stored->scale;
+    for (size_t i = 0; i < count; i++)
+        values[i] = values[i] * factor - (float)stored->data[i] * scale;
+    stored->square = (double)scale * scale * code_square;
+    stored->error = (float)(sqrt(kernels.dot(KERNEL_FLOAT32, values, values, count)) * (1 + SUM_ERROR) +
+                            sqrt(stored->square) * 4 * FLT_EPSILON);
+}
+
+struct stored_vector *stored_create(const struct vector_store *store, const void *vector) {
+    size_t bytes = vector_bytes(&store->conf.space);
+    struct stored_vector *stored = mem_zalloc(store->graph.payload_bytes);
+    stored->label = LABEL_GIVEN;
+    stored->next = GRAPH_NONE;
+    stored->fingerprint = XXH3_64bits(vector, bytes);
+    if (store->is_quantized) {
+        quantize(store, vector, stored);
+    } else {
+        memcpy(stored->data, vector, bytes);
+        stored->square = vector_square(&store->conf.space, vector);
+    }
+    return stored;
+}
+
+void vector_store_init(struct vector_store *store, const struct vector_index_conf *conf) {
+    static const struct graph_ops ops = {.distance = estimate_distance,
+                                         .vector_offset = offsetof(struct stored_vector, fingerprint)};
+    size_t bytes = vector_bytes(&conf->space), count = conf->space.dimensions;
+    must(count > 0 && count <= VECTOR_DIMENSIONS_MAX);
+    *store = (struct vector_store){
+        .conf = *conf, .is_quantized = conf->read && count >= QUANTIZED_DIMENSIONS_MIN && bytes > count};
+    if (store->is_quantized) store->buffers = mem_alloc(2 * bytes);
+    uint32_t m = conf->m > GRAPH_M_MIN ? conf->m : GRAPH_M_MIN;
+    graph_init(&store->graph, &ops,
+               offsetof(struct stored_vector, data) + (store->is_quantized ? count : bytes),
+               conf->is_hnsw ? m : 0);
+}
