@@ -4,6 +4,7 @@
 #define TORC_SEARCH_CURSORS_H
 
 #include "common/resp/resp_writer.h"
+#include "common/search/request.h"
 
 #define SEARCH_CURSORS_MAX                    1024
 #define SEARCH_CURSORS_PER_USER_AND_INDEX_MAX 128
@@ -28,6 +29,17 @@ void search_cursors_deinit(struct search_cursors *cursors);
 /* Frees the cursors that have been idle for too long, and returns their number. Call it about once a second.
  */
 size_t search_cursors_expire(struct search_cursors *cursors, int64_t now_ms);
+
+struct search_cursor_row {
+    struct search_cursor_row *next;
+    size_t len;
+    char bytes[]; /* the array of its fields, in the wire form */
+};
+
+/* Replies with the first rows, and keeps the others. Takes the memory of `arena`, in which the rows lie. */
+void search_cursors_open(const struct search_cursor_client *client, const struct search_request *request,
+                         struct search_arena *arena, struct search_cursor_row *rows, uint64_t total,
+                         struct resp_writer *out);
 
 /* FT.CURSOR READ, DEL or GC. `argv` begins with that word. */
 void search_cursors_command(const struct search_cursor_client *client, const struct slice *argv, size_t argc,

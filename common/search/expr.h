@@ -4,9 +4,9 @@
 
 #include "common/search/value.h"
 
-#define SEARCH_EXPR_NODES_MAX 1024
+#define SEARCH_EXPR_BYTES_MAX 65536
+#define SEARCH_EXPR_TERMS_MAX 1024
 #define SEARCH_EXPR_DEPTH_MAX 128
-#define SEARCH_EXPR_BYTES_MAX (16 << 20) /* of the values that functions make for one row */
 
 struct search_expr {
     struct search_expr_node *root;
@@ -14,7 +14,7 @@ struct search_expr {
     uint32_t property_count;
 };
 
-/* The property that stands for matched_terms(). An expression cannot spell it. */
+/* The property that stands for matched_terms(). */
 #define SEARCH_MATCHED_TERMS "matched_terms()"
 
 /* The expression lives in `arena`, with a copy of the text. NULL: see `error`. */

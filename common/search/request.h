@@ -6,10 +6,11 @@
 
 #include "common/search/value.h"
 
-#define SEARCH_RESULTS_MAX 1000000 /* offset and count of FT.SEARCH's LIMIT */
-#define SEARCH_STEPS_MAX   64
-#define SEARCH_COLUMNS_MAX 1024
-#define SEARCH_PARAMS_MAX  4096
+#define SEARCH_RESULTS_MAX   1000000 /* offset and count of FT.SEARCH's LIMIT */
+#define SEARCH_STEPS_MAX     64
+#define SEARCH_COLUMNS_MAX   1024
+#define SEARCH_PARAMS_MAX    4096
+#define SEARCH_ARGUMENTS_MAX 131072
 
 enum search_command { SEARCH_COMMAND_SEARCH, SEARCH_COMMAND_AGGREGATE, SEARCH_COMMAND_HYBRID };
 enum search_leg { SEARCH_LEG_TEXT, SEARCH_LEG_VECTOR, SEARCH_LEGS };

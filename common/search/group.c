@@ -1,0 +1,180 @@
+/* A map leads from the values of the grouped fields to the states of the reducers. Groups leave in no
+ * particular order, but with a key that sorts as their values do.
+ *
+ * A shard sends records of a count and a value: 0 and the values of a group, then for each item of its
+ * reducers the reducer's number, from 1, and the item. So even one huge group is sent and merged in short
+ * steps. */
+#include "common/search/group.h"
+#include <endian.h>
+#include <math.h>
+
+#define GROUPS_PER_ROW_MAX 65536
+#define LIST_ITEMS_MAX     1000000
+
+struct search_group {
+    struct search_group *next;
+    struct search_value key; /* an array */
+    union search_reducer_state states[];
+};
+
+static struct search_group *find_group(struct search_flow *flow, struct search_group_stage *grouping,
+                                       struct search_value key) {
+    struct search_map *entry = search_map_entry(&grouping->by_key, &flow->arena, key, flow->seed);
+    if (entry->data) return entry->data;
+    struct search_group *group = search_arena_zalloc(
+        &flow->arena, sizeof(*group) + grouping->step->reducer_count * sizeof(*group->states));
+    group->key = entry->key;
+    group->next = grouping->groups;
+    grouping->count++;
+    return entry->data = grouping->groups = group;
+}
+
+static void reduce_row(struct search_flow *flow, struct search_group_stage *grouping,
+                       struct search_group *group, struct search_row *row) {
+    for (size_t i = 0; i < grouping->step->reducer_count && search_flow_has_room(flow, 0); i++) {
+        const struct search_reducer *reducer = &grouping->step->reducers[i];
+        struct search_value position = SEARCH_NULL;
+        if (reducer->kind == SEARCH_REDUCE_FIRST_VALUE)
+            position = grouping->input_is_sorted ? search_value_number((double)grouping->rows_seen)
+                                                 : search_value_string(search_row_key(flow, row));
+        search_reducer_add(reducer, &group->states[i], &grouping->context,
+                           search_row_value(flow, row, grouping->reducer_columns[i].value),
+                           search_row_value(flow, row, grouping->reducer_columns[i].by), position);
+    }
+}
+
+/* A row with arrays belongs to one group for each combination of their items. */
+static void push_group(struct search_flow *flow, struct search_stage *stage, struct search_row *row) {
+    struct search_group_stage *grouping = (struct search_group_stage *)stage;
+    size_t count = grouping->step->field_count, combinations = 1;
+    struct search_value *values = search_arena_alloc(&flow->scratch, 2 * count * sizeof(*values)),
+                        *chosen = values + count;
+    for (size_t i = 0; i < count; i++) {
+        values[i] = search_row_value(flow, row, grouping->key_columns[i]);
+        if (values[i].kind == SEARCH_VALUE_MISSING ||
+            (values[i].kind == SEARCH_VALUE_ARRAY && !values[i].len))
+            values[i] = SEARCH_NULL;
+        if (values[i].kind == SEARCH_VALUE_ARRAY) combinations *= values[i].len;
+        if (combinations > GROUPS_PER_ROW_MAX) {
+            search_refuse(&flow->error, "GROUPBY exceeds the limit of %d groups for one row",
+                          GROUPS_PER_ROW_MAX);
+            return;
+        }
+    }
+    grouping->rows_seen++;
+    for (size_t combination = 0; combination < combinations; combination++) {
+        for (size_t i = 0, rest = combination; i < count; i++) {
+            chosen[i] = values[i];
+            if (values[i].kind != SEARCH_VALUE_ARRAY) continue;
+            chosen[i] = values[i].items[rest % values[i].len];
+            rest /= values[i].len;
+        }
+        struct search_value key = search_value_array(chosen, count);
+        if (!search_flow_has_room(flow, search_value_size(key))) return;
+        reduce_row(flow, grouping, find_group(flow, grouping, key), row);
+    }
+}
+
+/* Appends bytes that compare as search_value_order compares values. */
+static void append_sortable(struct buf *out, struct search_value value) {
+    buf_append_char(out, (char)value.kind);
+    if (value.kind == SEARCH_VALUE_NUMBER) {
+        double number = value.number + 0.0; /* -0 becomes 0 */
+        uint64_t bits;
+        memcpy(&bits, &number, sizeof(bits));
+        bits = htobe64(isnan(number) ? UINT64_MAX : number < 0 ? ~bits : bits | 1ULL << 63);
+        buf_append(out, &bits, sizeof(bits));
+    } else if (value.kind == SEARCH_VALUE_STRING) {
+        buf_reserve(out, 2 * (size_t)value.len);
+        for (uint32_t i = 0; i < value.len; i++) {
+            out->ptr[out->len++] = value.bytes[i];
+            if (!value.bytes[i]) out->ptr[out->len++] = 1;
+        }
+        buf_append(out, "\0\0", 2);
+    } else if (value.kind == SEARCH_VALUE_ARRAY) {
+        for (uint32_t i = 0; i < value.len; i++)
+            append_sortable(out, value.items[i]);
+        buf_append_char(out, 0);
+    }
+}
+
+/* This and the next take one step with a group, and return whether it is finished. */
+static bool pass_group_on(struct search_flow *flow, struct search_group_stage *grouping,
+                          struct search_group *group) {
+    const struct search_step *step = grouping->step;
+    for (; grouping->reducer < step->reducer_count; grouping->reducer++) {
+        const struct search_reducer *reducer = &step->reducers[grouping->reducer];
+        union search_reducer_state *state = &group->states[grouping->reducer];
+        if (reducer->kind == SEARCH_REDUCE_TOLIST && state->values.count > LIST_ITEMS_MAX)
+            return search_refuse(&flow->error, "TOLIST exceeds the limit of %d values", LIST_ITEMS_MAX);
+        if (search_reducer_prepare(reducer, state)) return false;
+    }
+    append_sortable(&flow->record, group->key);
+    struct search_row row = {.layout = &grouping->layout,
+                             .key = search_arena_copy(&flow->scratch, buf_slice(&flow->record))};
+    buf_clear(&flow->record);
+    row.values = search_arena_zalloc(&flow->scratch, row.layout->count * sizeof(*row.values));
+    memcpy(row.values, group->key.items, step->field_count * sizeof(*row.values));
+    for (size_t i = 0; i < step->reducer_count; i++)
+        row.values[step->field_count + i] =
+            search_reducer_result(&step->reducers[i], &group->states[i], &flow->scratch);
+    grouping->stage.next->push(flow, grouping->stage.next, &row);
+    return true;
+}
+
+static void send_record(struct search_flow *flow, size_t number, struct search_value value) {
+    search_wire_put_count(&flow->record, number);
+    search_wire_put_value(&flow->record, value);
+    search_flow_send(flow);
+}
+
+static bool send_group(struct search_flow *flow, struct search_group_stage *grouping,
+                       struct search_group *group) {
+    if (!grouping->reducer && !grouping->item) send_record(flow, 0, group->key);
+    for (; grouping->reducer < grouping->step->reducer_count; grouping->reducer++, grouping->item = 0) {
+        size_t index = grouping->reducer;
+        struct search_value item;
+        if (!search_reducer_export(&grouping->step->reducers[index], &group->states[index], grouping->item++,
+                                   &flow->scratch, &item))
+            continue;
+        send_record(flow, index + 1, item);
+        return false;
+    }
+    return true;
+}
+
+static bool drain_groups(struct search_flow *flow, struct search_stage *stage) {
+    struct search_group_stage *grouping = (struct search_group_stage *)stage;
+    if (!grouping->is_draining) flow->total = grouping->count;
+    grouping->is_draining = true;
+    struct search_group *group = grouping->groups;
+    if (!group) return false;
+    if (stage->next ? pass_group_on(flow, grouping, group) : send_group(flow, grouping, group)) {
+        grouping->groups = group->next;
+        grouping->reducer = 0;
+    }
+    return true;
+}
+
+void search_group_stage_receive(struct search_flow *flow, struct search_group_stage *grouping,
+                                struct search_wire *in) {
+    const struct search_step *step = grouping->step;
+    size_t number = search_wire_count(in, step->reducer_count);
+    struct search_value value = search_wire_value(in, &flow->scratch);
+    if (in->broken) return;
+    if (number)
+        in->broken = !grouping->received || !search_reducer_merge(&step->reducers[number - 1],
+                                                                  &grouping->received->states[number - 1],
+                                                                  &grouping->context, value);
+    else if (value.kind == SEARCH_VALUE_ARRAY && value.len == step->field_count)
+        grouping->received = find_group(flow, grouping, value);
+    else
+        in->broken = true;
+}
+
+void search_group_stage_init(struct search_group_stage *grouping, struct search_flow *flow) {
+    grouping->stage.push = push_group;
+    grouping->stage.drain = drain_groups;
+    grouping->context = (struct search_reducer_context){.arena = &flow->arena, .seed = flow->seed};
+    rng_seed(&grouping->context.rng, flow->seed);
+}

@@ -1,0 +1,157 @@
+/* Rows are written to the flow's own writer, and join the client's output only when all are there. So an
+ * error or a timeout never leaves half a reply. */
+#include "common/search/output.h"
+#include "common/base/num.h"
+#include "common/search/reply.h"
+
+#define COPIED_BYTES_MAX 4096 /* of a reply whose chunks are not worth handing over */
+
+static bool has_name(const struct search_value *fields, size_t count, struct search_value name) {
+    for (size_t i = 0; i < count; i += 2)
+        if (search_value_order(fields[i], name) == 0) return true;
+    return false;
+}
+
+/* The shown columns, then the other fields of the whole document, as an array of name, value, name, ... */
+static struct search_value collect_fields(struct search_flow *flow, const struct search_output_stage *output,
+                                          struct search_row *row) {
+    struct search_value all = search_row_value(flow, row, output->all_fields);
+    if (all.kind != SEARCH_VALUE_ARRAY) all.len = 0;
+    struct search_value *fields =
+        search_arena_alloc(&flow->scratch, (2 * (size_t)row->layout->count + all.len) * sizeof(*fields));
+    size_t count = 0;
+    for (uint32_t i = 0; i < row->layout->count; i++) {
+        if (!row->layout->columns[i].shown) continue;
+        fields[count] = search_value_string(row->layout->columns[i].name);
+        fields[count + 1] = search_row_value(flow, row, i);
+        if (fields[count + 1].kind != SEARCH_VALUE_MISSING) count += 2;
+    }
+    for (size_t i = 0, from_columns = count; i + 1 < all.len; i += 2) {
+        if (has_name(fields, from_columns, all.items[i])) continue;
+        fields[count++] = all.items[i];
+        fields[count++] = all.items[i + 1];
+    }
+    return search_value_array(fields, count);
+}
+
+static size_t row_elements(const struct search_request *request) {
+    if (request->command != SEARCH_COMMAND_SEARCH) return 1;
+    return (size_t)1 + request->with_scores + request->with_payloads + request->with_sort_keys +
+           !request->no_content;
+}
+
+static void write_sort_key(struct resp_writer *out, struct search_value value) {
+    if (value.kind == SEARCH_VALUE_NUMBER) {
+        resp_bulkf(out, "#%.17g", value.number);
+    } else if (value.kind == SEARCH_VALUE_STRING) {
+        char *text = resp_bulk_reserve(out, (size_t)value.len + 1);
+        text[0] = '$';
+        memcpy(text + 1, value.bytes, value.len);
+    } else {
+        resp_null(out);
+    }
+}
+
+static void write_search_row(struct search_flow *flow, const struct search_output_stage *output,
+                             struct search_row *row, struct search_value fields) {
+    const struct search_request *request = flow->request;
+    struct resp_writer *out = &flow->output;
+    search_reply_row_begin(out, row_elements(request));
+    search_reply_element(out, "id");
+    resp_bulk_slice(out, row->key);
+    if (request->with_scores) {
+        search_reply_element(out, "score");
+        if (request->explain_score) resp_array(out, 2);
+        resp_double(out, row->score);
+        if (request->explain_score) search_reply_value(out, search_row_value(flow, row, output->explanation));
+    }
+    if (request->with_payloads) {
+        search_reply_element(out, "payload");
+        search_reply_value(out, search_row_value(flow, row, output->payload));
+    }
+    if (request->with_sort_keys) {
+        search_reply_element(out, "sortkey");
+        write_sort_key(out, search_row_value(flow, row, output->sort_key));
+    }
+    if (!request->no_content) {
+        search_reply_element(out, "extra_attributes");
+        search_reply_fields(out, fields);
+    }
+    search_reply_row_end(out);
+}
+
+static void store_row(struct search_flow *flow, struct search_output_stage *output,
+                      struct search_value fields) {
+    search_wire_put_value(&flow->record, fields);
+    struct search_cursor_row *row = search_arena_alloc(&flow->stored, sizeof(*row) + flow->record.len);
+    *row = (struct search_cursor_row){.len = flow->record.len};
+    memcpy(row->bytes, flow->record.ptr, row->len);
+    buf_clear(&flow->record);
+    *output->stored_end = row;
+    output->stored_end = &row->next;
+}
+
+static void push_output(struct search_flow *flow, struct search_stage *stage, struct search_row *row) {
+    struct search_output_stage *output = (struct search_output_stage *)stage;
+    const struct search_request *request = flow->request;
+    struct search_value fields = request->no_content ? SEARCH_MISSING : collect_fields(flow, output, row);
+    if (!search_flow_has_room(flow, search_value_size(fields))) return;
+    output->count++;
+    if (request->command == SEARCH_COMMAND_SEARCH)
+        write_search_row(flow, output, row, fields);
+    else if (request->command == SEARCH_COMMAND_HYBRID)
+        search_reply_fields(&flow->output, fields);
+    else if (request->cursor.enabled)
+        store_row(flow, output, fields);
+    else
+        search_reply_aggregate_row(&flow->output, fields);
+}
+
+void search_output_stage_init(struct search_output_stage *output) {
+    output->stage.push = push_output;
+    output->all_fields = output->payload = output->explanation = output->sort_key = SEARCH_NO_COLUMN;
+    output->stored_end = &output->stored;
+}
+
+static void move_output(struct search_flow *flow, struct resp_writer *out) {
+    if (resp_writer_bytes(&flow->output) > COPIED_BYTES_MAX && !resp_writer_overflowed(out)) {
+        resp_writer_splice(out, &flow->output);
+        return;
+    }
+    struct resp_chunk *chunks = resp_writer_take(&flow->output);
+    for (const struct resp_chunk *chunk = chunks; chunk; chunk = chunk->next)
+        resp_raw(out, resp_chunk_bytes(chunk), chunk->len);
+    resp_chunks_return(flow->output.pool, chunks);
+}
+
+void search_output_reply(struct search_flow *flow, struct search_output_stage *output,
+                         struct resp_writer *out, const struct search_cursor_client *client,
+                         int64_t elapsed_us) {
+    const struct search_request *request = flow->request;
+    if (request->cursor.enabled) {
+        search_cursors_open(client, request, &flow->stored, output->stored, flow->total, out);
+    } else if (request->command == SEARCH_COMMAND_HYBRID) {
+        resp_map(out, 4);
+        resp_simple(out, "total_results");
+        resp_int(out, (int64_t)flow->total);
+        resp_simple(out, "results");
+        resp_array(out, output->count);
+        move_output(flow, out);
+        resp_simple(out, "warnings");
+        resp_array(out, 0);
+        resp_simple(out, "execution_time");
+        resp_double(out, (double)elapsed_us / 1000);
+    } else {
+        search_reply_begin(out, flow->total, output->count, row_elements(request));
+        move_output(flow, out);
+        search_reply_end(out, flow->total);
+    }
+}
+
+void search_output_reply_part(struct search_flow *flow, struct resp_writer *out) {
+    char header[1 + NUM_INT64_CHARS_MAX] = "$";
+    resp_raw(out, header, 1 + num_format_uint64(header + 1, resp_writer_bytes(&flow->output)));
+    resp_raw(out, "\r\n", 2);
+    move_output(flow, out);
+    resp_raw(out, "\r\n", 2);
+}

@@ -1,0 +1,270 @@
+/* A reducer keeps one of three things, which it exports as these items:
+ *
+ *     moments      COUNT, SUM, AVG, STDDEV, MIN, MAX    one array of five numbers
+ *     values       COUNT_DISTINCT, TOLIST, QUANTILE     each value
+ *     candidates   FIRST_VALUE, RANDOM_SAMPLE           for each of the best an array: by, position, value
+ *
+ * A sample consists of the values that drew the smallest random numbers, so samples merge without bias. */
+#include "common/search/reducers.h"
+#include <math.h>
+
+enum { MOMENT_ITEMS = 5 };
+enum { CANDIDATE_BY, CANDIDATE_POSITION, CANDIDATE_VALUE, CANDIDATE_ITEMS };
+
+bool search_reducer_find(struct slice name, enum search_reducer_kind *kind) {
+    static const struct {
+        const char *name;
+        enum search_reducer_kind kind;
+    } names[] = {
+        {"COUNT", SEARCH_REDUCE_COUNT},
+        {"SUM", SEARCH_REDUCE_SUM},
+        {"AVG", SEARCH_REDUCE_AVG},
+        {"STDDEV", SEARCH_REDUCE_STDDEV},
+        {"MIN", SEARCH_REDUCE_MIN},
+        {"MAX", SEARCH_REDUCE_MAX},
+        {"COUNT_DISTINCT", SEARCH_REDUCE_COUNT_DISTINCT},
+        {"COUNT_DISTINCTISH", SEARCH_REDUCE_COUNT_DISTINCT},
+        {"TOLIST", SEARCH_REDUCE_TOLIST},
+        {"QUANTILE", SEARCH_REDUCE_QUANTILE},
+        {"FIRST_VALUE", SEARCH_REDUCE_FIRST_VALUE},
+        {"RANDOM_SAMPLE", SEARCH_REDUCE_RANDOM_SAMPLE},
+    };
+    for (size_t i = 0; i < sizeof(names) / sizeof(*names); i++) {
+        if (!slice_is(name, names[i].name)) continue;
+        *kind = names[i].kind;
+        return true;
+    }
+    return false;
+}
+
+static bool keeps_moments(const struct search_reducer *reducer) {
+    return reducer->kind <= SEARCH_REDUCE_MAX;
+}
+
+static bool keeps_candidates(const struct search_reducer *reducer) {
+    return reducer->kind >= SEARCH_REDUCE_FIRST_VALUE;
+}
+
+/* --- moments --- */
+
+/* The rounded sum and its exact error (Knuth's TwoSum). */
+static struct search_sum exact_sum(double a, double b) {
+    double high = a + b, part = high - a;
+    return (struct search_sum){high, isfinite(high) ? (a - (high - part)) + (b - part) : 0};
+}
+
+static struct search_sum add(struct search_sum a, struct search_sum b) {
+    struct search_sum sum = exact_sum(a.high, b.high);
+    return exact_sum(sum.high, sum.low + a.low + b.low);
+}
+
+static struct search_sum multiply(struct search_sum a, struct search_sum b) {
+    double high = a.high * b.high;
+    return (struct search_sum){
+        high, isfinite(high) ? fma(a.high, b.high, -high) + a.high * b.low + a.low * b.high : 0};
+}
+
+static void add_moments(const struct search_reducer *reducer, struct search_moments *to,
+                        const struct search_moments *more) {
+    if (more->count == 0) return;
+    if (to->count == 0) {
+        *to = *more;
+        return;
+    }
+    to->count += more->count;
+    if (reducer->kind == SEARCH_REDUCE_MIN)
+        to->sum.high = fmin(to->sum.high, more->sum.high);
+    else if (reducer->kind == SEARCH_REDUCE_MAX)
+        to->sum.high = fmax(to->sum.high, more->sum.high);
+    else
+        to->sum = add(to->sum, more->sum);
+    if (reducer->kind == SEARCH_REDUCE_STDDEV) to->squares = add(to->squares, more->squares);
+}
+
+/* Of a sample: the root of (n·Σx² − (Σx)²) / (n·(n − 1)). */
+static double standard_deviation(const struct search_moments *moments) {
+    double count = moments->count;
+    if (count < 2) return 0;
+    struct search_sum sum = moments->sum, negated = {-sum.high, -sum.low};
+    struct search_sum scaled = multiply(moments->squares, (struct search_sum){count, 0});
+    double spread = add(scaled, multiply(sum, negated)).high;
+    if (spread < scaled.high * count * 0x1p-104) return 0; /* only rounding errors are left */
+    return sqrt(spread / (count * (count - 1)));
+}
+
+/* --- values and candidates --- */
+
+static int compare_values(const void *context, const void *a, const void *b) {
+    return search_value_order(*(const struct search_value *)a, *(const struct search_value *)b);
+}
+
+static int compare_candidates(const void *context, const void *a, const void *b) {
+    const struct search_reducer *reducer = context;
+    const struct search_value *x = ((const struct search_value *)a)->items,
+                              *y = ((const struct search_value *)b)->items;
+    int order = search_value_is_absent(x[CANDIDATE_BY]) - search_value_is_absent(y[CANDIDATE_BY]);
+    if (order) return order;
+    order = search_value_order(x[CANDIDATE_BY], y[CANDIDATE_BY]);
+    if (order) return reducer->descending ? -order : order;
+    return search_value_order(x[CANDIDATE_POSITION], y[CANDIDATE_POSITION]);
+}
+
+static const struct search_heap_order by_value = {compare_values, NULL};
+
+static struct search_value value_at(const union search_reducer_state *state, size_t index) {
+    return *(const struct search_value *)state->values.items[index];
+}
+
+static void add_distinct(union search_reducer_state *state, struct search_reducer_context *context,
+                         struct search_value value) {
+    struct search_map *entry = search_map_entry(&state->distinct, context->arena, value, context->seed);
+    if (entry->data) return;
+    entry->data = state;
+    search_heap_add(&state->values, context->arena, &entry->key, by_value);
+}
+
+/* A candidate takes over the memory of the one that it displaces. */
+struct candidate {
+    struct search_value value;
+    size_t capacity;
+    char bytes[];
+};
+
+static void add_candidate(const struct search_reducer *reducer, union search_reducer_state *state,
+                          struct search_reducer_context *context, struct search_value value) {
+    size_t most = reducer->kind == SEARCH_REDUCE_FIRST_VALUE ? 1 : (size_t)reducer->sample_size;
+    if (!most) return;
+    struct candidate *worst = state->values.count == most ? state->values.items[0] : NULL, *kept = worst;
+    if (worst && compare_candidates(reducer, &value, worst) >= 0) return;
+    size_t size = search_value_size(value);
+    if (!worst || worst->capacity < size) {
+        if (worst) size *= 2;
+        kept = search_arena_alloc(context->arena, sizeof(*kept) + size);
+        kept->capacity = size;
+    }
+    char *space = kept->bytes;
+    kept->value = search_value_copy_to(&space, value);
+    struct search_heap_order order = {compare_candidates, reducer};
+    if (worst)
+        search_heap_replace_greatest(&state->values, kept, order);
+    else
+        search_heap_add(&state->values, context->arena, kept, order);
+}
+
+static void add_value(const struct search_reducer *reducer, union search_reducer_state *state,
+                      struct search_reducer_context *context, struct search_value value) {
+    if (reducer->kind == SEARCH_REDUCE_TOLIST || reducer->kind == SEARCH_REDUCE_COUNT_DISTINCT) {
+        if (!search_value_is_absent(value)) add_distinct(state, context, value);
+        return;
+    }
+    double number;
+    if (!search_value_to_number(value, &number)) return;
+    if (reducer->kind == SEARCH_REDUCE_QUANTILE) {
+        struct search_value *kept = search_arena_alloc(context->arena, sizeof(*kept));
+        *kept = search_value_number(number);
+        search_heap_add(&state->values, context->arena, kept, by_value);
+        return;
+    }
+    struct search_moments one = {.count = 1, .sum = {number, 0}};
+    if (reducer->kind == SEARCH_REDUCE_STDDEV) one.squares = multiply(one.sum, one.sum);
+    add_moments(reducer, &state->moments, &one);
+}
+
+void search_reducer_add(const struct search_reducer *reducer, union search_reducer_state *state,
+                        struct search_reducer_context *context, struct search_value value,
+                        struct search_value by, struct search_value position) {
+    enum search_reducer_kind kind = reducer->kind;
+    if (kind == SEARCH_REDUCE_COUNT) {
+        state->moments.count++;
+    } else if (keeps_candidates(reducer)) {
+        if (kind == SEARCH_REDUCE_RANDOM_SAMPLE) {
+            if (value.kind == SEARCH_VALUE_MISSING) return;
+            by = search_value_number(rng_unit(&context->rng));
+        }
+        struct search_value items[CANDIDATE_ITEMS] = {by, position,
+                                                      search_value_is_absent(value) ? SEARCH_NULL : value};
+        add_candidate(reducer, state, context, search_value_array(items, CANDIDATE_ITEMS));
+    } else if (value.kind == SEARCH_VALUE_ARRAY &&
+               (kind == SEARCH_REDUCE_TOLIST || kind == SEARCH_REDUCE_QUANTILE ||
+                kind == SEARCH_REDUCE_STDDEV)) {
+        for (uint32_t i = 0; i < value.len; i++)
+            add_value(reducer, state, context, value.items[i]);
+    } else {
+        add_value(reducer, state, context, value);
+    }
+}
+
+/* --- from a shard to the proxy --- */
+
+bool search_reducer_export(const struct search_reducer *reducer, const union search_reducer_state *state,
+                           size_t index, struct search_arena *scratch, struct search_value *item) {
+    if (index >= (keeps_moments(reducer) ? 1 : state->values.count)) return false;
+    if (!keeps_moments(reducer)) {
+        *item = value_at(state, index);
+        return true;
+    }
+    const struct search_moments *m = &state->moments;
+    double numbers[MOMENT_ITEMS] = {m->count, m->sum.high, m->sum.low, m->squares.high, m->squares.low};
+    struct search_value *items = search_arena_alloc(scratch, MOMENT_ITEMS * sizeof(*items));
+    for (int i = 0; i < MOMENT_ITEMS; i++)
+        items[i] = search_value_number(numbers[i]);
+    *item = search_value_array(items, MOMENT_ITEMS);
+    return true;
+}
+
+bool search_reducer_merge(const struct search_reducer *reducer, union search_reducer_state *state,
+                          struct search_reducer_context *context, struct search_value item) {
+    if (keeps_moments(reducer)) {
+        if (item.kind != SEARCH_VALUE_ARRAY || item.len != MOMENT_ITEMS) return false;
+        double n[MOMENT_ITEMS];
+        for (int i = 0; i < MOMENT_ITEMS; i++)
+            if (!search_value_to_number(item.items[i], &n[i])) return false;
+        add_moments(reducer, &state->moments, &(struct search_moments){n[0], {n[1], n[2]}, {n[3], n[4]}});
+    } else if (keeps_candidates(reducer)) {
+        if (item.kind != SEARCH_VALUE_ARRAY || item.len != CANDIDATE_ITEMS) return false;
+        add_candidate(reducer, state, context, item);
+    } else {
+        add_value(reducer, state, context, item);
+    }
+    return true;
+}
+
+/* --- results --- */
+
+/* By the nearest-rank method. */
+static size_t quantile_index(const struct search_reducer *reducer, const union search_reducer_state *state) {
+    size_t rank = (size_t)ceil(reducer->quantile * (double)state->values.count);
+    return rank ? rank - 1 : 0;
+}
+
+bool search_reducer_prepare(const struct search_reducer *reducer, union search_reducer_state *state) {
+    if (reducer->kind == SEARCH_REDUCE_QUANTILE)
+        return search_heap_sort_step(&state->values, quantile_index(reducer, state), by_value);
+    return reducer->kind == SEARCH_REDUCE_TOLIST && search_heap_sort_step(&state->values, 0, by_value);
+}
+
+struct search_value search_reducer_result(const struct search_reducer *reducer,
+                                          const union search_reducer_state *state,
+                                          struct search_arena *scratch) {
+    const struct search_moments *m = &state->moments;
+    switch (reducer->kind) {
+    case SEARCH_REDUCE_COUNT: return search_value_number(m->count);
+    case SEARCH_REDUCE_SUM: return search_value_number(m->count > 0 ? m->sum.high : NAN);
+    case SEARCH_REDUCE_AVG: return search_value_number(m->count > 0 ? m->sum.high / m->count : NAN);
+    case SEARCH_REDUCE_STDDEV: return search_value_number(standard_deviation(m));
+    case SEARCH_REDUCE_MIN: return search_value_number(m->count > 0 ? m->sum.high : INFINITY);
+    case SEARCH_REDUCE_MAX: return search_value_number(m->count > 0 ? m->sum.high : -INFINITY);
+    case SEARCH_REDUCE_COUNT_DISTINCT: return search_value_number((double)state->values.count);
+    case SEARCH_REDUCE_QUANTILE:
+        return state->values.count ? value_at(state, quantile_index(reducer, state))
+                                   : search_value_number(NAN);
+    case SEARCH_REDUCE_FIRST_VALUE:
+        return state->values.count ? value_at(state, 0).items[CANDIDATE_VALUE] : SEARCH_NULL;
+    case SEARCH_REDUCE_TOLIST:
+    case SEARCH_REDUCE_RANDOM_SAMPLE: break;
+    }
+    struct search_value *items = search_arena_alloc(scratch, state->values.count * sizeof(*items));
+    for (size_t i = 0; i < state->values.count; i++)
+        items[i] = keeps_candidates(reducer) ? value_at(state, i).items[CANDIDATE_VALUE] : value_at(state, i);
+    return search_value_array(items, state->values.count);
+}

@@ -1,0 +1,104 @@
+/* Reading, keeping and sending rows. A kept row is one piece of the arena: the row, its values, their bytes.
+ * On the wire it is its leg, key and score, then for each column whether a value follows, and that value. */
+#include "common/search/rows.h"
+#include "common/base/panic.h"
+
+bool search_flow_has_room(struct search_flow *flow, size_t bytes) {
+    if (flow->error.len) return false;
+    return flow->arena.bytes + flow->scratch.bytes + flow->stored.bytes + flow->output.chunk_bytes + bytes <=
+               flow->bytes_max ||
+           search_refuse(&flow->error,
+                         "ERR the query needs more than its limit of %zu bytes of memory: ask for fewer "
+                         "rows, groups or fields",
+                         flow->bytes_max);
+}
+
+void search_flow_send(struct search_flow *flow) {
+    resp_raw(&flow->output, flow->record.ptr, flow->record.len);
+    buf_clear(&flow->record);
+}
+
+struct slice search_row_key(struct search_flow *flow, struct search_row *row) {
+    if (!row->key.ptr) row->key = flow->source->key(flow->source, row->document, &flow->scratch);
+    return row->key;
+}
+
+struct search_value search_row_read(struct search_flow *flow, struct search_row *row, uint32_t column) {
+    const struct search_column *c = &row->layout->columns[column];
+    if (c->origin == SEARCH_FROM_KEY) return search_value_string(search_row_key(flow, row));
+    if (c->origin == SEARCH_FROM_SCORE)
+        return search_value_number(row->score); /* not stored: stages change it */
+    must(row->needs_document);
+    struct search_value value = SEARCH_MISSING;
+    if (search_flow_has_room(flow, 0))
+        value = flow->source->read(flow->source, row->document, c->read, c->handle, &flow->scratch);
+    double number;
+    if (c->numeric && value.kind == SEARCH_VALUE_STRING && search_value_to_number(value, &number))
+        value = search_value_number(number);
+    return row->values[column] = value;
+}
+
+/* Reads the key, and all columns or only those that cannot be read later. Returns the bytes of a copy. */
+static size_t read_ahead(struct search_flow *flow, struct search_row *row, bool all) {
+    size_t size = search_value_size(search_value_string(search_row_key(flow, row)));
+    for (uint32_t i = 0; i < row->layout->count; i++) {
+        enum search_read read = row->layout->columns[i].read;
+        if (all || read == SEARCH_READ_EXPLANATION || read == SEARCH_READ_MATCHED_TERMS)
+            search_row_value(flow, row, i);
+        size += sizeof(*row->values) + search_value_size(row->values[i]);
+    }
+    if (all) row->needs_document = false;
+    return size;
+}
+
+struct search_row *search_row_keep(struct search_flow *flow, struct search_row *row,
+                                   struct search_row *displaced) {
+    size_t size = read_ahead(flow, row, flow->reads_early);
+    struct search_row *kept = displaced;
+    if (displaced && displaced->capacity >= size) {
+        size = displaced->capacity;
+    } else {
+        if (displaced) size += size / 2; /* bounds what ever larger rows leave behind */
+        if (!search_flow_has_room(flow, size)) return NULL;
+        kept = search_arena_alloc(&flow->arena, sizeof(*kept) + size);
+    }
+    *kept = *row;
+    kept->capacity = size;
+    kept->values = (struct search_value *)(kept + 1);
+    char *space = (char *)(kept->values + row->layout->count);
+    kept->key = search_value_slice(search_value_copy_to(&space, search_value_string(row->key)));
+    for (uint32_t i = 0; i < row->layout->count; i++)
+        kept->values[i] = search_value_copy_to(&space, row->values[i]);
+    return kept;
+}
+
+bool search_row_is_current(struct search_flow *flow, const struct search_row *row) {
+    if (row->needs_document && !flow->source->is_unchanged(flow->source, row->document, row->key))
+        flow->is_stale = true;
+    return !flow->is_stale;
+}
+
+void search_row_send(struct search_flow *flow, struct search_row *row) {
+    if (!search_flow_has_room(flow, read_ahead(flow, row, true))) return;
+    search_wire_put_count(&flow->record, row->leg);
+    search_wire_put_string(&flow->record, row->key);
+    search_wire_put_number(&flow->record, row->score);
+    for (uint32_t i = 0; i < row->layout->count; i++) {
+        bool has_value = row->values[i].kind != SEARCH_VALUE_UNREAD;
+        search_wire_put_count(&flow->record, has_value);
+        if (has_value) search_wire_put_value(&flow->record, row->values[i]);
+    }
+    search_flow_send(flow);
+}
+
+void search_row_receive(struct search_flow *flow, struct search_wire *in, struct search_row *row) {
+    row->leg = search_wire_count(in, flow->request->fusion ? SEARCH_LEG_VECTOR : SEARCH_LEG_TEXT);
+    row->key = search_wire_string(in);
+    row->score = search_wire_number(in);
+    for (uint32_t i = 0; i < row->layout->count; i++) {
+        if (search_wire_count(in, 1))
+            row->values[i] = search_wire_value(in, &flow->scratch);
+        else if (row->layout->columns[i].origin == SEARCH_FROM_DOCUMENT)
+            in->broken = true;
+    }
+}

@@ -1,0 +1,90 @@
+/* Rows, and the state that all stages of a pipeline share. A row's fields are read from its document when a
+ * stage first asks for them. Functions that fail set the flow's error, which the pipeline checks after each
+ * row. */
+#ifndef TORC_SEARCH_ROWS_H
+#define TORC_SEARCH_ROWS_H
+
+#include "common/resp/resp_writer.h"
+#include "common/search/source.h"
+#include "common/search/wire.h"
+
+#define SEARCH_NO_COLUMN UINT32_MAX
+
+struct search_column {
+    struct slice name; /* a NULL pointer: steps cannot refer to it */
+    enum search_origin { SEARCH_FROM_STAGE, SEARCH_FROM_DOCUMENT, SEARCH_FROM_KEY, SEARCH_FROM_SCORE } origin;
+    enum search_read read;
+    uint32_t handle;
+    bool numeric; /* a string that is read becomes a number */
+    bool shown;
+};
+
+/* The columns of documents, or of the groups of one GROUPBY. */
+struct search_layout {
+    struct search_column *columns;
+    uint32_t count;
+};
+
+struct search_row {
+    double score;
+    uint64_t key_order;
+    struct slice key; /* breaks ties; a NULL pointer: unread. A group's is made of its values */
+    struct search_value *values;
+    const struct search_layout *layout;
+    uint64_t document;
+    size_t capacity; /* of a kept row: the bytes behind it */
+    enum search_leg leg;
+    bool needs_document; /* false for groups, rows from shards, and rows that were read completely */
+};
+
+struct search_flow {
+    const struct search_request *request;
+    struct search_source *source;
+    struct search_arena arena;   /* the plan, and what stages keep */
+    struct search_arena scratch; /* cleared before each row */
+    struct search_arena stored;  /* the rows for a cursor */
+    struct resp_writer output;   /* the rows of the reply, or a shard's part */
+    struct buf record;           /* the wire form that is being written */
+    struct buf error;
+    size_t bytes_max;
+    uint64_t seed;
+    uint64_t total;   /* as the reply gives it */
+    double max_score; /* for a sort that normalises scores */
+    bool reads_early; /* a row is read completely when it is kept */
+    bool is_stale;    /* a kept row's document has changed */
+};
+
+/* Whether the flow has not failed, and stays within its memory limit with `bytes` more. */
+bool search_flow_has_room(struct search_flow *flow, size_t bytes);
+/* Moves flow->record to the output. */
+void search_flow_send(struct search_flow *flow);
+
+/* Sets the values of a row to unread or missing. */
+static inline void search_row_reset(struct search_row *row) {
+    for (uint32_t i = 0; i < row->layout->count; i++)
+        row->values[i] = (struct search_value){.kind = row->layout->columns[i].origin == SEARCH_FROM_STAGE
+                                                           ? SEARCH_VALUE_MISSING
+                                                           : SEARCH_VALUE_UNREAD};
+}
+
+struct slice search_row_key(struct search_flow *flow, struct search_row *row);
+struct search_value search_row_read(struct search_flow *flow, struct search_row *row, uint32_t column);
+static inline struct search_value search_row_value(struct search_flow *flow, struct search_row *row,
+                                                   uint32_t column) {
+    if (column == SEARCH_NO_COLUMN) return SEARCH_MISSING;
+    return row->values[column].kind == SEARCH_VALUE_UNREAD ? search_row_read(flow, row, column)
+                                                           : row->values[column];
+}
+
+/* A copy that lasts, in the memory of `displaced` if that is not NULL and large enough. NULL: the flow has
+ * failed. */
+struct search_row *search_row_keep(struct search_flow *flow, struct search_row *row,
+                                   struct search_row *displaced);
+/* To be asked before a kept row goes on. False: the flow is stale now. */
+bool search_row_is_current(struct search_flow *flow, const struct search_row *row);
+
+void search_row_send(struct search_flow *flow, struct search_row *row);
+/* Fills a row that has been reset. */
+void search_row_receive(struct search_flow *flow, struct search_wire *in, struct search_row *row);
+
+#endif
