@@ -40,15 +40,13 @@ void search_cursors_deinit(struct search_cursors *cursors) {
         close_cursor(cursors, &cursors->first);
 }
 
-size_t search_cursors_expire(struct search_cursors *cursors, int64_t now_ms) {
-    size_t before = cursors->count;
+void search_cursors_expire(struct search_cursors *cursors, int64_t now_ms) {
     for (struct search_cursor **link = &cursors->first; *link;) {
         if (now_ms - (*link)->used_ms > (*link)->idle_ms)
             close_cursor(cursors, link);
         else
             link = &(*link)->next;
     }
-    return before - cursors->count;
 }
 
 /* Counts the rows of the next read, and returns whether others are left after it. */
@@ -84,13 +82,14 @@ static void read_rows(const struct search_cursor_client *client, struct search_c
 }
 
 /* Replies with an error if the store is over a limit with its newest cursor. */
-static bool refuse_newest(const struct search_cursors *cursors, struct resp_writer *out) {
-    size_t alike = 0;
+static bool refuse_newest(const struct search_cursor_client *client, struct resp_writer *out) {
+    const struct search_cursors *cursors = client->cursors;
+    int64_t alike = 0;
     for (const struct search_cursor *other = cursors->first; other; other = other->next)
         alike += slice_eq(other->user, cursors->first->user) && slice_eq(other->index, cursors->first->index);
-    if (alike > SEARCH_CURSORS_PER_USER_AND_INDEX_MAX)
-        resp_errorf(out, "INDEX_CURSOR_LIMIT of %d has been reached for an index",
-                    SEARCH_CURSORS_PER_USER_AND_INDEX_MAX);
+    if (alike > client->per_index_max)
+        resp_errorf(out, "INDEX_CURSOR_LIMIT of %" PRId64 " has been reached for an index",
+                    client->per_index_max);
     else if (cursors->count > SEARCH_CURSORS_MAX || cursors->bytes > SEARCH_CURSORS_BYTES_MAX)
         resp_errorf(out, "ERR the limit of %d open cursors or %zu MB in them has been reached",
                     SEARCH_CURSORS_MAX, SEARCH_CURSORS_BYTES_MAX >> 20);
@@ -109,9 +108,9 @@ void search_cursors_open(const struct search_cursor_client *client, const struct
     int64_t idle_ms = request->cursor.idle_ms;
     *cursor = (struct search_cursor){
         .next = cursors->first,
-        .id = (int64_t)(client->random % (1U << 30)) + 1, /* fits the integers of every client */
+        .id = (int64_t)(client->random % (1ULL << 52)) + 1, /* exact in JavaScript and Lua */
         .read_rows = request->cursor.count ? request->cursor.count : READ_ROWS_DEFAULT,
-        .idle_ms = idle_ms && idle_ms < SEARCH_CURSOR_IDLE_MS_MAX ? idle_ms : SEARCH_CURSOR_IDLE_MS_MAX,
+        .idle_ms = idle_ms && idle_ms < client->idle_ms_max ? idle_ms : client->idle_ms_max,
         .user = search_arena_copy(arena, client->user),
         .index = search_arena_copy(arena, request->index),
         .total = total,
@@ -126,7 +125,7 @@ void search_cursors_open(const struct search_cursor_client *client, const struct
     cursors->bytes += cursor->arena.bytes;
 
     size_t count;
-    if (measure_read(cursor, &count) && refuse_newest(cursors, out))
+    if (measure_read(cursor, &count) && refuse_newest(client, out))
         close_cursor(cursors, &cursors->first);
     else
         read_rows(client, &cursors->first, out);
@@ -152,21 +151,19 @@ void search_cursors_command(const struct search_cursor_client *client, const str
                             struct resp_writer *out) {
     int64_t id, count = 0;
     if (!parse_command(argv, argc, &id, &count, out)) return;
-    size_t expired = search_cursors_expire(client->cursors, client->now_ms);
+    search_cursors_expire(client->cursors, client->now_ms);
     struct search_cursor **link = find(client->cursors, id);
     bool found = *link && slice_eq((*link)->user, client->user);
-    bool reads = slice_is(argv[0], "READ"), deletes = slice_is(argv[0], "DEL");
+    bool reads = slice_is(argv[0], "READ");
     if (reads && found) {
         if (count) (*link)->read_rows = count;
         read_rows(client, link, out);
     } else if (reads) {
         resp_errorf(out, "Cursor not found, id: %" PRId64, id);
-    } else if (deletes && found) {
+    } else if (found) {
         close_cursor(client->cursors, link);
         resp_ok(out);
-    } else if (slice_is(argv[0], "GC")) {
-        resp_int(out, (int64_t)expired);
     } else {
-        resp_error(out, deletes ? "Cursor does not exist" : "Unknown subcommand");
+        resp_error(out, "Cursor does not exist");
     }
 }

@@ -6,10 +6,8 @@
 #include "common/resp/resp_writer.h"
 #include "common/search/request.h"
 
-#define SEARCH_CURSORS_MAX                    1024
-#define SEARCH_CURSORS_PER_USER_AND_INDEX_MAX 128
-#define SEARCH_CURSORS_BYTES_MAX              ((size_t)1 << 30)
-#define SEARCH_CURSOR_IDLE_MS_MAX             300000
+#define SEARCH_CURSORS_MAX       1024
+#define SEARCH_CURSORS_BYTES_MAX ((size_t)1 << 30)
 
 /* Zero-initialised is empty and valid. */
 struct search_cursors {
@@ -23,12 +21,14 @@ struct search_cursor_client {
     struct slice user;
     int64_t now_ms;
     uint64_t random; /* for the id of a new cursor */
+    int64_t idle_ms_max;
+    int64_t per_index_max; /* open cursors of this user */
 };
 
 void search_cursors_deinit(struct search_cursors *cursors);
-/* Frees the cursors that have been idle for too long, and returns their number. Call it about once a second.
+/* Frees the cursors that have been idle for too long. Call it about once a second.
  */
-size_t search_cursors_expire(struct search_cursors *cursors, int64_t now_ms);
+void search_cursors_expire(struct search_cursors *cursors, int64_t now_ms);
 
 struct search_cursor_row {
     struct search_cursor_row *next;
@@ -41,7 +41,7 @@ void search_cursors_open(const struct search_cursor_client *client, const struct
                          struct search_arena *arena, struct search_cursor_row *rows, uint64_t total,
                          struct resp_writer *out);
 
-/* FT.CURSOR READ, DEL or GC. `argv` begins with that word. */
+/* FT.CURSOR READ or DEL. `argv` begins with that word. */
 void search_cursors_command(const struct search_cursor_client *client, const struct slice *argv, size_t argc,
                             struct resp_writer *out);
 

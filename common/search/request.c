@@ -4,6 +4,7 @@
 #include "common/base/num.h"
 #include "common/search/hybrid.h"
 #include "common/search/steps.h"
+#include <inttypes.h>
 #include <stdlib.h>
 
 #define PARAM_BYTES (2 * sizeof(struct slice))
@@ -195,8 +196,7 @@ static bool parse_sort(struct search_args *args, struct search_request *request)
 }
 
 static bool parse_limit(struct search_args *args, struct search_request *request) {
-    uint64_t max = request->command == SEARCH_COMMAND_AGGREGATE ? SEARCH_UNLIMITED : SEARCH_RESULTS_MAX;
-    return search_step_parse_limit(args, max, arrange_step(request));
+    return search_step_parse_limit(args, arrange_step(request));
 }
 
 static bool parse_load(struct search_args *args, struct search_request *request) {
@@ -371,6 +371,17 @@ struct search_request *search_request_parse(enum search_command command, const s
     if (!parse_request(&(struct search_args){words, words + argc, &request->arena, error}, request))
         search_request_destroy(&request);
     return request;
+}
+
+bool search_request_check_limit(const struct search_request *request, int64_t max, struct buf *error) {
+    for (size_t i = 0; i < request->step_count && max >= 0; i++) {
+        const struct search_step *step = &request->steps[i];
+        if (step->limit > (uint64_t)max)
+            return search_refuse(error, "LIMIT exceeds maximum of %" PRId64, max);
+        if (step->offset > (uint64_t)max)
+            return search_refuse(error, "OFFSET exceeds maximum of %" PRId64, max);
+    }
+    return true;
 }
 
 void search_request_destroy(struct search_request **request) {

@@ -6,7 +6,6 @@
 
 #include "common/search/value.h"
 
-#define SEARCH_RESULTS_MAX   1000000 /* offset and count of FT.SEARCH's LIMIT */
 #define SEARCH_STEPS_MAX     64
 #define SEARCH_COLUMNS_MAX   1024
 #define SEARCH_PARAMS_MAX    4096
@@ -80,6 +79,9 @@ struct search_request {
 struct search_request *search_request_parse(enum search_command command, const struct slice *argv,
                                             size_t argc, struct buf *error);
 void search_request_destroy(struct search_request **request);
+
+/* Refuses a LIMIT whose offset or count is above `max`, unless that is negative. */
+bool search_request_check_limit(const struct search_request *request, int64_t max, struct buf *error);
 
 /* Looks up one of PARAMS, by its name without the $. */
 bool search_request_param(const struct search_request *request, struct slice name, struct slice *value);

@@ -3,7 +3,6 @@
 #include "common/base/num.h"
 #include "common/search/expr.h"
 #include <ctype.h>
-#include <inttypes.h>
 
 #define SAMPLE_ITEMS_MAX 1000
 
@@ -175,7 +174,7 @@ bool search_step_parse_single_sort(struct search_args *args, struct search_step 
            search_refuse(args->error, "SORTBY MAX is not supported by FT.SEARCH");
 }
 
-bool search_step_parse_limit(struct search_args *args, uint64_t max, struct search_step *step) {
+bool search_step_parse_limit(struct search_args *args, struct search_step *step) {
     if (search_args_left(args) < 2) return search_refuse(args->error, "LIMIT requires two arguments");
     const struct slice *words = args->next;
     args->next += 2;
@@ -184,9 +183,8 @@ bool search_step_parse_limit(struct search_args *args, uint64_t max, struct sear
         return search_refuse(args->error, "LIMIT needs two numeric arguments");
     if (step->offset && !step->limit)
         return search_refuse(args->error, "The `offset` of the LIMIT must be 0 when `num` is 0");
-    if (step->limit > max || step->offset > max)
-        return search_refuse(args->error, "%s exceeds maximum of %" PRIu64,
-                             step->limit > max ? "LIMIT" : "OFFSET", max);
+    if (step->offset > SEARCH_UNLIMITED) step->offset = SEARCH_UNLIMITED;
+    if (step->limit > SEARCH_UNLIMITED) step->limit = SEARCH_UNLIMITED;
     step->has_limit = true;
     return true;
 }

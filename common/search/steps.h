@@ -39,6 +39,6 @@ bool search_step_parse_expression(struct search_args *args, struct search_step *
 bool search_step_parse_group(struct search_args *args, struct search_step *step);
 bool search_step_parse_sort(struct search_args *args, struct search_step *step);
 bool search_step_parse_single_sort(struct search_args *args, struct search_step *step); /* of FT.SEARCH */
-bool search_step_parse_limit(struct search_args *args, uint64_t max, struct search_step *step);
+bool search_step_parse_limit(struct search_args *args, struct search_step *step);
 
 #endif

@@ -4,6 +4,7 @@
 #ifndef TORC_SEARCH_CATALOG_CATALOG_H
 #define TORC_SEARCH_CATALOG_CATALOG_H
 
+#include "common/search/cursors.h"
 #include "server/search/schema/schema.h"
 
 struct keyspace;
@@ -30,6 +31,7 @@ struct search_definition {
 struct search_catalog {
     struct keyspace *ks;
     struct search_options options;
+    struct search_cursors cursors;
     struct search_definition **definitions; /* ordered by database and name */
     size_t count;
     uint64_t version; /* counts the changes; 0 before the first */
