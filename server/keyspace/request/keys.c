@@ -66,6 +66,9 @@ static void delete_unasked(struct keyspace *ks, struct database *db, struct entr
     unit_event(ks, db, name, class, event);
     waiting_key_changed(ks, db, name);
     database_remove(db, hash, at);
+    /* At once, since eviction must see the memory that an index frees, and the next command may be a query.
+     */
+    if (feed_is_on(ks)) feed_close(db, name);
 }
 
 void key_expire(struct keyspace *ks, struct database *db, struct entry_at at, uint64_t hash) {
