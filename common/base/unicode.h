@@ -4,9 +4,12 @@
 
 #include "common/base/buf.h"
 
+#define UNICODE_INVALID 0x110000 /* such a byte is this number plus its value */
+
 /* Takes the first character off `text`, which is not empty. */
 uint32_t unicode_next(struct slice *text);
 size_t unicode_length(struct slice text);
+void unicode_append(struct buf *out, uint32_t character);
 /* Appends the text in lower case. */
 void unicode_append_lower(struct buf *out, struct slice text);
 

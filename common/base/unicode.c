@@ -1,0 +1,45 @@
+/* ASCII is handled here, and everything else by utf8proc. */
+#include "common/base/unicode.h"
+#include <utf8proc.h>
+
+uint32_t unicode_next(struct slice *text) {
+    uint8_t first = (uint8_t)text->ptr[0];
+    utf8proc_int32_t character = first;
+    utf8proc_ssize_t len = 1;
+    if (first >= 0x80)
+        len = utf8proc_iterate((const uint8_t *)text->ptr, (utf8proc_ssize_t)text->len, &character);
+    if (len < 1) {
+        len = 1;
+        character = UNICODE_INVALID + first;
+    }
+    text->ptr += len;
+    text->len -= (size_t)len;
+    return (uint32_t)character;
+}
+
+size_t unicode_length(struct slice text) {
+    size_t count = 0;
+    for (; text.len; count++)
+        unicode_next(&text);
+    return count;
+}
+
+void unicode_append(struct buf *out, uint32_t character) {
+    buf_reserve(out, 4);
+    if (character < 0x80 || character >= UNICODE_INVALID)
+        out->ptr[out->len++] = (char)character;
+    else
+        out->len += (size_t)utf8proc_encode_char((int32_t)character, (uint8_t *)out->ptr + out->len);
+}
+
+void unicode_append_lower(struct buf *out, struct slice text) {
+    buf_reserve(out, text.len);
+    while (text.len) {
+        uint32_t character = unicode_next(&text);
+        if (character >= 'A' && character <= 'Z')
+            character += 'a' - 'A';
+        else if (character >= 0x80 && character < UNICODE_INVALID)
+            character = (uint32_t)utf8proc_tolower((int32_t)character);
+        unicode_append(out, character);
+    }
+}

@@ -1,0 +1,147 @@
+/* Matches that are close together form a fragment. A summary shows the fragments with the most different
+ * terms, in the order of the text, each with some context. Lengths and cuts follow RediSearch: a word counts
+ * as six bytes, and the word at each end of the context is left out. */
+#include "server/search/text/highlight.h"
+#include "server/search/text/tokenizer.h"
+#include <ctype.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#define WORD_BYTES       6
+#define MATCH_GAP_MAX    8 /* positions within one fragment */
+#define GROWTH_BYTES_MAX (16 << 20)
+
+struct writer {
+    const struct search_highlighter *h;
+    struct slice text;
+    struct buf *out, scratch;
+    size_t len_max; /* of `out` */
+};
+
+struct fragment {
+    size_t start, end; /* bytes from its first match to its last */
+    size_t other_words;
+    uint64_t terms; /* a bit for each, modulo 64 */
+};
+
+static void put(struct writer *w, size_t start, size_t end) {
+    size_t at = w->out->len;
+    buf_append(w->out, w->text.ptr + start, end - start);
+    if (!w->h->summarizes) return;
+    bool after_space = false; /* a summary has one space for each run of white space */
+    for (size_t i = start; i < end; i++) {
+        bool is_space = isspace((uint8_t)w->text.ptr[i]);
+        if (!is_space || !after_space) w->out->ptr[at++] = (char)(is_space ? ' ' : w->text.ptr[i]);
+        after_space = is_space;
+    }
+    w->out->len = at;
+}
+
+static void put_tagged(struct writer *w, size_t start, size_t end) {
+    struct slice rest = {w->text.ptr + start, end - start};
+    for (struct search_word word; w->out->len <= w->len_max && search_next_word(&rest, &w->scratch, &word);) {
+        if (w->h->classify(w->h->arg, word.folded) < 0) continue;
+        put(w, start, (size_t)(word.raw.ptr - w->text.ptr));
+        buf_append_slice(w->out, w->h->open_tag);
+        buf_append_slice(w->out, word.raw);
+        buf_append_slice(w->out, w->h->close_tag);
+        start = end - rest.len;
+    }
+    put(w, start, end);
+}
+
+static struct buf find_fragments(struct writer *w) {
+    struct buf all = {0};
+    struct fragment open = {0};
+    struct slice rest = w->text;
+    size_t gap = 0;
+    for (struct search_word word; search_next_word(&rest, &w->scratch, &word);) {
+        int term = w->h->classify(w->h->arg, word.folded);
+        gap += term == SEARCH_WORD_OTHER;
+        if (term < 0) continue;
+        if (open.terms && gap < MATCH_GAP_MAX) {
+            open.other_words += gap;
+        } else {
+            if (open.terms) buf_append(&all, &open, sizeof(open));
+            open = (struct fragment){.start = (size_t)(word.raw.ptr - w->text.ptr)};
+        }
+        open.end = w->text.len - rest.len;
+        open.terms |= (uint64_t)1 << (term % 64);
+        gap = 0;
+    }
+    if (open.terms) buf_append(&all, &open, sizeof(open));
+    return all;
+}
+
+static int by_position(const void *left, const void *right) {
+    const struct fragment *a = left, *b = right;
+    return (a->start > b->start) - (a->start < b->start);
+}
+
+static int by_terms(const void *left, const void *right) {
+    const struct fragment *a = left, *b = right;
+    int order = __builtin_popcountll(b->terms) - __builtin_popcountll(a->terms);
+    return order ? order : by_position(a, b);
+}
+
+/* Moves `at` towards `limit`, over one word and the separators behind it. */
+static size_t pass_word(struct slice text, size_t at, size_t limit) {
+    for (bool in_word = true; at != limit; at = at < limit ? at + 1 : at - 1) {
+        bool is_separator = search_is_separator(text.ptr[at]);
+        if (!in_word && !is_separator) break;
+        in_word &= !is_separator;
+    }
+    return at;
+}
+
+/* The context stays within the bytes `first` to `last`. */
+static void put_fragment(struct writer *w, const struct fragment *f, size_t first, size_t last) {
+    size_t start = f->start, end = f->end;
+    if (w->h->fragment_words > f->other_words) {
+        size_t reach = (w->h->fragment_words - f->other_words) / 2 * WORD_BYTES;
+        start = pass_word(w->text, start - MIN(reach, start - first), start);
+        if (end <= last) end = pass_word(w->text, MIN(end + reach, last), end) + 1;
+    }
+    put(w, start, f->start);
+    put_tagged(w, f->start, f->end);
+    put(w, f->end, end);
+    buf_append_slice(w->out, w->h->separator);
+}
+
+/* The summary of a text without a match. */
+static void put_beginning(struct writer *w) {
+    size_t words = MIN((size_t)w->h->fragment_words * w->h->fragment_count, w->text.len);
+    size_t end = MIN((words + 1) * WORD_BYTES, w->text.len);
+    while (end && end < w->text.len && !search_is_separator(w->text.ptr[end - 1]))
+        end--;
+    while (end && isspace((uint8_t)w->text.ptr[end - 1]))
+        end--;
+    put(w, 0, end);
+}
+
+static void put_summary(struct writer *w) {
+    struct buf found = find_fragments(w);
+    struct fragment *all = (void *)found.ptr;
+    size_t count = found.len / sizeof(*all);
+    if (all == NULL) {
+        put_beginning(w);
+        return;
+    }
+    qsort(all, count, sizeof(*all), by_terms);
+    count = MIN(count, w->h->fragment_count);
+    qsort(all, count, sizeof(*all), by_position);
+    for (size_t i = 0; i < count && w->out->len <= w->len_max; i++)
+        put_fragment(w, &all[i], i ? all[i - 1].end : 0, i + 1 < count ? all[i + 1].start : w->text.len - 1);
+    buf_deinit(&found);
+}
+
+bool search_highlight(const struct search_highlighter *h, struct slice text, struct buf *out) {
+    struct writer w = {.h = h, .text = text, .out = out, .len_max = out->len + text.len + GROWTH_BYTES_MAX};
+    if (text.len == 0) return true;
+    if (h->summarizes)
+        put_summary(&w);
+    else
+        put_tagged(&w, 0, text.len);
+    buf_deinit(&w.scratch);
+    return out->len <= w.len_max;
+}
