@@ -2,7 +2,15 @@
 #ifndef TORC_SEARCH_DICTIONARY_H
 #define TORC_SEARCH_DICTIONARY_H
 
+#include "server/search/index/pairs.h"
 #include "server/search/index/postings.h"
+
+/* A dictionary is named by the position of a TAG field, or is one of these. */
+enum {
+    SEARCH_WORDS = -1,          /* of all text fields */
+    SEARCH_STEMS = -2,          /* of those words that differ from their stem */
+    SEARCH_MISSING_FIELDS = -3, /* the name of each INDEXMISSING field, with the documents that lack it */
+};
 
 struct search_term {
     struct search_postings postings;
@@ -15,5 +23,36 @@ struct search_term {
 static inline struct slice search_term_text(const struct search_term *term) {
     return (struct slice){term->text, term->len};
 }
+
+/* --- for this folder --- */
+
+#define SEARCH_DICTIONARY_MIN SEARCH_MISSING_FIELDS
+
+struct search_dictionaries {
+    struct segvec terms; /* by number: a pointer, or twice the next `first_free`, plus one */
+    uint32_t first_free; /* a free number plus one; 0: none */
+    uint32_t term_count, order_count;
+    struct search_pairs *orders; /* for each dictionary: the first bytes of each term, and its number */
+};
+
+void search_dictionaries_init(struct search_dictionaries *d, uint32_t field_count);
+/* Frees a small part. True: nothing is left. */
+bool search_dictionaries_deinit_step(struct search_dictionaries *d);
+
+static inline struct search_term *search_dictionary_term(const struct search_dictionaries *d,
+                                                         uint32_t number) {
+    return *(struct search_term **)segvec_at_shift(&d->terms, number, 3);
+}
+static inline struct search_pairs *search_dictionary_order(const struct search_dictionaries *d,
+                                                           int dictionary) {
+    return &d->orders[dictionary - SEARCH_DICTIONARY_MIN];
+}
+/* The position of the first term that is not below `text`. */
+struct search_pairs_at search_dictionary_seek(const struct search_dictionaries *d, int dictionary,
+                                              struct slice text);
+/* The number of the term, which is added if it is new. */
+uint32_t search_dictionary_intern(struct search_dictionaries *d, int dictionary, struct slice text);
+/* The term must have no postings. */
+void search_dictionary_remove(struct search_dictionaries *d, uint32_t number);
 
 #endif

@@ -17,6 +17,7 @@ struct search_record {
     uint32_t number, key_len;
     uint32_t max_frequency; /* of its terms */
     uint16_t slot;
+    bool is_absent; /* due, dropped or rejected: not visible even if its slot is shown */
     char key[];
 };
 
@@ -27,7 +28,9 @@ struct search_document {
     float score;
 };
 
-/* What a document has in one column; all zero if nothing. */
+/* What a document has in one column; all zero if nothing. Bits below SEARCH_CELL_BITS_MIN are a pointer to
+ * one allocation, which the table owns. */
+#define SEARCH_CELL_BITS_MIN ((uint64_t)1 << 51)
 union search_cell {
     uint64_t bits;
     void *pointer;
@@ -50,6 +53,7 @@ struct search_documents {
     uint32_t first_free; /* no lower number is free */
     struct table by_key; /* of records */
     const struct hash_secret *secret;
+    size_t column_bytes; /* of the pages' arrays of cells */
 };
 
 static inline bool search_document_is_visible(const struct search_documents *d, uint32_t number) {
@@ -81,10 +85,10 @@ uint32_t search_documents_find(const struct search_documents *d, struct slice ke
 uint32_t search_documents_next_used(const struct search_documents *d, uint32_t from);
 /* The new document is visible. */
 uint32_t search_documents_add(struct search_documents *d, struct slice key);
-/* Its cells must be zero. */
 void search_documents_remove(struct search_documents *d, uint32_t number);
 void search_document_set_visible(struct search_documents *d, uint32_t number, bool visible);
 void search_document_set_length(struct search_documents *d, uint32_t number, uint32_t length);
+/* Frees what the cell pointed to. */
 void search_document_set_cell(struct search_documents *d, uint32_t number, uint32_t column,
                               union search_cell cell);
 

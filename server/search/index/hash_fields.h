@@ -9,4 +9,9 @@ bool search_hash_get(const struct entry *e, int64_t now_ms, struct slice field, 
                      struct slice *value);
 void search_hash_each(const struct entry *e, int64_t now_ms, hash_visit *visit, void *arg);
 
+/* Of a field that exists; INT64_MAX: none. */
+int64_t search_hash_deadline(const struct entry *e, struct slice field);
+/* The same of any field that is not due. Below `now_ms`: all are due. */
+int64_t search_hash_exists_until(const struct entry *e, int64_t now_ms);
+
 #endif

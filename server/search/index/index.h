@@ -41,6 +41,7 @@ struct search_index {
     struct search_contents *contents;
     struct search_failures failures, *field_failures;
     uint64_t indexing_cycles;
+    struct search_upkeep *upkeep;
     struct link link;
 };
 

@@ -58,7 +58,11 @@ bool search_positions_next(struct slice *positions, uint32_t *position);
 void search_positions_append(struct buf *positions, uint32_t distance);
 /* The document must be absent. `posting` is NULL for all documents of a list, or for none. */
 void search_postings_add(struct search_postings *p, uint32_t document, const struct search_posting *posting);
-void search_postings_remove(struct search_postings *p, uint32_t document);
+struct search_positions_size {
+    size_t count, bytes;
+};
+/* The document must be there. Returns the size of its positions. */
+struct search_positions_size search_postings_remove(struct search_postings *p, uint32_t document);
 /* Frees the last block of a list that is not empty. */
 void search_postings_drop_block(struct search_postings *p);
 

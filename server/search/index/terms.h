@@ -1,16 +1,10 @@
-/* Finds the terms of an index. A dictionary is named by the position of a TAG field, or is one of the three
- * below. With INDEXEMPTY, an empty text or tag is the empty term. Synonyms are not indexed. */
+/* Finds the terms of an index. With INDEXEMPTY, an empty text or tag is the empty term. Synonyms are not
+ * indexed. */
 #ifndef TORC_SEARCH_TERMS_H
 #define TORC_SEARCH_TERMS_H
 
 #include "server/search/index/dictionary.h"
 #include "server/search/index/index.h"
-
-enum {
-    SEARCH_WORDS = -1,          /* of all text fields */
-    SEARCH_STEMS = -2,          /* of those words that differ from their stem */
-    SEARCH_MISSING_FIELDS = -3, /* the name of each INDEXMISSING field, with the documents that lack it */
-};
 
 /* NULL: absent. Texts and patterns must be folded already. */
 const struct search_term *search_terms_find(const struct search_index *index, int dictionary,

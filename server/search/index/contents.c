@@ -1,0 +1,234 @@
+/* An update compares the key's values with what the index holds, and changes only the difference. It never
+ * needs the old value, so it is right whatever has happened to the key, and may be repeated.
+ *
+ * The columns of the document table are: one for each field, those of the term store, and the deadline. */
+#include "server/search/index/contents.h"
+#include "common/base/unicode.h"
+#include "server/search/index/hash_fields.h"
+#include "server/search/index/number_column.h"
+#include "server/vector/vector_index.h"
+#include <sys/param.h>
+
+#define FREES_PER_STEP 64
+
+/* Memory is attributed to a part by the difference of two readings. */
+static int64_t read_meter(const struct search_contents *c) {
+    return mem_account_current()->used - (int64_t)c->documents.column_bytes;
+}
+
+const struct entry *search_contents_entry(const struct search_contents *c, uint32_t document) {
+    struct slice key = search_document_key(&c->documents, document);
+    const struct entry *e = database_find(c->db, key, hash_slice(c->documents.secret, key)).entry;
+    return e && search_extractor_reads_type(&c->extractor, e) ? e : NULL;
+}
+
+static const void *read_vector(void *owner, uint32_t document, uint32_t position, void *buffer) {
+    const struct search_field_contents *field = owner;
+    const struct search_contents *c = field->contents;
+    bool exists = search_documents_next_used(&c->documents, document) == document;
+    const struct entry *e = exists ? search_contents_entry(c, document) : NULL;
+    return e ? search_extract_vector(&c->extractor, e, (uint32_t)(field - c->fields), position, buffer)
+             : NULL;
+}
+
+static size_t common_prefix_len(const struct search_schema *schema) {
+    struct slice common = schema->prefixes[0];
+    for (uint32_t i = 1; i < schema->prefix_count; i++) {
+        size_t len = 0, end = MIN(common.len, schema->prefixes[i].len);
+        while (len < end && common.ptr[len] == schema->prefixes[i].ptr[len])
+            len++;
+        common.len = len;
+    }
+    return common.len;
+}
+
+struct search_contents *search_contents_create(const struct search_schema *schema, const struct database *db,
+                                               struct search_stemmers *stemmers) {
+    int64_t before = mem_account_current()->used;
+    struct search_contents *c = mem_zalloc(sizeof(*c) + schema->field_count * sizeof(c->fields[0]));
+    c->schema = search_schema_retain(schema);
+    c->db = db;
+    c->prefix_len = common_prefix_len(schema);
+    list_init(&c->link);
+    search_extractor_init(&c->extractor, schema);
+    search_documents_init(&c->documents, &db->keyspace->secret,
+                          schema->field_count + SEARCH_TERM_COLUMNS + 1);
+    search_term_store_init(&c->terms, schema, &c->documents, stemmers);
+    c->document_bytes = read_meter(c) - before;
+    for (uint32_t i = 0; i < schema->field_count; i++) {
+        const struct search_field *field = &schema->fields[i];
+        if (field->type != SEARCH_FIELD_VECTOR) continue;
+        struct vector_index_conf conf = {.space = field->space,
+                                         .is_hnsw = field->is_hnsw,
+                                         .m = field->m,
+                                         .ef_construction = field->ef_construction,
+                                         .read = read_vector,
+                                         .owner = &c->fields[i]};
+        c->fields[i].contents = c;
+        c->fields[i].vectors = vector_index_create(&conf);
+        vector_index_defer(c->fields[i].vectors);
+    }
+    return c;
+}
+
+/* True: nothing is left. */
+static bool free_one(struct search_contents *c) {
+    c->freed_documents = search_documents_next_used(&c->documents, c->freed_documents);
+    if (c->freed_documents != SEARCH_NO_DOCUMENT) {
+        search_documents_remove(&c->documents, c->freed_documents);
+        return false;
+    }
+    for (uint32_t i = 0; i < c->schema->field_count; i++)
+        if (search_pairs_drop_leaf(&c->fields[i].order)) return false;
+    return !search_pairs_drop_leaf(&c->deadlines) && search_term_store_deinit_step(&c->terms);
+}
+
+bool search_contents_destroy(struct search_contents **contents, struct budget *budget) {
+    struct search_contents *c = *contents;
+    bool has_vectors = false;
+    for (uint32_t i = 0; i < c->schema->field_count; i++)
+        has_vectors |= c->fields[i].vectors && !vector_index_destroy(&c->fields[i].vectors, budget);
+    if (has_vectors) return false;
+    for (size_t count = 1; !free_one(c); count++)
+        if (count % FREES_PER_STEP == 0 && budget && !budget_allows(budget)) return false;
+    search_documents_deinit(&c->documents);
+    search_extractor_deinit(&c->extractor);
+    search_schema_release(&c->schema);
+    list_remove(&c->link);
+    mem_free(c);
+    *contents = NULL;
+    return true;
+}
+
+/* --- the parts of a document --- */
+
+static void set_sort_text(struct search_contents *c, uint32_t document, const struct search_field *field,
+                          struct search_field_values values) {
+    struct search_sort_text *stored = NULL;
+    if (values.count) {
+        struct slice text = search_value_slice(values.items[0]);
+        struct buf folded = {0};
+        if (!field->unnormalized && !field->case_sensitive) {
+            unicode_append_lower(&folded, text);
+            text = buf_slice(&folded);
+        }
+        stored = mem_alloc(sizeof(*stored) + text.len);
+        stored->len = (uint32_t)text.len;
+        memcpy(stored->bytes, text.ptr, text.len);
+        buf_deinit(&folded);
+    }
+    search_document_set_cell(&c->documents, document, field->number, (union search_cell){.pointer = stored});
+}
+
+static void set_field(struct search_contents *c, uint32_t document, const struct search_field *field,
+                      struct search_field_values values) {
+    struct search_field_contents *own = &c->fields[field->number];
+    int64_t before = read_meter(c);
+    switch (field->type) {
+    case SEARCH_FIELD_TEXT:
+    case SEARCH_FIELD_TAG:
+        if (field->sortable) set_sort_text(c, document, field, values);
+        c->sortable_bytes += read_meter(c) - before;
+        break;
+    case SEARCH_FIELD_NUMERIC:
+    case SEARCH_FIELD_GEO:
+        if (field->no_index && field->type == SEARCH_FIELD_GEO) break;
+        search_number_column_set(&c->documents, field->number, field->no_index ? NULL : &own->order, document,
+                                 values.items, values.count);
+        c->number_bytes += read_meter(c) - before;
+        break;
+    case SEARCH_FIELD_VECTOR:
+        if (values.count)
+            vector_index_set(own->vectors, document, values.items[0].bytes,
+                             values.items[0].len / vector_bytes(&field->space));
+        else
+            vector_index_remove(own->vectors, document);
+        break;
+    }
+}
+
+/* `values` is NULL for none. */
+static void set_fields(struct search_contents *c, uint32_t document, const struct search_extractor *values) {
+    int64_t before = read_meter(c);
+    search_term_store_set(&c->terms, document, values);
+    c->term_bytes += read_meter(c) - before;
+    for (uint32_t i = 0; i < c->schema->field_count; i++)
+        set_field(c, document, &c->schema->fields[i],
+                  values ? values->fields[i] : (struct search_field_values){0});
+}
+
+static void set_deadline(struct search_contents *c, uint32_t document, int64_t deadline_ms) {
+    int64_t before = read_meter(c);
+    struct search_value value = search_value_number((double)deadline_ms);
+    search_number_column_set(&c->documents, c->documents.column_count - 1, &c->deadlines, document, &value,
+                             deadline_ms != INT64_MAX);
+    c->document_bytes += read_meter(c) - before;
+}
+
+uint32_t search_contents_first_due(const struct search_contents *c) {
+    const struct search_pair *first = search_pairs_get(&c->deadlines, (struct search_pairs_at){0});
+    return first && search_key_number(first->key) < (double)c->db->keyspace->now_ms ? first->id
+                                                                                    : SEARCH_NO_DOCUMENT;
+}
+
+void search_contents_update_visibility(struct search_contents *c, uint32_t document) {
+    const struct search_record *record = search_document(&c->documents, document)->record;
+    search_term_store_set_visible(&c->terms, document,
+                                  !record->is_absent && !database_hides(c->db, record->slot));
+}
+
+void search_contents_set_absent(struct search_contents *c, uint32_t document) {
+    search_document(&c->documents, document)->record->is_absent = true;
+    search_contents_update_visibility(c, document);
+    set_deadline(c, document, INT64_MAX);
+}
+
+/* --- whole documents --- */
+
+static uint32_t add_document(struct search_contents *c, struct slice key, uint64_t version) {
+    int64_t before = read_meter(c);
+    uint32_t number = search_documents_add(&c->documents, key);
+    struct search_document *document = search_document(&c->documents, number);
+    document->record->created = version;
+    document->key_order =
+        search_pairs_text_key((struct slice){key.ptr + c->prefix_len, key.len - c->prefix_len});
+    c->document_bytes += read_meter(c) - before;
+    return number;
+}
+
+void search_contents_remove(struct search_contents *c, uint32_t document) {
+    set_fields(c, document, NULL);
+    set_deadline(c, document, INT64_MAX);
+    int64_t before = read_meter(c);
+    search_documents_remove(&c->documents, document);
+    c->document_bytes += read_meter(c) - before;
+}
+
+bool search_contents_update(struct search_contents *c, struct slice key, const struct entry *e,
+                            uint64_t version) {
+    struct search_extractor *x = &c->extractor;
+    int64_t now_ms = c->db->keyspace->now_ms;
+    uint32_t number = search_documents_find(&c->documents, key);
+    bool has_type = e && search_extractor_reads_type(x, e);
+    enum search_extraction result = has_type ? search_extract(x, e, now_ms) : SEARCH_FILTERED_OUT;
+    bool is_rejected = result != SEARCH_EXTRACTED;
+    /* A rejected hash keeps an empty document if the expiry of a field may make it acceptable. */
+    if (!has_type || (is_rejected && x->valid_until_ms == INT64_MAX)) {
+        if (number != SEARCH_NO_DOCUMENT) search_contents_remove(c, number);
+        return result != SEARCH_EXTRACTION_FAILED;
+    }
+
+    if (number == SEARCH_NO_DOCUMENT) number = add_document(c, key, version);
+    int64_t deadline_ms =
+        x->valid_until_ms == INT64_MAX ? search_hash_exists_until(e, now_ms) : x->valid_until_ms;
+    if (entry_expires(e)) deadline_ms = MIN(deadline_ms, entry_deadline(e));
+    struct search_document *document = search_document(&c->documents, number);
+    document->score = x->score;
+    document->record->changed = version;
+    document->record->slot = c->db->slots ? database_slot(c->db, key) : 0;
+    document->record->is_absent = is_rejected || deadline_ms < now_ms;
+    search_contents_update_visibility(c, number);
+    set_fields(c, number, is_rejected ? NULL : x);
+    set_deadline(c, number, deadline_ms < now_ms ? INT64_MAX : deadline_ms);
+    return result != SEARCH_EXTRACTION_FAILED;
+}

@@ -1,0 +1,91 @@
+/* All dictionaries of an index share one range of term numbers, so that a document can list its terms in a
+ * byte or two each. A look-up reads a term only where its first eight bytes do not decide. */
+#include "server/search/index/dictionary.h"
+#include "common/base/mem.h"
+
+void search_dictionaries_init(struct search_dictionaries *d, uint32_t field_count) {
+    *d = (struct search_dictionaries){.order_count = (uint32_t)((int)field_count - SEARCH_DICTIONARY_MIN)};
+    segvec_init(&d->terms, 3);
+    d->orders = mem_zalloc(d->order_count * sizeof(*d->orders));
+}
+
+static struct search_term **slot_of(const struct search_dictionaries *d, size_t number) {
+    return segvec_at(&d->terms, number);
+}
+
+bool search_dictionaries_deinit_step(struct search_dictionaries *d) {
+    if (d->terms.count) {
+        struct search_term *term = *slot_of(d, d->terms.count - 1);
+        if ((uintptr_t)term & 1) term = NULL;
+        if (term && term->postings.count) {
+            search_postings_drop_block(&term->postings);
+        } else {
+            mem_free(term);
+            segvec_pop(&d->terms);
+        }
+        return false;
+    }
+    for (; d->order_count; d->order_count--)
+        if (search_pairs_drop_leaf(&d->orders[d->order_count - 1])) return false;
+    segvec_deinit(&d->terms);
+    mem_free(d->orders);
+    return true;
+}
+
+struct sought {
+    const struct search_dictionaries *dictionaries;
+    struct slice text;
+};
+
+static bool term_is_below(const void *arg, uint32_t number) {
+    const struct sought *sought = arg;
+    return slice_cmp(search_term_text(search_dictionary_term(sought->dictionaries, number)), sought->text) <
+           0;
+}
+
+struct search_pairs_at search_dictionary_seek(const struct search_dictionaries *d, int dictionary,
+                                              struct slice text) {
+    return search_pairs_seek_by(search_dictionary_order(d, dictionary), search_pairs_text_key(text),
+                                term_is_below, &(struct sought){d, text});
+}
+
+static uint32_t take_number(struct search_dictionaries *d) {
+    d->term_count++;
+    if (d->first_free == 0) {
+        segvec_push(&d->terms);
+        return (uint32_t)d->terms.count - 1;
+    }
+    uint32_t number = d->first_free - 1;
+    d->first_free = (uint32_t)((uintptr_t)*slot_of(d, number) / 2);
+    return number;
+}
+
+uint32_t search_dictionary_intern(struct search_dictionaries *d, int dictionary, struct slice text) {
+    struct search_pairs *order = search_dictionary_order(d, dictionary);
+    struct search_pairs_at at = search_dictionary_seek(d, dictionary, text);
+    const struct search_pair *pair = search_pairs_get(order, at);
+    if (pair && slice_eq_short(search_term_text(search_dictionary_term(d, pair->id)), text)) return pair->id;
+
+    struct search_term *term = mem_zalloc(mem_good_size(offsetof(struct search_term, text) + text.len));
+    term->len = (uint32_t)text.len;
+    term->dictionary = (int16_t)dictionary;
+    if (text.len) memcpy(term->text, text.ptr, text.len);
+    uint32_t number = take_number(d);
+    *slot_of(d, number) = term;
+    search_pairs_insert_at(order, at, search_pairs_text_key(text), number);
+    return number;
+}
+
+void search_dictionary_remove(struct search_dictionaries *d, uint32_t number) {
+    struct search_term *term = search_dictionary_term(d, number);
+    must(term->postings.count == 0 && term->visible_count == 0);
+    search_pairs_remove_at(search_dictionary_order(d, term->dictionary),
+                           search_dictionary_seek(d, term->dictionary, search_term_text(term)));
+    mem_free(term);
+    *slot_of(d, number) = (struct search_term *)((uintptr_t)d->first_free * 2 + 1);
+    d->first_free = number + 1;
+    if (--d->term_count) return;
+    segvec_deinit(&d->terms);
+    segvec_init(&d->terms, 3);
+    d->first_free = 0;
+}

@@ -1,0 +1,338 @@
+/* As in RediSearch, one value of the wrong kind keeps the whole key out of the index. A JSON field has
+ * several values if its path has several matches, or one match that is an array. The error texts are
+ * RediSearch's. */
+#include "server/search/index/extract.h"
+#include "common/base/mem.h"
+#include "common/base/num.h"
+#include "common/search/expr.h"
+#include "server/ds/geo.h"
+#include "server/search/index/hash_fields.h"
+#include "server/search/text/language.h"
+#include "server/types/json/document.h"
+#include "server/types/json/path.h"
+#include "server/types/json/print.h"
+#include <float.h>
+#include <math.h>
+
+#define POINT_CHARS_MAX 128
+
+enum { LOCATOR_LANGUAGE, LOCATOR_SCORE, LOCATOR_FILTER }; /* counted from the last field */
+
+struct search_locator {
+    struct slice text;      /* a NULL pointer: not given */
+    struct json_path *path; /* NULL for a hash, and if the text is no path */
+    bool is_numeric;
+};
+
+/* One key while it is read. */
+struct reading {
+    struct search_extractor *x;
+    const struct entry *entry;
+    int64_t now_ms;
+    struct json_value root;
+    struct json_value *matches;
+    uint32_t match_count;
+};
+
+static void add_locator(struct search_extractor *x, struct slice text, bool is_numeric) {
+    struct json_path *path = text.ptr && x->schema->on_json ? json_path_create(text, &x->error) : NULL;
+    x->locators[x->locator_count++] = (struct search_locator){text, path, is_numeric};
+    buf_clear(&x->error);
+}
+
+void search_extractor_init(struct search_extractor *x, const struct search_schema *schema) {
+    uint32_t property_count = schema->filter ? schema->filter->property_count : 0;
+    *x = (struct search_extractor){.schema = schema,
+                                   .default_language = search_language_find(schema->language)};
+    must(x->default_language >= 0);
+    x->locators = mem_alloc((schema->field_count + LOCATOR_FILTER + property_count) * sizeof(*x->locators));
+    for (uint32_t i = 0; i < schema->field_count; i++)
+        add_locator(x, schema->fields[i].path, false);
+    add_locator(x, schema->language_field, false);
+    add_locator(x, schema->score_field, true);
+    for (uint32_t i = 0; i < property_count; i++) {
+        struct slice name = schema->filter->properties[i];
+        const struct search_field *field = search_schema_field(schema, name);
+        add_locator(x, field ? field->path : name, field && field->type == SEARCH_FIELD_NUMERIC);
+    }
+}
+
+void search_extractor_deinit(struct search_extractor *x) {
+    for (uint32_t i = 0; i < x->locator_count; i++)
+        if (x->locators[i].path) json_path_destroy(&x->locators[i].path);
+    mem_free(x->locators);
+    search_arena_deinit(&x->arena);
+    buf_deinit(&x->error);
+}
+
+void search_extractor_clear(struct search_extractor *x) {
+    search_arena_clear(&x->arena);
+    buf_clear(&x->error);
+}
+
+bool search_extractor_reads_type(const struct search_extractor *x, const struct entry *e) {
+    return x->schema->on_json ? json_is_document(e) : entry_type(e) == VALUE_HASH;
+}
+
+/* --- values that are text --- */
+
+static bool add_value(struct search_extractor *x, const struct search_field *field,
+                      struct search_value value) {
+    struct search_field_values *values = &x->fields[field->number];
+    *SEARCH_APPEND(&x->arena, values->items, values->count) = value;
+    return true;
+}
+
+static bool add_point(struct search_extractor *x, const struct search_field *field, struct slice text) {
+    if (text.len > POINT_CHARS_MAX)
+        return search_refuse(&x->error, "Geo string cannot be longer than %d bytes", POINT_CHARS_MAX);
+    size_t split = 0;
+    while (split < text.len && text.ptr[split] != ',' && text.ptr[split] != ' ')
+        split++;
+    struct geo_point point;
+    bool in_range;
+    if (split == text.len || !num_parse_strtod(text.ptr, split, &point.lon, &in_range) ||
+        !num_parse_strtod(text.ptr + split + 1, text.len - split - 1, &point.lat, &in_range))
+        return search_refuse(&x->error, "Invalid geo string");
+    if (!geo_point_valid(point))
+        return search_refuse(&x->error, "Invalid geo coordinates: %f, %f", point.lon, point.lat);
+    return add_value(x, field, search_value_number((double)geo_encode(point)));
+}
+
+static bool add_text(struct search_extractor *x, const struct search_field *field, struct slice text) {
+    if (field->type == SEARCH_FIELD_GEO) return add_point(x, field, text);
+    if (field->type == SEARCH_FIELD_NUMERIC) {
+        double number;
+        if (num_parse_double(text.ptr, text.len, &number))
+            return add_value(x, field, search_value_number(number));
+        return search_refuse(&x->error, "Invalid numeric value: '%.*s'", SEARCH_QUOTED(text));
+    }
+    if (field->type == SEARCH_FIELD_VECTOR && text.len != vector_bytes(&field->space))
+        return search_refuse(&x->error, "Could not add vector with blob size %zu (expected size %zu)",
+                             text.len, vector_bytes(&field->space));
+    return add_value(x, field, search_value_string(text));
+}
+
+/* --- hashes --- */
+
+static bool get_hash_field(struct reading *r, struct slice name, struct slice *text) {
+    if (!hash_get(r->entry, name, search_arena_alloc(&r->x->arena, LISTPACK_INT_CHARS), text)) return false;
+    int64_t deadline_ms = search_hash_deadline(r->entry, name);
+    if (deadline_ms < r->now_ms) return false;
+    if (deadline_ms < r->x->valid_until_ms) r->x->valid_until_ms = deadline_ms;
+    return true;
+}
+
+static bool read_hash_field(struct reading *r, const struct search_field *field) {
+    struct slice text;
+    if (!get_hash_field(r, field->path, &text)) return true;
+    r->x->fields[field->number].is_present = true;
+    return add_text(r->x, field, text);
+}
+
+/* --- JSON vectors --- */
+
+/* Visits the vectors of a field: its matches, or the elements of those that are arrays of arrays. */
+struct vector_walk {
+    json_match_visit *visit;
+    void *arg;
+};
+
+static bool visit_vectors(void *arg, struct json_value match) {
+    const struct vector_walk *walk = arg;
+    if (json_kind_of(match) != JSON_ARRAY)
+        return json_kind_of(match) == JSON_NULL || walk->visit(walk->arg, match);
+    struct json_iterator it = json_iterate(match);
+    if (!json_next(&it) || json_kind_of(it.value) != JSON_ARRAY) return walk->visit(walk->arg, match);
+    do {
+        if (json_kind_of(it.value) != JSON_NULL && !walk->visit(walk->arg, it.value)) return false;
+    } while (json_next(&it));
+    return true;
+}
+
+/* Returns how many components were converted. */
+static size_t convert_vector(const struct vector_space *space, struct json_value array, void *out) {
+    size_t count = 0;
+    for (struct json_iterator it = json_iterate(array); count < space->dimensions && json_next(&it); count++)
+        if (!json_is_number(it.value) || !vector_put(space->type, out, count, json_as_double(it.value)))
+            break;
+    return count;
+}
+
+struct nth_vector {
+    const struct vector_space *space;
+    uint32_t skipped;
+    void *out;
+    bool found;
+};
+
+static bool convert_nth(void *arg, struct json_value vector) {
+    struct nth_vector *nth = arg;
+    if (nth->skipped--) return true;
+    nth->found = json_kind_of(vector) == JSON_ARRAY &&
+                 convert_vector(nth->space, vector, nth->out) == nth->space->dimensions;
+    return false;
+}
+
+const void *search_extract_vector(const struct search_extractor *x, const struct entry *e, uint32_t field,
+                                  uint32_t position, void *buffer) {
+    const struct vector_space *space = &x->schema->fields[field].space;
+    if (x->schema->on_json) {
+        struct json_scratch scratch;
+        struct nth_vector nth = {space, position, buffer, false};
+        json_path_visit(x->locators[field].path, json_root(e, &scratch), visit_vectors,
+                        &(struct vector_walk){convert_nth, &nth});
+        return nth.found ? buffer : NULL;
+    }
+    char digits[LISTPACK_INT_CHARS];
+    struct slice bytes;
+    if (position || !hash_get(e, x->locators[field].text, digits, &bytes) || bytes.len != vector_bytes(space))
+        return NULL;
+    return bytes.len > sizeof(digits) ? bytes.ptr : memcpy(buffer, bytes.ptr, bytes.len);
+}
+
+/* --- JSON fields --- */
+
+static bool collect_match(void *arg, struct json_value match) {
+    struct reading *r = arg;
+    *SEARCH_APPEND(&r->x->arena, r->matches, r->match_count) = match;
+    return true;
+}
+
+static bool find_matches(struct reading *r, const struct search_locator *locator) {
+    r->matches = NULL;
+    r->match_count = 0;
+    return locator->path == NULL || json_path_visit(locator->path, r->root, collect_match, r);
+}
+
+static bool refuse_kind(struct search_extractor *x, enum json_kind kind) {
+    static const char *const reasons[] = {
+        [JSON_BOOLEAN] = "Boolean type can be represent only TAG field",
+        [JSON_INTEGER] = "Numeric type can represent only NUMERIC field",
+        [JSON_FLOAT] = "Numeric type can represent only NUMERIC field",
+        [JSON_STRING] = "String type can represent only TEXT, TAG, GEO or GEOMETRY field",
+        [JSON_OBJECT] = "Object type can represent only GEOMETRY fields",
+    };
+    must(reasons[kind] != NULL);
+    return search_refuse(&x->error, "Invalid JSON type: %s", reasons[kind]);
+}
+
+static bool add_json_vectors(struct reading *r, const struct search_field *field) {
+    struct search_extractor *x = r->x;
+    struct reading vectors = {.x = x};
+    for (uint32_t i = 0; i < r->match_count; i++)
+        visit_vectors(&(struct vector_walk){collect_match, &vectors}, r->matches[i]);
+    for (uint32_t i = 0; i < vectors.match_count; i++) {
+        enum json_kind kind = json_kind_of(vectors.matches[i]);
+        if (kind != JSON_ARRAY) return refuse_kind(x, kind);
+        size_t count = json_count(vectors.matches[i]);
+        if (count == 0) return search_refuse(&x->error, "Empty array for vector field on JSON document");
+        if (count != field->space.dimensions)
+            return search_refuse(&x->error, "Invalid vector length. Expected %u, got %zu",
+                                 field->space.dimensions, count);
+    }
+    size_t size = vector_bytes(&field->space), total = size * vectors.match_count;
+    if (total > UINT32_MAX) return search_refuse(&x->error, "The vectors of a field exceed 4 GiB");
+    if (total == 0) return true;
+    char *bytes = search_arena_alloc(&x->arena, total);
+    for (uint32_t i = 0; i < vectors.match_count; i++) {
+        size_t count = convert_vector(&field->space, vectors.matches[i], bytes + i * size);
+        if (count < field->space.dimensions)
+            return search_refuse(&x->error, "Invalid vector element at index %zu", count);
+    }
+    return add_value(x, field, search_value_string((struct slice){bytes, total}));
+}
+
+static bool add_json_value(struct search_extractor *x, const struct search_field *field,
+                           struct json_value value, bool is_alone) {
+    enum json_kind kind = json_kind_of(value);
+    bool is_numeric = field->type == SEARCH_FIELD_NUMERIC;
+    if (kind == JSON_NULL) return true;
+    if (is_numeric && json_is_number(value))
+        return add_value(x, field, search_value_number(json_as_double(value)));
+    if (!is_numeric && kind == JSON_STRING) return add_text(x, field, json_as_string(value));
+    if (kind == JSON_BOOLEAN && field->type == SEARCH_FIELD_TAG)
+        return add_text(x, field, json_as_boolean(value) ? SLICE("true") : SLICE("false"));
+    if (is_alone) return refuse_kind(x, kind);
+    return search_refuse(&x->error, "%s",
+                         is_numeric ? "NUMERIC fields can only contain numeric or nulls"
+                                    : "TEXT/TAG fields can only contain strings or nulls");
+}
+
+static bool read_json_field(struct reading *r, const struct search_field *field) {
+    struct search_extractor *x = r->x;
+    if (!find_matches(r, &x->locators[field->number]))
+        return search_refuse(&x->error, "The path takes too much work on this document");
+    x->fields[field->number].is_present = r->match_count > 0;
+    if (field->type == SEARCH_FIELD_VECTOR) return add_json_vectors(r, field);
+    if (r->match_count == 1 && json_kind_of(r->matches[0]) == JSON_ARRAY) {
+        for (struct json_iterator it = json_iterate(r->matches[0]); json_next(&it);)
+            if (!add_json_value(x, field, it.value, false)) return false;
+        return true;
+    }
+    for (uint32_t i = 0; i < r->match_count; i++)
+        if (!add_json_value(x, field, r->matches[i], r->match_count == 1)) return false;
+    return true;
+}
+
+/* --- the whole key --- */
+
+static struct search_value read_scalar(struct reading *r, const struct search_locator *locator) {
+    if (locator->text.ptr == NULL) return SEARCH_MISSING;
+    if (slice_eq(locator->text, SLICE("__key"))) return search_value_string(entry_key(r->entry));
+    if (!r->x->schema->on_json) {
+        struct slice text;
+        double number;
+        if (!get_hash_field(r, locator->text, &text)) return SEARCH_MISSING;
+        return locator->is_numeric && num_parse_double(text.ptr, text.len, &number)
+                   ? search_value_number(number)
+                   : search_value_string(text);
+    }
+    if (!find_matches(r, locator) || r->match_count == 0) return SEARCH_MISSING;
+    struct json_value value = r->matches[0];
+    if (json_is_number(value)) return search_value_number(json_as_double(value));
+    if (json_kind_of(value) == JSON_BOOLEAN) return search_value_number(json_as_boolean(value));
+    if (json_kind_of(value) == JSON_STRING) return search_value_string(json_as_string(value));
+    if (json_kind_of(value) == JSON_NULL) return SEARCH_NULL;
+    struct buf text = {0};
+    json_append_text(&text, value);
+    struct slice copy = search_arena_copy(&r->x->arena, buf_slice(&text));
+    buf_deinit(&text);
+    return search_value_string(copy);
+}
+
+static bool passes_filter(struct reading *r, const struct search_locator *locators) {
+    struct search_extractor *x = r->x;
+    const struct search_expr *filter = x->schema->filter;
+    struct search_value result,
+        *properties = search_arena_alloc(&x->arena, filter->property_count * sizeof(result));
+    for (uint32_t i = 0; i < filter->property_count; i++)
+        properties[i] = read_scalar(r, &locators[i]);
+    return search_expr_evaluate(filter, properties, &x->arena, &result, &x->error) &&
+           search_value_is_true(result);
+}
+
+enum search_extraction search_extract(struct search_extractor *x, const struct entry *e, int64_t now_ms) {
+    const struct search_schema *schema = x->schema;
+    const struct search_locator *rules = x->locators + schema->field_count;
+    struct reading r = {.x = x, .entry = e, .now_ms = now_ms};
+    if (schema->on_json) r.root = json_root(e, search_arena_alloc(&x->arena, sizeof(struct json_scratch)));
+    x->valid_until_ms = INT64_MAX;
+    if (schema->filter && !passes_filter(&r, &rules[LOCATOR_FILTER])) return SEARCH_FILTERED_OUT;
+
+    struct search_value language = read_scalar(&r, &rules[LOCATOR_LANGUAGE]);
+    x->language =
+        language.kind == SEARCH_VALUE_STRING ? search_language_find(search_value_slice(language)) : -1;
+    if (x->language < 0) x->language = x->default_language;
+    struct search_value score = read_scalar(&r, &rules[LOCATOR_SCORE]);
+    bool has_score = score.kind == SEARCH_VALUE_NUMBER && fabs(score.number) <= FLT_MAX;
+    x->score = (float)(has_score ? score.number : schema->score);
+
+    x->fields = search_arena_zalloc(&x->arena, schema->field_count * sizeof(*x->fields));
+    for (x->failed_field = 0; x->failed_field < schema->field_count; x->failed_field++) {
+        const struct search_field *field = &schema->fields[x->failed_field];
+        if (!(schema->on_json ? read_json_field(&r, field) : read_hash_field(&r, field)))
+            return SEARCH_EXTRACTION_FAILED;
+    }
+    return SEARCH_EXTRACTED;
+}

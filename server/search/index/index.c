@@ -1,0 +1,391 @@
+/* What keeps the contents of indexes in step with the keyspace:
+ *
+ *      a key has changed        it is updated at once
+ *      a database was replaced  new contents, and a scan of its keys; the old ones are freed in the
+ * background slots hidden or shown    a sweep over the documents corrects their visibility slots dropped the
+ * sweep hides their documents, and a purge removes them in the background time has passed          documents
+ * with a due key or field are hidden or read again, before a query
+ *
+ * Queries wait for the scan, the sweep and the deadlines. */
+#include "server/search/index/index.h"
+#include "common/slots/slot_set.h"
+#include "server/keyspace/background/evict.h"
+#include "server/keyspace/databases.h"
+#include "server/keyspace/feed.h"
+#include "server/search/index/contents.h"
+#include "server/vector/vector_index.h"
+
+#define SWEPT_PER_STEP 32
+
+#define INDEX_OF(at) LIST_OWNER(at, struct search_index, link)
+
+struct search_indexer {
+    struct keyspace *keyspace;
+    struct feed_listener listener;
+    struct link indexes;
+    struct link garbage;              /* contents to free */
+    struct evict_exemption exemption; /* the garbage: it is about to be freed */
+    bool may_have_work;
+    struct search_stemmers stemmers;
+};
+
+/* The unfinished work of one index. */
+struct search_upkeep {
+    uint32_t scan_table; /* the database's table_count when the scan is over */
+    uint64_t scan_cursor, scanned_keys;
+    uint32_t sweep_at, purge_at; /* SEARCH_NO_DOCUMENT when they are over */
+    struct slot_set dropped;     /* documents of these slots may have no key, until the purge is over */
+};
+
+static bool allows(struct budget *budget) {
+    return budget == NULL || budget_allows(budget);
+}
+
+/* --- one key --- */
+
+static void note_failure(struct search_failures *failures, struct slice key, struct slice error) {
+    failures->count++;
+    buf_recycle(&failures->last_key);
+    buf_append_slice(&failures->last_key, key);
+    buf_clear(&failures->last_error);
+    buf_append_slice(&failures->last_error, error);
+}
+
+static void update(struct search_index *index, struct slice key, const struct entry *e) {
+    struct search_extractor *x = &index->contents->extractor;
+    uint64_t start_cycles = clock_cycles();
+    if (!search_contents_update(index->contents, key, e, ++index->version)) {
+        note_failure(&index->failures, key, buf_slice(&x->error));
+        note_failure(&index->field_failures[x->failed_field], key, buf_slice(&x->error));
+    }
+    search_extractor_clear(x);
+    index->indexing_cycles += clock_cycles() - start_cycles;
+    for (uint32_t i = 0; i < index->schema->field_count; i++) {
+        const struct vector_index *vectors = search_index_vectors(index, i);
+        index->indexer->may_have_work |= vectors && vector_index_has_work(vectors);
+    }
+}
+
+/* --- work in slices --- */
+
+bool search_index_is_building(const struct search_index *index) {
+    return index->upkeep->scan_table < index->contents->db->table_count;
+}
+
+double search_index_progress(const struct search_index *index) {
+    if (!search_index_is_building(index)) return 1;
+    double share = (double)index->upkeep->scanned_keys / (double)(database_count(index->contents->db) + 1);
+    return share < 0.99 ? share : 0.99;
+}
+
+static void scan_key(void *arg, void *item) {
+    struct search_index *index = arg;
+    struct slice key = entry_key(item);
+    index->upkeep->scanned_keys++;
+    if (search_schema_has_prefix_of(index->schema, key)) update(index, key, item);
+}
+
+static void scan_from_table(struct search_index *index, uint32_t table) {
+    const struct database *db = index->contents->db;
+    if (database_count(db) == 0) table = db->table_count;
+    index->upkeep->scan_table =
+        db->slots && table < db->table_count ? slot_index_next(db->slots, table, NULL) : table;
+}
+
+static void scan_step(struct search_index *index) {
+    struct search_upkeep *u = index->upkeep;
+    u->scan_cursor =
+        table_scan(&index->contents->db->tables[u->scan_table].table, u->scan_cursor, scan_key, index);
+    if (u->scan_cursor == 0) scan_from_table(index, u->scan_table + 1);
+}
+
+static bool is_dropped(const struct search_index *index, uint32_t document) {
+    return slot_set_has(&index->upkeep->dropped, search_document(index->documents, document)->record->slot) &&
+           search_contents_entry(index->contents, document) == NULL;
+}
+
+static void sweep_step(struct search_index *index) {
+    uint32_t *at = &index->upkeep->sweep_at;
+    index->version++;
+    for (int i = 0; i < SWEPT_PER_STEP; i++, ++*at) {
+        *at = search_documents_next_used(index->documents, *at);
+        if (*at == SEARCH_NO_DOCUMENT) return;
+        if (is_dropped(index, *at))
+            search_contents_set_absent(index->contents, *at);
+        else
+            search_contents_update_visibility(index->contents, *at);
+    }
+}
+
+static void purge_step(struct search_index *index) {
+    struct search_upkeep *u = index->upkeep;
+    for (int i = 0; i < SWEPT_PER_STEP; i++, u->purge_at++) {
+        u->purge_at = search_documents_next_used(index->documents, u->purge_at);
+        if (u->purge_at == SEARCH_NO_DOCUMENT) {
+            u->dropped = (struct slot_set){0};
+            return;
+        }
+        if (search_document_is_visible(index->documents, u->purge_at) || !is_dropped(index, u->purge_at))
+            continue;
+        index->version++;
+        search_contents_remove(index->contents, u->purge_at);
+        return;
+    }
+}
+
+static void pass_deadline(struct search_index *index, uint32_t document) {
+    const struct entry *e = search_contents_entry(index->contents, document);
+    if (e && !entry_due(e, index->keyspace->now_ms)) {
+        update(index, entry_key(e), e);
+    } else {
+        index->version++;
+        search_contents_set_absent(index->contents, document);
+    }
+}
+
+bool search_index_prepare(struct search_index *index, struct budget *budget) {
+    for (;;) {
+        uint32_t due = search_contents_first_due(index->contents);
+        bool scans = search_index_is_building(index), sweeps = index->upkeep->sweep_at != SEARCH_NO_DOCUMENT;
+        if (!scans && !sweeps && due == SEARCH_NO_DOCUMENT) return true;
+        if (!allows(budget)) return false;
+        if (scans)
+            scan_step(index);
+        else if (sweeps)
+            sweep_step(index);
+        else
+            pass_deadline(index, due);
+    }
+}
+
+/* True: the index has no more work. */
+static bool step_index(struct search_index *index, struct budget *budget) {
+    if (!search_index_prepare(index, budget)) return false;
+    while (index->upkeep->purge_at != SEARCH_NO_DOCUMENT) {
+        if (!allows(budget)) return false;
+        purge_step(index);
+    }
+    for (uint32_t i = 0; i < index->schema->field_count; i++) {
+        struct vector_index *vectors = search_index_vectors(index, i);
+        if (vectors == NULL || !vector_index_has_work(vectors)) continue;
+        vector_index_step(vectors, budget);
+        if (vector_index_has_work(vectors)) return false;
+    }
+    return true;
+}
+
+/* Frees a part of the newest garbage. True: that one is gone. */
+static bool free_garbage(struct search_indexer *indexer, struct budget *budget) {
+    struct search_contents *contents = LIST_OWNER(indexer->garbage.prev, struct search_contents, link);
+    int64_t before = mem_account_current()->used;
+    bool is_gone = search_contents_destroy(&contents, budget);
+    int64_t left = (int64_t)indexer->exemption.bytes - (before - mem_account_current()->used);
+    evict_exempt(indexer->keyspace, &indexer->exemption,
+                 left < 0 || list_empty(&indexer->garbage) ? 0 : (size_t)left);
+    return is_gone;
+}
+
+bool search_indexer_has_work(const struct search_indexer *indexer) {
+    return indexer->may_have_work;
+}
+
+void search_indexer_step(struct search_indexer *indexer, struct budget *budget) {
+    while (!list_empty(&indexer->garbage))
+        if (!free_garbage(indexer, budget) || !allows(budget)) return;
+    indexer->may_have_work = false;
+    LIST_FOR(at, next, &indexer->indexes) {
+        if (step_index(INDEX_OF(at), budget)) continue;
+        /* The others go first next time, so that a long build delays no short one. */
+        list_remove(at);
+        list_append(&indexer->indexes, at);
+        indexer->may_have_work = true;
+        break;
+    }
+    evict_ask(indexer->keyspace); /* a build takes memory without any command */
+}
+
+/* --- replacing the contents --- */
+
+static void begin_contents(struct search_index *index, const struct database *db) {
+    index->contents = search_contents_create(index->schema, db, &index->indexer->stemmers);
+    index->documents = &index->contents->documents;
+    *index->upkeep = (struct search_upkeep){.sweep_at = SEARCH_NO_DOCUMENT, .purge_at = SEARCH_NO_DOCUMENT};
+    scan_from_table(index, 0);
+    index->indexer->may_have_work = true;
+}
+
+static void discard_contents(struct search_index *index) {
+    struct search_indexer *indexer = index->indexer;
+    evict_exempt(indexer->keyspace, &indexer->exemption,
+                 indexer->exemption.bytes + search_index_stats(index).total_bytes);
+    list_append(&indexer->garbage, &index->contents->link);
+    /* The first step ends the open searches of vectors, and frees small contents whole. */
+    indexer->may_have_work |= !free_garbage(indexer, &(struct budget){.steps = 4});
+}
+
+/* --- the change feed --- */
+
+static void on_before(void *owner, const struct database *db, struct slice key, const struct entry *e) {}
+
+static void on_after(void *owner, const struct database *db, struct slice key, const struct entry *e) {
+    struct search_indexer *indexer = owner;
+    LIST_FOR(at, next, &indexer->indexes) {
+        struct search_index *index = INDEX_OF(at);
+        if (index->db == db->number && search_schema_has_prefix_of(index->schema, key)) update(index, key, e);
+    }
+}
+
+static void begin_sweep(struct search_index *index) {
+    index->upkeep->sweep_at = 0;
+    index->version++;
+    index->generation++;
+    index->indexer->may_have_work = true;
+}
+
+static void drop_slots(struct search_index *index, const struct database *db, const struct slot_set *slots) {
+    bool were_shown = false;
+    SLOT_SET_FOR(slot, slots) {
+        must(db->tables[slot].table.count == 0);
+        slot_set_add(&index->upkeep->dropped, slot);
+        were_shown |= !database_hides(db, slot);
+    }
+    if (were_shown) begin_sweep(index);
+    index->upkeep->purge_at = 0;
+    index->indexer->may_have_work = true;
+}
+
+static void on_replaced(void *owner, const struct database *db, const struct slot_set *slots) {
+    struct search_indexer *indexer = owner;
+    LIST_FOR(at, next, &indexer->indexes) {
+        struct search_index *index = INDEX_OF(at);
+        if (index->db != db->number) continue;
+        if (slots) {
+            drop_slots(index, db, slots);
+            continue;
+        }
+        discard_contents(index);
+        begin_contents(index, db);
+        index->version++;
+        index->generation++;
+    }
+}
+
+static void on_slots_changed(void *owner, const struct slot_set *slots) {
+    struct search_indexer *indexer = owner;
+    LIST_FOR(at, next, &indexer->indexes) begin_sweep(INDEX_OF(at));
+}
+
+/* --- creating and destroying --- */
+
+struct search_indexer *search_indexer_create(struct keyspace *ks) {
+    struct search_indexer *indexer = mem_zalloc(sizeof(*indexer));
+    indexer->keyspace = ks;
+    indexer->listener = (struct feed_listener){.owner = indexer,
+                                               .before = on_before,
+                                               .after = on_after,
+                                               .replaced = on_replaced,
+                                               .slots_changed = on_slots_changed};
+    list_init(&indexer->indexes);
+    list_init(&indexer->garbage);
+    return indexer;
+}
+
+void search_indexer_destroy(struct search_indexer **indexer) {
+    must(list_empty(&(*indexer)->indexes));
+    while (!list_empty(&(*indexer)->garbage))
+        free_garbage(*indexer, NULL);
+    search_stemmers_deinit(&(*indexer)->stemmers);
+    mem_free(*indexer);
+    *indexer = NULL;
+}
+
+struct search_stemmers *search_indexer_stemmers(struct search_indexer *indexer) {
+    return &indexer->stemmers;
+}
+
+struct search_index *search_index_create(struct search_indexer *indexer, const struct search_schema *schema,
+                                         int db) {
+    struct search_index *index = mem_alloc(sizeof(*index));
+    *index =
+        (struct search_index){.indexer = indexer, .schema = schema, .keyspace = indexer->keyspace, .db = db};
+    index->field_failures = mem_zalloc(schema->field_count * sizeof(*index->field_failures));
+    index->upkeep = mem_alloc(sizeof(*index->upkeep));
+    const struct database *database = keyspace_database(indexer->keyspace, db);
+    must(database != NULL);
+    begin_contents(index, database);
+    if (list_empty(&indexer->indexes)) feed_listen(indexer->keyspace, &indexer->listener);
+    list_append(&indexer->indexes, &index->link);
+    return index;
+}
+
+static void failures_deinit(struct search_failures *failures) {
+    buf_deinit(&failures->last_error);
+    buf_deinit(&failures->last_key);
+}
+
+void search_index_destroy(struct search_index **index) {
+    struct search_index *old = *index;
+    list_remove(&old->link);
+    if (list_empty(&old->indexer->indexes)) feed_remove(old->keyspace, &old->indexer->listener);
+    failures_deinit(&old->failures);
+    for (uint32_t i = 0; i < old->schema->field_count; i++)
+        failures_deinit(&old->field_failures[i]);
+    discard_contents(old);
+    mem_free(old->field_failures);
+    mem_free(old->upkeep);
+    mem_free(old);
+    *index = NULL;
+}
+
+/* --- reading --- */
+
+bool search_index_is_stop_word(const struct search_index *index, struct slice folded) {
+    return map_get(&index->contents->terms.stop_words, folded) != NULL;
+}
+
+uint32_t search_index_find(const struct search_index *index, struct slice key) {
+    uint32_t document = search_documents_find(index->documents, key);
+    return search_document_is_visible(index->documents, document) ? document : SEARCH_NO_DOCUMENT;
+}
+
+const struct entry *search_index_entry(const struct search_index *index, uint32_t document) {
+    return search_contents_entry(index->contents, document);
+}
+
+struct vector_index *search_index_vectors(const struct search_index *index, uint32_t field) {
+    return index->contents->fields[field].vectors;
+}
+
+bool search_index_sort_text(const struct search_index *index, uint32_t field, uint32_t document,
+                            struct slice *text) {
+    enum search_field_type type = index->schema->fields[field].type;
+    if (type != SEARCH_FIELD_TEXT && type != SEARCH_FIELD_TAG) return false;
+    const struct search_sort_text *stored = search_document_cell(index->documents, document, field).pointer;
+    if (stored) *text = (struct slice){stored->bytes, stored->len};
+    return stored != NULL;
+}
+
+struct search_index_stats search_index_stats(const struct search_index *index) {
+    const struct search_contents *c = index->contents;
+    const struct search_dictionaries *d = &c->terms.dictionaries;
+    struct search_index_stats stats = {
+        .terms =
+            search_dictionary_order(d, SEARCH_WORDS)->count + search_dictionary_order(d, SEARCH_STEMS)->count,
+        .records = c->terms.records,
+        .positions = c->terms.positions,
+        .position_bytes = c->terms.position_bytes,
+        .blocks = c->terms.blocks,
+        .document_bytes = (size_t)c->document_bytes + c->documents.column_bytes,
+        .term_bytes = (size_t)c->term_bytes,
+        .number_bytes = (size_t)c->number_bytes,
+        .sortable_bytes = (size_t)c->sortable_bytes,
+    };
+    for (uint32_t i = 0; i < c->schema->field_count; i++) {
+        const struct vector_index *vectors = c->fields[i].vectors;
+        stats.records += vectors ? vector_index_count(vectors) : c->fields[i].order.count;
+        if (vectors) stats.vector_bytes += vector_index_memory(vectors);
+    }
+    stats.total_bytes = stats.document_bytes + stats.term_bytes + stats.number_bytes + stats.sortable_bytes +
+                        stats.vector_bytes;
+    return stats;
+}

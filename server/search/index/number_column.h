@@ -1,0 +1,40 @@
+/* A column of the document table that holds numbers, and the same numbers in order. */
+#ifndef TORC_SEARCH_NUMBER_COLUMN_H
+#define TORC_SEARCH_NUMBER_COLUMN_H
+
+#include "common/search/value.h"
+#include "server/search/index/documents.h"
+#include "server/search/index/pairs.h"
+
+/* Keys are ordered as their numbers are. Only NaN would have one below SEARCH_CELL_BITS_MIN. */
+static inline uint64_t search_number_key(double number) {
+    uint64_t bits;
+    number += 0.0; /* turns -0 into 0 */
+    memcpy(&bits, &number, sizeof(bits));
+    return bits >> 63 ? ~bits : bits | (uint64_t)1 << 63;
+}
+static inline double search_key_number(uint64_t key) {
+    double number;
+    key = key >> 63 ? key ^ (uint64_t)1 << 63 : ~key;
+    memcpy(&number, &key, sizeof(number));
+    return number;
+}
+
+struct search_keys {
+    const uint64_t *items;
+    size_t count;
+};
+
+/* A cell is one key, or points to a count and that many keys. The result may point to the cell. */
+static inline struct search_keys search_cell_keys(const union search_cell *cell) {
+    if (cell->bits >= SEARCH_CELL_BITS_MIN || cell->bits == 0)
+        return (struct search_keys){&cell->bits, cell->bits != 0};
+    const uint64_t *array = cell->pointer;
+    return (struct search_keys){array + 1, array[0]};
+}
+
+/* Replaces a document's numbers. `order` is NULL for a column that is not searched. */
+void search_number_column_set(struct search_documents *d, uint32_t column, struct search_pairs *order,
+                              uint32_t document, const struct search_value *numbers, size_t count);
+
+#endif

@@ -1,0 +1,108 @@
+/* An expansion walks its dictionary in order. Prefixes and wildcards visit only the terms that begin with
+ * their literal start, fuzzy patterns skip what cannot match, and suffixes and infixes visit all terms. */
+#include "server/search/index/terms.h"
+#include "common/base/unicode.h"
+#include "server/ds/fuzzy.h"
+#include "server/search/index/contents.h"
+
+#define STEP_BYTES 4096 /* of terms, each with its header, between two looks at the budget */
+
+const struct search_term *search_terms_find(const struct search_index *index, int dictionary,
+                                            struct slice text) {
+    const struct search_dictionaries *d = &index->contents->terms.dictionaries;
+    const struct search_pair *pair =
+        search_pairs_get(search_dictionary_order(d, dictionary), search_dictionary_seek(d, dictionary, text));
+    const struct search_term *term = pair ? search_dictionary_term(d, pair->id) : NULL;
+    return term && slice_eq(search_term_text(term), text) ? term : NULL;
+}
+
+/* Takes one character off both. */
+static bool next_character_matches(struct slice *pattern, struct slice *text) {
+    uint32_t wanted = unicode_next(pattern), found = unicode_next(text);
+    if (wanted == '\\' && pattern->len) return unicode_next(pattern) == found;
+    return wanted == '?' || wanted == found;
+}
+
+/* After a mismatch, only the last star takes another character. */
+static bool wildcard_matches(struct slice pattern, struct slice text) {
+    struct slice star_pattern = {0}, star_text = {0};
+    while (pattern.len || text.len) {
+        if (pattern.len && pattern.ptr[0] == '*') {
+            unicode_next(&pattern);
+            if (pattern.len == 0) return true;
+            star_pattern = pattern;
+            star_text = text;
+        } else if (text.len == 0) {
+            return false;
+        } else if (pattern.len == 0 || !next_character_matches(&pattern, &text)) {
+            if (star_text.len == 0) return false;
+            unicode_next(&star_text);
+            pattern = star_pattern;
+            text = star_text;
+        }
+    }
+    return true;
+}
+
+/* What every match begins with. */
+static struct slice literal_start(const struct search_expansion *e) {
+    if (e->kind == SEARCH_PATTERN_PREFIX) return e->pattern;
+    size_t len = 0;
+    while (e->kind == SEARCH_PATTERN_WILDCARD && len < e->pattern.len && !strchr("*?\\", e->pattern.ptr[len]))
+        len++;
+    return (struct slice){e->pattern.ptr, len};
+}
+
+static enum fuzzy_result test(const struct search_expansion *e, struct slice start, struct fuzzy *fuzzy,
+                              struct slice text) {
+    struct slice pattern = e->pattern;
+    if (text.len < start.len || !slice_eq_short((struct slice){text.ptr, start.len}, start)) return FUZZY_END;
+    bool matches = true;
+    switch (e->kind) {
+    case SEARCH_PATTERN_PREFIX: break;
+    case SEARCH_PATTERN_SUFFIX:
+        matches = text.len >= pattern.len &&
+                  slice_eq_short((struct slice){text.ptr + text.len - pattern.len, pattern.len}, pattern);
+        break;
+    case SEARCH_PATTERN_INFIX:
+        matches = pattern.len == 0 || memmem(text.ptr, text.len, pattern.ptr, pattern.len);
+        break;
+    case SEARCH_PATTERN_WILDCARD: matches = wildcard_matches(pattern, text); break;
+    case SEARCH_PATTERN_FUZZY: return fuzzy_test(fuzzy, text);
+    }
+    return matches ? FUZZY_MATCH : FUZZY_MISS;
+}
+
+bool search_terms_expand(const struct search_index *index, struct search_expansion *e, struct budget *budget,
+                         search_term_visit *visit, void *arg) {
+    const struct search_dictionaries *d = &index->contents->terms.dictionaries;
+    const struct search_pairs *order = search_dictionary_order(d, e->dictionary);
+    struct slice start = literal_start(e);
+    struct search_pairs_at at =
+        search_dictionary_seek(d, e->dictionary, e->resume_at.len ? buf_slice(&e->resume_at) : start);
+    struct fuzzy fuzzy = {0};
+    if (e->kind == SEARCH_PATTERN_FUZZY) fuzzy_init(&fuzzy, e->pattern, e->distance, false);
+    buf_clear(&e->resume_at);
+
+    size_t bytes = 0;
+    for (const struct search_pair *pair; (pair = search_pairs_get(order, at)) != NULL;) {
+        const struct search_term *term = search_dictionary_term(d, pair->id);
+        if (bytes >= STEP_BYTES && budget && !budget_allows(budget)) {
+            buf_append_slice(&e->resume_at, search_term_text(term)); /* not the first term, so not empty */
+            break;
+        }
+        bytes = bytes % STEP_BYTES + sizeof(*term) + term->len;
+        enum fuzzy_result result = test(e, start, &fuzzy, search_term_text(term));
+        if (result == FUZZY_END || (result == FUZZY_MATCH && term->visible_count && !visit(arg, term))) break;
+        if (result == FUZZY_SKIP)
+            at = search_dictionary_seek(d, e->dictionary, buf_slice(&fuzzy.skip_to));
+        else
+            search_pairs_advance(order, &at);
+    }
+    fuzzy_deinit(&fuzzy);
+    return e->resume_at.len == 0;
+}
+
+void search_expansion_deinit(struct search_expansion *expansion) {
+    buf_deinit(&expansion->resume_at);
+}
