@@ -134,6 +134,7 @@ void backends_expire(struct upstream *u, int64_t now_us);
 bool backends_answered(const struct upstream *u); /* no request is in flight */
 bool backends_drained(const struct upstream *u);  /* no connection or DNS lookup is left */
 void backends_close(struct upstream *u);
+void backends_end_all(struct upstream *u, const char *why); /* of this server alone, which stays in use */
 /* Closes the server's private connections, so that their clients stop waiting for keys that have moved. */
 void backends_end_private(struct upstream *u, const char *why);
 /* The server has become a replica. Shared connections send READONLY, which it requires for reads. Private

@@ -156,8 +156,16 @@ void backends_close(struct upstream *u) {
     u->closing = true;
     for (unsigned i = 0; i < u->replica_count; i++)
         backends_close(u->replicas[i]);
-    LIST_FOR(at, next, &u->backends)
-    backend_close(LIST_OWNER(at, struct backend, all), "the proxy closed the connection");
+    backends_end_all(u, "the proxy closed the connection");
+}
+
+/* An owner may open a new connection meanwhile, which stays. */
+void backends_end_all(struct upstream *u, const char *why) {
+    const struct link *last = u->backends.prev;
+    LIST_FOR(at, next, &u->backends) {
+        backend_close(LIST_OWNER(at, struct backend, all), why);
+        if (at == last) break;
+    }
 }
 
 void backends_end_private(struct upstream *u, const char *why) {

@@ -100,6 +100,8 @@ enum identity_result identity_check(const struct topology *map, struct upstream 
     u->identity.stepped_down = s.member.len && (!s.is_primary || s.fence_epoch > s.epoch);
     snprintf(u->identity.member, sizeof(u->identity.member), "%.*s", slice_shown(s.member),
              s.member.len ? s.member.ptr : "");
+    snprintf(u->identity.run, sizeof(u->identity.run), "%.*s", slice_shown(s.run),
+             s.run.len ? s.run.ptr : "");
     if (!u->identity.has_guard) {
         warn_if_denied(u, reply);
         return IDENTITY_PASSED;

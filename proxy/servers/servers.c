@@ -211,6 +211,14 @@ static void make_router(struct servers *s) {
     settle_ring(s);
 }
 
+/* The record names the primary's process. If the proxy has only met an earlier one, its connections lead
+ * nowhere: a machine or pod that vanishes closes none, and its successor may have another address. */
+static void reconnect_if_restarted(struct upstream *u, const struct topology_shard *shard) {
+    if (!shard->run[0] || !u->identity.run[0] || strcmp(shard->run, u->identity.run) == 0) return;
+    backends_end_all(u, "it has restarted");
+    forget_checks(u);
+}
+
 /* Connections are closed last, because their owners are told at once and may route by the new map. */
 static void sort_upstreams(struct servers *s, const struct topology *old) {
     const struct topology *now = s->map;
@@ -245,6 +253,9 @@ static void sort_upstreams(struct servers *s, const struct topology *old) {
         if (spares.of[i]) unmap(s, spares.of[i]);
     for (unsigned i = 0; i < demoted.count; i++)
         backends_demote(demoted.of[i]);
+    for (unsigned i = 0; i < old->shard_count && i < now->shard_count; i++)
+        if (fresh[i] && old->shards[i].epoch != now->shards[i].epoch)
+            reconnect_if_restarted(fresh[i], &now->shards[i]);
     mem_free(spares.of);
     mem_free(demoted.of);
 }

@@ -122,7 +122,7 @@ struct upstream {
         bool finds_scripts;  /* it asks the other shards for a script that it lacks */
         bool keeps_receipts; /* of named requests */
         bool stepped_down;   /* it is managed, and knows that it is not the primary */
-        char member[RECORD_ID_LEN + 1];
+        char member[RECORD_ID_LEN + 1], run[RECORD_ID_LEN + 1];
         bool was_member; /* it was a member when it last passed the check */
         bool warned;     /* the log has said that it denies the check */
     } identity;

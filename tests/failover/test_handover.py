@@ -60,6 +60,24 @@ def test_primary_with_a_slow_disk_gives_no_error(sandbox):
     counters.assert_undisturbed()
 
 
+def test_successor_that_has_restarted_unnoticed_gives_no_error(sandbox, network):
+    """The proxy's connections to it were never closed, and lead nowhere."""
+    machines = network.add_machines(3)
+    deployment = Deployment(sandbox, {GROUP: 2}, use_ctl=True, tolerant=True, machines=machines).start()
+    successor = deployment.servers[1]
+    wait_until(lambda: sum(c["lib-name"] == "torc-proxy" for c in successor.client().client_list()) == 2, "both threads check the replica")
+    ports = [c["addr"].split(":")[1] for c in successor.client().client_list() if c["lib-name"] == "torc-proxy"]
+    machines[1].power_off()
+    machines[1].power_on()
+    for port in ports:
+        machines[1].ip("rule", "add", "dport", port, "blackhole")
+    deployment.recover()
+    with Counters(deployment, 2, pause_s=0.01) as counters:
+        assert deployment.hand_over() is successor
+        counters.wait_for_progress()
+    counters.assert_undisturbed()
+
+
 def test_watches_see_no_error(deployment):
     """The proxy may know the new primary before that server does."""
     def watch(_):

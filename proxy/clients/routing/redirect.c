@@ -294,6 +294,9 @@ bool redirect_refused(struct backend *b, struct request *r) {
     bool moved = begins_with(&r->reply, "-MOVED ");
     struct upstream *to = servers_at(s, at);
     if (to == NULL) return false;
+    /* A replica that has failed its checks was promoted. It gets another chance with the new map. */
+    if (moved && to->primary && upstream_is_down(to) && redirect_may_wait(s, r->place))
+        return waits_for_primary(b, r);
     memcpy(at, to->at, sizeof(at)); /* use the map's spelling of the address */
     t->stats.moved++;
     tracking_conns_note_redirect(s, b->conns_id);
