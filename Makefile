@@ -142,6 +142,7 @@ SIM_HELPERS := $(filter-out %_test.c tests/sim/proxy/% tests/sim/replication/% t
 SENTINEL_SIM_HELPERS := $(filter-out %_test.c,$(wildcard tests/sim/sentinel/*.c))
 PROXY_HELPERS := $(filter-out %_test.c,$(wildcard tests/sim/proxy/*.c))
 FUZZ_HELPERS := $(filter-out %_fuzz.c,$(wildcard tests/fuzz/*.c)) tests/unit/support/certificate.c tests/unit/support/engine.c \
+	tests/unit/search/row_source.c \
 	$(wildcard $(addprefix tests/differential/,dialect.c generate.c lua.c payload.c rules.c step.c tame.c values.c))
 
 # --- building ------------------------------------------------------------------------------------------------------
