@@ -9,6 +9,7 @@
 #include "server/keyspace/background/expire.h"
 #include "common/base/prefetch.h"
 #include "server/keyspace/database.h"
+#include "server/keyspace/feed.h"
 #include "server/keyspace/request/keys.h"
 
 #define SHRINK_STEPS  16
@@ -77,6 +78,7 @@ static void work_off(struct keyspace *ks, struct database *db, struct keytable *
     }
     uint64_t fields_before = ks->stats.expired_subkeys;
     key_expire_inside(ks, db, &at, hash, false, FIELDS_EFFORT);
+    feed_close_all(ks); /* within this slice: an idle server would gather the work for its next command */
     ks->stats.expired_subkeys_active += ks->stats.expired_subkeys - fields_before;
     if (at.entry == NULL) return;
     sift_bound(s, entry_deadline(at.entry));
