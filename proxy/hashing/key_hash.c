@@ -9,6 +9,7 @@
  *   murmur              is MurmurHash2, its seed a multiple of the length */
 #include "proxy/hashing/key_hash.h"
 #include "common/base/crc.h"
+#include "common/base/murmur.h"
 #include "common/base/panic.h"
 #include <openssl/evp.h>
 #include <openssl/provider.h>
@@ -104,23 +105,6 @@ static uint32_t crc_32(struct slice key) {
     return ~sum;
 }
 
-static uint32_t murmur(struct slice key) {
-    const uint32_t factor = 0x5bd1e995;
-    const unsigned char *at = (const unsigned char *)key.ptr;
-    size_t left = key.len;
-    uint32_t hash = 0xdeadbeefu * (uint32_t)left ^ (uint32_t)left;
-    for (; left >= 4; at += 4, left -= 4) {
-        uint32_t word = load_32(at) * factor;
-        hash = hash * factor ^ (word ^ word >> 24) * factor;
-    }
-    uint32_t rest = 0;
-    for (size_t i = 0; i < left; i++)
-        rest |= (uint32_t)at[i] << 8 * i;
-    if (left) hash = (hash ^ rest) * factor;
-    hash = (hash ^ hash >> 13) * factor;
-    return hash ^ hash >> 15;
-}
-
 static uint32_t turn(uint32_t word, int bits) {
     return word << bits | word >> (32 - bits);
 }
@@ -174,7 +158,7 @@ uint32_t key_hash(enum key_hash how, struct slice key) {
     case KEY_HASH_CRC16: return crc_16(key);
     case KEY_HASH_CRC32: return crc_32(key) >> 16 & 0x7fff;
     case KEY_HASH_CRC32A: return crc_32(key);
-    case KEY_HASH_MURMUR: return murmur(key);
+    case KEY_HASH_MURMUR: return murmur32(key, 0xdeadbeefu * (uint32_t)key.len);
     case KEY_HASH_JENKINS: return jenkins(key);
     case KEY_HASH_ONE_AT_A_TIME: return one_at_a_time(key);
     default: return xxh3(key);

@@ -20,6 +20,7 @@
  * estimate from the histogram of registers is Otmar Ertl's ("New cardinality estimation algorithms for
  * HyperLogLog sketches", 2017, algorithm 6), which needs no correction tables. */
 #include "server/ds/hyperloglog.h"
+#include "common/base/murmur.h"
 #include "common/base/panic.h"
 #include "common/kernels/kernels.h"
 #include <endian.h>
@@ -82,29 +83,8 @@ void hll_forget_count(char *hll) {
 
 /* --- hashing --- */
 
-/* MurmurHash64A, by Austin Appleby, who placed it in the public domain. */
-static uint64_t hash_bytes(const char *bytes, size_t len) {
-    const uint64_t multiplier = 0xc6a4a7935bd1e995u;
-    uint64_t hash = HASH_SEED ^ (len * multiplier);
-    for (; len >= 8; bytes += 8, len -= 8) {
-        uint64_t word;
-        memcpy(&word, bytes, sizeof(word));
-        word = le64toh(word) * multiplier;
-        word ^= word >> 47;
-        hash = (hash ^ word * multiplier) * multiplier;
-    }
-    if (len > 0) {
-        uint64_t rest = 0;
-        while (len-- > 0)
-            rest = rest << 8 | (uint8_t)bytes[len];
-        hash = (hash ^ rest) * multiplier;
-    }
-    hash = (hash ^ hash >> 47) * multiplier;
-    return hash ^ hash >> 47;
-}
-
 struct hll_element hll_element_of(struct slice value) {
-    uint64_t hash = hash_bytes(value.ptr, value.len);
+    uint64_t hash = murmur64(value, HASH_SEED);
     uint64_t rest = hash >> INDEX_BITS | (uint64_t)1 << VALUE_BITS; /* never all zeros */
     return (struct hll_element){hash & (HLL_REGISTERS - 1), 1 + (unsigned)__builtin_ctzll(rest)};
 }
