@@ -5,15 +5,13 @@
 #ifndef TORC_PERSIST_RDB_LONG_H
 #define TORC_PERSIST_RDB_LONG_H
 
-#include "server/rdb/rdb_in.h"
+#include "server/rdb/rdb_fill.h"
 
 struct heap_string; /* server/types/string/string.h */
 
 struct rdb_long {
     struct heap_string *heap; /* owned; NULL: no string is being read */
-    size_t filled;
-    uint64_t left; /* input bytes of this string that are still to be read */
-    bool packed;   /* compressed with LZF */
+    struct rdb_fill fill;
 };
 
 /* Returns true if a long string starts here; it is then being read. Returns false and consumes no input if
