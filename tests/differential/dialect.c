@@ -117,6 +117,16 @@ static bool reads_history_first(const struct args *a) {
     return false;
 }
 
+/* RedisBloom's values cannot be copied, so they are created only under keys that other commands leave alone.
+ * It also cuts a listed item at a zero byte. */
+static bool redisbloom_shares(const struct command_spec *spec, const struct args *a) {
+    for (int i = 2; (spec->acl & ACL_TOPK) && i < a->argc; i++)
+        if (memchr(a->argv[i].ptr, 0, a->argv[i].len)) return false;
+    const char *group = spec->docs->group;
+    return !(spec->flags & COMMAND_WRITE) || a->argc < 2 ||
+           memmem(a->argv[1].ptr, a->argv[1].len, group, strlen(group));
+}
+
 bool dialect_shares(enum dialect dialect, const struct command_spec *spec, const struct args *a) {
     if (dialect == DIALECT_NONE) return true;
     for (size_t i = 0; i < NEWER_WORDS; i++) {
@@ -140,6 +150,7 @@ bool dialect_shares(enum dialect dialect, const struct command_spec *spec, const
 
     /* Redis 7.2 defines the refusal of an unknown command. */
     if (command_lookup(a->argv[0].ptr, a->argv[0].len) == NULL) return false;
+    if (spec->acl & DIALECT_SKETCHES) return redisbloom_shares(spec, a);
     /* Valkey refuses hexadecimal floats, which Redis 7.2 takes. */
     if (dialect == VALKEY && (count_word(a, "0x1p3") || count_word(a, "0x10"))) return false;
     /* The centroid of a polygon is rounded differently, which only the last digits of STOREDIST show. */

@@ -5,6 +5,9 @@
 #include "common/commands/command.h"
 #include "tests/differential/step.h"
 
+#define DIALECT_SKETCHES                                                                                     \
+    (ACL_BLOOM | ACL_CUCKOO | ACL_CMS | ACL_TOPK | ACL_TDIGEST) /* RedisBloom's commands */
+
 enum dialect {
     DIALECT_NONE = 0, /* there is no reference: every form is generated */
     DIALECT_REDIS_70 = 1 << 0,

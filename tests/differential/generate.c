@@ -565,6 +565,7 @@ static bool takes_fewer(const struct generator *g, const struct command_spec *sp
 
 /* Whether a command does not fit this round: see struct generator. */
 static bool stays_out(const struct generator *g, const struct command_spec *spec) {
+    if (spec->acl & DIALECT_SKETCHES) return g->follow_events; /* RedisBloom sends none */
     switch (spec->id) {
     case CMD_XDEL:
     case CMD_XSETID: return g->keep_entries;
@@ -646,7 +647,9 @@ static void one(struct generator *g, unsigned session, const struct command_spec
 /* --- rounds --- */
 
 static bool in_scope(const struct generator *g, const struct command_spec *spec) {
-    if (spec->feature_level && g->scope != SCOPE_NEWER) return false; /* only Redis 8 can have such data */
+    bool is_fuzzer = g->scope == SCOPE_ALL && g->dialect == DIALECT_NONE;
+    /* Of the references, only Redis 8 can have such data. */
+    if (spec->feature_level && g->scope != SCOPE_NEWER && !is_fuzzer) return false;
     switch (g->scope) {
     case SCOPE_ALL: return true;
     case SCOPE_SCRIPTS: return strcmp(spec->docs->group, "scripting") == 0;

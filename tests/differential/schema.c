@@ -444,6 +444,7 @@ static bool fits(const struct schema *s, struct check *c) {
     }
     struct resp_token t;
     if (!resp_token_next(&c->at, c->end, &t)) return refuse(c, "cut off");
+    if (t.type == '-') return true; /* one item of several has failed */
     if (s->kind == KIND_PUSH) {
         if (t.type != (c->proto == 3 ? '>' : '*')) return refuse(c, "push expected, not %c", t.type);
         t.type = '*';

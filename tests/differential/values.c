@@ -20,6 +20,9 @@ void value_key(struct args *a, struct rng *rng, const char *group) {
     bool known = strcmp(group, "bitmap") == 0;
     for (size_t i = 0; i < sizeof families / sizeof families[0]; i++)
         known |= strcmp(group, families[i]) == 0;
+    static const char *const sketches[] = {"bf", "cf", "cms", "topk", "tdigest"};
+    for (size_t i = 0; i < sizeof sketches / sizeof sketches[0]; i++)
+        known |= strcmp(group, sketches[i]) == 0;
     /* Only families whose commands are built have values: string and hash more often than the rest. */
     if (!known || chance(rng, 8))
         family = rng_below(rng, 10) < 7 ? families[rng_below(rng, 2)] : PICK(rng, families);
