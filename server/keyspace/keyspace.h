@@ -175,6 +175,7 @@ struct keyspace {
     bool (*flushed)(void *owner, struct call *call);
     void *flushed_owner;
     bool active_expire;      /* off by DEBUG SET-ACTIVE-EXPIRE 0, and on replicas */
+    uint64_t machine_bytes;  /* the memory of the machine or container; 0 in a simulation */
     size_t exempt_bytes;     /* the sum of the modules' exemptions from maxmemory: see evict_exempt */
     bool evicting;           /* memory is being made: evict_step has work */
     uint64_t least_excess;   /* bytes over maxmemory, since eviction fell behind */

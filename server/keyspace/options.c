@@ -1,5 +1,6 @@
 /* See options.h. */
 #include "server/keyspace/options.h"
+#include "common/base/num.h"
 #include "common/conf/conf_types.h"
 #include "server/keyspace/background/evict.h"
 #include "server/types/stream/stream_idmp.h"
@@ -27,6 +28,23 @@ static bool apply_maxmemory(void *owner, struct conf_error *err) {
     evict_ask(ks);
     return true;
 }
+
+static bool parse_error_rate(void *value, const struct slice *words, int count, bool in_file, bool first,
+                             struct conf_error *err) {
+    double rate;
+    if (count != 1 || !num_parse_double(words[0].ptr, words[0].len, &rate) || rate <= 0 || rate >= 1)
+        return conf_fail(err, "argument must be in the range (0, 1)");
+    *(double *)value = rate < FILTER_ERROR_MAX ? rate : FILTER_ERROR_MAX;
+    return true;
+}
+
+static void print_error_rate(const void *value, struct buf *out) {
+    char digits[NUM_DOUBLE_CHARS_MAX];
+    buf_append(out, digits, num_format_double(digits, *(const double *)value));
+}
+
+static const struct conf_custom error_rate_type = {
+    .size = sizeof(double), .parse = parse_error_rate, .print = print_error_rate};
 
 #define FIELD struct keyspace_conf
 
@@ -60,6 +78,16 @@ static const struct conf_option options[] = {
                    .alias = "zset-max-ziplist-entries"),
     CONF_OPT_MEMORY("zset-max-listpack-value", FIELD, limits.zset_max_listpack_value, 0, INT64_MAX, "64",
                     .alias = "zset-max-ziplist-value"),
+    CONF_OPT_CUSTOM("bf-error-rate", FIELD, limits.filters.bf_error_rate, &error_rate_type, "0.01"),
+    CONF_OPT_INT("bf-initial-size", FIELD, limits.filters.bf_initial_size, 1, FILTER_CAPACITY_MAX, "100"),
+    CONF_OPT_INT("bf-expansion-factor", FIELD, limits.filters.bf_expansion_factor, 0, FILTER_EXPANSION_MAX,
+                 "2"),
+    CONF_OPT_INT("cf-initial-size", FIELD, limits.filters.cf_initial_size, 2, FILTER_CAPACITY_MAX, "1024"),
+    CONF_OPT_INT("cf-expansion-factor", FIELD, limits.filters.cf_expansion_factor, 0, FILTER_EXPANSION_MAX,
+                 "1"),
+    CONF_OPT_INT("cf-bucket-size", FIELD, limits.filters.cf_bucket_size, 1, 255, "2"),
+    CONF_OPT_INT("cf-max-iterations", FIELD, limits.filters.cf_max_iterations, 1, 65535, "20"),
+    CONF_OPT_INT("cf-max-expansions", FIELD, limits.filters.cf_max_expansions, 1, 65536, "32"),
     CONF_OPT_MEMORY("hll-sparse-max-bytes", FIELD, hll_sparse_max_bytes, 0, INT64_MAX, "3000"),
     CONF_OPT_MEMORY("stream-node-max-bytes", FIELD, stream_node_max_bytes, 0, INT64_MAX, "4096"),
     CONF_OPT_INT64("stream-node-max-entries", FIELD, stream_node_max_entries, 0, INT64_MAX, "100"),

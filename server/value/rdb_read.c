@@ -46,9 +46,10 @@ void rdb_value_deinit(struct rdb_value *v) {
 static bool find_module(struct rdb_value *v, struct rdb_in *in) {
     char name[RDB_MODULE_NAME_CHARS + 1];
     if (!rdb_get_module_id(in, name, &v->module_version)) return false;
-    for (int t = 0; t < VALUE_TYPES; t++) {
+    for (int t = 0; t < VALUE_TYPES && v->reader == NULL; t++) {
         const struct rdb_ops *ops = type_tables[t]->rdb;
-        if (ops->module && strcmp(ops->module, name) == 0) v->reader = ops;
+        v->is_valkey_module = ops->valkey_module && strcmp(ops->valkey_module, name) == 0;
+        if (v->is_valkey_module || (ops->module && strcmp(ops->module, name) == 0)) v->reader = ops;
     }
     return v->reader || rdb_refuse_module_value(in, name);
 }

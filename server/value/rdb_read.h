@@ -14,6 +14,7 @@ struct rdb_value {
     struct slice key;
     const struct rdb_ops *reader; /* of the value's type; NULL before the first step */
     unsigned module_version;      /* of RDB_MODULE_2 */
+    bool is_valkey_module;        /* it has the name in rdb_ops.valkey_module */
     /* The rest is the reader's. */
     bool counted;      /* the number of elements was read */
     uint64_t left;     /* elements still to be read */

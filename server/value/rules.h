@@ -6,6 +6,17 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#define FILTER_ERROR_MAX     0.25 /* a higher rate is lowered to this */
+#define FILTER_CAPACITY_MAX  (1 << 30)
+#define FILTER_EXPANSION_MAX 32768
+
+/* The options of Bloom and cuckoo filters. */
+struct filter_defaults {
+    double bf_error_rate;
+    int bf_initial_size, bf_expansion_factor;
+    int cf_initial_size, cf_expansion_factor, cf_bucket_size, cf_max_iterations, cf_max_expansions;
+};
+
 /* The server's options of the same names. */
 struct value_limits {
     int64_t hash_max_listpack_entries;
@@ -16,6 +27,7 @@ struct value_limits {
     uint64_t list_plain_min; /* set by DEBUG: an element of this length is alone in its node; 0: no limit */
     int64_t zset_max_listpack_entries;
     uint64_t zset_max_listpack_value;
+    struct filter_defaults filters;
 };
 
 struct value_rules {

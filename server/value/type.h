@@ -110,6 +110,7 @@ struct rdb_ops {
     /* The codes (enum rdb_type) that it reads. A type that Redis has as a module names the module instead. */
     uint64_t codes;
     const char *module;
+    const char *valkey_module; /* optional: the name under which Valkey has the type, in another layout */
     /* The code of the value in a file of that version. The head's count is not set yet. */
     uint8_t (*code)(const struct value_head *head, int version);
     /* Optional: writes a small value at once. False: it is written as head, pieces and tail. */

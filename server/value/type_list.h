@@ -17,6 +17,11 @@
     X(ZSET, zset) \
     X(HASH, hash) \
     X(STREAM, stream) \
+    X(BLOOM, bloom) \
+    X(CUCKOO, cuckoo) \
+    X(CMS, cms) \
+    X(TOPK, topk) \
+    X(TDIGEST, tdigest) \
     IN_TEST_BUILDS(X(TALLY, tally))
 // clang-format on
 

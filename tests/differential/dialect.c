@@ -122,6 +122,7 @@ static bool reads_history_first(const struct args *a) {
 static bool redisbloom_shares(const struct command_spec *spec, const struct args *a) {
     for (int i = 2; (spec->acl & ACL_TOPK) && i < a->argc; i++)
         if (memchr(a->argv[i].ptr, 0, a->argv[i].len)) return false;
+    if (!command_arity_ok(spec, a->argc)) return false; /* it queues some of those in a transaction */
     const char *group = spec->docs->group;
     return !(spec->flags & COMMAND_WRITE) || a->argc < 2 ||
            memmem(a->argv[1].ptr, a->argv[1].len, group, strlen(group));

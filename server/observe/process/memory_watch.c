@@ -58,13 +58,13 @@ static void warn_once(struct memory_watch *w) {
     buf_deinit(&advice);
 }
 
-void memory_watch_start(struct memory_watch *w, struct io *io, struct logger *log,
-                        const struct keyspace *ks) {
+void memory_watch_start(struct memory_watch *w, struct io *io, struct logger *log, struct keyspace *ks) {
     *w = (struct memory_watch){.io = io,
                                .log = log,
                                .keyspace = ks,
                                .limit_bytes = limits_memory_bytes(io),
                                .empty_rss_bytes = process_resident_bytes()};
+    ks->machine_bytes = w->limit_bytes;
     warn_once(w);
 }
 
@@ -79,7 +79,7 @@ static void job_work(struct io_job *job) {
 static void job_done(struct io_job *job) {
     struct memory_watch *w = LIST_OWNER(job, struct memory_watch, job);
     w->job_out = false;
-    if (w->job_purge_bytes == 0) w->limit_bytes = w->job_limit_bytes;
+    if (w->job_purge_bytes == 0) w->keyspace->machine_bytes = w->limit_bytes = w->job_limit_bytes;
 }
 
 static void submit(struct memory_watch *w, uint64_t purge_bytes) {

@@ -12,7 +12,7 @@ struct logger;
 struct memory_watch {
     struct io *io; /* borrowed, as are the next two; NULL: not started, as in a simulation */
     struct logger *log;
-    const struct keyspace *keyspace;
+    struct keyspace *keyspace;
     uint64_t limit_bytes;                      /* of the container, or else the machine's memory */
     uint64_t checked_limit, checked_maxmemory; /* the values that the log has had its warning for */
     uint64_t empty_rss_bytes;
@@ -26,7 +26,7 @@ struct memory_watch {
 };
 
 /* While the server is empty. */
-void memory_watch_start(struct memory_watch *w, struct io *io, struct logger *log, const struct keyspace *ks);
+void memory_watch_start(struct memory_watch *w, struct io *io, struct logger *log, struct keyspace *ks);
 /* In STAGE_TICK and in STAGE_SECOND. */
 void memory_watch_tick(struct memory_watch *w);
 void memory_watch_second(struct memory_watch *w);

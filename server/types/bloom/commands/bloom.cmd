@@ -2,7 +2,7 @@ group bf
 acl   bloom
 
 BF.RESERVE -4
-  status      todo
+  status      built
   summary     Create an empty Bloom filter
   since       8.0.0
   level       modules
@@ -20,7 +20,7 @@ BF.RESERVE -4
   reply       simple "OK"
 
 BF.ADD 3
-  status      todo
+  status      built
   summary     Add an item to a Bloom filter, creating the filter if needed
   since       8.0.0
   level       modules
@@ -35,7 +35,7 @@ BF.ADD 3
   reply       bool
 
 BF.MADD -3
-  status      todo
+  status      built
   summary     Add items to a Bloom filter, creating the filter if needed
   since       8.0.0
   level       modules
@@ -50,7 +50,7 @@ BF.MADD -3
   reply       array of bool
 
 BF.INSERT -4
-  status      todo
+  status      built
   summary     Add items to a Bloom filter, with options for its creation
   since       8.0.0
   level       modules
@@ -72,7 +72,7 @@ BF.INSERT -4
   reply       array of bool
 
 BF.EXISTS 3
-  status      todo
+  status      built
   summary     Whether an item may be in a Bloom filter
   since       8.0.0
   level       modules
@@ -86,7 +86,7 @@ BF.EXISTS 3
   reply       bool
 
 BF.MEXISTS -3
-  status      todo
+  status      built
   summary     Whether each of the items may be in a Bloom filter
   since       8.0.0
   level       modules
@@ -100,7 +100,7 @@ BF.MEXISTS -3
   reply       array of bool
 
 BF.CARD 2
-  status      todo
+  status      built
   summary     How many items were added to a Bloom filter
   since       8.0.0
   level       modules
@@ -113,7 +113,7 @@ BF.CARD 2
   reply       int
 
 BF.INFO -2
-  status      todo
+  status      built
   summary     The capacity, size and item count of a Bloom filter
   since       8.0.0
   level       modules
@@ -132,7 +132,7 @@ BF.INFO -2
   reply       resp2 [int | null] | map of simple -> (int | null)
 
 BF.DEBUG 2
-  status      todo
+  status      built
   summary     The parameters of each sub-filter of a Bloom filter
   since       8.0.0
   level       modules
@@ -145,7 +145,7 @@ BF.DEBUG 2
   reply       array of bulk
 
 BF.SCANDUMP 3
-  status      todo
+  status      built
   summary     The next chunk of a Bloom filter, for BF.LOADCHUNK
   since       8.0.0
   level       modules
@@ -159,7 +159,7 @@ BF.SCANDUMP 3
   reply       [int, bulk]
 
 BF.LOADCHUNK 4
-  status      todo
+  status      built
   summary     Restore a chunk that BF.SCANDUMP returned
   since       8.0.0
   level       modules

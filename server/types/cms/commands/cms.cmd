@@ -2,7 +2,7 @@ group cms
 acl   cms
 
 CMS.INITBYDIM 4
-  status      todo
+  status      built
   summary     Create a count-min sketch of a given width and depth
   since       8.0.0
   level       modules
@@ -18,7 +18,7 @@ CMS.INITBYDIM 4
   reply       simple "OK"
 
 CMS.INITBYPROB 4
-  status      todo
+  status      built
   summary     Create a count-min sketch for a tolerated error
   since       8.0.0
   level       modules
@@ -34,7 +34,7 @@ CMS.INITBYPROB 4
   reply       simple "OK"
 
 CMS.INCRBY -4
-  status      todo
+  status      built
   summary     Raise the counts of items in a count-min sketch
   since       8.0.0
   level       modules
@@ -51,7 +51,7 @@ CMS.INCRBY -4
   reply       array of int >=0
 
 CMS.QUERY -3
-  status      todo
+  status      built
   summary     The estimated counts of items in a count-min sketch
   since       8.0.0
   level       modules
@@ -65,7 +65,7 @@ CMS.QUERY -3
   reply       array of int >=0
 
 CMS.MERGE -4
-  status      todo
+  status      built
   summary     Replace a count-min sketch by the weighted sum of others
   since       8.0.0
   level       modules
@@ -84,7 +84,7 @@ CMS.MERGE -4
   reply       simple "OK"
 
 CMS.INFO 2
-  status      todo
+  status      built
   summary     The width, depth and total count of a count-min sketch
   since       8.0.0
   level       modules
@@ -97,7 +97,7 @@ CMS.INFO 2
   reply       map of simple -> int
 
 CMS.LOADCHUNK 4
-  status      todo
+  status      built
   summary     Restore a chunk of a large count-min sketch, in a slot move or a restore
   since       8.0.0
   level       modules

@@ -2,7 +2,7 @@ group cf
 acl   cuckoo
 
 CF.RESERVE -3
-  status      todo
+  status      built
   summary     Create an empty cuckoo filter
   since       8.0.0
   level       modules
@@ -20,7 +20,7 @@ CF.RESERVE -3
   reply       simple "OK"
 
 CF.ADD 3
-  status      todo
+  status      built
   summary     Add an item to a cuckoo filter, creating the filter if needed
   since       8.0.0
   level       modules
@@ -35,7 +35,7 @@ CF.ADD 3
   reply       bool
 
 CF.ADDNX 3
-  status      todo
+  status      built
   summary     Add an item to a cuckoo filter unless it may be there already
   since       8.0.0
   level       modules
@@ -50,7 +50,7 @@ CF.ADDNX 3
   reply       bool
 
 CF.INSERT -4
-  status      todo
+  status      built
   summary     Add items to a cuckoo filter, with options for its creation
   since       8.0.0
   level       modules
@@ -67,7 +67,7 @@ CF.INSERT -4
   reply       array of (bool | int -1)
 
 CF.INSERTNX -4
-  status      todo
+  status      built
   summary     Add those items to a cuckoo filter that are certainly absent
   since       8.0.0
   level       modules
@@ -84,7 +84,7 @@ CF.INSERTNX -4
   reply       array of int -1..1
 
 CF.EXISTS 3
-  status      todo
+  status      built
   summary     Whether an item may be in a cuckoo filter
   since       8.0.0
   level       modules
@@ -98,7 +98,7 @@ CF.EXISTS 3
   reply       bool
 
 CF.MEXISTS -3
-  status      todo
+  status      built
   summary     Whether each of the items may be in a cuckoo filter
   since       8.0.0
   level       modules
@@ -112,7 +112,7 @@ CF.MEXISTS -3
   reply       array of bool
 
 CF.COUNT 3
-  status      todo
+  status      built
   summary     How many times an item may be in a cuckoo filter
   since       8.0.0
   level       modules
@@ -126,7 +126,7 @@ CF.COUNT 3
   reply       int >=0
 
 CF.DEL 3
-  status      todo
+  status      built
   summary     Remove one occurrence of an item from a cuckoo filter
   since       8.0.0
   level       modules
@@ -141,7 +141,7 @@ CF.DEL 3
   reply       bool
 
 CF.COMPACT 2
-  status      todo
+  status      built
   summary     Move items to the older sub-filters of a cuckoo filter, and free the emptied ones
   since       8.0.0
   level       modules
@@ -155,7 +155,7 @@ CF.COMPACT 2
   reply       simple "OK"
 
 CF.INFO 2
-  status      todo
+  status      built
   summary     The parameters, size and item count of a cuckoo filter
   since       8.0.0
   level       modules
@@ -168,7 +168,7 @@ CF.INFO 2
   reply       map of simple -> int
 
 CF.DEBUG 2
-  status      todo
+  status      built
   summary     The parameters of a cuckoo filter, as one line
   since       8.0.0
   level       modules
@@ -181,7 +181,7 @@ CF.DEBUG 2
   reply       bulk
 
 CF.SCANDUMP 3
-  status      todo
+  status      built
   summary     The next chunk of a cuckoo filter, for CF.LOADCHUNK
   since       8.0.0
   level       modules
@@ -195,7 +195,7 @@ CF.SCANDUMP 3
   reply       [int, bulk | null]
 
 CF.LOADCHUNK 4
-  status      todo
+  status      built
   summary     Restore a chunk that CF.SCANDUMP returned
   since       8.0.0
   level       modules

@@ -2,7 +2,7 @@ group tdigest
 acl   tdigest
 
 TDIGEST.CREATE -2
-  status      todo
+  status      built
   summary     Create an empty t-digest
   since       8.0.0
   level       modules
@@ -17,7 +17,7 @@ TDIGEST.CREATE -2
   reply       simple "OK"
 
 TDIGEST.RESET 2
-  status      todo
+  status      built
   summary     Remove all observations from a t-digest
   since       8.0.0
   level       modules
@@ -31,7 +31,7 @@ TDIGEST.RESET 2
   reply       simple "OK"
 
 TDIGEST.ADD -3
-  status      todo
+  status      built
   summary     Add observations to a t-digest
   since       8.0.0
   level       modules
@@ -46,7 +46,7 @@ TDIGEST.ADD -3
   reply       simple "OK"
 
 TDIGEST.MERGE -4
-  status      todo
+  status      built
   summary     Join t-digests into one
   since       8.0.0
   level       modules
@@ -66,7 +66,7 @@ TDIGEST.MERGE -4
   reply       simple "OK"
 
 TDIGEST.MIN 2
-  status      todo
+  status      built
   summary     The smallest observation of a t-digest
   since       8.0.0
   level       modules
@@ -79,7 +79,7 @@ TDIGEST.MIN 2
   reply       double
 
 TDIGEST.MAX 2
-  status      todo
+  status      built
   summary     The largest observation of a t-digest
   since       8.0.0
   level       modules
@@ -92,7 +92,7 @@ TDIGEST.MAX 2
   reply       double
 
 TDIGEST.QUANTILE -3
-  status      todo
+  status      built
   summary     The estimated values at quantiles
   since       8.0.0
   level       modules
@@ -106,7 +106,7 @@ TDIGEST.QUANTILE -3
   reply       array of double
 
 TDIGEST.CDF -3
-  status      todo
+  status      built
   summary     The estimated share of observations below each value
   since       8.0.0
   level       modules
@@ -120,7 +120,7 @@ TDIGEST.CDF -3
   reply       array of double
 
 TDIGEST.RANK -3
-  status      todo
+  status      built
   summary     The estimated number of observations below each value
   since       8.0.0
   level       modules
@@ -134,7 +134,7 @@ TDIGEST.RANK -3
   reply       array of int
 
 TDIGEST.REVRANK -3
-  status      todo
+  status      built
   summary     The estimated number of observations above each value
   since       8.0.0
   level       modules
@@ -148,7 +148,7 @@ TDIGEST.REVRANK -3
   reply       array of int
 
 TDIGEST.BYRANK -3
-  status      todo
+  status      built
   summary     The estimated values at ranks, counted from the smallest
   since       8.0.0
   level       modules
@@ -162,7 +162,7 @@ TDIGEST.BYRANK -3
   reply       array of double
 
 TDIGEST.BYREVRANK -3
-  status      todo
+  status      built
   summary     The estimated values at ranks, counted from the largest
   since       8.0.0
   level       modules
@@ -176,7 +176,7 @@ TDIGEST.BYREVRANK -3
   reply       array of double
 
 TDIGEST.TRIMMED_MEAN 4
-  status      todo
+  status      built
   summary     The estimated mean of the observations between two quantiles
   since       8.0.0
   level       modules
@@ -191,7 +191,7 @@ TDIGEST.TRIMMED_MEAN 4
   reply       double
 
 TDIGEST.INFO 2
-  status      todo
+  status      built
   summary     The compression, size and observation count of a t-digest
   since       8.0.0
   level       modules

@@ -2,7 +2,7 @@ group topk
 acl   topk
 
 TOPK.RESERVE -3
-  status      todo
+  status      built
   summary     Create an empty top-k sketch
   since       8.0.0
   level       modules
@@ -21,7 +21,7 @@ TOPK.RESERVE -3
   reply       simple "OK"
 
 TOPK.ADD -3
-  status      todo
+  status      built
   summary     Count items in a top-k sketch, and return those that they displace
   since       8.0.0
   level       modules
@@ -36,7 +36,7 @@ TOPK.ADD -3
   reply       array of (bulk | null)
 
 TOPK.INCRBY -4
-  status      todo
+  status      built
   summary     Raise the counts of items in a top-k sketch, and return those that they displace
   since       8.0.0
   level       modules
@@ -53,7 +53,7 @@ TOPK.INCRBY -4
   reply       array of (bulk | null)
 
 TOPK.QUERY -3
-  status      todo
+  status      built
   summary     Whether each of the items is among the most frequent
   since       8.0.0
   level       modules
@@ -67,7 +67,7 @@ TOPK.QUERY -3
   reply       array of bool
 
 TOPK.COUNT -3
-  status      todo
+  status      built
   summary     The estimated counts of items in a top-k sketch
   since       8.0.0
   level       modules
@@ -81,7 +81,7 @@ TOPK.COUNT -3
   reply       array of int >=0
 
 TOPK.LIST -2
-  status      todo
+  status      built
   summary     The most frequent items, in descending order
   since       8.0.0
   level       modules
@@ -95,7 +95,7 @@ TOPK.LIST -2
   reply       array of (bulk | int)
 
 TOPK.INFO 2
-  status      todo
+  status      built
   summary     The parameters of a top-k sketch
   since       8.0.0
   level       modules
@@ -108,7 +108,7 @@ TOPK.INFO 2
   reply       map of simple -> (int | double)
 
 TOPK.LOADCHUNK 4
-  status      todo
+  status      built
   summary     Restore a chunk of a large top-k sketch, in a slot move or a restore
   since       8.0.0
   level       modules

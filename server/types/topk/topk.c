@@ -1,0 +1,140 @@
+/* The operations of top-k sketches (see topk.h). Probabilities are computed by multiplications alone, which
+ * give the same result on every machine. */
+#include "server/types/topk/topk.h"
+#include "common/base/mem.h"
+#include "common/base/murmur.h"
+
+#define FINGERPRINT_SEED 1919
+
+static size_t index_of(const struct topk *t, struct slice name, uint32_t row) {
+    return (size_t)row * t->width + murmur32(name, row) % t->width;
+}
+
+/* --- the heap --- */
+
+/* Returns k if the item is absent. Frequent items are near the end. */
+static uint32_t find(const struct topk *t, struct slice name, uint32_t fingerprint) {
+    for (uint32_t i = t->k; i-- > 0;)
+        if (t->heap[i].fingerprint == fingerprint && slice_eq(topk_name(t, &t->heap[i]), name)) return i;
+    return t->k;
+}
+
+/* An item passes an equal count in its first step only. That breaks ties as RedisBloom does. */
+static void sift_down(struct topk *t, uint32_t start) {
+    struct topk_item item = t->heap[start];
+    uint32_t at = start;
+    for (uint32_t child; (child = 2 * at + 1) < t->k; at = child) {
+        child += child + 1 < t->k && t->heap[child + 1].count < t->heap[child].count;
+        if (t->heap[child].count > item.count || (t->heap[child].count == item.count && at != start)) break;
+        t->heap[at] = t->heap[child];
+    }
+    t->heap[at] = item;
+}
+
+/* Drops the names of displaced items, and leaves room for at least `more` bytes. */
+static struct topk *repack_names(struct entry *e, size_t more) {
+    struct topk *t = sketch_head(sketch_of(e));
+    size_t needed = t->names_bytes + more, offset = topk_names_offset(t);
+    char *names = mem_alloc(needed);
+    t->names_end = 0;
+    for (struct topk_item *item = t->heap; item < t->heap + t->k; item++) {
+        memcpy(names + t->names_end, topk_name(t, item).ptr, item->name_len);
+        item->name_at = t->names_end;
+        t->names_end += item->name_len;
+    }
+    must(t->names_end == t->names_bytes);
+    t = sketch_resize_head(e, offset + needed + needed / 4 + 64);
+    memcpy((char *)t + offset, names, t->names_end);
+    mem_free(names);
+    return t;
+}
+
+static struct slice replace_least(struct entry *e, struct slice name, uint32_t fingerprint, uint32_t count) {
+    struct topk *t = sketch_head(sketch_of(e));
+    must(t->names_bytes + name.len <= TOPK_NAMES_BYTES_MAX);
+    if (topk_names_offset(t) + t->names_end + name.len > sketch_of(e)->head_bytes)
+        t = repack_names(e, name.len);
+    struct topk_item old = t->heap[0];
+    memcpy((char *)t + topk_names_offset(t) + t->names_end, name.ptr, name.len);
+    t->heap[0] = (struct topk_item){fingerprint, count, t->names_end, (uint32_t)name.len};
+    t->names_end += (uint32_t)name.len;
+    t->names_bytes += (uint32_t)name.len - old.name_len;
+    sift_down(t, 0);
+    return old.fingerprint || old.name_len ? topk_name(t, &old) : (struct slice){0};
+}
+
+/* --- the buckets --- */
+
+/* The upper half of SplitMix64. */
+static uint32_t draw(uint64_t *state) {
+    uint64_t z = *state += 0x9e3779b97f4a7c15u;
+    z = (z ^ z >> 30) * 0xbf58476d1ce4e5b9u;
+    return (uint32_t)((z ^ z >> 27) * 0x94d049bb133111ebu >> 32);
+}
+
+/* decay^count in units of 2^-32. */
+static uint64_t chance_of(double decay, uint32_t count) {
+    double chance = 0x1p32;
+    for (; count; count /= 2) {
+        if (decay < 0x1p-32) return 0;
+        chance *= (const double[]){1, decay}[count % 2];
+        decay *= decay;
+    }
+    return (uint64_t)(int64_t)chance;
+}
+
+/* Each unit of `amount` is one try to lower another item's count. Returns the units that take over the
+ * bucket, or 0. */
+static uint32_t wear_down(struct topk_bucket *b, double decay, uint32_t amount, uint64_t *random_state) {
+    for (; amount; amount--) {
+        uint64_t chance = chance_of(decay, b->count);
+        if (chance == 0) return 0;
+        while (draw(random_state) >= chance)
+            if (--amount == 0) return 0;
+        if (--b->count == 0) break;
+    }
+    return amount;
+}
+
+struct slice topk_add(struct entry *e, struct slice name, uint32_t amount) {
+    const struct sketch *s = sketch_of(e);
+    struct topk *t = sketch_head(s);
+    struct topk_bucket *buckets = sketch_arrays(s)[0].bytes;
+    uint32_t fingerprint = murmur32(name, FINGERPRINT_SEED), highest = 0;
+    uint64_t random_state = (uint64_t)fingerprint << 32 | t->additions++;
+    for (uint32_t row = 0; row < t->depth; row++) {
+        size_t at = index_of(t, name, row);
+        struct topk_bucket *b = &buckets[at];
+        uint32_t gain = amount;
+        sketch_will_change(s, 0, at * sizeof(*b), sizeof(*b));
+        if (b->count && b->fingerprint != fingerprint) {
+            gain = wear_down(b, t->decay, amount, &random_state);
+            if (gain == 0) continue;
+        }
+        *b = (struct topk_bucket){fingerprint, gain < UINT32_MAX - b->count ? b->count + gain : UINT32_MAX};
+        highest = b->count > highest ? b->count : highest;
+    }
+    if (highest < t->heap[0].count) return (struct slice){0};
+    uint32_t place = find(t, name, fingerprint);
+    if (place == t->k) return replace_least(e, name, fingerprint, highest);
+    t->heap[place].count = highest;
+    sift_down(t, place);
+    return (struct slice){0};
+}
+
+bool topk_contains(const struct sketch *s, struct slice name) {
+    const struct topk *t = sketch_head(s);
+    return find(t, name, murmur32(name, FINGERPRINT_SEED)) < t->k;
+}
+
+uint32_t topk_count(const struct sketch *s, struct slice name) {
+    const struct topk *t = sketch_head(s);
+    const struct topk_bucket *buckets = sketch_arrays(s)[0].bytes;
+    uint32_t fingerprint = murmur32(name, FINGERPRINT_SEED), highest = 0;
+    for (uint32_t row = 0; row < t->depth; row++) {
+        struct topk_bucket b = buckets[index_of(t, name, row)];
+        if (b.fingerprint == fingerprint && b.count > highest) highest = b.count;
+    }
+    /* RedisBloom disregards the buckets of a listed item that have decayed below the whole list. */
+    return highest && highest < t->heap[0].count && find(t, name, fingerprint) < t->k ? 0 : highest;
+}
