@@ -4,7 +4,7 @@
  *      for each filter: capacity, error, hashes, bits per item, bits and their logarithm,
  *                       bitmap, items */
 #include "server/types/bloom/bloom.h"
-#include "server/types/bloom/bloom_valkey.h"
+#include "server/types/bloom/valkey_rdb.h"
 
 #define MODULE_NAME "MBbloom--"
 #define VERSION     4

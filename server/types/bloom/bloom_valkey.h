@@ -7,16 +7,14 @@
 #ifndef TORC_TYPES_BLOOM_VALKEY_H
 #define TORC_TYPES_BLOOM_VALKEY_H
 
-#include "server/value/sketch_format.h"
+#include "common/base/slice.h"
+#include <stdint.h>
 
-#define BLOOM_VALKEY_MODULE     "bloomfltr"
 #define BLOOM_VALKEY_SEED_AT    13
 #define BLOOM_VALKEY_SEED_BYTES 32
 #define BLOOM_VALKEY_BITS_AT    (BLOOM_VALKEY_SEED_AT + BLOOM_VALKEY_SEED_BYTES)
 
 /* The hash of an item under the first or second key of a bitmap. */
 uint64_t bloom_valkey_hash(const void *bitmap, size_t key, struct slice item);
-void bloom_valkey_put_piece(struct rdb_out *out, const struct sketch_piece *p);
-enum sketch_next bloom_valkey_read_items(struct sketch_reader *r, struct rdb_value *v, struct rdb_in *in);
 
 #endif
