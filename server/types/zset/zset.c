@@ -32,16 +32,16 @@ size_t zset_count(const struct entry *e) {
 
 /* --- changing --- */
 
-struct entry *zset_create(struct slice key, size_t count, size_t member_len_max,
-                          const struct zset_rules *rules) {
+struct entry *zset_create_as(enum value_type type, struct slice key, size_t count, size_t member_len_max,
+                             const struct zset_rules *rules) {
     if (zset_is_small_enough(count, member_len_max, rules)) {
         struct entry *e =
-            entry_create(VALUE_ZSET, ENC_LISTPACK, key, ENTRY_NO_DEADLINE, NULL, LISTPACK_EMPTY_BYTES);
+            entry_create(type, ENC_LISTPACK, key, ENTRY_NO_DEADLINE, NULL, LISTPACK_EMPTY_BYTES);
         listpack_init(small(e));
         return e;
     }
     struct zset_large *z = zset_large_create(rules->secret);
-    return entry_create(VALUE_ZSET, ENC_TREE, key, ENTRY_NO_DEADLINE, &z, sizeof(z));
+    return entry_create(type, ENC_TREE, key, ENTRY_NO_DEADLINE, &z, sizeof(z));
 }
 
 static void append_pair(void *arg, struct slice member, double score) {

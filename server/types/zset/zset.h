@@ -46,8 +46,12 @@ struct zset_added {
 };
 
 /* A new empty one in the form that suits `count` members of up to `member_len_max` bytes. */
-struct entry *zset_create(struct slice key, size_t count, size_t member_len_max,
-                          const struct zset_rules *rules);
+struct entry *zset_create_as(enum value_type type, struct slice key, size_t count, size_t member_len_max,
+                             const struct zset_rules *rules);
+static inline struct entry *zset_create(struct slice key, size_t count, size_t member_len_max,
+                                        const struct zset_rules *rules) {
+    return zset_create_as(VALUE_ZSET, key, count, member_len_max, rules);
+}
 /* Adds `count` pairs; scores must be numbers. The members must not point into the sorted set. *out is
  * written. */
 struct entry *zset_add(struct entry *e, const struct zset_pair *pairs, size_t count, unsigned flags,

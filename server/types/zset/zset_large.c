@@ -194,11 +194,11 @@ static void copy_pair(void *arg, struct slice member, double score) {
 
 static struct entry *zset_copy(const struct entry *e, struct slice key, int64_t deadline_ms) {
     if (zset_is_small(e))
-        return entry_create(VALUE_ZSET, ENC_LISTPACK, key, deadline_ms, entry_payload(e),
+        return entry_create(entry_type(e), ENC_LISTPACK, key, deadline_ms, entry_payload(e),
                             entry_payload_size(e));
     struct zset_large *copy = zset_large_create(zset_table_of(zset_large_of(e))->owner);
     zset_range(e, 0, SIZE_MAX, false, copy_pair, copy);
-    return entry_create(VALUE_ZSET, ENC_TREE, key, deadline_ms, &copy, sizeof(copy));
+    return entry_create(entry_type(e), ENC_TREE, key, deadline_ms, &copy, sizeof(copy));
 }
 
 static const struct table *zset_members(const struct entry *e) {

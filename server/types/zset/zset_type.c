@@ -1,7 +1,7 @@
 /* The table of the sorted set type. A piece is one member with its score, as a struct zset_pair. */
 #include "server/ds/budget.h"
 #include "server/rdb/rdb_format.h"
-#include "server/types/zset/zset_int.h"
+#include "server/types/zset/zset_pieces.h"
 #include "server/value/rdb_read.h"
 #include "server/value/rdb_write.h"
 #include "server/value/value_commands.h"
@@ -12,7 +12,7 @@
 
 /* --- pieces --- */
 
-static void measure(const struct entry *e, struct value_head *head) {
+void zset_measure(const struct entry *e, struct value_head *head) {
     head->count = zset_count(e);
 }
 
@@ -21,20 +21,12 @@ static void visit_scored(void *visitor, struct slice member, double score) {
     v->visit(v->arg, &(struct zset_pair){member, score});
 }
 
-static uint64_t pieces(const struct entry *e, uint64_t cursor, size_t elements, piece_visit *visit,
-                       void *arg) {
+uint64_t zset_pieces(const struct entry *e, uint64_t cursor, size_t elements, piece_visit *visit, void *arg) {
     zset_range(e, cursor, elements, false, visit_scored, &(struct piece_visitor){visit, arg});
     return elements < zset_count(e) - cursor ? cursor + elements : 0;
 }
 
-/* The tree has the marks. The table of members only points to the walk, which keeps both in place. */
-struct walk {
-    struct items_walk members;
-    struct rank_tree *ranks;
-    struct rank_walk ranked;
-};
-
-static struct value_walk *walk_of(const struct entry *e) {
+struct value_walk *zset_walk_of(const struct entry *e) {
     return (struct value_walk *)zset_large_of(e)->members->walk;
 }
 
@@ -43,26 +35,26 @@ static void tell_ranked(void *walk, struct rank_item *const *items, size_t count
         value_walk_tell(walk, &(struct zset_pair){rank_item_member(items[i]), rank_item_score(items[i])});
 }
 
-static void walk_begin(struct value_walk *w, const struct entry *e) {
-    struct walk *own = (struct walk *)w;
+void zset_walk_begin(struct value_walk *w, const struct entry *e) {
+    struct zset_walk *own = (struct zset_walk *)w;
     own->members.items = zset_large_of(e)->members;
     own->members.items->walk = &own->members;
     own->ranks = &zset_large_of(e)->ranks;
     rank_tree_walk_begin(own->ranks, &own->ranked, tell_ranked, w);
-    measure(e, &w->head);
+    zset_measure(e, &w->head);
     w->unordered = true;
 }
 
-static bool walk_step(struct value_walk *w, size_t *budget) {
+bool zset_walk_step(struct value_walk *w, size_t *budget) {
     while (*budget > 0) {
         budget_spend(budget, RANKS_COST);
-        if (!rank_tree_walk_step(((struct walk *)w)->ranks)) return false;
+        if (!rank_tree_walk_step(((struct zset_walk *)w)->ranks)) return false;
     }
     return true;
 }
 
-static struct entry *walk_end(struct value_walk *w) {
-    struct walk *own = (struct walk *)w;
+struct entry *zset_walk_end(struct value_walk *w) {
+    struct zset_walk *own = (struct zset_walk *)w;
     rank_tree_walk_end(own->ranks);
     own->members.items->walk = NULL;
     return NULL;
@@ -188,9 +180,9 @@ static struct entry *excerpt(const struct entry *e, const struct excerpt_needs *
 const struct type_table zset_type = {
     .name = "zset",
     .storage = &zset_ops,
-    .measure = measure,
-    .pieces = pieces,
-    .walk = {sizeof(struct walk), value_is_tree, walk_of, walk_begin, walk_step, .end = walk_end},
+    .measure = zset_measure,
+    .pieces = zset_pieces,
+    .walk = ZSET_WALK_OPS,
     .rdb = &zset_rdb,
     .commands = {.piece = commands_piece, .examples = COMMAND_EXAMPLES("ZADD KEY 1 x")},
     .digest = {digest_piece, redis_digest_piece, 3},
