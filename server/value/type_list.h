@@ -22,6 +22,7 @@
     X(CMS, cms) \
     X(TOPK, topk) \
     X(TDIGEST, tdigest) \
+    X(SUGGESTIONS, suggestions) \
     IN_TEST_BUILDS(X(TALLY, tally))
 // clang-format on
 

@@ -2,7 +2,7 @@ group search
 acl   search
 
 FT.SUGADD -4
-  status      todo
+  status      built
   summary     Add a string to a suggestion dictionary, or change its score
   since       8.0.0
   level       modules
@@ -20,7 +20,7 @@ FT.SUGADD -4
   reply       int >=0
 
 FT.SUGGET -3
-  status      todo
+  status      built
   summary     The best suggestions that begin with a prefix
   since       8.0.0
   level       modules
@@ -34,11 +34,12 @@ FT.SUGGET -3
     fuzzy? token FUZZY
     withscores? token WITHSCORES
     withpayloads? token WITHPAYLOADS
+    trim? token TRIM
     max? integer MAX
   reply       array of (bulk | double | null)
 
 FT.SUGDEL 3
-  status      todo
+  status      built
   summary     Delete a string from a suggestion dictionary
   since       8.0.0
   level       modules
@@ -53,7 +54,7 @@ FT.SUGDEL 3
   reply       int >=0
 
 FT.SUGLEN 2
-  status      todo
+  status      built
   summary     The number of strings in a suggestion dictionary
   since       8.0.0
   level       modules
