@@ -286,26 +286,34 @@ static uint64_t shift_rounded(__uint128_t value, int shift) {
     return (uint64_t)((value + half - 1 + (value >> shift & 1)) >> shift);
 }
 
-/* For a value that decimal_from_short has refused, and that therefore needs 16 or 17 digits. It is m / 2^e,
- * so times 10^k it is m * 5^k / 2^(e - k). In units of that denominator, the neighbouring doubles are 5^k
- * away. */
-static bool decimal_from_integers(struct decimal *d, double magnitude) {
-    if (magnitude < 1e-5 || magnitude >= 1e15) return false;
-    int exponent;
-    uint64_t m = (uint64_t)(frexp(magnitude, &exponent) * 0x1p53);
-    if (m == (uint64_t)1 << 52) return false; /* its lower neighbour is nearer */
-    for (int k = 1; k <= 22; k++) {
-        if (magnitude * powers_of_ten[k] < 1e15) continue;
-        int shift = 53 - exponent - k;
-        __uint128_t exact = (__uint128_t)m * power_of_five(k);
-        uint64_t digits = shift_rounded(exact, shift);
-        __uint128_t written = (__uint128_t)digits << shift;
-        if (2 * (written > exact ? written - exact : exact - written) >= power_of_five(k)) continue;
-        d->count = (int)num_format_uint64(d->digits, digits);
-        d->scale = -k;
+/* The value is m / 2^e, so times 10^k it is m * 5^k / 2^(e - k). With the k chosen here, the numbers that
+ * read back as the value span more than 1 and less than 10. So at most one of them is a multiple of ten,
+ * which is then the shortest. Otherwise the nearest integer is. */
+static bool shortest_from_integers(double magnitude, struct num_decimal *out) {
+    if (magnitude < 1e-11 || magnitude >= 1e15) return false;
+    uint64_t bits, one = (uint64_t)1 << 52;
+    memcpy(&bits, &magnitude, sizeof(bits));
+    if (bits % one == 0) return false; /* its lower neighbour is nearer */
+    int e = 1075 - (int)(bits >> 52), k = (e * 1233 >> 12) + 1, shift = e - k + 1;
+    uint64_t half_gap = power_of_five(k);
+    __uint128_t exact = (__uint128_t)(2 * (one + bits % one)) * half_gap;
+    uint64_t tens = (uint64_t)((exact + half_gap) >> shift) / 10;
+    if (tens * 10 <= (uint64_t)((exact - half_gap) >> shift)) {
+        *out = (struct num_decimal){shift_rounded(exact, shift), -k};
         return true;
     }
-    return false;
+    for (k--; tens % 10 == 0; k--)
+        tens /= 10;
+    *out = (struct num_decimal){tens, -k};
+    return true;
+}
+
+static bool decimal_from_integers(struct decimal *d, double magnitude) {
+    struct num_decimal shortest;
+    if (!shortest_from_integers(magnitude, &shortest)) return false;
+    d->count = (int)num_format_uint64(d->digits, shortest.digits);
+    d->scale = shortest.exponent;
+    return true;
 }
 
 /* Fifteen digits always survive text, seventeen always suffice; subnormals have fewer, so fewer may do. */
@@ -320,6 +328,37 @@ static void decimal_from_libc(struct decimal *d, double magnitude) {
     for (; *at != 'e'; at++)
         if (*at != '.') d->digits[d->count++] = *at;
     d->scale = atoi(at + 1) - (d->count - 1);
+}
+
+struct num_decimal num_to_decimal(double magnitude) {
+    struct num_decimal out = {0, 0};
+    if (magnitude == 0 || shortest_from_integers(magnitude, &out)) return out;
+    struct decimal d = {.count = 0};
+    if (!decimal_from_short(&d, magnitude)) decimal_from_libc(&d, magnitude);
+    decimal_trim(&d);
+    num_parse_uint64(d.digits, (size_t)d.count, &out.digits);
+    out.exponent = d.scale;
+    return out;
+}
+
+double num_from_decimal(struct num_decimal d) {
+    int k = -d.exponent;
+    if (d.digits <= (uint64_t)1 << DBL_MANT_DIG && k >= -22 && k <= 22)
+        return k >= 0 ? (double)d.digits / powers_of_ten[k] : (double)d.digits * powers_of_ten[-k];
+    if (d.digits == 0 || k < 0 || k > 27) {
+        char text[40];
+        snprintf(text, sizeof(text), "%llue%d", (unsigned long long)d.digits, d.exponent);
+        return strtod(text, NULL);
+    }
+    /* A quotient of 62 or 63 bits, whose lowest bit tells of a remainder, rounds as the exact one does. */
+    uint64_t divisor = power_of_five(k);
+    int shift = 62 + __builtin_clzll(d.digits) - __builtin_clzll(divisor);
+    if (shift < 0) return (double)d.digits; /* k is 0 */
+    __uint128_t dividend = (__uint128_t)d.digits << shift;
+    uint64_t quotient = (uint64_t)(dividend / divisor), scale_bits = (uint64_t)(1023 - shift - k) << 52;
+    double scale;
+    memcpy(&scale, &scale_bits, sizeof(scale));
+    return (double)(int64_t)(quotient | ((__uint128_t)quotient * divisor != dividend)) * scale;
 }
 
 static char *put_digits(char *at, const char *digits, int count) {

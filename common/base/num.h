@@ -42,6 +42,16 @@ void num_format_hex(char *out, const void *bytes, size_t len);
 /* "1.50M" and the like, as used_memory_human prints. `out` has at least 32 bytes; terminated. */
 void num_format_memory_human(char *out, uint64_t bytes);
 
+/* digits * 10^exponent */
+struct num_decimal {
+    uint64_t digits;
+    int exponent;
+};
+/* The fewest digits that read back as this double, which is finite and not negative. */
+struct num_decimal num_to_decimal(double magnitude);
+/* The nearest double, or infinity. */
+double num_from_decimal(struct num_decimal d);
+
 extern const uint64_t num_powers_of_ten[20];
 
 /* Decimal digits of v: the number of its bits says it up to one, 1233/4096 being about log10(2). */
