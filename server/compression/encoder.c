@@ -2,7 +2,7 @@
  * block of its own that refers only to the dictionary and to itself. */
 #include "server/compression/encoder.h"
 #include "common/base/mem.h"
-#include "server/types/string/string.h"
+#include "server/value/compressed.h"
 #define LZ4_HC_STATIC_LINKING_ONLY /* for LZ4_attach_HC_dictionary; the library is linked statically */
 #include <lz4hc.h>
 
@@ -13,7 +13,7 @@ struct value_encoder {
     struct dictionary *dictionary;
     LZ4_streamHC_t *index, *stream; /* owned */
     /* Room for any result: after a failure, LZ4 would clear all of `stream`. */
-    char block[LZ4_COMPRESSBOUND(STRING_COMPRESSED_MAX)];
+    char block[LZ4_COMPRESSBOUND(COMPRESSIBLE_BYTES_MAX)];
 };
 
 static LZ4_streamHC_t *stream_create(void) {
@@ -53,7 +53,7 @@ size_t value_encoder_memory(void) {
 }
 
 bool value_encoder_compress(struct value_encoder *encoder, struct slice value, struct slice *block) {
-    must(value.len <= STRING_COMPRESSED_MAX);
+    must(value.len <= COMPRESSIBLE_BYTES_MAX);
     LZ4_resetStreamHC_fast(encoder->stream, LEVEL);
     LZ4_attach_HC_dictionary(encoder->stream, encoder->index);
     int len = LZ4_compress_HC_continue(encoder->stream, value.ptr, encoder->block, (int)value.len,

@@ -2,7 +2,7 @@
 #ifndef TORC_COMPRESSION_ENCODER_H
 #define TORC_COMPRESSION_ENCODER_H
 
-#include "server/types/string/compressed.h"
+#include "server/value/compressed.h"
 
 struct value_encoder;
 
@@ -13,8 +13,8 @@ struct dictionary *value_encoder_dictionary(const struct value_encoder *encoder)
 /* The memory of any encoder, without its dictionary. */
 size_t value_encoder_memory(void);
 
-/* Compresses a value of up to STRING_COMPRESSED_MAX bytes. *block is valid until the next call. Returns false
- * if that saves too little to pay for decoding. */
+/* Compresses a value of up to COMPRESSIBLE_BYTES_MAX bytes. *block is valid until the next call. Returns
+ * false if that saves too little to pay for decoding. */
 bool value_encoder_compress(struct value_encoder *encoder, struct slice value, struct slice *block);
 
 #endif

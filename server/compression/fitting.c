@@ -26,7 +26,7 @@
 #include "server/acl/acl.h"
 #include "server/compression/rounds.h"
 #include "server/keyspace/background/shadow.h"
-#include "server/types/string/string.h"
+#include "server/value/compressed.h"
 
 #define LOADER_PERCENT  50 /* of the limit; above it, a loader compresses */
 #define MACHINE_PERCENT 90 /* of the machine's memory is full */
@@ -316,13 +316,13 @@ void fitting_follow_file(struct compression *c) {
 
 static bool accepts(void *owner, const struct entry *e) {
     const struct compression *c = owner;
-    return takes_arrivals(c) && string_may_compress(e) && entry_encoding(e) != ENC_COMPRESSED;
+    return takes_arrivals(c) && value_may_compress(e) && entry_encoding(e) != ENC_COMPRESSED;
 }
 
 /* A string has arrived that may need a better dictionary, or any at all. */
 static void note_debt(struct compression *c, const struct entry *e) {
     if (has_debt(c) || is_loading(c)) return;
-    c->urgent.debt_bytes += string_len(e);
+    c->urgent.debt_bytes += type_of(e)->compression.length(e);
     if (has_debt(c)) watch_memory(c);
 }
 
@@ -375,7 +375,7 @@ static size_t hidden_savings(void *owner, const struct entry *e) {
     if (entry_encoding(e) != ENC_COMPRESSED || c->conf.mode == COMPRESSION_YES ||
         !acl_restricts_keys(c->parts.acl))
         return 0;
-    return slab_good_size(entry_size(e) - entry_payload_size(e) + string_len(e)) -
+    return slab_good_size(entry_size(e) - entry_payload_size(e) + type_of(e)->compression.length(e)) -
            slab_good_size(entry_size(e));
 }
 

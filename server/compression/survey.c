@@ -2,7 +2,7 @@
  * memory too. */
 #include "server/compression/survey.h"
 #include "server/keyspace/background/shadow.h"
-#include "server/types/string/string.h"
+#include "server/value/compressed.h"
 
 /* Sets *key_count to the keys of all databases. Returns NULL if there are none. */
 static struct database *draw_database(struct keyspace *ks, size_t *key_count) {
@@ -23,9 +23,9 @@ void survey_draw(struct survey *survey, struct keyspace *ks, struct training *tr
     if (db == NULL) return;
     const struct entry *e = table_random(&database_draw_table(db)->table, &ks->rng);
     bool compressed = entry_encoding(e) == ENC_COMPRESSED;
-    if (!string_may_compress(e) || (survey->only_compressed && !compressed)) return;
+    if (!value_may_compress(e) || (survey->only_compressed && !compressed)) return;
 
-    size_t len = string_len(e);
+    size_t len = type_of(e)->compression.length(e);
     survey->candidate_bytes += len;
     survey->databases |= survey_database_bit(db);
     if (compressed || e->flags & ENTRY_INCOMPRESSIBLE) {
@@ -34,8 +34,8 @@ void survey_draw(struct survey *survey, struct keyspace *ks, struct training *tr
     } else {
         survey->untried++;
     }
-    char scratch[STRING_VIEW_CHARS];
-    if (training) training_add(training, string_view(e, scratch));
+    char scratch[COMPRESSIBLE_BYTES_MAX];
+    if (training) training_add(training, type_of(e)->compression.view(e, scratch));
 }
 
 size_t survey_total_bytes(const struct survey *survey) {

@@ -5,7 +5,7 @@
 #include "server/compression/training.h"
 #include "server/keyspace/database.h"
 
-/* A zeroed one is empty. A candidate is a string that string_may_compress accepts. */
+/* A zeroed one is empty. A candidate is a value that value_may_compress accepts. */
 struct survey {
     bool only_compressed; /* other strings are no candidates */
     size_t draws;

@@ -1,5 +1,5 @@
 /* An entry has no room for the time of its last write. A sweep sets ENTRY_UNWRITTEN and every write clears
- * it, so a string that still has the flag at the next sweep was not written in between.
+ * it, so a value that still has the flag at the next sweep was not written in between.
  *
  *      written ──sweep──► ENTRY_UNWRITTEN ──sweep──► compressed, or ENTRY_INCOMPRESSIBLE
  *
@@ -8,7 +8,7 @@
  * it. */
 #include "server/compression/sweep.h"
 #include "server/keyspace/background/shadow.h"
-#include "server/types/string/string.h"
+#include "server/value/compressed.h"
 
 /* Returns the entry in its new form, or NULL if it stays as it is. */
 static struct entry *reform(struct entry *e, const struct sweep_rules *rules) {
@@ -24,18 +24,18 @@ static struct entry *reform(struct entry *e, const struct sweep_rules *rules) {
         return NULL;
     }
     if (dictionary) {
-        char scratch[STRING_VIEW_CHARS];
+        char scratch[COMPRESSIBLE_BYTES_MAX];
         struct slice block;
-        if (value_encoder_compress(rules->encoder, string_view(e, scratch), &block))
-            return string_compress(e, dictionary, block);
+        if (value_encoder_compress(rules->encoder, type_of(e)->compression.view(e, scratch), &block))
+            return type_of(e)->compression.compress(e, dictionary, block);
         e->flags |= ENTRY_UNWRITTEN | ENTRY_INCOMPRESSIBLE;
     }
-    return compressed && rules->may_grow ? string_decompress(e) : NULL;
+    return compressed && rules->may_grow ? type_of(e)->compression.decompress(e) : NULL;
 }
 
 bool sweep_entry(struct table_pos pos, const struct sweep_rules *rules) {
     struct entry *e = table_item(pos);
-    if (!string_may_compress(e) || (e = reform(e, rules)) == NULL) return false;
+    if (!value_may_compress(e) || (e = reform(e, rules)) == NULL) return false;
     table_replace(pos, e);
     return true;
 }

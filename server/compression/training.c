@@ -5,7 +5,7 @@
 #include "common/base/list.h"
 #include "common/base/mem.h"
 #include "common/io/io_job.h"
-#include "server/types/string/string.h"
+#include "server/value/compressed.h"
 #define ZDICT_STATIC_LINKING_ONLY /* for the trainer's parameters; the library is linked statically */
 #include <zdict.h>
 
@@ -47,11 +47,11 @@ size_t training_memory(void) {
 }
 
 bool training_is_full(const struct training *t) {
-    return t->count == SAMPLES_MAX || t->len + STRING_COMPRESSED_MAX > SAMPLE_BYTES_MAX;
+    return t->count == SAMPLES_MAX || t->len + COMPRESSIBLE_BYTES_MAX > SAMPLE_BYTES_MAX;
 }
 
 void training_add(struct training *t, struct slice value) {
-    must(!t->running && !training_is_full(t) && value.len <= STRING_COMPRESSED_MAX);
+    must(!t->running && !training_is_full(t) && value.len <= COMPRESSIBLE_BYTES_MAX);
     memcpy(t->bytes + t->len, value.ptr, value.len);
     t->len += value.len;
     t->sizes[t->count++] = value.len;

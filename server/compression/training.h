@@ -24,7 +24,7 @@ void training_destroy(struct training **training);
 /* The memory of any training, without what its helper needs for a moment. */
 size_t training_memory(void);
 
-/* Copies a value of up to STRING_COMPRESSED_MAX bytes. There must be room. */
+/* Copies a value of up to COMPRESSIBLE_BYTES_MAX bytes. There must be room. */
 void training_add(struct training *training, struct slice value);
 bool training_is_full(const struct training *training);
 

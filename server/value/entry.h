@@ -24,7 +24,7 @@ enum value_encoding {
     ENC_LISTPACK, /* collection: a listpack inline; that of a hash or set is lean (listpack.h) */
     ENC_INTSET,   /* set: an intset inline */
     ENC_TREE,     /* pointer to the large form of the type: hash table, deque of listpacks, B+ tree, stream */
-    ENC_COMPRESSED, /* string: compressed inline (compressed.h), in `size` bytes */
+    ENC_COMPRESSED, /* compressed inline (compressed.h), in `size` bytes */
 };
 
 enum entry_flags {

@@ -17,6 +17,7 @@
 #include "server/value/rules.h"
 
 struct command_writer; /* value_commands.h */
+struct dictionary;     /* compressed.h */
 struct rdb_out;
 struct rdb_value;    /* rdb_read.h */
 struct value_cursor; /* value_cursor.h */
@@ -48,6 +49,18 @@ struct value_ops {
      * and the tree that orders the table's items. */
     const struct table *(*members)(const struct entry *e);
     const struct rank_tree *(*ranks)(const struct entry *e);
+};
+
+/* For values that are one short run of bytes in memory (compressed.h). */
+struct compression_ops {
+    /* Whether the value is compressed, or could be. The others are called only then. */
+    bool (*can)(const struct entry *e);
+    /* The uncompressed bytes. `scratch` has COMPRESSIBLE_BYTES_MAX bytes. */
+    size_t (*length)(const struct entry *e);
+    struct slice (*view)(const struct entry *e, char *scratch);
+    /* These take the entry, and return where it is now. `block` is copied. */
+    struct entry *(*compress)(struct entry *e, struct dictionary *dictionary, struct slice block);
+    struct entry *(*decompress)(struct entry *e);
 };
 
 /* Properties by which the keyspace counts its values, so that it knows without a scan whether any has one. */
@@ -222,6 +235,7 @@ struct type_table {
     const char *name; /* as TYPE answers */
     enum feature_level feature_level;
     const struct value_ops *storage;
+    struct compression_ops compression; /* all NULL if no value is compressed */
     /* Optional: TRAIT_BIT of each trait. A command that changes them calls key_traits_changed. */
     unsigned (*traits)(const struct entry *e);
     /* Optional: the length of a value that is one run of bytes. */

@@ -22,8 +22,8 @@
 #include "common/base/panic.h"
 #include "common/base/slab.h"
 #include "server/ds/budget.h"
-#include "server/types/string/compressed.h"
 #include "server/types/string/string_walk.h"
+#include "server/value/compressed.h"
 
 #define EMBSTR_MAX        44 /* Redis calls longer ones raw; OBJECT ENCODING shows it */
 #define INT_CHARS_MAX     NUM_INT64_CHARS_MAX
@@ -34,7 +34,7 @@
 #define OLD_VALUE_FLAGS   (ENTRY_GREW | ENTRY_UNWRITTEN | ENTRY_INCOMPRESSIBLE)
 #define SHRINK_WHEN_BELOW 4 /* a heap string gives memory back when less than a quarter of it is used */
 
-_Static_assert(STRING_COMPRESSED_MIN > EMBSTR_MAX, "a compressed string is raw, and never an integer");
+_Static_assert(COMPRESSIBLE_BYTES_MIN > EMBSTR_MAX, "a compressed string is raw, and never an integer");
 
 /* --- the heap's shape --- */
 
@@ -313,7 +313,7 @@ struct entry *string_assign(struct entry *e, struct slice value) {
 bool string_may_compress(const struct entry *e) {
     if (entry_type(e) != VALUE_STRING || entry_encoding(e) == ENC_INT || e->flags & ENTRY_GREW) return false;
     size_t len = string_len(e);
-    return len >= STRING_COMPRESSED_MIN && len <= STRING_COMPRESSED_MAX;
+    return len >= COMPRESSIBLE_BYTES_MIN && len <= COMPRESSIBLE_BYTES_MAX;
 }
 
 struct entry *string_compress(struct entry *e, struct dictionary *dictionary, struct slice block) {

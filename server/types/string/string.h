@@ -3,14 +3,12 @@
 #ifndef TORC_TYPES_STRING_H
 #define TORC_TYPES_STRING_H
 
+#include "server/value/compressed.h"
 #include "server/value/value.h"
 
 extern const struct value_ops string_ops;
 
 #define ENTRY_GREW ENTRY_TYPE_FLAG(0) /* changed in place: OBJECT ENCODING says raw, as Redis does */
-/* What server/compression knows about a string. Setting the value clears these. */
-#define ENTRY_UNWRITTEN      ENTRY_TYPE_FLAG(1) /* not written since a sweep saw it */
-#define ENTRY_INCOMPRESSIBLE ENTRY_TYPE_FLAG(2) /* the dictionary did not shrink it */
 
 struct string_piece {
     struct slice bytes;
@@ -27,10 +25,8 @@ struct heap_string {
     uint32_t holders;
     char bytes[];
 };
-#define STRING_COMPRESSED_MIN 64 /* the lengths of strings that may be compressed */
-#define STRING_COMPRESSED_MAX 4096
-#define STRING_INT_CHARS      24
-#define STRING_VIEW_CHARS     STRING_COMPRESSED_MAX
+#define STRING_INT_CHARS  24
+#define STRING_VIEW_CHARS COMPRESSIBLE_BYTES_MAX
 
 static inline struct heap_string *string_heap(const struct entry *e) {
     return entry_pointer(e);

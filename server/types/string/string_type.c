@@ -233,6 +233,7 @@ static struct entry *set_form(struct entry *e, enum value_form wanted) {
 const struct type_table string_type = {
     .name = "string",
     .storage = &string_ops,
+    .compression = {string_may_compress, string_len, string_view, string_compress, string_decompress},
     .byte_length = string_len,
     .measure = measure,
     .pieces = pieces,

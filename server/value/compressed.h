@@ -1,15 +1,27 @@
-/* The payload of a compressed string (ENC_COMPRESSED), and the dictionary that it needs.
+/* The payload of a compressed value (ENC_COMPRESSED), and the dictionary that it needs.
  *
  *      ┌──────────────── 8 bytes ────────────────┬───────────┐
  *      │ dictionary (48 bits) │ length (16 bits) │ LZ4 block │
  *      └─────────────────────────────────────────┴───────────┘
  *
  * A payload names its dictionary itself, so any thread can decode or free it without a keyspace. Only
- * string.c and server/compression use this header; all other code reads strings through string.h. */
+ * the types with compression_ops and server/compression see it; all other code reads values through their
+ * type. */
 #ifndef TORC_TYPES_COMPRESSED_H
 #define TORC_TYPES_COMPRESSED_H
 
-#include "server/value/entry.h"
+#include "server/value/type.h"
+
+#define COMPRESSIBLE_BYTES_MIN 64
+#define COMPRESSIBLE_BYTES_MAX 4096
+
+/* What server/compression knows about a value. Its type clears these with each write. */
+#define ENTRY_UNWRITTEN      ENTRY_TYPE_FLAG(1) /* not written since a sweep saw it */
+#define ENTRY_INCOMPRESSIBLE ENTRY_TYPE_FLAG(2) /* the dictionary did not shrink it */
+
+static inline bool value_may_compress(const struct entry *e) {
+    return type_of(e)->compression.can && type_of(e)->compression.can(e);
+}
 
 #define COMPRESSED_HEADER_BYTES 8
 #define DICTIONARY_HOLDER       ((uint64_t)1 << 48)

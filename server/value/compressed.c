@@ -1,5 +1,5 @@
 /* See compressed.h. A dictionary holds fragments of users' values, so it is erased before it is freed. */
-#include "server/types/string/compressed.h"
+#include "server/value/compressed.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/base/prefetch.h"
