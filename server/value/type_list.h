@@ -23,6 +23,7 @@
     X(TOPK, topk) \
     X(TDIGEST, tdigest) \
     X(SUGGESTIONS, suggestions) \
+    X(JSON, json) \
     IN_TEST_BUILDS(X(TALLY, tally))
 // clang-format on
 

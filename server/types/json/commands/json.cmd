@@ -2,7 +2,7 @@ group json
 acl   json
 
 JSON.SET -4
-  status      todo
+  status      built
   summary     Set the values at a path, or create a document
   since       8.0.0
   level       modules
@@ -26,7 +26,7 @@ JSON.SET -4
   reply       simple "OK" | null
 
 JSON.MSET -4
-  status      todo
+  status      built
   summary     Set values in several documents at once
   since       8.0.0
   level       modules
@@ -44,7 +44,7 @@ JSON.MSET -4
   reply       simple "OK" | null
 
 JSON.MERGE -4
-  status      todo
+  status      built
   summary     Apply a merge patch to the values at a path
   since       8.0.0
   level       modules
@@ -60,7 +60,7 @@ JSON.MERGE -4
   reply       simple "OK" | null
 
 JSON.GET -2
-  status      todo
+  status      built
   summary     The values at one or more paths, as JSON text
   since       8.0.0
   level       modules
@@ -73,11 +73,12 @@ JSON.GET -2
     indent? string INDENT
     newline? string NEWLINE
     space? string SPACE
+    format? string FORMAT
     path* string
-  reply       bulk | null
+  reply       bulk | null | resp3 array of array of any
 
 JSON.MGET -3
-  status      todo
+  status      built
   summary     The values at one path in several documents
   since       8.0.0
   level       modules
@@ -91,7 +92,7 @@ JSON.MGET -3
   reply       array of (bulk | null)
 
 JSON.DEL -2
-  status      todo
+  status      built
   summary     Delete the values at a path
   since       8.0.0
   level       modules
@@ -106,7 +107,7 @@ JSON.DEL -2
   reply       int >=0
 
 JSON.FORGET -2
-  status      todo
+  status      built
   summary     Another name for JSON.DEL
   since       8.0.0
   level       modules
@@ -121,7 +122,7 @@ JSON.FORGET -2
   reply       int >=0
 
 JSON.CLEAR -2
-  status      todo
+  status      built
   summary     Empty the arrays and objects at a path, and set the numbers there to zero
   since       8.0.0
   level       modules
@@ -136,7 +137,7 @@ JSON.CLEAR -2
   reply       int >=0
 
 JSON.TYPE -2
-  status      todo
+  status      built
   summary     The types of the values at a path
   since       8.0.0
   level       modules
@@ -150,7 +151,7 @@ JSON.TYPE -2
   reply       any
 
 JSON.RESP -2
-  status      todo
+  status      built
   summary     The values at a path, as nested replies
   since       8.0.0
   level       modules
@@ -164,7 +165,7 @@ JSON.RESP -2
   reply       any
 
 JSON.TOGGLE 3
-  status      todo
+  status      built
   summary     Negate the booleans at a path
   since       8.0.0
   level       modules
@@ -179,7 +180,7 @@ JSON.TOGGLE 3
   reply       bulk | array of (int | null)
 
 JSON.NUMINCRBY 4
-  status      todo
+  status      built
   summary     Add to the numbers at a path
   since       8.0.0
   level       modules
@@ -195,7 +196,7 @@ JSON.NUMINCRBY 4
   reply       resp2 bulk | resp3 array of (int | double | null)
 
 JSON.NUMMULTBY 4
-  status      todo
+  status      built
   summary     Multiply the numbers at a path
   since       8.0.0
   level       modules
@@ -211,7 +212,7 @@ JSON.NUMMULTBY 4
   reply       resp2 bulk | resp3 array of (int | double | null)
 
 JSON.NUMPOWBY 4
-  status      todo
+  status      built
   summary     Raise the numbers at a path to a power
   since       8.0.0
   level       modules
@@ -227,7 +228,7 @@ JSON.NUMPOWBY 4
   reply       resp2 bulk | resp3 array of (int | double | null)
 
 JSON.STRAPPEND -3
-  status      todo
+  status      built
   summary     Append to the strings at a path
   since       8.0.0
   level       modules
@@ -243,7 +244,7 @@ JSON.STRAPPEND -3
   reply       int | null | array of (int | null)
 
 JSON.STRLEN -2
-  status      todo
+  status      built
   summary     The lengths of the strings at a path
   since       8.0.0
   level       modules
@@ -256,8 +257,8 @@ JSON.STRLEN -2
     path? string
   reply       int | null | array of (int | null)
 
-JSON.ARRAPPEND -4
-  status      todo
+JSON.ARRAPPEND -3
+  status      built
   summary     Append values to the arrays at a path
   since       8.0.0
   level       modules
@@ -273,7 +274,7 @@ JSON.ARRAPPEND -4
   reply       int | null | array of (int | null)
 
 JSON.ARRINSERT -5
-  status      todo
+  status      built
   summary     Insert values into the arrays at a path
   since       8.0.0
   level       modules
@@ -290,7 +291,7 @@ JSON.ARRINSERT -5
   reply       int | null | array of (int | null)
 
 JSON.ARRINDEX -4
-  status      todo
+  status      built
   summary     The first index of a value in each array at a path
   since       8.0.0
   level       modules
@@ -308,7 +309,7 @@ JSON.ARRINDEX -4
   reply       int | null | array of (int | null)
 
 JSON.ARRLEN -2
-  status      todo
+  status      built
   summary     The lengths of the arrays at a path
   since       8.0.0
   level       modules
@@ -322,7 +323,7 @@ JSON.ARRLEN -2
   reply       int | null | array of (int | null)
 
 JSON.ARRPOP -2
-  status      todo
+  status      built
   summary     Remove and return one element of each array at a path
   since       8.0.0
   level       modules
@@ -333,13 +334,14 @@ JSON.ARRPOP -2
   copies      same
   args
     key key @0
+    format? string FORMAT
     target? block
       path string
       index? integer
-  reply       bulk | null | array of (bulk | null)
+  reply       bulk | null | array of any
 
 JSON.ARRTRIM 5
-  status      todo
+  status      built
   summary     Keep only a range of each array at a path
   since       8.0.0
   level       modules
@@ -356,7 +358,7 @@ JSON.ARRTRIM 5
   reply       int | null | array of (int | null)
 
 JSON.OBJKEYS -2
-  status      todo
+  status      built
   summary     The names of the members of the objects at a path
   since       8.0.0
   level       modules
@@ -370,7 +372,7 @@ JSON.OBJKEYS -2
   reply       null | array of (bulk | null | array of bulk)
 
 JSON.OBJLEN -2
-  status      todo
+  status      built
   summary     The numbers of members of the objects at a path
   since       8.0.0
   level       modules
@@ -390,7 +392,7 @@ JSON.DEBUG -2
   complexity  Depends on subcommand.
 
 JSON.DEBUG MEMORY -3
-  status      todo
+  status      built
   summary     The memory of the values at a path, in bytes
   since       8.0.0
   level       modules
@@ -404,11 +406,11 @@ JSON.DEBUG MEMORY -3
   reply       int | array of int
 
 JSON.DEBUG HELP 2
-  status      todo
+  status      built
   summary     The subcommands of JSON.DEBUG
   since       8.0.0
   level       modules
   flags       readonly
   complexity  O(1)
   route       local
-  reply       array of any
+  reply       array of simple

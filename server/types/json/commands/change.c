@@ -1,0 +1,276 @@
+/* The commands that change numbers, booleans, strings and arrays. A path that begins with $ is answered with
+ * a result for each match, or null where the match has another kind. A legacy path is answered with the last
+ * result. */
+#include "server/types/json/commands/bindings.h"
+#include "server/types/json/commands/write.h"
+#include <math.h>
+
+static bool fail(struct json_write *w, const char *error) {
+    w->error = error;
+    return false;
+}
+
+static bool require_target(struct json_write *w, const char *legacy_error) {
+    return w->suitable || !w->path.legacy || json_refuse(w->call, legacy_error);
+}
+
+static bool change(struct json_write *w, bool (*apply)(struct json_write *w, struct buf *value),
+                   const char *event) {
+    if (!json_write_apply(w, &(struct json_operation){.apply = apply})) return false;
+    if (w->changes) key_changed(w->call, &w->ref, NOTIFY_MODULE, event);
+    return true;
+}
+
+static void reply_results(const struct json_write *w, enum json_format format) {
+    struct json_printer printer = {0};
+    const struct json_target *targets = json_targets(w);
+    size_t end = json_target_count(w);
+    while (w->path.legacy && !targets[end - 1].suitable)
+        end--;
+    if (!w->path.legacy) resp_array(w->call->reply, end);
+    for (size_t i = w->path.legacy ? end - 1 : 0; i < end; i++) {
+        buf_clear(&printer.text);
+        if (targets[i].result == JSON_NO_RESULT)
+            resp_null(w->call->reply);
+        else
+            json_reply(w->call->reply, (struct json_value){json_bytes(&w->results) + targets[i].result},
+                       format, &printer);
+    }
+    buf_deinit(&printer.text);
+}
+
+/* --- numbers --- */
+
+static bool power_overflows(__int128_t base, __int128_t exponent, int64_t *out) {
+    if (exponent < 0 || exponent > UINT32_MAX) return true;
+    for (*out = 1; exponent; exponent >>= 1) {
+        if (exponent & 1 && __builtin_mul_overflow(*out, base, out)) return true;
+        if (exponent > 1 && __builtin_mul_overflow(base, base, &base)) return true;
+    }
+    return false;
+}
+
+static bool apply_arithmetic(struct json_write *w, struct buf *value) {
+    struct json_value a = json_value_in(value), b = json_value_in(&w->arguments.values);
+    bool adds = w->call->spec->id == CMD_JSON_NUMINCRBY, multiplies = w->call->spec->id == CMD_JSON_NUMMULTBY;
+    if (!json_is_number(b)) return fail(w, "bad input number");
+    if (json_kind_of(a) == JSON_INTEGER && json_kind_of(b) == JSON_INTEGER) {
+        int64_t x = json_as_integer(a), y = json_as_integer(b), result;
+        if (adds         ? __builtin_add_overflow(x, y, &result)
+            : multiplies ? __builtin_mul_overflow(x, y, &result)
+                         : power_overflows(x, y, &result))
+            return fail(w, "ERR numeric overflow");
+        buf_clear(value);
+        json_put_integer(value, result);
+    } else {
+        double x = json_as_double(a), y = json_as_double(b),
+               result = adds         ? x + y
+                        : multiplies ? x * y
+                                     : pow(x, y);
+        if (!isfinite(result)) return fail(w, "ERR result is not a number");
+        buf_clear(value);
+        json_put_double(value, result);
+    }
+    json_put_copy(&w->results, json_bytes(value));
+    return true;
+}
+
+static void reply_as_json_array(const struct json_write *w) {
+    struct json_printer printer = {0};
+    json_print_open(&printer, '[');
+    for (size_t i = 0; i < json_target_count(w); i++) {
+        json_print_element(&printer);
+        if (json_targets(w)[i].suitable)
+            json_print_value(&printer,
+                             (struct json_value){json_bytes(&w->results) + json_targets(w)[i].result});
+        else
+            buf_append_str(&printer.text, "null");
+    }
+    json_print_close(&printer, ']');
+    resp_bulk_slice(w->call->reply, buf_slice(&printer.text));
+    buf_deinit(&printer.text);
+}
+
+/* In RESP3, a legacy path is answered like any other. */
+static void calculate(struct call *call, const char *event) {
+    struct json_write w = {.call = call};
+    bool resp3 = call->reply->proto == 3, selected = json_write_begin(&w, call->argv[2], JSON_NUMBER_KINDS);
+    w.path.legacy &= !resp3;
+    if (selected && require_target(&w, JSON_ERR_NO_PATH_OR("does not contains a number")) &&
+        (w.suitable == 0 || json_value_argument(call, 3, NULL, &w.arguments)) &&
+        change(&w, apply_arithmetic, event)) {
+        if (resp3 || w.path.legacy)
+            reply_results(&w, resp3 ? JSON_FORMAT_EXPAND : JSON_FORMAT_TEXT);
+        else
+            reply_as_json_array(&w);
+    }
+    json_write_deinit(&w);
+}
+
+static void cmd_numincrby(struct call *call) {
+    calculate(call, "json.numincrby");
+}
+
+static void cmd_nummultby(struct call *call) {
+    calculate(call, "json.nummultby");
+}
+
+static void cmd_numpowby(struct call *call) {
+    calculate(call, "json.numpowby");
+}
+
+/* --- booleans and strings --- */
+
+static bool apply_toggle(struct json_write *w, struct buf *value) {
+    bool result = !json_as_boolean(json_value_in(value));
+    *json_bytes(value) = result ? TAG_TRUE : TAG_FALSE;
+    if (w->path.legacy)
+        json_put_copy(&w->results, json_bytes(value));
+    else
+        json_put_integer(&w->results, result);
+    return true;
+}
+
+static void cmd_toggle(struct call *call) {
+    struct json_write w = {.call = call};
+    if (json_write_begin(&w, call->argv[2], JSON_KIND_BIT(JSON_BOOLEAN)) &&
+        require_target(&w, JSON_ERR_NO_PATH_OR("not a bool")) && change(&w, apply_toggle, "json.toggle"))
+        reply_results(&w, w.path.legacy ? JSON_FORMAT_TEXT : JSON_FORMAT_EXPAND);
+    json_write_deinit(&w);
+}
+
+static bool apply_strappend(struct json_write *w, struct buf *string) {
+    struct json_value suffix = json_value_in(&w->arguments.values);
+    if (json_kind_of(suffix) != JSON_STRING) return fail(w, JSON_ERR_EXPECTED("string"));
+    json_extend_string(&w->arguments.context, string, json_as_string(suffix));
+    json_put_unsigned(&w->results, json_as_string(json_value_in(string)).len);
+    return true;
+}
+
+static void cmd_strappend(struct call *call) {
+    struct json_write w = {.call = call};
+    if (call->argc > 4)
+        call_error_arity(call);
+    else if (json_write_begin(&w, call->argc == 4 ? call->argv[2] : SLICE("."), JSON_KIND_BIT(JSON_STRING)) &&
+             require_target(&w, JSON_ERR_NO_PATH_OR("not a string")) &&
+             (w.suitable == 0 || json_value_argument(call, call->argc - 1, NULL, &w.arguments)) &&
+             json_write_check_size(&w) && change(&w, apply_strappend, "json.strappend"))
+        reply_results(&w, JSON_FORMAT_EXPAND);
+    json_write_deinit(&w);
+}
+
+/* --- arrays --- */
+
+static bool select_arrays(struct json_write *w, int path_arg) {
+    return json_write_begin(w, json_path_text(w->call, path_arg), JSON_KIND_BIT(JSON_ARRAY)) &&
+           require_target(w, JSON_ERR_NO_PATH_OR("not an array"));
+}
+
+static int64_t length_of(const struct buf *array) {
+    return (int64_t)json_count(json_value_in(array));
+}
+
+/* The element nearest to an index, which counts from the end if it is negative. The array is not empty. */
+static size_t nearest_element(const struct buf *array, int64_t index) {
+    return (size_t)num_clamp(index < 0 ? index + length_of(array) : index, 0, length_of(array) - 1);
+}
+
+static bool insert_arguments(struct json_write *w, struct buf *array, int64_t index) {
+    struct json_arguments *a = &w->arguments;
+    if (index < 0 || index > length_of(array)) return fail(w, "ERR index out of bounds");
+    if (json_write_is_too_deep(w, 1)) return fail(w, JSON_ERR_DEPTH);
+    json_insert(
+        &a->context, array, (size_t)index,
+        (struct json_items){json_bytes(&a->values), json_bytes(&a->values) + a->values.len, a->count});
+    json_put_integer(&w->results, length_of(array));
+    return true;
+}
+
+static bool apply_append(struct json_write *w, struct buf *array) {
+    return insert_arguments(w, array, length_of(array));
+}
+
+static bool apply_insert(struct json_write *w, struct buf *array) {
+    return insert_arguments(w, array, w->start < 0 ? w->start + length_of(array) : w->start);
+}
+
+static bool prepare_insertion(struct json_write *w, int first_value) {
+    if (first_value == w->call->argc) return json_refuse_arity(w->call);
+    for (int i = first_value; i < w->call->argc; i++)
+        if (!json_value_argument(w->call, i, NULL, &w->arguments)) return false;
+    return select_arrays(w, 2) && json_write_check_size(w);
+}
+
+static void cmd_arrappend(struct call *call) {
+    struct json_write w = {.call = call};
+    if (prepare_insertion(&w, 3) && change(&w, apply_append, "json.arrappend"))
+        reply_results(&w, JSON_FORMAT_EXPAND);
+    json_write_deinit(&w);
+}
+
+static void cmd_arrinsert(struct call *call) {
+    struct json_write w = {.call = call};
+    if (call_int64_msg(call, 3, &w.start, JSON_ERR_INTEGER) && prepare_insertion(&w, 4) &&
+        change(&w, apply_insert, "json.arrinsert"))
+        reply_results(&w, JSON_FORMAT_EXPAND);
+    json_write_deinit(&w);
+}
+
+static bool apply_pop(struct json_write *w, struct buf *array) {
+    if (length_of(array) == 0) return w->path.legacy; /* which has an event even so */
+    size_t index = nearest_element(array, w->start);
+    json_put_copy(&w->results, json_child(json_value_in(array), index).at);
+    json_remove(&w->arguments.context, array, index, 1);
+    return true;
+}
+
+static bool prepare_pop(struct json_write *w, enum json_format *format) {
+    struct call *call = w->call;
+    int path_arg = 2;
+    if (call->argc > 3 && slice_is(call->argv[2], "FORMAT")) {
+        path_arg = 4;
+        if (!json_format_argument(call, 3, "STRINGS", format)) return false;
+        if (call->reply->proto == 2) return json_refuse(call, JSON_ERR_FORMAT_RESP2);
+        if (*format != JSON_FORMAT_TEXT && json_path_is_legacy(json_path_text(call, path_arg)))
+            return json_refuse(call, "Legacy paths are supported only with FORMAT STRINGS");
+    }
+    if (call->argc > path_arg + 1 && !call_int64_msg(call, path_arg + 1, &w->start, JSON_ERR_INTEGER))
+        return false;
+    return select_arrays(w, path_arg);
+}
+
+static void cmd_arrpop(struct call *call) {
+    struct json_write w = {.call = call, .start = -1};
+    enum json_format format = JSON_FORMAT_TEXT;
+    if (prepare_pop(&w, &format) && change(&w, apply_pop, "json.arrpop")) reply_results(&w, format);
+    json_write_deinit(&w);
+}
+
+static bool apply_trim(struct json_write *w, struct buf *array) {
+    size_t length = (size_t)length_of(array), start = 0, end = 0;
+    if (length > 0 && w->start < (int64_t)length) {
+        start = nearest_element(array, w->start);
+        end = nearest_element(array, w->stop) + 1;
+    }
+    json_remove(&w->arguments.context, array, end, length - end);
+    json_remove(&w->arguments.context, array, 0, start < end ? start : end);
+    json_put_integer(&w->results, length_of(array));
+    return true;
+}
+
+static void cmd_arrtrim(struct call *call) {
+    struct json_write w = {.call = call};
+    if (call_int64_msg(call, 3, &w.start, JSON_ERR_INTEGER) &&
+        call_int64_msg(call, 4, &w.stop, JSON_ERR_INTEGER) && select_arrays(&w, 2) &&
+        change(&w, apply_trim, "json.arrtrim"))
+        reply_results(&w, JSON_FORMAT_EXPAND);
+    json_write_deinit(&w);
+}
+
+const struct command_binding json_change_bindings[] = {
+    {CMD_JSON_NUMINCRBY, cmd_numincrby}, {CMD_JSON_NUMMULTBY, cmd_nummultby},
+    {CMD_JSON_NUMPOWBY, cmd_numpowby},   {CMD_JSON_TOGGLE, cmd_toggle},
+    {CMD_JSON_STRAPPEND, cmd_strappend}, {CMD_JSON_ARRAPPEND, cmd_arrappend},
+    {CMD_JSON_ARRINSERT, cmd_arrinsert}, {CMD_JSON_ARRPOP, cmd_arrpop},
+    {CMD_JSON_ARRTRIM, cmd_arrtrim},     COMMAND_BINDINGS_END,
+};

@@ -1,0 +1,68 @@
+/* What the JSON commands share: their arguments, and values as replies. */
+#ifndef TORC_JSON_COMMANDS_SUPPORT_H
+#define TORC_JSON_COMMANDS_SUPPORT_H
+
+#include "server/keyspace/request/keys.h"
+#include "server/types/json/edit.h"
+#include "server/types/json/path_int.h"
+#include "server/types/json/precision.h"
+#include "server/types/json/print.h"
+
+#define JSON_TEXT_BYTES_MAX ((size_t)256 << 20)
+
+#define JSON_ERR_TYPE               "Existing key has wrong Redis type"
+#define JSON_ERR_NO_KEY             "ERR could not perform this operation on a key that doesn't exist"
+#define JSON_ERR_NO_PATH            "ERR Path does not exist"
+#define JSON_ERR_NO_PATH_OR(reason) JSON_ERR_NO_PATH " or " reason
+#define JSON_ERR_EXPECTED(kind)     "WRONGTYPE wrong type of path value - expected " kind
+#define JSON_ERR_INTEGER            "Couldn't parse as integer"
+#define JSON_ERR_DEPTH              "ERR recursion limit exceeded"
+#define JSON_ERR_FORMAT_RESP2       "ERR FORMAT argument is not supported on RESP2"
+#define JSON_ERR_WORK               "ERR the path needs too much work: it visits or matches too many values"
+#define JSON_ERR_SIZE               "ERR the JSON document would be larger than 256 MiB"
+
+#define JSON_KIND_BIT(kind) (1U << (kind))
+#define JSON_ANY_KIND       (~0U)
+#define JSON_NUMBER_KINDS   (JSON_KIND_BIT(JSON_INTEGER) | JSON_KIND_BIT(JSON_FLOAT))
+
+/* Functions that take a call and return false have replied an error. */
+static inline bool json_refuse(struct call *call, const char *error) {
+    resp_error(call->reply, error);
+    return false;
+}
+static inline bool json_refuse_arity(struct call *call) {
+    call_error_arity(call);
+    return false;
+}
+
+/* An argument that is absent stands for the root. */
+static inline struct slice json_path_text(const struct call *call, int arg) {
+    return arg < call->argc ? call->argv[arg] : SLICE(".");
+}
+bool json_path_argument(struct call *call, struct slice text, struct json_path *path);
+
+/* The values that a command was given. Zero-initialised is empty. */
+struct json_arguments {
+    struct json_context context;
+    struct buf values;
+    size_t count, depth; /* of the deepest one */
+};
+/* Appends one. */
+bool json_value_argument(struct call *call, int arg, const struct json_precision *precision,
+                         struct json_arguments *a);
+/* Also frees the garbage of the context, or hands it to the reaper. */
+void json_arguments_deinit(struct call *call, struct json_arguments *a);
+
+enum json_format {
+    JSON_FORMAT_TEXT,
+    JSON_FORMAT_EXPAND1, /* numbers, booleans and null in RESP3's types, the rest as text */
+    JSON_FORMAT_EXPAND,  /* everything in RESP3's types */
+    JSON_FORMAT_RESP,    /* as JSON.RESP answers */
+};
+/* `text_name` is the command's word for JSON_FORMAT_TEXT. */
+bool json_format_argument(struct call *call, int arg, const char *text_name, enum json_format *out);
+/* Text is appended to the printer, and replied from there. */
+void json_reply(struct resp_writer *reply, struct json_value v, enum json_format format,
+                struct json_printer *printer);
+
+#endif

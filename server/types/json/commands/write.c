@@ -1,0 +1,168 @@
+/* A target is remembered by its indexes. Targets are changed from the end of the document to its start, and
+ * inner ones before outer ones, so no change moves a target that is still to come.
+ *
+ * The limits on work and size do not apply to a replayed command, because its primary has already accepted
+ * it. */
+#include "server/types/json/commands/write.h"
+#include "server/types/json/document_int.h"
+#include <stdlib.h>
+
+#define LEVEL_WORK 32 /* to change a target, for each level above it */
+
+bool json_write_open(struct json_write *w, int key_arg) {
+    key_open(w->call, key_arg, &w->ref);
+    w->arguments.context.secret = &w->call->keyspace->secret;
+    return key_entry(&w->ref) == NULL || json_is_document(key_entry(&w->ref)) ||
+           json_refuse(w->call, JSON_ERR_TYPE);
+}
+
+void json_write_deinit(struct json_write *w) {
+    if (w->targets.ptr) {
+        json_discard(&w->arguments.context, &w->results);
+        buf_deinit(&w->results);
+        buf_deinit(&w->targets);
+        buf_deinit(&w->places);
+    }
+    json_arguments_deinit(w->call, &w->arguments);
+    json_path_deinit(&w->path);
+}
+
+/* --- selecting --- */
+
+struct selection {
+    struct json_write *write;
+    unsigned kinds;
+    struct json_search *search;
+};
+
+static bool add_target(void *arg, struct json_value v) {
+    const struct selection *s = arg;
+    struct json_write *w = s->write;
+    struct json_target t = {w->places.len, JSON_NO_RESULT, (uint32_t)s->search->depth,
+                            s->kinds & JSON_KIND_BIT(json_kind_of(v))};
+    buf_append(&w->targets, &t, sizeof(t));
+    s->search->work_left -= LEVEL_WORK * (int64_t)(t.suitable ? t.depth : 1);
+    if (!t.suitable) return true;
+    buf_append(&w->places, s->search->indexes, t.depth * sizeof(uint32_t));
+    w->suitable++;
+    if (t.depth > w->depth_max) w->depth_max = t.depth;
+    return true;
+}
+
+bool json_write_select(struct json_write *w, unsigned kinds) {
+    struct json_scratch scratch;
+    struct json_search search;
+    search.visit = add_target;
+    search.arg = &(struct selection){w, kinds, &search};
+    int64_t allowed = w->call->flags & CALL_REPLAYED ? INT64_MAX / 2 : JSON_PATH_WORK_MAX;
+    search.work_left = allowed - w->work;
+    w->targets.len = w->places.len = w->suitable = w->depth_max = 0;
+    bool complete = json_path_search(&w->path, json_root(key_entry(&w->ref), &scratch), &search);
+    w->work = allowed - search.work_left;
+    return complete || json_refuse(w->call, JSON_ERR_WORK);
+}
+
+bool json_write_begin(struct json_write *w, struct slice path, unsigned kinds) {
+    if (!json_write_open(w, 1)) return false;
+    if (key_entry(&w->ref) == NULL) return json_refuse(w->call, JSON_ERR_NO_KEY);
+    return json_path_argument(w->call, path, &w->path) && json_write_select(w, kinds);
+}
+
+bool json_write_check_size(struct json_write *w) {
+    if (w->suitable == 0 || w->call->flags & CALL_REPLAYED) return true;
+    const struct entry *e = key_entry(&w->ref);
+    const struct buf *values = &w->arguments.values;
+    size_t added = w->name.len;
+    for (size_t at = 0; at < values->len; at += json_size(json_bytes(values) + at))
+        added += json_text_length(json_bytes(values) + at) + 1;
+    size_t present = value_is_tree(e) ? json_text_length(json_root(e, NULL).at) : json_flat_length(e);
+    return present + added * w->suitable <= JSON_TEXT_BYTES_MAX || json_refuse(w->call, JSON_ERR_SIZE);
+}
+
+/* --- ordering --- */
+
+static const uint32_t *indexes_of(const struct json_write *w, const struct json_target *t) {
+    return (const uint32_t *)(const void *)(w->places.ptr + t->place);
+}
+
+/* In the order of the text. Of two equal targets, the later one comes first and is therefore changed last. */
+static int compare_targets(const void *left, const void *right, void *write) {
+    const struct json_target *a = *(struct json_target *const *)left,
+                             *b = *(struct json_target *const *)right;
+    const uint32_t *x = indexes_of(write, a), *y = indexes_of(write, b);
+    for (size_t i = 0; i < a->depth && i < b->depth; i++)
+        if (x[i] != y[i]) return x[i] < y[i] ? -1 : 1;
+    return a->depth != b->depth ? (int)a->depth - (int)b->depth : (a < b) - (a > b);
+}
+
+static bool contains(const struct json_write *w, const struct json_target *outer,
+                     const struct json_target *inner) {
+    return outer->depth <= inner->depth &&
+           memcmp(indexes_of(w, outer), indexes_of(w, inner), outer->depth * sizeof(uint32_t)) == 0;
+}
+
+/* Returns how many targets are to be changed. */
+static size_t sort_targets(struct json_write *w, bool outermost, struct json_target **sorted) {
+    size_t count = 0, kept = 1;
+    for (size_t i = 0; i < json_target_count(w); i++)
+        if (json_targets(w)[i].suitable) sorted[count++] = &json_targets(w)[i];
+    if (count < 2) return count;
+    qsort_r(sorted, count, sizeof(void *), compare_targets, w);
+    for (size_t i = 1; i < count; i++)
+        if (!outermost || !contains(w, sorted[kept - 1], sorted[i])) sorted[kept++] = sorted[i];
+    return kept;
+}
+
+/* --- applying --- */
+
+struct application {
+    struct json_write *write;
+    const struct json_operation *op;
+};
+
+static void apply_operation(void *arg, struct buf *value) {
+    const struct application *a = arg;
+    a->write->changes += a->op->apply(a->write, value);
+}
+
+static void change_target(struct json_write *w, const struct json_operation *op, struct buf *root,
+                          struct json_target *t) {
+    struct json_arguments *a = &w->arguments;
+    for (size_t at = 0; w->changes && at < a->values.len; at += json_size(json_bytes(&a->values) + at))
+        json_unshare_all(json_bytes(&a->values) + at,
+                         &a->context.garbage); /* the last target has these nodes */
+    size_t result = w->results.len;
+    if (op->on_parent) w->start = indexes_of(w, t)[t->depth - 1];
+    json_update_at(&a->context, root, indexes_of(w, t), t->depth - op->on_parent, apply_operation,
+                   &(struct application){w, op});
+    if (w->results.len > result) t->result = result;
+}
+
+bool json_write_apply(struct json_write *w, const struct json_operation *op) {
+    if (w->suitable == 0) return true;
+    struct json_context *c = &w->arguments.context;
+    struct json_target *only, **sorted = w->suitable > 1 ? mem_alloc(w->suitable * sizeof(void *)) : &only;
+    size_t count = sort_targets(w, op->outermost, sorted);
+
+    /* The buffer takes over the document's root. If there are several targets, the old one is also kept. */
+    struct entry *e = key_entry(&w->ref);
+    struct json_scratch scratch;
+    struct json_value old = json_root(e, &scratch);
+    struct buf root = {0};
+    buf_reserve(&root, json_size(old.at) + w->arguments.values.len + JSON_HEADER_MAX);
+    buf_append(&root, old.at, json_size(old.at));
+    if (count > 1) json_hold(old.at);
+    for (size_t i = count; i-- > 0 && w->error == NULL;)
+        change_target(w, op, &root, sorted[i]);
+    if (count > 1 && w->error) json_replace(c, &root, old);
+    if (count > 1) json_release(old.at, &c->garbage);
+
+    struct json_walk *walk = (struct json_walk *)json_walk_of(e);
+    if (walk) walk->copied_bytes += c->garbage.copied_bytes;
+    w->emptied = json_is_container(json_value_in(&root)) && json_count(json_value_in(&root)) == 0;
+    if (value_is_tree(e) || (w->changes && w->error == NULL))
+        key_moved(&w->ref, json_document_assign(e, json_value_in(&root)));
+    buf_deinit(&root);
+    if (sorted != &only) mem_free(sorted);
+    return w->error == NULL || json_refuse(w->call, w->error);
+}

@@ -1,0 +1,70 @@
+/* A write to the matches of a path. It changes all of them, or none.
+ *
+ *      json_write_open ─► json_write_select ─► json_write_apply ─► reply ─► json_write_deinit
+ *
+ * Functions that return false have replied an error. */
+#ifndef TORC_JSON_COMMANDS_WRITE_H
+#define TORC_JSON_COMMANDS_WRITE_H
+
+#include "server/types/json/commands/support.h"
+
+#define JSON_NO_RESULT SIZE_MAX
+
+/* A match. */
+struct json_target {
+    size_t place;  /* the offset of its indexes in `places` */
+    size_t result; /* its offset in `results` */
+    uint32_t depth;
+    bool suitable; /* it has one of the wanted kinds */
+};
+
+/* The owner sets the call, and zeroes the rest. */
+struct json_write {
+    struct call *call;
+    struct key_ref ref;
+    struct json_path path;
+    struct json_arguments arguments;
+    struct buf targets, places;
+    size_t suitable, depth_max; /* the count of suitable targets, and the depth of the deepest */
+    int64_t work;               /* of its paths so far */
+    /* For operations: */
+    struct slice name; /* of a new member */
+    int64_t start, stop;
+    struct buf results; /* owns a value for each target that has a result */
+    const char *error;
+    size_t changes;
+    bool emptied; /* the root is an empty container now */
+};
+
+struct json_operation {
+    /* Returns whether it has changed the value. It may append one result. If it sets the error, it changes
+     * nothing. */
+    bool (*apply)(struct json_write *w, struct buf *value);
+    bool outermost; /* leaves out matches that repeat another or lie inside it */
+    bool on_parent; /* gets the container of the match, with the match's index in `start` */
+};
+
+static inline struct json_target *json_targets(const struct json_write *w) {
+    return (struct json_target *)(void *)w->targets.ptr;
+}
+static inline size_t json_target_count(const struct json_write *w) {
+    return w->targets.len / sizeof(struct json_target);
+}
+
+/* The key may be absent. */
+bool json_write_open(struct json_write *w, int key_arg);
+/* Finds the targets of w->path in an existing document. `kinds` has JSON_KIND_BIT of each suitable kind. */
+bool json_write_select(struct json_write *w, unsigned kinds);
+/* Both of these, for the first key, which must exist. */
+bool json_write_begin(struct json_write *w, struct slice path, unsigned kinds);
+/* Checks that the document may grow by the arguments at each suitable target. */
+bool json_write_check_size(struct json_write *w);
+/* Whether the arguments would lie too deep, if they are put so many levels below the targets. */
+static inline bool json_write_is_too_deep(const struct json_write *w, size_t below) {
+    return w->suitable && w->depth_max + below + w->arguments.depth > JSON_DEPTH_MAX;
+}
+/* The caller then calls key_changed, if there were changes. */
+bool json_write_apply(struct json_write *w, const struct json_operation *op);
+void json_write_deinit(struct json_write *w);
+
+#endif

@@ -1,0 +1,79 @@
+/* A compiled path, and its evaluation with the places of the matches. The parts of a path refer to each other
+ * by number, from 1; 0 is none. */
+#ifndef TORC_JSON_PATH_INT_H
+#define TORC_JSON_PATH_INT_H
+
+#include "server/types/json/path.h"
+
+#define JSON_PATH_PARTS_MAX   65536
+#define JSON_PATH_NESTING_MAX 256 /* steps and brackets that lead to a part; this bounds the recursion */
+#define JSON_PATH_WORK_MAX    ((int64_t)1 << 25) /* a unit is about the visit of one value */
+
+enum json_part_kind {
+    /* Steps. `next` is the following step, and `right` the next name or index of a list. */
+    PART_NAME,
+    PART_INDEX,
+    PART_SLICE,
+    PART_WILDCARD,
+    PART_DESCENDANTS,
+    PART_FILTER, /* `left` is its condition */
+    /* Operands. Alone, one is the condition that it has a value. */
+    PART_CURRENT, /* `left` is the first step */
+    PART_ROOT,
+    PART_LITERAL,
+    /* Conditions. */
+    PART_ANY, /* `left` is the first of them, and they are linked by `next` */
+    PART_ALL,
+    PART_GREATER_EQUAL, /* `left` and `right` are operands */
+    PART_GREATER,
+    PART_LESS_EQUAL,
+    PART_LESS,
+    PART_EQUAL,
+    PART_NOT_EQUAL,
+    PART_MATCHES,
+};
+
+struct json_part {
+    enum json_part_kind kind;
+    uint32_t next, left, right;
+    union {
+        struct slice name;
+        struct {
+            int64_t start, stop, step; /* an index has only the first */
+        };
+        size_t literal;      /* its offset in `literals` */
+        struct regex *regex; /* owned, of PART_MATCHES; NULL unless the pattern is a valid literal */
+    };
+};
+
+/* Zero-initialised is `$`. */
+struct json_path {
+    struct buf parts, literals;
+    char *unescaped; /* owned: holds the names that had escapes */
+    uint32_t first;  /* step */
+    bool legacy;
+};
+
+static inline struct json_part *json_part(const struct json_path *path, uint32_t number) {
+    return (struct json_part *)(void *)path->parts.ptr + number - 1;
+}
+static inline bool json_path_is_legacy(struct slice text) {
+    return text.len == 0 || text.ptr[0] != '$' || (text.len > 1 && text.ptr[1] != '.' && text.ptr[1] != '[');
+}
+
+/* The text is borrowed. After a failure, the reason is in `error` and the path is `$`. */
+bool json_path_init(struct json_path *path, struct slice text, struct buf *error);
+void json_path_deinit(struct json_path *path);
+
+struct json_search {
+    json_match_visit *visit;
+    void *arg;
+    int64_t work_left; /* the visitor may decrease it too */
+    /* During a visit, the place of the match: its index in its container, for each level. */
+    size_t depth;
+    uint32_t indexes[JSON_DEPTH_MAX];
+};
+/* The caller sets the first three members. False: the work was not enough. */
+bool json_path_search(const struct json_path *path, struct json_value root, struct json_search *search);
+
+#endif
