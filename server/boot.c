@@ -536,6 +536,7 @@ bool server_start(struct server *s, const struct server_setup *setup) {
     shared_start(&s->shared, s->exec);
     start_tracking(s);
     start_compression(s);
+    search_start(&s->search, &s->loop, &s->persist.loading);
     if (!start_cluster(s)) return false;
     start_scripts(s, setup->world == NULL);
     config_commands_init(&s->config, s->conf, &s->files, &s->exec_conf);
@@ -602,6 +603,7 @@ void server_destroy(struct server **server) {
         lock_queue_destroy(&s->lock_queue);
         safe_waits_destroy(&s->safe_waits);
         compactor_deinit(&s->compactor);
+        search_deinit(&s->search);
         feed_check_destroy(&s->system.feed_check);
         keyspace_deinit(&s->keyspace);
         system_deinit(&s->system);

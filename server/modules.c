@@ -7,6 +7,7 @@
 #include "server/keyspace/state/move_mark.h"
 #include "server/keyspace/state/pin_mark.h"
 #include "server/keyspace/state/txn_records.h"
+#include "server/search/catalog/state.h"
 #include "server/server_int.h"
 
 /* --- parts of common, which knows no modules --- */
@@ -55,6 +56,7 @@ static void list_modules(struct server *s) {
          &s->migration}, /* before persist, which may begin a snapshot of what it changed */
         {&compression_module, &s->compression},
         {&compactor_module, &s->compactor},
+        {&search_module, &s->search},
         {&exec_options_module, &s->exec_conf},
         {&exec_module, s->exec},
         {&receipts_module, s->receipts},
@@ -125,6 +127,7 @@ static void register_state(struct server *s) {
     state_register(ks, &eval_changes_state, &s->scripts.eval);
     state_register(ks, &resolutions_state, &s->transactions.stuck.resolutions);
     state_register(ks, &receipts_state, s->receipts);
+    state_register(ks, &search_catalog_state, &s->search.catalog);
 }
 
 static void reset_stats(void *owner) {

@@ -36,6 +36,7 @@
 #include "server/pubsub/pubsub.h"
 #include "server/repl/repl.h"
 #include "server/script/scripts.h"
+#include "server/search/search.h"
 #include "server/shared/shared.h"
 #include "server/title.h"
 #include "server/tracking/tracking.h"
@@ -81,6 +82,7 @@ struct server {
     struct keyspace keyspace;
     struct compactor compactor;
     struct compression compression;
+    struct search search;
     struct exec_conf exec_conf;
     struct exec *exec;
     struct memory_gate memory_gate;

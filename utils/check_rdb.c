@@ -14,6 +14,7 @@
 #include "server/rdb/rdb_format.h"
 #include "server/rdb/rdb_skim.h"
 #include "server/rdb/rdb_version.h"
+#include "server/search/schema/redis_format.h"
 #include "server/value/rdb_records.h"
 #include "server/value/value.h"
 #include <errno.h>
@@ -368,7 +369,8 @@ static struct scan *scan_file(const char *path, const struct check_rdb_visitor *
                              .empty_key = on_empty_key,
                              .mended = on_mended,
                              .aux = on_aux,
-                             .function = on_function};
+                             .function = on_function,
+                             .translator = &search_redis_translator};
     *s = (struct scan){
         .path = path, .visitor = visitor, .now_ms = (int64_t)time(NULL) * 1000, .record_at = RDB_HEADER_LEN};
     s->rules = value_rules_for_tools(&s->secret, s->now_ms);

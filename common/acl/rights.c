@@ -54,6 +54,33 @@ bool rights_read_key(const struct acl_user *u, struct slice key) {
     return false;
 }
 
+/* A pattern that ends with a wildcard star matches every extension of what it matches. */
+static bool covers(const struct text *pattern, struct slice prefix) {
+    bool in_class = false, is_star = false;
+    for (size_t at = 0; at < pattern->len; at++) {
+        char c = pattern->bytes[at];
+        is_star = c == '*' && !in_class;
+        if (c == '[' || c == ']') in_class = c == '[';
+        at += c == '\\';
+    }
+    return is_star && (pattern->len == 1 || matches(pattern, prefix));
+}
+
+bool rights_cover_prefix(const struct acl_user *u, int db, struct slice prefix, bool writes) {
+    unsigned needed = writes ? KEY_READ | KEY_WRITE : KEY_READ;
+    for (size_t i = 0; u && i < u->selector_count; i++) {
+        const struct selector *s = u->selectors[i];
+        int at;
+        if (s->databases.limited &&
+            !databases_allow(&s->databases, command_by_id(CMD_DBSIZE), NULL, 0, db, &at))
+            continue;
+        if (s->all_keys) return true;
+        for (size_t k = 0; k < s->keys.count; k++)
+            if ((s->keys.items[k].tag & needed) == needed && covers(&s->keys.items[k], prefix)) return true;
+    }
+    return u == NULL;
+}
+
 /* --- channels --- */
 
 struct channels {

@@ -19,9 +19,17 @@ struct hash_tree_key {
 };
 
 /* What belongs to the data beside the keys. Each has a digest, which VERIFY STATUS shows under this name. */
-enum { HASH_TREE_FUNCTIONS, HASH_TREE_TRANSACTIONS, HASH_TREE_PINS, HASH_TREE_MOVE_MARK, HASH_TREE_EXTRAS };
+enum {
+    HASH_TREE_FUNCTIONS,
+    HASH_TREE_TRANSACTIONS,
+    HASH_TREE_PINS,
+    HASH_TREE_MOVE_MARK,
+    HASH_TREE_SEARCH,
+    HASH_TREE_EXTRAS
+};
 static inline const char *hash_tree_extra_name(int extra) {
-    static const char *const names[HASH_TREE_EXTRAS] = {"functions", "transactions", "pins", "move_mark"};
+    static const char *const names[HASH_TREE_EXTRAS] = {"functions", "transactions", "pins", "move_mark",
+                                                        "search"};
     return names[extra];
 }
 

@@ -74,9 +74,9 @@ static void report_key(const struct comparison *x, const struct copy *replica, c
 }
 
 static void report_differences(const struct comparison *x, const struct copy *replica) {
-    static const char *const extras[HASH_TREE_EXTRAS] = {"the function libraries",
-                                                         "the locks or commit records of transactions",
-                                                         "the pins", "the state of a slot move"};
+    static const char *const extras[HASH_TREE_EXTRAS] = {
+        "the function libraries", "the locks or commit records of transactions", "the pins",
+        "the state of a slot move", "the search definitions"};
     size_t count = copy_difference_count(replica), shown = x->ctl->json ? count : SHOWN_KEYS_MAX;
     ctl_say(x->ctl, "%s: the replica %s differs from its primary", x->name, replica->address);
     if (count)

@@ -6,6 +6,7 @@
 #include "common/kernels/glob.h"
 #include "server/persist/files/script_store.h"
 #include "server/rdb/rdb_format.h"
+#include "server/search/schema/redis_format.h"
 #include "server/value/value.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -95,7 +96,8 @@ void rdb_input_init(struct rdb_input *r, struct ctl *c, const struct rdb_input_c
                                         .key = on_key,
                                         .empty_key = on_empty_key,
                                         .aux = on_aux,
-                                        .function = on_function};
+                                        .function = on_function,
+                                        .translator = &search_redis_translator};
     rdb_records_init(&r->records, &r->rules, &r->records_sink);
 }
 

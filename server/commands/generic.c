@@ -3,6 +3,7 @@
 #include "server/commands/support/journal.h"
 #include "server/keyspace/access.h"
 #include "server/keyspace/request/keys.h"
+#include "server/keyspace/state/registry.h"
 #include "server/value/value.h"
 
 #define RANDOM_DRAWS_MAX 1000
@@ -219,6 +220,7 @@ static void journal_flush(struct call *call) {
 
 static void cmd_flushdb(struct call *call) {
     if (!flush_arguments(call)) return;
+    state_flush(call->keyspace, call->db->number);
     key_changed_more(call, key_flush_database(call->keyspace, call->db));
     journal_flush(call);
     resp_ok(call->reply);
@@ -227,6 +229,7 @@ static void cmd_flushdb(struct call *call) {
 static void cmd_flushall(struct call *call) {
     if (!flush_arguments(call)) return;
     struct keyspace *ks = call->keyspace;
+    state_flush(ks, STATE_ALL_DATABASES);
     key_changed_more(call, key_flush_all(ks));
     bool answered_later = ks->flushed && ks->flushed(ks->flushed_owner, call);
     journal_flush(call);

@@ -69,6 +69,7 @@ enum hook_rank {
     HOOK_EVICTION_BACKPRESSURE,
     HOOK_AOF_BACKPRESSURE,
     HOOK_MISSING_SCRIPTS,
+    HOOK_SEARCH_PURGE,
     HOOK_HOLDS_END,
 
     /* Commands that run elsewhere, or in another way. */

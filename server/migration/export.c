@@ -277,7 +277,7 @@ static bool slot_is_empty(const struct keyspace *ks, unsigned slot) {
 
 static void put_new_state(struct export *x) {
     const struct keyspace *ks = x->parts->keyspace;
-    if (target_takes(x, state_feature_level(ks))) copy_state_put(ks, &x->state_sent, &x->queue);
+    if (target_takes(x, state_feature_level(ks))) copy_state_put(ks, x->level, &x->state_sent, &x->queue);
 }
 
 static void end_slot(struct export *x) {

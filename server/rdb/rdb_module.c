@@ -109,12 +109,9 @@ bool rdb_refuse_module_value(struct rdb_in *in, const char *name) {
                       name);
 }
 
-bool rdb_read_module_aux(struct rdb_in *in) {
-    char name[RDB_MODULE_NAME_CHARS + 1];
+bool rdb_read_module_aux(struct rdb_in *in, const char *name) {
     uint64_t kind;
-    unsigned version;
     bool has_data = false;
-    if (!rdb_get_module_id(in, name, &version)) return false;
     bool read = skip_item(in, &kind, &has_data) && skip_items(in, true, &has_data);
     if (read && !has_data) return true;
     if (!read && in->status == RDB_SHORT) return false;

@@ -40,8 +40,8 @@ bool rdb_get_module_string(struct rdb_in *in, struct rdb_text *out);
 bool rdb_get_module_id(struct rdb_in *in, char name[RDB_MODULE_NAME_CHARS + 1], unsigned *version);
 /* Fails with RDB_UNSUPPORTED, with the module's name in the reason. */
 bool rdb_refuse_module_value(struct rdb_in *in, const char *name);
-/* Passes over the record if it carries no data, and else fails with RDB_UNSUPPORTED. */
-bool rdb_read_module_aux(struct rdb_in *in);
+/* Passes over the items behind the id if they carry no data, and else fails with RDB_UNSUPPORTED. */
+bool rdb_read_module_aux(struct rdb_in *in, const char *name);
 /* Passes over the record. `lost` becomes the name of a class that has data and does not declare it optional,
  * or empty. */
 bool rdb_read_key_metadata(struct rdb_in *in, char lost[RDB_METADATA_NAME_CHARS + 1]);

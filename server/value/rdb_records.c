@@ -68,8 +68,27 @@ static bool read_database(struct rdb_records *r, struct rdb_in *in) {
 
 static bool read_aux(struct rdb_records *r, struct rdb_in *in) {
     if (!rdb_get_text(in, &r->text[0]) || !rdb_get_text(in, &r->text[1])) return false;
+    const struct rdb_translator *t = r->sink->translator;
+    if (t && slice_is(r->text[0].s, t->aux_name)) {
+        if (!t->check_aux(in, r->text[1].s)) return false;
+        r->has_own_aux = true;
+    }
     r->sink->aux(r->sink->owner, r->text[0].s, r->text[1].s);
     return true;
+}
+
+static bool read_module_aux(struct rdb_records *r, struct rdb_in *in) {
+    const struct rdb_translator *t = r->sink->translator;
+    char module[RDB_MODULE_NAME_CHARS + 1];
+    unsigned version;
+    if (!rdb_get_module_id(in, module, &version)) return false;
+    if (t == NULL || !t->knows(module, version)) return rdb_read_module_aux(in, module);
+    if (r->has_own_aux) return rdb_skip_module_items(in);
+    struct buf value = {0};
+    bool ok = t->translate(in, module, version, &value);
+    if (ok && value.len) r->sink->aux(r->sink->owner, slice_of(t->aux_name), buf_slice(&value));
+    buf_deinit(&value);
+    return ok;
 }
 
 static bool read_deadline(struct rdb_records *r, struct rdb_in *in, bool seconds) {
@@ -116,7 +135,7 @@ static bool read_record(struct rdb_records *r, struct rdb_in *in, bool *ended) {
     case RDB_FUNCTION:
         return rdb_get_text(in, &r->text[0]) && r->sink->function(r->sink->owner, r->text[0].s, in);
     case RDB_FUNCTION_OLD: return rdb_fail(in, "it holds functions as a release candidate wrote them");
-    case RDB_MODULE_AUX: return rdb_read_module_aux(in);
+    case RDB_MODULE_AUX: return read_module_aux(r, in);
     case RDB_IDLE: return read_idle(r, in);
     case RDB_FREQ: return read_frequency(r, in);
     case RDB_AUX: return read_aux(r, in);

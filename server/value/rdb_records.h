@@ -17,6 +17,16 @@ struct rdb_key {
     int64_t idle_s, frequency; /* -1: not told */
 };
 
+/* Reads the records in which a module of Redis keeps what Torc keeps in an aux field. The sink gets each as
+ * such a field, unless the file has one itself. */
+struct rdb_translator {
+    const char *aux_name;
+    bool (*knows)(const char *module, unsigned version);
+    /* Reads the items behind the module's id. It leaves `value` empty if they carry nothing. */
+    bool (*translate)(struct rdb_in *in, const char *module, unsigned version, struct buf *value);
+    bool (*check_aux)(struct rdb_in *in, struct slice value);
+};
+
 /* Each may fail, with the reason in `in` (rdb_fail): then reading ends in RDB_BAD. */
 struct rdb_sink {
     void *owner;
@@ -27,6 +37,7 @@ struct rdb_sink {
     void (*mended)(void *owner, struct slice key, const char *how);
     void (*aux)(void *owner, struct slice name, struct slice value);
     bool (*function)(void *owner, struct slice library, struct rdb_in *in);
+    const struct rdb_translator *translator; /* may be NULL */
 };
 
 struct rdb_records {
@@ -35,6 +46,7 @@ struct rdb_records {
     int version; /* 0: the header was not read yet */
     int db_index;
     bool in_value;
+    bool has_own_aux;                       /* the translator's field was read */
     int64_t deadline_ms, idle_s, frequency; /* of the next key */
     bool has_metadata;                      /* modules have attached some to the next key */
     /* A class of it that has data. The key is refused once for that; a caller that reads on gets the key

@@ -10,6 +10,7 @@
 #include "server/observe/digest.h"
 #include "server/rdb/rdb_format.h"
 #include "server/rdb/rdb_skim.h"
+#include "server/search/schema/redis_format.h"
 #include "server/types/hash/hash.h"
 #include "server/types/hash/hash_deadlines.h"
 #include "server/types/list/list.h"
@@ -161,7 +162,8 @@ static void fuzz_file(bool has_header, const uint8_t *bytes, size_t len, unsigne
                                          .key = on_key,
                                          .empty_key = on_empty_key,
                                          .aux = on_aux,
-                                         .function = on_function};
+                                         .function = on_function,
+                                         .translator = &search_redis_translator};
     static const char magic[] = "REDIS0011";
     struct rdb_records records;
     struct rdb_in in;

@@ -17,7 +17,7 @@ FT.AGGREGATE -3
   reply       any
 
 FT.ALIASADD 3
-  status      todo
+  status      built
   summary     Give an index another name
   since       8.0.0
   level       modules
@@ -31,7 +31,7 @@ FT.ALIASADD 3
   reply       simple "OK"
 
 FT.ALIASDEL 2
-  status      todo
+  status      built
   summary     Remove an alias
   since       8.0.0
   level       modules
@@ -44,7 +44,7 @@ FT.ALIASDEL 2
   reply       simple "OK"
 
 FT.ALIASUPDATE 3
-  status      todo
+  status      built
   summary     Point an alias at an index, whether or not the alias exists
   since       8.0.0
   level       modules
@@ -58,7 +58,7 @@ FT.ALIASUPDATE 3
   reply       simple "OK"
 
 FT.ALTER -5
-  status      todo
+  status      built
   summary     Add fields to an index
   since       8.0.0
   level       modules
@@ -81,7 +81,7 @@ FT.CONFIG -2
   complexity  Depends on subcommand.
 
 FT.CONFIG GET 3
-  status      todo
+  status      built
   summary     The value of a search option, or of all
   since       8.0.0
   level       modules
@@ -94,7 +94,7 @@ FT.CONFIG GET 3
   reply       resp2 (array of [bulk, bulk]) | resp3 (map of bulk -> bulk)
 
 FT.CONFIG HELP -2
-  status      todo
+  status      built
   summary     The description and value of a search option
   since       8.0.0
   level       modules
@@ -107,7 +107,7 @@ FT.CONFIG HELP -2
   reply       any
 
 FT.CONFIG SET 4
-  status      todo
+  status      built
   summary     Change a search option
   since       8.0.0
   level       modules
@@ -121,7 +121,7 @@ FT.CONFIG SET 4
   reply       simple "OK"
 
 FT.CREATE -2
-  status      todo
+  status      built
   summary     Define an index over hashes or JSON documents
   since       8.0.0
   level       modules
@@ -212,7 +212,7 @@ FT.CURSOR READ -4
   reply       any
 
 FT.DICTADD -3
-  status      todo
+  status      built
   summary     Add words to a spelling dictionary
   since       8.0.0
   level       modules
@@ -226,7 +226,7 @@ FT.DICTADD -3
   reply       int >=0
 
 FT.DICTDEL -3
-  status      todo
+  status      built
   summary     Remove words from a spelling dictionary
   since       8.0.0
   level       modules
@@ -240,7 +240,7 @@ FT.DICTDEL -3
   reply       int >=0
 
 FT.DICTDUMP 2
-  status      todo
+  status      built
   summary     The words of a spelling dictionary
   since       8.0.0
   level       modules
@@ -253,7 +253,7 @@ FT.DICTDUMP 2
   reply       set of bulk
 
 FT.DROP -2
-  status      todo
+  status      built
   summary     Remove an index, and its documents unless told to keep them
   since       8.0.0
   level       modules
@@ -268,7 +268,7 @@ FT.DROP -2
   reply       simple "OK"
 
 FT.DROPINDEX -2
-  status      todo
+  status      built
   summary     Remove an index, and with DD its documents
   since       8.0.0
   level       modules
@@ -330,7 +330,7 @@ FT.HYBRID -3
   reply       any
 
 FT.INFO 2
-  status      todo
+  status      built
   summary     The definition and statistics of an index
   since       8.0.0
   level       modules
@@ -393,7 +393,7 @@ FT.SPELLCHECK -3
   reply       any
 
 FT.SYNDUMP 2
-  status      todo
+  status      built
   summary     The synonym groups of each term
   since       8.0.0
   level       modules
@@ -406,7 +406,7 @@ FT.SYNDUMP 2
   reply       map of bulk -> (array of bulk)
 
 FT.SYNUPDATE -4
-  status      todo
+  status      built
   summary     Add terms to a group of synonyms
   since       8.0.0
   level       modules
@@ -437,7 +437,7 @@ FT.TAGVALS 3
   reply       set of bulk
 
 FT._LIST 1
-  status      todo
+  status      built
   summary     The names of the database's indexes
   since       8.0.0
   level       modules
@@ -478,7 +478,7 @@ _FT.PARTIAL -2
   reply       any
 
 _FT.PURGE 2
-  status      todo
+  status      built
   summary     Delete the documents of an index
   since       8.0.0
   level       modules
@@ -493,7 +493,7 @@ _FT.PURGE 2
   reply       simple "OK"
 
 _FT.SYNC 2
-  status      todo
+  status      built
   summary     Replace all search definitions by a newer version
   since       8.0.0
   level       modules
@@ -510,7 +510,7 @@ _FT.SYNC 2
 # In the replication streams and append-only files of Redis Stack (FT) and Redis 8 (_FT).
 
 FT._ALIASADDIFNX 3
-  status      todo
+  status      built
   summary     FT.ALIASADD, unless the alias exists
   since       8.0.0
   level       modules
@@ -524,7 +524,7 @@ FT._ALIASADDIFNX 3
   reply       simple "OK"
 
 FT._ALIASDELIFX 2
-  status      todo
+  status      built
   summary     FT.ALIASDEL, if the alias exists
   since       8.0.0
   level       modules
@@ -538,7 +538,7 @@ FT._ALIASDELIFX 2
   reply       simple "OK"
 
 FT._ALTERIFNX -5
-  status      todo
+  status      built
   summary     FT.ALTER, unless the field exists
   since       8.0.0
   level       modules
@@ -552,7 +552,7 @@ FT._ALTERIFNX -5
   reply       simple "OK"
 
 FT._CREATEIFNX -2
-  status      todo
+  status      built
   summary     FT.CREATE, unless the index exists
   since       8.0.0
   level       modules
@@ -566,7 +566,7 @@ FT._CREATEIFNX -2
   reply       simple "OK"
 
 FT._DROPIFX -2
-  status      todo
+  status      built
   summary     FT.DROP, if the index exists
   since       8.0.0
   level       modules
@@ -581,7 +581,7 @@ FT._DROPIFX -2
   reply       simple "OK"
 
 FT._DROPINDEXIFX -2
-  status      todo
+  status      built
   summary     FT.DROPINDEX, if the index exists
   since       8.0.0
   level       modules
@@ -596,7 +596,7 @@ FT._DROPINDEXIFX -2
   reply       simple "OK"
 
 _FT._ALIASADDIFNX 3
-  status      todo
+  status      built
   summary     FT.ALIASADD, unless the alias exists
   since       8.0.0
   level       modules
@@ -610,7 +610,7 @@ _FT._ALIASADDIFNX 3
   reply       simple "OK"
 
 _FT._ALIASDELIFX 2
-  status      todo
+  status      built
   summary     FT.ALIASDEL, if the alias exists
   since       8.0.0
   level       modules
@@ -624,7 +624,7 @@ _FT._ALIASDELIFX 2
   reply       simple "OK"
 
 _FT._ALTERIFNX -5
-  status      todo
+  status      built
   summary     FT.ALTER, unless the field exists
   since       8.0.0
   level       modules
@@ -638,7 +638,7 @@ _FT._ALTERIFNX -5
   reply       simple "OK"
 
 _FT._CREATEIFNX -2
-  status      todo
+  status      built
   summary     FT.CREATE, unless the index exists
   since       8.0.0
   level       modules
@@ -652,7 +652,7 @@ _FT._CREATEIFNX -2
   reply       simple "OK"
 
 _FT._DROPIFX -2
-  status      todo
+  status      built
   summary     FT.DROP, if the index exists
   since       8.0.0
   level       modules
@@ -667,7 +667,7 @@ _FT._DROPIFX -2
   reply       simple "OK"
 
 _FT._DROPINDEXIFX -2
-  status      todo
+  status      built
   summary     FT.DROPINDEX, if the index exists
   since       8.0.0
   level       modules
@@ -682,7 +682,7 @@ _FT._DROPINDEXIFX -2
   reply       simple "OK"
 
 _FT.ALIASUPDATE 3
-  status      todo
+  status      built
   summary     The same as FT.ALIASUPDATE
   since       8.0.0
   level       modules
@@ -696,7 +696,7 @@ _FT.ALIASUPDATE 3
   reply       simple "OK"
 
 _FT.DICTADD -3
-  status      todo
+  status      built
   summary     The same as FT.DICTADD
   since       8.0.0
   level       modules
@@ -710,7 +710,7 @@ _FT.DICTADD -3
   reply       int >=0
 
 _FT.DICTDEL -3
-  status      todo
+  status      built
   summary     The same as FT.DICTDEL
   since       8.0.0
   level       modules
@@ -724,7 +724,7 @@ _FT.DICTDEL -3
   reply       int >=0
 
 _FT.SYNUPDATE -4
-  status      todo
+  status      built
   summary     The same as FT.SYNUPDATE
   since       8.0.0
   level       modules

@@ -42,6 +42,12 @@ void state_clear(struct keyspace *ks) {
     }
 }
 
+void state_flush(struct keyspace *ks, int db) {
+    STATE_FOR(entry, ks) {
+        if (entry->kind->flush) entry->kind->flush(entry->owner, db);
+    }
+}
+
 static void note_item(void *found, const struct state_kind *kind, struct slice text) {
     *(bool *)found = true;
 }
@@ -55,6 +61,7 @@ static bool has_items(const struct state_entry *entry) {
 unsigned state_feature_level(const struct keyspace *ks) {
     unsigned level = 0;
     STATE_FOR(entry, ks) {
+        if (entry->kind->is_dispensable && entry->kind->is_dispensable(entry->owner)) continue;
         if (entry->kind->feature_level > level && has_items(entry)) level = entry->kind->feature_level;
     }
     return level;

@@ -16,17 +16,25 @@
 
 #define STATE_WORDS_MAX 4 /* of a command, with its item */
 
+#define STATE_ALL_DATABASES (-1)
+
+struct rdb_out;
 struct shadow;
 struct state_kind;
 
 /* `text` is borrowed during the call. */
 typedef void state_visitor(void *arg, const struct state_kind *kind, struct slice text);
 
+typedef void state_command_visitor(void *arg, int db, const struct slice *argv, int argc);
+
 /* Every callback gets the owner that was registered with the kind. */
 struct state_kind {
     const char *name;       /* of its aux fields, and the first word of its messages */
     unsigned feature_level; /* that a peer needs, while there is any item */
+    /* Whether a peer of a lower level may go without the present items; NULL: never. */
+    bool (*is_dispensable)(void *owner);
     void (*each)(void *owner, state_visitor *visit, void *arg);
+    void (*flush)(void *owner, int db); /* for FLUSHDB and FLUSHALL; NULL: the items stay */
 
     /* --- snapshots and full syncs --- */
     bool is_rdb_function; /* its items are saved under the FUNCTION opcode, not as aux fields */
@@ -35,6 +43,8 @@ struct state_kind {
     /* Removes all items when the data is replaced, and journals nothing. NULL: the kind is a cache, to which
      * new data only adds. */
     void (*clear)(void *owner);
+    /* Also writes the items as a module of Redis does (struct rdb_translator reads that). May be NULL. */
+    void (*put_module_records)(void *owner, struct rdb_out *out);
     bool is_never_saved; /* `each` shows none of its items, so `clear` is called whatever the new data has */
     /* For a kind on which the shadow's keys depend: sees each item as it arrives. False drops the item. */
     bool (*stage)(struct shadow *shadow, struct slice text);
@@ -47,6 +57,8 @@ struct state_kind {
      * has `message_head` (may be NULL) before the text. */
     const char *command[STATE_WORDS_MAX - 1];
     const char *message_head;
+    /* If set, an AOF base has these commands for the whole kind instead. */
+    void (*rebuild)(void *owner, state_command_visitor *visit, void *arg);
 
     /* --- slot moves --- */
     /* Each item goes to the target as the record `<copy_record> <text> [<copy_suffix>]`, and is rebuilt
@@ -80,6 +92,8 @@ void state_each(const struct keyspace *ks, state_visitor *visit, void *arg);
 void state_load(const struct state_entry *entry, struct slice text);
 /* For data that is about to be replaced. */
 void state_clear(struct keyspace *ks);
+/* For a command that empties a database, or STATE_ALL_DATABASES. */
+void state_flush(struct keyspace *ks, int db);
 /* The highest level among the kinds that have items. */
 unsigned state_feature_level(const struct keyspace *ks);
 

@@ -266,6 +266,12 @@ static void rested(struct io_timer *timer) {
     /* Nothing but a turn of the loop was wanted. */
 }
 
+static void put_state_command(void *file, int db, const struct slice *argv, int argc) {
+    struct aof_base_file *b = file;
+    select_db(b, db);
+    aof_put_command(&b->open, argv, argc);
+}
+
 static void put_state(void *file, const struct state_kind *kind, struct slice text) {
     struct slice argv[STATE_WORDS_MAX];
     struct buf room = {0};
@@ -285,7 +291,12 @@ struct aof_base_file *aof_base_begin(const struct aof_base_conf *conf,
     b->done = done;
     b->owner = owner;
     io_timer_init(&b->rest, rested);
-    state_each(conf->keyspace, put_state, b);
+    STATE_FOR(entry, conf->keyspace) {
+        if (entry->kind->rebuild)
+            entry->kind->rebuild(entry->owner, put_state_command, b);
+        else
+            entry->kind->each(entry->owner, put_state, b);
+    }
     mem_account_enter(outer);
     b->sink = (struct walk_sink){.owner = b,
                                  .wants_pieces = value_is_filed_in_pieces,

@@ -7,6 +7,7 @@
 #include "server/rdb/rdb_format.h"
 #include "server/rdb/rdb_out.h"
 #include "server/rdb/rdb_version.h"
+#include "server/search/schema/redis_format.h"
 #include "server/value/value.h"
 #include <stdio.h>
 
@@ -43,7 +44,8 @@ void aof_rdb_init(struct aof_rdb *rdb, uint64_t seed) {
                                   .key = take_key,
                                   .empty_key = take_empty_key,
                                   .aux = take_aux,
-                                  .function = take_function};
+                                  .function = take_function,
+                                  .translator = &search_redis_translator};
     rdb_records_init(&rdb->records, &rdb->rules, &rdb->sink);
 }
 

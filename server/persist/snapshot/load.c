@@ -19,6 +19,7 @@
 #include "server/keyspace/request/keys.h"
 #include "server/keyspace/state/registry.h"
 #include "server/rdb/rdb_format.h"
+#include "server/search/schema/redis_format.h"
 #include "server/value/rdb_records.h"
 #include "server/value/value.h"
 #include <errno.h>
@@ -266,7 +267,8 @@ struct load *load_begin(const struct load_conf *conf,
                                 .empty_key = sink_empty_key,
                                 .mended = sink_mended,
                                 .aux = sink_aux,
-                                .function = sink_function};
+                                .function = sink_function,
+                                .translator = &search_redis_translator};
     io_timer_init(&l->rest, nothing);
     rdb_records_init(&l->records, &l->rules, &l->sink);
     read_ahead(l);

@@ -15,6 +15,7 @@
 #include "server/keyspace/access.h"
 #include "server/keyspace/arrival.h"
 #include "server/rdb/rdb_format.h"
+#include "server/search/schema/redis_format.h"
 #include "server/value/rdb_records.h"
 #include "server/value/value.h"
 #include <stdio.h>
@@ -105,7 +106,8 @@ struct rdb_receiver *rdb_receiver_create(const struct rdb_receiver_conf *conf) {
                                 .key = sink_key,
                                 .empty_key = sink_empty_key,
                                 .aux = sink_aux,
-                                .function = sink_function};
+                                .function = sink_function,
+                                .translator = &search_redis_translator};
     rdb_records_init(&r->records, &r->rules, &r->sink);
     return r;
 }

@@ -504,6 +504,9 @@ static void put_header(struct snapshot *s) {
     put_aux(s, ORIGIN_AUX, buf_slice(&origin));
     buf_deinit(&origin);
     state_each(ks, put_state_aux, s);
+    STATE_FOR(entry, ks) {
+        if (entry->kind->put_module_records) entry->kind->put_module_records(entry->owner, &s->main.out);
+    }
     const struct state_entry *functions = state_of_rdb_function(ks);
     if (functions) functions->kind->each(functions->owner, put_function, s);
     for (int i = 0; i < ks->conf.databases; i++) {

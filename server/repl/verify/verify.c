@@ -75,6 +75,7 @@ static void add_item(void *owner, const struct state_kind *kind, struct slice te
 
 static void hash_extras(struct verify_run *run, const struct keyspace *ks) {
     STATE_FOR(entry, ks) {
+        if (entry->kind->is_dispensable && entry->kind->is_dispensable(entry->owner)) continue;
         if (entry->kind->digest_name) entry->kind->each(entry->owner, add_item, run);
     }
     /* All releases must agree: these two count as an empty text while they are absent. */

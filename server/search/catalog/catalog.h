@@ -4,7 +4,9 @@
 #ifndef TORC_SEARCH_CATALOG_CATALOG_H
 #define TORC_SEARCH_CATALOG_CATALOG_H
 
+#include "common/base/budget.h"
 #include "common/search/cursors.h"
+#include "server/search/schema/items.h"
 #include "server/search/schema/schema.h"
 
 struct keyspace;
@@ -15,7 +17,7 @@ struct search_options {
     int64_t default_dialect;
     int64_t prefix_length_min, expansions_max;
     int64_t cursor_idle_ms_max, cursors_max;
-    int64_t query_bytes_max;
+    uint64_t query_bytes_max;
 };
 
 struct search_definition {
@@ -24,7 +26,13 @@ struct search_definition {
     const struct search_schema *schema;
     struct search_index *index;
     uint64_t uses;
+    unsigned dialects; /* bit n: a query has used dialect n */
     int64_t used_at_ms;
+    uint64_t digest; /* 0: not computed */
+    struct search_catalog *catalog;
+    struct search_definition *next_expired;
+    uint64_t expired_at_version; /* of `index`; documents that are written later stay */
+    uint32_t purged;             /* the documents below this number are deleted */
 };
 
 /* It is the owner that is bound with every FT command. */
@@ -34,8 +42,20 @@ struct search_catalog {
     struct search_cursors cursors;
     struct search_definition **definitions; /* ordered by database and name */
     size_t count;
-    uint64_t version; /* counts the changes; 0 before the first */
+    uint64_t version; /* counts the changes, except flushes and expiry, which each shard does by itself */
+    struct search_items items;
+    struct search_indexer *indexer;    /* NULL before the first index */
+    struct search_definition *expired; /* removed TEMPORARY indexes whose documents are still to be deleted */
+    uint64_t last_id;
+    const bool *loading;      /* borrowed; indexes are built once a file has been loaded */
+    bool measured;            /* see budget_for */
+    bool holds_purge;         /* a command is held while its documents are deleted */
+    int64_t purge_blocked_ms; /* when one last could not go on; it rests for that millisecond */
+    struct buf dump;          /* empty: not computed */
+    uint64_t digest;
 };
+
+void search_catalog_deinit(struct search_catalog *catalog);
 
 /* Both return NULL if there is none. `name` may be an alias. */
 struct search_definition *search_catalog_find(const struct search_catalog *catalog, int db,
@@ -43,6 +63,11 @@ struct search_definition *search_catalog_find(const struct search_catalog *catal
 struct search_definition *search_catalog_find_id(const struct search_catalog *catalog, uint64_t id);
 /* Counts a query, which also keeps a TEMPORARY index alive. */
 void search_catalog_note_use(struct search_catalog *catalog, struct search_definition *definition);
+
+/* One slice of work on indexes. */
+struct budget search_catalog_budget(const struct search_catalog *catalog);
+/* search_index_prepare for one slice. A small database is always indexed whole. */
+bool search_catalog_prepare(struct search_definition *definition);
 
 typedef void search_word_visitor(void *arg, struct slice word);
 /* Visits the other terms of each synonym group that has `term`. Terms are case-folded. */
@@ -56,5 +81,27 @@ bool search_catalog_dictionary(const struct search_catalog *catalog, struct slic
  * until the next change. */
 struct slice search_catalog_dump(struct search_catalog *catalog);
 uint64_t search_catalog_digest(struct search_catalog *catalog);
+/* Of one index's schema and synonyms. */
+uint64_t search_catalog_index_digest(struct search_catalog *catalog, struct search_definition *definition);
+
+/* --- changes; the caller raises the version and journals them --- */
+
+/* Adds an index, or replaces the schema of the one with that name. Takes the reference. */
+struct search_definition *search_catalog_define(struct search_catalog *catalog, int db,
+                                                const struct search_schema *schema);
+/* Removes an index with its aliases and synonyms. If it `has_expired`, it joins that list. */
+void search_catalog_drop(struct search_catalog *catalog, struct search_definition *definition,
+                         bool has_expired);
+void search_catalog_free_first_expired(struct search_catalog *catalog);
+/* Call it after changing `items` or `version` directly. */
+void search_catalog_changed(struct search_catalog *catalog);
+
+/* Whether a dump is newer than the catalog. Of two with the same version the shorter is, since only removals
+ * leave the version as it is. */
+bool search_catalog_is_behind(struct search_catalog *catalog, struct slice dump);
+/* Takes the items in place of its own. Unchanged indexes keep their contents. With `expires`, a TEMPORARY
+ * index that is missing has expired. */
+void search_catalog_replace(struct search_catalog *catalog, struct search_items *items, uint64_t version,
+                            bool expires);
 
 #endif

@@ -8,10 +8,12 @@
 #include "common/search/arena.h"
 #include "server/vector/space.h"
 
-#define SEARCH_FIELDS_MAX      1024
-#define SEARCH_TEXT_FIELDS_MAX 128
-#define SEARCH_PREFIXES_MAX    1024
-#define SEARCH_STOP_WORDS_MAX  1024
+#define SEARCH_FIELDS_MAX       1024
+#define SEARCH_TEXT_FIELDS_MAX  128
+#define SEARCH_PREFIXES_MAX     1024
+#define SEARCH_STOP_WORDS_MAX   1024
+#define SEARCH_SCHEMA_BYTES_MAX (1 << 20)
+#define SEARCH_EPSILON_DEFAULT  0.01
 
 enum search_field_type {
     SEARCH_FIELD_TEXT,
@@ -27,6 +29,7 @@ struct search_field {
     enum search_field_type type;
     uint32_t number; /* its position in the schema */
     bool sortable, unnormalized, no_index, index_empty, index_missing, suffix_trie;
+    bool may_match_several; /* its JSON path */
 
     /* TEXT */
     uint32_t text_number; /* its position among the text fields */
@@ -55,7 +58,7 @@ struct search_schema {
     double score;
     struct slice language_field, score_field, payload_field; /* like a field's path */
     bool has_stop_words;                                     /* false: the default list */
-    struct slice *stop_words;                                /* as they were given */
+    struct slice *stop_words;                                /* in lower case, sorted */
     uint32_t stop_word_count;
     bool no_offsets, no_highlight, no_fields, no_frequencies, max_text_fields;
     int64_t temporary_ms; /* 0: it stays */
@@ -63,6 +66,7 @@ struct search_schema {
     struct search_field *fields;
     uint32_t field_count, text_field_count;
 
+    struct slice stored; /* the arguments that define it, in one canonical order (words.h) */
     uint32_t references;
     struct search_arena arena; /* holds all of the above */
 };
@@ -70,6 +74,9 @@ struct search_schema {
 /* `args` are FT.CREATE's, from the index's name on (copied). Returns one reference, or NULL and an error
  * reply's text. */
 const struct search_schema *search_schema_parse(const struct slice *args, size_t count, struct buf *error);
+/* The same from `stored`, followed by `count` arguments that define more fields. */
+const struct search_schema *search_schema_restore(struct slice stored, const struct slice *more, size_t count,
+                                                  struct buf *error);
 const struct search_schema *search_schema_retain(const struct search_schema *schema);
 void search_schema_release(const struct search_schema **schema);
 
@@ -77,5 +84,25 @@ void search_schema_release(const struct search_schema **schema);
 const struct search_field *search_schema_field(const struct search_schema *schema, struct slice name);
 bool search_schema_has_prefix_of(const struct search_schema *schema, struct slice key);
 const char *search_field_type_name(enum search_field_type type); /* "TEXT" */
+const char *search_vector_type_name(enum vector_type type);
+const char *search_metric_name(enum vector_metric metric);
+
+/* Appends what `stored` would be. The schema need not be valid. */
+void search_schema_store(const struct search_schema *schema, struct buf *out);
+
+/* An option without a value, in the order of FT.INFO. Both tables end with a NULL word. */
+struct search_flag {
+    const char *word;
+    size_t offset;    /* of its bool */
+    unsigned rdb_bit; /* in RediSearch's files */
+    unsigned types;   /* a bit for each type of field that takes it */
+};
+extern const struct search_flag search_schema_flags[], search_field_flags[];
+static inline bool search_flag_is_set(const struct search_flag *flag, const void *base) {
+    return *(const bool *)((const char *)base + flag->offset);
+}
+static inline void search_flag_set(const struct search_flag *flag, void *base) {
+    *(bool *)((char *)base + flag->offset) = true;
+}
 
 #endif

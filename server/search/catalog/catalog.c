@@ -1,0 +1,239 @@
+/* See catalog.h. `items` is the state that is saved and sent. `definitions` has the parsed schema and the
+ * contents for each of its indexes. */
+#include "server/search/catalog/catalog.h"
+#include "common/base/hash.h"
+#include "common/base/panic.h"
+#include "server/keyspace/database.h"
+#include "server/keyspace/databases.h"
+#include "server/search/index/index.h"
+#include "server/search/schema/words.h"
+
+#define SLICE_US            500
+#define SMALL_DATABASE_KEYS 256
+
+/* --- finding --- */
+
+static size_t position_of(const struct search_catalog *c, int db, struct slice name) {
+    size_t low = 0, high = c->count;
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        const struct search_definition *d = c->definitions[middle];
+        if (d->db < db || (d->db == db && slice_cmp(d->schema->name, name) < 0))
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+static struct search_definition *find_index(const struct search_catalog *c, int db, struct slice name) {
+    size_t at = position_of(c, db, name);
+    struct search_definition *d = at < c->count ? c->definitions[at] : NULL;
+    return d && d->db == db && slice_eq(d->schema->name, name) ? d : NULL;
+}
+
+struct search_definition *search_catalog_find(const struct search_catalog *c, int db, struct slice name) {
+    struct search_definition *d = find_index(c, db, name);
+    if (d || name.ptr == NULL) return d;
+    const struct search_item *alias =
+        search_items_find(&c->items, (struct search_item){db, SEARCH_ITEM_ALIAS, .name = name});
+    return alias ? find_index(c, db, alias->value) : NULL;
+}
+
+struct search_definition *search_catalog_find_id(const struct search_catalog *c, uint64_t id) {
+    for (size_t i = 0; i < c->count; i++)
+        if (c->definitions[i]->id == id) return c->definitions[i];
+    return NULL;
+}
+
+void search_catalog_note_use(struct search_catalog *c, struct search_definition *d) {
+    d->uses++;
+    d->used_at_ms = c->ks->now_ms;
+}
+
+struct budget search_catalog_budget(const struct search_catalog *c) {
+    return budget_for(c->measured, SLICE_US);
+}
+
+bool search_catalog_prepare(struct search_definition *d) {
+    struct budget budget = search_catalog_budget(d->catalog);
+    bool is_small = database_count(keyspace_database(d->catalog->ks, d->db)) <= SMALL_DATABASE_KEYS;
+    return search_index_prepare(d->index, is_small ? NULL : &budget);
+}
+
+static struct search_item pattern_of(const struct search_definition *d, enum search_item_kind kind) {
+    return (struct search_item){d->db, kind, .name = d->schema->name};
+}
+
+void search_catalog_synonyms(const struct search_definition *d, struct slice term, search_word_visitor *visit,
+                             void *arg) {
+    struct search_item pattern = pattern_of(d, SEARCH_ITEM_SYNONYM);
+    struct search_item_range all = search_items_select(&d->catalog->items, pattern);
+    if (all.count == 0 || term.len == 0) return;
+    pattern.term = term;
+    struct search_item_range own = search_items_select(&d->catalog->items, pattern);
+    const struct search_items groups = {.list = (struct search_item **)own.list, .count = own.count};
+    struct slice last = term;
+    for (size_t i = 0; own.count && i < all.count; i++) {
+        const struct search_item *other = all.list[i];
+        pattern.group = other->group;
+        if (!search_items_find(&groups, pattern) || slice_eq(other->term, term) ||
+            slice_eq(other->term, last))
+            continue;
+        last = other->term;
+        visit(arg, last);
+    }
+}
+
+bool search_catalog_dictionary(const struct search_catalog *c, struct slice name, search_word_visitor *visit,
+                               void *arg) {
+    struct search_item_range words =
+        search_items_select(&c->items, (struct search_item){0, SEARCH_ITEM_WORD, .name = name});
+    for (size_t i = 0; i < words.count; i++)
+        visit(arg, words.list[i]->term);
+    return words.count > 0;
+}
+
+/* --- dumps and digests --- */
+
+struct slice search_catalog_dump(struct search_catalog *c) {
+    if (c->dump.len == 0) {
+        search_items_dump(&c->items, c->version, &c->dump);
+        c->digest = XXH3_64bits(c->dump.ptr, c->dump.len);
+    }
+    return buf_slice(&c->dump);
+}
+
+uint64_t search_catalog_digest(struct search_catalog *c) {
+    search_catalog_dump(c);
+    return c->digest;
+}
+
+uint64_t search_catalog_index_digest(struct search_catalog *c, struct search_definition *d) {
+    if (d->digest) return d->digest;
+    struct search_item_range synonyms = search_items_select(&c->items, pattern_of(d, SEARCH_ITEM_SYNONYM));
+    struct buf text = {0};
+    search_item_dump(search_items_find(&c->items, pattern_of(d, SEARCH_ITEM_INDEX)), &text);
+    for (size_t i = 0; i < synonyms.count; i++)
+        search_item_dump(synonyms.list[i], &text);
+    d->digest = XXH3_64bits(text.ptr, text.len) | 1;
+    buf_deinit(&text);
+    return d->digest;
+}
+
+bool search_catalog_is_behind(struct search_catalog *c, struct slice dump) {
+    struct slice rest = dump;
+    uint64_t version;
+    if (!search_words_take_number(&rest, &version)) return false;
+    if (version != c->version) return version > c->version;
+    size_t len = search_catalog_dump(c).len;
+    return dump.len == len ? XXH3_64bits(dump.ptr, dump.len) > c->digest : dump.len < len;
+}
+
+/* --- changes --- */
+
+void search_catalog_changed(struct search_catalog *c) {
+    buf_deinit(&c->dump);
+    for (size_t i = 0; i < c->count; i++)
+        c->definitions[i]->digest = 0;
+}
+
+static void close_contents(struct search_definition *d) {
+    search_index_destroy(&d->index);
+    search_schema_release(&d->schema);
+}
+
+static struct search_definition *open_definition(struct search_catalog *c, int db,
+                                                 const struct search_schema *schema) {
+    struct search_definition *d = find_index(c, db, schema->name);
+    if (d) {
+        close_contents(d);
+    } else {
+        size_t at = position_of(c, db, schema->name), size = sizeof(struct search_definition *);
+        c->definitions = mem_realloc(c->definitions, (c->count + 1) * size);
+        memmove(c->definitions + at + 1, c->definitions + at, (c->count++ - at) * size);
+        d = c->definitions[at] = mem_zalloc(sizeof(*d));
+    }
+    if (c->indexer == NULL) c->indexer = search_indexer_create(c->ks);
+    *d = (struct search_definition){.id = ++c->last_id,
+                                    .db = db,
+                                    .schema = schema,
+                                    .index = search_index_create(c->indexer, schema, db),
+                                    .uses = d->uses,
+                                    .used_at_ms = c->ks->now_ms,
+                                    .catalog = c};
+    return d;
+}
+
+void search_catalog_free_first_expired(struct search_catalog *c) {
+    struct search_definition *d = c->expired;
+    c->expired = d->next_expired;
+    close_contents(d);
+    mem_free(d);
+}
+
+static void close_definition(struct search_catalog *c, struct search_definition *d, bool has_expired) {
+    size_t at = position_of(c, d->db, d->schema->name);
+    must(c->definitions[at] == d);
+    memmove(c->definitions + at, c->definitions + at + 1,
+            (--c->count - at) * sizeof(struct search_definition *));
+    d->next_expired = c->expired;
+    c->expired = d;
+    d->expired_at_version = d->index->version;
+    if (!has_expired) search_catalog_free_first_expired(c);
+}
+
+struct search_definition *search_catalog_define(struct search_catalog *c, int db,
+                                                const struct search_schema *schema) {
+    search_items_put(&c->items, (struct search_item){db, SEARCH_ITEM_INDEX, .name = schema->name,
+                                                     .value = schema->stored});
+    search_catalog_changed(c);
+    return open_definition(c, db, schema);
+}
+
+static bool has_value(const void *name, const struct search_item *item) {
+    return slice_eq(item->value, *(const struct slice *)name);
+}
+
+void search_catalog_drop(struct search_catalog *c, struct search_definition *d, bool has_expired) {
+    search_items_remove(&c->items, (struct search_item){d->db, .kind = SEARCH_ITEM_ALIAS}, has_value,
+                        &d->schema->name);
+    search_items_remove(&c->items, pattern_of(d, SEARCH_ITEM_SYNONYM), NULL, NULL);
+    search_items_remove(&c->items, pattern_of(d, SEARCH_ITEM_INDEX), NULL, NULL);
+    close_definition(c, d, has_expired);
+    search_catalog_changed(c);
+}
+
+void search_catalog_replace(struct search_catalog *c, struct search_items *items, uint64_t version,
+                            bool expires) {
+    for (size_t i = c->count; i-- > 0;) {
+        struct search_definition *d = c->definitions[i];
+        if (!search_items_find(items, pattern_of(d, SEARCH_ITEM_INDEX)))
+            close_definition(c, d, expires && d->schema->temporary_ms);
+    }
+    for (size_t i = 0; i < items->count; i++) {
+        const struct search_item *item = items->list[i];
+        /* The definitions of a database that this server lacks are only passed on. */
+        if (item->kind != SEARCH_ITEM_INDEX || keyspace_database(c->ks, item->db) == NULL) continue;
+        const struct search_item *old = search_items_find(&c->items, *item);
+        if (old && slice_eq(old->value, item->value)) continue;
+        struct buf error = {0};
+        const struct search_schema *schema = search_schema_restore(item->value, NULL, 0, &error);
+        must(schema);
+        open_definition(c, item->db, schema);
+    }
+    search_items_deinit(&c->items);
+    c->items = *items;
+    *items = (struct search_items){0};
+    c->version = version;
+    search_catalog_changed(c);
+}
+
+void search_catalog_deinit(struct search_catalog *c) {
+    search_catalog_replace(c, &(struct search_items){0}, 0, false);
+    while (c->expired)
+        search_catalog_free_first_expired(c);
+    if (c->indexer) search_indexer_destroy(&c->indexer);
+    mem_free(c->definitions);
+    search_cursors_deinit(&c->cursors);
+}

@@ -1,0 +1,83 @@
+/* See state.h. Changes are journaled as Redis's commands. The message follows them where they do not yield
+ * the right version, which Redis does not need. */
+#include "server/search/catalog/state.h"
+#include "common/base/panic.h"
+#include "server/search/catalog/catalog.h"
+#include "server/search/schema/redis_format.h"
+
+static void each(void *catalog, state_visitor *visit, void *arg) {
+    struct search_catalog *c = catalog;
+    if (c->version || c->items.count) visit(arg, &search_catalog_state, search_catalog_dump(c));
+}
+
+static bool has_only_version(void *catalog) {
+    return ((const struct search_catalog *)catalog)->items.count == 0;
+}
+
+/* A file of Redis yields two dumps, of its indexes and of its dictionaries. */
+static void load(void *catalog, struct slice dump) {
+    struct search_catalog *c = catalog;
+    struct search_items items = {0};
+    uint64_t version;
+    if (!search_items_load(&items, dump, &version, NULL)) return;
+    bool valid = search_items_load(&items, search_catalog_dump(c), NULL, NULL);
+    must(valid);
+    search_catalog_replace(c, &items, version > c->version ? version : c->version, false);
+}
+
+static void clear(void *catalog) {
+    struct search_catalog *c = catalog;
+    search_catalog_replace(c, &(struct search_items){0}, 0, false);
+    while (c->expired)
+        search_catalog_free_first_expired(c);
+}
+
+static void replay(void *catalog, struct slice dump, bool from_primary) {
+    struct search_catalog *c = catalog;
+    struct search_items items = {0};
+    uint64_t version;
+    if (!search_items_load(&items, dump, &version, NULL)) return;
+    search_catalog_replace(c, &items, version, false);
+    state_journal(c->ks, &search_catalog_state, dump);
+}
+
+static void flush(void *catalog, int db) {
+    struct search_catalog *c = catalog;
+    struct search_items kept = {0};
+    for (size_t i = 0; db != STATE_ALL_DATABASES && i < c->items.count; i++)
+        if (c->items.list[i]->db != db) search_items_append(&kept, *c->items.list[i]);
+    c->ks->dirty += kept.count != c->items.count;
+    search_catalog_replace(c, &kept, c->version, false);
+}
+
+static void put_module_records(void *catalog, struct rdb_out *out) {
+    search_redis_write(&((const struct search_catalog *)catalog)->items, out);
+}
+
+static void rebuild(void *catalog, state_command_visitor *visit, void *arg) {
+    struct search_catalog *c = catalog;
+    if (c->version == 0 && c->items.count == 0) return;
+    struct buf message = {0};
+    search_items_rebuild(&c->items, visit, arg);
+    buf_append_str(&message, SEARCH_AUX " ");
+    buf_append_slice(&message, search_catalog_dump(c));
+    visit(arg, 0, (struct slice[]){SLICE("PING"), buf_slice(&message)}, 2);
+    buf_deinit(&message);
+}
+
+const struct state_kind search_catalog_state = {
+    .name = SEARCH_AUX,
+    .feature_level = FEATURE_LEVEL_MODULES,
+    .is_dispensable = has_only_version,
+    .each = each,
+    .flush = flush,
+    .load = load,
+    .clear = clear,
+    .put_module_records = put_module_records,
+    .digest_name = "search",
+    .replay = replay,
+    .command = {"_FT.SYNC"},
+    .rebuild = rebuild,
+    .copy_record = "#search",
+    .removal = {"PING", SEARCH_AUX " 0"},
+};

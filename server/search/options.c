@@ -1,0 +1,116 @@
+/* See options.h. Redis 8's other search options are accepted if they only tune its internals. Those that
+ * would change answers are accepted only with their defaults. */
+#include "server/search/options.h"
+#include "commands/command_ids.h"
+#include "common/kernels/glob.h"
+#include "common/search/option_names.h"
+
+#define NUMBER(name, member, min, max, initial)                                                              \
+    CONF_OPT_INT64("search-" name, struct search_options, member, min, max, initial)
+#define KEPT(n, value, ...)                                                                                  \
+    {                                                                                                        \
+        .name = "search-" n, .kind = CONF_STRING, .flags = CONF_KEPT | CONF_HIDDEN, .initial = (value),      \
+        __VA_ARGS__                                                                                          \
+    }
+#define TUNING(name, value)                                                                                  \
+    KEPT(name, value,                                                                                        \
+         .no_effect = "it tunes internals of RediSearch; Torc's search has no threads and no collector")
+#define FIXED(name, value)                                                                                   \
+    KEPT(name, value, .refused = "search always behaves as with Redis's default. Leave it out")
+#define NO_PARTS "a query that reaches a limit always fails, and never gives a partial answer"
+
+static const struct conf_option table[] = {
+    NUMBER("timeout", timeout_ms, 0, INT32_MAX, "5000"),
+    NUMBER("default-dialect", default_dialect, 1, 4, "1"),
+    NUMBER("max-search-results", search_results_max, -1, INT64_MAX, "1000000"),
+    NUMBER("max-aggregate-results", aggregate_results_max, -1, INT64_MAX, "2147483648"),
+    NUMBER("min-prefix", prefix_length_min, 1, INT32_MAX, "2"),
+    NUMBER("max-prefix-expansions", expansions_max, 1, INT64_MAX, "200"),
+    NUMBER("cursor-max-idle", cursor_idle_ms_max, 1, INT32_MAX, "300000"),
+    NUMBER("index-cursor-limit", cursors_max, 0, INT32_MAX, "128"),
+    CONF_OPT_MEMORY("search-max-query-memory", struct search_options, query_bytes_max, 1024, INT64_MAX,
+                    "256mb"),
+
+    KEPT("on-timeout", "fail", .no_effect = NO_PARTS),
+    KEPT("on-oom", "fail", .no_effect = NO_PARTS),
+    FIXED("bm25std-tanh-factor", "4"),
+    FIXED("default-scorer", "BM25STD"),
+    FIXED("ext-load", NULL),
+    FIXED("friso-ini", NULL),
+    FIXED("min-phonetic-term-len", "3"),
+    FIXED("min-stem-len", "4"),
+    FIXED("multi-text-slop", "100"),
+    TUNING("bg-index-sleep-gap", "100"),
+    TUNING("conn-per-shard", "0"),
+    TUNING("cursor-reply-threshold", "1"),
+    TUNING("enable-unstable-features", "no"),
+    TUNING("fork-gc-clean-threshold", "100"),
+    TUNING("fork-gc-retry-interval", "5"),
+    TUNING("fork-gc-run-interval", "30"),
+    TUNING("fork-gc-sleep-before-exit", "0"),
+    TUNING("gc-scan-size", "100"),
+    TUNING("indexer-yield-every-ops", "1000"),
+    TUNING("io-threads", "1"),
+    TUNING("max-doctablesize", "1000000"),
+    TUNING("min-operation-workers", "4"),
+    TUNING("no-gc", "no"),
+    TUNING("no-mem-pools", "no"),
+    TUNING("partial-indexed-docs", "no"),
+    TUNING("raw-docid-encoding", "no"),
+    TUNING("threads", "20"),
+    TUNING("tiered-hnsw-buffer-limit", "1024"),
+    TUNING("topology-validation-timeout", "30000"),
+    TUNING("union-iterator-heap", "20"),
+    TUNING("vss-max-resize", "0"),
+    TUNING("workers", "0"),
+    TUNING("workers-priority-bias-threshold", "1"),
+};
+
+void search_options_register(struct search_options *options, struct conf *conf) {
+    conf_register(conf, table, CONF_COUNT(table), options, NULL);
+}
+
+static void reply_option(struct call *call, const struct search_option_name *option) {
+    struct resp_writer *w = call->reply;
+    bool is_help = call->spec->id == CMD_FT_CONFIG_HELP;
+    struct buf value = {0};
+    if (w->proto != 3) resp_array(w, is_help ? 5 : 2);
+    resp_bulk_cstr(w, option->old);
+    if (is_help) {
+        if (w->proto == 3) resp_map(w, 2);
+        resp_simple(w, "Description");
+        resp_bulkf(w, "The option %s", option->name);
+        resp_simple(w, "Value");
+    }
+    conf_print(call->module, option->name, &value);
+    resp_bulk_cstr(w, buf_cstr(&value));
+    buf_deinit(&value);
+}
+
+static void cmd_config_get(struct call *call) {
+    struct slice pattern = call->argc > 2 ? call->argv[2] : SLICE("*");
+    struct resp_deferred head = resp_deferred(call->reply);
+    size_t count = 0;
+    for (const struct search_option_name *option = search_option_names; option->old; option++) {
+        if (!glob_match(pattern.ptr, pattern.len, option->old, strlen(option->old), true)) continue;
+        reply_option(call, option);
+        count++;
+    }
+    resp_deferred_fill(call->reply, head, call->reply->proto == 3 ? RESP_MAP : RESP_ARRAY, count);
+}
+
+static void cmd_config_set(struct call *call) {
+    const char *name = search_option_named(call->argv[2]);
+    if (name)
+        conf_set(call->module, (struct slice[]){slice_of(name), call->argv[3]}, 2, (struct conf_caller){0},
+                 call->reply);
+    else
+        resp_error(call->reply, "Invalid option");
+}
+
+const struct command_binding search_config_bindings[] = {
+    {CMD_FT_CONFIG_GET, cmd_config_get},
+    {CMD_FT_CONFIG_HELP, cmd_config_get},
+    {CMD_FT_CONFIG_SET, cmd_config_set},
+    COMMAND_BINDINGS_END,
+};

@@ -1,0 +1,130 @@
+/* See search.h. */
+#include "server/search/search.h"
+#include "common/metrics/info.h"
+#include "server/exec/exec.h"
+#include "server/loop/loop.h"
+#include "server/search/commands/commands.h"
+#include "server/search/commands/purge.h"
+#include "server/search/index/index.h"
+#include "server/search/options.h"
+
+#define PURGE_REST_US 1000
+
+void search_start(struct search *search, const struct loop *loop, const bool *loading) {
+    search->catalog.ks = loop->keyspace;
+    search->catalog.loading = loading;
+    search->catalog.measured = loop->measured;
+}
+
+void search_deinit(struct search *search) {
+    search_catalog_deinit(&search->catalog);
+}
+
+static void register_options(void *self, struct conf *conf) {
+    struct search *search = self;
+    search->conf = conf;
+    search_options_register(&search->catalog.options, conf);
+}
+
+static void add_purge_hook(struct search *search, struct exec *exec) {
+    struct exec_hook hook = search_purge_hook(&search->catalog);
+    exec_add_hook(exec, &hook);
+}
+
+static void bind_commands(void *self, struct exec *exec) {
+    struct search *search = self;
+    exec_bind(exec, search_definition_bindings, &search->catalog);
+    exec_bind(exec, search_description_bindings, &search->catalog);
+    exec_bind(exec, search_config_bindings, search->conf);
+    add_purge_hook(search, exec);
+}
+
+/* --- INFO --- */
+
+/* Bytes that would break a line of INFO, or a label of a metric, are written as %XX. */
+static void append_name(struct buf *out, struct slice name) {
+    for (size_t i = 0; i < name.len; i++) {
+        unsigned char c = (unsigned char)name.ptr[i];
+        buf_printf(out, c <= ' ' || c > '~' || strchr(",=%\"\\", c) ? "%%%02X" : "%c", c);
+    }
+}
+
+static void write_indexes(struct buf *out, void *catalog) {
+    const struct search_catalog *c = catalog;
+    for (size_t i = 0; i < c->count; i++) {
+        const struct search_definition *d = c->definitions[i];
+        buf_printf(out, "search_index%zu:name=", i);
+        append_name(out, d->schema->name);
+        buf_printf(out, ",db=%d,documents=%u,bytes=%zu,failures=%llu,uses=%llu,progress=%.3f\r\n", d->db,
+                   d->index->documents->count, search_index_stats(d->index).total_bytes,
+                   (unsigned long long)d->index->failures.count, (unsigned long long)d->uses,
+                   search_index_progress(d->index));
+    }
+}
+
+static void write_totals(struct buf *out, void *catalog) {
+    const struct search_catalog *c = catalog;
+    unsigned long long documents = 0, bytes = 0, building = 0, failures = 0;
+    for (size_t i = 0; i < c->count; i++) {
+        const struct search_index *index = c->definitions[i]->index;
+        documents += index->documents->count;
+        bytes += search_index_stats(index).total_bytes;
+        building += search_index_is_building(index);
+        failures += index->failures.count;
+    }
+    buf_printf(out,
+               "search_number_of_indexes:%zu\r\nsearch_indexes_building:%llu\r\nsearch_documents:%llu\r\n"
+               "search_used_memory_indexes:%llu\r\nsearch_errors_indexing_failures:%llu\r\nsearch_"
+               "definitions_version:%llu\r\n",
+               c->count, building, documents, bytes, failures, (unsigned long long)c->version);
+    write_indexes(out, catalog);
+}
+
+static void register_info(void *self, struct info_registry *registry) {
+    static const struct info_section section = {"search", "Search", INFO_ALL, INFO_RANK_MODULES + 50,
+                                                write_totals};
+    info_register(registry, &section, &((struct search *)self)->catalog);
+}
+
+/* --- background work --- */
+
+static int64_t next_due_us(void *self, const struct loop *loop) {
+    const struct search_catalog *c = &((const struct search *)self)->catalog;
+    if (c->indexer == NULL || *c->loading) return MODULE_IDLE;
+    if (search_indexer_has_work(c->indexer)) return 0;
+    return c->expired || c->holds_purge ? PURGE_REST_US : MODULE_IDLE;
+}
+
+static void work(void *self, struct loop *loop) {
+    struct search_catalog *c = &((struct search *)self)->catalog;
+    if (c->indexer == NULL || *c->loading) return;
+    if (c->holds_purge && c->purge_blocked_ms != c->ks->now_ms) {
+        c->holds_purge = false;
+        exec_remove_hook(loop->exec, HOOK_SEARCH_PURGE); /* which resumes the commands that it holds */
+        add_purge_hook(self, loop->exec);
+    }
+    if (!search_indexer_has_work(c->indexer)) return;
+    int64_t begun_us = loop_clock_us(loop);
+    struct budget budget = search_catalog_budget(c);
+    search_indexer_step(c->indexer, &budget);
+    loop_note_slice(loop, "index", begun_us);
+}
+
+static void note_second(void *self, struct loop *loop) {
+    ((struct search *)self)->checks_expiry = true;
+}
+
+static void expire(void *self, struct loop *loop) {
+    struct search *search = self;
+    if (search->checks_expiry) search_expire_indexes(&search->catalog);
+    search->checks_expiry = false;
+    if (search->catalog.expired) search_purge_expired(&search->catalog);
+}
+
+const struct module search_module = {
+    .options = register_options,
+    .bind = bind_commands,
+    .info = register_info,
+    .next_due_us = next_due_us,
+    .step = {[STAGE_BEFORE_REQUESTS] = expire, [STAGE_BACKGROUND] = work, [STAGE_SECOND] = note_second},
+};

@@ -1,0 +1,19 @@
+/* The search module: the catalog with its commands, options, INFO and background work. */
+#ifndef TORC_SEARCH_SEARCH_H
+#define TORC_SEARCH_SEARCH_H
+
+#include "server/module/module.h"
+#include "server/search/catalog/catalog.h"
+
+struct search {
+    struct search_catalog catalog;
+    struct conf *conf;  /* borrowed */
+    bool checks_expiry; /* in the next turn that may change data */
+};
+
+void search_start(struct search *search, const struct loop *loop, const bool *loading);
+void search_deinit(struct search *search);
+
+extern const struct module search_module; /* self: the struct search */
+
+#endif
