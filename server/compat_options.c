@@ -5,7 +5,9 @@
  *
  * `dir` is the one with an effect: it names the folder that later modules put their files into. */
 #include "server/compat_options.h"
+#include "common/base/split.h"
 #include "common/conf/conf_types.h"
+#include "common/search/option_names.h"
 #include <ctype.h>
 #include <limits.h>
 
@@ -49,6 +51,7 @@
 #define TLS_WATCHED   "changed certificates are always loaded within seconds"
 #define NO_TAIL       "damage stops the start and nothing is lost; aof-load-damaged and torc-check get past it"
 #define NO_COPIES     "large values are always sent without a copy"
+#define BUILT_IN      "the modules of Redis 8 are built in, and any other module stops the start"
 #define RDMA_OFF      "rdma-port is refused"
 
 /* Who relies on one of these for protection is not served without it: why, and what to do. */
@@ -77,6 +80,33 @@
     }
 
 static bool accept_line(void *owner, const struct slice *words, int count, struct conf_error *err) {
+    return true;
+}
+
+/* The arguments of the search module are its options. */
+static bool load_module(void *owner, const struct slice *words, int count, struct conf_error *err) {
+    static const char *const files[] = {
+        "redisearch.so",  "rejson.so", "librejson.so", "redisbloom.so", "redistimeseries.so",
+        "rediscompat.so", NULL};
+    const char *const *known = files;
+    struct slice file = words[0];
+    for (struct slice path = file; path.len;)
+        file = slice_take_until(&path, '/');
+    while (*known && !slice_is(file, *known))
+        known++;
+    if (*known == NULL) return conf_fail(err, NO_MODULES);
+    for (int i = 1; i < count; i += 2) {
+        const char *name = known == files && i + 1 < count ? search_option_named(words[i]) : NULL;
+        struct conf *conf = ((struct compat_options *)owner)->conf;
+        if (name == NULL || conf_refused(conf, name))
+            return conf_fail(err, "This module is built in, but its argument '%.*s' is not supported",
+                             slice_shown(words[i]), words[i].ptr);
+        struct buf value = {0};
+        buf_append_slice(&value, words[i + 1]);
+        bool ok = conf_assign(conf, name, buf_cstr(&value), err);
+        buf_deinit(&value);
+        if (!ok) return false;
+    }
     return true;
 }
 
@@ -194,7 +224,7 @@ static const struct conf_option kept[] = {
     BOOL("close-on-replica-write", CONF_HIDDEN, "yes", ALWAYS_CLOSED),
 
     /* access */
-    {.name = "loadmodule", .kind = CONF_LINE, .args_min = 1, .line = accept_line, .refused = NO_MODULES},
+    {.name = "loadmodule", .kind = CONF_LINE, .args_min = 1, .line = load_module, .no_effect = BUILT_IN},
 
     /* clients and memory */
     BOOL("lazyexpire-nested-arbitrary-keys", CONF_HIDDEN, "yes", EXACT),

@@ -388,8 +388,8 @@ static void wrong_marks_are_found(void **state) {
     assert_int_equal(wrong_marks(SLICE("# Missing.\nhz 1\n"), true), 1);
     assert_int_equal(wrong_marks(SLICE("# [no effect: x]\nhz 1\n\n# locale-collate x\n"), true), 1);
     assert_int_equal(wrong_marks(SLICE("# [no effect: stale]\nport 1\n"), true), 1);
-    assert_int_equal(wrong_marks(SLICE("# [refused: x]\n# loadmodule x\n"), true), 0);
-    assert_int_equal(wrong_marks(SLICE("# loadmodule x\n# [refused: stale]\nport 1\n"), true), 2);
+    assert_int_equal(wrong_marks(SLICE("# [refused: x]\n# rdma-port 1\n"), true), 0);
+    assert_int_equal(wrong_marks(SLICE("# rdma-port 1\n# [refused: stale]\nport 1\n"), true), 2);
     assert_int_equal(wrong_marks(SLICE("## s [no effect: stale] ##\n# port 1\n"), true), 1);
     assert_int_equal(wrong_marks(SLICE("# [no effect: of nothing]\n\n## [no effect: neither] ##\n"), true),
                      2);
