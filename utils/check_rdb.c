@@ -109,6 +109,7 @@ static void on_mended(void *owner, struct slice key, const char *how) {
 
 static void on_aux(void *owner, struct slice name, struct slice value) {
     const struct scan *s = owner;
+    if (s->visitor && slice_is(name, SEARCH_AUX)) s->visitor->search(s->visitor->owner, value);
     printf("[offset %zu] AUX FIELD %.*s = '", s->record_at, (int)name.len, name.ptr);
     for (size_t i = 0; i < value.len && i < 200; i++) {
         unsigned char byte = (unsigned char)value.ptr[i];

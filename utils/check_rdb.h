@@ -21,6 +21,7 @@ struct check_rdb_visitor {
     void *owner;
     void (*key)(void *owner, const struct rdb_key *key); /* the entry is borrowed */
     void (*function)(void *owner, struct slice library);
+    void (*search)(void *owner, struct slice dump);
 };
 /* Shows the visitor all that can be read. Returns true if the rest is only the *unsupported items, which are
  * printed. */

@@ -10,6 +10,7 @@
 #include "common/base/panic.h"
 #include "server/rdb/rdb_format.h"
 #include "server/rdb/rdb_version.h"
+#include "server/search/schema/redis_format.h"
 #include "server/value/rdb_records.h"
 #include "server/value/rdb_write.h"
 #include "utils/check_rdb.h"
@@ -90,6 +91,17 @@ static void put_function(void *owner, struct slice library) {
     rdb_put_string(&c->out, library);
 }
 
+static void put_search(void *owner, struct slice dump) {
+    struct copy *c = owner;
+    struct search_items items = {0};
+    rdb_put_byte(&c->out, RDB_AUX);
+    rdb_put_string(&c->out, SLICE(SEARCH_AUX));
+    rdb_put_string(&c->out, dump);
+    search_items_load(&items, dump, NULL, NULL);
+    search_redis_write(&items, &c->out);
+    search_items_deinit(&items);
+}
+
 static void write_header(struct copy *c) {
     struct buf header = {0};
     rdb_put_header(&header, c->version);
@@ -117,7 +129,7 @@ static bool fail_to_write(const struct convert_rdb *conf) {
 }
 
 static bool write_copy(struct copy *c, const char *path, const char *temporary) {
-    const struct check_rdb_visitor visitor = {c, put_key, put_function};
+    const struct check_rdb_visitor visitor = {c, put_key, put_function, put_search};
     uint64_t unsupported = 0;
     write_header(c);
     if (!check_rdb_visit(path, &visitor, &unsupported)) {

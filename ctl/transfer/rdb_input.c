@@ -75,6 +75,7 @@ static void on_aux(void *owner, struct slice name, struct slice value) {
     buf_deinit(&why);
     if (sink->script && (slice_is(name, SCRIPT_LOADED_AUX) || slice_is(name, SCRIPT_EVAL_AUX)))
         (void)sink->script(sink->owner, value); /* rdb_input_add sees the error */
+    if (sink->search && slice_is(name, SEARCH_AUX)) (void)sink->search(sink->owner, value);
 }
 
 static bool on_function(void *owner, struct slice library, struct rdb_in *in) {

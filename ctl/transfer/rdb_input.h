@@ -14,6 +14,7 @@ struct key_sink {
     bool (*function)(void *owner, struct slice library);
     bool (*script)(void *owner, struct slice text);
     bool (*bytes)(void *owner, struct slice bytes); /* the file itself */
+    bool (*search)(void *owner, struct slice dump); /* valid definitions (server/search/schema/items.h) */
 };
 
 struct key_counts {

@@ -4,6 +4,7 @@
 #include "ctl/transfer/replay.h"
 #include "commands/command_ids.h"
 #include "common/base/hash.h"
+#include "common/base/mem.h"
 #include "common/base/num.h"
 #include "ctl/transfer/cross_slot.h"
 #include "server/persist/files/script_store.h"
@@ -64,6 +65,26 @@ static bool replay_function(struct replay *r, unsigned id, const struct slice *a
         return writer_send_to_all(r->writer, WRITER_ANY_DB,
                                   WORDS(argv[0], argv[1], argv[2], SLICE("REPLACE")));
     return writer_send_to_all(r->writer, WRITER_ANY_DB, argv, argc);
+}
+
+/* The same holds for search definitions, so they are sent in the forms that Redis replicates. */
+static bool replay_definition(struct replay *r, unsigned id, const struct slice *argv, unsigned argc) {
+    static const unsigned forms[][2] = {
+        {CMD_FT_CREATE, CMD__FT__CREATEIFNX},    {CMD_FT_ALTER, CMD__FT__ALTERIFNX},
+        {CMD_FT_ALIASDEL, CMD__FT__ALIASDELIFX}, {CMD_FT_ALIASUPDATE, CMD__FT_ALIASUPDATE},
+        {CMD_FT_SYNUPDATE, CMD__FT_SYNUPDATE},   {CMD_FT_DICTADD, CMD__FT_DICTADD},
+        {CMD_FT_DICTDEL, CMD__FT_DICTDEL}};
+    /* The shard on which the change began sends it as a command. */
+    if (id == CMD__FT_SYNC)
+        return !r->is_only_source || refuse(r, argv[0], "it repeats another shard's change");
+    count_write(r, argv[0], argv[1]);
+    for (size_t i = 0; i < sizeof(forms) / sizeof(forms[0]); i++)
+        if (forms[i][0] == id) id = forms[i][1];
+    struct slice *words = memcpy(mem_alloc(argc * sizeof(*argv)), argv, argc * sizeof(*argv));
+    words[0] = slice_of(command_by_id(id)->name);
+    bool ok = writer_send_to_all(r->writer, r->db, words, argc);
+    mem_free(words);
+    return ok;
 }
 
 static bool replay_whole_database(struct replay *r, const struct slice *argv, unsigned argc) {
@@ -148,5 +169,7 @@ bool replay_command(void *replay, const struct slice *argv, unsigned argc) {
     default: break;
     }
     if (!(spec->flags & COMMAND_WRITE)) return refuse(r, argv[0], "it is not a plain write");
+    if ((spec->acl & ACL_SEARCH) && spec->key_spec_count == 0)
+        return replay_definition(r, spec->id, argv, argc);
     return replay_write(r, spec, argv, argc);
 }

@@ -529,7 +529,7 @@ bool scanner_open(struct scanner *s, struct target *t, struct source *source) {
     ctl_say(t->ctl,
             "With --scan, each key is read at another moment, and writes are not followed. The copy is "
             "consistent only after a comparison during which the source gets no writes. The keys' use for "
-            "eviction and the state of modules, such as search indexes, are left out.\n");
+            "eviction and the definitions of search indexes are left out.\n");
     for (struct shard *sh = from->all; sh < from->all + from->count; sh++)
         if (!try_commands(s, sh)) return false;
     return true;

@@ -12,6 +12,7 @@ struct summary *summary_create(void) {
 
 void summary_destroy(struct summary **s) {
     if (*s) texts_clear(&(*s)->libraries);
+    if (*s) search_items_deinit(&(*s)->search);
     mem_free(*s);
     *s = NULL;
 }
@@ -35,8 +36,12 @@ static bool add_library(void *owner, struct slice library) {
     return true;
 }
 
+static bool add_search(void *owner, struct slice dump) {
+    return search_items_load(&((struct summary *)owner)->search, dump, NULL, NULL);
+}
+
 struct key_sink summary_sink(struct summary *s) {
-    return (struct key_sink){.owner = s, .key = add_key, .function = add_library};
+    return (struct key_sink){.owner = s, .key = add_key, .function = add_library, .search = add_search};
 }
 
 static bool have_equal_libraries(const struct summary *a, const struct summary *b) {
@@ -73,6 +78,8 @@ bool summary_compare(struct ctl *c, const struct summary *source, const struct s
     if (differing) return false;
     if (!have_equal_libraries(source, target))
         return ctl_error(c, "the keys are equal, but the function libraries differ");
+    if (!search_items_equal(&source->search, &target->search))
+        return ctl_error(c, "the keys are equal, but the search definitions differ");
     summary_say_equal(c, source->keys);
     return true;
 }

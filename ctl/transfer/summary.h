@@ -5,6 +5,7 @@
 
 #include "common/acl/texts.h"
 #include "ctl/transfer/rdb_input.h"
+#include "server/search/schema/items.h"
 
 struct summary {
     uint64_t keys;
@@ -12,6 +13,7 @@ struct summary {
         uint64_t keys, digest;
     } slots[SLOTS_COUNT];
     struct texts libraries; /* each one once */
+    struct search_items search;
 };
 
 struct summary *summary_create(void);

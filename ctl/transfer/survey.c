@@ -114,6 +114,28 @@ static bool pass_script(void *owner, struct slice text) {
     return p->next.script == NULL || p->next.script(p->next.owner, text);
 }
 
+static bool survey_search(struct survey *s, struct slice dump) {
+    const struct shards *shards = &s->target->shards;
+    struct search_items items = {0};
+    search_items_load(&items, dump, NULL, NULL);
+    if (items.count == 0) return true;
+    int db = items.list[items.count - 1]->db;
+    if (db > s->db_max) s->db_max = db;
+    search_items_deinit(&items);
+    for (struct shard *sh = shards->all; sh < shards->all + shards->count; sh++)
+        if (shard_number(sh, "feature_level_usable") < FEATURE_LEVEL_MODULES)
+            return ctl_error(s->target->ctl,
+                             "the data has search indexes, so upgrade %s and its replicas first",
+                             sh->place->address);
+    return true;
+}
+
+static bool pass_search(void *owner, struct slice dump) {
+    const struct pass *p = owner;
+    if (p->survey && !p->target->part && !survey_search(p->survey, dump)) return false;
+    return p->next.search == NULL || p->next.search(p->next.owner, dump);
+}
+
 static bool pass_bytes(void *owner, struct slice bytes) {
     struct pass *p = owner;
     struct io *io = p->target->ctl->link.io;
@@ -133,7 +155,7 @@ static bool read_files(struct pass *p, const char *label, const struct data_file
     progress_begin(&p->progress, c, label, PROGRESS_BYTES, 0, total, io_now_us(c->link.io));
     for (unsigned i = 0; ok && i < count; i++) {
         struct rdb_input_conf conf = {files[i].path,
-                                      {p, pass_key, pass_function, pass_script, pass_bytes},
+                                      {p, pass_key, pass_function, pass_script, pass_bytes, pass_search},
                                       files[i].slots,
                                       p->target->began_ms,
                                       &p->target->limits.values,

@@ -2,6 +2,7 @@
  * so that no server stalls, and gets its TTL last. */
 #include "ctl/transfer/values.h"
 #include "server/rdb/rdb_format.h"
+#include "server/search/schema/items.h"
 #include "server/value/rdb_dump.h"
 #include "server/value/value_commands.h"
 
@@ -67,6 +68,19 @@ static bool send_script(void *owner, struct slice text) {
     return writer_send_to_all(owner, WRITER_ANY_DB, WORDS(SLICE("SCRIPT"), SLICE("LOAD"), text));
 }
 
+static void send_definition(void *writer, int db, const struct slice *argv, int argc) {
+    (void)writer_send_to_all(writer, db, argv, (unsigned)argc); /* the writer keeps the error */
+}
+
+static bool send_search(void *writer, struct slice dump) {
+    struct search_items items = {0};
+    search_items_load(&items, dump, NULL, NULL);
+    search_items_rebuild(&items, send_definition, writer);
+    search_items_deinit(&items);
+    return writer_drain(writer);
+}
+
 struct key_sink values_sink(struct writer *w) {
-    return (struct key_sink){.owner = w, .key = send_key, .function = send_function, .script = send_script};
+    return (struct key_sink){
+        .owner = w, .key = send_key, .function = send_function, .script = send_script, .search = send_search};
 }
