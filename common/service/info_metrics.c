@@ -213,6 +213,13 @@ static bool label_database(const struct field *f, struct buf *labels) {
     return true;
 }
 
+static bool label_index(const struct field *f, struct buf *labels) {
+    if (info_text_index(f->name, "search_index") < 0) return false;
+    add_label(labels, "index", info_text_item(f->value, "name"));
+    add_label(labels, "db", info_text_item(f->value, "db"));
+    return true;
+}
+
 static bool label_replica(const struct field *f, struct buf *labels) {
     if (info_text_index(f->name, "slave") < 0) return false;
     add_label(labels, "slave_ip", info_text_item(f->value, "ip"));
@@ -257,6 +264,12 @@ static const struct list_metric {
      1},
     {"redis_sentinel_master_slaves", "gauge", "Replicas of a group.", label_group, "slaves", 1},
     {"redis_sentinel_master_sentinels", "gauge", "Sentinels of a group.", label_group, "sentinels", 1},
+    {"torc_search_index_documents", "gauge", "Documents in a search index.", label_index, "documents", 1},
+    {"torc_search_index_bytes", "gauge", "Its memory.", label_index, "bytes", 1},
+    {"torc_search_index_progress", "gauge", "The part of it that is built.", label_index, "progress", 1},
+    {"torc_search_index_failures_total", "counter", "Keys that it could not take.", label_index, "failures",
+     1},
+    {"torc_search_index_uses_total", "counter", "Queries and FT.INFO calls.", label_index, "uses", 1},
 };
 
 static void write_list(const struct fields *fields, const struct list_metric *m, struct buf *page) {

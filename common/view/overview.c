@@ -174,10 +174,35 @@ static void add_slow(struct overview *o, const struct poller *p, const char *sha
     }
 }
 
+static void add_indexes(struct overview *o, struct slice info) {
+    struct overview_indexes *list = &o->indexes;
+    if (info.len == 0) list->note = "A primary does not answer, and its documents are not counted.";
+    for (struct slice field, value; info_text_next(&info, &field, &value);) {
+        if (info_text_index(field, "search_index") < 0) continue;
+        struct slice name = info_text_item(value, "name");
+        int64_t db = info_text_number(info_text_item(value, "db"));
+        struct overview_index *row = list->rows, *end = row + list->count;
+        while (row < end && !(row->db == db && slice_eq(row->raw_name, name)))
+            row++;
+        if (row == list->rows + OVERVIEW_INDEXES_MAX) {
+            list->note = "There are more indexes; INFO search lists all.";
+            return;
+        }
+        if (row == end)
+            list->rows[list->count++] =
+                (struct overview_index){name, shortened(o, name, NAME_BYTES_MAX), .db = db};
+        row->documents += info_text_number(info_text_item(value, "documents"));
+        row->bytes += info_text_number(info_text_item(value, "bytes"));
+        row->failures += info_text_number(info_text_item(value, "failures"));
+        row->is_building |= !slice_is(info_text_item(value, "progress"), "1.000");
+    }
+}
+
 static void add_lists(struct overview *o, const struct collected_server *s, const char *shard,
                       bool is_primary) {
     add_keys(o, &o->hot, &s->poller, QUERY_HOT, shard);
     if (is_primary) add_keys(o, &o->big, &s->poller, QUERY_BIG, shard);
+    if (is_primary) add_indexes(o, collected_info(s));
     char place[RECORD_NAME_MAX + 16];
     snprintf(place, sizeof(place), "%s%s", shard, is_primary ? "" : " replica");
     add_slow(o, &s->poller, own(o, mem_strdup(place)));
@@ -373,6 +398,7 @@ void overview_init(struct overview *o, const struct collector *c) {
                            .hot.note = "",
                            .big.note = "",
                            .slow.note = "",
+                           .indexes.note = "",
                            .failovers.note = ""};
     o->shards = own(o, mem_alloc((c->record.group_count + 1) * sizeof(*o->shards)));
     if (c->config.is_sentinel)

@@ -54,6 +54,19 @@ struct overview_failovers {
     const char *note;
 };
 
+/* Search indexes, summed over the primaries. */
+#define OVERVIEW_INDEXES_MAX 32
+struct overview_indexes {
+    struct overview_index {
+        struct slice raw_name;
+        const char *name;
+        int64_t db, documents, bytes, failures;
+        bool is_building;
+    } rows[OVERVIEW_INDEXES_MAX]; /* the first ones by database and name */
+    unsigned count;
+    const char *note;
+};
+
 struct overview {
     const struct collector *collector;
     const char *source; /* its address */
@@ -70,6 +83,7 @@ struct overview {
     const char *plan_note;
     struct overview_keys hot, big;
     struct overview_slow slow;
+    struct overview_indexes indexes;
     struct overview_failovers failovers;
     void **owned; /* the texts and arrays above */
     size_t owned_count;

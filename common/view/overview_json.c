@@ -117,6 +117,21 @@ static void write_keys(const struct overview_keys *list, const char *name, const
     close_list(j);
 }
 
+static void write_indexes(const struct overview_indexes *list, struct json *j) {
+    open_list(j, "indexes", list->note);
+    for (const struct overview_index *row = list->rows; row < list->rows + list->count; row++) {
+        json_open(j, NULL, '{');
+        json_string(j, "name", row->name);
+        json_int(j, "db", row->db);
+        json_int(j, "documents", row->documents);
+        json_int(j, "bytes", row->bytes);
+        json_int(j, "failures", row->failures);
+        json_bool(j, "building", row->is_building);
+        json_close(j, '}');
+    }
+    close_list(j);
+}
+
 static void write_slow(const struct overview_slow *list, struct json *j) {
     open_list(j, "slow_commands", list->note);
     for (const struct overview_command *row = list->rows; row < list->rows + list->count; row++) {
@@ -169,5 +184,6 @@ void overview_json(const struct overview *o, struct json *j) {
     write_keys(&o->hot, "hot_keys", "hits", j);
     write_keys(&o->big, "big_keys", "bytes", j);
     write_slow(&o->slow, j);
+    write_indexes(&o->indexes, j);
     write_history(c, j);
 }

@@ -11,7 +11,7 @@
 #define TIMEOUT_US 3000000
 #define REFUSED_US 30000000 /* a refused login or query is repeated rarely, because each fills ACL LOG */
 #define SLOW_ROWS  "50"     /* more than are shown, because most housekeeping is left out */
-#define WORDS_MAX  10
+#define WORDS_MAX  11
 #define TEXT_OF(n) #n
 #define ROWS(n)    TEXT_OF(n)
 
@@ -21,7 +21,7 @@ static const struct {
 } queries[QUERIES] = {
     [QUERY_INFO] = {1,
                     {"INFO", "clients", "memory", "persistence", "stats", "replication", "commandstats",
-                     "keyspace", "tls"}},
+                     "keyspace", "tls", "search"}},
     [QUERY_LATENCY] = {1, {"LATENCY", "HISTOGRAM"}},
     [QUERY_SLOW] = {1, {"SLOWLOG", "GET", SLOW_ROWS, "READABLE"}},
     [QUERY_HOT] = {2, {"MEMORY", "HOTKEYS", "COUNT", ROWS(QUERY_ROWS_MAX), "READABLE"}},

@@ -245,7 +245,7 @@ static void print_keys(struct screen *s, const struct overview_keys *list, unsig
 
 static void print_lists(struct screen *s, const struct overview *o) {
     bool has_failovers = o->collector->config.is_sentinel;
-    unsigned left = LISTS - !has_failovers;
+    unsigned left = LISTS - !has_failovers + (o->indexes.count > 0);
     unsigned count =
         has_failovers ? begin_list(s, &left, "Recent failovers", o->failovers.note, o->failovers.count) : 0;
     for (const struct overview_failover *f = o->failovers.rows; f < o->failovers.rows + count; f++)
@@ -257,6 +257,11 @@ static void print_lists(struct screen *s, const struct overview *o) {
     print_keys(s, &o->hot, begin_list(s, &left, "Hot keys, by recent uses", o->hot.note, o->hot.count),
                count_text);
     print_keys(s, &o->big, begin_list(s, &left, "Big keys", o->big.note, o->big.count), bytes_text);
+    count = o->indexes.count ? begin_list(s, &left, "Search indexes", o->indexes.note, o->indexes.count) : 0;
+    for (const struct overview_index *i = o->indexes.rows; i < o->indexes.rows + count; i++)
+        line(s, PLAIN, "%10s  db%-2lld %s: %s documents, %s failures%s", bytes_text((double)i->bytes).chars,
+             (long long)i->db, i->name, count_text((double)i->documents).chars,
+             count_text((double)i->failures).chars, i->is_building ? ", being built" : "");
 }
 
 void dashboard_print(const struct overview *o, const struct dashboard_style *style, struct buf *out) {

@@ -292,6 +292,10 @@ function draw() {
   drawList('big-keys', data.big_keys, 'No key is larger than 1 kB.', row => [keyCell(row), element('td', 'number', bytes(row.bytes))]);
   drawList('slow-commands', data.slow_commands, 'No command was slow.',
     row => [codeCell(row.command, clock(row.time_ms), row.shard), element('td', 'number', duration(row.took_us))]);
+  document.getElementById('indexes-card').hidden = data.indexes.rows.length === 0;
+  drawList('indexes', data.indexes, '', row => [
+    codeCell(row.name, row.db ? `db ${row.db}` : '', row.building ? 'being built' : '', row.failures ? `${count(row.failures)} failures` : ''),
+    element('td', 'number', `${count(row.documents)} documents`), element('td', 'number', bytes(row.bytes))]);
 }
 
 // --- polling and logging in ---
