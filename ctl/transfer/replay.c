@@ -67,13 +67,12 @@ static bool replay_function(struct replay *r, unsigned id, const struct slice *a
     return writer_send_to_all(r->writer, WRITER_ANY_DB, argv, argc);
 }
 
-/* The same holds for search definitions, so they are sent in the forms that Redis replicates. */
+/* The same holds for search definitions, so Redis Stack's commands are sent in Redis 8's forms. */
 static bool replay_definition(struct replay *r, unsigned id, const struct slice *argv, unsigned argc) {
-    static const unsigned forms[][2] = {
-        {CMD_FT_CREATE, CMD__FT__CREATEIFNX},    {CMD_FT_ALTER, CMD__FT__ALTERIFNX},
-        {CMD_FT_ALIASDEL, CMD__FT__ALIASDELIFX}, {CMD_FT_ALIASUPDATE, CMD__FT_ALIASUPDATE},
-        {CMD_FT_SYNUPDATE, CMD__FT_SYNUPDATE},   {CMD_FT_DICTADD, CMD__FT_DICTADD},
-        {CMD_FT_DICTDEL, CMD__FT_DICTDEL}};
+    static const unsigned forms[][2] = {{CMD_FT_ALIASUPDATE, CMD__FT_ALIASUPDATE},
+                                        {CMD_FT_SYNUPDATE, CMD__FT_SYNUPDATE},
+                                        {CMD_FT_DICTADD, CMD__FT_DICTADD},
+                                        {CMD_FT_DICTDEL, CMD__FT_DICTDEL}};
     /* The shard on which the change began sends it as a command. */
     if (id == CMD__FT_SYNC)
         return !r->is_only_source || refuse(r, argv[0], "it repeats another shard's change");

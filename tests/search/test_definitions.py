@@ -6,6 +6,7 @@ import pathlib
 import shutil
 import signal
 import subprocess
+import tempfile
 
 import pytest
 
@@ -64,8 +65,7 @@ def tool(sandbox, name, *words):
 
 def on_file(sandbox, path):
     """The options of a server that starts on a copy of this snapshot."""
-    folder = sandbox.folder / sandbox.unique_name("files")
-    folder.mkdir()
+    folder = pathlib.Path(tempfile.mkdtemp(dir=sandbox.folder))
     shutil.copy(path, folder / "dump.rdb")
     return "--dir", folder
 
@@ -126,8 +126,8 @@ def test_replication_with_redis(sandbox, redis8_with, to_redis, by_stream):
 
 
 def test_redis_loads_a_base_of_commands(sandbox, redis8_with):
-    options = ("--appendonly", "yes", "--aof-use-rdb-preamble", "no", "--dir", sandbox.folder)
-    torc = define(sandbox.server(*options))
+    options = ("--appendonly", "yes", "--dir", sandbox.folder)
+    torc = define(sandbox.server(*options, "--aof-use-rdb-preamble", "no"))
     expected = described(torc)
     torc.run("BGREWRITEAOF")
     wait_until(lambda: any(b"_CREATEIFNX" in path.read_bytes() for path in sandbox.folder.glob("*/*.base.aof"))

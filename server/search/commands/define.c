@@ -1,9 +1,9 @@
-/* The commands that change the catalog. Each change raises its version by one, and is journaled under a name
- * that Redis 8 and Redis Stack both have.
+/* The commands that change the catalog. Each change raises its version by one, and is journaled as Redis 8
+ * replicates it, in a form such as _FT._CREATEIFNX. (RediSearch 8.0 crashes on the public names in a
+ * replication stream.)
  *
- * Redis replicates these commands in forms such as _FT._CREATEIFNX, which succeed when there is nothing to
- * do. They share the handlers, and are called lenient here. Libraries match the error texts, in which even
- * the case of "Index" matters. */
+ * Those forms succeed when there is nothing to do. They share the handlers, and are called lenient here.
+ * Libraries match the error texts, in which even the case of "Index" matters. */
 #include "commands/command_ids.h"
 #include "common/acl/rights.h"
 #include "common/base/unicode.h"
@@ -117,7 +117,7 @@ static void cmd_create(struct call *call) {
     else if (require(call, c->count < INDEXES_MAX || (call->flags & CALL_REPLAYED),
                      "ERR a server has at most 10000 indexes"))
         define(call, search_schema_parse(call->argv + 1, (size_t)call->argc - 1, &error), &error,
-               "FT.CREATE");
+               "_FT._CREATEIFNX");
 }
 
 static void cmd_alter(struct call *call) {
@@ -135,7 +135,8 @@ static void cmd_alter(struct call *call) {
         search_schema_field(d->schema, fields[count > 2 && slice_is(fields[1], "AS") ? 2 : 0]))
         resp_ok(call->reply);
     else
-        define(call, search_schema_restore(d->schema->stored, fields, count, &error), &error, "FT.ALTER");
+        define(call, search_schema_restore(d->schema->stored, fields, count, &error), &error,
+               "_FT._ALTERIFNX");
 }
 
 static bool deletes_by_default(const struct command_spec *spec) {
@@ -222,7 +223,7 @@ static void set_alias(struct call *call, bool replaces) {
                has_room(call, !old, 0)) {
         search_items_put(
             &c->items, (struct search_item){d->db, SEARCH_ITEM_ALIAS, call->argv[1], .value = call->argv[2]});
-        commit(call, "FT.ALIASUPDATE");
+        commit(call, "_FT.ALIASUPDATE");
         resp_ok(call->reply);
     }
 }
@@ -242,7 +243,7 @@ static void cmd_aliasdel(struct call *call) {
         reply_nothing_to_do(call, "Alias does not exist");
     } else if (open_index(call, 1, ERR_NO_INDEX)) {
         search_items_remove(&c->items, alias, NULL, NULL);
-        commit(call, "FT.ALIASDEL");
+        commit(call, "_FT._ALIASDELIFX");
         resp_ok(call->reply);
     }
 }
@@ -263,7 +264,7 @@ static void cmd_synupdate(struct call *call) {
                                                          buf_slice(&term), .group = call->argv[2]});
     }
     buf_deinit(&term);
-    if (search_items_merge(&c->items, &batch)) commit(call, "FT.SYNUPDATE");
+    if (search_items_merge(&c->items, &batch)) commit(call, "_FT.SYNUPDATE");
     resp_ok(call->reply);
 }
 
@@ -278,7 +279,7 @@ static void cmd_dictadd(struct call *call) {
     for (int i = 2; i < call->argc; i++)
         if (call->argv[i].len) search_items_append(&batch, word_at(call, i));
     size_t added = search_items_merge(&c->items, &batch);
-    if (added) commit(call, "FT.DICTADD");
+    if (added) commit(call, "_FT.DICTADD");
     resp_int(call->reply, (int64_t)added);
 }
 
@@ -296,7 +297,7 @@ static void cmd_dictdel(struct call *call) {
     if (words.count > 1) pattern.term.ptr = NULL; /* one pass over the dictionary */
     size_t removed = search_items_remove(&c->items, pattern, is_listed, &words);
     map_deinit(&words);
-    if (removed) commit(call, "FT.DICTDEL");
+    if (removed) commit(call, "_FT.DICTDEL");
     resp_int(call->reply, (int64_t)removed);
 }
 

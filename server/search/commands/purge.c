@@ -74,7 +74,7 @@ bool search_purge_all(struct search_definition *d) {
 
 void search_journal_drop(const struct search_definition *d) {
     struct keyspace *ks = d->catalog->ks;
-    struct slice argv[] = {SLICE("FT._DROPINDEXIFX"), d->schema->name, SLICE("_FORCEKEEPDOCS")};
+    struct slice argv[] = {SLICE("_FT._DROPINDEXIFX"), d->schema->name, SLICE("_FORCEKEEPDOCS")};
     keyspace_note_level(ks, FEATURE_LEVEL_MODULES);
     unit_journal_before(ks, keyspace_database(ks, d->db), argv, 3);
 }
