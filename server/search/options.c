@@ -6,12 +6,9 @@
 #include "common/search/option_names.h"
 
 #define NUMBER(name, member, min, max, initial)                                                              \
-    CONF_OPT_INT64("search-" name, struct search_options, member, min, max, initial)
+    CONF_OPT_INT64(name, struct search_options, member, min, max, initial)
 #define KEPT(n, value, ...)                                                                                  \
-    {                                                                                                        \
-        .name = "search-" n, .kind = CONF_STRING, .flags = CONF_KEPT | CONF_HIDDEN, .initial = (value),      \
-        __VA_ARGS__                                                                                          \
-    }
+    { .name = n, .kind = CONF_STRING, .flags = CONF_KEPT | CONF_HIDDEN, .initial = (value), __VA_ARGS__ }
 #define TUNING(name, value)                                                                                  \
     KEPT(name, value,                                                                                        \
          .no_effect = "it tunes internals of RediSearch; Torc's search has no threads and no collector")
@@ -20,50 +17,50 @@
 #define NO_PARTS "a query that reaches a limit always fails, and never gives a partial answer"
 
 static const struct conf_option table[] = {
-    NUMBER("timeout", timeout_ms, 0, INT32_MAX, "5000"),
-    NUMBER("default-dialect", default_dialect, 1, 4, "1"),
-    NUMBER("max-search-results", search_results_max, -1, INT64_MAX, "1000000"),
-    NUMBER("max-aggregate-results", aggregate_results_max, -1, INT64_MAX, "2147483648"),
-    NUMBER("min-prefix", prefix_length_min, 1, INT32_MAX, "2"),
-    NUMBER("max-prefix-expansions", expansions_max, 1, INT64_MAX, "200"),
-    NUMBER("cursor-max-idle", cursor_idle_ms_max, 1, INT32_MAX, "300000"),
-    NUMBER("index-cursor-limit", cursors_max, 0, INT32_MAX, "128"),
+    NUMBER("search-timeout", timeout_ms, 0, INT32_MAX, "5000"),
+    NUMBER("search-default-dialect", default_dialect, 1, 4, "1"),
+    NUMBER("search-max-search-results", search_results_max, -1, INT64_MAX, "1000000"),
+    NUMBER("search-max-aggregate-results", aggregate_results_max, -1, INT64_MAX, "2147483648"),
+    NUMBER("search-min-prefix", prefix_length_min, 1, INT32_MAX, "2"),
+    NUMBER("search-max-prefix-expansions", expansions_max, 1, INT64_MAX, "200"),
+    NUMBER("search-cursor-max-idle", cursor_idle_ms_max, 1, INT32_MAX, "300000"),
+    NUMBER("search-index-cursor-limit", cursors_max, 0, INT32_MAX, "128"),
     CONF_OPT_MEMORY("search-max-query-memory", struct search_options, query_bytes_max, 1024, INT64_MAX,
                     "256mb"),
 
-    KEPT("on-timeout", "fail", .no_effect = NO_PARTS),
-    KEPT("on-oom", "fail", .no_effect = NO_PARTS),
-    FIXED("bm25std-tanh-factor", "4"),
-    FIXED("default-scorer", "BM25STD"),
-    FIXED("ext-load", NULL),
-    FIXED("friso-ini", NULL),
-    FIXED("min-phonetic-term-len", "3"),
-    FIXED("min-stem-len", "4"),
-    FIXED("multi-text-slop", "100"),
-    TUNING("bg-index-sleep-gap", "100"),
-    TUNING("conn-per-shard", "0"),
-    TUNING("cursor-reply-threshold", "1"),
-    TUNING("enable-unstable-features", "no"),
-    TUNING("fork-gc-clean-threshold", "100"),
-    TUNING("fork-gc-retry-interval", "5"),
-    TUNING("fork-gc-run-interval", "30"),
-    TUNING("fork-gc-sleep-before-exit", "0"),
-    TUNING("gc-scan-size", "100"),
-    TUNING("indexer-yield-every-ops", "1000"),
-    TUNING("io-threads", "1"),
-    TUNING("max-doctablesize", "1000000"),
-    TUNING("min-operation-workers", "4"),
-    TUNING("no-gc", "no"),
-    TUNING("no-mem-pools", "no"),
-    TUNING("partial-indexed-docs", "no"),
-    TUNING("raw-docid-encoding", "no"),
-    TUNING("threads", "20"),
-    TUNING("tiered-hnsw-buffer-limit", "1024"),
-    TUNING("topology-validation-timeout", "30000"),
-    TUNING("union-iterator-heap", "20"),
-    TUNING("vss-max-resize", "0"),
-    TUNING("workers", "0"),
-    TUNING("workers-priority-bias-threshold", "1"),
+    KEPT("search-on-timeout", "fail", .no_effect = NO_PARTS),
+    KEPT("search-on-oom", "fail", .no_effect = NO_PARTS),
+    FIXED("search-bm25std-tanh-factor", "4"),
+    FIXED("search-default-scorer", "BM25STD"),
+    FIXED("search-ext-load", NULL),
+    FIXED("search-friso-ini", NULL),
+    FIXED("search-min-phonetic-term-len", "3"),
+    FIXED("search-min-stem-len", "4"),
+    FIXED("search-multi-text-slop", "100"),
+    TUNING("search-bg-index-sleep-gap", "100"),
+    TUNING("search-conn-per-shard", "0"),
+    TUNING("search-cursor-reply-threshold", "1"),
+    TUNING("search-enable-unstable-features", "no"),
+    TUNING("search-fork-gc-clean-threshold", "100"),
+    TUNING("search-fork-gc-retry-interval", "5"),
+    TUNING("search-fork-gc-run-interval", "30"),
+    TUNING("search-fork-gc-sleep-before-exit", "0"),
+    TUNING("search-gc-scan-size", "100"),
+    TUNING("search-indexer-yield-every-ops", "1000"),
+    TUNING("search-io-threads", "1"),
+    TUNING("search-max-doctablesize", "1000000"),
+    TUNING("search-min-operation-workers", "4"),
+    TUNING("search-no-gc", "no"),
+    TUNING("search-no-mem-pools", "no"),
+    TUNING("search-partial-indexed-docs", "no"),
+    TUNING("search-raw-docid-encoding", "no"),
+    TUNING("search-threads", "20"),
+    TUNING("search-tiered-hnsw-buffer-limit", "1024"),
+    TUNING("search-topology-validation-timeout", "30000"),
+    TUNING("search-union-iterator-heap", "20"),
+    TUNING("search-vss-max-resize", "0"),
+    TUNING("search-workers", "0"),
+    TUNING("search-workers-priority-bias-threshold", "1"),
 };
 
 void search_options_register(struct search_options *options, struct conf *conf) {

@@ -166,7 +166,7 @@ def test_an_import_follows_changes_into_all_shards(sandbox):
 def test_an_older_replica_gets_no_index(sandbox, released):
     primary, old = define(sandbox.server()), sandbox.server(program=released / "torc-server")
     old.run("REPLICAOF", primary.host, primary.port)
-    wait_until(lambda: "feature level" in old.log(), "the sync is refused")
+    wait_until(lambda: "Upgrade the replica" in old.log(), "the sync is refused")
     primary.run("FLUSHALL")
     catch_up(primary, old)
     with refused(old.address):
