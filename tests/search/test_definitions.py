@@ -163,8 +163,10 @@ def test_an_import_follows_changes_into_all_shards(sandbox):
     assert importer.wait() == 0, importer.log()
 
 
-def test_an_older_replica_gets_no_index(sandbox, released):
-    primary, old = define(sandbox.server()), sandbox.server(program=released / "torc-server")
+@pytest.mark.parametrize("kind", ["released", "redis7"])
+def test_an_older_replica_gets_no_index(sandbox, request, kind):
+    peer = request.getfixturevalue(kind)
+    primary, old = define(sandbox.server()), sandbox.server(program=peer / "torc-server" if kind == "released" else peer.server)
     old.run("REPLICAOF", primary.host, primary.port)
     wait_until(lambda: "Upgrade the replica" in old.log(), "the sync is refused")
     primary.run("FLUSHALL")
