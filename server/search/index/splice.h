@@ -16,6 +16,7 @@ static inline void *splice_in(void *array, size_t size, size_t at, const void *b
 
 /* The same with `count` bytes removed. */
 static inline void *splice_out(void *array, size_t size, size_t at, size_t count) {
+    must(at <= size && count <= size - at);
     if (count == size) {
         mem_free(array);
         return NULL;
