@@ -125,7 +125,7 @@ void exec_note_written_any(struct exec *x, struct call *call) {
 static bool sees_all(const struct command_spec *spec) {
     if (spec->id == CMD_SORT || spec->id == CMD_SORT_RO) return true; /* their patterns name any key */
     if (spec->first_key) return false;
-    if (spec->acl & ACL_KEYSPACE || spec->id == CMD_DEBUG) return true;
+    if (spec->acl & (ACL_KEYSPACE | ACL_SEARCH) || spec->id == CMD_DEBUG) return true;
     return spec->acl & ACL_DANGEROUS && !(spec->acl & ACL_ADMIN) && spec->id != CMD_INFO;
 }
 

@@ -22,7 +22,7 @@ static const struct conf_option table[] = {
     NUMBER("search-max-search-results", search_results_max, -1, INT64_MAX, "1000000"),
     NUMBER("search-max-aggregate-results", aggregate_results_max, -1, INT64_MAX, "2147483648"),
     NUMBER("search-min-prefix", prefix_length_min, 1, INT32_MAX, "2"),
-    NUMBER("search-max-prefix-expansions", expansions_max, 1, INT64_MAX, "200"),
+    NUMBER("search-max-prefix-expansions", expansions_max, 1, INT64_MAX, "20000"),
     NUMBER("search-cursor-max-idle", cursor_idle_ms_max, 1, INT32_MAX, "300000"),
     NUMBER("search-index-cursor-limit", cursors_max, 0, INT32_MAX, "128"),
     CONF_OPT_MEMORY("search-max-query-memory", struct search_options, query_bytes_max, 1024, INT64_MAX,

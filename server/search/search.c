@@ -14,6 +14,7 @@ void search_start(struct search *search, const struct loop *loop, const bool *lo
     search->catalog.ks = loop->keyspace;
     search->catalog.loading = loading;
     search->catalog.measured = loop->measured;
+    search->runner.catalog = &search->catalog;
 }
 
 void search_deinit(struct search *search) {

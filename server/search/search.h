@@ -4,9 +4,11 @@
 
 #include "server/module/module.h"
 #include "server/search/catalog/catalog.h"
+#include "server/search/run/runner.h"
 
 struct search {
     struct search_catalog catalog;
+    struct search_runner runner;
     struct conf *conf;  /* borrowed */
     bool checks_expiry; /* in the next turn that may change data */
 };

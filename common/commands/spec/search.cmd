@@ -2,7 +2,7 @@ group search
 acl   search
 
 FT.AGGREGATE -3
-  status      todo
+  status      built
   summary     Group, compute and sort over the documents that match a query
   since       8.0.0
   level       modules
@@ -283,7 +283,7 @@ FT.DROPINDEX -2
   reply       simple "OK"
 
 FT.EXPLAIN -3
-  status      todo
+  status      built
   summary     How a query is parsed
   since       8.0.0
   level       modules
@@ -298,7 +298,7 @@ FT.EXPLAIN -3
   reply       any
 
 FT.EXPLAINCLI -3
-  status      todo
+  status      built
   summary     How a query is parsed, as a list of lines
   since       8.0.0
   level       modules
@@ -313,7 +313,7 @@ FT.EXPLAINCLI -3
   reply       any
 
 FT.HYBRID -3
-  status      todo
+  status      built
   summary     Combine a text search with a vector search
   since       8.4.0
   level       modules
@@ -343,7 +343,7 @@ FT.INFO 2
   reply       map of simple -> any
 
 FT.PROFILE -5
-  status      todo
+  status      built
   summary     Run a query and report its work
   since       8.0.0
   level       modules
@@ -363,7 +363,7 @@ FT.PROFILE -5
   reply       any
 
 FT.SEARCH -3
-  status      todo
+  status      built
   summary     The documents that match a query
   since       8.0.0
   level       modules

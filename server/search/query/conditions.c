@@ -1,0 +1,287 @@
+/*      @tag:{a | b c | d*}        @number:[(1 +inf]     @number >= 1     @point:[longitude latitude radius
+ * unit] ismissing(@field)          @vector:[VECTOR_RANGE radius $blob]    =>[KNN k @vector $blob option value
+ * ...] */
+#include "server/search/query/conditions.h"
+#include "common/base/num.h"
+#include <math.h>
+
+#define BAD_MIN    "Bad lower range"
+#define BAD_MAX    "Bad upper range"
+#define BAD_NUMBER "Invalid numeric value"
+#define BAD_VECTOR "Error parsing vector similarity query: "
+
+/* Without a field, the node matches nothing. */
+static struct search_node *field_node(struct search_parser *p, enum search_node_kind kind,
+                                      const struct search_field *field) {
+    struct search_node *node =
+        search_node_create(p->query, field ? kind : SEARCH_NODE_NONE, SEARCH_ALL_FIELDS);
+    node->field = field;
+    return node;
+}
+
+/* --- tags --- */
+
+/* Several words are one tag, with single spaces. */
+static struct search_node *parse_tag(struct search_parser *p, const struct search_field *field) {
+    if (syntax_kind(p) == TOKEN_PATTERN) return syntax_take_pattern(p, field);
+    buf_clear(&p->scratch);
+    buf_append_slice(&p->scratch, syntax_take_value(p));
+    while (syntax_has_value(p)) {
+        buf_append_char(&p->scratch, ' ');
+        buf_append_slice(&p->scratch, syntax_take_value(p));
+    }
+    return syntax_term(p, field, search_arena_copy(&p->query->arena, buf_slice(&p->scratch)));
+}
+
+struct search_node *search_parse_tags(struct search_parser *p, const struct search_token *name) {
+    struct search_node *node = field_node(p, SEARCH_NODE_OR, syntax_field(p, name, SEARCH_FIELD_TAG));
+    do {
+        struct search_node *tag = parse_tag(p, node->field);
+        if (node->field) search_node_add(p->query, node, tag);
+    } while (syntax_take(p, '|'));
+    syntax_expect(p, '}');
+    return node;
+}
+
+struct search_node *search_parse_missing(struct search_parser *p) {
+    struct search_token name = syntax_expect(p, TOKEN_FIELD);
+    struct search_node *node = field_node(p, SEARCH_NODE_TERM, syntax_any_field(p, &name));
+    syntax_expect(p, ')');
+    if (!node->field) return node;
+    if (!node->field->index_missing)
+        syntax_refuse_at(p, &name, "'ismissing' requires defining the field with 'INDEXMISSING'");
+    node->dictionary = SEARCH_MISSING_FIELDS;
+    node->text = node->field->name;
+    return node;
+}
+
+/* --- numbers and points --- */
+
+struct bound {
+    double value;
+    bool is_excluded;
+};
+
+static struct search_node *range_node(struct search_parser *p, const struct search_token *name,
+                                      struct bound min, struct bound max) {
+    const struct search_field *field = syntax_field(p, name, SEARCH_FIELD_NUMERIC);
+    struct search_range range = {min.is_excluded ? nextafter(min.value, INFINITY) : min.value,
+                                 max.is_excluded ? nextafter(max.value, -INFINITY) : max.value};
+    bool is_empty = range.min > range.max || (min.value == max.value && (min.is_excluded || max.is_excluded));
+    struct search_node *node = field_node(p, SEARCH_NODE_RANGE, is_empty ? NULL : field);
+    node->set.range = range;
+    node->set.written = (struct search_range){min.value, max.value};
+    node->set.excludes_min = min.is_excluded;
+    node->set.excludes_max = max.is_excluded;
+    return node;
+}
+
+/* `numbers` are the longitude, the latitude and the radius. */
+static struct search_node *circle_node(struct search_parser *p, const struct search_token *name,
+                                       const double numbers[3], struct slice unit) {
+    static const struct {
+        const char *name;
+        double meters;
+    } units[] = {{"m", 1}, {"km", 1000}, {"mi", 1609.34}, {"ft", 0.3048}};
+    struct search_node *node = field_node(p, SEARCH_NODE_CIRCLE, syntax_field(p, name, SEARCH_FIELD_GEO));
+    node->set.radius = numbers[2];
+    for (size_t i = 0; i < sizeof(units) / sizeof(*units); i++) {
+        if (!slice_is(unit, units[i].name)) continue;
+        node->set.unit = units[i].name;
+        node->set.circle = (struct search_circle){numbers[0], numbers[1], numbers[2] * units[i].meters};
+    }
+    if (!node->set.unit) search_refuse(p->query->error, "Invalid GeoFilter unit");
+    if (fabs(numbers[0]) > 180 || fabs(numbers[1]) > 90)
+        search_refuse(p->query->error, "Invalid GeoFilter lat/lon");
+    if (numbers[2] <= 0) search_refuse(p->query->error, "Invalid GeoFilter radius");
+    return node;
+}
+
+struct search_node *search_parse_comparison(struct search_parser *p, const struct search_token *name) {
+    struct slice sign = syntax_next(p).text;
+    struct bound min = {syntax_take_number(p, BAD_NUMBER, NULL), sign.len == 1}, max = min;
+    if (sign.ptr[0] == '<') min = (struct bound){-INFINITY, false};
+    if (sign.ptr[0] == '>') max = (struct bound){INFINITY, false};
+    struct search_node *node = range_node(p, name, min, max);
+    return sign.ptr[0] == '!' ? syntax_wrap(p, SEARCH_NODE_NOT, node) : node;
+}
+
+static struct search_node *parse_numbers(struct search_parser *p, const struct search_token *name) {
+    struct bound min, max;
+    min.value = syntax_take_number(p, BAD_MIN, &min.is_excluded);
+    if (syntax_kind(p) == ']' && p->query->dialect > 1 && !min.is_excluded)
+        return range_node(p, name, min, min);
+    max.value = syntax_take_number(p, BAD_MAX, &max.is_excluded);
+    if (syntax_kind(p) == ']' || min.is_excluded || max.is_excluded) return range_node(p, name, min, max);
+    double numbers[] = {min.value, max.value, syntax_take_number(p, BAD_NUMBER, NULL)};
+    return circle_node(p, name, numbers, syntax_take_value(p));
+}
+
+struct search_node *search_parse_legacy_filter(struct search_parser *p,
+                                               const struct search_legacy_filter *filter) {
+    struct search_token name = {.text = filter->field};
+    if (filter->geo) {
+        double numbers[3];
+        for (size_t i = 0; i < 3; i++)
+            numbers[i] = syntax_number(p, filter->words[i], "Bad arguments for GEOFILTER", NULL);
+        return circle_node(p, &name, numbers, filter->words[3]);
+    }
+    struct bound min = {0}, max = {0};
+    min.value = syntax_number(p, filter->words[0], BAD_MIN, &min.is_excluded);
+    max.value = syntax_number(p, filter->words[1], BAD_MAX, &max.is_excluded);
+    return range_node(p, &name, min, max);
+}
+
+/* --- vectors --- */
+
+static void require(struct search_parser *p, bool holds, const char *complaint) {
+    if (!holds) search_refuse(p->query->error, "Error parsing vector similarity parameters: %s", complaint);
+}
+
+static size_t positive_integer(struct search_parser *p, struct slice text) {
+    int64_t number = 0;
+    require(p, num_parse_int64(text.ptr, text.len, &number) && number > 0, "Invalid value was given");
+    return (size_t)number;
+}
+
+static double positive_number(struct search_parser *p, struct slice text, double max) {
+    double number = 0;
+    require(p, num_parse_double(text.ptr, text.len, &number) && number > 0 && number <= max,
+            "Invalid value was given");
+    return number;
+}
+
+static void set_distance_name(struct search_parser *p, struct search_vector_clause *clause,
+                              struct slice name) {
+    if (clause->distance_name.ptr)
+        search_refuse(p->query->error, "Distance field was specified twice for vector query: %.*s and %.*s",
+                      SEARCH_QUOTED(clause->distance_name), SEARCH_QUOTED(name));
+    clause->distance_name = syntax_unescape(p, name);
+}
+
+bool search_set_vector_option(struct search_parser *p, struct search_vector_clause *clause, struct slice name,
+                              struct slice value) {
+    static const char needs_filter[] = "hybrid query attributes were sent for a non-hybrid query";
+    if (slice_is(name, "YIELD_DISTANCE_AS") || slice_is(name, "AS")) {
+        set_distance_name(p, clause, value);
+        return true;
+    }
+    if (slice_is(name, "EF_RUNTIME")) {
+        require(p, clause->field->is_hnsw && !clause->query.is_range, "Invalid option EF_RUNTIME");
+        clause->query.ef = positive_integer(p, value);
+    } else if (slice_is(name, "EPSILON")) {
+        require(p, clause->query.is_range, "range query attributes were sent for a non-range query");
+        require(p, clause->field->is_hnsw, "Invalid option EPSILON");
+        clause->query.epsilon = positive_number(p, value, INFINITY);
+    } else if (slice_is(name, "HYBRID_POLICY")) {
+        require(p, clause->has_filter, needs_filter);
+        require(p, slice_is(value, "ADHOC_BF") || slice_is(value, "BATCHES"),
+                "invalid hybrid policy was given");
+        clause->policy = slice_is(value, "BATCHES") ? SEARCH_POLICY_GRAPH : SEARCH_POLICY_SCAN;
+    } else if (slice_is(name,
+                        "BATCH_SIZE")) { /* the graph is filtered in one walk, which is at least so wide */
+        require(p, clause->has_filter, needs_filter);
+        size_t width = positive_integer(p, value);
+        if (width > clause->query.ef) clause->query.ef = width;
+    } else if (slice_is(name,
+                        "SHARD_K_RATIO")) { /* permits shards to send fewer than k, which they never do */
+        positive_number(p, value, 1);
+    } else {
+        return false;
+    }
+    for (size_t i = 0; i < clause->option_words; i += 2)
+        require(p, !slice_is(name, clause->options[i].ptr), "Parameter was specified twice");
+    struct search_arena *arena = &p->query->arena;
+    name = search_arena_copy(arena, name);
+    *SEARCH_APPEND(arena, clause->options, clause->option_words) = name;
+    *SEARCH_APPEND(arena, clause->options, clause->option_words) = value;
+    return true;
+}
+
+/* NULL after an error. */
+static struct search_vector_clause *parse_vector(struct search_parser *p, const struct search_token *name) {
+    const struct search_field *field = syntax_field(p, name, SEARCH_FIELD_VECTOR);
+    if (!field) {
+        syntax_refuse_at(p, name, "Expected a VECTOR field");
+        return NULL;
+    }
+    struct slice parameter = syntax_expect(p, TOKEN_PARAMETER).text, blob = syntax_parameter(p, parameter);
+    if (blob.len != vector_bytes(&field->space))
+        search_refuse(p->query->error,
+                      BAD_VECTOR "query vector blob size (%zu) does not match index's expected size (%zu).",
+                      blob.len, vector_bytes(&field->space));
+    struct search_vector_clause *clause = search_arena_alloc(&p->query->arena, sizeof(*clause));
+    *clause = (struct search_vector_clause){
+        .field = field,
+        .parameter = parameter,
+        .query = {.vector = blob.ptr, .ef = field->ef_runtime, .epsilon = field->epsilon}};
+    return clause;
+}
+
+static struct search_node *parse_vector_range(struct search_parser *p, const struct search_token *name) {
+    struct search_query *query = p->query;
+    double radius = syntax_take_number(p, BAD_NUMBER, NULL);
+    if (radius < 0)
+        search_refuse(query->error, BAD_VECTOR "negative radius (%g) given in a range query", radius);
+    if (query->range_count == SEARCH_QUERY_VECTORS_MAX)
+        search_refuse(query->error, "The query exceeds the limit of %d vector ranges",
+                      SEARCH_QUERY_VECTORS_MAX);
+    struct search_vector_clause *clause = parse_vector(p, name);
+    if (!clause) return syntax_node(p, SEARCH_NODE_NONE);
+    clause->query.is_range = true;
+    clause->query.radius = radius;
+    clause->node = field_node(p, SEARCH_NODE_VECTOR_RANGE, clause->field);
+    clause->node->set.vector = clause;
+    *SEARCH_APPEND(&query->arena, query->ranges, query->range_count) = clause;
+    return clause->node;
+}
+
+struct search_node *search_parse_range(struct search_parser *p, const struct search_token *name) {
+    bool is_vector = p->query->dialect > 1 && syntax_take_keyword(p, "VECTOR_RANGE");
+    struct search_node *node = is_vector ? parse_vector_range(p, name) : parse_numbers(p, name);
+    syntax_expect(p, ']');
+    return node;
+}
+
+static size_t parse_neighbour_count(struct search_parser *p) {
+    struct search_token token = p->lexer.token;
+    struct slice text = syntax_take_value(p);
+    int64_t count;
+    if (num_parse_int64(text.ptr, text.len, &count) && count >= 0)
+        return count < UINT32_MAX ? (size_t)count : UINT32_MAX;
+    if (token.is_parameter)
+        search_refuse(p->query->error, BAD_NUMBER " (%.*s) for parameter `%.*s`", SEARCH_QUOTED(text),
+                      SEARCH_QUOTED(token.text));
+    syntax_refuse_at(p, &token, "Syntax error");
+    return 0;
+}
+
+static void set_knn_option(struct search_parser *p, struct slice name, struct slice value) {
+    if (!search_set_vector_option(p, p->query->knn, name, value))
+        search_refuse(p->query->error, "Error parsing vector similarity parameters: Invalid option %.*s",
+                      SEARCH_QUOTED(name));
+}
+
+void search_parse_knn(struct search_parser *p, bool has_filter) {
+    if (!syntax_take_keyword(p, "KNN")) syntax_refuse(p);
+    size_t count = parse_neighbour_count(p);
+    struct search_token field = syntax_expect(p, TOKEN_FIELD);
+    struct search_vector_clause *clause = p->query->knn = parse_vector(p, &field);
+    if (!clause) return;
+    clause->query.k = count;
+    clause->has_filter = has_filter;
+    while (syntax_kind(p) == TOKEN_WORD) {
+        struct slice name = syntax_next(p).text;
+        set_knn_option(p, name, syntax_take_value(p));
+    }
+    syntax_expect(p, ']');
+    if (syntax_take(p, TOKEN_ARROW)) {
+        syntax_expect(p, '{');
+        for (struct slice name, value; syntax_take_attribute(p, &name, &value);)
+            set_knn_option(p, name, value);
+    }
+    if (clause->distance_name.ptr) return;
+    buf_clear(&p->scratch);
+    buf_printf(&p->scratch, "__%s_score", clause->field->name.ptr);
+    clause->distance_name = search_arena_copy(&p->query->arena, buf_slice(&p->scratch));
+}

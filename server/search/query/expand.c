@@ -1,0 +1,98 @@
+/*      running ──► running | its synonyms | the words with the stem "run" | run
+ *      run*    ──► run | runner | running          as the dictionary has them now */
+#include "server/search/query/expand.h"
+#include "server/search/catalog/catalog.h"
+#include "server/search/text/language.h"
+
+struct expander {
+    struct search_query *query;
+    struct search_node *parent;
+    search_field_mask stemmed_fields;
+};
+
+static struct search_node *add_term(struct expander *e, int dictionary, struct slice text) {
+    struct search_node *term = search_node_create(e->query, SEARCH_NODE_TERM, e->parent->fields);
+    term->field = e->parent->field;
+    term->dictionary = dictionary;
+    term->text = search_arena_copy(&e->query->arena, text);
+    term->is_expanded = true;
+    search_node_add(e->query, e->parent, term);
+    return term;
+}
+
+static void add_synonym(void *arg, struct slice word) {
+    struct expander *e = arg;
+    if (!search_query_has_failed(e->query)) add_term(e, SEARCH_WORDS, word);
+}
+
+static struct search_node *expand_word(struct expander *e, struct search_node *word) {
+    struct search_query *query = e->query;
+    e->parent = search_node_create(query, SEARCH_NODE_OR, word->fields);
+    search_node_add(query, e->parent, word);
+    search_catalog_synonyms(query->definition, word->text, add_synonym, e);
+    search_field_mask fields = word->fields & e->stemmed_fields;
+    if (fields) {
+        if (word->fields == SEARCH_ALL_FIELDS) fields = SEARCH_ALL_FIELDS;
+        struct slice stem =
+            search_stem(search_indexer_stemmers(query->index->indexer), query->language, word->text);
+        add_term(e, SEARCH_STEMS, stem)->fields = fields;
+        if (!slice_eq(stem, word->text)) add_term(e, SEARCH_WORDS, stem)->fields = fields;
+    }
+    return e->parent->child_count > 1 ? e->parent : word;
+}
+
+static bool is_too_short(const struct search_query *query, const struct search_node *node) {
+    return node->group.pattern != SEARCH_PATTERN_WILDCARD && node->group.pattern != SEARCH_PATTERN_FUZZY &&
+           (int64_t)node->text.len < query->options->prefix_length_min;
+}
+
+static struct search_node *expand(struct expander *e, struct search_node *node) {
+    struct search_query *query = e->query;
+    if (search_query_has_failed(query)) return node;
+    if (search_node_is_word(node) && node->text.len && !node->is_verbatim && !query->request->verbatim)
+        return expand_word(e, node);
+    if (node->kind == SEARCH_NODE_PATTERN && !is_too_short(query, node))
+        *SEARCH_APPEND(&query->arena, query->patterns.items, query->patterns.count) = node;
+    for (uint32_t i = 0; i < node->child_count; i++)
+        node->children[i] = expand(e, node->children[i]);
+    return node;
+}
+
+void search_query_expand_words(struct search_query *query) {
+    struct expander e = {.query = query};
+    const struct search_schema *schema = query->index->schema;
+    for (const struct search_field *f = schema->fields; f < schema->fields + schema->field_count; f++)
+        if (f->type == SEARCH_FIELD_TEXT && !f->no_stem)
+            e.stemmed_fields |= (search_field_mask)1 << f->text_number;
+    query->root = expand(&e, query->root);
+}
+
+static bool add_expansion(void *arg, const struct search_term *found) {
+    struct expander *e = arg;
+    struct search_query *query = e->query;
+    if (e->parent->child_count >= query->options->expansions_max)
+        return search_refuse(query->error,
+                             "Max prefix expansions limit was reached: `%.*s` stands for more than %u terms "
+                             "(search-max-prefix-expansions)",
+                             SEARCH_QUOTED(e->parent->text), e->parent->child_count);
+    if (query->arena.bytes + found->len > (uint64_t)query->options->query_bytes_max)
+        return search_refuse(query->error, "The terms of `%.*s` exceed the memory limit of a query",
+                             SEARCH_QUOTED(e->parent->text));
+    struct search_node *term = add_term(e, found->dictionary, search_term_text(found));
+    term->id = e->parent->id;
+    term->term.found = found;
+    term->term.version = query->index->version;
+    return !search_query_has_failed(query);
+}
+
+bool search_query_expand_patterns(struct search_query *query, struct budget *budget) {
+    while (query->patterns.count && !search_query_has_failed(query)) {
+        struct search_node *node = query->patterns.items[query->patterns.count - 1];
+        query->expansion = (struct search_expansion){node->dictionary, node->group.pattern, node->text,
+                                                     node->group.distance, query->expansion.resume_at};
+        struct expander e = {.query = query, .parent = node};
+        if (!search_terms_expand(query->index, &query->expansion, budget, add_expansion, &e)) return false;
+        if (--query->patterns.count && !budget_allows(budget)) return false;
+    }
+    return true;
+}

@@ -1,0 +1,262 @@
+/* Every node answers one question: does this document match, and if not, which is the next that might? No
+ * node loops over documents, so the caller can stop after any answer, and needs only a document number to go
+ * on.
+ *
+ * A node that begins resets its children, and a term that begins finds its postings again if the index has
+ * changed. So a rewind touches only what is used afterwards. */
+#include "server/search/query/matcher.h"
+#include <stdlib.h>
+#include <sys/param.h>
+
+/* Costs, in about nanoseconds. */
+#define FILL_COST_MAX  1000000 /* for all bitmaps of a query; further sets test each document */
+#define TEST_COST      16
+#define POINT_COST     50
+#define COUNT_COST     500
+#define TESTED_VECTORS 1000 /* with so few candidates, a vector range does not search its index */
+
+static void find_term(const struct search_query *query, struct search_node *node) {
+    if (node->term.version == query->index->version) return;
+    node->term.found = search_terms_find(query->index, node->dictionary, node->text);
+    node->term.version = query->index->version;
+}
+
+/* --- planning --- */
+
+struct planner {
+    struct search_query *query;
+    int64_t fill_cost_left;
+};
+
+static int compare_elements(const void *a, const void *b) {
+    uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
+    return (x > y) - (x < y);
+}
+
+static void settle_slop(const struct search_request *request, struct search_node *node) {
+    if (!node->sets_order) node->in_order = request->in_order || node->is_phrase;
+    if (node->slop == SEARCH_ANY_SLOP)
+        node->slop = node->is_phrase ? 0 : (int32_t)MIN(request->slop, INT32_MAX);
+    if (node->slop < 0 && node->in_order) node->slop = INT32_MAX;
+}
+
+static void estimate(struct planner *p, struct search_node *node);
+
+static uint64_t estimate_group(struct planner *p, struct search_node *node) {
+    uint64_t *order = node->group.order =
+        search_arena_alloc(&p->query->arena, node->child_count * sizeof(*order));
+    node->group.scratch =
+        search_arena_alloc(&p->query->arena, node->child_count * sizeof(struct search_node *));
+    uint64_t sum = 0;
+    for (uint32_t i = 0; i < node->child_count; i++) {
+        estimate(p, node->children[i]);
+        sum += node->children[i]->estimate;
+        order[i] = (uint64_t)node->children[i]->estimate << SEARCH_CHILD_BITS | i;
+    }
+    if (node->kind != SEARCH_NODE_AND) return sum;
+    settle_slop(p->query->request, node);
+    qsort(order, node->child_count, sizeof(*order), compare_elements);
+    return order[0] >> SEARCH_CHILD_BITS;
+}
+
+static void estimate(struct planner *p, struct search_node *node) {
+    const struct search_index *index = p->query->index;
+    uint64_t count = UINT32_MAX;
+    switch (node->kind) {
+    case SEARCH_NODE_NONE: count = 0; break;
+    case SEARCH_NODE_ALL: break;
+    case SEARCH_NODE_TERM:
+        if (!node->term.found) node->term.version = index->version - 1;
+        find_term(p->query, node);
+        count = node->term.found ? node->term.found->visible_count : 0;
+        break;
+    case SEARCH_NODE_AND:
+    case SEARCH_NODE_OR:
+    case SEARCH_NODE_PATTERN: count = estimate_group(p, node); break;
+    case SEARCH_NODE_NOT:
+    case SEARCH_NODE_OPTIONAL: estimate_group(p, node); break;
+    case SEARCH_NODE_RANGE:
+    case SEARCH_NODE_CIRCLE:
+        p->fill_cost_left -= COUNT_COST;
+        if (p->fill_cost_left < 0) break;
+        count = node->kind == SEARCH_NODE_RANGE
+                    ? search_range_count(index, node->field->number, node->set.range)
+                    : search_circle_count(index, node->field->number, &node->set.circle);
+        break;
+    case SEARCH_NODE_KEYS: count = p->query->request->in_keys.count; break;
+    case SEARCH_NODE_VECTOR_RANGE: count = TESTED_VECTORS; break;
+    }
+    node->estimate = (uint32_t)MIN(count, UINT32_MAX);
+}
+
+static uint64_t *create_bitmap(struct search_query *query, struct search_node *node) {
+    node->set.version = query->index->version;
+    node->set.end = query->index->documents->end;
+    return node->set.bits =
+               search_arena_zalloc(&query->arena, ((size_t)node->set.end / 64 + 1) * sizeof(uint64_t));
+}
+
+static void fill_keys(struct search_query *query, uint64_t *bits) {
+    struct search_words keys = query->request->in_keys;
+    for (size_t i = 0; i < keys.count; i++) {
+        uint32_t document = search_index_find(query->index, keys.words[i]);
+        if (document != SEARCH_NO_DOCUMENT) bits[document / 64] |= (uint64_t)1 << document % 64;
+    }
+}
+
+static bool pays_to_fill(struct planner *p, const struct search_node *node, int64_t value_cost,
+                         uint32_t candidates) {
+    int64_t cost = node->estimate * value_cost + p->query->index->documents->end / 64;
+    if (cost > p->fill_cost_left || cost > candidates * (value_cost + TEST_COST)) return false;
+    p->fill_cost_left -= cost;
+    return true;
+}
+
+/* The node will be asked about `candidates` documents, unless it can skip some. */
+static void fill_sets(struct planner *p, struct search_node *node, uint32_t candidates) {
+    struct search_query *query = p->query;
+    if (node->kind == SEARCH_NODE_RANGE && pays_to_fill(p, node, 1, candidates))
+        search_range_fill(query->index, node->field->number, node->set.range, create_bitmap(query, node));
+    if (node->kind == SEARCH_NODE_CIRCLE && pays_to_fill(p, node, POINT_COST, candidates))
+        search_circle_fill(query->index, node->field->number, &node->set.circle, create_bitmap(query, node));
+    if (node->kind == SEARCH_NODE_KEYS) fill_keys(query, create_bitmap(query, node));
+    if (node->kind == SEARCH_NODE_VECTOR_RANGE && (candidates >= TESTED_VECTORS || node == query->root))
+        create_bitmap(query, node);
+    for (uint32_t i = 0; i < node->child_count; i++) {
+        fill_sets(p, search_order_child(node, i), candidates);
+        if (node->kind == SEARCH_NODE_AND) candidates = MIN(candidates, node->estimate);
+    }
+}
+
+void search_matcher_plan(struct search_query *query) {
+    struct planner p = {query, FILL_COST_MAX};
+    estimate(&p, query->root);
+    fill_sets(&p, query->root, query->index->documents->count);
+}
+
+/* --- leaves --- */
+
+static uint64_t verdict(uint32_t document, bool matches) {
+    return matches ? search_state_at(document) : search_state_before(document + 1);
+}
+
+static inline uint64_t advance_term(struct search_query *query, struct search_node *node, uint32_t document) {
+    struct search_reader *reader = &node->term.reader;
+    if (!node->state) {
+        find_term(query, node);
+        search_reader_open(reader, node->term.found && node->fields ? &node->term.found->postings : NULL,
+                           document);
+    } else if (search_reader_next(reader) < document) {
+        search_reader_seek(reader, document);
+    }
+    if (node->fields == SEARCH_ALL_FIELDS || reader->document == SEARCH_NO_DOCUMENT)
+        return search_state_at(reader->document);
+    struct search_posting posting;
+    search_reader_posting(reader, &posting);
+    return verdict(reader->document, (posting.fields & node->fields) != 0);
+}
+
+static uint32_t next_bit(struct search_query *query, const struct search_node *node, uint32_t from) {
+    if (from >= node->set.end) return SEARCH_NO_DOCUMENT;
+    uint32_t at = from / 64;
+    uint64_t word = node->set.bits[at] & UINT64_MAX << from % 64;
+    while (!word && at < node->set.end / 64)
+        word = node->set.bits[++at];
+    query->work += (at - from / 64) / 16;
+    return word ? at * 64 + (uint32_t)__builtin_ctzll(word) : SEARCH_NO_DOCUMENT;
+}
+
+static uint64_t advance_numbers(struct search_query *query, const struct search_node *node,
+                                uint32_t document) {
+    const struct search_index *index = query->index;
+    if (node->set.bits && node->set.version == index->version)
+        return search_state_at(next_bit(query, node, document));
+    return verdict(document,
+                   node->kind == SEARCH_NODE_RANGE
+                       ? search_range_has(index, node->field->number, node->set.range, document)
+                       : search_circle_has(index, node->field->number, &node->set.circle, document));
+}
+
+static uint64_t advance_vector_range(struct search_query *query, const struct search_node *node,
+                                     uint32_t document) {
+    if (node->set.bits && node->set.version == query->index->version) {
+        uint32_t next = next_bit(query, node, document);
+        if (next != document) return search_state_before(next);
+    } else if (node->set.bits &&
+               search_document(query->index->documents, document)->record->changed <= node->set.version) {
+        if (!(node->set.bits[document / 64] >> document % 64 & 1)) return verdict(document, false);
+    }
+    struct search_vector_clause *clause = node->set.vector;
+    query->work += clause->field->space.dimensions / 16;
+    bool matches = vector_search_distance(clause->search, document, &clause->distance) &&
+                   clause->distance <= clause->query.radius;
+    clause->matched = matches ? document : SEARCH_NO_DOCUMENT;
+    return verdict(document, matches);
+}
+
+/* --- groups --- */
+
+static inline uint64_t advance(struct search_query *query, struct search_node *node, uint32_t document) {
+    if (node->state >= search_state_at(document)) return node->state;
+    if (node->kind != SEARCH_NODE_TERM) return search_node_advance(query, node, document);
+    node->advances++;
+    query->work++;
+    return node->state = advance_term(query, node, document);
+}
+
+static uint64_t advance_intersection(struct search_query *query, struct search_node *node,
+                                     uint32_t document) {
+    for (uint32_t i = 0; i < node->child_count; i++) {
+        uint64_t state = advance(query, search_order_child(node, i), document);
+        if (state != search_state_at(document)) return search_state_before(search_state_document(state));
+    }
+    return verdict(document, node->slop < 0 || search_words_are_near(query, node));
+}
+
+static void replace_least(uint64_t *heap, size_t count, uint64_t element) {
+    size_t at = 0;
+    for (size_t child = 1; child < count; at = child, child = 2 * at + 1) {
+        if (child + 1 < count) child += heap[child + 1] < heap[child];
+        if (element < heap[child]) break;
+        heap[at] = heap[child];
+    }
+    heap[at] = element;
+}
+
+static uint64_t advance_union(struct search_query *query, struct search_node *node, uint32_t document) {
+    uint64_t *heap = node->group.order;
+    if (!node->child_count) return search_state_before(SEARCH_NO_DOCUMENT);
+    for (uint32_t i = 0; !node->state && i < node->child_count; i++)
+        heap[i] = i;
+    while (heap[0] >> SEARCH_CHILD_BITS < search_state_at(document)) {
+        uint32_t number = search_order_number(heap[0]);
+        replace_least(heap, node->child_count,
+                      advance(query, node->children[number], document) << SEARCH_CHILD_BITS | number);
+    }
+    return heap[0] >> SEARCH_CHILD_BITS;
+}
+
+uint64_t search_node_advance(struct search_query *query, struct search_node *node, uint32_t document) {
+    node->advances++;
+    query->work++;
+    for (uint32_t i = 0; !node->state && i < node->child_count; i++)
+        node->children[i]->state = 0;
+    uint64_t state = search_state_at(document);
+    switch (node->kind) {
+    case SEARCH_NODE_NONE: state = search_state_before(SEARCH_NO_DOCUMENT); break;
+    case SEARCH_NODE_ALL: break;
+    case SEARCH_NODE_TERM: state = advance_term(query, node, document); break;
+    case SEARCH_NODE_AND: state = advance_intersection(query, node, document); break;
+    case SEARCH_NODE_OR:
+    case SEARCH_NODE_PATTERN: state = advance_union(query, node, document); break;
+    case SEARCH_NODE_NOT:
+        state = verdict(document, advance(query, node->children[0], document) != state);
+        break;
+    case SEARCH_NODE_OPTIONAL: advance(query, node->children[0], document); break;
+    case SEARCH_NODE_RANGE:
+    case SEARCH_NODE_CIRCLE: state = advance_numbers(query, node, document); break;
+    case SEARCH_NODE_KEYS: state = search_state_at(next_bit(query, node, document)); break;
+    case SEARCH_NODE_VECTOR_RANGE: state = advance_vector_range(query, node, document); break;
+    }
+    return node->state = state;
+}

@@ -1,0 +1,311 @@
+/* A precedence parser. An operand goes on for as long as the next token is stronger than the operator before
+ * it. The dialects differ mainly in these strengths:
+ *
+ *                  dialect 1          from dialect 2 on
+ *      -a b        -(a b)             (-a) b
+ *      @f:a b|c    @f:((a b)|c)       ((@f:a) b)|c
+ *      (a) b|c     a (b|c)            (a b)|c
+ *
+ * An expression of nothing but stop words is NULL, and is left out of the one around it. */
+#include "server/search/query/parser.h"
+#include "common/base/num.h"
+#include "server/search/catalog/catalog.h"
+#include "server/search/query/conditions.h"
+#include "server/search/query/expand.h"
+#include "server/search/text/language.h"
+#include "server/search/text/tokenizer.h"
+#include <math.h>
+
+#define FUZZY_DISTANCE_MAX 3
+
+struct strengths {
+    int tilde, quote, minus, word, bar, arrow, colon;
+    int pattern; /* also numbers and parameters: as in RediSearch, they join the operand of a field or a sign
+                  */
+};
+
+static const struct strengths *strengths_of(const struct search_parser *p) {
+    static const struct strengths first = {
+        .tilde = 1, .quote = 2, .minus = 3, .word = 4, .pattern = 4, .colon = 4, .bar = 5, .arrow = 6};
+    static const struct strengths second = {
+        .bar = 1, .tilde = 2, .quote = 2, .minus = 2, .word = 2, .arrow = 3, .colon = 3, .pattern = 4};
+    return p->query->dialect == 1 ? &first : &second;
+}
+
+/* 0: the token ends every expression. */
+static int token_strength(const struct search_parser *p) {
+    const struct strengths *s = strengths_of(p);
+    switch (syntax_kind(p)) {
+    case '~': return s->tilde;
+    case '"': return s->quote;
+    case '-': return s->minus;
+    case '|': return s->bar;
+    case '(':
+    case TOKEN_FIELD:
+    case TOKEN_QUOTED:
+    case TOKEN_WORD: return s->word;
+    case '%':
+    case TOKEN_NUMBER:
+    case TOKEN_PARAMETER:
+    case TOKEN_PATTERN: return s->pattern;
+    case TOKEN_ARROW: return syntax_kind_ahead(p) == '{' ? s->arrow : 0;
+    default: return 0;
+    }
+}
+
+static struct search_node *parse_expression(struct search_parser *p, int strength, bool intersects);
+
+static bool can_extend(const struct search_parser *p, const struct search_node *node,
+                       enum search_node_kind kind) {
+    return node->kind == kind && node->fields == p->fields && !node->field && !node->is_phrase &&
+           !node->has_attributes;
+}
+
+static struct search_node *join(struct search_parser *p, enum search_node_kind kind, struct search_node *left,
+                                struct search_node *right) {
+    if (!left || !right) return left ? left : right;
+    bool extends_left = can_extend(p, left, kind);
+    struct search_node *group = extends_left ? left : syntax_wrap(p, kind, left);
+    if (extends_left || p->query->dialect == 1 || !can_extend(p, right, kind)) {
+        search_node_add(p->query, group, right);
+        return group;
+    }
+    for (uint32_t i = 0; i < right->child_count; i++)
+        search_node_add(p->query, group, right->children[i]);
+    return group;
+}
+
+/* --- text --- */
+
+static bool is_stop_word(const struct search_parser *p, struct slice folded) {
+    return !p->query->request->no_stop_words && search_index_is_stop_word(p->query->index, folded);
+}
+
+static struct search_node *word_node(struct search_parser *p, struct slice text) {
+    struct search_node *node = syntax_term(p, NULL, text);
+    return is_stop_word(p, node->text) ? NULL : node;
+}
+
+/* In dialect 1, a run of words is one operand. A stop word ends it, and so does a number unless it comes
+ * second. */
+static struct search_node *parse_words(struct search_parser *p) {
+    struct search_node *words = word_node(p, syntax_take_value(p));
+    while (words && p->query->dialect == 1 &&
+           (syntax_kind(p) == TOKEN_WORD || (syntax_kind(p) == TOKEN_NUMBER && !words->child_count)) &&
+           !is_stop_word(p, syntax_fold(p, p->lexer.token.text)))
+        words = join(p, SEARCH_NODE_AND, words, word_node(p, syntax_take_value(p)));
+    return words;
+}
+
+/* The text is split as a document's is, whose positions leave out stop words. */
+static struct search_node *phrase_node(struct search_parser *p, struct slice text) {
+    if (!text.len) return syntax_term(p, NULL, text);
+    struct search_node *phrase = syntax_node(p, SEARCH_NODE_AND);
+    phrase->is_phrase = true;
+    for (struct search_word word;
+         !search_query_has_failed(p->query) && search_next_word(&text, &p->scratch, &word);) {
+        if (is_stop_word(p, word.folded)) continue;
+        struct search_node *term = syntax_node(p, SEARCH_NODE_TERM);
+        term->text = search_arena_copy(&p->query->arena, word.folded);
+        term->is_verbatim = true;
+        search_node_add(p->query, phrase, term);
+    }
+    if (!phrase->child_count) phrase->kind = SEARCH_NODE_NONE;
+    return phrase;
+}
+
+/* In dialect 1 a quotation mark is a token. */
+static struct search_node *parse_phrase(struct search_parser *p) {
+    size_t start = syntax_next(p).offset + 1;
+    if (syntax_kind(p) == '"') syntax_refuse(p);
+    while (syntax_kind(p) != '"' && syntax_kind(p) != TOKEN_END)
+        syntax_next(p);
+    size_t end = syntax_expect(p, '"').offset;
+    return search_query_has_failed(p->query)
+               ? NULL
+               : phrase_node(p, (struct slice){p->lexer.query.ptr + start, end - start});
+}
+
+static struct search_node *parse_fuzzy(struct search_parser *p) {
+    unsigned distance = 0;
+    while (distance < FUZZY_DISTANCE_MAX && syntax_take(p, '%'))
+        distance++;
+    struct search_node *node = syntax_pattern(p, NULL, SEARCH_PATTERN_FUZZY, syntax_take_value(p));
+    node->group.distance = distance;
+    while (distance--)
+        syntax_expect(p, '%');
+    return node;
+}
+
+/* --- operators --- */
+
+static struct search_node *parse_nested(struct search_parser *p, int strength) {
+    if (++p->depth > SEARCH_QUERY_DEPTH_MAX)
+        search_refuse(p->query->error, "The query exceeds the limit of %d levels of nesting",
+                      SEARCH_QUERY_DEPTH_MAX);
+    struct search_node *node = parse_expression(p, strength, true);
+    p->depth--;
+    return node;
+}
+
+static search_field_mask mask_of(const struct search_field *field) {
+    return field && field->type == SEARCH_FIELD_TEXT ? (search_field_mask)1 << field->text_number : 0;
+}
+
+static struct search_node *parse_field(struct search_parser *p) {
+    struct search_token name = syntax_next(p);
+    if (syntax_kind(p) == TOKEN_COMPARISON) return search_parse_comparison(p, &name);
+    bool is_list = syntax_kind(p) == '|';
+    search_field_mask outer = p->fields, named = 0;
+    while (syntax_take(p, '|')) {
+        struct search_token other =
+            syntax_expect(p, syntax_kind(p) == TOKEN_NUMBER ? TOKEN_NUMBER : TOKEN_WORD);
+        named |= mask_of(syntax_field(p, &other, SEARCH_FIELD_TEXT));
+    }
+    syntax_expect(p, ':');
+    if (!is_list && syntax_take(p, '{')) return search_parse_tags(p, &name);
+    if (!is_list && syntax_take(p, '[')) return search_parse_range(p, &name);
+    p->fields &= named | mask_of(syntax_field(p, &name, SEARCH_FIELD_TEXT));
+    struct search_node *node = parse_nested(p, strengths_of(p)->colon);
+    p->fields = outer;
+    return node;
+}
+
+static struct search_node *parse_signed(struct search_parser *p, enum search_node_kind kind, int strength) {
+    syntax_next(p);
+    struct search_node *operand = parse_nested(p, strength);
+    return operand ? syntax_wrap(p, kind, operand) : NULL;
+}
+
+/* The whole query, or the contents of brackets. */
+static struct search_node *parse_group(struct search_parser *p) {
+    bool may_be_all = p->depth == 0 || p->fields == SEARCH_ALL_FIELDS;
+    return may_be_all && syntax_take(p, '*') ? syntax_node(p, SEARCH_NODE_ALL) : parse_nested(p, 0);
+}
+
+static struct search_node *parse_operand(struct search_parser *p) {
+    if (syntax_take(p, '(')) {
+        struct search_node *node = parse_group(p);
+        syntax_expect(p, ')');
+        return node;
+    }
+    switch (syntax_kind(p)) {
+    case '-': return parse_signed(p, SEARCH_NODE_NOT, strengths_of(p)->minus);
+    case '~': return parse_signed(p, SEARCH_NODE_OPTIONAL, strengths_of(p)->tilde);
+    case '%': return parse_fuzzy(p);
+    case '"': return parse_phrase(p);
+    case TOKEN_QUOTED: return phrase_node(p, syntax_next(p).text);
+    case TOKEN_PATTERN: return syntax_take_pattern(p, NULL);
+    case TOKEN_FIELD: return parse_field(p);
+    case TOKEN_WORD:
+        if (p->query->dialect == 1 || !slice_is(p->lexer.token.text, "ismissing") ||
+            syntax_kind_ahead(p) != '(')
+            break;
+        syntax_next(p);
+        syntax_next(p);
+        return search_parse_missing(p);
+    default: break;
+    }
+    return parse_words(p);
+}
+
+static bool parse_boolean(struct slice text, bool *value) {
+    *value = slice_is(text, "true") || slice_is(text, "1");
+    return *value || slice_is(text, "false") || slice_is(text, "0");
+}
+
+static void set_attribute(struct search_parser *p, struct search_node *node, struct slice name,
+                          struct slice value) {
+    struct buf *error = p->query->error;
+    bool is_valid = true;
+    node->has_attributes = true;
+    if (slice_is(name, "weight")) {
+        is_valid = num_parse_double(value.ptr, value.len, &node->weight) && node->weight >= 0 &&
+                   isfinite(node->weight);
+    } else if (slice_is(name, "slop")) {
+        int64_t slop = 0;
+        is_valid = num_parse_int64(value.ptr, value.len, &slop) && slop >= SEARCH_ANY_SLOP;
+        node->slop = (int32_t)num_clamp(slop, SEARCH_ANY_SLOP, INT32_MAX);
+    } else if (slice_is(name, "inorder")) {
+        is_valid = node->sets_order = parse_boolean(value, &node->in_order);
+    } else if (slice_is(name, "phonetic")) {
+        bool is_phonetic;
+        is_valid = parse_boolean(value, &is_phonetic);
+        if (is_phonetic) search_refuse(error, "The attribute $phonetic is not supported");
+    } else if (node->kind != SEARCH_NODE_VECTOR_RANGE ||
+               !search_set_vector_option(p, node->set.vector, name, value)) {
+        search_refuse(error, "Invalid attribute %.*s", SEARCH_QUOTED(name));
+    }
+    if (!is_valid)
+        search_refuse(error, "Invalid value (%.*s) for `%.*s`", SEARCH_QUOTED(value), SEARCH_QUOTED(name));
+}
+
+/* Without `intersects`, it ends before an adjacent operand. So a long intersection needs no recursion. */
+static struct search_node *parse_expression(struct search_parser *p, int strength, bool intersects) {
+    const struct strengths *s = strengths_of(p);
+    struct search_node *node = parse_operand(p);
+    while (token_strength(p) > strength) {
+        if (syntax_take(p, TOKEN_ARROW)) {
+            syntax_expect(p, '{');
+            for (struct slice name, value; syntax_take_attribute(p, &name, &value);)
+                if (node) set_attribute(p, node, name, value);
+        } else if (syntax_take(p, '|')) {
+            node = join(p, SEARCH_NODE_OR, node, parse_expression(p, s->bar, true));
+        } else if (intersects) {
+            node = join(p, SEARCH_NODE_AND, node, parse_expression(p, s->word, false));
+        } else {
+            break;
+        }
+    }
+    return node;
+}
+
+/* --- the whole request --- */
+
+static struct search_node *parse_text(struct search_parser *p) {
+    search_lexer_next(&p->lexer);
+    struct search_node *root = syntax_kind(p) == TOKEN_END ? NULL : parse_group(p);
+    if (!root) root = syntax_node(p, SEARCH_NODE_NONE);
+    if (syntax_kind(p) == TOKEN_ARROW && p->query->dialect == 1)
+        search_refuse(p->query->error, "Syntax error at offset %zu near >[ (KNN needs DIALECT 2)",
+                      p->lexer.token.offset);
+    if (syntax_take(p, TOKEN_ARROW)) {
+        syntax_expect(p, '[');
+        search_parse_knn(p, root->kind != SEARCH_NODE_ALL);
+        if (root->kind == SEARCH_NODE_ALL) root->weight = 0;
+    }
+    syntax_expect(p, TOKEN_END);
+    return root;
+}
+
+static search_field_mask searched_fields(const struct search_query *query) {
+    struct search_words names = query->request->in_fields;
+    search_field_mask fields = names.count ? 0 : SEARCH_ALL_FIELDS;
+    for (size_t i = 0; i < names.count; i++)
+        fields |= mask_of(search_schema_field(query->index->schema, names.words[i]));
+    return fields;
+}
+
+bool search_query_parse(struct search_query *query) {
+    const struct search_request *request = query->request;
+    query->dialect = request->dialect ? request->dialect : (unsigned)query->options->default_dialect;
+    query->language =
+        search_language_find(request->language.ptr ? request->language : query->index->schema->language);
+    if (query->language < 0) return search_refuse(query->error, "No such language");
+    if (request->query.len > SEARCH_QUERY_BYTES_MAX)
+        return search_refuse(query->error, "The query exceeds the limit of %d bytes", SEARCH_QUERY_BYTES_MAX);
+
+    struct search_parser p = {.query = query,
+                              .lexer = {request->query, query->dialect, .token.text = SLICE("")},
+                              .fields = searched_fields(query),
+                              .bytes = request->query.len};
+    query->root = parse_text(&p);
+    for (size_t i = 0; i < request->filter_count; i++)
+        query->root =
+            join(&p, SEARCH_NODE_AND, query->root, search_parse_legacy_filter(&p, &request->filters[i]));
+    if (request->in_keys.words)
+        query->root = join(&p, SEARCH_NODE_AND, query->root, syntax_node(&p, SEARCH_NODE_KEYS));
+    buf_deinit(&p.scratch);
+    search_query_expand_words(query);
+    return !search_query_has_failed(query);
+}

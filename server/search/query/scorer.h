@@ -1,0 +1,40 @@
+/* Scores the matches of a query, with the statistics of this server or of all shards. */
+#ifndef TORC_SEARCH_QUERY_SCORER_H
+#define TORC_SEARCH_QUERY_SCORER_H
+
+#include "server/search/query/tree.h"
+
+struct search_scorer {
+    struct search_query *query; /* borrowed */
+    enum search_formula {
+        SEARCH_BM25STD,
+        SEARCH_BM25,
+        SEARCH_TFIDF,
+        SEARCH_DISMAX,
+        SEARCH_DOCSCORE,
+        SEARCH_HAMMING
+    } formula;
+    enum search_scaling { SEARCH_UNSCALED, SEARCH_BY_GREATEST, SEARCH_BY_TANH, SEARCH_BY_LENGTH } scaling;
+    bool needs_statistics; /* the same on all shards */
+    double average_length;
+
+    /* Of the current match: */
+    const struct search_document *document;
+    double length_factor;
+    struct slice payload; /* set by the caller, for HAMMING */
+};
+
+/* After parsing. Without `shows_scores`, only their order matters. False: see the error of the query. */
+bool search_scorer_init(struct search_scorer *scorer, struct search_query *query, bool shows_scores);
+
+/* These two follow search_matcher_plan. `statistics` are those that all shards have appended, or empty for
+ * this server's own. */
+void search_scorer_append_statistics(const struct search_scorer *scorer, struct buf *out);
+void search_scorer_prepare(struct search_scorer *scorer, struct slice statistics, uint64_t seed);
+
+/* The tree must stand on the document. */
+double search_score(struct search_scorer *scorer, uint32_t document);
+struct search_value search_score_explain(struct search_scorer *scorer, uint32_t document,
+                                         struct search_arena *arena);
+
+#endif

@@ -1,0 +1,109 @@
+/* A word is marked if it, or its stem, is a term of the query outside of negations, for that field. */
+#include "server/search/run/highlights.h"
+#include "common/base/map.h"
+#include "server/search/text/highlight.h"
+#include "server/search/text/language.h"
+
+struct marked_term {
+    search_field_mask fields __attribute__((packed));
+    int number;
+};
+
+struct search_highlights {
+    struct search_query *query;
+    bool *is_marked, *is_summarized; /* by field */
+    bool has_terms;
+    struct map words, stems;          /* of marked_term */
+    const struct search_field *field; /* the current one */
+    struct buf text;
+};
+
+static bool *chosen_fields(struct search_query *query, bool is_enabled, struct search_words names) {
+    const struct search_schema *schema = query->index->schema;
+    bool *is_chosen = search_arena_alloc(&query->arena, schema->field_count);
+    memset(is_chosen, is_enabled && !names.count, schema->field_count);
+    for (size_t i = 0; i < names.count; i++) {
+        const struct search_field *field = search_schema_field(schema, names.words[i]);
+        if (field)
+            is_chosen[field->number] = true;
+        else
+            search_refuse(query->error, "No such property `%.*s`", SEARCH_QUOTED(names.words[i]));
+    }
+    return is_chosen;
+}
+
+struct search_highlights *search_highlights_create(struct search_query *query) {
+    const struct search_request *request = query->request;
+    if (!request->highlight.enabled && !request->summarize.enabled) return NULL;
+    struct search_highlights *h = search_arena_zalloc(&query->arena, sizeof(*h));
+    h->query = query;
+    h->is_marked = chosen_fields(query, request->highlight.enabled, request->highlight.fields);
+    h->is_summarized = chosen_fields(query, request->summarize.enabled, request->summarize.fields);
+    uint64_t seed = hash_slice(query->index->documents->secret, request->index);
+    map_init(&h->words, seed);
+    map_init(&h->stems, seed);
+    return h;
+}
+
+void search_highlights_destroy(struct search_highlights **highlights) {
+    struct search_highlights *h = *highlights;
+    if (!h) return;
+    map_deinit(&h->words);
+    map_deinit(&h->stems);
+    buf_deinit(&h->text);
+    *highlights = NULL;
+}
+
+static void add_term(void *arg, struct search_node *node) {
+    struct search_highlights *h = arg;
+    if (!search_node_is_word(node)) return;
+    struct map *terms = node->dictionary == SEARCH_STEMS ? &h->stems : &h->words;
+    struct marked_term *term = map_get(terms, node->text);
+    if (!term) {
+        term = search_arena_zalloc(&h->query->arena, sizeof(*term));
+        term->number = (int)node->id;
+        map_put(terms, node->text, term);
+    }
+    term->fields |= node->fields;
+}
+
+static int number_in(const struct search_highlights *h, const struct map *terms, struct slice text) {
+    const struct marked_term *term = map_get(terms, text);
+    return term && term->fields >> h->field->text_number & 1 ? term->number : SEARCH_WORD_OTHER;
+}
+
+static int classify(void *arg, struct slice word) {
+    const struct search_highlights *h = arg;
+    const struct search_index *index = h->query->index;
+    if (search_index_is_stop_word(index, word)) return SEARCH_WORD_STOP;
+    int number = number_in(h, &h->words, word);
+    if (number >= 0 || !h->stems.count || h->field->no_stem || word.len < SEARCH_STEM_BYTES_MIN)
+        return number;
+    return number_in(h, &h->stems,
+                     search_stem(search_indexer_stemmers(index->indexer), h->query->language, word));
+}
+
+struct search_value search_highlights_apply(struct search_highlights *h, const struct search_field *field,
+                                            struct search_value value, struct search_arena *scratch) {
+    if (!field || field->type != SEARCH_FIELD_TEXT || value.kind != SEARCH_VALUE_STRING) return value;
+    bool is_marked = h->is_marked[field->number];
+    if (!is_marked && !h->is_summarized[field->number]) return value;
+    if (!h->has_terms) search_node_each_scored(h->query->root, add_term, h);
+    h->has_terms = true;
+    h->field = field;
+
+    const struct search_request *request = h->query->request;
+    struct search_highlighter highlighter = {.classify = classify,
+                                             .arg = h,
+                                             .open_tag = is_marked ? request->highlight.open : SLICE(""),
+                                             .close_tag = is_marked ? request->highlight.close : SLICE(""),
+                                             .summarizes = h->is_summarized[field->number],
+                                             .fragment_count = request->summarize.fragments,
+                                             .fragment_words = request->summarize.length,
+                                             .separator = request->summarize.separator};
+    buf_clear(&h->text);
+    if (!search_highlight(&highlighter, search_value_slice(value), &h->text))
+        search_refuse(h->query->error, "HIGHLIGHT or SUMMARIZE would add more than 16 MiB to `%.*s`",
+                      SEARCH_QUOTED(field->name));
+    return search_value_string(search_arena_copy(scratch, buf_slice(&h->text)));
+}

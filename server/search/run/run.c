@@ -1,0 +1,309 @@
+/*      parse ─► expand ─► plan ─┬─► scan ─► drain ─► reply
+ *                               │     ▲       │ a document of the page has changed (at most once)
+ *                               │     └───────┘
+ *                               └─► reply with statistics, in a shard's first round
+ *
+ * Each slice looks the index up again and brings it up to date. If it was replaced, the run begins anew. */
+#include "server/search/run/run.h"
+#include "common/acl/rights.h"
+#include "server/keyspace/database.h"
+#include "server/keyspace/keyspace.h"
+#include "server/keyspace/state/txn_records.h"
+#include "server/search/catalog/catalog.h"
+#include "server/search/query/expand.h"
+#include "server/search/query/explain.h"
+#include "server/search/query/parser.h"
+#include "server/search/run/cursor_commands.h"
+
+#define SLICE_US    1000
+#define ERR_TIMEOUT "Timeout limit was reached"
+
+static void end_attempt(struct search_attempt *a) {
+    search_pipeline_destroy(&a->pipeline);
+    search_source_deinit(&a->source);
+    for (size_t i = 0; i < a->scan_count; i++)
+        search_scan_deinit(&a->scans[i]);
+}
+
+void search_run_deinit(struct search_run *run) {
+    end_attempt(&run->attempt);
+    buf_deinit(&run->error);
+    search_request_destroy(&run->request);
+}
+
+static int64_t elapsed_us(const struct search_run *run) {
+    if (!run->catalog->measured) return (run->catalog->ks->now_ms - run->began_ms) * 1000;
+    return (int64_t)((double)(clock_cycles() - run->began_cycles) / clock_cycles_per_us());
+}
+
+/* --- parsing --- */
+
+static struct search_definition *find_index(struct search_run *run, const struct call *call) {
+    struct search_definition *definition =
+        search_catalog_find(run->catalog, call->db->number, run->request->index);
+    if (!definition) search_refuse(&run->error, "%.*s: no such index", SEARCH_QUOTED(run->request->index));
+    return definition;
+}
+
+static bool add_scan(struct search_run *run, const struct search_definition *definition,
+                     const struct search_request *request) {
+    struct search_attempt *a = &run->attempt;
+    struct search_scan *scan = &a->scans[a->scan_count];
+    scan->leg = (enum search_leg)a->scan_count++;
+    scan->source = &a->source;
+    scan->query = (struct search_query){request, definition, &run->catalog->options, definition->index,
+                                        .error = &run->error};
+    bool shows_scores = run->request->command != SEARCH_COMMAND_SEARCH || request->with_scores;
+    return search_query_parse(&scan->query) && search_scorer_init(&scan->scorer, &scan->query, shows_scores);
+}
+
+bool search_run_explain(struct search_run *run, const struct call *call, struct buf *out) {
+    const struct search_definition *definition = find_index(run, call);
+    return definition && add_scan(run, definition, run->request) &&
+           search_query_explain(&run->attempt.scans[0].query, out);
+}
+
+static bool add_vector_leg(struct search_run *run, const struct search_definition *definition) {
+    struct search_attempt *a = &run->attempt;
+    if (!add_scan(run, definition, &run->request->legs[SEARCH_LEG_VECTOR])) return false;
+    const struct search_query *text = &a->scans[SEARCH_LEG_TEXT].query,
+                              *vector = &a->scans[SEARCH_LEG_VECTOR].query;
+    if (text->knn || text->range_count)
+        return search_refuse(&run->error, "Vector expressions are not allowed in FT.HYBRID SEARCH");
+    if (vector->range_count != !vector->knn)
+        return search_refuse(&run->error, "Vector expressions are not allowed in FT.HYBRID VSIM FILTER");
+    enum vector_metric metric = (vector->knn ? vector->knn : vector->ranges[0])->field->space.metric;
+    a->source.source.metric = metric == VECTOR_L2   ? SEARCH_SOURCE_L2
+                              : metric == VECTOR_IP ? SEARCH_SOURCE_IP
+                                                    : SEARCH_SOURCE_COSINE;
+    return true;
+}
+
+static void parse(struct search_run *run, const struct call *call, struct search_definition *definition) {
+    struct search_attempt *a = &run->attempt;
+    const struct search_request *request = run->request;
+    const struct search_options *limits = &run->catalog->options;
+    a->definition_id = definition->id;
+    a->generation = definition->index->generation;
+    int64_t results_max = request->command == SEARCH_COMMAND_AGGREGATE ? limits->aggregate_results_max
+                                                                       : limits->search_results_max;
+    if (!search_request_check_limit(request, results_max, &run->error)) return;
+    if (!add_scan(run, definition, request->legs ? &request->legs[SEARCH_LEG_TEXT] : request)) return;
+    definition->dialects |= 1U << a->scans[0].query.dialect;
+    search_source_init(&a->source, &a->scans[0].scorer);
+    if (request->legs && !add_vector_leg(run, definition)) return;
+    struct search_pipeline_options options = {call->reply->pool, call->reply->proto, run->is_partial,
+                                              (size_t)limits->query_bytes_max,
+                                              rng_next(&call->keyspace->rng)};
+    a->pipeline = search_pipeline_create(request, &a->source.source, &options, &run->error);
+}
+
+/* --- the phases; each returns the next one, or itself when the budget is spent --- */
+
+static enum search_run_phase expand(struct search_attempt *a, struct budget *budget) {
+    for (size_t i = 0; i < a->scan_count; i++)
+        if (!search_query_expand_patterns(&a->scans[i].query, budget)) return RUN_EXPAND;
+    return RUN_PLAN;
+}
+
+static bool lacks_statistics(const struct search_run *run) {
+    return run->is_partial && !run->statistics.len && run->attempt.scans[0].scorer.needs_statistics;
+}
+
+static enum search_run_phase plan(struct search_run *run) {
+    struct search_attempt *a = &run->attempt;
+    for (size_t i = 0; i < a->scan_count; i++) {
+        a->scans[i].pipeline = a->pipeline;
+        search_scan_plan(&a->scans[i]);
+    }
+    if (lacks_statistics(run)) return RUN_DONE;
+    search_scorer_prepare(&a->scans[0].scorer, run->statistics, rng_next(&run->catalog->ks->rng));
+    return RUN_SCAN;
+}
+
+static enum search_run_phase scan(struct search_attempt *a, const struct acl_user *user,
+                                  struct budget *budget) {
+    search_source_begin_slice(&a->source);
+    for (size_t i = 0; i < a->scan_count; i++) {
+        a->scans[i].user = rights_read_all_keys(user) ? NULL : user;
+        if (!search_scan_step(&a->scans[i], budget)) return RUN_SCAN;
+    }
+    return RUN_DRAIN;
+}
+
+static enum search_run_phase drain(struct search_attempt *a, struct budget *budget) {
+    search_source_begin_slice(&a->source);
+    enum search_pipeline_status status = search_pipeline_step(a->pipeline, budget);
+    if (status != SEARCH_PIPELINE_RESTART) return status == SEARCH_PIPELINE_AGAIN ? RUN_DRAIN : RUN_DONE;
+    for (size_t i = 0; i < a->scan_count; i++)
+        search_scan_restart(&a->scans[i]);
+    return RUN_SCAN;
+}
+
+static void run_phases(struct search_run *run, const struct call *call, struct search_definition *definition,
+                       struct budget *budget) {
+    struct search_attempt *a = &run->attempt;
+    if (a->phase != RUN_PARSE &&
+        (a->definition_id != definition->id || a->generation != definition->index->generation)) {
+        end_attempt(a);
+        *a = (struct search_attempt){0};
+    }
+    while (!run->error.len) {
+        enum search_run_phase phase = a->phase;
+        uint64_t began = run->profile ? clock_cycles() : 0;
+        switch (phase) {
+        case RUN_PARSE:
+            parse(run, call, definition);
+            a->phase = RUN_EXPAND;
+            break;
+        case RUN_EXPAND: a->phase = expand(a, budget); break;
+        case RUN_PLAN: a->phase = plan(run); break;
+        case RUN_SCAN: a->phase = scan(a, call->session->user, budget); break;
+        case RUN_DRAIN: a->phase = drain(a, budget); break;
+        case RUN_DONE: return;
+        }
+        if (run->profile && run->catalog->measured) run->phase_cycles[phase] += clock_cycles() - began;
+        if (a->phase == phase) return;
+    }
+}
+
+/* --- replies --- */
+
+static void reply_time(struct resp_writer *out, const char *name, uint64_t cycles) {
+    resp_simple(out, name);
+    resp_double(out, (double)(uint64_t)((double)cycles / clock_cycles_per_us()) / 1000);
+}
+
+static void reply_type(struct resp_writer *out, size_t further_pairs, const char *type, uint64_t counter) {
+    resp_map(out, 2 + further_pairs);
+    resp_simple(out, "Type");
+    resp_simple(out, type);
+    resp_simple(out, "Counter");
+    resp_int(out, (int64_t)counter);
+}
+
+static void reply_profile(const struct search_run *run, struct resp_writer *out) {
+    const struct search_attempt *a = &run->attempt;
+    const uint64_t *cycles = run->phase_cycles;
+    resp_map(out, 6 + a->scan_count);
+    resp_simple(out, "Total profile time");
+    resp_double(out, (double)elapsed_us(run) / 1000);
+    reply_time(out, "Parsing time", cycles[RUN_PARSE]);
+    reply_time(out, "Pipeline creation time", cycles[RUN_EXPAND] + cycles[RUN_PLAN]);
+    resp_simple(out, "Slices");
+    resp_int(out, (int64_t)run->slices);
+    resp_simple(out, "Warning");
+    resp_simple(out, "None");
+    uint64_t matches = 0;
+    for (const struct search_scan *leg = a->scans; leg < a->scans + a->scan_count; leg++) {
+        matches += leg->matches;
+        resp_simple(out, leg == a->scans ? "Iterators profile" : "VSIM iterators profile");
+        if (leg->query.knn) {
+            reply_type(out, 2, "VECTOR", leg->matches);
+            resp_simple(out, "Vector search mode");
+            resp_simple(out, leg->has_offered             ? "HYBRID_ADHOC_BF"
+                             : leg->query.knn->has_filter ? "HYBRID_BATCHES"
+                                                          : "STANDARD_KNN");
+            resp_simple(out, "Child iterator");
+        }
+        search_node_profile(leg->query.root, run->profile == SEARCH_PROFILE_LIMITED, out);
+    }
+    resp_simple(out, "Result processors profile");
+    resp_array(out, 2);
+    reply_type(out, 1, "Index", matches);
+    reply_time(out, "Time", cycles[RUN_SCAN]);
+    reply_type(out, 1, "Sorter", matches);
+    reply_time(out, "Time", cycles[RUN_DRAIN]);
+}
+
+static void reply_statistics(const struct search_run *run, struct resp_writer *out) {
+    struct buf statistics = {0};
+    search_scorer_append_statistics(&run->attempt.scans[0].scorer, &statistics);
+    resp_array(out, 1);
+    resp_bulk_slice(out, buf_slice(&statistics));
+    buf_deinit(&statistics);
+}
+
+static void reply_result(struct search_run *run, struct call *call) {
+    struct resp_writer *out = call->reply;
+    struct search_pipeline *pipeline = run->attempt.pipeline;
+    bool has_profile = run->profile && search_pipeline_step(pipeline, NULL) == SEARCH_PIPELINE_DONE;
+    bool has_names = has_profile && out->proto == 3 && !run->is_partial;
+    if (has_names) {
+        resp_map(out, 2);
+        resp_simple(out, "Results");
+    } else if (has_profile) {
+        resp_array(out, 2);
+    }
+    struct search_cursor_client client = search_cursor_client_of(run->catalog, call->session);
+    search_pipeline_reply(pipeline, out, &client, elapsed_us(run));
+    if (!has_profile) return;
+    if (run->is_partial) {
+        reply_profile(run, out);
+        return;
+    }
+    if (has_names) resp_simple(out, "Profile");
+    resp_map(out, 2);
+    resp_simple(out, "Shards");
+    resp_array(out, 1);
+    reply_profile(run, out);
+    resp_simple(out, "Coordinator");
+    resp_map(out, 0);
+}
+
+/* --- a slice --- */
+
+/* A transaction across shards is acknowledged before all of them have applied it. Only a lock from before the
+ * query can belong to one that the client knows of. */
+static bool meets_lock(struct search_run *run, const struct search_definition *definition) {
+    const struct keyspace *ks = run->catalog->ks;
+    if (run->has_passed_locks || ks->follows) return false;
+    TXN_RECORDS_FOR(lock, ks, TXN_LOCK) {
+        for (size_t i = 0; i < lock->key_count && lock->since_ms <= run->began_ms; i++)
+            if ((lock->keys[i].db == definition->db || lock->keys[i].db == TXN_ANY_DB) &&
+                search_schema_has_prefix_of(definition->schema, lock->keys[i].name))
+                return true;
+    }
+    run->has_passed_locks = true;
+    return false;
+}
+
+static void check_time(struct search_run *run, const struct search_index *index, bool is_locked) {
+    int64_t limit_ms =
+        run->request->timeout_ms >= 0 ? run->request->timeout_ms : run->catalog->options.timeout_ms;
+    if (!limit_ms || elapsed_us(run) / 1000 < limit_ms) return;
+    if (is_locked)
+        search_refuse(&run->error,
+                      ERR_TIMEOUT ": a key of the index is locked by a transaction across shards");
+    else if (search_index_is_building(index))
+        search_refuse(&run->error, ERR_TIMEOUT ": the index is still being built (%d%% done)",
+                      (int)(100 * search_index_progress(index)));
+    else
+        search_refuse(&run->error, ERR_TIMEOUT);
+}
+
+enum search_run_status search_run_step(struct search_run *run, struct call *call) {
+    struct search_definition *definition = find_index(run, call);
+    if (!run->slices++) {
+        run->began_ms = call->keyspace->now_ms;
+        run->began_cycles = clock_cycles();
+        if (definition && !run->statistics.len) search_catalog_note_use(run->catalog, definition);
+    }
+    if (definition) {
+        struct budget budget = budget_for(run->catalog->measured, SLICE_US);
+        bool is_locked = meets_lock(run, definition);
+        if (!is_locked && search_index_prepare(definition->index, &budget))
+            run_phases(run, call, definition, &budget);
+        if (run->attempt.phase != RUN_DONE) {
+            check_time(run, definition->index, is_locked);
+            if (!run->error.len) return is_locked ? SEARCH_RUN_LOCKED : SEARCH_RUN_AGAIN;
+        }
+    }
+    if (run->error.len)
+        resp_error_slice(call->reply, buf_slice(&run->error));
+    else if (lacks_statistics(run))
+        reply_statistics(run, call->reply);
+    else
+        reply_result(run, call);
+    return SEARCH_RUN_REPLIED;
+}

@@ -1,0 +1,48 @@
+/* One request from its parsed arguments to its reply, in slices. It holds no pointer into the keyspace
+ * between them. */
+#ifndef TORC_SEARCH_RUN_RUN_H
+#define TORC_SEARCH_RUN_RUN_H
+
+#include "server/keyspace/request/call.h"
+#include "server/search/run/scan.h"
+
+enum search_run_phase { RUN_PARSE, RUN_EXPAND, RUN_PLAN, RUN_SCAN, RUN_DRAIN, RUN_DONE };
+
+/* Set the first five members and zero the rest. */
+struct search_run {
+    struct search_catalog *catalog; /* borrowed */
+    struct search_request *request; /* owned */
+    bool is_partial;
+    enum { SEARCH_PROFILE_NONE, SEARCH_PROFILE_LIMITED, SEARCH_PROFILE_FULL } profile;
+    struct slice statistics; /* of all shards; borrowed during a slice */
+
+    struct buf error;
+    int64_t began_ms;
+    uint64_t began_cycles, slices, phase_cycles[RUN_DONE];
+    bool has_passed_locks;
+
+    /* All that is thrown away when the index is replaced. */
+    struct search_attempt {
+        enum search_run_phase phase;
+        uint64_t definition_id, generation;
+        struct search_scan scans[SEARCH_LEGS];
+        size_t scan_count;
+        struct search_index_source source;
+        struct search_pipeline *pipeline;
+    } attempt;
+};
+
+enum search_run_status {
+    SEARCH_RUN_REPLIED,
+    SEARCH_RUN_AGAIN,
+    SEARCH_RUN_LOCKED, /* it waits for a transaction across shards */
+};
+
+/* Runs one slice. */
+enum search_run_status search_run_step(struct search_run *run, struct call *call);
+void search_run_deinit(struct search_run *run);
+
+/* Parses the query of FT.EXPLAIN. False: see the run's error. */
+bool search_run_explain(struct search_run *run, const struct call *call, struct buf *out);
+
+#endif

@@ -1,0 +1,194 @@
+/* A query's first slice runs at once. If that is not enough, its session blocks on no key, and each turn of
+ * the loop runs one of the blocked queries again. Within MULTI or a script, all slices run in a row. */
+#include "server/search/run/runner.h"
+#include "commands/command_ids.h"
+#include "common/base/mem.h"
+#include "server/exec/exec.h"
+#include "server/keyspace/request/block.h"
+#include "server/search/run/run.h"
+
+#define POLL_US 1000 /* while every query waits for a lock, or for the end of a pause */
+
+struct job {
+    struct link link;
+    struct session *session;
+    bool is_ready; /* its last slice made progress */
+    struct search_run run;
+};
+
+static void destroy_job(struct job *job) {
+    if (job->session) list_remove(&job->link);
+    search_run_deinit(&job->run);
+    mem_free_sized(job, sizeof(*job));
+}
+
+/* --- arguments, from the index's name on --- */
+
+/* index SEARCH|AGGREGATE|HYBRID [LIMITED] QUERY query... */
+static bool parse_profile(struct search_run *run, const struct slice *argv, size_t argc) {
+    enum search_command command = SEARCH_COMMAND_SEARCH;
+    if (slice_is(argv[1], "AGGREGATE"))
+        command = SEARCH_COMMAND_AGGREGATE;
+    else if (slice_is(argv[1], "HYBRID"))
+        command = SEARCH_COMMAND_HYBRID;
+    else if (!slice_is(argv[1], "SEARCH"))
+        return search_refuse(&run->error, "No `SEARCH`, `AGGREGATE`, or `HYBRID` provided");
+    size_t keyword = slice_is(argv[2], "LIMITED") ? 3 : 2, count = argc - keyword;
+    run->profile = keyword == 3 ? SEARCH_PROFILE_LIMITED : SEARCH_PROFILE_FULL;
+    if (count < 2 || !slice_is(argv[keyword], "QUERY"))
+        return search_refuse(&run->error, "The QUERY keyword is expected");
+    struct slice *words = memcpy(mem_alloc(count * sizeof(*words)), argv + keyword, count * sizeof(*words));
+    words[0] = argv[0];
+    run->request = search_request_parse(command, words, count, &run->error);
+    mem_free(words);
+    return run->request && (!run->request->cursor.enabled ||
+                            search_refuse(&run->error, "FT.PROFILE does not support cursor"));
+}
+
+static bool parse_request(struct search_run *run, unsigned id, const struct slice *argv, size_t argc) {
+    if (id == CMD_FT_PROFILE) return parse_profile(run, argv, argc);
+    enum search_command command = id == CMD_FT_SEARCH   ? SEARCH_COMMAND_SEARCH
+                                  : id == CMD_FT_HYBRID ? SEARCH_COMMAND_HYBRID
+                                                        : SEARCH_COMMAND_AGGREGATE;
+    run->request = search_request_parse(command, argv, argc, &run->error);
+    return run->request != NULL;
+}
+
+/* --- queries --- */
+
+static void reply_unblocked(void *job, struct session *s) {
+    resp_error(&s->reply, "Timeout limit was reached");
+}
+
+/* Returns whether the call is blocked. Otherwise it has replied. */
+static bool run_job(struct search_runner *runner, struct job *job, struct call *call, bool may_block) {
+    bool is_atomic = call->flags & (CALL_IN_EXEC | CALL_REPLAYED);
+    enum search_run_status status;
+    do {
+        status = search_run_step(&job->run, call);
+    } while (status == SEARCH_RUN_AGAIN && is_atomic);
+    if (status == SEARCH_RUN_REPLIED) return false;
+    if (is_atomic || !may_block) {
+        resp_error(call->reply, is_atomic
+                                    ? "TRYAGAIN a key of the index is locked by a transaction across shards"
+                                    : "WOULDBLOCK the query needs more than one slice");
+        return false;
+    }
+    if (!job->session) list_append(&runner->runs, &job->link);
+    job->session = call->session;
+    job->is_ready = status == SEARCH_RUN_AGAIN;
+    call_block(call, &(struct block){.timed_out = reply_unblocked, .owner = job});
+    return true;
+}
+
+static void serve(struct search_runner *runner, struct call *call, const struct search_part *part,
+                  bool is_partial) {
+    struct job *job;
+    if (call->flags & CALL_AGAIN) {
+        job = call->session->blocked->owner;
+        /* The server may have begun to load, or lost its role. */
+        enum hook_rank refuser;
+        const char *refusal = exec_ask_gates(runner->exec, call, HOOK_NONE, &refuser);
+        if (refusal) buf_append_str(&job->run.error, refusal);
+    } else {
+        job = mem_alloc(sizeof(*job));
+        *job = (struct job){.run = {.catalog = runner->catalog, .is_partial = is_partial}};
+        parse_request(&job->run, part->command, call->argv + part->first + 1,
+                      (size_t)(call->argc - part->first - 1));
+    }
+    job->run.statistics = part->statistics;
+    if (job->run.error.len)
+        resp_error_slice(call->reply, buf_slice(&job->run.error));
+    else if (run_job(runner, job, call, part->may_block))
+        return;
+    destroy_job(job);
+}
+
+void search_runner_reply_part(struct search_runner *runner, struct call *call,
+                              const struct search_part *part) {
+    serve(runner, call, part, true);
+}
+
+static void cmd_query(struct call *call) {
+    serve(call->module, call, &(struct search_part){.command = call->spec->id, .may_block = true}, false);
+}
+
+/* --- FT.EXPLAIN and FT.EXPLAINCLI --- */
+
+static void reply_lines(struct resp_writer *out, struct buf *text) {
+    size_t count = 1;
+    for (char *c = text->ptr; c < text->ptr + text->len; c++) {
+        if (*c == '\r' || *c == '\0') *c = ' ';
+        count += *c == '\n';
+    }
+    resp_array(out, count);
+    buf_cstr(text);
+    for (char *rest = text->ptr; rest;)
+        resp_simple(out, strsep(&rest, "\n"));
+}
+
+/* The options are those of FT.SEARCH, or else those of FT.AGGREGATE. */
+static void cmd_explain(struct call *call) {
+    struct search_run run = {.catalog = ((struct search_runner *)call->module)->catalog};
+    struct buf text = {0};
+    if (!parse_request(&run, CMD_FT_SEARCH, call->argv + 1, (size_t)call->argc - 1)) {
+        buf_clear(&run.error);
+        parse_request(&run, CMD_FT_AGGREGATE, call->argv + 1, (size_t)call->argc - 1);
+    }
+    if (!run.request || !search_run_explain(&run, call, &text))
+        resp_error_slice(call->reply, buf_slice(&run.error));
+    else if (call->spec->id == CMD_FT_EXPLAIN)
+        resp_bulk_slice(call->reply, buf_slice(&text));
+    else
+        reply_lines(call->reply, &text);
+    buf_deinit(&text);
+    search_run_deinit(&run);
+}
+
+/* --- the module --- */
+
+static void bind_commands(void *self, struct exec *exec) {
+    static const struct command_binding bindings[] = {
+        {CMD_FT_AGGREGATE, cmd_query}, {CMD_FT_EXPLAIN, cmd_explain}, {CMD_FT_EXPLAINCLI, cmd_explain},
+        {CMD_FT_HYBRID, cmd_query},    {CMD_FT_PROFILE, cmd_query},   {CMD_FT_SEARCH, cmd_query},
+        COMMAND_BINDINGS_END};
+    struct search_runner *runner = self;
+    runner->exec = exec;
+    list_init(&runner->runs);
+    exec_bind(exec, bindings, runner);
+}
+
+static int64_t next_due_us(void *self, const struct loop *loop) {
+    struct search_runner *runner = self;
+    LIST_FOR(link, next, &runner->runs) {
+        if (LIST_OWNER(link, struct job, link)->is_ready) return 0;
+    }
+    return list_empty(&runner->runs) ? MODULE_IDLE : POLL_US;
+}
+
+static void run_next_slice(void *self, struct loop *loop) {
+    struct search_runner *runner = self;
+    if (list_empty(&runner->runs)) return;
+    struct job *job = LIST_OWNER(runner->runs.next, struct job, link);
+    if (!job->session->blocked ||
+        job->session->blocked->owner != job) { /* CLIENT UNBLOCK or a change of role has answered */
+        destroy_job(job);
+        return;
+    }
+    list_remove(&job->link);
+    list_append(&runner->runs, &job->link);
+    job->is_ready = false;
+    exec_try_again(runner->exec, job->session);
+}
+
+static void forget_session(void *self, struct session *s) {
+    LIST_FOR(link, next, &((struct search_runner *)self)->runs) {
+        struct job *job = LIST_OWNER(link, struct job, link);
+        if (job->session == s) destroy_job(job);
+    }
+}
+
+const struct module search_runner_module = {.bind = bind_commands,
+                                            .next_due_us = next_due_us,
+                                            .step[STAGE_BEFORE_REQUESTS] = run_next_slice,
+                                            .session_gone = forget_session};

@@ -1,0 +1,34 @@
+/* The commands that query an index, and the queries that need more than one slice. */
+#ifndef TORC_SEARCH_RUN_RUNNER_H
+#define TORC_SEARCH_RUN_RUNNER_H
+
+#include "common/base/list.h"
+#include "server/keyspace/request/call.h"
+#include "server/module/module.h"
+
+struct search_runner {
+    struct search_catalog *catalog; /* borrowed, as is exec */
+    struct exec *exec;
+    struct link runs; /* of blocked sessions; the first gets the next slice */
+};
+
+extern const struct module search_runner_module; /* self: the struct above */
+
+/* A request for one shard's part of a query. */
+struct search_part {
+    unsigned command;        /* the id of FT.SEARCH, FT.AGGREGATE, FT.HYBRID or FT.PROFILE */
+    int first;               /* the position of that command's name among the call's arguments */
+    struct slice statistics; /* those of all shards, joined; empty in the first round */
+    bool may_block;
+};
+
+/* Replies with one of these, or blocks the call, whose handler then runs again and must repeat this call:
+ *
+ *      a bulk string       the pipeline's part
+ *      an array of two     for FT.PROFILE: that, and this shard's profile
+ *      an array of one     this shard's statistics, if the scores need some and none were given
+ *      an error            WOULDBLOCK if it may not block and one slice is not enough */
+void search_runner_reply_part(struct search_runner *runner, struct call *call,
+                              const struct search_part *part);
+
+#endif

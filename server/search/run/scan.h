@@ -1,0 +1,36 @@
+/* Runs one query, and pushes its matches into a pipeline. */
+#ifndef TORC_SEARCH_RUN_SCAN_H
+#define TORC_SEARCH_RUN_SCAN_H
+
+#include "common/search/pipeline.h"
+#include "server/search/run/source.h"
+
+struct search_scan {
+    struct search_query query;
+    struct search_scorer scorer;
+    /* Set by the caller, and borrowed: */
+    struct search_index_source *source;
+    struct search_pipeline *pipeline;
+    const struct acl_user *user; /* for this slice; NULL: may read all keys */
+    enum search_leg leg;
+
+    enum { SCAN_RANGES, SCAN_DOCUMENTS, SCAN_OFFERS, SCAN_NEIGHBOURS, SCAN_DONE } phase;
+    uint64_t planned_version, seen_version; /* of the index */
+    uint64_t next_check;                    /* of the budget, as the query's work */
+    size_t ranges_done;
+    uint32_t next_document;
+    struct buf candidates; /* the documents that pass a KNN filter */
+    size_t candidates_max;
+    bool has_offered; /* KNN considers only those */
+    uint64_t matches;
+};
+
+void search_scan_deinit(struct search_scan *scan);
+/* After the expansion. */
+void search_scan_plan(struct search_scan *scan);
+/* Makes it push all matches again. */
+void search_scan_restart(struct search_scan *scan);
+/* True: it is done, or the query or the pipeline has failed. The index may change between calls. */
+bool search_scan_step(struct search_scan *scan, struct budget *budget);
+
+#endif
