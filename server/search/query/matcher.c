@@ -5,12 +5,17 @@
  * A node that begins resets its children, and a term that begins finds its postings again if the index has
  * changed. So a rewind touches only what is used afterwards. */
 #include "server/search/query/matcher.h"
+#include "common/base/mem.h"
 #include <stdlib.h>
 #include <sys/param.h>
+
+#define PREFETCH_AHEAD 4
 
 /* Costs, in about nanoseconds. */
 #define FILL_COST_MAX  1000000 /* for all bitmaps of a query; further sets test each document */
 #define TEST_COST      16
+#define SEEK_COST      40
+#define POSTING_COST   2
 #define POINT_COST     50
 #define COUNT_COST     500
 #define TESTED_VECTORS 1000 /* with so few candidates, a vector range does not search its index */
@@ -90,10 +95,10 @@ static void estimate(struct planner *p, struct search_node *node) {
 }
 
 static uint64_t *create_bitmap(struct search_query *query, struct search_node *node) {
-    node->set.version = query->index->version;
-    node->set.end = query->index->documents->end;
-    return node->set.bits =
-               search_arena_zalloc(&query->arena, ((size_t)node->set.end / 64 + 1) * sizeof(uint64_t));
+    node->bitmap.version = query->index->version;
+    node->bitmap.end = query->index->documents->end;
+    return node->bitmap.bits =
+               search_arena_zalloc(&query->arena, ((size_t)node->bitmap.end / 64 + 1) * sizeof(uint64_t));
 }
 
 static void fill_keys(struct search_query *query, uint64_t *bits) {
@@ -112,18 +117,49 @@ static bool pays_to_fill(struct planner *p, const struct search_node *node, int6
     return true;
 }
 
+static bool is_union_of_terms(const struct search_node *node) {
+    if (node->kind != SEARCH_NODE_OR)
+        return node->kind == SEARCH_NODE_TERM || node->kind == SEARCH_NODE_PATTERN;
+    for (uint32_t i = 0; i < node->child_count; i++)
+        if (!is_union_of_terms(node->children[i])) return false;
+    return true;
+}
+
+static void fill_term(void *bits, struct search_node *node) {
+    if (node->kind != SEARCH_NODE_TERM || !node->term.found) return;
+    search_reader_open(&node->term.reader, &node->term.found->postings, 0);
+    search_reader_fill(&node->term.reader, 0, SEARCH_NO_DOCUMENT, bits);
+}
+
+/* Two lists of similar length are intersected faster as bitmaps than by seeking in turns. */
+static void fill_candidates(struct planner *p, struct search_node *node, uint32_t candidates) {
+    struct search_node *first = search_order_child(node, 0), *second = search_order_child(node, 1);
+    uint32_t words = p->query->index->documents->end / 64 + 1;
+    int64_t cost = ((int64_t)first->estimate + second->estimate + words) * POSTING_COST;
+    if (cost > p->fill_cost_left || cost > (int64_t)MIN(candidates, first->estimate) * SEEK_COST) return;
+    if (!is_union_of_terms(first) || !is_union_of_terms(second)) return;
+    p->fill_cost_left -= cost;
+    uint64_t *bits = create_bitmap(p->query, node), *others = mem_zalloc(words * sizeof(*others));
+    search_node_each_scored(first, fill_term, bits);
+    search_node_each_scored(second, fill_term, others);
+    for (uint32_t i = 0; i < words; i++)
+        bits[i] &= others[i];
+    mem_free(others);
+}
+
 /* The node will be asked about `candidates` documents, unless it can skip some. */
-static void fill_sets(struct planner *p, struct search_node *node, uint32_t candidates) {
+static void fill_bitmaps(struct planner *p, struct search_node *node, uint32_t candidates) {
     struct search_query *query = p->query;
     if (node->kind == SEARCH_NODE_RANGE && pays_to_fill(p, node, 1, candidates))
         search_range_fill(query->index, node->field->number, node->set.range, create_bitmap(query, node));
     if (node->kind == SEARCH_NODE_CIRCLE && pays_to_fill(p, node, POINT_COST, candidates))
         search_circle_fill(query->index, node->field->number, &node->set.circle, create_bitmap(query, node));
+    if (node->kind == SEARCH_NODE_AND && node->child_count > 1) fill_candidates(p, node, candidates);
     if (node->kind == SEARCH_NODE_KEYS) fill_keys(query, create_bitmap(query, node));
     if (node->kind == SEARCH_NODE_VECTOR_RANGE && (candidates >= TESTED_VECTORS || node == query->root))
         create_bitmap(query, node);
     for (uint32_t i = 0; i < node->child_count; i++) {
-        fill_sets(p, search_order_child(node, i), candidates);
+        fill_bitmaps(p, search_order_child(node, i), candidates);
         if (node->kind == SEARCH_NODE_AND) candidates = MIN(candidates, node->estimate);
     }
 }
@@ -131,7 +167,7 @@ static void fill_sets(struct planner *p, struct search_node *node, uint32_t cand
 void search_matcher_plan(struct search_query *query) {
     struct planner p = {query, FILL_COST_MAX};
     estimate(&p, query->root);
-    fill_sets(&p, query->root, query->index->documents->count);
+    fill_bitmaps(&p, query->root, query->index->documents->count);
 }
 
 /* --- leaves --- */
@@ -148,6 +184,11 @@ static inline uint64_t advance_term(struct search_query *query, struct search_no
                            document);
     } else if (search_reader_next(reader) < document) {
         search_reader_seek(reader, document);
+    } else if (reader->at + PREFETCH_AHEAD < reader->count && !reader->is_wide &&
+               reader->document != SEARCH_NO_DOCUMENT) {
+        /* A list that skips nothing leads the walk, so its next documents will probably be scored. */
+        __builtin_prefetch(search_document(query->index->documents,
+                                           reader->base + reader->offsets[reader->at + PREFETCH_AHEAD]));
     }
     if (node->fields == SEARCH_ALL_FIELDS || reader->document == SEARCH_NO_DOCUMENT)
         return search_state_at(reader->document);
@@ -156,12 +197,16 @@ static inline uint64_t advance_term(struct search_query *query, struct search_no
     return verdict(reader->document, (posting.fields & node->fields) != 0);
 }
 
+static bool has_current_bitmap(const struct search_query *query, const struct search_node *node) {
+    return node->bitmap.bits && node->bitmap.version == query->index->version;
+}
+
 static uint32_t next_bit(struct search_query *query, const struct search_node *node, uint32_t from) {
-    if (from >= node->set.end) return SEARCH_NO_DOCUMENT;
+    if (from >= node->bitmap.end) return SEARCH_NO_DOCUMENT;
     uint32_t at = from / 64;
-    uint64_t word = node->set.bits[at] & UINT64_MAX << from % 64;
-    while (!word && at < node->set.end / 64)
-        word = node->set.bits[++at];
+    uint64_t word = node->bitmap.bits[at] & UINT64_MAX << from % 64;
+    while (!word && at < node->bitmap.end / 64)
+        word = node->bitmap.bits[++at];
     query->work += (at - from / 64) / 16;
     return word ? at * 64 + (uint32_t)__builtin_ctzll(word) : SEARCH_NO_DOCUMENT;
 }
@@ -169,8 +214,7 @@ static uint32_t next_bit(struct search_query *query, const struct search_node *n
 static uint64_t advance_numbers(struct search_query *query, const struct search_node *node,
                                 uint32_t document) {
     const struct search_index *index = query->index;
-    if (node->set.bits && node->set.version == index->version)
-        return search_state_at(next_bit(query, node, document));
+    if (has_current_bitmap(query, node)) return search_state_at(next_bit(query, node, document));
     return verdict(document,
                    node->kind == SEARCH_NODE_RANGE
                        ? search_range_has(index, node->field->number, node->set.range, document)
@@ -179,12 +223,12 @@ static uint64_t advance_numbers(struct search_query *query, const struct search_
 
 static uint64_t advance_vector_range(struct search_query *query, const struct search_node *node,
                                      uint32_t document) {
-    if (node->set.bits && node->set.version == query->index->version) {
+    if (has_current_bitmap(query, node)) {
         uint32_t next = next_bit(query, node, document);
         if (next != document) return search_state_before(next);
-    } else if (node->set.bits &&
-               search_document(query->index->documents, document)->record->changed <= node->set.version) {
-        if (!(node->set.bits[document / 64] >> document % 64 & 1)) return verdict(document, false);
+    } else if (node->bitmap.bits &&
+               search_document(query->index->documents, document)->record->changed <= node->bitmap.version) {
+        if (!(node->bitmap.bits[document / 64] >> document % 64 & 1)) return verdict(document, false);
     }
     struct search_vector_clause *clause = node->set.vector;
     query->work += clause->field->space.dimensions / 16;
@@ -206,6 +250,8 @@ static inline uint64_t advance(struct search_query *query, struct search_node *n
 
 static uint64_t advance_intersection(struct search_query *query, struct search_node *node,
                                      uint32_t document) {
+    uint32_t candidate = has_current_bitmap(query, node) ? next_bit(query, node, document) : document;
+    if (candidate != document) return search_state_before(candidate);
     for (uint32_t i = 0; i < node->child_count; i++) {
         uint64_t state = advance(query, search_order_child(node, i), document);
         if (state != search_state_at(document)) return search_state_before(search_state_document(state));

@@ -5,7 +5,7 @@
 #include "server/search/query/position.h"
 
 /* Once, after the expansion: finds the terms, and chooses how each node is evaluated. A vector range that
- * then has `bits` expects the caller to set those of its hits. */
+ * then has a bitmap expects the caller to set the bits of its hits. */
 void search_matcher_plan(struct search_query *query);
 
 /* Needed before a lower document than the last one, and after any change of the index. */

@@ -63,6 +63,12 @@ struct search_node {
     int32_t slop;
     bool in_order, sets_order, is_phrase, is_verbatim, is_expanded, has_attributes;
     uint64_t advances; /* for FT.PROFILE */
+    /* The matches of a set, or the candidates of an intersection, at one version of the index. */
+    struct {
+        uint64_t *bits; /* NULL: each document is tested */
+        uint64_t version;
+        uint32_t end;
+    } bitmap;
     union {
         struct {
             struct search_reader reader;
@@ -80,23 +86,17 @@ struct search_node {
             enum search_pattern pattern;
             unsigned distance;
         } group;
-        struct {
-            uint64_t
-                *bits; /* the matches below `end` at this version of the index; NULL: test each document */
-            uint64_t version;
-            uint32_t end;
-            union {
-                struct {
-                    struct search_range range, written;
-                    bool excludes_min, excludes_max;
-                };
-                struct {
-                    struct search_circle circle;
-                    double radius;
-                    const char *unit;
-                };
-                struct search_vector_clause *vector;
+        union {
+            struct {
+                struct search_range range, written;
+                bool excludes_min, excludes_max;
             };
+            struct {
+                struct search_circle circle;
+                double radius;
+                const char *unit;
+            };
+            struct search_vector_clause *vector;
         } set;
     };
 };

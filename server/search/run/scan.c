@@ -119,12 +119,12 @@ void search_scan_plan(struct search_scan *scan) {
 static bool fill_ranges(struct search_scan *scan, struct budget *budget) {
     for (; scan->ranges_done < scan->query.range_count; scan->ranges_done++) {
         struct search_vector_clause *range = scan->query.ranges[scan->ranges_done];
-        uint64_t *bits = range->node->set.bits;
+        uint64_t *bits = range->node->bitmap.bits;
         for (struct vector_hit hit; bits;) {
             enum vector_search_status status = vector_search_next(range->search, budget, &hit);
             if (status == VECTOR_SEARCH_END) break;
             if (status == VECTOR_SEARCH_AGAIN) return false;
-            if (hit.label < range->node->set.end) bits[hit.label / 64] |= (uint64_t)1 << hit.label % 64;
+            if (hit.label < range->node->bitmap.end) bits[hit.label / 64] |= (uint64_t)1 << hit.label % 64;
             if (!may_go_on(scan, budget)) return false;
         }
     }
