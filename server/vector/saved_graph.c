@@ -2,7 +2,7 @@
  *
  *      match     each stored vector takes a saved node with its fingerprint
  *      check     a node that has lost many neighbours is given up
- *      spread    breadth first from the highest node, each is linked to its neighbours that came before it
+ *      spread    breadth first from a well linked node, each is linked to the neighbours before it
  *
  * The graph is thus valid and connected after each step, whatever was saved. The index links the remaining
  * vectors as new ones. */
@@ -24,7 +24,7 @@ struct saved_node {
     uint32_t saved_id;
     uint32_t id; /* in the graph; GRAPH_NONE unless it is matched */
     uint8_t level;
-    bool is_wanted; /* it has passed the check, and was not yet queued */
+    bool is_wanted; /* it has passed the check, and waits to be queued */
     uint32_t layers[];
 };
 
@@ -36,6 +36,7 @@ struct saved_graph {
     bool is_matched;
     struct saved_node *unchecked;
     struct saved_node *queue, *queue_last;
+    uint32_t start_neighbours;
     size_t drain_cursors[2];
 };
 
@@ -189,8 +190,9 @@ static void check_next(struct saved_graph *saved) {
         present += other && other->id != GRAPH_NONE;
     }
     node->is_wanted = present * 100 >= count * PRESENT_PERCENT;
-    if (node->is_wanted && (!saved->queue || node->level > saved->queue->level))
-        saved->queue = saved->queue_last = node;
+    if (!node->is_wanted || present < saved->start_neighbours) return;
+    saved->start_neighbours = present;
+    saved->queue = saved->queue_last = node;
 }
 
 /* Its vector may have been removed since it was matched. */
@@ -213,25 +215,38 @@ static void restore_link(struct graph *graph, const struct saved_node *node, uin
         graph_connect(graph, node->id, other, layer, graph_distance(graph, node->id, other));
 }
 
-static void spread_next(struct saved_graph *saved, struct vector_store *store) {
-    struct saved_node *node = saved->queue;
-    node->is_wanted = false;
-    bool is_stored = is_present(store, node);
-    if (is_stored && store->graph.entry == GRAPH_NONE) graph_place(&store->graph, node->id, node->level, 0);
+static void restore_node(const struct saved_graph *saved, struct vector_store *store,
+                         const struct saved_node *node) {
+    if (store->graph.entry == GRAPH_NONE) graph_place(&store->graph, node->id, node->level, 0);
     const uint32_t *word = node->layers;
     for (unsigned layer = 0; layer <= node->level; layer++) {
         for (uint32_t left = *word++; left > 0; left--) {
-            struct saved_node *other = find_id(saved, *word++);
-            if (other && other->is_wanted && layer == 0) {
-                other->is_wanted = false;
-                saved->queue_last->next = other;
-                saved->queue_last = other;
-            } else if (is_stored && is_present(store, other)) {
+            const struct saved_node *other = find_id(saved, *word++);
+            if (other && !other->is_wanted && is_present(store, other))
                 restore_link(&store->graph, node, other->id, layer);
-            }
         }
     }
+}
+
+static void queue_neighbours(struct saved_graph *saved, const struct saved_node *node) {
+    for (uint32_t i = 1; i <= node->layers[0]; i++) {
+        struct saved_node *other = find_id(saved, node->layers[i]);
+        if (!other || !other->is_wanted) continue;
+        other->is_wanted = false;
+        saved->queue_last->next = other;
+        saved->queue_last = other;
+    }
+}
+
+/* A node that finds no linked neighbour waits until another one queues it. */
+static void spread_next(struct saved_graph *saved, struct vector_store *store) {
+    struct saved_node *node = saved->queue;
+    bool is_stored = is_present(store, node);
+    if (is_stored) restore_node(saved, store, node);
+    node->is_wanted = is_stored && !graph_node(&store->graph, node->id)->is_linked;
+    if (!node->is_wanted) queue_neighbours(saved, node);
     saved->queue = node->next;
+    node->next = NULL;
 }
 
 bool saved_graph_restore_step(struct saved_graph *saved, struct vector_store *store) {
