@@ -129,6 +129,7 @@ static void register_state(struct server *s) {
     state_register(ks, &resolutions_state, &s->transactions.stuck.resolutions);
     state_register(ks, &receipts_state, s->receipts);
     state_register(ks, &search_catalog_state, &s->search.catalog);
+    state_register(ks, &search_graphs_state, &s->search.graphs);
 }
 
 static void reset_stats(void *owner) {

@@ -320,6 +320,7 @@ bool walk_step(struct keyspace *ks, size_t budget) {
         } else if (step_tables(w)) {
             budget--;
         } else if (list_empty(&w->queue) && is_ready(w)) { /* not where it rests after its last key */
+            if (w->sink && w->sink->after_keys && !w->second && w->sink->after_keys(w->sink->owner)) break;
             finish(w);
             return false;
         }

@@ -49,6 +49,8 @@ struct walk_sink {
     bool (*ready)(void *owner);
     /* All databases are about to be emptied; NULL: that is no concern, all is kept until it was visited. */
     void (*flushed)(void *owner);
+    /* Steps of the sink's own after the last key, until it returns false. NULL, or a diverted walk: none. */
+    bool (*after_keys)(void *owner);
     /* The walk is over; `aborted` NULL: everything was handed over, otherwise why not. */
     void (*end)(void *owner, const char *aborted);
 };

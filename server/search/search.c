@@ -10,14 +10,16 @@
 
 #define PURGE_REST_US 1000
 
-void search_start(struct search *search, const struct loop *loop, const bool *loading) {
+void search_start(struct search *search, const struct loop *loop, struct logger *log, const bool *loading) {
     search->catalog.ks = loop->keyspace;
     search->catalog.loading = loading;
     search->catalog.measured = loop->measured;
+    search->graphs = (struct search_graphs){.catalog = &search->catalog, .log = log};
     search->runner.catalog = &search->catalog;
 }
 
 void search_deinit(struct search *search) {
+    search_graphs_deinit(&search->graphs);
     search_catalog_deinit(&search->catalog);
 }
 
@@ -65,11 +67,14 @@ static void write_indexes(struct buf *out, void *catalog) {
 
 static void write_totals(struct buf *out, void *catalog) {
     const struct search_catalog *c = catalog;
-    unsigned long long documents = 0, bytes = 0, building = 0, failures = 0;
+    unsigned long long documents = 0, bytes = 0, building = 0, failures = 0, unlinked = 0, restored = 0;
     for (size_t i = 0; i < c->count; i++) {
         const struct search_index *index = c->definitions[i]->index;
         documents += index->documents->count;
-        bytes += search_index_stats(index).total_bytes;
+        struct search_index_stats stats = search_index_stats(index);
+        bytes += stats.total_bytes;
+        unlinked += stats.unlinked_vectors;
+        restored += stats.restored_vectors;
         building += search_index_is_building(index);
         failures += index->failures.count;
     }
@@ -78,6 +83,7 @@ static void write_totals(struct buf *out, void *catalog) {
                "search_used_memory_indexes:%llu\r\nsearch_errors_indexing_failures:%llu\r\nsearch_"
                "definitions_version:%llu\r\n",
                c->count, building, documents, bytes, failures, (unsigned long long)c->version);
+    buf_printf(out, "search_vectors_unlinked:%llu\r\nsearch_vectors_restored:%llu\r\n", unlinked, restored);
     write_indexes(out, catalog);
 }
 
@@ -91,6 +97,7 @@ static void register_info(void *self, struct info_registry *registry) {
 
 static int64_t next_due_us(void *self, const struct loop *loop) {
     const struct search_catalog *c = &((const struct search *)self)->catalog;
+    if (search_graphs_have_work(&((const struct search *)self)->graphs)) return 0;
     if (c->indexer == NULL || *c->loading) return MODULE_IDLE;
     if (search_indexer_has_work(c->indexer)) return 0;
     return c->expired || c->holds_purge ? PURGE_REST_US : MODULE_IDLE;
@@ -98,6 +105,7 @@ static int64_t next_due_us(void *self, const struct loop *loop) {
 
 static void work(void *self, struct loop *loop) {
     struct search_catalog *c = &((struct search *)self)->catalog;
+    search_graphs_step(&((struct search *)self)->graphs);
     if (c->indexer == NULL || *c->loading) return;
     if (c->holds_purge && c->purge_blocked_ms != c->ks->now_ms) {
         c->holds_purge = false;

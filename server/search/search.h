@@ -4,16 +4,18 @@
 
 #include "server/module/module.h"
 #include "server/search/catalog/catalog.h"
+#include "server/search/graphs.h"
 #include "server/search/run/runner.h"
 
 struct search {
     struct search_catalog catalog;
+    struct search_graphs graphs;
     struct search_runner runner;
     struct conf *conf;  /* borrowed */
     bool checks_expiry; /* in the next turn that may change data */
 };
 
-void search_start(struct search *search, const struct loop *loop, const bool *loading);
+void search_start(struct search *search, const struct loop *loop, struct logger *log, const bool *loading);
 void search_deinit(struct search *search);
 
 extern const struct module search_module; /* self: the struct search */

@@ -3,6 +3,7 @@
  * A document is often written again with the same vector. So the nodes of the label that was removed last
  * stay in the graph without a label until the next change, which may take them back. */
 #include "common/base/mem.h"
+#include "server/ds/budget.h"
 #include "server/vector/graph_link.h"
 #include "server/vector/saved_graph.h"
 #include "server/vector/vector_index_int.h"
@@ -136,6 +137,16 @@ size_t vector_index_memory(const struct vector_index *index) {
            (index->store.buffers ? mem_usable(index->store.buffers) : 0);
 }
 
+bool vector_index_compact(struct vector_index *index, uint32_t *cursor, size_t *budget) {
+    struct graph *graph = &index->store.graph;
+    if (*cursor == 0) segvec_compact(&index->first_nodes);
+    for (; *cursor < graph_id_limit(graph) && *budget; ++*cursor) {
+        graph_compact(graph, *cursor);
+        budget_spend(budget, 1 + graph->payload_bytes / BUDGET_COPY_BYTES);
+    }
+    return *cursor >= graph_id_limit(graph);
+}
+
 /* --- linking in the background --- */
 
 void vector_index_defer(struct vector_index *index) {
@@ -148,6 +159,10 @@ size_t vector_index_unlinked_count(const struct vector_index *index) {
 
 size_t vector_index_restored_count(const struct vector_index *index) {
     return index->restored_count;
+}
+
+bool vector_index_is_restoring(const struct vector_index *index) {
+    return index->saved != NULL;
 }
 
 bool vector_index_has_work(const struct vector_index *index) {

@@ -35,6 +35,9 @@ void vector_index_remove(struct vector_index *index, uint32_t label);
 bool vector_index_has(const struct vector_index *index, uint32_t label);
 size_t vector_index_count(const struct vector_index *index); /* of vectors */
 size_t vector_index_memory(const struct vector_index *index);
+/* Moves vectors out of slabs that are being evacuated, until the budget (decreased) is spent. The cursor
+ * starts as 0. True: it is through. */
+bool vector_index_compact(struct vector_index *index, uint32_t *cursor, size_t *budget);
 
 /* For an empty index that is about to get existing keys: until the first vector_index_step, new vectors are
  * only stored. Searches are complete at all times, because they scan while the graph is incomplete. */
@@ -49,6 +52,7 @@ bool vector_index_save(const struct vector_index *index, uint32_t *cursor, struc
 /* Takes a saved graph, whose links the next steps use for the vectors that the index then has. False: it is
  * not taken, because the index is not deferring. */
 bool vector_index_restore(struct vector_index *index, struct saved_graph *saved);
+bool vector_index_is_restoring(const struct vector_index *index);
 /* The vectors that wait to be linked, and those that were linked from a saved graph. */
 size_t vector_index_unlinked_count(const struct vector_index *index);
 size_t vector_index_restored_count(const struct vector_index *index);

@@ -49,6 +49,8 @@ void compact_scan_rewind(struct compact_scan *scan) {
     scan->db = 0;
     scan->table = 0;
     scan->bucket = 0;
+    scan->state_kind = 0;
+    scan->state_cursor = (struct state_cursor){0};
 }
 
 static void count_key(struct compact_scan *scan, bool moved) {
@@ -109,6 +111,15 @@ static void continue_database(struct step *step) {
     budget_spend(&step->budget, 1);
 }
 
+static void continue_state(struct step *step) {
+    struct compact_scan *scan = step->scan;
+    const struct state_entry *entry = &scan->keyspace->states[scan->state_kind];
+    if (entry->kind->compact && !entry->kind->compact(entry->owner, &scan->state_cursor, &step->budget))
+        return;
+    scan->state_kind++;
+    scan->state_cursor = (struct state_cursor){0};
+}
+
 bool compact_scan_step(struct compact_scan *scan, size_t budget, size_t fields_max) {
     struct step step = {scan, slab_pool_evacuation(scan->keyspace->account->slabs), budget, fields_max};
     while (step.budget > 0) {
@@ -116,6 +127,8 @@ bool compact_scan_step(struct compact_scan *scan, size_t budget, size_t fields_m
             continue_value(&step);
         else if (scan->db < scan->keyspace->databases_end)
             continue_database(&step);
+        else if (scan->state_kind < scan->keyspace->state_count)
+            continue_state(&step);
         else
             return false;
     }

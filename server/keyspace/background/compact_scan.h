@@ -4,15 +4,15 @@
 #define TORC_KEYSPACE_COMPACT_SCAN_H
 
 #include "common/base/list.h"
-#include <stdint.h>
-
-struct keyspace;
+#include "server/keyspace/state/registry.h"
 
 struct compact_scan {
     struct keyspace *keyspace; /* borrowed */
     int db;
     uint32_t table;
     size_t bucket;
+    size_t state_kind; /* in the registry, which follows the keys */
+    struct state_cursor state_cursor;
     struct link unfinished;        /* large values that need more steps; owned */
     uint64_t key_hits, key_misses; /* keys of which something was moved, and the others */
 };

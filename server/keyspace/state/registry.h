@@ -27,6 +27,12 @@ typedef void state_visitor(void *arg, const struct state_kind *kind, struct slic
 
 typedef void state_command_visitor(void *arg, int db, const struct slice *argv, int argc);
 
+/* A position in the state of a kind. It starts as zero, and only the kind interprets it. */
+struct state_cursor {
+    uint64_t item, item_id;
+    uint32_t part, offset;
+};
+
 /* Every callback gets the owner that was registered with the kind. */
 struct state_kind {
     const char *name;       /* of its aux fields, and the first word of its messages */
@@ -35,6 +41,8 @@ struct state_kind {
     bool (*is_dispensable)(void *owner);
     void (*each)(void *owner, state_visitor *visit, void *arg);
     void (*flush)(void *owner, int db); /* for FLUSHDB and FLUSHALL; NULL: the items stay */
+    /* For state in slabs: as `compact` of struct value_ops. May be NULL. */
+    bool (*compact)(void *owner, struct state_cursor *cursor, size_t *budget);
 
     /* --- snapshots and full syncs --- */
     bool is_rdb_function; /* its items are saved under the FUNCTION opcode, not as aux fields */
@@ -48,6 +56,9 @@ struct state_kind {
     bool is_never_saved; /* `each` shows none of its items, so `clear` is called whatever the new data has */
     /* For a kind on which the shadow's keys depend: sees each item as it arrives. False drops the item. */
     bool (*stage)(struct shadow *shadow, struct slice text);
+    /* For large state that can be derived from the keys: a snapshot calls it in slices after its last key,
+     * until it returns false. What a call appends to `text` becomes an aux field. May be NULL. */
+    bool (*next_hint)(void *owner, struct state_cursor *cursor, struct buf *text);
     const char *digest_name; /* in common/record/hash_tree.h; NULL: replicas may differ from their primary */
 
     /* --- the journal, and an AOF base of commands --- */

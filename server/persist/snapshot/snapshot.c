@@ -74,6 +74,8 @@ struct snapshot {
     struct buf piece; /* for the target: owned, the job's while one is out */
     char error[256];
     size_t keys, keys_total;
+    size_t hint_kind; /* in the registry */
+    struct state_cursor hint_cursor;
     struct io_timer rest; /* for tests: until the next key */
     int64_t rest_until_us;
     void (*done)(void *owner, const char *error);
@@ -521,6 +523,24 @@ static void put_header(struct snapshot *s) {
     }
 }
 
+static bool put_next_hint(void *owner) {
+    struct snapshot *s = owner;
+    const struct keyspace *ks = s->conf.keyspace;
+    for (; s->hint_kind < ks->state_count; s->hint_kind++, s->hint_cursor = (struct state_cursor){0}) {
+        const struct state_entry *entry = &ks->states[s->hint_kind];
+        struct buf text = {0};
+        if (!entry->kind->next_hint || !entry->kind->next_hint(entry->owner, &s->hint_cursor, &text))
+            continue;
+        struct mem_account *outer = mem_account_enter(s->conf.account);
+        if (s->main.out.bytes.len + text.len > CHUNK_BYTES) push(s);
+        if (text.len) put_aux(s, entry->kind->name, buf_slice(&text));
+        mem_account_enter(outer);
+        buf_deinit(&text);
+        return true;
+    }
+    return false;
+}
+
 static void rested(struct io_timer *timer) {
     /* Nothing but a turn of the loop was wanted. */
 }
@@ -561,6 +581,7 @@ struct snapshot *snapshot_begin(const struct snapshot_conf *conf,
                                  .forget = sink_forget,
                                  .ready = sink_ready,
                                  .flushed = conf->aof_base ? NULL : sink_flushed,
+                                 .after_keys = put_next_hint,
                                  .end = sink_end};
     bool begun = walk_begin(conf->keyspace, &s->sink);
     must(begun);

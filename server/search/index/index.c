@@ -383,7 +383,10 @@ struct search_index_stats search_index_stats(const struct search_index *index) {
     for (uint32_t i = 0; i < c->schema->field_count; i++) {
         const struct vector_index *vectors = c->fields[i].vectors;
         stats.records += vectors ? vector_index_count(vectors) : c->fields[i].order.count;
-        if (vectors) stats.vector_bytes += vector_index_memory(vectors);
+        if (vectors == NULL) continue;
+        stats.vector_bytes += vector_index_memory(vectors);
+        stats.unlinked_vectors += vector_index_unlinked_count(vectors);
+        stats.restored_vectors += vector_index_restored_count(vectors);
     }
     stats.total_bytes = stats.document_bytes + stats.term_bytes + stats.number_bytes + stats.sortable_bytes +
                         stats.vector_bytes;

@@ -70,6 +70,7 @@ bool search_index_sort_text(const struct search_index *index, uint32_t field, ui
 
 struct search_index_stats {
     uint64_t terms, records, positions, position_bytes, blocks;
+    uint64_t unlinked_vectors, restored_vectors; /* not yet in their graph; linked from a saved one */
     /* `total_bytes` is the sum of the others. */
     size_t total_bytes, document_bytes, term_bytes, number_bytes, sortable_bytes, vector_bytes;
 };
