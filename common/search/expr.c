@@ -6,6 +6,8 @@
 #include <ctype.h>
 #include <math.h>
 
+#define READ_BYTES_MAX ((size_t)32 << 20)
+
 enum operation {
     OP_LITERAL,
     OP_PROPERTY,
@@ -255,17 +257,17 @@ struct evaluation {
     const struct search_value *properties;
     struct search_arena *scratch;
     struct buf *error;
+    size_t read_bytes; /* bounds the time for one row, in which a query cannot yield */
 };
 
-static bool evaluate(const struct evaluation *e, const struct search_expr_node *node,
-                     struct search_value *result);
+static bool evaluate(struct evaluation *e, const struct search_expr_node *node, struct search_value *result);
 
 static bool give(struct search_value *result, double number) {
     *result = search_value_number(number);
     return true;
 }
 
-static bool evaluate_call(const struct evaluation *e, const struct search_expr_node *node,
+static bool evaluate_call(struct evaluation *e, const struct search_expr_node *node,
                           struct search_value *result) {
     if (node->function->form == SEARCH_FORM_CASE)
         return evaluate(e, &node->operands[0], result) &&
@@ -285,7 +287,7 @@ static bool evaluate_call(const struct evaluation *e, const struct search_expr_n
 }
 
 /* Beside a number, a string is compared as a number. As in RediSearch, NaN equals every number. */
-static bool compare(const struct evaluation *e, enum operation operation, struct search_value a,
+static bool compare(struct evaluation *e, enum operation operation, struct search_value a,
                     struct search_value b, struct search_value *result) {
     int order;
     double x, y;
@@ -311,7 +313,7 @@ static bool compare(const struct evaluation *e, enum operation operation, struct
     }
 }
 
-static bool calculate(const struct evaluation *e, enum operation operation, struct search_value a,
+static bool calculate(struct evaluation *e, enum operation operation, struct search_value a,
                       struct search_value b, struct search_value *result) {
     double x, y;
     if (!search_value_to_number(a, &x) || !search_value_to_number(b, &y))
@@ -326,13 +328,16 @@ static bool calculate(const struct evaluation *e, enum operation operation, stru
     }
 }
 
-static bool evaluate(const struct evaluation *e, const struct search_expr_node *node,
-                     struct search_value *result) {
+static bool evaluate(struct evaluation *e, const struct search_expr_node *node, struct search_value *result) {
     struct search_value left = SEARCH_NULL, right = SEARCH_NULL;
     switch (node->operation) {
     case OP_LITERAL: *result = node->literal; return true;
     case OP_PROPERTY:
         *result = e->properties[node->property];
+        e->read_bytes += search_value_size(*result);
+        if (e->read_bytes > READ_BYTES_MAX)
+            return search_refuse(e->error, "Expression reads more than its limit of %zu MB in one row",
+                                 READ_BYTES_MAX >> 20);
         return result->kind != SEARCH_VALUE_MISSING ||
                search_refuse(e->error,
                              "Could not find the value for a parameter name, consider using EXISTS if "
@@ -355,5 +360,5 @@ static bool evaluate(const struct evaluation *e, const struct search_expr_node *
 
 bool search_expr_evaluate(const struct search_expr *expr, const struct search_value *properties,
                           struct search_arena *scratch, struct search_value *result, struct buf *error) {
-    return evaluate(&(struct evaluation){expr, properties, scratch, error}, expr->root, result);
+    return evaluate(&(struct evaluation){expr, properties, scratch, error, 0}, expr->root, result);
 }

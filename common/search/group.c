@@ -8,8 +8,8 @@
 #include <endian.h>
 #include <math.h>
 
-#define GROUPS_PER_ROW_MAX 65536
-#define LIST_ITEMS_MAX     1000000
+#define UPDATES_PER_ROW_MAX 65536 /* its groups times their properties */
+#define LIST_ITEMS_MAX      1000000
 
 struct search_group {
     struct search_group *next;
@@ -55,9 +55,9 @@ static void push_group(struct search_flow *flow, struct search_stage *stage, str
             (values[i].kind == SEARCH_VALUE_ARRAY && !values[i].len))
             values[i] = SEARCH_NULL;
         if (values[i].kind == SEARCH_VALUE_ARRAY) combinations *= values[i].len;
-        if (combinations > GROUPS_PER_ROW_MAX) {
-            search_refuse(&flow->error, "GROUPBY exceeds the limit of %d groups for one row",
-                          GROUPS_PER_ROW_MAX);
+        if (combinations * (count + grouping->step->reducer_count) > UPDATES_PER_ROW_MAX) {
+            search_refuse(&flow->error, "GROUPBY exceeds the limit of %d properties in the groups of one row",
+                          UPDATES_PER_ROW_MAX);
             return;
         }
     }

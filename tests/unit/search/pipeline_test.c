@@ -222,6 +222,13 @@ static void limits(void **state) {
     expect_limit("A i * APPLY 1", "+1", 1024, "1024 terms");
     expect_limit("A i *", " FILTER 1", 65, "64 steps");
     expect_limit("A i *", " APPLY format('%s%s',@s,@s) AS s", 60, "16 MB for one row");
+    static char long_text[65536];
+    memset(long_text, 'x', sizeof(long_text) - 1);
+    documents[0].fields[1] = long_text;
+    expect_limit("A i * FILTER 1", "&&@t", 513, "32 MB in one row");
+    for (int i = 0; i < 400; i += 2)
+        long_text[i] = ',';
+    expect_limit("A i * APPLY split(@t) AS a APPLY @a AS b GROUPBY 2 @a @b", "", 0, "groups of one row");
     struct rng rng = test_rng();
     draw(COUNT(documents), &rng);
     rows.options.bytes_max = 100000;
