@@ -87,7 +87,9 @@ static bool parse_timeout(struct search_args *args, struct search_request *reque
 }
 
 static bool parse_slop(struct search_args *args, struct search_request *request) {
-    return search_args_integer(args, "SLOP", -1, INT32_MAX, &request->slop);
+    if (!search_args_integer(args, "SLOP", INT32_MIN, INT32_MAX, &request->slop)) return false;
+    if (request->slop < 0) request->slop = -1;
+    return true;
 }
 
 static bool parse_tanh_factor(struct search_args *args, struct search_request *request) {
