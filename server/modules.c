@@ -8,6 +8,7 @@
 #include "server/keyspace/state/pin_mark.h"
 #include "server/keyspace/state/txn_records.h"
 #include "server/search/catalog/state.h"
+#include "server/search/run/cursor_commands.h"
 #include "server/server_int.h"
 
 /* --- parts of common, which knows no modules --- */
@@ -58,6 +59,7 @@ static void list_modules(struct server *s) {
         {&compactor_module, &s->compactor},
         {&search_module, &s->search},
         {&search_runner_module, &s->search.runner},
+        {&search_cursors_module, &s->search.catalog},
         {&exec_options_module, &s->exec_conf},
         {&exec_module, s->exec},
         {&receipts_module, s->receipts},

@@ -173,7 +173,7 @@ FT.CURSOR -2
   complexity  Depends on subcommand.
 
 FT.CURSOR DEL 4
-  status      todo
+  status      built
   summary     Close a cursor
   since       8.0.0
   level       modules
@@ -187,7 +187,7 @@ FT.CURSOR DEL 4
   reply       simple "OK"
 
 FT.CURSOR HELP 2
-  status      todo
+  status      built
   summary     The subcommands of FT.CURSOR
   since       8.0.0
   level       modules
@@ -197,7 +197,7 @@ FT.CURSOR HELP 2
   reply       array of simple
 
 FT.CURSOR READ -4
-  status      todo
+  status      built
   summary     The next page of a cursor
   since       8.0.0
   level       modules
