@@ -88,6 +88,19 @@ def test_a_query_ends_with_its_client_or_its_index(server):
         connection.read()
 
 
+def test_a_query_does_not_outlive_the_data_or_the_server(sandbox, server):
+    connection, primary = start_endless(server), sandbox.server("--repl-diskless-sync-delay", "0")
+    server.run("REPLICAOF", primary.host, primary.port)
+    with pytest.raises(ReplyError, match="UNBLOCKED|LOADING|no such index"):
+        connection.read()
+
+    replies(primary.connect(), [("FT.CREATE", "i", "SCHEMA", *SCHEMA)] + [write(n, n) for n in range(COUNT)])
+    connection = start_endless(primary)
+    primary.connect().send("SHUTDOWN", "NOSAVE", "NOW")
+    assert primary.wait() == 0
+    connection.close()
+
+
 def test_a_filter_of_few_is_scanned_and_one_of_many_walks_the_graph(server):
     connection = server.connect()
     for least, mode in ((1990, "HYBRID_ADHOC_BF"), (10, "HYBRID_BATCHES")):
