@@ -66,7 +66,8 @@ uint32_t search_dictionary_intern(struct search_dictionaries *d, int dictionary,
     const struct search_pair *pair = search_pairs_get(order, at);
     if (pair && slice_eq_short(search_term_text(search_dictionary_term(d, pair->id)), text)) return pair->id;
 
-    struct search_term *term = mem_zalloc(mem_good_size(offsetof(struct search_term, text) + text.len));
+    size_t size = offsetof(struct search_term, text) + text.len;
+    struct search_term *term = mem_zalloc(size < sizeof(*term) ? sizeof(*term) : size);
     term->len = (uint32_t)text.len;
     term->dictionary = (int16_t)dictionary;
     if (text.len) memcpy(term->text, text.ptr, text.len);

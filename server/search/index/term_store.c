@@ -222,7 +222,7 @@ static struct term_list *add_postings(struct analysis *a, uint32_t document, enu
         term->visible_count += search_document_is_visible(s->documents, document);
         search_positions_append(&numbers, all[start].term - (start ? all[start - 1].term : 0));
     }
-    struct term_list *list = mem_alloc(mem_good_size(offsetof(struct term_list, numbers) + numbers.len));
+    struct term_list *list = mem_alloc(MAX(sizeof(*list), offsetof(struct term_list, numbers) + numbers.len));
     list->len = (uint32_t)numbers.len;
     memcpy(list->numbers, numbers.ptr, numbers.len);
     buf_deinit(&numbers);
