@@ -1,0 +1,129 @@
+"""What an index holds: which keys and values, and how it follows expiry, eviction and replaced data."""
+import json
+
+import pytest
+
+from lib.resp import ReplyError, replies
+from lib.wait import wait_until
+
+
+def as_dict(pairs):
+    return dict(zip(pairs[::2], pairs[1::2]))
+
+
+def index_info(client):
+    return as_dict(client.run("FT.INFO", "i"))
+
+
+def found(client, query):
+    total, *keys = client.run("FT.SEARCH", "i", query, "NOCONTENT", "LIMIT", 0, 10000, "DIALECT", 2, "TIMEOUT", 0)
+    assert total == len(keys)
+    return sorted(key.decode() for key in keys)
+
+
+def create(client, definition):
+    client.run("FT.CREATE", "i", *definition.split())
+
+
+def fill(client, numbers):
+    return replies(client, [("HSET", f"k{i}", "t", " ".join(f"w{i}x{k}" for k in range(8)) + " all", "n", i) for i in numbers])
+
+
+@pytest.fixture(name="client")
+def client_fixture(sandbox):
+    return sandbox.server().connect()
+
+
+def test_a_bad_value_keeps_its_key_out_and_is_reported(client):
+    create(client, "SCHEMA n NUMERIC g GEO v VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2")
+    cases = [("n", "1x", b"Invalid numeric value: '1x'"), ("g", "12", b"Invalid geo string"),
+             ("g", "0,89", b"Invalid geo coordinates: 0.000000, 89.000000"),
+             ("v", "abc", b"Could not add vector with blob size 3 (expected size 4)")]
+    for count, (field, value, error) in enumerate(cases, 1):
+        client.run("HSET", "k", "n", 1, "g", "1, 2", "v", "abcd")
+        assert found(client, "@g:[1 2 1 m]") == ["k"]
+        client.run("HSET", "k", field, value)
+        assert found(client, "*") == []
+        assert index_info(client)[b"Index Errors"][1:6:2] == [count, error, b"k"]
+
+
+def test_json_fields_with_several_values(client):
+    create(client, "ON JSON SCHEMA $.t AS t TEXT INDEXEMPTY $.g AS g TAG INDEXEMPTY INDEXMISSING $..n AS n NUMERIC $.p AS p GEO "
+                   "$.v AS v VECTOR HNSW 6 TYPE INT8 DIM 2 DISTANCE_METRIC L2")
+    documents = {"a": {"t": ["red fox", None, "blue"], "g": ["X,y", ""], "n": [1, 9, 9], "p": ["1,1", "5,5"], "v": [[1, 1], [9, 9]]},
+                 "b": {"t": "", "g": True, "n": 4, "inner": {"n": -0.0}, "v": [7, 7]}, "c": {"t": None, "v": None}}
+    bad = [{"t": 1}, {"g": {}}, {"n": "1"}, {"n": [[1]]}, {"v": [1]}, {"v": [1, "x"]}, {"v": [1, 300]}, {"v": []}, {"v": "ab"}]
+    for key, document in [*documents.items(), *enumerate(bad)]:
+        client.run("JSON.SET", key, "$", json.dumps(document))
+    assert int(index_info(client)[b"hash_indexing_failures"]) == len(bad)
+    for query, keys in {"*": "abc", '"red fox"': "a", '"fox blue"': "", '@t:""': "b", r"@g:{x\,y}": "a", "@g:{x}": "", '@g:{""}': "a",
+                        "@g:{true}": "b", "ismissing(@g)": "c", "@n:[2 8]": "b", "@n:[0 1]": "ab", "@p:[5 5 1 km]": "a"}.items():
+        assert found(client, query) == list(keys), query
+    nearest = ("FT.SEARCH", "i", "*=>[KNN 1 @v $v]", "NOCONTENT", "PARAMS", 2, "v", bytes([9, 9]), "DIALECT", 2)
+    assert client.run(*nearest) == [1, b"a"]
+    replies(client, [("JSON.ARRPOP", "a", "$.v"), ("JSON.ARRPOP", "a", "$.n", 0)])
+    assert (client.run(*nearest), found(client, "@n:[0 1]"), found(client, "@n:[9 9]")) == ([1, b"b"], ["b"], ["a"])
+
+
+def test_filter_language_and_score_come_from_the_document(client):
+    create(client, "FILTER @n>9&&@__key!='c' LANGUAGE_FIELD language SCORE_FIELD score SCHEMA t TEXT number AS n NUMERIC")
+    replies(client, [("HSET", key, "t", "Kinder", "number", number) for key, number in (("a", 10), ("b", 9), ("c", 10))])
+    assert (found(client, "*"), found(client, "kind")) == (["a"], [])
+    client.run("HSET", "a", "language", "german", "score", 0.5)
+    assert client.run("FT.SEARCH", "i", "kind", "NOCONTENT", "WITHSCORES", "SCORER", "DOCSCORE") == [1, b"a", b"0.5"]
+    replies(client, [("HDEL", "a", "number"), ("HINCRBY", "b", "number", 1)])
+    assert found(client, "*") == ["b"]
+
+
+def test_due_keys_and_fields_are_not_found_before_they_are_deleted(sandbox):
+    primary, replica = sandbox.server(), sandbox.server()
+    writer, reader = primary.connect(), replica.connect()
+    writer.run("DEBUG", "SET-ACTIVE-EXPIRE", 0)
+    create(writer, "SCHEMA t TEXT INDEXMISSING n NUMERIC")
+    fill(writer, range(4))
+    replica.follow(primary)
+    replies(writer, [("PEXPIRE", "k0", 30), ("HPEXPIRE", "k1", 30, "FIELDS", 1, "t"), ("HPEXPIRE", "k2", 30, "FIELDS", 2, "t", "n")])
+    wait_until(lambda: reader.run("HGET", "k2", "t") is None, "all is due")
+    for client in (reader, writer):
+        assert [found(client, query) for query in ("*", "all", "ismissing(@t)")] == [["k1", "k3"], ["k3"], ["k1"]]
+        assert client.run("FT.SEARCH", "i", "@n:[0 2]") == [1, b"k1", [b"n", b"1"]]
+        assert (int(index_info(client)[b"num_docs"]), client.run("DBSIZE")) == (2, 4)
+
+
+def limit_memory(client, policy):
+    limit = int(client.info("used_memory")) + 1_000_000
+    client.run("CONFIG", "SET", "maxmemory-policy", policy, "maxmemory", limit)
+    return limit
+
+
+def test_eviction_makes_room_for_the_index(client):
+    fill(client, range(2000))
+    limit = limit_memory(client, "allkeys-lru")
+    create(client, "SCHEMA t TEXT n NUMERIC")
+    wait_until(lambda: int(client.info("evicted_keys")) and not int(index_info(client)[b"indexing"]), "the build has evicted keys")
+    assert set(fill(client, range(2000, 4000))) == {2}
+    assert int(client.info("used_memory")) < limit + 200_000
+    client.run("CONFIG", "SET", "maxmemory", 0)
+    keys = sorted(key.decode() for key in client.run("KEYS", "*"))
+    assert found(client, "all") == keys and 400 < len(keys) < 2000
+
+
+def test_a_full_server_searches_and_has_room_once_the_index_is_dropped(client):
+    fill(client, range(3000))
+    limit_memory(client, "noeviction")
+    create(client, "SCHEMA t TEXT")
+    assert found(client, "w2999x0") == ["k2999"]
+    with pytest.raises(ReplyError, match="OOM"):
+        client.run("HSET", "new", "t", "x")
+    assert replies(client, [("FT.DROPINDEX", "i"), ("HSET", "new", "t", "x")]) == [b"OK", 1]
+
+
+def test_clients_are_served_during_a_build_and_their_writes_count(client):
+    fill(client, range(10_000))
+    create(client, "SCHEMA t TEXT n NUMERIC")
+    progress = []
+    while (share := float(index_info(client)[b"percent_indexed"])) < 1 and len(progress) < 1000:
+        client.run("RENAME", f"k{len(progress)}", f"renamed{len(progress)}")
+        progress.append(share)
+    assert progress and progress == sorted(progress)
+    assert found(client, "all") == sorted(key.decode() for key in client.run("KEYS", "*"))
