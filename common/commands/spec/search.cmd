@@ -378,7 +378,7 @@ FT.SEARCH -3
   reply       any
 
 FT.SPELLCHECK -3
-  status      todo
+  status      built
   summary     Corrections for the unknown terms of a query
   since       8.0.0
   level       modules
@@ -422,7 +422,7 @@ FT.SYNUPDATE -4
   reply       simple "OK"
 
 FT.TAGVALS 3
-  status      todo
+  status      built
   summary     The distinct values of a tag field
   since       8.0.0
   level       modules

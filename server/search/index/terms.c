@@ -103,6 +103,12 @@ bool search_terms_expand(const struct search_index *index, struct search_expansi
     return e->resume_at.len == 0;
 }
 
+void search_expansion_resume_after(struct search_expansion *expansion, struct slice term) {
+    buf_clear(&expansion->resume_at);
+    buf_append_slice(&expansion->resume_at, term);
+    buf_append_char(&expansion->resume_at, 0);
+}
+
 void search_expansion_deinit(struct search_expansion *expansion) {
     buf_deinit(&expansion->resume_at);
 }

@@ -32,6 +32,8 @@ typedef bool search_term_visit(void *arg, const struct search_term *term);
  * is spent, and the next call continues. */
 bool search_terms_expand(const struct search_index *index, struct search_expansion *expansion,
                          struct budget *budget, search_term_visit *visit, void *arg);
+/* Lets an expansion that was stopped at this term continue behind it. */
+void search_expansion_resume_after(struct search_expansion *expansion, struct slice term);
 void search_expansion_deinit(struct search_expansion *expansion);
 
 #endif

@@ -14,12 +14,14 @@
 #include "server/search/query/explain.h"
 #include "server/search/query/parser.h"
 #include "server/search/run/cursor_commands.h"
+#include "server/search/run/vocabulary.h"
 
 #define SLICE_US    1000
 #define ERR_TIMEOUT "Timeout limit was reached"
 
 static void end_attempt(struct search_attempt *a) {
     search_pipeline_destroy(&a->pipeline);
+    search_vocabulary_destroy(&a->vocabulary);
     search_source_deinit(&a->source);
     for (size_t i = 0; i < a->scan_count; i++)
         search_scan_deinit(&a->scans[i]);
@@ -41,7 +43,10 @@ static int64_t elapsed_us(const struct search_run *run) {
 static struct search_definition *find_index(struct search_run *run, const struct call *call) {
     struct search_definition *definition =
         search_catalog_find(run->catalog, call->db->number, run->request->index);
-    if (!definition) search_refuse(&run->error, "%.*s: no such index", SEARCH_QUOTED(run->request->index));
+    if (!definition && run->lists_terms)
+        search_refuse(&run->error, "Unknown Index name");
+    else if (!definition)
+        search_refuse(&run->error, "%.*s: no such index", SEARCH_QUOTED(run->request->index));
     return definition;
 }
 
@@ -90,6 +95,10 @@ static void parse(struct search_run *run, const struct call *call, struct search
     if (!search_request_check_limit(request, results_max, &run->error)) return;
     if (!add_scan(run, definition, request->legs ? &request->legs[SEARCH_LEG_TEXT] : request)) return;
     definition->dialects |= 1U << a->scans[0].query.dialect;
+    if (run->lists_terms) {
+        a->vocabulary = search_vocabulary_create(run->catalog, &a->scans[0].query, call);
+        return;
+    }
     search_source_init(&a->source, &a->scans[0].scorer);
     if (request->legs && !add_vector_leg(run, definition)) return;
     struct search_pipeline_options options = {call->reply->pool, call->reply->proto, run->is_partial,
@@ -100,7 +109,9 @@ static void parse(struct search_run *run, const struct call *call, struct search
 
 /* --- the phases; each returns the next one, or itself when the budget is spent --- */
 
-static enum search_run_phase expand(struct search_attempt *a, struct budget *budget) {
+static enum search_run_phase expand(struct search_attempt *a, const struct call *call,
+                                    struct budget *budget) {
+    if (a->vocabulary) return search_vocabulary_step(a->vocabulary, call, budget) ? RUN_DONE : RUN_EXPAND;
     for (size_t i = 0; i < a->scan_count; i++)
         if (!search_query_expand_patterns(&a->scans[i].query, budget)) return RUN_EXPAND;
     return RUN_PLAN;
@@ -156,7 +167,7 @@ static void run_phases(struct search_run *run, const struct call *call, struct s
             parse(run, call, definition);
             a->phase = RUN_EXPAND;
             break;
-        case RUN_EXPAND: a->phase = expand(a, budget); break;
+        case RUN_EXPAND: a->phase = expand(a, call, budget); break;
         case RUN_PLAN: a->phase = plan(run); break;
         case RUN_SCAN: a->phase = scan(a, call->session->user, budget); break;
         case RUN_DRAIN: a->phase = drain(a, budget); break;
@@ -301,6 +312,8 @@ enum search_run_status search_run_step(struct search_run *run, struct call *call
     }
     if (run->error.len)
         resp_error_slice(call->reply, buf_slice(&run->error));
+    else if (run->lists_terms)
+        search_vocabulary_reply(run->attempt.vocabulary, call->reply);
     else if (lacks_statistics(run))
         reply_statistics(run, call->reply);
     else

@@ -8,11 +8,12 @@
 
 enum search_run_phase { RUN_PARSE, RUN_EXPAND, RUN_PLAN, RUN_SCAN, RUN_DRAIN, RUN_DONE };
 
-/* Set the first five members and zero the rest. */
+/* Set the first six members and zero the rest. */
 struct search_run {
     struct search_catalog *catalog; /* borrowed */
     struct search_request *request; /* owned */
     bool is_partial;
+    bool lists_terms; /* FT.TAGVALS or FT.SPELLCHECK */
     enum { SEARCH_PROFILE_NONE, SEARCH_PROFILE_LIMITED, SEARCH_PROFILE_FULL } profile;
     struct slice statistics; /* of all shards; borrowed during a slice */
 
@@ -29,6 +30,7 @@ struct search_run {
         size_t scan_count;
         struct search_index_source source;
         struct search_pipeline *pipeline;
+        struct search_vocabulary *vocabulary; /* with lists_terms, in place of the pipeline */
     } attempt;
 };
 

@@ -6,6 +6,7 @@
 #include "server/exec/exec.h"
 #include "server/keyspace/request/block.h"
 #include "server/search/run/run.h"
+#include "server/search/run/vocabulary.h"
 
 #define POLL_US 1000 /* while every query waits for a lock, or for the end of a pause */
 
@@ -93,8 +94,12 @@ static void serve(struct search_runner *runner, struct call *call, const struct 
     } else {
         job = mem_alloc(sizeof(*job));
         *job = (struct job){.run = {.catalog = runner->catalog, .is_partial = is_partial}};
-        parse_request(&job->run, part->command, call->argv + part->first + 1,
-                      (size_t)(call->argc - part->first - 1));
+        job->run.lists_terms = part->command == CMD_FT_TAGVALS || part->command == CMD_FT_SPELLCHECK;
+        if (job->run.lists_terms)
+            job->run.request = search_vocabulary_parse(call, &job->run.error);
+        else
+            parse_request(&job->run, part->command, call->argv + part->first + 1,
+                          (size_t)(call->argc - part->first - 1));
     }
     job->run.statistics = part->statistics;
     if (job->run.error.len)
@@ -149,9 +154,9 @@ static void cmd_explain(struct call *call) {
 
 static void bind_commands(void *self, struct exec *exec) {
     static const struct command_binding bindings[] = {
-        {CMD_FT_AGGREGATE, cmd_query}, {CMD_FT_EXPLAIN, cmd_explain}, {CMD_FT_EXPLAINCLI, cmd_explain},
-        {CMD_FT_HYBRID, cmd_query},    {CMD_FT_PROFILE, cmd_query},   {CMD_FT_SEARCH, cmd_query},
-        COMMAND_BINDINGS_END};
+        {CMD_FT_AGGREGATE, cmd_query},  {CMD_FT_EXPLAIN, cmd_explain}, {CMD_FT_EXPLAINCLI, cmd_explain},
+        {CMD_FT_HYBRID, cmd_query},     {CMD_FT_PROFILE, cmd_query},   {CMD_FT_SEARCH, cmd_query},
+        {CMD_FT_SPELLCHECK, cmd_query}, {CMD_FT_TAGVALS, cmd_query},   COMMAND_BINDINGS_END};
     struct search_runner *runner = self;
     runner->exec = exec;
     list_init(&runner->runs);
