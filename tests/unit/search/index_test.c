@@ -1,9 +1,11 @@
 /* The contents of an index under random commands, time, slot changes and partial background work. The model
  * is what a client reads from the keys. */
 #include "common/slots/slot_set.h"
+#include "server/exec/trials.h"
 #include "server/keyspace/background/evict.h"
 #include "server/keyspace/database_replace.h"
 #include "server/keyspace/databases.h"
+#include "server/keyspace/request/unit.h"
 #include "server/search/index/numbers.h"
 #include "server/search/index/terms.h"
 #include "server/search/schema/schema.h"
@@ -203,12 +205,24 @@ static void change_in_bulk(struct fixture *f) {
     }
 }
 
+static void write_and_undo(struct fixture *f) {
+    struct engine *e = &f->engine;
+    unit_exec_begin(&e->keyspace);
+    exec_trial_begin(e->exec);
+    for (int i = 0; i < 10; i++)
+        write_key(f);
+    exec_trial_stop(e->exec, "ERR undone");
+    assert_false(exec_trial_end(e->exec, &e->pool));
+    unit_exec_end(&e->keyspace);
+}
+
 static void follow_random_changes(bool slotted) {
     struct fixture f;
     set_up(&f, slotted);
     for (int step = 0; step < test_rounds(6000); step++) {
         write_key(&f);
         if (below(&f, 8) == 0) engine_advance(&f.engine, 1);
+        if (below(&f, 100) == 0) write_and_undo(&f);
         if (below(&f, 80) == 0) change_in_bulk(&f);
         if (below(&f, 20) == 0) search_indexer_step(f.indexer, &(struct budget){.steps = 2});
         if (below(&f, 40) == 0) check_all(&f);
