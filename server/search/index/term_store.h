@@ -7,8 +7,9 @@
 #include "server/search/index/extract.h"
 #include "server/search/text/language.h"
 
-#define SEARCH_TERM_COLUMNS 2 /* it uses so many columns of the document table, behind those of the fields   \
-                               */
+#define SEARCH_TERM_COLUMNS                                                                                  \
+    2 /* it uses so many columns of the document table, behind those of the fields                           \
+       */
 
 struct search_term_store {
     const struct search_schema *schema; /* these three are borrowed */
