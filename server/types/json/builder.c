@@ -58,7 +58,7 @@ static bool replace_duplicate(struct json_builder *b, struct json_frame *f) {
     if (f->count > JSON_FLAT_MEMBERS_MAX) return false; /* without a context; the scans would take too long */
     json_frame_note_name(f, name);
     const uint8_t *old = f->large ? json_object_find(f->large, json_flat_string(name), &index)
-                                  : json_items_find(complete_items(b, f), 0, json_flat_string(name), &index);
+                                  : json_items_find(complete_items(b, f), json_flat_string(name), &index);
     if (old == NULL) return false;
     struct buf value = {0};
     buf_append(&value, json_skip(name), json_size(json_skip(name)));

@@ -63,11 +63,7 @@ static void flatten_if_small(struct json_context *c, struct buf *container) {
     struct json_node *old = node_in(container);
     bool object = is_object(container);
     container->len = 0;
-    for (const uint8_t *at = leaf->data, *end; at < leaf->data + leaf->size; at = end) {
-        end = json_skip(json_item_value(leaf, at));
-        if (object) at += JSON_SERIAL_BYTES;
-        buf_append(container, at, (size_t)(end - at));
-    }
+    buf_append(container, leaf->data, leaf->size);
     json_set_header(container, 0, 0, object ? TAG_OBJECT : TAG_ARRAY, leaf->count);
     json_node_release(old, &c->garbage);
 }
@@ -148,11 +144,23 @@ void json_add_member(struct json_context *c, struct buf *object, struct slice na
     buf_deinit(&member);
 }
 
+static void remove_flat(struct json_context *c, struct buf *container, size_t index, size_t count) {
+    size_t left = json_count(json_value_in(container)) - count;
+    const uint8_t *at = flat_item(container, index), *end = flat_item(container, index + count);
+    struct buf moved = {0};
+    if (is_object(container) && index < left) {
+        size_t last = (size_t)(flat_item(container, left) - json_bytes(container));
+        buf_append(&moved, container->ptr + last, container->len - last);
+        container->len = last;
+    }
+    splice_flat(c, container, at, end, buf_slice(&moved), left, false);
+    buf_deinit(&moved);
+}
+
 void json_remove(struct json_context *c, struct buf *container, size_t index, size_t count) {
     must(count == 1 || !is_object(container));
     if (!is_large(container)) {
-        splice_flat(c, container, flat_item(container, index), flat_item(container, index + count), SLICE(""),
-                    json_count(json_value_in(container)) - count, false);
+        remove_flat(c, container, index, count);
         return;
     }
     struct json_node *n = node_in(container);

@@ -21,7 +21,7 @@ void json_update_at(struct json_context *c, struct buf *value, const uint32_t *i
 void json_insert(struct json_context *c, struct buf *array, size_t index, struct json_items elements);
 /* The object has no member of that name. */
 void json_add_member(struct json_context *c, struct buf *object, struct slice name, struct json_value value);
-/* Removes elements, or one member. */
+/* Removes elements, or one member. As in RedisJSON, the last member takes its place. */
 void json_remove(struct json_context *c, struct buf *container, size_t index, size_t count);
 void json_extend_string(struct json_context *c, struct buf *string, struct slice suffix);
 /* Applies a merge patch (RFC 7396). */

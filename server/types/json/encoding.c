@@ -67,9 +67,9 @@ struct num_decimal json_get_decimal(const uint8_t *value, bool *negative) {
     return num_to_decimal(fabs(number));
 }
 
-const uint8_t *json_items_find(struct json_items items, size_t prefix, struct slice name, size_t *index) {
+const uint8_t *json_items_find(struct json_items items, struct slice name, size_t *index) {
     for (size_t i = 0; i < items.count; i++) {
-        struct slice found = json_flat_string(items.at + prefix);
+        struct slice found = json_flat_string(items.at);
         const uint8_t *value = (const uint8_t *)found.ptr + found.len;
         if (slice_eq_short(found, name)) {
             *index = i;

@@ -101,8 +101,8 @@ int64_t json_get_integer(const uint8_t *value); /* of TAG_UINT64, the bits */
 double json_get_double(const uint8_t *value);   /* of any number */
 /* The shortest digits of a float. */
 struct num_decimal json_get_decimal(const uint8_t *value, bool *negative);
-/* The value of the member with that name, or NULL. Each item begins with `prefix` other bytes. */
-const uint8_t *json_items_find(struct json_items items, size_t prefix, struct slice name, size_t *index);
+/* The value of the member with that name, or NULL. */
+const uint8_t *json_items_find(struct json_items items, struct slice name, size_t *index);
 
 /* --- strings --- */
 

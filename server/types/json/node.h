@@ -18,10 +18,9 @@ enum json_node_kind {
     NODE_OBJECT,   /* a struct json_object */
     NODE_INNER,    /* of a tree: each item is a struct json_branch */
     NODE_ELEMENTS, /* a leaf: each item is a value */
-    NODE_MEMBERS,  /* a leaf: each item is a serial number, a name and a value */
-    NODE_NAMES,    /* a leaf: each item is a uint64_t, a name's hash above its member's serial number */
+    NODE_MEMBERS,  /* a leaf: each item is a name and a value */
+    NODE_NAMES,    /* a leaf: each item is a uint64_t, a name's hash above its member's index */
 };
-#define JSON_SERIAL_BYTES sizeof(uint32_t)
 
 struct json_node {
     uint32_t holders;
@@ -38,7 +37,7 @@ struct json_node {
 
 struct json_branch {
     struct json_node *node;
-    uint64_t first_key; /* see json_tree_search */
+    uint64_t first_key; /* in a tree of names, the first item */
     size_t count;       /* the node's */
 };
 
@@ -46,7 +45,6 @@ struct json_object {
     struct json_node *members;
     struct json_node *names; /* NULL while there are few members */
     const struct hash_secret *secret;
-    uint32_t next_serial;
 };
 
 /* Nodes without a holder, which still hold their children. Zero-initialised is empty. */
@@ -82,7 +80,7 @@ static inline const struct json_node *json_tree_of(const uint8_t *large) {
 }
 /* The value of an item of NODE_ELEMENTS or NODE_MEMBERS. */
 static inline const uint8_t *json_item_value(const struct json_node *leaf, const uint8_t *item) {
-    return leaf->kind == NODE_MEMBERS ? json_skip(item + JSON_SERIAL_BYTES) : item;
+    return leaf->kind == NODE_MEMBERS ? json_skip(item) : item;
 }
 
 /* The data is copied. The totals are zero. */

@@ -124,9 +124,11 @@ static bool holds(struct evaluation *e, uint32_t condition, struct json_value cu
 
 /* --- steps --- */
 
-static bool enter(const struct sink *s, uint32_t step, struct json_value child, size_t index) {
+static bool enter(const struct sink *s, uint32_t step, struct json_value child, size_t index,
+                  bool is_element) {
     struct evaluation *e = s->evaluation;
     if (++e->recursion > RECURSION_MAX) e->search->work_left = -1;
+    e->search->is_element = is_element;
     if (s->tracked) e->search->indexes[e->search->depth++] = (uint32_t)index;
     bool goes_on = follow(s, step, child);
     e->search->depth -= s->tracked;
@@ -156,7 +158,9 @@ static bool follow_list(const struct sink *s, const struct json_part *first, str
             index = clamp_index(part->start, json_count(v));
             if (index < json_count(v)) child = json_child(v, index);
         }
-        if (!spend(s->evaluation, work) || (child.at && !enter(s, first->next, child, index))) return false;
+        if (!spend(s->evaluation, work) ||
+            (child.at && !enter(s, first->next, child, index, part->kind == PART_INDEX)))
+            return false;
         if (part->right == 0) return true;
     }
 }
@@ -166,7 +170,7 @@ static bool follow_slice(const struct sink *s, const struct json_part *part, str
     size_t wanted = clamp_index(part->start, json_count(v)), stop = clamp_index(part->stop, json_count(v));
     if (!spend(s->evaluation, lookup_work(v))) return false;
     for (struct json_iterator it = json_iterate_from(v, wanted); wanted < stop && json_next(&it);) {
-        if (it.index < wanted ? !spend(s->evaluation, 1) : !enter(s, part->next, it.value, it.index))
+        if (it.index < wanted ? !spend(s->evaluation, 1) : !enter(s, part->next, it.value, it.index, true))
             return false;
         if (it.index == wanted) wanted += (size_t)part->step;
     }
@@ -185,7 +189,8 @@ static bool follow(const struct sink *s, uint32_t step, struct json_value v) {
     uint32_t next = part->kind == PART_DESCENDANTS ? step : part->next;
     for (struct json_iterator it = json_iterate(v); json_next(&it);) {
         bool selected = part->kind != PART_FILTER || holds(e, part->left, it.value);
-        if (selected ? !enter(s, next, it.value, it.index) : e->search->work_left < 0) return false;
+        if (selected ? !enter(s, next, it.value, it.index, !it.named) : e->search->work_left < 0)
+            return false;
     }
     return true;
 }
@@ -195,6 +200,7 @@ static bool follow(const struct sink *s, uint32_t step, struct json_value v) {
 bool json_path_search(const struct json_path *path, struct json_value root, struct json_search *search) {
     struct evaluation e = {path, root, search, 0};
     search->depth = 0;
+    search->is_element = false;
     follow(&(struct sink){&e, search->visit, search->arg, true}, path->first, root);
     return search->work_left >= 0;
 }

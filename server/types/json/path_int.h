@@ -71,6 +71,7 @@ struct json_search {
     int64_t work_left; /* the visitor may decrease it too */
     /* During a visit, the place of the match: its index in its container, for each level. */
     size_t depth;
+    bool is_element; /* its container is an array */
     uint32_t indexes[JSON_DEPTH_MAX];
 };
 /* The caller sets the first three members. False: the work was not enough. */

@@ -44,7 +44,7 @@ static void visit_tree(struct traversal *t, struct place *place, const struct js
     } else {
         for (const uint8_t *at = n->data; at < n->data + n->size && position < t->to; place->index++) {
             const uint8_t *value = json_item_value(n, at);
-            place->name = n->kind == NODE_MEMBERS ? at + JSON_SERIAL_BYTES : NULL;
+            place->name = n->kind == NODE_MEMBERS ? at : NULL;
             visit_value(t, place, value, position);
             position += (size_t)(value - at) + json_memory(value);
             at = json_skip(value);

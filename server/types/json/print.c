@@ -14,12 +14,12 @@ static void append_tree(struct buf *out, const struct json_node *n) {
     if (n->kind == NODE_INNER) {
         for (size_t i = 0; i < json_branch_count(n); i++)
             append_tree(out, json_branches(n)[i].node);
-    } else if (n->kind == NODE_ELEMENTS && n->memory_below == 0) {
-        json_append_elements(out, n->data, n->data + n->size);
+    } else if (n->memory_below == 0 && n->size <= JSON_FLAT_BYTES_MAX) {
+        json_append_items(out, n->data, n->data + n->size, n->kind == NODE_MEMBERS);
     } else {
         for (const uint8_t *at = n->data; at < n->data + n->size; at = json_skip(at)) {
             if (n->kind == NODE_MEMBERS) {
-                json_append_flat(out, at + JSON_SERIAL_BYTES);
+                json_append_flat(out, at);
                 buf_append_char(out, ':');
             }
             at = json_item_value(n, at);

@@ -149,9 +149,9 @@ void json_append_flat(struct buf *out, const uint8_t *value) {
         (size_t)(print_items(out->ptr + out->len, value, value + size, false, value + size) - 1 - out->ptr);
 }
 
-void json_append_elements(struct buf *out, const uint8_t *at, const uint8_t *end) {
+void json_append_items(struct buf *out, const uint8_t *at, const uint8_t *end, bool named) {
     buf_reserve(out, (size_t)(end - at) * TEXT_PER_BYTE_MAX + COPY_BYTES);
-    out->len = (size_t)(print_items(out->ptr + out->len, at, end, false, end) - out->ptr);
+    out->len = (size_t)(print_items(out->ptr + out->len, at, end, named, end) - out->ptr);
 }
 
 size_t json_flat_text_length(const uint8_t *value) {

@@ -6,8 +6,8 @@
 #include "server/types/json/encoding.h"
 
 void json_append_flat(struct buf *out, const uint8_t *value);
-/* Appends the flat elements of a leaf, with a comma behind each. */
-void json_append_elements(struct buf *out, const uint8_t *at, const uint8_t *end);
+/* Appends flat elements or members, with a comma behind each. */
+void json_append_items(struct buf *out, const uint8_t *at, const uint8_t *end, bool named);
 size_t json_flat_text_length(const uint8_t *value);
 
 /* The contents of a string, without quotes. */

@@ -31,7 +31,6 @@ static size_t item_offset(const struct json_node *n, size_t index) {
 static uint64_t item_key(const struct json_node *leaf, const uint8_t *item) {
     uint64_t key = 0;
     if (leaf->kind == NODE_NAMES) memcpy(&key, item, sizeof(key));
-    if (leaf->kind == NODE_MEMBERS) memcpy(&key, item, JSON_SERIAL_BYTES);
     return key;
 }
 
@@ -69,7 +68,7 @@ static struct totals measure(const struct json_node *n, size_t offset, size_t co
     if (n->kind == NODE_INNER) return measure_branches((const void *)at, count);
     struct totals t = {.count = count};
     for (; count && n->kind != NODE_NAMES; count--, at = json_skip(at)) {
-        if (n->kind == NODE_MEMBERS) t.text_bytes += json_flat_text_length(at + JSON_SERIAL_BYTES) + 1;
+        if (n->kind == NODE_MEMBERS) t.text_bytes += json_flat_text_length(at) + 1;
         at = json_item_value(n, at);
         t.text_bytes += json_text_length(at) + 1;
         if (json_is_large(at)) t.memory += json_node_memory(json_node_of(at));

@@ -10,8 +10,7 @@ typedef void json_update(void *arg, struct buf *value);
 
 /* The items of a leaf, from the one with that index on. */
 struct json_items json_tree_seek(const struct json_node *root, size_t index);
-/* The first item whose key is not below `key`, or NULL; *index is where such an item belongs. The key of a
- * member is its serial number, and an item of NODE_NAMES is its own key. */
+/* In a tree of names: the first item that is not below `key`, or NULL. *index is where `key` belongs. */
 const uint8_t *json_tree_search(const struct json_node *root, uint64_t key, size_t *index);
 
 /* Inserts one item, or any number of elements. Takes the large values among them. */

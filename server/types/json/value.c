@@ -47,7 +47,7 @@ size_t json_count(struct json_value container) {
 
 bool json_find(struct json_value object, struct slice name, struct json_value *out, size_t *index) {
     const uint8_t *found = NULL;
-    if (*object.at == TAG_OBJECT) found = json_items_find(json_flat_items(object.at), 0, name, index);
+    if (*object.at == TAG_OBJECT) found = json_items_find(json_flat_items(object.at), name, index);
     if (*object.at == TAG_LARGE_OBJECT) found = json_object_find(json_node_of(object.at), name, index);
     if (found) out->at = found;
     return found != NULL;
@@ -80,7 +80,7 @@ bool json_next(struct json_iterator *it) {
         it->end = items.end;
     }
     if (it->named) {
-        it->name = json_flat_string(it->at + (it->tree ? JSON_SERIAL_BYTES : 0));
+        it->name = json_flat_string(it->at);
         it->at = (const uint8_t *)it->name.ptr + it->name.len;
     }
     it->index++;

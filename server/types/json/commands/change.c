@@ -5,6 +5,8 @@
 #include "server/types/json/commands/write.h"
 #include <math.h>
 
+#define ERR_OVERFLOW "ERR numeric overflow"
+
 static bool fail(struct json_write *w, const char *error) {
     w->error = error;
     return false;
@@ -41,7 +43,7 @@ static void reply_results(const struct json_write *w, enum json_format format) {
 
 /* --- numbers --- */
 
-static bool power_overflows(__int128_t base, __int128_t exponent, int64_t *out) {
+static bool power_overflows(__int128_t base, __int128_t exponent, __int128_t *out) {
     if (exponent < 0 || exponent > UINT32_MAX) return true;
     for (*out = 1; exponent; exponent >>= 1) {
         if (exponent & 1 && __builtin_mul_overflow(*out, base, out)) return true;
@@ -50,29 +52,48 @@ static bool power_overflows(__int128_t base, __int128_t exponent, int64_t *out) 
     return false;
 }
 
+/* As in RedisJSON, only the elements of arrays are integers up to UINT64_MAX. */
+static bool as_integer(const struct json_write *w, struct json_value v, __int128_t *out) {
+    if (json_kind_of(v) != JSON_INTEGER && !(*v.at == TAG_UINT64 && w->target->is_element)) return false;
+    *out = json_as_integer(v);
+    if (*v.at == TAG_UINT64) *out = (uint64_t)*out;
+    return true;
+}
+
+static bool put_integer_result(struct json_write *w, __int128_t x, __int128_t y) {
+    __int128_t result = x + y;
+    if ((w->call->spec->id == CMD_JSON_NUMMULTBY && __builtin_mul_overflow(x, y, &result)) ||
+        (w->call->spec->id == CMD_JSON_NUMPOWBY && power_overflows(x, y, &result)) || result < INT64_MIN ||
+        result > (w->target->is_element ? UINT64_MAX : INT64_MAX))
+        return fail(w, ERR_OVERFLOW);
+    if (result < 0)
+        json_put_integer(&w->results, (int64_t)result);
+    else
+        json_put_unsigned(&w->results, (uint64_t)result);
+    return true;
+}
+
+static bool put_float_result(struct json_write *w, double x, double y) {
+    double result = w->call->spec->id == CMD_JSON_NUMINCRBY   ? x + y
+                    : w->call->spec->id == CMD_JSON_NUMMULTBY ? x * y
+                                                              : pow(x, y);
+    if (!isfinite(result))
+        return fail(w, w->target->is_element ? ERR_OVERFLOW : "ERR result is not a number");
+    json_put_double(&w->results, result);
+    return true;
+}
+
 static bool apply_arithmetic(struct json_write *w, struct buf *value) {
     struct json_value a = json_value_in(value), b = json_value_in(&w->arguments.values);
-    bool adds = w->call->spec->id == CMD_JSON_NUMINCRBY, multiplies = w->call->spec->id == CMD_JSON_NUMMULTBY;
     if (!json_is_number(b)) return fail(w, "bad input number");
-    if (json_kind_of(a) == JSON_INTEGER && json_kind_of(b) == JSON_INTEGER) {
-        int64_t x = json_as_integer(a), y = json_as_integer(b), result;
-        if (adds         ? __builtin_add_overflow(x, y, &result)
-            : multiplies ? __builtin_mul_overflow(x, y, &result)
-                         : power_overflows(x, y, &result))
-            return fail(w, "ERR numeric overflow");
-        buf_clear(value);
-        json_put_integer(value, result);
-    } else {
-        double x = json_as_double(a), y = json_as_double(b),
-               result = adds         ? x + y
-                        : multiplies ? x * y
-                                     : pow(x, y);
-        if (!isfinite(result)) return fail(w, "ERR result is not a number");
-        buf_clear(value);
-        json_put_double(value, result);
-    }
-    json_put_copy(&w->results, json_bytes(value));
-    return true;
+    size_t result = w->results.len;
+    __int128_t x, y;
+    bool done = as_integer(w, a, &x) && as_integer(w, b, &y)
+                    ? put_integer_result(w, x, y)
+                    : put_float_result(w, json_as_double(a), json_as_double(b));
+    if (done)
+        json_replace(&w->arguments.context, value, (struct json_value){json_bytes(&w->results) + result});
+    return done;
 }
 
 static void reply_as_json_array(const struct json_write *w) {
@@ -234,9 +255,11 @@ static bool prepare_pop(struct json_write *w, enum json_format *format) {
         if (*format != JSON_FORMAT_TEXT && json_path_is_legacy(json_path_text(call, path_arg)))
             return json_refuse(call, "Legacy paths are supported only with FORMAT STRINGS");
     }
-    if (call->argc > path_arg + 1 && !call_int64_msg(call, path_arg + 1, &w->start, JSON_ERR_INTEGER))
-        return false;
-    return select_arrays(w, path_arg);
+    if (!select_arrays(w, path_arg)) return false;
+    /* RedisJSON takes an invalid index for -1, so a Redis primary may send one. */
+    struct slice index = call->argc > path_arg + 1 ? call->argv[path_arg + 1] : SLICE("-1");
+    return num_parse_int64(index.ptr, index.len, &w->start) || w->suitable == 0 ||
+           call->flags & CALL_REPLAYED || json_refuse(call, JSON_ERR_INTEGER);
 }
 
 static void cmd_arrpop(struct call *call) {

@@ -27,14 +27,16 @@ static bool apply_add_member(struct json_write *w, struct buf *object) {
     return true;
 }
 
+static uint32_t *last_step(struct json_path *path) {
+    uint32_t *link = &path->first;
+    while (json_part(path, *link)->next)
+        link = &json_part(path, *link)->next;
+    return link;
+}
+
 /* Selects the object to which a path without a match adds a member. */
 static bool select_parent(struct json_write *w) {
-    uint32_t *link = &w->path.first;
-    while (json_part(&w->path, *link)->next)
-        link = &json_part(&w->path, *link)->next;
-    uint32_t last = *link;
-    if (json_part(&w->path, last)->kind == PART_INDEX)
-        return json_refuse(w->call, "ERR array index out of range");
+    uint32_t *link = last_step(&w->path), last = *link;
     w->name = json_part(&w->path, last)->name;
     *link = 0;
     bool selected = json_write_select(w, JSON_KIND_BIT(JSON_OBJECT));
@@ -58,6 +60,8 @@ static bool make_plan(struct setting *s) {
         if (s->only_existing) return true;
         if (!json_path_is_single(&w->path)) return json_refuse(w->call, "Err wrong static path");
         if (w->suitable) return true;
+        if (json_part(&w->path, *last_step(&w->path))->kind == PART_INDEX)
+            return json_refuse(w->call, "ERR array index out of range");
         if (!select_parent(w)) return false;
     }
     s->plan = json_write_is_too_deep(w, adds) ? PLAN_TOO_DEEP : adds ? PLAN_NEW_MEMBER : PLAN_MATCHES;
@@ -134,14 +138,17 @@ static void cmd_merge(struct call *call) {
 }
 
 static bool is_shallow_enough(const struct setting *s) {
-    return s->plan != PLAN_TOO_DEEP || json_refuse(s->write.call, JSON_ERR_DEPTH);
+    return s->plan != PLAN_TOO_DEEP || s->write.call->flags & CALL_REPLAYED ||
+           json_refuse(s->write.call, JSON_ERR_DEPTH);
 }
 
-/* Each triplet is planned again in its turn, because an earlier one may have changed its document. Only then
- * can it fail now, and the journal gets the triplets before it. */
+/* Each triplet is planned again in its turn, because an earlier one may have changed its document. As in
+ * RedisJSON, it does nothing if its matches are gone. If it now passes a limit, the journal gets the triplets
+ * before it. */
 static bool carry_out_all(struct call *call, struct setting *all, int count) {
     bool changed = false;
     for (int i = 0; i < count; i++) {
+        all[i].only_existing = all[i].plan == PLAN_MATCHES;
         all[i].write.work = i ? all[i - 1].write.work : 0;
         if (!json_write_open(&all[i].write, 1 + 3 * i) || !make_plan(&all[i]) ||
             !is_shallow_enough(&all[i])) {

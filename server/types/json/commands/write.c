@@ -38,7 +38,7 @@ struct selection {
 static bool add_target(void *arg, struct json_value v) {
     const struct selection *s = arg;
     struct json_write *w = s->write;
-    struct json_target t = {w->places.len, JSON_NO_RESULT, (uint32_t)s->search->depth,
+    struct json_target t = {w->places.len, JSON_NO_RESULT, (uint32_t)s->search->depth, s->search->is_element,
                             s->kinds & JSON_KIND_BIT(json_kind_of(v))};
     buf_append(&w->targets, &t, sizeof(t));
     s->search->work_left -= LEVEL_WORK * (int64_t)(t.suitable ? t.depth : 1);
@@ -132,6 +132,7 @@ static void change_target(struct json_write *w, const struct json_operation *op,
         json_unshare_all(json_bytes(&a->values) + at,
                          &a->context.garbage); /* the last target has these nodes */
     size_t result = w->results.len;
+    w->target = t;
     if (op->on_parent) w->start = indexes_of(w, t)[t->depth - 1];
     json_update_at(&a->context, root, indexes_of(w, t), t->depth - op->on_parent, apply_operation,
                    &(struct application){w, op});

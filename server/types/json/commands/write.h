@@ -15,6 +15,7 @@ struct json_target {
     size_t place;  /* the offset of its indexes in `places` */
     size_t result; /* its offset in `results` */
     uint32_t depth;
+    bool is_element;
     bool suitable; /* it has one of the wanted kinds */
 };
 
@@ -28,6 +29,7 @@ struct json_write {
     size_t suitable, depth_max; /* the count of suitable targets, and the depth of the deepest */
     int64_t work;               /* of its paths so far */
     /* For operations: */
+    const struct json_target *target;
     struct slice name; /* of a new member */
     int64_t start, stop;
     struct buf results; /* owns a value for each target that has a result */
