@@ -279,7 +279,7 @@ static void route_split(const struct way *way) {
     }
     struct split_keys keys = {.first = (unsigned)way->spec->first_key, .step = (unsigned)way->spec->key_step};
     if (likely(way->spec->id != CMD_MSETEX)) {
-        keys.count = ((unsigned)way->argc - keys.first) / keys.step;
+        keys.count = ((unsigned)(way->argc + way->spec->last_key + 1) - keys.first) / keys.step;
     } else if (!counted_keys(way, &keys)) {
         route_by_keys(way);
         return;

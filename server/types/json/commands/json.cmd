@@ -85,7 +85,7 @@ JSON.MGET -3
   flags       readonly
   complexity  That of JSON.GET for each key.
   key         RO access at 1 to -2
-  route       one-slot
+  route       split:gather
   args
     key+ key @0
     path string
