@@ -327,6 +327,27 @@ static void bytes_become_hexadecimal(void **state) {
     assert_string_equal(text, "009fa1");
 }
 
+static double libc_decimal(uint64_t digits, int exponent) {
+    char text[40];
+    snprintf(text, sizeof(text), "%llue%d", (unsigned long long)digits, exponent);
+    return strtod(text, NULL);
+}
+
+static void decimals_are_exact_and_shortest(void **state) {
+    struct rng rng = test_rng();
+    for (int i = 0; i < test_rounds(50000); i++) {
+        struct num_decimal d = {rng_next(&rng) >> rng_below(&rng, i % 2 ? 64 : 12),
+                                5 - (int)rng_below(&rng, 40)};
+        double value = num_from_decimal(d);
+        assert_true(value == libc_decimal(d.digits, d.exponent));
+        if (i % 3 == 0) value = (float)value;
+        d = num_to_decimal(value);
+        assert_true(value == libc_decimal(d.digits, d.exponent));
+        for (uint64_t up = 0; up < 2 && d.digits >= 10; up++)
+            assert_true(value != libc_decimal(d.digits / 10 + up, d.exponent + 1));
+    }
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(fixed_decimals_are_those_of_libc),
@@ -338,6 +359,7 @@ int main(void) {
         cmocka_unit_test(doubles_go_there_and_back_shortest),
         cmocka_unit_test(doubles_are_read_as_strtod_does),
         cmocka_unit_test(random_texts_are_read_as_strtod_does),
+        cmocka_unit_test(decimals_are_exact_and_shortest),
         cmocka_unit_test(texts_of_long_doubles),
         cmocka_unit_test(sizes_of_memory),
     };
