@@ -170,12 +170,11 @@ static bool apply_strappend(struct json_write *w, struct buf *string) {
 
 static void cmd_strappend(struct call *call) {
     struct json_write w = {.call = call};
-    if (call->argc > 4)
-        call_error_arity(call);
-    else if (json_write_begin(&w, call->argc == 4 ? call->argv[2] : SLICE("."), JSON_KIND_BIT(JSON_STRING)) &&
-             require_target(&w, JSON_ERR_NO_PATH_OR("not a string")) &&
-             (w.suitable == 0 || json_value_argument(call, call->argc - 1, NULL, &w.arguments)) &&
-             json_write_check_size(&w) && change(&w, apply_strappend, "json.strappend"))
+    bool has_path = call->argc > 3;
+    if (json_write_begin(&w, has_path ? call->argv[2] : SLICE("."), JSON_KIND_BIT(JSON_STRING)) &&
+        require_target(&w, JSON_ERR_NO_PATH_OR("not a string")) &&
+        (w.suitable == 0 || json_value_argument(call, 2 + has_path, NULL, &w.arguments)) &&
+        json_write_check_size(&w) && change(&w, apply_strappend, "json.strappend"))
         reply_results(&w, JSON_FORMAT_EXPAND);
     json_write_deinit(&w);
 }

@@ -201,9 +201,7 @@ static bool delete_matches(struct json_write *w) {
 
 static void cmd_del(struct call *call) {
     struct json_write w = {.call = call};
-    if (call->argc > 3)
-        call_error_arity(call);
-    else if (json_write_open(&w, 1) && (key_entry(&w.ref) == NULL || delete_matches(&w)))
+    if (json_write_open(&w, 1) && (key_entry(&w.ref) == NULL || delete_matches(&w)))
         resp_int(call->reply, (int64_t)w.changes);
     json_write_deinit(&w);
 }
