@@ -12,8 +12,12 @@ static void broken(struct backend *b) {
     c->flags |= CLIENT_LOST;
 }
 
+struct backend *private_open_as(struct client *c, struct upstream *u, struct credentials *as) {
+    return backend_private(u, c->db, c->out.writer.proto, as, c, broken);
+}
+
 struct backend *private_open(struct client *c, struct upstream *u) {
-    return backend_private(u, c->db, c->out.writer.proto, NULL, c, broken);
+    return private_open_as(c, u, NULL);
 }
 
 struct backend *private_take(struct client *c, struct upstream *u) {

@@ -25,6 +25,7 @@ void private_end_wait(struct client *c, bool closes);
 /* One more connection for the client, in its database and protocol. NULL: the server is down. */
 /* As the proxy, for what it asks itself. */
 struct backend *private_open(struct client *c, struct upstream *u);
+struct backend *private_open_as(struct client *c, struct upstream *u, struct credentials *as);
 /* The blocking command of a client was answered with MOVED. */
 struct backend *private_follow(struct client *c, struct upstream *to);
 

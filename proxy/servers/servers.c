@@ -274,6 +274,7 @@ void servers_take(struct servers *s, const struct topology *map) {
     const struct topology *old = s->map;
     must(map->epoch > old->epoch);
     s->map = topology_hold(map);
+    s->knows_has_slots = false;
     sort_upstreams(s, old);
     notify_listeners(s, old);
     topology_return(&old);
@@ -303,6 +304,16 @@ void servers_set(struct servers *s) {
 void servers_leave_out(struct servers *s, uint16_t shard, bool out) {
     router_set_out(&s->router, shard, out);
     notify_listeners(s, s->map);
+}
+
+bool servers_has_slots(struct servers *s, uint16_t shard) {
+    if (!s->knows_has_slots) {
+        memset(s->has_slots, 0, sizeof(s->has_slots));
+        for (unsigned slot = 0; slot < SLOTS_COUNT; slot++)
+            if (s->map->owner[slot] != TOPOLOGY_NONE) s->has_slots[s->map->owner[slot]] = true;
+        s->knows_has_slots = true;
+    }
+    return s->has_slots[shard];
 }
 
 bool servers_left_out(const struct servers *s, uint16_t shard) {

@@ -42,8 +42,9 @@ struct servers {
     bool gathers;                  /* some backends hold their output until the next turn */
     struct crossings *crossings;   /* owned by map/crossings.c; may be NULL */
     struct slot_set used_together; /* since the last report of crossings */
-    struct publisher *publisher;   /* first thread only */
-    struct sentinels *sentinels;   /* first thread only */
+    bool has_slots[TOPOLOGY_SHARDS_MAX], knows_has_slots; /* the cache of servers_has_slots */
+    struct publisher *publisher;                          /* first thread only */
+    struct sentinels *sentinels;                          /* first thread only */
 };
 
 void servers_init(struct servers *s, struct thread *t);
@@ -65,6 +66,7 @@ static inline struct upstream *servers_owner(struct servers *s, uint32_t place) 
     uint16_t shard = router_owner(&s->router, place);
     return likely(shard != TOPOLOGY_NONE) ? servers_upstream(s, shard) : NULL;
 }
+bool servers_has_slots(struct servers *s, uint16_t shard);
 /* True if some server is known to support only RESP2. */
 bool servers_refuse_resp3(const struct servers *s);
 /* Returns the server at this address, adding it as unmapped if needed. NULL means that the address is

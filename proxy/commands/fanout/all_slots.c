@@ -58,8 +58,9 @@ static void end_attempt(struct attempt *a) {
 static bool answered(struct gather *g);
 
 static void send_attempt(struct attempt *a) {
-    gather_owners_checked(a->whole, buf_slice(&a->text), SLICE("*2\r\n$7\r\nCLUSTER\r\n$4\r\nINFO\r\n"),
-                          answered, a);
+    struct gather_round round = {.text = buf_slice(&a->text),
+                                 .check = SLICE("*2\r\n$7\r\nCLUSTER\r\n$4\r\nINFO\r\n")};
+    gather_round(a->whole, &round, answered, a);
 }
 
 static void repeat(struct thread *t, struct retry *retry) {

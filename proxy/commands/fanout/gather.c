@@ -246,31 +246,47 @@ void gather_all_more(struct request *whole, struct slice text, bool (*finished)(
     ask_all(whole->client, whole->spec, whole, text, finished, owner);
 }
 
-void gather_owners_checked(struct request *whole, struct slice text, struct slice check,
-                           bool (*finished)(struct gather *g), void *owner) {
+static struct backend *backend_of_round(struct client *c, const struct gather_round *round,
+                                        struct upstream *u) {
+    struct credentials *as = round->as_proxy ? NULL : client_credentials(c);
+    return round->is_private ? private_open_as(c, u, as)
+                             : backend_for_client(u, c->db, c->out.writer.proto, c->conns_id, as);
+}
+
+static void send_in_round(struct gather *g, unsigned index, struct upstream *u, struct backend *b,
+                          struct slice text, uint16_t flags) {
+    struct request *r = part_new(g, index, REQUEST_NO_PLACE);
+    r->flags |= flags;
+    if (b)
+        backend_send(b, r, text.ptr, text.len);
+    else
+        part_refuse(g->clients->thread, r, u);
+}
+
+void gather_round(struct request *whole, const struct gather_round *round, bool (*finished)(struct gather *g),
+                  void *owner) {
     struct client *c = whole->client;
     const struct topology *map = c->servers->map;
-    bool owns[TOPOLOGY_SHARDS_MAX] = {false};
-    unsigned count = 0, part = 0;
-    must(map->can_migrate);
-    for (unsigned slot = 0; slot < SLOTS_COUNT; slot++)
-        owns[map->owner[slot]] = true;
-    TOPOLOGY_FOR(shard, map) count += owns[shard];
-    struct gather *g = gather_for(c->clients, whole, 3 * count);
+    uint16_t shards[TOPOLOGY_SHARDS_MAX], flags = round->tells_share ? REQUEST_NEEDS_SHARE : 0;
+    unsigned count = 0;
+    TOPOLOGY_FOR(shard, map) {
+        if (round->to_one ? shard == round->shard : !map->can_migrate || servers_has_slots(c->servers, shard))
+            shards[count++] = shard;
+    }
+    if (count == 0) shards[count++] = TOPOLOGY_NONE; /* its parts hold the error */
+    struct gather *g = gather_for(c->clients, whole, round->check.len ? 3 * count : count);
+    g->check_count = g->part_count - count;
     g->part_count = count;
-    g->check_count = 2 * count;
     g->finished = finished;
     g->owner = owner;
-    TOPOLOGY_FOR(shard, map) {
-        if (!owns[shard]) continue;
-        const unsigned order[] = {count + part, part, 2 * count + part};
-        for (unsigned i = 0; i < 3; i++) {
-            struct slice command = order[i] == part ? text : check;
-            struct request *r = part_new(g, order[i], REQUEST_NO_PLACE);
-            struct backend *b = part_backend(c, r, servers_upstream(c->servers, shard));
-            if (b) backend_send(b, r, command.ptr, command.len);
-        }
-        part++;
+    must(c->flags & CLIENT_RUNS_ALONE);
+    for (unsigned i = 0; i < count; i++) {
+        struct upstream *u = shards[i] == TOPOLOGY_NONE ? NULL : servers_upstream(c->servers, shards[i]);
+        struct backend *b = u ? backend_of_round(c, round, u) : NULL;
+        g->parts[i].first = shards[i];
+        if (round->check.len) send_in_round(g, count + i, u, b, round->check, flags);
+        send_in_round(g, i, u, b, round->text, flags);
+        if (round->check.len) send_in_round(g, 2 * count + i, u, b, round->check, flags);
     }
 }
 

@@ -55,12 +55,24 @@ void gather_one_more(struct request *whole, uint16_t shard, const struct slice *
 /* To the owner of a place. It follows redirects in order, and waits for a failover. */
 void gather_place_more(struct request *whole, uint32_t place, const struct slice *words, int count,
                        bool (*finished)(struct gather *g), void *owner);
-/* To each shard that owns slots, with the command `check` before and after it on the same connection. For
- * part i, their replies are parts part_count + i and 2 * part_count + i. */
-void gather_owners_checked(struct request *whole, struct slice text, struct slice check,
-                           bool (*finished)(struct gather *g), void *owner);
 void gather_all_more(struct request *whole, struct slice text, bool (*finished)(struct gather *g),
                      void *owner);
+
+/* One step of a request that takes several: a command for each shard that can have keys. */
+struct gather_round {
+    struct slice text;
+    /* Unless empty, this command comes before and after it on the same connection. For part i, their replies
+     * are parts part_count + i and 2 * part_count + i. */
+    struct slice check;
+    bool to_one; /* only `shard` is asked */
+    uint16_t shard;
+    bool is_private;  /* on connections of the client's own, until `finished` calls gather_end_wait */
+    bool as_proxy;    /* with the rights of the proxy's user */
+    bool tells_share; /* REQUEST_NEEDS_SHARE */
+};
+/* The `first` of each part is its shard. `finished` may run before this returns. */
+void gather_round(struct request *whole, const struct gather_round *round, bool (*finished)(struct gather *g),
+                  void *owner);
 
 /* Asks the first shard that is up, on a connection of the client's own. The client waits as in WAIT, until
  * `finished` calls gather_end_wait. */
