@@ -11,6 +11,7 @@ struct amendment {
     amendment_handler *handler;
     struct slice *argv; /* owned, with their bytes */
     int argc;
+    bool is_inserted;
 };
 
 struct amendments {
@@ -20,7 +21,7 @@ struct amendments {
     struct request *whole;
     struct buf reply; /* the server's */
     const char *at;   /* its element number `index` */
-    unsigned index, count;
+    unsigned index, count, inserted;
 };
 
 void amendments_add(struct amendments **a, unsigned index, amendment_handler *handler,
@@ -34,6 +35,13 @@ void amendments_add(struct amendments **a, unsigned index, amendment_handler *ha
         (struct amendment){.index = index, .handler = handler, .argv = slices_copy(argv, argc), .argc = argc};
     list_init(&one->link);
     list_append(&(*a)->all, &one->link);
+}
+
+void amendments_insert(struct amendments **a, unsigned index, amendment_handler *handler,
+                       const struct slice *argv, int argc) {
+    amendments_add(a, index, handler, argv, argc);
+    LIST_OWNER((*a)->all.prev, struct amendment, link)->is_inserted = true;
+    (*a)->inserted++;
 }
 
 void amendments_destroy(struct amendments **a) {
@@ -58,14 +66,19 @@ static const struct amendment *take(struct amendments *a, unsigned index) {
 
 void amendments_continue(struct amendments *a) {
     const char *end = a->reply.ptr + a->reply.len;
-    while (a->index < a->count && a->whole->client && !a->thread->closing) {
+    while (a->whole->client && !a->thread->closing) {
+        const struct amendment *one = take(a, a->index);
+        if (one && one->is_inserted) {
+            one->handler(a, a->whole, one->argv, one->argc);
+            return;
+        }
+        if (a->index++ == a->count) break;
         const char *element = a->at;
         if (!resp_value_skip(&a->at, end)) {
             buf_clear(&a->whole->reply);
             buf_append_str(&a->whole->reply, "-ERR the server's reply to EXEC has too few elements\r\n");
             break;
         }
-        const struct amendment *one = take(a, a->index++);
         if (one && element[0] != '-') {
             one->handler(a, a->whole, one->argv, one->argc);
             return;
@@ -88,6 +101,6 @@ void amendments_apply(struct amendments **from, struct thread *t, struct request
     buf_append_slice(&a->reply, reply);
     a->at = a->reply.ptr;
     resp_token_next(&a->at, a->reply.ptr + a->reply.len, &head);
-    buf_printf(&whole->reply, "*%u\r\n", count);
+    buf_printf(&whole->reply, "*%u\r\n", count + a->inserted);
     amendments_continue(a);
 }

@@ -15,6 +15,9 @@ typedef void amendment_handler(struct amendments *a, struct request *whole, cons
 /* Adds the transaction's command number `index`, whose words are copied. *a is NULL before the first. */
 void amendments_add(struct amendments **a, unsigned index, amendment_handler *handler,
                     const struct slice *argv, int argc);
+/* The same for a command that the server does not get. Its reply comes before element number `index`. */
+void amendments_insert(struct amendments **a, unsigned index, amendment_handler *handler,
+                       const struct slice *argv, int argc);
 void amendments_destroy(struct amendments **a);
 
 /* Answers `whole` with the first `count` elements of `reply`, an array, which is copied. Takes over *a. An

@@ -37,6 +37,7 @@ struct transaction {
     bool parted;                    /* by the server's map, its keys are on several shards */
     char at[TOPOLOGY_TEXT_MAX + 1]; /* the owner that MOVED named; "": none did */
     bool has_scripts, needs_only_shard;
+    size_t later_bytes;    /* of the reads that run after EXEC */
     struct places places;  /* of the watched keys and the queued commands */
     int64_t channel_place; /* of its first PUBLISH that may run on any shard, or PLACE_NONE */
     struct buf crossslot;  /* the reply to EXEC if the server has refused a queued command for its slots */
@@ -191,23 +192,44 @@ static void keep(struct transaction *t, const struct command_spec *spec, struct 
     t->count++;
 }
 
+/* Replies to a command that is being queued, and returns whether it will run. */
+static bool accept_command(struct client *c, struct slice text) {
+    struct transaction *t = c->transaction;
+    if (t->texts.len + t->later_bytes + text.len > c->thread->conf->query_limit) {
+        t->spoiled = true;
+        reply_error(c, "ERR the transaction is larger than client-query-buffer-limit");
+        return false;
+    }
+    resp_simple(client_reply_begin(c), "QUEUED");
+    client_reply_end(c);
+    return !t->spoiled;
+}
+
 void transaction_queue(struct client *c, const struct command_spec *spec, struct slice text,
                        struct places places) {
     struct transaction *t = transaction_of(c);
+    if (unlikely(t->later_bytes != 0) &&
+        (spec->flags & COMMAND_WRITE || (scripts_runs(spec) && !(spec->flags & COMMAND_READONLY)))) {
+        t->spoiled = true;
+        reply_error(c, "ERR with several shards, a write cannot follow a search inside MULTI. Put the search "
+                       "last, or send it outside the transaction");
+        return;
+    }
     if (publishes_anywhere(c, spec, places.first)) {
         if (t->channel_place < 0) t->channel_place = places.first;
     } else if (!add_places(c, &t->places, places)) {
         t->spoiled = true;
         return;
     }
-    if (t->texts.len + text.len > c->thread->conf->query_limit) {
-        t->spoiled = true;
-        reply_error(c, "ERR the transaction is larger than client-query-buffer-limit");
-        return;
-    }
-    if (!t->spoiled) keep(t, spec, text); /* else none of it will run */
-    resp_simple(client_reply_begin(c), "QUEUED");
-    client_reply_end(c);
+    if (accept_command(c, text)) keep(t, spec, text);
+}
+
+void transaction_queue_later(struct client *c, amendment_handler *handler, const struct slice *argv, int argc,
+                             struct slice text) {
+    struct transaction *t = c->transaction;
+    if (!accept_command(c, text)) return;
+    t->later_bytes += text.len;
+    amendments_insert(&t->amendments, t->count, handler, argv, argc);
 }
 
 /* --- EXEC --- */
@@ -517,7 +539,7 @@ static void run_exec(struct client *c, const struct command_spec *spec) {
     }
     t->spoiled |= t->needs_only_shard && topology_shards(c->servers->map) != 1;
     if (t->places.first == PLACE_NONE) t->places.first = t->channel_place;
-    if (t->spoiled || is_lost(c) || (t->count == 0 && !t->watches)) {
+    if (t->spoiled || is_lost(c) || (t->count == 0 && !t->watches && !t->amendments)) {
         struct resp_writer *reply = client_reply_begin(c);
         if (t->spoiled)
             resp_error(reply, "EXECABORT Transaction discarded because of previous errors.");

@@ -29,6 +29,9 @@ void transaction_queue(struct client *c, const struct command_spec *spec, struct
 void transaction_amend_next(struct client *c, amendment_handler *handler, const struct slice *argv, int argc);
 /* EXEC will abort if there are several shards by then. */
 void transaction_need_only_shard(struct client *c);
+/* Queues a read that `handler` runs after EXEC. Further writes are refused, because it would see them. */
+void transaction_queue_later(struct client *c, amendment_handler *handler, const struct slice *argv, int argc,
+                             struct slice text);
 unsigned transaction_selects(const struct client *c); /* how many SELECT are queued */
 /* Whether EXEC must wait for the client's earlier requests, and its later ones for EXEC. */
 bool transaction_runs_alone(const struct client *c);
