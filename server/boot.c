@@ -558,6 +558,7 @@ bool server_start(struct server *s, const struct server_setup *setup) {
     start_migration(s);
     s->receipts = receipts_create(s->exec, s->io);
     start_transactions(s);
+    s->search_partial = (struct search_partial){s->exec, s->cluster, &s->search.catalog, &s->search.runner};
     server_register_modules(s);
     return start_guard(s) && start_promises(s) && start_persistence(s);
 }

@@ -77,6 +77,7 @@ static void list_modules(struct server *s) {
         {&acl_module, s->acl},
         {&tracking_module, s->tracking},
         {&cluster_module, s->cluster},
+        {&search_partial_module, &s->search_partial},
         {&net_module, s->net},
         {&tls_module, s},
         {&observe_module, &s->observe},

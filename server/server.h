@@ -36,6 +36,7 @@
 #include "server/pubsub/pubsub.h"
 #include "server/repl/repl.h"
 #include "server/script/scripts.h"
+#include "server/search/partial/partial.h"
 #include "server/search/search.h"
 #include "server/shared/shared.h"
 #include "server/title.h"
@@ -83,6 +84,7 @@ struct server {
     struct compactor compactor;
     struct compression compression;
     struct search search;
+    struct search_partial search_partial;
     struct exec_conf exec_conf;
     struct exec *exec;
     struct memory_gate memory_gate;

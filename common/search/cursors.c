@@ -9,6 +9,7 @@
 
 #define READ_ROWS_DEFAULT 1000
 #define READ_BYTES_MAX    ((size_t)1 << 20) /* a read ends with the row that passes this, to stay short */
+#define MALFORMED         "ERR the rows of the cursor are malformed"
 
 struct search_cursor {
     struct search_cursor *next;
@@ -71,7 +72,11 @@ static void read_rows(const struct search_cursor_client *client, struct search_c
     struct search_arena scratch = {0};
     for (; count; count--, cursor->rows = cursor->rows->next) {
         struct search_wire in = {.rest = {cursor->rows->bytes, cursor->rows->len}};
-        search_reply_aggregate_row(out, search_wire_value(&in, &scratch));
+        struct search_value fields = search_wire_value(&in, &scratch);
+        if (fields.kind == SEARCH_VALUE_ARRAY && fields.len % 2 == 0)
+            search_reply_aggregate_row(out, fields);
+        else
+            resp_error(out, MALFORMED); /* imported rows are first decoded here */
         search_arena_clear(&scratch);
     }
     search_arena_deinit(&scratch);
@@ -129,6 +134,35 @@ void search_cursors_open(const struct search_cursor_client *client, const struct
         close_cursor(cursors, &cursors->first);
     else
         read_rows(client, &cursors->first, out);
+}
+
+void search_cursors_export(const struct search_cursor_row *rows, uint64_t total, struct resp_writer *out) {
+    struct buf bytes = {0};
+    search_wire_put_count(&bytes, total);
+    for (; rows; rows = rows->next)
+        search_wire_put_string(&bytes, (struct slice){rows->bytes, rows->len});
+    resp_bulk_slice(out, buf_slice(&bytes));
+    buf_deinit(&bytes);
+}
+
+void search_cursors_import(const struct search_cursor_client *client, const struct search_request *request,
+                           struct slice exported, struct resp_writer *out) {
+    struct search_wire in = {.rest = exported};
+    struct search_arena arena = {0};
+    struct search_cursor_row *rows = NULL;
+    uint64_t total = search_wire_count(&in, INT64_MAX);
+    for (struct search_cursor_row **end = &rows; in.rest.len && arena.bytes <= SEARCH_CURSORS_BYTES_MAX;
+         end = &(*end)->next) {
+        struct slice bytes = search_wire_string(&in);
+        *end = search_arena_alloc(&arena, sizeof(**end) + bytes.len);
+        **end = (struct search_cursor_row){.len = bytes.len};
+        memcpy((*end)->bytes, bytes.ptr, bytes.len);
+    }
+    if (in.broken || in.rest.len)
+        resp_error(out, MALFORMED " or too large");
+    else
+        search_cursors_open(client, request, &arena, rows, total, out);
+    search_arena_deinit(&arena);
 }
 
 /* Checks the arguments of FT.CURSOR. `*count` stays 0 without COUNT. */

@@ -41,6 +41,11 @@ void search_cursors_open(const struct search_cursor_client *client, const struct
                          struct search_arena *arena, struct search_cursor_row *rows, uint64_t total,
                          struct resp_writer *out);
 
+/* The proxy has no store. It writes the rows as one bulk string, from which a shard opens the cursor. */
+void search_cursors_export(const struct search_cursor_row *rows, uint64_t total, struct resp_writer *out);
+void search_cursors_import(const struct search_cursor_client *client, const struct search_request *request,
+                           struct slice exported, struct resp_writer *out);
+
 /* FT.CURSOR READ or DEL. `argv` begins with that word. */
 void search_cursors_command(const struct search_cursor_client *client, const struct slice *argv, size_t argc,
                             struct resp_writer *out);

@@ -128,7 +128,9 @@ void search_output_reply(struct search_flow *flow, struct search_output_stage *o
                          struct resp_writer *out, const struct search_cursor_client *client,
                          int64_t elapsed_us) {
     const struct search_request *request = flow->request;
-    if (request->cursor.enabled) {
+    if (request->cursor.enabled && client == NULL) {
+        search_cursors_export(output->stored, flow->total, out);
+    } else if (request->cursor.enabled) {
         search_cursors_open(client, request, &flow->stored, output->stored, flow->total, out);
     } else if (request->command == SEARCH_COMMAND_HYBRID) {
         resp_map(out, 4);

@@ -54,6 +54,7 @@
 #include "proxy/commands/local/config.h"
 #include "proxy/commands/local/local.h"
 #include "proxy/commands/places.h"
+#include "proxy/commands/search/route.h"
 #include "proxy/commands/stats/heat.h"
 #include "proxy/users/access.h"
 #include <stdio.h>
@@ -323,6 +324,10 @@ static bool refuse_without_shards(const struct way *way) {
 
 static void route_all(const struct way *way) {
     struct buf room = {0};
+    if (search_route_applies(way->spec)) {
+        search_route(way->client, way->spec, way->argv, way->argc);
+        return;
+    }
     if (unlikely(way->client->servers->router.copies > 1) &&
         copies_take_global(way->client, way->spec, way->argv, way->argc))
         return;
@@ -549,6 +554,7 @@ static bool is_unsettled(const struct way *way) {
  * user: what the command does shows while it runs, or later, or only the server finds its keys. */
 static bool goes_as_itself(const struct way *way) {
     if (scripts_runs(way->spec) || way->spec->id == CMD_EXEC || way->spec->id == CMD_WATCH) return true;
+    if (search_route_applies(way->spec)) return true;
     int keys = command_keys(way->spec, way->argv, way->argc, &commands_of(way->client)->keys);
     return needs_own(way) || keys == KEYS_INVALID || keys == KEYS_ARITY;
 }
@@ -604,7 +610,7 @@ static bool must_wait(const struct way *way) {
     if (way->spec->route == ROUTE_LOCAL) return local_waits(way->spec);
     return way->spec->id == CMD_WATCH || needs_own(way) ||
            (unlikely(way->spec->route == ROUTE_ALL_SHARDS) &&
-            (shared_change_applies(c, way->spec) || may_overtake(way)));
+            (shared_change_applies(c, way->spec) || may_overtake(way) || search_route_applies(way->spec)));
 }
 
 /* Why a restricted client may not run it; NULL: it may. */

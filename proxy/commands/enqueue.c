@@ -6,6 +6,7 @@
 #include "common/base/num.h"
 #include "proxy/clients/routing/scripts.h"
 #include "proxy/clients/transactions/transaction.h"
+#include "proxy/commands/search/route.h"
 #include "proxy/commands/stats/info.h"
 
 #define SELECTS_MAX 1000 /* each takes some stack when the reply is built */
@@ -75,6 +76,17 @@ static void enqueue_for_only_shard(struct client *c, const struct command_spec *
     }
 }
 
+static void enqueue_search(struct client *c, const struct command_spec *spec, const struct slice *argv,
+                           int argc, struct slice text) {
+    if (spec->flags & COMMAND_ADMIN) {
+        refuse(c, spec, "");
+    } else if (spec->flags & COMMAND_WRITE || topology_shards(c->servers->map) == 1) {
+        enqueue_for_only_shard(c, spec, argv, argc, text);
+    } else {
+        transaction_queue_later(c, search_route_in_exec, argv, argc, text);
+    }
+}
+
 void enqueue(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc,
              struct slice text, struct places places) {
     if (likely(is_routed_by_keys(spec)) || runs_anywhere(spec->id, argv)) {
@@ -85,6 +97,8 @@ void enqueue(struct client *c, const struct command_spec *spec, const struct sli
     } else if ((spec->id == CMD_SCRIPT_LOAD || spec->id == CMD_SCRIPT_EXISTS) &&
                scripts_are_shared(c->servers)) {
         transaction_queue(c, spec, text, places);
+    } else if (search_route_applies(spec)) {
+        enqueue_search(c, spec, argv, argc, text);
     } else if (needs_only_shard(spec->id)) {
         enqueue_for_only_shard(c, spec, argv, argc, text);
     } else {

@@ -20,8 +20,13 @@ void acl_note_denial(struct acl *acl, const struct call *call, enum denied reaso
     buf_deinit(&client);
 }
 
+/* The proxy sends its internal search commands as the client's user, who needs only the right to the public
+ * command. server/search/partial checks that of a carried command. */
 static struct verdict check(const struct call *call) {
-    return rights_check(call->session->user, call->spec, call->argv, call->argc,
+    const struct command_spec *spec = call->spec;
+    if (spec->id == CMD__FT_PARTIAL || spec->id == CMD__FT_CHANGE) return (struct verdict){DENIED_NOTHING, 0};
+    if (spec->id == CMD__FT_PURGE) spec = command_by_id(CMD_FT_DROPINDEX);
+    return rights_check(call->session->user, spec, call->argv, call->argc,
                         session_multi_database(call->session));
 }
 

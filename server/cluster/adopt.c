@@ -134,6 +134,10 @@ void cluster_set_pins_salt(struct cluster *c, uint64_t salt) {
     c->pins_salt = salt;
 }
 
+uint64_t cluster_shown_digest(const struct cluster *c) {
+    return slot_digest_salted(c->shown_digest, cluster_serves(c, 0), c->pins_salt);
+}
+
 void cluster_pins_changed(struct cluster *c, const struct pins *before) {
     lose_keys(c, &(struct loss){.cluster = c, .former_pins = before});
 }

@@ -88,6 +88,7 @@ void cluster_pins_changed(struct cluster *c, const struct pins *before);
 /* While some shards may still have the old pins, those with the new ones set the same salt, and afterwards 0.
  * The digests of the shown slots then add up only if all shards have the same pins. */
 void cluster_set_pins_salt(struct cluster *c, uint64_t salt);
+uint64_t cluster_shown_digest(const struct cluster *c);
 
 /* Tells a proxy that nothing ran, and that it should route the request again. */
 #define CLUSTER_PARTED_ERROR "CROSSSLOT Keys in request belong to different shards"

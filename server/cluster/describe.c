@@ -4,7 +4,6 @@
  * any other map every member is reported as online. The bus port is 0. That messages were sent tells others,
  * as in Redis, that servers pass on what is published. */
 #include "common/io/io_stream.h"
-#include "common/slots/slot_digest.h"
 #include "server/cluster/cluster_int.h"
 #include <string.h>
 
@@ -72,8 +71,7 @@ static void write_state(struct buf *out, void *module) {
     buf_printf(out, "cluster_my_slots:%d\r\ncluster_kept_keys:%zu\r\n",
                c->shard == SLOT_MAP_NONE ? 0 : c->map.shards[c->shard].slots,
                keyspace_hidden_count(c->parts.keyspace));
-    buf_printf(out, "cluster_shown_slots_digest:%llu\r\n",
-               (unsigned long long)slot_digest_salted(c->shown_digest, cluster_serves(c, 0), c->pins_salt));
+    buf_printf(out, "cluster_shown_slots_digest:%llu\r\n", (unsigned long long)cluster_shown_digest(c));
 }
 
 void cmd_cluster_info(struct call *call) {

@@ -264,6 +264,15 @@ void exec_run(struct exec *x, struct call *call) {
     run(x, call);
 }
 
+const struct command_spec *exec_find_command(const struct exec *x, struct slice name) {
+    return exec_lookup(x, name, 0);
+}
+
+void exec_run_handler(struct exec *x, struct call *call) {
+    call->module = x->handlers[call->spec->id].module;
+    x->handlers[call->spec->id].run(call);
+}
+
 /* --- refusing --- */
 
 /* `redis-cli --ldb` sends its script whatever the reply to SCRIPT DEBUG YES is, so the request also counts if

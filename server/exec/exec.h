@@ -62,6 +62,11 @@ size_t exec_batch(struct exec *x, struct exec_request *requests, size_t count, u
  * `flags`, it meets only the hooks with `sees_replayed`. */
 void exec_one(struct exec *x, struct session *s, const struct slice *argv, int argc, uint32_t flags);
 
+/* For a command that carries another: finds it by the name that clients use, and runs the handler of
+ * call->spec without hooks. */
+const struct command_spec *exec_find_command(const struct exec *x, struct slice name);
+void exec_run_handler(struct exec *x, struct call *call);
+
 /* The session of the request under way, NULL between requests. Messages for it wait until its command has
  * replied. */
 const struct session *exec_running_session(const struct exec *x);

@@ -450,7 +450,7 @@ FT._LIST 1
 # Between a proxy and a shard.
 
 _FT.CHANGE -2
-  status      todo
+  status      built
   summary     Run a proxy's change of the search definitions
   since       8.0.0
   level       modules
@@ -464,7 +464,7 @@ _FT.CHANGE -2
   reply       any
 
 _FT.PARTIAL -2
-  status      todo
+  status      built
   summary     Run one shard's part of a query
   since       8.0.0
   level       modules

@@ -43,7 +43,9 @@ static bool covers_all_shards(const struct call *call) {
     case CMD_FLUSHALL:
     case CMD_FLUSHDB:
     case CMD_SWAPDB: return true;
-    default: return call->spec->across->writes_all_keys;
+    default:
+        return call->spec->across->writes_all_keys ||
+               (call->spec->acl & ACL_SEARCH && call->spec->key_spec_count == 0);
     }
 }
 

@@ -239,13 +239,10 @@ static void reply_result(struct search_run *run, struct call *call) {
     struct resp_writer *out = call->reply;
     struct search_pipeline *pipeline = run->attempt.pipeline;
     bool has_profile = run->profile && search_pipeline_step(pipeline, NULL) == SEARCH_PIPELINE_DONE;
-    bool has_names = has_profile && out->proto == 3 && !run->is_partial;
-    if (has_names) {
-        resp_map(out, 2);
-        resp_simple(out, "Results");
-    } else if (has_profile) {
+    if (has_profile && run->is_partial)
         resp_array(out, 2);
-    }
+    else if (has_profile)
+        search_profile_begin(out);
     struct search_cursor_client client = search_cursor_client_of(run->catalog, call->session);
     search_pipeline_reply(pipeline, out, &client, elapsed_us(run));
     if (!has_profile) return;
@@ -253,13 +250,9 @@ static void reply_result(struct search_run *run, struct call *call) {
         reply_profile(run, out);
         return;
     }
-    if (has_names) resp_simple(out, "Profile");
-    resp_map(out, 2);
-    resp_simple(out, "Shards");
-    resp_array(out, 1);
+    search_profile_shards(out, 1);
     reply_profile(run, out);
-    resp_simple(out, "Coordinator");
-    resp_map(out, 0);
+    search_profile_end(out);
 }
 
 /* --- a slice --- */

@@ -3,6 +3,7 @@
 #ifndef TORC_SEARCH_RUN_RUN_H
 #define TORC_SEARCH_RUN_RUN_H
 
+#include "common/search/profile.h"
 #include "server/keyspace/request/call.h"
 #include "server/search/run/scan.h"
 
@@ -14,7 +15,7 @@ struct search_run {
     struct search_request *request; /* owned */
     bool is_partial;
     bool lists_terms; /* FT.TAGVALS or FT.SPELLCHECK */
-    enum { SEARCH_PROFILE_NONE, SEARCH_PROFILE_LIMITED, SEARCH_PROFILE_FULL } profile;
+    enum search_profile profile;
     struct slice statistics; /* of all shards; borrowed during a slice */
 
     struct buf error;

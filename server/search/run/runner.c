@@ -23,35 +23,9 @@ static void destroy_job(struct job *job) {
     mem_free_sized(job, sizeof(*job));
 }
 
-/* --- arguments, from the index's name on --- */
-
-/* index SEARCH|AGGREGATE|HYBRID [LIMITED] QUERY query... */
-static bool parse_profile(struct search_run *run, const struct slice *argv, size_t argc) {
-    enum search_command command = SEARCH_COMMAND_SEARCH;
-    if (slice_is(argv[1], "AGGREGATE"))
-        command = SEARCH_COMMAND_AGGREGATE;
-    else if (slice_is(argv[1], "HYBRID"))
-        command = SEARCH_COMMAND_HYBRID;
-    else if (!slice_is(argv[1], "SEARCH"))
-        return search_refuse(&run->error, "No `SEARCH`, `AGGREGATE`, or `HYBRID` provided");
-    size_t keyword = slice_is(argv[2], "LIMITED") ? 3 : 2, count = argc - keyword;
-    run->profile = keyword == 3 ? SEARCH_PROFILE_LIMITED : SEARCH_PROFILE_FULL;
-    if (count < 2 || !slice_is(argv[keyword], "QUERY"))
-        return search_refuse(&run->error, "The QUERY keyword is expected");
-    struct slice *words = memcpy(mem_alloc(count * sizeof(*words)), argv + keyword, count * sizeof(*words));
-    words[0] = argv[0];
-    run->request = search_request_parse(command, words, count, &run->error);
-    mem_free(words);
-    return run->request && (!run->request->cursor.enabled ||
-                            search_refuse(&run->error, "FT.PROFILE does not support cursor"));
-}
-
+/* `argv` begins with the index's name. */
 static bool parse_request(struct search_run *run, unsigned id, const struct slice *argv, size_t argc) {
-    if (id == CMD_FT_PROFILE) return parse_profile(run, argv, argc);
-    enum search_command command = id == CMD_FT_SEARCH   ? SEARCH_COMMAND_SEARCH
-                                  : id == CMD_FT_HYBRID ? SEARCH_COMMAND_HYBRID
-                                                        : SEARCH_COMMAND_AGGREGATE;
-    run->request = search_request_parse(command, argv, argc, &run->error);
+    run->request = search_profile_parse(id, argv, argc, &run->profile, &run->error);
     return run->request != NULL;
 }
 

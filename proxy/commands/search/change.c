@@ -1,0 +1,82 @@
+/* One shard, the leader, runs all changes, and so puts them in one order. The others get its catalog.
+ *
+ *      all: may you write? ─► all: delete the documents (DD) ─► leader: the command ─► all: the leader's catalog
+ *
+ * So nothing changes while a shard is down or too old. A shard that misses the last step is repaired by the
+ * next command that needs the definition (job.h). */
+#include "proxy/commands/search/change.h"
+#include "commands/command_ids.h"
+#include "common/base/mem.h"
+#include "common/base/num.h"
+#include "common/resp/resp_reply.h"
+
+/* The job's state is the leader's reply. */
+static void release(struct search_job *job) {
+    buf_deinit(job->state);
+    mem_free(job->state);
+}
+
+static void on_copied(struct search_job *job) {
+    struct slice error = search_job_error(job);
+    if (error.len == 0 || search_error_is_transient(error) || search_error_is_lost_reply(error)) {
+        search_job_reply(job, buf_slice(job->state));
+        return;
+    }
+    struct slice text = resp_first_token(error).text;
+    resp_errorf(search_job_writer(job), "%.*s (the change was made, but has not reached all shards yet)",
+                slice_shown(text), text.ptr);
+    search_job_finish(job);
+}
+
+static void on_changed(struct search_job *job) {
+    struct slice reply = buf_slice(&job->parts[0].reply);
+    if (search_error_is_lost_reply(reply)) {
+        search_job_reply(job, reply);
+    } else if (!search_job_handle_error(job)) {
+        buf_append_slice(job->state, reply);
+        search_job_copy_catalog(job, job->leader, on_copied);
+    }
+}
+
+static void run_at_leader(struct search_job *job) {
+    if (search_job_handle_error(job)) return;
+    char digits[NUM_INT64_CHARS_MAX];
+    const struct slice words[] = {
+        SLICE("_FT.CHANGE"), SLICE("RUN"), {digits, num_format_uint64(digits, job->leader_state.version)}};
+    search_job_ask(job, job->leader, (struct search_message){.words = words, .count = 3, .carries = true},
+                   on_changed);
+}
+
+static bool drops(const struct search_job *job) {
+    return job->spec->id == CMD_FT_DROPINDEX || job->spec->id == CMD_FT_DROP;
+}
+
+/* False also for a command that the leader will refuse. */
+static bool deletes_documents(const struct search_job *job) {
+    if (!drops(job) || job->argc > 3 || job->leader_state.subject == 0) return false;
+    if (job->argc == 3 && job->argv[2].len)
+        return job->spec->id == CMD_FT_DROPINDEX && slice_is(job->argv[2], "dd");
+    return job->spec->id == CMD_FT_DROP || job->leader_state.flags & SEARCH_SHARD_TEMPORARY;
+}
+
+static void on_checked(struct search_job *job) {
+    const struct slice words[] = {SLICE("_FT.PURGE"), job->index};
+    if (!deletes_documents(job))
+        run_at_leader(job);
+    else if (!search_job_handle_error(job))
+        search_job_ask_all(job, (struct search_message){.words = words, .count = 2}, run_at_leader);
+}
+
+static void begin(struct search_job *job) {
+    const struct slice words[] = {SLICE("_FT.CHANGE"), SLICE("CHECK")};
+    search_job_ask_all(job, (struct search_message){.words = words, .count = 2, .carries = true}, on_checked);
+}
+
+void search_change_start(struct search_job *job) {
+    job->state = mem_zalloc(sizeof(struct buf));
+    job->release = release;
+    job->begin = begin;
+    job->may_block = job->changes_definitions = true;
+    if (drops(job)) job->index = job->argv[1];
+    begin(job);
+}

@@ -1,0 +1,176 @@
+/* See partial.h. A shard keeps nothing between two of these commands, except for cursors. */
+#include "server/search/partial/partial.h"
+#include "commands/command_ids.h"
+#include "common/search/shard_state.h"
+#include "server/cluster/cluster.h"
+#include "server/keyspace/database.h"
+#include "server/search/catalog/catalog.h"
+#include "server/search/run/cursor_commands.h"
+#include "server/search/run/runner.h"
+
+/* --- the gate --- */
+
+static bool concerns_all_shards(const struct command_spec *spec) {
+    return spec->route == ROUTE_ALL_SHARDS && spec->acl & ACL_SEARCH;
+}
+
+static bool is_query(unsigned id) {
+    return id == CMD_FT_SEARCH || id == CMD_FT_AGGREGATE || id == CMD_FT_HYBRID || id == CMD_FT_PROFILE;
+}
+
+static bool is_gated(const struct command_spec *spec) {
+    unsigned id = spec->id;
+    return (concerns_all_shards(spec) && spec->flags & COMMAND_WRITE) || is_query(id) ||
+           id == CMD_FT_TAGVALS || id == CMD_FT_SPELLCHECK || id == CMD_FT_INFO;
+}
+
+/* The proxy merges the replies to its plain commands, and operators read FT.INFO of single shards. Without
+ * cluster mode only the proxy knows of other shards, and server/script/run/shard_rules.c judges scripts. */
+static struct exec_verdict admit(void *owner, struct call *call) {
+    const struct session *s = call->session;
+    bool is_plain = !(call->flags & (CALL_IN_EXEC | CALL_IN_SCRIPT)) && !(s->flags & SESSION_MULTI);
+    if (is_plain && (s->key_share != KEY_SHARE_UNKNOWN || call->spec->id == CMD_FT_INFO)) return EXEC_PASS;
+    if (keyspace_serves_all_slots(call->keyspace)) return EXEC_PASS;
+    return exec_refusal(
+        "ERR this search command would cover only one of several shards. Send it through torc-proxy");
+}
+
+/* --- carried commands --- */
+
+static bool is_allowed(struct search_partial *p, struct call *call) {
+    const char *error = exec_refused_right(p->exec, call);
+    if (error) resp_error(call->reply, error);
+    return error == NULL;
+}
+
+/* Makes a call of the words from argv[first] on. False: an error was replied. */
+static bool unwrap(const struct call *call, int first, struct call *carried) {
+    struct search_partial *p = call->module;
+    const struct command_spec *spec =
+        first < call->argc ? exec_find_command(p->exec, call->argv[first]) : NULL;
+    bool fits = spec && concerns_all_shards(spec) && command_arity_ok(spec, call->argc - first) &&
+                (call->spec->id == CMD__FT_CHANGE ? (spec->flags & COMMAND_WRITE) != 0 : is_query(spec->id));
+    if (!fits) {
+        resp_error(call->reply, ERR_SYNTAX);
+        return false;
+    }
+    *carried = *call;
+    carried->spec = spec;
+    carried->command_flags = spec->flags;
+    carried->argv += first;
+    carried->argc -= first;
+    return is_allowed(p, carried);
+}
+
+/* --- _FT.CHANGE --- */
+
+static void cmd_change(struct call *call) {
+    struct search_partial *p = call->module;
+    bool runs = slice_is(call->argv[1], "run");
+    struct call carried;
+    int64_t version = 0;
+    if (!runs && !slice_is(call->argv[1], "check")) {
+        resp_error(call->reply, ERR_SYNTAX);
+        return;
+    }
+    if (!unwrap(call, runs ? 3 : 2, &carried) || (runs && !call_int64(call, 2, &version))) return;
+
+    const char *error = exec_ask_hook(p->exec, &carried, HOOK_MAXMEMORY);
+    bool leads = !cluster_enabled(p->cluster) || keyspace_serves_slot(call->keyspace, 0);
+    if (error) {
+        resp_error(call->reply, error);
+    } else if (!runs) {
+        resp_ok(call->reply);
+    } else if (!leads || p->catalog->version < (uint64_t)version) {
+        resp_error(call->reply, "TRYAGAIN another server orders the changes of search definitions now");
+    } else {
+        *call = carried; /* so the journal and the logs get the client's command */
+        exec_run_handler(p->exec, call);
+    }
+}
+
+/* --- _FT.PARTIAL --- */
+
+static bool shows_frozen_slots(const struct keyspace *ks) {
+    if (ks->slots_moving == NULL) return false;
+    unsigned first = slot_set_next(&ks->slots_leaving, 0);
+    return first < SLOTS_COUNT && !slot_is_hidden(ks->slots_hidden, first);
+}
+
+static void reply_state(struct search_partial *p, struct call *call) {
+    const struct keyspace *ks = call->keyspace;
+    struct search_shard_state state = {.flags = ks->follows ? SEARCH_SHARD_REPLICA : 0,
+                                       .version = p->catalog->version,
+                                       .bytes = search_catalog_dump(p->catalog).len,
+                                       .digest = search_catalog_digest(p->catalog)};
+    if (cluster_enabled(p->cluster)) {
+        state.slots = cluster_shown_digest(p->cluster);
+        state.flags |= SEARCH_SHARD_IN_CLUSTER;
+        if (!slot_is_hidden(ks->slots_hidden, 0)) state.flags |= SEARCH_SHARD_HAS_SLOT_0;
+        if (shows_frozen_slots(ks)) state.flags |= SEARCH_SHARD_FROZEN;
+    }
+    if (call->argc == 2) {
+        state.subject = state.digest;
+    } else {
+        struct search_definition *definition =
+            search_catalog_find(p->catalog, call->db->number, call->argv[2]);
+        if (definition) state.subject = search_catalog_index_digest(p->catalog, definition);
+        if (definition && definition->schema->temporary_ms) state.flags |= SEARCH_SHARD_TEMPORARY;
+    }
+    search_shard_state_write(&state, call->reply);
+}
+
+static void reply_catalog(struct search_partial *p, struct call *call) {
+    struct call sync = *call;
+    sync.spec = command_by_id(CMD__FT_SYNC);
+    if (is_allowed(p, &sync)) resp_bulk_slice(call->reply, search_catalog_dump(p->catalog));
+}
+
+static void run_query(struct search_partial *p, struct call *call) {
+    struct call carried;
+    if (!unwrap(call, 3, &carried)) return;
+    struct search_part part = {carried.spec->id, 3, call->argv[2],
+                               .may_block = slice_is(call->argv[1], "long")};
+    search_runner_reply_part(p->runner, call, &part);
+}
+
+static void open_cursor(struct search_partial *p, struct call *call) {
+    struct call carried;
+    struct buf error = {0};
+    if (!unwrap(call, 3, &carried)) return;
+    struct search_request *request =
+        search_request_parse(SEARCH_COMMAND_AGGREGATE, carried.argv + 1, (size_t)carried.argc - 1, &error);
+    struct search_cursor_client client = search_cursor_client_of(p->catalog, call->session);
+    if (request)
+        search_cursors_import(&client, request, call->argv[2], call->reply);
+    else
+        resp_error_slice(call->reply, buf_slice(&error));
+    search_request_destroy(&request);
+    buf_deinit(&error);
+}
+
+static void cmd_partial(struct call *call) {
+    struct search_partial *p = call->module;
+    struct slice word = call->argv[1];
+    if (slice_is(word, "state") && call->argc <= 3)
+        reply_state(p, call);
+    else if (slice_is(word, "short") || slice_is(word, "long"))
+        run_query(p, call);
+    else if (slice_is(word, "cursor"))
+        open_cursor(p, call);
+    else if (slice_is(word, "catalog") && call->argc == 2)
+        reply_catalog(p, call);
+    else
+        resp_error(call->reply, ERR_SYNTAX);
+}
+
+static void bind_commands(void *self, struct exec *exec) {
+    static const struct command_binding bindings[] = {
+        {CMD__FT_PARTIAL, cmd_partial}, {CMD__FT_CHANGE, cmd_change}, COMMAND_BINDINGS_END};
+    struct search_partial *p = self;
+    exec_bind(exec, bindings, p);
+    if (cluster_enabled(p->cluster))
+        exec_add_hook(exec, &(struct exec_hook){HOOK_SEARCH_SHARD, p, .admit = admit, .commands = is_gated});
+}
+
+const struct module search_partial_module = {.bind = bind_commands};

@@ -1,0 +1,27 @@
+/* A shard's side of search through the proxy (docs/internals/search.md): the internal commands, and the gate
+ * that keeps one shard's answer from passing for the whole.
+ *
+ *      _FT.PARTIAL STATE [index]                       common/search/shard_state.h
+ *      _FT.PARTIAL CATALOG                             the argument of _FT.SYNC
+ *      _FT.PARTIAL SHORT|LONG statistics command...    a query's part; SHORT never blocks
+ *      _FT.PARTIAL CURSOR rows command...              opens a cursor over a merged result
+ *      _FT.CHANGE CHECK command...                     OK if the change is allowed here
+ *      _FT.CHANGE RUN version command...               runs it, if this shard leads and has that version
+ *
+ * Each needs the right to the command that it carries, and no other. */
+#ifndef TORC_SEARCH_PARTIAL_PARTIAL_H
+#define TORC_SEARCH_PARTIAL_PARTIAL_H
+
+#include "server/module/module.h"
+
+/* All are borrowed. */
+struct search_partial {
+    struct exec *exec;
+    const struct cluster *cluster;
+    struct search_catalog *catalog;
+    struct search_runner *runner;
+};
+
+extern const struct module search_partial_module; /* self: the struct above */
+
+#endif
