@@ -1,0 +1,251 @@
+"""Search through the proxy: definitions, missing shards, cursors, transactions, users and pools. test_model.py compares the results."""
+import pytest
+
+from lib import ReplyError, wait_until
+from lib.late_moves import BANDWIDTH, add_ballast
+from lib.moves import start_move, wait_for_copy, wait_for_plan
+from lib.proxy_clients import SLOTS, running
+from lib.resp import replies
+from lib.scaling import new_shard, start_cluster
+from lib.search_model import ALL, pairs
+
+SCHEMA = ("PREFIX", 1, "doc:", "SCHEMA", "text", "TEXT", "n", "NUMERIC")
+COUNT = ("FT.SEARCH", "index", "*", "LIMIT", 0, 0)
+DOCUMENTS = 30
+
+
+def fill(c, *options):
+    c.run("FT.CREATE", "index", *options, *SCHEMA)
+    for i in range(DOCUMENTS):
+        c.run("HSET", "doc:%d" % i, "text", "oak desk", "n", i)
+    return c
+
+
+def indexes(node):
+    return sorted(node.connect().run("FT._LIST"))
+
+
+def refused(c, error, *words):
+    with pytest.raises(ReplyError, match=error):
+        c.run(*words)
+
+
+def static_proxy(sandbox, servers, *options):
+    return sandbox.proxy("--shard", "a", servers[0].address, "0-8191", "--shard", "b", servers[1].address, "8192-16383", *options)
+
+
+@pytest.fixture(name="servers")
+def servers_fixture(sandbox):
+    return [sandbox.server("--save", "") for _ in range(2)]
+
+
+@pytest.fixture(name="proxy")
+def proxy_fixture(sandbox, servers):
+    return static_proxy(sandbox, servers)
+
+
+# --- definitions ---
+
+@pytest.mark.quick
+def test_definitions_reach_every_shard(proxy, servers):
+    c = fill(proxy.connect())
+    refused(c, "^Index already exists$", "FT.CREATE", "index", *SCHEMA)
+    c.run("FT.ALTER", "index", "SCHEMA", "ADD", "colour", "TAG")
+    c.run("FT.ALIASADD", "alias", "index")
+    c.run("FT.SYNUPDATE", "index", "group", "desk", "table")
+    assert c.run("FT.DICTADD", "words", "a", "b") == 2
+    c.run("FT.CONFIG", "SET", "DEFAULT_DIALECT", 2)
+    assert c.run("FT.CONFIG", "GET", "DEFAULT_DIALECT") == [[b"DEFAULT_DIALECT", b"2"]]
+    assert sum(s.connect().run("FT.SEARCH", "alias", "table -@colour:{$c}", "PARAMS", 2, "c", "red")[0] for s in servers) == DOCUMENTS
+    assert [s.connect().run("FT.DICTDUMP", "words") for s in servers] == [[b"a", b"b"]] * 2
+
+    c.run("SET", "other", 1)
+    refused(c, ".", "FT.DROPINDEX", "index", "DD", "nonsense")
+    c.run("FT.DROPINDEX", "index")
+    assert c.run("DBSIZE") == DOCUMENTS + 1
+    fill(c).run("FT.DROPINDEX", "index", "DD")
+    assert c.run("KEYS", "*") == [b"other"] and [indexes(s) for s in servers] == [[], []]
+    refused(c, "^Unknown Index name$", "FT.DROPINDEX", "index", "DD")
+    refused(c, "^index: no such index$", *COUNT)
+
+
+def test_one_of_several_concurrent_creations_wins(sandbox, proxy, servers):
+    clients = [node.connect() for node in (proxy, static_proxy(sandbox, servers)) for _ in range(4)]
+    for name in range(10):
+        for i, c in enumerate(clients):
+            c.send("FT.CREATE", name, "SCHEMA", "field%d" % i, "TAG")
+        outcomes = [replies(c, [("PING",)])[0] for c in clients]
+        assert [c.read() for c in clients] == [b"PONG"] * 8 and outcomes.count("Index already exists") == 7
+        for server in servers:
+            assert b"field%d" % outcomes.index(b"OK") in pairs(server.connect().run("FT.INFO", name))[b"attributes"][0]
+
+
+def test_clients_of_different_databases_do_not_disturb_each_other(proxy):
+    def lifecycles(db):
+        c = proxy.connect()
+        c.run("SELECT", db)
+        while True:
+            assert fill(c).run(*COUNT) == [DOCUMENTS]
+            c.run(*(["FLUSHDB"] if db % 2 else ["FT.DROPINDEX", "index", "DD"]))
+            assert c.run("DBSIZE") == 0
+            refused(c, "no such index", *COUNT)
+            yield
+
+    with running({"database %d" % db: lifecycles(db) for db in range(4)}) as wait_for_rounds:
+        for _ in range(15):
+            wait_for_rounds()
+
+
+@pytest.mark.parametrize("lost", [0, 1], ids=["leader", "other"])
+def test_a_shard_is_down_and_returns_with_old_definitions(proxy, servers, lost):
+    c = fill(proxy.connect())
+    servers[lost].run("SAVE")
+    c.run("FT.DROPINDEX", "index")
+    c.run("FT.CREATE", "newer", *SCHEMA)
+    servers[lost].kill()
+    for command in (("FT.SEARCH", "newer", "*"), ("FT.INFO", "newer"), ("FT.CREATE", "third", *SCHEMA), ("FT.DROPINDEX", "newer", "DD")):
+        refused(c, "shard '%s'" % "ab"[lost], *command)
+    servers[lost].start()
+    wait_until(lambda: replies(c, [("DBSIZE",)]) == [DOCUMENTS], "the shard is back")
+    assert c.run("FT.SEARCH", "newer", "oak")[0] == DOCUMENTS
+    assert [indexes(s) for s in servers] == [[b"newer"]] * 2
+
+
+def test_definitions_change_while_a_new_shard_gets_the_leading_slot(sandbox):
+    deployment = start_cluster(sandbox, ("one", "two"))
+    add_ballast(deployment)
+    c = fill(deployment.proxy.connect())
+    c.run("FT.CONFIG", "SET", "DEFAULT_DIALECT", 2)
+    new_shard(deployment, "three")
+    third = deployment.groups["three"][0]
+    deployment.sentinel().execute_command("SENTINEL", "MONITOR", "three", third.host, third.port, 2)
+    deployment.wait_until_healthy()
+    start_move(deployment, "three", SLOTS, BANDWIDTH)
+    wait_for_copy(third)
+    c.run("FT.DROPINDEX", "index")
+    c.run("FT.CREATE", "newer", *SCHEMA)
+    wait_for_plan(deployment)
+    assert indexes(third) == [b"newer"]
+    assert third.connect().run("FT.CONFIG", "GET", "DEFAULT_DIALECT")[0][1] == b"2"
+    c.run("FT.ALIASADD", "index", "newer")
+    assert c.run(*COUNT) == [DOCUMENTS]
+
+
+def test_a_temporary_index_expires_on_all_shards(proxy):
+    c = fill(proxy.connect())
+    c.run("FT.CREATE", "brief", "TEMPORARY", 1, *SCHEMA)
+    wait_until(lambda: c.run("FT._LIST") == [b"index"] and c.run("DBSIZE") == 0, "the index and its documents are gone")
+
+
+def test_an_older_shard_or_replica_prevents_any_change(sandbox, proxy, servers, released):
+    old = sandbox.server(program=released / "torc-server")
+    c = static_proxy(sandbox, [servers[0], old]).connect()
+    for command in (("FT.CREATE", "index", *SCHEMA), COUNT):
+        refused(c, "shard 'b' does not support search", *command)
+    old.run("REPLICAOF", servers[1].host, servers[1].port)
+    wait_until(lambda: old.info("replication")["master_link_status"] == "up", "the replica is connected")
+    refused(proxy.connect(), "replica", "FT.CREATE", "index", *SCHEMA)
+    assert indexes(servers[0]) == []
+
+
+# --- clients ---
+
+@pytest.mark.quick
+def test_a_pipelined_search_sees_exactly_the_earlier_writes(proxy):
+    commands = [command for i in range(40) for command in (("HSET", "doc:%d" % i, "text", "oak"), ("FT.SEARCH", "index", "oak"))]
+    answers = replies(proxy.connect(), [("SELECT", 3), ("FT.CREATE", "index", *SCHEMA), *commands])
+    assert [answer[0] for answer in answers[3::2]] == list(range(1, 41))
+    refused(proxy.connect(), "no such index", *COUNT)
+
+
+@pytest.mark.quick
+def test_a_cursor_is_read_through_any_proxy(sandbox, proxy, servers):
+    c, other = fill(proxy.connect()), static_proxy(sandbox, servers).connect()
+    query = ("FT.AGGREGATE", "index", "oak", "SORTBY", 1, "@n", *ALL)
+    (_, *rows), cursor = c.run(*query, "WITHCURSOR", "COUNT", 7)
+    assert len(rows) == 7
+    while cursor:
+        page, cursor = other.run("FT.CURSOR", "READ", "index", cursor)
+        rows += page[1:]
+    assert rows == [[b"n", b"%d" % i] for i in range(DOCUMENTS)]
+    cursor = c.run(*query, "WITHCURSOR", "COUNT", 1)[1]
+    assert other.run("FT.CURSOR", "DEL", "index", cursor) == b"OK"
+    refused(c, "Cursor not found", "FT.CURSOR", "READ", "index", cursor)
+
+
+def test_a_long_query_leaves_the_shared_connections(sandbox, servers):
+    proxy = static_proxy(sandbox, servers, "--threads", 1, "--request-timeout", 60000)
+    c, other, leaving = fill(proxy.connect()), proxy.connect(), proxy.connect()
+    replies(c, [("HSET", "doc:%d" % i, "blob", "x" * 2000) for i in range(1000)])
+    query = ("FT.AGGREGATE", "index", "*", "TIMEOUT", 0, "LOAD", 1, "@blob", *["APPLY", "lower(upper(@blob))", "AS", "blob"] * 30,
+             "GROUPBY", 0, "REDUCE", "COUNT", 0, "AS", "count")
+
+    def runs_aside():
+        """The question itself takes the shared connection."""
+        return b"blocked_clients:0" not in other.run("INFO", "shard", "a", "clients")
+
+    c.send(*query)
+    leaving.send(*query)
+    wait_until(runs_aside, "the shard answers during the query")
+    other.run("CLIENT", "KILL", "ID", other.run("CLIENT", "ID") + 1)
+    assert c.read()[1] == [b"count", b"1000"]
+
+
+@pytest.mark.quick
+def test_transactions_and_scripts_never_get_one_shards_answer(proxy):
+    c = fill(proxy.connect())
+    assert replies(c, [("MULTI",), ("DEL", "doc:0"), COUNT, ("EXISTS", "doc:0"), COUNT, ("EXEC",)])[-1] == [1, [29], 0, [29]]
+    for commands, error in (([COUNT, ("DEL", "doc:1")], "cannot follow a search"), ([COUNT, ("EVAL", "return 1", 0)], "cannot follow"),
+                            ([("FT.DROPINDEX", "index")], "with several shards")):
+        *_, last, outcome = replies(c, [("MULTI",), *commands, ("EXEC",)])
+        assert error in last and outcome.startswith("EXECABORT")
+    for command in (COUNT, ("FT.INFO", "index"), ("FT.DROPINDEX", "index")):
+        refused(c, "one of several shards", "EVAL", "return redis.call(unpack(ARGV))", 0, *command)
+    assert c.run(*COUNT) == [29]
+
+
+def test_one_shard_has_no_such_limits(sandbox):
+    c = fill(sandbox.proxy("--shard", "a", sandbox.server().address, "0-16383").connect())
+    assert c.run("EVAL", "return redis.call(unpack(ARGV))", 0, *COUNT) == [DOCUMENTS]
+    assert replies(c, [("MULTI",), COUNT, ("DEL", "doc:1"), ("FT.DROPINDEX", "index"), ("EXEC",)])[-1] == [[DOCUMENTS], 1, b"OK"]
+
+
+def test_a_cluster(sandbox):
+    deployment = start_cluster(sandbox, ("one", "two"), proxy_options=("--request-timeout", "1500"))
+    c, direct = fill(deployment.proxy.connect()), deployment.primary("one").connect()
+    for command in (COUNT, ("FT.AGGREGATE", "index", "*"), ("FT.CREATE", "other", *SCHEMA), ("FT.DROPINDEX", "index", "DD")):
+        refused(direct, "one of several shards", *command)
+        refused(c, "one of several shards", "EVAL", "return redis.call(unpack(ARGV))", 0, *command)
+    assert replies(c, [("MULTI",), *[("DEL", "doc:%d" % i) for i in range(10)], COUNT, ("EXEC",)])[-1] == [1] * 10 + [[20]]
+    deployment.primary("two").kill()
+    refused(c, "CLUSTERDOWN shard 'two'", *COUNT)
+
+
+@pytest.mark.quick
+def test_a_user_needs_only_the_public_commands_and_finds_only_readable_keys(proxy, servers):
+    admin, c, direct = fill(proxy.connect()), proxy.connect(), servers[0].connect()
+    admin.run("ACL", "SETUSER", "app", "on", ">secret", "~doc:1*", "+ft.search", "+ft.create", "+ft.cursor", "+multi", "+exec")
+    for connection in (c, direct):
+        connection.run("AUTH", "app", "secret")
+    assert c.run(*COUNT) == [11]
+    assert replies(c, [("MULTI",), COUNT, ("EXEC",)])[-1] == [[11]]
+    c.run("FT.CREATE", "own", "PREFIX", 1, "doc:1", "SCHEMA", "n", "NUMERIC")
+    cursor = admin.run("FT.AGGREGATE", "index", "*", "WITHCURSOR", "COUNT", 1)[1]
+    refused(c, "Cursor not found", "FT.CURSOR", "READ", "index", cursor)
+    for command in (("_FT.PARTIAL", "SHORT", "", "FT.AGGREGATE", "index", "*"), ("_FT.CHANGE", "RUN", 0, "FT.DROPINDEX", "index"),
+                    ("_FT.PARTIAL", "CATALOG"), ("_FT.PURGE", "index")):
+        refused(direct, "NOPERM", *command)
+    refused(direct, "syntax", "_FT.CHANGE", "RUN", 0, "FLUSHALL")
+
+
+def test_pools(sandbox, servers):
+    def pool(members, *options):
+        return sandbox.proxy(*(word for s in members for word in ("--pool", "s%d" % s.port, s.address)), *options).connect()
+
+    assert fill(pool(servers)).run(*COUNT) == [DOCUMENTS]
+    third = sandbox.server()
+    grown = pool([third, *servers])
+    assert grown.run(*COUNT) == [DOCUMENTS] and indexes(third) == [b"index"]
+    third.kill()
+    refused(grown, "shard 's%d'" % third.port, *COUNT)
+    refused(pool(servers, "--pool-copies", 2), "pool with copies", *COUNT)
