@@ -26,7 +26,7 @@ void search_arena_deinit(struct search_arena *arena) {
 
 void search_arena_clear(struct search_arena *arena) {
     struct search_arena_block *kept = arena->blocks;
-    if (!kept) return;
+    if (!kept || arena->free_bytes + sizeof(*kept) == arena->bytes) return;
     if (kept->size > BLOCK_BYTES_MAX) {
         search_arena_deinit(arena);
         return;

@@ -34,25 +34,41 @@ bool search_heap_sort_step(struct search_heap *heap, size_t from, struct search_
     return true;
 }
 
-/* Equal for values that search_value_order finds equal. */
-static uint64_t hash_value(struct search_value value, uint64_t seed) {
+static uint64_t hash_scalar(struct search_value value, uint64_t seed) {
     if (value.kind == SEARCH_VALUE_STRING) return XXH3_64bits_withSeed(value.bytes, value.len, seed);
     if (value.kind == SEARCH_VALUE_NUMBER && !isnan(value.number)) {
         double number = value.number + 0.0; /* -0 becomes 0 */
         return XXH3_64bits_withSeed(&number, sizeof(number), ~seed);
     }
-    if (value.kind != SEARCH_VALUE_ARRAY)
-        return XXH3_64bits_withSeed("", 0, seed + 1 + search_value_is_absent(value));
+    return XXH3_64bits_withSeed("", 0, seed + 1 + search_value_is_absent(value));
+}
+
+uint64_t search_map_hash(struct search_value value, uint64_t seed) {
+    if (value.kind != SEARCH_VALUE_ARRAY) return hash_scalar(value, seed);
     for (uint32_t i = 0; i < value.len; i++)
-        seed = hash_value(value.items[i], seed);
+        seed = value.items[i].kind == SEARCH_VALUE_ARRAY ? search_map_hash(value.items[i], seed)
+                                                         : hash_scalar(value.items[i], seed);
     return seed + value.len;
 }
 
+/* Mostly the key of a group, which is an array of short strings. */
+static bool is_same_key(struct search_value a, struct search_value b) {
+    if (a.kind != SEARCH_VALUE_ARRAY || b.kind != SEARCH_VALUE_ARRAY || a.len != b.len)
+        return search_value_order(a, b) == 0;
+    for (uint32_t i = 0; i < a.len; i++) {
+        struct search_value x = a.items[i], y = b.items[i];
+        bool are_strings = x.kind == SEARCH_VALUE_STRING && y.kind == SEARCH_VALUE_STRING;
+        if (are_strings ? !slice_eq_short(search_value_slice(x), search_value_slice(y))
+                        : search_value_order(x, y) != 0)
+            return false;
+    }
+    return true;
+}
+
 struct search_map *search_map_entry(struct search_map **map, struct search_arena *arena,
-                                    struct search_value key, uint64_t seed) {
-    uint64_t hash = hash_value(key, seed);
+                                    struct search_value key, uint64_t hash) {
     for (uint64_t path = hash; *map; path >>= 2) {
-        if ((*map)->hash == hash && search_value_order((*map)->key, key) == 0) return *map;
+        if ((*map)->hash == hash && is_same_key((*map)->key, key)) return *map;
         map = &(*map)->children[path & 3];
     }
     *map = search_arena_alloc(arena, sizeof(**map));

@@ -31,8 +31,10 @@ struct search_map {
     void *data; /* the caller's; NULL in a new entry */
 };
 
+/* Equal for values that search_value_order finds equal. A map begins with the lowest bits. */
+uint64_t search_map_hash(struct search_value value, uint64_t seed);
 /* Finds the key's entry, or adds one with a copy of the key. */
 struct search_map *search_map_entry(struct search_map **map, struct search_arena *arena,
-                                    struct search_value key, uint64_t seed);
+                                    struct search_value key, uint64_t hash);
 
 #endif

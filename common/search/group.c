@@ -19,7 +19,9 @@ struct search_group {
 
 static struct search_group *find_group(struct search_flow *flow, struct search_group_stage *grouping,
                                        struct search_value key) {
-    struct search_map *entry = search_map_entry(&grouping->by_key, &flow->arena, key, flow->seed);
+    uint64_t hash = search_map_hash(key, flow->seed);
+    struct search_map **map = &grouping->by_key[hash >> (64 - SEARCH_GROUP_MAP_BITS)];
+    struct search_map *entry = search_map_entry(map, &flow->arena, key, hash);
     if (entry->data) return entry->data;
     struct search_group *group = search_arena_zalloc(
         &flow->arena, sizeof(*group) + grouping->step->reducer_count * sizeof(*group->states));
@@ -44,28 +46,24 @@ static void reduce_row(struct search_flow *flow, struct search_group_stage *grou
 }
 
 /* A row with arrays belongs to one group for each combination of their items. */
-static void push_group(struct search_flow *flow, struct search_stage *stage, struct search_row *row) {
-    struct search_group_stage *grouping = (struct search_group_stage *)stage;
+static __attribute__((noinline)) void reduce_combinations(struct search_flow *flow,
+                                                          struct search_group_stage *grouping,
+                                                          const struct search_value *values,
+                                                          struct search_row *row) {
     size_t count = grouping->step->field_count, combinations = 1;
-    struct search_value *values = search_arena_alloc(&flow->scratch, 2 * count * sizeof(*values)),
-                        *chosen = values + count;
     for (size_t i = 0; i < count; i++) {
-        values[i] = search_row_value(flow, row, grouping->key_columns[i]);
-        if (values[i].kind == SEARCH_VALUE_MISSING ||
-            (values[i].kind == SEARCH_VALUE_ARRAY && !values[i].len))
-            values[i] = SEARCH_NULL;
-        if (values[i].kind == SEARCH_VALUE_ARRAY) combinations *= values[i].len;
+        if (values[i].kind == SEARCH_VALUE_ARRAY && values[i].len) combinations *= values[i].len;
         if (combinations * (count + grouping->step->reducer_count) > UPDATES_PER_ROW_MAX) {
             search_refuse(&flow->error, "GROUPBY exceeds the limit of %d properties in the groups of one row",
                           UPDATES_PER_ROW_MAX);
             return;
         }
     }
-    grouping->rows_seen++;
+    struct search_value *chosen = search_arena_alloc(&flow->scratch, count * sizeof(*chosen));
     for (size_t combination = 0; combination < combinations; combination++) {
         for (size_t i = 0, rest = combination; i < count; i++) {
-            chosen[i] = values[i];
-            if (values[i].kind != SEARCH_VALUE_ARRAY) continue;
+            chosen[i] = values[i].kind == SEARCH_VALUE_ARRAY ? SEARCH_NULL : values[i];
+            if (values[i].kind != SEARCH_VALUE_ARRAY || !values[i].len) continue;
             chosen[i] = values[i].items[rest % values[i].len];
             rest /= values[i].len;
         }
@@ -73,6 +71,25 @@ static void push_group(struct search_flow *flow, struct search_stage *stage, str
         if (!search_flow_has_room(flow, search_value_size(key))) return;
         reduce_row(flow, grouping, find_group(flow, grouping, key), row);
     }
+}
+
+static __attribute__((flatten)) void push_group(struct search_flow *flow, struct search_stage *stage,
+                                                struct search_row *row) {
+    struct search_group_stage *grouping = (struct search_group_stage *)stage;
+    size_t count = grouping->step->field_count, bytes = 0;
+    struct search_value *values = grouping->key_values;
+    bool has_arrays = false;
+    for (size_t i = 0; i < count; i++) {
+        struct search_value value = search_row_value(flow, row, grouping->key_columns[i]);
+        values[i] = value.kind == SEARCH_VALUE_MISSING ? SEARCH_NULL : value;
+        has_arrays |= value.kind == SEARCH_VALUE_ARRAY;
+        bytes += value.len;
+    }
+    grouping->rows_seen++;
+    if (has_arrays)
+        reduce_combinations(flow, grouping, values, row);
+    else if (search_flow_has_room(flow, bytes))
+        reduce_row(flow, grouping, find_group(flow, grouping, search_value_array(values, count)), row);
 }
 
 /* Appends bytes that compare as search_value_order compares values. */

@@ -4,6 +4,8 @@
 
 #include "common/search/stages.h"
 
+#define SEARCH_GROUP_MAP_BITS 9
+
 struct search_group_stage {
     struct search_stage stage;
     const struct search_step *step;
@@ -11,13 +13,15 @@ struct search_group_stage {
     struct search_reducer_columns {
         uint32_t value, by;
     } * reducer_columns;
+    struct search_value *key_values; /* space for those of one row */
     bool input_is_sorted;
     struct search_layout layout; /* of the output; it begins with the fields, then the reducers */
 
     struct search_reducer_context context;
-    struct search_map *by_key;
-    struct search_group *groups;   /* a list of those that have not been passed on */
-    struct search_group *received; /* the group that a shard's items belong to */
+    struct search_map
+        *by_key[1 << SEARCH_GROUP_MAP_BITS]; /* many maps, so that most look-ups take one step */
+    struct search_group *groups;             /* a list of those that have not been passed on */
+    struct search_group *received;           /* the group that a shard's items belong to */
     uint64_t count, rows_seen;
     bool is_draining;
     size_t reducer, item; /* the progress within the first group of the list */

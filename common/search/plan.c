@@ -212,6 +212,7 @@ static void plan_group(struct builder *b, const struct search_step *step) {
     grouping->step = step;
     grouping->input_is_sorted = b->is_sorted;
     grouping->key_columns = allocate(b, step->field_count * sizeof(*grouping->key_columns));
+    grouping->key_values = allocate(b, step->field_count * sizeof(*grouping->key_values));
     grouping->reducer_columns = allocate(b, step->reducer_count * sizeof(*grouping->reducer_columns));
     for (size_t i = 0; i < step->field_count; i++)
         grouping->key_columns[i] = use_column(b, step->fields[i].name, "No such property", "");

@@ -117,7 +117,8 @@ static struct search_value value_at(const union search_reducer_state *state, siz
 
 static void add_distinct(union search_reducer_state *state, struct search_reducer_context *context,
                          struct search_value value) {
-    struct search_map *entry = search_map_entry(&state->distinct, context->arena, value, context->seed);
+    struct search_map *entry =
+        search_map_entry(&state->distinct, context->arena, value, search_map_hash(value, context->seed));
     if (entry->data) return;
     entry->data = state;
     search_heap_add(&state->values, context->arena, &entry->key, by_value);

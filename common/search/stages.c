@@ -2,6 +2,7 @@
 #include "common/search/stages.h"
 #include "common/search/expr.h"
 #include "common/search/hybrid.h"
+#include <math.h>
 
 static void pass_on(struct search_flow *flow, struct search_stage *stage, struct search_row *row) {
     stage->next->push(flow, stage->next, row);
@@ -44,14 +45,18 @@ void search_page_stage_init(struct search_page_stage *page) {
 /* --- sorting --- */
 
 /* Orders two rows as far as that is possible without their keys. */
-static int compare_without_keys(const struct search_sort_stage *sort, const struct search_row *a,
-                                const struct search_row *b) {
+static inline __attribute__((always_inline)) int compare_without_keys(const struct search_sort_stage *sort,
+                                                                      const struct search_row *a,
+                                                                      const struct search_row *b) {
     if (sort->by_score && a->score != b->score) {
         int order = search_value_order(search_value_number(-a->score), search_value_number(-b->score));
         if (order) return order;
     }
     for (unsigned i = 0; i < sort->key_count; i++) {
         struct search_value x = a->values[sort->keys[i].column], y = b->values[sort->keys[i].column];
+        if (x.kind == SEARCH_VALUE_NUMBER && y.kind == SEARCH_VALUE_NUMBER &&
+            islessgreater(x.number, y.number))
+            return (x.number < y.number) != sort->keys[i].descending ? -1 : 1;
         int order =
             (x.kind == SEARCH_VALUE_MISSING) - (y.kind == SEARCH_VALUE_MISSING); /* last in both directions */
         if (!order) order = sort->keys[i].descending ? search_value_order(y, x) : search_value_order(x, y);
@@ -129,8 +134,9 @@ static void push_fusion(struct search_flow *flow, struct search_stage *stage, st
     double score = is_text ? row->score : similarity(flow->source, -row->score);
     double rank = (double)++fusion->ranks[row->leg];
 
+    struct search_value key = search_value_string(row->key);
     struct search_map *entry =
-        search_map_entry(&fusion->by_key, &flow->arena, search_value_string(row->key), flow->seed);
+        search_map_entry(&fusion->by_key, &flow->arena, key, search_map_hash(key, flow->seed));
     if (!entry->data) {
         entry->data = *SEARCH_APPEND(&flow->arena, fusion->rows, fusion->count) = row;
         row->score = 0;
