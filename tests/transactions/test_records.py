@@ -107,6 +107,22 @@ def test_a_stuck_lock_is_reported_and_stays(sandbox):
     wait_until(lambda: "transaction" not in deployment.ctl("check").output, "the check reports no lock")
 
 
+def test_a_search_waits_for_locked_keys_of_its_index(sandbox):
+    deployment = start(sandbox)
+    connection = deployment.proxy.connect()
+    for name, prefix in (("locked", "{b}"), ("free", "other")):
+        connection.run("FT.CREATE", name, "PREFIX", 1, prefix, "SCHEMA", "n", "NUMERIC")
+    transfer = Transfer(deployment, more=[["HSET", "{b}entry", "n", 30]])
+    participant = deployment.primary("one").connect()
+    assert isinstance(participant.run("_FT.PARTIAL", "SHORT", "", "FT.SEARCH", "free", "*"), bytes)
+    with pytest.raises(ReplyError, match="locked by a transaction"):
+        participant.run("_FT.PARTIAL", "LONG", "", "FT.SEARCH", "locked", "*", "TIMEOUT", 5)
+    participant.send("_FT.PARTIAL", "LONG", "", "FT.SEARCH", "locked", "*", "TIMEOUT", 0)
+    wait_until(lambda: deployment.primary("one").info("clients")["blocked_clients"], "the search waits")
+    transfer.finish()
+    assert b"{b}entry" in participant.read()
+
+
 def test_migrate_does_not_delete_a_key_that_was_locked_meanwhile(sandbox):
     deployment, other = start(sandbox), sandbox.server()
     participant, connection = deployment.primary("one"), deployment.primary("one").connect()
