@@ -14,7 +14,7 @@ from lib import Sandbox, wait_until
 from lib.nodes import Node, Server
 from lib.process import Process
 
-from . import groups, registry
+from . import groups, indexes, registry
 from .client import Client, Fault
 from .dataset import CLOCK_SLACK_MS, PREFIX, Dataset, Life, listed_keys, now_ms
 from .groups import Group
@@ -56,11 +56,12 @@ class Case:
         self.sandbox, self.rng, self.conditions, self.program = sandbox, rng, conditions, program
         self.is_debug = registry.is_debug(sandbox.build)
         self.env = {"TORC_CHECK_FEED": "1", **(env or {})}
-        self.rows = registry.find_rows(self.is_debug)
+        self.rows = registry.find_rows(self.is_debug) + indexes.ROWS
         self.servers: list[Server] = []
         self.maxmemory = 0
         self.data: Dataset = None  # what the destination must hold in the end
         self.writer: Callable[[], Client] = None  # connects to where clients write during the path
+        self.proxy: Optional[Node] = None  # of several shards, which take queries only from it
 
     def run(self, path: Callable[["Case"], Group]) -> None:
         try:
@@ -154,10 +155,16 @@ class Case:
         lives = [life for life in Life if life is not Life.BRIEF or Condition.EXPIRING in self.conditions]
         return Dataset(self.rows, lives, FILLERS_COMPRESSED if Condition.COMPRESSED in self.conditions else FILLERS, tags, self.rng)
 
+    def define_indexes(self, server: Server) -> None:
+        """For the source, and for the destination of a path that carries only keys."""
+        with self.client(server) as client:
+            indexes.define(client)
+
     def write_all(self, server: Server) -> None:
         """A client creates all keys. New strings take their full size until a sweep, so maxmemory is lifted until then."""
         self.writer = lambda: self.client(server)
         set_maxmemory(server, 0)
+        self.define_indexes(server)
         with self.writer() as client:
             self.data.create(client)
             self.data.check_encodings(client)
@@ -225,12 +232,18 @@ class Case:
     def check(self, group: Group, when: str, reads_all: bool = False) -> None:
         for server in group.settle().servers:
             self.check_server(server, when, reads_all=reads_all)
+        if self.proxy:
+            with self.client(self.proxy) as client:
+                indexes.check_queries(client, self.data, when)
 
     def check_server(self, server: Server, when: str, data: Optional[Dataset] = None, reads_all: bool = False) -> None:
         self.check_memory(server, when)
         with self.client(server) as client:
             client.ask(0, [("READONLY",)])  # an error without cluster mode
             (data or self.data).compare(client, when, reads_all)
+            indexes.check_counts(client, data or self.data, when)
+            if not self.proxy:
+                indexes.check_queries(client, data or self.data, when)
         self.check_feed(server, when)
 
     def check_emptied(self, source: Server) -> None:

@@ -10,6 +10,7 @@ def client_write(case: Case) -> Group:
     since a cache evicts rather than compress what clients write. The replica comes afterwards."""
     case.fill(case.server()).stop()
     primary = case.server("--maxmemory-policy", "noeviction")
+    case.define_indexes(primary)
     case.writer = lambda: case.client(primary)
     with case.writer() as client:
         case.data.create(client)
@@ -22,6 +23,7 @@ def client_write(case: Case) -> Group:
 def dump_restore(case: Case) -> Group:
     source = case.fill(case.server())
     group = case.group()
+    case.define_indexes(group.primary)
     case.begin()
     with case.client(source) as client:
         dumps = [(batch, client.run(batch[0].db, [("DUMP", key.name) for key in batch])) for batch in case.data.batches()]
@@ -39,6 +41,7 @@ def migrate(case: Case) -> Group:
     """MIGRATE sends the time that a key has left, so its deadline moves by as long as the command takes."""
     source = case.fill(case.server())
     group = case.group()
+    case.define_indexes(group.primary)
     login = ("AUTH2", *case.login("app")) if case.login("app") else ()
     case.meanwhile()
     case.begin()

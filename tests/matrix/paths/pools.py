@@ -31,6 +31,7 @@ def pool_repair(case: Case) -> Group:
     as long as that takes."""
     source = case.fill(case.server())
     group = case.group()
+    case.define_indexes(group.primary)
     login = ("--server-user", "operator", "--server-password", PASSWORD) if case.login("operator") else ()
     proxy = case.sandbox.proxy("--pool", "source", source.address, "--pool", "target", group.primary.address, "--pool-copies", 2,
                                "--request-timeout", PATIENCE_MS, "--health-check-timeout", PATIENCE_MS, "--threads", 1, *login)

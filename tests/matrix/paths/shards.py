@@ -42,6 +42,7 @@ def deploy(case: Case, source: str, target: str) -> ManagedGroup:
         groups.set_compression_period(server)
     case.fill(deployment.primary(source), TAGS[source])
     case.writer = lambda: case.client(deployment.proxy)
+    case.proxy = deployment.proxy
     return ManagedGroup(deployment, target)
 
 
@@ -68,6 +69,7 @@ def slot_move(case: Case) -> Group:
 def rename_all(case: Case, source: str, target: str) -> Group:
     """Each key is renamed or copied to the other shard. Writes come half-way, in scripts across the shards."""
     group = deploy(case, source, target)
+    case.define_indexes(group.primary)
     proxy = group.deployment.proxy
     new_tags = dict(zip(TAGS[source], TAGS[target]))
 

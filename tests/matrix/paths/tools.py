@@ -89,4 +89,5 @@ def import_scan(case: Case) -> Group:
     wait_until(lambda: not tool.is_running() or "The source is copied" in tool.log(), "the source is copied")
     case.meanwhile()
     cut_over(case, tool)
+    case.define_indexes(group.primary)
     return group
