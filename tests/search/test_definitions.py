@@ -152,6 +152,26 @@ def test_a_temporary_index_expires_with_its_documents(sandbox):
     assert version(primary) == before and described(primary) == expected
 
 
+def test_verify_finds_other_definitions_on_a_replica(sandbox):
+    primary, replica = define(sandbox.server()), sandbox.server("--replica-read-only", "no")
+    replica.follow(primary)
+    tool(sandbox, "torc-ctl", "--server", primary.address, "verify")
+    replica.run("FT.ALIASDEL", "live")
+    with pytest.raises(AssertionError, match="differs +the search definitions"):
+        tool(sandbox, "torc-ctl", "--server", primary.address, "verify")
+    tool(sandbox, "torc-ctl", "--yes", "--server", primary.address, "verify", "--repair")
+    assert described(replica) == described(primary)
+
+
+def test_many_documents_are_deleted_over_several_turns(sandbox):
+    server, count = sandbox.server(), 20_000
+    server.run("FT.CREATE", "i", "SCHEMA", "n", "NUMERIC")
+    server.run("EVAL", "for i = 1, ARGV[1] do redis.call('HSET', i, 'n', i) end", 0, count)
+    pipeline = server.client().pipeline(transaction=False)
+    before, _, after, keys = pipeline.info("stats").execute_command("FT.DROPINDEX", "i", "DD").info("stats").dbsize().execute()
+    assert keys == 0 and after["eventloop_cycles"] - before["eventloop_cycles"] > 2
+
+
 def test_an_import_follows_changes_into_all_shards(sandbox):
     source, deployment = sandbox.server(), start_shards(sandbox)
     importer = sandbox.spawn("ctl", sandbox.program("torc-ctl"), "--yes", "-s", deployment.sentinel_addresses(), "import",
