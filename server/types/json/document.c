@@ -5,7 +5,7 @@
 #include "server/value/value_cursor.h"
 
 #define NODE_BYTES_TYPICAL 512
-#define FREED_AT_ONCE_MAX  ((size_t)32 << 10)
+#define FREED_AT_ONCE_MAX  64 /* nodes */
 
 _Static_assert(JSON_FLAT_BYTES_MAX <= sizeof(struct json_scratch) &&
                    sizeof(struct json_scratch) <= COMPRESSIBLE_BYTES_MAX,
@@ -34,7 +34,7 @@ bool json_is_document(const struct entry *e) {
 
 struct json_value json_root(const struct entry *e, struct json_scratch *scratch) {
     if (document_of(e)) return (struct json_value){document_of(e)->root};
-    return (struct json_value){(const uint8_t *)json_flat_view(e, (char *)scratch->bytes).ptr};
+    return (struct json_value){(const uint8_t *)json_flat_view(e, (char *)scratch).ptr};
 }
 
 struct value_walk *json_walk_of(const struct entry *e) {
@@ -68,11 +68,12 @@ struct entry *json_document_assign(struct entry *e, struct json_value root) {
     return e;
 }
 
+/* An old root looks large, but mostly only a few paths below it are no longer shared. So freeing begins here.
+ */
 struct entry *json_dispose(struct json_garbage *garbage) {
-    if (garbage->bytes <= FREED_AT_ONCE_MAX) {
-        json_garbage_free(garbage);
-        return NULL;
-    }
+    for (int i = 0; i < FREED_AT_ONCE_MAX && garbage->first && garbage->first->size <= SLAB_MAX; i++)
+        json_garbage_step(garbage, &(size_t){1});
+    if (garbage->first == NULL) return NULL;
     static const uint8_t null[JSON_HEADER_MAX] = {TAG_NULL};
     struct json_document *d = create_body((struct json_value){null}, NULL);
     d->garbage = *garbage;

@@ -11,7 +11,7 @@ struct json_scratch {
 };
 
 bool json_is_document(const struct entry *e);
-/* The value borrows from both arguments. */
+/* The value borrows from both arguments. An entry that is not compressed needs no scratch. */
 struct json_value json_root(const struct entry *e, struct json_scratch *scratch);
 
 #endif

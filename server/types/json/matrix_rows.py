@@ -13,7 +13,7 @@ class Document(Value):
     type_name = "ReJSON-RL"
 
     def __init__(self, members: dict) -> None:
-        self.root = {"count": 0, "list": [1, 2], **members}
+        self.root: dict = {"count": 0, "list": [1, 2], **members}
 
     def create(self, key: bytes) -> list[Command]:
         return [("JSON.SET", key, "$", json.dumps(self.root))]

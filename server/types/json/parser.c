@@ -1,7 +1,6 @@
 /* Writes the encoding of encoding.h in one pass, without recursion. Each function takes the position of its
  * token and returns the position behind it, or NULL after an error. */
 #include "server/types/json/parser.h"
-#include "server/types/json/parse.h"
 #include "server/types/json/precision.h"
 #include <math.h>
 
@@ -295,13 +294,4 @@ void json_parser_describe(const struct json_parser *p, struct buf *out) {
         column = p->text.ptr[i] == '\n' ? 0 : column + 1;
     }
     buf_printf(out, "%s at line %zu column %zu", p->error, line, column);
-}
-
-bool json_parse_flat(struct slice text, struct buf *storage, struct json_value *out) {
-    struct json_builder builder;
-    buf_clear(storage);
-    json_builder_init(&builder, NULL, storage);
-    if (!json_parser_step(&(struct json_parser){.builder = &builder, .text = text}, SIZE_MAX)) return false;
-    *out = json_value_in(storage);
-    return true;
 }
