@@ -40,7 +40,7 @@
 #define NODE_SIZES    "list-max-listpack-size has taken its place, as in Redis"
 #define FOR_TESTS     "it serves tests of Redis's own internals"
 #define NO_COLLATE    "SORT with ALPHA orders by bytes, the same on every machine"
-#define NO_ARRAYS     "there are no arrays and no vector sets"
+#define NO_ARRAYS     "there are no arrays"
 #define BATCHES       "requests are always parsed, prefetched and accepted in batches, which are bounded by time"
 #define NO_SAMPLING   "these statistics are not collected; MEMORY BIGKEYS and MEMORY HOTKEYS need no option"
 #define SLOT_STATS    "CLUSTER SLOT-STATS needs no option"
@@ -286,7 +286,7 @@ static const struct conf_option kept[] = {
     INT("array-slice-size", 0, 0, INT_MAX, "4096", NO_ARRAYS),
     INT("array-sparse-kmax", 0, 0, INT_MAX, "10", NO_ARRAYS),
     INT("array-sparse-kmin", 0, 0, INT_MAX, "5", NO_ARRAYS),
-    BOOL("vset-force-single-threaded-execution", 0, "no", NO_ARRAYS),
+    BOOL("vset-force-single-threaded-execution", 0, "no", "vector sets always run on the data thread"),
     LINE("list-max-ziplist-entries", 1, 1, NODE_SIZES),
     LINE("list-max-ziplist-value", 1, 1, NODE_SIZES),
 

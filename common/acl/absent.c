@@ -6,11 +6,9 @@ static const char *const categories[] = {"array",  "bloom",   "cms",        "cuc
                                          "search", "tdigest", "timeseries", "topk",   NULL};
 static const char *const commands[] = {
     /* arrays */
-    "arcount", "ardel", "ardelrange", "arget", "argetrange", "argrep", "arinfo", "arinsert", "arlastitems",
-    "arlen", "armget", "armset", "arnext", "arop", "arring", "arscan", "arseek", "arset",
-    /* vector sets */
-    "vadd", "vcard", "vdim", "vemb", "vgetattr", "vinfo", "vismember", "vlinks", "vrandmember", "vrange",
-    "vrem", "vsetattr", "vsim", NULL};
+    "arcount",  "ardel",       "ardelrange", "arget",  "argetrange", "argrep", "arinfo",
+    "arinsert", "arlastitems", "arlen",      "armget", "armset",     "arnext", "arop",
+    "arring",   "arscan",      "arseek",     "arset",  NULL};
 /* The commands of a module are named "<prefix>.<command>". */
 static const char *const module_prefixes[] = {"_ft",    "bf",      "cf",         "cms",  "ft", "json",
                                               "search", "tdigest", "timeseries", "topk", "ts", NULL};

@@ -11,6 +11,7 @@ static const struct builtin_module {
     {"ReJSON", 80800, {"json."}},
     {"search", 80800, {"ft.", "_ft."}},
     {"bf", 80800, {"bf.", "cf.", "cms.", "topk.", "tdigest."}},
+    {"vectorset", 1, {"v"}},
 };
 #define MODULE_COUNT (sizeof(modules) / sizeof(*modules))
 

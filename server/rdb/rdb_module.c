@@ -102,9 +102,6 @@ bool rdb_skip_module_items(struct rdb_in *in) {
 }
 
 bool rdb_refuse_module_value(struct rdb_in *in, const char *name) {
-    if (strcmp(name, "vectorset") == 0)
-        return rdb_refuse(in, RDB_UNSUPPORTED,
-                          "it is a vector set (module '%s'), and that type is not supported", name);
     return rdb_refuse(in, RDB_UNSUPPORTED, "it is a value of module '%s', and modules are not supported",
                       name);
 }

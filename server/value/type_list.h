@@ -24,6 +24,7 @@
     X(TDIGEST, tdigest) \
     X(SUGGESTIONS, suggestions) \
     X(JSON, json) \
+    X(VECTORSET, vectorset) \
     IN_TEST_BUILDS(X(TALLY, tally))
 // clang-format on
 

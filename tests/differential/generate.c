@@ -565,7 +565,8 @@ static bool takes_fewer(const struct generator *g, const struct command_spec *sp
 
 /* Whether a command does not fit this round: see struct generator. */
 static bool stays_out(const struct generator *g, const struct command_spec *spec) {
-    if (spec->acl & DIALECT_SKETCHES) return g->follow_events; /* RedisBloom sends none */
+    if (strcmp(spec->docs->group, "vectorset") == 0) return g->follow_events; /* Redis sends none */
+    if (spec->acl & DIALECT_SKETCHES) return g->follow_events;                /* RedisBloom sends none */
     switch (spec->id) {
     case CMD_XDEL:
     case CMD_XSETID: return g->keep_entries;

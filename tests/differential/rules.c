@@ -86,6 +86,35 @@ static const struct exception exceptions[] = {
     {"sort", -1, COMPARE_SORT, GENERATE_SCRIPT, NULL, NULL},
     {"sort_ro", -1, COMPARE_SORT, GENERATE_SCRIPT, NULL, NULL},
 
+    /* Redis cannot copy vector sets, so they have keys that other commands leave alone. No scores tie. No
+       VADD changes an element, which Redis would not replicate. */
+    {"vadd", 60, -1, GENERATE_FORMS,
+     FORMS("vadd vs0 values 2 1 2 a", "vadd vs0 values 2 -3 1 b setattr {\"n\":1}",
+           "vadd vs0 values 2 5 1 c ef 9", "vadd vs0 values 1 1 a",
+           "vadd vs1 reduce 2 values 3 1 2 4 a noquant m 4", "vadd vs2 fp32 abcdefgh a bin",
+           "vadd vs2 fp32 abc a", "vadd vs2 values 1 1 a x"),
+     NULL},
+    {"vsim", -1, -1, GENERATE_FORMS,
+     FORMS("vsim vs0 ele a withscores withattribs nothread", "vsim vs0 values 2 1 0 count 2 nothread",
+           "vsim vs0 ele b filter .n>0 nothread", "vsim vs0 ele c epsilon 0.5 truth nothread",
+           "vsim vs1 values 3 1 1 1 nothread", "vsim vs2 ele a count 0"),
+     NULL},
+    {"vrem", -1, -1, GENERATE_FORMS, FORMS("vrem vs0 a", "vrem vs0 b", "vrem vs2 a"), NULL},
+    {"vemb", -1, -1, GENERATE_FORMS,
+     FORMS("vemb vs0 a", "vemb vs0 b raw", "vemb vs1 a", "vemb vs2 a raw", "vemb vs2 a x"), NULL},
+    {"vsetattr", -1, -1, GENERATE_FORMS, FORMS("vsetattr vs0 a {\"n\":2}", "vsetattr vs0 c x"), NULL},
+    {"vgetattr", -1, -1, GENERATE_FORMS, FORMS("vgetattr vs0 a", "vgetattr vs0 b"), NULL},
+    {"vrange", -1, -1, GENERATE_FORMS,
+     FORMS("vrange vs0 - +", "vrange vs0 (a [c 1", "vrange vs0 [a (c", "vrange vs0 + -"), NULL},
+    {"vrandmember", -1, -1, GENERATE_FORMS,
+     FORMS("vrandmember vs1", "vrandmember vs2 -3", "vrandmember vs2 3"), NULL},
+    {"vcard", -1, -1, GENERATE_FORMS, FORMS("vcard vs0", "vcard string0"), NULL},
+    {"vismember", -1, -1, GENERATE_FORMS, FORMS("vismember vs0 a", "vismember string0 a"), NULL},
+    {"vdim", -1, -1, GENERATE_FORMS, FORMS("vdim vs0", "vdim vs1"), NULL},
+    /* Redis draws the levels of its graph at random. */
+    {"vinfo", -1, -1, GENERATE_FORMS, FORMS("vinfo vs3"), NULL},
+    {"vlinks", -1, -1, GENERATE_FORMS, FORMS("vlinks vs0 z", "vlinks vs3 a withscores"), NULL},
+
     /* RedisBloom reads options by their first letters, and allocates any size. A decay of 1 leaves nothing to
      * chance, and a high compression keeps a t-digest exact. */
     {"bf.reserve", -1, -1, GENERATE_FORMS,

@@ -73,6 +73,8 @@ def contents(connection: Connection) -> dict[Any, Any]:
                      [[(entry[0], entry[1], entry[3]) for entry in run("XPENDING", key, group, "-", "+", 10000)] for group in groups]]
         elif kind == b"zset":
             value = [(member, float(run("ZSCORE", key, member))) for member in run("ZRANGE", key, 0, -1)]
+        elif kind == b"vectorset":
+            value = [(name, run("VEMB", key, name, "RAW")) for name in run("VRANGE", key, "-", "+")]
         elif kind == b"set":
             value = sorted(run("SMEMBERS", key))
         else:

@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from interop.exchange.samples import DATA, FIRST, LATER, STREAM_STATE, contents, run_all
+from interop.exchange.samples import DATA, FIRST, LATER, STREAM_STATE, VECTOR_SET, contents, run_all
 from lib import TIMEOUT_S, ReplyError, wait_until
 from lib.process import Process
 
@@ -119,36 +119,33 @@ def test_damaged_snapshot_is_not_converted(sandbox):
 
 
 def test_unsupported_types_are_named_and_can_be_left_out(sandbox):
-    source, copy, expected = DATA / "redis-8.8/unsupported.rdb", sandbox.folder / "copy.rdb", result_of(sandbox, FIRST + LATER)
+    source, copy, expected = DATA / "redis-8.8/unsupported.rdb", sandbox.folder / "copy.rdb", result_of(sandbox, FIRST + LATER + VECTOR_SET)
     server = server_with(sandbox, source)
     log = log_of_failed_start(server)
-    assert "key 'array': it is an array" in log or "key 'vectors': it is a vector set" in log
+    assert "key 'array': it is an array" in log
 
     assert "Add --skip-unsupported" in check(sandbox, "--output", copy, source, status=1)
     assert not copy.exists()
     output = check(sandbox, "--skip-unsupported", "--output", copy, source)
-    assert all(words in output for words in ("key 'array'", "an array", "key 'vectors'", "a vector set", "2 unsupported items"))
+    assert all(words in output for words in ("key 'array'", "an array", "1 unsupported item"))
     assert loaded(sandbox, copy) == expected
 
     check(sandbox, "--fix", server.folder / "dump.rdb")
     connection = server.start().connect()
     assert contents(connection) == expected
     payloads = json.loads(source.with_suffix(".json").read_text())
-    for key, words in ("array", "it is an array"), ("vectors", "it is a vector set"):
-        with pytest.raises(ReplyError, match=words):
-            connection.run("RESTORE", key, 0, bytes.fromhex(payloads[key][1]))
+    with pytest.raises(ReplyError, match="it is an array"):
+        connection.run("RESTORE", "array", 0, bytes.fromhex(payloads["array"][1]))
 
 
 def test_unsupported_types_in_an_append_only_folder(sandbox):
     """A vector set is in the base, and the commands of an array are in the increment."""
     server = server_with(sandbox, DATA / "redis-8.8/unsupported-aof")
     parts = server.folder / "appendonlydir"
-    assert "key 'vectors': it is a vector set" in log_of_failed_start(server)
-    check(sandbox, "--fix", next(parts.glob("*.base.rdb")))
     assert "Unknown command 'ARINSERT'" in log_of_failed_start(server) and "first argument 'array'" in server.log()
     assert "the first is 'ARINSERT'" in check(sandbox, parts / "appendonly.aof.manifest", status=1)
     assert "Left out: ARSET array" in check(sandbox, "--fix", parts / "appendonly.aof.manifest")
-    assert contents(server.start().connect()) == result_of(sandbox, FIRST + LATER)
+    assert contents(server.start().connect()) == result_of(sandbox, FIRST + LATER + VECTOR_SET)
 
 
 def test_module_records_without_data_do_not_stop_a_load(sandbox):

@@ -1,7 +1,7 @@
 group vectorset
 
 VADD -5
-  status      todo
+  status      built
   summary     Add an element to a vector set, or replace its vector
   since       8.0.0
   level       modules
@@ -30,7 +30,7 @@ VADD -5
   reply       bool
 
 VCARD 2
-  status      todo
+  status      built
   summary     The number of elements in a vector set
   since       8.0.0
   level       modules
@@ -43,7 +43,7 @@ VCARD 2
   reply       int >=0
 
 VDIM 2
-  status      todo
+  status      built
   summary     The number of dimensions of a vector set
   since       8.0.0
   level       modules
@@ -56,7 +56,7 @@ VDIM 2
   reply       int >=0
 
 VEMB -3
-  status      todo
+  status      built
   summary     The vector of an element
   since       8.0.0
   level       modules
@@ -71,7 +71,7 @@ VEMB -3
   reply       array of (double | simple | bulk) | null
 
 VGETATTR 3
-  status      todo
+  status      built
   summary     The attributes of an element of a vector set
   since       8.0.0
   level       modules
@@ -85,7 +85,7 @@ VGETATTR 3
   reply       bulk | null
 
 VINFO 2
-  status      todo
+  status      built
   summary     The parameters and size of a vector set
   since       8.0.0
   level       modules
@@ -95,10 +95,10 @@ VINFO 2
   route       one-slot
   args
     key key @0
-  reply       map of simple -> (simple | int) | null
+  reply       map of simple -> (simple | int) | null-array
 
 VISMEMBER 3
-  status      todo
+  status      built
   summary     Whether a vector set has an element
   since       8.2.0
   level       modules
@@ -112,7 +112,7 @@ VISMEMBER 3
   reply       bool
 
 VLINKS -3
-  status      todo
+  status      built
   summary     The neighbours of an element in each layer of the graph
   since       8.0.0
   level       modules
@@ -127,7 +127,7 @@ VLINKS -3
   reply       array of (array of bulk | map of bulk -> double) | null
 
 VRANDMEMBER -2
-  status      todo
+  status      built
   summary     Random elements of a vector set
   since       8.0.0
   level       modules
@@ -142,7 +142,7 @@ VRANDMEMBER -2
   reply       bulk | null | array of bulk
 
 VRANGE -4
-  status      todo
+  status      built
   summary     The elements of a vector set in a range of names
   since       8.4.0
   level       modules
@@ -158,7 +158,7 @@ VRANGE -4
   reply       array of bulk
 
 VREM 3
-  status      todo
+  status      built
   summary     Remove an element from a vector set
   since       8.0.0
   level       modules
@@ -173,7 +173,7 @@ VREM 3
   reply       bool
 
 VSETATTR 4
-  status      todo
+  status      built
   summary     Set or remove the attributes of an element of a vector set
   since       8.0.0
   level       modules
@@ -189,7 +189,7 @@ VSETATTR 4
   reply       bool
 
 VSIM -4
-  status      todo
+  status      built
   summary     The elements that are most similar to a vector or to an element
   since       8.0.0
   level       modules
@@ -215,3 +215,30 @@ VSIM -4
     truth? token TRUTH
     nothread? token NOTHREAD
   reply       array of (bulk | null) | map of bulk -> (double | bulk | null | [double, bulk | null])
+
+VLOAD -11
+  status      built
+  summary     Restore an element of a large vector set with its links, in a slot move or a restore
+  since       8.0.0
+  level       modules
+  flags       write denyoom
+  complexity  O(N) where N is the number of links.
+  syscmd
+  key         RW insert at 1
+  route       one-slot
+  copies      same
+  args
+    key key @0
+    quantization integer
+    dimensions integer
+    m integer
+    projection string
+    element string
+    attributes string
+    vector string
+    scales integer
+    level integer
+    links* block
+      layer integer
+      neighbour string
+  reply       simple "OK"
