@@ -6,7 +6,7 @@
 #define TORC_VECTOR_STORED_H
 
 #include "server/vector/graph.h"
-#include "server/vector/vector_index.h"
+#include "server/vector/index_conf.h"
 
 #define LABEL_NONE  UINT32_MAX       /* of a removed vector that is still in the graph */
 #define LABEL_GIVEN (UINT32_MAX - 1) /* of a query or a new vector: the exact form is the store's `given` */

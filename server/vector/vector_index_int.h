@@ -5,6 +5,7 @@
 #include "common/base/list.h"
 #include "server/vector/candidates.h"
 #include "server/vector/stored.h"
+#include "server/vector/vector_index.h"
 
 /* What the index knows of an open search. */
 struct index_reader {
