@@ -6,7 +6,8 @@
 #include "common/base/slab.h"
 #include "common/io/io.h"
 #include "server/compression/training.h"
-#include "server/types/string/string.h"
+#include "server/value/compressed.h"
+#include "server/value/value.h"
 
 #define SAMPLES 2500
 #define MARGIN_SHARE                                                                                         \
@@ -36,18 +37,18 @@ void savings_destroy(struct savings **s) {
 }
 
 void savings_sample(struct savings *s, const struct entry *e) {
-    char scratch[STRING_VIEW_CHARS];
-    if (!string_may_compress(e)) return;
+    char scratch[COMPRESSIBLE_BYTES_MAX];
+    if (!value_may_compress(e)) return;
     uint64_t at = rng_below(&s->rng, s->seen + 1);
     if (s->seen < SAMPLES) {
         s->samples[s->seen] = s->samples[at];
         s->samples[at] = (struct buf){0};
     }
     s->seen++;
-    s->seen_bytes += string_len(e);
+    s->seen_bytes += type_of(e)->compression.length(e);
     if (at >= SAMPLES) return;
     buf_clear(&s->samples[at]);
-    buf_append_slice(&s->samples[at], string_view(e, scratch));
+    buf_append_slice(&s->samples[at], type_of(e)->compression.view(e, scratch));
 }
 
 static void on_trained(void *savings, struct training_result result) {
@@ -69,10 +70,10 @@ bool savings_train(struct savings *s, struct io *io) {
 }
 
 size_t savings_of(struct savings *s, const struct entry *e) {
-    char scratch[STRING_VIEW_CHARS];
+    char scratch[COMPRESSIBLE_BYTES_MAX];
     struct slice block;
-    if (!string_may_compress(e) ||
-        !value_encoder_compress(s->result.encoder, string_view(e, scratch), &block))
+    if (!value_may_compress(e) ||
+        !value_encoder_compress(s->result.encoder, type_of(e)->compression.view(e, scratch), &block))
         return 0;
     size_t payload = COMPRESSED_HEADER_BYTES + block.len + block.len / MARGIN_SHARE;
     size_t plain = value_memory(e, 0),
