@@ -1,6 +1,7 @@
 """Random documents, writes and queries agree with a model that scans all documents, and shards answer as one server does."""
 import os
 import random
+import threading
 
 import pytest
 
@@ -97,11 +98,13 @@ def test_the_other_queries_answer_as_one_server(sandbox, shards, rng, protocol):
              part=lambda reply: as_dict(reply)[b"results"])
 
 
-def test_a_shard_joins_and_the_first_one_leaves(sandbox, rng):
+def test_a_shard_joins_keys_are_pinned_and_the_first_shard_leaves(sandbox, rng):
     deployment = start_cluster(sandbox, ("one", "two"))
     models = filled_models(rng, deployment.proxy, sandbox.server())
     with running({model.kind: compared_rounds(model) for model in models}) as wait_for_rounds:
         deployment.order("add-shard", new_shard(deployment, "three"))
+        wait_for_rounds()
+        deployment.order("pin", "hash:1*")
         wait_for_rounds()
         deployment.order("remove-shard", "one")
 
@@ -122,18 +125,27 @@ def test_one_process_learns_of_a_move_last(sandbox, which):
     assert in_freeze.read() == in_switch.read() == expected and expected[0] == 19
 
 
-def test_a_handover_and_a_failover(sandbox, rng):
-    deployment = start_cluster(sandbox, ("one", "two"), members=2, proxy_options=("--request-timeout", "30000"))
-    models = filled_models(rng, deployment.proxy)
-    with running({model.kind: model.rounds() for model in models}):
+def test_a_handover(sandbox, rng):
+    deployment = start_cluster(sandbox, ("one", "two"), members=2)
+    with running({model.kind: model.rounds() for model in filled_models(rng, deployment.proxy)}):
         deployment.hand_over("one")
-    for model in models:
+
+
+def test_a_failover(sandbox, rng):
+    """Writes pause, because the model could not know whether one has survived the crash."""
+    deployment = start_cluster(sandbox, ("one", "two"), members=2)
+    primary, is_over = deployment.primary("one"), threading.Event()
+
+    def rounds(model):
         assert model.connections[0].run("WAIT", 1, 0) == 1
-    # The model could not know whether a write has survived the crash.
-    with running({model.kind: model.rounds(writes=0) for model in models}):
-        primary = deployment.primary("two")
-        deployment.set_down_after(500, "two")
+        while not is_over.is_set():
+            model.check()
+            yield
+        model.run("FT.ALTER", model.kind, "SCHEMA", "ADD", "$.later", "TAG")
+        yield from model.rounds(writes=20)
+
+    with running({model.kind: rounds(model) for model in filled_models(rng, deployment.proxy)}):
+        deployment.set_down_after(500, "one")
         primary.kill()
         deployment.wait_for_failover(primary)
-    for model in models:
-        next(model.rounds(writes=30))
+        is_over.set()

@@ -1,4 +1,6 @@
 """Search through the proxy: definitions, missing shards, cursors, transactions, users and pools. test_model.py compares the results."""
+import os
+
 import pytest
 
 from lib import ReplyError, wait_until
@@ -80,20 +82,30 @@ def test_one_of_several_concurrent_creations_wins(sandbox, proxy, servers):
             assert b"field%d" % outcomes.index(b"OK") in pairs(server.connect().run("FT.INFO", name))[b"attributes"][0]
 
 
-def test_clients_of_different_databases_do_not_disturb_each_other(proxy):
-    def lifecycles(db):
-        c = proxy.connect()
-        c.run("SELECT", db)
-        while True:
-            assert fill(c).run(*COUNT) == [DOCUMENTS]
-            c.run(*(["FLUSHDB"] if db % 2 else ["FT.DROPINDEX", "index", "DD"]))
-            assert c.run("DBSIZE") == 0
-            refused(c, "no such index", *COUNT)
-            yield
+def lifecycles(proxy, db, *removal):
+    c = proxy.connect()
+    c.run("SELECT", db)
+    while True:
+        assert fill(c).run(*COUNT) == [DOCUMENTS]
+        c.run(*removal)
+        assert c.run("DBSIZE") == 0
+        refused(c, "no such index", *COUNT)
+        yield
 
-    with running({"database %d" % db: lifecycles(db) for db in range(4)}) as wait_for_rounds:
-        for _ in range(15):
+
+def test_clients_of_different_databases_do_not_disturb_each_other(proxy):
+    removals = [("FLUSHDB",), ("FT.DROPINDEX", "index", "DD")] * 2
+    with running({"database %d" % db: lifecycles(proxy, db, *removal) for db, removal in enumerate(removals)}) as wait_for_rounds:
+        for _ in range(int(os.environ.get("TORC_TEST_ROUNDS", 15))):
             wait_for_rounds()
+
+
+def test_indexes_come_and_go_while_the_leader_changes(sandbox):
+    deployment = start_cluster(sandbox, ("one", "two"))
+    with running({"database %d" % db: lifecycles(deployment.proxy, db, "FT.DROP", "index") for db in (1, 2)}):
+        for target in ("two", "one") * 2:
+            start_move(deployment, target, "0-2000")
+            wait_for_plan(deployment)
 
 
 @pytest.mark.parametrize("lost", [0, 1], ids=["leader", "other"])
@@ -131,17 +143,24 @@ def test_definitions_change_while_a_new_shard_gets_the_leading_slot(sandbox):
     assert c.run(*COUNT) == [DOCUMENTS]
 
 
-def test_a_temporary_index_expires_on_all_shards(proxy):
-    c = fill(proxy.connect())
-    c.run("FT.CREATE", "brief", "TEMPORARY", 1, *SCHEMA)
+def test_a_temporary_index_takes_its_documents_along(proxy):
+    c = fill(proxy.connect(), "TEMPORARY", 1000)
+    assert replies(c, [("FT.DROPINDEX", "index"), ("DBSIZE",)]) == [b"OK", 0]
+    fill(c).run("FT.CREATE", "brief", "TEMPORARY", 1, *SCHEMA)
     wait_until(lambda: c.run("FT._LIST") == [b"index"] and c.run("DBSIZE") == 0, "the index and its documents are gone")
 
 
-def test_an_older_shard_or_replica_prevents_any_change(sandbox, proxy, servers, released):
+def test_an_older_shard_prevents_any_change(sandbox, servers, released):
     old = sandbox.server(program=released / "torc-server")
     c = static_proxy(sandbox, [servers[0], old]).connect()
     for command in (("FT.CREATE", "index", *SCHEMA), COUNT):
         refused(c, "shard 'b' does not support search", *command)
+    assert indexes(servers[0]) == []
+
+
+def test_a_replica_without_search_prevents_any_change(sandbox, proxy, servers, redis8):
+    old = sandbox.server(program=redis8.server)
+    servers[1].run("CONFIG", "SET", "repl-diskless-sync-delay", 0)
     old.run("REPLICAOF", servers[1].host, servers[1].port)
     wait_until(lambda: old.info("replication")["master_link_status"] == "up", "the replica is connected")
     refused(proxy.connect(), "replica", "FT.CREATE", "index", *SCHEMA)
@@ -184,10 +203,11 @@ def test_a_long_query_leaves_the_shared_connections(sandbox, servers):
         """The question itself takes the shared connection."""
         return b"blocked_clients:0" not in other.run("INFO", "shard", "a", "clients")
 
+    leaving_id = leaving.run("CLIENT", "ID")
     c.send(*query)
     leaving.send(*query)
     wait_until(runs_aside, "the shard answers during the query")
-    other.run("CLIENT", "KILL", "ID", other.run("CLIENT", "ID") + 1)
+    assert other.run("CLIENT", "KILL", "ID", leaving_id) == 1
     assert c.read()[1] == [b"count", b"1000"]
 
 
@@ -204,21 +224,41 @@ def test_transactions_and_scripts_never_get_one_shards_answer(proxy):
     assert c.run(*COUNT) == [29]
 
 
+def test_clients_leave_at_any_step(proxy, rng):
+    c = fill(proxy.connect())
+    search = ("FT.SEARCH", "index", "oak")
+    programs = [[search], [("FT.CREATE", "other", *SCHEMA), ("FT.DROPINDEX", "other")], [("MULTI",), search, search, ("EXEC",)],
+                [("FT.AGGREGATE", "index", "oak", "WITHCURSOR")], [("FT.SPELLCHECK", "index", "oax")]]
+    for _ in range(200):
+        leaving = proxy.connect()
+        number = leaving.run("CLIENT", "ID")
+        for command in rng.choice(programs) * 3:
+            leaving.send(*command)
+        assert replies(c, [COUNT] * rng.randrange(3) + [("CLIENT", "KILL", "ID", number), COUNT])[-2:] == [1, [DOCUMENTS]]
+        leaving.close()
+
+
+def test_a_long_transaction_of_searches(proxy):
+    answers = replies(fill(proxy.connect()), [("MULTI",), *[COUNT] * 500, ("EXEC",)])
+    assert answers[-1] == [[DOCUMENTS]] * 500
+
+
 def test_one_shard_has_no_such_limits(sandbox):
     c = fill(sandbox.proxy("--shard", "a", sandbox.server().address, "0-16383").connect())
     assert c.run("EVAL", "return redis.call(unpack(ARGV))", 0, *COUNT) == [DOCUMENTS]
     assert replies(c, [("MULTI",), COUNT, ("DEL", "doc:1"), ("FT.DROPINDEX", "index"), ("EXEC",)])[-1] == [[DOCUMENTS], 1, b"OK"]
 
 
-def test_a_cluster(sandbox):
-    deployment = start_cluster(sandbox, ("one", "two"), proxy_options=("--request-timeout", "1500"))
+def test_a_cluster_never_gives_one_shards_answer(sandbox):
+    deployment = start_cluster(sandbox, ("one", "two"))
     c, direct = fill(deployment.proxy.connect()), deployment.primary("one").connect()
     for command in (COUNT, ("FT.AGGREGATE", "index", "*"), ("FT.CREATE", "other", *SCHEMA), ("FT.DROPINDEX", "index", "DD")):
         refused(direct, "one of several shards", *command)
         refused(c, "one of several shards", "EVAL", "return redis.call(unpack(ARGV))", 0, *command)
     assert replies(c, [("MULTI",), *[("DEL", "doc:%d" % i) for i in range(10)], COUNT, ("EXEC",)])[-1] == [1] * 10 + [[20]]
+    c.run("CONFIG", "SET", "request-timeout", 500)
     deployment.primary("two").kill()
-    refused(c, "CLUSTERDOWN shard 'two'", *COUNT)
+    refused(c, "shard 'two'", *COUNT)
 
 
 @pytest.mark.quick
