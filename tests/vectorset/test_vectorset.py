@@ -83,6 +83,17 @@ def test_snapshot_has_the_graph_of_its_start(sandbox):
     assert (elements(server), links(server)) == before
 
 
+def test_compaction_changes_nothing(sandbox):
+    server = sandbox.server("--activedefrag", "no", "--active-defrag-ignore-bytes", 1, "--active-defrag-threshold-lower", 0)
+    rng, names = random.Random(5), [b"%0200d" % n for n in range(1500)]
+    replies(server.connect(), [("VADD", "v", *vector(rng), name, "M", 4, "EF", 4, "SETATTR", name) for name in names])
+    replies(server.connect(), [("VREM", "v", name) for name in rng.sample(names, 1000)])
+    before = elements(server), links(server)
+    server.run("CONFIG", "SET", "activedefrag", "yes")
+    wait_until(lambda: server.info("stats")["active_defrag_hits"] > 500, "nodes and texts have moved")
+    assert (elements(server), links(server)) == before
+
+
 def comparable(reply):
     if isinstance(reply, list):
         return [comparable(item) for item in reply]
