@@ -18,14 +18,14 @@ start_server {tags {vectorset}} {
             {vcard v}                   2
             {vdim v}                    2
             {type v}                    vectorset
-            {copy v w}                  1
+            {copy v w{v}}               1
             {vrem v a}                  1
             {vrem v a}                  0
             {vrem v b}                  1
             {exists v}                  0
             {vdim v}                    {-ERR key does not exist}
             {vsim v ele a}              {}
-            {vsim w ele b}              {b a}
+            {vsim w{v} ele b}           {b a}
         }
     }
 
