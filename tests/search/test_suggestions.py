@@ -59,6 +59,13 @@ def test_a_dump_of_redis_loads(run):
     assert run("FT.SUGGET", "s", "he", "WITHSCORES", "WITHPAYLOADS") == ["hello", "3", "p", "Help!", "1", None]
 
 
+def test_version_2_with_counts_of_documents_loads(run):
+    head, tail = "0781b6b89eb72a5ed0020202", "000b00cb8e19fc5e61c5d6"
+    entries = "05026100040000000000000040050270000200 050262000400000000000000400501000200"  # made by hand: text, score, payload, count
+    assert run("RESTORE", "s", 0, bytes.fromhex(head + entries + tail)) == "OK"
+    assert run("FT.SUGGET", "s", "", "WITHPAYLOADS") == ["a", "p", "b", None]
+
+
 def test_redis_loads_our_dump_and_answers_alike(sandbox, redis8_with):
     theirs, ours = redis8_with("FT.SUGADD").connect(), sandbox.server().connect()
     replies(ours, [("FT.SUGADD", "s", text, i + 1.3, "PAYLOAD", "p" * i) for i, text in enumerate(["hello", "Hello world", "Äpfel"])])

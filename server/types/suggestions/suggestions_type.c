@@ -1,6 +1,7 @@
 /* The table of suggestion dictionaries. Storage, pieces and walks are those of sorted sets. In RDB it is
  * RediSearch's trie: a count, and for each suggestion its text, its score and, from version 1 on, its
- * payload. Both strings end with a zero byte. */
+ * payload. Both strings end with a zero byte. Version 2 adds a count of documents, which suggestions do not
+ * use. */
 #include "server/rdb/rdb_format.h"
 #include "server/rdb/rdb_module.h"
 #include "server/types/suggestions/suggestions.h"
@@ -10,8 +11,9 @@
 #include "server/value/value_digest.h"
 #include <math.h>
 
-#define MODULE_NAME    "trietype0"
-#define MODULE_VERSION 1
+#define MODULE_NAME            "trietype0"
+#define MODULE_VERSION         1 /* written, since older releases of Redis read it too */
+#define VERSION_WITH_DOCUMENTS 2
 
 static struct suggestion suggestion_of(const void *piece) {
     return suggestion_of_member(((const struct zset_pair *)piece)->member);
@@ -51,8 +53,10 @@ static bool read_string(struct rdb_in *in, struct rdb_text *text, struct slice *
 static bool read_suggestion(struct rdb_value *v, struct rdb_in *in, struct rdb_text *payload) {
     struct suggestion s = {0};
     double score;
+    uint64_t documents;
     if (!read_string(in, &v->text, &s.text) || !rdb_get_module_double(in, &score) ||
-        (v->module_version && !read_string(in, payload, &s.payload)))
+        (v->module_version && !read_string(in, payload, &s.payload)) ||
+        (v->module_version >= VERSION_WITH_DOCUMENTS && !rdb_get_module_unsigned(in, &documents)))
         return false;
     if (!suggestion_text_is_valid(s.text) || isnan(score)) return rdb_fail(in, "an invalid suggestion");
     s.score = (float)score;
@@ -62,7 +66,7 @@ static bool read_suggestion(struct rdb_value *v, struct rdb_in *in, struct rdb_t
 }
 
 static bool read_count(struct rdb_value *v, struct rdb_in *in) {
-    if (v->module_version > MODULE_VERSION)
+    if (v->module_version > VERSION_WITH_DOCUMENTS)
         return rdb_refuse(in, RDB_TOO_NEW, "it is a suggestion dictionary of a newer version");
     v->counted = rdb_get_module_unsigned(in, &v->left);
     return v->counted;
