@@ -8,8 +8,10 @@
 #include <endian.h>
 #include <math.h>
 
-#define UPDATES_PER_ROW_MAX 65536 /* its groups times their properties */
-#define LIST_ITEMS_MAX      1000000
+#define UPDATES_PER_ROW_MAX 65536              /* its groups times their properties */
+#define READ_BYTES_MAX      ((size_t)32 << 20) /* for the groups of one row, between which a query cannot yield \
+                                                */
+#define LIST_ITEMS_MAX 1000000
 
 struct search_group {
     struct search_group *next;
@@ -45,6 +47,15 @@ static void reduce_row(struct search_flow *flow, struct search_group_stage *grou
     }
 }
 
+static size_t reducer_input_bytes(struct search_flow *flow, const struct search_group_stage *grouping,
+                                  struct search_row *row) {
+    size_t bytes = 0;
+    for (size_t i = 0; i < grouping->step->reducer_count && bytes <= READ_BYTES_MAX; i++)
+        bytes += search_value_size(search_row_value(flow, row, grouping->reducer_columns[i].value)) +
+                 search_value_size(search_row_value(flow, row, grouping->reducer_columns[i].by));
+    return bytes;
+}
+
 /* A row with arrays belongs to one group for each combination of their items. */
 static __attribute__((noinline)) void reduce_combinations(struct search_flow *flow,
                                                           struct search_group_stage *grouping,
@@ -59,6 +70,7 @@ static __attribute__((noinline)) void reduce_combinations(struct search_flow *fl
             return;
         }
     }
+    size_t read_bytes = combinations * reducer_input_bytes(flow, grouping, row);
     struct search_value *chosen = search_arena_alloc(&flow->scratch, count * sizeof(*chosen));
     for (size_t combination = 0; combination < combinations; combination++) {
         for (size_t i = 0, rest = combination; i < count; i++) {
@@ -68,7 +80,13 @@ static __attribute__((noinline)) void reduce_combinations(struct search_flow *fl
             rest /= values[i].len;
         }
         struct search_value key = search_value_array(chosen, count);
-        if (!search_flow_has_room(flow, search_value_size(key))) return;
+        size_t key_bytes = search_value_size(key);
+        read_bytes += key_bytes;
+        if (read_bytes > READ_BYTES_MAX)
+            search_refuse(&flow->error,
+                          "GROUPBY reads more than its limit of %zu MB for the groups of one row",
+                          READ_BYTES_MAX >> 20);
+        if (!search_flow_has_room(flow, key_bytes)) return;
         reduce_row(flow, grouping, find_group(flow, grouping, key), row);
     }
 }

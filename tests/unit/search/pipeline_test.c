@@ -229,6 +229,8 @@ static void limits(void **state) {
     for (int i = 0; i < 400; i += 2)
         long_text[i] = ',';
     expect_limit("A i * APPLY split(@t) AS a APPLY @a AS b GROUPBY 2 @a @b", "", 0, "groups of one row");
+    expect_limit("A i * APPLY split(@t) AS a GROUPBY 1 @a REDUCE MIN 1 @t REDUCE MAX 1 @t REDUCE TOLIST 1 @a",
+                 "", 0, "32 MB for the groups");
     struct rng rng = test_rng();
     draw(COUNT(documents), &rng);
     rows.options.bytes_max = 100000;
