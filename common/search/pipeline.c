@@ -17,6 +17,8 @@
 #define PART_VERSION           1
 #define STEPS_PER_BUDGET_CHECK 16
 
+enum { PART_NORMALIZES = 1, PART_SHOWS_ALL_MATCHES = 2 };
+
 struct search_pipeline {
     struct search_resolver resolver;
     struct search_flow flow;
@@ -175,7 +177,8 @@ static void send_header(struct search_pipeline *pipeline) {
         search_wire_put_string(&description, source->distance_names[i]);
     search_wire_put_count(&description, distances && source->knn);
     search_wire_put_count(&description, source->knn_count);
-    search_wire_put_count(&description, source->normalize_scores);
+    search_wire_put_count(&description, (source->normalize_scores ? PART_NORMALIZES : 0) |
+                                            (source->shows_all_matches ? PART_SHOWS_ALL_MATCHES : 0));
     search_wire_put_count(&description, source->metric);
     const struct search_property *answers = (const void *)pipeline->answers.ptr;
     for (size_t i = 0; i < pipeline->answers.len / sizeof(*answers); i++)
@@ -199,7 +202,9 @@ static bool read_description(struct search_pipeline *pipeline, struct slice desc
     source->distance_names = names;
     source->knn = search_wire_count(&in, source->distance_count != 0);
     source->knn_count = search_wire_count(&in, UINT64_MAX);
-    source->normalize_scores = search_wire_count(&in, 1);
+    uint64_t flags = search_wire_count(&in, PART_NORMALIZES | PART_SHOWS_ALL_MATCHES);
+    source->normalize_scores = flags & PART_NORMALIZES;
+    source->shows_all_matches = flags & PART_SHOWS_ALL_MATCHES;
     source->metric = search_wire_count(&in, SEARCH_SOURCE_COSINE);
     while (in.rest.len) {
         struct search_property property = {.in_schema = search_wire_count(&in, 1)};

@@ -319,7 +319,7 @@ static void plan_aggregate(struct builder *b) {
         if (b->flow->source->normalize_scores) add_sort(b, 0, SEARCH_UNLIMITED)->normalizes_scores = true;
     }
     plan_steps(b, SEARCH_UNLIMITED);
-    if (b->request->dialect >= 3) show_all_matches(b);
+    if (b->flow->source->shows_all_matches) show_all_matches(b);
 }
 
 static uint32_t define_alias(struct builder *b, struct slice alias, enum search_origin origin) {

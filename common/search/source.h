@@ -50,7 +50,8 @@ struct search_source {
     /* A KNN query: only the `knn_count` matches with the smallest distances[0] count. More may be pushed. */
     bool knn;
     uint64_t knn_count;
-    bool normalize_scores; /* BM25STD.NORM: the pipeline divides scores by the greatest */
+    bool shows_all_matches; /* the dialect, given or by default, is at least 3 */
+    bool normalize_scores;  /* BM25STD.NORM: the pipeline divides scores by the greatest */
     /* FT.HYBRID: the metric of the vector field, by which a distance becomes a score. */
     enum { SEARCH_SOURCE_L2, SEARCH_SOURCE_IP, SEARCH_SOURCE_COSINE } metric;
 };

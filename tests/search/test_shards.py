@@ -71,6 +71,15 @@ def test_definitions_reach_every_shard(proxy, servers):
     refused(c, "^index: no such index$", *COUNT)
 
 
+def test_aggregation_follows_the_default_dialect(proxy):
+    c = proxy.connect()
+    c.run("FT.CREATE", "index", "ON", "JSON", "SCHEMA", "$[*]", "AS", "tags", "TAG")
+    c.run("JSON.SET", "doc", "$", '["x","y"]')
+    for dialect, shown in ((2, b"x"), (3, b'["x","y"]')):
+        c.run("FT.CONFIG", "SET", "DEFAULT_DIALECT", dialect)
+        assert c.run("FT.AGGREGATE", "index", "*", "LOAD", 1, "@tags") == [1, [b"tags", shown]]
+
+
 def test_one_of_several_concurrent_creations_wins(sandbox, proxy, servers):
     clients = [node.connect() for node in (proxy, static_proxy(sandbox, servers)) for _ in range(4)]
     for name in range(10):

@@ -259,7 +259,11 @@ static void describe_vectors(struct search_source *source, struct search_query *
 }
 
 void search_source_init(struct search_index_source *s, struct search_scorer *scorer) {
-    s->source = (struct search_source){resolve, read_key, read_value, is_unchanged,
+    s->source = (struct search_source){resolve,
+                                       read_key,
+                                       read_value,
+                                       is_unchanged,
+                                       .shows_all_matches = scorer->query->dialect >= 3,
                                        .normalize_scores = scorer->scaling == SEARCH_BY_GREATEST};
     s->query = scorer->query;
     s->scorer = scorer;

@@ -133,6 +133,7 @@ static void run_one(struct row_source *rows, const struct search_request *reques
                     size_t shards, struct buf *reply) {
     struct buf error = {0};
     rows->source.distance_count = rows->source.knn = slice_is(request->query, "knn");
+    rows->source.shows_all_matches = request->dialect >= 3;
     rows->source.normalize_scores = slice_is(request->legs ? request->legs->query : request->query, "norm");
     rows->options.partial = shards != 0;
     rows->options.seed++;
