@@ -159,6 +159,12 @@ def test_a_temporary_index_takes_its_documents_along(proxy):
     wait_until(lambda: c.run("FT._LIST") == [b"index"] and c.run("DBSIZE") == 0, "the index and its documents are gone")
 
 
+def test_keepdocs_keeps_the_documents_of_a_temporary_index(proxy):
+    c = fill(proxy.connect(), "TEMPORARY", 1000)
+    c.run("FT.DROP", "index", "KEEPDOCS")
+    assert c.run("FT._LIST") == [] and c.run("DBSIZE") == DOCUMENTS
+
+
 def test_an_older_shard_prevents_any_change(sandbox, servers, released):
     old = sandbox.server(program=released / "torc-server")
     c = static_proxy(sandbox, [servers[0], old]).connect()

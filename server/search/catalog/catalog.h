@@ -100,7 +100,7 @@ void search_catalog_changed(struct search_catalog *catalog);
  * leave the version as it is. */
 bool search_catalog_is_behind(struct search_catalog *catalog, struct slice dump);
 /* Takes the items in place of its own. Unchanged indexes keep their contents. With `expires`, a TEMPORARY
- * index that is missing has expired. */
+ * index that is missing may have expired. */
 void search_catalog_replace(struct search_catalog *catalog, struct search_items *items, uint64_t version,
                             bool expires);
 

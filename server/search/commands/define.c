@@ -167,7 +167,7 @@ static void cmd_drop(struct call *call) {
     if (d == NULL) return;
     enum drop_mode mode = drop_mode(call, d);
     if (!require(call, mode != DROP_INVALID, "Unknown argument")) return;
-    /* Other shards delete the documents of a TEMPORARY index whenever it is gone. */
+    /* Other shards may take the removal of a TEMPORARY index for its expiry. */
     if (!require(call, has_rights(call, d->schema, mode == DROP_DELETES || d->schema->temporary_ms),
                  ERR_RIGHTS))
         return;
