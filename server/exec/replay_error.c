@@ -25,6 +25,46 @@ static const char *const data_errors[] = {
     "ERR No such message in stream", /* XIDMPRECORD for an entry that was deleted */
     "ERR IID already exists",
     "ERR Library ",
+    /* JSON */
+    "Existing key has wrong Redis type",
+    "ERR could not perform this operation on a key that doesn't exist",
+    "ERR new objects must be created at the root",
+    "ERR Path does not exist",
+    "Err wrong static path",
+    "ERR array index out of range",
+    "ERR index out of bounds",
+    "ERR numeric overflow",
+    "ERR result is not a number",
+    /* filters and sketches */
+    "ERR not found",
+    "ERR item exists",
+    "ERR non scaling filter is full",
+    "Not found",
+    "Cuckoo filter was not found",
+    "Filter is full",
+    "CMS: key ",
+    "CMS: width/depth is not equal",
+    "CMS: MERGE overflow",
+    "TopK: key ",
+    "TopK: increment must be", /* RedisBloom replicates this failure; the items before it count */
+    "ERR T-Digest: key ",
+    "ERR T-Digest: overflow detected",
+    /* vector sets */
+    "ERR Vector dimension mismatch",
+    "ERR Input dimension mismatch",
+    "ERR asked quantization mismatch",
+    "ERR asked M value mismatch",
+    "ERR cannot add projection",
+    /* time series */
+    "ERR TSDB: the key ",
+    "ERR TSDB: key already exists",
+    "ERR TSDB: Timestamp is older than retention",
+    "ERR TSDB: Error at upsert",
+    "ERR TSDB: cannot increment/decrement NaN",
+    "TSDB: timestamp must be equal to or higher",
+    "ERR TSDB: the source key already has",
+    "ERR TSDB: the destination key already has",
+    "ERR TSDB: compaction rule does not exist",
 };
 
 static bool begins(const char *text, const char *with) {

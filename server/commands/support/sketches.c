@@ -120,7 +120,9 @@ void sketch_load_chunk(struct call *call, const struct sketch_format *format,
         return;
 
     const char *error = NULL;
-    if (key_entry(&ref))
+    if (key_entry(&ref) && iterator == 1 && (call->flags & CALL_REPLAYED))
+        error = ERR_FILTER_EXISTS; /* an error about a bad chunk would stop the replay */
+    else if (key_entry(&ref))
         error = write_chunk(sketch_of(key_entry(&ref)), iterator, chunk, errors);
     else if (iterator != 1)
         error = ERR_FILTER_MISSING;

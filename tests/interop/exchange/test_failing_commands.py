@@ -105,6 +105,32 @@ def test_error_from_a_writable_replicas_own_data_keeps_the_link(sandbox):
     assert replica.follows(primary) and "WRONGTYPE" in replica.log() and "the command 'incr'" in replica.log()
 
 
+@pytest.mark.parametrize("create, changes", [
+    ('JSON.SET k $ {"a":[1],"n":1,"s":"","b":true}',
+     ["JSON.SET k $.n 2", "JSON.SET k $..n 3", "JSON.MERGE k $.n 4", "JSON.MSET k $.n 5", "JSON.NUMINCRBY k .n 1",
+      "JSON.ARRAPPEND k .a 1", "JSON.ARRINSERT k .a 1 1", "JSON.ARRPOP k .a", "JSON.ARRTRIM k .a 0 0", "JSON.SET k .a[0] 2",
+      'JSON.STRAPPEND k .s "x"', "JSON.TOGGLE k .b", "JSON.CLEAR k"]),
+    ("BF.ADD k a", ["BF.INSERT k NOCREATE ITEMS b"]),
+    ("CF.ADD k a", ["CF.DEL k a", "CF.COMPACT k"]),
+    ("CMS.INITBYDIM k 9 2", ["CMS.INCRBY k a 1", "CMS.MERGE k 1 k"]),
+    ("TOPK.RESERVE k 2", ["TOPK.ADD k a"]),
+    ("TDIGEST.CREATE k", ["TDIGEST.ADD k 1", "TDIGEST.MERGE k 1 k", "TDIGEST.RESET k"]),
+    ("VADD k VALUES 2 1 2 a", ["VADD k VALUES 2 2 1 b"]),
+], ids=["json", "bloom", "cuckoo", "cms", "topk", "tdigest", "vectorset"])
+def test_write_to_a_missing_or_different_value_keeps_the_link(sandbox, create, changes):
+    primary, replica = pair(sandbox, "--replica-read-only", "no")
+    for other in "DEL k", create, "JSON.SET k $ {}", 'JSON.SET k $ {"a":[],"n":"","s":1,"b":1}', "VADD k VALUES 1 1 a":
+        primary.run("DEL", "k")
+        for command in create, *changes:
+            wait_until(lambda: offset(replica) == offset(primary), "the replica has applied all before " + command)
+            replica.run("DEL", "k")
+            replica.run(*other.split())
+            primary.connect().run(*command.split())
+    primary.run("DEL", "k")
+    wait_until_same(primary, replica)
+    assert primary.info("stats")["sync_full"] == 1
+
+
 def test_payload_without_a_checksum_is_taken_only_from_the_primary(sandbox):
     """Redis 8 replicates the keys of an imported slot in this way."""
     primary, replica = pair(sandbox)
