@@ -54,6 +54,20 @@ bool rights_read_key(const struct acl_user *u, struct slice key) {
     return false;
 }
 
+static bool reaches(const struct selector *s, int db) {
+    int at;
+    return !s->databases.limited ||
+           databases_allow(&s->databases, command_by_id(CMD_DBSIZE), NULL, 0, db, &at);
+}
+
+bool rights_read_key_in(const struct acl_user *u, int db, struct slice key) {
+    for (size_t i = 0; u && i < u->selector_count; i++) {
+        const struct selector *s = u->selectors[i];
+        if ((s->all_keys || has_key(s, key, KEY_READ)) && reaches(s, db)) return true;
+    }
+    return u == NULL;
+}
+
 /* A pattern that ends with a wildcard star matches every extension of what it matches. */
 static bool covers(const struct text *pattern, struct slice prefix) {
     bool in_class = false, is_star = false;
@@ -70,10 +84,7 @@ bool rights_cover_prefix(const struct acl_user *u, int db, struct slice prefix, 
     unsigned needed = writes ? KEY_READ | KEY_WRITE : KEY_READ;
     for (size_t i = 0; u && i < u->selector_count; i++) {
         const struct selector *s = u->selectors[i];
-        int at;
-        if (s->databases.limited &&
-            !databases_allow(&s->databases, command_by_id(CMD_DBSIZE), NULL, 0, db, &at))
-            continue;
+        if (!reaches(s, db)) continue;
         if (s->all_keys) return true;
         for (size_t k = 0; k < s->keys.count; k++)
             if ((s->keys.items[k].tag & needed) == needed && covers(&s->keys.items[k], prefix)) return true;

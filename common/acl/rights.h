@@ -32,6 +32,7 @@ const char *rights_check_sort(const struct acl_user *u, const struct command_spe
 /* Whether the user's patterns let it read this key, or any key, in all databases. `u` NULL may read all. */
 bool rights_read_key(const struct acl_user *u, struct slice key);
 bool rights_read_all_keys(const struct acl_user *u);
+bool rights_read_key_in(const struct acl_user *u, int db, struct slice key); /* in this one database */
 /* Whether one pattern lets it read, or also write, every key of the database that begins with `prefix`. */
 #define RIGHTS_ALL_DATABASES (-1)
 bool rights_cover_prefix(const struct acl_user *u, int db, struct slice prefix, bool writes);

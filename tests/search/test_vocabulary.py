@@ -49,3 +49,13 @@ def test_a_user_sees_only_the_terms_of_readable_keys(run):
     run("AUTH", "reader", "any")
     assert run("FT.TAGVALS", "i", "tags") == ["", "blue", "green", "late", "red"]
     assert corrections(run, "helm hallo") == {"helm": [("held", 1 / 1024), ("help", 1 / 1024)], "hallo": [("hello", 3 / 1024)]}
+
+
+@pytest.mark.parametrize("run", ["server"], indirect=True)
+def test_a_user_with_some_databases_finds_their_keys(run):
+    run("ACL", "SETUSER", "all", "on", "nopass", "db=0", "~*", "+@all")
+    run("ACL", "SETUSER", "some", "on", "nopass", "db=0", "~a", "+@all", "(db=1 ~* +@all)")
+    for user, count, tags in (("all", 4, ["", "blue", "green", "hidden", "red"]), ("some", 1, ["green", "red"])):
+        run("AUTH", user, "any")
+        assert run("FT.SEARCH", "i", "*", "LIMIT", 0, 0) == [count]
+        assert run("FT.TAGVALS", "i", "tags") == tags

@@ -138,7 +138,7 @@ static bool counts(const struct search_vocabulary *v, struct search_reader *r) {
     struct search_posting posting = {.fields = SEARCH_ALL_FIELDS};
     if (v->stage == STAGE_SIMILAR) search_reader_posting(r, &posting);
     return (posting.fields & v->fields) && search_document_is_visible(documents, r->document) &&
-           (v->user == NULL || rights_read_key(v->user, search_document_key(documents, r->document)));
+           rights_read_key_in(v->user, v->query->index->db, search_document_key(documents, r->document));
 }
 
 static void count_step(struct search_vocabulary *v) {
