@@ -59,3 +59,12 @@ def test_a_user_with_some_databases_finds_their_keys(run):
         run("AUTH", user, "any")
         assert run("FT.SEARCH", "i", "*", "LIMIT", 0, 0) == [count]
         assert run("FT.TAGVALS", "i", "tags") == tags
+
+
+@pytest.mark.parametrize("run", ["server"], indirect=True)
+def test_a_profile_needs_all_keys_of_the_index(run):
+    run("FT.CREATE", "own", "PREFIX", 1, "a", "SCHEMA", "title", "TEXT")
+    run("ACL", "SETUSER", "reader", "on", "nopass", "%R~a*", "+@all")
+    run("AUTH", "reader", "any")
+    assert "hello" in str(run("FT.PROFILE", "own", "SEARCH", "QUERY", "he*", "NOCONTENT"))
+    assert run("FT.PROFILE", "i", "SEARCH", "QUERY", "he*").startswith("NOPERM")

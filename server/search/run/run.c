@@ -272,6 +272,15 @@ static bool meets_lock(struct search_run *run, const struct search_definition *d
     return false;
 }
 
+/* A profile shows terms and counts of all documents. */
+static void check_profile_rights(struct search_run *run, const struct call *call,
+                                 const struct search_schema *schema) {
+    for (uint32_t i = 0; i < schema->prefix_count && !run->error.len; i++)
+        if (!rights_cover_prefix(call->session->user, call->db->number, schema->prefixes[i], false))
+            search_refuse(&run->error,
+                          "NOPERM FT.PROFILE needs the right to read all keys with the index's prefixes");
+}
+
 static void check_time(struct search_run *run, const struct search_index *index, bool is_locked) {
     int64_t limit_ms =
         run->request->timeout_ms >= 0 ? run->request->timeout_ms : run->catalog->options.timeout_ms;
@@ -293,7 +302,8 @@ enum search_run_status search_run_step(struct search_run *run, struct call *call
         run->began_cycles = clock_cycles();
         if (definition && !run->statistics.len) search_catalog_note_use(run->catalog, definition);
     }
-    if (definition) {
+    if (definition && run->profile) check_profile_rights(run, call, definition->schema);
+    if (!run->error.len && definition) {
         struct budget budget = budget_for(run->catalog->measured, SLICE_US);
         bool is_locked = meets_lock(run, definition);
         if (!is_locked && search_index_prepare(definition->index, &budget))
