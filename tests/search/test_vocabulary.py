@@ -48,6 +48,8 @@ def test_a_user_sees_only_the_terms_of_readable_keys(run):
     run("ACL", "SETUSER", "reader", "on", "nopass", "~?", "+@all")
     run("AUTH", "reader", "any")
     assert run("FT.TAGVALS", "i", "tags") == ["", "blue", "green", "late", "red"]
+    [statistics] = run("_FT.PARTIAL", "long", "", "FT.SEARCH", "i", "he*")
+    assert "helm" not in statistics
     assert corrections(run, "helm hallo") == {"helm": [("held", 1 / 1024), ("help", 1 / 1024)], "hallo": [("hello", 3 / 1024)]}
 
 

@@ -6,7 +6,9 @@
  *
  *      count    documents
  *      count    their total length
- *      string   for each term: a string of its node's id and its text, and the count of its documents */
+ *      string   for each term: a string of its node's id and its text's hash, and the count of its documents
+ *
+ * Any user can ask a shard for them, so they must not spell out the terms of a pattern. */
 #include "server/search/query/scorer.h"
 #include "common/search/containers.h"
 #include "common/search/wire.h"
@@ -86,7 +88,8 @@ struct statistics {
 static struct slice key_of(struct statistics *s, const struct search_node *node) {
     buf_clear(&s->key);
     search_wire_put_count(&s->key, node->id);
-    buf_append_slice(&s->key, node->text);
+    uint64_t hash = XXH3_64bits(node->text.ptr, node->text.len);
+    buf_append(&s->key, &hash, sizeof(hash));
     return buf_slice(&s->key);
 }
 
