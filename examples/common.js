@@ -1,4 +1,4 @@
-// What the examples share: the connection, transactions that throw, and running a demonstration.
+// What the examples share: the connection, transactions that throw, creating an index, and running a demonstration.
 "use strict";
 const Redis = require("ioredis");
 
@@ -8,6 +8,15 @@ async function commit(transaction) {
     if (error) throw error;
     return reply;
   });
+}
+
+// Runs FT.CREATE with the words of `definition`, unless the index exists.
+async function createIndex(redis, definition) {
+  try {
+    await redis.call("FT.CREATE", ...definition.split(/\s+/));
+  } catch (error) {
+    if (error.message !== "Index already exists") throw error;
+  }
 }
 
 // Calls main(redis) with a connection to REDIS_URL. A service would let ioredis reconnect; a demonstration should end.
@@ -24,4 +33,4 @@ async function demonstrate(main) {
   }
 }
 
-module.exports = { commit, demonstrate };
+module.exports = { commit, createIndex, demonstrate };
