@@ -12,6 +12,7 @@ static const struct builtin_module {
     {"search", 80800, {"ft.", "_ft."}},
     {"bf", 80800, {"bf.", "cf.", "cms.", "topk.", "tdigest."}},
     {"vectorset", 1, {"v"}},
+    {"timeseries", 80800, {"ts."}},
 };
 #define MODULE_COUNT (sizeof(modules) / sizeof(*modules))
 

@@ -113,6 +113,7 @@ enum command_route_kind {
     ROUTE_KIND_ALL,          /* element by element: 1 where all shards say 1 */
     ROUTE_KIND_MIN,          /* the smallest integer, element by element in arrays */
     ROUTE_KIND_CURSOR,       /* one shard after the other, slot and position in the cursor */
+    ROUTE_KIND_SERIES,       /* time series, merged by common/timeseries/results.h */
     ROUTE_KIND_PAIRS_SUM,    /* name, count pairs, counts added per name */
     ROUTE_KIND_BLOCKING,     /* private while it waits */
     ROUTE_KIND_BLOCK_OPTION, /* private only when the BLOCK option is there, else one-slot */

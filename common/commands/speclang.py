@@ -16,7 +16,7 @@ ARGUMENT_TYPES = {"string": "string", "integer": "integer", "double": "double", 
 ROUTES = {
     "one-slot": ("", "channel"),
     "split": ("sum", "ok", "min", "gather"),
-    "all-shards": ("sum", "ok", "concat", "any", "all", "min", "cursor", "pairs-sum", "one-ok"),
+    "all-shards": ("sum", "ok", "concat", "any", "all", "min", "cursor", "pairs-sum", "series", "one-ok"),
     "local": ("",),
     "refused": ("",),
     "private": ("blocking", "block-option", "transaction", "subscription", "monitor", "wait"),

@@ -49,6 +49,7 @@
 #include "proxy/commands/fanout/logs.h"
 #include "proxy/commands/fanout/publish.h"
 #include "proxy/commands/fanout/scan.h"
+#include "proxy/commands/fanout/series.h"
 #include "proxy/commands/fanout/shared_change.h"
 #include "proxy/commands/local/acl_command.h"
 #include "proxy/commands/local/config.h"
@@ -345,8 +346,12 @@ static void route_all(const struct way *way) {
         scan_run(way->client, way->spec, way->argv, way->argc);
         return;
     }
+    if (way->spec->route_kind == ROUTE_KIND_SERIES) {
+        series_run(way->client, way->spec, way->argv, way->argc);
+        return;
+    }
     if (all_slots_applies(way->client, way->spec)) {
-        all_slots_run(way->client, way->spec, multibulk(way, &room));
+        all_slots_run(way->client, way->spec, multibulk(way, &room), NULL);
         buf_deinit(&room);
         return;
     }
@@ -554,7 +559,7 @@ static bool is_unsettled(const struct way *way) {
  * user: what the command does shows while it runs, or later, or only the server finds its keys. */
 static bool goes_as_itself(const struct way *way) {
     if (scripts_runs(way->spec) || way->spec->id == CMD_EXEC || way->spec->id == CMD_WATCH) return true;
-    if (search_route_applies(way->spec)) return true;
+    if (search_route_applies(way->spec) || way->spec->route_kind == ROUTE_KIND_SERIES) return true;
     int keys = command_keys(way->spec, way->argv, way->argc, &commands_of(way->client)->keys);
     return needs_own(way) || keys == KEYS_INVALID || keys == KEYS_ARITY;
 }
@@ -610,7 +615,8 @@ static bool must_wait(const struct way *way) {
     if (way->spec->route == ROUTE_LOCAL) return local_waits(way->spec);
     return way->spec->id == CMD_WATCH || needs_own(way) ||
            (unlikely(way->spec->route == ROUTE_ALL_SHARDS) &&
-            (shared_change_applies(c, way->spec) || may_overtake(way) || search_route_applies(way->spec)));
+            (shared_change_applies(c, way->spec) || may_overtake(way) || search_route_applies(way->spec) ||
+             way->spec->route_kind == ROUTE_KIND_SERIES));
 }
 
 /* Why a restricted client may not run it; NULL: it may. */

@@ -99,7 +99,7 @@ void enqueue(struct client *c, const struct command_spec *spec, const struct sli
         transaction_queue(c, spec, text, places);
     } else if (search_route_applies(spec)) {
         enqueue_search(c, spec, argv, argc, text);
-    } else if (needs_only_shard(spec->id)) {
+    } else if (needs_only_shard(spec->id) || spec->route_kind == ROUTE_KIND_SERIES) {
         enqueue_for_only_shard(c, spec, argv, argc, text);
     } else {
         refuse(c, spec, "");

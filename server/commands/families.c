@@ -6,7 +6,7 @@ extern const struct command_binding generic_bindings[], expire_bindings[], objec
     sort_bindings[];
 static const struct command_binding *const any_type_bindings[] = {
     generic_bindings, expire_bindings, object_bindings, scan_bindings, sort_bindings, NULL};
-static const struct type_commands any_type_commands = {any_type_bindings, NULL};
+static const struct type_commands any_type_commands = {.bindings = any_type_bindings};
 
 #define DECLARE_COMMANDS(NAME, name) extern const struct type_commands name##_commands;
 #define LIST_COMMANDS(NAME, name)    &name##_commands,
@@ -18,6 +18,10 @@ const struct command_binding *data_command_family(size_t index) {
         for (const struct command_binding *const *family = all[i]->bindings; *family; family++)
             if (index-- == 0) return *family;
     return NULL;
+}
+
+const struct type_commands *data_type_commands(enum value_type type) {
+    return all[1 + type];
 }
 
 const struct command_helpers *data_command_helpers(int id) {

@@ -1,5 +1,6 @@
 /* Commands on keys whatever they hold: deleting, renaming, copying, moving, and whole databases. */
 #include "commands/command_ids.h"
+#include "server/commands/families.h"
 #include "server/commands/support/journal.h"
 #include "server/keyspace/access.h"
 #include "server/keyspace/request/keys.h"
@@ -101,6 +102,8 @@ static bool rename_key(struct call *call, bool only_new) {
         resp_int(call->reply, 0);
         return false;
     }
+    const struct type_commands *type = data_type_commands(entry_type(key_entry(&from)));
+    if (type->before_rename && !type->before_rename(call, key_entry(&from), to.name)) return false;
     key_open(call, 1, &from); /* opening the other may have deleted it, being due, and moved this one */
     struct entry *e = entry_rename(key_take(call, &from), call->argv[2]);
     key_open(call, 2, &to);

@@ -123,7 +123,8 @@ void exec_note_written_any(struct exec *x, struct call *call) {
 /* Commands that look at data without naming its keys. Those that tell of the server are answered also while
  * the disk stands still: then they are needed most. */
 static bool sees_all(const struct command_spec *spec) {
-    if (spec->id == CMD_SORT || spec->id == CMD_SORT_RO) return true; /* their patterns name any key */
+    if (spec->id == CMD_SORT || spec->id == CMD_SORT_RO) return true;      /* their patterns name any key */
+    if (spec->acl & ACL_TIMESERIES) return spec->flags & COMMAND_READONLY; /* rules write unnamed keys */
     if (spec->first_key) return false;
     if (spec->acl & (ACL_KEYSPACE | ACL_SEARCH) || spec->id == CMD_DEBUG) return true;
     return spec->acl & ACL_DANGEROUS && !(spec->acl & ACL_ADMIN) && spec->id != CMD_INFO;

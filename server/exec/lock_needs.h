@@ -2,7 +2,7 @@
  *
  *      a command                   those of its keys
  *      EXEC                        those of its commands, and of its watched keys
- *      a script, SORT              all in the slots of its keys and patterns
+ *      a script, SORT, TS.ADD, …   all in the slots of its keys and patterns
  *      FLUSHALL, SWAPDB, …         all */
 #ifndef TORC_EXEC_LOCK_NEEDS_H
 #define TORC_EXEC_LOCK_NEEDS_H

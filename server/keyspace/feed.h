@@ -27,6 +27,8 @@ struct feed_listener {
     void (*replaced)(void *owner, const struct database *db, const struct slot_set *slots);
     /* In all databases, these slots were hidden or shown; database_hides says which. */
     void (*slots_changed)(void *owner, const struct slot_set *slots);
+    /* Only for a listener that lives as long as the keyspace: removes and frees it. */
+    void (*destroy)(void *owner);
 };
 
 /* Between commands. The listener is borrowed until it is removed, and is told nothing of the keys that exist.

@@ -22,6 +22,7 @@
 #include "common/slots/pins.h"
 #include "server/keyspace/txn_table.h"
 #include "server/keyspace/unit_state.h"
+#include "server/types/timeseries/policy.h"
 #include "server/value/rules.h"
 #include <stdint.h>
 
@@ -72,6 +73,7 @@ struct keyspace_conf {
     bool slotted;          /* one table per hash slot (cluster-enabled) */
     bool import_mode;      /* see keyspace_imports */
     struct value_limits limits;
+    struct ts_options timeseries;
     uint64_t hll_sparse_max_bytes;
     uint64_t stream_node_max_bytes;
     int64_t stream_node_max_entries;

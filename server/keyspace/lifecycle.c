@@ -35,6 +35,8 @@ void keyspace_init(struct keyspace *ks, const struct keyspace_conf *conf, struct
 }
 
 void keyspace_deinit(struct keyspace *ks) {
+    while (feed_is_on(ks) && ks->feed.listeners->destroy)
+        ks->feed.listeners->destroy(ks->feed.listeners->owner);
     must(ks->walk == NULL && !feed_is_on(ks));
     buf_deinit(&ks->arrived);
     buf_deinit(&ks->hidden_values);

@@ -98,6 +98,7 @@ static const struct conf_option options[] = {
 void keyspace_register_options(void *self, struct conf *conf) {
     struct keyspace *ks = self;
     conf_register(conf, options, CONF_COUNT(options), &ks->conf, ks);
+    ts_options_register(&ks->conf.timeseries, conf);
 }
 
 const struct module keyspace_module = {.options = keyspace_register_options};

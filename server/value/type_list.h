@@ -25,6 +25,7 @@
     X(SUGGESTIONS, suggestions) \
     X(JSON, json) \
     X(VECTORSET, vectorset) \
+    X(TIMESERIES, timeseries) \
     IN_TEST_BUILDS(X(TALLY, tally))
 // clang-format on
 

@@ -21,6 +21,7 @@ struct attempt {
     struct buf text;
     int64_t begun_us;
     unsigned tries;
+    bool (*merge)(struct gather *g);
 };
 
 bool all_slots_applies(const struct client *c, const struct command_spec *spec) {
@@ -60,6 +61,7 @@ static bool answered(struct gather *g);
 static void send_attempt(struct attempt *a) {
     struct gather_round round = {.text = buf_slice(&a->text),
                                  .check = SLICE("*2\r\n$7\r\nCLUSTER\r\n$4\r\nINFO\r\n")};
+    if (!a->whole->client->servers->map->can_migrate) round.check.len = 0;
     gather_round(a->whole, &round, answered, a);
 }
 
@@ -80,18 +82,23 @@ static void repeat(struct thread *t, struct retry *retry) {
 static bool answered(struct gather *g) {
     struct attempt *a = g->owner;
     struct thread *t = g->clients->thread;
-    if (a->whole->client && !t->closing && must_repeat(g)) {
+    if (a->whole->client && !t->closing && g->check_count && must_repeat(g)) {
         if (a->tries == 0) a->begun_us = io_now_us(t->io);
         retry_after(t, &a->retry, a->tries++, repeat);
         return false;
     }
-    if (a->whole->client) gather_merge(g, &a->whole->reply);
+    if (a->merge)
+        a->merge(g);
+    else if (a->whole->client)
+        gather_merge(g, &a->whole->reply);
     end_attempt(a);
     return true;
 }
 
-void all_slots_run(struct client *c, const struct command_spec *spec, struct slice text) {
+void all_slots_run(struct client *c, const struct command_spec *spec, struct slice text,
+                   bool (*merge)(struct gather *g)) {
     struct attempt *a = mem_zalloc(sizeof(*a));
+    a->merge = merge;
     a->whole = deferred_create(c, spec);
     buf_append_slice(&a->text, text);
     c->flags |= CLIENT_RUNS_ALONE;

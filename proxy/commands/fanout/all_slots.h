@@ -5,10 +5,13 @@
 #define TORC_PROXY_ALL_SLOTS_H
 
 #include "proxy/clients/client.h"
+#include "proxy/commands/fanout/gather.h"
 
 bool all_slots_applies(const struct client *c, const struct command_spec *spec);
 /* The client must have nothing in flight. Its next command waits for the reply, because this one may be
  * repeated. */
-void all_slots_run(struct client *c, const struct command_spec *spec, struct slice text);
+/* `merge` writes the reply; NULL: the parts are merged by their kind. */
+void all_slots_run(struct client *c, const struct command_spec *spec, struct slice text,
+                   bool (*merge)(struct gather *g));
 
 #endif

@@ -37,6 +37,9 @@ struct command_helpers {
 struct type_commands {
     const struct command_binding *const *bindings; /* those of each file, and then NULL */
     const struct command_helpers *helpers;         /* NULL: it has none */
+    /* Optional, for values that name each other. The opened key argv[1] is about to get this name. False: it
+     * may not, and the error was replied. */
+    bool (*before_rename)(struct call *call, struct entry *e, struct slice name);
 };
 
 #endif

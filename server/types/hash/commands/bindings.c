@@ -12,4 +12,4 @@ static const struct command_binding *const bindings[] = {
     NULL,
 };
 
-const struct type_commands hash_commands = {bindings, NULL};
+const struct type_commands hash_commands = {.bindings = bindings};

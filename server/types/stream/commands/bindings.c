@@ -23,4 +23,4 @@ static const struct command_binding *const bindings[] = {
     NULL,
 };
 
-const struct type_commands stream_commands = {bindings, stream_read_helpers};
+const struct type_commands stream_commands = {.bindings = bindings, .helpers = stream_read_helpers};

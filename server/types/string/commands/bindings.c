@@ -26,4 +26,4 @@ static const struct command_binding *const bindings[] = {
     NULL,
 };
 
-const struct type_commands string_commands = {bindings, NULL};
+const struct type_commands string_commands = {.bindings = bindings};

@@ -144,5 +144,5 @@ static const struct command_binding bindings[] = {
     {CMD_FT_SUGLEN, cmd_suglen}, COMMAND_BINDINGS_END,
 };
 
-const struct type_commands suggestions_commands = {(const struct command_binding *const[]){bindings, NULL},
-                                                   NULL};
+const struct type_commands suggestions_commands = {
+    .bindings = (const struct command_binding *const[]){bindings, NULL}};

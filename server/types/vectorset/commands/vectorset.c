@@ -252,6 +252,5 @@ static const struct command_binding bindings[] = {
 };
 
 const struct type_commands vectorset_commands = {
-    (const struct command_binding *const[]){bindings, vectorset_vector_bindings, vectorset_load_bindings,
-                                            NULL},
-    NULL};
+    .bindings = (const struct command_binding *const[]){bindings, vectorset_vector_bindings,
+                                                        vectorset_load_bindings, NULL}};

@@ -15,4 +15,4 @@ static const struct command_binding *const bindings[] = {
     zset_pop_bindings, zset_range_bindings, zset_visit_bindings, NULL,
 };
 
-const struct type_commands zset_commands = {bindings, zset_algebra_helpers};
+const struct type_commands zset_commands = {.bindings = bindings, .helpers = zset_algebra_helpers};

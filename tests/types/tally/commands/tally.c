@@ -61,5 +61,5 @@ static const struct command_binding tally_bindings[] = {
     {CMD_TALLY_RANGE, cmd_tally_range}, COMMAND_BINDINGS_END,
 };
 
-const struct type_commands tally_commands = {(const struct command_binding *const[]){tally_bindings, NULL},
-                                             NULL};
+const struct type_commands tally_commands = {
+    .bindings = (const struct command_binding *const[]){tally_bindings, NULL}};

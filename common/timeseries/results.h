@@ -1,0 +1,59 @@
+/* What TS.MRANGE, TS.MREVRANGE, TS.MGET and TS.QUERYINDEX have found, and the reply that is made of it.
+ *
+ * The results of one server are a list of texts (labels.h):
+ *
+ *      struct ts_shape │ selected labels │ GROUPBY's label │ for each series: key, labels, rows
+ *
+ * A row is a time and one double for each aggregator, or one without any. If a request's last word is
+ * TS_PARTIAL, the server replies with these bytes, and the proxy merges those of all shards. */
+#ifndef TORC_TIMESERIES_RESULTS_H
+#define TORC_TIMESERIES_RESULTS_H
+
+#include "common/resp/resp_writer.h"
+#include "common/timeseries/aggregate.h"
+#include "common/timeseries/labels.h"
+
+#define TS_PARTIAL     "_PARTIAL"
+#define TS_COLUMNS_MAX 16
+
+enum ts_form { TS_FORM_KEYS, TS_FORM_LATEST, TS_FORM_RANGES };
+
+/* Servers send it to proxies, so its layout is fixed. */
+struct ts_shape {
+    uint64_t limit; /* rows of a series or a group */
+    uint8_t form, reverse, with_labels;
+    uint8_t reducer; /* enum ts_aggregator, as are the columns */
+    uint32_t column_count;
+    uint8_t columns[TS_COLUMNS_MAX];
+};
+
+static inline size_t ts_row_bytes(const struct ts_shape *shape) {
+    return sizeof(int64_t) + sizeof(double) * (shape->column_count ? shape->column_count : 1);
+}
+
+void ts_reply_row(struct resp_writer *w, struct slice row); /* an empty array if it is empty */
+void ts_reply_rows(struct resp_writer *w, struct slice rows, size_t row_bytes);
+void ts_reply_labels(struct resp_writer *w, struct slice labels);
+/* A map in RESP3, and an array of arrays in RESP2. Each name is followed by `fields` values. */
+void ts_reply_table(struct resp_writer *w, size_t count);
+void ts_reply_name(struct resp_writer *w, struct slice name, size_t fields);
+
+/* Zero-initialised is empty and valid. */
+struct ts_results {
+    struct ts_shape shape;
+    struct slice selected, group_label;
+    struct buf series; /* of struct found */
+    bool has_begun;
+    size_t next; /* series */
+    /* The group that is being reduced. */
+    size_t heap_first, heap_count;
+    struct buf reduced;
+};
+
+/* Adds the results of one server, which stay borrowed. False if they are damaged. */
+bool ts_results_add(struct ts_results *r, struct slice bytes);
+/* Writes about `rows` more rows of the reply. True when it is complete. */
+bool ts_results_reply(struct ts_results *r, struct resp_writer *w, size_t rows);
+void ts_results_deinit(struct ts_results *r);
+
+#endif

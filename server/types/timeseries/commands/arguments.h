@@ -1,0 +1,29 @@
+/* The arguments of the TS commands. As in Redis, an option may stand anywhere, even among the labels, where
+ * client libraries put some. On a mistake each function replies the error and returns false. */
+#ifndef TORC_TYPES_TIMESERIES_ARGUMENTS_H
+#define TORC_TYPES_TIMESERIES_ARGUMENTS_H
+
+#include "server/keyspace/request/keys.h"
+#include "server/types/timeseries/range.h"
+
+/* Replies "ERR TSDB: <text>", and returns false. */
+bool ts_fail(struct call *call, const char *text);
+bool ts_fail_arity(struct call *call);
+/* Whether `e` exists, and is a series. */
+bool ts_check_key(struct call *call, const struct entry *e);
+
+/* The index of the first such word from `first` on; 0 if there is none. */
+int ts_find_word(const struct call *call, int first, const char *word);
+/* A time or another integer that is not negative. It replies nothing. */
+bool ts_parse_natural(const struct call *call, int at, int64_t *out);
+
+/* These change only what the arguments from `first` on name. */
+bool ts_parse_duplicates(struct call *call, int first, const char *word, int *policy);
+bool ts_parse_settings(struct call *call, int first, struct ts_settings *settings, struct buf *labels);
+
+/* The two words behind AGGREGATION, which is argv[at]. */
+bool ts_parse_aggregation(struct call *call, int at, struct ts_range *range);
+/* Two times at `first`, and the options behind them. `range` starts as zero, and its owner frees `times`. */
+bool ts_parse_range(struct call *call, int first, struct ts_range *range);
+
+#endif

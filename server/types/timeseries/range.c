@@ -1,0 +1,292 @@
+/* A reverse range is aggregated backwards, so that COUNT can end it early. A bucket is then entered at its
+ * end, and `first` and `last` follow the order of the visit, as in Redis. */
+#include "server/types/timeseries/range.h"
+#include "common/base/mem.h"
+#include "common/base/num.h"
+#include <math.h>
+#include <stdlib.h>
+
+#define RUN_MAX 128
+
+/* --- visiting samples --- */
+
+struct visit {
+    int64_t from, to;
+    bool reverse;
+    ts_visit *visit;
+    void *arg;
+    size_t decoded;
+};
+
+static void reverse_run(struct ts_sample *run, size_t count) {
+    for (size_t i = 0; i < count / 2; i++) {
+        struct ts_sample early = run[i];
+        run[i] = run[count - 1 - i];
+        run[count - 1 - i] = early;
+    }
+}
+
+static bool visit_run(struct visit *v, struct ts_sample *run, size_t count) {
+    v->decoded += count;
+    if (run[count - 1].time < v->from) return true;
+    for (; run->time < v->from; count--)
+        run++;
+    while (count && run[count - 1].time > v->to)
+        count--;
+    if (v->reverse) reverse_run(run, count);
+    return count == 0 || v->visit(v->arg, run, count);
+}
+
+static bool visit_chunk(struct visit *v, const struct ts_chunk *c) {
+    struct ts_sample small[RUN_MAX];
+    size_t room = v->reverse && c->count > RUN_MAX ? c->count : RUN_MAX;
+    struct ts_sample *run = room > RUN_MAX ? mem_alloc(room * sizeof(*run)) : small;
+    struct ts_position at = ts_chunk_start(c);
+    run[0] = ts_sample_at(&at);
+    size_t count = 1 + ts_chunk_read(c, &at, v->to, run + 1, room - 1);
+    while (count && visit_run(v, run, count))
+        count = ts_chunk_read(c, &at, v->to, run, room);
+    if (run != small) mem_free(run);
+    return count == 0;
+}
+
+size_t series_visit(const struct series *s, int64_t from, int64_t to, bool reverse, ts_visit *visit,
+                    void *arg) {
+    struct visit v = {num_clamp(from, series_oldest_time(s), INT64_MAX),
+                      to < s->last.time ? to : s->last.time,
+                      reverse,
+                      visit,
+                      arg,
+                      0};
+    if (s->chunk_count == 0 || v.from > v.to) return 0;
+    size_t first = series_chunk_at(s, v.from), last = series_chunk_at(s, v.to);
+    for (size_t i = 0; i <= last - first && visit_chunk(&v, s->chunks[reverse ? last - i : first + i]); i++) {
+    }
+    return v.decoded;
+}
+
+static bool take_number(void *found, struct ts_sample *samples, size_t count) {
+    for (size_t i = 0; i < count; i++) {
+        if (isnan(samples[i].value)) continue;
+        *(struct ts_sample *)found = samples[i];
+        return false;
+    }
+    return true;
+}
+
+/* The nearest sample before or after `time` that is a number; otherwise one that is NaN. */
+static struct ts_sample neighbour(const struct series *s, int64_t time, bool before) {
+    struct ts_sample found = {0, NAN};
+    if (before)
+        series_visit(s, 0, time - 1, true, take_number, &found);
+    else if (time < INT64_MAX)
+        series_visit(s, time + 1, INT64_MAX, false, take_number, &found);
+    return found;
+}
+
+static bool add_run(void *aggregate, struct ts_sample *samples, size_t count) {
+    struct ts_aggregate a = *(struct ts_aggregate *)aggregate; /* a copy stays in registers */
+    for (size_t i = 0; i < count; i++)
+        ts_aggregate_add(&a, samples[i]);
+    *(struct ts_aggregate *)aggregate = a;
+    return true;
+}
+
+struct ts_aggregate series_aggregate(const struct series *s, enum ts_aggregator kind,
+                                     struct ts_bucket bucket) {
+    struct ts_aggregate a = {.kind = (uint8_t)kind};
+    if (kind == TS_TWA) ts_aggregate_enter(&a, neighbour(s, bucket.first, true), bucket.first);
+    series_visit(s, bucket.first, bucket.last, false, add_run, &a);
+    if (kind == TS_TWA)
+        ts_aggregate_leave(&a, neighbour(s, bucket.last, false), ts_time_plus(bucket.last, 1));
+    return a;
+}
+
+/* --- buckets --- */
+
+struct reading {
+    const struct series *series;
+    const struct ts_range *range;
+    struct buf *rows;
+    uint64_t rows_left, empty_buckets;
+    bool reverse, has_twa;
+    struct ts_bucket bucket;
+    int64_t time;            /* of the latest sample */
+    double carried;          /* its value, or that of the latest one that is a number */
+    struct ts_sample behind; /* twa: the latest number, which may be outside the range */
+    struct ts_aggregate *columns;
+};
+
+/* Where the visit enters the bucket, or leaves it. */
+static int64_t edge(const struct reading *r, bool entering) {
+    return num_clamp(entering != r->reverse ? r->bucket.first : ts_time_plus(r->bucket.last, 1),
+                     r->range->from, r->range->to);
+}
+
+static void open_bucket(struct reading *r, int64_t time) {
+    r->bucket = ts_bucket_of(r->range->grid, time);
+    for (size_t i = 0; i < r->range->shape.column_count; i++) {
+        r->columns[i] = (struct ts_aggregate){.kind = r->range->shape.columns[i]};
+        if (r->has_twa) ts_aggregate_enter(&r->columns[i], r->behind, edge(r, true));
+    }
+}
+
+static double column_value(struct reading *r, struct ts_aggregate *a, struct ts_sample ahead) {
+    if (a->kind == TS_LAST) return r->carried;
+    if (a->kind != TS_TWA) return ts_aggregate_value(a);
+    if (a->count == 0)
+        return (ts_interpolate(r->behind, ahead, edge(r, true)) +
+                ts_interpolate(r->behind, ahead, edge(r, false))) /
+               2;
+    r->behind = a->previous;
+    ts_aggregate_leave(a, ahead, edge(r, false));
+    return ts_aggregate_value(a);
+}
+
+static void close_bucket(struct reading *r, struct ts_sample ahead) {
+    struct {
+        int64_t time;
+        double values[TS_COLUMNS_MAX];
+    } row;
+    bool is_wanted = r->range->with_empty;
+    row.time = ts_time_plus(r->bucket.first, r->range->shift_ms);
+    for (size_t i = 0; i < r->range->shape.column_count; i++) {
+        row.values[i] = column_value(r, &r->columns[i], ahead);
+        is_wanted |= r->columns[i].count != 0;
+    }
+    if (!is_wanted || r->rows_left == 0) return;
+    buf_append(r->rows, &row, ts_row_bytes(&r->range->shape));
+    r->rows_left--;
+}
+
+static bool is_inside(struct ts_bucket bucket, int64_t time) {
+    return time >= bucket.first && time <= bucket.last;
+}
+
+/* Closes buckets until the one with `time` is open. */
+static void advance(struct reading *r, int64_t time, struct ts_sample ahead) {
+    if (r->range->with_empty) {
+        uint64_t gap = (uint64_t)(llabs(time - (r->reverse ? r->bucket.first : r->bucket.last)) /
+                                  r->range->grid.duration);
+        if (gap) r->empty_buckets += gap - 1 < r->rows_left ? gap - 1 : r->rows_left;
+        if (r->empty_buckets > TS_EMPTY_BUCKETS_MAX) r->rows_left = 0;
+    }
+    while (r->rows_left && !is_inside(r->bucket, time)) {
+        close_bucket(r, ahead);
+        open_bucket(r, !r->range->with_empty ? time : r->reverse ? r->bucket.first - 1 : r->bucket.last + 1);
+    }
+}
+
+/* With EMPTY, a twa is also reported at the ends of the range, where it lies between two samples. */
+static bool reaches_the_end(const struct reading *r, struct ts_sample outside) {
+    return r->range->with_empty && !isnan(outside.value);
+}
+
+static void begin_buckets(struct reading *r, int64_t time) {
+    int64_t start = r->reverse ? r->range->to : r->range->from;
+    if (r->has_twa) r->behind = neighbour(r->series, time, !r->reverse);
+    open_bucket(r, r->has_twa && reaches_the_end(r, neighbour(r->series, start, !r->reverse)) ? start : time);
+}
+
+static void end_buckets(struct reading *r) {
+    struct ts_sample ahead =
+        r->has_twa ? neighbour(r->series, r->time, r->reverse) : (struct ts_sample){0, NAN};
+    int64_t end = r->reverse ? r->range->from : r->range->to;
+    bool goes_on = r->has_twa && reaches_the_end(r, neighbour(r->series, end, r->reverse));
+    if (r->bucket.first < 0) {
+        begin_buckets(r, r->time);
+        if (!goes_on || isnan(r->behind.value)) return;
+    }
+    if (goes_on) advance(r, end, ahead);
+    close_bucket(r, ahead);
+}
+
+static void aggregate_run(struct reading *r, struct ts_sample *samples, size_t count) {
+    if (r->bucket.first < 0) begin_buckets(r, samples->time);
+    for (size_t at = 0, end = 0; at < count && r->rows_left; at = end) {
+        struct ts_sample next = samples[at];
+        if (!is_inside(r->bucket, next.time))
+            advance(r, next.time,
+                    r->has_twa && isnan(next.value) ? neighbour(r->series, next.time, r->reverse) : next);
+        for (; end < count && is_inside(r->bucket, samples[end].time); end++)
+            if (!isnan(samples[end].value)) r->carried = samples[end].value;
+        for (size_t i = 0; i < r->range->shape.column_count; i++)
+            add_run(&r->columns[i], samples + at, end - at);
+    }
+    r->time = samples[count - 1].time;
+}
+
+/* --- ranges --- */
+
+int ts_compare_times(const void *a, const void *b) {
+    return (*(const int64_t *)a > *(const int64_t *)b) - (*(const int64_t *)a < *(const int64_t *)b);
+}
+
+static size_t filter(const struct ts_range *range, struct ts_sample *samples, size_t count) {
+    size_t kept = 0, times = range->times.len / sizeof(int64_t);
+    for (size_t i = 0; i < count; i++) {
+        if (range->by_value && !(samples[i].value >= range->min && samples[i].value <= range->max)) continue;
+        if (times && !bsearch(&samples[i].time, range->times.ptr, times, sizeof(int64_t), ts_compare_times))
+            continue;
+        samples[kept++] = samples[i];
+    }
+    return kept;
+}
+
+static bool take_run(void *reading, struct ts_sample *samples, size_t count) {
+    struct reading *r = reading;
+    if (r->range->by_value || r->range->times.len) count = filter(r->range, samples, count);
+    if (r->range->shape.column_count == 0) {
+        if (count > r->rows_left) count = r->rows_left;
+        buf_append(r->rows, samples, count * sizeof(*samples));
+        r->rows_left -= count;
+    } else if (count) {
+        aggregate_run(r, samples, count);
+    }
+    return r->rows_left != 0;
+}
+
+static bool read_rows(const struct series *s, const struct ts_range *range, const struct ts_sample *open,
+                      struct buf *rows, size_t *work) {
+    struct ts_aggregate columns[TS_COLUMNS_MAX];
+    struct reading r = {.series = s,
+                        .range = range,
+                        .rows = rows,
+                        .rows_left = range->shape.limit,
+                        .reverse = range->shape.reverse,
+                        .has_twa = memchr(range->shape.columns, TS_TWA, range->shape.column_count),
+                        .bucket = TS_NO_BUCKET,
+                        .time = range->shape.reverse ? range->to : range->from,
+                        .carried = NAN,
+                        .behind.value = NAN,
+                        .columns = columns};
+    struct ts_bucket span = {range->from, range->to};
+    if (span.first > span.last) return true;
+    if (range->times.len) {
+        const int64_t *times = (const int64_t *)(const void *)range->times.ptr;
+        span = (struct ts_bucket){
+            num_clamp(times[0], span.first, span.last),
+            num_clamp(times[range->times.len / sizeof(*times) - 1], span.first, span.last)};
+    }
+    bool takes_open =
+        open && is_inside(span, open->time) && (open->time > s->last.time || s->chunk_count == 0);
+    if (takes_open && r.reverse) take_run(&r, (struct ts_sample[]){*open}, 1);
+    *work += series_visit(s, span.first, span.last, r.reverse, take_run, &r);
+    if (takes_open && !r.reverse) take_run(&r, (struct ts_sample[]){*open}, 1);
+    if (range->shape.column_count && r.rows_left) end_buckets(&r);
+    return r.empty_buckets <= TS_EMPTY_BUCKETS_MAX;
+}
+
+/* For GROUPBY, Redis aggregates forwards even in a reverse range. */
+bool series_range(const struct series *s, const struct ts_range *range, const struct ts_sample *open,
+                  struct buf *rows, size_t *work) {
+    buf_clear(rows);
+    if (!range->shape.reducer || !range->shape.reverse || !range->shape.column_count)
+        return read_rows(s, range, open, rows, work);
+    struct ts_range forward = *range;
+    forward.shape.reverse = false;
+    forward.shape.limit = INT64_MAX;
+    bool ok = read_rows(s, &forward, open, rows, work);
+    reverse_run((struct ts_sample *)(void *)rows->ptr, rows->len / sizeof(struct ts_sample));
+    return ok;
+}

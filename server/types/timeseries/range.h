@@ -1,0 +1,38 @@
+/* Reading a range of time:   chunks ─► samples ─► filters ─► buckets ─► rows (common/timeseries/results.h) */
+#ifndef TORC_TYPES_TIMESERIES_RANGE_H
+#define TORC_TYPES_TIMESERIES_RANGE_H
+
+#include "common/timeseries/results.h"
+#include "server/types/timeseries/series.h"
+
+#define TS_EMPTY_BUCKETS_MAX 1000000 /* in the rows of one series */
+#define TS_EMPTY_BUCKETS_ERROR                                                                               \
+    "ERR TSDB: EMPTY would report more than 1000000 empty buckets. Use COUNT, a shorter range or longer "    \
+    "buckets"
+
+/* Gets a run of samples, which it may change. False ends the visit. */
+typedef bool ts_visit(void *arg, struct ts_sample *samples, size_t count);
+/* Visits the retained samples between two times. Returns how many it has decoded. */
+size_t series_visit(const struct series *s, int64_t from, int64_t to, bool reverse, ts_visit *visit,
+                    void *arg);
+/* The aggregate of one bucket. A twa includes the samples next to it. */
+struct ts_aggregate series_aggregate(const struct series *s, enum ts_aggregator kind,
+                                     struct ts_bucket bucket);
+
+struct ts_range {
+    struct ts_shape shape;
+    int64_t from, to;
+    bool latest, with_empty, by_value;
+    double min, max;
+    struct buf times; /* owned; of FILTER_BY_TS, as sorted int64_t */
+    struct ts_grid grid;
+    int64_t shift_ms; /* from a bucket's start to the time that is reported */
+};
+int ts_compare_times(const void *a, const void *b);
+
+/* Fills `rows`, and adds the samples that it has decoded to *work. `open` is a sample to take behind the
+ * stored ones, or NULL. False: there are too many empty buckets. */
+bool series_range(const struct series *s, const struct ts_range *range, const struct ts_sample *open,
+                  struct buf *rows, size_t *work);
+
+#endif

@@ -1,0 +1,313 @@
+/* Appending and replacing the last sample work in place. Any other change decodes one chunk, and makes one or
+ * two new ones. All chunks are compressed: ENCODING UNCOMPRESSED decides only how many samples a chunk takes,
+ * and its form in files. */
+#include "server/types/timeseries/series.h"
+#include "common/base/slab.h"
+#include "server/ds/budget.h"
+#include "server/value/value_cursor.h"
+#include <math.h>
+
+/* The array of chunks has room for the next power of two. */
+static size_t array_bytes(size_t count) {
+    return sizeof(void *) << (count < 2 ? 0 : 64 - __builtin_clzl(count - 1));
+}
+
+/* Each of the sizes may be zero, for no allocation. */
+static void *reallocate(const void *old, size_t before, size_t after) {
+    if (before && after) return slab_realloc((void *)old, before, after);
+    if (before) slab_free((void *)old, before);
+    return after ? slab_alloc(after) : NULL;
+}
+
+static size_t text_bytes(struct slice text) {
+    return text.ptr ? text.len + 1 : 0;
+}
+
+void series_set_text(struct slice *field, struct slice text) {
+    char *bytes = reallocate(field->ptr, text_bytes(*field), text_bytes(text));
+    if (bytes && text.ptr) memcpy(bytes, text.ptr, text.len);
+    *field = (struct slice){bytes, text.len};
+}
+
+struct entry *series_create(struct slice key, const struct ts_settings *settings, struct slice labels) {
+    struct series *s = slab_alloc(sizeof(*s));
+    *s = (struct series){.chunks = slab_alloc(array_bytes(0)), .settings = *settings};
+    series_set_text(&s->labels, labels);
+    return entry_create(VALUE_TIMESERIES, ENC_TREE, key, ENTRY_NO_DEADLINE, &s, sizeof(void *));
+}
+
+struct entry *series_copy_head(const struct entry *e, struct slice key) {
+    const struct series *s = series_of(e);
+    struct entry *twin = series_create(key, &s->settings, s->labels);
+    if (!slice_eq(key, entry_key(e))) return twin;
+    series_set_text(&series_of(twin)->source, s->source);
+    for (size_t i = 0; i < s->rule_count; i++)
+        series_add_rule(series_of(twin), s->rules[i]);
+    return twin;
+}
+
+/* --- rules --- */
+
+struct ts_rule *series_find_rule(const struct series *s, struct slice destination) {
+    for (size_t i = 0; i < s->rule_count; i++)
+        if (slice_eq(s->rules[i].destination, destination)) return &s->rules[i];
+    return NULL;
+}
+
+void series_add_rule(struct series *s, struct ts_rule rule) {
+    struct slice name = {0};
+    series_set_text(&name, rule.destination);
+    rule.destination = name;
+    s->rules = reallocate(s->rules, s->rule_count * sizeof(rule), ((size_t)s->rule_count + 1) * sizeof(rule));
+    s->rules[s->rule_count++] = rule;
+}
+
+void series_remove_rule(struct series *s, struct ts_rule *rule) {
+    size_t count = --s->rule_count;
+    series_set_text(&rule->destination, (struct slice){0});
+    memmove(rule, rule + 1, (size_t)(s->rules + count - rule) * sizeof(*rule));
+    s->rules = reallocate(s->rules, (count + 1) * sizeof(*rule), count * sizeof(*rule));
+}
+
+/* --- the array of chunks --- */
+
+static size_t find_chunk(struct ts_chunk *const *chunks, size_t low, size_t high, int64_t time) {
+    while (low < high) {
+        size_t middle = (low + high) / 2;
+        if (chunks[middle]->end.time < time)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+size_t series_chunk_at(const struct series *s, int64_t time) {
+    return find_chunk(s->chunks, 0, s->chunk_count, time);
+}
+
+/* True if the walk still needs the chunk, and has taken it. */
+static bool retire(struct series_walk *w, struct ts_chunk *c) {
+    if (w == NULL) return false;
+    size_t at = find_chunk(w->chunks, w->next, w->walk.head.count, c->end.time);
+    if (at == w->walk.head.count || w->chunks[at] != c) return false;
+    c->is_retired = true;
+    w->retired_bytes += c->size;
+    return true;
+}
+
+/* Puts `added` chunks (taken) in the place of those from `at` on and before `end`. */
+static void splice(struct series *s, size_t at, size_t end, struct ts_chunk **fresh, size_t added) {
+    size_t before = s->chunk_count, after = before - (end - at) + added;
+    for (size_t i = at; i < end; i++) {
+        s->sample_count -= s->chunks[i]->count;
+        if (!retire(s->walk, s->chunks[i])) ts_chunk_free(s->chunks[i]);
+    }
+    if (after > before) s->chunks = slab_resize(s->chunks, array_bytes(before), array_bytes(after));
+    if (after != before) memmove(s->chunks + at + added, s->chunks + end, (before - end) * sizeof(void *));
+    if (after < before) s->chunks = slab_resize(s->chunks, array_bytes(before), array_bytes(after));
+    for (size_t i = 0; i < added; i++) {
+        s->chunks[at + i] = fresh[i];
+        s->sample_count += fresh[i]->count;
+    }
+    s->chunk_count = (uint32_t)after;
+    s->last = after ? ts_sample_at(&s->chunks[after - 1]->end) : (struct ts_sample){0};
+}
+
+static struct ts_chunk **open_last_chunk(struct series *s) {
+    struct ts_chunk **c = &s->chunks[s->chunk_count - 1];
+    if (retire(s->walk, *c)) (*c = ts_chunk_copy(*c))->is_retired = false;
+    return c;
+}
+
+bool series_append_chunk(struct series *s, struct ts_chunk *c) {
+    bool fits = c && (s->chunk_count == 0 || c->first.time > s->last.time);
+    if (fits)
+        splice(s, s->chunk_count, s->chunk_count, &c, 1);
+    else if (c)
+        ts_chunk_free(c);
+    return fits;
+}
+
+/* --- samples --- */
+
+static bool is_full(const struct series *s, const struct ts_chunk *c) {
+    return (s->settings.uncompressed ? (c->count + 1) * sizeof(struct ts_sample) : c->end.bit / 8) >
+           (size_t)s->settings.chunk_bytes;
+}
+
+static void append(struct series *s, struct ts_sample sample) {
+    if (s->chunk_count) {
+        struct ts_chunk **c = open_last_chunk(s);
+        if (!is_full(s, *c) && ts_chunk_append(c, sample, (size_t)s->settings.chunk_bytes)) {
+            s->sample_count++;
+            s->last = sample;
+            return;
+        }
+        ts_chunk_shrink(c);
+        splice(s, 0, series_chunk_at(s, series_oldest_time(s)), NULL, 0);
+    }
+    series_append_chunk(s, ts_chunk_create(sample));
+}
+
+/* The caller frees the array, which has room for one more sample. */
+static struct ts_sample *decode(const struct ts_chunk *c) {
+    struct ts_sample *samples = mem_alloc(((size_t)c->count + 1) * sizeof(*samples));
+    struct ts_position start = ts_chunk_start(c);
+    samples[0] = c->first;
+    ts_chunk_read(c, &start, INT64_MAX, samples + 1, c->count);
+    return samples;
+}
+
+static struct ts_chunk *encode(const struct ts_sample *samples, size_t count) {
+    struct ts_chunk *c = ts_chunk_create(samples[0]);
+    for (size_t i = 1; i < count; i++)
+        ts_chunk_append(&c, samples[i], SIZE_MAX);
+    ts_chunk_shrink(&c);
+    return c;
+}
+
+/* Makes *value the one to store. A number is never replaced by NaN. */
+static bool settle_duplicate(enum ts_duplicates policy, double old, double *value) {
+    if (policy == TS_DUPLICATES_BLOCK) return false;
+    if (policy >= TS_DUPLICATES_MIN && !isnan(old) != !isnan(*value)) return false;
+    if (isnan(old)) return true;
+    if (policy == TS_DUPLICATES_SUM)
+        *value += old;
+    else if (isnan(*value) || policy == TS_DUPLICATES_FIRST ||
+             (policy == TS_DUPLICATES_MIN && old < *value) || (policy == TS_DUPLICATES_MAX && old > *value))
+        *value = old;
+    return true;
+}
+
+static bool put_late(struct series *s, struct ts_sample sample, enum ts_duplicates policy) {
+    size_t index = series_chunk_at(s, sample.time), count = s->chunks[index]->count, at = 0;
+    struct ts_sample *samples = decode(s->chunks[index]);
+    while (samples[at].time < sample.time)
+        at++;
+    bool is_new = samples[at].time != sample.time;
+    bool is_allowed = is_new || settle_duplicate(policy, samples[at].value, &sample.value);
+    if (is_new) memmove(samples + at + 1, samples + at, (count++ - at) * sizeof(sample));
+    if (is_allowed) {
+        samples[at] = sample;
+        size_t second = is_full(s, s->chunks[index]) && (is_new || !s->settings.uncompressed) ? count / 2 : 0;
+        struct ts_chunk *halves[] = {encode(samples, count - second),
+                                     second ? encode(samples + count - second, second) : NULL};
+        splice(s, index, index + 1, halves, second ? 2 : 1);
+    }
+    mem_free(samples);
+    return is_allowed;
+}
+
+bool series_put(struct series *s, struct ts_sample sample, enum ts_duplicates policy) {
+    if (sample.time > s->last.time || s->chunk_count == 0) {
+        append(s, sample);
+        return true;
+    }
+    if (sample.time < s->last.time) return put_late(s, sample, policy);
+    if (!settle_duplicate(policy, s->last.value, &sample.value)) return false;
+    ts_chunk_set_last(open_last_chunk(s), sample.value);
+    s->last = sample;
+    return true;
+}
+
+/* Only the first and the last chunk of the range can keep samples. */
+uint64_t series_delete(struct series *s, int64_t from, int64_t to) {
+    struct ts_chunk *rests[2];
+    size_t first = series_chunk_at(s, from), end = first, rest_count = 0;
+    uint64_t before = s->sample_count;
+    for (; from <= to && end < s->chunk_count && s->chunks[end]->first.time <= to; end++) {
+        const struct ts_chunk *c = s->chunks[end];
+        if (c->first.time >= from && c->end.time <= to) continue;
+        struct ts_sample *samples = decode(c);
+        size_t kept = 0;
+        for (size_t i = 0; i < c->count; i++)
+            if (samples[i].time < from || samples[i].time > to) samples[kept++] = samples[i];
+        rests[rest_count++] = encode(samples, kept);
+        mem_free(samples);
+    }
+    splice(s, first, end, rests, rest_count);
+    return before - s->sample_count;
+}
+
+/* --- value_ops --- */
+
+static const char *encoding_name(const struct entry *e) {
+    return "raw";
+}
+
+static size_t effort(const struct entry *e) {
+    return 4 + (size_t)series_of(e)->chunk_count + series_of(e)->rule_count;
+}
+
+static bool release(struct entry *e, size_t *budget) {
+    struct series *s = series_of(e);
+    size_t count = s->chunk_count < *budget ? s->chunk_count : *budget;
+    splice(s, s->chunk_count - count, s->chunk_count, NULL, 0);
+    *budget -= count;
+    if (s->chunk_count) return false;
+    while (s->rule_count)
+        series_remove_rule(s, &s->rules[s->rule_count - 1]);
+    series_set_text(&s->labels, (struct slice){0});
+    series_set_text(&s->source, (struct slice){0});
+    slab_free(s->chunks, array_bytes(0));
+    slab_free(s, sizeof(*s));
+    return true;
+}
+
+static void move_text(struct slice *text) {
+    if (text->ptr) text->ptr = slab_move((void *)text->ptr, text_bytes(*text));
+}
+
+/* A walk points to the series and its chunks, which therefore stay in place meanwhile. */
+static bool compact(struct entry *e, struct value_cursor *cursor, size_t *budget) {
+    struct series *s = series_of(e);
+    if (s->walk) return true;
+    for (; cursor->index < s->chunk_count && *budget; cursor->index++) {
+        struct ts_chunk **c = &s->chunks[cursor->index];
+        *c = slab_move(*c, (*c)->size);
+        budget_spend(budget, 1 + (*c)->size / BUDGET_COPY_BYTES);
+    }
+    if (cursor->index < s->chunk_count) return false;
+    s->chunks = slab_move(s->chunks, array_bytes(s->chunk_count));
+    if (s->rule_count) s->rules = slab_move(s->rules, s->rule_count * sizeof(*s->rules));
+    for (size_t i = 0; i < s->rule_count; i++)
+        move_text(&s->rules[i].destination);
+    move_text(&s->labels);
+    move_text(&s->source);
+    entry_set_pointer(e, slab_move(s, sizeof(*s)));
+    return true;
+}
+
+static size_t allocated(size_t size) {
+    return size ? slab_good_size(size) : 0;
+}
+
+static size_t memory(const struct entry *e, size_t samples) {
+    const struct series *s = series_of(e);
+    size_t looked_at = samples && samples < s->chunk_count ? samples : s->chunk_count, bytes = 0;
+    for (size_t i = 0; i < looked_at; i++)
+        bytes += allocated(s->chunks[i]->size);
+    if (looked_at) bytes = bytes * s->chunk_count / looked_at;
+    for (size_t i = 0; i < s->rule_count; i++)
+        bytes += allocated(text_bytes(s->rules[i].destination));
+    return bytes + allocated(sizeof(*s)) + allocated(array_bytes(s->chunk_count)) +
+           allocated(s->rule_count * sizeof(*s->rules)) + allocated(text_bytes(s->labels)) +
+           allocated(text_bytes(s->source));
+}
+
+static struct entry *copy(const struct entry *e, struct slice key, int64_t deadline_ms) {
+    struct entry *twin = series_copy_head(e, key);
+    for (size_t i = 0; i < series_of(e)->chunk_count; i++)
+        series_append_chunk(series_of(twin), ts_chunk_copy(series_of(e)->chunks[i]));
+    return entry_set_deadline(twin, deadline_ms);
+}
+
+const struct value_ops series_ops = {
+    .encoding_name = encoding_name,
+    .effort = effort,
+    .release = release,
+    .compact = compact,
+    .memory = memory,
+    .copy = copy,
+};
