@@ -26,9 +26,9 @@ bool backend_blocks(const struct backend *b, const struct request *r) {
 /* A replaced primary may be stalled or cut off, so its requests time out early. One that has stepped down
  * will answer them, but first stores its new role, which takes long on a slow disk. */
 static bool is_given_up(const struct upstream *u, const struct request *r, int64_t now_us) {
-    int64_t wait_us =
-        u->identity.stepped_down ? (int64_t)u->thread->conf->request_timeout_ms * 1000 : DEMOTED_US;
-    return u->demoted_us && r->sent_us <= u->demoted_us && now_us - u->demoted_us > wait_us;
+    if (!u->demoted_us || r->sent_us > u->demoted_us || now_us - u->demoted_us <= DEMOTED_US) return false;
+    int64_t waited_us = now_us - (is_blocking(r) ? u->demoted_us : r->sent_us);
+    return !u->identity.stepped_down || waited_us > (int64_t)u->thread->conf->request_timeout_ms * 1000;
 }
 
 /* The primary can answer a fresh read in time. */
