@@ -17,7 +17,7 @@ const contents = (documents) => documents.map((document) => document.pageContent
 
 async function vectorStores() {
   const redisClient = await createClient({ url }).connect();
-  const documents = WORDS.map((word, price) => ({ pageContent: `fresh ${word}`, metadata: { shop: price % 2 ? "north" : "south", price } }));
+  const documents = WORDS.map((word, price) => ({ pageContent: `fresh ${word}`, metadata: { shop: price % 2 ? "north" : "south", price, from: price % 2 ? "the north side" : "elsewhere" } }));
   const store = new RedisVectorStore(embeddings, { redisClient, indexName: "food" });
   for (const document of documents) await store.addDocuments([document]); // it numbers the keys by the index's count
   equal((await store.similaritySearch("cheese", 10)).length, 4);
