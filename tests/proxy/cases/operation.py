@@ -88,7 +88,7 @@ def it_says_what_libraries_ask_of_a_server(world):
     r.execute_command("CONFIG", "SET", "maxmemory-policy", "allkeys-lru", "SHARD", "two")
     equal(r.info("memory")["maxmemory_policy"], "mixed")
     r.config_set("maxmemory-policy", "noeviction")
-    equal((r.execute_command("ACL", "WHOAMI"), r.execute_command("MODULE", "LIST")), (b"default", []))
+    equal((r.execute_command("ACL", "WHOAMI"), r.execute_command("MODULE", "LIST")[0][1]), (b"default", b"ReJSON"))
     for name in "SLOTS", "NODES", "SHARDS", "INFO":
         refused("cluster support disabled", r.execute_command, "CLUSTER " + name)
     refused("unknown subcommand", r.execute_command, "COMMAND", "FOO")

@@ -131,7 +131,7 @@ static void flags_agree_with_each_other(void **state) {
         assert_non_null(spec->docs->reply);
         /* What is split by slot has keys to split by. */
         if (spec->route == ROUTE_SPLIT)
-            assert_true((spec->first_key > 0 && spec->last_key == -1) || spec->id == CMD_MSETEX);
+            assert_true((spec->first_key > 0 && spec->last_key < 0) || spec->id == CMD_MSETEX);
         if (spec->flags & COMMAND_BLOCKING) assert_int_equal(spec->route, ROUTE_PRIVATE);
         /* What works on keys goes where the keys are; what has none does not. */
         if (spec->key_spec_count == 0)

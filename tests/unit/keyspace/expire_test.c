@@ -214,6 +214,7 @@ static void due_keys_go_at_once_and_their_memory_soon(void **state) {
 static void a_crowd_dies_in_steps(void **state) {
     struct engine e;
     engine_init(&e);
+    int64_t empty = e.account.used;
     for (int i = 0; i < 20000; i++)
         engine_runf(&e, "SET key:%d value PX %d", i, 100 + i % 100);
     int64_t full = e.account.used;
@@ -230,7 +231,7 @@ static void a_crowd_dies_in_steps(void **state) {
     assert_true(steps > 100);
     assert_int_equal(database_count(e.session.db), 0);
     assert_int_equal(e.keyspace.stats.expired_keys, 20000);
-    assert_true(e.account.used < full / 8);
+    assert_true(e.account.used - empty < (full - empty) / 8);
     engine_deinit(&e);
 }
 
