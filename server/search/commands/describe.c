@@ -179,7 +179,8 @@ static void reply_dialects(struct resp_writer *w, unsigned used) {
 static void put_failures(struct fields *outer, const struct call *call,
                          const struct search_failures *failures, bool of_index) {
     struct fields f = begin(field(outer, "Index Errors"));
-    bool shown = failures->count && rights_read_key(call->session->user, buf_slice(&failures->last_key));
+    bool shown = failures->count &&
+                 rights_read_key_in(call->session->user, call->db->number, buf_slice(&failures->last_key));
     put_count(&f, "indexing failures", failures->count);
     resp_bulk_slice(field(&f, "last indexing error"),
                     shown ? buf_slice(&failures->last_error) : SLICE("N/A"));

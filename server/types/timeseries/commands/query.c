@@ -203,7 +203,8 @@ static void read_candidate(struct query *q, const struct database *db, struct sl
     if (e == NULL || entry_type(e) != VALUE_TIMESERIES || entry_due(e, db->keyspace->now_ms) ||
         database_hides(db, (uint32_t)(table - db->tables)) || !matches(q, series_of(e)->labels))
         return;
-    if ((q->task.session->flags & SESSION_RESTRICTED) && !rights_read_key(q->task.session->user, key)) {
+    if ((q->task.session->flags & SESSION_RESTRICTED) &&
+        !rights_read_key_in(q->task.session->user, q->db, key)) {
         if (form != TS_FORM_KEYS)
             q->error = "NOPERM TSDB: current user doesn't have read permission to one or more keys that "
                        "match the specified filter";
