@@ -1,10 +1,10 @@
 /* What keeps the contents of indexes in step with the keyspace:
  *
  *      a key has changed        it is updated at once
- *      a database was replaced  new contents, and a scan of its keys; the old ones are freed in the
- * background slots hidden or shown    a sweep over the documents corrects their visibility slots dropped the
- * sweep hides their documents, and a purge removes them in the background time has passed          documents
- * with a due key or field are hidden or read again, before a query
+ *      a database was replaced  new contents, and a scan of its keys; the old ones are freed in slices
+ *      slots hidden or shown    a sweep over the documents corrects their visibility
+ *      slots dropped            the sweep hides their documents, and a purge removes them in slices
+ *      time has passed          documents with a due key or field are hidden or read again
  *
  * Queries wait for the scan, the sweep and the deadlines. */
 #include "server/search/index/index.h"

@@ -1,6 +1,9 @@
-/*      @tag:{a | b c | d*}        @number:[(1 +inf]     @number >= 1     @point:[longitude latitude radius
- * unit] ismissing(@field)          @vector:[VECTOR_RANGE radius $blob]    =>[KNN k @vector $blob option value
- * ...] */
+/* Parses the conditions on fields other than text:
+ *
+ *      @tag:{a | b c | d*}     @point:[longitude latitude radius unit]
+ *      @number:[(1 +inf]       @vector:[VECTOR_RANGE radius $blob]
+ *      @number >= 1            =>[KNN k @vector $blob option value ...]
+ *      ismissing(@field) */
 #include "server/search/query/conditions.h"
 #include "common/base/num.h"
 #include <math.h>
