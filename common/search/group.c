@@ -8,9 +8,10 @@
 #include <endian.h>
 #include <math.h>
 
-#define UPDATES_PER_ROW_MAX 65536              /* its groups times their properties */
-#define READ_BYTES_MAX      ((size_t)32 << 20) /* for the groups of one row, between which a query cannot yield \
-                                                */
+#define UPDATES_PER_ROW_MAX 65536 /* its groups times their properties */
+#define READ_BYTES_MAX                                                                                       \
+    ((size_t)32 << 20) /* for the groups of one row, between which a query cannot yield                      \
+                        */
 #define LIST_ITEMS_MAX 1000000
 
 struct search_group {
