@@ -114,6 +114,8 @@ struct reading {
     int64_t time;            /* of the latest sample */
     double carried;          /* its value, or that of the latest one that is a number */
     struct ts_sample behind; /* twa: the latest number, which may be outside the range */
+    struct ts_sample ahead;  /* twa: the first number behind the current run of NaN */
+    bool knows_ahead;
     struct ts_aggregate *columns;
 };
 
@@ -201,13 +203,20 @@ static void end_buckets(struct reading *r) {
     close_bucket(r, ahead);
 }
 
+/* A run of NaN is searched once, not for each of its buckets. */
+static struct ts_sample next_number(struct reading *r, struct ts_sample next) {
+    if (!r->has_twa || !isnan(next.value)) return next;
+    if (!r->knows_ahead || (!isnan(r->ahead.value) && (r->ahead.time < next.time) != r->reverse))
+        r->ahead = neighbour(r->series, next.time, r->reverse);
+    r->knows_ahead = true;
+    return r->ahead;
+}
+
 static void aggregate_run(struct reading *r, struct ts_sample *samples, size_t count) {
     if (r->bucket.first < 0) begin_buckets(r, samples->time);
     for (size_t at = 0, end = 0; at < count && r->rows_left; at = end) {
         struct ts_sample next = samples[at];
-        if (!is_inside(r->bucket, next.time))
-            advance(r, next.time,
-                    r->has_twa && isnan(next.value) ? neighbour(r->series, next.time, r->reverse) : next);
+        if (!is_inside(r->bucket, next.time)) advance(r, next.time, next_number(r, next));
         for (; end < count && is_inside(r->bucket, samples[end].time); end++)
             if (!isnan(samples[end].value)) r->carried = samples[end].value;
         for (size_t i = 0; i < r->range->shape.column_count; i++)

@@ -7,6 +7,8 @@
 #include "server/value/value_cursor.h"
 #include <math.h>
 
+#define SAMPLES_MAX 65536 /* in a chunk, so that a late sample takes a few milliseconds at most */
+
 /* The array of chunks has room for the next power of two. */
 static size_t array_bytes(size_t count) {
     return sizeof(void *) << (count < 2 ? 0 : 64 - __builtin_clzl(count - 1));
@@ -132,6 +134,7 @@ bool series_append_chunk(struct series *s, struct ts_chunk *c) {
 /* --- samples --- */
 
 static bool is_full(const struct series *s, const struct ts_chunk *c) {
+    if (c->count >= SAMPLES_MAX) return true;
     return (s->settings.uncompressed ? (c->count + 1) * sizeof(struct ts_sample) : c->end.bit / 8) >
            (size_t)s->settings.chunk_bytes;
 }

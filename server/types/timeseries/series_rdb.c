@@ -215,6 +215,7 @@ static void get_state(struct reader *r, struct ts_rule *rule) {
 static void get_rule(struct reader *r, struct series *s) {
     series_add_rule(s, (struct ts_rule){.destination = get_text(r)});
     struct ts_rule *rule = &s->rules[s->rule_count - 1];
+    require(r, series_find_rule(s, rule->destination) == rule);
     rule->grid.duration = get_number(r, 1, INT64_MAX);
     rule->grid.alignment = r->version >= 6 ? get_natural(r) : 0;
     rule->state.kind = (uint8_t)get_number(r, TS_MIN, TS_AGGREGATORS - 1);

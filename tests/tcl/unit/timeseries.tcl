@@ -76,6 +76,14 @@ start_server {} {
         assert_equal {} [dict get [r ts.info to{r}] sourceKey]
     }
 
+    test "A deletion that finds no sample leaves the destination alone" {
+        r ts.create empty{r}
+        r ts.add own{r} 0 1
+        r ts.createrule empty{r} own{r} aggregation sum 10
+        assert_equal 0 [r ts.del empty{r} - +]
+        assert_equal {0 1} [r ts.get own{r}]
+    }
+
     test "A rule ends with its destination" {
         r ts.createrule from{r} to{r} aggregation sum 10
         r del to{r}

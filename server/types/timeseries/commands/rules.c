@@ -74,11 +74,12 @@ static struct ts_rule *open_source_rule(struct call *call, struct ts_key destina
     return key_entry(&ref) ? series_find_rule(series_of(key_entry(&ref)), destination.name) : NULL;
 }
 
-static bool has_live_rule(struct call *call, struct ts_key source) {
+static size_t count_live_rules(struct call *call, struct ts_key source) {
     struct key_ref ref;
+    size_t count = 0;
     for (size_t i = 0; i < source.series->rule_count; i++)
-        if (open_destination(call, source.name, &source.series->rules[i], &ref)) return true;
-    return false;
+        count += open_destination(call, source.name, &source.series->rules[i], &ref) != NULL;
+    return count;
 }
 
 static void forget_dead_links(struct call *call, struct ts_key key) {
@@ -198,7 +199,7 @@ bool rules_before_rename(struct call *call, struct entry *e, struct slice name) 
     if ((is_copy ? s->source.ptr != NULL : open_source_rule(call, key) != NULL) &&
         !rules_check_slots(call, s->source, name))
         return false;
-    if ((is_copy || has_live_rule(call, key)) && !rules_check_all_slots(call, (struct ts_key){name, s}))
+    if ((is_copy || count_live_rules(call, key)) && !rules_check_all_slots(call, (struct ts_key){name, s}))
         return false;
 
     struct ts_rule *rule = series_find_rule(s, name); /* its destination is about to be overwritten */
@@ -235,11 +236,11 @@ static bool parse_rule(struct call *call, struct ts_range *rule) {
 
 static bool may_be_source(struct call *call, struct ts_key key) {
     if (open_source_rule(call, key)) return ts_fail(call, "the source key already has a source rule");
-    return key.series->rule_count < TS_RULES_MAX || ts_fail(call, "a series has at most 1024 rules");
+    return count_live_rules(call, key) < TS_RULES_MAX || ts_fail(call, "a series has at most 1024 rules");
 }
 
 static bool may_be_destination(struct call *call, struct ts_key key) {
-    if (has_live_rule(call, key)) return ts_fail(call, "the destination key already has a dst rule");
+    if (count_live_rules(call, key)) return ts_fail(call, "the destination key already has a dst rule");
     return !open_source_rule(call, key) || ts_fail(call, "the destination key already has a src rule");
 }
 

@@ -288,9 +288,10 @@ static void cmd_ts_del(struct call *call) {
     if (!may_delete_from(call, key, range.from)) return;
 
     int64_t last_before = key.series->last.time;
-    resp_int(call->reply, (int64_t)series_delete(key.series, range.from, range.to));
+    uint64_t count = series_delete(key.series, range.from, range.to);
+    resp_int(call->reply, (int64_t)count);
     key_changed(call, &ref, NOTIFY_MODULE, "ts.del");
-    rules_deleted(call, key, (struct ts_bucket){range.from, range.to}, last_before);
+    if (count) rules_deleted(call, key, (struct ts_bucket){range.from, range.to}, last_before);
 }
 
 static void cmd_ts_append(struct call *call) {
