@@ -25,7 +25,7 @@ static void create_index(void) {
     static const char *const words[] = {"hello", "help", "running", "run", "the", "dogs", "12"};
     engine_init(&engine);
     search_module.options(&search, engine.conf);
-    search_start(&search, &(struct loop){.keyspace = &engine.keyspace}, &is_loading);
+    search_start(&search, &(struct loop){.keyspace = &engine.keyspace}, NULL, &is_loading);
     search_module.bind(&search, engine.exec);
     search_runner_module.bind(&search.runner, engine.exec);
     engine_run(&engine,
