@@ -345,7 +345,7 @@ test: ## checks, lint and one pass over all parts, under ten minutes; ends in "N
 	@utils/test-all $(STEPS)
 
 .PHONY: test-full
-test-full: ## all the tests that make test leaves out: the release build, sanitizers, more seeds; under 30 minutes
+test-full: ## all the tests that make test leaves out: the release build, sanitizers, more seeds; half an hour or more
 	@deps/install build test applications browser arm64
 	@WERROR=yes utils/test-all --full $(STEPS)
 
