@@ -156,13 +156,23 @@ def test_a_temporary_index_takes_its_documents_along(proxy):
     c = fill(proxy.connect(), "TEMPORARY", 1000)
     assert replies(c, [("FT.DROPINDEX", "index"), ("DBSIZE",)]) == [b"OK", 0]
     fill(c).run("FT.CREATE", "brief", "TEMPORARY", 1, *SCHEMA)
-    wait_until(lambda: c.run("FT._LIST") == [b"index"] and c.run("DBSIZE") == 0, "the index and its documents are gone")
+    wait_until(lambda: c.run("DBSIZE") == 0 and c.run("FT._LIST") == [b"index"], "the index and its documents are gone")
 
 
 def test_keepdocs_keeps_the_documents_of_a_temporary_index(proxy):
     c = fill(proxy.connect(), "TEMPORARY", 1000)
     c.run("FT.DROP", "index", "KEEPDOCS")
     assert c.run("FT._LIST") == [] and c.run("DBSIZE") == DOCUMENTS
+
+
+@pytest.mark.parametrize("flushed", [0, 1])
+def test_a_flush_of_one_shard_keeps_the_documents_of_the_others(proxy, servers, flushed):
+    c = fill(proxy.connect(), "TEMPORARY", 1000)
+    servers[flushed].connect().run("FLUSHALL")
+    kept = c.run("DBSIZE")
+    c.run("FT.CREATE", "brief", "PREFIX", 1, "brief:", "TEMPORARY", 1, "SCHEMA", "text", "TEXT")
+    wait_until(lambda: not indexes(servers[1 - flushed]), "the other shard has run its expiry")
+    assert c.run("DBSIZE") == kept > 0
 
 
 def test_an_older_shard_prevents_any_change(sandbox, servers, released):

@@ -204,11 +204,9 @@ void search_catalog_drop(struct search_catalog *c, struct search_definition *d, 
     search_catalog_changed(c);
 }
 
-/* Of an index that a catalog of this version lacks. A higher version may stem from FT.DROP KEEPDOCS. */
-static bool has_expired_elsewhere(const struct search_definition *d, uint64_t version) {
-    const struct search_catalog *c = d->catalog;
-    return d->schema->temporary_ms &&
-           (version == c->version || c->ks->now_ms - d->used_at_ms >= d->schema->temporary_ms);
+/* Another shard may also lack an index after a flush or FT.DROP KEEPDOCS, so only the local time counts. */
+static bool is_due(const struct search_definition *d) {
+    return d->schema->temporary_ms && d->catalog->ks->now_ms - d->used_at_ms >= d->schema->temporary_ms;
 }
 
 void search_catalog_replace(struct search_catalog *c, struct search_items *items, uint64_t version,
@@ -216,7 +214,7 @@ void search_catalog_replace(struct search_catalog *c, struct search_items *items
     for (size_t i = c->count; i-- > 0;) {
         struct search_definition *d = c->definitions[i];
         if (!search_items_find(items, pattern_of(d, SEARCH_ITEM_INDEX)))
-            close_definition(c, d, expires && has_expired_elsewhere(d, version));
+            close_definition(c, d, expires && is_due(d));
     }
     for (size_t i = 0; i < items->count; i++) {
         const struct search_item *item = items->list[i];
