@@ -64,10 +64,36 @@ static int note_repeats(pcre2_callout_enumerate_block *block, void *arg) {
     return 0;
 }
 
+static bool may_ignore_case(struct slice pattern) {
+    bool in_options = false;
+    for (size_t i = 1; i < pattern.len; i++) {
+        char c = pattern.ptr[i];
+        if (in_options && c == 'i') return true;
+        in_options = in_options ? c >= 'A' && c <= 'z' : c == '?' && pattern.ptr[i - 1] == '(';
+    }
+    return false;
+}
+
+/* An upper bound for the code point that is written at an offset, or 0 if it is small. */
+static size_t code_point_bound(struct slice pattern, size_t at) {
+    const unsigned char *text = (const unsigned char *)pattern.ptr;
+    while (at + 1 < pattern.len && (text[at] == ' ' || text[at] == '\t')) /* (?xx) ignores these */
+        at++;
+    if (text[at] == '\\' && at + 1 < pattern.len && strchr("xoNQE", text[++at])) return 0x110000;
+    return text[at] < 0x80 ? 0 : text[at] < 0xe0 ? 0x800 : text[at] < 0xf0 ? 0x10000 : 0x110000;
+}
+
+size_t regex_case_steps(struct slice pattern) {
+    if (!may_ignore_case(pattern)) return 0;
+    size_t steps = 0;
+    for (size_t i = 1; i < pattern.len; i++)
+        if (pattern.ptr[i - 1] == '-') steps += code_point_bound(pattern, i);
+    return steps;
+}
+
 static pcre2_code *compile(struct slice pattern, unsigned flags, pcre2_general_context *memory, int *error) {
     uint32_t options = PCRE2_AUTO_CALLOUT | PCRE2_DOLLAR_ENDONLY | PCRE2_NEVER_BACKSLASH_C |
-                       (flags & REGEX_UTF8 ? PCRE2_UTF | PCRE2_UCP : PCRE2_NEVER_UTF) |
-                       (flags & REGEX_IGNORE_CASE ? PCRE2_CASELESS : 0);
+                       (flags & REGEX_UTF8 ? PCRE2_UTF | PCRE2_UCP : PCRE2_NEVER_UTF);
     pcre2_compile_context *context = pcre2_compile_context_create(memory);
     pcre2_set_max_pattern_length(context, PATTERN_BYTES_MAX);
     size_t offset;

@@ -6,12 +6,13 @@
 
 enum regex_flags {
     REGEX_UTF8 = 1 << 0, /* subjects must then be valid UTF-8; without it, a character is a byte */
-    REGEX_IGNORE_CASE = 1 << 1,
 };
 enum regex_result { REGEX_NO_MATCH, REGEX_MATCH, REGEX_LIMIT_REACHED };
 
 struct regex;
 
+/* At most how many steps regex_create takes to find the other case of each character in the ranges. */
+size_t regex_case_steps(struct slice pattern);
 /* NULL: the pattern is invalid, and the reason is appended to `error` unless that is NULL. */
 struct regex *regex_create(struct slice pattern, unsigned flags, struct buf *error);
 void regex_destroy(struct regex **regex);

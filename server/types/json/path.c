@@ -55,9 +55,14 @@ static bool matches_pattern(const struct comparison *c, struct json_value patter
     const struct evaluation *e = c->evaluation;
     if (json_kind_of(c->left) != JSON_STRING || json_kind_of(pattern) != JSON_STRING) return false;
     struct regex *regex = c->part->regex, *own = NULL;
-    if (json_part(e->path, c->part->right)->kind != PART_LITERAL &&
-        spend(e, PATTERN_WORK + 16 * json_as_string(pattern).len))
-        regex = own = regex_create(json_as_string(pattern), REGEX_UTF8, NULL);
+    struct slice text = json_as_string(pattern);
+    if (regex == NULL && spend(e, text.len)) {
+        bool is_literal = json_part(e->path, c->part->right)->kind == PART_LITERAL;
+        struct regex **owner = is_literal ? &((struct json_part *)c->part)->regex : &own;
+        size_t steps = regex_case_steps(text);
+        if ((steps || !is_literal) && spend(e, PATTERN_WORK + 16 * text.len + steps))
+            regex = *owner = regex_create(text, REGEX_UTF8, NULL);
+    }
     if (regex == NULL) return false;
     enum regex_result result = regex_search(regex, json_as_string(c->left), &e->search->work_left);
     if (result == REGEX_LIMIT_REACHED) e->search->work_left = -1;

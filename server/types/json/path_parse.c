@@ -163,8 +163,10 @@ static struct regex *compile_pattern(struct parser *p, const struct json_part *o
     if (++p->regexes > REGEXES_MAX) fail(p, "the path has too many regular expressions");
     if (p->error || operand->kind != PART_LITERAL) return NULL;
     struct json_value pattern = {json_bytes(&p->path->literals) + operand->literal};
-    return json_kind_of(pattern) == JSON_STRING ? regex_create(json_as_string(pattern), REGEX_UTF8, NULL)
-                                                : NULL;
+    if (json_kind_of(pattern) != JSON_STRING) return NULL;
+    /* A costly pattern is compiled at its first use, where the work is counted. */
+    struct slice text = json_as_string(pattern);
+    return regex_case_steps(text) ? NULL : regex_create(text, REGEX_UTF8, NULL);
 }
 
 static uint32_t parse_comparison(struct parser *p) {

@@ -137,4 +137,17 @@ start_server {tags {json}} {
         assert_equal string [r json.type d {$[?(@=~"[a-z]{99} $")]}]
         assert_error {*too much work*} {r json.get d {$[?(@=~"[a-z]{20000}")]}}
     }
+
+    test {Ranges that ignore case count as work once} {
+        set range "\[\xc4\x80-\xf4\x8f\xbf\xbf\]"
+        r json.set d $ "\[[string repeat {"a",} 100]\"\xc4\x81\"\]"
+        assert_equal string [r json.type d [format {$[?(@=~"(?i)%s")]} $range]]
+        assert_error {*too much work*} {r json.get d [format {$[?(@=~"(?i)%s")]} [string repeat $range 200]]}
+    }
+
+    test {JSON.MERGE counts its patch as work for each match} {
+        r json.set d $ "\[[string repeat {{},} 1000]{}\]"
+        assert_error {*too much work*} {r json.merge d {$[*]} "{\"[string repeat a 40000]\":null}"}
+        r json.merge d {$[*]} {{"a":1}}
+    } OK
 }

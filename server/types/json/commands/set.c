@@ -44,6 +44,13 @@ static bool select_parent(struct json_write *w) {
     return selected;
 }
 
+/* Each target takes a pass over the patch. The size of the request bounds the first one. */
+static bool check_merge_work(struct json_write *w) {
+    if (w->suitable < 2 || w->call->flags & CALL_REPLAYED) return true;
+    w->work += (int64_t)(json_text_length(json_bytes(&w->arguments.values)) * (w->suitable - 1));
+    return w->work <= JSON_PATH_WORK_MAX || json_refuse(w->call, JSON_ERR_WORK);
+}
+
 /* Decides what is to be done, and changes nothing. */
 static bool make_plan(struct setting *s) {
     struct json_write *w = &s->write;
@@ -65,7 +72,7 @@ static bool make_plan(struct setting *s) {
         if (!select_parent(w)) return false;
     }
     s->plan = json_write_is_too_deep(w, adds) ? PLAN_TOO_DEEP : adds ? PLAN_NEW_MEMBER : PLAN_MATCHES;
-    return json_write_check_size(w);
+    return json_write_check_size(w) && (!s->merges || check_merge_work(w));
 }
 
 /* Returns whether anything was set. */
