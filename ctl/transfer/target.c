@@ -78,7 +78,7 @@ int target_close(struct target *t, const char *command) {
 
 bool target_confirm(struct target *t) {
     char keys[PROGRESS_TEXT_MAX];
-    ctl_say(t->ctl, "The target has %s. All its keys and functions will be deleted first:\n",
+    ctl_say(t->ctl, "The target has %s. All its keys, functions and search indexes will be deleted first:\n",
             progress_amount(PROGRESS_KEYS, shards_key_count(&t->shards), keys));
     for (unsigned i = 0; i < t->shards.count; i++)
         ctl_say(t->ctl, "  %s  %s\n", t->shards.all[i].place->name, t->shards.all[i].place->address);
