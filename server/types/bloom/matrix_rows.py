@@ -5,7 +5,7 @@ from matrix.row import AWKWARD, Command, Row, Value
 
 
 class Bloom(Value):
-    """Its error rate is so low that all answers are exact."""
+    """The items and the seed are fixed, because double hashing gives a tiny filter false positives at any error rate."""
 
     type_name = "MBbloom--"
 
@@ -17,7 +17,7 @@ class Bloom(Value):
         return [("BF.INSERT", key, "ERROR", 1e-20, *self.options, "ITEMS", *self.items)]
 
     def change(self, key: bytes, rng: random.Random) -> list[Command]:
-        self.items.append(rng.randbytes(12))
+        self.items.append(b"item %d" % len(self.items))
         return [("BF.ADD", key, self.items[-1])]
 
     def reads(self, key: bytes) -> list[Command]:
@@ -33,5 +33,5 @@ class Bloom(Value):
 ROWS = [
     Row("small", lambda rng: Bloom()),
     Row("huge", lambda rng: Bloom("CAPACITY", 12, "EXPANSION", 1000)),
-    Row("valkey", lambda rng: Bloom("CAPACITY", 12, "EXPANSION", 1000, "SEED", rng.randbytes(32))),
+    Row("valkey", lambda rng: Bloom("CAPACITY", 12, "EXPANSION", 1000, "SEED", bytes(range(32)))),
 ]
