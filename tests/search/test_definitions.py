@@ -126,6 +126,7 @@ def test_replication_with_redis(sandbox, redis8_with, to_redis, by_stream):
 
 
 def test_redis_loads_a_base_of_commands(sandbox, redis8_with):
+    redis8_with("FT.CREATE")  # skips the test; without the module, Redis would not start on this file
     options = ("--appendonly", "yes", "--dir", sandbox.folder)
     torc = define(sandbox.server(*options, "--aof-use-rdb-preamble", "no"))
     expected = described(torc)
