@@ -50,8 +50,8 @@ ALWAYS_INLINE double double_term(struct operands in, size_t index) {
 /* Leaves the total in sums[0]. */
 #define FOLD(sums, count)                                                                                    \
     _Pragma("GCC unroll 8") for (int shift = __builtin_ctzl(count) - 1; shift >= 0; shift--)                 \
-        _Pragma("GCC unroll 16") for (int lane = 0; lane < 1 << shift; lane++)(sums)[lane] +=                \
-        (sums)[lane + (1 << shift)]
+        _Pragma("GCC unroll 16") for (int lane = 0, half = 1 << shift; lane < half; lane++)(sums)[lane] +=   \
+        (sums)[lane + half]
 
 ALWAYS_INLINE float floats_rest(struct operands in, float sum) {
     for (size_t i = in.count - in.count % FLOAT_SUMS; i < in.count; i++)
