@@ -213,12 +213,8 @@ static bool read_value(struct pass *p, const struct requested_key *k, enum side 
     return true;
 }
 
-/* Sketches and time series differ between products only after each has run the writes. A copy is exact, and
- * the digest across products would miss their changes. */
 static uint64_t digest_of(const struct entry *e) {
-    struct value_digest digest = {.across_products = entry_type(e) != VALUE_TOPK &&
-                                                     entry_type(e) != VALUE_TDIGEST &&
-                                                     entry_type(e) != VALUE_TIMESERIES};
+    struct value_digest digest = {.across_products = true};
     value_digest_add(&digest, e);
     return value_digest_end(&digest, 0, SLICE(""), entry_type(e), ENTRY_NO_DEADLINE);
 }

@@ -21,7 +21,7 @@ static bool add_key(void *owner, const struct rdb_key *key) {
     struct summary *s = owner;
     const struct entry *e = key->entry;
     struct slice name = entry_key(e);
-    struct value_digest digest = {.across_products = true};
+    struct value_digest digest = {.across_products = true, .after_own_writes = true};
     value_digest_add(&digest, e);
     unsigned slot = slots_of_key(name);
     s->slots[slot].digest += value_digest_end(&digest, key->db_index, name, entry_type(e), entry_deadline(e));

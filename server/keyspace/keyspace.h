@@ -188,6 +188,7 @@ struct keyspace {
     bool unlimited;          /* maxmemory is that primary's business */
     uint64_t dirty;          /* changes since the start; persistence keeps its own mark */
     unsigned levels_written; /* see keyspace_note_level */
+    bool wrote_beyond_redis; /* the same for a write that even a Redis with its modules cannot apply */
     struct map watched;      /* watch.c's: keys that sessions watch */
     struct waiting waiting;
     int64_t slept_ms; /* by DEBUG SLEEP in this turn: has passed for those that are woken behind it */

@@ -231,6 +231,15 @@ struct sort_ops {
     bool ordered;
 };
 
+/* --- values that name each other, as the two series of a compaction rule do --- */
+
+struct link_ops {
+    /* Whether it names another key. A copy under another name loses these links. */
+    bool (*has_any)(const struct entry *e);
+    /* The keys that its writes also change, and that therefore need its slot. False behind the last one. */
+    bool (*destination)(const struct entry *e, size_t index, struct slice *key);
+};
+
 struct type_table {
     const char *name; /* as TYPE answers */
     enum feature_level feature_level;
@@ -254,6 +263,7 @@ struct type_table {
     struct digest_ops digest;
     struct expiry_ops expiry; /* all NULL if nothing expires inside a value */
     struct sort_ops sort;     /* all NULL if SORT refuses the type */
+    struct link_ops links;    /* all NULL if no value names another key */
 
     /* Optional: a small value (the caller's) with the needed elements and one more, which stands in for `e`
      * at a coordinator. NULL: only `e` itself will do. */
@@ -264,12 +274,16 @@ struct type_table {
     struct entry *(*set_form)(struct entry *e, enum value_form form);
 
     bool serves_blocked_clients; /* a blocking command can wait for such a value */
+    bool redis_refuses_copy;     /* so a Redis replica cannot apply its COPY */
 };
 
 extern const struct type_table *const type_tables[VALUE_TYPES];
 
 static inline const struct type_table *type_of(const struct entry *e) {
     return type_tables[entry_type(e)];
+}
+static inline bool value_has_links(const struct entry *e) {
+    return type_of(e)->links.has_any && type_of(e)->links.has_any(e);
 }
 
 #endif

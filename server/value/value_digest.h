@@ -8,13 +8,14 @@
 #include "common/base/hash.h"
 #include "server/value/value.h"
 
-/* The owner sets the first two members, and zeroes the rest. */
+/* The owner sets the first three members, and zeroes the rest. */
 struct value_digest {
     uint64_t seed;
-    bool across_products; /* leaves out bookkeeping that Redis, Valkey and Torc keep differently */
-    uint64_t chain;       /* of what has an order */
-    uint64_t sum;         /* of what has none */
-    char *run;            /* owned: the state of a run of bytes that comes in several pieces */
+    bool across_products;  /* leaves out bookkeeping that Redis, Valkey and Torc keep differently */
+    bool after_own_writes; /* leaves out what differs once each of them has run the same writes */
+    uint64_t chain;        /* of what has an order */
+    uint64_t sum;          /* of what has none */
+    char *run;             /* owned: the state of a run of bytes that comes in several pieces */
 };
 
 /* Adds all pieces of the value. */

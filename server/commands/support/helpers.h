@@ -40,6 +40,10 @@ struct type_commands {
     /* Optional, for values that name each other. The opened key argv[1] is about to get this name. False: it
      * may not, and the error was replied. */
     bool (*before_rename)(struct call *call, struct entry *e, struct slice name);
+    /* Optional: the beginnings of its errors that only show other data, and so do not stop a replay
+     * (server/exec/replay_error.h). */
+    const char *const *data_errors;
 };
+#define DATA_ERRORS(...) ((const char *const[]){__VA_ARGS__, NULL})
 
 #endif

@@ -2,7 +2,8 @@
  *
  *      a write above the level of a replica ──────────────► is refused before it runs
  *      a replica below the level of the data ─────────────► is refused at PSYNC
- *      a write that no gate saw, as on a chained replica ─► disconnects the replica before it is sent */
+ *      a write that no gate saw, as on a chained replica ─► disconnects the replica before it is sent
+ *      a write that only Torc has, such as VLOAD ─────────► so does this for a Redis, which then syncs in full */
 #ifndef TORC_REPL_REPLICA_LEVELS_H
 #define TORC_REPL_REPLICA_LEVELS_H
 
@@ -20,6 +21,7 @@ struct replica_levels {
     unsigned written;       /* the highest level that this process has stored or replicated */
     /* From this offset on, the stream holds nothing of that level. */
     uint64_t stream_ends[FEATURE_LEVEL_COUNT];
+    uint64_t beyond_redis_end; /* the same for writes that no Redis can apply */
     struct buf error;
 };
 

@@ -44,8 +44,9 @@ struct replica {
     bool keeps_transactions; /* it stores the locks and commit records of transactions across shards */
     /* The feature level that it has stated, and the lowest one among it and the replicas behind it. */
     unsigned level, chain_level;
-    bool no_delay; /* its snapshot does not wait for more replicas */
-    bool is_tool;  /* a backup or an import: it keeps no copy, so it is not listed, counted or promoted */
+    bool is_redis_with_modules; /* it has its level from redis-replicas-have-modules */
+    bool no_delay;              /* its snapshot does not wait for more replicas */
+    bool is_tool; /* a backup or an import: it keeps no copy, so it is not listed, counted or promoted */
     bool capa_uses, reports_uses; /* it can report the keys that it reads; the latest PING asked it to */
 };
 

@@ -97,7 +97,7 @@ static void digest_piece(struct value_digest *d, const void *piece) {
     const struct tdigest *t = sketch_head(((const struct sketch_piece *)piece)->sketch);
     const double summary[] = {t->compression, t->weight, t->min, t->max};
     digest_in_order(d, (struct slice){(const char *)summary, sizeof(summary)});
-    if (!d->across_products)
+    if (!d->after_own_writes)
         digest_in_order(d, (struct slice){(const char *)t->centroids, t->count * sizeof(*t->centroids)});
 }
 

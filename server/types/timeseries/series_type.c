@@ -98,7 +98,7 @@ static void digest_head(struct value_digest *d, const struct series *s) {
     const struct ts_settings *set = &s->settings;
     d->chain = DIGEST_NUMBERS(d, digest_bytes(d, s->labels), (uint64_t)set->retention_ms,
                               (uint64_t)set->ignore_ms, digest_double(d, set->ignore_difference));
-    if (d->across_products) return;
+    if (d->after_own_writes) return;
     d->sum += DIGEST_NUMBERS(d, digest_bytes(d, s->source), (uint64_t)set->duplicates,
                              (uint64_t)set->chunk_bytes, (uint64_t)set->uncompressed);
     for (size_t i = 0; i < s->rule_count; i++) {

@@ -113,7 +113,7 @@ static void digest_piece(struct value_digest *d, const void *piece) {
     const struct sketch_piece *p = piece;
     const struct topk *t = sketch_head(p->sketch);
     if (p->is_head) d->chain = DIGEST_NUMBERS(d, t->k, t->width, t->depth, (uint64_t)(t->decay * 0x1p63));
-    if (d->across_products) return;
+    if (d->after_own_writes) return;
     if (!p->is_head) {
         sketch_digest_piece(d, piece);
         return;
