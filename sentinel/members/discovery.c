@@ -10,7 +10,8 @@
 #include "sentinel/record/changes.h"
 #include <stdio.h>
 
-#define CHANGE_US 5000000
+#define CHANGE_US  5000000
+#define RECHECK_US 2000000
 
 /* A pending change that adds or moves a member. It lives until member_change_done. It holds copies,
  * because the server and its group may be freed before then. */
@@ -109,16 +110,30 @@ static bool is_alias(const struct server *s) {
     return false;
 }
 
+/* A server that takes itself for a member, against the record, was either down when it was dropped, or is
+ * about to learn of its removal from another sentinel. Asking again a little later tells which. */
+static bool was_removed(struct monitored *mon, struct server *s) {
+    if (!s->has_group || s->is_rechecked) return s->dropped;
+    if (s->recheck_us == 0) s->recheck_us = watch_now_us(&mon->watch) + RECHECK_US;
+    return true;
+}
+
+void discovery_tick(struct monitored *mon, struct server *s) {
+    if (s->recheck_us == 0 || s->is_rechecked || watch_now_us(&mon->watch) < s->recheck_us) return;
+    s->is_rechecked = true;
+    if (!server_is_member(s)) server_reconnect(s);
+}
+
 /* Records the primary of a new group, or a new replica of a recorded group. A removed server keeps
  * replicating, but is not added again. */
-static void consider_new_server(struct monitored *mon, const struct server *s) {
+static void consider_new_server(struct monitored *mon, struct server *s) {
     const struct record_group *g = controller_group(mon->controller, s->group->name);
     if (g == NULL && first_start_is_held(s, NULL)) return;
     if (g == NULL && s->info.role == ROLE_PRIMARY)
         propose_member(mon, s, s->group->name, true);
     else if (g == NULL)
         discovery_probe(mon, s->group, &s->info.primary, true);
-    else if (s->info.role == ROLE_REPLICA && !s->dropped && follows(mon, g, s) && !is_alias(s))
+    else if (s->info.role == ROLE_REPLICA && follows(mon, g, s) && !is_alias(s) && !was_removed(mon, s))
         propose_member(mon, s, g->name, false);
 }
 

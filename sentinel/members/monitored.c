@@ -138,6 +138,7 @@ void monitored_tick(struct monitored *mon) {
         struct server *s = LIST_OWNER(at, struct server, link);
         server_tick(s);
         if (!s->zone_is_reported && server_is_member(s)) request_zone(s);
+        discovery_tick(mon, s);
         if (s->handover_until_us) retry_handover(mon, s);
         if (is_gone(mon, s)) remove_server(mon, s);
     }

@@ -14,6 +14,7 @@ void discovery_probe(struct monitored *mon, struct group_settings *g, const stru
                      bool wants_hellos);
 /* Decides whether to change the record for a server that the record does not have at this address. */
 void discovery_consider(struct monitored *mon, struct server *s);
+void discovery_tick(struct monitored *mon, struct server *s);
 
 /* --- server_commands.c --- */
 /* Sends the record to a server that has a member's address but an unknown id. The server becomes that

@@ -253,6 +253,8 @@ static void on_status(void *owner, struct slice reply) {
         close_secondaries(s); /* they may still lead to the previous process */
     memcpy(s->reported_run_id, run, sizeof(run));
     s->dropped = status_field(reply, "dropped", dropped, sizeof(dropped)) && dropped[0] == '1';
+    char group[RECORD_NAME_MAX + 1];
+    s->has_group = status_field(reply, "group", group, sizeof(group)) && group[0];
     char deployment[RECORD_DEPLOYMENT_LEN + 1] = "";
     status_field(reply, "deployment", deployment, sizeof(deployment));
     s->reported_deployment = record_parse_deployment(slice_of(deployment));

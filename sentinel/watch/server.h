@@ -92,6 +92,9 @@ struct server {
     uint64_t reported_deployment;              /* from GUARD STATUS or INFO; 0: none, or it does not say */
     char reported_run_id[SENTINEL_ID_LEN + 1]; /* run id of the process that reported it */
     bool dropped;                              /* it reports that it was removed from its group */
+    bool has_group;                            /* it reports that it is a member */
+    int64_t recheck_us;                        /* when discovery asks again whether it is; 0: never */
+    bool is_rechecked;
     /* GUARD STATUS was answered on the current connection. An address can pass to another server, so the
      * identity is checked again after each connect. */
     bool identified;
