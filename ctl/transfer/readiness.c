@@ -26,6 +26,12 @@ static bool try_command(struct shards *s, struct shard *sh, const char *command,
     for (int i = 1; i < line.count; i++)
         if (slice_is(line.word[i], "key")) line.word[i] = slice_of(key);
     const struct buf *reply = ctl_command_argv(&sh->link, line.word, (unsigned)line.count);
+    /* A new primary may not have stored the record with its slots yet. */
+    for (int tries = 0;
+         tries < CTL_RELEASE_TRIES_MAX && reply && resp_is_error(buf_slice(reply), "CLUSTERDOWN"); tries++) {
+        ctl_sleep(&sh->link, CTL_POLL_MS);
+        reply = ctl_command_argv(&sh->link, line.word, (unsigned)line.count);
+    }
     conf_line_deinit(&line);
     /* With database 0 pinned, one shard has all its keys. The others redirect after checking the rights. */
     if (reply && pins_has_database(&s->pins, 0) && resp_is_error(buf_slice(reply), "MOVED")) return true;
