@@ -181,10 +181,18 @@ static bool is_usable(const struct servers *s, uint16_t shard) {
     return u == NULL || (!u->ejected && !u->serves_nothing);
 }
 
+/* A map from a file names servers that may not have started yet. */
+static bool has_answered(const struct servers *s, uint16_t shard) {
+    const struct upstream *u = shard < s->count ? s->of[shard] : NULL;
+    return s->thread->conf->health_interval_ms == 0 || (u && u->latency_us);
+}
+
 unsigned health_slots_served(const struct servers *s) {
     unsigned count = 0;
-    for (unsigned slot = 0; slot < SLOTS_COUNT; slot++)
-        count += s->map->owner[slot] != TOPOLOGY_NONE && is_usable(s, s->map->owner[slot]);
+    for (unsigned slot = 0; slot < SLOTS_COUNT; slot++) {
+        uint16_t shard = s->map->owner[slot];
+        count += shard != TOPOLOGY_NONE && is_usable(s, shard) && has_answered(s, shard);
+    }
     return count;
 }
 

@@ -12,7 +12,7 @@
 /* `stalled_us` is how long this thread was unable to read its sockets. That time is not held against
  * servers. */
 void health_check(struct servers *s, int64_t now_us, int64_t stalled_us);
-/* The number of slots whose primary is not known to be unusable. */
+/* The number of slots whose primary has passed its last check. */
 unsigned health_slots_served(const struct servers *s);
 /* NULL if a primary has proved that it serves clients, or else the reason. */
 const char *health_why_not_ready(const struct servers *s);

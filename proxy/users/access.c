@@ -119,9 +119,14 @@ bool access_awaits_users(const struct client *c) {
     return servers_define_default(c->clients) && c->clients->access->user_table == NULL;
 }
 
+bool access_knows_users(const struct client *c) {
+    const struct user_table *table = c->clients->access->user_table;
+    return table && table->list_count;
+}
+
 const char *access_login_error(const struct client *c) {
     return servers_define_default(c->clients) && access_users(c->clients) == NULL
-               ? "CLUSTERDOWN no server has listed its users yet"
+               ? ERR_USERS_UNKNOWN
                : "NOAUTH Authentication required.";
 }
 

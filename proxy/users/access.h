@@ -42,6 +42,9 @@ bool access_asks_servers(const struct client *c, struct slice name);
 bool access_awaits_users(const struct client *c);
 /* Returns the error for a client that has not logged in. */
 const char *access_login_error(const struct client *c);
+/* Whether any server has listed its users, or has refused to. */
+bool access_knows_users(const struct client *c);
+#define ERR_USERS_UNKNOWN "CLUSTERDOWN no server has listed its users yet"
 /* True if the default user has no password. */
 bool access_needs_no_password(const struct client *c);
 

@@ -153,10 +153,19 @@ def test_slots_refuses_to_hide_keys(sandbox, options):
     wait_until_well(deployment)
 
 
+def test_a_restarted_proxy_reports_no_health_from_its_stored_map(sandbox):
+    deployment = started(sandbox)
+    wait_until(lambda: deployment.proxy.info("shards")["proxy_state"] == "ok", "the proxy has checked the primary")
+    deployment.proxy.stop()
+    with deployment.primary().paused(), deployment.replicas()[0].paused():
+        assert deployment.proxy.start().info("shards")["proxy_state"] == "fail"
+    wait_until(lambda: deployment.proxy.info("shards")["proxy_state"] == "ok", "a primary answers")
+
+
 def test_ping_fails_where_clients_are_not_served(sandbox):
     deployment = started(sandbox)
     primary, replica = deployment.primary(), deployment.replicas()[0]
-    assert deployment.proxy.info("shards")["proxy_state"] == "ok"
+    wait_until(lambda: deployment.proxy.info("shards")["proxy_state"] == "ok", "the proxy has checked the primary")
     with replica.paused():
         for sentinel in deployment.sentinels:
             sentinel.kill()

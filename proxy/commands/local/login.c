@@ -23,20 +23,21 @@ static bool refuse(struct resp_writer *w, const char *error) {
     return true;
 }
 
-/* Returns false if the login failed. *undecided is then set if a refreshed user table could still accept
- * it. */
-static bool log_in(const struct login *l, struct slice name, struct slice password, bool *undecided) {
-    if (access_login(l->client, name, password)) return true;
-    *undecided = !l->is_last && access_asks_servers(l->client, name);
-    if (!*undecided) access_note_failed_login(l->client, l->argv[0], name);
-    return false;
+/* Ends an attempt whose login has failed. Clients give up after WRONGPASS, so that needs the servers' users.
+ */
+static bool refuse_login(const struct login *l, struct slice name, struct resp_writer *w) {
+    if (access_asks_servers(l->client, name)) {
+        if (!l->is_last) return false;
+        if (!access_knows_users(l->client)) return refuse(w, ERR_USERS_UNKNOWN);
+    }
+    access_note_failed_login(l->client, l->argv[0], name);
+    return refuse(w, ERR_WRONG_PASSWORD);
 }
 
 static bool auth(const struct login *l, struct resp_writer *w) {
     struct login_args args;
-    bool undecided = false;
     if (!auth_parse(&args, l->argv, l->argc, access_needs_no_password(l->client), w)) return true;
-    if (!log_in(l, args.user, args.password, &undecided)) return !undecided && refuse(w, ERR_WRONG_PASSWORD);
+    if (!access_login(l->client, args.user, args.password)) return refuse_login(l, args.user, w);
     resp_ok(w);
     return true;
 }
@@ -44,12 +45,10 @@ static bool auth(const struct login *l, struct resp_writer *w) {
 static bool hello(const struct login *l, struct resp_writer *w) {
     struct client *c = l->client;
     struct login_args args;
-    bool undecided = false;
     if (!hello_parse(&args, l->argv, l->argc, w)) return true;
     if (args.proto == 3 && servers_refuse_resp3(c->servers))
         return refuse(w, "NOPROTO unsupported protocol version: HELLO is an unknown command to the servers");
-    if (args.has_login && !log_in(l, args.user, args.password, &undecided))
-        return !undecided && refuse(w, ERR_WRONG_PASSWORD);
+    if (args.has_login && !access_login(c, args.user, args.password)) return refuse_login(l, args.user, w);
     if (client_needs_auth(c)) return refuse(w, ERR_HELLO_NEEDS_AUTH);
     if (args.has_name) client_name_set(&c->names, args.name);
     c->out.writer.proto = w->proto = args.proto;

@@ -538,3 +538,4 @@ def without_servers_clients_get_clusterdown_instead_of_noauth(world):
     with sandbox_of(world) as sandbox:
         r = spawn_proxy(sandbox, sandbox.port()).client()  # nothing listens there
         wait_until(lambda: says(r, "no server has listed its users yet", "get", "a"), "the proxy says so")
+        equal(says(r, "no server has listed its users yet", "auth", "app", "secret"), True)
