@@ -66,9 +66,17 @@ class Connection:
         return self.read_aggregate(kind, int(rest))
 
     def read_aggregate(self, kind, count):
+        """An error among the elements is raised only after the last one, so that the connection stays usable."""
+        values, errors = [], []
+        for _ in range(2 * count if kind == b"%" else count):
+            try:
+                values.append(self.read_any())
+            except ReplyError as error:
+                errors.append(error)
+        if errors:
+            raise errors[0]
         if kind == b"%":
-            return {self.read_any(): self.read_any() for _ in range(count)}
-        values = [self.read_any() for _ in range(count)]
+            return dict(zip(values[::2], values[1::2]))
         return Push(values) if kind == b">" else values
 
     def read(self):
