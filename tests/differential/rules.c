@@ -311,6 +311,7 @@ static const struct exception exceptions[] = {
     {"reset", 1, -1, GENERATE_GRAMMAR, NULL, NULL},
     {"quit", 0, -1, GENERATE_NEVER, NULL, "it ends the connection; edges.c sends it"},
     {"command", 0, COMPARE_SCHEMA, GENERATE_FORMS, FORMS("command"), NULL},
+    {"module|list", 0, COMPARE_SCHEMA, GENERATE_GRAMMAR, NULL, NULL},
     {"command|count", 0, COMPARE_SCHEMA, GENERATE_GRAMMAR, NULL, NULL},
     {"command|docs", 0, COMPARE_SCHEMA, GENERATE_FORMS,
      FORMS("command docs", "command docs get set", "command docs nosuch", "command docs config|get"), NULL},
