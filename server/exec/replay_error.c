@@ -1,10 +1,11 @@
-/* See replay_error.h. Only the errors that are listed here count as caused by the data. Any other stops the
- * replay, so a new error message cannot make a write disappear. */
+/* See replay_error.h. Only the errors that are listed here or by a type count as caused by the data. Any
+ * other stops the replay, so a new error message cannot make a write disappear. */
 #include "server/exec/replay_error.h"
 #include "commands/command_ids.h"
 #include "common/base/buf.h"
+#include "server/commands/families.h"
 
-/* Their beginnings. */
+/* Their beginnings, for the commands of the base feature level. */
 static const char *const data_errors[] = {
     "WRONGTYPE ",
     "NOGROUP ",
@@ -25,50 +26,17 @@ static const char *const data_errors[] = {
     "ERR No such message in stream", /* XIDMPRECORD for an entry that was deleted */
     "ERR IID already exists",
     "ERR Library ",
-    /* JSON */
-    "Existing key has wrong Redis type",
-    "ERR could not perform this operation on a key that doesn't exist",
-    "ERR new objects must be created at the root",
-    "ERR Path does not exist",
-    "Err wrong static path",
-    "ERR array index out of range",
-    "ERR index out of bounds",
-    "ERR numeric overflow",
-    "ERR result is not a number",
-    /* filters and sketches */
-    "ERR not found",
-    "ERR item exists",
-    "ERR non scaling filter is full",
-    "Not found",
-    "Cuckoo filter was not found",
-    "Filter is full",
-    "CMS: key ",
-    "CMS: width/depth is not equal",
-    "CMS: MERGE overflow",
-    "TopK: key ",
-    "TopK: increment must be", /* RedisBloom replicates this failure; the items before it count */
-    "ERR T-Digest: key ",
-    "ERR T-Digest: overflow detected",
-    /* vector sets */
-    "ERR Vector dimension mismatch",
-    "ERR Input dimension mismatch",
-    "ERR asked quantization mismatch",
-    "ERR asked M value mismatch",
-    "ERR cannot add projection",
-    /* time series */
-    "ERR TSDB: the key ",
-    "ERR TSDB: key already exists",
-    "ERR TSDB: Timestamp is older than retention",
-    "ERR TSDB: Error at upsert",
-    "ERR TSDB: cannot increment/decrement NaN",
-    "TSDB: timestamp must be equal to or higher",
-    "ERR TSDB: the source key already has",
-    "ERR TSDB: the destination key already has",
-    "ERR TSDB: compaction rule does not exist",
+    NULL,
 };
 
 static bool begins(const char *text, const char *with) {
     return strncmp(text, with, strlen(with)) == 0;
+}
+
+static bool is_listed(const char *error, const char *const *list) {
+    for (; list && *list; list++)
+        if (begins(error, *list)) return true;
+    return false;
 }
 
 static bool is_caused_by_data(const struct command_spec *spec, const char *error) {
@@ -86,9 +54,9 @@ static bool is_caused_by_data(const struct command_spec *spec, const char *error
     case CMD_SCRIPT_LOAD: return true; /* it changes no data */
     default: break;
     }
-    for (size_t i = 0; i < sizeof(data_errors) / sizeof(*data_errors); i++)
-        if (begins(error, data_errors[i])) return true;
-    return false;
+    for (enum value_type type = 0; type < VALUE_TYPES; type++)
+        if (is_listed(error, data_type_commands(type)->data_errors)) return true;
+    return is_listed(error, data_errors);
 }
 
 void replay_printable(struct slice text, char *out, size_t size) {

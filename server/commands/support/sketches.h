@@ -3,6 +3,7 @@
 #ifndef TORC_COMMANDS_SKETCHES_H
 #define TORC_COMMANDS_SKETCHES_H
 
+#include "server/commands/support/copied.h"
 #include "server/keyspace/request/keys.h"
 #include "server/value/sketch_format.h"
 

@@ -115,7 +115,7 @@ static void add_items(struct call *call, int first, const struct parameters *p) 
             result = bloom_add(key_entry(&ref), call->argv[arg], sketch_budget_of(call));
         arg++;
         if (result == BLOOM_ADDED) changed_until = arg;
-        if (result == BLOOM_FULL)
+        if (result == BLOOM_FULL && !call_is_copied(call)) /* RedisBloom replicates this failure */
             resp_error(call->reply, "ERR non scaling filter is full");
         else if (result == BLOOM_CANNOT_GROW)
             resp_error(call->reply, "ERR problem inserting into filter");
@@ -271,5 +271,7 @@ static const struct command_binding bindings[] = {
     COMMAND_BINDINGS_END,
 };
 
-const struct type_commands bloom_commands = {.bindings =
-                                                 (const struct command_binding *const[]){bindings, NULL}};
+const struct type_commands bloom_commands = {
+    .bindings = (const struct command_binding *const[]){bindings, NULL},
+    .data_errors = DATA_ERRORS(ERR_FILTER_MISSING, ERR_FILTER_EXISTS),
+};

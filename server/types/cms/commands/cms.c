@@ -143,5 +143,7 @@ static const struct command_binding bindings[] = {
     {CMD_CMS_LOADCHUNK, cmd_cms_loadchunk}, COMMAND_BINDINGS_END,
 };
 
-const struct type_commands cms_commands = {.bindings =
-                                               (const struct command_binding *const[]){bindings, NULL}};
+const struct type_commands cms_commands = {
+    .bindings = (const struct command_binding *const[]){bindings, NULL},
+    .data_errors = DATA_ERRORS("CMS: key ", "CMS: width/depth is not equal", "CMS: MERGE overflow"),
+};

@@ -279,5 +279,8 @@ static const struct command_binding bindings[] = {
     COMMAND_BINDINGS_END,
 };
 
-const struct type_commands cuckoo_commands = {.bindings =
-                                                  (const struct command_binding *const[]){bindings, NULL}};
+const struct type_commands cuckoo_commands = {
+    .bindings = (const struct command_binding *const[]){bindings, NULL},
+    .data_errors = DATA_ERRORS(ERR_FILTER_MISSING, ERR_FILTER_EXISTS, "Not found",
+                               "Cuckoo filter was not found", "Filter is full"),
+};

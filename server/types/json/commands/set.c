@@ -246,5 +246,12 @@ static const struct command_binding set_bindings[] = {
 };
 
 const struct type_commands json_commands = {
-    .bindings = (const struct command_binding *const[]){set_bindings, json_read_bindings,
-                                                        json_change_bindings, NULL}};
+    .bindings =
+        (const struct command_binding *const[]){set_bindings, json_read_bindings, json_change_bindings, NULL},
+    .data_errors =
+        DATA_ERRORS("Existing key has wrong Redis type",
+                    "ERR could not perform this operation on a key that doesn't exist",
+                    "ERR new objects must be created at the root", "ERR Path does not exist",
+                    "Err wrong static path", "ERR array index out of range", "ERR index out of bounds",
+                    "ERR numeric overflow", "ERR result is not a number"),
+};

@@ -290,5 +290,7 @@ static const struct command_binding bindings[] = {
     COMMAND_BINDINGS_END,
 };
 
-const struct type_commands tdigest_commands = {.bindings =
-                                                   (const struct command_binding *const[]){bindings, NULL}};
+const struct type_commands tdigest_commands = {
+    .bindings = (const struct command_binding *const[]){bindings, NULL},
+    .data_errors = DATA_ERRORS(ERR_TDIGEST "key ", ERR_OVERFLOW),
+};

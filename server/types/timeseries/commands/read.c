@@ -134,4 +134,11 @@ extern const struct command_binding ts_write_bindings[], ts_rule_bindings[], ts_
 const struct type_commands timeseries_commands = {
     .bindings = (const struct command_binding *const[]){ts_read_bindings, ts_write_bindings, ts_rule_bindings,
                                                         ts_query_bindings, NULL},
-    .before_rename = rules_before_rename};
+    .before_rename = rules_before_rename,
+    .data_errors =
+        DATA_ERRORS("ERR TSDB: the key ", "ERR TSDB: key already exists",
+                    "ERR TSDB: Timestamp is older than retention", "ERR TSDB: Error at upsert",
+                    "ERR TSDB: cannot increment/decrement NaN", "TSDB: timestamp must be equal to or higher",
+                    "ERR TSDB: the source key already has", "ERR TSDB: the destination key already has",
+                    "ERR TSDB: compaction rule does not exist", "ERR WRONGTYPE "),
+};

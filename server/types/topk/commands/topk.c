@@ -172,5 +172,7 @@ static const struct command_binding bindings[] = {
     COMMAND_BINDINGS_END,
 };
 
-const struct type_commands topk_commands = {.bindings =
-                                                (const struct command_binding *const[]){bindings, NULL}};
+const struct type_commands topk_commands = {
+    .bindings = (const struct command_binding *const[]){bindings, NULL},
+    .data_errors = DATA_ERRORS("TopK: key ", ERR_INCREMENT /* RedisBloom replicates this failure */),
+};

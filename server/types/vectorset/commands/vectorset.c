@@ -253,4 +253,8 @@ static const struct command_binding bindings[] = {
 
 const struct type_commands vectorset_commands = {
     .bindings = (const struct command_binding *const[]){bindings, vectorset_vector_bindings,
-                                                        vectorset_load_bindings, NULL}};
+                                                        vectorset_load_bindings, NULL},
+    .data_errors = DATA_ERRORS("ERR Vector dimension mismatch", "ERR Input dimension mismatch",
+                               "ERR asked quantization mismatch", "ERR asked M value mismatch",
+                               "ERR cannot add projection"),
+};
