@@ -129,3 +129,17 @@ def test_t_digest_answers_the_same_in_redis(sandbox, redis8_with):
         target.run("RESTORE", "t", 0, source.run("DUMP", "t"), "REPLACE")
         for read in reads:
             assert as_numbers(torc.run(*read)) == as_numbers(redis.run(*read)), read[0]
+
+
+def test_loose_options_that_redisbloom_replicates_are_applied(sandbox):
+    loose = ["BF.INSERT a CAP 2 ERR 0.1 NON I x y z", "BF.INSERT b EXP 4 ITEM x", "BF.INSERT b NOC ITEM y", "BF.RESERVE c 0.1 5 junk EXPANSION 3",
+             "CF.INSERT d CAP 8 I x", "CF.RESERVE e 64 junk 1 BUCKETSIZE 4 BUCKETSIZE 8", "TDIGEST.CREATE f", "TDIGEST.MERGE g 1 f OVERRIDE junk"]
+    exact = ["BF.INSERT a CAPACITY 2 ERROR 0.1 NONSCALING ITEMS x y", "BF.INSERT b EXPANSION 4 ITEMS x y", "BF.RESERVE c 0.1 5 EXPANSION 3",
+             "CF.INSERT d CAPACITY 8 ITEMS x", "CF.RESERVE e 64 BUCKETSIZE 4", "TDIGEST.CREATE f", "TDIGEST.MERGE g 1 f"]
+    replayed, written = sandbox.server(), sandbox.server()
+    replayed.stop()
+    (replayed.folder / "appendonly.aof").write_bytes(b"".join(encode(*line.split()) for line in loose))
+    replayed.options += ["--appendonly", "yes"]
+    replayed.start()
+    replies(written.connect(), [line.split() for line in exact])
+    assert replayed.run("DBSIZE") == 7 and replayed.run("DEBUG", "DIGEST") == written.run("DEBUG", "DIGEST")

@@ -16,6 +16,14 @@ static inline bool sketch_refuse(struct call *call, const char *error) {
     resp_error(call->reply, error);
     return false;
 }
+/* RedisBloom ignores some unknown options, and replicates them. Only a client's are refused. */
+static inline bool sketch_skip_option(struct call *call, const char *error) {
+    return call_is_copied(call) || sketch_refuse(call, error);
+}
+/* A letter of an option in lower case, or 0. RedisBloom tells the options of INSERT by such letters alone. */
+static inline int sketch_option_letter(struct slice word, size_t at) {
+    return at < word.len ? word.ptr[at] | 0x20 : 0;
+}
 /* A number that is above `low` and below `high`. */
 bool sketch_parse_between(struct call *call, int arg, double low, double high, double *out,
                           const char *error);

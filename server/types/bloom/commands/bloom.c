@@ -71,7 +71,10 @@ static bool parse_reserve(struct call *call, struct parameters *p) {
             p->not_scaling = true;
             continue;
         }
-        if (!slice_is(call->argv[i], "expansion")) return sketch_refuse(call, ERR_FILTER_OPTION);
+        if (has_expansion || !slice_is(call->argv[i], "expansion")) {
+            if (!sketch_skip_option(call, ERR_FILTER_OPTION)) return false;
+            continue;
+        }
         if (++i == call->argc) return sketch_refuse(call, "ERR no expansion");
         if (!call_int64_msg(call, i, &p->expansion, "ERR bad expansion")) return false;
         has_expansion = true;
@@ -133,21 +136,39 @@ static void cmd_bf_add(struct call *call) {
     add_items(call, 2, &p);
 }
 
+enum option {
+    ITEMS_FOLLOW,
+    NO_CREATE,
+    NOT_SCALING,
+    ERROR_RATE,
+    NEW_CAPACITY,
+    GROWTH,
+    TIGHTENING,
+    SEED,
+    UNKNOWN
+};
+
+static enum option option_named(struct slice word) {
+    switch (sketch_option_letter(word, 0)) {
+    case 'i': return ITEMS_FOLLOW;
+    case 'n': return sketch_option_letter(word, 2) == 'c' ? NO_CREATE : NOT_SCALING;
+    case 'e': return sketch_option_letter(word, 1) == 'r' ? ERROR_RATE : GROWTH;
+    case 'c': return NEW_CAPACITY;
+    default: return slice_is(word, "seed") ? SEED : slice_is(word, "tightening") ? TIGHTENING : UNKNOWN;
+    }
+}
+
 /* An option of BF.INSERT whose value is argv[at]. */
-static bool parse_option(struct call *call, int at, struct parameters *p) {
-    enum { ERROR, CAPACITY, EXPANSION, TIGHTENING, SEED, UNKNOWN } option = ERROR;
-    static const char *const names[] = {"error", "capacity", "expansion", "tightening", "seed"};
-    while (option < UNKNOWN && !slice_is(call->argv[at - 1], names[option]))
-        option++;
+static bool parse_option(struct call *call, enum option option, int at, struct parameters *p) {
     if (option != UNKNOWN && at == call->argc) {
         call_error_arity(call);
         return false;
     }
     switch (option) {
-    case ERROR: return sketch_parse_between(call, at, 0, 1, &p->error, "Bad error rate");
-    case CAPACITY: return call_int64_range(call, at, 1, FILTER_CAPACITY_MAX, &p->capacity, "Bad capacity");
-    case EXPANSION:
-        return call_int64_range(call, at, 0, FILTER_EXPANSION_MAX, &p->expansion, "Bad expansion");
+    case ERROR_RATE: return sketch_parse_between(call, at, 0, 1, &p->error, "Bad error rate");
+    case NEW_CAPACITY:
+        return call_int64_range(call, at, 1, FILTER_CAPACITY_MAX, &p->capacity, "Bad capacity");
+    case GROWTH: return call_int64_range(call, at, 0, FILTER_EXPANSION_MAX, &p->expansion, "Bad expansion");
     case TIGHTENING: return sketch_parse_between(call, at, 0, 1, &p->tightening, "ERR bad tightening ratio");
     case SEED:
         p->seed = call->argv[at];
@@ -159,12 +180,12 @@ static bool parse_option(struct call *call, int at, struct parameters *p) {
 static void cmd_bf_insert(struct call *call) {
     struct parameters p = defaults_of(call);
     int i = 2;
-    for (; i < call->argc && !slice_is(call->argv[i], "items"); i++) {
-        if (slice_is(call->argv[i], "nocreate"))
+    for (enum option option; i < call->argc && (option = option_named(call->argv[i])) != ITEMS_FOLLOW; i++) {
+        if (option == NO_CREATE)
             p.must_exist = true;
-        else if (slice_is(call->argv[i], "nonscaling"))
+        else if (option == NOT_SCALING)
             p.not_scaling = true;
-        else if (!parse_option(call, ++i, &p))
+        else if (!parse_option(call, option, ++i, &p))
             return;
     }
     if (p.seed.ptr == NULL && p.tightening > 0)

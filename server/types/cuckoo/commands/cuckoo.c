@@ -63,7 +63,7 @@ static bool parse_reserve(struct call *call, struct parameters *p) {
     int parsed = 3;
     if (!call_int64_msg(call, 2, &p->capacity, "Bad capacity")) return false;
     for (const struct option *o = options; o < options + sizeof(options) / sizeof(*options); o++) {
-        for (int i = 3; i < call->argc; i += 2) {
+        for (int i = 3; i + 1 < call->argc; i++) {
             if (!slice_is(call->argv[i], o->word)) continue;
             if (!call_int64_msg(call, i + 1, o->value, o->not_a_number)) return false;
             if (*o->value < o->min || *o->value > o->max) {
@@ -71,11 +71,12 @@ static bool parse_reserve(struct call *call, struct parameters *p) {
                 return false;
             }
             parsed += 2;
+            break;
         }
     }
     if (!capacity_is_valid(p))
         return sketch_refuse(call, "Capacity must be in the range [2 * BUCKETSIZE, 1073741824]");
-    return parsed == call->argc || sketch_refuse(call, ERR_FILTER_OPTION);
+    return parsed == call->argc || sketch_skip_option(call, ERR_FILTER_OPTION);
 }
 
 static void cmd_cf_reserve(struct call *call) {
@@ -114,7 +115,7 @@ static void add_items(struct call *call, int first, const struct parameters *p) 
     bool is_new = key_entry(&ref) == NULL, if_absent = id == CMD_CF_ADDNX || id == CMD_CF_INSERTNX;
     if (is_new && !(p->must_exist ? sketch_refuse(call, ERR_FILTER_MISSING) : create(call, &ref, p))) return;
     struct entry *e = key_entry(&ref);
-    if (!is_new && !(call->flags & CALL_REPLAYED) &&
+    if (!is_new && !call_is_copied(call) &&
         (int)sketch_of(e)->array_count >= call->keyspace->conf.limits.filters.cf_max_expansions) {
         resp_error(call->reply, "Maximum expansions reached");
         return;
@@ -143,17 +144,17 @@ static void cmd_cf_add(struct call *call) {
 
 static bool parse_capacity(struct call *call, int arg, struct parameters *p) {
     return call_int64_msg(call, arg, &p->capacity, "Bad capacity") &&
-           (capacity_is_valid(p) || (call->flags & CALL_REPLAYED) ||
+           (capacity_is_valid(p) || call_is_copied(call) ||
             sketch_refuse(call, "Capacity must be in the range [cf-bucket-size * 2, 1073741824]"));
 }
 
 static void cmd_cf_insert(struct call *call) {
     struct parameters p = defaults_of(call);
     int i = 2;
-    for (; i < call->argc && !slice_is(call->argv[i], "items"); i++) {
-        if (slice_is(call->argv[i], "nocreate")) {
+    for (; i < call->argc && sketch_option_letter(call->argv[i], 0) != 'i'; i++) {
+        if (sketch_option_letter(call->argv[i], 0) == 'n') {
             p.must_exist = true;
-        } else if (!slice_is(call->argv[i], "capacity")) {
+        } else if (sketch_option_letter(call->argv[i], 0) != 'c') {
             resp_error(call->reply, ERR_FILTER_OPTION);
             return;
         } else if (++i < call->argc && !parse_capacity(call, i, &p)) {

@@ -101,12 +101,13 @@ static bool parse_merge(struct call *call, struct merge *m) {
     if (m->count <= 0) return sketch_refuse(call, ERR_TDIGEST "numkeys needs to be a positive integer");
     int i = m->count < call->argc ? 3 + (int)m->count : call->argc + 1;
     for (; i < call->argc; i++) {
-        if (slice_is(call->argv[i], "override"))
+        if (slice_is(call->argv[i], "override")) {
             m->overrides = true;
-        else if (!slice_is(call->argv[i], "compression"))
-            return sketch_refuse(call, ERR_KEYWORD);
-        else if (++i < call->argc && !parse_compression(call, i, &m->compression))
+        } else if (m->compression == 0 && slice_is(call->argv[i], "compression")) {
+            if (++i < call->argc && !parse_compression(call, i, &m->compression)) return false;
+        } else if (!sketch_skip_option(call, ERR_KEYWORD)) {
             return false;
+        }
     }
     if (i > call->argc) call_error_arity(call);
     return i == call->argc;
