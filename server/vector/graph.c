@@ -95,6 +95,7 @@ void graph_place(struct graph *graph, uint32_t id, unsigned level, uint32_t capa
     for (unsigned layer = 0; layer <= level; layer++)
         graph_links(graph, id, layer)->count = 0;
     graph->linked_count++;
+    graph->level_counts[level]++;
     if (graph->entry == GRAPH_NONE || level > graph_node(graph, graph->entry)->level) graph->entry = id;
 }
 

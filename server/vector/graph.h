@@ -26,6 +26,8 @@ struct graph_ops {
     void (*before_change)(struct graph *graph, uint32_t id);
     /* Nodes whose payloads are equal from this offset on are duplicates. */
     size_t vector_offset;
+    /* Optional: an order of nodes that copies of the graph share, although their ids differ. */
+    bool (*precedes)(const struct graph *graph, uint32_t a, uint32_t b);
 };
 
 struct graph_node {
@@ -43,7 +45,8 @@ struct graph {
     uint32_t
         m; /* a new node chooses m neighbours, and has room for twice as many; 0: nodes are never linked */
     uint32_t count, linked_count;
-    uint32_t entry;      /* where searches begin; GRAPH_NONE if no node is linked */
+    uint32_t level_counts[GRAPH_LEVEL_MAX + 1]; /* of linked nodes */
+    uint32_t entry;      /* where searches begin, of the highest level; GRAPH_NONE if no node is linked */
     uint32_t first_free; /* or GRAPH_NONE */
 };
 

@@ -218,11 +218,19 @@ static void leave_layer(struct graph *graph, uint32_t id, unsigned layer) {
     mem_free(ids);
 }
 
-/* For an entry without neighbours. Other nodes are then left only if the graph was in several parts. */
-static uint32_t any_linked_node(const struct graph *graph) {
-    for (uint32_t id = 0; graph->linked_count && id < graph_id_limit(graph); id++)
-        if (graph_has(graph, id) && graph_node(graph, id)->is_linked) return id;
-    return GRAPH_NONE;
+/* A neighbour has usually become the entry. Only if the top layer was in several parts is there a search. */
+static void repair_entry(struct graph *graph) {
+    unsigned top = GRAPH_LEVEL_MAX;
+    while (top && graph->level_counts[top] == 0)
+        top--;
+    if (graph_has(graph, graph->entry) && graph_node(graph, graph->entry)->level == top) return;
+    graph->entry = GRAPH_NONE;
+    for (uint32_t id = 0, left = graph->level_counts[top]; left; id++) {
+        if (!graph_has(graph, id) || !graph_node(graph, id)->is_linked || graph_node(graph, id)->level != top)
+            continue;
+        if (graph->entry == GRAPH_NONE || graph->ops->precedes(graph, id, graph->entry)) graph->entry = id;
+        left = graph->ops->precedes ? left - 1 : 0;
+    }
 }
 
 void graph_remove(struct graph *graph, uint32_t id) {
@@ -230,7 +238,8 @@ void graph_remove(struct graph *graph, uint32_t id) {
     for (unsigned layer = node->level + 1U; layer-- > 0;)
         leave_layer(graph, id, layer);
     graph->linked_count -= node->is_linked;
+    graph->level_counts[node->level] -= node->is_linked;
     node->is_linked = false;
     graph_delete(graph, id);
-    if (graph->entry == id) graph->entry = any_linked_node(graph);
+    repair_entry(graph);
 }

@@ -70,6 +70,18 @@ def test_replica_builds_the_same_graph(sandbox):
     assert (elements(replica), links(replica)) == (elements(primary), links(primary))
 
 
+@pytest.mark.parametrize("neighbours", [(), (0, "low")], ids=["isolated", "with a lower neighbour"])
+def test_next_entry_of_a_graph_in_parts_does_not_depend_on_ids(sandbox, neighbours):
+    """A replica numbers the elements in another order. A new element can link only to the part that has the entry."""
+    run = sandbox.server().connect().run
+    for key in ("ab", "ba"):
+        for name, level, *its_links in [("low", 0), ("entry", 2, *neighbours), (key[0], 1), (key[1], 1)]:
+            run("VLOAD", key, 1, 2, 4, "", name, "", "xy", 0, level, *its_links)
+        run("VREM", key, "entry")
+        run("VADD", key, "VALUES", 2, 1, 0, "new", "M", 4)
+        assert run("VLINKS", key, "new")[-1] == [b"a"]
+
+
 def test_snapshot_has_the_graph_of_its_start(sandbox):
     server, rng = sandbox.server("--rdb-key-save-delay", "1000000"), random.Random(3)
     write(server, rng, 600)

@@ -65,9 +65,15 @@ static float distance(const struct graph *graph, const void *a, const void *b) {
     return vectorset_distance(&((const struct vectorset *)graph)->shape, a, b);
 }
 
+static bool precedes(const struct graph *graph, uint32_t a, uint32_t b) {
+    const struct vectorset *set = (const struct vectorset *)graph;
+    return slice_cmp(vectorset_name(set, a), vectorset_name(set, b)) < 0;
+}
+
 static struct vectorset *create_set(const struct vectorset_shape *shape, const void *projection,
                                     const struct hash_secret *secret) {
-    static const struct graph_ops ops = {distance, before_change, offsetof(struct vectorset_element, range)};
+    static const struct graph_ops ops = {distance, before_change, offsetof(struct vectorset_element, range),
+                                         precedes};
     must(vectorset_shape_is_valid(shape));
     struct vectorset *set = mem_alloc(sizeof(*set));
     *set = (struct vectorset){.shape = *shape, .secret = secret};
