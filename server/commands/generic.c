@@ -161,6 +161,7 @@ static void cmd_copy(struct call *call) {
         return;
     }
     struct entry *copy = value_copy(from, call->argv[2], entry_deadline(from));
+    call->keyspace->wrote_beyond_redis |= type_of(copy)->redis_refuses_copy;
     access_init_entry(call->keyspace, copy);
     struct replaced old = store_anew(call, &to, copy);
     key_changed(call, &to, NOTIFY_GENERIC, "copy_to");

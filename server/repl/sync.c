@@ -338,8 +338,10 @@ static void cmd_sync(struct call *call) {
     }
     /* Redis cannot state a level. Every Torc that replicates keeps transactions. */
     if (r->conf.redis_replicas_have_modules && !replica->keeps_transactions &&
-        replica->level == FEATURE_LEVEL_BASE)
+        replica->level == FEATURE_LEVEL_BASE) {
         replica->level = replica->chain_level = FEATURE_LEVEL_MODULES;
+        replica->is_redis_with_modules = true;
+    }
     if ((error = replica_levels_sync_refusal(&r->levels, replica)) != NULL) {
         log_warning(r->parts.log, "Replica %s is refused: %s", name_of(r, call->session, name), error);
         resp_error(call->reply, error);

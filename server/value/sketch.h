@@ -105,7 +105,7 @@ struct entry *sketch_walk_end(struct value_walk *w);
 // clang-format off
 #define SKETCH_TABLE_MEMBERS \
     .feature_level = FEATURE_LEVEL_MODULES, .storage = &sketch_ops, .measure = sketch_measure, \
-    .pieces = sketch_pieces, \
+    .pieces = sketch_pieces, .redis_refuses_copy = true, \
     .walk = {sizeof(struct sketch_walk), sketch_walk_can, sketch_walk_of, sketch_walk_begin, \
              sketch_walk_step, sketch_walk_copied, sketch_walk_end}
 // clang-format on

@@ -159,3 +159,18 @@ def test_moves_in_from_redis_and_back(sandbox, redis8, quantization, reduce):
         assert elements(target) == elements(source)
         assert recall(target, rng) >= 0.95
         target.run("REPLICAOF", "NO", "ONE")
+
+
+@pytest.mark.parametrize("is_chained", [False, True])
+def test_redis_replica_syncs_in_full_after_writes_that_it_lacks(sandbox, redis8_with, is_chained):
+    options = "--redis-replicas-have-modules", "yes", "--repl-diskless-sync-delay", 0
+    primary, replica, redis = sandbox.server(*options), sandbox.server(*options), redis8_with("VADD")
+    upstream = replica if is_chained else primary
+    replica.follow(primary)
+    redis.follow(upstream)
+    full_syncs = upstream.info("stats")["sync_full"]
+    for key, command in [("a", ("VLOAD", "a", 1, 2, 4, "", "x", "", "xy", 0, 0)), ("b", ("COPY", "a", "b")),
+                         ("c", ("VADD", "c", "VALUES", 1, 1, "x"))]:
+        primary.connect().run(*command)
+        wait_until(lambda key=key: replies(redis.connect(), [("VCARD", key)]) == [1], "Redis has the set")
+    assert upstream.info("stats")["sync_full"] == full_syncs + 2 and redis.info("stats")["unexpected_error_replies"] == 0

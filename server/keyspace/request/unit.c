@@ -18,6 +18,7 @@
 #include "server/keyspace/request/trial.h"
 #include "server/keyspace/request/waiting.h"
 #include "server/keyspace/request/watch.h"
+#include "server/keyspace/written_commands.h"
 
 #define KEPT_CHANGES 1024 /* of room for the next command's */
 
@@ -424,7 +425,7 @@ void unit_end(struct keyspace *ks, struct call *call) {
     ks->dirty += u->dirty;
     if (unlikely(u->journaled) && call) {
         bool together = u->record_count > 1 && !u->in_exec;
-        if (u->dirty) keyspace_note_level(ks, call->spec->feature_level);
+        if (u->dirty) keyspace_note_command(ks, call->spec);
         if (together) unit_exec_begin(ks);
         if (u->replaced)
             each_record(ks, &u->records, call->db->index, emit);

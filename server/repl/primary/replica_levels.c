@@ -185,7 +185,7 @@ bool replica_levels_allow_stream(const struct replica_levels *l, const struct re
                                  uint64_t offset) {
     for (unsigned level = replica->level + 1; level <= l->written; level++)
         if (offset < l->stream_ends[level]) return false;
-    return true;
+    return !replica->is_redis_with_modules || offset >= l->beyond_redis_end;
 }
 
 const char *replica_levels_sync_refusal(struct replica_levels *l, const struct replica *replica) {
@@ -204,10 +204,17 @@ static void disconnect_if_overtaken(struct replica_levels *l, const struct repli
     if (!follows_stream(replica) || (replica->session->flags & SESSION_CLOSE_NOW)) return;
     bool can_load = replica->state != REPLICA_WAITING || !replica_levels_sync_refusal(l, replica);
     if (can_load && replica_levels_allow_stream(l, replica, replica->sent)) return;
-    log_warning(
-        l->replicas->parts.log,
-        "Disconnecting the replica %s: its feature level %u is too low for the latest writes. Upgrade it",
-        replica_name(l->replicas, replica, name), replica->level);
+    replica_name(l->replicas, replica, name);
+    if (can_load && replica->is_redis_with_modules && replica->sent < l->beyond_redis_end)
+        log_warning(l->replicas->parts.log,
+                    "Disconnecting the replica %s: Redis cannot apply how a value was just moved, restored "
+                    "or copied. It gets the value by a full sync",
+                    name);
+    else
+        log_warning(
+            l->replicas->parts.log,
+            "Disconnecting the replica %s: its feature level %u is too low for the latest writes. Upgrade it",
+            name, replica->level);
     session_close(replica->session, false);
 }
 
@@ -222,7 +229,9 @@ void replica_levels_turn(struct replica_levels *l) {
         if (is_new && level > l->written) l->written = level;
         if (is_new || l->stream_ends[level] > end) l->stream_ends[level] = end;
     }
+    if (ks->wrote_beyond_redis || l->beyond_redis_end > end) l->beyond_redis_end = end;
     ks->levels_written = 0;
+    ks->wrote_beyond_redis = false;
     LIST_FOR(at, next, &l->replicas->all) {
         disconnect_if_overtaken(l, LIST_OWNER(at, struct replica, link));
     }

@@ -13,6 +13,7 @@
 #include "common/base/panic.h"
 #include "common/record/stream_epoch.h"
 #include "server/keyspace/database.h"
+#include "server/keyspace/written_commands.h"
 #include "server/repl/core/options.h"
 #include <stdio.h>
 
@@ -162,7 +163,7 @@ static bool accept(struct apply *a, const struct resp_command *command) {
     const struct command_spec *spec = command_lookup(command->argv[0].ptr, command->argv[0].len);
     if (spec && spec->sub_count && command->argc > 1)
         spec = command_lookup_sub(spec, command->argv[1].ptr, command->argv[1].len);
-    if (spec) keyspace_note_level(a->parts.keyspace, spec->feature_level);
+    if (spec) keyspace_note_command(a->parts.keyspace, spec);
     if (spec && unlikely(spec->id == CMD_PING)) note_ping(a, command);
     if (spec == NULL || is_allowed(spec)) return true; /* dispatch reports an unknown command */
     log_forbidden(a, command->argv[0]);

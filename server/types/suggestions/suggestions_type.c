@@ -117,6 +117,7 @@ static void digest_piece(struct value_digest *d, const void *piece) {
 const struct type_table suggestions_type = {
     .name = MODULE_NAME,
     .feature_level = FEATURE_LEVEL_MODULES,
+    .redis_refuses_copy = true,
     .storage = &zset_ops,
     .measure = zset_measure,
     .pieces = zset_pieces,

@@ -141,6 +141,7 @@ static void digest_piece(struct value_digest *d, const void *piece) {
 const struct type_table vectorset_type = {
     .name = "vectorset",
     .feature_level = FEATURE_LEVEL_MODULES,
+    .redis_refuses_copy = true,
     .storage = &vectorset_ops,
     .measure = measure,
     .pieces = pieces,
