@@ -193,3 +193,11 @@ bool pins_may_differ(const struct pins *a, const struct pins *b, struct slice ke
     return lacks_a_database(a, b) || lacks_a_database(b, a) ||
            pins_slot(a, PIN_NO_DB, key) != pins_slot(b, PIN_NO_DB, key);
 }
+
+void pin_print_for_both(int db, struct slice a, struct slice b, struct buf *out) {
+    size_t common = 0;
+    while (common < a.len && common < b.len && a.ptr[common] == b.ptr[common])
+        common++;
+    struct pin pin = pin_suggest_for_prefix(db, (struct slice){a.ptr, common});
+    pin_print_argument(&pin, out);
+}

@@ -71,5 +71,7 @@ void pin_print_argument(const struct pin *pin, struct buf *out);
 struct pin pin_suggest(int db, struct slice key);
 /* The same for all keys with a prefix. Without a colon, it pins the prefix as it is. */
 struct pin pin_suggest_for_prefix(int db, struct slice prefix);
+/* Appends, as torc-ctl takes it, a pin that gives two keys one slot. */
+void pin_print_for_both(int db, struct slice a, struct slice b, struct buf *out);
 
 #endif

@@ -5,24 +5,32 @@
 #include "ctl/transfer/cross_slot.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
+#include "common/base/panic.h"
+#include "server/rdb/rdb_format.h"
+#include "server/value/rdb_dump.h"
 #include <stdio.h>
 
-#define COPY_BYTES_MAX (16 << 20)
-#define SCRATCH_PREFIX "{torc-ctl import scratch}"
-#define SCRATCH_CHARS  (sizeof(SCRATCH_PREFIX) + 12)
+#define COPY_BYTES_MAX  (16 << 20)
+#define SPLIT_WORDS_MAX 4
+#define SCRATCH_PREFIX  "{torc-ctl import scratch}"
+#define SCRATCH_CHARS   (sizeof(SCRATCH_PREFIX) + 12)
 
 bool cross_slot_is_split(unsigned id) {
-    return id == CMD_DEL || id == CMD_UNLINK || id == CMD_MSET || id == CMD_MSETNX;
+    return id == CMD_DEL || id == CMD_UNLINK || id == CMD_MSET || id == CMD_MSETNX || id == CMD_TS_MADD;
 }
 
 bool cross_slot_split(struct writer *w, const struct keyed_command *command) {
-    bool deletes = command->id == CMD_DEL || command->id == CMD_UNLINK, ok = true;
+    const struct key_position *refs = command->keys->refs;
+    unsigned step = (unsigned)(refs[1].pos - refs[0].pos);
+    struct slice words[SPLIT_WORDS_MAX] = {command->argv[0]};
+    if (command->id == CMD_MSET || command->id == CMD_MSETNX) words[0] = SLICE("SET");
+    if (command->id == CMD_TS_MADD) words[0] = SLICE("TS.ADD"); /* whose error is not hidden in an array */
+    must(step < SPLIT_WORDS_MAX);
+    bool ok = true;
     for (int i = 0; ok && i < command->keys->count; i++) {
-        int at = command->keys->refs[i].pos;
-        const struct slice *key = &command->argv[at];
-        ok = deletes || (unsigned)at + 1 == command->argc
-                 ? writer_send(w, command->db, *key, WORDS(command->argv[0], *key))
-                 : writer_send(w, command->db, *key, WORDS(SLICE("SET"), *key, key[1]));
+        unsigned left = command->argc - (unsigned)refs[i].pos, count = left < step ? left : step;
+        memcpy(words + 1, command->argv + refs[i].pos, count * sizeof(*words));
+        ok = writer_send(w, command->db, words[1], words, 1 + count);
     }
     return ok;
 }
@@ -46,8 +54,25 @@ static bool move_element(struct writer *w, const struct keyed_command *command, 
            writer_send(w, command->db, to, WORDS(slice_of(to_left ? "LPUSH" : "RPUSH"), to, element.text));
 }
 
+/* No value of the base types has links. */
+static bool has_links(struct slice key, struct slice payload) {
+    if (payload.len == 0 || payload.ptr[0] != RDB_MODULE_2) return false;
+    struct hash_secret secret;
+    struct rng rng;
+    rng_seed(&rng, payload.len);
+    hash_secret_draw(&secret, &rng);
+    struct value_rules rules = value_rules_for_tools(&secret, 0);
+    struct entry *e;
+    if (dump_read(payload, key, &rules, false, &e, NULL) != DUMP_OK) return false;
+    bool found = value_has_links(e);
+    value_free(e);
+    return found;
+}
+
 /* Makes `to` equal to `from`, which may be missing. */
-static bool copy_key(struct writer *w, int db, struct slice from, struct slice to, const char **obstacle) {
+static bool copy_key(struct writer *w, const struct keyed_command *command, struct slice from,
+                     struct slice to, const char **obstacle) {
+    int db = command->db;
     struct resp_token size, deadline, payload;
     char digits[24];
     if (!read_token(writer_call(w, db, from, WORDS(SLICE("MEMORY"), SLICE("USAGE"), from)), &size))
@@ -61,6 +86,11 @@ static bool copy_key(struct writer *w, int db, struct slice from, struct slice t
     if (!read_token(writer_call(w, db, from, WORDS(SLICE("PEXPIRETIME"), from)), &deadline) ||
         !read_token(writer_call(w, db, from, WORDS(SLICE("DUMP"), from)), &payload))
         return false;
+    if (command->id != CMD_COPY && has_links(from, payload.text)) { /* COPY drops them anyway */
+        *obstacle = "its keys are in different slots, which would break a compaction rule. Pin their prefix "
+                    "with torc-ctl pin";
+        return false;
+    }
     snprintf(digits, sizeof(digits), "%lld", (long long)(deadline.count > 0 ? deadline.count : 0));
     return writer_send(
         w, db, to,
@@ -86,12 +116,12 @@ static bool run_on_copies(struct writer *w, const struct keyed_command *command,
     for (int i = 0; ok && i < count; i++) {
         snprintf(names[i], sizeof(names[i]), SCRATCH_PREFIX "%d", first_mention(command, i));
         argv[refs[i].pos] = slice_of(names[i]);
-        ok = copy_key(w, db, command->argv[refs[i].pos], argv[refs[i].pos], obstacle);
+        ok = copy_key(w, command, command->argv[refs[i].pos], argv[refs[i].pos], obstacle);
     }
     ok = ok && writer_send(w, db, argv[refs[0].pos], argv, command->argc);
     for (int i = 0; ok && i < count; i++)
         if (!(refs[i].flags & KEY_RO))
-            ok = copy_key(w, db, argv[refs[i].pos], command->argv[refs[i].pos], obstacle);
+            ok = copy_key(w, command, argv[refs[i].pos], command->argv[refs[i].pos], obstacle);
     for (int i = 0; ok && i < count; i++)
         ok = writer_send(w, db, argv[refs[i].pos], WORDS(SLICE("UNLINK"), argv[refs[i].pos]));
     mem_free(names);

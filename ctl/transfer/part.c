@@ -114,7 +114,9 @@ static bool send_large(struct part *p, int db, const struct entry *e) {
 /* The keys lose their idle time, or a full cache with an LRU policy would evict them first. */
 static bool send_key(void *owner, const struct rdb_key *key) {
     struct part *p = owner;
-    if (!values_is_small(key->entry)) return send_large(p, key->db_index, key->entry);
+    /* Links would be lost under the temporary name of a large value. */
+    if (!values_is_small(key->entry) && !value_has_links(key->entry))
+        return send_large(p, key->db_index, key->entry);
     struct rdb_key used = {key->db_index, key->entry, -1, key->frequency};
     return values_send_small(p->writer, &used, p->replaces, &(struct writer_listener){p, count_restore, 0});
 }

@@ -85,7 +85,7 @@ static bool survey_key(const struct pass *p, const struct rdb_key *key) {
     if (key->db_index > s->db_max) s->db_max = key->db_index;
     if (s->file_of_slot[slot] && s->file_of_slot[slot] != p->file) slot_set_add(&s->shared_slots, slot);
     s->file_of_slot[slot] = p->file;
-    return count_key(s, key) &&
+    return values_check_links(&p->target->shards, key) && count_key(s, key) &&
            ((bytes <= limits->word_max && bytes <= limits->command_max) || check_lengths(p, key));
 }
 

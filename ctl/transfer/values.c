@@ -12,6 +12,25 @@ bool values_is_small(const struct entry *e) {
     return value_memory(e, 0) <= SMALL_BYTES_MAX;
 }
 
+bool values_check_links(const struct shards *to, const struct rdb_key *key) {
+    const struct link_ops *links = &type_of(key->entry)->links;
+    struct slice name = entry_key(key->entry), other;
+    for (size_t i = 0; links->destination && links->destination(key->entry, i, &other); i++) {
+        unsigned slot = pins_slot(&to->pins, key->db_index, name),
+                 its = pins_slot(&to->pins, key->db_index, other);
+        if (to->all->cluster_mode ? slot == its : to->owner[slot] == to->owner[its]) continue;
+        struct buf pin = {0};
+        pin_print_for_both(key->db_index, name, other, &pin);
+        ctl_error(to->ctl,
+                  "the key '%.*s' has a rule that writes to '%.*s', so both need one slot. First run: "
+                  "torc-ctl pin %s",
+                  slice_shown(name), name.ptr, slice_shown(other), other.ptr, buf_cstr(&pin));
+        buf_deinit(&pin);
+        return false;
+    }
+    return true;
+}
+
 /* 0 would mean no deadline to RESTORE. */
 static int64_t deadline_of(const struct entry *e) {
     return !entry_expires(e) ? 0 : entry_deadline(e) > 0 ? entry_deadline(e) : 1;
@@ -49,6 +68,8 @@ static void send_command(void *owner, const struct slice *argv, int argc) {
 
 static bool send_key(void *owner, const struct rdb_key *key) {
     struct entry *e = key->entry;
+    const struct writer *w = owner;
+    if (w->to && !values_check_links(w->to, key)) return false;
     if (values_is_small(e)) return values_send_small(owner, key, true, NULL);
     struct large_key large = {owner, key->db_index, true};
     struct command_writer commands = {.emit = send_command, .owner = &large};

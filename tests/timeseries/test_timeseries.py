@@ -4,6 +4,8 @@ import concurrent.futures
 import pytest
 
 from lib import ReplyError, wait_until
+from lib.datasets import run_tool
+from lib.imports import cut_over, start_import
 from lib.scaling import new_shard
 from lib.series import Workload, answer, contents
 from lib.shards import start_shards
@@ -99,3 +101,40 @@ def test_index_of_many_series_is_built_in_slices_and_freed_with_them(sandbox):
     connection.run("EVAL", "for i = 2, 30000 do redis.call('PEXPIRE', 's' .. i, 1) end", 0)
     wait_until(lambda: server.info("memory")["used_memory"] < empty + 1_000_000, "the index is freed")
     assert connection.run("TS.QUERYINDEX", "all=yes") == [b"s1"]
+
+
+def test_writable_replica_with_other_series_goes_on(sandbox):
+    primary, replica = sandbox.server("--repl-diskless-sync-delay", 0), sandbox.server("--replica-read-only", "no")
+    replica.follow(primary)
+    rule = "TS.CREATERULE %s %s AGGREGATION max 10"
+    cases = [("DEL a", "TS.ALTER a RETENTION 5"), ("SET a 1", "TS.ADD a 1 1"), ("SET a 1", "TS.INCRBY a 1"), ("TS.CREATE new", "TS.CREATE new"),
+             ("TS.ADD a 500 1", "TS.ADD a 1 1"), ("TS.ADD a 1 1", "TS.ADD a 1 2"), ("TS.ADD a 1 nan", "TS.INCRBY a 1"),
+             (rule % ("c", "a"), rule % ("a", "b")), (rule % ("c", "b"), rule % ("a", "b")), ("TS.DELETERULE d e", "TS.DELETERULE d e")]
+    first, second = primary.connect(), replica.connect()
+    for errors, (local, replicated) in enumerate(cases, 1):
+        for line in ["FLUSHALL", *(f"TS.CREATE {key} RETENTION 100" for key in "abcde"), rule % ("d", "e"), "WAIT 1 0"]:
+            first.run(*line.split())
+        second.run(*local.split())
+        first.run(*replicated.split())
+        assert first.run("WAIT", 1, 0) == 1 and replica.info("stats")["unexpected_error_replies"] == errors, replicated
+
+
+def start_with_rule(sandbox):
+    server = sandbox.server("--repl-diskless-sync-delay", 0)
+    for line in ["TS.CREATE cpu:raw", "TS.CREATE cpu:max", "TS.CREATE a", "TS.CREATE b", "TS.CREATERULE cpu:raw cpu:max AGGREGATION max 10"]:
+        server.run(*line.split())
+    return server
+
+
+def test_restore_keeps_a_rule_or_names_the_pin(sandbox):
+    source, deployment = start_with_rule(sandbox), start_shards(sandbox, 2)
+    source.run("EVAL", "for i = 1, 25000 do redis.call('TS.ADD', 'cpu:raw', i, math.random()) end", 0)  # too large for one RESTORE
+    source.run("SAVE")
+    restore, run = ("restore", source.folder / "dump.rdb"), deployment.proxy.connect().run
+    assert "torc-ctl pin 'cpu:*'" in REFUSED(*restore) and run("DBSIZE") == 0
+    deployment.order("pin", "cpu:*")
+    for options in [(), ("--match", "cpu:*")]:
+        deployment.order(*restore, *options)
+        run("TS.MADD", "cpu:raw", 30000, 7, "cpu:raw", 30010, 1)
+        assert run("TS.GET", "cpu:max") == [30000, b"7"]
+        run("FLUSHALL")

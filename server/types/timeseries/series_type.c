@@ -124,6 +124,18 @@ static void digest_piece(struct value_digest *d, const void *piece) {
     } while (ts_chunk_read(p->chunk, &at, INT64_MAX, &sample, 1));
 }
 
+/* --- links --- */
+
+static bool has_links(const struct entry *e) {
+    return series_of(e)->rule_count || series_of(e)->source.ptr;
+}
+
+static bool destination(const struct entry *e, size_t index, struct slice *key) {
+    if (index >= series_of(e)->rule_count) return false;
+    *key = series_of(e)->rules[index].destination;
+    return true;
+}
+
 const struct type_table timeseries_type = {
     .name = "TSDB-TYPE",
     .feature_level = FEATURE_LEVEL_MODULES,
@@ -136,4 +148,5 @@ const struct type_table timeseries_type = {
                  .restore_in_files = true,
                  .examples = COMMAND_EXAMPLES("TS._APPEND KEY 1 0 1 0")},
     .digest = {.piece = digest_piece},
+    .links = {has_links, destination},
 };

@@ -104,17 +104,12 @@ bool rules_check_slots(struct call *call, struct slice source, struct slice dest
         database_slot(call->db, source) == database_slot(call->db, destination))
         return true;
     struct buf text = {0};
-    struct slice prefix = {source.ptr, 0};
-    while (prefix.len < source.len && prefix.len < destination.len &&
-           source.ptr[prefix.len] == destination.ptr[prefix.len])
-        prefix.len++;
     buf_append_str(&text, "ERR TSDB: a compaction rule needs ");
     buf_append_quoted(&text, source.ptr, source.len < SHOWN_MAX ? source.len : SHOWN_MAX);
     buf_append_str(&text, " and ");
     buf_append_quoted(&text, destination.ptr, destination.len < SHOWN_MAX ? destination.len : SHOWN_MAX);
     buf_append_str(&text, " in one slot. Give both the same {tag}, or run: torc-ctl pin ");
-    struct pin pin = pin_suggest_for_prefix(call->db->number, prefix);
-    pin_print_argument(&pin, &text);
+    pin_print_for_both(call->db->number, source, destination, &text);
     resp_error_slice(call->reply, buf_slice(&text));
     buf_deinit(&text);
     return false;

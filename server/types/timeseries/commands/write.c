@@ -2,6 +2,7 @@
  * settings for a new series, and each sample with its real time. */
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
+#include "server/commands/support/copied.h"
 #include "server/types/timeseries/commands/rules.h"
 #include "server/value/value_commands.h"
 #include <ctype.h>
@@ -258,7 +259,7 @@ static void cmd_ts_incrby(struct call *call) {
         return;
     const struct series *s = series_of(key_entry(&ref));
     /* Redis replicates the command without its time, and this clock may be behind its own. */
-    if ((call->flags & CALL_REPLAYED) && sample.time < s->last.time) sample.time = s->last.time;
+    if (call_is_copied(call) && sample.time < s->last.time) sample.time = s->last.time;
     if (!may_increment(call, s, sample.time)) return;
 
     sample.value = s->last.value + (adds ? sample.value : -sample.value);
