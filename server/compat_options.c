@@ -52,6 +52,7 @@
 #define NO_TAIL       "damage stops the start and nothing is lost; aof-load-damaged and torc-check get past it"
 #define NO_COPIES     "large values are always sent without a copy"
 #define BUILT_IN      "the modules of Redis 8 are built in, and any other module stops the start"
+#define PROXY_MERGES  "the proxy merges the time series of all shards"
 #define RDMA_OFF      "rdma-port is refused"
 
 /* Who relies on one of these for protection is not served without it: why, and what to do. */
@@ -83,7 +84,32 @@ static bool accept_line(void *owner, const struct slice *words, int count, struc
     return true;
 }
 
-/* The arguments of the search module are its options. */
+/* The arguments of a module are older names of its options. Returns NULL for an unknown one. */
+static const char *option_of_argument(struct slice file, struct slice argument) {
+    static const char *const bloom[][2] = {{"error_rate", "bf-error-rate"},
+                                           {"initial_size", "bf-initial-size"},
+                                           {"cf_max_expansions", "cf-max-expansions"},
+                                           {NULL}};
+    static const char *const series[][2] = {{"chunk_size_bytes", "ts-chunk-size-bytes"},
+                                            {"chunk_type", "ts-encoding"},
+                                            {"compaction_policy", "ts-compaction-policy"},
+                                            {"duplicate_policy", "ts-duplicate-policy"},
+                                            {"encoding", "ts-encoding"},
+                                            {"ignore_max_time_diff", "ts-ignore-max-time-diff"},
+                                            {"ignore_max_val_diff", "ts-ignore-max-val-diff"},
+                                            {"libmr_protocol", "ts-libmr-protocol"},
+                                            {"num_threads", "ts-num-threads"},
+                                            {"retention_policy", "ts-retention-policy"},
+                                            {NULL}};
+    if (slice_is(file, "redisearch.so")) return search_option_named(argument);
+    const char *const(*names)[2] = slice_is(file, "redisbloom.so")        ? bloom
+                                   : slice_is(file, "redistimeseries.so") ? series
+                                                                          : NULL;
+    for (; names && (*names)[0]; names++)
+        if (slice_is(argument, (*names)[0]) || slice_is(argument, (*names)[1])) return (*names)[1];
+    return NULL;
+}
+
 static bool load_module(void *owner, const struct slice *words, int count, struct conf_error *err) {
     static const char *const files[] = {
         "redisearch.so",  "rejson.so", "librejson.so", "redisbloom.so", "redistimeseries.so",
@@ -96,7 +122,7 @@ static bool load_module(void *owner, const struct slice *words, int count, struc
         known++;
     if (*known == NULL) return conf_fail(err, NO_MODULES);
     for (int i = 1; i < count; i += 2) {
-        const char *name = known == files && i + 1 < count ? search_option_named(words[i]) : NULL;
+        const char *name = i + 1 < count ? option_of_argument(file, words[i]) : NULL;
         struct conf *conf = ((struct compat_options *)owner)->conf;
         if (name == NULL || conf_refused(conf, name))
             return conf_fail(err, "This module is built in, but its argument '%.*s' is not supported",
@@ -116,6 +142,7 @@ static const struct conf_choice sanitize_modes[] = {{"no", 0}, {"yes", 1}, {"cli
 static const struct conf_choice endpoint_types[] = {
     {"ip", 0}, {"hostname", 1}, {"unknown-endpoint", 2}, {NULL, 0}};
 static const struct conf_choice version_checks[] = {{"strict", 0}, {"relaxed", 1}, {NULL, 0}};
+static const struct conf_choice libmr_protocols[] = {{"INTERNAL", 0}, {"GEARS", 1}, {NULL, 0}};
 static const struct conf_choice save_behaviors[] = {{"sync", 0}, {"best-effort", 1}, {NULL, 0}};
 static const struct conf_choice slot_statistics[] = {{"no", 0},  {"yes", 7}, {"cpu", 1},
                                                      {"net", 2}, {"mem", 4}, {NULL, 0}};
@@ -287,6 +314,8 @@ static const struct conf_option kept[] = {
     INT("array-sparse-kmax", 0, 0, INT_MAX, "10", NO_ARRAYS),
     INT("array-sparse-kmin", 0, 0, INT_MAX, "5", NO_ARRAYS),
     BOOL("vset-force-single-threaded-execution", 0, "no", "vector sets always run on the data thread"),
+    INT("ts-num-threads", IMM, 1, 16, "3", PROXY_MERGES),
+    ENUM("ts-libmr-protocol", 0, libmr_protocols, "INTERNAL", PROXY_MERGES),
     LINE("list-max-ziplist-entries", 1, 1, NODE_SIZES),
     LINE("list-max-ziplist-value", 1, 1, NODE_SIZES),
 

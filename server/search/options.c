@@ -61,6 +61,23 @@ static const struct conf_option table[] = {
     TUNING("search-vss-max-resize", "0"),
     TUNING("search-workers", "0"),
     TUNING("search-workers-priority-bias-threshold", "1"),
+    TUNING("search-_bg-index-mem-pct-thr", "100"),
+    TUNING("search-_bg-index-oom-pause-time", "0"),
+    TUNING("search-_fallback-to-main-thread-when-block-client-unavailable", "yes"),
+    TUNING("search-_free-resource-on-thread", "yes"),
+    TUNING("search-_info-on-zero-indexes", "no"),
+    TUNING("search-_max-trim-delay-ms", "5000"),
+    TUNING("search-_min-trim-delay-ms", "2000"),
+    TUNING("search-_numeric-compress", "no"),
+    TUNING("search-_numeric-ranges-parents", "0"),
+    TUNING("search-_print-profile-clock", "yes"),
+    TUNING("search-_prioritize-intersect-union-children", "no"),
+    TUNING("search-_simulate-in-flex", "no"),
+    TUNING("search-_trimming-state-check-delay-ms", "100"),
+    TUNING("search-bg-index-sleep-duration-us", "1"),
+    TUNING("search-connect-timeout", "10000"),
+    TUNING("search-disk-buffer-percentage", "20"),
+    TUNING("search-monitor-expiration", "yes"),
 };
 
 void search_options_register(struct search_options *options, struct conf *conf) {

@@ -29,3 +29,9 @@ def test_series_with_open_buckets_move_in_and_back(sandbox, redis8_with, rng):
         answer(source, command)
     wait_until(lambda: servers[2].client().get("done"), "the last server has all writes")
     assert contents(servers[0]) == contents(servers[1]) == contents(servers[2])
+
+
+def test_server_starts_with_every_option_of_the_modules(sandbox, redis8_with):
+    words = [word.decode() for word in redis8_with("TS.ADD").connect().run("CONFIG", "GET", "ts-*", "bf-*", "cf-*", "search-*", "vset-*")]
+    server = sandbox.server(*(word if i % 2 else "--" + word for i, word in enumerate(words)))
+    assert len(server.connect().run("CONFIG", "GET", *words[::2])) == len(words) >= 20

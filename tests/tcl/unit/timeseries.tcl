@@ -116,3 +116,13 @@ start_server {} {
         assert_equal {} [r ts.queryindex kind=heat]
     }
 }
+
+start_server {tags {timeseries external:skip} overrides {
+    ts-libmr-protocol gears loadmodule {/opt/lib/redistimeseries.so RETENTION_POLICY 77 NUM_THREADS 2}
+}} {
+    test {The arguments of the module set its options} {
+        r ts.create s
+        assert_equal 77 [dict get [r ts.info s] retentionTime]
+        assert_equal {ts-num-threads 2} [r config get ts-num-threads]
+    }
+}
