@@ -60,6 +60,16 @@ def test_repeated_item_wears_down_another(run):
     assert b"old" in run("TOPK.ADD", "t", *["new"] * 1000)
 
 
+@pytest.mark.parametrize("decay", [0.9, 1])
+def test_large_increment_loses_what_its_single_tries_would(run, decay):
+    expected, lost = sum(decay ** -count for count in range(1, 51)) - 1, []
+    for item in range(200):
+        run("TOPK.RESERVE", item, 1, 1, 1, decay)
+        run("TOPK.INCRBY", item, "old", 50, item, 100_000)
+        lost.append(100_000 - run("TOPK.COUNT", item, item)[0])
+    assert sum(lost) / len(lost) == pytest.approx(expected, rel=0.05 if decay < 1 else 0)
+
+
 @pytest.mark.parametrize("batch", [50, 1000])
 @pytest.mark.parametrize("order", ["random", "sorted"])
 def test_t_digest_estimates_quantiles(run, order, batch):

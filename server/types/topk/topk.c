@@ -83,14 +83,35 @@ static uint64_t chance_of(double decay, uint32_t count) {
     return (uint64_t)(int64_t)chance;
 }
 
+/* How many tries fail before one succeeds; `limit` or more if so many do. That is the highest power of the
+ * chance of failure that is above one random number, found bit by bit. */
+static uint32_t draw_failures(uint64_t chance, uint32_t limit, uint64_t *random_state) {
+    double powers[32] = {1 - (double)chance * 0x1p-32}, drawn = draw(random_state) * 0x1p-32, reached = 1;
+    uint32_t bit = 0, failures = 0;
+    for (; powers[bit] > drawn; bit++) {
+        if (1u << bit >= limit) return limit;
+        powers[bit + 1] = powers[bit] * powers[bit];
+    }
+    while (bit-- > 0) {
+        if (reached * powers[bit] <= drawn) continue;
+        reached *= powers[bit];
+        failures |= 1u << bit;
+    }
+    return failures;
+}
+
 /* Each unit of `amount` is one try to lower another item's count. Returns the units that take over the
- * bucket, or 0. */
+ * bucket, or 0. Only successes take time: at most about 200 with the default decay. */
 static uint32_t wear_down(struct topk_bucket *b, double decay, uint32_t amount, uint64_t *random_state) {
+    if (decay == 1 && amount) { /* every try succeeds, so all but the last are taken at once */
+        uint32_t taken = (amount < b->count ? amount : b->count) - 1;
+        b->count -= taken;
+        amount -= taken;
+    }
     for (; amount; amount--) {
-        uint64_t chance = chance_of(decay, b->count);
-        if (chance == 0) return 0;
-        while (draw(random_state) >= chance)
-            if (--amount == 0) return 0;
+        uint32_t failures = draw_failures(chance_of(decay, b->count), amount, random_state);
+        if (failures >= amount) return 0;
+        amount -= failures;
         if (--b->count == 0) break;
     }
     return amount;
