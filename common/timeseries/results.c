@@ -167,6 +167,11 @@ static size_t put_in_order(struct ts_results *r) {
     return r->shape.reducer ? groups : kept;
 }
 
+static void begin_rows(struct ts_results *r, struct resp_writer *w, struct slice rows) {
+    resp_array(w, rows.len / ts_row_bytes(&r->shape));
+    r->unwritten = rows;
+}
+
 /* --- groups --- */
 
 static struct ts_sample next_sample(const struct found *f) {
@@ -237,9 +242,9 @@ static size_t reduce_next_time(struct ts_results *r, struct resp_writer *w) {
     struct found *top = series_of(r) + r->heap_first;
     size_t taken = 0, rows = r->reduced.len / sizeof(struct ts_sample);
     if (top->rows.len == 0 || rows == r->shape.limit) {
-        ts_reply_rows(w, buf_slice(&r->reduced), sizeof(struct ts_sample));
+        begin_rows(r, w, buf_slice(&r->reduced));
         r->heap_count = 0;
-        return rows;
+        return 1;
     }
     struct ts_aggregate reducer = {.kind = r->shape.reducer};
     struct ts_sample row = next_sample(top);
@@ -270,16 +275,24 @@ static size_t reply_series(struct ts_results *r, struct resp_writer *w) {
     if (r->shape.form == TS_FORM_LATEST)
         ts_reply_row(w, f->rows);
     else
-        ts_reply_rows(w, f->rows, ts_row_bytes(&r->shape));
-    return 1 + (f->labels.len + f->rows.len) / sizeof(struct ts_sample);
+        begin_rows(r, w, f->rows);
+    return 1 + f->labels.len / sizeof(struct ts_sample);
+}
+
+static size_t reply_next_row(struct ts_results *r, struct resp_writer *w) {
+    size_t bytes = ts_row_bytes(&r->shape);
+    ts_reply_row(w, (struct slice){r->unwritten.ptr, bytes});
+    r->unwritten = (struct slice){r->unwritten.ptr + bytes, r->unwritten.len - bytes};
+    return bytes / sizeof(struct ts_sample);
 }
 
 bool ts_results_reply(struct ts_results *r, struct resp_writer *w, size_t rows) {
     if (!r->has_begun) (r->shape.form == TS_FORM_KEYS ? resp_set : ts_reply_table)(w, put_in_order(r));
     r->has_begun = true;
-    for (size_t done = 0; r->heap_count || r->next < count_of(r);) {
+    for (size_t done = 0; r->unwritten.len || r->heap_count || r->next < count_of(r);) {
         if (done >= rows) return false;
-        done += r->heap_count      ? reduce_next_time(r, w)
+        done += r->unwritten.len   ? reply_next_row(r, w)
+                : r->heap_count    ? reduce_next_time(r, w)
                 : r->shape.reducer ? begin_group(r, w)
                                    : reply_series(r, w);
     }

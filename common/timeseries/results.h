@@ -44,7 +44,8 @@ struct ts_results {
     struct slice selected, group_label;
     struct buf series; /* of struct found */
     bool has_begun;
-    size_t next; /* series */
+    size_t next;            /* series */
+    struct slice unwritten; /* rows of the latest series or group */
     /* The group that is being reduced. */
     size_t heap_first, heap_count;
     struct buf reduced;

@@ -6,6 +6,7 @@ import pytest
 from lib import ReplyError, wait_until
 from lib.datasets import run_tool
 from lib.imports import cut_over, start_import
+from lib.resp import replies
 from lib.scaling import new_shard
 from lib.series import Workload, answer, contents
 from lib.shards import start_shards
@@ -138,3 +139,16 @@ def test_restore_keeps_a_rule_or_names_the_pin(sandbox):
         run("TS.MADD", "cpu:raw", 30000, 7, "cpu:raw", 30010, 1)
         assert run("TS.GET", "cpu:max") == [30000, b"7"]
         run("FLUSHALL")
+
+
+def test_proxy_writes_a_long_result_in_slices(sandbox):
+    """The commands behind it keep their places, and a client may leave meanwhile."""
+    proxy, times = start_shards(sandbox, 2).proxy, range(1, 20001)
+    query = "TS.MRANGE", "-", "+", "FILTER", "all=yes"
+    for key in "ab":
+        proxy.connect().run("EVAL", "for i = 1, ARGV[1] do redis.call('TS.ADD', KEYS[1], i, 1, 'LABELS', 'all', 'yes') end", 1, key, len(times))
+    leaving = proxy.connect()
+    leaving.send(*query)
+    leaving.close()
+    assert replies(proxy.connect(), [query, (*query, "GROUPBY", "all", "REDUCE", "sum"), ("DEL", "a")]) == [
+        [[key, [], [[time, b"1"] for time in times]] for key in (b"a", b"b")], [[b"all=yes", [], [[time, b"2"] for time in times]]], 1]

@@ -87,11 +87,10 @@ static bool answered(struct gather *g) {
         retry_after(t, &a->retry, a->tries++, repeat);
         return false;
     }
-    if (a->merge)
-        a->merge(g);
-    else if (a->whole->client)
-        gather_merge(g, &a->whole->reply);
+    bool (*merge)(struct gather * g) = a->merge;
     end_attempt(a);
+    if (merge) return merge(g);
+    if (g->whole->client) gather_merge(g, &g->whole->reply);
     return true;
 }
 

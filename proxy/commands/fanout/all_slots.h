@@ -10,7 +10,7 @@
 bool all_slots_applies(const struct client *c, const struct command_spec *spec);
 /* The client must have nothing in flight. Its next command waits for the reply, because this one may be
  * repeated. */
-/* `merge` writes the reply; NULL: the parts are merged by their kind. */
+/* `merge` is like a gather's `finished`; NULL: the parts are merged by their kind. */
 void all_slots_run(struct client *c, const struct command_spec *spec, struct slice text,
                    bool (*merge)(struct gather *g));
 

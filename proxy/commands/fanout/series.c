@@ -3,8 +3,46 @@
 #include "common/base/mem.h"
 #include "common/resp/resp_reply.h"
 #include "common/timeseries/results.h"
+#include "proxy/clients/deferred.h"
 #include "proxy/commands/fanout/all_slots.h"
+#include "proxy/core/retry.h"
 #include "proxy/servers/backend.h"
+
+#define SLICE_ROWS 16384 /* about a millisecond */
+
+/* A reply that is being written, while other clients run between its slices. */
+struct merging {
+    struct retry retry;
+    struct request *whole;
+    int proto;
+    struct ts_results results;
+    unsigned part_count;
+    struct buf parts[]; /* owned; the results point into them */
+};
+
+static void finish(struct thread *t, struct merging *m) {
+    struct request *whole = m->whole;
+    ts_results_deinit(&m->results);
+    for (unsigned i = 0; i < m->part_count; i++)
+        buf_deinit(&m->parts[i]);
+    mem_free(m);
+    deferred_finish(t, whole);
+}
+
+static void write_slice(struct thread *t, struct retry *retry) {
+    struct merging *m = LIST_OWNER(retry, struct merging, retry);
+    struct resp_writer w;
+    resp_writer_init(&w, &t->pool);
+    w.proto = m->proto;
+    bool is_done =
+        m->whole->client == NULL || ts_results_reply(&m->results, &w, t->closing ? SIZE_MAX : SLICE_ROWS);
+    resp_writer_move(&w, &m->whole->reply);
+    resp_writer_deinit(&w);
+    if (is_done)
+        finish(t, m);
+    else
+        retry_after(t, &m->retry, 0, write_slice);
+}
 
 static bool add_part(struct ts_results *results, const struct buf *reply) {
     const char *at = reply->ptr;
@@ -14,27 +52,25 @@ static bool add_part(struct ts_results *results, const struct buf *reply) {
 }
 
 static bool merge_series(struct gather *g) {
-    struct request *whole = g->whole;
-    struct ts_results results = {0};
-    unsigned added = 0;
-    while (added < g->part_count && add_part(&results, &g->parts[added].reply))
-        added++;
-    if (added < g->part_count) {
-        const struct buf *reply = &g->parts[added].reply;
-        buf_append_slice(&whole->reply,
-                         merge_is_error(reply)
-                             ? buf_slice(reply)
-                             : SLICE("-ERR a shard has sent results that this proxy cannot read\r\n"));
-    } else if (whole->client) {
-        struct resp_writer w;
-        resp_writer_init(&w, &g->clients->thread->pool);
-        w.proto = whole->client->out.writer.proto;
-        ts_results_reply(&results, &w, SIZE_MAX);
-        resp_writer_move(&w, &whole->reply);
-        resp_writer_deinit(&w);
+    if (g->whole->client == NULL) return true;
+    struct merging *m = mem_zalloc(sizeof(*m) + g->part_count * sizeof(*m->parts));
+    m->whole = g->whole;
+    m->proto = g->whole->client->out.writer.proto;
+    for (; m->part_count < g->part_count; m->part_count++) {
+        struct buf *reply = &g->parts[m->part_count].reply;
+        if (!add_part(&m->results, reply)) {
+            buf_append_slice(&m->whole->reply,
+                             merge_is_error(reply)
+                                 ? buf_slice(reply)
+                                 : SLICE("-ERR a shard has sent results that this proxy cannot read\r\n"));
+            finish(g->clients->thread, m);
+            return false;
+        }
+        m->parts[m->part_count] = *reply;
+        *reply = (struct buf){0};
     }
-    ts_results_deinit(&results);
-    return true;
+    write_slice(g->clients->thread, &m->retry);
+    return false;
 }
 
 void series_run(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc) {
