@@ -323,6 +323,7 @@ static void cmd_sync(struct call *call) {
             state_journal(c->ks, &search_catalog_state, call->argv[1]);
         } else {
             journal_as(call, "_FT.SYNC");
+            c->ks->wrote_beyond_redis = true;
             key_changed_more(call, 1);
         }
         search_catalog_replace(c, &items, version, !*c->loading && !c->ks->follows);
