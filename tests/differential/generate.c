@@ -207,7 +207,9 @@ void generate_command(struct generator *g, const struct command_spec *spec, stru
     g->favoured += is_favoured(g, spec);
     const struct rule *rule = rule_of(spec);
     a->argc = 0;
-    if (rule->generate == GENERATE_FORMS) {
+    /* Only a reference needs the forms of time series, so the fuzzer also gets their grammar. */
+    bool skips_forms = g->dialect == DIALECT_NONE && (spec->acl & ACL_TIMESERIES) && chance(&g->rng, 2);
+    if (rule->generate == GENERATE_FORMS && !skips_forms) {
         size_t forms = 0;
         while (rule->forms[forms])
             forms++;
@@ -567,6 +569,7 @@ static bool takes_fewer(const struct generator *g, const struct command_spec *sp
 static bool stays_out(const struct generator *g, const struct command_spec *spec) {
     if (strcmp(spec->docs->group, "vectorset") == 0) return g->follow_events; /* Redis sends none */
     if (spec->acl & DIALECT_SKETCHES) return g->follow_events;                /* RedisBloom sends none */
+    if (spec->acl & ACL_TIMESERIES) return g->follow_events; /* Redis sends them for refused samples too */
     switch (spec->id) {
     case CMD_XDEL:
     case CMD_XSETID: return g->keep_entries;
