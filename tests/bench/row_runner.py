@@ -114,6 +114,18 @@ class Runner:
             self.send(kind, data.expand(data.variables.get(step, "")), cycles, 0)
         self.check_data(kind, data)
 
+    def weigh(self, data: Data) -> dict[str, int]:
+        """The used_memory that FLUSHALL gives back, in each server that can hold the data."""
+        freed = {}
+        for kind, client in self.clients.items():
+            if self.can_hold(kind, data):
+                self.fill(kind, data)
+                self.send(kind, data.expand(data.variables["weigh"]), 1, 0)
+                full = b.settled(self.servers[kind].used_memory)
+                client.call("FLUSHALL", "SYNC")
+                freed[kind] = full - b.settled(self.servers[kind].used_memory)
+        return freed
+
     def check_data(self, kind: str, data: Data) -> None:
         """The first key must have the encoding and the size that the data declares."""
         client, title = self.clients[kind], self.servers[kind].title
