@@ -8,7 +8,7 @@ import struct
 import pytest
 
 from lib import wait_until
-from lib.resp import ErrorText, TextConnection, replies
+from lib.resp import ErrorText, TextConnection, encode, replies
 
 DATA = pathlib.Path(__file__).parent / "data"
 SAMPLE = json.loads((DATA / "sketches.json").read_text(encoding="utf-8"))
@@ -138,7 +138,7 @@ def test_loose_options_that_redisbloom_replicates_are_applied(sandbox):
              "CF.INSERT d CAPACITY 8 ITEMS x", "CF.RESERVE e 64 BUCKETSIZE 4", "TDIGEST.CREATE f", "TDIGEST.MERGE g 1 f"]
     replayed, written = sandbox.server(), sandbox.server()
     replayed.stop()
-    (replayed.folder / "appendonly.aof").write_bytes(b"".join(encode(*line.split()) for line in loose))
+    (replayed.folder / "appendonly.aof").write_bytes(b"".join(encode(line.split()) for line in loose))
     replayed.options += ["--appendonly", "yes"]
     replayed.start()
     replies(written.connect(), [line.split() for line in exact])

@@ -2,7 +2,11 @@
 import pytest
 
 from lib import wait_until
+from lib.datasets import run_tool
+from lib.imports import cut_over, start_import
+from lib.resp import replies
 from lib.series import Workload, answer, contents
+from lib.shards import start_shards
 
 
 @pytest.mark.parametrize("protocol", [2, 3])
@@ -35,3 +39,27 @@ def test_server_starts_with_every_option_of_the_modules(sandbox, redis8_with):
     words = [word.decode() for word in redis8_with("TS.ADD").connect().run("CONFIG", "GET", "ts-*", "bf-*", "cf-*", "search-*", "vset-*")]
     server = sandbox.server(*(word if i % 2 else "--" + word for i, word in enumerate(words)))
     assert len(server.connect().run("CONFIG", "GET", *words[::2])) == len(words) >= 20
+
+
+def test_import_follows_writes_to_several_slots(sandbox, redis8_with, rng):
+    """Unlike Torc, Redis replicates TS.MADD as one command."""
+    source, deployment, workload = redis8_with("TS.ADD", "--repl-diskless-sync-delay", 0), start_shards(sandbox, 2), Workload(rng, as_redis=True)
+    replies(source.connect(), workload.setup())
+    process, connection = start_import(sandbox, "-s", deployment.sentinel_addresses(), source.address, "--quiet-for", 1), source.connect()
+    for _ in range(300):
+        answer(connection, workload.write())
+    cut_over(process)
+    assert contents(deployment.proxy) == contents(source)
+
+
+@pytest.mark.parametrize("samples", [20, 25000], ids=["as RESTORE", "in chunks"])
+def test_redis_follows_a_restore(sandbox, redis8_with, samples):
+    source, redis = sandbox.server(), redis8_with("TS.ADD")
+    target = sandbox.server("--redis-replicas-have-modules", "yes", "--repl-diskless-sync-delay", 0)
+    redis.follow(target)
+    replies(source.connect(), [*(("TS.CREATE", key, "LABELS", "all", "yes") for key in "ab"), ("TS.CREATERULE", "a", "b", "AGGREGATION", "max", 10),
+                               ("EVAL", "for i = 1, ARGV[1] do redis.call('TS.ADD', 'a', i, math.random(999) / 10) end", 0, samples), ("SAVE",)])
+    status, output = run_tool(sandbox, "torc-ctl", "--yes", "--server", target.address, "restore", source.folder / "dump.rdb")
+    assert status == 0, output
+    assert replies(target.connect(), [("TS.ADD", "a", 30000, 1), ("WAIT", 1, 0)]) == [30000, 1]
+    assert contents(redis) == contents(target) and (target.info("stats")["sync_full"] > 1) == (samples > 20)

@@ -1,12 +1,15 @@
 """Time series with rules and labels, where they meet files, replicas, users and shards."""
 import concurrent.futures
+import json
+import pathlib
+import shutil
 
 import pytest
 
 from lib import ReplyError, wait_until
-from lib.datasets import run_tool
-from lib.imports import cut_over, start_import
-from lib.resp import replies
+from lib.datasets import wait_for_output
+from lib.imports import start_import, type_line
+from lib.resp import TextConnection, replies
 from lib.scaling import new_shard
 from lib.series import Workload, answer, contents
 from lib.shards import start_shards
@@ -132,13 +135,39 @@ def test_restore_keeps_a_rule_or_names_the_pin(sandbox):
     source.run("EVAL", "for i = 1, 25000 do redis.call('TS.ADD', 'cpu:raw', i, math.random()) end", 0)  # too large for one RESTORE
     source.run("SAVE")
     restore, run = ("restore", source.folder / "dump.rdb"), deployment.proxy.connect().run
-    assert "torc-ctl pin 'cpu:*'" in REFUSED(*restore) and run("DBSIZE") == 0
+    assert "torc-ctl pin 'cpu:*'" in deployment.ctl("--yes", *restore).output and run("DBSIZE") == 0
     deployment.order("pin", "cpu:*")
     for options in [(), ("--match", "cpu:*")]:
         deployment.order(*restore, *options)
         run("TS.MADD", "cpu:raw", 30000, 7, "cpu:raw", 30010, 1)
         assert run("TS.GET", "cpu:max") == [30000, b"7"]
         run("FLUSHALL")
+
+
+def test_import_keeps_a_rule_or_stops(sandbox):
+    source, deployment = start_with_rule(sandbox), start_shards(sandbox, 2)
+    assert "torc-ctl pin 'cpu:*'" in deployment.ctl("--yes", "import", source.address).output
+    deployment.order("pin", "cpu:*")
+    process = start_import(sandbox, "-s", deployment.sentinel_addresses(), source.address, "--replace")
+    source.run("TS.MADD", "cpu:raw", 1, 7, "a", 1, 1, "cpu:raw", 11, 1)
+    type_line(process, "compare")
+    wait_for_output(process, "are equal")
+    source.run("TS.CREATERULE", "a", "b", "AGGREGATION", "max", 10)
+    assert process.wait() != 0 and "would break a compaction rule" in process.log()
+
+
+@pytest.mark.quick
+def test_sample_of_redis_loads(sandbox):
+    """Redis 8.8 with RedisTimeSeries 8.8.0 made the files in data/."""
+    data, server = pathlib.Path(__file__).parent / "data", sandbox.server()
+    shutil.copy(data / "timeseries.rdb", server.folder / "dump.rdb")
+    server.run("DEBUG", "RELOAD", "NOSAVE")
+    run = TextConnection(server.host, server.port, 2).run
+    for command, expected in json.loads((data / "timeseries.json").read_text(encoding="utf-8"))["reads"]:
+        found = run(*command)
+        if command[0] == "TS.INFO":
+            found[3] = expected[3]  # its memory
+        assert found == expected, command
 
 
 def test_proxy_writes_a_long_result_in_slices(sandbox):
