@@ -1,6 +1,7 @@
 /* Bits are read and written with unaligned words. So a chunk ends with some spare bytes, and all bits behind
  * its last sample are zero. */
 #include "server/types/timeseries/chunk.h"
+#include "common/base/panic.h"
 #include "common/base/slab.h"
 
 #define SPARE_BYTES 32 /* the longest sample, and one word */
@@ -200,4 +201,72 @@ struct ts_chunk *ts_chunk_parse(struct ts_sample first, uint64_t count, struct s
     clear_behind_end(c);
     ts_chunk_shrink(&c);
     return c;
+}
+
+/* --- editing --- */
+
+struct ts_cut ts_chunk_cut(const struct ts_chunk *c, int64_t time) {
+    struct ts_position before = {0}, next = ts_chunk_start(c);
+    uint32_t count = 0;
+    must(time <= c->end.time);
+    for (; next.time < time; count++) {
+        before = next;
+        take_sample(c->data, &next);
+    }
+    return (struct ts_cut){count, before, next};
+}
+
+static void append_or_create(struct ts_chunk **c, struct ts_sample sample) {
+    if (*c)
+        ts_chunk_append(c, sample, SIZE_MAX);
+    else
+        *c = ts_chunk_create(sample);
+}
+
+/* Appends the `count` samples of `from` that follow this bit, as they are encoded there. */
+static void copy_rest(struct ts_chunk **to, const struct ts_chunk *from, uint32_t bit, uint32_t count) {
+    resize(to, sizeof(**to) + ((*to)->end.bit + from->end.bit - bit) / 8 + SPARE_BYTES);
+    struct ts_chunk *c = *to;
+    uint32_t end = c->end.bit;
+    while (bit < from->end.bit) {
+        unsigned width = from->end.bit - bit < 56 ? from->end.bit - bit : 56;
+        put(c->data, &end, take(from->data, &bit, width), width);
+    }
+    c->before_last = from->before_last;
+    c->before_last.bit = end - (from->end.bit - from->before_last.bit);
+    c->end = from->end;
+    c->end.bit = end;
+    c->count += count;
+}
+
+/* Samples are encoded anew only until the interval and the window are again those of the old chunk. */
+struct ts_chunk *ts_chunk_edit(const struct ts_chunk *c, const struct ts_cut *cut, int64_t until,
+                               const struct ts_sample *added) {
+    struct ts_chunk *fresh = NULL;
+    if (cut->count) {
+        fresh = ts_chunk_copy(c);
+        fresh->count = cut->count;
+        fresh->end = cut->before;
+        clear_behind_end(fresh);
+        memset((char *)fresh + size_needed(fresh), 0, fresh->size - size_needed(fresh));
+        if (added == NULL && until >= c->end.time)
+            fresh->before_last = ts_chunk_cut(c, fresh->end.time).before;
+    }
+    if (added) append_or_create(&fresh, *added);
+    struct ts_position at = cut->next;
+    for (uint32_t left = c->count - cut->count; until < c->end.time; take_sample(c->data, &at)) {
+        left--;
+        if (at.time <= until) continue;
+        append_or_create(&fresh, ts_sample_at(&at));
+        if (left == 0) break;
+        const struct ts_position *end = &fresh->end;
+        if (end->interval != at.interval || end->value_bits != at.value_bits || end->leading != at.leading ||
+            end->trailing != at.trailing)
+            continue;
+        copy_rest(&fresh, c, at.bit, left);
+        break;
+    }
+    must(fresh != NULL);
+    ts_chunk_shrink(&fresh);
+    return fresh;
 }

@@ -55,6 +55,19 @@ struct ts_position ts_chunk_start(const struct ts_chunk *c);
 size_t ts_chunk_read(const struct ts_chunk *c, struct ts_position *p, int64_t until, struct ts_sample *out,
                      size_t count);
 
+/* A place between two samples. */
+struct ts_cut {
+    uint32_t count;            /* of the samples before it */
+    struct ts_position before; /* behind the last of them, if there is one */
+    struct ts_position next;   /* behind the following sample */
+};
+/* Before the first sample at `time` or later, which must exist. */
+struct ts_cut ts_chunk_cut(const struct ts_chunk *c, int64_t time);
+/* A new chunk, in which `added` (may be NULL) replaces the samples from the cut up to the time `until`. At
+ * least one sample must result. */
+struct ts_chunk *ts_chunk_edit(const struct ts_chunk *c, const struct ts_cut *cut, int64_t until,
+                               const struct ts_sample *added);
+
 /* A chunk from untrusted bits; NULL if they are not `count` samples in order. */
 struct ts_chunk *ts_chunk_parse(struct ts_sample first, uint64_t count, struct slice data);
 

@@ -1,4 +1,4 @@
-/* Appending and replacing the last sample work in place. Any other change decodes one chunk, and makes one or
+/* Appending and replacing the last sample work in place. Any other change replaces a chunk by one or
  * two new ones. All chunks are compressed: ENCODING UNCOMPRESSED decides only how many samples a chunk takes,
  * and its form in files. */
 #include "server/types/timeseries/series.h"
@@ -153,21 +153,16 @@ static void append(struct series *s, struct ts_sample sample) {
     series_append_chunk(s, ts_chunk_create(sample));
 }
 
-/* The caller frees the array, which has room for one more sample. */
-static struct ts_sample *decode(const struct ts_chunk *c) {
-    struct ts_sample *samples = mem_alloc(((size_t)c->count + 1) * sizeof(*samples));
-    struct ts_position start = ts_chunk_start(c);
-    samples[0] = c->first;
-    ts_chunk_read(c, &start, INT64_MAX, samples + 1, c->count);
-    return samples;
-}
-
-static struct ts_chunk *encode(const struct ts_sample *samples, size_t count) {
-    struct ts_chunk *c = ts_chunk_create(samples[0]);
-    for (size_t i = 1; i < count; i++)
-        ts_chunk_append(&c, samples[i], SIZE_MAX);
-    ts_chunk_shrink(&c);
-    return c;
+static void split_chunk(struct series *s, size_t index) {
+    const struct ts_chunk *c = s->chunks[index];
+    struct ts_position at = ts_chunk_start(c);
+    struct ts_sample middle = c->first;
+    for (uint32_t i = 0; i < c->count - c->count / 2; i++)
+        ts_chunk_read(c, &at, INT64_MAX, &middle, 1);
+    struct ts_cut start = ts_chunk_cut(c, 0), half = ts_chunk_cut(c, middle.time);
+    struct ts_chunk *halves[] = {ts_chunk_edit(c, &half, INT64_MAX, NULL),
+                                 ts_chunk_edit(c, &start, middle.time - 1, NULL)};
+    splice(s, index, index + 1, halves, 2);
 }
 
 /* Makes *value the one to store. A number is never replaced by NaN. */
@@ -184,22 +179,15 @@ static bool settle_duplicate(enum ts_duplicates policy, double old, double *valu
 }
 
 static bool put_late(struct series *s, struct ts_sample sample, enum ts_duplicates policy) {
-    size_t index = series_chunk_at(s, sample.time), count = s->chunks[index]->count, at = 0;
-    struct ts_sample *samples = decode(s->chunks[index]);
-    while (samples[at].time < sample.time)
-        at++;
-    bool is_new = samples[at].time != sample.time;
-    bool is_allowed = is_new || settle_duplicate(policy, samples[at].value, &sample.value);
-    if (is_new) memmove(samples + at + 1, samples + at, (count++ - at) * sizeof(sample));
-    if (is_allowed) {
-        samples[at] = sample;
-        size_t second = is_full(s, s->chunks[index]) && (is_new || !s->settings.uncompressed) ? count / 2 : 0;
-        struct ts_chunk *halves[] = {encode(samples, count - second),
-                                     second ? encode(samples + count - second, second) : NULL};
-        splice(s, index, index + 1, halves, second ? 2 : 1);
-    }
-    mem_free(samples);
-    return is_allowed;
+    size_t index = series_chunk_at(s, sample.time);
+    struct ts_cut cut = ts_chunk_cut(s->chunks[index], sample.time);
+    bool is_new = cut.next.time != sample.time;
+    if (!is_new && !settle_duplicate(policy, ts_sample_at(&cut.next).value, &sample.value)) return false;
+    bool splits = is_full(s, s->chunks[index]) && (is_new || !s->settings.uncompressed);
+    struct ts_chunk *fresh = ts_chunk_edit(s->chunks[index], &cut, sample.time, &sample);
+    splice(s, index, index + 1, &fresh, 1);
+    if (splits && fresh->count > 1) split_chunk(s, index);
+    return true;
 }
 
 bool series_put(struct series *s, struct ts_sample sample, enum ts_duplicates policy) {
@@ -222,12 +210,8 @@ uint64_t series_delete(struct series *s, int64_t from, int64_t to) {
     for (; from <= to && end < s->chunk_count && s->chunks[end]->first.time <= to; end++) {
         const struct ts_chunk *c = s->chunks[end];
         if (c->first.time >= from && c->end.time <= to) continue;
-        struct ts_sample *samples = decode(c);
-        size_t kept = 0;
-        for (size_t i = 0; i < c->count; i++)
-            if (samples[i].time < from || samples[i].time > to) samples[kept++] = samples[i];
-        rests[rest_count++] = encode(samples, kept);
-        mem_free(samples);
+        struct ts_cut cut = ts_chunk_cut(c, from);
+        rests[rest_count++] = ts_chunk_edit(c, &cut, to, NULL);
     }
     splice(s, first, end, rests, rest_count);
     return before - s->sample_count;
