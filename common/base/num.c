@@ -261,9 +261,9 @@ static void decimal_trim(struct decimal *d) {
 }
 
 /* Values that are m / 10^k with m below 10^15: the smallest k gives the shortest text. */
-static bool decimal_from_short(struct decimal *d, double magnitude) {
+static bool decimal_from_short(struct decimal *d, double magnitude, int k_max) {
     if (magnitude < 1e-7 || magnitude >= 1e15) return false;
-    for (int k = 1; k <= 22; k++) {
+    for (int k = 1; k <= k_max; k++) {
         double scaled = magnitude * powers_of_ten[k];
         if (scaled >= 1e15) return false;
         double mantissa = nearbyint(scaled);
@@ -334,7 +334,7 @@ struct num_decimal num_to_decimal(double magnitude) {
     struct num_decimal out = {0, 0};
     if (magnitude == 0 || shortest_from_integers(magnitude, &out)) return out;
     struct decimal d = {.count = 0};
-    if (!decimal_from_short(&d, magnitude)) decimal_from_libc(&d, magnitude);
+    if (!decimal_from_short(&d, magnitude, 22)) decimal_from_libc(&d, magnitude);
     decimal_trim(&d);
     num_parse_uint64(d.digits, (size_t)d.count, &out.digits);
     out.exponent = d.scale;
@@ -418,7 +418,9 @@ size_t num_format_double(char *out, double value) {
     struct decimal d = {.count = 0};
     size_t sign = value < 0;
     if (sign) *out = '-';
-    if (!decimal_from_short(&d, fabs(value)) && !decimal_from_integers(&d, fabs(value)))
+    /* Each try costs a division, so beyond six decimals the integers are faster. */
+    if (!decimal_from_short(&d, fabs(value), 6) && !decimal_from_integers(&d, fabs(value)) &&
+        !decimal_from_short(&d, fabs(value), 22))
         decimal_from_libc(&d, fabs(value));
     decimal_trim(&d);
     return sign + decimal_format(&d, out + sign);
