@@ -59,7 +59,7 @@ def test_redis_follows_a_restore(sandbox, redis8_with, samples):
     redis.follow(target)
     replies(source.connect(), [*(("TS.CREATE", key, "LABELS", "all", "yes") for key in "ab"), ("TS.CREATERULE", "a", "b", "AGGREGATION", "max", 10),
                                ("EVAL", "for i = 1, ARGV[1] do redis.call('TS.ADD', 'a', i, math.random(999) / 10) end", 0, samples), ("SAVE",)])
-    status, output = run_tool(sandbox, "torc-ctl", "--yes", "--server", target.address, "restore", source.folder / "dump.rdb")
+    status, output = run_tool(sandbox, "torc-ctl", "--yes", "--server", target.address, "import", source.folder / "dump.rdb")
     assert status == 0, output
     assert replies(target.connect(), [("TS.ADD", "a", 30000, 1), ("WAIT", 1, 0)]) == [30000, 1]
-    assert contents(redis) == contents(target) and (target.info("stats")["sync_full"] > 1) == (samples > 20)
+    assert contents(redis) == contents(target) and ("Redis cannot apply" in target.log()) == (samples > 20)

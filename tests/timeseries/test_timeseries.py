@@ -7,7 +7,7 @@ import shutil
 import pytest
 
 from lib import ReplyError, wait_until
-from lib.datasets import wait_for_output
+from lib.datasets import run_tool, wait_for_output
 from lib.imports import start_import, type_line
 from lib.resp import TextConnection, replies
 from lib.scaling import new_shard
@@ -133,8 +133,8 @@ def start_with_rule(sandbox):
 def test_restore_keeps_a_rule_or_names_the_pin(sandbox):
     source, deployment = start_with_rule(sandbox), start_shards(sandbox, 2)
     source.run("EVAL", "for i = 1, 25000 do redis.call('TS.ADD', 'cpu:raw', i, math.random()) end", 0)  # too large for one RESTORE
-    source.run("SAVE")
-    restore, run = ("restore", source.folder / "dump.rdb"), deployment.proxy.connect().run
+    assert run_tool(sandbox, "torc-ctl", "--server", source.address, "backup", sandbox.folder / "backup").status == 0
+    restore, run = ("restore", sandbox.folder / "backup"), deployment.proxy.connect().run
     assert "torc-ctl pin 'cpu:*'" in deployment.ctl("--yes", *restore).output and run("DBSIZE") == 0
     deployment.order("pin", "cpu:*")
     for options in [(), ("--match", "cpu:*")]:
@@ -148,7 +148,7 @@ def test_import_keeps_a_rule_or_stops(sandbox):
     source, deployment = start_with_rule(sandbox), start_shards(sandbox, 2)
     assert "torc-ctl pin 'cpu:*'" in deployment.ctl("--yes", "import", source.address).output
     deployment.order("pin", "cpu:*")
-    process = start_import(sandbox, "-s", deployment.sentinel_addresses(), source.address, "--replace")
+    process = start_import(sandbox, "-s", deployment.sentinel_addresses(), source.address)
     source.run("TS.MADD", "cpu:raw", 1, 7, "a", 1, 1, "cpu:raw", 11, 1)
     type_line(process, "compare")
     wait_for_output(process, "are equal")
@@ -167,6 +167,7 @@ def test_sample_of_redis_loads(sandbox):
         found = run(*command)
         if command[0] == "TS.INFO":
             found[3] = expected[3]  # its memory
+            found[23].reverse()  # as Redis does with the rules when it loads them
         assert found == expected, command
 
 
