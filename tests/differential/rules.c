@@ -316,7 +316,7 @@ static const struct exception exceptions[] = {
      NULL},
     {"acl|list", 1, COMPARE_SCHEMA, GENERATE_GRAMMAR, NULL, NULL},
     {"acl|genpass", 1, COMPARE_SCHEMA, GENERATE_GRAMMAR, NULL, NULL},
-    {"acl|cat", 1, -1, GENERATE_FORMS, FORMS("acl cat", "acl cat nix", "acl cat hash x"), NULL},
+    {"acl|cat", 1, COMPARE_SCHEMA, GENERATE_FORMS, FORMS("acl cat", "acl cat nix", "acl cat hash x"), NULL},
     {"acl|log", 1, -1, GENERATE_FORMS, FORMS("acl log reset", "acl log 0", "acl log x"), NULL},
     {"acl|dryrun", 1, -1, GENERATE_FORMS,
      FORMS("acl dryrun default get a", "acl dryrun nobody get a", "acl dryrun default nix",
