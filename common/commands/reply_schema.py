@@ -1,7 +1,7 @@
 """Reply schemas: the notation of the `reply` lines, and a checker of real replies against it.
 
     schema   := one ( "|" one )*
-    one      := "simple" [TEXT] | "bulk" [TEXT] | "verbatim" | "int" [RANGE] | "double" | "bool"
+    one      := "simple" [TEXT] | "bulk" [TEXT] | "verbatim" | "int" [RANGE] | "bignum" | "double" | "bool"
               | "null" | "null-array" | "any" | "nothing"
               | "array" "of" unit [COUNT]      a list, all elements alike
               | "set" "of" unit [COUNT]        RESP3 a set, RESP2 an array
@@ -17,7 +17,7 @@
     COUNT    := "x" N | "x" ">=" N | "x" N ".." N
     TEXT     := a double-quoted string
 
-Null is `$-1`, null-array `*-1`; RESP3 has one null for both. A double is a bulk string in RESP2, a bool an
+Null is `$-1`, null-array `*-1`; RESP3 has one null for both. A double or bignum is a bulk string in RESP2, a bool an
 integer. Errors and QUEUED are always allowed and never written down.
 
 Replies come as tagged tuples: (tag, value), tag one of the RESP type bytes; aggregates hold lists of such tuples
@@ -103,7 +103,7 @@ class _Parser:
             nxt = self.peek()
             ranged = nxt in (">=", "<=") or (nxt and re.fullmatch(r"-?\d+", nxt))
             return (word, self.range() if ranged else None)
-        if word in ("verbatim", "double", "bool", "null", "null-array", "any", "nothing"):
+        if word in ("verbatim", "bignum", "double", "bool", "null", "null-array", "any", "nothing"):
             return (word,)
         if word in ("array", "set"):
             self.expect("of")
@@ -229,6 +229,8 @@ def _check(tree, tag, value, proto):
     if kind == "bulk":
         fits = tag == "$" and value is not None and tree[1] in (None, value.decode("latin1"))
         return None if fits else wrong
+    if kind == "bignum":
+        return None if tag == ("(" if proto == 3 else "$") and value is not None else wrong
     if kind == "verbatim":
         return None if tag == ("=" if proto == 3 else "$") and value is not None else wrong
     if kind == "int":

@@ -58,6 +58,7 @@ proc reply_schema::check {schema type value} {
             return ""
         }
         verbatim { return [expr {$type in {verbatim bulk} ? "" : $wrong}] }
+        bignum { return [expr {$type in {bignum bulk} ? "" : $wrong}] }
         int {
             if {$type ne "number"} { return $wrong }
             return [within [lrange $schema 1 2] $value]

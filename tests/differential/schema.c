@@ -20,6 +20,7 @@ enum kind {
     KIND_SIMPLE,
     KIND_BULK,
     KIND_VERBATIM,
+    KIND_BIGNUM,
     KIND_INT,
     KIND_DOUBLE,
     KIND_BOOL,
@@ -45,7 +46,7 @@ static const char *const kind_names[] = {
     [KIND_ANY] = "any",           [KIND_NOTHING] = "nothing", [KIND_ARRAY] = "array",
     [KIND_SET] = "set",           [KIND_MAP] = "map",         [KIND_PAIRS] = "pairs",
     [KIND_TUPLE] = "tuple",       [KIND_RECORD] = "record",   [KIND_PUSH] = "push",
-    [KIND_RESP2] = "resp2",       [KIND_RESP3] = "resp3",
+    [KIND_RESP2] = "resp2",       [KIND_RESP3] = "resp3",     [KIND_BIGNUM] = "bignum",
 };
 
 struct schema {
@@ -365,6 +366,7 @@ static bool fits_scalar(const struct schema *s, struct check *c, const struct re
     switch (s->kind) {
     case KIND_SIMPLE: ok = t->type == '+' && text_ok; break;
     case KIND_BULK: ok = t->type == '$' && !t->null && text_ok; break;
+    case KIND_BIGNUM: ok = t->type == (c->proto == 3 ? '(' : '$') && !t->null; break;
     case KIND_VERBATIM: ok = t->type == (c->proto == 3 ? '=' : '$') && !t->null; break;
     case KIND_INT: ok = t->type == ':' && in_range(s, t->count); break;
     case KIND_DOUBLE: ok = t->type == (c->proto == 3 ? ',' : '$') && !t->null && is_double(t->text); break;
