@@ -40,7 +40,7 @@
 #define NODE_SIZES    "list-max-listpack-size has taken its place, as in Redis"
 #define FOR_TESTS     "it serves tests of Redis's own internals"
 #define NO_COLLATE    "SORT with ALPHA orders by bytes, the same on every machine"
-#define NO_ARRAYS     "there are no arrays"
+#define ARRAY_LAYOUT  "arrays choose their own layout"
 #define BATCHES       "requests are always parsed, prefetched and accepted in batches, which are bounded by time"
 #define NO_SAMPLING   "these statistics are not collected; MEMORY BIGKEYS and MEMORY HOTKEYS need no option"
 #define SLOT_STATS    "CLUSTER SLOT-STATS needs no option"
@@ -310,9 +310,9 @@ static const struct conf_option kept[] = {
     INT("cluster-announce-bus-port", 0, 0, 65535, "0", NO_GOSSIP),
 
     /* encodings */
-    INT("array-slice-size", 0, 0, INT_MAX, "4096", NO_ARRAYS),
-    INT("array-sparse-kmax", 0, 0, INT_MAX, "10", NO_ARRAYS),
-    INT("array-sparse-kmin", 0, 0, INT_MAX, "5", NO_ARRAYS),
+    INT("array-slice-size", 0, 0, INT_MAX, "4096", ARRAY_LAYOUT),
+    INT("array-sparse-kmax", 0, 0, INT_MAX, "10", ARRAY_LAYOUT),
+    INT("array-sparse-kmin", 0, 0, INT_MAX, "5", ARRAY_LAYOUT),
     BOOL("vset-force-single-threaded-execution", 0, "no", "vector sets always run on the data thread"),
     INT("ts-num-threads", IMM, 1, 16, "3", PROXY_MERGES),
     ENUM("ts-libmr-protocol", 0, libmr_protocols, "INTERNAL", PROXY_MERGES),

@@ -7,7 +7,6 @@
  * The copy has no replication id and no origin: it is a data set of its own. */
 #include "utils/convert_rdb.h"
 #include "common/base/crc.h"
-#include "common/base/panic.h"
 #include "server/rdb/rdb_format.h"
 #include "server/rdb/rdb_version.h"
 #include "server/search/schema/redis_format.h"
@@ -30,7 +29,7 @@ struct copy {
     FILE *file;
     struct rdb_out out;
     int version, db_index;
-    uint64_t keys, reduced_values;
+    uint64_t keys, reduced_values, unsupported_values;
 };
 
 /* Write errors are noticed at the end, by ferror. */
@@ -42,15 +41,21 @@ static void flush(struct copy *c) {
     rdb_out_clear(&c->out);
 }
 
+/* 0: Valkey cannot hold the value. */
 static int version_for_valkey(struct copy *c, const struct entry *e) {
     if (rdb_version_for(e, RDB_VERSION_SETS) == RDB_VERSION_SETS) return RDB_VERSION_SETS;
     if (value_traits(e) & TRAIT_BIT(TRAIT_ELEMENT_DEADLINES)) return RDB_VERSION_VALKEY;
     const char *name = value_type_name(e), *lost = type_of(e)->rdb->lost_in_valkey;
     struct slice key = entry_key(e);
-    must(lost != NULL);
+    int shown = key.len < KEY_SHOWN_MAX ? (int)key.len : KEY_SHOWN_MAX;
+    if (lost == NULL) {
+        if (c->unsupported_values++ < REDUCED_SHOWN)
+            printf("[unsupported] key '%.*s': Valkey lacks the type %s\n", shown, key.ptr, name);
+        return 0;
+    }
     if (c->reduced_values++ < REDUCED_SHOWN)
-        printf("[warning] %c%s '%.*s' has state that Valkey lacks: %s\n", toupper(name[0]), name + 1,
-               key.len < KEY_SHOWN_MAX ? (int)key.len : KEY_SHOWN_MAX, key.ptr, lost);
+        printf("[warning] %c%s '%.*s' has state that Valkey lacks: %s\n", toupper(name[0]), name + 1, shown,
+               key.ptr, lost);
     return RDB_VERSION_SETS;
 }
 
@@ -59,6 +64,7 @@ static void put_key(void *owner, const struct rdb_key *key) {
     const struct entry *e = key->entry;
     int version =
         c->conf->for_valkey ? version_for_valkey(c, e) : rdb_version_for(e, RDB_VERSION_MIN_WRITTEN);
+    if (version == 0) return;
     if (version > c->version) c->version = version;
     if (key->db_index != c->db_index) {
         c->db_index = key->db_index;
@@ -138,6 +144,7 @@ static bool write_copy(struct copy *c, const char *path, const char *temporary) 
             path);
         return false;
     }
+    unsupported += c->unsupported_values;
     if (unsupported && !c->conf->skip_unsupported) {
         printf("No copy was written. Add --skip-unsupported to leave out the %llu items above.\n",
                (unsigned long long)unsupported);

@@ -483,7 +483,7 @@ static const char help[] =
     "       --output COPY writes a copy of a snapshot, in the lowest version that carries its data\n"
     "       --for SERVER  redis (the default) or valkey: which is to load the copy; Torc loads both\n"
     "       --skip-unsupported\n"
-    "                     leaves arrays and data of modules out of the copy\n";
+    "                     leaves out data of unknown modules, and for Valkey arrays\n";
 
 static bool is_any(const char *word, const char *a, const char *b) {
     return strcmp(word, a) == 0 || strcmp(word, b) == 0;

@@ -50,7 +50,7 @@ static bool set_category(struct allowed *a, struct slice name, bool allow) {
         }
         return true;
     }
-    return absent_category(name);
+    return false;
 }
 
 /* --- the rules as texts --- */

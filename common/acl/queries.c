@@ -1,6 +1,5 @@
 /* The read-only ACL subcommands, one function each. See queries.h. */
 #include "common/acl/queries.h"
-#include "common/acl/absent.h"
 #include "common/acl/rights.h"
 #include "common/base/num.h"
 #include "common/commands/describe.h"
@@ -158,10 +157,6 @@ static void answer_cat(const struct query *q) {
             list_category(q, count);
             return;
         }
-    if (q->argc == 3 && absent_category(q->argv[2])) {
-        resp_array(q->w, 0);
-        return;
-    }
     if (q->argc == 3) {
         resp_errorf(q->w, "ERR Unknown category '%.*s'", slice_shown(q->argv[2]), q->argv[2].ptr);
         return;

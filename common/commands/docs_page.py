@@ -6,7 +6,7 @@ TITLES = {"generic": "Keys", "string": "Strings", "bitmap": "Bitmaps", "hash": "
           "sorted-set": "Sorted sets", "stream": "Streams", "geo": "Positions", "hyperloglog": "HyperLogLog",
           "bf": "Bloom filters", "cf": "Cuckoo filters", "cms": "Count-min sketches", "topk": "Top-k", "tdigest": "T-digests",
           "vectorset": "Vector sets", "pubsub": "Publish and subscribe", "transactions": "Transactions", "connection": "Connections",
-          "server": "Server", "scripting": "Scripts and functions", "cluster": "Cluster", "search": "Search"}
+          "server": "Server", "scripting": "Scripts and functions", "cluster": "Cluster", "search": "Search", "array": "Arrays"}
 BASELINE = (7, 0)
 INTRODUCTION = """# Commands
 

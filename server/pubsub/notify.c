@@ -66,7 +66,7 @@ static void print_events(const void *value, struct buf *out) {
     bool all = (events & NOTIFY_ALL) == NOTIFY_ALL;
     if (all) buf_append_char(out, 'A');
     for (size_t k = 0; k < CONF_COUNT(letters); k++)
-        if ((events & letters[k].class) && !(all && (letters[k].class & (NOTIFY_ALL | NOTIFY_ARRAY))))
+        if ((events & letters[k].class) && !(all && (letters[k].class & NOTIFY_ALL)))
             buf_append_char(out, letters[k].letter);
 }
 

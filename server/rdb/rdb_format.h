@@ -75,7 +75,7 @@ enum rdb_type {
     RDB_HASH_LISTPACK_TTLS = 25, /* earliest deadline, listpack of field, value, deadline or 0 */
     RDB_STREAM_4 = 26,           /* with the state of idempotent XADD */
     RDB_STREAM_5 = 27,           /* with each group's released entries */
-    RDB_ARRAY = 28,              /* of Redis 8.8; not supported (rdb_skim.c has its layout) */
+    RDB_ARRAY = 28,              /* of Redis 8.8 */
 };
 
 enum rdb_node { RDB_NODE_PLAIN = 1, RDB_NODE_PACKED = 2 }; /* of RDB_LIST_QUICKLIST_2 */

@@ -21,7 +21,7 @@ enum notify_class {
     NOTIFY_NEW = 1 << 14,          /* n, not part of A */
     NOTIFY_OVERWRITTEN = 1 << 15,  /* o, not part of A */
     NOTIFY_TYPE_CHANGED = 1 << 16, /* c, not part of A */
-    NOTIFY_ARRAY = 1 << 17,        /* a: Redis 8's arrays, which Torc lacks; never sent */
+    NOTIFY_ARRAY = 1 << 17,        /* a */
     /* Channels that name the fields of a hash, beside K and E. */
     NOTIFY_SUBKEYSPACE = 1 << 18,       /* S */
     NOTIFY_SUBKEYEVENT = 1 << 19,       /* T */
@@ -30,7 +30,7 @@ enum notify_class {
     NOTIFY_SUBKEYS =
         NOTIFY_SUBKEYSPACE | NOTIFY_SUBKEYEVENT | NOTIFY_SUBKEYSPACE_ITEM | NOTIFY_SUBKEYSPACE_EVENT,
     NOTIFY_ALL = NOTIFY_GENERIC | NOTIFY_STRING | NOTIFY_LIST | NOTIFY_SET | NOTIFY_HASH | NOTIFY_ZSET |
-                 NOTIFY_EXPIRED | NOTIFY_EVICTED | NOTIFY_STREAM | NOTIFY_MODULE, /* A */
+                 NOTIFY_EXPIRED | NOTIFY_EVICTED | NOTIFY_STREAM | NOTIFY_MODULE | NOTIFY_ARRAY, /* A */
 };
 
 #endif

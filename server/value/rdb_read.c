@@ -66,7 +66,6 @@ static bool find_reader(struct rdb_value *v, struct rdb_in *in) {
     switch (v->type) {
     case RDB_MODULE_2: return find_module(v, in);
     case RDB_MODULE: return rdb_fail(in, "it is a value of a module as a release candidate wrote it");
-    case RDB_ARRAY: return rdb_refuse(in, RDB_UNSUPPORTED, "it is an array, and that type is not supported");
     default: return rdb_fail(in, "unknown value type %d", v->type);
     }
 }

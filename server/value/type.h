@@ -134,7 +134,7 @@ struct rdb_ops {
     /* See rdb_value_step. The input is hostile. */
     enum rdb_status (*read_step)(struct rdb_value *v, struct rdb_in *in, size_t budget);
     void (*read_drop)(struct rdb_value *v); /* frees v->state, if the reader uses it */
-    const char *lost_in_valkey;             /* with TRAIT_RDB_13 or later: what a copy for Valkey loses */
+    const char *lost_in_valkey; /* with TRAIT_RDB_13 or later: what a copy for Valkey loses; NULL: the key */
 };
 
 /* --- commands that rebuild a value --- */

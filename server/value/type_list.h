@@ -26,6 +26,7 @@
     X(JSON, json) \
     X(VECTORSET, vectorset) \
     X(TIMESERIES, timeseries) \
+    X(ARRAY, array) \
     IN_TEST_BUILDS(X(TALLY, tally))
 // clang-format on
 

@@ -91,9 +91,9 @@ def test_commands_across_slots(sandbox, redis8):
     assert "different slots" in process.log() and "not forwarded: 1" in process.log()
 
 
-@pytest.mark.parametrize("command", [("SORT", "list", "BY", "weight:*", "STORE", "sorted"), ("ARSET", "array", 0, "x")])
+@pytest.mark.parametrize("command", [("SORT", "list", "BY", "weight:*", "STORE", "sorted"), ("X.SET", "array", 0, "x")])
 def test_a_command_that_cannot_be_applied_stops_it(sandbox, redis8, command):
-    source, target = sandbox.server(program=redis8.server), sharded(sandbox, 2)
+    source, target = sandbox.server("--rename-command", "ARSET", "X.SET", program=redis8.server), sharded(sandbox, 2)
     source.run("RPUSH", "list", 1)
     process = start_import(sandbox, "-s", target.sentinel_addresses(), source.address)
     source.run(*command)
@@ -178,9 +178,10 @@ def test_a_file(sandbox, redis8):
     imported = contents(target.servers)
     assert imported == {**contents([source]), b"large:zset": imported[b"large:zset"]}  # Redis 8 digests fractions differently
     assert target.proxy.client().zrange("large:zset", 0, -1, withscores=True) == source.client().zrange("large:zset", 0, -1, withscores=True)
-    run_all(source.client(), [("ARSET", "some array", 0, "x"), ("SAVE",)])
+    unknown_module = b"\x81" + (1 << 10).to_bytes(8, "big")
+    (source.folder / "dump.rdb").write_bytes(b"REDIS0014\xfe\x00\x07\x05other" + unknown_module + b"\x00\xff" + bytes(8))
     status, output = target.ctl("--yes", "import", source.folder / "dump.rdb")
-    assert status == 1 and "key 'some array'" in output and contents(target.servers) == imported
+    assert status == 1 and "key 'other'" in output and contents(target.servers) == imported
 
 
 def test_consumer_groups_keep_count_behind_redis_7(sandbox, redis7):

@@ -44,7 +44,7 @@ def test_a_cluster_with_a_writer(sandbox, valkey):
 
 
 def test_a_user_with_few_rights(sandbox, redis8):
-    """What is missing is named. Without DUMP the target is left alone, and a type that Torc lacks stops the import."""
+    """What is missing is named. Without DUMP the target is left alone."""
     source, target = sandbox.server(program=redis8.server), sandbox.server()
     run_all(source.client(), [("SET", "timed", 1, "PXAT", FAR_MS), ("FUNCTION", "LOAD", LIBRARY),
                               ("ACL", "SETUSER", "reader", "on", ">secret", "~*", "+ping", "+info", "+scan", "+pttl")])
@@ -56,9 +56,15 @@ def test_a_user_with_few_rights(sandbox, redis8):
     status, output = run_tool(sandbox, *words)
     assert status == 0 and "function libraries are left out" in output and "TTLs can be off" in output and "are equal: 1 keys" in output
     assert abs(target.run("PEXPIRETIME", "timed") - FAR_MS) <= 2000
-    source.run("ARSET", "some array", 0, "x")
-    status, output = run_tool(sandbox, *words)
-    assert status == 1 and "key 'some array'" in output
+
+
+def test_a_value_that_cannot_be_read_stops_it(sandbox, redis8):
+    """This source answers DUMP with a key's text."""
+    source = sandbox.server("--rename-command", "DUMP", "", "--rename-command", "GET", "DUMP", program=redis8.server)
+    source.run("SET", "other", "not a payload of DUMP")
+    status, output = run_tool(sandbox, "torc-ctl", "--yes", "--server", sandbox.server().address, "import", source.address,
+                              "--scan", "--no-follow")
+    assert status == 1 and "key 'other'" in output, output
 
 
 def test_a_proxy_is_no_source(sandbox):

@@ -86,6 +86,14 @@ static const struct exception exceptions[] = {
     {"sort", -1, COMPARE_SORT, GENERATE_SCRIPT, NULL, NULL},
     {"sort_ro", -1, COMPARE_SORT, GENERATE_SCRIPT, NULL, NULL},
 
+    /* The layout of arrays is each server's own, and so are the errors of regular expressions. */
+    {"arinfo", -1, COMPARE_SCHEMA, GENERATE_GRAMMAR, NULL, NULL},
+    {"argrep", -1, -1, GENERATE_FORMS,
+     FORMS("argrep array0 - + match 1 withvalues", "argrep array1 + 2 glob *A* exact 0 nocase limit 2",
+           "argrep array2 0 20 re ^-?[0-9]+$ match 1 and", "argrep array3 - + re [[:alpha:]].|^$",
+           "argrep string0 - + exact a", "argrep array0 - + limit 0", "argrep array0 - x or and"),
+     NULL},
+
     /* Redis cannot copy vector sets, so they have keys that other commands leave alone. No scores tie. No
        VADD changes an element, which Redis would not replicate. */
     {"vadd", 60, -1, GENERATE_FORMS,

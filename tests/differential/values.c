@@ -17,7 +17,7 @@ void value_key(struct args *a, struct rng *rng, const char *group) {
                                            "sorted-set", "stream", "geo",  "hyperloglog"};
     const char *family = group;
     if (strcmp(group, "bitmap") == 0 && rng_below(rng, 2)) family = group = "string";
-    bool known = strcmp(group, "bitmap") == 0;
+    bool known = strcmp(group, "bitmap") == 0 || strcmp(group, "array") == 0;
     for (size_t i = 0; i < sizeof families / sizeof families[0]; i++)
         known |= strcmp(group, families[i]) == 0;
     static const char *const sketches[] = {"bf", "cf", "cms", "topk", "tdigest"};

@@ -75,6 +75,8 @@ def contents(connection: Connection) -> dict[Any, Any]:
             value = [(member, float(run("ZSCORE", key, member))) for member in run("ZRANGE", key, 0, -1)]
         elif kind == b"vectorset":
             value = [(name, run("VEMB", key, name, "RAW")) for name in run("VRANGE", key, "-", "+")]
+        elif kind == b"array":
+            value = [run("ARSCAN", key, 0, run("ARLEN", key) - 1), run("ARNEXT", key)]
         elif kind == b"set":
             value = sorted(run("SMEMBERS", key))
         else:
@@ -120,8 +122,8 @@ def write_samples(sandbox: Sandbox, name: str, program: str) -> None:
     if name == "redis-8.8":
         write_snapshot(sandbox, program, STREAM_STATE, folder / "stream-state.rdb")
         write_folder(sandbox, program, STREAM_STATE, [], folder / "stream-state-commands")
-        write_snapshot(sandbox, program, FIRST + LATER + ARRAY + VECTOR_SET, folder / "unsupported.rdb")
-        write_folder(sandbox, program, FIRST + VECTOR_SET, ARRAY + LATER, folder / "unsupported-aof")
+        write_snapshot(sandbox, program, FIRST + LATER + ARRAY + VECTOR_SET, folder / "types.rdb")
+        write_folder(sandbox, program, FIRST + VECTOR_SET, ARRAY + LATER, folder / "types-aof")
 
 
 def write_seeds() -> None:

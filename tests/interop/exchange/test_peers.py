@@ -2,7 +2,7 @@
 import shutil
 import subprocess
 
-from interop.exchange.samples import ARRAY, DATA, FAR_MS, FIRST, LATER, STREAM_STATE, contents, run_all
+from interop.exchange.samples import DATA, FAR_MS, FIRST, LATER, STREAM_STATE, contents, run_all
 from lib import TIMEOUT_S, wait_until
 
 
@@ -79,15 +79,12 @@ def test_redis_7_loads_a_snapshot_without_newer_features(sandbox, redis7):
     assert old.start().connect().run("DEBUG", "DIGEST") == torc.connect().run("DEBUG", "DIGEST")
 
 
-def test_array_stops_replication_until_it_is_deleted(sandbox, redis8):
-    primary, replica = sandbox.server(program=redis8.server), sandbox.server()
+def test_unknown_command_stops_replication_until_a_full_sync(sandbox, redis8):
+    primary, replica = sandbox.server("--rename-command", "ARSET", "X.SET", program=redis8.server), sandbox.server()
     replica.follow(primary)
     connection = replica.connect()
-    run_all(primary.connect(), ARRAY + [("SET", "later", 1)])
-    wait_until(lambda: "'ARINSERT'" in (connection.info("master_link_error") or ""), "INFO names the command")
-    connection.run("REPLICAOF", primary.host, primary.port)
-    wait_until(lambda: "key 'array': it is an array" in (connection.info("master_link_error") or ""), "INFO names key and type")
-    assert connection.run("DBSIZE") == 0 and primary.info("stats")["sync_full"] == 2
-    primary.run("DEL", "array")
+    run_all(primary.connect(), [("X.SET", "array", 0, "x"), ("SET", "later", 1)])
+    wait_until(lambda: "'X.SET'" in (connection.info("master_link_error") or ""), "INFO names the command")
+    assert connection.run("DBSIZE") == 0
     replica.follow(primary)
     assert connection.run("GET", "later") == b"1"

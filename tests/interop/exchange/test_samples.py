@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from interop.exchange.samples import DATA, FIRST, LATER, STREAM_STATE, VECTOR_SET, contents, run_all
+from interop.exchange.samples import ARRAY, DATA, FIRST, LATER, STREAM_STATE, VECTOR_SET, contents, run_all
 from lib import TIMEOUT_S, ReplyError, wait_until
 from lib.process import Process
 
@@ -118,33 +118,47 @@ def test_damaged_snapshot_is_not_converted(sandbox):
     assert not list(sandbox.folder.glob("copy.rdb*"))
 
 
+@pytest.mark.parametrize("name", ["types.rdb", "types-aof"])
+def test_array_and_vector_set_load(sandbox, name):
+    assert loaded(sandbox, DATA / "redis-8.8" / name) == result_of(sandbox, FIRST + LATER + ARRAY + VECTOR_SET)
+
+
+def test_copy_for_valkey_has_no_arrays(sandbox):
+    copy = sandbox.folder / "copy.rdb"
+    words = "--for", "valkey", "--output", copy, DATA / "redis-8.8/types.rdb"
+    assert "key 'array': Valkey lacks the type array" in check(sandbox, *words, status=1) and not copy.exists()
+    assert "1 unsupported item" in check(sandbox, "--skip-unsupported", *words)
+    assert loaded(sandbox, copy) == result_of(sandbox, FIRST + LATER + VECTOR_SET)
+
+
 def test_unsupported_types_are_named_and_can_be_left_out(sandbox):
-    source, copy, expected = DATA / "redis-8.8/unsupported.rdb", sandbox.folder / "copy.rdb", result_of(sandbox, FIRST + LATER + VECTOR_SET)
-    server = server_with(sandbox, source)
-    log = log_of_failed_start(server)
-    assert "key 'array': it is an array" in log
+    value = MODULE_ID + b"\x02\x07\x00"
+    source, copy = snapshot_of(sandbox, b"\xfe\x00\x07\x05other" + value + KEY), sandbox.folder / "copy.rdb"
+    server, expected = server_with(sandbox, source), result_of(sandbox, [("SET", "k", "v")])
+    assert "key 'other'" in log_of_failed_start(server) and "AAAAAAAAB" in server.log()
 
     assert "Add --skip-unsupported" in check(sandbox, "--output", copy, source, status=1)
     assert not copy.exists()
     output = check(sandbox, "--skip-unsupported", "--output", copy, source)
-    assert all(words in output for words in ("key 'array'", "an array", "1 unsupported item"))
+    assert all(words in output for words in ("key 'other'", "AAAAAAAAB", "1 unsupported item"))
     assert loaded(sandbox, copy) == expected
 
     check(sandbox, "--fix", server.folder / "dump.rdb")
     connection = server.start().connect()
     assert contents(connection) == expected
-    payloads = json.loads(source.with_suffix(".json").read_text())
-    with pytest.raises(ReplyError, match="it is an array"):
-        connection.run("RESTORE", "array", 0, bytes.fromhex(payloads["array"][1]))
+    connection.run("DEBUG", "SET-SKIP-CHECKSUM-VALIDATION", 1)
+    with pytest.raises(ReplyError, match="AAAAAAAAB"):
+        connection.run("RESTORE", "other", 0, b"\x07" + value + b"\x0a\x00" + bytes(8))
 
 
-def test_unsupported_types_in_an_append_only_folder(sandbox):
-    """A vector set is in the base, and the commands of an array are in the increment."""
-    server = server_with(sandbox, DATA / "redis-8.8/unsupported-aof")
+def test_unknown_commands_in_an_append_only_folder(sandbox):
+    server = server_with(sandbox, DATA / "redis-8.8/types-aof")
     parts = server.folder / "appendonlydir"
-    assert "Unknown command 'ARINSERT'" in log_of_failed_start(server) and "first argument 'array'" in server.log()
-    assert "the first is 'ARINSERT'" in check(sandbox, parts / "appendonly.aof.manifest", status=1)
-    assert "Left out: ARSET array" in check(sandbox, "--fix", parts / "appendonly.aof.manifest")
+    increment = next(parts.glob("*.incr.aof"))
+    increment.write_bytes(increment.read_bytes().replace(b"\nAR", b"\nX."))
+    assert "Unknown command 'X.INSERT'" in log_of_failed_start(server) and "first argument 'array'" in server.log()
+    assert "the first is 'X.INSERT'" in check(sandbox, parts / "appendonly.aof.manifest", status=1)
+    assert "Left out: X.SET array" in check(sandbox, "--fix", parts / "appendonly.aof.manifest")
     assert contents(server.start().connect()) == result_of(sandbox, FIRST + LATER + VECTOR_SET)
 
 
