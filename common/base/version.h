@@ -7,9 +7,8 @@
 
 /* The release number. The Debian package and the manual pages take it from here. */
 #define TORC_VERSION "0.3.0"
-/* The highest Redis whose commands Torc has, modules aside: client libraries turn features on by it. Redis
- * 8.8 added arrays, and 8.6.2 is the last release before it that added a command. */
-#define REDIS_VERSION "8.6.2"
+/* The highest Redis whose commands Torc has: client libraries turn features on by it. */
+#define REDIS_VERSION "8.8.0"
 
 /* The first eight digits of the commit that was built; zeros if that is not known. */
 const char *version_commit(void);
