@@ -127,6 +127,7 @@ static bool load_module(void *owner, const struct slice *words, int count, struc
         if (name == NULL || conf_refused(conf, name))
             return conf_fail(err, "This module is built in, but its argument '%.*s' is not supported",
                              slice_shown(words[i]), words[i].ptr);
+        if (conf_was_set(conf, name)) continue; /* as in Redis, the option wins, wherever it stands */
         struct buf value = {0};
         buf_append_slice(&value, words[i + 1]);
         bool ok = conf_assign(conf, name, buf_cstr(&value), err);
@@ -314,7 +315,7 @@ static const struct conf_option kept[] = {
     INT("array-sparse-kmax", 0, 0, INT_MAX, "10", ARRAY_LAYOUT),
     INT("array-sparse-kmin", 0, 0, INT_MAX, "5", ARRAY_LAYOUT),
     BOOL("vset-force-single-threaded-execution", 0, "no", "vector sets always run on the data thread"),
-    INT("ts-num-threads", IMM, 1, 16, "3", PROXY_MERGES),
+    INT("ts-num-threads", 0, 1, 16, "3", PROXY_MERGES),
     ENUM("ts-libmr-protocol", 0, libmr_protocols, "INTERNAL", PROXY_MERGES),
     LINE("list-max-ziplist-entries", 1, 1, NODE_SIZES),
     LINE("list-max-ziplist-value", 1, 1, NODE_SIZES),
