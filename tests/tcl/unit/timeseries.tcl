@@ -16,6 +16,7 @@ start_server {} {
     test "Wrong arguments are refused, and create nothing" {
         r flushall
         foreach {command error} {
+            {ts.add t 1 1.} "*invalid value" {ts.add t 1 07} "*invalid value" {ts.add t 1 0x1} "*invalid value"
             {ts.add t -1 1} "*nonnegative*" {ts.add t 1 inf} "*invalid value" {ts.add t 1 1 labels a (b)} "*parse LABELS"
             {ts.create t chunk_size 50} "*multiple of 8*" {ts.incrby t 1 timestamp} "*invalid timestamp" {ts.get t} "*does not exist"
             {ts.mget filter a!=b} "*at least one matcher" {ts.queryindex a=(b,} "*failed parsing labels"
@@ -118,9 +119,9 @@ start_server {} {
 }
 
 start_server {tags {timeseries external:skip} overrides {
-    ts-libmr-protocol gears loadmodule {/opt/lib/redistimeseries.so RETENTION_POLICY 77 NUM_THREADS 2}
+    ts-libmr-protocol gears ts-num-threads 2 loadmodule {/opt/lib/redistimeseries.so RETENTION_POLICY 77 NUM_THREADS 5}
 }} {
-    test {The arguments of the module set its options} {
+    test {The arguments of the module set the options that have no line} {
         r ts.create s
         assert_equal 77 [dict get [r ts.info s] retentionTime]
         assert_equal {ts-num-threads 2} [r config get ts-num-threads]

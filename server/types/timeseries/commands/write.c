@@ -149,12 +149,19 @@ static bool parse_time(struct call *call, int at, int64_t *time) {
                    *time < 0 ? "invalid timestamp, must be a nonnegative integer" : "invalid timestamp");
 }
 
-/* A decimal number that begins with a digit, or NaN. */
+/* As in JSON: digits without a leading zero come first, and a point has a digit behind it. */
+static bool is_plain_decimal(struct slice text) {
+    size_t first = text.len && text.ptr[0] == '-', at = first;
+    while (at < text.len && isdigit((unsigned char)text.ptr[at]))
+        at++;
+    if (at == first || (text.ptr[first] == '0' && at > first + 1)) return false;
+    if (at == text.len || (text.ptr[at] | 0x20) == 'e') return true;
+    return text.ptr[at] == '.' && at + 1 < text.len && isdigit((unsigned char)text.ptr[at + 1]);
+}
+
 static bool parse_value(struct call *call, struct slice text, double *value) {
-    size_t sign = text.len && text.ptr[0] == '-';
-    if (text.len > sign && isdigit((unsigned char)text.ptr[sign]) &&
-        (text.len == sign + 1 || (text.ptr[sign + 1] | 0x20) != 'x') &&
-        num_parse_double(text.ptr, text.len, value) && isfinite(*value))
+    if ((is_plain_decimal(text) || call_is_copied(call)) && num_parse_double(text.ptr, text.len, value) &&
+        isfinite(*value))
         return true;
     *value = NAN;
     return slice_is(text, "nan") || slice_is(text, "-nan") || slice_is(text, "+nan") ||
