@@ -75,17 +75,23 @@ struct array_scan {
 static inline struct array_scan array_scan(const struct array *a, uint64_t from, uint64_t to) {
     return (struct array_scan){a, to, from > to ? -1 : 1, array_run_from(a, from, to, from > to), WORD_NONE};
 }
+/* Skips what is left of the current run. */
+static inline __attribute__((always_inline)) bool array_scan_next_run(struct array_scan *s) {
+    if (s->run.page == NULL || s->run.base / PAGE_SPAN == s->to / PAGE_SPAN) return false;
+    struct array_run next =
+        array_run_from(s->array, s->step < 0 ? s->run.base - 1 : s->run.base + PAGE_SPAN, s->to, s->step < 0);
+    s->run = (struct array_run){next.page, next.base, next.at, next.stop}; /* keeps `s` in registers */
+    return true;
+}
 static inline __attribute__((always_inline)) bool array_scan_next(struct array_scan *s) {
-    for (;;) {
-        while (s->run.at != s->run.stop) {
+    do {
+        while (__builtin_expect(s->run.at != s->run.stop, 1)) {
             s->word = s->run.page->words[s->run.at];
             s->run.at += s->step;
-            if (s->word != WORD_NONE) return true;
+            if (__builtin_expect(s->word != WORD_NONE, 1)) return true;
         }
-        if (s->run.page == NULL || s->run.base / PAGE_SPAN == s->to / PAGE_SPAN) return false;
-        s->run = array_run_from(s->array, s->step < 0 ? s->run.base - 1 : s->run.base + PAGE_SPAN, s->to,
-                                s->step < 0);
-    }
+    } while (array_scan_next_run(s));
+    return false;
 }
 static inline uint64_t array_scan_index(const struct array_scan *s) {
     return s->run.base + page_offset_at(s->run.page, (unsigned)(s->run.at - s->step));

@@ -1,6 +1,7 @@
 /* AROP: one number from the elements of a range. Arithmetic skips elements that are no numbers. It uses long
  * doubles in the order of the range, so that it rounds as Redis does. */
 #include "commands/command_ids.h"
+#include "common/base/panic.h"
 #include "server/types/array/commands/shared.h"
 
 #define PLAIN_DIGITS_BELOW 1e17L /* an integer below this is printed without an exponent */
@@ -30,7 +31,7 @@ static inline bool to_number(uint64_t word, long double *number) {
 static inline bool to_integer(uint64_t word, int64_t *integer) {
     long double number;
     *integer = word_integer(word);
-    if (word_kind(word) == WORD_INTEGER) return true;
+    if (likely(word_kind(word) == WORD_INTEGER)) return true;
     if (!to_number(word, &number) || number < (long double)INT64_MIN || number > (long double)INT64_MAX)
         return false;
     *integer = (int64_t)number;
@@ -103,8 +104,13 @@ static int64_t count_equal(struct array_scan s, struct slice text) {
 
 static int64_t count_used(struct array_scan s) {
     int64_t count = 0;
-    while (array_scan_next(&s))
-        count++;
+    do {
+        if (s.run.page && (s.run.stop - s.run.at) * s.step == (int)page_positions(s.run.page))
+            count += s.run.page->count;
+        else
+            for (int at = s.run.at; s.run.page && at != s.run.stop; at += s.step)
+                count += s.run.page->words[at] != WORD_NONE;
+    } while (array_scan_next_run(&s));
     return count;
 }
 
