@@ -152,8 +152,10 @@ void search_output_reply(struct search_flow *flow, struct search_output_stage *o
 
 void search_output_reply_part(struct search_flow *flow, struct resp_writer *out) {
     char header[1 + NUM_INT64_CHARS_MAX] = "$";
-    resp_raw(out, header, 1 + num_format_uint64(header + 1, resp_writer_bytes(&flow->output)));
+    resp_raw(out, header,
+             1 + num_format_uint64(header + 1, flow->record.len + resp_writer_bytes(&flow->output)));
     resp_raw(out, "\r\n", 2);
+    resp_raw(out, flow->record.ptr, flow->record.len);
     move_output(flow, out);
     resp_raw(out, "\r\n", 2);
 }

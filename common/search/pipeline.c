@@ -15,6 +15,7 @@
 #include <math.h>
 
 #define PART_VERSION           1
+#define SPARE_ROWS_FACTOR      16 /* from one restart to the next */
 #define STEPS_PER_BUDGET_CHECK 16
 
 enum { PART_NORMALIZES = 1, PART_SHOWS_ALL_MATCHES = 2 };
@@ -134,6 +135,7 @@ static __attribute__((noinline)) bool push_row(struct search_pipeline *pipeline,
         .layout = &pipeline->plan.documents,
         .document = match->document,
         .leg = match->leg,
+        .has_document = true,
         .needs_document = true,
     };
     search_row_reset(&row);
@@ -167,7 +169,8 @@ void search_pipeline_count(struct search_pipeline *pipeline, uint64_t matches) {
 
 /* --- parts --- */
 
-static void send_header(struct search_pipeline *pipeline) {
+/* Leaves it in the flow's record. The total is final only after the last row. */
+static void write_header(struct search_pipeline *pipeline) {
     struct search_flow *flow = &pipeline->flow;
     const struct search_source *source = flow->source;
     struct buf description = {0};
@@ -188,7 +191,6 @@ static void send_header(struct search_pipeline *pipeline) {
     search_wire_put_string(&flow->record, buf_slice(&description));
     search_wire_put_count(&flow->record, flow->total);
     search_wire_put_number(&flow->record, flow->max_score);
-    search_flow_send(flow);
     buf_deinit(&description);
 }
 
@@ -264,19 +266,22 @@ static void merge_record(struct search_pipeline *pipeline) {
 
 static void restart(struct search_pipeline *pipeline) {
     struct search_flow *flow = &pipeline->flow;
-    must(!flow->reads_early);
     free_rows(flow);
     flow->total = 0;
     flow->max_score = 0;
     flow->is_stale = pipeline->has_stepped = false;
     flow->reads_early = true;
+    flow->spare_rows = SPARE_ROWS_FACTOR * (flow->spare_rows ? flow->spare_rows : 1);
     bool built = build(pipeline);
     must(built);
 }
 
+uint64_t search_pipeline_spare_rows(const struct search_pipeline *pipeline) {
+    return pipeline->flow.spare_rows;
+}
+
 enum search_pipeline_status search_pipeline_step(struct search_pipeline *pipeline, struct budget *budget) {
     struct search_flow *flow = &pipeline->flow;
-    if (pipeline->partial && !pipeline->has_stepped) send_header(pipeline);
     pipeline->has_stepped = true;
     for (unsigned steps = 1; search_flow_has_room(flow, 0); steps++) {
         if (pipeline->draining == pipeline->plan.stage_count) return SEARCH_PIPELINE_DONE;
@@ -300,10 +305,12 @@ void search_pipeline_reply(struct search_pipeline *pipeline, struct resp_writer 
                            const struct search_cursor_client *client, int64_t elapsed_us) {
     struct search_flow *flow = &pipeline->flow;
     must(flow->error.len || pipeline->draining == pipeline->plan.stage_count);
-    if (flow->error.len)
+    if (flow->error.len) {
         resp_error_slice(out, buf_slice(&flow->error));
-    else if (pipeline->partial)
+    } else if (pipeline->partial) {
+        write_header(pipeline);
         search_output_reply_part(flow, out);
-    else
+    } else {
         search_output_reply(flow, &pipeline->plan.output, out, client, elapsed_us);
+    }
 }

@@ -31,7 +31,8 @@ enum search_pipeline_status {
     SEARCH_PIPELINE_AGAIN,  /* the budget is spent */
     SEARCH_PIPELINE_FAILED, /* search_pipeline_reply writes the error */
     /* A document of the result has changed since its push. The pipeline is empty again: push all matches
-     * anew. From now on it reads documents during their push, so this happens at most once. */
+     * anew. From now on it reads documents during their push, and keeps spare rows. It restarts again, with
+     * more of them, only if they all have gone. */
     SEARCH_PIPELINE_RESTART,
 };
 
@@ -53,6 +54,9 @@ bool search_pipeline_push(struct search_pipeline *pipeline, const struct search_
 bool search_pipeline_only_counts(const struct search_pipeline *pipeline);
 /* Adds matches to the total that cannot be on FT.SEARCH's page. */
 void search_pipeline_count(struct search_pipeline *pipeline, uint64_t matches);
+
+/* A source of nearest neighbours pushes so many more than the query asks for. */
+uint64_t search_pipeline_spare_rows(const struct search_pipeline *pipeline);
 
 /* After the last push. Always makes some progress; a NULL budget has no limit. */
 enum search_pipeline_status search_pipeline_step(struct search_pipeline *pipeline, struct budget *budget);

@@ -34,6 +34,7 @@ struct search_row {
     uint64_t document;
     size_t capacity; /* of a kept row: the bytes behind it */
     enum search_leg leg;
+    bool has_document;   /* false for groups and rows from shards */
     bool needs_document; /* false for groups, rows from shards, and rows that were read completely */
 };
 
@@ -48,10 +49,11 @@ struct search_flow {
     struct buf error;
     size_t bytes_max;
     uint64_t seed;
-    uint64_t total;   /* as the reply gives it */
-    double max_score; /* for a sort that normalises scores */
-    bool reads_early; /* a row is read completely when it is kept */
-    bool is_stale;    /* a kept row's document has changed */
+    uint64_t total;      /* as the reply gives it */
+    double max_score;    /* for a sort that normalises scores */
+    uint64_t spare_rows; /* that a sort keeps beyond its page, to replace those whose documents go */
+    bool reads_early;    /* a row is read completely when it is kept */
+    bool is_stale;       /* a kept row's document has changed, or the spare rows were too few */
 };
 
 /* Whether the flow has not failed, and stays within its memory limit with `bytes` more. */

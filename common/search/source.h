@@ -43,6 +43,8 @@ struct search_source {
                                 uint32_t handle, struct search_arena *scratch);
     /* Whether the document is still as it was pushed. Asked before it is read in search_pipeline_step. */
     bool (*is_unchanged)(struct search_source *source, uint64_t document, struct slice key);
+    /* Whether it has been deleted or has expired since its push. */
+    bool (*is_gone)(struct search_source *source, uint64_t document);
 
     /* The properties that the query's vector clauses yield. Not used by FT.HYBRID. */
     const struct slice *distance_names;

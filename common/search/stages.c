@@ -88,24 +88,34 @@ static void push_sort(struct search_flow *flow, struct search_stage *stage, stru
         search_heap_replace_greatest(&sort->rows, kept, order);
     else
         search_heap_add(&sort->rows, &flow->arena, kept, order);
-    if (sort->rows.count == sort->offset + sort->limit) sort->worst = sort->rows.items[0];
+    if (sort->rows.count == sort->offset + sort->limit + flow->spare_rows) sort->worst = sort->rows.items[0];
+}
+
+/* The page may be short only if the sort has kept every row. */
+static void check_page_is_full(struct search_flow *flow, const struct search_sort_stage *sort) {
+    if (sort->worst && sort->skipped > flow->spare_rows) flow->is_stale = true;
 }
 
 static bool drain_sort(struct search_flow *flow, struct search_stage *stage) {
     struct search_sort_stage *sort = (struct search_sort_stage *)stage;
-    /* A shard sends all that it keeps, unsorted: only the proxy can tell which rows lie before the page. */
-    size_t index = sort->passed;
-    if (stage->next) {
-        if (search_heap_sort_step(&sort->rows, sort->offset, (struct search_heap_order){compare_rows, sort}))
-            return true;
-        if (sort->sets_total && !sort->passed) flow->total = sort->rows.count;
-        index += sort->offset;
-    }
-    if (index >= sort->rows.count) return false;
+    /* A shard sends the rows before the page too, and sorts only to leave out spare ones. */
+    size_t first = stage->next ? sort->offset : 0, index = first + sort->passed;
+    if ((stage->next || flow->spare_rows) &&
+        search_heap_sort_step(&sort->rows, first, (struct search_heap_order){compare_rows, sort}))
+        return true;
+    if (stage->next && sort->sets_total && !sort->passed) flow->total = 0;
+    if (index >= sort->rows.count || index - sort->skipped == sort->offset + sort->limit) return false;
     sort->passed++;
     struct search_row *row = sort->rows.items[index];
     if (!search_row_is_current(flow, row)) return true;
+    if (row->has_document && flow->source->is_gone(flow->source, row->document)) {
+        sort->skipped++;
+        if (!sort->sets_total) flow->total--;
+        check_page_is_full(flow, sort);
+        return true;
+    }
     if (stage->next) {
+        flow->total += sort->sets_total;
         if (sort->normalizes_scores && flow->max_score > 0) row->score /= flow->max_score;
         pass_on(flow, stage, row);
     } else {

@@ -48,6 +48,7 @@ struct search_sort_stage {
     uint64_t offset, limit;
 
     struct search_heap rows;
+    uint64_t skipped;         /* rows whose documents have gone */
     struct search_row *worst; /* NULL until the heap is full */
     size_t passed;
 };

@@ -57,6 +57,26 @@ def test_an_answer_stays_right_under_writes(server):
     assert interleaved
 
 
+@pytest.mark.parametrize("is_proxied", [False, True], ids=["direct", "proxy"])
+def test_keys_that_go_meanwhile_make_way_for_the_next(sandbox, server, is_proxied):
+    """The scan meets the best keys first. They go one after the other for as long as the query runs."""
+    reader = (sandbox.proxy("--shard", "a", server.address, "0-16383", "--request-timeout", 60000) if is_proxied else server).connect()
+    writer, first, slow = server.connect(), 0, SLOW * 3
+    for command in (("FT.SEARCH", "i", slow, "SORTBY", "n", "RETURN", 1, "n", "LIMIT", 0, 3),
+                    ("FT.SEARCH", "i", f"({slow})=>[KNN 3 @v $v]", "SORTBY", "n", "RETURN", 1, "n", *OPTIONS),
+                    ("FT.AGGREGATE", "i", slow, "LOAD", 1, "@n", "SORTBY", 1, "@n", "LIMIT", 0, 3)):
+        reader.send(*command)
+        wait_until(lambda: has_reply(reader) or b"blocked_clients:1" in writer.run("INFO", "clients"), "the query runs")
+        gone_in_time = []
+        while not has_reply(reader) and first < COUNT - 100:
+            _, clients = writer.run("EVAL", "return {redis.call('DEL', KEYS[1]), redis.call('INFO', 'clients')}", 1, f"k{first}")
+            gone_in_time += [first] * (b"blocked_clients:1" in clients)
+            first += 1
+        shown = [int(row[1]) for row in reader.read() if isinstance(row, list)]
+        # The three rows may be written in the last few slices.
+        assert len(shown) == 3 and shown[0] <= first and not set(shown) & set(gone_in_time[:-4]), command[3:]
+
+
 def test_the_time_limit_holds_everywhere(server):
     connection, query = server.connect(), ("FT.SEARCH", "i", ENDLESS, "TIMEOUT", 2)
     for command in (query, ("EVAL", "return redis.call(unpack(ARGV))", 0, *query)):

@@ -1,5 +1,5 @@
 /*      parse ─► expand ─► plan ─┬─► scan ─► drain ─► reply
- *                               │     ▲       │ a document of the page has changed (at most once)
+ *                               │     ▲       │ a document of the page has changed or gone
  *                               │     └───────┘
  *                               └─► reply with statistics, in a shard's first round
  *

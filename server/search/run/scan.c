@@ -100,6 +100,9 @@ void search_scan_restart(struct search_scan *scan) {
     scan->has_offered = false;
     search_matcher_rewind(query);
     if (!query->knn) return;
+    size_t spare = search_pipeline_spare_rows(scan->pipeline);
+    query->knn->query.k += spare - scan->spare_neighbours;
+    scan->spare_neighbours = spare;
     query->knn->query.accepts = accepts_neighbour;
     query->knn->query.arg = scan;
     open_vector_search(scan, query->knn);

@@ -21,7 +21,8 @@ struct search_scan {
     uint32_t next_document;
     struct buf candidates; /* the documents that pass a KNN filter */
     size_t candidates_max;
-    bool has_offered; /* KNN considers only those */
+    size_t spare_neighbours; /* that were added to the k of KNN */
+    bool has_offered;        /* KNN considers only those */
     uint64_t matches;
 };
 

@@ -66,6 +66,13 @@ static bool is_unchanged(struct search_source *source, uint64_t handle, struct s
            search_document(documents, (uint32_t)handle)->record->changed <= s->first_version + (handle >> 32);
 }
 
+static bool is_gone(struct search_source *source, uint64_t handle) {
+    const struct search_index_source *s = self_of(source);
+    const struct search_documents *documents = s->query->index->documents;
+    return !search_document_is_visible(documents, (uint32_t)handle) ||
+           search_document(documents, (uint32_t)handle)->record->created > s->first_version + (handle >> 32);
+}
+
 static bool open_document(struct search_index_source *s, uint32_t document) {
     if (s->document == document) return s->entry != NULL;
     s->document = document;
@@ -263,6 +270,7 @@ void search_source_init(struct search_index_source *s, struct search_scorer *sco
                                        read_key,
                                        read_value,
                                        is_unchanged,
+                                       is_gone,
                                        .shows_all_matches = scorer->query->dialect >= 3,
                                        .normalize_scores = scorer->scaling == SEARCH_BY_GREATEST};
     s->query = scorer->query;

@@ -41,6 +41,10 @@ static struct search_value read_value(struct search_source *source, uint64_t num
     return search_value_copy(scratch, search_value_array(items, count));
 }
 
+static bool is_gone(struct search_source *source, uint64_t number) {
+    return ((struct row_source *)source)->documents[number].deleted;
+}
+
 static bool is_unchanged(struct search_source *source, uint64_t number, struct slice key) {
     return !document_of(source, number)->deleted;
 }
@@ -48,7 +52,8 @@ static bool is_unchanged(struct search_source *source, uint64_t number, struct s
 void row_source_init(struct row_source *rows, struct row_document *documents, size_t count) {
     static const struct slice distance = {"d", 1};
     *rows = (struct row_source){
-        .source = {resolve, key_of, read_value, is_unchanged, .distance_names = &distance, .knn_count = 5},
+        .source = {resolve, key_of, read_value, is_unchanged, is_gone, .distance_names = &distance,
+                   .knn_count = 5},
         .documents = documents,
         .count = count,
         .options = {.pool = &rows->pool, .proto = 2},
