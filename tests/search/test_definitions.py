@@ -13,6 +13,7 @@ import pytest
 from lib import Deployment, wait_until
 from lib.levels import refused
 from lib.moves import start_move, wait_for_copy, wait_for_plan
+from lib.resp import replies
 from lib.scaling import CLUSTER_MODE
 
 # What Redis 8.8 with RediSearch 8.0.2 saved after DEFINITIONS.
@@ -123,6 +124,20 @@ def test_replication_with_redis(sandbox, redis8_with, to_redis, by_stream):
     catch_up(primary, replica)
     assert described(replica) == described(primary)
     assert primary.info("stats")["sync_full"] == 1
+
+
+def test_skipinitialscan_is_refused_unless_it_comes_from_redis(sandbox, redis8_with):
+    redis, by_stream, by_file = redis8_with("FT.CREATE", "--repl-diskless-sync-delay", 0), sandbox.server(), sandbox.server()
+    commands = [text.split() for text in ("FT.CREATE i SKIPINITIALSCAN SCHEMA t TEXT", "FT.ALTER i SKIPINITIALSCAN SCHEMA ADD u TEXT",
+                                          "FT.SYNUPDATE i 1 SKIPINITIALSCAN sofa couch")]
+    created, _, *changed = replies(by_file.connect(), [commands[0], "FT.CREATE i SCHEMA t TEXT".split(), *commands[1:]])
+    assert all(error.startswith("SKIPINITIALSCAN is not supported") for error in (created, *changed))
+    by_stream.follow(redis)
+    replies(redis.connect(), [("HSET", "k", "u", "sofa"), *commands])
+    by_file.follow(redis)
+    for replica in (by_stream, by_file):
+        catch_up(redis, replica)
+        assert replica.run("FT.SEARCH", "i", "couch", "NOCONTENT") == [1, "k"]
 
 
 def test_redis_loads_a_base_of_commands(sandbox, redis8_with):

@@ -68,7 +68,6 @@ FT.ALTER -5
   across      refused keeps_keys
   args
     index string
-    skipinitialscan? token SKIPINITIALSCAN
     schema token SCHEMA
     add token ADD
     field+ string
@@ -152,7 +151,6 @@ FT.CREATE -2
     nohl? token NOHL
     nofields? token NOFIELDS
     nofreqs? token NOFREQS
-    skipinitialscan? token SKIPINITIALSCAN
     schema token SCHEMA
     field+ block
       path string
@@ -417,7 +415,6 @@ FT.SYNUPDATE -4
   args
     index string
     group string
-    skipinitialscan? token SKIPINITIALSCAN
     term+ string
   reply       simple "OK"
 

@@ -38,6 +38,12 @@ static bool require(struct call *call, bool condition, const char *error) {
     return condition;
 }
 
+/* Redis forgets the option at a restart, so its replication stream may have it. */
+static bool check_scan_option(struct call *call, bool skips) {
+    return require(call, !skips || is_lenient(call),
+                   "SKIPINITIALSCAN is not supported: an index always covers the existing keys");
+}
+
 static bool has_rights(const struct call *call, const struct search_schema *schema, bool deletes) {
     for (uint32_t i = 0; i < schema->prefix_count; i++)
         if (!rights_cover_prefix(call->session->user, call->db->number, schema->prefixes[i], deletes))
@@ -95,7 +101,8 @@ static void define(struct call *call, const struct search_schema *schema, struct
                    const char *name) {
     if (schema == NULL) {
         resp_error_slice(call->reply, buf_slice(error));
-    } else if (require(call, has_rights(call, schema, schema->temporary_ms != 0), ERR_RIGHTS) &&
+    } else if (check_scan_option(call, schema->skips_initial_scan) &&
+               require(call, has_rights(call, schema, schema->temporary_ms != 0), ERR_RIGHTS) &&
                has_room(call, 1, 0)) {
         struct search_definition *d =
             search_catalog_define(call->module, call->db->number, search_schema_retain(schema));
@@ -123,7 +130,8 @@ static void cmd_create(struct call *call) {
 static void cmd_alter(struct call *call) {
     struct search_definition *d = open_index(call, 1, ERR_NO_INDEX);
     int at = 2 + slice_is(call->argv[2], "SKIPINITIALSCAN");
-    if (d == NULL || !require(call, slice_is(call->argv[at], "SCHEMA"), "ALTER must be followed by SCHEMA") ||
+    if (d == NULL || !check_scan_option(call, at == 3) ||
+        !require(call, slice_is(call->argv[at], "SCHEMA"), "ALTER must be followed by SCHEMA") ||
         !require(call, slice_is(call->argv[at + 1], "ADD"), "Unknown action passed to ALTER SCHEMA") ||
         !require(call, at + 2 < call->argc, "No fields provided"))
         return;
@@ -253,11 +261,14 @@ static void cmd_aliasdel(struct call *call) {
 static void cmd_synupdate(struct call *call) {
     struct search_catalog *c = call->module;
     struct search_definition *d = open_index(call, 1, ERR_NO_INDEX);
-    if (d == NULL || !has_room(call, (size_t)call->argc - 3, d->schema->name.len + call->argv[2].len)) return;
+    bool skips = slice_is(call->argv[3], "SKIPINITIALSCAN");
+    if (d == NULL || !check_scan_option(call, skips) ||
+        !has_room(call, (size_t)call->argc - 3, d->schema->name.len + call->argv[2].len))
+        return;
 
     struct search_items batch = {0};
     struct buf term = {0};
-    for (int i = 3 + slice_is(call->argv[3], "SKIPINITIALSCAN"); i < call->argc; i++) {
+    for (int i = 3 + skips; i < call->argc; i++) {
         buf_clear(&term);
         unicode_append_lower(&term, call->argv[i]);
         search_items_append(&batch, (struct search_item){d->db, SEARCH_ITEM_SYNONYM, d->schema->name,

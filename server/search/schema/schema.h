@@ -61,7 +61,8 @@ struct search_schema {
     struct slice *stop_words;                                /* in lower case, sorted */
     uint32_t stop_word_count;
     bool no_offsets, no_highlight, no_fields, no_frequencies, max_text_fields;
-    int64_t temporary_ms; /* 0: it stays */
+    bool skips_initial_scan; /* was asked for; it is neither obeyed nor stored */
+    int64_t temporary_ms;    /* 0: it stays */
 
     struct search_field *fields;
     uint32_t field_count, text_field_count;

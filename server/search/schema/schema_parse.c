@@ -295,8 +295,9 @@ static bool parse_option(struct parser *p) {
     if (accept(p, "SCORE_FIELD")) return take_text(p, "SCORE_FIELD", &s->score_field);
     if (accept(p, "PAYLOAD_FIELD")) return take_text(p, "PAYLOAD_FIELD", &s->payload_field);
     if (accept(p, "STOPWORDS")) return parse_stop_words(p);
-    /* An index always has all keys, as Redis's has after a restart, and always keeps a list of them. */
-    if (accept(p, "SKIPINITIALSCAN") || accept(p, "ASYNC")) return true;
+    if (accept(p, "SKIPINITIALSCAN")) return s->skips_initial_scan = true;
+    /* An index is always built in the background, and always keeps a list of its keys. */
+    if (accept(p, "ASYNC")) return true;
     if (accept(p, "INDEXALL"))
         return accept(p, "ENABLE") || accept(p, "DISABLE") ||
                FAIL(p, "Invalid argument for `INDEXALL`, use ENABLE/DISABLE");

@@ -91,7 +91,7 @@ start_server {tags {search}} {
     test "Synonyms and dictionaries are sets" {
         assert_replies {
             {ft.synupdate i 1 Sofa couch}                   OK
-            {ft.synupdate i 2 skipinitialscan sofa bed}     OK
+            {ft.synupdate i 2 sofa bed}                     OK
             {ft.syndump i}                                  {bed 2 couch 1 sofa {1 2}}
             {ft.dictadd d c a c}                            2
             {ft.dictadd d d b a}                            2
