@@ -246,6 +246,19 @@ static bool time_text_arg(struct search_call *call, unsigned index, const char *
     return true;
 }
 
+/* Replaces each %s by its number, because strftime would take the calendar time for a local one. */
+static void expand_seconds(const char *format, long long seconds, struct buf *out) {
+    while (*format) {
+        size_t last = *format == '%' ? 1 + strspn(format + 1, "_-^#0123456789EO") : 0;
+        size_t len = last + (format[last] != 0);
+        if (last && format[last] == 's')
+            buf_printf(out, "%lld", seconds);
+        else
+            buf_append(out, format, len);
+        format += len;
+    }
+}
+
 static bool run_timefmt(struct search_call *call) {
     double seconds;
     const char *format = "%FT%TZ";
@@ -253,7 +266,10 @@ static bool run_timefmt(struct search_call *call) {
     if (call->count > 1 && !time_text_arg(call, 1, &format)) return true;
     struct tm parts = calendar(seconds);
     char text[TIME_CHARS_MAX];
-    size_t len = strftime(text, sizeof(text), format, &parts);
+    struct buf expanded = {0};
+    expand_seconds(format, (long long)seconds, &expanded);
+    size_t len = strftime(text, sizeof(text), buf_cstr(&expanded), &parts);
+    buf_deinit(&expanded);
     return !len || give_copy(call, (struct slice){text, len});
 }
 
@@ -262,7 +278,8 @@ static bool run_parsetime(struct search_call *call) {
     struct tm parts = {0};
     if (!time_text_arg(call, 0, &text) || !time_text_arg(call, 1, &format) || !strptime(text, format, &parts))
         return true;
-    return give_number(call, (double)timegm(&parts));
+    long offset = parts.tm_zone ? parts.tm_gmtoff : 0; /* %s yields a local time */
+    return give_number(call, (double)(timegm(&parts) - offset));
 }
 
 /* --- distances --- */

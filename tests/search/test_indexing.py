@@ -127,3 +127,12 @@ def test_clients_are_served_during_a_build_and_their_writes_count(client):
         progress.append(share)
     assert progress and progress == sorted(progress)
     assert found(client, "all") == sorted(key.decode() for key in client.run("KEYS", "*"))
+
+
+def test_times_do_not_depend_on_the_zone_of_the_server(sandbox, monkeypatch):
+    monkeypatch.setenv("TZ", "EAST-9")
+    c = sandbox.server().connect()
+    c.run("FT.CREATE", "i", "SCHEMA", "n", "NUMERIC")
+    c.run("HSET", "k", "n", 90000)
+    steps = ("APPLY", 'timefmt(@n, "%s %%s %H %")', "AS", "text", "APPLY", 'parsetime("90000", "%s")', "AS", "number")
+    assert c.run("FT.AGGREGATE", "i", "*", *steps)[1][-4:] == [b"text", b"90000 %s 01 %", b"number", b"90000"]
