@@ -70,3 +70,17 @@ def test_a_profile_needs_all_keys_of_the_index(run):
     run("AUTH", "reader", "any")
     assert "hello" in str(run("FT.PROFILE", "own", "SEARCH", "QUERY", "he*", "NOCONTENT"))
     assert run("FT.PROFILE", "i", "SEARCH", "QUERY", "he*").startswith("NOPERM")
+
+
+@pytest.mark.parametrize("run", ["server"], indirect=True)
+def test_scores_and_limits_tell_nothing_about_the_words_of_other_keys(run):
+    run("ACL", "SETUSER", "reader", "on", "nopass", "~?", "+@all")
+    run("CONFIG", "SET", "search-max-prefix-expansions", 3)
+    seen = []
+    for words in ("hello helmet", "other words"):
+        run("AUTH", "default", "any")
+        run("EVAL", "for i = 1, 3000 do redis.call('HSET', 'secret' .. i, 'body', ARGV[1]) end", 0, words)
+        run("AUTH", "reader", "any")
+        seen.append([run(*head, "FT.SEARCH", "i", query, "WITHSCORES", "NOCONTENT")
+                     for head in ((), ("_FT.PARTIAL", "long", "")) for query in ("hello", "helmet", "he*")])
+    assert seen[0] == seen[1] and [reply[0] for reply in seen[0][:3]] == [2, 0, 3]

@@ -1,11 +1,13 @@
 /* An expansion walks its dictionary in order. Prefixes and wildcards visit only the terms that begin with
  * their literal start, fuzzy patterns skip what cannot match, and suffixes and infixes visit all terms. */
 #include "server/search/index/terms.h"
+#include "common/acl/rights.h"
 #include "common/base/unicode.h"
 #include "server/ds/fuzzy.h"
 #include "server/search/index/contents.h"
 
-#define STEP_BYTES 4096 /* of terms, each with its header, between two looks at the budget */
+#define STEP_BYTES    4096 /* of terms, each with its header, between two looks at the budget */
+#define STEP_POSTINGS 256
 
 const struct search_term *search_terms_find(const struct search_index *index, int dictionary,
                                             struct slice text) {
@@ -14,6 +16,21 @@ const struct search_term *search_terms_find(const struct search_index *index, in
         search_pairs_get(search_dictionary_order(d, dictionary), search_dictionary_seek(d, dictionary, text));
     const struct search_term *term = pair ? search_dictionary_term(d, pair->id) : NULL;
     return term && slice_eq(search_term_text(term), text) ? term : NULL;
+}
+
+bool search_term_count_readable(const struct search_index *index, const struct search_term *term,
+                                const struct acl_user *user, uint32_t enough, struct search_term_count *count,
+                                struct budget *budget) {
+    struct search_reader r;
+    search_reader_open(&r, term ? &term->postings : NULL, count->next_document);
+    for (uint32_t i = 1; r.document != SEARCH_NO_DOCUMENT && count->documents < enough; i++) {
+        if (i % STEP_POSTINGS == 0 && budget && !budget_allows(budget)) return false;
+        count->documents +=
+            search_document_is_visible(index->documents, r.document) &&
+            rights_read_key_in(user, index->db, search_document_key(index->documents, r.document));
+        count->next_document = search_reader_next(&r);
+    }
+    return true;
 }
 
 /* Takes one character off both. */
@@ -82,6 +99,8 @@ bool search_terms_expand(const struct search_index *index, struct search_expansi
         search_dictionary_seek(d, e->dictionary, e->resume_at.len ? buf_slice(&e->resume_at) : start);
     struct fuzzy fuzzy = {0};
     if (e->kind == SEARCH_PATTERN_FUZZY) fuzzy_init(&fuzzy, e->pattern, e->distance, false);
+    if (e->readable.next_document && !search_terms_find(index, e->dictionary, buf_slice(&e->resume_at)))
+        e->readable = (struct search_term_count){0};
     buf_clear(&e->resume_at);
 
     size_t bytes = 0;
@@ -93,6 +112,15 @@ bool search_terms_expand(const struct search_index *index, struct search_expansi
         }
         bytes = bytes % STEP_BYTES + sizeof(*term) + term->len;
         enum fuzzy_result result = test(e, start, &fuzzy, search_term_text(term));
+        if (result == FUZZY_MATCH && e->user && term->len) {
+            if (!search_term_count_readable(index, term, e->user, 1, &e->readable, budget)) {
+                buf_append_slice(&e->resume_at, search_term_text(term));
+                break;
+            }
+            if (e->readable.documents == 0) result = FUZZY_MISS;
+            bytes += term->postings.count;
+        }
+        e->readable = (struct search_term_count){0};
         if (result == FUZZY_END || (result == FUZZY_MATCH && term->visible_count && !visit(arg, term))) break;
         if (result == FUZZY_SKIP)
             at = search_dictionary_seek(d, e->dictionary, buf_slice(&fuzzy.skip_to));

@@ -6,6 +6,8 @@
 #include "server/search/index/dictionary.h"
 #include "server/search/index/index.h"
 
+struct acl_user;
+
 /* NULL: absent. Texts and patterns must be folded already. */
 const struct search_term *search_terms_find(const struct search_index *index, int dictionary,
                                             struct slice text);
@@ -18,6 +20,15 @@ enum search_pattern {
     SEARCH_PATTERN_FUZZY,    /* within a Levenshtein distance */
 };
 
+/* Counts the documents of a term that a user may read, in slices. Zero-initialised is the start. */
+struct search_term_count {
+    uint32_t next_document, documents;
+};
+/* Stops at `enough` documents. False: the budget (NULL: unlimited) is spent. `term` may be NULL. */
+bool search_term_count_readable(const struct search_index *index, const struct search_term *term,
+                                const struct acl_user *user, uint32_t enough, struct search_term_count *count,
+                                struct budget *budget);
+
 /* Set the first four members and zero the rest. It stays valid across writes. */
 struct search_expansion {
     int dictionary;
@@ -25,6 +36,8 @@ struct search_expansion {
     struct slice pattern; /* borrowed */
     unsigned distance;    /* at most 4 */
     struct buf resume_at;
+    const struct acl_user *user;       /* if set, only terms of keys that it may read exist */
+    struct search_term_count readable; /* of the term `resume_at` */
 };
 /* False stops the expansion. */
 typedef bool search_term_visit(void *arg, const struct search_term *term);

@@ -88,8 +88,10 @@ static bool add_expansion(void *arg, const struct search_term *found) {
 bool search_query_expand_patterns(struct search_query *query, struct budget *budget) {
     while (query->patterns.count && !search_query_has_failed(query)) {
         struct search_node *node = query->patterns.items[query->patterns.count - 1];
-        query->expansion = (struct search_expansion){node->dictionary, node->group.pattern, node->text,
-                                                     node->group.distance, query->expansion.resume_at};
+        query->expansion.dictionary = node->dictionary;
+        query->expansion.kind = node->group.pattern;
+        query->expansion.pattern = node->text;
+        query->expansion.distance = node->group.distance;
         struct expander e = {.query = query, .parent = node};
         if (!search_terms_expand(query->index, &query->expansion, budget, add_expansion, &e)) return false;
         if (--query->patterns.count && !budget_allows(budget)) return false;

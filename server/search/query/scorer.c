@@ -7,8 +7,7 @@
  *      count    documents
  *      count    their total length
  *      string   for each term: a string of its node's id and its text's hash, and the count of its documents
- *
- * Any user can ask a shard for them, so they must not spell out the terms of a pattern. */
+ */
 #include "server/search/query/scorer.h"
 #include "common/search/containers.h"
 #include "common/search/wire.h"
@@ -76,6 +75,28 @@ bool search_scorer_init(struct search_scorer *scorer, struct search_query *query
 }
 
 /* --- statistics --- */
+
+static void list_term(void *arg, struct search_node *node) {
+    struct search_scorer *scorer = arg;
+    if (has_idf(node) && node->estimate)
+        *SEARCH_APPEND(&scorer->query->arena, scorer->uncounted.items, scorer->uncounted.count) = node;
+}
+
+bool search_scorer_restrict(struct search_scorer *scorer, const struct acl_user *user,
+                            struct budget *budget) {
+    const struct search_index *index = scorer->query->index;
+    if (scorer->needs_statistics && !scorer->uncounted.items)
+        search_node_each_scored(scorer->query->root, list_term, scorer);
+    while (scorer->uncounted.count) {
+        struct search_node *node = scorer->uncounted.items[scorer->uncounted.count - 1];
+        const struct search_term *term = search_terms_find(index, node->dictionary, node->text);
+        if (!search_term_count_readable(index, term, user, UINT32_MAX, &scorer->count, budget)) return false;
+        node->estimate = scorer->count.documents;
+        scorer->count = (struct search_term_count){0};
+        if (--scorer->uncounted.count && !budget_allows(budget)) return false;
+    }
+    return true;
+}
 
 struct statistics {
     const struct search_scorer *scorer;

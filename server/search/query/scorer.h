@@ -18,6 +18,10 @@ struct search_scorer {
     bool needs_statistics; /* the same on all shards */
     double average_length;
 
+    /* For search_scorer_restrict: */
+    struct search_nodes uncounted;
+    struct search_term_count count; /* of the last of them */
+
     /* Of the current match: */
     const struct search_document *document;
     double length_factor;
@@ -26,6 +30,10 @@ struct search_scorer {
 
 /* After parsing. Without `shows_scores`, only their order matters. False: see the error of the query. */
 bool search_scorer_init(struct search_scorer *scorer, struct search_query *query, bool shows_scores);
+
+/* After search_matcher_plan, for a user who may read only some documents: counts each term in those alone, so
+ * that scores tell nothing about the words of the others. False: the budget is spent. */
+bool search_scorer_restrict(struct search_scorer *scorer, const struct acl_user *user, struct budget *budget);
 
 /* These two follow search_matcher_plan. `statistics` are those that all shards have appended, or empty for
  * this server's own. */

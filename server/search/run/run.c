@@ -38,6 +38,15 @@ static int64_t elapsed_us(const struct search_run *run) {
     return (int64_t)((double)(clock_cycles() - run->began_cycles) / clock_cycles_per_us());
 }
 
+/* NULL if the caller may read all keys that the index can have. */
+static const struct acl_user *restricted_user(const struct call *call, const struct search_schema *schema) {
+    const struct acl_user *user = call->session->user;
+    if (rights_read_all_keys(user)) return NULL;
+    for (uint32_t i = 0; i < schema->prefix_count; i++)
+        if (!rights_cover_prefix(user, call->db->number, schema->prefixes[i], false)) return user;
+    return NULL;
+}
+
 /* --- parsing --- */
 
 static struct search_definition *find_index(struct search_run *run, const struct call *call) {
@@ -110,10 +119,12 @@ static void parse(struct search_run *run, const struct call *call, struct search
 /* --- the phases; each returns the next one, or itself when the budget is spent --- */
 
 static enum search_run_phase expand(struct search_attempt *a, const struct call *call,
-                                    struct budget *budget) {
+                                    const struct acl_user *user, struct budget *budget) {
     if (a->vocabulary) return search_vocabulary_step(a->vocabulary, call, budget) ? RUN_DONE : RUN_EXPAND;
-    for (size_t i = 0; i < a->scan_count; i++)
+    for (size_t i = 0; i < a->scan_count; i++) {
+        a->scans[i].query.expansion.user = user;
         if (!search_query_expand_patterns(&a->scans[i].query, budget)) return RUN_EXPAND;
+    }
     return RUN_PLAN;
 }
 
@@ -121,12 +132,18 @@ static bool lacks_statistics(const struct search_run *run) {
     return run->is_partial && !run->statistics.len && run->attempt.scans[0].scorer.needs_statistics;
 }
 
-static enum search_run_phase plan(struct search_run *run) {
-    struct search_attempt *a = &run->attempt;
+static enum search_run_phase plan(struct search_attempt *a) {
     for (size_t i = 0; i < a->scan_count; i++) {
         a->scans[i].pipeline = a->pipeline;
         search_scan_plan(&a->scans[i]);
     }
+    return RUN_STATISTICS;
+}
+
+static enum search_run_phase gather_statistics(struct search_run *run, const struct acl_user *user,
+                                               struct budget *budget) {
+    struct search_attempt *a = &run->attempt;
+    if (user && !search_scorer_restrict(&a->scans[0].scorer, user, budget)) return RUN_STATISTICS;
     if (lacks_statistics(run)) return RUN_DONE;
     search_scorer_prepare(&a->scans[0].scorer, run->statistics, rng_next(&run->catalog->ks->rng));
     return RUN_SCAN;
@@ -136,7 +153,7 @@ static enum search_run_phase scan(struct search_attempt *a, const struct acl_use
                                   struct budget *budget) {
     search_source_begin_slice(&a->source);
     for (size_t i = 0; i < a->scan_count; i++) {
-        a->scans[i].user = rights_read_all_keys(user) ? NULL : user;
+        a->scans[i].user = user;
         if (!search_scan_step(&a->scans[i], budget)) return RUN_SCAN;
     }
     return RUN_DRAIN;
@@ -154,6 +171,7 @@ static enum search_run_phase drain(struct search_attempt *a, struct budget *budg
 static void run_phases(struct search_run *run, const struct call *call, struct search_definition *definition,
                        struct budget *budget) {
     struct search_attempt *a = &run->attempt;
+    const struct acl_user *user = restricted_user(call, definition->schema);
     if (a->phase != RUN_PARSE &&
         (a->definition_id != definition->id || a->generation != definition->index->generation)) {
         end_attempt(a);
@@ -167,9 +185,10 @@ static void run_phases(struct search_run *run, const struct call *call, struct s
             parse(run, call, definition);
             a->phase = RUN_EXPAND;
             break;
-        case RUN_EXPAND: a->phase = expand(a, call, budget); break;
-        case RUN_PLAN: a->phase = plan(run); break;
-        case RUN_SCAN: a->phase = scan(a, call->session->user, budget); break;
+        case RUN_EXPAND: a->phase = expand(a, call, user, budget); break;
+        case RUN_PLAN: a->phase = plan(a); break;
+        case RUN_STATISTICS: a->phase = gather_statistics(run, user, budget); break;
+        case RUN_SCAN: a->phase = scan(a, user, budget); break;
         case RUN_DRAIN: a->phase = drain(a, budget); break;
         case RUN_DONE: return;
         }
@@ -200,7 +219,7 @@ static void reply_profile(const struct search_run *run, struct resp_writer *out)
     resp_simple(out, "Total profile time");
     resp_double(out, (double)elapsed_us(run) / 1000);
     reply_time(out, "Parsing time", cycles[RUN_PARSE]);
-    reply_time(out, "Pipeline creation time", cycles[RUN_EXPAND] + cycles[RUN_PLAN]);
+    reply_time(out, "Pipeline creation time", cycles[RUN_EXPAND] + cycles[RUN_PLAN] + cycles[RUN_STATISTICS]);
     resp_simple(out, "Slices");
     resp_int(out, (int64_t)run->slices);
     resp_simple(out, "Warning");
@@ -272,15 +291,6 @@ static bool meets_lock(struct search_run *run, const struct search_definition *d
     return false;
 }
 
-/* A profile shows terms and counts of all documents. */
-static void check_profile_rights(struct search_run *run, const struct call *call,
-                                 const struct search_schema *schema) {
-    for (uint32_t i = 0; i < schema->prefix_count && !run->error.len; i++)
-        if (!rights_cover_prefix(call->session->user, call->db->number, schema->prefixes[i], false))
-            search_refuse(&run->error,
-                          "NOPERM FT.PROFILE needs the right to read all keys with the index's prefixes");
-}
-
 static void check_time(struct search_run *run, const struct search_index *index, bool is_locked) {
     int64_t limit_ms =
         run->request->timeout_ms >= 0 ? run->request->timeout_ms : run->catalog->options.timeout_ms;
@@ -302,7 +312,10 @@ enum search_run_status search_run_step(struct search_run *run, struct call *call
         run->began_cycles = clock_cycles();
         if (definition && !run->statistics.len) search_catalog_note_use(run->catalog, definition);
     }
-    if (definition && run->profile) check_profile_rights(run, call, definition->schema);
+    /* A profile shows counts of all documents. */
+    if (definition && run->profile && restricted_user(call, definition->schema))
+        search_refuse(&run->error,
+                      "NOPERM FT.PROFILE needs the right to read all keys with the index's prefixes");
     if (!run->error.len && definition) {
         struct budget budget = budget_for(run->catalog->measured, SLICE_US);
         bool is_locked = meets_lock(run, definition);

@@ -7,7 +7,7 @@
 #include "server/keyspace/request/call.h"
 #include "server/search/run/scan.h"
 
-enum search_run_phase { RUN_PARSE, RUN_EXPAND, RUN_PLAN, RUN_SCAN, RUN_DRAIN, RUN_DONE };
+enum search_run_phase { RUN_PARSE, RUN_EXPAND, RUN_PLAN, RUN_STATISTICS, RUN_SCAN, RUN_DRAIN, RUN_DONE };
 
 /* Set the first six members and zero the rest. */
 struct search_run {

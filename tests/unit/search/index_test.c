@@ -308,7 +308,7 @@ static void expansions_resume_across_writes(void **state) {
     fill(&f, 1000);
     int pauses = 0;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-        struct search_expansion e = {FIELD_TAGS, cases[i].kind, slice_of(cases[i].pattern), 1, {0}};
+        struct search_expansion e = {FIELD_TAGS, cases[i].kind, slice_of(cases[i].pattern), .distance = 1};
         struct buf found = {0}, wanted = {0};
         for (; !search_terms_expand(f.index, &e, &(struct budget){0}, append_term, &found); pauses++)
             engine_run(&f.engine, pauses % 2 ? "DEL k" : "HSET k tags a,b,c");
