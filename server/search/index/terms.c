@@ -6,8 +6,10 @@
 #include "server/ds/fuzzy.h"
 #include "server/search/index/contents.h"
 
-#define STEP_BYTES    4096 /* of terms, each with its header, between two looks at the budget */
-#define STEP_POSTINGS 256
+#define STEP_BYTES              4096 /* of terms, each with its header, between two looks at the budget */
+#define WILDCARD_STEPS_MAX      (1 << 18) /* for one term, besides those for each of its bytes */
+#define WILDCARD_STEPS_PER_BYTE 4
+#define STEP_POSTINGS           256
 
 const struct search_term *search_terms_find(const struct search_index *index, int dictionary,
                                             struct slice text) {
@@ -40,10 +42,15 @@ static bool next_character_matches(struct slice *pattern, struct slice *text) {
     return wanted == '?' || wanted == found;
 }
 
-/* After a mismatch, only the last star takes another character. */
-static bool wildcard_matches(struct slice pattern, struct slice text) {
+static size_t steps_max(struct slice text) {
+    return WILDCARD_STEPS_MAX + WILDCARD_STEPS_PER_BYTE * text.len;
+}
+
+/* After a mismatch, only the last star takes another character. Also true once *steps is past the limit. */
+static bool wildcard_matches(struct slice pattern, struct slice text, size_t *steps) {
+    size_t limit = steps_max(text);
     struct slice star_pattern = {0}, star_text = {0};
-    while (pattern.len || text.len) {
+    while ((pattern.len || text.len) && ++*steps <= limit) {
         if (pattern.len && pattern.ptr[0] == '*') {
             unicode_next(&pattern);
             if (pattern.len == 0) return true;
@@ -71,7 +78,7 @@ static struct slice literal_start(const struct search_expansion *e) {
 }
 
 static enum fuzzy_result test(const struct search_expansion *e, struct slice start, struct fuzzy *fuzzy,
-                              struct slice text) {
+                              struct slice text, size_t *steps) {
     struct slice pattern = e->pattern;
     if (text.len < start.len || !slice_eq_short((struct slice){text.ptr, start.len}, start)) return FUZZY_END;
     bool matches = true;
@@ -84,7 +91,7 @@ static enum fuzzy_result test(const struct search_expansion *e, struct slice sta
     case SEARCH_PATTERN_INFIX:
         matches = pattern.len == 0 || memmem(text.ptr, text.len, pattern.ptr, pattern.len);
         break;
-    case SEARCH_PATTERN_WILDCARD: matches = wildcard_matches(pattern, text); break;
+    case SEARCH_PATTERN_WILDCARD: matches = wildcard_matches(pattern, text, steps); break;
     case SEARCH_PATTERN_FUZZY: return fuzzy_test(fuzzy, text);
     }
     return matches ? FUZZY_MATCH : FUZZY_MISS;
@@ -110,8 +117,9 @@ bool search_terms_expand(const struct search_index *index, struct search_expansi
             buf_append_slice(&e->resume_at, search_term_text(term)); /* not the first term, so not empty */
             break;
         }
-        bytes = bytes % STEP_BYTES + sizeof(*term) + term->len;
-        enum fuzzy_result result = test(e, start, &fuzzy, search_term_text(term));
+        size_t steps = 0;
+        enum fuzzy_result result = test(e, start, &fuzzy, search_term_text(term), &steps);
+        bytes = bytes % STEP_BYTES + sizeof(*term) + term->len + steps;
         if (result == FUZZY_MATCH && e->user && term->len) {
             if (!search_term_count_readable(index, term, e->user, 1, &e->readable, budget)) {
                 buf_append_slice(&e->resume_at, search_term_text(term));
@@ -121,7 +129,9 @@ bool search_terms_expand(const struct search_index *index, struct search_expansi
             bytes += term->postings.count;
         }
         e->readable = (struct search_term_count){0};
-        if (result == FUZZY_END || (result == FUZZY_MATCH && term->visible_count && !visit(arg, term))) break;
+        bool is_found = result == FUZZY_MATCH && term->visible_count;
+        e->has_given_up = is_found && steps > steps_max(search_term_text(term));
+        if (result == FUZZY_END || e->has_given_up || (is_found && !visit(arg, term))) break;
         if (result == FUZZY_SKIP)
             at = search_dictionary_seek(d, e->dictionary, buf_slice(&fuzzy.skip_to));
         else

@@ -38,6 +38,7 @@ struct search_expansion {
     struct buf resume_at;
     const struct acl_user *user;       /* if set, only terms of keys that it may read exist */
     struct search_term_count readable; /* of the term `resume_at` */
+    bool has_given_up;                 /* it has ended at a term that takes a wildcard too many comparisons */
 };
 /* False stops the expansion. */
 typedef bool search_term_visit(void *arg, const struct search_term *term);

@@ -94,6 +94,9 @@ bool search_query_expand_patterns(struct search_query *query, struct budget *bud
         query->expansion.distance = node->group.distance;
         struct expander e = {.query = query, .parent = node};
         if (!search_terms_expand(query->index, &query->expansion, budget, add_expansion, &e)) return false;
+        if (query->expansion.has_given_up)
+            search_refuse(query->error, "The pattern `%.*s` exceeds the limit of comparisons with one word",
+                          SEARCH_QUOTED(node->text));
         if (--query->patterns.count && !budget_allows(budget)) return false;
     }
     return true;

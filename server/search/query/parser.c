@@ -65,13 +65,15 @@ static struct search_node *join(struct search_parser *p, enum search_node_kind k
                                 struct search_node *right) {
     if (!left || !right) return left ? left : right;
     bool extends_left = can_extend(p, left, kind);
-    struct search_node *group = extends_left ? left : syntax_wrap(p, kind, left);
-    if (extends_left || p->query->dialect == 1 || !can_extend(p, right, kind)) {
-        search_node_add(p->query, group, right);
-        return group;
+    if (!extends_left && p->query->dialect > 1 && can_extend(p, right, kind)) {
+        search_node_add(p->query, right, left);
+        memmove(right->children + 1, right->children,
+                (right->child_count - 1) * sizeof(struct search_node *));
+        right->children[0] = left;
+        return right;
     }
-    for (uint32_t i = 0; i < right->child_count; i++)
-        search_node_add(p->query, group, right->children[i]);
+    struct search_node *group = extends_left ? left : syntax_wrap(p, kind, left);
+    search_node_add(p->query, group, right);
     return group;
 }
 
