@@ -140,6 +140,15 @@ def test_skipinitialscan_is_refused_unless_it_comes_from_redis(sandbox, redis8_w
         assert replica.run("FT.SEARCH", "i", "couch", "NOCONTENT") == [1, "k"]
 
 
+def test_redis_finds_each_alias_at_its_index(sandbox, redis8_with):
+    redis8_with("FT.CREATE")
+    torc, aliases = sandbox.server("--dir", sandbox.folder), {"a": "z", "b": "x", "c": "z", "d": "x"}
+    replies(torc.connect(), [*(("FT.CREATE", name, "SCHEMA", "t", "TAG") for name in "xyz"),
+                             *(("FT.ALIASADD", *pair) for pair in aliases.items()), ("SAVE",)])
+    redis = redis8_with("FT.CREATE", *on_file(sandbox, sandbox.folder / "dump.rdb"))
+    assert {alias: redis.run("FT.INFO", alias)[1] for alias in aliases} == aliases
+
+
 def test_redis_loads_a_base_of_commands(sandbox, redis8_with):
     redis8_with("FT.CREATE")  # skips the test; without the module, Redis would not start on this file
     options = ("--appendonly", "yes", "--dir", sandbox.folder)

@@ -26,3 +26,22 @@ def test_nested_brackets_do_not_copy_their_words(c):
     c.run("HSET", "k", "t", "oak desk")
     c.run("CONFIG", "SET", "search-max-query-memory", "20mb")
     assert c.run("FT.SEARCH", "i", "desk (" * 250 + "oak " * 30_000 + "de*" + ")" * 250, "VERBATIM", "NOCONTENT") == [1, b"k"]
+
+
+def test_a_word_reads_only_its_own_groups_of_synonyms(c):
+    c.run("HSET", "k", "t", "couch")
+    c.run("FT.SYNUPDATE", "i", "large", *range(40_000))
+    for group in range(20):
+        c.run("FT.SYNUPDATE", "i", group, "sofa", "couch")
+    assert c.run("FT.SEARCH", "i", "sofa " * 1500, "NOCONTENT") == [1, b"k"]
+    with pytest.raises(ReplyError, match="limit of 65536 synonyms"):
+        c.run("FT.SEARCH", "i", "sofa " * 2000)
+
+
+def test_a_spell_check_reads_dictionaries_in_slices(c):
+    words = [b"word%05d" % i for i in range(100_000)]
+    c.run("FT.DICTADD", "d", *words)
+    check = ("FT.SPELLCHECK", "i", "word99999 wordx1234", "TERMS", "EXCLUDE", "d", "TERMS", "INCLUDE", "d")
+    before = int(c.info("eventloop_cycles"))
+    assert c.run(*check) == [[b"TERM", b"wordx1234", [[b"0", word] for word in words[1234::10_000]]]]
+    assert int(c.info("eventloop_cycles")) - before > 4

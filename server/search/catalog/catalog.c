@@ -7,6 +7,7 @@
 #include "server/keyspace/databases.h"
 #include "server/search/index/index.h"
 #include "server/search/schema/words.h"
+#include <stdlib.h>
 
 #define SLICE_US            500
 #define SMALL_DATABASE_KEYS 256
@@ -65,33 +66,64 @@ static struct search_item pattern_of(const struct search_definition *d, enum sea
     return (struct search_item){d->db, kind, .name = d->schema->name};
 }
 
-void search_catalog_synonyms(const struct search_definition *d, struct slice term, search_word_visitor *visit,
-                             void *arg) {
-    struct search_item pattern = pattern_of(d, SEARCH_ITEM_SYNONYM);
-    struct search_item_range all = search_items_select(&d->catalog->items, pattern);
-    if (all.count == 0 || term.len == 0) return;
-    pattern.term = term;
-    struct search_item_range own = search_items_select(&d->catalog->items, pattern);
-    const struct search_items groups = {.list = (struct search_item **)own.list, .count = own.count};
-    struct slice last = term;
-    for (size_t i = 0; own.count && i < all.count; i++) {
-        const struct search_item *other = all.list[i];
-        pattern.group = other->group;
-        if (!search_items_find(&groups, pattern) || slice_eq(other->term, term) ||
-            slice_eq(other->term, last))
-            continue;
-        last = other->term;
-        visit(arg, last);
+static uint32_t *chain_of(const struct search_catalog *c, const struct search_item *synonym) {
+    uint64_t hash =
+        31 * hash_slice(&c->ks->secret, synonym->name) + hash_slice(&c->ks->secret, synonym->group);
+    return &c->group_chains[(hash + (uint64_t)synonym->db) % c->items.count];
+}
+
+static void chain_groups(struct search_catalog *c) {
+    c->group_chains = mem_zalloc(2 * c->items.count * sizeof(*c->group_chains));
+    for (uint32_t i = 0; i < c->items.count; i++) {
+        if (c->items.list[i]->kind != SEARCH_ITEM_SYNONYM) continue;
+        uint32_t *head = chain_of(c, c->items.list[i]);
+        c->group_chains[c->items.count + i] = *head;
+        *head = i + 1;
     }
 }
 
-bool search_catalog_dictionary(const struct search_catalog *c, struct slice name, search_word_visitor *visit,
-                               void *arg) {
-    struct search_item_range words =
-        search_items_select(&c->items, (struct search_item){0, SEARCH_ITEM_WORD, .name = name});
-    for (size_t i = 0; i < words.count; i++)
-        visit(arg, words.list[i]->term);
-    return words.count > 0;
+/* Appends the other terms of the synonym's group, as slices. */
+static void append_group(const struct search_catalog *c, const struct search_item *own, struct buf *terms) {
+    for (uint32_t at = *chain_of(c, own); at; at = c->group_chains[c->items.count + at - 1]) {
+        const struct search_item *other = c->items.list[at - 1];
+        if (other != own && other->db == own->db && slice_eq(other->group, own->group) &&
+            slice_eq(other->name, own->name))
+            buf_append(terms, &other->term, sizeof(other->term));
+    }
+}
+
+static int compare_terms(const void *a, const void *b) {
+    return slice_cmp(*(const struct slice *)a, *(const struct slice *)b);
+}
+
+size_t search_catalog_synonyms(const struct search_definition *d, struct slice term,
+                               search_word_visitor *visit, void *arg) {
+    struct search_catalog *c = d->catalog;
+    struct search_item pattern = pattern_of(d, SEARCH_ITEM_SYNONYM);
+    pattern.term = term;
+    struct search_item_range own = search_items_select(&c->items, pattern);
+    if (own.count == 0 || term.len == 0) return 0;
+    if (c->group_chains == NULL) chain_groups(c);
+    struct buf found = {0};
+    for (size_t i = 0; i < own.count; i++)
+        append_group(c, own.list[i], &found);
+    struct slice *terms = (void *)found.ptr;
+    size_t count = found.len / sizeof(*terms);
+    if (count) qsort(terms, count, sizeof(*terms), compare_terms);
+    for (size_t i = 0; i < count; i++)
+        if (i == 0 || !slice_eq(terms[i], terms[i - 1])) visit(arg, terms[i]);
+    buf_deinit(&found);
+    return own.count + count;
+}
+
+struct search_item_range search_catalog_dictionary(const struct search_catalog *c, struct slice name,
+                                                   struct slice from) {
+    struct search_item pattern = {0, SEARCH_ITEM_WORD, .name = name};
+    struct search_item_range all = search_items_select(&c->items, pattern);
+    pattern.term = from;
+    struct search_item_range rest = search_items_select(&c->items, pattern);
+    if (rest.list) rest.count = all.count - (size_t)(rest.list - all.list);
+    return rest;
 }
 
 /* --- dumps and digests --- */
@@ -134,6 +166,8 @@ bool search_catalog_is_behind(struct search_catalog *c, struct slice dump) {
 
 void search_catalog_changed(struct search_catalog *c) {
     buf_deinit(&c->dump);
+    mem_free(c->group_chains);
+    c->group_chains = NULL;
     for (size_t i = 0; i < c->count; i++)
         c->definitions[i]->digest = 0;
 }

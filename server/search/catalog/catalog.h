@@ -53,6 +53,9 @@ struct search_catalog {
     int64_t purge_blocked_ms; /* when one last could not go on; it rests for that millisecond */
     struct buf dump;          /* empty: not computed */
     uint64_t digest;
+    /* A hash table of the synonyms by group: as many heads as items, then a link for each item. They hold a
+     * position among the items plus one, or 0. NULL: not computed. */
+    uint32_t *group_chains;
 };
 
 void search_catalog_deinit(struct search_catalog *catalog);
@@ -70,12 +73,13 @@ struct budget search_catalog_budget(const struct search_catalog *catalog);
 bool search_catalog_prepare(struct search_definition *definition);
 
 typedef void search_word_visitor(void *arg, struct slice word);
-/* Visits the other terms of each synonym group that has `term`. Terms are case-folded. */
-void search_catalog_synonyms(const struct search_definition *definition, struct slice term,
-                             search_word_visitor *visit, void *arg);
-/* Visits the words in order. False: there is no such dictionary. */
-bool search_catalog_dictionary(const struct search_catalog *catalog, struct slice name,
+/* Visits the other terms of each synonym group that has `term`. Terms are case-folded. Returns the number of
+ * items that it has read. */
+size_t search_catalog_synonyms(const struct search_definition *definition, struct slice term,
                                search_word_visitor *visit, void *arg);
+/* The words of a dictionary in order, from the first that is not below `from`. */
+struct search_item_range search_catalog_dictionary(const struct search_catalog *catalog, struct slice name,
+                                                   struct slice from);
 
 /* The version and all definitions, as _FT.SYNC takes them. Equal catalogs have equal dumps. Both are cached
  * until the next change. */

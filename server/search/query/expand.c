@@ -8,6 +8,7 @@ struct expander {
     struct search_query *query;
     struct search_node *parent;
     search_field_mask stemmed_fields;
+    size_t synonyms; /* that were read, with repetitions */
 };
 
 static struct search_node *add_term(struct expander *e, int dictionary, struct slice text) {
@@ -29,7 +30,9 @@ static struct search_node *expand_word(struct expander *e, struct search_node *w
     struct search_query *query = e->query;
     e->parent = search_node_create(query, SEARCH_NODE_OR, word->fields);
     search_node_add(query, e->parent, word);
-    search_catalog_synonyms(query->definition, word->text, add_synonym, e);
+    e->synonyms += search_catalog_synonyms(query->definition, word->text, add_synonym, e);
+    if (e->synonyms > SEARCH_QUERY_NODES_MAX)
+        search_refuse(query->error, "The query exceeds the limit of %d synonyms", SEARCH_QUERY_NODES_MAX);
     search_field_mask fields = word->fields & e->stemmed_fields;
     if (fields) {
         if (word->fields == SEARCH_ALL_FIELDS) fields = SEARCH_ALL_FIELDS;

@@ -14,9 +14,10 @@
 #include "common/search/spelling.h"
 #include "server/ds/fuzzy.h"
 
-#define DICTIONARIES_MAX   16
-#define SPELLING_BYTES_MAX (1 << 20) /* of a part, which is sorted in one step */
-#define POSTINGS_PER_STEP  256
+#define DICTIONARIES_MAX    16
+#define SPELLING_BYTES_MAX  (1 << 20) /* of a part, which is sorted in one step */
+#define WORD_BYTES_PER_STEP 1024
+#define POSTINGS_PER_STEP   256
 
 struct options {
     int64_t distance;
@@ -39,6 +40,10 @@ struct search_vocabulary {
     bool is_counting;
     struct buf counted; /* the term whose postings are being read */
     uint32_t next_document, documents;
+
+    bool is_expanded;     /* in the index; the dictionaries follow */
+    size_t dictionary;    /* the current one, among the TERMS options */
+    struct buf next_word; /* of that dictionary */
 
     struct resp_writer tags;
     size_t tag_count;
@@ -97,6 +102,8 @@ static void begin_expansion(struct search_vocabulary *v, struct search_expansion
     search_expansion_deinit(&v->query->expansion);
     v->query->expansion = expansion;
     v->fields = fields;
+    v->is_expanded = false;
+    v->dictionary = 0;
 }
 
 static void add_to_part(struct search_vocabulary *v, enum search_spelling_kind kind, struct slice text,
@@ -160,30 +167,30 @@ static void count_step(struct search_vocabulary *v) {
 
 /* --- the dictionaries of FT.DICTADD --- */
 
-struct lookup {
-    struct search_vocabulary *vocabulary;
+/* Repeats the expansion in some words of the current dictionary. */
+static void dictionary_step(struct search_vocabulary *v, const struct call *call) {
+    const struct slice *terms = call->argv + v->options.terms_at[v->dictionary];
+    struct search_item_range words = {0};
+    if (!v->is_known && slice_is(terms[1], v->stage == STAGE_WORD ? "EXCLUDE" : "INCLUDE"))
+        words = search_catalog_dictionary(v->catalog, terms[2], buf_slice(&v->next_word));
     struct fuzzy fuzzy;
-    struct buf folded;
-};
-
-static void visit_dictionary_word(void *arg, struct slice word) {
-    struct lookup *l = arg;
-    buf_clear(&l->folded);
-    unicode_append_lower(&l->folded, word);
-    if (fuzzy_test(&l->fuzzy, buf_slice(&l->folded)) == FUZZY_MATCH) add_term(l->vocabulary, word, 0);
-}
-
-/* Repeats the expansion in the dictionaries with that keyword. */
-static void search_dictionaries(struct search_vocabulary *v, const struct call *call, const char *keyword) {
-    struct lookup l = {.vocabulary = v};
-    fuzzy_init(&l.fuzzy, v->query->expansion.pattern, v->query->expansion.distance, false);
-    for (size_t i = 0; i < v->options.terms_count; i++) {
-        const struct slice *terms = call->argv + v->options.terms_at[i];
-        if (slice_is(terms[1], keyword))
-            search_catalog_dictionary(v->catalog, terms[2], visit_dictionary_word, &l);
+    struct buf folded = {0};
+    size_t at = 0;
+    fuzzy_init(&fuzzy, v->query->expansion.pattern, v->query->expansion.distance, false);
+    for (size_t bytes = 0; at < words.count && bytes < WORD_BYTES_PER_STEP; at++) {
+        struct slice word = words.list[at]->term;
+        bytes += word.len;
+        buf_clear(&folded);
+        unicode_append_lower(&folded, word);
+        if (fuzzy_test(&fuzzy, buf_slice(&folded)) == FUZZY_MATCH) add_term(v, word, 0);
     }
-    fuzzy_deinit(&l.fuzzy);
-    buf_deinit(&l.folded);
+    fuzzy_deinit(&fuzzy);
+    buf_deinit(&folded);
+    buf_clear(&v->next_word);
+    if (at < words.count)
+        buf_append_slice(&v->next_word, words.list[at]->term);
+    else
+        v->dictionary++;
 }
 
 /* --- stages --- */
@@ -200,13 +207,12 @@ static void begin_word(struct search_vocabulary *v, uint32_t word) {
                         SEARCH_ALL_FIELDS);
 }
 
-static void end_expansion(struct search_vocabulary *v, const struct call *call) {
+static void end_expansion(struct search_vocabulary *v) {
     if (v->stage == STAGE_TAGS) {
         v->is_done = true;
         return;
     }
     const struct search_node *word = v->words.items[v->word];
-    if (!v->is_known) search_dictionaries(v, call, v->stage == STAGE_WORD ? "EXCLUDE" : "INCLUDE");
     if (v->stage == STAGE_WORD) add_to_part(v, SEARCH_SPELLING_TERM, word->text, v->is_known);
     if (v->stage == STAGE_SIMILAR || v->is_known) {
         begin_word(v, v->word + 1);
@@ -225,9 +231,14 @@ bool search_vocabulary_step(struct search_vocabulary *v, const struct call *call
         if (!budget_allows(budget)) return false;
         if (v->is_counting)
             count_step(v);
-        else if (search_terms_expand(v->query->index, &v->query->expansion, budget, visit_term, v) &&
-                 !v->is_counting)
-            end_expansion(v, call);
+        else if (!v->is_expanded)
+            v->is_expanded =
+                search_terms_expand(v->query->index, &v->query->expansion, budget, visit_term, v) &&
+                !v->is_counting;
+        else if (v->dictionary < v->options.terms_count)
+            dictionary_step(v, call);
+        else
+            end_expansion(v);
     }
     return true;
 }
@@ -239,13 +250,11 @@ static void collect_words(struct search_vocabulary *v, struct search_node *node)
         collect_words(v, node->children[i]);
 }
 
-static void ignore_word(void *arg, struct slice word) {}
-
 static void begin_spelling(struct search_vocabulary *v, const struct call *call) {
     parse_options(call, &v->options, v->query->error);
     for (size_t i = 0; i < v->options.terms_count; i++) {
         struct slice name = call->argv[v->options.terms_at[i] + 2];
-        if (!search_catalog_dictionary(v->catalog, name, ignore_word, NULL))
+        if (!search_catalog_dictionary(v->catalog, name, SLICE("")).count)
             search_refuse(v->query->error, "Dict does not exist: %.*s", SEARCH_QUOTED(name));
     }
     add_to_part(v, SEARCH_SPELLING_DOCUMENTS, SLICE(""), v->query->index->documents->count);
@@ -279,6 +288,7 @@ void search_vocabulary_destroy(struct search_vocabulary **vocabulary) {
     if (v == NULL) return;
     resp_writer_deinit(&v->tags);
     buf_deinit(&v->counted);
+    buf_deinit(&v->next_word);
     buf_deinit(&v->part);
     mem_free(v);
     *vocabulary = NULL;

@@ -14,6 +14,7 @@
 #include "server/rdb/rdb_format.h"
 #include "server/search/schema/schema.h"
 #include "server/search/text/language.h"
+#include <stdlib.h>
 
 #define INDEXES      "ft_index0"
 #define DICTIONARIES "scdtype00"
@@ -128,15 +129,21 @@ static void put_synonyms(struct rdb_out *out, struct search_item_range synonyms)
     }
 }
 
-static void put_aliases(struct rdb_out *out, const struct search_items *items, struct slice index) {
-    struct search_item_range aliases =
-        search_items_select(items, (struct search_item){.kind = SEARCH_ITEM_ALIAS});
+static int by_index(const void *left, const void *right) {
+    const struct search_item *a = *(struct search_item *const *)left,
+                             *b = *(struct search_item *const *)right;
+    int order = slice_cmp(a->value, b->value);
+    return order ? order : slice_cmp(a->name, b->name);
+}
+
+/* Takes those of the index off `aliases`, which are sorted by_index. */
+static void put_aliases(struct rdb_out *out, struct search_item_range *aliases, struct slice index) {
     size_t count = 0;
-    for (size_t i = 0; i < aliases.count; i++)
-        count += slice_eq(aliases.list[i]->value, index);
+    while (count < aliases->count && slice_eq(aliases->list[count]->value, index))
+        count++;
     put_number(out, count);
-    for (size_t i = 0; count && i < aliases.count; i++)
-        if (slice_eq(aliases.list[i]->value, index)) put_name(out, aliases.list[i]->name);
+    for (; count; count--, aliases->count--)
+        put_name(out, (*aliases->list++)->name);
 }
 
 static void put_index(struct rdb_out *out, const struct search_items *items, const struct search_schema *s) {
@@ -163,7 +170,6 @@ static void put_index(struct rdb_out *out, const struct search_items *items, con
         rdb_put_module_string(out, s->stop_words[i]);
     if (synonyms.count) put_synonyms(out, synonyms);
     put_number(out, (uint64_t)(s->temporary_ms ? s->temporary_ms : NO_TIMEOUT));
-    put_aliases(out, items, s->name);
 }
 
 static void begin_record(struct rdb_out *out, const char *module, unsigned version, unsigned when,
@@ -178,14 +184,24 @@ static void put_indexes(struct rdb_out *out, const struct search_items *items) {
     struct search_item_range indexes =
         search_items_select(items, (struct search_item){.kind = SEARCH_ITEM_INDEX});
     if (indexes.count == 0) return;
+    struct search_item_range aliases =
+        search_items_select(items, (struct search_item){.kind = SEARCH_ITEM_ALIAS});
+    struct buf sorted = {0};
+    if (aliases.count) {
+        buf_append(&sorted, aliases.list, aliases.count * sizeof(struct search_item *));
+        qsort(sorted.ptr, aliases.count, sizeof(struct search_item *), by_index);
+        aliases.list = (void *)sorted.ptr;
+    }
     begin_record(out, INDEXES, VERSION_WRITTEN, BEFORE_KEYS, indexes.count);
     for (size_t i = 0; i < indexes.count; i++) {
         struct buf error = {0};
         const struct search_schema *schema = search_schema_restore(indexes.list[i]->value, NULL, 0, &error);
         must(schema);
         put_index(out, items, schema);
+        put_aliases(out, &aliases, schema->name);
         search_schema_release(&schema);
     }
+    buf_deinit(&sorted);
     rdb_put_length(out, RDB_ITEM_END);
 }
 
