@@ -45,3 +45,11 @@ def test_a_spell_check_reads_dictionaries_in_slices(c):
     before = int(c.info("eventloop_cycles"))
     assert c.run(*check) == [[b"TERM", b"wordx1234", [[b"0", word] for word in words[1234::10_000]]]]
     assert int(c.info("eventloop_cycles")) - before > 4
+
+
+def test_a_prefix_of_too_many_suggestions(c):
+    c.run("EVAL", "for i = 1, 201000 do redis.call('FT.SUGADD', KEYS[1], 's' .. i, i) end", 1, "s")
+    assert c.run("FT.SUGGET", "s", "s19", "MAX", 2) == [b"s19", b"s199999"]
+    for words in (["s"], ["sx", "FUZZY"]):
+        with pytest.raises(ReplyError, match="limit of 200000 suggestions"):
+            c.run("FT.SUGGET", "s", *words)

@@ -134,7 +134,7 @@ static void consider(void *arg, struct slice member, double unused) {
     if (s->best->len / sizeof(match) / 2 >= s->wanted) keep_best(s);
 }
 
-void suggestions_search(const struct entry *e, struct slice prefix, bool is_fuzzy, size_t count,
+bool suggestions_search(const struct entry *e, struct slice prefix, bool is_fuzzy, size_t count,
                         struct buf *best) {
     must(count > 0);
     struct buf folded = {0};
@@ -142,7 +142,8 @@ void suggestions_search(const struct entry *e, struct slice prefix, bool is_fuzz
     struct search s = {.prefix = buf_slice(&folded), .wanted = count, .best = best};
     fuzzy_init(&s.fuzzy, s.prefix, is_fuzzy, true);
     size_t rank = is_fuzzy ? 0 : zset_count_before(e, s.prefix, false);
-    while (rank < zset_count(e) && s.result != FUZZY_END) {
+    size_t read = 0;
+    for (; rank < zset_count(e) && s.result != FUZZY_END && read <= SUGGESTIONS_READ_MAX; read += BATCH) {
         zset_range(e, rank, BATCH, false, consider, &s);
         size_t skipped_to =
             s.result == FUZZY_SKIP ? zset_count_before(e, buf_slice(&s.fuzzy.skip_to), false) : 0;
@@ -151,4 +152,5 @@ void suggestions_search(const struct entry *e, struct slice prefix, bool is_fuzz
     keep_best(&s);
     fuzzy_deinit(&s.fuzzy);
     buf_deinit(&folded);
+    return rank >= zset_count(e) || s.result == FUZZY_END;
 }

@@ -7,6 +7,7 @@
 #include "server/value/value.h"
 
 #define SUGGESTION_CHARS_MAX 255
+#define SUGGESTIONS_READ_MAX 200000 /* by one search */
 
 struct suggestion {
     struct slice text;
@@ -28,8 +29,9 @@ struct entry *suggestions_put(struct entry *e, struct suggestion suggestion, con
 struct entry *suggestions_remove(struct entry *e, struct slice text);
 
 /* Fills the empty `best` with up to `count` struct suggestion, in descending order of their scores for this
- * prefix. With `is_fuzzy`, the prefix may have one wrong, missing or extra character. */
-void suggestions_search(const struct entry *e, struct slice prefix, bool is_fuzzy, size_t count,
+ * prefix. With `is_fuzzy`, the prefix may have one wrong, missing or extra character. False: it would read
+ * too many. */
+bool suggestions_search(const struct entry *e, struct slice prefix, bool is_fuzzy, size_t count,
                         struct buf *best);
 
 #endif

@@ -121,7 +121,13 @@ static void cmd_sugget(struct call *call) {
     const struct entry *e;
     if (!parse_get(call, &o) || !key_read_typed(call, 1, VALUE_SUGGESTIONS, &e)) return;
     struct buf found = {0};
-    if (e) suggestions_search(e, call->argv[2], o.fuzzy, (size_t)o.count, &found);
+    if (e && !suggestions_search(e, call->argv[2], o.fuzzy, (size_t)o.count, &found)) {
+        resp_errorf(call->reply,
+                    "ERR the prefix exceeds the limit of %d suggestions to compare. Use a longer one",
+                    SUGGESTIONS_READ_MAX);
+        buf_deinit(&found);
+        return;
+    }
     const struct suggestion *best = (const void *)found.ptr;
     size_t count = found.len / sizeof(*best);
     while (o.trims && count && best[0].score > 0 && best[count - 1].score < best[0].score / TRIM_FACTOR)
