@@ -9,7 +9,7 @@
 #include "server/vector/vector_index_int.h"
 #include <math.h>
 
-#define LINKED_AT_ONCE 16  /* vectors of one label; steps link the others */
+#define LINKED_AT_ONCE 16  /* vectors of one label; steps link or unlink the others */
 #define STEP_NODES     256 /* that are freed or passed over */
 
 struct vector_index *vector_index_create(const struct vector_index_conf *conf) {
@@ -17,7 +17,7 @@ struct vector_index *vector_index_create(const struct vector_index_conf *conf) {
     vector_store_init(&index->store, conf);
     segvec_init(&index->first_nodes, 2);
     list_init(&index->readers);
-    index->removed = GRAPH_NONE;
+    index->removed = index->abandoned = GRAPH_NONE;
     return index;
 }
 
@@ -53,9 +53,20 @@ static uint32_t pop_removed(struct vector_index *index) {
     return id;
 }
 
+/* Unlinking is slow, so only the first nodes of a label go at once. */
+static void discard_node(struct vector_index *index, uint32_t id) {
+    struct stored_vector *stored = stored_at(&index->store, id);
+    if (stored->position < LINKED_AT_ONCE || !graph_node(&index->store.graph, id)->is_linked) {
+        graph_remove(&index->store.graph, id);
+        return;
+    }
+    stored->next = index->abandoned;
+    index->abandoned = id;
+}
+
 static void free_removed(struct vector_index *index) {
     while (index->removed != GRAPH_NONE)
-        graph_remove(&index->store.graph, pop_removed(index));
+        discard_node(index, pop_removed(index));
 }
 
 void vector_index_remove(struct vector_index *index, uint32_t label) {
@@ -84,7 +95,7 @@ static uint32_t obtain_node(struct vector_index *index, const void *vector, bool
     if (index->removed != GRAPH_NONE) {
         uint32_t old = pop_removed(index);
         bool is_equal = graph_are_duplicates(graph, id, old);
-        graph_remove(graph, is_equal ? id : old);
+        discard_node(index, is_equal ? id : old);
         if (is_equal) return old;
     }
     index->store.given = vector;
@@ -166,7 +177,8 @@ bool vector_index_is_restoring(const struct vector_index *index) {
 }
 
 bool vector_index_has_work(const struct vector_index *index) {
-    return index->is_deferring || index->saved || vector_index_unlinked_count(index);
+    return index->is_deferring || index->saved || index->abandoned != GRAPH_NONE ||
+           vector_index_unlinked_count(index);
 }
 
 static void link_next(struct vector_index *index) {
@@ -180,10 +192,18 @@ static void link_next(struct vector_index *index) {
     }
 }
 
+static void remove_abandoned(struct vector_index *index) {
+    uint32_t id = index->abandoned;
+    index->abandoned = stored_at(&index->store, id)->next;
+    graph_remove(&index->store.graph, id);
+}
+
 void vector_index_step(struct vector_index *index, struct budget *budget) {
     index->is_deferring = false;
     while (vector_index_has_work(index)) {
-        if (!index->saved)
+        if (index->abandoned != GRAPH_NONE)
+            remove_abandoned(index);
+        else if (!index->saved)
             link_next(index);
         else if (saved_graph_restore_step(index->saved, &index->store))
             index->restored_count = index->store.graph.linked_count;

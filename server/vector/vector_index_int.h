@@ -20,6 +20,7 @@ struct vector_index {
     struct segvec first_nodes; /* by label: the id of its first node plus 1, or 0 */
     size_t count;              /* of nodes that have a label */
     uint32_t removed;          /* the first node of the label that was removed last, or GRAPH_NONE */
+    uint32_t abandoned;        /* the first node that waits for a step to remove it, or GRAPH_NONE */
     struct link readers;
     bool is_deferring;
     uint32_t link_cursor;      /* where to look for a node that is not linked */

@@ -41,10 +41,10 @@ def test_a_word_reads_only_its_own_groups_of_synonyms(c):
 def test_a_spell_check_reads_dictionaries_in_slices(c):
     words = [b"word%05d" % i for i in range(100_000)]
     c.run("FT.DICTADD", "d", *words)
-    check = ("FT.SPELLCHECK", "i", "word99999 wordx1234", "TERMS", "EXCLUDE", "d", "TERMS", "INCLUDE", "d")
+    check = ("FT.SPELLCHECK", "i", "word99999 wordx1234", "TERMS", "EXCLUDE", "d", *["TERMS", "INCLUDE", "d"] * 10)
     before = int(c.info("eventloop_cycles"))
     assert c.run(*check) == [[b"TERM", b"wordx1234", [[b"0", word] for word in words[1234::10_000]]]]
-    assert int(c.info("eventloop_cycles")) - before > 4
+    assert int(c.info("eventloop_cycles")) - before > 20
 
 
 def test_a_prefix_of_too_many_suggestions(c):
@@ -53,3 +53,24 @@ def test_a_prefix_of_too_many_suggestions(c):
     for words in (["s"], ["sx", "FUZZY"]):
         with pytest.raises(ReplyError, match="limit of 200000 suggestions"):
             c.run("FT.SUGGET", "s", *words)
+
+
+@pytest.mark.parametrize("replacement", [0, 1000], ids=["removed", "replaced"])
+def test_many_vectors_of_one_document_leave_the_graph_in_the_background(c, replacement):
+    def write(key, count):
+        c.run("JSON.SET", key, "$", json.dumps([[rng.random(), rng.random()] for _ in range(count)]))
+
+    rng = random.Random(1)
+    c.run(*"FT.CREATE v ON JSON SCHEMA $[*] AS v VECTOR HNSW 8 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2 EF_CONSTRUCTION 16".split())
+    write("large", 1000)
+    wait_until(lambda: not int(c.info("search_vectors_unlinked")), "the vectors are linked")
+    nearest = ("FT.SEARCH", "v", "*=>[KNN 5 @v $v]", "PARAMS", 2, "v", bytes(8), "LIMIT", 0, 0)
+    c.run("MULTI")
+    write("large", replacement)
+    write("small", 1)
+    c.run(*nearest)
+    c.run("INFO", "search")
+    *_, found, info = c.run("EXEC")
+    held = int(info.split(b"search_used_memory_indexes:")[1].split()[0])
+    wait_until(lambda: int(c.info("search_used_memory_indexes")) < held - 100_000, "the old vectors are freed")
+    assert c.run(*nearest) == found == [2 if replacement else 1]
