@@ -85,6 +85,8 @@ AR_LTO := $(if $(filter release,$(BUILD)),gcc-ar,ar)
 # These are linked statically if the system has them in that form. LIBS_FILE holds the resulting options.
 STATIC_LIBS := uring xxhash lz4 zstd luajit-5.1 stemmer utf8proc pcre2-8 $(if $(filter asan fuzz,$(BUILD)),,jemalloc)
 LIBS_FILE := $(OUT)/libs
+# It also has this option, if the linker and the C library support it. Plain relocations take 700 kB of resident memory.
+PACK_RELOCATIONS := -Wl,-z,pack-relative-relocs
 LIBS := -Wl,--as-needed @$(LIBS_FILE) -llzf -lssl -lcrypto -lm -lpthread -ldl
 
 # Debian 12 has llhttp as source only. Without that source, the system's library is linked.
@@ -170,7 +172,10 @@ $(LIBS_FILE): deps/packages $(FLAGS_FILE)
 	@for name in $(STATIC_LIBS); do \
 		echo 'int main(void) { return 0; }' | $(CC) $(PROBE_FLAGS) -x c - -l:lib$$name.a -o /dev/null 2>/dev/null && \
 			echo -l:lib$$name.a || echo -l$$name; \
-	done > $@.part && mv -f $@.part $@
+	done > $@.part
+	@printf '#include <features.h>\n#if __GLIBC_PREREQ(2, 36)\nint main(void) { return 0; }\n#endif\n' | \
+		$(CC) $(PROBE_FLAGS) -x c - $(PACK_RELOCATIONS) -Wl,--fatal-warnings -o /dev/null 2>/dev/null && \
+		echo $(PACK_RELOCATIONS) >> $@.part; mv -f $@.part $@
 
 $(OUT)/obj/%.o: %.c $(FLAGS_FILE) | $(GENERATED) $(LIBS_FILE)
 	@mkdir -p $(@D)
