@@ -19,6 +19,7 @@ void search_output_stage_init(struct search_output_stage *output);
 void search_output_reply(struct search_flow *flow, struct search_output_stage *output,
                          struct resp_writer *out, const struct search_cursor_client *client,
                          int64_t elapsed_us);
+/* The flow's record holds the header of the part. */
 void search_output_reply_part(struct search_flow *flow, struct resp_writer *out);
 
 #endif

@@ -12,12 +12,25 @@ enum search_shard_flags {
     SEARCH_SHARD_TEMPORARY = 1 << 4, /* said of the named index */
 };
 
+/* The upper half of a catalog's version is its origin, which its first change chooses. The lower half counts
+ * the changes. Versions with different origins do not tell which catalog is the newer. */
+static inline uint32_t search_version_origin(uint64_t version) {
+    return (uint32_t)(version >> 32);
+}
+static inline uint32_t search_version_changes(uint64_t version) {
+    return (uint32_t)version;
+}
+static inline uint64_t search_version_first(uint64_t seed) {
+    return seed >> 33 << 32; /* it fits a signed integer */
+}
+
 struct search_shard_state {
     uint64_t flags;
     uint64_t slots;                  /* in cluster mode: their digest (common/slots/slot_digest.h) */
     uint64_t version, bytes, digest; /* of the catalog's dump */
     uint64_t
         subject; /* digest of the named index, or 0 if there is none; without a name, that of the catalog */
+    uint64_t items; /* digest of the catalog without its version, or 0 if it is empty */
 };
 
 /* An array of integers, to which a later release may add. */

@@ -222,9 +222,16 @@ static void journal_flush(struct call *call) {
     unit_journal(call, argv, call->argc);
 }
 
+/* The proxy and torc-ctl flush all shards. */
+static bool is_local_flush(const struct call *call) {
+    const struct session *s = call->session;
+    return s->key_share == KEY_SHARE_UNKNOWN && !(s->flags & SESSION_IMPORTS) &&
+           !(call->flags & CALL_REPLAYED);
+}
+
 static void cmd_flushdb(struct call *call) {
     if (!flush_arguments(call)) return;
-    state_flush(call->keyspace, call->db->number);
+    state_flush(call->keyspace, call->db->number, is_local_flush(call));
     key_changed_more(call, key_flush_database(call->keyspace, call->db));
     journal_flush(call);
     resp_ok(call->reply);
@@ -233,7 +240,7 @@ static void cmd_flushdb(struct call *call) {
 static void cmd_flushall(struct call *call) {
     if (!flush_arguments(call)) return;
     struct keyspace *ks = call->keyspace;
-    state_flush(ks, STATE_ALL_DATABASES);
+    state_flush(ks, STATE_ALL_DATABASES, is_local_flush(call));
     key_changed_more(call, key_flush_all(ks));
     bool answered_later = ks->flushed && ks->flushed(ks->flushed_owner, call);
     journal_flush(call);

@@ -82,7 +82,8 @@ static void write_totals(struct buf *out, void *catalog) {
                "search_number_of_indexes:%zu\r\nsearch_indexes_building:%llu\r\nsearch_documents:%llu\r\n"
                "search_used_memory_indexes:%llu\r\nsearch_errors_indexing_failures:%llu\r\nsearch_"
                "definitions_version:%llu\r\n",
-               c->count, building, documents, bytes, failures, (unsigned long long)c->version);
+               c->count, building, documents, bytes, failures,
+               (unsigned long long)search_version_changes(c->version));
     buf_printf(out, "search_vectors_unlinked:%llu\r\nsearch_vectors_restored:%llu\r\n", unlinked, restored);
     write_indexes(out, catalog);
 }

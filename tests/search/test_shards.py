@@ -165,14 +165,44 @@ def test_keepdocs_keeps_the_documents_of_a_temporary_index(proxy):
     assert c.run("FT._LIST") == [] and c.run("DBSIZE") == DOCUMENTS
 
 
-@pytest.mark.parametrize("flushed", [0, 1])
-def test_a_flush_of_one_shard_keeps_the_documents_of_the_others(proxy, servers, flushed):
+@pytest.mark.parametrize("flushed, command", [(0, "FLUSHALL"), (1, "FLUSHDB")])
+def test_a_flush_of_one_shard_keeps_the_indexes_and_the_other_documents(sandbox, proxy, servers, flushed, command):
+    replica = sandbox.server()
+    replica.follow(servers[flushed])
     c = fill(proxy.connect(), "TEMPORARY", 1000)
-    servers[flushed].connect().run("FLUSHALL")
+    replies(proxy.connect(), [("SELECT", 1), ("FT.CREATE", "other", *SCHEMA)])
+
+    def await_replica():
+        wait_until(lambda: replica.run("_FT.PARTIAL", "CATALOG") == servers[flushed].run("_FT.PARTIAL", "CATALOG"), "the replica agrees")
+
+    await_replica()
+    servers[flushed].connect().run(command)
+    await_replica()
     kept = c.run("DBSIZE")
-    c.run("FT.CREATE", "brief", "PREFIX", 1, "brief:", "TEMPORARY", 1, "SCHEMA", "text", "TEXT")
-    wait_until(lambda: not indexes(servers[1 - flushed]), "the other shard has run its expiry")
-    assert c.run("DBSIZE") == kept > 0
+    assert c.run(*COUNT) == [kept] and kept > 0 and [indexes(s) for s in servers] == [[b"index"]] * 2
+    await_replica()
+    c.run(command)
+    assert c.run("FT._LIST") == []
+
+
+def test_a_query_during_a_flush_of_all_shards_brings_no_index_back(sandbox, proxy, servers):
+    """The second proxy's flush misses one of the shards, as if it were late there."""
+    c = fill(proxy.connect())
+    static_proxy(sandbox, [servers[0], sandbox.server()]).connect().run("FLUSHALL")
+    refused(c, "no such index", *COUNT)
+
+
+def test_an_added_server_with_its_own_definitions_replaces_nothing(sandbox, proxy, servers):
+    fill(proxy.connect())
+    added = sandbox.server()
+    replies(added.connect(), [("FT.CREATE", "index", *SCHEMA), ("FT.DROPINDEX", "index"), ("FT.CREATE", "own", *SCHEMA),
+                              ("HSET", "doc:own", "n", 1)])
+    c = sandbox.proxy(*(word for s in (*servers, added) for word in ("--pool", "s%d" % s.port, s.address))).connect()
+    for command in (COUNT, ("FT._LIST",), ("FT.CREATE", "third", *SCHEMA)):
+        refused(c, "'s%d'.* unrelated search definitions" % added.port, *command)
+    assert [indexes(s) for s in (*servers, added)] == [[b"index"], [b"index"], [b"own"]]
+    added.run("_FT.SYNC", "RESET")
+    assert c.run(*COUNT) == [DOCUMENTS + 1]
 
 
 def test_an_older_shard_prevents_any_change(sandbox, servers, released):

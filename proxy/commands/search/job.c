@@ -9,6 +9,8 @@
 #define SLOTS_DIFFER       SLICE("-TRYAGAIN the servers and the proxy disagree about the owners of some slots\r\n")
 #define DEFINITIONS_DIFFER SLICE("-TRYAGAIN the shards do not have the same search definitions yet\r\n")
 
+#define UNRELATED_TRIES 3 /* an import or a change may be about to make the definitions equal */
+
 /* --- start and end --- */
 
 struct search_job *search_job_create(struct request *whole, struct amendments *exec,
@@ -204,6 +206,31 @@ static bool definitions_agree(const struct search_job *job, const struct survey 
     return job->leader_state.digest == s->newest.digest && !(job->index.ptr && s->subjects_differ);
 }
 
+/* The shard whose definitions would be replaced by ones that do not descend from them, or NULL. */
+static const struct topology_shard *find_unrelated(const struct search_job *job, const struct survey *s) {
+    if (!job->changes_definitions && !s->subjects_differ) return NULL;
+    for (unsigned i = 0; i < job->part_count; i++) {
+        struct search_shard_state state;
+        if (search_shard_state_read(&state, buf_slice(&job->parts[2 * job->part_count + i].reply)) &&
+            state.items && state.items != s->newest.items &&
+            search_version_origin(state.version) != search_version_origin(s->newest.version))
+            return shard_of(job, i);
+    }
+    return NULL;
+}
+
+static void refuse_unrelated(struct search_job *job, const char *name, const char *other) {
+    if (job->tries < UNRELATED_TRIES) {
+        repeat(job, DEFINITIONS_DIFFER);
+        return;
+    }
+    resp_errorf(search_job_writer(job),
+                "ERR the shards '%s' and '%s' have unrelated search definitions. Send _FT.SYNC RESET to each "
+                "server that is to drop its own",
+                name, other);
+    search_job_finish(job);
+}
+
 static void on_repaired(struct search_job *job) {
     if (!search_job_handle_error(job)) repeat(job, DEFINITIONS_DIFFER);
 }
@@ -217,8 +244,11 @@ static void check_states(struct search_job *job) {
             return;
         add_to_survey(&s, job, i, &before, &after);
     }
+    const struct topology_shard *unrelated = find_unrelated(job, &s);
     if (s.is_unsettled || (s.checks_slots && s.slots != slot_digest_below(SLOTS_COUNT)))
         repeat(job, SLOTS_DIFFER);
+    else if (unrelated)
+        refuse_unrelated(job, unrelated->name, map_of(job)->shards[s.newest_shard].name);
     else if (definitions_agree(job, &s))
         job->next(job);
     else if (s.catalogs_differ)

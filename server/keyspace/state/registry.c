@@ -42,9 +42,9 @@ void state_clear(struct keyspace *ks) {
     }
 }
 
-void state_flush(struct keyspace *ks, int db) {
+void state_flush(struct keyspace *ks, int db, bool is_local) {
     STATE_FOR(entry, ks) {
-        if (entry->kind->flush) entry->kind->flush(entry->owner, db);
+        if (entry->kind->flush) entry->kind->flush(entry->owner, db, is_local);
     }
 }
 

@@ -40,7 +40,7 @@ struct state_kind {
     /* Whether a peer of a lower level may go without the present items; NULL: never. */
     bool (*is_dispensable)(void *owner);
     void (*each)(void *owner, state_visitor *visit, void *arg);
-    void (*flush)(void *owner, int db); /* for FLUSHDB and FLUSHALL; NULL: the items stay */
+    void (*flush)(void *owner, int db, bool is_local); /* see state_flush; NULL: the items stay */
     /* For state in slabs: as `compact` of struct value_ops. May be NULL. */
     bool (*compact)(void *owner, struct state_cursor *cursor, size_t *budget);
 
@@ -103,8 +103,9 @@ void state_each(const struct keyspace *ks, state_visitor *visit, void *arg);
 void state_load(const struct state_entry *entry, struct slice text);
 /* For data that is about to be replaced. */
 void state_clear(struct keyspace *ks);
-/* For a command that empties a database, or STATE_ALL_DATABASES. */
-void state_flush(struct keyspace *ks, int db);
+/* For a command that empties a database, or STATE_ALL_DATABASES. `is_local`: a client has sent it to this
+ * server directly, so other shards may not get it. */
+void state_flush(struct keyspace *ks, int db, bool is_local);
 /* The highest level among the kinds that have items. */
 unsigned state_feature_level(const struct keyspace *ks);
 

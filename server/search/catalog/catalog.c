@@ -132,6 +132,8 @@ struct slice search_catalog_dump(struct search_catalog *c) {
     if (c->dump.len == 0) {
         search_items_dump(&c->items, c->version, &c->dump);
         c->digest = XXH3_64bits(c->dump.ptr, c->dump.len);
+        const char *items = memchr(c->dump.ptr, '\n', c->dump.len);
+        c->items_digest = items ? XXH3_64bits(items, c->dump.len - (size_t)(items - c->dump.ptr)) | 1 : 0;
     }
     return buf_slice(&c->dump);
 }

@@ -6,6 +6,7 @@
 
 #include "common/base/budget.h"
 #include "common/search/cursors.h"
+#include "common/search/shard_state.h"
 #include "server/search/schema/items.h"
 #include "server/search/schema/schema.h"
 
@@ -42,17 +43,17 @@ struct search_catalog {
     struct search_cursors cursors;
     struct search_definition **definitions; /* ordered by database and name */
     size_t count;
-    uint64_t version; /* counts the changes, except flushes and expiry, which each shard does by itself */
+    uint64_t version; /* see common/search/shard_state.h */
     struct search_items items;
     struct search_indexer *indexer;    /* NULL before the first index */
     struct search_definition *expired; /* removed TEMPORARY indexes whose documents are still to be deleted */
     uint64_t last_id;
-    const bool *loading;      /* borrowed; indexes are built once a file has been loaded */
-    bool measured;            /* see budget_for */
-    bool holds_purge;         /* a command is held while its documents are deleted */
-    int64_t purge_blocked_ms; /* when one last could not go on; it rests for that millisecond */
-    struct buf dump;          /* empty: not computed */
-    uint64_t digest;
+    const bool *loading;           /* borrowed; indexes are built once a file has been loaded */
+    bool measured;                 /* see budget_for */
+    bool holds_purge;              /* a command is held while its documents are deleted */
+    int64_t purge_blocked_ms;      /* when one last could not go on; it rests for that millisecond */
+    struct buf dump;               /* empty: not computed */
+    uint64_t digest, items_digest; /* of the dump; of its items, or 0 without any */
     /* A hash table of the synonyms by group: as many heads as items, then a link for each item. They hold a
      * position among the items plus one, or 0. NULL: not computed. */
     uint32_t *group_chains;

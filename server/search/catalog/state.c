@@ -41,13 +41,21 @@ static void replay(void *catalog, struct slice dump, bool from_primary) {
     state_journal(c->ks, &search_catalog_state, dump);
 }
 
-static void flush(void *catalog, int db) {
+/* A local flush lowers the version, so that the definitions of other shards replace what is left. */
+static void flush(void *catalog, int db, bool is_local) {
     struct search_catalog *c = catalog;
     struct search_items kept = {0};
     for (size_t i = 0; db != STATE_ALL_DATABASES && i < c->items.count; i++)
         if (c->items.list[i]->db != db) search_items_append(&kept, *c->items.list[i]);
-    c->ks->dirty += kept.count != c->items.count;
-    search_catalog_replace(c, &kept, c->version, false);
+    bool removes = kept.count != c->items.count;
+    uint64_t before = c->version, version = before;
+    if (is_local && kept.count == 0 && (removes || db == STATE_ALL_DATABASES))
+        version = 0;
+    else if (is_local && removes && search_version_changes(version))
+        version--;
+    c->ks->dirty += removes;
+    search_catalog_replace(c, &kept, version, false);
+    if (version != before) state_journal(c->ks, &search_catalog_state, search_catalog_dump(c));
 }
 
 static void put_module_records(void *catalog, struct rdb_out *out) {

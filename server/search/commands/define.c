@@ -82,8 +82,26 @@ static void journal_as(struct call *call, const char *name) {
     buf_deinit(&argv);
 }
 
+/* Replicas, and the shards of an import, run the same first change and so derive the same origin. Without
+ * cluster mode, servers of two deployments with the same first index may meet, so a proxy's change draws a
+ * random one. */
+static void choose_origin(struct call *call) {
+    struct search_catalog *c = call->module;
+    if (call->session->key_share == KEY_SHARE_UNKNOWN || c->ks->conf.slotted) {
+        search_catalog_changed(c);
+        c->version = search_version_first(search_catalog_digest(c));
+        return;
+    }
+    struct buf empty = {0};
+    c->version = search_version_first(rng_next(&c->ks->rng));
+    search_items_dump(&(struct search_items){0}, c->version, &empty);
+    state_journal(c->ks, &search_catalog_state, buf_slice(&empty));
+    buf_deinit(&empty);
+}
+
 static void count_change(struct call *call) {
     struct search_catalog *c = call->module;
+    if (c->version == 0) choose_origin(call);
     c->version++;
     search_catalog_changed(c);
     key_changed_more(call, 1);
@@ -322,16 +340,18 @@ static void cmd_sync(struct call *call) {
     if (!require(call, rights_cover_prefix(call->session->user, RIGHTS_ALL_DATABASES, SLICE(""), true),
                  ERR_RIGHTS))
         return;
-    if (!search_items_load(&items, call->argv[1], &version, &error)) {
+    bool resets = slice_is(call->argv[1], "RESET");
+    struct slice dump = resets ? SLICE("0") : call->argv[1];
+    if (!search_items_load(&items, dump, &version, &error)) {
         resp_errorf(call->reply, "ERR %s", buf_cstr(&error));
         buf_deinit(&error);
         return;
     }
 
-    if (search_catalog_is_behind(c, call->argv[1])) {
+    if (resets || search_catalog_is_behind(c, dump)) {
         /* The version alone travels as a message, which replicas of any feature level accept. */
         if (search_items_equal(&items, &c->items)) {
-            state_journal(c->ks, &search_catalog_state, call->argv[1]);
+            state_journal(c->ks, &search_catalog_state, dump);
         } else {
             journal_as(call, "_FT.SYNC");
             c->ks->wrote_beyond_redis = true;

@@ -106,6 +106,7 @@ static void reply_state(struct search_partial *p, struct call *call) {
                                        .version = p->catalog->version,
                                        .bytes = search_catalog_dump(p->catalog).len,
                                        .digest = search_catalog_digest(p->catalog)};
+    state.items = p->catalog->items_digest;
     if (cluster_enabled(p->cluster)) {
         state.slots = cluster_shown_digest(p->cluster);
         state.flags |= SEARCH_SHARD_IN_CLUSTER;

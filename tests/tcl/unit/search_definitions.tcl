@@ -210,6 +210,8 @@ start_server {tags {search repl external:skip} overrides {loadmodule {/opt/lib/r
 
     test "_FT.SYNC takes only a newer catalog, and _FT.PURGE keeps the index" {
         set index "\n9I1:i0:0:19:1:i6:SCHEMA1:a3:TAG"
+        r _ft.sync reset
+        r _ft.sync 2
         r _ft.sync 1$index
         assert_equal {} [r ft._list]
         assert_error *invalid* {r _ft.sync 99${index}x}
