@@ -159,6 +159,24 @@ def test_a_temporary_index_takes_its_documents_along(proxy):
     wait_until(lambda: c.run("DBSIZE") == 0 and c.run("FT._LIST") == [b"index"], "the index and its documents are gone")
 
 
+def test_a_temporary_index_in_use_outlasts_a_long_move_to_a_new_shard(sandbox):
+    deployment = start_cluster(sandbox, ("one", "two"))
+    add_ballast(deployment)
+    new_shard(deployment, "three")
+    third = deployment.groups["three"][0]
+    deployment.sentinel().execute_command("SENTINEL", "MONITOR", "three", third.host, third.port, 2)
+    deployment.wait_until_healthy()
+
+    def queries(c):
+        while True:
+            assert c.run(*COUNT) == [DOCUMENTS]
+            yield
+
+    with running({"queries": queries(fill(deployment.proxy.connect(), "TEMPORARY", 4))}):
+        start_move(deployment, "three", SLOTS, BANDWIDTH // 8)
+        wait_for_plan(deployment)
+
+
 def test_keepdocs_keeps_the_documents_of_a_temporary_index(proxy):
     c = fill(proxy.connect(), "TEMPORARY", 1000)
     c.run("FT.DROP", "index", "KEEPDOCS")

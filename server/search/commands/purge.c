@@ -88,8 +88,10 @@ void search_expire_indexes(struct search_catalog *c) {
     for (size_t i = before; i-- > 0;) {
         struct search_definition *d = c->definitions[i];
         if (d->schema->temporary_ms == 0) continue;
-        /* A replica does not see its primary's queries, so its time starts when it is promoted. */
-        if (!may_expire(c->ks) || search_index_is_building(d->index)) d->used_at_ms = c->ks->now_ms;
+        /* A replica does not see its primary's queries, so its time starts when it is promoted. Nor does a
+         * shard that is getting its first slots see any. */
+        if (!may_expire(c->ks) || c->ks->slots_moving || search_index_is_building(d->index))
+            d->used_at_ms = c->ks->now_ms;
         if (c->ks->now_ms - d->used_at_ms < d->schema->temporary_ms) continue;
         search_journal_drop(d);
         search_catalog_drop(c, d, true);
