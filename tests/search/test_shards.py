@@ -5,7 +5,7 @@ import pytest
 
 from lib import ReplyError, wait_until
 from lib.late_moves import BANDWIDTH, add_ballast
-from lib.moves import start_move, wait_for_copy, wait_for_plan
+from lib.moves import sentinels_paused, start_move, wait_for_copy, wait_for_plan
 from lib.proxy_clients import SLOTS, running
 from lib.resp import replies
 from lib.scaling import new_shard, start_cluster
@@ -167,14 +167,20 @@ def test_a_temporary_index_in_use_outlasts_a_long_move_to_a_new_shard(sandbox):
     deployment.sentinel().execute_command("SENTINEL", "MONITOR", "three", third.host, third.port, 2)
     deployment.wait_until_healthy()
 
-    def queries(c):
+    def uses(c):
         while True:
-            assert c.run(*COUNT) == [DOCUMENTS]
-            yield
+            yield c.run("FT.INFO", "index")
 
-    with running({"queries": queries(fill(deployment.proxy.connect(), "TEMPORARY", 4))}):
-        start_move(deployment, "three", SLOTS, BANDWIDTH // 8)
+    c = fill(deployment.proxy.connect(), "TEMPORARY", 3)
+    with running({name: uses(deployment.primary(name).connect()) for name in ("one", "two")}):
+        start_move(deployment, "three", SLOTS, BANDWIDTH)
+        wait_for_copy(third)
+        with sentinels_paused(deployment):
+            wait_until(lambda: indexes(third), "the new shard has the index")
+            since = third.info("server")["uptime_in_seconds"]
+            wait_until(lambda: third.info("server")["uptime_in_seconds"] >= since + 5, "the time of the index has passed")
         wait_for_plan(deployment)
+        assert c.run(*COUNT) == [DOCUMENTS]
 
 
 def test_keepdocs_keeps_the_documents_of_a_temporary_index(proxy):
@@ -295,6 +301,13 @@ def test_transactions_and_scripts_never_get_one_shards_answer(proxy):
     for command in (COUNT, ("FT.INFO", "index"), ("FT.DROPINDEX", "index")):
         refused(c, "one of several shards", "EVAL", "return redis.call(unpack(ARGV))", 0, *command)
     assert c.run(*COUNT) == [29]
+
+
+def test_a_pipeline_of_redis_py_may_search_unless_it_watches(proxy):
+    c = fill(proxy.connect())
+    assert proxy.client().pipeline().delete("doc:0").execute_command(*COUNT).execute() == [1, [29]]
+    *_, error, outcome = replies(c, [("WATCH", "doc:1"), ("MULTI",), ("DEL", "doc:1"), COUNT, ("EXEC",)])
+    assert "WATCH cannot protect" in error and outcome.startswith("EXECABORT") and c.run(*COUNT) == [29]
 
 
 def test_clients_leave_at_any_step(proxy, rng):

@@ -227,6 +227,12 @@ void transaction_queue(struct client *c, const struct command_spec *spec, struct
 void transaction_queue_later(struct client *c, amendment_handler *handler, const struct slice *argv, int argc,
                              struct slice text) {
     struct transaction *t = c->transaction;
+    if (t->watches) {
+        t->spoiled = true;
+        reply_error(c, "ERR with several shards, WATCH cannot protect a search inside MULTI. Send the search "
+                       "before MULTI");
+        return;
+    }
     if (!accept_command(c, text)) return;
     t->later_bytes += text.len;
     amendments_insert(&t->amendments, t->count, handler, argv, argc);
