@@ -133,6 +133,7 @@ static void register_state(struct server *s) {
     state_register(ks, &receipts_state, s->receipts);
     state_register(ks, &search_catalog_state, &s->search.catalog);
     state_register(ks, &search_graphs_state, &s->search.graphs);
+    state_register(ks, &search_memory_state, &s->search.catalog);
 }
 
 static void reset_stats(void *owner) {

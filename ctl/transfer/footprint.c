@@ -69,6 +69,10 @@ void footprint_add_to_shard(struct footprint *f, unsigned shard, uint64_t bytes)
     f->shards[shard].bytes += bytes + TABLE_BYTES_PER_KEY;
 }
 
+void footprint_add_bytes(struct footprint *f, unsigned shard, uint64_t bytes) {
+    f->shards[shard].bytes += bytes;
+}
+
 /* The items are numbers. */
 static uint64_t hash_of_item(const void *owner, const void *item) {
     struct rng rng;

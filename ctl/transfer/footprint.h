@@ -14,6 +14,8 @@ void footprint_destroy(struct footprint **f);
 void footprint_add(struct footprint *f, int db, const struct entry *e, uint64_t bytes);
 /* Counts a key that joins the tables which the shard already has. */
 void footprint_add_to_shard(struct footprint *f, unsigned shard, uint64_t bytes);
+/* Counts memory that is not a key. */
+void footprint_add_bytes(struct footprint *f, unsigned shard, uint64_t bytes);
 /* The shard's keys with their hash tables and indexes of deadlines. */
 uint64_t footprint_of(const struct footprint *f, unsigned shard);
 

@@ -3,6 +3,7 @@
 #include "ctl/transfer/rdb_input.h"
 #include "common/base/crc.h"
 #include "common/base/mem.h"
+#include "common/base/num.h"
 #include "common/kernels/glob.h"
 #include "server/persist/files/script_store.h"
 #include "server/rdb/rdb_format.h"
@@ -75,6 +76,8 @@ static void on_aux(void *owner, struct slice name, struct slice value) {
     buf_deinit(&why);
     if (sink->script && (slice_is(name, SCRIPT_LOADED_AUX) || slice_is(name, SCRIPT_EVAL_AUX)))
         (void)sink->script(sink->owner, value); /* rdb_input_add sees the error */
+    if (slice_is(name, SEARCH_MEMORY_AUX) && !num_parse_uint64(value.ptr, value.len, &r->counts.index_bytes))
+        r->counts.index_bytes = 0;
     if (sink->search && slice_is(name, SEARCH_AUX)) (void)sink->search(sink->owner, value);
 }
 
@@ -186,6 +189,7 @@ void key_counts_add(struct key_counts *sum, const struct key_counts *more) {
     sum->keys += more->keys;
     if (sum->foreign == 0) memcpy(sum->foreign_names, more->foreign_names, sizeof(sum->foreign_names));
     sum->foreign += more->foreign;
+    sum->index_bytes += more->index_bytes;
     sum->expired += more->expired;
     if (more->pins.count) sum->pins = more->pins;
 }

@@ -21,6 +21,7 @@ struct key_counts {
     uint64_t keys;           /* given to the sink */
     uint64_t foreign;        /* left out, because their slot is another shard's */
     uint64_t expired;        /* left out, because their time had passed */
+    uint64_t index_bytes;    /* of the search indexes over all these keys; only files of Torc tell */
     struct pins pins;        /* by which their server placed them */
     char foreign_names[200]; /* the first few, quoted */
 };

@@ -7,6 +7,7 @@
 #include "ctl/transfer/savings.h"
 #include "ctl/transfer/target.h"
 #include "ctl/transfer/values.h"
+#include "server/types/json/document.h"
 #include "server/value/value.h"
 #include <stdio.h>
 
@@ -25,10 +26,12 @@ struct pass {
 struct survey {
     struct target *target;
     struct footprint *memory; /* owned */
-    struct savings *savings;  /* owned; NULL: strings count at their full size */
+    const struct key_counts *counts;
+    struct savings *savings; /* owned; NULL: strings count at their full size */
     int db_max;
-    const struct data_file *file_of_slot[SLOTS_COUNT]; /* the latest with a key in it */
-    struct slot_set shared_slots;                      /* with keys in several files */
+    uint64_t documents, documents_in_slot[SLOTS_COUNT]; /* hashes and JSON */
+    const struct data_file *file_of_slot[SLOTS_COUNT];  /* the latest with a key in it */
+    struct slot_set shared_slots;                       /* with keys in several files */
 };
 
 static int shown_len(struct slice key) {
@@ -85,6 +88,10 @@ static bool survey_key(const struct pass *p, const struct rdb_key *key) {
     if (key->db_index > s->db_max) s->db_max = key->db_index;
     if (s->file_of_slot[slot] && s->file_of_slot[slot] != p->file) slot_set_add(&s->shared_slots, slot);
     s->file_of_slot[slot] = p->file;
+    if (entry_type(key->entry) == VALUE_HASH || json_is_document(key->entry)) {
+        s->documents++;
+        s->documents_in_slot[slot]++;
+    }
     return values_check_links(&p->target->shards, key) && count_key(s, key) &&
            ((bytes <= limits->word_max && bytes <= limits->command_max) || check_lengths(p, key));
 }
@@ -188,6 +195,16 @@ static bool sample_key(void *survey, const struct rdb_key *key) {
     return true;
 }
 
+/* Divides the size that the search indexes had among the shards, by their numbers of documents. */
+static void count_indexes(struct survey *s) {
+    const struct key_counts *counts = s->counts;
+    if (s->target->part || s->documents == 0 || counts->index_bytes == 0) return;
+    double kept = (double)counts->keys / (double)(counts->keys + counts->expired + counts->foreign);
+    uint64_t each = (uint64_t)(kept * (double)counts->index_bytes / (double)s->documents);
+    for (unsigned slot = 0; slot < SLOTS_COUNT; slot++)
+        footprint_add_bytes(s->memory, s->target->shards.owner[slot], each * s->documents_in_slot[slot]);
+}
+
 /* Counts all keys anew, at the size that the target compresses them to. */
 static bool count_compressed(struct survey *s, const struct data_file *files, unsigned count) {
     struct target *t = s->target;
@@ -197,6 +214,7 @@ static bool count_compressed(struct survey *s, const struct data_file *files, un
     if (ok && savings_train(s->savings, t->ctl->link.io)) {
         footprint_destroy(&s->memory);
         s->memory = footprint_create(&t->shards);
+        count_indexes(s);
         t->keys_existing = 0;
         p.next.key = count_key;
         ok = read_files(&p, "Measuring compression", files, count, &(struct key_counts){0});
@@ -208,6 +226,7 @@ static bool count_compressed(struct survey *s, const struct data_file *files, un
 static bool check_memory(struct survey *s, const struct data_file *files, unsigned count) {
     struct target *t = s->target;
     struct room room = {&t->shards, &t->limits, t->part != NULL};
+    count_indexes(s);
     return (!room_needs_compression(&room, s->memory) || count_compressed(s, files, count)) &&
            room_check(&room, s->memory, &t->memory_expected);
 }
@@ -284,6 +303,7 @@ bool target_survey(struct target *t, const struct data_file *files, unsigned cou
     struct survey *s = mem_zalloc(sizeof(*s));
     struct pass p = {.target = t, .survey = s};
     s->target = t;
+    s->counts = counts;
     s->memory = footprint_create(&t->shards);
     if (summary) p.next = summary_sink(summary);
     bool ok = read_files(&p, "Checking", files, count, counts) &&

@@ -197,6 +197,19 @@ def test_many_documents_are_deleted_over_several_turns(sandbox):
     assert keys == 0 and after["eventloop_cycles"] - before["eventloop_cycles"] > 2
 
 
+def test_a_restore_counts_the_memory_of_indexes(sandbox):
+    source, target, folder = sandbox.server(), sandbox.server(), sandbox.folder / "backup"
+    source.run("FT.CREATE", "i", "SCHEMA", "t", "TAG")
+    replies(source.connect(), [("HSET", i, "t", ",".join(f"{i}.{k}" for k in range(200))) for i in range(400)])
+    tool(sandbox, "torc-ctl", "--server", source.address, "backup", folder)
+    used, index_bytes = source.info("memory")["used_memory"], source.info("search")["search_used_memory_indexes"]
+    target.run("CONFIG", "SET", "maxmemory", used - index_bytes // 2)
+    with pytest.raises(AssertionError, match="(?s)would need about.*Nothing was changed"):
+        tool(sandbox, "torc-ctl", "--yes", "--server", target.address, "restore", folder)
+    target.run("CONFIG", "SET", "maxmemory", used + index_bytes // 4)
+    tool(sandbox, "torc-ctl", "--yes", "--server", target.address, "restore", folder)
+
+
 def test_an_import_follows_changes_into_all_shards(sandbox):
     source, deployment = sandbox.server(), start_shards(sandbox)
     importer = sandbox.spawn("ctl", sandbox.program("torc-ctl"), "--yes", "-s", deployment.sentinel_addresses(), "import",

@@ -1,8 +1,10 @@
 /* See state.h. Changes are journaled as Redis's commands. The message follows them where they do not yield
  * the right version, which Redis does not need. */
 #include "server/search/catalog/state.h"
+#include "common/base/num.h"
 #include "common/base/panic.h"
 #include "server/search/catalog/catalog.h"
+#include "server/search/index/index.h"
 #include "server/search/schema/redis_format.h"
 
 static void each(void *catalog, state_visitor *visit, void *arg) {
@@ -89,3 +91,19 @@ const struct state_kind search_catalog_state = {
     .copy_record = "#search",
     .removal = {"PING", SEARCH_AUX " 0"},
 };
+
+static void visit_memory(void *catalog, state_visitor *visit, void *arg) {
+    const struct search_catalog *c = catalog;
+    char digits[NUM_INT64_CHARS_MAX];
+    uint64_t bytes = 0;
+    for (size_t i = 0; i < c->count; i++)
+        bytes += search_index_stats(c->definitions[i]->index).total_bytes;
+    if (bytes) visit(arg, &search_memory_state, (struct slice){digits, num_format_uint64(digits, bytes)});
+}
+
+static void load_memory(void *catalog, struct slice text) {
+    /* A server measures its own indexes. */
+}
+
+const struct state_kind search_memory_state = {
+    .name = SEARCH_MEMORY_AUX, .each = visit_memory, .load = load_memory};

@@ -6,5 +6,7 @@
 
 /* Its owner is the catalog. */
 extern const struct state_kind search_catalog_state;
+/* The same owner. It only writes the size of the indexes to snapshots. */
+extern const struct state_kind search_memory_state;
 
 #endif

@@ -14,7 +14,8 @@
 
 #include "common/base/buf.h"
 
-#define SEARCH_AUX "torc-search"
+#define SEARCH_AUX        "torc-search"
+#define SEARCH_MEMORY_AUX "torc-index-memory" /* the bytes of all indexes, for the checks of torc-ctl */
 
 /* An index sorts before the items that refer to it. */
 enum search_item_kind {
