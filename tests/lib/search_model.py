@@ -118,6 +118,17 @@ class Model:
             self.run(*(("DEL", key) if action == "delete" else ("SET", key, "a string")))
             del self.documents[key]
 
+    def read_back(self, key: str) -> dict | None:
+        """The document as the first connection has it, read without the index."""
+        c = self.connections[0]
+        if c.run("TYPE", key) in (b"none", b"string"):
+            return None
+        if self.kind == "json":
+            return json.loads(c.run("JSON.GET", key))
+        decoders: dict[bytes, Callable] = {b"tags": lambda text: text.decode().split(","), b"price": float, b"stock": int,
+                                           b"vec": lambda text: list(struct.unpack("<3f", text))}
+        return {name.decode(): decoders.get(name, bytes.decode)(value) for name, value in pairs(c.run("HGETALL", key)).items()}
+
     def fill(self) -> "Model":
         """The index finds some documents when it is created, and gets the others from writes."""
         for i in range(120):

@@ -149,6 +149,19 @@ def test_redis_finds_each_alias_at_its_index(sandbox, redis8_with):
     assert {alias: redis.run("FT.INFO", alias)[1] for alias in aliases} == aliases
 
 
+@pytest.mark.parametrize("from_redis", [False, True])
+def test_a_drop_in_a_stream_deletes_only_the_documents_of_its_source(sandbox, redis8_with, from_redis):
+    """An import of a cluster relies on this: by then, its target may have newer documents from another shard."""
+    source = redis8_with("FT.CREATE", "--repl-diskless-sync-delay", 0) if from_redis else sandbox.server()
+    target = sandbox.server("--replica-read-only", "no")
+    target.follow(source)
+    target.run("HSET", "newer", "t", 1)
+    replies(source.connect(), [("FT.CREATE", "i", "TEMPORARY", 1000, "SCHEMA", "t", "TAG"), ("HSET", "old", "t", 1),
+                               ("FT.DROPINDEX", "i", "DD")])
+    catch_up(source, target)
+    assert sorted(target.run("KEYS", "*")) == ["mark", "newer"]
+
+
 def test_redis_loads_a_base_of_commands(sandbox, redis8_with):
     redis8_with("FT.CREATE")  # skips the test; without the module, Redis would not start on this file
     options = ("--appendonly", "yes", "--dir", sandbox.folder)

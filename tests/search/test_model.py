@@ -1,10 +1,12 @@
 """Random documents, writes and queries agree with a model that scans all documents, and shards answer as one server does."""
+import contextlib
 import os
 import random
 import threading
 
 import pytest
 
+from lib import ReplyError
 from lib.late_moves import LATE, add_ballast, late
 from lib.proxy_clients import key, running
 from lib.scaling import new_shard, start_cluster
@@ -131,8 +133,8 @@ def test_a_handover(sandbox, rng):
         deployment.hand_over("one")
 
 
-def test_a_failover(sandbox, rng):
-    """Writes pause, because the model could not know whether one has survived the crash."""
+def test_queries_during_a_failover(sandbox, rng):
+    """Writes pause, so every answer is known."""
     deployment = start_cluster(sandbox, ("one", "two"), members=2)
     primary, is_over = deployment.primary("one"), threading.Event()
 
@@ -149,3 +151,50 @@ def test_a_failover(sandbox, rng):
         primary.kill()
         deployment.wait_for_failover(primary)
         is_over.set()
+
+
+def repeat_if_lost(read):
+    try:
+        return read()
+    except ReplyError as error:
+        assert "did not reply" in str(error)
+        return read()
+
+
+def write_and_read_back(model):
+    """A crash may lose a write that the replica has not confirmed. So the key is read back, and must be as before or as written."""
+    c = model.connections[0]
+    name, fields = model.random_key(), model.random_fields()
+    before = model.documents.pop(name, None)
+    if repeat_if_lost(lambda: c.run("TYPE", name)) == b"string" or model.rng.random() < 0.3:
+        fields = None
+    with contextlib.suppress(ReplyError):
+        if fields:
+            model.set_fields(name, fields)
+        else:
+            c.run("DEL", name)
+        c.run("WAIT", 1, 0)
+    model.documents[name] = found = repeat_if_lost(lambda: model.read_back(name))
+    assert found in (before, fields), name
+    if found is None:
+        del model.documents[name]
+
+
+def test_writes_during_a_failover(sandbox, rng):
+    deployment = start_cluster(sandbox, ("one", "two"), members=3)
+    primary = deployment.primary("one")
+
+    def rounds(model):
+        assert model.connections[0].run("WAIT", 2, 0) == 2
+        while True:
+            for _ in range(10):
+                write_and_read_back(model)
+            model.check()
+            yield
+
+    with running({model.kind: rounds(model) for model in filled_models(rng, deployment.proxy)}) as wait_for_rounds:
+        deployment.set_down_after(500, "one")
+        primary.kill()
+        deployment.wait_for_failover(primary)
+        for _ in range(5):
+            wait_for_rounds()

@@ -144,3 +144,17 @@ def test_login_at_one_server(sandbox):
     browser.find("#account").click()
     browser.wait_for("#login", "Log in")
     assert "cart:1" not in browser.driver.page_source
+
+
+def test_search_indexes(sandbox):
+    deployment = Deployment(sandbox, {"one": 1, "two": 1}, sentinels=1, use_ctl=True, tolerant=True, server_options=CLUSTER_MODE)
+    view = add_view_port(sandbox, deployment.sentinels[0])
+    c = deployment.start(replicate=False).proxy.connect()
+    for name in ("products", "<b>bold</b>", "idx:" + "long" * 20):
+        c.run("FT.CREATE", name, "SCHEMA", "price", "NUMERIC")
+    for i in range(124):
+        c.run("HSET", i, "price", i or "none")
+    browser = Browser(sandbox)
+    browser.driver.get(view.url)
+    browser.wait_for("#indexes", "products", "<b>bold</b>", "123")
+    browser.look("indexes")
