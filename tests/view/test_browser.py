@@ -156,5 +156,6 @@ def test_search_indexes(sandbox):
         c.run("HSET", i, "price", i or "none")
     browser = Browser(sandbox)
     browser.driver.get(view.url)
-    browser.wait_for("#indexes", "products", "<b>bold</b>", "123")
+    browser.wait_for("#indexes", "products", "<b>bold</b>", "123 documents")
+    assert browser.evaluate("[...document.querySelectorAll('#indexes .number')].every(cell => cell.scrollWidth <= cell.clientWidth)")
     browser.look("indexes")

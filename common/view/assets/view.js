@@ -294,8 +294,9 @@ function draw() {
     row => [codeCell(row.command, clock(row.time_ms), row.shard), element('td', 'number', duration(row.took_us))]);
   document.getElementById('indexes-card').hidden = data.indexes.rows.length === 0;
   drawList('indexes', data.indexes, '', row => [
-    codeCell(row.name, row.db ? `db ${row.db}` : '', row.building ? 'being built' : '', row.failures ? `${count(row.failures)} failures` : ''),
-    element('td', 'number', `${count(row.documents)} documents`), element('td', 'number', bytes(row.bytes))]);
+    codeCell(row.name, row.db ? `db ${row.db}` : '', plural(row.documents, 'document'), row.building ? 'being built' : '',
+      row.failures ? plural(row.failures, 'failure') : ''),
+    element('td', 'number', bytes(row.bytes))]);
 }
 
 // --- polling and logging in ---
