@@ -32,6 +32,7 @@ def test_replica_equals_its_primary(sandbox):
     assert run("BF.INSERT", "b", "CAPACITY", 1000, "EXPANSION", 32768, "ITEMS", *range(1100))[-1] == "ERR problem inserting into filter"
     run("CF.RESERVE", "c", 1024, "EXPANSION", 32768)
     assert run("CF.INSERT", "c", "ITEMS", *"xxxxxy") == [1, 1, 1, 1, -1, -1]
+    assert run("CF.INSERT", "one item", "ITEMS", *"x" * 1100)[-1] == -1 and " filters:257 " in run("CF.DEBUG", "one item")
     run("CMS.INITBYDIM", "cms", 5, 2)
     assert run("CMS.INCRBY", "cms", "x", 1 << 32) == ["CMS: INCRBY overflow"]
     assert "increment must be" in run("TOPK.INCRBY", "topk", "x", 50, "y", -1, "z", 50)[2]

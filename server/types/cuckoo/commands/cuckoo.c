@@ -10,6 +10,10 @@
 #define INFO_HEAD_BYTES   40
 #define INFO_FILTER_BYTES 16
 
+/* Sub-filters that one command may add. Each item searches all of them, and cf-max-expansions is checked only
+ * before a command, as in RedisBloom. */
+#define GROWTH_MAX 256
+
 #define ERR_POSITION "Invalid position"
 #define ERR_CHUNK    "Couldn't load chunk!"
 
@@ -124,7 +128,9 @@ static void add_items(struct call *call, int first, const struct parameters *p) 
     if (id == CMD_CF_INSERT || id == CMD_CF_INSERTNX) resp_array(call->reply, (size_t)(call->argc - first));
     enum cuckoo_result result = CUCKOO_PRESENT;
     int changed_until = 0;
+    unsigned filters_max = call_is_copied(call) ? UINT32_MAX : sketch_of(e)->array_count + GROWTH_MAX;
     for (int i = first; i < call->argc; i++) {
+        if (sketch_of(e)->array_count >= filters_max) result = CUCKOO_CANNOT_GROW;
         if (result != CUCKOO_CANNOT_GROW)
             result = if_absent && cuckoo_count(sketch_of(e), call->argv[i], 1)
                          ? CUCKOO_PRESENT
