@@ -45,6 +45,7 @@ static bool parse_capability(struct replica *replica, struct slice name) {
 static bool parse_version(struct replica *replica, struct slice version) {
     const char *dot = memchr(version.ptr, '.', version.len);
     int64_t major;
+    replica->sent_version = true;
     replica->reads_valkey_format =
         dot && num_parse_int64(version.ptr, (size_t)(dot - version.ptr), &major) && major >= 9;
     return true;
@@ -336,8 +337,8 @@ static void cmd_sync(struct call *call) {
         send_functions(call);
         return;
     }
-    /* Redis cannot state a level. Every Torc that replicates keeps transactions. */
-    if (r->conf.redis_replicas_have_modules && !replica->keeps_transactions &&
+    /* Redis cannot state a level. Every Torc that replicates keeps transactions. Valkey lacks most types. */
+    if (r->conf.redis_replicas_have_modules && !replica->keeps_transactions && !replica->sent_version &&
         replica->level == FEATURE_LEVEL_BASE) {
         replica->level = replica->chain_level = FEATURE_LEVEL_MODULES;
         replica->is_redis_with_modules = true;

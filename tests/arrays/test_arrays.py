@@ -3,6 +3,7 @@ import random
 
 import pytest
 
+from lib import wait_until
 from lib.resp import ErrorText, replies
 
 TOP = (1 << 64) - 2
@@ -96,3 +97,11 @@ def test_events(sandbox, classes):
 def test_category(sandbox):
     answers = replies(sandbox.server().connect(), [("ACL", "SETUSER", "default", "-@array", "+arlen"), ("ARSET", "a", 0, 1), ("ARLEN", "a")])
     assert "NOPERM" in str(answers[1]) and answers[2] == 0
+
+
+def test_valkey_replica_is_never_sent_an_array(sandbox, valkey):
+    primary = sandbox.server("--redis-replicas-have-modules", "yes", "--repl-diskless-sync-delay", 0)
+    replica = sandbox.server(program=valkey.server).connect()
+    replica.run("REPLICAOF", "127.0.0.1", primary.port)
+    wait_until(lambda: replica.info("master_link_status") == "up", "the replica is linked")
+    assert "UPGRADE" in str(replies(primary.connect(), [("ARSET", "a", 0, 1)])[0])

@@ -38,6 +38,7 @@ struct replica {
     int64_t asked_us, renewed_us; /* when that GETACK was sent, and when the last answered one was */
     char *announced_host;         /* owned; NULL: the connection's address is used */
     bool capa_eof, used_psync, capa_psync2, capa_frames; /* used_psync: it sent PSYNC, not SYNC */
+    bool sent_version;                                   /* Valkey 8 and later do; Redis does not */
     bool reads_valkey_format;                            /* it has announced Valkey 9 or later */
     bool snapshot_only; /* redis-cli --rdb: it is disconnected after the snapshot */
     bool functions_only, capa_catch_up;
