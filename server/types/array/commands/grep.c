@@ -53,14 +53,19 @@ static size_t translate_brackets(struct slice pattern, size_t at, struct buf *ou
 
 /* False if the pattern has a backreference. */
 static bool translate(struct slice pattern, struct buf *out) {
+    bool is_quoted = false; /* between \Q and \E */
     for (size_t at = 0; at < pattern.len; at++) {
-        if (pattern.ptr[at] == '[') {
+        if (is_quoted) {
+            buf_append_char(out, pattern.ptr[at]);
+            is_quoted = pattern.ptr[at - 1] != '\\' || pattern.ptr[at] != 'E';
+        } else if (pattern.ptr[at] == '[') {
             at = translate_brackets(pattern, at, out);
         } else if (pattern.ptr[at] != '\\' || at + 1 == pattern.len) {
             buf_append_char(out, pattern.ptr[at]);
         } else {
             char c = pattern.ptr[++at];
             if (c >= '0' && c <= '9') return false;
+            is_quoted = c == 'Q';
             if (c == '<' || c == '>')
                 buf_printf(out, "[[:%c:]]", c); /* the start and the end of a word */
             else
