@@ -66,6 +66,13 @@ def test_no_more_memory_than_redis(sandbox, redis8, form):
 
 
 @pytest.mark.quick
+def test_page_shrinks_to_its_last_elements(sandbox):
+    commands = [("ARSET", "a", 0, *range(100)), ("ARDELRANGE", "a", 4, 99), ("ARSET", "b", 0, *range(4))]
+    *_, shrunk, fresh = replies(sandbox.server().connect(), commands + [("MEMORY", "USAGE", key) for key in "ab"])
+    assert shrunk == fresh
+
+
+@pytest.mark.quick
 def test_damaged_payloads_are_refused_or_usable(sandbox):
     connection = sandbox.server().connect()
     replies(connection, [("ARINSERT", "a", 1, 1.5, "short", "a longer text"), ("ARSET", "a", TOP, ""),

@@ -20,11 +20,14 @@ unsigned page_rank(const struct array_page *p, unsigned offset) {
     return low + (left && offsets[low] < offset);
 }
 
+static unsigned dense_span_max(unsigned count) {
+    return count * (count <= FEW ? SPREAD_OF_FEW_MAX : SPREAD_MAX);
+}
+
 /* An empty page for `count` elements from `low` to `high`. Most of its spare room is where it grows. */
 static struct array_page *create(unsigned count, unsigned low, unsigned high, bool grows_down) {
     unsigned span = high - low + 1;
-    struct array_page head = {.is_dense = count > 1 &&
-                                          span <= count * (count <= FEW ? SPREAD_OF_FEW_MAX : SPREAD_MAX),
+    struct array_page head = {.is_dense = count > 1 && span <= dense_span_max(count),
                               .capacity = (uint16_t)(count + count / FEW)};
     if (head.is_dense) {
         head.capacity = CAPACITY_STEP;
@@ -90,5 +93,6 @@ struct array_page *page_remove(struct array_page *p, unsigned from_position, uns
     }
     if (!p->is_dense) move_sparse_tail(p, end_position, from_position);
     p->count = (uint16_t)left;
-    return p->capacity > left * SHRINK_FACTOR * (p->is_dense ? SPREAD_MAX : 1) ? rebuild(p, PAGE_SPAN) : p;
+    return p->capacity > SHRINK_FACTOR * (p->is_dense ? dense_span_max(left) : left) ? rebuild(p, PAGE_SPAN)
+                                                                                     : p;
 }
