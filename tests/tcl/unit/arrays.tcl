@@ -69,6 +69,15 @@ start_server {tags {arrays}} {
         }
     }
 
+    test {ARGREP searches long elements for patterns that begin with a repeat} {
+        r del g
+        r arset g 0 {*}[lrepeat 300 [string repeat "no time out " 90]] timeout "a timeout" fatal
+        assert_equal {300 301 302} [r argrep g - + re {.*timeout|fatal}]
+        assert_equal {301 302} [r argrep g - + re {\w+al|[a-z ]+timeout}]
+        assert_equal {302} [r argrep g - + re {^f(x|.*)l}]
+        r del g
+    }
+
     test {ARGREP combines predicates, and ends a search that backtracks too much} {
         r arset g 0 Alpha beta {an alp} 17 [string repeat a 60]!
         assert_replies {

@@ -51,10 +51,23 @@ static size_t translate_brackets(struct slice pattern, size_t at, struct buf *ou
     return at;
 }
 
-/* False if the pattern has a backreference. */
+/* Whether the text before `at`, which began at `start`, is one class of characters that * or + repeats. */
+static bool is_repeated_class(struct slice pattern, size_t start, size_t at) {
+    if (at + 1 >= pattern.len || (pattern.ptr[at] != '*' && pattern.ptr[at] != '+') ||
+        strchr("*+?{", pattern.ptr[at + 1]))
+        return false;
+    const char *item = pattern.ptr + start;
+    return item[0] == '.' || item[0] == '[' || (item[0] == '\\' && strchr("dswDSW", item[1]));
+}
+
+/* False if the pattern has a backreference. A repeat that begins an alternative is cut to its minimum: it
+ * changes only where a match starts, and would make the search quadratic. */
 static bool translate(struct slice pattern, struct buf *out) {
     bool is_quoted = false; /* between \Q and \E */
+    size_t alternative = 0; /* where the current one of the top level begins */
+    int depth = 0;
     for (size_t at = 0; at < pattern.len; at++) {
+        size_t start = at, out_len = out->len;
         if (is_quoted) {
             buf_append_char(out, pattern.ptr[at]);
             is_quoted = pattern.ptr[at - 1] != '\\' || pattern.ptr[at] != 'E';
@@ -62,6 +75,8 @@ static bool translate(struct slice pattern, struct buf *out) {
             at = translate_brackets(pattern, at, out);
         } else if (pattern.ptr[at] != '\\' || at + 1 == pattern.len) {
             buf_append_char(out, pattern.ptr[at]);
+            depth += (pattern.ptr[at] == '(') - (pattern.ptr[at] == ')');
+            if (pattern.ptr[at] == '|' && depth == 0) alternative = at + 1;
         } else {
             char c = pattern.ptr[++at];
             if (c >= '0' && c <= '9') return false;
@@ -71,6 +86,8 @@ static bool translate(struct slice pattern, struct buf *out) {
             else
                 buf_append(out, pattern.ptr + at - 1, 2);
         }
+        if (start != alternative || !is_repeated_class(pattern, start, at + 1)) continue;
+        if (pattern.ptr[++at] == '*') out->len = out_len;
     }
     return true;
 }
