@@ -195,8 +195,8 @@ bool pins_may_differ(const struct pins *a, const struct pins *b, struct slice ke
 }
 
 void pin_print_for_both(int db, struct slice a, struct slice b, struct buf *out) {
-    size_t common = 0;
-    while (common < a.len && common < b.len && a.ptr[common] == b.ptr[common])
+    size_t common = 0; /* it ends before a tag, or the pin would take all keys with other tags too */
+    while (common < a.len && common < b.len && a.ptr[common] == b.ptr[common] && a.ptr[common] != '{')
         common++;
     struct pin pin = pin_suggest_for_prefix(db, (struct slice){a.ptr, common});
     pin_print_argument(&pin, out);

@@ -234,8 +234,8 @@ struct sort_ops {
 /* --- values that name each other, as the two series of a compaction rule do --- */
 
 struct link_ops {
-    /* Whether it names another key. A copy under another name loses these links. */
-    bool (*has_any)(const struct entry *e);
+    /* The key that may have it as a destination; its pointer is NULL if there is none. */
+    struct slice (*source)(const struct entry *e);
     /* The keys that its writes also change, and that therefore need its slot. False behind the last one. */
     bool (*destination)(const struct entry *e, size_t index, struct slice *key);
 };
@@ -282,8 +282,10 @@ extern const struct type_table *const type_tables[VALUE_TYPES];
 static inline const struct type_table *type_of(const struct entry *e) {
     return type_tables[entry_type(e)];
 }
+/* Whether it names another key. A copy under another name loses these links. */
 static inline bool value_has_links(const struct entry *e) {
-    return type_of(e)->links.has_any && type_of(e)->links.has_any(e);
+    const struct link_ops *links = &type_of(e)->links;
+    return links->source && (links->source(e).ptr || links->destination(e, 0, &(struct slice){0}));
 }
 
 #endif

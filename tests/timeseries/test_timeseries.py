@@ -84,6 +84,21 @@ def test_rule_between_slots_is_refused_with_the_pin_that_helps(sandbox):
     assert "only one of several shards" in answer(proxy, ("EVAL", "return redis.call('TS.QUERYINDEX', 'a=b')", 0))
 
 
+def test_change_of_pins_that_would_part_a_rule_is_refused(sandbox):
+    deployment = start_shards(sandbox, 2)
+    deployment.order("pin", "cpu:*")
+    proxy = deployment.proxy.connect()
+    for action, pin, source, destination in [("pin", "avg:*", "{x}raw", "avg:{x}"), ("pin", "raw:*", "raw:{y}", "{y}avg"),
+                                             ("unpin", "cpu:*", "cpu:raw", "cpu:avg")]:
+        replies(proxy, [("TS.CREATE", source), ("TS.CREATE", destination), ("TS.CREATERULE", source, destination, "AGGREGATION", "avg", 10)])
+        status, output = deployment.ctl("--yes", action, pin)
+        assert status != 0 and f'rule from "{source}" to "{destination}"' in output
+        assert replies(proxy, [("TS.MADD", source, 1, 7, source, 11, 1), ("TS.GET", destination)]) == [[1, 11], [0, b"7"]]
+    assert answer(proxy, ("RENAME", "avg:{x}", "{a}avg")).endswith("pin --db 0")
+    proxy.run("TS.DELETERULE", "{x}raw", "avg:{x}")
+    deployment.order("pin", "avg:*")
+
+
 @pytest.mark.parametrize("count", [0, 2], ids=["server", "shards"])
 def test_user_finds_only_readable_series(sandbox, count):
     connection = (start_shards(sandbox, count).proxy if count else sandbox.server()).connect()

@@ -126,8 +126,8 @@ static void digest_piece(struct value_digest *d, const void *piece) {
 
 /* --- links --- */
 
-static bool has_links(const struct entry *e) {
-    return series_of(e)->rule_count || series_of(e)->source.ptr;
+static struct slice source(const struct entry *e) {
+    return series_of(e)->source;
 }
 
 static bool destination(const struct entry *e, size_t index, struct slice *key) {
@@ -148,5 +148,5 @@ const struct type_table timeseries_type = {
                  .restore_in_files = true,
                  .examples = COMMAND_EXAMPLES("TS._APPEND KEY 1 0 1 0")},
     .digest = {.piece = digest_piece},
-    .links = {has_links, destination},
+    .links = {source, destination},
 };
