@@ -15,7 +15,7 @@ sys.dont_write_bytecode = True
 shutil.rmtree(pathlib.Path(__file__).parent / "__pycache__", ignore_errors=True)
 pytest.register_assert_rewrite("lib")
 
-from lib import ROOT, Network, PeerMissing, Sandbox, find_peer, javascript, process, releases  # noqa: E402
+from lib import ROOT, Network, PeerMissing, Sandbox, Sites, find_peer, javascript, process, releases  # noqa: E402
 
 SEED = os.environ.get("TORC_TEST_SEED") or str(random.randrange(1 << 32))
 LOG_LINES = 30
@@ -59,6 +59,15 @@ def network(sandbox):
     if obstacle:
         pytest.skip("network namespaces cannot be made here: " + obstacle)
     return Network(sandbox)
+
+
+@pytest.fixture
+def sites(sandbox):
+    """A private network with sites that are far apart. `sites.deployment(...)` spans them."""
+    obstacle = Sites.obstacle()
+    if obstacle:
+        pytest.skip("sites cannot be made here: " + obstacle)
+    return Sites(Network(sandbox))
 
 
 @pytest.fixture

@@ -10,8 +10,9 @@ from .network import Network
 from .peers import Peer, PeerMissing, find_peer
 from .resp import Connection, ReplyError
 from .sandbox import ROOT, Sandbox
+from .sites import Sites
 from .wait import LEASE_S, ROUNDS, TIMEOUT_S, succeeds, wait_until
 
 __all__ = ["GROUP", "LEASE_S", "ROOT", "ROUNDS", "TIMEOUT_S", "Certificates", "Connection", "Counters", "Deployment", "Events",
-           "Host", "Network", "Operator", "Peer", "PeerMissing", "ReplyError", "Sandbox", "find_peer", "page_blocks",
+           "Host", "Network", "Operator", "Peer", "PeerMissing", "ReplyError", "Sandbox", "Sites", "find_peer", "page_blocks",
            "page_text", "succeeds", "wait_until"]

@@ -33,7 +33,7 @@ class Deployment:
         self.sandbox, self.use_ctl, self.tolerant, self.tls, self.env = sandbox, use_ctl, tolerant, tls, dict(env or {})
         self.server_password, self.sentinel_password = server_password, sentinel_password
         self.automatic_moves = automatic_moves
-        self.ctl_program = sandbox.program("torc-ctl")
+        self.ctl_program, self.ctl_machine = sandbox.program("torc-ctl"), None
         server_options, proxy_options = list(server_options), list(proxy_options)
         if server_password:
             server_options += ["--masterauth", server_password]
@@ -81,10 +81,13 @@ class Deployment:
             for group in self.groups:
                 self.set_down_after(10000, group)
         wait_until(self.is_bootstrapped, "the sentinels have finished the bootstrap")
-        self.proxy.options += ["--sentinels", self.sentinel_addresses(), "--sentinels-map", self.proxy.folder / "map"]
-        self.proxy.start()
+        self.start_proxy(self.proxy)
         self.wait_for_writes()
         return self
+
+    def start_proxy(self, proxy):
+        proxy.options += ["--sentinels", self.sentinel_addresses(), "--sentinels-map", proxy.folder / "map"]
+        return proxy.start()
 
     def monitor_options(self):
         words = []
@@ -114,6 +117,7 @@ class Deployment:
         """Runs torc-ctl with `answer` as its input. The output includes stderr."""
         command = [self.ctl_program, "-s", self.sentinel_addresses(), *(self.tls.cli_options() if self.tls else []),
                    *(["-a", self.sentinel_password] if self.sentinel_password else []), *map(str, words)]
+        command[:0] = self.ctl_machine.prefix() if self.ctl_machine else []
         done = subprocess.run(command, input=answer, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                               env={**os.environ, **self.env}, timeout=2 * TIMEOUT_S, check=False)
         return CtlResult(done.returncode, done.stdout)

@@ -74,6 +74,7 @@ class Machine:
 
     def __init__(self, sandbox, number):
         self.sandbox, self.number, self.address, self.cable = sandbox, number, ADDRESS % number, "cable%d" % number
+        self.neighbours = {}  # machine -> the hardware address that gets its packets
         self.holder = sandbox.spawn("machine", "unshare", "--net", "sleep", "infinity")
         self.plug_in()
 
@@ -86,6 +87,12 @@ class Machine:
         self.ip("addr", "add", self.address + "/24", "dev", "eth0")
         self.ip("link", "set", "eth0", "up")
         self.ip("link", "set", "lo", "up")
+        for other, hardware_address in self.neighbours.items():
+            self.send_through(hardware_address, other)
+
+    def send_through(self, hardware_address, other):
+        self.neighbours[other] = hardware_address
+        self.ip("neigh", "replace", other.address, "lladdr", hardware_address, "dev", "eth0", "nud", "permanent")
 
     def prefix(self):
         """The words that make a command run on this machine."""
