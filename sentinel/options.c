@@ -39,6 +39,7 @@ static const struct conf_option table[] = {
     CONF_OPT_STRING("server-user", FIELD, settings.servers.user, NULL),
     CONF_OPT_STRING("server-password", FIELD, settings.servers.password, NULL, .flags = CONF_SENSITIVE),
     CONF_OPT_STRING("availability-zone", FIELD, zone, NULL),
+    CONF_OPT_STRING("site", FIELD, site, NULL, .validate = conf_is_site),
     CONF_OPT_STRING("dir", FIELD, dir, ".", IMMUTABLE),
     CONF_OPT_STRING("logfile", FIELD, logfile, "", .flags = CONF_IMMUTABLE | CONF_KEEP_EMPTY),
     CONF_OPT_ENUM("loglevel", FIELD, loglevel, conf_log_levels, "notice"),

@@ -20,6 +20,7 @@ struct options {
     bool use_tls; /* tls-replication: use TLS towards servers and other sentinels */
     char *dir, *logfile;
     char *zone; /* availability-zone */
+    char *site;
     bool syslog;
     char *syslog_ident;
     int syslog_facility, loglevel, io_engine;

@@ -280,7 +280,8 @@ static void on_tick(struct io_timer *timer) {
     controller_probe_tick(s->controller, health_rejected_logins(&s->monitored, &s->peers),
                           watch_now_us(&s->monitored.watch));
     controller_plan_tick(s->controller, (uint64_t)io_wall_us(s->io) / 1000, now_of(s));
-    controller_set_zone(s->controller, slice_of(s->options.zone ? s->options.zone : ""));
+    controller_set_location(s->controller, slice_of(s->options.zone ? s->options.zone : ""),
+                            slice_of(s->options.site ? s->options.site : ""));
     controller_zones_tick(s->controller, now_of(s));
     health_requests_tick(&s->context);
     recovery_tick(&s->recovery);

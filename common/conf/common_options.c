@@ -37,3 +37,14 @@ bool conf_is_version(void *owner, const void *value, struct conf_error *err) {
     return text == NULL || version_number(text) >= 0 ||
            conf_fail(err, "a version is three numbers from 0 to 255, such as 7.2.6");
 }
+
+bool conf_is_site(void *owner, const void *value, struct conf_error *err) {
+    const char *text = *(char *const *)value;
+    for (size_t i = 0; text && text[i]; i++)
+        if (i == CONF_SITE_MAX || text[0] == '#' || text[i] <= ' ' || text[i] > '~' ||
+            strchr(",\"'\\", text[i]))
+            return conf_fail(err,
+                             "a site has up to %d printable characters, without spaces, commas or quotes",
+                             CONF_SITE_MAX);
+    return true;
+}

@@ -18,4 +18,8 @@ void log_style_register_options(struct log_style *style, struct conf *conf);
                     .validate = conf_is_version)
 bool conf_is_version(void *owner, const void *value, struct conf_error *err);
 
+/* For the option `site`: a name that the record can hold, or none. */
+#define CONF_SITE_MAX 63
+bool conf_is_site(void *owner, const void *value, struct conf_error *err);
+
 #endif

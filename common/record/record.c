@@ -12,6 +12,8 @@ void record_deinit(struct record *r) {
     mem_free(r->groups);
     mem_free(r->owner);
     mem_free(r->releaser);
+    mem_free(r->round_trips);
+    mem_free(r->pin_homes);
     move_plan_deinit(&r->plan);
     colocation_deinit(&r->colocation);
     buf_deinit(&r->others);
@@ -42,6 +44,10 @@ static void print_address(struct buf *out, const char *host, uint16_t port) {
     buf_printf(out, strchr(host, ':') ? "[%s]:%u" : "%s:%u", host, port);
 }
 
+static void print_home(struct buf *out, const char *word, const char *name, const struct record_home *home) {
+    if (home->site[0]) buf_printf(out, "%s %s %s%s\n", word, name, home->site, home->only ? " only" : "");
+}
+
 static void print_group(const struct record_group *g, struct buf *out) {
     buf_printf(out, "group %s epoch %llu primary %s", g->name, (unsigned long long)g->epoch, g->primary);
     if (g->run[0]) buf_printf(out, " run %s", g->run);
@@ -54,10 +60,12 @@ static void print_group(const struct record_group *g, struct buf *out) {
         print_address(out, m->host, m->port);
         buf_printf(out, "%s%s\n", m->away ? " away" : "", m->leaving ? " leaving" : "");
         if (m->zone[0]) buf_printf(out, "zone %s %s %s\n", g->name, m->id, m->zone);
+        if (m->site[0]) buf_printf(out, "site %s %s %s\n", g->name, m->id, m->site);
     }
+    print_home(out, "home", g->name, &g->home);
     if (g->other_zone)
-        buf_printf(out, "setting %s " RECORD_ACKS_ZONE " other %llu\n", g->name,
-                   (unsigned long long)g->zones_proven);
+        buf_printf(out, "setting %s " RECORD_ACKS_ZONE " %s %llu\n", g->name,
+                   g->other_site ? "other-site" : "other", (unsigned long long)g->zones_proven);
     for (unsigned i = 0; i < g->setting_count; i++)
         buf_printf(out, "setting %s %s %s\n", g->name, g->settings[i].name, g->settings[i].value);
 }
@@ -104,6 +112,8 @@ static void print_pins(const struct record *r, struct buf *out) {
         pins_print(&r->pins, out);
         buf_append_char(out, '\n');
     }
+    for (unsigned i = 0; i < r->pin_home_count; i++)
+        print_home(out, "pin-home", r->pin_homes[i].pin.name, &r->pin_homes[i].home);
     pin_change_print(&r->pin_change, out);
 }
 
@@ -120,6 +130,12 @@ static void print_head(const struct record *r, struct buf *out) {
         print_address(out, s->host, s->port);
         buf_append_char(out, '\n');
         if (s->zone[0]) buf_printf(out, "sentinel-zone %s %s\n", s->id, s->zone);
+        if (s->site[0]) buf_printf(out, "sentinel-site %s %s\n", s->id, s->site);
+    }
+    if (r->standby[0]) buf_printf(out, "standby %s\n", r->standby);
+    for (unsigned i = 0; i < r->round_trip_count; i++) {
+        const struct record_round_trip *trip = &r->round_trips[i];
+        buf_printf(out, "round-trip %s %s %u\n", trip->from, trip->to, trip->ms);
     }
 }
 
@@ -245,8 +261,14 @@ unsigned record_acks(const struct record_group *g) {
     return g->coming > g->acks ? g->coming : g->acks;
 }
 
-bool record_zones_differ(const struct record_member *a, const struct record_member *b) {
-    return a->zone[0] && b->zone[0] && strcmp(a->zone, b->zone) != 0;
+const char *record_acks_domain(const struct record_group *g, const struct record_member *m) {
+    return g->other_site ? m->site : m->zone;
+}
+
+bool record_are_apart(const struct record_group *g, const struct record_member *a,
+                      const struct record_member *b) {
+    const char *one = record_acks_domain(g, a), *other = record_acks_domain(g, b);
+    return one[0] && other[0] && strcmp(one, other) != 0;
 }
 
 /* A promotion that cancels the first `acks` may leave the flag behind. */
@@ -254,9 +276,14 @@ bool record_demands_other_zone(const struct record_group *g) {
     return g->other_zone && record_acks(g);
 }
 
+enum acks_from record_acks_from(const struct record_group *g) {
+    if (!record_demands_other_zone(g)) return ACKS_ANYWHERE;
+    return g->other_site ? ACKS_OTHER_SITE : ACKS_OTHER_ZONE;
+}
+
 bool record_ack_counts(const struct record_group *g, const struct record_member *m) {
     if (m->away || m->leaving || strcmp(m->id, g->primary) == 0) return false;
-    return !record_demands_other_zone(g) || record_zones_differ(m, record_primary(g));
+    return !record_demands_other_zone(g) || record_are_apart(g, m, record_primary(g));
 }
 
 /* With R replicas, any N that acknowledged a write and any F that fence overlap if N + F > R. Replicas

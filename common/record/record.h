@@ -8,15 +8,21 @@
  *      generation <counter> <random number>       absent until the register is first rebuilt
  *      sentinel <id> <host:port>
  *      sentinel-zone <id> <zone>
+ *      sentinel-site <id> <site>
+ *      standby <site>                             its replicas are never promoted automatically
+ *      round-trip <site> <site> <ms>              as the sentinels have measured it
  *      forgotten <id>                             a sentinel that must not join again
  *      group <name> epoch 5 primary <member-id> [run <run-id>] acks 1 changed 12 [coming 2]
  *      member <group> <member-id> <host:port> [away] [leaving]
  *      zone <group> <member-id> <zone>            its availability-zone (zones.h)
+ *      site <group> <member-id> <site>            its option `site` (sites.h)
+ *      home <group> <site> [only]                 the site of its primary, or of all its members
  *      slots <group> 0-5460,9000
  *      releasing <group> <version> 100-199
  *      move …                                     the latest slot migration (move_line.h)
  *      plan …                                     the latest plan of moves (move_plan.h)
  *      pins bull:* db2                            common/slots/pins.h
+ *      pin-home <pin> <site> [only]               its slot stays on groups with that home
  *      pin-change …                               the latest change of a pin (pin_change.h)
  *      colocation …                               slots that are kept on one shard (colocation.h)
  *      setting <group> <name> <value…>
@@ -50,15 +56,19 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define RECORD_ID_LEN         40
-#define RECORD_DEPLOYMENT_LEN 16
-#define RECORD_NAME_MAX       SLOT_MAP_NAME_MAX
-#define RECORD_HOST_MAX       SLOT_MAP_HOST_MAX
-#define RECORD_ZONE_MAX       63
-#define RECORD_SENTINELS_MAX  15
-#define RECORD_FORGOTTEN_MAX  8
-#define RECORD_GROUPS_MAX     8192
-#define RECORD_MEMBERS_MAX    64 /* per group */
+#define RECORD_ID_LEN            40
+#define RECORD_DEPLOYMENT_LEN    16
+#define RECORD_NAME_MAX          SLOT_MAP_NAME_MAX
+#define RECORD_HOST_MAX          SLOT_MAP_HOST_MAX
+#define RECORD_ZONE_MAX          63
+#define RECORD_SITE_MAX          RECORD_ZONE_MAX
+#define RECORD_SITES_MAX         16
+#define RECORD_ROUND_TRIPS_MAX   (RECORD_SITES_MAX * (RECORD_SITES_MAX - 1) / 2)
+#define RECORD_ROUND_TRIP_MS_MAX 2000
+#define RECORD_SENTINELS_MAX     15
+#define RECORD_FORGOTTEN_MAX     8
+#define RECORD_GROUPS_MAX        8192
+#define RECORD_MEMBERS_MAX       64 /* per group */
 /* The run of a rebuilt group's primary. No process has it, so the group has to fail over before it serves. */
 #define RECORD_NO_RUN "0000000000000000000000000000000000000000"
 
@@ -69,24 +79,48 @@
 #define RECORD_POSSIBLE_LOSS "possible-loss"
 /* The version that gave the group its first replica, until the primary is known to have that version. */
 #define RECORD_FIRST_REPLICA "first-replica-version"
-/* "other <zones_proven>". It is parsed into the group's fields, and is not among its `settings`. */
+/* The run that was asked to hand over to a member outside the home. While it lasts, the primary stays there.
+ */
+#define RECORD_HOME_HELD "home-held-by"
+/* "other|other-site <zones_proven>". It is parsed into the group's fields, and is not among its `settings`.
+ */
 #define RECORD_ACKS_ZONE "acks-zone"
 
 struct record_sentinel {
     char id[RECORD_ID_LEN + 1];
     char host[RECORD_HOST_MAX + 1]; /* a host name or an IP address (IPv6 without brackets) */
     uint16_t port;
-    char zone[RECORD_ZONE_MAX + 1]; /* "": not known */
+    char zone[RECORD_ZONE_MAX + 1], site[RECORD_SITE_MAX + 1]; /* "": not known */
 };
 
 struct record_member {
     char id[RECORD_ID_LEN + 1];
     char *host; /* owned */
     uint16_t port;
-    bool away;                      /* returned without its data; counts in no quorum until it has resynced */
-    bool leaving;                   /* will be removed once no acknowledged write depends on it */
-    char zone[RECORD_ZONE_MAX + 1]; /* "": not known */
+    bool away;           /* returned without its data; counts in no quorum until it has resynced */
+    bool leaving;        /* will be removed once no acknowledged write depends on it */
+    bool standby;        /* counts in no quorum, and is never promoted */
+    bool standby_coming; /* will be `standby` once no acknowledged write depends on it */
+    char zone[RECORD_ZONE_MAX + 1], site[RECORD_SITE_MAX + 1]; /* "": not known */
 };
+
+struct record_home {
+    char site[RECORD_SITE_MAX + 1]; /* "": there is no home */
+    bool only;                      /* no copy may be in another site */
+};
+
+struct record_pin_home {
+    struct pin pin;
+    struct record_home home;
+};
+
+struct record_round_trip {
+    char from[RECORD_SITE_MAX + 1], to[RECORD_SITE_MAX + 1]; /* the order has no meaning */
+    unsigned ms;
+};
+
+/* Where the replicas must be that acknowledge a write, seen from the primary. */
+enum acks_from { ACKS_ANYWHERE, ACKS_OTHER_ZONE, ACKS_OTHER_SITE };
 
 struct record_setting {
     char *name;  /* owned */
@@ -102,7 +136,9 @@ struct record_group {
     unsigned acks;                   /* replicas that must have a write before it is acknowledged */
     unsigned coming;                 /* a pending higher value of `acks`, or 0 */
     bool other_zone;                 /* only replicas outside the primary's zone count for `acks` */
+    bool other_site;                 /* with `other_zone`: they must be outside its site */
     uint64_t zones_proven; /* the value of `changed` for which the primary has confirmed that; 0: none */
+    struct record_home home;
     struct record_member *members;   /* owned */
     struct record_setting *settings; /* owned */
     unsigned member_count, setting_count;
@@ -117,6 +153,9 @@ struct record {
     uint64_t deployment; /* never changes once set; 0 in a record that only older releases have written */
     struct record_sentinel sentinels[RECORD_SENTINELS_MAX];
     unsigned sentinel_count;
+    struct record_sentinel
+        standby_sentinels[RECORD_SENTINELS_MAX]; /* they follow the record, and do not vote */
+    unsigned standby_sentinel_count;
     char forgotten[RECORD_FORGOTTEN_MAX][RECORD_ID_LEN + 1]; /* the latest SENTINEL FORGETs, oldest first */
     unsigned forgotten_count;
     struct record_group *groups; /* owned */
@@ -129,6 +168,10 @@ struct record {
     struct pins pins;
     struct pin_change pin_change;
     struct colocation colocation;
+    char standby[RECORD_SITE_MAX + 1];     /* "": no site is a standby */
+    struct record_round_trip *round_trips; /* owned */
+    struct record_pin_home *pin_homes;     /* owned */
+    unsigned round_trip_count, pin_home_count;
     struct buf others; /* unknown lines, preserved verbatim */
 };
 
@@ -201,10 +244,14 @@ bool record_group_is_rebuilt(const struct record_group *g);
 
 /* How many eligible replicas must have a write before it is acknowledged. */
 unsigned record_acks(const struct record_group *g);
-/* Whether both zones are known, and differ. */
-bool record_zones_differ(const struct record_member *a, const struct record_member *b);
-/* Whether only replicas outside the primary's zone are eligible. */
+/* The member's site if the group demands another site, and otherwise its zone. */
+const char *record_acks_domain(const struct record_group *g, const struct record_member *m);
+/* Whether that is known for both members, and differs. */
+bool record_are_apart(const struct record_group *g, const struct record_member *a,
+                      const struct record_member *b);
+/* Whether only replicas that are apart from the primary are eligible. */
 bool record_demands_other_zone(const struct record_group *g);
+enum acks_from record_acks_from(const struct record_group *g);
 /* Whether this member is eligible, so that its acknowledgement counts towards record_acks. */
 bool record_ack_counts(const struct record_group *g, const struct record_member *m);
 /* How many replicas must fence the old primary and report their position before one of them is promoted.

@@ -9,6 +9,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/record/record.h"
+#include "common/record/sites.h"
 #include "common/record/words.h"
 #include <ctype.h>
 #include <stdio.h>
@@ -210,29 +211,76 @@ static bool take_member(struct reader *r, struct slice rest) {
     return true;
 }
 
-/* A sentinel of an older release keeps the line of a zone when it removes the process. `out` is NULL then. */
-static bool take_zone(struct reader *r, struct slice rest, char *out) {
-    struct slice zone = next_word(&rest);
-    if (zone.len > RECORD_ZONE_MAX || !record_is_name(zone))
-        return fail(r, "a zone must be 1 to %d printable characters without spaces, commas or quotes",
-                    RECORD_ZONE_MAX);
-    if (out) snprintf(out, RECORD_ZONE_MAX + 1, "%.*s", (int)zone.len, zone.ptr);
-    return at_end(r, rest);
+/* Consumes the name of a zone or a site. A sentinel of an older release keeps such a line when it removes the
+ * process or the group. `out` is NULL then. */
+static bool take_location(struct reader *r, struct slice *rest, bool is_site, char *out) {
+    struct slice name = next_word(rest);
+    if (name.len > RECORD_ZONE_MAX || !record_is_name(name))
+        return fail(r, "a %s must be 1 to %d printable characters without spaces, commas or quotes",
+                    is_site ? "site" : "zone", RECORD_ZONE_MAX);
+    if (out) snprintf(out, RECORD_ZONE_MAX + 1, "%.*s", (int)name.len, name.ptr);
+    return true;
 }
 
-/* zone <group> <member-id> <zone> */
-static bool take_member_zone(struct reader *r, struct slice rest) {
+/* zone|site <group> <member-id> <name> */
+static bool take_member_location(struct reader *r, struct slice rest, bool is_site) {
     uintptr_t index = (uintptr_t)map_get(&r->names, next_word(&rest));
     struct slice id = next_word(&rest);
     struct record_member *m = index ? record_member(&r->record->groups[index - 1], id) : NULL;
-    return take_zone(r, rest, m ? m->zone : NULL);
+    return take_location(r, &rest, is_site, !m ? NULL : is_site ? m->site : m->zone) && at_end(r, rest);
 }
 
-/* sentinel-zone <id> <zone> */
-static bool take_sentinel_zone(struct reader *r, struct slice rest) {
+/* sentinel-zone|sentinel-site <id> <name> */
+static bool take_sentinel_location(struct reader *r, struct slice rest, bool is_site) {
     struct record *record = r->record;
-    const struct record_sentinel *s = record_sentinel(record, next_word(&rest));
-    return take_zone(r, rest, s ? record->sentinels[s - record->sentinels].zone : NULL);
+    const struct record_sentinel *found = record_sentinel(record, next_word(&rest));
+    struct record_sentinel *s = found ? &record->sentinels[found - record->sentinels] : NULL;
+    return take_location(r, &rest, is_site, !s ? NULL : is_site ? s->site : s->zone) && at_end(r, rest);
+}
+
+/* round-trip <site> <site> <ms> */
+static bool take_round_trip(struct reader *r, struct slice rest) {
+    struct record *record = r->record;
+    struct record_round_trip trip = {0};
+    uint64_t ms;
+    if (!take_location(r, &rest, true, trip.from) || !take_location(r, &rest, true, trip.to)) return false;
+    if (!take_number(&rest, &ms) || ms > RECORD_ROUND_TRIP_MS_MAX || !sites_differ(trip.from, trip.to))
+        return fail(r, "a round trip needs two sites and at most %d ms", RECORD_ROUND_TRIP_MS_MAX);
+    if (record->round_trip_count == RECORD_ROUND_TRIPS_MAX ||
+        sites_find_round_trip(record, trip.from, trip.to))
+        return fail(r, "duplicate round trip, or more than %d", RECORD_ROUND_TRIPS_MAX);
+    trip.ms = (unsigned)ms;
+    record->round_trips = mem_realloc(record->round_trips, (record->round_trip_count + 1) * sizeof(trip));
+    record->round_trips[record->round_trip_count++] = trip;
+    return at_end(r, rest);
+}
+
+/* <site> [only] */
+static bool take_home(struct reader *r, struct slice rest, struct record_home *home) {
+    if (!take_location(r, &rest, true, home->site)) return false;
+    home->only = slice_eq(rest, SLICE("only"));
+    return home->only || at_end(r, rest);
+}
+
+/* home <group> <site> [only] */
+static bool take_group_home(struct reader *r, struct slice rest) {
+    uintptr_t index = (uintptr_t)map_get(&r->names, next_word(&rest));
+    return take_home(r, rest, index ? &r->record->groups[index - 1].home : &(struct record_home){0});
+}
+
+/* pin-home <pin> <site> [only] */
+static bool take_pin_home(struct reader *r, struct slice rest) {
+    struct record *record = r->record;
+    struct record_pin_home entry = {0};
+    struct buf why = {0};
+    bool ok = pin_parse(&entry.pin, next_word(&rest), &why) || fail(r, "%s", buf_cstr(&why));
+    buf_deinit(&why);
+    if (!ok || !take_home(r, rest, &entry.home)) return false;
+    if (record->pin_home_count == PINS_MAX || sites_pin_home(record, entry.pin.name))
+        return fail(r, "duplicate home of a pin, or more than %d", PINS_MAX);
+    record->pin_homes = mem_realloc(record->pin_homes, (record->pin_home_count + 1) * sizeof(entry));
+    record->pin_homes[record->pin_home_count++] = entry;
+    return true;
 }
 
 /* slots <group> 0-5460,9000 */
@@ -289,8 +337,12 @@ static bool take_setting(struct reader *r, struct slice rest) {
     struct slice name = next_word(&rest);
     if (!record_is_name(name) || rest.len == 0) return fail(r, "a setting needs a name and a value");
     if (slice_eq(name, SLICE(RECORD_ACKS_ZONE))) {
-        g->other_zone = slice_eq(next_word(&rest), SLICE("other")) && take_number(&rest, &g->zones_proven);
-        return g->other_zone ? at_end(r, rest) : fail(r, RECORD_ACKS_ZONE " must be 'other' and a version");
+        struct slice demand = next_word(&rest);
+        g->other_site = slice_eq(demand, SLICE("other-site"));
+        g->other_zone =
+            (g->other_site || slice_eq(demand, SLICE("other"))) && take_number(&rest, &g->zones_proven);
+        return g->other_zone ? at_end(r, rest)
+                             : fail(r, RECORD_ACKS_ZONE " must be 'other' or 'other-site', and a version");
     }
     char text[RECORD_NAME_MAX + 1] = {0};
     memcpy(text, name.ptr, name.len);
@@ -325,8 +377,15 @@ static bool take_line(struct reader *r, struct slice line) {
     if (slice_eq(word, SLICE("forgotten"))) return take_forgotten(r, rest);
     if (slice_eq(word, SLICE("group"))) return take_group_line(r, rest);
     if (slice_eq(word, SLICE("member"))) return take_member(r, rest);
-    if (slice_eq(word, SLICE("zone"))) return take_member_zone(r, rest);
-    if (slice_eq(word, SLICE("sentinel-zone"))) return take_sentinel_zone(r, rest);
+    if (slice_eq(word, SLICE("zone"))) return take_member_location(r, rest, false);
+    if (slice_eq(word, SLICE("site"))) return take_member_location(r, rest, true);
+    if (slice_eq(word, SLICE("sentinel-zone"))) return take_sentinel_location(r, rest, false);
+    if (slice_eq(word, SLICE("sentinel-site"))) return take_sentinel_location(r, rest, true);
+    if (slice_eq(word, SLICE("standby")))
+        return take_location(r, &rest, true, r->record->standby) && at_end(r, rest);
+    if (slice_eq(word, SLICE("round-trip"))) return take_round_trip(r, rest);
+    if (slice_eq(word, SLICE("home"))) return take_group_home(r, rest);
+    if (slice_eq(word, SLICE("pin-home"))) return take_pin_home(r, rest);
     if (slice_eq(word, SLICE("slots"))) return take_slots(r, rest);
     if (slice_eq(word, SLICE("releasing"))) return take_releasing(r, rest);
     if (slice_eq(word, SLICE("move")))

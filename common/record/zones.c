@@ -15,7 +15,7 @@ bool zones_is_name(struct slice text) {
 unsigned zones_replicas_elsewhere(const struct record_group *g, const struct record_member *primary) {
     unsigned count = 0;
     for (const struct record_member *m = g->members; m < g->members + g->member_count; m++)
-        count += !m->leaving && record_zones_differ(m, primary);
+        count += !m->leaving && record_are_apart(g, m, primary);
     return count;
 }
 
@@ -37,19 +37,20 @@ unsigned zones_fence_quorum(const struct record_group *g) {
 
 /* --- losses --- */
 
-bool domain_has(struct failure_domain domain, const char *host, const char *zone) {
+bool domain_has(struct failure_domain domain, const char *host, const char *zone, const char *site) {
+    if (domain.kind == DOMAIN_SITE) return strcmp(site, domain.name) == 0;
     return domain.kind == DOMAIN_ZONE ? strcmp(zone, domain.name) == 0 : strcasecmp(host, domain.name) == 0;
 }
 
 unsigned domain_remaining_sentinels(const struct record *r, struct failure_domain lost) {
     unsigned count = 0;
     for (const struct record_sentinel *s = r->sentinels; s < r->sentinels + r->sentinel_count; s++)
-        count += !domain_has(lost, s->host, s->zone);
+        count += !domain_has(lost, s->host, s->zone, s->site);
     return count;
 }
 
 static bool remains(const struct record_member *m, struct failure_domain lost) {
-    return !m->leaving && !domain_has(lost, m->host, m->zone);
+    return !m->leaving && !domain_has(lost, m->host, m->zone, m->site);
 }
 
 struct replica_count {
@@ -61,7 +62,7 @@ static struct replica_count count_replicas(const struct record_group *g, const s
                                            bool elsewhere, struct failure_domain lost) {
     struct replica_count count = {0};
     for (const struct record_member *m = g->members; m < g->members + g->member_count; m++) {
-        if (m == primary || m->leaving || (elsewhere && !record_zones_differ(m, primary))) continue;
+        if (m == primary || m->leaving || (elsewhere && !record_are_apart(g, m, primary))) continue;
         count.all++;
         count.remaining += remains(m, lost);
     }

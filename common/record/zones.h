@@ -9,7 +9,13 @@
 /* Whether the record can hold this value of availability-zone. */
 bool zones_is_name(struct slice text);
 
-/* The number of replicas, without those that are leaving, in a known zone other than that of `primary`. */
+/* "site" or "zone", for messages. */
+static inline const char *zones_noun(enum acks_from from) {
+    return from == ACKS_OTHER_SITE ? "site" : "zone";
+}
+
+/* The number of replicas, without those that are leaving, that are apart from `primary` (record_are_apart).
+ */
 unsigned zones_replicas_elsewhere(const struct record_group *g, const struct record_member *primary);
 /* Whether the primary has confirmed, since the group's last change, that every acknowledged write is on
  * `acks` of the replicas that count (record_ack_counts). */
@@ -20,11 +26,11 @@ unsigned zones_fence_quorum(const struct record_group *g);
 
 /* Processes that can be lost together. */
 struct failure_domain {
-    enum { DOMAIN_ZONE, DOMAIN_MACHINE } kind;
+    enum { DOMAIN_ZONE, DOMAIN_MACHINE, DOMAIN_SITE } kind;
     const char *name; /* borrowed */
 };
 
-bool domain_has(struct failure_domain domain, const char *host, const char *zone);
+bool domain_has(struct failure_domain domain, const char *host, const char *zone, const char *site);
 /* The number of sentinels outside the domain. */
 unsigned domain_remaining_sentinels(const struct record *r, struct failure_domain lost);
 

@@ -156,9 +156,9 @@ static void write_replica(const struct fields *fields, struct buf *page) {
 
 /* Identifiers and names, which may happen to consist of digits. */
 static bool is_identifier(struct slice name) {
-    static const char *const endings[] = {"_id",         "replid",  "replid2", "_sha1", "_group",
-                                          "_deployment", "_serial", "_peer",   "_zone", "_host",
-                                          "_port",       "_file",   "_command"};
+    static const char *const endings[] = {"_id",         "replid",  "replid2",  "_sha1", "_group",
+                                          "_deployment", "_serial", "_peer",    "_zone", "_host",
+                                          "_port",       "_file",   "_command", "site"};
     for (size_t i = 0; i < INFO_COUNT(endings); i++) {
         size_t len = strlen(endings[i]);
         if (name.len >= len && memcmp(name.ptr + name.len - len, endings[i], len) == 0) return true;

@@ -161,6 +161,7 @@ static const struct conf_option table[] = {
     CONF_OPT_INT("request-timeout", FIELD, request_timeout_ms, 1, 86400000, "5000"),
     MONITORING_OPTIONS(FIELD, monitoring, IMMUTABLE),
     CONF_OPT_BOOL("metrics-key-names", FIELD, metrics_key_names, "no", IMMUTABLE),
+    CONF_OPT_STRING("site", FIELD, site, NULL, .validate = conf_is_site),
     CONF_OPT_ENUM("read-policy", FIELD, read_policy, read_policies, "primary"),
     CONF_OPT_ENUM("fresh-reads-scope", FIELD, fresh_reads_scope, fresh_scopes, "client"),
     CONF_OPT_INT("read-max-lag", FIELD, read_max_lag_ms, 0, 86400000, "0", .validate = max_lag_ok),

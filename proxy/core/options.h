@@ -65,6 +65,7 @@ struct proxy_options {
     int loglevel;
     struct log_style log_style;
     char *redis_version;
+    char *site; /* NULL: none */
     char *logfile;
     int pool_distribution, pool_hash; /* enum ring_placement, enum key_hash */
     int pool_points, pool_copies;

@@ -40,7 +40,7 @@ struct pending_change {
     char group[GROUP_NAME_MAX + 1], id[SENTINEL_ID_LEN + 1], host[LOOKUP_HOST_MAX + 1];
     uint16_t port;
     uint64_t number;
-    bool other_zone;
+    enum acks_from from;
     char *text;           /* owned */
     bool already_applied; /* the record needs no change, perhaps thanks to an earlier attempt */
 };
@@ -221,11 +221,12 @@ static bool set_acks(void *arg, struct record *r, struct buf *why) {
         return false;
     }
     change->already_applied =
-        g && g->acks == change->number && g->coming == 0 && g->other_zone == change->other_zone;
+        g && g->acks == change->number && g->coming == 0 && record_acks_from(g) == change->from;
     if (change->already_applied) return false;
-    if (g && change->other_zone && !controller_can_demand_zones(change->context->controller, r, g, why))
+    if (g && change->from != ACKS_ANYWHERE &&
+        !controller_can_demand_zones(change->context->controller, r, g, why))
         return false;
-    return record_set_zoned_acks(r, change->group, (unsigned)change->number, change->other_zone, why);
+    return record_set_zoned_acks(r, change->group, (unsigned)change->number, change->from, why);
 }
 
 static void cmd_acks(struct call *call) {
@@ -235,13 +236,16 @@ static void cmd_acks(struct call *call) {
                                 "fit the size of a group");
         return;
     }
-    if (call->argc > 4 && (call->argc != 5 || !slice_is(call->argv[4], "other-zone"))) {
+    enum acks_from from = ACKS_ANYWHERE;
+    if (call->argc == 5 && slice_is(call->argv[4], "other-zone")) from = ACKS_OTHER_ZONE;
+    if (call->argc == 5 && slice_is(call->argv[4], "other-site")) from = ACKS_OTHER_SITE;
+    if (call->argc > 4 && from == ACKS_ANYWHERE) {
         resp_error(call->reply, "ERR syntax error. Try SENTINEL HELP.");
         return;
     }
     struct pending_change *change = pending_change_create(call);
     change->number = number;
-    change->other_zone = call->argc == 5;
+    change->from = from;
     submit(call, set_acks, change);
 }
 
@@ -349,7 +353,7 @@ const struct sentinel_command deployment_commands[] = {
      "Report a member's new address; sent by the member itself."},
     {"drop", 5, cmd_drop, "<group> <ip> <port>", "Remove a replica from the group."},
     {"drop-group", 3, cmd_drop_group, "<group>", "Remove the group from the deployment, on all sentinels."},
-    {"acks", -4, cmd_acks, "<group> <number> [OTHER-ZONE]",
+    {"acks", -4, cmd_acks, "<group> <number> [OTHER-ZONE|OTHER-SITE]",
      "Set how many replicas must have a write before it is acknowledged."},
     {"slots", 4, cmd_slots, "<group> <ranges>", "Set the slots that the group owns: 0-5460,9000, or \"\"."},
     {"migrate", -3, migrate_run,

@@ -13,7 +13,7 @@
 #include "sentinel/members/withdrawal.h"
 #include <stdio.h>
 
-#define ZONE_OPTION "availability-zone"
+static const char *const location_options[] = {"availability-zone", "site", NULL};
 
 static struct command_context *context_of(const struct call *call) {
     return call->owner;
@@ -348,10 +348,11 @@ static void config_get(struct call *call) {
         resp_bulk_slice(call->reply, buf_slice(&value));
         count++;
     }
-    if (config_matches(call, ZONE_OPTION)) {
+    for (const char *const *name = location_options; *name; name++) {
+        if (!config_matches(call, *name)) continue;
         buf_clear(&value);
-        conf_print(ctx->conf, ZONE_OPTION, &value);
-        resp_bulk_cstr(call->reply, ZONE_OPTION);
+        conf_print(ctx->conf, *name, &value);
+        resp_bulk_cstr(call->reply, *name);
         resp_bulk_slice(call->reply, buf_slice(&value));
         count++;
     }
@@ -367,10 +368,17 @@ static void config_get(struct call *call) {
     resp_deferred_fill(call->reply, head, RESP_MAP, count);
 }
 
+static const char *location_option(struct slice name) {
+    const char *const *option = location_options;
+    while (*option && !slice_is(name, *option))
+        option++;
+    return *option;
+}
+
 static bool is_option(struct slice name) {
     for (const char *const *option = settings_globals; *option; option++)
         if (slice_is(name, *option)) return true;
-    return slice_is(name, "loglevel") || slice_is(name, ZONE_OPTION) || login_options_has(name);
+    return slice_is(name, "loglevel") || location_option(name) || login_options_has(name);
 }
 
 /* Before any option is set, checks that each name is known, has a value and occurs once. */
@@ -393,11 +401,12 @@ static bool config_args_valid(struct call *call) {
     return true;
 }
 
-static bool set_zone(struct command_context *ctx, struct slice zone, struct conf_error *err) {
+static bool set_location(struct command_context *ctx, const char *option, struct slice zone,
+                         struct conf_error *err) {
     char text[RECORD_ZONE_MAX + 1];
     if (zone.len && !zones_is_name(zone)) return false;
     snprintf(text, sizeof(text), "%.*s", (int)zone.len, zone.ptr);
-    return conf_assign(ctx->conf, ZONE_OPTION, text, err);
+    return conf_assign(ctx->conf, option, text, err);
 }
 
 static void config_set(struct call *call) {
@@ -413,8 +422,8 @@ static void config_set(struct call *call) {
             if (!login_options_set(&parts, name, value, call->reply)) return;
             continue;
         }
-        bool ok = slice_is(name, ZONE_OPTION)
-                      ? set_zone(ctx, value, &err)
+        bool ok = location_option(name)
+                      ? set_location(ctx, location_option(name), value, &err)
                       : level || settings_set_global(ctx->settings, name, value, &err) == SETTINGS_OK;
         bool reads_file = slice_is(name, "sentinel-pass-file");
         if (level) *ctx->loglevel = level->value;

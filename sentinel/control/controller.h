@@ -226,11 +226,11 @@ bool controller_awaits_voter(const struct controller *c, const char *id, int64_t
 
 /* --- zones --- */
 
-/* The availability-zone of this sentinel, and that in a member's fresh INFO. An invalid name counts as none.
- */
-void controller_set_zone(struct controller *c, struct slice zone);
-void controller_member_zone(struct controller *c, const char *member_id, struct slice zone);
-/* Call on every tick. It brings those zones into the record. */
+/* The zone and site of this sentinel, and those in a member's fresh INFO. An invalid name counts as none. */
+void controller_set_location(struct controller *c, struct slice zone, struct slice site);
+void controller_member_location(struct controller *c, const char *member_id, struct slice zone,
+                                struct slice site);
+/* Call on every tick. It brings them into the record. */
 void controller_zones_tick(struct controller *c, int64_t now_us);
 
 /* Whether the release of a member or a sentinel can demand another zone for `acks`. */

@@ -9,7 +9,7 @@
  *      stalls.c         extra time for a primary after needless failovers
  *      migration.c      carries out the plan of slot moves
  *      probe.c          proof that the voters work
- *      zones.c          copies zones into the record
+ *      zones.c          copies zones and sites into the record
  *      report.c         Redis Sentinel's failover events */
 #ifndef TORC_SENTINEL_CONTROLLER_INT_H
 #define TORC_SENTINEL_CONTROLLER_INT_H
@@ -22,6 +22,10 @@
 #include "sentinel/register/register.h"
 
 enum reconf { RECONF_DUE, RECONF_SENT, RECONF_IN_PROGRESS, RECONF_DONE };
+
+struct location {
+    char zone[RECORD_ZONE_MAX + 1], site[RECORD_SITE_MAX + 1];
+};
 
 struct watched_member {
     struct pin_report pin_report; /* its latest */
@@ -40,8 +44,8 @@ struct watched_member {
     bool needs_whole;      /* it has rejected a delta */
     bool was_linked;       /* it was linked to the primary at that primary's last heartbeat */
     uint64_t silent_epoch; /* the epoch in which it was the primary and is down by silence, or 0 */
-    /* The zone in its latest INFO, and the one that the record had then. */
-    char reported_zone[RECORD_ZONE_MAX + 1], replaced_zone[RECORD_ZONE_MAX + 1];
+    /* The location in its latest INFO, and the one that the record had then. */
+    struct location reported, replaced;
     enum reconf reconf; /* the last +slave-reconf event emitted for it */
 };
 
@@ -165,7 +169,7 @@ struct pinning {
 };
 
 struct zone_changes {
-    char own[RECORD_ZONE_MAX + 1];
+    struct location own;
     int64_t due_us; /* when to propose the differences; 0: there are none */
     bool changing;
 };

@@ -76,10 +76,12 @@ static bool same_text(const char *a, const char *b) {
 static bool is_same(const struct record_group *a, const struct record_group *b) {
     if (a->changed != b->changed || a->epoch != b->epoch || a->member_count != b->member_count ||
         a->setting_count != b->setting_count || a->slots != b->slots ||
-        a->release_version != b->release_version)
+        a->release_version != b->release_version || !same_text(a->home.site, b->home.site) ||
+        a->home.only != b->home.only)
         return false;
     for (unsigned i = 0; i < a->member_count; i++)
-        if (a->members[i].port != b->members[i].port || !same_text(a->members[i].host, b->members[i].host))
+        if (a->members[i].port != b->members[i].port || !same_text(a->members[i].host, b->members[i].host) ||
+            !same_text(a->members[i].site, b->members[i].site))
             return false;
     for (unsigned i = 0; i < a->setting_count; i++)
         if (!same_text(a->settings[i].name, b->settings[i].name) ||
@@ -101,6 +103,22 @@ static bool same_sentinels(const struct record *a, const struct record *b) {
     return true;
 }
 
+/* Whether the lines about sites that concern all groups are unchanged. */
+static bool same_sites(const struct record *a, const struct record *b) {
+    if (!same_text(a->standby, b->standby) || a->round_trip_count != b->round_trip_count ||
+        a->pin_home_count != b->pin_home_count)
+        return false;
+    for (unsigned i = 0; i < a->round_trip_count; i++)
+        if (a->round_trips[i].ms != b->round_trips[i].ms) return false;
+    for (unsigned i = 0; i < a->pin_home_count; i++) {
+        const struct record_home *x = &a->pin_homes[i].home, *y = &b->pin_homes[i].home;
+        if (!same_text(x->site, y->site) || x->only != y->only) return false;
+    }
+    for (unsigned i = 0; i < a->sentinel_count && i < b->sentinel_count; i++)
+        if (!same_text(a->sentinels[i].site, b->sentinels[i].site)) return false;
+    return true;
+}
+
 /* Whether a member has lost its data and its fences. This matters only in groups that elect with a quorum. */
 static bool lost_its_disk(const struct controller *c, const struct watched_group *w,
                           const struct watched_member *m) {
@@ -114,7 +132,8 @@ static bool lost_its_disk(const struct controller *c, const struct watched_group
 /* Whether the member, as the primary, would ignore the group's demand for another zone, or could never meet
  * it. */
 static bool cannot_meet_zone_demand(const struct record_group *g, const struct watched_member *m) {
-    return record_demands_other_zone(g) && (!m->observed.obeys_zones || g->members[m->index].zone[0] == '\0');
+    return record_demands_other_zone(g) &&
+           (!m->observed.obeys_zones || record_acks_domain(g, &g->members[m->index])[0] == '\0');
 }
 
 /* Sends the record to a member that has an outdated one, at most once per PUSH_RETRY_US. */
@@ -167,6 +186,7 @@ void watch_record(struct controller *c, const struct record *before) {
     struct watched_group *old = c->groups;
     unsigned old_count = c->group_count;
     bool sentinels = same_sentinels(before, &c->record), moves_differ = migration_differs(before, &c->record);
+    bool sites = same_sites(before, &c->record);
     bool map = !same_table(before->owner, c->record.owner) ||
                !same_table(before->releaser, c->record.releaser) || moves_differ ||
                colocation_is_on(&before->colocation) != colocation_is_on(&c->record.colocation) ||
@@ -190,7 +210,7 @@ void watch_record(struct controller *c, const struct record *before) {
             previous->failover = NULL;
         }
         memcpy(w->name, g->name, sizeof(g->name));
-        if (!same || !sentinels || before->deployment != c->record.deployment)
+        if (!same || !sentinels || !sites || before->deployment != c->record.deployment)
             w->required_version = w->own_version = c->record.version;
         if (moves_differ &&
             (move_involves(&before->move, g->name) || move_involves(&c->record.move, g->name)))

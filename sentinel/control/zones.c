@@ -1,4 +1,5 @@
-/* Copies each process's availability-zone into the record, and tells who can obey `acks … other-zone`.
+/* Copies each process's zone and site into the record, and tells which processes can obey `acks …
+ * other-zone`.
  *
  *      a member's INFO, or this sentinel's option ─► differs from the record ─► one change for all that differ
  *
@@ -16,51 +17,70 @@ static void copy_zone(char to[RECORD_ZONE_MAX + 1], struct slice zone) {
              zone.len ? zone.ptr : "");
 }
 
-void controller_set_zone(struct controller *c, struct slice zone) {
-    copy_zone(c->zones.own, zone);
+/* A process without a zone has its site as its zone. */
+static void set_location(struct location *to, struct slice zone, struct slice site) {
+    copy_zone(to->zone, zone.len ? zone : site);
+    copy_zone(to->site, site);
 }
 
-void controller_member_zone(struct controller *c, const char *member_id, struct slice zone) {
+static bool is_location(const struct location *at, const char *zone, const char *site) {
+    return strcmp(at->zone, zone) == 0 && strcmp(at->site, site) == 0;
+}
+
+void controller_set_location(struct controller *c, struct slice zone, struct slice site) {
+    set_location(&c->zones.own, zone, site);
+}
+
+void controller_member_location(struct controller *c, const char *member_id, struct slice zone,
+                                struct slice site) {
     struct watched_member *m = map_get(&c->members, slice_of(member_id));
     if (m == NULL) return;
-    copy_zone(m->reported_zone, zone);
-    memcpy(m->replaced_zone, c->record.groups[m->group].members[m->index].zone, sizeof(m->replaced_zone));
+    const struct record_group *g = &c->record.groups[m->group];
+    const struct record_member *recorded = &g->members[m->index];
+    /* Where a guarantee depends on sites, a missing option does not erase one. */
+    bool needs_site = c->record.standby[0] || record_acks_from(g) == ACKS_OTHER_SITE;
+    set_location(&m->reported, zone, site.len == 0 && needs_site ? slice_of(recorded->site) : site);
+    memcpy(m->replaced.zone, recorded->zone, sizeof(recorded->zone));
+    memcpy(m->replaced.site, recorded->site, sizeof(recorded->site));
 }
 
-/* The zone that the record should get for this member, or NULL. Where writes depend on zones, a missing
+/* The location that the record should get for this member, or NULL. Where writes depend on zones, a missing
  * option does not erase one. Nor does a zone change there while the primary is lost: that would void the
  * proof by which the failover can do without the primary's zone. */
-static const char *zone_to_record(const struct controller *c, const struct record_group *g,
-                                  const struct record_member *recorded, const struct watched_member *m) {
-    if (m == NULL || strcmp(m->reported_zone, m->replaced_zone) == 0 ||
-        strcmp(recorded->zone, m->replaced_zone) != 0)
+static const struct location *location_to_record(const struct controller *c, const struct record_group *g,
+                                                 const struct record_member *recorded,
+                                                 const struct watched_member *m) {
+    if (m == NULL || is_location(&m->reported, m->replaced.zone, m->replaced.site) ||
+        !is_location(&m->replaced, recorded->zone, recorded->site))
         return NULL;
     const struct watched_group *w = &c->groups[m->group];
-    bool waits = m->reported_zone[0] == '\0' || w->failover || watch_primary(c, w)->down;
-    return record_demands_other_zone(g) && waits ? NULL : m->reported_zone;
+    bool waits = m->reported.zone[0] == '\0' || w->failover || watch_primary(c, w)->down;
+    return record_demands_other_zone(g) && waits ? NULL : &m->reported;
 }
 
-static bool own_zone_differs(const struct controller *c, const struct record *r) {
+static bool own_location_differs(const struct controller *c, const struct record *r) {
     const struct record_sentinel *own = record_sentinel(r, slice_of(controller_id(c)));
-    return own && strcmp(own->zone, c->zones.own) != 0;
+    return own && !is_location(&c->zones.own, own->zone, own->site);
 }
 
 static bool any_zone_differs(const struct controller *c) {
     for (unsigned i = 0; i < c->group_count; i++) {
         const struct record_group *g = &c->record.groups[i];
         for (unsigned k = 0; k < g->member_count; k++)
-            if (zone_to_record(c, g, &g->members[k], c->groups[i].members[k])) return true;
+            if (location_to_record(c, g, &g->members[k], c->groups[i].members[k])) return true;
     }
-    return own_zone_differs(c, &c->record);
+    return own_location_differs(c, &c->record);
 }
 
 static bool record_zones(void *arg, struct record *r, struct buf *why) {
     const struct controller *c = arg;
-    bool changed = own_zone_differs(c, r) && record_set_sentinel_zone(r, controller_id(c), c->zones.own, why);
+    bool changed = record_set_sentinel_zone(r, controller_id(c), c->zones.own.zone, why);
+    changed |= record_set_sentinel_site(r, controller_id(c), c->zones.own.site, why);
     for (const struct record_group *g = r->groups; g < r->groups + r->group_count; g++)
         for (const struct record_member *m = g->members; m < g->members + g->member_count; m++) {
-            const char *zone = zone_to_record(c, g, m, map_get(&c->members, slice_of(m->id)));
-            changed |= zone && record_set_member_zone(r, g->name, m->id, zone, why);
+            const struct location *at = location_to_record(c, g, m, map_get(&c->members, slice_of(m->id)));
+            changed |= at && record_set_member_zone(r, g->name, m->id, at->zone, why);
+            changed |= at && record_set_member_site(r, g->name, m->id, at->site, why);
         }
     return changed;
 }

@@ -20,7 +20,7 @@ static bool has_everything(const struct record *r, struct failure_domain domain)
     if (domain_remaining_sentinels(r, domain)) return false;
     for (const struct record_group *g = r->groups; g < r->groups + r->group_count; g++)
         for (const struct record_member *m = g->members; is_member_of(g, m); m++)
-            if (!domain_has(domain, m->host, m->zone)) return false;
+            if (!domain_has(domain, m->host, m->zone, m->site)) return false;
     return true;
 }
 

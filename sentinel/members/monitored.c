@@ -130,7 +130,8 @@ static bool is_gone(const struct monitored *mon, const struct server *s) {
 /* The INFO of a new member came before the record had it, and the next one is not due for a while. */
 static void request_zone(struct server *s) {
     s->zone_is_reported = true;
-    if (server_info_field(&s->info, "availability_zone").len) server_refresh_info(s);
+    if (server_info_field(&s->info, "availability_zone").len || server_info_field(&s->info, "site").len)
+        server_refresh_info(s);
 }
 
 void monitored_tick(struct monitored *mon) {
@@ -223,7 +224,8 @@ static void on_info_parsed(struct server *s) {
     else
         controller_set_priority(mon->controller, s->id, observe(s).priority);
     if (server_is_member(s))
-        controller_member_zone(mon->controller, s->id, server_info_field(&s->info, "availability_zone"));
+        controller_member_location(mon->controller, s->id, server_info_field(&s->info, "availability_zone"),
+                                   server_info_field(&s->info, "site"));
     s->zone_is_reported = server_is_member(s);
     mon->ops->on_info_parsed(mon->owner, s);
 }

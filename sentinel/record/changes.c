@@ -125,7 +125,9 @@ bool record_add_sentinel(struct record *r, const char *id, const char *host, uin
         if (known->port == port && strcasecmp(known->host, host) == 0)
             return fail(why, "sentinel %s is at %s port %u already", id, host, port);
         swap_address(r, host, port, known->host, known->port);
-        r->sentinels[known - r->sentinels] = sentinel_of(id, host, port);
+        struct record_sentinel *moved = &r->sentinels[known - r->sentinels];
+        snprintf(moved->host, sizeof(moved->host), "%s", host);
+        moved->port = port;
         return bump_version(r, NULL);
     }
     if (!is_new_id(r, id, why) || !is_free(r, id, host, port, why)) return false;
@@ -392,10 +394,10 @@ bool record_remove_member(struct record *r, const char *group, const char *membe
     if (m->leaving) return fail(why, "%s:%u is leaving already", m->host, m->port);
     if (g->acks && remaining_replicas(g) - 1 < record_acks(g))
         return fail(why, "writes of group '%s' need %u replicas", group, record_acks(g));
-    if (record_demands_other_zone(g) && record_zones_differ(m, record_primary(g)) &&
+    if (record_demands_other_zone(g) && record_are_apart(g, m, record_primary(g)) &&
         zones_replicas_elsewhere(g, record_primary(g)) <= record_acks(g))
-        return fail(why, "writes of group '%s' need %u of its replicas in other zones than the primary's",
-                    group, record_acks(g));
+        return fail(why, "writes of group '%s' need %u of its replicas in other %ss than the primary's",
+                    group, record_acks(g), zones_noun(record_acks_from(g)));
     if (g->acks || g->coming)
         m->leaving = true;
     else
@@ -403,35 +405,39 @@ bool record_remove_member(struct record *r, const char *group, const char *membe
     return bump_version(r, g);
 }
 
-static bool has_other_zones(const struct record_group *g, unsigned acks, struct buf *why) {
-    unsigned elsewhere = zones_replicas_elsewhere(g, record_primary(g));
-    if (acks == 0) return fail(why, "another zone can be demanded only of 1 or more acknowledgements");
-    for (const struct record_member *m = g->members; m < g->members + g->member_count; m++)
-        if (m->zone[0] == '\0' && !m->leaving)
-            return fail(why, "the zone of %s:%u is not known yet; it needs an availability-zone", m->host,
-                        m->port);
-    if (elsewhere >= acks && elsewhere >= record_setting_number(g, RECORD_PROMISED, 0)) return true;
+static bool has_replicas_elsewhere(const struct record_group *present, unsigned acks, enum acks_from from,
+                                   struct buf *why) {
+    struct record_group g = *present;
+    g.other_site = from == ACKS_OTHER_SITE;
+    const char *noun = zones_noun(from);
+    unsigned elsewhere = zones_replicas_elsewhere(&g, record_primary(&g));
+    if (acks == 0) return fail(why, "another %s can be demanded only of 1 or more acknowledgements", noun);
+    for (const struct record_member *m = g.members; m < g.members + g.member_count; m++)
+        if (record_acks_domain(&g, m)[0] == '\0' && !m->leaving)
+            return fail(why, "the %s of %s:%u is not known yet; it needs %s", noun, m->host, m->port,
+                        g.other_site ? "the option 'site'" : "an availability-zone");
+    if (elsewhere >= acks && elsewhere >= record_setting_number(&g, RECORD_PROMISED, 0)) return true;
     return fail(
-        why,
-        "group '%s' has only %u of its replicas outside the primary's zone, so writes would wait forever",
-        g->name, elsewhere);
+        why, "group '%s' has only %u of its replicas outside the primary's %s, so writes would wait forever",
+        g.name, elsewhere, noun);
 }
 
 bool record_set_acks(struct record *r, const char *group, unsigned acks, struct buf *why) {
-    return record_set_zoned_acks(r, group, acks, false, why);
+    return record_set_zoned_acks(r, group, acks, ACKS_ANYWHERE, why);
 }
 
 /* Counting fewer replicas leaves the usual fence quorum valid, so the demand itself takes one step. */
-bool record_set_zoned_acks(struct record *r, const char *group, unsigned acks, bool other_zone,
+bool record_set_zoned_acks(struct record *r, const char *group, unsigned acks, enum acks_from from,
                            struct buf *why) {
     struct record_group *g = group_named(r, group, why);
     if (g == NULL) return false;
     if (acks > remaining_replicas(g))
         return fail(why, "group '%s' has %u replicas", group, remaining_replicas(g));
-    if (other_zone && !has_other_zones(g, acks, why)) return false;
-    if (acks == g->acks && g->coming == 0 && other_zone == g->other_zone)
+    if (from != ACKS_ANYWHERE && !has_replicas_elsewhere(g, acks, from, why)) return false;
+    if (acks == g->acks && g->coming == 0 && from == record_acks_from(g))
         return fail(why, "the group already requires that many acknowledgements");
-    g->other_zone = other_zone;
+    g->other_zone = from != ACKS_ANYWHERE;
+    g->other_site = from == ACKS_OTHER_SITE;
     g->zones_proven = 0;
     g->coming = acks > g->acks ? acks : 0;
     if (acks < g->acks) g->acks = acks;
@@ -496,7 +502,7 @@ bool record_set_promised(struct record *r, const char *group, uint64_t epoch, un
     return bump_version(r, g); /* a failover that began without knowing the promise must start again */
 }
 
-/* --- zones --- */
+/* --- zones and sites --- */
 
 static bool set_zone(char to[RECORD_ZONE_MAX + 1], const char *zone, struct buf *why) {
     if (zone[0] && !zones_is_name(slice_of(zone)))
@@ -516,6 +522,18 @@ bool record_set_member_zone(struct record *r, const char *group, const char *mem
     struct record_group *g = group_named(r, group, why);
     struct record_member *m = g ? member_of(g, member_id, why) : NULL;
     return m && set_zone(m->zone, zone, why) && bump_version(r, g->other_zone ? g : NULL);
+}
+
+bool record_set_sentinel_site(struct record *r, const char *id, const char *site, struct buf *why) {
+    int at = sentinel_index(r, id, why);
+    return at >= 0 && set_zone(r->sentinels[at].site, site, why) && bump_version(r, NULL);
+}
+
+bool record_set_member_site(struct record *r, const char *group, const char *member_id, const char *site,
+                            struct buf *why) {
+    struct record_group *g = group_named(r, group, why);
+    struct record_member *m = g ? member_of(g, member_id, why) : NULL;
+    return m && set_zone(m->site, site, why) && bump_version(r, g->other_zone || r->standby[0] ? g : NULL);
 }
 
 bool record_prove_zones(struct record *r, const char *group, uint64_t epoch, uint64_t version,

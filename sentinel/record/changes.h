@@ -73,17 +73,20 @@ bool record_move_member(struct record *r, const char *group, const char *member_
 bool record_remove_member(struct record *r, const char *group, const char *member_id, struct buf *why);
 /* A decrease applies at once. An increase stays pending (`coming`) until record_commit_pending. */
 bool record_set_acks(struct record *r, const char *group, unsigned acks, struct buf *why);
-/* The same. With `other_zone`, only replicas outside the primary's zone count from now on. */
-bool record_set_zoned_acks(struct record *r, const char *group, unsigned acks, bool other_zone,
+/* The same. Only the replicas that `from` describes count from now on. */
+bool record_set_zoned_acks(struct record *r, const char *group, unsigned acks, enum acks_from from,
                            struct buf *why);
 /* Notes that the primary of `epoch` has reported `version`, which puts all its writes in other zones. Any
  * later change of the group voids this. */
 bool record_prove_zones(struct record *r, const char *group, uint64_t epoch, uint64_t version,
                         struct buf *why);
-/* A `zone` of "" erases it. */
+/* A `zone` or `site` of "" erases it. */
 bool record_set_member_zone(struct record *r, const char *group, const char *member_id, const char *zone,
                             struct buf *why);
 bool record_set_sentinel_zone(struct record *r, const char *id, const char *zone, struct buf *why);
+bool record_set_member_site(struct record *r, const char *group, const char *member_id, const char *site,
+                            struct buf *why);
+bool record_set_sentinel_site(struct record *r, const char *id, const char *site, struct buf *why);
 /* Commits the pending changes. The primary of `epoch` has reported that every write it acknowledged
  * satisfies record `version`. */
 bool record_commit_pending(struct record *r, const char *group, uint64_t epoch, uint64_t version,

@@ -18,6 +18,7 @@ static const char *const of_process[] = {
     "replica-priority",
     "replicaof",
     "sentinel-managed",
+    "site",
     "tls-*",
     "unixsocket*",
     "view-*",

@@ -63,6 +63,7 @@ static void write_server(struct buf *out, void *module) {
              (long long)(sys->drain.until_us - io_now_us(sys->io)) / 1000);
     LINE(out, "io_threads_active:0\r\n");
     put_option(out, sys, "availability_zone", "availability-zone");
+    put_option(out, sys, "site", "site");
 }
 
 static void write_tls(struct buf *out, void *module) {

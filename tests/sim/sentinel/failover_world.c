@@ -253,7 +253,7 @@ static bool promote(const struct failover_world *w, struct record *r, const void
 static bool change_zone(const struct failover_world *w, struct record *r, const void *arg, struct buf *why) {
     const struct record_group *g = r->groups;
     unsigned i = *(const unsigned *)arg;
-    if (i == 3) return record_set_zoned_acks(r, "g", 1, !g->other_zone, why);
+    if (i == 3) return record_set_zoned_acks(r, "g", 1, g->other_zone ? ACKS_ANYWHERE : ACKS_OTHER_ZONE, why);
     return record_set_member_zone(r, "g", g->members[i].id, g->members[i].zone[0] == 'x' ? "y" : "x", why);
 }
 

@@ -1,0 +1,99 @@
+/* Lookups in the record's lines about sites (see sites.h). A record without sites has empty tables. */
+#include "common/record/sites.h"
+
+bool sites_differ(const char *a, const char *b) {
+    return a[0] && b[0] && strcmp(a, b) != 0;
+}
+
+bool sites_is_standby(const struct record *r, const char *site) {
+    return site[0] && strcmp(r->standby, site) == 0;
+}
+
+static void add_site(struct site_list *list, const char *site) {
+    unsigned at = 0;
+    if (site[0] == '\0') return;
+    while (at < list->count && strcmp(list->names[at], site) < 0)
+        at++;
+    if (at < list->count && strcmp(list->names[at], site) == 0) return;
+    if (list->count == RECORD_SITES_MAX) {
+        list->overflows = true;
+        return;
+    }
+    for (unsigned i = list->count++; i > at; i--)
+        list->names[i] = list->names[i - 1];
+    list->names[at] = site;
+}
+
+struct site_list sites_list(const struct record *r) {
+    struct site_list list = {0};
+    for (unsigned i = 0; i < r->sentinel_count; i++)
+        add_site(&list, r->sentinels[i].site);
+    for (unsigned i = 0; i < r->group_count; i++)
+        for (unsigned k = 0; k < r->groups[i].member_count; k++)
+            add_site(&list, r->groups[i].members[k].site);
+    return list;
+}
+
+bool sites_has(const struct record *r, const char *site) {
+    struct site_list list = sites_list(r);
+    for (unsigned i = 0; i < list.count; i++)
+        if (strcmp(list.names[i], site) == 0) return true;
+    return false;
+}
+
+/* --- round trips --- */
+
+struct record_round_trip *sites_find_round_trip(const struct record *r, const char *a, const char *b) {
+    for (unsigned i = 0; i < r->round_trip_count; i++) {
+        struct record_round_trip *trip = &r->round_trips[i];
+        if ((strcmp(trip->from, a) == 0 && strcmp(trip->to, b) == 0) ||
+            (strcmp(trip->from, b) == 0 && strcmp(trip->to, a) == 0))
+            return trip;
+    }
+    return NULL;
+}
+
+int64_t sites_round_trip_us(const struct record *r, const char *a, const char *b) {
+    const struct record_round_trip *trip = sites_find_round_trip(r, a, b);
+    return trip ? (int64_t)trip->ms * 1000 : 0;
+}
+
+static int64_t longest_without_us(const struct record *r, const char *site) {
+    unsigned ms = 0;
+    for (unsigned i = 0; i < r->round_trip_count; i++) {
+        const struct record_round_trip *trip = &r->round_trips[i];
+        if (trip->ms > ms && strcmp(trip->from, site) != 0 && strcmp(trip->to, site) != 0) ms = trip->ms;
+    }
+    return (int64_t)ms * 1000;
+}
+
+int64_t sites_longest_round_trip_us(const struct record *r) {
+    return longest_without_us(r, "");
+}
+
+int64_t sites_active_round_trip_us(const struct record *r) {
+    return longest_without_us(r, r->standby);
+}
+
+/* --- homes --- */
+
+bool sites_is_at_home(const struct record_group *g, const struct record_member *m) {
+    return g->home.site[0] && strcmp(g->home.site, m->site) == 0;
+}
+
+struct record_pin_home *sites_pin_home(const struct record *r, const char *pin) {
+    for (unsigned i = 0; i < r->pin_home_count; i++)
+        if (strcmp(r->pin_homes[i].pin.name, pin) == 0) return &r->pin_homes[i];
+    return NULL;
+}
+
+bool sites_fits_pin(const struct record_group *g, const struct record_pin_home *home) {
+    return strcmp(g->home.site, home->home.site) == 0 && (g->home.only || !home->home.only);
+}
+
+const struct record_pin_home *sites_slot_conflict(const struct record *r, unsigned slot,
+                                                  const struct record_group *g) {
+    for (unsigned i = 0; i < r->pin_home_count; i++)
+        if (r->pin_homes[i].pin.slot == slot && !sites_fits_pin(g, &r->pin_homes[i])) return &r->pin_homes[i];
+    return NULL;
+}

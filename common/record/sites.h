@@ -1,0 +1,46 @@
+/* Sites: data centres that are far from each other. The record has each process's site, the round trips that
+ * the sentinels have measured between sites, the standby site, and the homes of groups and pins. A site's
+ * name is valid if it is valid for a zone (zones_is_name), and "" means that the site is not known. */
+#ifndef TORC_RECORD_SITES_H
+#define TORC_RECORD_SITES_H
+
+#include "common/record/record.h"
+
+/* Whether both sites are known, and differ. */
+bool sites_differ(const char *a, const char *b);
+bool sites_is_standby(const struct record *r, const char *site);
+
+struct site_list {
+    const char *names[RECORD_SITES_MAX]; /* borrowed from the record; sorted */
+    unsigned count;
+    bool overflows; /* the record has more sites than these */
+};
+
+/* The sites of all sentinels and members. */
+struct site_list sites_list(const struct record *r);
+/* Whether a sentinel or a member is in this site. */
+bool sites_has(const struct record *r, const char *site);
+
+/* --- round trips: 0 within a site, and where none has been measured --- */
+
+/* The entry for two sites in either order, or NULL. */
+struct record_round_trip *sites_find_round_trip(const struct record *r, const char *a, const char *b);
+int64_t sites_round_trip_us(const struct record *r, const char *a, const char *b);
+/* The longest round trip between any two sites. */
+int64_t sites_longest_round_trip_us(const struct record *r);
+/* The same without the standby site, for which no failover waits. */
+int64_t sites_active_round_trip_us(const struct record *r);
+
+/* --- homes --- */
+
+/* Whether the group has a home, and the member is there. */
+bool sites_is_at_home(const struct record_group *g, const struct record_member *m);
+/* The home of the pin with this name, or NULL. */
+struct record_pin_home *sites_pin_home(const struct record *r, const char *pin);
+/* Whether the group may store the pin's keys. */
+bool sites_fits_pin(const struct record_group *g, const struct record_pin_home *home);
+/* A pin whose home forbids the group to own this slot, or NULL. */
+const struct record_pin_home *sites_slot_conflict(const struct record *r, unsigned slot,
+                                                  const struct record_group *g);
+
+#endif
