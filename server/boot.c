@@ -557,6 +557,7 @@ bool server_start(struct server *s, const struct server_setup *setup) {
     start_replication(s);
     start_migration(s);
     s->receipts = receipts_create(s->exec, s->io);
+    senders_init(&s->settlement.senders, &s->keyspace);
     start_transactions(s);
     s->search_partial = (struct search_partial){s->exec, s->cluster, &s->search.catalog, &s->search.runner};
     server_register_modules(s);
@@ -598,6 +599,7 @@ void server_destroy(struct server **server) {
     if (s->started) {
         scripts_deinit(&s->scripts);
         aof_deinit(&s->aof);
+        senders_deinit(&s->settlement.senders);
         receipts_destroy(&s->receipts);
         exec_destroy(&s->exec);
         claims_deinit(&s->claims);

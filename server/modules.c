@@ -63,6 +63,7 @@ static void list_modules(struct server *s) {
         {&exec_options_module, &s->exec_conf},
         {&exec_module, s->exec},
         {&receipts_module, s->receipts},
+        {&settlement_module, &s->settlement},
         {&loop_module, &s->loop},
         {&persist_module, &s->persist},
         {&aof_module, &s->aof}, /* behind the background work that writes to it */
@@ -134,6 +135,7 @@ static void register_state(struct server *s) {
     state_register(ks, &search_catalog_state, &s->search.catalog);
     state_register(ks, &search_graphs_state, &s->search.graphs);
     state_register(ks, &search_memory_state, &s->search.catalog);
+    state_register(ks, &senders_state, &s->settlement.senders);
 }
 
 static void reset_stats(void *owner) {

@@ -38,6 +38,7 @@
 #include "server/script/scripts.h"
 #include "server/search/partial/partial.h"
 #include "server/search/search.h"
+#include "server/settlement/settle.h"
 #include "server/shared/shared.h"
 #include "server/title.h"
 #include "server/tracking/tracking.h"
@@ -95,6 +96,7 @@ struct server {
     struct guard guard;
     struct migration migration;
     struct receipts *receipts;
+    struct settlement settlement;
     struct transactions transactions;
     struct lock_queue *lock_queue; /* these two are NULL without cluster mode */
     struct safe_waits *safe_waits;

@@ -301,6 +301,7 @@ static const struct exception exceptions[] = {
     {"verify|repair", 0, -1, GENERATE_NEVER, NULL, "tests/repair sends it"},
     {"verify|resync", 0, -1, GENERATE_NEVER, NULL, "tests/repair sends it"},
     {"verify|status", 0, -1, GENERATE_NEVER, NULL, "tests/repair sends it"},
+    {"settle", 0, -1, GENERATE_NEVER, NULL, "tests/sites sends it"},
     {"transfer|schedule", 0, -1, GENERATE_NEVER, NULL, "tests/backup sends it"},
     {"transfer|lease", 0, -1, GENERATE_NEVER, NULL, "tests/backup sends it"},
     {"transfer|drain", 0, -1, GENERATE_NEVER, NULL, "tests/backup sends it"},

@@ -931,3 +931,31 @@ TIME 1
   complexity  O(1)
   route       local
   reply       [bulk, bulk]
+
+SETTLE -4
+  status      built
+  summary     Apply a batch of a proxy's regional counters once, and return their values
+  since       8.6.0
+  flags       write admin noscript no_multi no_mandatory_keys internal
+  tips        nondeterministic_output
+  complexity  O(N) where N is the number of items, at most 1024.
+  syscmd
+  key         RW access update at 3 count 0 first 1 step 8
+  route       refused
+  copies      refused
+  effect      rewritten
+  across      refused
+  args
+    sender string
+    number integer
+    numkeys integer
+    items* block
+      key key @0
+      kind integer
+      field string
+      amount string
+      deadline integer
+      rule integer
+      limit integer
+      pace integer
+  reply       array of (int | bulk | null)

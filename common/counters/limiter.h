@@ -5,8 +5,8 @@
  * is fitted to the request: whatever lies further ahead than the request's own period allows is brought
  * forward. The fit functions return true if they have changed the state. It must then be stored even if the
  * request is refused, or each retry would begin the same wait again. */
-#ifndef TORC_DS_LIMITER_H
-#define TORC_DS_LIMITER_H
+#ifndef TORC_COUNTERS_LIMITER_H
+#define TORC_COUNTERS_LIMITER_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -20,6 +20,8 @@ struct limiter_request {
     int64_t limit, cost, now_ms;
     int64_t period_ms;   /* for windows */
     int64_t interval_ns; /* for buckets: the time per token; limit times this is at most LIMITER_MAX ms */
+    bool
+        allows_debt; /* a bucket may owe as many tokens as it holds, because proxies have admitted too much */
 };
 
 /* What a limit allows at one moment. */
@@ -54,5 +56,11 @@ struct limiter_decision limiter_sliding_window(const struct limiter_request *r, 
  * is also the time at which a leaky bucket is empty. 0: no requests yet. */
 bool limiter_fit_bucket(const struct limiter_request *r, int64_t *full_ns);
 struct limiter_decision limiter_bucket(const struct limiter_request *r, int64_t *full_ns);
+/* Whether its limit and interval, which are positive, are within the range. */
+bool limiter_bucket_is_valid(const struct limiter_request *r);
+
+/* These count the cost in a fitted state without a decision, and return the end of the state's life. */
+int64_t limiter_charge_sliding_window(const struct limiter_request *r, struct sliding_window *w);
+int64_t limiter_charge_bucket(const struct limiter_request *r, int64_t *full_ns);
 
 #endif

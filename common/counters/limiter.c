@@ -1,6 +1,6 @@
 /* All arithmetic is in integers. Times are rounded up and remaining requests down, so a client that obeys a
  * reply is never refused. */
-#include "server/ds/limiter.h"
+#include "common/counters/limiter.h"
 
 static int64_t at_least_zero(int64_t n) {
     return n > 0 ? n : 0;
@@ -82,16 +82,17 @@ static int64_t ms_of(int64_t ns) {
     return ns / NS_PER_MS + (ns % NS_PER_MS != 0);
 }
 
-/* A bucket cannot be emptier than empty. */
+/* A bucket cannot be emptier than empty, apart from its debt. */
 bool limiter_fit_bucket(const struct limiter_request *r, int64_t *full_ns) {
-    return bring_forward(full_ns, r->now_ms * NS_PER_MS + r->limit * r->interval_ns);
+    return bring_forward(full_ns, r->now_ms * NS_PER_MS + r->limit * r->interval_ns * (1 + r->allows_debt));
 }
 
 struct limiter_decision limiter_bucket(const struct limiter_request *r, int64_t *full_ns) {
     int64_t now_ns = r->now_ms * NS_PER_MS, capacity_ns = r->limit * r->interval_ns;
     int64_t used_ns = at_least_zero(*full_ns - now_ns);
     struct limiter_decision d = {
-        .before = {used_ns ? (capacity_ns - used_ns) / r->interval_ns : r->limit, ms_of(used_ns)}};
+        .before = {used_ns ? at_least_zero(capacity_ns - used_ns) / r->interval_ns : r->limit,
+                   ms_of(used_ns)}};
     if (r->cost > d.before.remaining) {
         d.retry_ms =
             r->cost > r->limit ? LIMITER_NEVER : ms_of(used_ns - (r->limit - r->cost) * r->interval_ns);
@@ -101,4 +102,23 @@ struct limiter_decision limiter_bucket(const struct limiter_request *r, int64_t 
     *full_ns = now_ns + used_ns;
     d.after = (struct limiter_level){d.before.remaining - r->cost, ms_of(used_ns)};
     return d;
+}
+
+bool limiter_bucket_is_valid(const struct limiter_request *r) {
+    int64_t capacity_ns;
+    return !__builtin_mul_overflow(r->limit, r->interval_ns, &capacity_ns) &&
+           capacity_ns <= LIMITER_MAX * NS_PER_MS;
+}
+
+int64_t limiter_charge_sliding_window(const struct limiter_request *r, struct sliding_window *w) {
+    slide(r, w);
+    w->current = w->current + r->cost < LIMITER_MAX ? w->current + r->cost : LIMITER_MAX;
+    return w->start_ms + 2 * r->period_ms;
+}
+
+int64_t limiter_charge_bucket(const struct limiter_request *r, int64_t *full_ns) {
+    int64_t now_ns = r->now_ms * NS_PER_MS, tokens = r->cost < 2 * r->limit ? r->cost : 2 * r->limit;
+    *full_ns = now_ns + at_least_zero(*full_ns - now_ns) + tokens * r->interval_ns;
+    limiter_fit_bucket(r, full_ns);
+    return ms_of(*full_ns);
 }
