@@ -523,6 +523,7 @@ bool server_start(struct server *s, const struct server_setup *setup) {
     s->keyspace.fresh_bytes = &s->pool.fresh_bytes;
     s->exec = exec_create(&s->keyspace, &s->exec_conf);
     s->started = true;
+    senders_init(&s->settlement.senders, &s->keyspace);
     s->leave_memory = setup->leave_memory;
     start_system(s, setup);
     loop_init(&s->loop, &s->keyspace, s->exec, &s->system.turn_samples, setup->world == NULL);
@@ -557,7 +558,6 @@ bool server_start(struct server *s, const struct server_setup *setup) {
     start_replication(s);
     start_migration(s);
     s->receipts = receipts_create(s->exec, s->io);
-    senders_init(&s->settlement.senders, &s->keyspace);
     start_transactions(s);
     s->search_partial = (struct search_partial){s->exec, s->cluster, &s->search.catalog, &s->search.runner};
     server_register_modules(s);
