@@ -53,7 +53,7 @@ static void scrape(struct monitoring *m, struct http_request *request) {
 static const char *why_not_ready(struct monitoring *m) {
     struct health h = health_of(context_of(m)->monitored, context_of(m)->peers);
     if (h.record->sentinel_count == 0) return "It has neither founded nor joined a deployment yet.";
-    if (health_usable_voters(&h) <= h.record->sentinel_count / 2)
+    if (!controller_is_standby(h.controller) && health_usable_voters(&h) <= h.record->sentinel_count / 2)
         return "It reaches no majority of sentinels that can vote.";
     return NULL;
 }

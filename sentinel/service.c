@@ -13,6 +13,7 @@
 #include "common/base/clock.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
+#include "common/record/standby.h"
 #include "sentinel/control/controller.h"
 #include "sentinel/health/health.h"
 #include "sentinel/members/failure_reports.h"
@@ -317,7 +318,7 @@ static bool create_controller(struct service *s) {
     if (s->controller) {
         memcpy(s->peers.id, controller_id(s->controller), SENTINEL_ID_LEN + 1);
         const struct record_sentinel *last =
-            record_sentinel(controller_record(s->controller), slice_of(s->peers.id));
+            standby_find_sentinel(controller_record(s->controller), slice_of(s->peers.id));
         set_own_address(s, last ? last->host : "127.0.0.1");
         find_own_address(s);
         log_notice(&s->log, "Sentinel ID is %s", s->peers.id);

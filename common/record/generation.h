@@ -10,6 +10,8 @@
 
 #define GENERATION_TEXT_MAX    48
 #define GENERATION_COUNTER_MAX 1000000000
+/* A takeover by the standby site raises the counter to the next multiple of this. */
+#define GENERATION_TAKEOVER_STEP 1000
 
 struct generation {
     uint64_t counter, nonce;
@@ -19,6 +21,10 @@ struct generation {
 static inline int generation_compare(struct generation a, struct generation b) {
     if (a.counter != b.counter) return a.counter < b.counter ? -1 : 1;
     return (a.nonce > b.nonce) - (a.nonce < b.nonce);
+}
+
+static inline uint64_t generation_takeovers(struct generation g) {
+    return g.counter / GENERATION_TAKEOVER_STEP;
 }
 
 /* Writes "<counter>-<random number>" and returns `out`. */

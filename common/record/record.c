@@ -4,6 +4,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "common/record/standby.h"
 #include <string.h>
 
 void record_deinit(struct record *r) {
@@ -61,6 +62,8 @@ static void print_group(const struct record_group *g, struct buf *out) {
         buf_printf(out, "%s%s\n", m->away ? " away" : "", m->leaving ? " leaving" : "");
         if (m->zone[0]) buf_printf(out, "zone %s %s %s\n", g->name, m->id, m->zone);
         if (m->site[0]) buf_printf(out, "site %s %s %s\n", g->name, m->id, m->site);
+        if (m->standby || m->standby_coming)
+            buf_printf(out, "standby-member %s %s%s\n", g->name, m->id, m->standby ? "" : " coming");
     }
     print_home(out, "home", g->name, &g->home);
     if (g->other_zone)
@@ -124,9 +127,9 @@ static void print_head(const struct record *r, struct buf *out) {
     if (r->generation.counter)
         buf_printf(out, "generation %llu %llu\n", (unsigned long long)r->generation.counter,
                    (unsigned long long)r->generation.nonce);
-    for (unsigned i = 0; i < r->sentinel_count; i++) {
-        const struct record_sentinel *s = &r->sentinels[i];
-        buf_printf(out, "sentinel %s ", s->id);
+    const struct record_sentinel *s;
+    for (unsigned i = 0; (s = standby_any_sentinel(r, i)); i++) {
+        buf_printf(out, "%ssentinel %s ", i < r->sentinel_count ? "" : "standby-", s->id);
         print_address(out, s->host, s->port);
         buf_append_char(out, '\n');
         if (s->zone[0]) buf_printf(out, "sentinel-zone %s %s\n", s->id, s->zone);
@@ -281,8 +284,16 @@ enum acks_from record_acks_from(const struct record_group *g) {
     return g->other_site ? ACKS_OTHER_SITE : ACKS_OTHER_ZONE;
 }
 
+unsigned record_active_replicas(const struct record_group *g) {
+    unsigned count = g->member_count - 1;
+    for (unsigned i = 0; i < g->member_count; i++)
+        count -= g->members[i].standby;
+    return count;
+}
+
 bool record_ack_counts(const struct record_group *g, const struct record_member *m) {
-    if (m->away || m->leaving || strcmp(m->id, g->primary) == 0) return false;
+    if (m->away || m->leaving || m->standby || m->standby_coming || strcmp(m->id, g->primary) == 0)
+        return false;
     return !record_demands_other_zone(g) || record_are_apart(g, m, record_primary(g));
 }
 
@@ -295,7 +306,7 @@ unsigned record_election_acks(const struct record_group *g) {
 }
 
 unsigned record_fence_quorum_for(const struct record_group *g, unsigned acks) {
-    unsigned replicas = g->member_count - 1;
+    unsigned replicas = record_active_replicas(g);
     if (acks == 0) return 0;
     unsigned quorum = replicas > acks ? replicas - acks + 1 : 1;
     must(acks + quorum > replicas);

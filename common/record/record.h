@@ -10,12 +10,14 @@
  *      sentinel-zone <id> <zone>
  *      sentinel-site <id> <site>
  *      standby <site>                             its replicas are never promoted automatically
+ *      standby-sentinel <id> <host:port>          at that site; it does not vote (standby.h)
  *      round-trip <site> <site> <ms>              as the sentinels have measured it
  *      forgotten <id>                             a sentinel that must not join again
  *      group <name> epoch 5 primary <member-id> [run <run-id>] acks 1 changed 12 [coming 2]
  *      member <group> <member-id> <host:port> [away] [leaving]
  *      zone <group> <member-id> <zone>            its availability-zone (zones.h)
  *      site <group> <member-id> <site>            its option `site` (sites.h)
+ *      standby-member <group> <member-id> [coming]
  *      home <group> <site> [only]                 the site of its primary, or of all its members
  *      slots <group> 0-5460,9000
  *      releasing <group> <version> 100-199
@@ -252,6 +254,8 @@ bool record_are_apart(const struct record_group *g, const struct record_member *
 /* Whether only replicas that are apart from the primary are eligible. */
 bool record_demands_other_zone(const struct record_group *g);
 enum acks_from record_acks_from(const struct record_group *g);
+/* The replicas that take part in failovers and leases: all but those marked `standby`. */
+unsigned record_active_replicas(const struct record_group *g);
 /* Whether this member is eligible, so that its acknowledgement counts towards record_acks. */
 bool record_ack_counts(const struct record_group *g, const struct record_member *m);
 /* How many replicas must fence the old primary and report their position before one of them is promoted.

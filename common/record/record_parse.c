@@ -10,6 +10,7 @@
 #include "common/base/num.h"
 #include "common/record/record.h"
 #include "common/record/sites.h"
+#include "common/record/standby.h"
 #include "common/record/words.h"
 #include <ctype.h>
 #include <stdio.h>
@@ -133,16 +134,16 @@ static bool take_forgotten(struct reader *r, struct slice rest) {
     return at_end(r, rest);
 }
 
-/* sentinel <id> <host:port> */
-static bool take_sentinel(struct reader *r, struct slice rest) {
+/* sentinel|standby-sentinel <id> <host:port> */
+static bool take_sentinel(struct reader *r, struct slice rest, bool votes) {
     struct record *record = r->record;
     struct record_sentinel s = {0};
-    if (record->sentinel_count == RECORD_SENTINELS_MAX)
-        return fail(r, "more than %d sentinels", RECORD_SENTINELS_MAX);
+    unsigned *count = votes ? &record->sentinel_count : &record->standby_sentinel_count;
+    if (*count == RECORD_SENTINELS_MAX) return fail(r, "more than %d sentinels", RECORD_SENTINELS_MAX);
     if (!take_id(r, &rest, s.id) || !take_address(r, &rest, s.host, &s.port) || !at_end(r, rest))
         return false;
     if (map_put(&r->ids, slice_of(s.id), r)) return fail(r, "duplicate id %s", s.id);
-    record->sentinels[record->sentinel_count++] = s;
+    (votes ? record->sentinels : record->standby_sentinels)[(*count)++] = s;
     return true;
 }
 
@@ -232,10 +233,19 @@ static bool take_member_location(struct reader *r, struct slice rest, bool is_si
 
 /* sentinel-zone|sentinel-site <id> <name> */
 static bool take_sentinel_location(struct reader *r, struct slice rest, bool is_site) {
-    struct record *record = r->record;
-    const struct record_sentinel *found = record_sentinel(record, next_word(&rest));
-    struct record_sentinel *s = found ? &record->sentinels[found - record->sentinels] : NULL;
+    struct record_sentinel *s = (struct record_sentinel *)standby_find_sentinel(r->record, next_word(&rest));
     return take_location(r, &rest, is_site, !s ? NULL : is_site ? s->site : s->zone) && at_end(r, rest);
+}
+
+/* standby-member <group> <member-id> [coming] */
+static bool take_standby_member(struct reader *r, struct slice rest) {
+    const struct record_group *g = take_group(r, &rest);
+    if (g == NULL) return false;
+    struct record_member *m = record_member(g, next_word(&rest));
+    if (m == NULL || strcmp(m->id, g->primary) == 0) return fail(r, "a standby member must be a replica");
+    m->standby_coming = slice_eq(rest, SLICE("coming"));
+    m->standby = !m->standby_coming;
+    return m->standby_coming || at_end(r, rest);
 }
 
 /* round-trip <site> <site> <ms> */
@@ -373,7 +383,9 @@ static bool take_line(struct reader *r, struct slice line) {
                fail(r, "the configuration must be a number");
     if (slice_eq(word, SLICE("generation"))) return take_generation(r, rest);
     if (slice_eq(word, SLICE("deployment"))) return take_deployment(r, rest);
-    if (slice_eq(word, SLICE("sentinel"))) return take_sentinel(r, rest);
+    if (slice_eq(word, SLICE("sentinel"))) return take_sentinel(r, rest, true);
+    if (slice_eq(word, SLICE("standby-sentinel"))) return take_sentinel(r, rest, false);
+    if (slice_eq(word, SLICE("standby-member"))) return take_standby_member(r, rest);
     if (slice_eq(word, SLICE("forgotten"))) return take_forgotten(r, rest);
     if (slice_eq(word, SLICE("group"))) return take_group_line(r, rest);
     if (slice_eq(word, SLICE("member"))) return take_member(r, rest);

@@ -28,6 +28,7 @@ struct site_list sites_list(const struct record *r) {
     struct site_list list = {0};
     for (unsigned i = 0; i < r->sentinel_count; i++)
         add_site(&list, r->sentinels[i].site);
+    add_site(&list, r->standby);
     for (unsigned i = 0; i < r->group_count; i++)
         for (unsigned k = 0; k < r->groups[i].member_count; k++)
             add_site(&list, r->groups[i].members[k].site);

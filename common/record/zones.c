@@ -15,7 +15,7 @@ bool zones_is_name(struct slice text) {
 unsigned zones_replicas_elsewhere(const struct record_group *g, const struct record_member *primary) {
     unsigned count = 0;
     for (const struct record_member *m = g->members; m < g->members + g->member_count; m++)
-        count += !m->leaving && record_are_apart(g, m, primary);
+        count += !m->leaving && !m->standby && !m->standby_coming && record_are_apart(g, m, primary);
     return count;
 }
 
@@ -50,7 +50,7 @@ unsigned domain_remaining_sentinels(const struct record *r, struct failure_domai
 }
 
 static bool remains(const struct record_member *m, struct failure_domain lost) {
-    return !m->leaving && !domain_has(lost, m->host, m->zone, m->site);
+    return !m->leaving && !m->standby && !domain_has(lost, m->host, m->zone, m->site);
 }
 
 struct replica_count {
@@ -62,7 +62,8 @@ static struct replica_count count_replicas(const struct record_group *g, const s
                                            bool elsewhere, struct failure_domain lost) {
     struct replica_count count = {0};
     for (const struct record_member *m = g->members; m < g->members + g->member_count; m++) {
-        if (m == primary || m->leaving || (elsewhere && !record_are_apart(g, m, primary))) continue;
+        if (m == primary || m->leaving || m->standby || (elsewhere && !record_are_apart(g, m, primary)))
+            continue;
         count.all++;
         count.remaining += remains(m, lost);
     }

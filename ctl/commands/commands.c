@@ -120,6 +120,14 @@ const struct ctl_command ctl_commands[] = {
     {"recover", ctl_recover, 0, -1, 0,
      "recover [host:port …]\trebuild the sentinels' lost register from the servers\n"
      "recover --new-id host:port …\tmake a new deployment of these clones of servers\n"},
+    {"standby", ctl_standby, 1, 1, CTL_NEEDS_SENTINEL,
+     "standby site\tmake one of two sites a standby, on which the other does not depend\n"
+     "standby --none\tlet its servers and sentinels count like all others again\n"},
+    {"switch", ctl_switch, 1, 1, CTL_NEEDS_SENTINEL | CTL_HAS_DRY_RUN,
+     "switch site\tmake the standby the main site, without losing writes\n"},
+    {"takeover", ctl_takeover, 1, -1, 0,
+     "takeover site [host:port …]\tthe same after the main site is lost; its latest writes may be lost "
+     "too\n"},
     {"export", ctl_export, 0, 0, CTL_NEEDS_SENTINEL,
      "export\tprint the record that the sentinels agreed on\n"},
     {0},

@@ -1,15 +1,24 @@
-/* The steps of `torc-ctl recover`. One sentinel does the work (SENTINEL RECOVER).
+/* The steps of `torc-ctl recover` and `takeover`. One sentinel does the work (SENTINEL RECOVER).
  *
  *      pick the sentinel with the newest record ─► show its plan ─► ask ─► start ─► the others join it
  *                                                                                 ─► wait for the primaries */
 #include "common/base/mem.h"
-#include "common/record/record.h"
+#include "common/record/standby.h"
 #include "ctl/commands/commands.h"
 #include <stdio.h>
 
-#define POLL_MS     100
-#define TIMEOUT_US  20000000 /* for each step; servers wait ten seconds for their sentinels */
-#define ADDRESS_MAX (RECORD_HOST_MAX + 16)
+#define POLL_MS          100
+#define REACH_MS         1000 /* a takeover does not wait longer for a sentinel, which may be at the lost site */
+#define TIMEOUT_US       20000000 /* for each step; servers wait ten seconds for their sentinels */
+#define TAKEOVER_WAIT_US 7000000  /* for the main site to fall silent, or for a rival attempt to end */
+#define ADDRESS_MAX      (RECORD_HOST_MAX + 16)
+
+struct request {
+    const char *site; /* the one that takes over; NULL for `recover` */
+    bool new_id;
+    char **addresses; /* of servers that the sentinel may not know */
+    int count;
+};
 
 /* The sentinels that answer. */
 struct sentinels {
@@ -17,8 +26,12 @@ struct sentinels {
     unsigned count, chosen;
 };
 
-static int fail(const char *why) {
-    return ctl_fail("recover", why);
+static const char *command_of(const struct request *q) {
+    return q->site ? "takeover" : "recover";
+}
+
+static int fail(const struct request *q, const char *why) {
+    return ctl_fail(command_of(q), why);
 }
 
 /* Leaves `r` empty if the sentinel has no record. */
@@ -33,7 +46,18 @@ static bool fetch_record(struct ctl_link *l, struct record *r) {
     return true;
 }
 
-static bool find_sentinels(struct ctl *c, struct sentinels *found) {
+static bool reach_at_site(struct ctl_link *l, const char *at, const char *site) {
+    struct buf value = {0};
+    if (!ctl_link_reach(l, at, REACH_MS)) return false;
+    const struct buf *reply = ctl_command(l, "SENTINEL", "OPTIONS", "GET", "site", NULL);
+    if (!ctl_is_ok(l, reply)) return false;
+    bool is_there = strcmp(ctl_field(buf_slice(reply), "site", &value), site) == 0;
+    if (!is_there) snprintf(l->why, sizeof(l->why), "it is not at %.64s", site);
+    buf_deinit(&value);
+    return is_there;
+}
+
+static bool find_sentinels(struct ctl *c, const struct request *q, struct sentinels *found) {
     struct record newest = {0};
     for (const char *rest = c->sentinels; *rest && found->count < RECORD_SENTINELS_MAX;) {
         size_t len = strcspn(rest, ",");
@@ -41,11 +65,13 @@ static bool find_sentinels(struct ctl *c, struct sentinels *found) {
         struct record r = {0};
         snprintf(at, ADDRESS_MAX, "%.*s", (int)len, rest);
         rest += len + (rest[len] == ',');
-        if (!ctl_link_open(&c->link, at) || !fetch_record(&c->link, &r)) {
+        bool answers = q->site ? reach_at_site(&c->link, at, q->site) : ctl_link_open(&c->link, at);
+        if (!answers || !fetch_record(&c->link, &r)) {
             ctl_say(c, "The sentinel at %s is left out: %s\n", at, c->link.why);
             continue;
         }
-        if (record_compare(&r, &newest) > 0) {
+        bool stands_by = q->site == NULL && r.standby[0] && reach_at_site(&c->link, at, r.standby);
+        if (!stands_by && record_compare(&r, &newest) > 0) {
             newest = (struct record){.version = r.version, .generation = r.generation};
             found->chosen = found->count;
         }
@@ -66,9 +92,10 @@ static bool state_is(struct plan *p, const char *state) {
 }
 
 /* Polls until the sentinel is idle or the time is up. */
-static bool await_plan(struct ctl *c, struct plan *p) {
+static bool await_plan(struct ctl *c, const struct request *q, struct plan *p) {
     struct ctl_link *l = &c->link;
     bool announced = false;
+    int64_t began_us = io_now_us(l->io);
     for (int64_t until_us = io_now_us(l->io) + TIMEOUT_US; io_now_us(l->io) < until_us;
          ctl_sleep(l, POLL_MS)) {
         const struct buf *reply = ctl_command(l, "SENTINEL", "RECOVER", "STATE", NULL);
@@ -79,63 +106,81 @@ static bool await_plan(struct ctl *c, struct plan *p) {
         if (!state_is(p, "surveying") && !state_is(p, "waiting") && !state_is(p, "promising")) break;
         if (!announced && state_is(p, "waiting"))
             ctl_say(c,
-                    "Waiting until the servers have heard no majority of their sentinels for ten seconds.\n");
+                    "Waiting until the servers have heard no majority of their sentinels for %s seconds.\n",
+                    q->site ? "three" : "ten");
         announced |= state_is(p, "waiting");
+        if (q->site && state_is(p, "waiting") && io_now_us(l->io) - began_us > TAKEOVER_WAIT_US) break;
     }
     return true;
 }
 
 /* Returns whether there is a plan that can be started, and prints the reason if not. */
-static bool make_plan(struct ctl *c, bool new_id, int count, char **addresses, struct plan *p) {
+static bool make_plan(struct ctl *c, const struct request *q, struct plan *p) {
     const struct resp_credentials *login = &c->server_login;
-    struct slice *words = mem_alloc((6 + (size_t)count) * sizeof(*words));
+    struct slice *words = mem_alloc((6 + (size_t)q->count) * sizeof(*words));
     const char *const head[] = {"SENTINEL",
                                 "RECOVER",
                                 "PLAN",
-                                new_id ? "NEW-ID" : "KEEP-ID",
+                                q->site     ? "TAKEOVER"
+                                : q->new_id ? "NEW-ID"
+                                            : "KEEP-ID",
                                 login->user ? login->user : "",
                                 login->password ? login->password : ""};
-    for (int i = 0; i < 6 + count; i++)
-        words[i] = slice_of(i < 6 ? head[i] : addresses[i - 6]);
+    for (int i = 0; i < 6 + q->count; i++)
+        words[i] = slice_of(i < 6 ? head[i] : q->addresses[i - 6]);
     bool answered =
-        ctl_is_ok(&c->link, ctl_command_argv(&c->link, words, 6 + (unsigned)count)) && await_plan(c, p);
+        ctl_is_ok(&c->link, ctl_command_argv(&c->link, words, 6 + (unsigned)q->count)) && await_plan(c, q, p);
     mem_free(words);
     if (answered && state_is(p, "ready")) return true;
     if (!answered) {
-        fail(c->link.why);
+        fail(q, c->link.why);
+    } else if (q->site && state_is(p, "waiting")) {
+        fail(q,
+             "the other site is alive. Nothing was changed; 'torc-ctl switch' changes sites without a loss");
     } else if (state_is(p, "waiting")) {
-        fail("a server still hears a majority of its sentinels, so the register is not lost. Nothing was "
-             "changed; "
-             "'torc-ctl check' tells what is wrong");
+        fail(q, "a server still hears a majority of its sentinels, so the register is not lost. Nothing was "
+                "changed; "
+                "'torc-ctl check' tells what is wrong");
     } else {
         ctl_say(c, "%s", buf_cstr(&p->text));
-        fail("the register cannot be rebuilt from these servers. Nothing was changed");
+        fail(q, "the register cannot be rebuilt from these servers. Nothing was changed");
     }
     return false;
 }
 
-/* The sentinel drops a request while the operator reads, so the plan is made again. The sentinel starts it
- * only if it has the digest of the one that was shown. */
-static bool rebuild(struct ctl *c, bool new_id, int count, char **addresses) {
-    struct plan p = {0};
-    char digest[24];
-    bool ok = make_plan(c, new_id, count, addresses, &p);
-    if (ok) {
-        snprintf(digest, sizeof(digest), "%s", buf_cstr(&p.digest));
+static void describe(struct ctl *c, const struct request *q, const char *plan) {
+    if (q->site == NULL) {
         ctl_say(c,
                 "The sentinels' register will be rebuilt from these servers%s. Each group stops for one "
                 "failover.\n%s",
-                new_id ? ", as a new deployment" : "", buf_cstr(&p.text));
-        ok = ctl_confirm(c) && (c->yes || make_plan(c, new_id, count, addresses, &p));
+                q->new_id ? ", as a new deployment" : "", plan);
+        return;
+    }
+    ctl_say(c, "%s will become the main site, with the data that it has now.\n%s", q->site, plan);
+    ctl_say(c,
+            "If the old site is only cut off, it goes on taking writes until the link returns, and then sets "
+            "them aside. Stop it, or keep clients away from it.\n");
+}
+
+/* The sentinel drops a request while the operator reads, so the plan is made again. The sentinel starts it
+ * only if it has the digest of the one that was shown. */
+static bool rebuild(struct ctl *c, const struct request *q) {
+    struct plan p = {0};
+    char digest[24];
+    bool ok = make_plan(c, q, &p);
+    if (ok) {
+        snprintf(digest, sizeof(digest), "%s", buf_cstr(&p.digest));
+        describe(c, q, buf_cstr(&p.text));
+        ok = ctl_confirm(c) && (c->yes || make_plan(c, q, &p));
     }
     if (ok) {
         bool answered =
             ctl_is_ok(&c->link, ctl_command(&c->link, "SENTINEL", "RECOVER", "START", digest, NULL)) &&
-            await_plan(c, &p);
+            await_plan(c, q, &p);
         ok = answered && state_is(&p, "done");
         if (!ok)
-            fail(answered ? "the servers changed meanwhile, or one did not promise. Run the command again"
-                          : c->link.why);
+            fail(q, answered ? "the servers changed meanwhile, or one did not promise. Run the command again"
+                             : c->link.why);
     }
     buf_deinit(&p.state);
     buf_deinit(&p.text);
@@ -188,36 +233,64 @@ static bool all_failed_over(const struct record *r) {
     return true;
 }
 
-static int finish(struct ctl *c, const struct sentinels *found, const struct record *rebuilt) {
-    int code = give_login(c, rebuilt) ? 0 : fail(c->link.why);
+static int gather(struct ctl *c, const struct request *q, const struct sentinels *found,
+                  const struct record *rebuilt) {
+    int code = give_login(c, rebuilt) ? 0 : fail(q, c->link.why);
     unsigned count = found->count;
     for (unsigned i = 0; i < found->count; i++) {
         if (i == found->chosen || join(c, found->at[i], rebuilt)) continue;
-        fprintf(stderr, "torc-ctl: recover: the sentinel at %s: %s\n", found->at[i], c->link.why);
+        fprintf(stderr, "torc-ctl: %s: the sentinel at %s: %s\n", command_of(q), found->at[i], c->link.why);
         count--;
         code = 1;
     }
     if (!ctl_link_open(&c->link, found->at[found->chosen]) ||
         !await_record(&c->link, rebuilt, all_failed_over))
-        return fail("the register is rebuilt, but a group has no primary yet; 'torc-ctl status' shows what "
+        return fail(q,
+                    "the register is rebuilt, but a group has no primary yet; 'torc-ctl status' shows what "
                     "is missing");
-    ctl_say(c, "Recovered, with %u sentinel%s.%s\n", count, count == 1 ? "" : "s",
+    ctl_say(c, "%s, with %u sentinel%s.%s\n", q->site ? "Taken over" : "Recovered", count,
+            count == 1 ? "" : "s",
             count < 3 ? " Start more until there are three; they join by themselves." : "");
+    return code;
+}
+
+static int finish(struct ctl *c, const struct request *q, const struct sentinels *found) {
+    struct record rebuilt = {0};
+    int code = fetch_record(&c->link, &rebuilt) ? gather(c, q, found, &rebuilt) : fail(q, c->link.why);
+    record_deinit(&rebuilt);
     if (code == 0 && c->json) ctl_print_event("done", NULL);
     return code;
 }
 
 int ctl_recover(struct ctl *c, int count, char **words) {
-    bool new_id = false;
-    const struct ctl_option options[] = {{"--new-id", .flag = &new_id}, {0}};
+    struct request q = {.addresses = words, .count = count};
+    const struct ctl_option options[] = {{"--new-id", .flag = &q.new_id}, {0}};
     struct sentinels found = {0};
-    struct record rebuilt = {0};
-    if (!ctl_take_options(options, &count, words)) return CTL_USAGE;
-    if (new_id && count == 0) return fail("--new-id needs the address of every cloned server");
-    if (!find_sentinels(c, &found))
-        return fail("no sentinel answers. Start at least one; an empty one will do");
-    if (!rebuild(c, new_id, count, words)) return 1;
-    int code = fetch_record(&c->link, &rebuilt) ? finish(c, &found, &rebuilt) : fail(c->link.why);
-    record_deinit(&rebuilt);
-    return code;
+    if (!ctl_take_options(options, &q.count, words)) return CTL_USAGE;
+    if (q.new_id && q.count == 0) return fail(&q, "--new-id needs the address of every cloned server");
+    if (!find_sentinels(c, &q, &found))
+        return fail(&q, "no sentinel answers. Start at least one; an empty one will do");
+    return rebuild(c, &q) ? finish(c, &q, &found) : 1;
+}
+
+/* Whether an earlier run, which may have been interrupted, has rebuilt the register at this site. */
+static bool has_taken_over(struct ctl *c, const char *site) {
+    struct record r = {0};
+    bool done = fetch_record(&c->link, &r) && generation_takeovers(r.generation) && r.standby[0] &&
+                !sites_is_standby(&r, site) && standby_groups_to_switch(&r) == 0;
+    record_deinit(&r);
+    return done;
+}
+
+int ctl_takeover(struct ctl *c, int count, char **words) {
+    struct sentinels found = {0};
+    if (!ctl_take_options((const struct ctl_option[]){{0}}, &count, words)) return CTL_USAGE;
+    struct request q = {.site = words[0], .addresses = words + 1, .count = count - 1};
+    if (!find_sentinels(c, &q, &found))
+        return fail(&q, "no sentinel at that site answers. Name one with -s, or start one there");
+    if (has_taken_over(c, q.site))
+        ctl_say(c, "%s is the main site already.\n", q.site);
+    else if (!rebuild(c, &q))
+        return 1;
+    return finish(c, &q, &found);
 }

@@ -5,6 +5,7 @@
 #include "common/conf/conf_password.h"
 #include "common/conf/conf_posix.h"
 #include "common/metrics/info_text.h"
+#include "common/record/record.h"
 #include "common/slots/slot_map.h"
 #include <stdio.h>
 
@@ -27,6 +28,26 @@ bool ctl_is_list(const char *list) {
     return list[0] != '\0' && list[0] != ',' && strstr(list, ",,") == NULL;
 }
 
+/* The connected sentinel may be at a standby site. If the deployment has one, tries to connect to a voter. */
+static bool connect_to_main_site(struct ctl_link *l, int64_t timeout_ms) {
+    struct slice reply = ctl_reply_bytes(ctl_command(l, "SENTINEL", "RECORD", NULL));
+    struct record r = {0};
+    struct buf text = {0};
+    struct resp_token token;
+    const char *at = reply.ptr;
+    bool reached = false;
+    if (resp_token_next(&at, reply.ptr + reply.len, &token)) record_parse(&r, token.text, &text);
+    for (unsigned i = 0; r.standby[0] && !reached && i < r.sentinel_count; i++) {
+        const struct record_sentinel *s = &r.sentinels[i];
+        buf_clear(&text);
+        buf_printf(&text, strchr(s->host, ':') ? "[%s]:%u" : "%s:%u", s->host, s->port);
+        reached = ctl_link_reach(l, buf_cstr(&text), timeout_ms);
+    }
+    buf_deinit(&text);
+    record_deinit(&r);
+    return reached;
+}
+
 /* Connects to the first sentinel that has a majority, or else to the first that answers.
  * Sets *slow if a sentinel was skipped for lack of an answer. */
 static bool connect_within(struct ctl *c, int64_t timeout_ms, bool *slow) {
@@ -42,7 +63,9 @@ static bool connect_within(struct ctl *c, int64_t timeout_ms, bool *slow) {
         if (c->link.login_rejected) memcpy(rejected, c->link.why, sizeof(rejected));
         *slow |= c->link.timed_out;
     }
-    if (fallback[0]) return ctl_link_reach(&c->link, fallback, timeout_ms);
+    if (fallback[0])
+        return ctl_link_reach(&c->link, fallback, timeout_ms) &&
+               (connect_to_main_site(&c->link, timeout_ms) || ctl_link_reach(&c->link, fallback, timeout_ms));
     if (rejected[0] == '\0') return false;
     snprintf(c->link.why, sizeof(c->link.why), "%.170s (-a, --user)", rejected);
     c->link.login_rejected = true;

@@ -9,9 +9,11 @@
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "common/record/applied.h"
+#include "common/record/zones.h"
 #include "sentinel/commands/commands.h"
 #include "sentinel/record/changes.h"
 #include "sentinel/record/colocation_changes.h"
+#include "sentinel/record/standby_changes.h"
 #include <stdio.h>
 
 #define MAGIC     0x5e1c4a96u
@@ -172,7 +174,7 @@ static bool drop_dead(void *arg, struct record *r, struct buf *why) {
     if (g == NULL || !can_remove_now(change->context->controller, g)) return false;
     bool any = false;
     for (unsigned i = g->member_count; i-- > 0;)
-        if (controller_is_sdown(change->context->controller, g->members[i].id))
+        if (!g->members[i].standby && controller_is_sdown(change->context->controller, g->members[i].id))
             any |= record_remove_member(r, change->group, g->members[i].id, why);
     return any;
 }
@@ -262,7 +264,7 @@ static void cmd_slots(struct call *call) {
 
 static bool forget_sentinel(void *arg, struct record *r, struct buf *why) {
     struct pending_change *change = arg;
-    change->already_applied = record_sentinel(r, slice_of(change->group)) == NULL;
+    change->already_applied = standby_find_sentinel(r, slice_of(change->group)) == NULL;
     return !change->already_applied && record_forget_sentinel(r, change->group, why);
 }
 
@@ -292,6 +294,39 @@ static void cmd_applied(struct call *call) {
     change->text = mem_strdup(buf_cstr(&both));
     buf_deinit(&both);
     submit(call, note_applied, change);
+}
+
+/* --- the standby site: the change's text is a site, or "" --- */
+
+static bool set_standby(void *arg, struct record *r, struct buf *why) {
+    struct pending_change *change = arg;
+    change->already_applied = strcmp(r->standby, change->text) == 0;
+    if (change->already_applied) return false;
+    if (r->standby[0] == '\0' || change->text[0] == '\0') return record_set_standby(r, change->text, why);
+    buf_printf(why, "%s is the standby site; 'torc-ctl switch %s' changes the roles", r->standby, r->standby);
+    return false;
+}
+
+static bool switch_sites(void *arg, struct record *r, struct buf *why) {
+    struct pending_change *change = arg;
+    change->already_applied = r->standby[0] && strcmp(standby_other_site(r, r->standby), change->text) == 0;
+    if (sites_is_standby(r, change->text))
+        return controller_switch_sites(change->context->controller, r, why);
+    buf_printf(why, "%s is not the standby site", change->text);
+    return false;
+}
+
+static void cmd_standby(struct call *call) {
+    struct slice step = call->argv[2], site = call->argc == 4 ? call->argv[3] : SLICE("");
+    bool switches = slice_is(step, "switch");
+    if (switches || slice_is(step, "set") ? !zones_is_name(site)
+                                          : !slice_is(step, "off") || call->argc != 3) {
+        resp_error(call->reply, "ERR syntax error. Try SENTINEL HELP.");
+        return;
+    }
+    struct pending_change *change = pending_change_create(call);
+    change->text = mem_strndup(site.ptr, site.len);
+    submit(call, switches ? switch_sites : set_standby, change);
 }
 
 /* --- colocation: a change that has no effect finds the record as it should be --- */
@@ -369,6 +404,8 @@ const struct sentinel_command deployment_commands[] = {
     {"options", -4, own_options_run, "GET <option> | SET <option> <value> …",
      "Get or set this sentinel's ordinary options, such as those of TLS."},
     {"forget", 3, cmd_forget, "<sentinel-id>", "Remove a permanently lost sentinel from the voters."},
+    {"standby", -3, cmd_standby, "SET <site> | OFF | SWITCH <site>",
+     "Name the standby site, end that, or make the standby the main site."},
     {"recover", -3, recover_run, "<step> [<argument> ...]",
      "Rebuild a lost register from the servers; sent by torc-ctl recover."},
     {.name = NULL}};

@@ -3,6 +3,7 @@
  *      command ─► probe the voters and the servers ─► all have answered, or WAIT_US passed ─► checks ─► reply */
 #include "sentinel/health/health.h"
 #include "common/base/mem.h"
+#include "common/record/standby.h"
 #include "sentinel/commands/commands.h"
 #include "sentinel/control/controller.h"
 #include <stdio.h>
@@ -56,7 +57,8 @@ static void reply_ckquorum(const struct health *h, const struct group_settings *
     struct findings found = {0};
     struct buf text = {0};
     unsigned usable = health_usable_voters(h);
-    bool quorum = usable >= (unsigned)g->quorum, majority = usable > h->record->sentinel_count / 2;
+    bool quorum = usable >= standby_limit_quorum(h->record, g->quorum),
+         majority = usable > h->record->sentinel_count / 2;
     health_check_group(h, g, &found);
     const struct finding *obstacle = findings_first(&found, FINDING_NOT_SERVING);
     if (obstacle == NULL) obstacle = findings_first(&found, FINDING_NO_FAILOVER);

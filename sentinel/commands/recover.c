@@ -1,6 +1,7 @@
 /* SENTINEL RECOVER, the sentinel's side of `torc-ctl recover`.
  *
  *      PLAN <KEEP-ID|NEW-ID> <user> <password> [<host:port> …]   start to work out a plan
+ *      PLAN TAKEOVER <user> <password>                           the same for `torc-ctl takeover`
  *      STATE                                                     its state, its text and its digest
  *      START <digest>                                            carry it out, if it is still the same
  *      JOIN <generation> <host:port>                             join the sentinel that has rebuilt */
@@ -69,6 +70,8 @@ void recover_run(struct call *call) {
     if (slice_is(argv[2], "plan") && call->argc >= 6 &&
         (slice_is(argv[3], "keep-id") || slice_is(argv[3], "new-id"))) {
         plan(call, r, slice_is(argv[3], "new-id") ? REBUILD_CLONE : REBUILD_FORCED);
+    } else if (slice_is(argv[2], "plan") && call->argc >= 6 && slice_is(argv[3], "takeover")) {
+        plan(call, r, REBUILD_TAKEOVER);
     } else if (slice_is(argv[2], "state") && call->argc == 3) {
         state(call, r);
     } else if (slice_is(argv[2], "start") && call->argc == 4 &&

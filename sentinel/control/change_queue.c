@@ -73,14 +73,16 @@ static void submit(struct controller *c) {
     if (!register_change(c->reg, change, c, deadline_us, c->now_us)) c->in_flight = 0;
 }
 
-static const char *failure_text(enum register_result result) {
+static const char *failure_text(const struct controller *c, enum register_result result) {
     switch (result) {
     case REGISTER_UNKNOWN:
         return "no majority of the sentinels answered in time; the change may still take effect, so check "
                "before retrying";
     case REGISTER_NOT_READY:
         return "a sentinel does not answer, or the new one belongs to another deployment";
-    case REGISTER_NO_MEMBER: return "this sentinel belongs to no deployment";
+    case REGISTER_NO_MEMBER:
+        return controller_is_standby(c) ? controller_membership_problem(c)
+                                        : "this sentinel belongs to no deployment";
     case REGISTER_CHANGED:
     case REGISTER_UNCHANGED: break;
     }
@@ -97,7 +99,7 @@ void change_queue_done(struct controller *c, enum register_result result, unsign
         if (result == REGISTER_CHANGED && p->applied >> run & 1)
             finish(p, NULL);
         else
-            finish(p, decided && p->why.len ? buf_cstr(&p->why) : failure_text(result));
+            finish(p, decided && p->why.len ? buf_cstr(&p->why) : failure_text(c, result));
     }
     mem_free(taken);
     submit(c);

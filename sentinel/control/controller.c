@@ -3,6 +3,7 @@
  * Besides the register's binary messages, sentinels exchange these text messages:
  *
  *      join <host:port>              add the sender to the deployment
+ *      join-site <host:port> <site> <zone>   the same; it alone counts where there is a standby site
  *      unwelcome <why>               the join failed
  *      refuse <group> <epoch>        fence: renew no lease of a primary below this epoch
  *      refused <group> <epoch> <µs>  the sender's fence epoch, and the time since its last renewal
@@ -19,6 +20,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "common/record/standby.h"
 #include "sentinel/control/controller_int.h"
 #include "sentinel/record/changes.h"
 #include <stdio.h>
@@ -127,7 +129,7 @@ void controller_stored(struct controller *c, bool ok, int64_t now_us) {
 /* --- messages --- */
 
 static void address_of(const struct controller *c, const char *id, const char **host, uint16_t *port) {
-    const struct record_sentinel *s = record_sentinel(&c->record, slice_of(id));
+    const struct record_sentinel *s = standby_find_sentinel(&c->record, slice_of(id));
     *host = s ? s->host : "";
     *port = s ? s->port : 0;
 }
@@ -193,8 +195,9 @@ int controller_own_index(const struct controller *c) {
 
 static void handle_line(struct controller *c, const char *from, struct slice line) {
     struct slice rest = line, word = next_word(&rest);
-    if (slice_eq(word, SLICE("join"))) {
-        membership_handle_join(c, from, rest);
+    if (slice_eq(word, SLICE("join")) || slice_eq(word, SLICE("join-site"))) {
+        struct slice address = next_word(&rest), site = next_word(&rest);
+        membership_handle_join(c, from, address, site, rest);
         return;
     }
     if (slice_eq(word, SLICE("unwelcome"))) {
@@ -215,7 +218,7 @@ static void handle_line(struct controller *c, const char *from, struct slice lin
     }
     char name[RECORD_NAME_MAX + 1] = {0};
     struct slice group = next_word(&rest);
-    if (group.len > RECORD_NAME_MAX || record_sentinel(&c->record, slice_of(from)) == NULL) return;
+    if (group.len > RECORD_NAME_MAX || standby_find_sentinel(&c->record, slice_of(from)) == NULL) return;
     memcpy(name, group.ptr, group.len);
     struct watched_group *w = watch_group(c, name);
     if (w == NULL) return;
@@ -243,6 +246,7 @@ void controller_receive(struct controller *c, const char *id, struct slice messa
     const struct record_sentinel *s = record_sentinel(&c->record, slice_of(id));
     if (s) c->sentinels_heard_us[s - c->record.sentinels] = now_us;
     membership_heard(c, id);
+    standby_heard(c, id);
     if (!record_is_id(slice_of(id))) {
         c->ops->event(c->owner, "-message", NULL, NULL, "the sender has no valid sentinel id");
     } else if (message.len >= 4 && memcmp(message.ptr, "TREG", 4) == 0) {
@@ -273,6 +277,7 @@ static void read_record(struct controller *c) {
     buf_clear(&c->text);
     buf_append_slice(&c->text, register_value(c->reg));
     membership_record(c);
+    standby_record(c, &before);
     distribution_record(c, &before);
     watch_record(c, &before);
     migration_record(c, &before);
@@ -322,6 +327,7 @@ void controller_tick(struct controller *c, int64_t now_us) {
     membership_tick(c);
     change_queue_tick(c);
     watch_tick(c);
+    standby_tick(c);
     controller_leave(c);
 }
 
@@ -451,5 +457,5 @@ bool controller_has_majority(const struct controller *c) {
     for (unsigned i = 0; i < c->record.sentinel_count; i++)
         heard += strcmp(c->record.sentinels[i].id, controller_id(c)) == 0 ||
                  (c->sentinels_heard_us[i] && c->now_us - c->sentinels_heard_us[i] < HEARD_US);
-    return heard > c->record.sentinel_count / 2;
+    return heard > c->record.sentinel_count / 2 && !controller_is_standby(c);
 }

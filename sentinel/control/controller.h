@@ -162,6 +162,16 @@ bool controller_has_majority(const struct controller *c);
 /* Whether it is in the record, and has not recently heard from a sentinel that comes before it there. */
 bool controller_is_first(const struct controller *c);
 
+/* --- the standby site (standby.c) --- */
+
+/* Whether the record lists this sentinel at the standby site, where it does not vote. */
+bool controller_is_standby(const struct controller *c);
+/* Whether this voter has recently heard that sentinel of the standby site. */
+bool controller_hears_standby(const struct controller *c, const char *id);
+/* For controller_change: lets the two sites change their roles, if the standby is ready for that. */
+bool controller_switch_sites(const struct controller *c, struct record *r, struct buf *why);
+const char *controller_site(const struct controller *c); /* this sentinel's, or "" */
+
 /* --- pins (pins.c) --- */
 
 /* Enters the change into `r`, for controller_change. Returns false and appends the reason if it cannot begin.

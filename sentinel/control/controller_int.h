@@ -9,6 +9,7 @@
  *      stalls.c         extra time for a primary after needless failovers
  *      migration.c      carries out the plan of slot moves
  *      probe.c          proof that the voters work
+ *      standby.c        informs the standby site's sentinels, and hands groups over in a switch
  *      zones.c          copies zones and sites into the record
  *      report.c         Redis Sentinel's failover events */
 #ifndef TORC_SENTINEL_CONTROLLER_INT_H
@@ -58,6 +59,13 @@ struct report {
     char promoter[RECORD_ID_LEN + 1]; /* the sentinel whose proposal was chosen */
 };
 
+/* A group's way from the standby site to the main site. */
+struct site_handover {
+    int64_t due_us;  /* none begins before this time */
+    uint64_t offset; /* the primary's at `sampled_us`, which the main site has to reach soon after */
+    int64_t sampled_us;
+};
+
 struct watched_group {
     char name[RECORD_NAME_MAX + 1];
     struct watched_member **members; /* owned, in the record's order */
@@ -74,6 +82,7 @@ struct watched_group {
     int64_t last_us;
     struct stalls stalls;
     struct report report;
+    struct site_handover site_handover;
     unsigned quorum;
     /* Leases of primaries below this epoch are never renewed again. Invariants: it never decreases, and it
      * is on disk before it is acknowledged to any sentinel. */
@@ -174,6 +183,11 @@ struct zone_changes {
     bool changing;
 };
 
+struct standby_sentinels {
+    int64_t heard_us[RECORD_SENTINELS_MAX]; /* in the record's order */
+    int64_t due_us;                         /* of the periodic messages between them and the voters */
+};
+
 struct distribution {
     struct buf excerpt;    /* of the groups that have slots; empty if there are none */
     struct buf delta;      /* the latest steps that led to it */
@@ -203,6 +217,7 @@ struct controller {
     struct probes probes;
     struct migration migration;
     struct pinning pinning;
+    struct standby_sentinels standby;
     struct zone_changes zones;
 
     struct pending_change *pending; /* owned; the first `in_flight` entries are in the register */
@@ -241,7 +256,8 @@ int controller_own_index(const struct controller *c); /* index among the record'
 /* Call after c->record has been replaced. */
 void membership_record(struct controller *c);
 void membership_heard(struct controller *c, const char *id);
-void membership_handle_join(struct controller *c, const char *from, struct slice address);
+void membership_handle_join(struct controller *c, const char *from, struct slice address, struct slice site,
+                            struct slice zone);
 void membership_tick(struct controller *c);
 
 /* Like controller_change, for callers that have already entered the controller. */
@@ -300,6 +316,12 @@ void report_observed_state(struct controller *c, struct watched_group *w, const 
 bool migration_differs(const struct record *a, const struct record *b);
 /* Call after c->record has been replaced, and after watch_record. */
 void migration_record(struct controller *c, const struct record *before);
+
+/* --- standby.c --- */
+void standby_heard(struct controller *c, const char *id);
+/* Call after c->record has been replaced. */
+void standby_record(struct controller *c, const struct record *before);
+void standby_tick(struct controller *c);
 
 /* --- pins.c --- */
 void pins_tick(struct controller *c);

@@ -8,6 +8,7 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "sentinel/control/controller_int.h"
+#include "sentinel/failover/rules.h"
 #include "sentinel/record/changes.h"
 #include <stdio.h>
 
@@ -73,6 +74,8 @@ static bool has_candidate(const struct controller *c, const struct watched_group
         const struct watched_member *m = w->members[i];
         if (m == p || m->down || m->observed.state != MEMBER_FOLLOWING) continue;
         if (serves && is_in_earlier_epoch(m, g)) continue;
+        if (g->members[i].standby && !(target && rule_may_cross(&c->record, g, p->observed.version)))
+            continue;
         if (record_demands_other_zone(g) && !m->observed.obeys_zones) continue;
         if (target ? strcmp(m->id, target) == 0 : m->observed.priority > 0) return true;
     }
@@ -228,13 +231,16 @@ bool controller_failover(struct controller *c, const char *group, enum failover_
     if (w == NULL)
         reason = "there is no such group";
     else if (!register_is_member(c->reg))
-        reason = "this sentinel belongs to no deployment";
+        reason = controller_is_standby(c) ? controller_membership_problem(c)
+                                          : "this sentinel belongs to no deployment";
     else if (w->failover && kind != FAILOVER_FORCED) /* FORCED replaces a stuck one */
         reason = "a failover of this group is in progress";
     else if (kind == FAILOVER_PLANNED && !has_candidate(c, w, target))
         reason = is_settling(c, w) ? "the group's latest failover has not ended yet; try again in a second"
-                 : target          ? "that member is down or does not have all data"
-                                   : "no replica has all data";
+                 : c->record.standby[0]
+                     ? "no such replica at the main site has all data; 'torc-ctl switch' changes sites"
+                 : target ? "that member is down or does not have all data"
+                          : "no replica has all data";
     else if (kind == FAILOVER_FORCED && !watch_primary(c, w)->down &&
              watch_primary(c, w)->observed.state == MEMBER_LEADING && !has_live_replica(c, w))
         reason = "every replica is down";

@@ -3,14 +3,17 @@
  *      a newcomer asks to join ─┬─ all voters answer ─────────► it is added
  *                               ├─ one has been silent for 2 s ─► it takes that one's place
  *                               └─ one is late ────────────────► it asks again
+ *      a newcomer at the standby site ──► it is listed, without a vote and without a seal
  *      a surplus voter is silent ──► it is dropped
  *      a replaced or dropped sentinel returns ──► it asks to join, like a newcomer
  *
  * This file only decides which change to propose. Each one is a seal, and the register's rules keep it safe
  * even if a voter that seems silent is alive. */
 #include "common/base/mem.h"
+#include "common/record/zones.h"
 #include "sentinel/control/controller_int.h"
 #include "sentinel/record/changes.h"
+#include "sentinel/record/standby_changes.h"
 #include <stdio.h>
 
 #define JOIN_RETRY_US 1000000
@@ -82,6 +85,12 @@ static bool is_at(const struct record_sentinel *s, const char *host, uint16_t po
     return s->port == port && strcasecmp(s->host, host) == 0;
 }
 
+static bool is_listed_as_standby(const struct record *r, const struct record_sentinel *s) {
+    const struct record_sentinel *listed = standby_find_sentinel(r, slice_of(s->id));
+    return listed && !record_sentinel(r, slice_of(s->id)) && is_at(listed, s->host, s->port) &&
+           strcmp(listed->site, s->site) == 0;
+}
+
 /* Sets *replaced to the voter whose place the newcomer takes, or its id to "" if there is none. Returns
  * false if the newcomer has to wait. A sentinel that lost its disk returns at its address with a new id, and
  * always takes the place of its former self. */
@@ -115,6 +124,11 @@ static bool apply_join(void *arg, struct record *r, struct buf *why) {
         buf_append_str(why, "this sentinel was removed with SENTINEL FORGET");
         return false;
     }
+    if (record_sentinel(r, slice_of(s->id)) == NULL) {
+        if (sites_is_standby(r, s->site)) return record_add_standby_sentinel(r, s, why);
+        /* It has moved to the main site, and will ask again. */
+        if (standby_find_sentinel(r, slice_of(s->id))) return record_remove_sentinel(r, s->id, why);
+    }
     if (record_sentinel(r, slice_of(s->id)) == NULL && !find_place(j->controller, r, s, &replaced, why))
         return false;
     if (replaced.id[0]) return record_replace_sentinel(r, replaced.id, s->id, s->host, s->port, why);
@@ -135,7 +149,8 @@ static void propose_join(struct controller *c, const struct record_sentinel *new
     change_queue_add(c, apply_join, join_done, j, JOIN_RETRY_US);
 }
 
-void membership_handle_join(struct controller *c, const char *from, struct slice address) {
+void membership_handle_join(struct controller *c, const char *from, struct slice address, struct slice site,
+                            struct slice zone) {
     struct record_sentinel newcomer = {0}, replaced;
     const struct record_sentinel *known = record_sentinel(&c->record, slice_of(from));
     struct buf why = {0};
@@ -143,7 +158,21 @@ void membership_handle_join(struct controller *c, const char *from, struct slice
     if (!slot_map_parse_address(address, newcomer.host, &newcomer.port) || !register_is_member(c->reg) ||
         (known && is_at(known, newcomer.host, newcomer.port)))
         return;
-    if (known || find_place(c, &c->record, &newcomer, &replaced, &why))
+    if (c->record.standby[0] && site.len == 0) {
+        controller_send_line(
+            c, from, 0,
+            "unwelcome the deployment has a standby site, so only sentinels with the option 'site' can join");
+        return;
+    }
+    if (site.len && (c->record.standby[0] == '\0' || !zones_is_name(site) || !zones_is_name(zone))) return;
+    if (site.len) {
+        memcpy(newcomer.site, site.ptr, site.len);
+        memcpy(newcomer.zone, zone.ptr, zone.len);
+    }
+    if (is_listed_as_standby(&c->record, &newcomer))
+        register_inform(c->reg, from);
+    else if (known || sites_is_standby(&c->record, newcomer.site) ||
+             find_place(c, &c->record, &newcomer, &replaced, &why))
         propose_join(c, &newcomer);
     else
         controller_send_line(c, from, 0, "unwelcome %s", buf_cstr(&why));
@@ -221,9 +250,18 @@ void controller_drop_silent_sentinels(struct controller *c, int64_t now_us) {
 
 /* --- asking to join --- */
 
+static bool has_joined(const struct controller *c) {
+    if (register_is_member(c->reg)) return true;
+    struct record_sentinel self = {.port = c->port};
+    memcpy(self.id, controller_id(c), sizeof(self.id));
+    memcpy(self.host, c->host, sizeof(self.host));
+    memcpy(self.site, c->zones.own.site, sizeof(self.site));
+    return is_listed_as_standby(&c->record, &self);
+}
+
 static void request_join(struct controller *c) {
     if (c->join_port == 0 || c->now_us < c->join_us) return;
-    if (register_is_member(c->reg) || record_is_forgotten(&c->record, controller_id(c))) {
+    if (has_joined(c) || record_is_forgotten(&c->record, controller_id(c))) {
         c->join_port = 0;
         buf_clear(&c->join_error);
         return;
@@ -232,6 +270,12 @@ static void request_join(struct controller *c) {
     c->join_us = c->now_us + JOIN_RETRY_US;
     buf_printf(&text, strchr(c->host, ':') ? "join [%s]:%u" : "join %s:%u", c->host, c->port);
     c->ops->send(c->owner, "", c->join_host, c->join_port, buf_slice(&text));
+    if (c->zones.own.site[0]) { /* older releases know only the first form */
+        buf_clear(&text);
+        buf_printf(&text, strchr(c->host, ':') ? "join-site [%s]:%u %s %s" : "join-site %s:%u %s %s", c->host,
+                   c->port, c->zones.own.site, c->zones.own.zone);
+        c->ops->send(c->owner, "", c->join_host, c->join_port, buf_slice(&text));
+    }
     buf_deinit(&text);
 }
 
@@ -268,7 +312,7 @@ void controller_join(struct controller *c, const char *host, uint16_t port, int6
 void membership_tick(struct controller *c) {
     struct membership *m = &c->membership;
     note_isolation(c);
-    if (!register_is_member(c->reg)) rejoin(c);
+    if (!has_joined(c)) rejoin(c);
     request_join(c);
     if (!register_is_member(c->reg)) return;
     m->is_out = false;
@@ -280,6 +324,7 @@ void membership_tick(struct controller *c) {
 
 const char *controller_membership_problem(const struct controller *c) {
     if (register_is_member(c->reg)) return "";
+    if (controller_is_standby(c)) return "this sentinel is at the standby site; ask one at the main site";
     if (record_is_forgotten(&c->record, controller_id(c)))
         return "this sentinel was removed from its deployment; to let it join again, delete its state files";
     if (c->join_error.len) return buf_cstr((struct buf *)&c->join_error);

@@ -11,6 +11,7 @@
 #include "sentinel/record/changes.h"
 #include "sentinel/record/defaults.h"
 #include "sentinel/record/rules.h"
+#include "sentinel/record/standby_changes.h"
 
 #define SWEEP_US       25000
 #define BEAT_US        100000 /* interval between a Torc server's heartbeats */
@@ -221,7 +222,8 @@ void watch_record(struct controller *c, const struct record *before) {
         if (w->renewed_us == 0) w->renewed_us = c->started_us; /* it may have renewed until the restart */
         if (w->last_us == 0) w->last_us = c->now_us;
         w->timeout_us = setting_us(g, "failover-timeout", TIMEOUT_MS);
-        w->quorum = (unsigned)record_setting_number(g, "quorum", c->record.sentinel_count / 2 + 1);
+        w->quorum = (unsigned)standby_limit_quorum(
+            &c->record, record_setting_number(g, "quorum", c->record.sentinel_count / 2 + 1));
         w->member_count = g->member_count;
         w->members = mem_realloc(w->members, g->member_count * sizeof(struct watched_member *));
         for (unsigned m = 0; m < g->member_count; m++)
@@ -354,6 +356,7 @@ enum repair_kind {
     REPAIR_PROMISED,
     REPAIR_FIRST_REPLICA,
     REPAIR_PROVE_ZONES,
+    REPAIR_STANDBY_MARKS,
     REPAIR_FORGET_LOSS
 };
 
@@ -377,6 +380,7 @@ static bool apply_repair(void *arg, struct record *r, struct buf *why) {
     case REPAIR_PROMISED: return record_set_promised(r, x->group, x->epoch, x->promised, why);
     case REPAIR_FIRST_REPLICA: return record_confirm_first_replica(r, x->group, x->epoch, x->version, why);
     case REPAIR_PROVE_ZONES: return record_prove_zones(r, x->group, x->epoch, x->version, why);
+    case REPAIR_STANDBY_MARKS: return record_settle_marks(r, x->group, x->epoch, x->version, why);
     case REPAIR_FORGET_LOSS: return record_set(r, x->group, RECORD_POSSIBLE_LOSS, NULL, why);
     case REPAIR_NONE: break;
     }
@@ -430,6 +434,8 @@ static enum repair_kind needs_repair(const struct controller *c, const struct wa
     if (s->promised != record_setting_number(g, RECORD_PROMISED, 0)) return REPAIR_PROMISED;
     int64_t stable_us = c->now_us - (w->promoted_us ? w->promoted_us : c->started_us);
     if (stable_us > LOSS_NOTE_US && record_setting(g, RECORD_POSSIBLE_LOSS)) return REPAIR_FORGET_LOSS;
+    if (record_marks_are_due(&c->record, g) && rule_may_commit_pending(g, s->epoch, s->version))
+        return REPAIR_STANDBY_MARKS;
     bool coming = g->coming > 0;
     for (unsigned i = 0; i < g->member_count; i++)
         coming |= g->members[i].leaving;
@@ -526,7 +532,8 @@ static bool is_unusable(const struct controller *c, const struct watched_group *
         const struct watched_member *m = w->members[i];
         bool follows =
             m->observed.state == MEMBER_FOLLOWING || (p->behind_us && m->observed.state == MEMBER_JOINING);
-        able += m != p && !m->down && m->observed.priority && follows;
+        able += m != p && !m->down && m->observed.priority && follows &&
+                !watch_record_group(c, w)->members[i].standby;
     }
     return able && able >= record_fence_quorum(watch_record_group(c, w));
 }

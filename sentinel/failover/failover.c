@@ -32,6 +32,14 @@ static bool is_primary(const struct failover *f, const struct failover_member *m
     return m == &f->members[f->primary];
 }
 
+static bool takes_part(const struct failover *f, const struct failover_member *m) {
+    return rule_takes_part(m->standby) || f->uses_standby;
+}
+
+static bool has_data(const struct failover_member *m) {
+    return m->state != MEMBER_SILENT && m->offset > 0;
+}
+
 /* A primary that has fenced its own epoch serves no more clients, even if its lease is still valid. */
 static bool has_stopped(const struct failover *f) {
     return f->members[f->primary].fenced;
@@ -99,7 +107,7 @@ static int64_t renewed_by_replicas_us(const struct failover *f) {
     bool all = true;
     for (unsigned i = 0; i < f->member_count; i++) {
         const struct failover_member *m = &f->members[i];
-        if (is_primary(f, m)) continue;
+        if (is_primary(f, m) || !takes_part(f, m)) continue;
         if (is_real_redis(m)) return 0;
         all &= m->fenced;
         if (m->fenced && m->renewed_us < first_us) first_us = m->renewed_us;
@@ -146,7 +154,7 @@ static const struct failover_member *best_candidate(const struct failover *f, bo
     for (unsigned i = 0; i < f->member_count; i++) {
         const struct failover_member *m = &f->members[i];
         struct member_position data;
-        if (!position_of(m, &data) || data.completeness == DATA_NONE) continue;
+        if (!takes_part(f, m) || !position_of(m, &data) || data.completeness == DATA_NONE) continue;
         if (data.epoch > f->promotion.epoch) continue; /* written in a group that it was in before */
         bool wiped = m->wiped && data.completeness != DATA_COMPLETE; /* its heartbeat may be the older news */
         if (wiped && f->fence_quorum && f->kind != FAILOVER_FORCED) continue;
@@ -168,7 +176,8 @@ static bool has_report_quorum(const struct failover *f) {
     if (position_of(&f->members[f->primary], &data) && data.completeness == DATA_COMPLETE) return true;
     for (unsigned i = 0; i < f->member_count; i++) {
         const struct failover_member *m = &f->members[i];
-        if (is_primary(f, m) || m->away || !position_of(m, &data) || data.completeness != DATA_COMPLETE)
+        if (is_primary(f, m) || m->away || !takes_part(f, m) || !position_of(m, &data) ||
+            data.completeness != DATA_COMPLETE)
             continue;
         count++;
         counted += m->counts;
@@ -184,7 +193,7 @@ static bool all_are_back(const struct failover *f) {
     for (unsigned i = 0; i < f->member_count; i++) {
         const struct failover_member *m = &f->members[i];
         struct member_position data;
-        if (m->away) continue;
+        if (m->away || !takes_part(f, m)) continue;
         members++;
         back += position_of(m, &data) && rule_is_back(&data, m->guarded && !m->wiped);
         wiped += m->wiped;
@@ -216,6 +225,17 @@ static bool is_empty(const struct failover *f, const struct member_position *dat
     return f->promotion.epoch > 1 || (data->offset == 0 && !died_unwritten);
 }
 
+/* An empty primary would erase the standby site's data. If that site has any, an operator has to decide. */
+static int64_t standby_deadline_us(const struct failover *f, const struct member_position *data) {
+    int64_t until_us = 0;
+    if (f->kind == FAILOVER_FORCED || !is_empty(f, data)) return 0;
+    for (const struct failover_member *m = f->members; m < f->members + f->member_count; m++) {
+        if (m->standby && has_data(m)) return INT64_MAX;
+        if (m->standby && m->state == MEMBER_SILENT) until_us = f->phase_us + LONG_WAIT_US;
+    }
+    return until_us;
+}
+
 /* How long to wait for members that have not reported. They may have more data than `chosen`, and would
  * lose it by syncing from it. */
 static int64_t selection_deadline_us(const struct failover *f, const struct failover_member *chosen,
@@ -226,7 +246,7 @@ static int64_t selection_deadline_us(const struct failover *f, const struct fail
         const struct failover_member *m = &f->members[i];
         bool may_report =
             !is_primary(f, m) || m->state == MEMBER_FENCED || (empty && m->state == MEMBER_SILENT);
-        if (may_report && !position_of(m, &ignored)) missing = true;
+        if (may_report && takes_part(f, m) && !position_of(m, &ignored)) missing = true;
     }
     if (!missing) return f->phase_us;
     if (empty) return INT64_MAX;
@@ -309,12 +329,40 @@ static int64_t step_stop_primary(struct failover *f, int64_t now_us) {
     return now_us < until_us ? until_us : INT64_MAX;
 }
 
-/* Whether a handover may pick this replica: it is the named target, or it has the best priority. */
+/* These tell whether a replica has the stopped primary's whole stream: by its heartbeat, and by its report.
+ */
+static bool has_caught_up(const struct failover *f, const struct failover_member *m) {
+    const struct failover_member *p = &f->members[f->primary];
+    return m != p && m->state == MEMBER_FOLLOWING && m->epoch == p->data.epoch && m->offset >= p->data.offset;
+}
+
+static bool has_reported_all(const struct failover *f, const struct failover_member *m) {
+    return !is_primary(f, m) && m->reported && m->data.completeness == DATA_COMPLETE &&
+           rule_compare(&m->data, &f->members[f->primary].data) >= 0;
+}
+
+static bool site_has_stream(const struct failover *f,
+                            bool (*has_stream)(const struct failover *, const struct failover_member *)) {
+    unsigned copies = 0;
+    bool target = false;
+    for (const struct failover_member *m = f->members; m < f->members + f->member_count; m++) {
+        if (!m->with_target || !(has_stream(f, m) || has_reported_all(f, m))) continue;
+        copies++;
+        target |= strcmp(f->target, m->id) == 0;
+    }
+    return target && rule_site_has_stream(copies, f->acks);
+}
+
+/* Whether a handover needs this replica's report: it is the named target, or it has the best priority. The
+ * members of a far site may get the stream through each other, so they detach only when enough have it. */
 static bool is_handover_candidate(const struct failover *f, const struct failover_member *m) {
+    if (f->crosses) return m->with_target && site_has_stream(f, has_caught_up);
+    if (!takes_part(f, m)) return false;
     if (f->target[0]) return strcmp(f->target, m->id) == 0;
     for (unsigned i = 0; i < f->member_count; i++) {
         const struct failover_member *other = &f->members[i];
-        bool can = !is_primary(f, other) && other->guarded && other->state == MEMBER_FOLLOWING;
+        bool can = !is_primary(f, other) && takes_part(f, other) && other->guarded &&
+                   other->state == MEMBER_FOLLOWING;
         if (can && other->priority && other->priority < m->priority && !f->any_priority) return false;
     }
     return m->priority > 0;
@@ -328,8 +376,9 @@ static int64_t step_catch_up(struct failover *f, int64_t now_us) {
     }
     for (unsigned i = 0; i < f->member_count; i++) {
         const struct failover_member *m = &f->members[i];
-        if (m == p || !m->reported || m->data.completeness != DATA_COMPLETE ||
-            rule_compare(&m->data, &p->data) < 0)
+        if (!has_reported_all(f, m)) continue;
+        if (f->crosses ? strcmp(f->target, m->id) != 0 || !site_has_stream(f, has_reported_all)
+                       : !takes_part(f, m))
             continue;
         if (m->priority == 0 && f->target[0] == '\0') continue;
         if (chosen == NULL || is_better(f, m, &m->data, chosen, &chosen->data)) chosen = m;
@@ -344,9 +393,8 @@ static int64_t step_catch_up(struct failover *f, int64_t now_us) {
 
 static int64_t step_fence(struct failover *f, int64_t now_us) {
     unsigned fenced = fenced_sentinels(f), members = 0;
-    for (unsigned i = 0; i < f->member_count; i++)
-        members +=
-            f->members[i].fenced || (!f->members[i].guarded && f->members[i].state == MEMBER_FOLLOWING);
+    for (const struct failover_member *m = f->members; m < f->members + f->member_count; m++)
+        members += takes_part(f, m) && (m->fenced || (!m->guarded && m->state == MEMBER_FOLLOWING));
     if (members == 0 || (!has_stopped(f) && !rule_majority_fenced(fenced, f->sentinel_count)))
         return INT64_MAX;
     int64_t ends_us = lease_ends_us(f);
@@ -368,9 +416,11 @@ static int64_t step_detach(struct failover *f, int64_t now_us) {
     int64_t until_us = selection_deadline_us(f, chosen, &data),
             stale_us = stale_deadline_us(f, chosen, &data);
     if (stale_us > until_us) until_us = stale_us;
+    int64_t standby_us = standby_deadline_us(f, &data);
+    if (standby_us > until_us) until_us = standby_us;
     if (now_us < until_us) return until_us;
     if (proven) rule_assert_promotable(f, &data);
-    if (!quorum) {
+    if (!quorum || chosen->standby) {
         f->promotion.loss = forced ? LOSS_FORCED : LOSS_CRASH;
         f->promotion.offset = data.offset;
     }
@@ -400,12 +450,12 @@ static bool has_final_report(const struct failover_member *m) {
 static bool is_awaited(const struct failover *f, const struct failover_member *m) {
     const struct failover_member *p = &f->members[f->primary];
     if (!m->guarded || has_final_report(m)) return false;
+    if (!takes_part(f, m) && f->phase != PHASE_CATCH_UP) return false;
     switch (f->phase) {
     case PHASE_ANNOUNCE: return false;
     case PHASE_STOP_PRIMARY: return m == p;
     case PHASE_CATCH_UP: /* detach only replicas that have caught up; the others need their link */
-        return m != p && m->state == MEMBER_FOLLOWING && m->epoch == p->data.epoch &&
-               m->offset >= p->data.offset && is_handover_candidate(f, m);
+        return has_caught_up(f, m) && is_handover_candidate(f, m);
     case PHASE_FENCE: return !m->fenced && (m != p || m->state == MEMBER_FENCED);
     case PHASE_DETACH: return m != p || m->state == MEMBER_FENCED;
     case PHASE_PROPOSE:
@@ -447,6 +497,21 @@ static void advance(struct failover *f, int64_t now_us) {
 
 /* --- inputs and outputs --- */
 
+static void admit_standby(struct failover *f, const struct record *r, const struct record_group *g,
+                          uint64_t primary_version) {
+    const struct record_member *target = record_member(g, slice_of(f->target));
+    f->acks =
+        g->acks || record_election_acks(g) > f->last.promised ? record_election_acks(g) : f->last.promised;
+    f->crosses =
+        f->kind == FAILOVER_PLANNED && target && target->standby && rule_may_cross(r, g, primary_version);
+    f->uses_standby = f->forced;
+    for (unsigned i = 0; i < f->member_count; i++) {
+        struct failover_member *m = &f->members[i];
+        m->with_target = f->crosses && !m->away && strcmp(g->members[i].site, target->site) == 0;
+        if (!m->standby && (has_data(m) || m->state == MEMBER_LEADING)) f->uses_standby = false;
+    }
+}
+
 struct failover *failover_create(enum failover_kind kind, const struct record *r,
                                  const struct record_group *g, const struct observed_state *observed,
                                  const struct last_heartbeat *last, const char *target,
@@ -470,6 +535,7 @@ struct failover *failover_create(enum failover_kind kind, const struct record *r
         struct failover_member *m = &f->members[f->member_count];
         memcpy(m->id, g->members[f->member_count].id, sizeof(m->id));
         m->away = g->members[f->member_count].away;
+        m->standby = g->members[f->member_count].standby;
         m->counts = record_ack_counts(g, &g->members[f->member_count]);
         observe(m, &observed[f->member_count]);
         if (strcmp(m->id, g->primary) != 0) continue;
@@ -479,6 +545,7 @@ struct failover *failover_create(enum failover_kind kind, const struct record *r
         memcpy(f->primary_run, m->run, sizeof(f->primary_run));
     }
     must(strcmp(f->members[f->primary].id, g->primary) == 0);
+    admit_standby(f, r, g, observed[f->primary].version);
     f->awaits_all = rule_awaits_all(g) && !is_real_redis(&f->members[f->primary]);
     if (f->forced && f->members[f->primary].state == MEMBER_LEADING) f->kind = FAILOVER_PLANNED;
     bool planned = f->kind == FAILOVER_PLANNED && f->members[f->primary].guarded;

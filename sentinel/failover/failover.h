@@ -18,6 +18,9 @@
  * A forced failover of a primary that still sends heartbeats begins as a handover, which loses nothing. If
  * the primary hangs, it goes on without the primary.
  *
+ * Standby members take part in two cases only: as the target of a handover during a switch of sites, and in
+ * a forced failover when no other member has data.
+ *
  * Real Redis servers cannot be fenced. They are chosen by their latest INFO, with only the guarantees of
  * Redis Sentinel. */
 #ifndef TORC_SENTINEL_FAILOVER_H

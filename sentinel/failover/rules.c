@@ -2,6 +2,7 @@
  * time. */
 #include "sentinel/failover/rules.h"
 #include "common/base/panic.h"
+#include "common/record/sites.h"
 #include "common/record/zones.h"
 #include "sentinel/failover/state.h"
 #include <string.h>
@@ -66,6 +67,18 @@ bool rule_is_current(const struct member_position *data, bool was_linked, const 
            (data->epoch > last->epoch || (data->epoch == last->epoch && data->offset >= last->offset));
 }
 
+bool rule_takes_part(bool is_standby) {
+    return !is_standby;
+}
+
+bool rule_may_cross(const struct record *r, const struct record_group *g, uint64_t primary_version) {
+    return sites_is_standby(r, record_primary(g)->site) && primary_version >= g->changed;
+}
+
+bool rule_site_has_stream(unsigned copies, unsigned acks) {
+    return copies > acks;
+}
+
 void rule_assert_renewable(uint64_t epoch, uint64_t fence_epoch, uint64_t record_epoch) {
     must(epoch >= fence_epoch);
     must(epoch >= record_epoch);
@@ -84,6 +97,7 @@ void rule_assert_promotable(const struct failover *f, const struct member_positi
     bool primary_is_complete = false;
     for (unsigned i = 0; i < f->member_count; i++) {
         const struct failover_member *m = &f->members[i];
+        if (m->standby) continue;
         if (m->run[0] && !m->guarded) return; /* a real Redis reports no position, so there is no guarantee */
         if (!m->reported || m->state == MEMBER_SILENT || m->data.completeness != DATA_COMPLETE) continue;
         if (i == f->primary)

@@ -42,6 +42,16 @@ bool rule_is_back(const struct member_position *data, bool has_record);
 /* A replica that was neither linked at the primary's last heartbeat, nor has what the primary had then, may
  * be far behind. Promoting it early would wipe a primary that is only rebooting. */
 bool rule_is_current(const struct member_position *data, bool was_linked, const struct last_heartbeat *last);
+/* A standby member acknowledges no write and renews no lease. So its fence and its report prove nothing, and
+ * it is no candidate. */
+bool rule_takes_part(bool is_standby);
+/* A group is handed over to its standby members only if its primary has stored the record that began the
+ * switch. Otherwise the primary's site could rebuild the register without them, as if nothing had happened.
+ */
+bool rule_may_cross(const struct record *r, const struct record_group *g, uint64_t primary_version);
+/* After such a handover the old site's copies no longer count. So the new site needs the whole stream on its
+ * primary and on `acks` replicas. */
+bool rule_site_has_stream(unsigned copies, unsigned acks);
 
 /* --- assertions that check the effect of these rules at the point of use ---
  *

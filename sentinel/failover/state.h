@@ -16,7 +16,8 @@ struct failover_sentinel {
 
 struct failover_member {
     char id[RECORD_ID_LEN + 1];
-    bool away;
+    bool away, standby;
+    bool with_target; /* it is at the site of a handover's target, which is a standby member */
     bool counts;      /* record_ack_counts */
     bool request_due; /* a fence or detach request is waiting in failover_next */
     /* Whether it has acknowledged the fence, and whether it has reported its position since. Invariant:
@@ -52,10 +53,13 @@ struct failover {
     char target[RECORD_ID_LEN + 1];      /* the member to promote, or "" for the best one */
     unsigned fence_quorum;               /* replicas that must report (record_fence_quorum), or 0 */
     unsigned zone_quorum; /* or this many of those that count (rule_zone_quorum); 0: no such shortcut */
+    unsigned acks;        /* replicas that an acknowledged write is expected on */
     struct last_heartbeat last;
     bool forced; /* it was started as FAILOVER_FORCED, whatever `kind` is now */
     int64_t configuration_since_us, began_us, phase_us, retry_us, due_us;
     bool propose, end_due;
+    bool crosses;              /* planned: the target is a standby member, whose site takes the group over */
+    bool uses_standby;         /* forced: only standby members have data, so they are candidates */
     bool awaits_all;           /* no member is chosen until all that are not away have reported */
     bool members_unconfirmed;  /* the primary may not know all of its recorded replicas yet */
     bool primary_may_be_alone; /* it may know none of them, and then it needs no lease */

@@ -84,4 +84,7 @@ health_group_check check_other_zone;
 /* --- elections.c --- */
 health_group_check check_elections;
 
+/* --- standby.c --- */
+health_deployment_check check_standby;
+
 #endif

@@ -340,13 +340,13 @@ void check_replicas(const struct health *h, const struct record_group *g, struct
     unsigned working = 0, counted = 0, willing = 0, quorum = record_fence_quorum(g);
     for (unsigned i = 0; i < g->member_count; i++) {
         const struct record_member *m = &g->members[i];
-        if (m == record_primary(g) || !check_replica(h, g, m, out)) continue;
+        if (m == record_primary(g) || !check_replica(h, g, m, out) || m->standby) continue;
         working++;
         counted += record_ack_counts(g, m);
         willing += monitored_find(h->monitored, m->id)->info.priority != 0;
     }
     /* Without a primary no replica is linked, and fewer acks or another replica would not end the wait. */
-    if (primary_is_lost(h, g) && working < g->member_count - 1) return;
+    if (primary_is_lost(h, g) && working < record_active_replicas(g)) return;
     if (record_acks(g) > working) {
         findings_add(out, FINDING_NOT_SERVING, g->name,
                      "%s takes no writes: each write needs %u replica%s, and it has %u in working order.",
@@ -360,15 +360,17 @@ void check_replicas(const struct health *h, const struct record_group *g, struct
             out, FINDING_NOTICE, g->name,
             "%s has no spare replica: each write needs %u replica%s, so writes stop if any server fails.",
             g->name, working, plural(working));
-        if (working == g->member_count - 1)
+        if (working == record_active_replicas(g))
             findings_fix(out, "Start another server and run 'torc-ctl add %s HOST:PORT'.", g->name);
     }
     if (working == 0) {
         findings_add(out, FINDING_NO_FAILOVER, g->name,
                      "%s has no replica%s: if its primary fails, no failover is possible.", g->name,
-                     g->member_count > 1 ? " that works" : "");
+                     record_active_replicas(g) ? " that works"
+                     : g->member_count > 1     ? " at the main site"
+                                               : "");
         findings_fix(out, "%s a server and run 'torc-ctl add %s HOST:PORT'.",
-                     g->member_count > 1 ? "Bring its replicas back, or start" : "Start", g->name);
+                     record_active_replicas(g) ? "Bring its replicas back, or start" : "Start", g->name);
     } else if (working < quorum && !(zones_are_proven(g) && counted >= zones_fence_quorum(g))) {
         findings_add(out, FINDING_NO_FAILOVER, g->name, "A failover of %s needs %u replicas, and only %u %s.",
                      g->name, quorum, working, working == 1 ? "works" : "work");

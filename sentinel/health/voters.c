@@ -1,4 +1,5 @@
 /* Checks that enough sentinels can vote, by the latest probe round (sentinel/control/probe.c). */
+#include "common/record/standby.h"
 #include "sentinel/control/controller.h"
 #include "sentinel/health/health.h"
 
@@ -73,7 +74,7 @@ void check_voters(const struct health *h, struct findings *out) {
     const struct record *r = h->record;
     const char *outside = controller_membership_problem(h->controller);
     unsigned usable = health_usable_voters(h);
-    if (r->version == 0) return;
+    if (r->version == 0 || controller_is_standby(h->controller)) return;
     if (outside[0]) {
         findings_add(out, FINDING_NO_FAILOVER, NULL, "This sentinel is not a voter: %s.", outside);
         findings_fix(out,
@@ -100,7 +101,7 @@ void check_voters(const struct health *h, struct findings *out) {
 
 void check_quorum(const struct health *h, const struct record_group *g, struct findings *out) {
     unsigned usable = health_usable_voters(h), majority = h->record->sentinel_count / 2 + 1;
-    int64_t quorum = record_setting_number(g, "quorum", majority);
+    int64_t quorum = standby_limit_quorum(h->record, record_setting_number(g, "quorum", majority));
     if (usable < majority || usable >= quorum) return;
     findings_add(out, FINDING_NO_FAILOVER, g->name,
                  "%s has a quorum of %lld, and only %u of the sentinels can vote.", g->name,

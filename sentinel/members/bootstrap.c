@@ -221,7 +221,8 @@ static void explain_obstacles(struct bootstrap *b) {
 
 void bootstrap_tick(struct bootstrap *b) {
     int64_t now_us = now_of(b);
-    bool all_joined = is_member(b) && controller_record(b->controller)->sentinel_count > b->peers->count;
+    const struct record *r = controller_record(b->controller);
+    bool all_joined = is_member(b) && r->sentinel_count + r->standby_sentinel_count > b->peers->count;
     bool hello_due = now_us - b->hello_us >= (all_joined ? HELLO_MS : HELLO_SOON_MS) * 1000;
     if (hello_due) publish_hello(b);
     if (hello_due) explain_obstacles(b);

@@ -4,11 +4,14 @@
 #include "common/base/crc.h"
 #include "common/base/mem.h"
 #include "common/record/server_rules.h"
+#include "common/record/standby.h"
+#include "sentinel/rebuild/rules.h"
 #include "sentinel/record/changes.h"
 #include <stdio.h>
 
 #define PAUSE_US      200000 /* between surveys; up to twice as much is added at random */
 #define WATCHED_MS    9000   /* a server with a longer wait has just heard its sentinels */
+#define TAKEOVER_MS   7000   /* a takeover skips this much of the servers' wait, which leaves three seconds */
 #define RIVAL_MS      5000   /* time that an attempt gets to finish before another one overrides it */
 #define REQUEST_US    5000000
 #define WARN_EVERY_US 10000000
@@ -91,6 +94,11 @@ static const struct server *managed_server(const struct recovery *r, unsigned in
     return NULL;
 }
 
+/* A takeover does not wait for connections to the old site. It asks only those servers there that are up. */
+static bool is_at_lost_site(const struct recovery *r, const struct record_member *m) {
+    return kind_of(r) == REBUILD_TAKEOVER && strcmp(m->site, r->survey.rebuild.site) != 0;
+}
+
 /* Asks the servers that this round has not asked yet. Returns false if there are none. A clone's record holds
  * the addresses of the original, so there only the operator's addresses are asked. */
 static bool ask_more(struct recovery *r) {
@@ -100,14 +108,16 @@ static bool ask_more(struct recovery *r) {
     if (kind_of(r) == REBUILD_CLONE) return any;
     LIST_FOR(at, next, &r->monitored->servers) {
         const struct server *s = LIST_OWNER(at, struct server, link);
-        if (server_is_up(s)) any |= ask(r, s->host, s->port, s->group);
+        bool is_lost = kind_of(r) == REBUILD_TAKEOVER && controller_is_sdown(controller_of(r), s->id);
+        if (server_is_up(s) && !is_lost) any |= ask(r, s->host, s->port, s->group);
     }
     if (any) return true;
     const struct record *newest = rebuild_newest(&r->survey.rebuild);
     for (unsigned i = 0; i < newest->group_count; i++) {
         const struct record_group *g = &newest->groups[i];
         for (unsigned k = 0; k < g->member_count; k++)
-            if (rebuild_report_of(&r->survey.rebuild, &g->members[k]) == NULL)
+            if (rebuild_report_of(&r->survey.rebuild, &g->members[k]) == NULL &&
+                !is_at_lost_site(r, &g->members[k]))
                 any |= ask(r, g->members[k].host, g->members[k].port,
                            settings_find(r->monitored->settings, slice_of(g->name)));
     }
@@ -117,12 +127,13 @@ static bool ask_more(struct recovery *r) {
 static void begin_round(struct recovery *r, struct generation generation) {
     enum rebuild_kind kind = kind_of(r);
     survey_begin(&r->survey, kind, generation);
+    snprintf(r->survey.rebuild.site, sizeof(r->survey.rebuild.site), "%s", controller_site(controller_of(r)));
     r->survey.names_itself = !controller_has_register(controller_of(r));
     r->in_round = true;
     r->round_us = now_of(r);
     r->wide = kind != REBUILD_AUTOMATIC || generation.counter;
     /* This sentinel's own record is the only one if all servers run Redis. */
-    if (kind == REBUILD_FORCED)
+    if (kind == REBUILD_FORCED || kind == REBUILD_TAKEOVER)
         rebuild_add_record(&r->survey.rebuild, controller_record_text(controller_of(r)), true);
     const struct server *first = r->wide ? NULL : managed_server(r, r->seed);
     if (first) ask(r, first->host, first->port, first->group);
@@ -160,6 +171,7 @@ static void end_automatic_survey(struct recovery *r) {
     if (rebuild_newest(&s->rebuild)->version == 0) r->seed++;
     join_recorded_sentinel(r);
     if (!r->wide || s->found.wait_ms || has_rival(r)) return;
+    if (!rule_may_rebuild_at(rebuild_newest(&s->rebuild), s->rebuild.site)) return;
     if (rebuild_is_complete(&s->rebuild) && s->found.error[0] == '\0') {
         request_promises(r);
     } else if (r->warned_us == 0 || now_of(r) - r->warned_us > WARN_EVERY_US) {
@@ -186,9 +198,23 @@ static void update_plan(struct recovery *r) {
     if (recovery_plan_digest(r) != before) r->approved = false;
 }
 
+/* Whether the servers' sentinels may still be at work. If the old site is lost in the middle of a switch,
+ * this site's sentinels are at work, but cannot finish. */
+static bool must_wait(struct recovery *r) {
+    struct rebuild *b = &r->survey.rebuild;
+    const struct record *newest = rebuild_newest(b);
+    if (b->kind != REBUILD_TAKEOVER) return r->survey.found.wait_ms > 0;
+    if (sites_is_standby(newest, b->site)) return r->survey.found.wait_ms > TAKEOVER_MS;
+    for (unsigned i = 0; i < newest->group_count; i++) {
+        const struct record_member *primary = record_primary(&newest->groups[i]);
+        if (sites_is_standby(newest, primary->site) && rebuild_report_of(b, primary)) return true;
+    }
+    return false;
+}
+
 static void end_requested_survey(struct recovery *r) {
     update_plan(r);
-    if (r->survey.found.wait_ms || has_rival(r)) {
+    if (must_wait(r) || has_rival(r)) {
         r->state = RECOVERY_WAITING;
     } else if (!rebuild_can_finish(&r->survey.rebuild)) {
         r->state = RECOVERY_BLOCKED;
@@ -207,6 +233,7 @@ static bool start_register(struct recovery *r) {
     leave_register(r, b->generation);
     memcpy(self.id, r->peers->id, sizeof(self.id));
     snprintf(self.host, sizeof(self.host), "%.*s", RECORD_HOST_MAX, r->peers->address);
+    memcpy(self.site, b->site, sizeof(self.site));
     rebuild_finish(b, &self, rng_next(r->monitored->rng) | 1, &text);
     bool started = controller_bootstrap(controller_of(r), buf_slice(&text), now_of(r), &why);
     if (started)

@@ -6,6 +6,7 @@
 #include "sentinel/peers/peers.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
+#include "common/record/standby.h"
 #include <stdio.h>
 
 #define RETRY_MS      200
@@ -169,24 +170,25 @@ static void forget(struct peers *ps, struct peer *p) {
 }
 
 void peers_apply_record(struct peers *ps, const struct record *before, const struct record *now) {
-    for (unsigned i = 0; i < before->sentinel_count; i++) {
-        struct slice id = slice_of(before->sentinels[i].id);
+    for (unsigned i = 0; standby_any_sentinel(before, i); i++) {
+        struct slice id = slice_of(standby_any_sentinel(before, i)->id);
         struct peer *p = peers_find(ps, id);
-        if (p && record_sentinel(now, id) == NULL) forget(ps, p);
+        if (p && standby_find_sentinel(now, id) == NULL) forget(ps, p);
     }
-    for (unsigned i = 0; i < now->sentinel_count; i++) {
-        const struct record_sentinel *s = &now->sentinels[i], *was = record_sentinel(before, slice_of(s->id));
+    for (unsigned i = 0; standby_any_sentinel(now, i); i++) {
+        const struct record_sentinel *s = standby_any_sentinel(now, i),
+                                     *was = standby_find_sentinel(before, slice_of(s->id));
         if (was == NULL || was->port != s->port || strcmp(was->host, s->host) != 0)
             peers_learn(ps, slice_of(s->id), slice_of(s->host), s->port);
     }
     /* A sentinel takes a new id when it joins a rebuilt register. Its former id may be in neither record. */
     LIST_FOR(at, next, &ps->all) {
         struct peer *p = LIST_OWNER(at, struct peer, link);
-        if (p->id[0] == '\0' || record_sentinel(now, slice_of(p->id))) continue;
-        for (unsigned i = 0; i < now->sentinel_count; i++) {
-            const struct record_sentinel *s = &now->sentinels[i];
+        if (p->id[0] == '\0' || standby_find_sentinel(now, slice_of(p->id))) continue;
+        for (unsigned i = 0; standby_any_sentinel(now, i); i++) {
+            const struct record_sentinel *s = standby_any_sentinel(now, i);
             if (s->port == p->port && strcmp(s->host, p->host) == 0 &&
-                !record_sentinel(before, slice_of(s->id)))
+                !standby_find_sentinel(before, slice_of(s->id)))
                 forget(ps, p);
         }
     }
@@ -195,7 +197,7 @@ void peers_apply_record(struct peers *ps, const struct record *before, const str
 void peers_forget_strangers(struct peers *ps, const struct record *r) {
     LIST_FOR(at, next, &ps->all) {
         struct peer *p = LIST_OWNER(at, struct peer, link);
-        if (p->down && record_sentinel(r, slice_of(p->id)) == NULL) forget(ps, p);
+        if (p->down && standby_find_sentinel(r, slice_of(p->id)) == NULL) forget(ps, p);
     }
 }
 

@@ -5,6 +5,7 @@
 #include "common/base/panic.h"
 #include "sentinel/rebuild/rules.h"
 #include "sentinel/record/moves.h"
+#include "sentinel/record/standby_changes.h"
 #include <stdio.h>
 
 /* A server that did not promise may have seen more failovers than any that did. A forced rebuild skips this
@@ -129,9 +130,15 @@ static bool has_promised(const struct rebuild *b, const struct record_member *m)
 bool rebuild_is_complete(struct rebuild *b) {
     const struct record *r = rebuild_newest(b);
     unsigned promised = 0, named = 0;
-    for (unsigned i = 0; i < r->group_count; i++)
-        for (unsigned k = 0; k < r->groups[i].member_count; k++, named++)
-            promised += has_promised(b, &r->groups[i].members[k]);
+    struct generation next = b->generation.counter ? b->generation : rebuild_next_generation(b, 0);
+    for (unsigned i = 0; i < r->group_count; i++) {
+        const struct record_group *g = &r->groups[i];
+        for (const struct record_member *m = g->members; m < g->members + g->member_count; m++) {
+            if (rule_may_be_absent(r, m, next)) continue;
+            named++;
+            promised += has_promised(b, m);
+        }
+    }
     return named > 0 && rule_all_promised(promised, named);
 }
 
@@ -139,10 +146,15 @@ struct generation rebuild_next_generation(struct rebuild *b, uint64_t nonce) {
     uint64_t counter = rebuild_newest(b)->generation.counter;
     for (unsigned i = 0; i < b->report_count; i++)
         if (b->reports[i]->promised.counter > counter) counter = b->reports[i]->promised.counter;
-    return (struct generation){counter + 1, nonce};
+    return (struct generation){b->kind == REBUILD_TAKEOVER ? rule_takeover_counter(counter) : counter + 1,
+                               nonce};
 }
 
 /* --- one group --- */
+
+static bool is_forced(const struct rebuild *b) {
+    return b->kind == REBUILD_FORCED || b->kind == REBUILD_TAKEOVER;
+}
 
 static bool answers_as(const struct rebuild *b, const struct record_member *m, enum report_kind kind) {
     const struct rebuild_report *report = rebuild_report_of(b, m);
@@ -157,12 +169,18 @@ static bool is_present(const struct rebuild *b, const struct record_member *m) {
     return is_torc_and_present(b, m) || answers_as(b, m, REPORT_REDIS);
 }
 
-/* The first member that passes the test, trying the recorded primary first. NULL if none does. */
+/* Whether the member will be a standby after the rebuild. */
+static bool will_stand_by(const struct rebuild *b, const struct record_member *m) {
+    if (b->kind == REBUILD_TAKEOVER) return strcmp(m->site, b->site) != 0;
+    return m->standby && b->kind != REBUILD_CLONE;
+}
+
+/* The first candidate that passes the test, trying the recorded primary first. NULL if none does. */
 static struct record_member *find(const struct rebuild *b, const struct record_group *g,
                                   bool (*test)(const struct rebuild *, const struct record_member *)) {
-    if (test(b, record_primary(g))) return record_primary(g);
+    if (!will_stand_by(b, record_primary(g)) && test(b, record_primary(g))) return record_primary(g);
     for (unsigned i = 0; i < g->member_count; i++)
-        if (test(b, &g->members[i])) return &g->members[i];
+        if (!will_stand_by(b, &g->members[i]) && test(b, &g->members[i])) return &g->members[i];
     return NULL;
 }
 
@@ -188,13 +206,14 @@ static uint64_t next_epoch(const struct rebuild *b, const struct record_group *g
     for (unsigned i = 0; i < g->member_count; i++) {
         const struct rebuild_report *report = rebuild_report_of(b, &g->members[i]);
         if (!has_promised(b, &g->members[i])) {
-            margin = b->kind == REBUILD_AUTOMATIC ? 0 : UNREPORTED_EPOCHS;
+            margin = b->kind == REBUILD_AUTOMATIC && !g->members[i].standby ? margin : UNREPORTED_EPOCHS;
             continue;
         }
         if (report->last_epoch > epoch) epoch = report->last_epoch;
         if (report->fence_epoch > fence) fence = report->fence_epoch;
     }
-    return rule_rebuilt_epoch(epoch, fence) + margin;
+    epoch = rule_rebuilt_epoch(epoch, fence);
+    return b->kind == REBUILD_TAKEOVER ? rule_takeover_epoch(epoch) : epoch + margin;
 }
 
 /* A clone's record must hold no address of the original, so its missing members are dropped. */
@@ -224,9 +243,10 @@ static void rebuild_group(const struct rebuild *b, struct record_group *g, uint6
     memmove(g->run, redis || only_redis ? "" : rule_rebuilt_run(g), redis || only_redis ? 1 : sizeof(g->run));
     for (unsigned i = 0; i < g->member_count; i++) {
         struct record_member *m = &g->members[i];
-        m->leaving = false;
+        m->leaving = m->standby_coming = false;
+        if (primary) m->standby = will_stand_by(b, m) && m != primary;
         if (m == primary) m->away = false;
-        if (b->kind == REBUILD_FORCED && torc && !is_present(b, m)) m->away = true;
+        if (is_forced(b) && torc && !m->standby && !is_present(b, m)) m->away = true;
     }
     if (b->kind == REBUILD_CLONE) keep_present_members(b, g);
     g->other_zone &= g->acks > 0;
@@ -240,7 +260,23 @@ static bool has_absent_group(const struct rebuild *b) {
     return false;
 }
 
+/* Why the sites rule this rebuild out, or NULL. */
+static const char *site_obstacle(struct rebuild *b) {
+    const struct record *r = rebuild_newest(b);
+    if (b->kind == REBUILD_CLONE || r->version == 0) return NULL;
+    if (b->kind != REBUILD_TAKEOVER)
+        return rule_may_rebuild_at(r, b->site)
+                   ? NULL
+                   : "This sentinel is not at the main site. Name one that is, or run 'torc-ctl takeover'.";
+    if (!sites_is_standby(r, b->site) && standby_groups_to_switch(r) == 0)
+        return "This sentinel is not at a standby site. If the sentinels are lost, run 'torc-ctl recover'.";
+    for (unsigned i = 0; i < r->group_count; i++)
+        if (find(b, &r->groups[i], has_promised)) return NULL;
+    return "No server of this site answers.";
+}
+
 bool rebuild_can_finish(struct rebuild *b) {
+    if (site_obstacle(b)) return false;
     if (b->kind == REBUILD_AUTOMATIC) return rebuild_is_complete(b);
     return rebuild_newest(b)->version > 0 && (b->kind != REBUILD_CLONE || !has_absent_group(b));
 }
@@ -253,6 +289,10 @@ void rebuild_finish(struct rebuild *b, const struct record_sentinel *self, uint6
     uint64_t floor = generation_version_floor(b->generation);
     r->version = (r->version > floor ? r->version : floor) + 1;
     r->generation = b->generation;
+    if (b->kind == REBUILD_CLONE) r->standby[0] = '\0';
+    if (b->kind == REBUILD_TAKEOVER)
+        snprintf(r->standby, sizeof(r->standby), "%s", standby_other_site(r, b->site));
+    record_keep_standby_sentinels(r, self);
     r->configuration = r->sentinel_count = 1;
     r->sentinels[0] = *self;
     if (b->kind == REBUILD_CLONE || r->deployment == 0) r->deployment = fresh_id;
@@ -263,6 +303,11 @@ void rebuild_finish(struct rebuild *b, const struct record_sentinel *self, uint6
 }
 
 static const char *state_of(const struct rebuild *b, const struct record_member *m) {
+    if (will_stand_by(b, m) && b->kind != REBUILD_TAKEOVER) return "is a standby, and is not needed";
+    if (will_stand_by(b, m))
+        return has_promised(b, m)
+                   ? "is at the old site and answers; it becomes a standby, and its data is not used"
+                   : "is at the old site, and becomes a standby when it returns";
     if (has_promised(b, m)) return "takes part";
     if (answers_as(b, m, REPORT_OLDER)) return "runs an older release, which cannot promise";
     if (answers_as(b, m, REPORT_REDIS)) return "runs Redis, which cannot promise";
@@ -271,21 +316,27 @@ static const char *state_of(const struct rebuild *b, const struct record_member 
 }
 
 static void describe_risks(const struct rebuild *b, const struct record_group *g, struct buf *out) {
-    unsigned present = 0, promised = 0;
+    unsigned members = 0, present = 0, promised = 0;
     for (unsigned i = 0; i < g->member_count; i++) {
+        if (will_stand_by(b, &g->members[i])) continue;
+        members++;
         present += is_present(b, &g->members[i]);
         promised += has_promised(b, &g->members[i]);
     }
     const struct record_member *redis = acting_redis_primary(b, g);
     if (redis) buf_printf(out, "  %s:%u acts as the primary, and stays it.\n", redis->host, redis->port);
-    if (promised == g->member_count)
+    if (b->kind == REBUILD_TAKEOVER && promised)
+        buf_printf(out,
+                   "  AT RISK: writes that have not reached %s are lost, even if they were acknowledged.\n",
+                   b->site);
+    else if (promised && promised == members)
         buf_append_str(out, "  Nothing is at risk: the server with the most data becomes the primary.\n");
     else if (b->kind == REBUILD_CLONE && promised == 0)
         buf_append_str(out, "  No clone of this group's servers was given. Name at least one.\n");
     else if (present == 0)
         buf_append_str(out, "  AT RISK: this group serves again only when all its servers are back, or after "
                             "'torc-ctl failover --force'.\n");
-    else if (present < g->member_count)
+    else if (present < members)
         buf_append_str(out,
                        "  AT RISK: writes that only the missing servers have are lost, even if they were "
                        "acknowledged. Make sure that those servers are stopped.\n");
@@ -293,7 +344,7 @@ static void describe_risks(const struct rebuild *b, const struct record_group *g
         buf_append_str(out,
                        "  AT RISK: former sentinels can still reconfigure the servers that cannot promise. "
                        "Stop them, and empty their 'dir' before they start again.\n");
-    if (b->kind == REBUILD_FORCED && present && present <= g->acks)
+    if (is_forced(b) && present && present <= g->acks)
         buf_printf(out, "  Writes will wait for replicas (acks %u). 'torc-ctl acks %s %u' ends that.\n",
                    g->acks, g->name, present - 1);
 }
@@ -312,4 +363,5 @@ void rebuild_describe(struct rebuild *b, struct buf *out) {
         }
         describe_risks(b, g, out);
     }
+    if (site_obstacle(b)) buf_printf(out, "%s\n", site_obstacle(b));
 }

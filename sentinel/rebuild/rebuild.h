@@ -18,12 +18,15 @@ enum rebuild_kind {
     REBUILD_AUTOMATIC, /* needs the promise of every server */
     REBUILD_FORCED,    /* an operator accepts that some are missing; they are marked `away` */
     REBUILD_CLONE,     /* like FORCED, but it drops them, and gives the deployment a new id */
+    REBUILD_TAKEOVER, /* like FORCED, but this sentinel's site becomes the main one, and the other the standby
+                       */
 };
 
 struct rebuild_copy;
 
 struct rebuild {
     enum rebuild_kind kind;
+    char site[RECORD_SITE_MAX + 1];  /* of this sentinel, or ""; set it after rebuild_init */
     struct generation generation;    /* the one that servers promise; zero while they are only surveyed */
     struct rebuild_report **reports; /* owned */
     struct rebuild_copy *copies;     /* owned; the distinct records, newest first */
@@ -46,7 +49,8 @@ void rebuild_add_report(struct rebuild *b, const struct rebuild_report *report);
 const struct record *rebuild_newest(struct rebuild *b);
 /* The report of this member or else of the server at its address, or NULL. */
 const struct rebuild_report *rebuild_report_of(const struct rebuild *b, const struct record_member *m);
-/* Whether every server of the newest record has promised or, in a survey, has reported. */
+/* Whether every server of the newest record has promised or, in a survey, has reported. Those of a standby
+ * site need not. */
 bool rebuild_is_complete(struct rebuild *b);
 /* A generation above all that were reported. `nonce` must be a fresh random number. */
 struct generation rebuild_next_generation(struct rebuild *b, uint64_t nonce);

@@ -1,6 +1,9 @@
 /* The safety rules that rules.h explains, in their own file so that the simulation can wrap them at link
  * time. */
 #include "sentinel/rebuild/rules.h"
+#include "common/record/standby.h"
+
+#define TAKEOVER_EPOCHS 1000000
 
 bool rule_record_wins(const struct record *a, const struct record *b) {
     return record_compare(a, b) > 0;
@@ -20,4 +23,21 @@ uint64_t rule_rebuilt_epoch(uint64_t highest_epoch, uint64_t highest_fence) {
 
 const char *rule_rebuilt_run(const struct record_group *g) {
     return RECORD_NO_RUN;
+}
+
+bool rule_may_be_absent(const struct record *r, const struct record_member *m, struct generation next) {
+    return m->standby && r->standby[0] && !standby_is_main_site(r, m->site) &&
+           generation_takeovers(next) == generation_takeovers(r->generation);
+}
+
+bool rule_may_rebuild_at(const struct record *r, const char *site) {
+    return r->standby[0] == '\0' || standby_is_main_site(r, site);
+}
+
+uint64_t rule_takeover_counter(uint64_t highest_counter) {
+    return (highest_counter / GENERATION_TAKEOVER_STEP + 1) * GENERATION_TAKEOVER_STEP;
+}
+
+uint64_t rule_takeover_epoch(uint64_t rebuilt_epoch) {
+    return rebuilt_epoch + TAKEOVER_EPOCHS;
 }

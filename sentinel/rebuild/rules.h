@@ -24,4 +24,16 @@ uint64_t rule_rebuilt_epoch(uint64_t highest_epoch, uint64_t highest_fence);
  * fails over. The recorded primary may have been replaced, or may lack writes. */
 const char *rule_rebuilt_run(const struct record_group *g);
 
+/* The main site may rebuild without the members of the standby site that are marked as such: they have
+ * acknowledged nothing. But it must not outrank a takeover without them, because they may be serving. */
+bool rule_may_be_absent(const struct record *r, const struct record_member *m, struct generation next);
+
+/* Only a takeover starts a register at the standby site. Anything else would move the votes unasked. */
+bool rule_may_rebuild_at(const struct record *r, const char *site);
+
+/* The old site may be alive, and go on rebuilding and failing over. So a takeover skips the generations and
+ * epochs that it could reach. */
+uint64_t rule_takeover_counter(uint64_t highest_counter);
+uint64_t rule_takeover_epoch(uint64_t rebuilt_epoch);
+
 #endif

@@ -4,6 +4,7 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/record/applied.h"
+#include "common/record/standby.h"
 #include "common/record/zones.h"
 #include "sentinel/record/rules.h"
 #include <stdio.h>
@@ -53,8 +54,8 @@ static bool is_address(const char *host, uint16_t port, struct buf *why) {
 static bool is_free(const struct record *r, const char *id, const char *host, uint16_t port,
                     struct buf *why) {
     if (!is_address(host, port, why)) return false;
-    for (unsigned i = 0; i < r->sentinel_count; i++) {
-        const struct record_sentinel *s = &r->sentinels[i];
+    const struct record_sentinel *s;
+    for (unsigned i = 0; (s = standby_any_sentinel(r, i)); i++) {
         if (s->port == port && strcasecmp(s->host, host) == 0 && strcmp(s->id, id) != 0)
             return fail(why, "sentinel %s is at %s port %u", s->id, host, port);
     }
@@ -75,8 +76,8 @@ static void set_text(char **to, const char *text) {
  * address until its real one is discovered. */
 static void swap_address(struct record *r, const char *host, uint16_t port, const char *free_host,
                          uint16_t free_port) {
-    for (unsigned i = 0; i < r->sentinel_count; i++) {
-        struct record_sentinel *s = &r->sentinels[i];
+    struct record_sentinel *s;
+    for (unsigned i = 0; (s = (struct record_sentinel *)standby_any_sentinel(r, i)); i++) {
         if (s->port != port || strcasecmp(s->host, host) != 0) continue;
         memmove(s->host, free_host, strlen(free_host) + 1);
         s->port = free_port;
@@ -92,7 +93,7 @@ static void swap_address(struct record *r, const char *host, uint16_t port, cons
 static bool is_new_id(const struct record *r, const char *id, struct buf *why) {
     if (!record_is_id(slice_of(id)))
         return fail(why, "'%s' is not an id of %d hex digits", id, RECORD_ID_LEN);
-    if (record_group_of(r, slice_of(id)) || record_sentinel(r, slice_of(id)))
+    if (record_group_of(r, slice_of(id)) || standby_find_sentinel(r, slice_of(id)))
         return fail(why, "%s is in the record already", id);
     return true;
 }
@@ -110,6 +111,17 @@ void record_bootstrap(struct record *r, const char *id, const char *host, uint16
     record_deinit(r);
     r->version = r->configuration = 1;
     r->sentinels[r->sentinel_count++] = sentinel_of(id, host, port);
+}
+
+/* Returns whether it was a sentinel of the standby site. */
+static bool unlist_standby_sentinel(struct record *r, const char *id) {
+    for (unsigned i = 0; i < r->standby_sentinel_count; i++) {
+        struct record_sentinel *s = &r->standby_sentinels[i];
+        if (strcmp(s->id, id) != 0) continue;
+        memmove(s, s + 1, (--r->standby_sentinel_count - i) * sizeof(*s));
+        return true;
+    }
+    return false;
 }
 
 static int sentinel_index(const struct record *r, const char *id, struct buf *why) {
@@ -138,6 +150,7 @@ bool record_add_sentinel(struct record *r, const char *id, const char *host, uin
 }
 
 bool record_remove_sentinel(struct record *r, const char *id, struct buf *why) {
+    if (unlist_standby_sentinel(r, id)) return bump_version(r, NULL);
     int at = sentinel_index(r, id, why);
     if (at < 0) return false;
     if (r->sentinel_count == 1) return fail(why, "it is the last sentinel");
@@ -334,16 +347,21 @@ bool record_add_member(struct record *r, const char *group, const char *member_i
     if (g->member_count == RECORD_MEMBERS_MAX)
         return fail(why, "group '%s' has reached the limit of %d members", group, RECORD_MEMBERS_MAX);
     append_member(g, member_id, host, port);
+    g->members[g->member_count - 1].standby = r->standby[0] != '\0'; /* until its site is known */
     return bump_version(r, g);
+}
+
+void record_note_first_replica(struct record_group *g) {
+    char text[24];
+    snprintf(text, sizeof(text), "%llu", (unsigned long long)g->changed);
+    put_setting(g, RECORD_FIRST_REPLICA, text);
 }
 
 bool record_add_replica(struct record *r, const char *group, const char *member_id, const char *host,
                         uint16_t port, struct buf *why) {
     if (!record_add_member(r, group, member_id, host, port, why)) return false;
     struct record_group *g = group_named(r, group, why);
-    char text[24];
-    snprintf(text, sizeof(text), "%llu", (unsigned long long)r->version);
-    if (g->member_count == 2) put_setting(g, RECORD_FIRST_REPLICA, text);
+    if (r->standby[0] == '\0' && record_active_replicas(g) == 1) record_note_first_replica(g);
     return true;
 }
 
@@ -376,11 +394,11 @@ static void delete_member(struct record_group *g, struct record_member *m) {
     memmove(m, m + 1, (--g->member_count - (unsigned)(m - g->members)) * sizeof(*m));
 }
 
-/* The number of replicas that remain after pending removals. */
+/* The number of replicas that can acknowledge writes after pending changes. */
 static unsigned remaining_replicas(const struct record_group *g) {
     unsigned count = 0;
     for (unsigned i = 0; i < g->member_count; i++)
-        count += !g->members[i].leaving;
+        count += !g->members[i].leaving && !g->members[i].standby && !g->members[i].standby_coming;
     return count - 1;
 }
 
@@ -391,6 +409,10 @@ bool record_remove_member(struct record *r, const char *group, const char *membe
     if (strcmp(m->id, g->primary) == 0)
         return fail(why, "%s:%u is the primary of group '%s'; let another take over first", m->host, m->port,
                     group);
+    if (m->standby) {
+        delete_member(g, m);
+        return bump_version(r, g);
+    }
     if (m->leaving) return fail(why, "%s:%u is leaving already", m->host, m->port);
     if (g->acks && remaining_replicas(g) - 1 < record_acks(g))
         return fail(why, "writes of group '%s' need %u replicas", group, record_acks(g));
@@ -432,7 +454,8 @@ bool record_set_zoned_acks(struct record *r, const char *group, unsigned acks, e
     struct record_group *g = group_named(r, group, why);
     if (g == NULL) return false;
     if (acks > remaining_replicas(g))
-        return fail(why, "group '%s' has %u replicas", group, remaining_replicas(g));
+        return fail(why, "group '%s' has %u replicas%s", group, remaining_replicas(g),
+                    r->standby[0] ? " at the main site" : "");
     if (from != ACKS_ANYWHERE && !has_replicas_elsewhere(g, acks, from, why)) return false;
     if (acks == g->acks && g->coming == 0 && from == record_acks_from(g))
         return fail(why, "the group already requires that many acknowledgements");
@@ -555,6 +578,12 @@ static void note_possible_loss(struct record_group *g, const struct record_promo
     put_setting(g, RECORD_POSSIBLE_LOSS, text);
 }
 
+/* The members at `site` form the group's quorums from now on. */
+static void activate_site(struct record_group *g, const char *site) {
+    for (struct record_member *m = g->members; m < g->members + g->member_count; m++)
+        m->standby = strcmp(m->site, site) != 0;
+}
+
 bool record_promote(struct record *r, const struct record_promotion *p, struct buf *why) {
     struct record_group *g = group_named(r, p->group, why);
     struct record_member *next = g ? member_of(g, p->primary, why) : NULL;
@@ -562,6 +591,7 @@ bool record_promote(struct record *r, const struct record_promotion *p, struct b
     if (!rule_still_applies(r, g, p)) return fail(why, "group '%s' changed meanwhile", p->group);
     rule_assert_next_epoch(g, p->epoch + 1);
     next->away = false;
+    if (next->standby) activate_site(g, next->site);
     if (strcmp(g->primary, next->id) != 0) put_setting(g, RECORD_FIRST_REPLICA, NULL);
     memcpy(g->primary, next->id, sizeof(g->primary));
     memcpy(g->run, p->run, sizeof(g->run));
@@ -570,6 +600,6 @@ bool record_promote(struct record *r, const struct record_promotion *p, struct b
     g->coming = 0;
     g->other_zone &= g->acks > 0;
     for (unsigned i = 0; i < g->member_count; i++)
-        g->members[i].leaving = false;
+        g->members[i].leaving = g->members[i].standby_coming = false;
     return bump_version(r, g);
 }

@@ -186,7 +186,9 @@ static void answer_probe(struct register_node *r, const char *from, const struct
 static void on_chosen(struct register_node *r, const struct message *m, int64_t now_us) {
     if (m->value->seal) return; /* a correct peer announces the value after a seal, never the seal */
     if (r->acceptor.deployment == 0) {
-        if (members_find(&m->value->members, r->acceptor.id) < 0) return;
+        if (members_find(&m->value->members, r->acceptor.id) < 0 &&
+            !memmem(m->value->bytes, m->value->len, r->acceptor.id, REGISTER_ID_LEN))
+            return;
         r->acceptor.deployment = m->deployment;
     }
     learner_learn(r, m->configuration, &m->ballot, m->value, now_us);
@@ -277,6 +279,14 @@ bool register_next(struct register_node *r, struct register_out *out) {
     return true;
 }
 
+void register_inform(struct register_node *r, const char *id) {
+    learner_send_chosen(r, id);
+}
+
+void register_poll(struct register_node *r, const char *id) {
+    node_send(r, id, 0, &(struct message){.kind = MESSAGE_POLL, .ballot = r->learned.ballot});
+}
+
 void register_tick(struct register_node *r, int64_t now_us) {
     r->now_us = now_us;
     proposer_tick(r, now_us);
@@ -289,10 +299,9 @@ void register_tick(struct register_node *r, int64_t now_us) {
     if (now_us < r->poll_us) return;
     r->poll_us = now_us + POLL_US;
     register_store_learned(r);
-    struct message poll = {.kind = MESSAGE_POLL, .ballot = r->learned.ballot};
     for (unsigned i = 0; i < r->acceptor.members.count; i++)
         if (strcmp(r->acceptor.members.id[i], r->acceptor.id) != 0)
-            node_send(r, r->acceptor.members.id[i], 0, &poll);
+            register_poll(r, r->acceptor.members.id[i]);
 }
 
 static int64_t earlier(int64_t a, int64_t b) {

@@ -87,6 +87,10 @@ bool register_receive(struct register_node *r, const char *from, struct slice me
                       struct buf *error);
 /* Whether a message comes from this node's deployment, or asks whether this node could join one. */
 bool register_is_addressed(const struct register_node *r, struct slice message);
+/* A node that is no member follows the register once a chosen value contains its id. These send such a node
+ * the newest value, and make it ask for that if its configuration is an earlier one. */
+void register_inform(struct register_node *r, const char *id);
+void register_poll(struct register_node *r, const char *id);
 void register_tick(struct register_node *r, int64_t now_us);
 int64_t register_wakes_at(const struct register_node *r); /* time of the next tick; INT64_MAX for none */
 

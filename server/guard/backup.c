@@ -5,7 +5,7 @@
  *      PROMISE   reject the sentinels of lower generations from now on, then report
  *
  * Safety does not depend on when a server promises. It waits for its sentinels' silence only so that a
- * working register is not replaced. */
+ * working register is not replaced. For a takeover, the sentinel decides how long to wait. */
 #include "common/base/num.h"
 #include "common/record/server_rules.h"
 #include "common/record/stream_epoch.h"
@@ -117,7 +117,7 @@ void guard_cmd_promise(struct call *call) {
         resp_errorf(call->reply, "OTHER %s", next->member);
     } else if (!rule_may_promise(promised, asked)) {
         resp_errorf(call->reply, "GENERATION %s is promised already", generation_text(promised, text));
-    } else if (wait_left_us(g)) {
+    } else if (wait_left_us(g) && generation_takeovers(asked) == generation_takeovers(promised)) {
         resp_error(call->reply, "TRYAGAIN This server has recently heard a majority of its sentinels");
     } else {
         log_warning(g->parts.log, "The sentinels are rebuilding their register: promising generation %s",

@@ -29,12 +29,12 @@ static int64_t renewed_by(const struct guard *g, const struct record_member *m) 
 }
 
 /* Replicas that are away or leaving count too: a forced failover may promote one, and the sentinels take the
- * fence of any replica for the end of this lease. */
+ * fence of any replica for the end of this lease. Those of a standby site do not. */
 static void update_replica_lease(struct guard *g, int64_t now_us) {
     int64_t asked_us[RECORD_MEMBERS_MAX] = {0};
     unsigned count = 0;
     for (unsigned i = 0; i < g->group->member_count; i++)
-        if (strcmp(g->group->members[i].id, g->group->primary) != 0)
+        if (!g->group->members[i].standby && strcmp(g->group->members[i].id, g->group->primary) != 0)
             asked_us[count++] = renewed_by(g, &g->group->members[i]);
     g->replicas_until_us = lease_of_all(asked_us, count);
     if (count == 0 || now_us - g->replicas_asked_us < ASK_AGAIN_US) return;

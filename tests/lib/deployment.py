@@ -159,7 +159,8 @@ class Deployment:
     def is_healthy(self):
         """The record has all sentinels and servers, and every server has the role that the record gives it."""
         record = self.record()
-        if len(record.sentinels) != len(self.sentinels) or record.member_ports() != {server.port for server in self.servers}:
+        sentinels = len(record.sentinels) + len(record.standby_sentinels)
+        if sentinels != len(self.sentinels) or record.member_ports() != {server.port for server in self.servers}:
             return False
         if any(member.flags for member in record.members) or "first-replica-version" in record.text:
             return False

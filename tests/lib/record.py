@@ -12,6 +12,7 @@ class Record:
     slots      group name -> slot ranges
     settings   group name -> {option: value}
     zones      id of a server or sentinel -> zone
+    standby    the standby site or None; standby_sentinels is like sentinels, and standby_members a set of ids
     generation 0 until the register is first rebuilt"""
 
     def __init__(self, text):
@@ -19,6 +20,7 @@ class Record:
         self.groups, self.members, self.sentinels, self.slots = {}, [], {}, {}
         self.settings = collections.defaultdict(dict)
         self.zones = {}
+        self.standby, self.standby_sentinels, self.standby_members = None, {}, set()
         self.generation, self.deployment_id = 0, None
         for kind, name, *rest in map(str.split, (text or "").splitlines()):
             if kind == "group":
@@ -29,6 +31,12 @@ class Record:
                 self.members.append(Member(name, rest[0], rest[1], int(rest[1].rsplit(":", 1)[1]), rest[2:]))
             elif kind == "sentinel":
                 self.sentinels[name] = rest[0]
+            elif kind == "standby":
+                self.standby = name
+            elif kind == "standby-sentinel":
+                self.standby_sentinels[name] = rest[0]
+            elif kind == "standby-member":
+                self.standby_members.add(rest[0])
             elif kind == "zone":
                 self.zones[rest[0]] = rest[1]
             elif kind == "sentinel-zone":

@@ -4,6 +4,7 @@
 #include "proxy/servers/map/deployment.h"
 #include "common/base/mem.h"
 #include "common/record/record.h"
+#include "common/record/standby.h"
 #include "common/resp/resp_reply.h"
 #include "proxy/servers/backend.h"
 #include "proxy/servers/map/map_file.h"
@@ -311,8 +312,9 @@ int64_t deployment_poll_us(const struct deployment *d) {
 
 void deployment_add_sentinels(const struct deployment *d, struct buf *list) {
     char at[TOPOLOGY_TEXT_MAX + 1];
-    for (unsigned i = 0; i < d->last.sentinel_count; i++) {
-        put_address(d->last.sentinels[i].host, d->last.sentinels[i].port, at);
+    const struct record_sentinel *s;
+    for (unsigned i = 0; (s = standby_any_sentinel(&d->last, i)); i++) {
+        put_address(s->host, s->port, at);
         buf_printf(list, ",%s", at);
     }
 }

@@ -67,6 +67,14 @@ enum plant {
     PLANT_PIN_LATE_ABORT,       /* a committed change can be aborted */
     PLANT_PIN_EARLY_END,        /* a change ends as soon as one shard is live */
     PLANT_PIN_EARLY_DROP,       /* the mark is deleted before the replicas have stored the change's end */
+    PLANT_STANDBY_ELECTS,       /* standby members count and can win in a failover */
+    PLANT_EARLY_CROSSING,       /* a group changes sites before its primary knows of the switch */
+    PLANT_LONE_CROSSING,        /* it does so when only the new primary has the stream */
+    PLANT_ANY_MARK_ABSENT,      /* a rebuild omits marked members although a switch has begun */
+    PLANT_OUTRANKS_TAKEOVER,    /* the old site outranks a takeover without the standby's promises */
+    PLANT_STANDBY_REBUILDS,     /* a sentinel of the standby site rebuilds by itself */
+    PLANT_NEXT_GENERATION,      /* a takeover skips no generations */
+    PLANT_NEXT_EPOCH,           /* a takeover skips no epochs */
     PLANTS
 };
 

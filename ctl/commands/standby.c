@@ -1,0 +1,102 @@
+/* `torc-ctl standby` and `torc-ctl switch`. Each makes one change of the record, and then only watches the
+ * sentinels do the rest. So it can be interrupted and repeated. `torc-ctl takeover` is in recover.c. */
+#include "common/record/standby.h"
+#include "common/record/zones.h"
+#include "ctl/commands/commands.h"
+#include "ctl/core/view.h"
+#include <stdio.h>
+
+#define STALL_US   30000000 /* without another group that is done */
+#define SITE_TRIES 30       /* the sites of new processes take a moment to reach the record */
+
+/* Whether the sentinel has seen the group's primary begin its epoch. */
+static bool is_serving(const struct record_group *g, const struct member_view *members) {
+    const struct member_view *primary = &members[record_primary(g) - g->members];
+    return primary->known && !primary->down && primary->condition[0] == '\0';
+}
+
+/* The number of groups that do not work yet as `standby` demands, or UINT32_MAX if that is not known. */
+static unsigned groups_left(struct ctl *c, const char *standby) {
+    struct view v = {0};
+    unsigned left = UINT32_MAX;
+    if (!view_fetch(&v, &c->link) || !view_observe(&v, &c->link)) {
+        ctl_connect_sentinel(c);
+    } else if (strcmp(v.record.standby, standby) == 0) {
+        const struct member_view *members = v.members;
+        left = 0;
+        for (unsigned i = 0; i < v.record.group_count; members += v.record.groups[i++].member_count)
+            left += !standby_is_settled(&v.record, &v.record.groups[i]) ||
+                    !is_serving(&v.record.groups[i], members);
+    }
+    view_deinit(&v);
+    return left;
+}
+
+static int await_groups(struct ctl *c, const char *command, const char *standby) {
+    char sentence[RECORD_SITE_MAX + 64] = "There is no standby site now.";
+    int64_t progress_us = io_now_us(c->link.io);
+    for (unsigned left, fewest = UINT32_MAX; (left = groups_left(c, standby));
+         ctl_sleep(&c->link, CTL_POLL_MS)) {
+        if (left < fewest) {
+            ctl_say(c, "Waiting for %u group%s.\n", left, left == 1 ? "" : "s");
+            fewest = left;
+            progress_us = io_now_us(c->link.io);
+        } else if (io_now_us(c->link.io) - progress_us > STALL_US) {
+            return ctl_fail(command, "it has not finished, and the sentinels keep trying; 'torc-ctl check' "
+                                     "shows what they wait for");
+        }
+    }
+    ctl_connect_sentinel(c); /* the voters may be others now */
+    if (standby[0]) snprintf(sentence, sizeof(sentence), "Done: %s is the standby site.", standby);
+    return ctl_done(c, sentence);
+}
+
+/* The sentinel that makes a change may lose its vote by it, and then cannot tell whether it took effect. */
+static bool send_change(struct ctl *c, const char *step, const char *site) {
+    for (int tries = 1;; tries++) {
+        const struct buf *reply = ctl_command(&c->link, "SENTINEL", "STANDBY", step, site, NULL);
+        if (ctl_is_ok(&c->link, reply)) return true;
+        bool lost_vote = ctl_reply_contains(reply, "is at the standby site");
+        if (lost_vote ? tries > 1 : tries == SITE_TRIES || !ctl_reply_contains(reply, "not known yet"))
+            return false;
+        ctl_sleep(&c->link, CTL_POLL_MS);
+        if (lost_vote && !ctl_connect_sentinel(c)) return false;
+    }
+}
+
+int ctl_standby(struct ctl *c, int count, char **words) {
+    bool none = false;
+    const struct ctl_option options[] = {{"--none", .flag = &none}, {0}};
+    if (!ctl_take_options(options, &count, words) || count != !none) return CTL_USAGE;
+    if (!none && !zones_is_name(slice_of(words[0])))
+        return ctl_fail(words[0], "that is not the name of a site");
+    if (!send_change(c, none ? "OFF" : "SET", none ? NULL : words[0]))
+        return ctl_fail("standby", c->link.why);
+    return await_groups(c, "standby", none ? "" : words[0]);
+}
+
+static int switch_to(struct ctl *c, const struct record *r, const char *site) {
+    if (r->standby[0] == '\0')
+        return ctl_fail("switch", "there is no standby site; 'torc-ctl standby' names one");
+    if (!sites_has(r, site)) return ctl_fail(site, "the deployment has no such site");
+    const char *former = sites_is_standby(r, site) ? standby_other_site(r, site) : r->standby;
+    if (sites_is_standby(r, site)) {
+        ctl_say(c,
+                "%s will become the main site, and %s the standby. Each group pauses for one handover, and "
+                "no write is lost.\n",
+                site, former);
+        if (!ctl_confirm(c)) return ctl_declined(c);
+    } else {
+        ctl_say(c, "%s is the main site already.\n", site);
+        if (c->dry_run) return 0;
+    }
+    return send_change(c, "SWITCH", site) ? await_groups(c, "switch", former)
+                                          : ctl_fail("switch", c->link.why);
+}
+
+int ctl_switch(struct ctl *c, int count, char **words) {
+    struct view v = {0};
+    int code = view_fetch(&v, &c->link) ? switch_to(c, &v.record, words[0]) : ctl_fail("switch", c->link.why);
+    view_deinit(&v);
+    return code;
+}

@@ -1,0 +1,88 @@
+/* Checks that the standby site has what a takeover needs, and that the main site does not depend on it. The
+ * standby's servers are checked like all replicas (servers.c). */
+#include "common/record/standby.h"
+#include "sentinel/health/health.h"
+
+static void check_from_standby(const struct health *h, struct findings *out) {
+    const struct record *r = h->record;
+    unsigned reached = 0;
+    for (unsigned i = 0; i < r->sentinel_count; i++) {
+        const struct peer *p = peers_find(h->peers, slice_of(r->sentinels[i].id));
+        reached += p && !p->down;
+    }
+    if (reached > r->sentinel_count / 2) return;
+    findings_add(out, FINDING_NO_FAILOVER, NULL,
+                 "This sentinel is at the standby site, and reaches only %u of the main site's %u sentinels.",
+                 reached, r->sentinel_count);
+    findings_fix(out,
+                 "Check the link between the sites. If the main site is lost, run 'torc-ctl takeover %s'.",
+                 r->standby);
+}
+
+static void check_sentinels(const struct health *h, struct findings *out) {
+    const struct record *r = h->record;
+    if (r->standby_sentinel_count < 3) {
+        findings_add(out, r->standby_sentinel_count ? FINDING_NOTICE : FINDING_PROBLEM, NULL,
+                     "The standby site %s has %u of the three sentinels that it needs as the main site.",
+                     r->standby, r->standby_sentinel_count);
+        findings_fix(out, "Start more there, with 'site %s'.", r->standby);
+    }
+    const struct record_sentinel *s;
+    for (unsigned i = 0; (s = standby_any_sentinel(r, i)); i++) {
+        if (i < r->sentinel_count && sites_is_standby(r, s->site)) {
+            findings_add(out, FINDING_PROBLEM, NULL,
+                         "The sentinel %s:%u votes, but has moved to the standby site.", s->host, s->port);
+            findings_fix(out, "Send 'SENTINEL FORGET %s', and restart it with an empty 'dir'.", s->id);
+        } else if (i >= r->sentinel_count && !controller_hears_standby(h->controller, s->id)) {
+            findings_add(out, FINDING_PROBLEM, NULL, "The standby sentinel %s:%u does not answer.", s->host,
+                         s->port);
+            findings_fix(out, "Start it. If it is permanently lost, send 'SENTINEL FORGET %s'.", s->id);
+        }
+    }
+}
+
+static void check_members(const struct health *h, const struct record_group *g, struct findings *out) {
+    const struct record *r = h->record;
+    unsigned at_standby = 0, active_copies = 0, standby_copies = 0;
+    for (const struct record_member *m = g->members; m < g->members + g->member_count; m++) {
+        at_standby += sites_is_standby(r, m->site);
+        if (!controller_is_sdown(h->controller, m->id) &&
+            controller_observed_state(h->controller, m->id)->offset)
+            ++*(m->standby ? &standby_copies : &active_copies);
+        if (m->site[0]) continue;
+        findings_add(out, FINDING_PROBLEM, g->name,
+                     "The site of %s:%u is not known, so it may not be promoted.", m->host, m->port);
+        findings_fix(out, "Run 'CONFIG SET site NAME' on it.");
+    }
+    if (active_copies == 0 && standby_copies && !controller_is_standby(h->controller)) {
+        findings_add(out, FINDING_NO_FAILOVER, g->name, "Only standby servers of %s answer and have data.",
+                     g->name);
+        findings_fix(out, "Start the others. If their data is lost, run 'torc-ctl failover %s --force'.",
+                     g->name);
+    }
+    if (at_standby == 0) {
+        findings_add(out, g->home.only ? FINDING_NOTICE : FINDING_PROBLEM, g->name,
+                     "%s has no server at the standby site %s.", g->name, r->standby);
+        if (!g->home.only) findings_fix(out, "Start one there and run 'torc-ctl add %s HOST:PORT'.", g->name);
+    } else if (!standby_is_settled(r, g)) {
+        findings_add(out, FINDING_PROBLEM, g->name,
+                     sites_is_standby(r, record_primary(g)->site)
+                         ? "The primary of %s is still at the standby site %s."
+                         : "The quorums of %s are not yet those for the standby site %s.",
+                     g->name, r->standby);
+        findings_fix(out,
+                     "That ends by itself once it takes writes, and %u of its servers at the main site are "
+                     "less than a second behind.",
+                     record_election_acks(g) + 1);
+    }
+}
+
+void check_standby(const struct health *h, struct findings *out) {
+    if (h->record->standby[0] == '\0') return;
+    if (controller_is_standby(h->controller))
+        check_from_standby(h, out);
+    else
+        check_sentinels(h, out);
+    for (unsigned i = 0; i < h->record->group_count; i++)
+        check_members(h, &h->record->groups[i], out);
+}

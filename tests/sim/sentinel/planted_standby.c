@@ -1,0 +1,24 @@
+/* Planted bugs in the rules for a standby site (see planted.h). */
+#include "common/record/sites.h"
+#include "sentinel/failover/rules.h"
+#include "sentinel/rebuild/rules.h"
+#include "tests/sim/sentinel/planted.h"
+
+PLANTED_RULE(bool, rule_takes_part, (bool is_standby), (is_standby), PLANT_STANDBY_ELECTS, true)
+PLANTED_RULE(bool, rule_may_cross, (const struct record *r, const struct record_group *g, uint64_t version),
+             (r, g, version), PLANT_EARLY_CROSSING, sites_is_standby(r, record_primary(g)->site))
+PLANTED_RULE(bool, rule_site_has_stream, (unsigned copies, unsigned acks), (copies, acks),
+             PLANT_LONE_CROSSING, copies > 0)
+PLANTED_RULE(bool, rule_may_rebuild_at, (const struct record *r, const char *site), (r, site),
+             PLANT_STANDBY_REBUILDS, true)
+PLANTED_RULE(uint64_t, rule_takeover_counter, (uint64_t counter), (counter), PLANT_NEXT_GENERATION,
+             counter + 1)
+PLANTED_RULE(uint64_t, rule_takeover_epoch, (uint64_t epoch), (epoch), PLANT_NEXT_EPOCH, epoch)
+
+bool __real_rule_may_be_absent(const struct record *r, const struct record_member *m, struct generation next);
+bool __wrap_rule_may_be_absent(const struct record *r, const struct record_member *m, struct generation next);
+bool __wrap_rule_may_be_absent(const struct record *r, const struct record_member *m,
+                               struct generation next) {
+    if (planted == PLANT_ANY_MARK_ABSENT) return m->standby;
+    return __real_rule_may_be_absent(r, m, planted == PLANT_OUTRANKS_TAKEOVER ? r->generation : next);
+}
