@@ -298,7 +298,7 @@ $(OUT)/tests/sim/failover/proxy-whole.o: $(call obj,tests/sim/failover/proxy.c t
 $(OUT)/tests/sim/failover/%-whole.o:
 	@mkdir -p $(@D)
 	@$(LD) -r $(addprefix --wrap=,across_start identity_check rule_all_promised rule_awaits_all waiters_wake \
-		fresh_reads_replied fresh_reads_wait watermarks_raise) -o $@.part $^
+		rule_takeover_counter rule_takes_part fresh_reads_replied fresh_reads_wait watermarks_raise) -o $@.part $^
 	@objcopy --wildcard --keep-global-symbol='sim_$*_*' --redefine-sym record_version=__real_record_version $@.part
 	@mv -f $@.part $@
 

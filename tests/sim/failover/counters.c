@@ -281,6 +281,28 @@ static int64_t stored_value(struct keyspace *ks, const char *name) {
     return value;
 }
 
+void counters_expect_only(struct world *w, int first, int count) {
+    for (int i = 0; i < w->counters->writer_count; i++) {
+        struct writer *writer = &w->counters->writers[i];
+        current_counter(writer)->unknown += writer->client.pending;
+        for (unsigned key = writer->first_checked; key < writer->key_count; key++) {
+            struct counter *counter = &writer->keys[key];
+            char name[KEY_MAX];
+            int64_t kept = 0;
+            for (const struct machine *m = w->servers + first; m < w->servers + first + count; m++) {
+                int64_t stored =
+                    stored_value(&m->server->keyspace, key_name(writer, key, name)) / step_of(writer);
+                if (stored > kept) kept = stored;
+            }
+            if (kept < counter->acknowledged) counter->acknowledged = kept;
+        }
+        client_disconnect(&writer->client);
+        take_new_key(writer);
+    }
+    for (int i = 0; i < w->server_count; i++)
+        client_disconnect(&w->counters->readers[i].client);
+}
+
 static void check_stored_keys(struct world *w, const struct writer *writer, struct keyspace *ks) {
     for (unsigned key = writer->first_checked; key < writer->key_count; key++) {
         char name[KEY_MAX];

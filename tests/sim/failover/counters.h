@@ -23,5 +23,7 @@ extern const struct checker counters_checker;
 
 /* Whether a direct writer is waiting for a reply from this server. */
 bool counters_write_is_pending(const struct world *w, int server);
+/* Before a takeover by `count` servers from `first`: increments that none of them has may be lost. */
+void counters_expect_only(struct world *w, int first, int count);
 
 #endif

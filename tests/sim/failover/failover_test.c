@@ -2,6 +2,7 @@
 #include "tests/sim/failover/faults.h"
 #include "tests/sim/failover/planted.h"
 #include "tests/sim/failover/scenarios.h"
+#include "tests/sim/failover/standby.h"
 #include "tests/sim/failover/transfer_scenarios.h"
 #include "tests/sim/failover/transfers.h"
 #include "tests/unit/support/test.h"
@@ -106,6 +107,27 @@ static void transfers(uint64_t seed, int safeguards, struct world_result *result
     world_destroy(w, result->failure);
 }
 
+static void two_sites(uint64_t seed, int safeguards, struct world_result *result) {
+    struct world *w = world_create_with_standby(seed, (enum safeguards)safeguards);
+    standby_begin(w);
+    faults_inject(w, FAULTS);
+    world_recover(w);
+    standby_await_roles(w);
+    world_destroy(w, result->failure);
+}
+
+static void any_two_sites(uint64_t seed, int unused, struct world_result *result) {
+    two_sites(seed, (int)(seed % 3), result);
+}
+
+static void takeover(uint64_t seed, int safeguards, struct world_result *result) {
+    struct world *w = world_create_with_standby(seed, (enum safeguards)safeguards);
+    standby_begin(w);
+    standby_take_over(w, 0);
+    world_recover(w);
+    world_destroy(w, result->failure);
+}
+
 static uint64_t trace_of(uint64_t seed) {
     char failure[FAILURE_MAX];
     struct world *w = world_create(seed, (struct world_config){ACKS_AND_LEASES, 2, true, false});
@@ -140,6 +162,15 @@ static void random_faults_while_slots_move(void **state) {
 
 static void random_faults_during_transfers(void **state) {
     seeds_run_costly(transfers, ACKS_AND_LEASES, SEEDS);
+}
+
+static void random_faults_with_a_standby_site(void **state) {
+    seeds_run_costly(any_two_sites, 0, SEEDS);
+}
+
+static void a_standby_takes_over(void **state) {
+    skip_if_sanitized();
+    seeds_run_scenario(takeover, ACKS_AND_LEASES);
 }
 
 /* --- scenarios --- */
@@ -213,6 +244,8 @@ static void planted_bugs_are_found(void **state) {
                 {PLANT_NO_RELEASE_WAIT, ACKS_AND_LEASES, two_shards},
                 {PLANT_ANY_SERVER, ACKS_AND_LEASES, scenario_reused_address},
                 {PLANT_FEW_PROMISES, LEASES_ONLY, scenario_rebuild_from_stale_replica},
+                {PLANT_NEXT_GENERATION, ACKS_AND_LEASES, takeover},
+                {PLANT_STANDBY_ELECTS, ACKS_AND_LEASES, takeover},
                 {PLANT_THAWS_EARLY, ACKS_AND_LEASES, scenario_slow_commit},
                 {PLANT_ANY_EPOCHS, ACKS_AND_LEASES, scenario_late_ready},
                 {PLANT_LATE_ABORT, ACKS_AND_LEASES, scenario_slow_commit},
@@ -262,6 +295,8 @@ int main(void) {
         cmocka_unit_test(random_faults_with_acks_only),
         cmocka_unit_test(random_faults_while_slots_move),
         cmocka_unit_test(random_faults_during_transfers),
+        cmocka_unit_test(random_faults_with_a_standby_site),
+        cmocka_unit_test(a_standby_takes_over),
         cmocka_unit_test(restart_during_failover),
         cmocka_unit_test(crash_together),
         cmocka_unit_test(minority),

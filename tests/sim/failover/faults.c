@@ -4,6 +4,7 @@
 #include "tests/sim/failover/neighbor.h"
 #include "tests/sim/failover/operator.h"
 #include "tests/sim/failover/plans.h"
+#include "tests/sim/failover/standby.h"
 #include "tests/sim/failover/transfers.h"
 
 #define SYNC_MAX_US 1000000
@@ -17,7 +18,7 @@ static unsigned random_host(struct world *w) {
 }
 
 static struct sentinel_host *random_sentinel(struct world *w) {
-    return &w->sentinels[random_below(w, SENTINELS)];
+    return &w->sentinels[random_below(w, w->sentinel_count)];
 }
 
 /* --- processes --- */
@@ -390,6 +391,10 @@ static void lose_last_writes(struct world *w, int server) {
 
 /* --- choosing one --- */
 
+static bool has_standby(const struct world *w, int server) {
+    return world_sites > 1;
+}
+
 static const struct fault {
     void (*inject)(struct world *w, int server);
     int weight;
@@ -431,6 +436,11 @@ static const struct fault {
     {slow_links_to_other_shards, 8, 2, has_transfers},
     {rewrite_append_only_files, 4, 2, has_transfers},
     {lose_last_writes, 24, 2, has_transfers},
+    {standby_switch, 14, 1, has_standby},
+    {standby_cut_sites, 3, 1, has_standby},
+    {standby_lose, 3, 1, has_standby},
+    {standby_take_over, 6, 1, has_standby},
+    {standby_wipe_sentinels, 2, 1, has_standby},
 };
 
 static const struct fault *choose_fault(struct world *w, int server) {
@@ -439,6 +449,8 @@ static const struct fault *choose_fault(struct world *w, int server) {
     for (size_t i = 0; i < sizeof(faults) / sizeof(*faults); i++) {
         if (w->config.shards < faults[i].min_shards) continue;
         if (faults[i].is_allowed && !faults[i].is_allowed(w, server)) continue;
+        /* The other conditions reckon with one site (losses.h). */
+        if (world_sites > 1 && faults[i].is_allowed && faults[i].is_allowed != has_standby) continue;
         total += faults[i].weight;
         if (random_below(w, total) < faults[i].weight) chosen = &faults[i];
     }

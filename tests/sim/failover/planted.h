@@ -56,6 +56,9 @@ enum plant {
     PLANT_RECORDS_NOT_REPLAYED, /* 12: replicas ignore the records in the journal */
     PLANT_RECORDS_NOT_SAVED,    /* 12: snapshots lack them */
     PLANT_MOVE_PASSES_LOCKS,    /* 12: slots are frozen and moved while their keys are locked */
+    /* With a standby site: */
+    PLANT_NEXT_GENERATION, /* a takeover skips no generations */
+    PLANT_STANDBY_ELECTS,  /* standby members count in a failover */
     PLANTS
 };
 

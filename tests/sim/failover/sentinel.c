@@ -3,6 +3,7 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "sentinel/record/changes.h"
+#include "sentinel/record/standby_changes.h"
 #include "sentinel/service.h"
 #include "tests/sim/failover/planted.h"
 #include <stdio.h>
@@ -147,6 +148,7 @@ struct change {
     const char *name; /* borrowed: a group's name or a sentinel's id */
     unsigned acks;
     char slots[16];
+    const struct controller *controller;
 };
 
 static void change_done(void *arg, const char *why_not) {
@@ -202,7 +204,42 @@ void sim_sentinel_planned_failover(struct sim_sentinel *s, const char *group) {
     buf_deinit(&why);
 }
 
-/* --- a planted bug --- */
+static bool name_standby(void *arg, struct record *r, struct buf *why) {
+    return r->standby[0] == '\0' && record_set_standby(r, ((const struct change *)arg)->name, why);
+}
+
+void sim_sentinel_name_standby(struct sim_sentinel *s, const char *site) {
+    start_change(s, name_standby, (struct change){.name = site});
+}
+
+static bool switch_sites(void *arg, struct record *r, struct buf *why) {
+    return controller_switch_sites(((const struct change *)arg)->controller, r, why);
+}
+
+void sim_sentinel_switch_sites(struct sim_sentinel *s) {
+    start_change(s, switch_sites, (struct change){.controller = s->service.controller});
+}
+
+bool sim_sentinel_take_over(struct sim_sentinel *s) {
+    struct recovery *r = &s->service.recovery;
+    if (!recovery_poll(r)) recovery_request(r, &(struct recovery_request){.kind = REBUILD_TAKEOVER});
+    recovery_approve(r, recovery_plan_digest(r));
+    return r->state == RECOVERY_DONE;
+}
+
+/* --- planted bugs --- */
+
+uint64_t __real_rule_takeover_counter(uint64_t counter);
+uint64_t __wrap_rule_takeover_counter(uint64_t counter);
+uint64_t __wrap_rule_takeover_counter(uint64_t counter) {
+    return planted == PLANT_NEXT_GENERATION ? counter + 1 : __real_rule_takeover_counter(counter);
+}
+
+bool __real_rule_takes_part(bool is_standby);
+bool __wrap_rule_takes_part(bool is_standby);
+bool __wrap_rule_takes_part(bool is_standby) {
+    return planted == PLANT_STANDBY_ELECTS || __real_rule_takes_part(is_standby);
+}
 
 bool __real_rule_all_promised(unsigned promised, unsigned named);
 bool __wrap_rule_all_promised(unsigned promised, unsigned named);

@@ -19,6 +19,8 @@
 #define RECOVERY_US  30000000 /* a rebuild of the register begins after ten seconds */
 #define POLL_US      50000
 
+int world_sites = 1;
+
 static const struct checker *const checkers[] = {&counters_checker,
                                                  &slot_owners_checker,
                                                  &health_checker,
@@ -74,7 +76,7 @@ static void poll_disk(struct world *w, struct slow_disk *disk, struct io *io) {
 static void poll_disks(struct world *w) {
     for (int i = 0; i < w->server_count; i++)
         if (w->servers[i].server) poll_disk(w, &w->slow_disks[i], w->servers[i].server->io);
-    for (struct sentinel_host *s = w->sentinels; s < w->sentinels + SENTINELS; s++)
+    for (struct sentinel_host *s = w->sentinels; s < w->sentinels + w->sentinel_count; s++)
         if (s->process) poll_disk(w, &s->slow_disk, sim_sentinel_io(s->process));
 }
 
@@ -99,6 +101,10 @@ const char *world_group_name(int shard) {
     return names[shard];
 }
 
+const char *world_site_name(int site) {
+    return site ? "us" : "eu";
+}
+
 int world_primary(const struct world *w, int shard) {
     int best = -1;
     for (int i = shard * SHARD_SERVERS; world_shard_of(i) == shard; i++) {
@@ -115,12 +121,12 @@ bool world_server_is_unprotected(const struct world *w, int server) {
 }
 
 static void start_server(struct world *w, int server, const struct machine *primary, bool managed) {
-    const char *const options[] = {"--appendfsync", w->fsync_always ? "always" : "everysec",
-                                   "--primary-needs-lease", w->leases ? "yes" : "no", "--cluster-enabled",
-                                   w->config.cluster ? "yes" : "no", "--sentinel-managed",
-                                   managed ? "yes" : "no",
-                                   /* The map file would be read from the real disk. */
-                                   "--cluster-map", "", NULL};
+    const char *const options[] = {
+        "--appendfsync", w->fsync_always ? "always" : "everysec", "--primary-needs-lease",
+        w->leases ? "yes" : "no", "--cluster-enabled", w->config.cluster ? "yes" : "no", "--sentinel-managed",
+        managed ? "yes" : "no",
+        /* The map file would be read from the real disk. */
+        "--cluster-map", "", world_sites > 1 ? "--site" : NULL, world_site_name(server / SITE_SIZE), NULL};
     neighbor_leave_port(w, w->servers[server].port);
     world_log(w, "server %d starts", w->servers[server].port);
     machine_start(&w->servers[server], rng_next(&w->rng), primary, options);
@@ -159,7 +165,9 @@ void world_start_sentinel(struct world *w, struct sentinel_host *s) {
     struct buf groups = {0};
     if (s->process) return;
     neighbor_leave_port(w, s->port);
-    for (int i = 0; i < w->server_count; i += SHARD_SERVERS) {
+    int site = world_sites > 1 && s->host >= HOST_FIRST_SERVER;
+    if (world_sites > 1) buf_printf(&groups, "site %s\n", world_site_name(site));
+    for (int i = site * SITE_SIZE; i < w->server_count; i += SHARD_SERVERS) {
         const char *name = world_group_name(world_shard_of(i));
         buf_printf(&groups, "sentinel monitor %s 127.0.0.%u %d 2\n", name, w->servers[i].host,
                    w->servers[i].port);
@@ -189,7 +197,7 @@ void world_start_proxy(struct world *w) {
     struct buf sentinels = {0};
     if (w->proxy) return;
     world_log(w, "the proxy starts");
-    for (int i = 0; i < SENTINELS; i++)
+    for (int i = 0; i < w->sentinel_count; i++)
         buf_printf(&sentinels, "%s127.0.0.%u:%d", i ? "," : "", w->sentinels[i].host, w->sentinels[i].port);
     sim_place(w->sim, HOST_PROXY);
     w->proxy = sim_proxy_start(w->sim, buf_cstr(&sentinels));
@@ -233,7 +241,7 @@ void world_cut_both(struct world *w, unsigned a, unsigned b) {
 
 void world_cut_shard_from_sentinels(struct world *w, int shard) {
     for (int server = shard * SHARD_SERVERS; world_shard_of(server) == shard; server++)
-        for (int i = 0; i < SENTINELS; i++)
+        for (int i = 0; i < w->sentinel_count; i++)
             world_cut_both(w, w->servers[server].host, w->sentinels[i].host);
 }
 
@@ -246,7 +254,7 @@ void world_heal(struct world *w) {
         world_slow_server_disk(w, i, 0);
         world_start_server(w, i);
     }
-    for (int i = 0; i < SENTINELS; i++) {
+    for (int i = 0; i < w->sentinel_count; i++) {
         world_slow_sentinel_disk(w, &w->sentinels[i], 0);
         world_start_sentinel(w, &w->sentinels[i]);
     }
@@ -266,11 +274,11 @@ static const char *wait_for(struct world *w, const char *(*missing)(const struct
 
 static const char *missing_member(const struct world *w) {
     for (int shard = 0; shard < w->config.shards; shard++) {
-        for (int i = 0; i < SENTINELS; i++) {
+        for (int i = 0; i < w->sentinel_count; i++) {
             const struct record *r = sim_sentinel_record(w->sentinels[i].process);
             const struct record_group *g = record_group(r, slice_of(world_group_name(shard)));
-            if (r->sentinel_count != SENTINELS) return "the sentinels do not find each other";
-            if (g == NULL || g->member_count != SHARD_SERVERS) return "a server is not recorded";
+            if ((int)r->sentinel_count != w->sentinel_count) return "the sentinels do not find each other";
+            if (g == NULL || (int)g->member_count != SHARD_SERVERS) return "a server is not recorded";
         }
         if (world_primary(w, shard) < 0) return "a shard has no primary";
     }
@@ -278,7 +286,7 @@ static const char *missing_member(const struct world *w) {
 }
 
 static const char *missing_acks(const struct world *w) {
-    for (int i = 0; i < SENTINELS; i++) {
+    for (int i = 0; i < w->sentinel_count; i++) {
         const struct record *r = sim_sentinel_record(w->sentinels[i].process);
         for (unsigned k = 0; k < r->group_count; k++)
             if (r->groups[k].acks != w->acks) return "the number of acks does not take effect";
@@ -345,6 +353,7 @@ struct world *world_create(uint64_t seed, struct world_config config) {
     char error[160];
     w->config = config;
     w->server_count = config.shards * SHARD_SERVERS;
+    w->sentinel_count = SENTINELS * world_sites;
     w->host_count = HOST_FIRST_SERVER - 1 + (unsigned)w->server_count;
     w->acks = config.safeguards == LEASES_ONLY ? 0 : 1;
     w->leases = config.safeguards != ACKS_ONLY;
@@ -360,8 +369,9 @@ struct world *world_create(uint64_t seed, struct world_config config) {
     }
     sim_place(w->sim, HOST_CLIENTS);
     w->client_io = io_create(&(struct io_config){.engine = IO_ENGINE_SIM, .world = w->sim}, error);
-    for (int i = 0; i < SENTINELS; i++) {
+    for (int i = 0; i < w->sentinel_count; i++) {
         w->sentinels[i] = (struct sentinel_host){.host = (unsigned)i + 1, .port = SENTINEL_FIRST_PORT + i};
+        if (i >= SENTINELS) w->sentinels[i].host = ++w->host_count;
         world_start_sentinel(w, &w->sentinels[i]);
     }
     const char *missing = bootstrap(w);
@@ -369,6 +379,11 @@ struct world *world_create(uint64_t seed, struct world_config config) {
     if (config.migrations) plans_begin(w);
     w->longest_gap_us = 0;
     return w;
+}
+
+struct world *world_create_with_standby(uint64_t seed, enum safeguards safeguards) {
+    world_sites = 2;
+    return world_create(seed, (struct world_config){.safeguards = safeguards, .shards = 1});
 }
 
 static void log_server_state(const struct world *w, const struct machine *m) {
@@ -413,7 +428,7 @@ void world_destroy(struct world *w, char *failure) {
     }
     if (w->config.cluster) operator_destroy(w);
     world_stop_proxy(w);
-    for (int i = 0; i < SENTINELS; i++) {
+    for (int i = 0; i < w->sentinel_count; i++) {
         world_stop_sentinel(w, &w->sentinels[i]);
         buf_deinit(&w->sentinels[i].disk.state);
     }
@@ -425,4 +440,5 @@ void world_destroy(struct world *w, char *failure) {
     sim_destroy(&w->sim);
     memcpy(failure, w->failure, sizeof(w->failure));
     mem_free(w);
+    world_sites = 1;
 }

@@ -16,8 +16,11 @@
 
 #define SENTINELS     3
 #define SHARDS_MAX    3
-#define SHARD_SERVERS 3
-#define SERVERS_MAX   (SHARDS_MAX * SHARD_SERVERS)
+#define SITE_SIZE     3 /* a site's sentinels, and its servers of one shard */
+#define SHARD_SERVERS (SITE_SIZE * world_sites)
+#define SERVERS_MAX   (SHARDS_MAX * SITE_SIZE)
+
+extern int world_sites; /* 1, or 2 while a world with a standby exists */
 
 #define HOST_CLIENTS      (SENTINELS + 1)
 #define HOST_PROXY        (SENTINELS + 2)
@@ -59,7 +62,8 @@ struct world {
     struct machine servers[SERVERS_MAX]; /* shard by shard */
     struct slow_disk slow_disks[SERVERS_MAX];
     int server_count;
-    struct sentinel_host sentinels[SENTINELS];
+    struct sentinel_host sentinels[2 * SENTINELS];
+    int sentinel_count; /* those of a second site have the hosts after the servers */
     struct sim_proxy *proxy;
     bool proxy_paused;
     unsigned host_count; /* the next number is for the neighbor, or a scenario's own machine */
@@ -98,6 +102,9 @@ struct world {
 
 /* Returns once the deployment is recorded and all clients are being answered. */
 struct world *world_create(uint64_t seed, struct world_config config);
+/* The same with one shard at two sites. Go on with standby_begin. */
+struct world *world_create_with_standby(uint64_t seed, enum safeguards safeguards);
+const char *world_site_name(int site);
 void world_run(struct world *w, int64_t us);
 /* Ends all faults, waits until every checker has seen full service without an operator's help, and runs the
  * final checks. */
