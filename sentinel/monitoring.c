@@ -3,6 +3,7 @@
 #include "sentinel/monitoring.h"
 #include "common/metrics/prometheus.h"
 #include "common/service/info_metrics.h"
+#include "sentinel/control/sites.h"
 #include "sentinel/health/health.h"
 
 static const struct command_context *context_of(struct monitoring *m) {
@@ -45,6 +46,9 @@ static void scrape(struct monitoring *m, struct http_request *request) {
     struct buf page = {0};
     info_metrics_write(&context_of(m)->info, 0, &page);
     write_health(context_of(m), &page);
+    struct site_statuses sites;
+    controller_site_statuses(context_of(m)->controller, &sites);
+    site_statuses_metrics(&sites, &page);
     monitoring_write_certificates(context_of(m)->clients->tls, context_of(m)->io, &page);
     monitoring_send_metrics(m, request, &page);
 }

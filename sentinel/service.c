@@ -15,6 +15,7 @@
 #include "common/base/panic.h"
 #include "common/record/standby.h"
 #include "sentinel/control/controller.h"
+#include "sentinel/control/sites.h"
 #include "sentinel/health/health.h"
 #include "sentinel/members/failure_reports.h"
 #include "sentinel/members/own_address.h"
@@ -284,6 +285,9 @@ static void on_tick(struct io_timer *timer) {
     controller_set_location(s->controller, slice_of(s->options.zone ? s->options.zone : ""),
                             slice_of(s->options.site ? s->options.site : ""));
     controller_zones_tick(s->controller, now_of(s));
+    controller_sites_tick(s->controller, now_of(s));
+    s->peers.round_trip_us = s->monitored.watch.round_trip_us =
+        sites_longest_round_trip_us(controller_record(s->controller));
     health_requests_tick(&s->context);
     recovery_tick(&s->recovery);
     colocator_tick(&s->colocator);

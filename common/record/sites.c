@@ -35,11 +35,21 @@ struct site_list sites_list(const struct record *r) {
     return list;
 }
 
+bool site_list_has(const struct site_list *list, const char *site) {
+    for (unsigned i = 0; i < list->count; i++)
+        if (strcmp(list->names[i], site) == 0) return true;
+    return false;
+}
+
+bool sites_has_member(const struct record_group *g, const char *site) {
+    for (unsigned i = 0; i < g->member_count; i++)
+        if (strcmp(g->members[i].site, site) == 0) return true;
+    return false;
+}
+
 bool sites_has(const struct record *r, const char *site) {
     struct site_list list = sites_list(r);
-    for (unsigned i = 0; i < list.count; i++)
-        if (strcmp(list.names[i], site) == 0) return true;
-    return false;
+    return site_list_has(&list, site);
 }
 
 /* --- round trips --- */
@@ -78,6 +88,10 @@ int64_t sites_active_round_trip_us(const struct record *r) {
 
 /* --- homes --- */
 
+bool sites_same_home(const struct record_home *a, const struct record_home *b) {
+    return strcmp(a->site, b->site) == 0 && a->only == b->only;
+}
+
 bool sites_is_at_home(const struct record_group *g, const struct record_member *m) {
     return g->home.site[0] && strcmp(g->home.site, m->site) == 0;
 }
@@ -97,4 +111,32 @@ const struct record_pin_home *sites_slot_conflict(const struct record *r, unsign
     for (unsigned i = 0; i < r->pin_home_count; i++)
         if (r->pin_homes[i].pin.slot == slot && !sites_fits_pin(g, &r->pin_homes[i])) return &r->pin_homes[i];
     return NULL;
+}
+
+const struct record_group *sites_owner_of(const struct record *r, const struct pin *pin) {
+    return r->owner && r->owner[pin->slot] != SLOT_MAP_NONE ? &r->groups[r->owner[pin->slot]] : NULL;
+}
+
+bool sites_pin_escapes(const struct record *r, const struct record_pin_home *kept, const struct pin *other) {
+    const struct record_pin_home *its = sites_pin_home(r, other->name);
+    return kept->home.only && kept->pin.db == PIN_NO_DB && other->db != PIN_NO_DB &&
+           !(its && sites_same_home(&its->home, &kept->home));
+}
+
+const struct record_group *sites_choose_owner(const struct record *r, unsigned slot,
+                                              const struct record_pin_home *wanted, const char *except) {
+    const struct record_group *best = NULL;
+    unsigned best_pins = 0;
+    for (const struct record_group *g = r->groups; g < r->groups + r->group_count; g++) {
+        unsigned pins = 0;
+        if ((except && strcmp(g->name, except) == 0) || (wanted && !sites_fits_pin(g, wanted)) ||
+            sites_slot_conflict(r, slot, g))
+            continue;
+        for (unsigned i = 0; i < r->pin_home_count; i++)
+            pins += sites_owner_of(r, &r->pin_homes[i].pin) == g;
+        if (best && pins >= best_pins) continue;
+        best = g;
+        best_pins = pins;
+    }
+    return best;
 }

@@ -18,6 +18,8 @@ struct site_list {
 
 /* The sites of all sentinels and members. */
 struct site_list sites_list(const struct record *r);
+bool site_list_has(const struct site_list *list, const char *site);
+bool sites_has_member(const struct record_group *g, const char *site);
 /* Whether a sentinel or a member is in this site. */
 bool sites_has(const struct record *r, const char *site);
 
@@ -33,10 +35,20 @@ int64_t sites_active_round_trip_us(const struct record *r);
 
 /* --- homes --- */
 
+bool sites_same_home(const struct record_home *a, const struct record_home *b);
 /* Whether the group has a home, and the member is there. */
 bool sites_is_at_home(const struct record_group *g, const struct record_member *m);
 /* The home of the pin with this name, or NULL. */
 struct record_pin_home *sites_pin_home(const struct record *r, const char *pin);
+/* The group that owns the pin's slot, or NULL. */
+const struct record_group *sites_owner_of(const struct record *r, const struct pin *pin);
+/* Whether `other`, as a database's pin, would take keys of `kept` out of the only site that may store them.
+ */
+bool sites_pin_escapes(const struct record *r, const struct record_pin_home *kept, const struct pin *other);
+/* Of the groups that may own the slot, the one with the fewest pins that have a home. NULL if there is none.
+ * `wanted` and `except` may be NULL; they name a further home to satisfy, and a group to leave out. */
+const struct record_group *sites_choose_owner(const struct record *r, unsigned slot,
+                                              const struct record_pin_home *wanted, const char *except);
 /* Whether the group may store the pin's keys. */
 bool sites_fits_pin(const struct record_group *g, const struct record_pin_home *home);
 /* A pin whose home forbids the group to own this slot, or NULL. */

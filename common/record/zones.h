@@ -14,6 +14,14 @@ static inline const char *zones_noun(enum acks_from from) {
     return from == ACKS_OTHER_SITE ? "site" : "zone";
 }
 
+/* The value of `acks-zone` in a deployment file, and the flag of `torc-ctl acks` or NULL. */
+static inline const char *zones_demand_name(enum acks_from from) {
+    return from == ACKS_OTHER_SITE ? "other-site" : from == ACKS_OTHER_ZONE ? "other" : "any";
+}
+static inline const char *zones_demand_flag(enum acks_from from) {
+    return from == ACKS_OTHER_SITE ? "--other-site" : from == ACKS_OTHER_ZONE ? "--other-zone" : NULL;
+}
+
 /* The number of replicas, without those that are leaving, that are apart from `primary` (record_are_apart).
  */
 unsigned zones_replicas_elsewhere(const struct record_group *g, const struct record_member *primary);

@@ -3,6 +3,7 @@
 #include "common/view/collector.h"
 #include "common/base/mem.h"
 #include "common/metrics/info_text.h"
+#include "common/record/sites.h"
 #include <math.h>
 #include <stdio.h>
 
@@ -126,6 +127,7 @@ static void poll_all(struct collector *c) {
     if (is_watched(c)) {
         of_sentinel |= QUERY_BIT(QUERY_PLAN) | QUERY_BIT(QUERY_FAILOVERS) | QUERY_BIT(QUERY_HEALTH);
         if (c->record.group_count) of_sentinel |= QUERY_BIT(QUERY_SENTINELS);
+        if (sites_list(&c->record).count) of_sentinel |= QUERY_BIT(QUERY_SITES);
         of_servers |= QUERY_BIT(QUERY_SLOW) | QUERY_BIT(QUERY_HOT) | QUERY_BIT(QUERY_BIG);
     }
     if (c->config.is_sentinel) poll_one(c, &c->sentinel, true, of_sentinel);

@@ -306,6 +306,10 @@ static void describe_deployment(struct overview *o, const struct collector *c) {
         o->sentinels[o->sentinel_count].zone = text_of(o, slice_of(s->zone));
         o->sentinels[o->sentinel_count].state = sentinel_state(poller_reply(p, QUERY_SENTINELS), s->id);
     }
+    site_statuses_read(&o->sites, poller_reply(p, QUERY_SITES));
+    if (poller_error(p, QUERY_SITES).len)
+        findings_add(&o->findings, FINDING_NOTICE, NULL, "The sites cannot be shown: %s",
+                     refusal_of(o, p, QUERY_SITES));
     plan_status_read(&o->plan, poller_reply(p, QUERY_PLAN));
     snprintf(o->plan.reason, sizeof(o->plan.reason), "%s", text_of(o, slice_of(o->plan.reason)));
     snprintf(o->plan.move.reason, sizeof(o->plan.move.reason), "%s",

@@ -5,6 +5,7 @@
 
 #include "common/record/findings.h"
 #include "common/record/plan_reply.h"
+#include "common/record/site_status.h"
 #include "common/view/collector.h"
 
 struct overview_server {
@@ -79,6 +80,7 @@ struct overview {
         const char *state; /* "up", "down" or "unknown" */
     } sentinels[RECORD_SENTINELS_MAX];
     unsigned sentinel_count;
+    struct site_statuses sites;
     struct plan_status plan;
     const char *plan_note;
     struct overview_keys hot, big;

@@ -49,6 +49,7 @@ static void write_shards(const struct overview *o, struct json *j) {
         json_close(j, '}');
     }
     json_close(j, ']');
+    site_statuses_json(&o->sites, j);
     json_open(j, "sentinels", '[');
     for (unsigned i = 0; i < o->sentinel_count; i++) {
         json_open(j, NULL, '{');

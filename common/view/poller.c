@@ -30,6 +30,7 @@ static const struct {
     [QUERY_PLAN] = {1, {"SENTINEL", "MIGRATE", "STATUS"}},
     [QUERY_FAILOVERS] = {1, {"SENTINEL", "FAILOVERS"}},
     [QUERY_SENTINELS] = {1, {"SENTINEL", "SENTINELS"}},
+    [QUERY_SITES] = {1, {"SENTINEL", "SITES"}},
     [QUERY_HEALTH] = {2, {"SENTINEL", "HEALTH"}}, /* it makes every process write to its disk */
 };
 

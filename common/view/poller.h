@@ -16,6 +16,7 @@ enum query {
     QUERY_PLAN,
     QUERY_FAILOVERS,
     QUERY_SENTINELS,
+    QUERY_SITES,
     QUERY_HEALTH,
     QUERIES
 };

@@ -16,6 +16,7 @@
 
 struct new_shard {
     struct reshard reshard;
+    bool any_zone; /* it takes no demand for another zone or site from the model */
     const char *name;
     const char *members; /* "host:port,host:port": the primary first */
     unsigned index;
@@ -241,11 +242,12 @@ static bool prepare_group(struct new_shard *s) {
     snprintf(acks, sizeof(acks), "%lld", (long long)s->acks);
     bool created = s->reshard.new_group != NULL;
     const struct record_group *known = created ? NULL : &s->reshard.view.record.groups[s->index];
-    bool had_zones = known && record_demands_other_zone(known);
-    bool other_zone = s->acks && (had_zones || (s->model && record_demands_other_zone(s->model)));
-    bool same_acks = s->acks == (known ? record_acks(known) : 0) && other_zone == had_zones;
+    enum acks_from had = known ? record_acks_from(known) : ACKS_ANYWHERE, from = had;
+    if (had == ACKS_ANYWHERE && s->model && !s->any_zone) from = record_acks_from(s->model);
+    if (s->acks == 0) from = ACKS_ANYWHERE;
+    bool same_acks = s->acks == (known ? record_acks(known) : 0) && from == had;
     if (!(created ? create_group(s) : add_missing_members(s)) || !copy_settings(s) ||
-        !wait_until_ready(s, 0) || !(same_acks || ctl_send_acks(c, s->name, acks, other_zone)) ||
+        !wait_until_ready(s, 0) || !(same_acks || ctl_send_acks(c, s->name, acks, from)) ||
         !wait_until_ready(s, s->acks))
         return ctl_error(c, "%s is not ready, and no slot has moved: %s. The command can be repeated",
                          s->name, c->link.why);
@@ -268,11 +270,9 @@ int ctl_add_shard(struct ctl *c, int count, char **words) {
     struct new_shard s = {.acks = -1};
     struct reshard_options *o = &s.reshard.options;
     char *key = NULL, *acks = NULL;
-    const struct ctl_option options[] = {{"--slot-of", .value = &key},
-                                         {"--acks", .value = &acks},
-                                         RESHARD_BALANCE_OPTIONS(o),
-                                         RESHARD_RUN_OPTIONS(o),
-                                         {0}};
+    const struct ctl_option options[] = {
+        {"--any-zone", .flag = &s.any_zone}, {"--slot-of", .value = &key}, {"--acks", .value = &acks},
+        RESHARD_BALANCE_OPTIONS(o),          RESHARD_RUN_OPTIONS(o),       {0}};
     if (!ctl_take_options(options, &count, words) || count != 1 || !reshard_read_options(&s.reshard, c))
         return CTL_USAGE;
     char *equals = strchr(words[0], '=');

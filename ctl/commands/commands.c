@@ -35,12 +35,19 @@ const struct ctl_command ctl_commands[] = {
      "failover group --force\tpromote even if acknowledged writes may be lost\n"},
     {"acks", ctl_acks, 2, 3, CTL_NEEDS_SENTINEL,
      "acks group number\tset how many replicas must have a write before it is acknowledged\n"
-     "  --other-zone\tcount only replicas outside the primary's zone\n"},
+     "  --other-zone\tcount only replicas outside the primary's zone\n"
+     "  --other-site\tcount only replicas outside the primary's site\n"},
+    {"home", ctl_home, 2, 4, CTL_NEEDS_SENTINEL | CTL_PAUSES_MOVES,
+     "home group site\tkeep the group's primary in this site whenever it can be there\n"
+     "home --pin 'prefix*' site\tpin these keys to a group with that home; db2 names a database\n"
+     "  --only\tno copy may be in another site\n"
+     "  --none\tinstead of a site: remove the home\n"},
     {"add-shard", ctl_add_shard, 1, -1, CTL_NEEDS_SENTINEL | CTL_PAUSES_MOVES | CTL_HAS_DRY_RUN,
      "add-shard group=primary[,replica…]\tmake a shard of empty servers, and move its share of the keys to "
      "it\n"
      "  [--slot-of key]\tmove only this key's slot\n"
-     "  [--acks number]\tby default as in the other shards; the options of rebalance apply too\n"},
+     "  [--acks number]\tby default as in the other shards; the options of rebalance apply too\n"
+     "  [--any-zone]\tdo not copy their demand for another zone or site\n"},
     {"remove-shard", ctl_remove_shard, 1, -1, CTL_NEEDS_SENTINEL | CTL_PAUSES_MOVES | CTL_HAS_DRY_RUN,
      "remove-shard group\tmove its keys to the other shards and remove it; options as for rebalance\n"},
     {"rebalance", ctl_rebalance, 0, -1, CTL_NEEDS_SENTINEL | CTL_PAUSES_MOVES | CTL_HAS_DRY_RUN,

@@ -3,6 +3,7 @@
 #ifndef TORC_CTL_COMMANDS_H
 #define TORC_CTL_COMMANDS_H
 
+#include "common/record/record.h"
 #include "ctl/core/ctl.h"
 
 /* `words` are the arguments after the command's name, without the common options. Returns the exit code. */
@@ -32,7 +33,12 @@ ctl_command_fn ctl_status, ctl_check, ctl_export, ctl_top;
 ctl_command_fn ctl_up, ctl_down, ctl_create;
 ctl_command_fn ctl_add, ctl_remove, ctl_acks;
 /* Sends SENTINEL ACKS, without waiting for the change to come into force. On failure, sets c->link.why. */
-bool ctl_send_acks(struct ctl *c, const char *group, const char *acks, bool other_zone);
+bool ctl_send_acks(struct ctl *c, const char *group, const char *acks, enum acks_from from);
+/* Sends SENTINEL <word> <name> <value> [<flag>], and repeats it while the sentinels have yet to learn a zone
+ * or a site. On failure, sets c->link.why. */
+bool ctl_send_when_located(struct ctl *c, const char *word, const char *name, const char *value,
+                           const char *flag);
+ctl_command_fn ctl_home;
 ctl_command_fn ctl_apply, ctl_describe;
 ctl_command_fn ctl_failover;
 ctl_command_fn ctl_slots, ctl_pin, ctl_unpin;

@@ -16,7 +16,7 @@
 struct group_change {
     const char *group;
     const char *acks, *address; /* one of them is set */
-    bool other_zone;
+    enum acks_from from;
 };
 
 enum change_state { CHANGE_FAILED, CHANGE_PENDING, CHANGE_CANCELLED, CHANGE_IN_FORCE };
@@ -34,7 +34,7 @@ static enum change_state state_in(const struct record_group *g, const struct gro
     }
     uint64_t acks;
     if (!num_parse_uint64(change->acks, strlen(change->acks), &acks) || record_acks(g) != acks ||
-        g->other_zone != change->other_zone)
+        record_acks_from(g) != change->from)
         return CHANGE_CANCELLED;
     return g->coming || (g->other_zone && !zones_are_proven(g)) ? CHANGE_PENDING : CHANGE_IN_FORCE;
 }
@@ -50,17 +50,22 @@ static enum change_state fetch_state(struct ctl *c, const struct group_change *c
     return state;
 }
 
-/* SENTINEL HEALTH makes the sentinel ask the servers for their present zones. */
-bool ctl_send_acks(struct ctl *c, const char *group, const char *acks, bool other_zone) {
-    for (int tries = 0; tries < ZONE_TRIES; tries++) {
-        if (ctl_is_ok(&c->link, ctl_command(&c->link, "SENTINEL", "ACKS", group, acks,
-                                            other_zone ? "OTHER-ZONE" : NULL, NULL)))
+/* SENTINEL HEALTH makes the sentinel ask the servers for their present zones and sites. */
+bool ctl_send_when_located(struct ctl *c, const char *word, const char *name, const char *value,
+                           const char *flag) {
+    for (int tries = 1;; tries++) {
+        if (ctl_is_ok(&c->link, ctl_command(&c->link, "SENTINEL", word, name, value, flag, NULL)))
             return true;
-        if (!other_zone || !strstr(c->link.why, "is not known yet") || tries + 1 == ZONE_TRIES) break;
-        if (tries == 0) ctl_command(&c->link, "SENTINEL", "HEALTH", NULL);
+        if (!strstr(c->link.why, "is not known yet") || tries == ZONE_TRIES) return false;
+        if (tries == 1) ctl_command(&c->link, "SENTINEL", "HEALTH", NULL);
         ctl_sleep(&c->link, CTL_POLL_MS);
     }
-    if (other_zone && strstr(c->link.why, "wrong number of arguments"))
+}
+
+bool ctl_send_acks(struct ctl *c, const char *group, const char *acks, enum acks_from from) {
+    const char *flag = zones_demand_flag(from);
+    if (ctl_send_when_located(c, "ACKS", group, acks, flag ? flag + strlen("--") : NULL)) return true;
+    if (flag && strstr(c->link.why, "wrong number of arguments"))
         snprintf(c->link.why, sizeof(c->link.why),
                  "the sentinel runs a release that cannot demand another zone; upgrade it first");
     return false;
@@ -68,7 +73,7 @@ bool ctl_send_acks(struct ctl *c, const char *group, const char *acks, bool othe
 
 static bool send_change(struct ctl *c, const struct group_change *change) {
     if (change->address) return ctl_send_with_address(c, "DROP", change->group, change->address, NULL);
-    return ctl_send_acks(c, change->group, change->acks, change->other_zone);
+    return ctl_send_acks(c, change->group, change->acks, change->from);
 }
 
 /* Sends the change, and again after each promotion that cancels it. Reports "Done." only once it is in force.
@@ -109,6 +114,18 @@ static bool lacks_pins(struct ctl *c, const char *at) {
     return lacks;
 }
 
+static bool is_in_site(struct ctl *c, const char *at, const char *site) {
+    struct ctl_link link;
+    ctl_server_link_init(c, &link);
+    bool is_there =
+        ctl_link_reach(&link, at, CTL_GIVE_UP_MS) &&
+        slice_eq(info_text_field(ctl_reply_bytes(ctl_command(&link, "INFO", "server", NULL)), "site"),
+                 slice_of(site));
+    ctl_link_deinit(&link);
+    return is_there ||
+           ctl_error(c, "the group's keys must stay in %s, and this server does not report that site", site);
+}
+
 /* The new replica has the shared users and options by now. */
 static void report_differences(struct ctl *c, const char *group, const char *at) {
     struct view v;
@@ -133,7 +150,9 @@ int ctl_add(struct ctl *c, int count, char **words) {
     uint64_t deployment = view_fetch(&v, &c->link) ? v.record.deployment : 0;
     const struct record_group *g = record_group(&v.record, slice_of(group));
     bool needs_pins = v.record.pins.count && g && g->slots;
+    bool may_store = g == NULL || !g->home.only || is_in_site(c, at, g->home.site);
     view_deinit(&v);
+    if (!may_store) return ctl_fail(at, c->error);
     if (needs_pins && lacks_pins(c, at))
         return ctl_fail(at,
                         "the deployment has pins, so it needs a release with pins and 'cluster-enabled yes'");
@@ -174,16 +193,22 @@ int ctl_remove(struct ctl *c, int count, char **words) {
 }
 
 int ctl_acks(struct ctl *c, int count, char **words) {
-    bool other_zone = false;
-    const struct ctl_option options[] = {{"--other-zone", .flag = &other_zone}, {0}};
+    bool other_zone = false, other_site = false;
+    const struct ctl_option options[] = {
+        {"--other-zone", .flag = &other_zone}, {"--other-site", .flag = &other_site}, {0}};
     if (!ctl_take_options(options, &count, words) || count != 2) return CTL_USAGE;
     const char *group = words[0], *number = words[1];
+    enum acks_from from = other_site ? ACKS_OTHER_SITE : other_zone ? ACKS_OTHER_ZONE : ACKS_ANYWHERE;
     struct view v;
     const struct record_group *g = view_fetch(&v, &c->link) ? record_group(&v.record, slice_of(group)) : NULL;
-    if (g && record_demands_other_zone(g) && !other_zone)
-        ctl_say(c, "%s will no longer demand another zone; --other-zone keeps that.\n", group);
+    enum acks_from before = g ? record_acks_from(g) : ACKS_ANYWHERE;
     view_deinit(&v);
+    if (before > from)
+        ctl_say(c, "%s will no longer demand another %s; --other-%s keeps that.\n", group, zones_noun(before),
+                zones_noun(before));
     ctl_say(c, "Writes to %s are acknowledged when %s of its replicas%s have them.\n", group, number,
-            other_zone ? " outside the primary's zone" : "");
-    return make_change(c, &(struct group_change){group, .acks = number, .other_zone = other_zone});
+            other_site   ? " outside the primary's site"
+            : other_zone ? " outside the primary's zone"
+                         : "");
+    return make_change(c, &(struct group_change){group, .acks = number, .from = from});
 }

@@ -206,6 +206,13 @@ static void print_block(struct screen *s, struct buf *text) {
         line(s, at == text->ptr ? BOLD : PLAIN, "%.*s", (int)strcspn(at, "\n"), at);
 }
 
+static void print_sites(struct screen *s, const struct overview *o) {
+    struct buf text = {0};
+    site_statuses_print(&o->sites, &text);
+    print_block(s, &text);
+    buf_deinit(&text);
+}
+
 static void print_colocation(struct screen *s, const struct overview *o) {
     struct buf text = {0};
     colocation_status_print(&o->collector->record, &text);
@@ -276,6 +283,7 @@ void dashboard_print(const struct overview *o, const struct dashboard_style *sty
     print_chart(&s, c, "Memory", offsetof(struct history_point, memory_bytes), bytes_text);
     gap(&s);
     print_servers(&s, o);
+    print_sites(&s, o);
     print_migration(&s, o);
     print_colocation(&s, o);
     print_lists(&s, o);

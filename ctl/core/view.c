@@ -6,6 +6,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/record/colocation_status.h"
+#include "common/record/zones.h"
 #include <stdio.h>
 
 static int64_t number_field(struct slice reply, const char *name) {
@@ -126,6 +127,8 @@ bool view_observe(struct view *v, struct ctl_link *l) {
     if (v->record.plan.state != PLAN_NONE && !plan_status_fetch(&v->plan, l) &&
         !strstr(l->why, "unknown subcommand"))
         return false;
+    if (sites_list(&v->record).count)
+        site_statuses_read(&v->sites, ctl_reply_bytes(ctl_command(l, "SENTINEL", "SITES", NULL)));
     return fetch_sentinels(v, l);
 }
 
@@ -214,12 +217,21 @@ static void print_slots(const struct record *r, unsigned group, struct buf *out)
     }
 }
 
+static void print_location(const char *site, const char *zone, struct buf *out) {
+    if (site[0]) buf_printf(out, "  site %s", site);
+    if (zone[0] && strcmp(zone, site) != 0) buf_printf(out, "  zone %s", zone);
+}
+
+static void print_home(const struct record_home *home, struct buf *out) {
+    if (home->site[0]) buf_printf(out, home->only ? ", only in %s" : ", home %s", home->site);
+}
+
 static void print_member(const struct record_member *member, const struct member_view *m, struct buf *out) {
     const char *state = !m->known ? "state unknown to this sentinel"
                         : m->down ? "does not answer"
                                   : m->condition;
     buf_printf(out, "  %s  %s:%u", m->primary ? "primary" : "replica", member->host, member->port);
-    if (member->zone[0]) buf_printf(out, "  zone %s", member->zone);
+    print_location(member->site, member->zone, out);
     if (m->lag_bytes >= 0) buf_printf(out, "  lag %lld bytes", (long long)m->lag_bytes);
     buf_printf(out, "%s%s\n", state[0] ? "  " : "", state);
 }
@@ -240,8 +252,12 @@ static const char *owner_name(const struct record *r, unsigned slot) {
 static void print_pins(const struct record *r, struct buf *out) {
     bool checking = pin_change_is_active(&r->pin_change);
     if (r->pins.count || checking) buf_append_str(out, "pins:\n");
-    for (const struct pin *pin = r->pins.all; pin < r->pins.all + r->pins.count; pin++)
-        buf_printf(out, "  %s  slot %u  %s\n", pin->name, pin->slot, owner_name(r, pin->slot));
+    for (const struct pin *pin = r->pins.all; pin < r->pins.all + r->pins.count; pin++) {
+        const struct record_pin_home *kept = sites_pin_home(r, pin->name);
+        buf_printf(out, "  %s  slot %u  %s", pin->name, pin->slot, owner_name(r, pin->slot));
+        if (kept) print_home(&kept->home, out);
+        buf_append_char(out, '\n');
+    }
     if (checking)
         buf_printf(out, "  %s  is being %s; commands with its keys may wait\n", r->pin_change.pin.name,
                    r->pin_change.removes ? "unpinned" : "pinned");
@@ -256,7 +272,8 @@ void view_print(const struct view *v, struct buf *out) {
         if (g->slots) buf_append_str(out, ", slots ");
         print_slots(r, i, out);
         if (g->acks) buf_printf(out, ", writes wait for %u of its replicas", g->acks);
-        if (g->acks && g->other_zone) buf_append_str(out, " in other zones");
+        if (g->acks && g->other_zone) buf_printf(out, " in other %ss", zones_noun(record_acks_from(g)));
+        print_home(&g->home, out);
         buf_append_char(out, '\n');
         for (unsigned k = 0; k < g->member_count; k++, m++)
             print_member(&g->members[k], m, out);
@@ -266,10 +283,12 @@ void view_print(const struct view *v, struct buf *out) {
         buf_append_str(out, "slots that are used together: none so far\n");
     colocation_status_print(r, out);
     buf_printf(out, "sentinels:\n");
-    for (unsigned i = 0; i < r->sentinel_count; i++)
-        buf_printf(out, "  %s:%u%s%s%s\n", r->sentinels[i].host, r->sentinels[i].port,
-                   r->sentinels[i].zone[0] ? "  zone " : "", r->sentinels[i].zone,
-                   v->sentinel_down[i] ? "  does not answer" : "");
+    for (unsigned i = 0; i < r->sentinel_count; i++) {
+        buf_printf(out, "  %s:%u", r->sentinels[i].host, r->sentinels[i].port);
+        print_location(r->sentinels[i].site, r->sentinels[i].zone, out);
+        buf_append_str(out, v->sentinel_down[i] ? "  does not answer\n" : "\n");
+    }
+    site_statuses_print(&v->sites, out);
     plan_status_print(&v->plan, out);
     print_findings(&v->findings, true, out);
     print_findings(&v->findings, false, out);
@@ -291,6 +310,7 @@ static void write_member(struct json *j, const struct record_member *member, con
     json_string(j, "host", member->host);
     json_int(j, "port", member->port);
     json_string(j, "zone", member->zone);
+    json_string(j, "site", member->site);
     json_string(j, "role", m->primary ? "primary" : "replica");
     write_answers(j, m->known, m->down);
     json_bool(j, "copying", m->away && !m->down);
@@ -299,6 +319,12 @@ static void write_member(struct json *j, const struct record_member *member, con
     else
         json_null(j, "lag_bytes");
     json_close(j, '}');
+}
+
+static void write_home(struct json *j, const struct record_home *home) {
+    if (home->site[0] == '\0') return;
+    json_string(j, "home", home->site);
+    json_bool(j, "only_at_home", home->only);
 }
 
 static void write_groups(struct json *j, const struct record *r, const struct member_view *m) {
@@ -311,7 +337,8 @@ static void write_groups(struct json *j, const struct record *r, const struct me
         json_string(j, "name", g->name);
         json_uint(j, "epoch", g->epoch);
         json_int(j, "acks", g->acks);
-        json_string(j, "acks_zone", record_demands_other_zone(g) ? "other" : "any");
+        json_string(j, "acks_zone", zones_demand_name(record_acks_from(g)));
+        write_home(j, &g->home);
         json_string(j, "slots", buf_cstr(&slots));
         json_open(j, "members", '[');
         for (unsigned k = 0; k < g->member_count; k++, m++)
@@ -330,6 +357,8 @@ static void write_pins(struct json *j, const struct record *r) {
         json_string(j, "pin", pin->name);
         json_int(j, "slot", pin->slot);
         json_string(j, "group", owner_name(r, pin->slot));
+        const struct record_pin_home *kept = sites_pin_home(r, pin->name);
+        if (kept) write_home(j, &kept->home);
         json_close(j, '}');
     }
     json_close(j, ']');
@@ -353,6 +382,7 @@ static void write_sentinels(struct json *j, const struct view *v) {
         json_string(j, "host", r->sentinels[i].host);
         json_int(j, "port", r->sentinels[i].port);
         json_string(j, "zone", r->sentinels[i].zone);
+        json_string(j, "site", r->sentinels[i].site);
         write_answers(j, v->sentinels_known, v->sentinel_down[i]);
         json_close(j, '}');
     }
@@ -405,6 +435,7 @@ void view_print_json(const struct view *v) {
     write_pins(&j, &v->record);
     write_colocation(&j, &v->record);
     write_sentinels(&j, v);
+    site_statuses_json(&v->sites, &j);
     write_plan(&j, &v->plan);
     write_lines(&j, &v->findings, false);
     write_lines(&j, &v->findings, true);

@@ -4,7 +4,7 @@
 #define TORC_CTL_VIEW_H
 
 #include "common/record/findings.h"
-#include "common/record/record.h"
+#include "common/record/site_status.h"
 #include "ctl/core/link.h"
 #include "ctl/core/plan_status.h"
 
@@ -25,6 +25,7 @@ struct view {
     bool sentinels_known;        /* the sentinel has described the others */
     struct findings findings;
     struct plan_status plan;
+    struct site_statuses sites;
 };
 
 /* Gets the record from the sentinel that `l` is connected to. On failure, returns false and sets l->why. */

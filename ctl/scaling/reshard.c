@@ -128,9 +128,17 @@ bool reshard_find(struct reshard *r, const char *name, unsigned *shard) {
     return ctl_error(r->ctl, "there is no group '%.100s'; 'torc-ctl status' lists the groups", name);
 }
 
+static bool has_only_pins_at_home(const struct record *record, const struct record_group *g) {
+    unsigned pins = 0;
+    for (unsigned i = 0; i < record->pin_home_count; i++)
+        pins += sites_owner_of(record, &record->pin_homes[i].pin) == g;
+    return pins >= g->slots;
+}
+
 bool reshard_shares_keys(const struct reshard *r, unsigned shard) {
     return shard < r->view.record.group_count && r->view.record.groups[shard].slots > 1 &&
-           !whole_sets_fill_group(&r->view.record, shard);
+           !whole_sets_fill_group(&r->view.record, shard) &&
+           !has_only_pins_at_home(&r->view.record, &r->view.record.groups[shard]);
 }
 
 /* --- planning --- */
@@ -192,6 +200,28 @@ static void say_left_out(const struct reshard *r, unsigned shard) {
         ctl_say(r->ctl, "%s has no slots, and is left out.\n", reshard_name(r, shard));
 }
 
+/* The slot of a pin with a home stays where it is, with its set, unless its shard is removed. */
+static bool keep_pins_at_home(struct reshard *r) {
+    const struct record *record = &r->view.record;
+    for (unsigned i = 0; i < record->pin_home_count; i++) {
+        const struct record_pin_home *kept = &record->pin_homes[i];
+        const struct record_group *g = sites_owner_of(record, &kept->pin);
+        unsigned slot = kept->pin.slot;
+        if (g == NULL) continue;
+        if (r->remove && strcmp(g->name, r->remove) == 0)
+            g = sites_choose_owner(record, slot, NULL, r->remove);
+        if (g == NULL)
+            return ctl_error(r->ctl, "the keys of %s must stay in %s, and no other shard has that home",
+                             kept->pin.name, kept->home.site);
+        r->owner[slot] = (uint16_t)(g - record->groups);
+        if (colocation_set_of(&record->colocation, slot) == NULL) continue;
+        SLOT_LIST_FOR(other, &colocation_set_of(&record->colocation, slot)->slots) {
+            if (record->owner[*other] == record->owner[slot]) r->owner[*other] = r->owner[slot];
+        }
+    }
+    return true;
+}
+
 bool reshard_balance(struct reshard *r) {
     const double *const costs[] = {NULL, r->usage->bytes, r->usage->requests};
     const struct balance_request request = {.shards = r->roles,
@@ -204,8 +234,9 @@ bool reshard_balance(struct reshard *r) {
         if (!r->measured[i]) say_left_out(r, i);
     }
     if (!apply_weights(r) || !read_usage(r)) return false;
-    return whole_sets_balance(&r->view.record.colocation, &request, r->owner) ||
-           ctl_error(r->ctl, "no shard is left to take the slots");
+    if (!whole_sets_balance(&r->view.record.colocation, &request, r->owner))
+        return ctl_error(r->ctl, "no shard is left to take the slots");
+    return keep_pins_at_home(r);
 }
 
 static void extend_to_sets(struct reshard *r) {

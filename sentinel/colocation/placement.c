@@ -3,6 +3,7 @@
  * that sets spread. */
 #include "sentinel/colocation/placement.h"
 #include "common/base/mem.h"
+#include "common/record/sites.h"
 #include "sentinel/record/colocation_changes.h"
 
 #define SLOT_COST_BYTES (1 << 20) /* moving a slot costs as much as moving this much of its data */
@@ -74,6 +75,13 @@ static bool can_take(const struct placing *p, unsigned group) {
     return !is_reserved(&p->record->groups[group]) && !s->is_down && !s->hides_keys;
 }
 
+static bool suits_homes(const struct placing *p, unsigned group) {
+    SLOT_LIST_FOR(slot, p->slots) {
+        if (sites_slot_conflict(p->record, *slot, &p->record->groups[group])) return false;
+    }
+    return true;
+}
+
 static void add_up(struct placing *p) {
     const struct record *r = p->record;
     COLOCATION_FOR(set, &r->colocation) {
@@ -109,9 +117,10 @@ enum colocation_obstacle placement_choose(const struct record *r, const struct s
     p.held = mem_zalloc(r->group_count * sizeof(*p.held));
     add_up(&p);
     struct candidate best = {.group = SLOT_MAP_NONE};
-    obstacle = OBSTACLE_RETURN;
+    obstacle = OBSTACLE_RESERVED;
     for (unsigned group = 0; group < r->group_count; group++) {
-        if (!can_take(&p, group)) continue;
+        if (!can_take(&p, group) || !suits_homes(&p, group)) continue;
+        if (obstacle == OBSTACLE_RESERVED) obstacle = OBSTACLE_RETURN;
         struct candidate c = candidate_of(&p, (uint16_t)group);
         if (c.takes_back) continue;
         obstacle = OBSTACLE_NO_ROOM;

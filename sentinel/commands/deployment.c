@@ -11,8 +11,10 @@
 #include "common/record/applied.h"
 #include "common/record/zones.h"
 #include "sentinel/commands/commands.h"
+#include "sentinel/control/sites.h"
 #include "sentinel/record/changes.h"
 #include "sentinel/record/colocation_changes.h"
+#include "sentinel/record/site_changes.h"
 #include "sentinel/record/standby_changes.h"
 #include <stdio.h>
 
@@ -43,8 +45,9 @@ struct pending_change {
     uint16_t port;
     uint64_t number;
     enum acks_from from;
-    char *text;           /* owned */
-    bool already_applied; /* the record needs no change, perhaps thanks to an earlier attempt */
+    struct record_pin_home home; /* without the pin for a group */
+    char *text;                  /* owned */
+    bool already_applied;        /* the record needs no change, perhaps thanks to an earlier attempt */
 };
 
 static void change_done(void *arg, const char *why_not) {
@@ -329,6 +332,47 @@ static void cmd_standby(struct call *call) {
     submit(call, switches ? switch_sites : set_standby, change);
 }
 
+/* --- sites --- */
+
+static void cmd_sites(struct call *call) {
+    struct site_statuses sites;
+    controller_site_statuses(context_of(call)->controller, &sites);
+    site_statuses_write(&sites, call->reply);
+}
+
+/* A sentinel without a site may run an older release, which would move slots regardless of homes. */
+static bool set_home(void *arg, struct record *r, struct buf *why) {
+    const struct pending_change *change = arg;
+    for (const struct record_sentinel *s = r->sentinels; s < r->sentinels + r->sentinel_count; s++) {
+        if (s->site[0] || change->home.home.site[0] == '\0') continue;
+        buf_printf(why, "the site of the sentinel %s:%u is not known yet; it needs the option 'site'",
+                   s->host, s->port);
+        return false;
+    }
+    return change->home.pin.name[0] ? record_set_pin_home(r, &change->home, why)
+                                    : record_set_home(r, change->group, &change->home.home, why);
+}
+
+/* HOME and PIN-HOME. */
+static void cmd_home(struct call *call) {
+    struct record_pin_home home = {.home.only = call->argc == 5};
+    struct slice site = call->argv[3];
+    struct buf why = {0};
+    if (call->argc > 5 || (home.home.only && (site.len == 0 || !slice_is(call->argv[4], "only")))) {
+        resp_error(call->reply, "ERR syntax error. Try SENTINEL HELP.");
+    } else if (site.len && !zones_is_name(site)) {
+        resp_error(call->reply, "ERR This is not the name of a site");
+    } else if (slice_is(call->argv[1], "pin-home") && !pin_parse(&home.pin, call->argv[2], &why)) {
+        resp_errorf(call->reply, "ERR %s", buf_cstr(&why));
+    } else {
+        struct pending_change *change = pending_change_create(call);
+        memcpy(home.home.site, site.ptr, site.len);
+        change->home = home;
+        submit(call, set_home, change);
+    }
+    buf_deinit(&why);
+}
+
 /* --- colocation: a change that has no effect finds the record as it should be --- */
 
 static uint64_t wall_ms_of(const struct pending_change *change) {
@@ -396,6 +440,11 @@ const struct sentinel_command deployment_commands[] = {
      "Start, show or cancel a plan that moves slots with their keys."},
     {"pin", -3, pin_run, "ADD|REMOVE <prefix*|db2> [<max-wait-ms>] | STATUS",
      "Begin to pin keys to one slot or to unpin them, or show the progress."},
+    {"sites", 2, cmd_sites, "", "List the sites with their servers, round trips and lag."},
+    {"home", -4, cmd_home, "<group> <site> [ONLY]",
+     "Set the site of the group's primary, or of all its members; \"\" for none."},
+    {"pin-home", -4, cmd_home, "<prefix*|db2> <site> [ONLY]",
+     "Keep a pin's slot on groups with this home; \"\" for any group."},
     {"colocate", -3, cmd_colocate, "ON [<lapse-seconds>] | OFF | PAUSE <id> | RESUME <id>",
      "Turn on, turn off or pause the automatic moves of slots that are used together."},
     {"crossings", 3, cmd_crossings, "<report>", "Report slots that are used together; sent by proxies."},

@@ -7,6 +7,7 @@
  *      unwelcome <why>               the join failed
  *      refuse <group> <epoch>        fence: renew no lease of a primary below this epoch
  *      refused <group> <epoch> <µs>  the sender's fence epoch, and the time since its last renewal
+ *      refused <group> <epoch> 0 <µs>  the same, while so much is left of that renewal's extension
  *      down <group> <epoch>          the sender sees this epoch's primary down; 0 means up again
  *      probe …, probed …             see probe.c
  *
@@ -227,6 +228,7 @@ static void handle_line(struct controller *c, const char *from, struct slice lin
         coordinator_fence(c, w, from, epoch);
     } else if (slice_eq(word, SLICE("refused")) && w->failover) {
         int64_t age_us = (int64_t)(next_number(&rest) & INT64_MAX);
+        age_us -= (int64_t)(next_number(&rest) & INT32_MAX); /* what is left of an extension */
         failover_sentinel_fenced(w->failover, from, epoch, age_us < c->now_us ? age_us : c->now_us,
                                  c->now_us);
         coordinator_run(c, w);

@@ -104,6 +104,7 @@ struct controller_answer {
     /* RENEWED: the configuration number; FENCED: the lowest epoch still renewed; SEEN: 1 if the member's
      * record is out of date */
     uint64_t number;
+    int64_t extension_us; /* RENEWED: the renewal lasts this much longer than LEASE_US */
 };
 struct controller_answer controller_member_observed(struct controller *c, const char *member_id,
                                                     const struct observed_state *observed, int64_t now_us);

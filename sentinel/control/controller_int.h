@@ -18,6 +18,7 @@
 #include "common/base/map.h"
 #include "common/base/rng.h"
 #include "sentinel/control/controller.h"
+#include "sentinel/control/sites.h"
 #include "sentinel/control/stalls.h"
 #include "sentinel/record/moves.h"
 #include "sentinel/register/register.h"
@@ -47,6 +48,8 @@ struct watched_member {
     uint64_t silent_epoch; /* the epoch in which it was the primary and is down by silence, or 0 */
     /* The location in its latest INFO, and the one that the record had then. */
     struct location reported, replaced;
+    struct lag_marks lag;
+    bool has_operation; /* by its latest INFO */
     enum reconf reconf; /* the last +slave-reconf event emitted for it */
 };
 
@@ -81,14 +84,15 @@ struct watched_group {
     struct last_heartbeat last;
     int64_t last_us;
     struct stalls stalls;
+    struct home_return home;
     struct report report;
     struct site_handover site_handover;
     unsigned quorum;
     /* Leases of primaries below this epoch are never renewed again. Invariants: it never decreases, and it
      * is on disk before it is acknowledged to any sentinel. */
     uint64_t fence_epoch;
-    /* When the fence was last raised, and when a lease was last renewed. The latter starts at the
-     * process's start time, since earlier renewals are not stored. */
+    /* When the fence was last raised, and when a lease was last renewed, plus its extension. The latter
+     * starts at the process's start time, since earlier renewals are not stored. */
     int64_t fenced_us, renewed_us;
     int64_t down_since_us; /* since when the primary has been objectively down, or 0 */
     /* Per sentinel, in the record's order: the epoch whose primary it sees down. Otherwise 0 or
@@ -219,6 +223,7 @@ struct controller {
     struct pinning pinning;
     struct standby_sentinels standby;
     struct zone_changes zones;
+    struct round_trips round_trips;
 
     struct pending_change *pending; /* owned; the first `in_flight` entries are in the register */
     unsigned pending_count, in_flight, run;
@@ -322,6 +327,19 @@ void standby_heard(struct controller *c, const char *id);
 /* Call after c->record has been replaced. */
 void standby_record(struct controller *c, const struct record *before);
 void standby_tick(struct controller *c);
+
+/* --- round_trips.c, site_lag.c and homes.c --- */
+void round_trips_sample(struct controller *c, const char *site, int64_t took_us);
+/* What the member's distance adds to its lease, and to the silence after which it is down. */
+int64_t round_trips_allowance_us(const struct controller *c, const struct watched_member *m);
+/* The latest time as of which an extended renewal can count that was granted before this process began, or by
+ * an earlier configuration. 0 in a deployment that has never had sites. */
+int64_t round_trips_unknown_renewal_us(const struct controller *c);
+void site_lag_tick(const struct controller *c, struct watched_group *w);
+int64_t site_lag_us(const struct controller *c, const struct watched_member *m);
+void homes_tick(struct controller *c, struct watched_group *w);
+/* Like record_promote, and notes whether the primary is held outside its home. */
+bool homes_promote(struct record *r, const struct record_promotion *p, bool is_requested, struct buf *why);
 
 /* --- pins.c --- */
 void pins_tick(struct controller *c);

@@ -16,6 +16,15 @@
 #define STREAK_US    10000000
 #define PEER_WAIT_US 1000000 /* time that a sentinel gets to finish after requesting a fence */
 
+/* A fence, a report, two phases of Paxos and the new record each take up to a round trip. */
+static int64_t peer_wait_us(const struct controller *c) {
+    return PEER_WAIT_US + 5 * sites_active_round_trip_us(&c->record);
+}
+
+static int64_t later_of(int64_t a_us, int64_t b_us) {
+    return a_us > b_us ? a_us : b_us;
+}
+
 void coordinator_end(struct watched_group *w) {
     if (w->failover) failover_destroy(&w->failover);
     w->manual = false;
@@ -52,8 +61,9 @@ static void begin(struct controller *c, struct watched_group *w, enum failover_k
     must(w->failover == NULL && register_is_member(c->reg));
     must(w->member_count == g->member_count);
     report_begin(c, w);
-    w->failover = failover_create(kind, &c->record, g, observed, &last, target,
-                                  register_configuration_since(c->reg), c->now_us);
+    w->failover = failover_create(
+        kind, &c->record, g, observed, &last, target,
+        later_of(register_configuration_since(c->reg), round_trips_unknown_renewal_us(c)), c->now_us);
     mem_free(observed);
 }
 
@@ -87,18 +97,22 @@ static int64_t needed_since_us(const struct controller *c, const struct watched_
     const struct watched_member *p = watch_primary(c, w);
     const struct record_group *g = watch_record_group(c, w);
     if (w->down_since_us) return w->down_since_us;
-    if (w->fence_epoch > g->epoch) return w->fenced_us + PEER_WAIT_US;
+    if (w->fence_epoch > g->epoch) return w->fenced_us + peer_wait_us(c);
     if (!p->heard || p->down || !p->observed.guarded || p->observed.state != MEMBER_FENCED) return 0;
     /* A restarted member stays fenced until it has stored the record that promotes it. */
     bool awaits_record = p->observed.epoch < g->epoch && strcmp(p->observed.run, g->run) == 0;
     if (!awaits_record) return p->fenced_us;
-    return (p->fenced_us > w->promoted_us ? p->fenced_us : w->promoted_us) + PEER_WAIT_US;
+    return (p->fenced_us > w->promoted_us ? p->fenced_us : w->promoted_us) + peer_wait_us(c);
 }
 
 /* --- proposing --- */
 
 static bool promote(void *arg, struct record *r, struct buf *why) {
-    return record_promote(r, arg, why);
+    return homes_promote(r, arg, false, why);
+}
+
+static bool promote_on_request(void *arg, struct record *r, struct buf *why) {
+    return homes_promote(r, arg, true, why);
 }
 
 static void proposed(void *arg, const char *why_not) { /* the next record shows the outcome */
@@ -138,7 +152,8 @@ static void step(struct controller *c, struct watched_group *w, const struct fai
     case FAILOVER_OUT_PROPOSE: {
         struct record_promotion *p = mem_alloc(sizeof(*p));
         *p = out->promotion;
-        change_queue_add(c, promote, proposed, p, PEER_WAIT_US);
+        bool is_requested = w->manual && !watch_primary(c, w)->down;
+        change_queue_add(c, is_requested ? promote_on_request : promote, proposed, p, peer_wait_us(c));
         break;
     }
     case FAILOVER_OUT_END: finish(c, w, out); break;
@@ -180,11 +195,16 @@ void coordinator_fence(struct controller *c, struct watched_group *w, const char
         c->ops->event(c->owner, "+vote-for-leader", NULL, NULL, vote);
     }
     bool is_pending = epoch > watch_record_group(c, w)->epoch;
-    if (is_pending && strcmp(from, controller_id(c)) != 0) w->peer_wait_until_us = c->now_us + PEER_WAIT_US;
+    if (is_pending && strcmp(from, controller_id(c)) != 0)
+        w->peer_wait_until_us = c->now_us + peer_wait_us(c);
     /* The reply waits for the disk even if the fence is not new, since its write may still be in progress. */
     must(w->fence_epoch >= epoch);
-    controller_send_line(c, from, c->state_seq, "refused %s %llu %lld", w->name,
-                         (unsigned long long)w->fence_epoch, (long long)(c->now_us - w->renewed_us));
+    int64_t age_us = c->now_us - later_of(w->renewed_us, round_trips_unknown_renewal_us(c));
+    /* An older release would ignore the extension. It repeats its request until that has passed. */
+    if (age_us < 0 && controller_zone_support(c, from) != ZONES_SUPPORTED) return;
+    controller_send_line(c, from, c->state_seq,
+                         age_us < 0 ? "refused %s %llu 0 %lld" : "refused %s %llu %lld", w->name,
+                         (unsigned long long)w->fence_epoch, (long long)(age_us < 0 ? -age_us : age_us));
 }
 
 void controller_member_fenced(struct controller *c, const char *member_id, uint64_t epoch, int64_t age_us,

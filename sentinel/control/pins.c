@@ -9,6 +9,7 @@
 #include "common/record/pin_move.h"
 #include "common/record/words.h"
 #include "sentinel/control/controller_int.h"
+#include "sentinel/record/site_changes.h"
 #include <inttypes.h>
 
 #define CHANGE_US       2000000
@@ -269,7 +270,7 @@ bool controller_pins_begin(const struct controller *c, struct record *r, const s
         buf_printf(why, "its slot, %u, has no owner; assign it first", change->pin.slot);
         return false;
     }
-    if (!pin_change_apply(change, &after, why)) return false;
+    if (!pin_change_apply(change, &after, why) || !record_may_change_pin(r, change, why)) return false;
     for (const struct record_group *g = r->groups; g < r->groups + r->group_count; g++) {
         for (unsigned i = 0; g->slots && i < g->member_count; i++) {
             const char *reason = obstacle(watched(c, &g->members[i]));

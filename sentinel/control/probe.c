@@ -95,6 +95,8 @@ void probe_on_answer(struct controller *c, const char *from, int64_t round, uint
                      struct slice disk, unsigned rejected_logins) {
     struct probe_peer *p = peer_entry(c, from);
     if (p == NULL || round < p->round_us || round > c->probes.round_us) return;
+    if (round > p->round_us)
+        round_trips_sample(c, record_sentinel(&c->record, slice_of(from))->site, c->now_us - round);
     p->round_us = round;
     p->configuration = configuration;
     p->rejected_logins = rejected_logins;

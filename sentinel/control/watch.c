@@ -278,7 +278,7 @@ unsigned watch_rank(const struct controller *c, unsigned *live) {
 
 int64_t watch_stagger_us(const struct controller *c) {
     unsigned live;
-    return (int64_t)watch_rank(c, &live) * STAGGER_US;
+    return (int64_t)watch_rank(c, &live) * (STAGGER_US + sites_active_round_trip_us(&c->record) / 2);
 }
 
 bool controller_is_first(const struct controller *c) {
@@ -501,17 +501,20 @@ static void reconcile(struct controller *c, struct watched_group *w, struct watc
 
 /* The reply to a heartbeat. This is the only place where a sentinel renews a lease. */
 static struct controller_answer answer(struct controller *c, struct watched_group *w,
-                                       const struct observed_state *s) {
+                                       const struct watched_member *m) {
+    const struct observed_state *s = &m->observed;
     uint64_t epoch = watch_record_group(c, w)->epoch,
              lowest = w->fence_epoch > epoch ? w->fence_epoch : epoch;
     uint64_t configuration = register_lease_configuration(c->reg);
     if (s->state != MEMBER_LEADING)
-        return (struct controller_answer){ANSWER_SEEN, s->version < w->required_version};
-    if (!rule_renews(lowest, s->epoch)) return (struct controller_answer){ANSWER_FENCED, lowest};
-    if (configuration == 0) return (struct controller_answer){ANSWER_SEEN, 0};
+        return (struct controller_answer){ANSWER_SEEN, s->version < w->required_version, 0};
+    if (!rule_renews(lowest, s->epoch)) return (struct controller_answer){ANSWER_FENCED, lowest, 0};
+    if (configuration == 0) return (struct controller_answer){.kind = ANSWER_SEEN};
     rule_assert_renewable(s->epoch, w->fence_epoch, epoch);
-    w->renewed_us = c->now_us;
-    return (struct controller_answer){ANSWER_RENEWED, configuration};
+    int64_t extension_us = round_trips_allowance_us(c, m),
+            as_of_us = c->now_us + lease_with_drift_us(extension_us);
+    if (as_of_us > w->renewed_us) w->renewed_us = as_of_us;
+    return (struct controller_answer){ANSWER_RENEWED, configuration, extension_us};
 }
 
 /* Whether a member lags behind the record's epoch although it is not busy, which suggests that it cannot
@@ -538,16 +541,17 @@ static bool is_unusable(const struct controller *c, const struct watched_group *
     return able && able >= record_fence_quorum(watch_record_group(c, w));
 }
 
-/* The configured limit on a member's silence. */
-static int64_t silence_limit_us(const struct watched_group *w, const struct watched_member *m) {
-    return (m->observed.guarded ? BEAT_US : 0) + w->down_after_us;
+/* The configured limit on a member's silence, with the allowance for its distance. */
+static int64_t silence_limit_us(const struct controller *c, const struct watched_group *w,
+                                const struct watched_member *m) {
+    return (m->observed.guarded ? BEAT_US : 0) + w->down_after_us + round_trips_allowance_us(c, m);
 }
 
 /* Learns from the silence that a report ends. Call it before the report replaces the observed state. */
 static void note_silence(struct controller *c, struct watched_group *w, struct watched_member *m,
                          const struct observed_state *next) {
     uint64_t epoch = m->silent_epoch;
-    int64_t silence_us = c->now_us - m->heard_us, limit_us = silence_limit_us(w, m);
+    int64_t silence_us = c->now_us - m->heard_us, limit_us = silence_limit_us(c, w, m);
     bool is_primary = m == watch_primary(c, w);
     m->silent_epoch = 0;
     if (!m->heard || silence_us <= limit_us || strcmp(m->observed.run, next->run) != 0) return;
@@ -575,7 +579,7 @@ static void note_heartbeat(const struct controller *c, struct watched_group *w,
 struct controller_answer controller_member_observed(struct controller *c, const char *member_id,
                                                     const struct observed_state *observed, int64_t now_us) {
     struct watched_member *m = map_get(&c->members, slice_of(member_id));
-    if (m == NULL) return (struct controller_answer){ANSWER_SEEN, 0};
+    if (m == NULL) return (struct controller_answer){.kind = ANSWER_SEEN};
     controller_enter(c, now_us);
     struct watched_group *w = &c->groups[m->group];
     if (observed->state != MEMBER_FENCED)
@@ -601,7 +605,7 @@ struct controller_answer controller_member_observed(struct controller *c, const 
     if (lost && lost_its_disk(c, w, m)) tell_failover_down(c, w, m); /* it may have been down already */
     if (w->failover && !lost) failover_member_observed(w->failover, m->id, &m->observed, now_us);
     reconcile(c, w, m);
-    struct controller_answer result = answer(c, w, observed);
+    struct controller_answer result = answer(c, w, m);
     if (w->failover || m == watch_primary(c, w)) coordinator_run(c, w);
     controller_leave(c);
     return result;
@@ -636,7 +640,7 @@ static void sweep(struct controller *c, int64_t gap_us) {
             m->heard_us += slept_us;
             bool is_primary = m == watch_primary(c, w);
             int64_t extra_us = is_primary ? stalls_extra_us(&w->stalls, c->now_us) : 0;
-            if (m->down || c->now_us - m->heard_us <= silence_limit_us(w, m) + extra_us) continue;
+            if (m->down || c->now_us - m->heard_us <= silence_limit_us(c, w, m) + extra_us) continue;
             if (is_primary) m->silent_epoch = watch_record_group(c, w)->epoch;
             set_down(c, m, true);
         }

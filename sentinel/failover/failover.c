@@ -10,6 +10,7 @@
 #include "sentinel/failover/failover.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
+#include "common/record/sites.h"
 #include "sentinel/failover/rules.h"
 #include "sentinel/failover/state.h"
 #include <string.h>
@@ -130,9 +131,9 @@ static int64_t lease_ends_us(const struct failover *f) {
 
 /* --- choosing the candidate --- */
 
-/* Whether `a` is a better candidate than `b`: by position, then priority, then id. Priority 0 outweighs
- * the position only if acks is 0. A real Redis primary keeps writing during a handover, so its replicas'
- * offsets mostly show which was polled last; there the priority comes first. */
+/* Whether `a` is a better candidate than `b`: by position, then priority, then home, then id. Priority 0
+ * outweighs the position only if acks is 0. A real Redis primary keeps writing during a handover, so its
+ * replicas' offsets mostly show which was polled last; there the priority comes first. */
 static bool is_better(const struct failover *f, const struct failover_member *a,
                       const struct member_position *a_data, const struct failover_member *b,
                       const struct member_position *b_data) {
@@ -144,6 +145,7 @@ static bool is_better(const struct failover *f, const struct failover_member *a,
     bool by_priority = still_writing && f->fence_quorum == 0 && a->priority != b->priority;
     if (order && !by_priority) return order > 0;
     if (a->priority != b->priority) return b->priority == 0 || (a->priority && a->priority < b->priority);
+    if (a->at_home != b->at_home) return a->at_home;
     return strcmp(a->id, b->id) < 0;
 }
 
@@ -251,7 +253,7 @@ static int64_t selection_deadline_us(const struct failover *f, const struct fail
     if (!missing) return f->phase_us;
     if (empty) return INT64_MAX;
     if (!is_primary(f, chosen) || data->completeness == DATA_COMPLETE || forced)
-        return f->phase_us + STRAGGLER_WAIT_US;
+        return f->phase_us + f->straggler_wait_us;
     /* The old primary restarted and may lack writes. If it has nothing from its own epoch, wait
      * indefinitely rather than let the replicas lose their data to it. */
     return data->epoch < f->promotion.epoch ? INT64_MAX : f->phase_us + LONG_WAIT_US;
@@ -303,9 +305,9 @@ static unsigned fenced_sentinels(const struct failover *f) {
 static int64_t step_announce(struct failover *f, int64_t now_us) {
     if (rule_majority_fenced(fenced_sentinels(f), f->sentinel_count))
         enter_phase(f, PHASE_STOP_PRIMARY, now_us);
-    else if (now_us >= f->began_us + HANDOVER_TIMEOUT_US)
+    else if (now_us >= f->began_us + f->handover_timeout_us)
         failover_confirm(f, now_us);
-    return f->began_us + HANDOVER_TIMEOUT_US;
+    return f->began_us + f->handover_timeout_us;
 }
 
 static void give_up_handover(struct failover *f, int64_t now_us) {
@@ -315,7 +317,7 @@ static void give_up_handover(struct failover *f, int64_t now_us) {
 
 static int64_t step_stop_primary(struct failover *f, int64_t now_us) {
     struct failover_member *p = &f->members[f->primary];
-    int64_t until_us = f->forced ? f->phase_us + FORCED_STOP_US : f->began_us + HANDOVER_TIMEOUT_US;
+    int64_t until_us = f->forced ? f->phase_us + f->forced_stop_us : f->began_us + f->handover_timeout_us;
     if (p->state != MEMBER_LEADING ||
         (p->reported && !rule_knows_stream_end(&p->data, f->primary_run))) { /* it died or restarted */
         give_up_handover(f, now_us);
@@ -363,7 +365,9 @@ static bool is_handover_candidate(const struct failover *f, const struct failove
         const struct failover_member *other = &f->members[i];
         bool can = !is_primary(f, other) && takes_part(f, other) && other->guarded &&
                    other->state == MEMBER_FOLLOWING;
-        if (can && other->priority && other->priority < m->priority && !f->any_priority) return false;
+        bool precedes = other->priority < m->priority ||
+                        (other->priority == m->priority && other->at_home && !m->at_home);
+        if (can && other->priority && precedes && !f->any_priority) return false;
     }
     return m->priority > 0;
 }
@@ -383,12 +387,12 @@ static int64_t step_catch_up(struct failover *f, int64_t now_us) {
         if (m->priority == 0 && f->target[0] == '\0') continue;
         if (chosen == NULL || is_better(f, m, &m->data, chosen, &chosen->data)) chosen = m;
     }
-    f->any_priority = now_us >= f->phase_us + HANDOVER_TIMEOUT_US / 2;
+    f->any_priority = now_us >= f->phase_us + f->handover_timeout_us / 2;
     if (chosen)
         propose(f, chosen, chosen->data.run, now_us);
-    else if (now_us >= f->phase_us + HANDOVER_TIMEOUT_US)
+    else if (now_us >= f->phase_us + f->handover_timeout_us)
         failover_confirm(f, now_us);
-    return f->phase_us + HANDOVER_TIMEOUT_US;
+    return f->phase_us + f->handover_timeout_us;
 }
 
 static int64_t step_fence(struct failover *f, int64_t now_us) {
@@ -528,6 +532,9 @@ struct failover *failover_create(enum failover_kind kind, const struct record *r
     f->zone_quorum = rule_zone_quorum(g);
     f->configuration_since_us = configuration_since_us;
     f->began_us = now_us;
+    f->straggler_wait_us = STRAGGLER_WAIT_US + sites_active_round_trip_us(r);
+    f->forced_stop_us = FORCED_STOP_US + 2 * sites_active_round_trip_us(r);
+    f->handover_timeout_us = HANDOVER_TIMEOUT_US + 4 * sites_longest_round_trip_us(r);
     for (; f->sentinel_count < r->sentinel_count; f->sentinel_count++)
         memcpy(f->sentinels[f->sentinel_count].id, r->sentinels[f->sentinel_count].id,
                sizeof(f->sentinels[0].id));
@@ -537,6 +544,7 @@ struct failover *failover_create(enum failover_kind kind, const struct record *r
         m->away = g->members[f->member_count].away;
         m->standby = g->members[f->member_count].standby;
         m->counts = record_ack_counts(g, &g->members[f->member_count]);
+        m->at_home = sites_is_at_home(g, &g->members[f->member_count]) && !sites_is_standby(r, g->home.site);
         observe(m, &observed[f->member_count]);
         if (strcmp(m->id, g->primary) != 0) continue;
         f->primary = f->member_count;

@@ -60,7 +60,7 @@ struct failover *failover_create(enum failover_kind kind, const struct record *r
 void failover_destroy(struct failover **f);
 
 /* Replies to the requests of failover_next. `age_us` is the time from the sender's last lease renewal to
- * its reply. A fence at a higher epoch than requested counts too. */
+ * its reply, and negative while an extension lasts. A fence at a higher epoch than requested counts too. */
 void failover_sentinel_fenced(struct failover *f, const char *id, uint64_t epoch, int64_t age_us,
                               int64_t now_us);
 void failover_member_fenced(struct failover *f, const char *id, uint64_t epoch, int64_t age_us,

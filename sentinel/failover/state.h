@@ -16,7 +16,7 @@ struct failover_sentinel {
 
 struct failover_member {
     char id[RECORD_ID_LEN + 1];
-    bool away, standby;
+    bool away, standby, at_home;
     bool with_target; /* it is at the site of a handover's target, which is a standby member */
     bool counts;      /* record_ack_counts */
     bool request_due; /* a fence or detach request is waiting in failover_next */
@@ -57,6 +57,7 @@ struct failover {
     struct last_heartbeat last;
     bool forced; /* it was started as FAILOVER_FORCED, whatever `kind` is now */
     int64_t configuration_since_us, began_us, phase_us, retry_us, due_us;
+    int64_t straggler_wait_us, forced_stop_us, handover_timeout_us; /* with the round trips between sites */
     bool propose, end_due;
     bool crosses;              /* planned: the target is a standby member, whose site takes the group over */
     bool uses_standby;         /* forced: only standby members have data, so they are candidates */

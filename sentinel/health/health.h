@@ -73,6 +73,10 @@ health_group_check check_member_safeguards;
 /* --- shared.c --- */
 health_group_check check_shared;
 
+/* --- sites.c --- */
+health_deployment_check check_sites, check_pin_homes;
+health_group_check check_home;
+
 /* --- slots.c --- */
 health_deployment_check check_slot_owners, check_plan;
 health_group_check check_group_slots, check_transactions, check_wanted_pin;

@@ -1,10 +1,12 @@
-/* Tries the loss of each zone and each machine against the record (common/record/zones.h), and reports what
- * keeps a group from demanding another zone for its writes.
+/* Tries the loss of each site, each zone and each machine against the record (common/record/zones.h), and
+ * reports what keeps a group from demanding another zone for its writes.
  *
  * A loss that is not survived is a problem only where the operator has asked for zones, and otherwise a
  * notice. Servers alone do not show that: they may have an availability-zone just for clients that prefer a
- * nearby replica. Processes that are down are left to the other checks. */
+ * nearby replica. Processes that are down are left to the other checks. The standby site takes no part in
+ * failovers, so it is left out. */
 #include "common/record/zones.h"
+#include "common/record/sites.h"
 #include "sentinel/health/health.h"
 #include <limits.h>
 
@@ -13,14 +15,14 @@ static bool is_member_of(const struct record_group *g, const struct record_membe
 }
 
 static const char *kind_name(struct failure_domain domain) {
-    return domain.kind == DOMAIN_ZONE ? "zone" : "machine";
+    return domain.kind == DOMAIN_ZONE ? "zone" : domain.kind == DOMAIN_SITE ? "site" : "machine";
 }
 
 static bool has_everything(const struct record *r, struct failure_domain domain) {
     if (domain_remaining_sentinels(r, domain)) return false;
     for (const struct record_group *g = r->groups; g < r->groups + r->group_count; g++)
         for (const struct record_member *m = g->members; is_member_of(g, m); m++)
-            if (!domain_has(domain, m->host, m->zone, m->site)) return false;
+            if (!sites_is_standby(r, m->site) && !domain_has(domain, m->host, m->zone, m->site)) return false;
     return true;
 }
 
@@ -46,6 +48,11 @@ static bool is_in_one_zone(const struct record *r) {
     return zone[0] && has_everything(r, (struct failure_domain){DOMAIN_ZONE, zone});
 }
 
+static bool spans_sites(const struct record *r) {
+    struct site_list sites = sites_list(r);
+    return sites.count - site_list_has(&sites, r->standby) > 1;
+}
+
 /* --- the sentinels --- */
 
 static unsigned sentinels_needed(const struct record *r) {
@@ -62,13 +69,18 @@ static bool report_sentinel_loss(const struct record *r, struct failure_domain l
     findings_add(out, kind, NULL,
                  "The loss of the %s %s would leave %u of %u sentinels, and a failover needs %u.",
                  kind_name(lost), lost.name, remaining, r->sentinel_count, needed);
-    findings_fix(out, "Spread the sentinels over at least three %ss, with a majority as the quorum.",
-                 kind_name(lost));
+    findings_fix(out, "Spread the sentinels over at least three %ss, with a majority as the quorum.%s",
+                 kind_name(lost),
+                 lost.kind == DOMAIN_SITE ? " Of two sites, make one the standby: 'torc-ctl standby SITE'."
+                                          : "");
     return true;
 }
 
 static bool check_sentinel_losses(const struct record *r, bool declared, struct findings *out) {
     const struct record_sentinel *end = r->sentinels + r->sentinel_count;
+    for (const struct record_sentinel *s = r->sentinels; s < end && spans_sites(r); s++)
+        if (report_sentinel_loss(r, (struct failure_domain){DOMAIN_SITE, s->site}, FINDING_PLACEMENT, out))
+            return false;
     for (const struct record_sentinel *s = r->sentinels; !is_in_one_zone(r) && s < end; s++)
         if (report_sentinel_loss(r, (struct failure_domain){DOMAIN_ZONE, s->zone},
                                  declared ? FINDING_PLACEMENT : FINDING_NOTICE, out))
@@ -110,7 +122,9 @@ static bool report_group_loss(const struct record_group *g, struct failure_domai
     if (survival == SURVIVES) return false;
     findings_add(out, kind, g->name, "%s would not survive the loss of the %s %s: %s.", g->name,
                  kind_name(lost), lost.name, outcomes[survival]);
-    if (survival == SURVIVAL_NO_ELECTION && lost.kind == DOMAIN_ZONE && record_acks(g) && !g->other_zone)
+    if (survival == SURVIVAL_NO_ELECTION && lost.kind == DOMAIN_SITE && record_acks(g) && !g->other_site)
+        findings_fix(out, "Run 'torc-ctl acks %s %u --other-site'.", g->name, record_acks(g));
+    else if (survival == SURVIVAL_NO_ELECTION && lost.kind == DOMAIN_ZONE && record_acks(g) && !g->other_zone)
         findings_fix(out,
                      "Run 'torc-ctl acks %s %u --other-zone', or give each of its servers a zone of its own.",
                      g->name, record_acks(g));
@@ -123,8 +137,13 @@ static bool report_group_loss(const struct record_group *g, struct failure_domai
 
 /* What all groups share. */
 struct layout_facts {
-    bool declared, one_zone, one_machine;
+    bool declared, one_zone, one_machine, spans_sites;
 };
+
+/* The operator has chosen that the group is lost with its home. */
+static bool is_whole_home(const struct record_group *g, const char *zone) {
+    return g->home.only && strcmp(g->home.site, zone) == 0;
+}
 
 /* Reports the first loss that the group would not survive, and returns false then. */
 static bool check_group_losses(const struct health *h, const struct record_group *g,
@@ -138,19 +157,28 @@ static bool check_group_losses(const struct health *h, const struct record_group
         report_missing_zone(g->name, m->host, m->port, out);
         return false;
     }
+    for (const struct record_member *m = g->members; facts.spans_sites && !g->home.only && is_member_of(g, m);
+         m++)
+        if (report_group_loss(g, (struct failure_domain){DOMAIN_SITE, m->site}, unwilling, kind, out))
+            return false;
     for (const struct record_member *m = g->members; !facts.one_zone && is_member_of(g, m); m++)
-        if (report_group_loss(g, (struct failure_domain){DOMAIN_ZONE, m->zone}, unwilling, kind, out))
+        if (!is_whole_home(g, m->zone) &&
+            report_group_loss(g, (struct failure_domain){DOMAIN_ZONE, m->zone}, unwilling, kind, out))
             return false;
     for (const struct record_member *m = g->members; !facts.one_machine && is_member_of(g, m); m++)
         if (report_group_loss(g, (struct failure_domain){DOMAIN_MACHINE, m->host}, unwilling, kind, out))
             return false;
-    return true;
+    if (g->home.only)
+        findings_add(out, FINDING_NOTICE, g->name,
+                     "%s is only in %s, so its %u slot(s) would not survive the loss of that site.", g->name,
+                     g->home.site, g->slots);
+    return !g->home.only;
 }
 
 void check_losses(const struct health *h, struct findings *out) {
     const struct record *r = h->record;
     if (r->group_count == 0) return;
-    struct layout_facts facts = {spans_zones(r), is_in_one_zone(r), is_on_one_machine(r)};
+    struct layout_facts facts = {spans_zones(r), is_in_one_zone(r), is_on_one_machine(r), spans_sites(r)};
     bool survives = check_sentinel_losses(r, facts.declared, out), lacks_acks = false;
     for (const struct record_sentinel *s = r->sentinels;
          facts.declared && s < r->sentinels + r->sentinel_count; s++) {
@@ -164,16 +192,22 @@ void check_losses(const struct health *h, struct findings *out) {
         survives &= check_group_losses(h, g, facts, out);
         lacks_acks |= record_election_acks(g) == 0;
     }
+    const char *scope = r->standby[0] ? " but the standby" : "",
+               *unaided = r->standby[0] ? " without a takeover" : "";
     if (facts.one_machine)
         findings_add(out, FINDING_NOTICE, NULL,
-                     "Everything runs on the machine %s, so its loss would not be survived.",
-                     r->sentinels[0].host);
+                     "Everything%s runs on the machine %s, so its loss would not be survived%s.", scope,
+                     r->sentinels[0].host, unaided);
     else if (facts.one_zone)
         findings_add(out, FINDING_NOTICE, NULL,
-                     "Everything runs in the zone %s, so its loss would not be survived.",
-                     r->sentinels[0].zone);
-    if (survives && facts.declared)
-        findings_add(out, FINDING_NOTICE, NULL, "The deployment would survive the loss of any one zone%s%s.",
+                     "Everything%s runs in the zone %s, so its loss would not be survived%s.", scope,
+                     r->sentinels[0].zone, unaided);
+    if (survives && facts.declared && !facts.one_zone)
+        findings_add(out, FINDING_NOTICE, NULL,
+                     "The deployment would survive the loss of any one %szone%s%s.",
+                     !facts.spans_sites  ? ""
+                     : facts.one_machine ? "site or "
+                                         : "site, ",
                      facts.one_machine ? "" : " or machine",
                      lacks_acks ? ", but a group with acks 0 may lose its latest writes" : "");
 }
@@ -194,6 +228,7 @@ static bool report_older(const struct health *h, const struct record_group *g, c
 
 void check_other_zone(const struct health *h, const struct record_group *g, struct findings *out) {
     const struct record *r = h->record;
+    const char *noun = zones_noun(record_acks_from(g));
     unsigned up = 0, counted = 0;
     if (!record_demands_other_zone(g)) return;
     for (const struct record_sentinel *s = r->sentinels; s < r->sentinels + r->sentinel_count; s++)
@@ -208,18 +243,18 @@ void check_other_zone(const struct health *h, const struct record_group *g, stru
         return; /* reported elsewhere */
     if (counted < record_acks(g)) {
         findings_add(out, FINDING_NOT_SERVING, g->name,
-                     "%s takes no writes: each write needs %u of the replicas outside the primary's zone, "
+                     "%s takes no writes: each write needs %u of the replicas outside the primary's %s, "
                      "and it has %u there.",
-                     g->name, record_acks(g), counted);
+                     g->name, record_acks(g), noun, counted);
         findings_fix(
             out,
-            "Bring back or add a replica in another zone. As a last resort, run 'torc-ctl acks %s %u', "
-            "which accepts any zone.",
-            g->name, record_acks(g));
+            "Bring back or add a replica in another %s. As a last resort, run 'torc-ctl acks %s %u', "
+            "which accepts any %s.",
+            noun, g->name, record_acks(g), noun);
     } else if (!zones_are_proven(g)) {
         findings_add(out, FINDING_PROBLEM, g->name,
-                     "The primary of %s has not confirmed yet that all its writes are in another zone.",
-                     g->name);
+                     "The primary of %s has not confirmed yet that all its writes are in another %s.",
+                     g->name, noun);
         findings_fix(
             out,
             "Run 'torc-ctl check' again in a moment. If this lasts, see 'INFO replication' on the primary.");

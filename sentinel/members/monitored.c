@@ -6,6 +6,7 @@
  *
  * Each new record is applied to the list by member id, so a member keeps its struct server when it moves. */
 #include "common/base/panic.h"
+#include "sentinel/control/sites.h"
 #include "sentinel/members/monitored_int.h"
 #include "sentinel/record/changes.h"
 #include <stdio.h>
@@ -226,6 +227,7 @@ static void on_info_parsed(struct server *s) {
     if (server_is_member(s))
         controller_member_location(mon->controller, s->id, server_info_field(&s->info, "availability_zone"),
                                    server_info_field(&s->info, "site"));
+    controller_member_operation(mon->controller, s->id, server_info_field(&s->info, "operation0").len > 0);
     s->zone_is_reported = server_is_member(s);
     mon->ops->on_info_parsed(mon->owner, s);
 }
@@ -241,7 +243,7 @@ static void beats(struct server *s) {
     if (observed.is_replica && s->beat.seq % SEEN_EVERY != 1 && !awaited) return;
     s->unconfirmed = outdated;
     server_answer_beat(s, words[answer.kind], answer.kind == ANSWER_FENCED ? answer.number : s->beat.seq,
-                       answer.kind == ANSWER_FENCED ? 0 : answer.number);
+                       answer.kind == ANSWER_FENCED ? 0 : answer.number, answer.extension_us);
 }
 
 /* --- applying the record --- */
@@ -349,6 +351,7 @@ static void up(struct server *s) {
 static void alive(struct server *s) {
     struct monitored *mon = s->watch->owner;
     if (s->kind == SERVER_REDIS) report_observed(mon, s, true);
+    if (server_is_member(s)) controller_member_round_trip(mon->controller, s->id, s->round_trip_us);
 }
 static void refused(struct server *s) {
     struct monitored *mon = s->watch->owner;

@@ -205,7 +205,7 @@ void peers_forget_strangers(struct peers *ps, const struct record *r) {
 
 static void update_down(struct peer *p, int64_t now_us) {
     if (resp_client_is_up(&p->conn) && p->asked_us == 0 && !p->down) p->reached_us = now_us;
-    bool silent = now_us - p->reached_us > SILENT_MS * 1000;
+    bool silent = now_us - p->reached_us > SILENT_MS * 1000 + 2 * p->peers->round_trip_us;
     bool is_down = (silent || p->rejects_us) && now_us - p->heard_us > SILENT_MS * 1000 &&
                    now_us - p->since_us > SILENT_MS * 1000;
     if (is_down == p->down || p->id[0] == '\0') return;
@@ -236,7 +236,8 @@ static void tick_peer(struct peers *ps, struct peer *p, int64_t now_us) {
         mem_free_sized(p, sizeof(*p));
         return;
     }
-    bool hangs = !resp_client_is_up(&p->conn) && now_us - p->connect_us > CONNECT_MS * 1000;
+    bool hangs = !resp_client_is_up(&p->conn) &&
+                 now_us - p->connect_us > CONNECT_MS * 1000 + CONNECT_ROUND_TRIPS * p->peers->round_trip_us;
     bool silent = p->asked_us && now_us - p->asked_us > 2 * SILENT_MS * 1000;
     bool rejects_us =
         p->rejects_us && now_us - p->connect_us > CONNECT_MS * 1000; /* reconnect to log in again */

@@ -51,6 +51,7 @@ struct peers {
     char address[LOOKUP_HOST_MAX + 1]; /* our host as peers reach it; "" until known */
     uint16_t port;
     struct resp_credentials default_login; /* our requirepass; used unless sentinel-pass is set */
+    int64_t round_trip_us;                 /* the longest between two sites */
     struct link all;
     unsigned count; /* peers that have an id and are not leaving */
 };

@@ -7,6 +7,7 @@
 #include "common/record/standby.h"
 #include "common/record/zones.h"
 #include "sentinel/record/rules.h"
+#include "sentinel/record/site_changes.h"
 #include <stdio.h>
 
 static bool fail(struct buf *why, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
@@ -319,6 +320,8 @@ bool record_assign_slots(struct record *r, const char *group, const char *slots,
         for (unsigned slot = first; slot <= last; slot++)
             listed[slot] = true;
     }
+    for (unsigned slot = 0; slot < SLOTS_COUNT; slot++)
+        if (listed[slot] && !record_may_own_slot(r, slot, g, why)) return false;
     for (unsigned slot = 0; slot < SLOTS_COUNT; slot++)
         if (listed[slot] || r->owner[slot] == index)
             record_set_owner(r, slot, listed[slot] ? index : SLOT_MAP_NONE);

@@ -27,6 +27,7 @@ void pace_late_reply(struct pace *p, uint64_t nonce, int64_t now_us) {
 
 int64_t pace_allowance_us(const struct pace *p) {
     int64_t us = p->write_us > p->phase_us ? p->write_us : p->phase_us;
+    if (us < p->round_trip_us) us = p->round_trip_us;
     if (us < FAST_US) return 0;
     return WRITES_PER_PHASE * (us < SLOW_US ? us : SLOW_US);
 }

@@ -13,6 +13,7 @@
 struct pace {
     int64_t write_us; /* duration of this node's latest write */
     int64_t phase_us; /* duration of the latest phase, or the delay of a reply that came too late for it */
+    int64_t round_trip_us; /* between the sites of the members; a phase may take this long at any time */
     /* A ring of the latest attempts that timed out. */
     struct {
         uint64_t nonce;

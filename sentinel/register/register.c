@@ -354,3 +354,7 @@ uint64_t register_lease_configuration(const struct register_node *r) {
 int64_t register_configuration_since(const struct register_node *r) {
     return r->configuration_since_us;
 }
+
+void register_set_round_trip(struct register_node *r, int64_t round_trip_us) {
+    r->pace.round_trip_us = round_trip_us;
+}

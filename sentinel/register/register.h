@@ -136,4 +136,7 @@ uint64_t register_lease_configuration(const struct register_node *r);
  * lease granted by an earlier configuration may last for one full lease period from then. */
 int64_t register_configuration_since(const struct register_node *r);
 
+/* Lets the timers allow for members that are this far apart. */
+void register_set_round_trip(struct register_node *r, int64_t round_trip_us);
+
 #endif

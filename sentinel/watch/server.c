@@ -97,13 +97,23 @@ static void on_pong(void *owner, struct slice reply) {
     }
 }
 
+static void on_timed_pong(void *owner, struct slice reply) {
+    struct server *s = server_of(owner);
+    s->round_trip_us = io_now_us(s->watch->io) - s->timed_ping_us;
+    s->timed_ping_us = 0;
+    on_pong(s, reply);
+    s->round_trip_us = -1;
+}
+
 static void ping(struct server *s) {
     must(!s->leaving);
     const char *word = settings_command(s->group, "PING");
     if (word == NULL) return;
     s->last_ping_us = now_of(s);
     if (s->asked_us == 0) s->asked_us = s->last_ping_us;
-    resp_client_send(&s->commands, on_pong, s, word, NULL);
+    bool is_timed = s->timed_ping_us == 0;
+    if (is_timed) s->timed_ping_us = io_now_us(s->watch->io);
+    resp_client_send(&s->commands, is_timed ? on_timed_pong : on_pong, s, word, NULL);
 }
 
 static void on_info(void *owner, struct slice reply) {
@@ -276,7 +286,7 @@ static void commands_up(void *owner) {
     s->refused = s->identified = s->login_is_stale = false;
     s->probed_us = s->login_tested_us = now_of(s);
     s->shared = (struct shared_copy){0};
-    s->asked_us = 0;
+    s->asked_us = s->timed_ping_us = 0;
     snprintf(name, sizeof(name), "sentinel-%.8s-cmd", s->watch->id);
     const char *client = settings_command(s->group, "CLIENT");
     if (client) resp_client_send(&s->commands, NULL, NULL, client, "SETNAME", name, NULL);
@@ -394,12 +404,15 @@ static void on_beat(void *owner, struct slice message) {
 
 static const struct resp_client_ops beats_ops = {.up = beats_up, .down = beats_down, .push = on_beat};
 
-void server_answer_beat(struct server *s, const char *word, uint64_t number, uint64_t configuration) {
-    char digits[24], more[24];
+void server_answer_beat(struct server *s, const char *word, uint64_t number, uint64_t configuration,
+                        int64_t extension_us) {
+    char digits[24], more[24], extension[24];
     if (!resp_client_is_up(&s->beats)) return;
     snprintf(digits, sizeof(digits), "%llu", (unsigned long long)number);
     snprintf(more, sizeof(more), "%llu", (unsigned long long)configuration);
-    resp_client_send(&s->beats, NULL, NULL, word, digits, configuration ? more : NULL, NULL);
+    snprintf(extension, sizeof(extension), "%lld", (long long)extension_us);
+    resp_client_send(&s->beats, NULL, NULL, word, digits, configuration ? more : NULL,
+                     extension_us ? extension : NULL, NULL);
 }
 
 /* --- hellos --- */
@@ -451,6 +464,7 @@ static void close_if_unresponsive(struct server *s) {
     if (resp_client_is_idle(&s->commands)) return;
     int64_t timeout_ms =
         settings_down_after_ms(s->group) / 2 > CONNECT_MS ? settings_down_after_ms(s->group) / 2 : CONNECT_MS;
+    timeout_ms += CONNECT_ROUND_TRIPS * s->watch->round_trip_us / 1000;
     bool connecting = !server_is_up(s) && ms_since(s, s->connect_us) > timeout_ms;
     bool silent = resp_client_is_up(&s->commands) && s->asked_us && !s->beat_us &&
                   ms_since(s, s->asked_us) > timeout_ms;

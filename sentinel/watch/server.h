@@ -66,6 +66,7 @@ struct watch {
     const struct settings *settings;
     char id[SENTINEL_ID_LEN + 1]; /* this sentinel's id */
     int64_t stalled_us;           /* total time that the sentinel was stalled; only grows */
+    int64_t round_trip_us;        /* the longest between two sites */
     bool wants_early_tick;        /* a connection was lost, so server_tick should run soon */
     /* Polling periods, adjustable with SENTINEL DEBUG. */
     int64_t info_period_ms, ping_period_ms;
@@ -127,6 +128,8 @@ struct server {
     uint64_t login_tested_digest; /* shared.users_digest at that time */
     bool login_is_stale;          /* that AUTH was rejected, so only the open connections still work */
 
+    int64_t timed_ping_us; /* when the PING was sent that measures the round trip; 0: none is under way */
+    int64_t round_trip_us; /* its result, during `alive`; otherwise -1 */
     bool zone_is_reported; /* the controller has, or will get, the zone of an INFO since it became a member */
     int64_t info_us;       /* when INFO was last requested or received */
     struct server_info info;
@@ -174,7 +177,8 @@ static inline int64_t watch_now_us(const struct watch *w) {
 const char *server_announced_host(const struct server *s, char *out);
 /* Publishes a hello on this server, if its publisher connection is up. */
 void server_publish_hello(struct server *s, const char *text);
-void server_answer_beat(struct server *s, const char *word, uint64_t number, uint64_t configuration);
+void server_answer_beat(struct server *s, const char *word, uint64_t number, uint64_t configuration,
+                        int64_t extension_us);
 /* Asks the server now for everything that the health checks read. */
 void server_probe(struct server *s);
 static inline bool server_is_probing(const struct server *s) {

@@ -7,10 +7,10 @@
  *
  * A heartbeat is `BEAT <seq> <role> <epoch> <version> <offset> <turn-ms> <state> <run> <promised>
  * <linked> <move support> <pins> <zones>`; earlier releases neither send nor read the last words. The replies
- * are `RENEWED <seq> <configuration>`, `SEEN <seq>` and `REFUSED <epoch>`. A primary gets a reply to every
- * heartbeat, a replica only to some. The send times of the last 32 heartbeats are kept, because a renewal
- * counts from when its heartbeat was sent. `SEEN <seq> 1` says that the server's record is out of date.
- * `PROMISED <generation>` tells each sentinel, once, of a rebuild of the register.
+ * are `RENEWED <seq> <configuration> [<extension in us>]`, `SEEN <seq>` and `REFUSED <epoch>`. A primary gets
+ * a reply to every heartbeat, a replica only to some. The send times of the last 32 heartbeats are kept,
+ * because a renewal counts from when its heartbeat was sent. `SEEN <seq> 1` says that the server's record is
+ * out of date. `PROMISED <generation>` tells each sentinel, once, of a rebuild of the register.
  *
  * A renewal counts only if the record lists the sentinel, and both know the same sentinel configuration. A
  * simulated server has no threads, so there this code runs in the server's own loop. */
@@ -42,9 +42,11 @@ struct sentinel {
     char id[RECORD_ID_LEN + 1];
     uint64_t seq;
     int64_t sent_us[BEATS_KEPT];
-    int64_t heard_us;       /* when it last sent anything */
-    int64_t unanswered_us;  /* send time of the oldest unanswered heartbeat as a primary; 0: none */
-    int64_t renewed_us;     /* send time of the last heartbeat that it answered with RENEWED */
+    int64_t heard_us;      /* when it last sent anything */
+    int64_t unanswered_us; /* send time of the oldest unanswered heartbeat as a primary; 0: none */
+    int64_t
+        renewed_us; /* send time of the last heartbeat that it answered with RENEWED, plus the extension */
+    int64_t extension_us;   /* of its last renewal */
     bool replied, confirms; /* it has replied at all; a reply has found the record up to date */
     struct generation told; /* the last PROMISED that it was sent */
     struct resp_parser parser;
@@ -144,7 +146,7 @@ static void send_command(struct sentinel *s, const char *const *words, int count
 /* Whether to skip this heartbeat. A primary that receives no replies soon loses its lease. If only the
  * replies are lost, its heartbeats would keep the sentinels from replacing it, so it sends few of them. */
 static bool is_throttled(const struct sentinel *s, int64_t now_us) {
-    return s->unanswered_us && now_us - s->unanswered_us >= LEASE_US - BEAT_US &&
+    return s->unanswered_us && now_us - s->unanswered_us >= LEASE_US + s->extension_us - BEAT_US &&
            now_us - s->sent_us[s->seq % BEATS_KEPT] < THROTTLED_US;
 }
 
@@ -232,7 +234,7 @@ static bool parse_number(const struct resp_command *command, unsigned at, uint64
 
 static bool handle_reply(struct sentinel *s, const struct resp_command *command) {
     struct slice word = command->argv[0];
-    uint64_t number, configuration;
+    uint64_t number, configuration, extension_us = 0;
     if (!parse_number(command, 1, &number)) return false;
     s->replied = true;
     if (slice_is(word, "seen") && command->argc == 2) s->confirms = true;
@@ -241,7 +243,9 @@ static bool handle_reply(struct sentinel *s, const struct resp_command *command)
     if (number > s->seq || s->seq - number >= BEATS_KEPT) return number <= s->seq; /* too late to count */
     if (!lease_counts(configuration, s->heartbeat->voters.configuration)) return true;
     s->confirms = true;
-    int64_t asked_us = s->sent_us[number % BEATS_KEPT];
+    if (command->argc > 3 && !parse_number(command, 3, &extension_us)) return false;
+    s->extension_us = extension_us < LEASE_EXTENSION_MAX_US ? (int64_t)extension_us : LEASE_EXTENSION_MAX_US;
+    int64_t asked_us = s->sent_us[number % BEATS_KEPT] + s->extension_us;
     if (asked_us > s->renewed_us) s->renewed_us = asked_us;
     update_lease(s->heartbeat);
     return true;

@@ -1,6 +1,6 @@
 /* Lease arithmetic. A renewal counts from when the primary sent its request, not from when the reply
  * arrived. A sentinel or replica stops renewing before it fences the primary, so the lease always ends
- * within LEASE_US of the fence, however late a reply is delivered. */
+ * within LEASE_US and the extension that the fence reports, however late a reply is delivered. */
 #include "server/guard/lease.h"
 
 bool lease_counts(uint64_t told, uint64_t known) {

@@ -223,6 +223,14 @@ function serverRow(data, index, server, isFirst) {
     element('td', 'server', role, ' ', server.address, ' ', server.zone && element('span', 'muted', server.zone + ' '), condition), ...figures);
 }
 
+function siteBadge(site) {
+  const facts = [site.standby && 'standby', `${site.servers_up} of ${plural(site.servers, 'server')} up`,
+    site.round_trip_ms && `round trip ${site.round_trip_ms} ms`,
+    site.lag_ms === null ? 'lag not known' : `lag ${(site.lag_ms / 1000).toFixed(1)} s, ${bytes(site.lag_bytes)}`];
+  const state = site.servers_up === site.servers ? 'good' : site.servers_up ? 'warn' : 'bad';
+  return element('span', 'badge ' + state, `${site.name}: ${facts.filter(fact => fact).join(' · ')}`);
+}
+
 function drawServers(data) {
   const isDeployment = data.kind === 'sentinel';
   const keys = data.shards.map(shard => shard.servers[0].keys);
@@ -238,6 +246,7 @@ function drawServers(data) {
   fill(byId('sentinels'), data.sentinels.length && element('span', 'muted', 'Sentinels'), ...data.sentinels.map(({address, zone, state}) =>
     element('span', {up: 'badge good', down: 'badge bad', unknown: 'badge'}[state], address, zone && ` (${zone})`,
       state === 'down' && ' does not answer')));
+  fill(byId('sites'), data.sites.length && element('span', 'muted', 'Sites'), ...data.sites.map(siteBadge));
 }
 
 // --- lists ---
