@@ -6,6 +6,7 @@
 #include "common/base/mem.h"
 #include "common/metrics/info_text.h"
 #include "common/record/refusals.h"
+#include "common/record/standby.h"
 #include "common/view/printable.h"
 #include <math.h>
 #include <stdio.h>
@@ -300,8 +301,8 @@ static void describe_deployment(struct overview *o, const struct collector *c) {
     o->source = address_of(o, slice_of(p->address.host), p->address.port);
     for (unsigned i = 0, first = 0; i < r->group_count; first += r->groups[i++].member_count)
         add_shard(o, &r->groups[i], c->servers + first);
-    for (; o->sentinel_count < r->sentinel_count; o->sentinel_count++) {
-        const struct record_sentinel *s = &r->sentinels[o->sentinel_count];
+    for (; standby_any_sentinel(r, o->sentinel_count); o->sentinel_count++) {
+        const struct record_sentinel *s = standby_any_sentinel(r, o->sentinel_count);
         o->sentinels[o->sentinel_count].address = address_of(o, slice_of(s->host), s->port);
         o->sentinels[o->sentinel_count].zone = text_of(o, slice_of(s->zone));
         o->sentinels[o->sentinel_count].state = sentinel_state(poller_reply(p, QUERY_SENTINELS), s->id);

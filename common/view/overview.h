@@ -78,7 +78,7 @@ struct overview {
     struct {
         const char *address, *zone;
         const char *state; /* "up", "down" or "unknown" */
-    } sentinels[RECORD_SENTINELS_MAX];
+    } sentinels[2 * RECORD_SENTINELS_MAX];
     unsigned sentinel_count;
     struct site_statuses sites;
     struct plan_status plan;

@@ -6,6 +6,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/record/colocation_status.h"
+#include "common/record/standby.h"
 #include "common/record/zones.h"
 #include <stdio.h>
 
@@ -106,8 +107,9 @@ static bool fetch_sentinels(struct view *v, struct ctl_link *l) {
         if (reply == NULL) return false;
         v->sentinels_known = !resp_is_error(buf_slice(reply), "ERR");
     }
-    for (unsigned i = 0; v->sentinels_known && i < r->sentinel_count; i++) {
-        struct slice one = find_server(buf_slice(reply), r->sentinels[i].host, r->sentinels[i].port);
+    for (unsigned i = 0; v->sentinels_known && standby_any_sentinel(r, i); i++) {
+        const struct record_sentinel *s = standby_any_sentinel(r, i);
+        struct slice one = find_server(buf_slice(reply), s->host, s->port);
         v->sentinel_down[i] = one.ptr && is_down(one); /* a sentinel does not list itself */
     }
     return true;
@@ -118,7 +120,8 @@ bool view_observe(struct view *v, struct ctl_link *l) {
     for (unsigned i = 0; i < v->record.group_count; i++)
         members += v->record.groups[i].member_count;
     v->members = mem_zalloc((members + 1) * sizeof(*v->members));
-    v->sentinel_down = mem_zalloc((v->record.sentinel_count + 1) * sizeof(*v->sentinel_down));
+    v->sentinel_down = mem_zalloc((v->record.sentinel_count + v->record.standby_sentinel_count + 1) *
+                                  sizeof(*v->sentinel_down));
     for (unsigned i = 0; i < v->record.group_count; i++) {
         if (!fetch_members(l, &v->record.groups[i], v->members + at_member)) return false;
         at_member += v->record.groups[i].member_count;
@@ -283,9 +286,10 @@ void view_print(const struct view *v, struct buf *out) {
         buf_append_str(out, "slots that are used together: none so far\n");
     colocation_status_print(r, out);
     buf_printf(out, "sentinels:\n");
-    for (unsigned i = 0; i < r->sentinel_count; i++) {
-        buf_printf(out, "  %s:%u", r->sentinels[i].host, r->sentinels[i].port);
-        print_location(r->sentinels[i].site, r->sentinels[i].zone, out);
+    for (unsigned i = 0; standby_any_sentinel(r, i); i++) {
+        const struct record_sentinel *s = standby_any_sentinel(r, i);
+        buf_printf(out, "  %s:%u", s->host, s->port);
+        print_location(s->site, s->zone, out);
         buf_append_str(out, v->sentinel_down[i] ? "  does not answer\n" : "\n");
     }
     site_statuses_print(&v->sites, out);
@@ -376,13 +380,14 @@ static void write_colocation(struct json *j, const struct record *r) {
 static void write_sentinels(struct json *j, const struct view *v) {
     const struct record *r = &v->record;
     json_open(j, "sentinels", '[');
-    for (unsigned i = 0; i < r->sentinel_count; i++) {
+    for (unsigned i = 0; standby_any_sentinel(r, i); i++) {
+        const struct record_sentinel *s = standby_any_sentinel(r, i);
         json_open(j, NULL, '{');
-        json_string(j, "id", r->sentinels[i].id);
-        json_string(j, "host", r->sentinels[i].host);
-        json_int(j, "port", r->sentinels[i].port);
-        json_string(j, "zone", r->sentinels[i].zone);
-        json_string(j, "site", r->sentinels[i].site);
+        json_string(j, "id", s->id);
+        json_string(j, "host", s->host);
+        json_int(j, "port", s->port);
+        json_string(j, "zone", s->zone);
+        json_string(j, "site", s->site);
         write_answers(j, v->sentinels_known, v->sentinel_down[i]);
         json_close(j, '}');
     }

@@ -21,7 +21,7 @@ struct view {
     struct record record;
     struct buf text;             /* the record as text */
     struct member_view *members; /* owned; members of all groups, in the record's order */
-    bool *sentinel_down;         /* owned; in the record's order */
+    bool *sentinel_down;         /* owned; in the order of standby_any_sentinel */
     bool sentinels_known;        /* the sentinel has described the others */
     struct findings findings;
     struct plan_status plan;

@@ -5,7 +5,21 @@
  *
  * zones.c tries the loss of each site. */
 #include "sentinel/control/sites.h"
+#include "common/metrics/info_text.h"
 #include "sentinel/health/health.h"
+
+#define LAG_PROBLEM_MS 30000
+
+static void check_lag(const struct health *h, struct findings *out) {
+    struct site_statuses sites;
+    controller_site_statuses(h->controller, &sites);
+    for (const struct site_status *site = sites.all; site < sites.all + sites.count; site++) {
+        if (site->lag_ms < LAG_PROBLEM_MS) continue;
+        findings_add(out, FINDING_PROBLEM, NULL, "The site %s is more than %d seconds behind.", site->name,
+                     LAG_PROBLEM_MS / 1000);
+        findings_fix(out, "Check its servers, and whether its link can carry the writes.");
+    }
+}
 
 static void report_missing_site(const char *group, const char *host, uint16_t port, struct findings *out) {
     findings_add(out, FINDING_PLACEMENT, group,
@@ -17,6 +31,7 @@ void check_sites(const struct health *h, struct findings *out) {
     const struct record *r = h->record;
     struct site_list sites = sites_list(r);
     if (sites.count < 2) return;
+    check_lag(h, out);
     if (sites.overflows) {
         findings_add(out, FINDING_PLACEMENT, NULL,
                      "There are more than %d sites, and the others are neither measured nor checked.",
@@ -61,13 +76,14 @@ static bool check_copies_at_home(const struct health *h, const struct record_gro
                          "Correct its option 'site', or run 'torc-ctl remove %s %s:%u' and delete its data.",
                          g->name, m->host, m->port);
         }
-        for (unsigned i = 0; answers && i < s->info.replica_count; i++) {
-            const struct host_port *at = &s->info.replicas[i];
-            if (is_member_at(h, g, at)) continue;
+        int64_t strangers = answers ? info_text_number(server_info_field(&s->info, "connected_slaves")) : 0;
+        for (unsigned i = 0; answers && i < s->info.replica_count; i++)
+            strangers -= is_member_at(h, g, &s->info.replicas[i]);
+        if (strangers > 0) {
             findings_add(out, FINDING_PROBLEM, g->name,
-                         "The keys of %s must stay in %s, but %s:%u copies them, and is no member.", g->name,
-                         g->home.site, at->host, at->port);
-            findings_fix(out, "Stop that replica, and delete its data.");
+                         "The keys of %s must stay in %s, but %s:%u has a replica that is no member.",
+                         g->name, g->home.site, m->host, m->port);
+            findings_fix(out, "'INFO replication' there names it. Stop it, and delete its data.");
         }
     }
     return all_answer && out->count == before;

@@ -6,7 +6,7 @@
  * nearby replica. Processes that are down are left to the other checks. The standby site takes no part in
  * failovers, so it is left out. */
 #include "common/record/zones.h"
-#include "common/record/sites.h"
+#include "common/record/standby.h"
 #include "sentinel/health/health.h"
 #include <limits.h>
 
@@ -59,6 +59,7 @@ static unsigned sentinels_needed(const struct record *r) {
     int64_t needed = r->sentinel_count / 2 + 1;
     for (const struct record_group *g = r->groups; g < r->groups + r->group_count; g++)
         if (record_setting_number(g, "quorum", 0) > needed) needed = record_setting_number(g, "quorum", 0);
+    needed = standby_limit_quorum(r, needed);
     return needed < UINT_MAX ? (unsigned)needed : UINT_MAX;
 }
 

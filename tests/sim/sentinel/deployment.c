@@ -5,6 +5,7 @@
 #include "tests/sim/sentinel/deployment.h"
 #include "common/base/mem.h"
 #include "common/record/lease.h"
+#include "sentinel/control/sites.h"
 #include "sentinel/record/changes.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -66,8 +67,14 @@ static struct event *post(struct deployment *d, int64_t delay_us, unsigned from,
     return e;
 }
 
+static const char *site_of(const struct deployment *d, unsigned node) {
+    static const char *const names[SENTINELS_MAX] = {"s0", "s1", "s2", "s3", "s4"};
+    return names[node < d->sentinel_count ? node : node - d->sentinel_count];
+}
+
 static struct event *send(struct deployment *d, unsigned from, unsigned to, run_fn *run) {
     int64_t delay_us = 100 + (int64_t)rng_below(&d->rng, rng_below(&d->rng, 50) ? 500 : 20000);
+    if (site_of(d, from) != site_of(d, to)) delay_us += d->round_trip_us / 2;
     return post(d, delay_us, from, to, run);
 }
 
@@ -399,7 +406,10 @@ static void take_beat(struct deployment *d, struct event *e) {
     struct event *reply = send(d, e->to, e->from, take_answer);
     reply->n[0] = a.kind == ANSWER_RENEWED ? RENEWED : SEEN;
     reply->n[1] = a.number;
-    reply->n[2] = e->n[4];
+    reply->n[2] = e->n[4] + (uint64_t)a.extension_us;
+    if (d->round_trip_us)
+        controller_member_location(d->sentinels[e->to].controller, id_at(d, e->to, e->from), SLICE(""),
+                                   slice_of(site_of(d, e->from)));
 }
 
 static void server_turn(struct deployment *d, struct event *e) {
@@ -510,6 +520,11 @@ static void sentinel_turn(struct deployment *d, struct event *e) {
             controller_join(s->controller, "10.0.1.0", (uint16_t)(26000 + other), d->now_us);
     }
     controller_tick(s->controller, d->now_us);
+    if (d->round_trip_us == 0) return;
+    controller_set_location(s->controller, SLICE(""), slice_of(site_of(d, e->to)));
+    controller_probe_tick(s->controller, 0, d->now_us);
+    controller_zones_tick(s->controller, d->now_us);
+    controller_sites_tick(s->controller, d->now_us);
 }
 
 /* --- the deployment --- */

@@ -76,11 +76,13 @@ struct deployment {
     struct sentinel sentinels[SENTINELS_MAX];
     struct server servers[SERVERS_MAX];
     bool cut[NODES_MAX][NODES_MAX]; /* indexed by sender, then receiver */
-    bool wipes;                     /* a restarting node may lose its disk */
-    bool quorum;                    /* set the group's quorum to 1 */
-    bool synced;                    /* servers lose nothing in a crash */
-    unsigned promised;              /* replicas that the servers' own configuration asks for */
-    bool expects_no_loss; /* check for lost writes even with acks 0, because all failovers are planned */
+    int64_t round_trip_us; /* unless 0, sentinel i and server i are in the site "s<i>", this far from the
+                              others */
+    bool wipes;            /* a restarting node may lose its disk */
+    bool quorum;           /* set the group's quorum to 1 */
+    bool synced;           /* servers lose nothing in a crash */
+    unsigned promised;     /* replicas that the servers' own configuration asks for */
+    bool expects_no_loss;  /* check for lost writes even with acks 0, because all failovers are planned */
     uint64_t answered_epoch;
     uint32_t next_value;
     bool answered[ENTRIES_MAX];  /* the values that were acknowledged */

@@ -1,0 +1,81 @@
+"""Homes of groups and pins. tests/sim/sentinel/sites_test.c has the timing of a return."""
+import statistics
+import time
+
+from lib import Counters, wait_until
+from lib.scaling import CLUSTER_MODE
+
+PROOF = "The keys of eu:* are stored only in eu"
+
+
+def assert_refused(deployment, text, *words):
+    result = deployment.ctl("--yes", *words)
+    assert result.status == 1 and text in result.output, result
+
+
+def wait_for_check(deployment, status, text):
+    def agrees():
+        result = deployment.ctl("check")
+        return result.status == status and text in result.output and result.output
+
+    return wait_until(agrees, "check exits with %d and says '%s'" % (status, text))
+
+
+def test_a_primary_returns_after_maintenance(sites):
+    deployment = sites.deployment({"shop": "us eu asia"}, "eu us asia", tolerant=True).start()
+    assert_refused(deployment, "has no server in the site mars", "home", "shop", "mars")
+    assert_refused(deployment, "is in the site", "home", "shop", "eu", "--only")
+    with Counters(deployment, count=2, pause_s=0.02) as counters:
+        assert "its primary is there" in deployment.order("home", "shop", "eu")
+        at_home = deployment.primary("shop")
+        deployment.hand_over("shop")
+        wait_for_check(deployment, 0, "is not in its home eu: it was handed over on request")
+        at_home.restart()
+        wait_until(lambda: deployment.primary("shop") is at_home, "the primary is back")
+        counters.wait_for_progress()
+    counters.assert_undisturbed()
+
+
+def test_pinned_keys_stay_at_home(sites):
+    deployment = sites.deployment({"world": "us asia eu", "europe": "eu"}, "eu us asia", proxies="eu us", tolerant=True).start()
+    near, far = (sites.sandbox.server(*CLUSTER_MODE, "--site", site, machine=sites.add_machine(site)) for site in ("eu", "us"))
+    client = deployment.proxies["eu"].client()
+    keys = {"eu:%d" % i: i for i in range(50)}
+    client.mset(keys)
+    deployment.order("move", "world", "--slot-of", "eu:")
+    assert_refused(deployment, "no shard with that home", "home", "--pin", "eu:*", "eu")
+    deployment.order("home", "europe", "eu", "--only")
+    deployment.order("add", "europe", near.address)
+    deployment.order("home", "--pin", "eu:*", "eu", "--only")
+    wait_for_check(deployment, 0, PROOF)
+
+    for words in (["move", "world", "--slot-of", "eu:1"], ["slots", "world", "0-16383", "--force"], ["remove-shard", "europe"],
+                  ["home", "europe", "--none"], ["home", "europe", "eu"], ["add", "europe", far.address]):
+        assert_refused(deployment, "must stay", *words)
+    assert_refused(deployment, "it has a home", "unpin", "eu:*")
+    assert_refused(deployment, "out of eu", "pin", "--db", 2)
+    deployment.order("rebalance", "--weights", "europe=0")
+    assert deployment.record().slots["europe"].isdigit()
+    assert deployment.proxies["us"].client().mget(keys) == [b"%d" % i for i in keys.values()]
+    assert not deployment.primary("world").client().keys("eu:*")
+
+    sites.shape(round_trip_ms=200)
+    deployment.order("acks", "europe", 1)
+    times_s = []
+    for i in range(300):
+        began_s = time.perf_counter()
+        client.set("eu:1", i)
+        times_s.append(time.perf_counter() - began_s)
+    print("a write at home takes %.2f ms at the median" % (1000 * statistics.median(times_s)))
+    assert statistics.median(times_s) < 0.05  # it crosses no link; a busy machine allows no tighter bound
+    sites.shape(round_trip_ms=0)
+
+    near.run("CONFIG", "SET", "site", "us")
+    assert PROOF not in wait_for_check(deployment, 1, "its member %s is not in that site" % near.address)
+    near.run("CONFIG", "SET", "site", "eu")
+    wait_for_check(deployment, 0, PROOF)
+    stranger = deployment.primary("europe").client().connection_pool.make_connection()
+    stranger.send_command("PSYNC", "?", -1)
+    wait_until(lambda: deployment.primary("europe").info("replication")["connected_slaves"] == 2, "it replicates")
+    assert PROOF not in wait_for_check(deployment, 1, "has a replica that is no member")
+    stranger.disconnect()
