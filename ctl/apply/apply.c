@@ -32,6 +32,7 @@ static bool compare(struct apply *a) {
     if (!fetch_record(a)) return false;
     processes_survey(a);
     members_compare(a);
+    sites_compare(a);
     passwords_compare(a);
     return options_compare(a);
 }

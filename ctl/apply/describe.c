@@ -4,6 +4,8 @@
 #include "common/base/mem.h"
 #include "common/conf/conf.h"
 #include "common/conf/conf_words.h"
+#include "common/record/standby.h"
+#include "common/record/zones.h"
 #include "ctl/apply/program.h"
 #include "ctl/core/view.h"
 #include <stdio.h>
@@ -12,7 +14,7 @@
 
 struct host {
     char name[RECORD_HOST_MAX + 1];
-    const char *zone; /* borrowed; "": none */
+    const char *zone, *site; /* borrowed; "": none */
     bool runs[PROCESS_KINDS];
     struct buf ports;
 };
@@ -39,19 +41,20 @@ static void append_quoted(struct buf *out, const char *text) {
 /* --- machines and sizes --- */
 
 static void add_process(struct description *d, enum process_kind kind, const char *name, uint16_t port,
-                        const char *zone) {
+                        const char *zone, const char *site) {
     char address[ADDRESS_MAX];
     unsigned at = 0;
     while (at < d->host_count && strcmp(d->hosts[at].name, name) != 0)
         at++;
     if (at == d->host_count) {
         d->hosts = mem_realloc(d->hosts, ++d->host_count * sizeof(*d->hosts));
-        d->hosts[at] = (struct host){.zone = ""};
+        d->hosts[at] = (struct host){.zone = "", .site = ""};
         snprintf(d->hosts[at].name, sizeof(d->hosts[at].name), "%s", name);
     }
     struct host *host = &d->hosts[at];
     host->runs[kind] = true;
     if (zone[0]) host->zone = zone;
+    if (site[0]) host->site = site;
     buf_printf(&host->ports, "%s%u", host->ports.len ? ", " : "", port);
     snprintf(address, sizeof(address), strchr(name, ':') ? "[%s]:%u" : "%s:%u", name, port);
     texts_add(&d->addresses[kind], slice_of(address), 0);
@@ -63,29 +66,33 @@ static bool list_processes(struct description *d, const char *proxies) {
     uint16_t port;
     for (const struct record_group *g = r->groups; g < r->groups + r->group_count; g++)
         for (const struct record_member *m = g->members; m < g->members + g->member_count; m++)
-            add_process(d, PROCESS_SERVER, m->host, m->port, m->zone);
-    for (const struct record_sentinel *s = r->sentinels; s < r->sentinels + r->sentinel_count; s++)
-        add_process(d, PROCESS_SENTINEL, s->host, s->port, s->zone);
+            add_process(d, PROCESS_SERVER, m->host, m->port, m->zone, m->site);
+    const struct record_sentinel *s;
+    for (unsigned i = 0; (s = standby_any_sentinel(r, i)); i++)
+        add_process(d, PROCESS_SENTINEL, s->host, s->port, s->zone, s->site);
     while (proxies && ctl_next_item(&proxies, address, sizeof(address))) {
         if (!slot_map_parse_address(slice_of(address), host, &port))
             return ctl_error(d->c, "'%s' is not host:port", address);
         if (d->proxy_port && port != d->proxy_port)
             return ctl_error(d->c, "the proxies of a deployment file have one port; name only those that do");
         d->proxy_port = port;
-        add_process(d, PROCESS_PROXY, host, port, "");
+        add_process(d, PROCESS_PROXY, host, port, "", "");
     }
     return true;
 }
 
 static void print_machines(struct description *d) {
-    bool has_zones = true;
-    for (unsigned i = 0; i < d->host_count; i++)
+    bool has_zones = true, zones_are_sites = true;
+    for (unsigned i = 0; i < d->host_count; i++) {
         has_zones &= d->hosts[i].zone[0] != '\0';
+        zones_are_sites &= strcmp(d->hosts[i].zone, d->hosts[i].site) == 0;
+    }
     buf_append_str(&d->out, "machines:\n");
     for (struct host *host = d->hosts; host < d->hosts + d->host_count; host++) {
         buf_append_str(&d->out, "  - {host: ");
         append_quoted(&d->out, host->name);
-        if (has_zones) buf_printf(&d->out, ", zone: '%s'", host->zone);
+        if (host->site[0]) buf_printf(&d->out, ", site: '%s'", host->site);
+        if (has_zones && !zones_are_sites) buf_printf(&d->out, ", zone: '%s'", host->zone);
         const char *separator = ", run: [";
         for (enum process_kind kind = 0; kind < PROCESS_KINDS; kind++) {
             if (!host->runs[kind]) continue;
@@ -96,23 +103,49 @@ static void print_machines(struct description *d) {
     }
 }
 
+static void print_homes(const struct record *r, struct buf *out) {
+    struct site_list sites = sites_list(r);
+    const char *heading = "homes:\n";
+    for (unsigned i = 0; i < sites.count; i++) {
+        unsigned shards = 0, only = 0;
+        for (const struct record_group *g = r->groups; g < r->groups + r->group_count; g++) {
+            if (strcmp(g->home.site, sites.names[i]) != 0) continue;
+            shards++;
+            only += g->home.only;
+        }
+        if (shards == 0) continue;
+        buf_printf(out, "%s  - {site: '%s', shards: %u, only: %s, pins: [", heading, sites.names[i], shards,
+                   only ? "yes" : "no");
+        heading = "";
+        for (unsigned k = 0, count = 0; k < r->pin_home_count; k++) {
+            if (strcmp(r->pin_homes[k].home.site, sites.names[i]) != 0) continue;
+            if (count++) buf_append_str(out, ", ");
+            append_quoted(out, r->pin_homes[k].pin.name);
+        }
+        buf_append_str(out, "]}\n");
+    }
+}
+
 static void print_sizes(struct description *d) {
     const struct record *r = &d->view.record;
     unsigned members = 0, acks = 0;
     int64_t down_after_ms = record_setting_number(r->groups, "down-after-milliseconds", 0);
-    bool other_zone = false, is_uniform = true;
+    enum acks_from from = ACKS_ANYWHERE;
+    bool is_uniform = true;
     for (const struct record_group *g = r->groups; g < r->groups + r->group_count; g++) {
         if (g->member_count > members) members = g->member_count;
         if (record_acks(g) > acks) acks = record_acks(g);
         if (record_setting_number(g, "down-after-milliseconds", 0) != down_after_ms) down_after_ms = 0;
-        other_zone |= g->other_zone;
+        if (record_acks_from(g) > from) from = record_acks_from(g);
         is_uniform &= g->member_count == r->groups->member_count && record_acks(g) == record_acks(r->groups);
     }
     if (!is_uniform)
         buf_append_str(&d->out, "# The shards differ in replicas or acks. These are the highest numbers.\n");
     buf_printf(&d->out, "shards: %u\nreplicas: %u\nsentinels: %u\nacks: %u\n", r->group_count, members - 1,
                r->sentinel_count, acks);
-    if (other_zone) buf_append_str(&d->out, "acks-zone: other\n");
+    if (from != ACKS_ANYWHERE) buf_printf(&d->out, "acks-zone: %s\n", zones_demand_name(from));
+    if (r->standby[0]) buf_printf(&d->out, "standby: '%s'\n", r->standby);
+    print_homes(r, &d->out);
     if (down_after_ms) buf_printf(&d->out, "down-after-milliseconds: %lld\n", (long long)down_after_ms);
     buf_printf(&d->out, "ports: {sentinel: %u", r->sentinels->port);
     if (d->proxy_port) buf_printf(&d->out, ", proxy: %u", d->proxy_port);

@@ -1,6 +1,7 @@
 /* Compares the record with the layout: shards, replicas, sentinels, and the settings of groups. The steps
  * are commands that an operator could type. */
 #include "common/metrics/info_text.h"
+#include "common/record/zones.h"
 #include "ctl/apply/plan.h"
 #include "ctl/core/differences.h"
 #include <stdio.h>
@@ -176,31 +177,32 @@ static void plan_setting(struct apply *a, const struct record_group *g, const ch
     words_add(&step->words, "SENTINEL", "SET", g->name, name, number_text(value, text), NULL);
 }
 
-static void compare_acks(struct apply *a, const struct record_group *g) {
+static void compare_acks(struct apply *a, const struct record_group *g, enum acks_from from) {
     const struct deployment *d = a->d;
-    bool other_zone = d->acks_other_zone && d->acks, has_other_zone = g->other_zone;
-    if (g->acks == d->acks && g->coming == 0 && has_other_zone == other_zone) return;
+    enum acks_from present = record_acks_from(g);
+    if (g->acks == d->acks && g->coming == 0 && present == from) return;
     char number[NUMBER_MAX];
-    bool lowers = d->acks < record_acks(g), weakens = lowers || (has_other_zone && !other_zone);
-    other_zone &=
-        has_other_zone || !weakens; /* the zones may not be set yet, so a later round demands them */
+    bool weakens = d->acks < record_acks(g) || from < present;
+    if (weakens && from > present)
+        from = present; /* the zones may not be set yet, so a later round demands them */
     struct step *step = plan_add(a, weakens ? STAGE_LOWER_ACKS : STAGE_RAISE_ACKS, step_run_command,
                                  "Let writes to %s wait for %u of its replicas%s.", g->name, d->acks,
-                                 other_zone       ? " in other zones"
-                                 : has_other_zone ? " in any zone"
-                                                  : "");
-    words_add(&step->words, "acks", g->name, number_text(d->acks, number), other_zone ? "--other-zone" : NULL,
-              NULL);
+                                 from == ACKS_OTHER_SITE    ? " in other sites"
+                                 : from == ACKS_OTHER_ZONE  ? " in other zones"
+                                 : present != ACKS_ANYWHERE ? " in any zone"
+                                                            : "");
+    words_add(&step->words, "acks", g->name, number_text(d->acks, number), zones_demand_flag(from), NULL);
     step->shrinks = weakens;
 }
 
-static void compare_settings(struct apply *a, const struct record_group *g) {
+static void compare_settings(struct apply *a, const struct record_group *g,
+                             const struct layout_group *wanted) {
     unsigned majority = a->d->sentinels / 2 + 1;
     if (a->d->down_after_ms && record_setting_number(g, "down-after-milliseconds", 0) != a->d->down_after_ms)
         plan_setting(a, g, "down-after-milliseconds", a->d->down_after_ms);
     if (a->view.record.sentinel_count > a->d->sentinels && record_setting_number(g, "quorum", 0) > majority)
         plan_setting(a, g, "quorum", majority);
-    compare_acks(a, g);
+    compare_acks(a, g, deployment_acks_from(a->d, &wanted->home));
 }
 
 /* --- shards --- */
@@ -227,6 +229,7 @@ static void plan_new_shard(struct apply *a, unsigned group) {
         plan_add(a, STAGE_SHARDS, step_run_command,
                  "Add the shard %s of %s, and move its share of the keys to it.", name, members.ptr);
     words_add(&step->words, "add-shard", buf_cstr(&word), "--acks", number_text(a->d->acks, acks), NULL);
+    if (a->layout.groups[group].home.only) words_add(&step->words, "--any-zone", NULL);
     a->adds_shards = true;
     buf_deinit(&members);
     buf_deinit(&word);
@@ -238,7 +241,7 @@ static void compare_groups(struct apply *a) {
         const struct layout_group *wanted = &a->layout.groups[i];
         const struct record_group *g = record_group(r, slice_of(wanted->name));
         if (g) compare_replicas(a, i, g);
-        if (g && wanted->state != LAYOUT_LEAVES) compare_settings(a, g);
+        if (g && wanted->state != LAYOUT_LEAVES) compare_settings(a, g, wanted);
         bool lacks_slots = g && g->slots == 0 && r->owner && !record_is_moving(r, g->name);
         if (wanted->state != LAYOUT_LEAVES && (g == NULL || lacks_slots)) plan_new_shard(a, i);
         if (wanted->state != LAYOUT_LEAVES || g == NULL) continue;
@@ -309,7 +312,9 @@ static bool forget_sentinel(struct apply *a, const struct step *step) {
     for (int tries = 0; tries < CTL_TRIES_MAX; tries++, ctl_sleep(l, CTL_POLL_MS)) {
         bool is_settled = true;
         LAYOUT_FOR(p, &a->layout) {
-            if (p->kind != PROCESS_SENTINEL || p->state == LAYOUT_LEAVES) continue;
+            if (p->kind != PROCESS_SENTINEL || p->state == LAYOUT_LEAVES ||
+                deployment_is_in_site(&a->d->machines[p->machine], a->view.record.standby))
+                continue;
             struct view v = {0};
             is_settled = is_settled && apply_reach(a, p) && view_fetch(&v, &a->link) &&
                          !process_is_recorded(a, &v.record, step->process, NULL) &&

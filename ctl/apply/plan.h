@@ -22,6 +22,7 @@ enum stage {
     STAGE_MIGRATION,     /* one that is running already */
     STAGE_NEW_PASSWORDS, /* a new process may know only these */
     STAGE_LOWER_ACKS,
+    STAGE_REMOVE_HOMES,
     STAGE_JOIN,
     STAGE_DROP_SILENT, /* the next two stages need every member */
     STAGE_SHARED_OPTIONS,
@@ -30,6 +31,7 @@ enum stage {
     STAGE_SHARDS,
     STAGE_LEAVE,
     STAGE_LESS_MEMORY, /* once keys have moved to new shards */
+    STAGE_SITES,
     STAGE_RAISE_ACKS,
     STAGE_OLD_PASSWORDS,
     STAGE_REWRITE,
@@ -128,6 +130,7 @@ bool process_fail(struct apply *a, const struct layout_process *p, const char *w
 void members_compare(struct apply *a);
 /* Waits until the members that stay work, in one group or with NULL in all. Returns false after ctl_error. */
 bool members_await(struct apply *a, const char *group);
+void sites_compare(struct apply *a);
 void passwords_compare(struct apply *a);
 
 #endif

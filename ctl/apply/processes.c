@@ -1,6 +1,7 @@
 /* Talks to the processes of the layout, one at a time. While a password changes, each may accept another
  * line of the password file, so every connection tries them all. */
 #include "common/metrics/info_text.h"
+#include "common/record/standby.h"
 #include "ctl/apply/plan.h"
 
 #define HOW_TO_CHANGE                                                                                        \
@@ -73,8 +74,9 @@ bool process_is_recorded(const struct apply *a, const struct record *r, const st
     const char *found = NULL;
     for (unsigned i = 0; g && i < g->member_count; i++)
         if (is_at(a, p, g->members[i].host, g->members[i].port)) found = g->members[i].id;
-    for (unsigned i = 0; p->kind == PROCESS_SENTINEL && i < r->sentinel_count; i++)
-        if (is_at(a, p, r->sentinels[i].host, r->sentinels[i].port)) found = r->sentinels[i].id;
+    const struct record_sentinel *s;
+    for (unsigned i = 0; p->kind == PROCESS_SENTINEL && (s = standby_any_sentinel(r, i)); i++)
+        if (is_at(a, p, s->host, s->port)) found = s->id;
     if (id) *id = found;
     return found != NULL;
 }

@@ -19,6 +19,7 @@ static void choose_names(const struct apply *a, const struct layout_process *p, 
     if (p->kind == PROCESS_SERVER && (d->memory_bytes || d->memory_percent)) add_name(names, "maxmemory");
     if (p->kind != PROCESS_PROXY && (d->machines[p->machine].zone || !p->is_by_hand))
         add_name(names, "availability-zone");
+    if (d->machines[p->machine].site) add_name(names, "site");
     if (p->is_by_hand) return;
     add_name(names, "metrics-port");
     if (p->kind == PROCESS_SENTINEL) add_name(names, "view-port");

@@ -160,9 +160,10 @@ static bool differs_from_file(const struct up *u) {
     const struct record *r = &u->found.view.record;
     for (unsigned i = 0; i < r->group_count; i++)
         if (record_acks(&r->groups[i]) != u->c->deployment->acks ||
-            record_demands_other_zone(&r->groups[i]) != u->c->deployment->acks_other_zone)
+            record_acks_from(&r->groups[i]) != deployment_acks_from(u->c->deployment, &r->groups[i].home) ||
+            !sites_same_home(&r->groups[i].home, &u->layout.groups[i].home))
             return true;
-    return layout_has_changes(&u->layout);
+    return layout_has_changes(&u->layout) || !r->standby[0] != !u->c->deployment->standby;
 }
 
 static void report(struct up *u) {

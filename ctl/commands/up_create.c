@@ -4,6 +4,7 @@
 #include "ctl/commands/up_create.h"
 #include "common/base/mem.h"
 #include "common/record/applied.h"
+#include "common/record/zones.h"
 #include "ctl/commands/commands.h"
 #include "ctl/deployment/history.h"
 #include <stdio.h>
@@ -65,16 +66,43 @@ static bool create_groups(struct ctl *c, const struct layout *first) {
     return code == 0;
 }
 
+/* Runs a command with copies of up to four words, which end at the first NULL. */
+static bool run(struct ctl *c, ctl_command_fn *command, const char *const given[4]) {
+    char copies[4][RECORD_NAME_MAX + PIN_PREFIX_MAX], *words[4];
+    int count = 0;
+    for (; count < 4 && given[count]; count++) {
+        snprintf(copies[count], sizeof(copies[count]), "%s", given[count]);
+        words[count] = copies[count];
+    }
+    return command(c, count, words) == 0;
+}
+
 static bool set_up_group(struct ctl *c, struct layout_group group) {
     const struct deployment *d = c->deployment;
-    char number[16], other_zone[] = "--other-zone";
-    char *words[] = {group.name, number, other_zone};
+    char number[16];
     snprintf(number, sizeof(number), "%u", d->down_after_ms);
     if (d->down_after_ms && !ctl_is_ok(&c->link, ctl_command(&c->link, "SENTINEL", "SET", group.name,
                                                              "down-after-milliseconds", number, NULL)))
         return !ctl_fail(group.name, c->link.why);
     snprintf(number, sizeof(number), "%u", d->acks);
-    return d->acks == 0 || ctl_acks(c, d->acks_other_zone ? 3 : 2, words) == 0;
+    const char *demand = zones_demand_flag(deployment_acks_from(d, &group.home));
+    if (d->acks && !run(c, ctl_acks, (const char *[4]){group.name, number, demand})) return false;
+    return group.home.site[0] == '\0' ||
+           run(c, ctl_home,
+               (const char *[4]){group.name, group.home.site, group.home.only ? "--only" : NULL});
+}
+
+static bool set_up_sites(struct ctl *c) {
+    const struct deployment *d = c->deployment;
+    for (unsigned i = 0; i < d->home_count; i++) {
+        const struct deployment_home *h = &d->homes[i];
+        for (const struct pin *pin = h->pins.all; pin < h->pins.all + h->pins.count; pin++)
+            if (!run(c, ctl_home,
+                     (const char *[4]){"--pin", pin->name, h->home.site, h->home.only ? "--only" : NULL}))
+                return false;
+    }
+    return d->standby == NULL ||
+           (run(c, ctl_standby, (const char *[4]){d->standby}) && ctl_connect_sentinel(c));
 }
 
 /* The commands that it uses print their errors, and nothing else. */
@@ -94,8 +122,9 @@ static bool create(struct machine *m, const struct layout *first, bool has_group
     bool ok = has_groups ? ctl_connect_sentinel(c) : create_groups(c, first);
     for (unsigned i = 0; ok && i < first->group_count; i++)
         ok = set_up_group(c, first->groups[i]);
-    ok = ok && (history_store(c, &(struct history){0}, c->deployment, true) != HISTORY_FAILED ||
-                !ctl_fail("the sentinels cannot note the file", c->link.why));
+    ok = ok && set_up_sites(c) &&
+         (history_store(c, &(struct history){0}, c->deployment, true) != HISTORY_FAILED ||
+          !ctl_fail("the sentinels cannot note the file", c->link.why));
     c->is_quiet = false;
     c->json = json;
     c->sentinels = given;

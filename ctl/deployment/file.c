@@ -5,7 +5,7 @@
 #include "common/base/num.h"
 #include "common/conf/conf_posix.h"
 #include "common/io/io_stream.h"
-#include "common/record/record.h"
+#include "common/record/zones.h"
 #include <ctype.h>
 #include <pwd.h>
 #include <sys/stat.h>
@@ -183,12 +183,13 @@ static bool read_host(struct reader *r, const yaml_node_t *node, struct deployme
     return true;
 }
 
-static bool read_zone(struct reader *r, const yaml_node_t *node, struct deployment_machine *machine) {
+/* `what` is "zone" or "site". */
+static bool read_location(struct reader *r, const yaml_node_t *node, const char *what, char **out) {
     if (node == NULL) return true;
     if (!is_made_of(text_of(node), ALPHANUMERIC ".-_") || strlen(text_of(node)) > ZONE_MAX)
-        return fail(r, line_of(node), "a zone's name has up to %d letters, digits, '.', '-' and '_'",
+        return fail(r, line_of(node), "a %s's name has up to %d letters, digits, '.', '-' and '_'", what,
                     ZONE_MAX);
-    machine->zone = mem_strdup(text_of(node));
+    *out = mem_strdup(text_of(node));
     return true;
 }
 
@@ -214,8 +215,8 @@ static bool read_by_hand(struct reader *r, yaml_node_t *node, struct deployment_
 }
 
 static bool read_machine(struct reader *r, yaml_node_t *node, struct deployment_machine *machine) {
-    enum { HOST, ZONE, FOLDER, RUN, BY_HAND, KEYS };
-    static const char *const keys[KEYS + 1] = {"host", "zone", "folder", "run", "by-hand"};
+    enum { HOST, ZONE, FOLDER, RUN, BY_HAND, SITE, KEYS };
+    static const char *const keys[KEYS + 1] = {"host", "zone", "folder", "run", "by-hand", "site"};
     yaml_node_t *values[KEYS] = {0};
     machine->line = line_of(node);
     machine->folder = mem_strdup(r->d->folder);
@@ -224,7 +225,9 @@ static bool read_machine(struct reader *r, yaml_node_t *node, struct deployment_
     else if (!read_mapping(r, node, "a machine", keys, values))
         return false;
     if (values[HOST] == NULL) return fail(r, machine->line, "this machine has no 'host'");
-    return read_host(r, values[HOST], machine) && read_zone(r, values[ZONE], machine) &&
+    return read_host(r, values[HOST], machine) &&
+           read_location(r, values[ZONE], keys[ZONE], &machine->zone) &&
+           read_location(r, values[SITE], keys[SITE], &machine->site) &&
            read_path(r, values[FOLDER], keys[FOLDER], &machine->folder) &&
            read_kinds(r, values[RUN], machine) && read_by_hand(r, values[BY_HAND], machine);
 }
@@ -234,6 +237,29 @@ static unsigned count_running(const struct deployment *d, enum process_kind kind
     for (unsigned i = 0; i < d->machine_count; i++)
         count += d->machines[i].runs[kind];
     return count;
+}
+
+static unsigned count_sites(const struct deployment *d) {
+    unsigned count = 0;
+    for (unsigned i = 0; i < d->machine_count && d->machines[i].site; i++) {
+        unsigned first = 0;
+        while (!deployment_is_in_site(&d->machines[first], d->machines[i].site))
+            first++;
+        count += first == i;
+    }
+    return count;
+}
+
+/* Compares the machine that was read last with the earlier ones. */
+static bool check_site(struct reader *r, const struct deployment_machine *machine) {
+    if (!machine->site != !r->d->machines[0].site)
+        return fail(r, machine->line, "give every machine a site, or none");
+    for (const struct deployment_machine *m = r->d->machines; machine->site && m->zone && m < machine; m++)
+        if (strcmp(m->zone, machine->zone) == 0 && !deployment_is_in_site(m, machine->site))
+            return fail(r, machine->line, "the zone %s is in the site %s already; give this one another name",
+                        m->zone, m->site);
+    return count_sites(r->d) <= RECORD_SITES_MAX ||
+           fail(r, machine->line, "a deployment has at most %d sites", RECORD_SITES_MAX);
 }
 
 static bool read_machines(struct reader *r, yaml_node_t *node) {
@@ -248,6 +274,7 @@ static bool read_machines(struct reader *r, yaml_node_t *node) {
         if (!read_machine(r, item_at(r, node, i), machine)) return false;
         if (!machine->zone != !d->machines[0].zone)
             return fail(r, machine->line, "give every machine a zone, or none");
+        if (!check_site(r, machine)) return false;
         if (deployment_is_loopback(machine->host) != deployment_is_loopback(d->machines[0].host))
             return fail(r, machine->line, "a loopback address cannot be reached from the other machines");
     }
@@ -349,6 +376,7 @@ static const char *derived_from(enum process_kind kind, const char *name) {
         {" tls-cert-file tls-key-file tls-ca-cert-file tls-replication tls-cluster server-tls sentinel-tls ",
          "'tls'"},
         {" availability-zone ", "a machine's 'zone'"},
+        {" site ", "a machine's 'site'"},
         {" replicaof slaveof sentinels shard replica pool ", "the layout"},
         {" daemonize pidfile supervised sentinel-managed ", "'torc-ctl up'"},
     };
@@ -396,6 +424,119 @@ static bool read_options(struct reader *r, const yaml_node_t *node, const char *
     return true;
 }
 
+/* --- the standby, homes and regional keys --- */
+
+static bool site_runs(const struct deployment *d, const char *site, enum process_kind kind) {
+    for (unsigned i = 0; i < d->machine_count; i++)
+        if (d->machines[i].runs[kind] && deployment_is_in_site(&d->machines[i], site)) return true;
+    return false;
+}
+
+static bool read_standby(struct reader *r, const yaml_node_t *node) {
+    struct deployment *d = r->d;
+    if (node == NULL) return true;
+    if (!read_location(r, node, "site", &d->standby)) return false;
+    if (count_sites(d) != 2 || !site_runs(d, d->standby, PROCESS_SERVER))
+        return fail(r, line_of(node), "'standby' must name one of exactly two sites with servers");
+    for (const struct deployment_machine *m = d->machines; m < d->machines + d->machine_count; m++)
+        if (!site_runs(d, m->site, PROCESS_SERVER) || !site_runs(d, m->site, PROCESS_SENTINEL))
+            return fail(r, line_of(node), "with a standby, the site %s needs both servers and sentinels",
+                        m->site);
+    return true;
+}
+
+/* `all` collects the pins of every home. */
+static bool read_pins(struct reader *r, yaml_node_t *node, struct deployment_home *home, struct pins *all) {
+    struct buf why = {0};
+    bool ok = node == NULL || deployment_has_slots(r->d) ||
+              fail(r, line_of(node), "pins need 'cluster-enabled: yes'");
+    for (unsigned i = 0; ok && node && i < item_count(node); i++) {
+        const yaml_node_t *item = item_at(r, node, i);
+        struct pin pin;
+        ok = (pin_parse(&pin, slice_of(text_of(item) ? text_of(item) : ""), &why) &&
+              pins_add(all, &pin, &why) && pins_add(&home->pins, &pin, &why)) ||
+             fail(r, line_of(item), "%s", buf_cstr(&why));
+    }
+    buf_deinit(&why);
+    return ok;
+}
+
+static bool read_home(struct reader *r, const yaml_node_t *node, struct deployment_home *home,
+                      struct pins *all) {
+    enum { SITE, COUNT, PINS, ONLY, KEYS };
+    static const char *const keys[KEYS + 1] = {"site", "shards", "pins", "only"};
+    static const char *const truths[] = {"no", "yes", "false", "true", NULL};
+    yaml_node_t *values[KEYS] = {0};
+    if (!read_mapping(r, node, "a home", keys, values)) return false;
+    const char *site = values[SITE] ? text_of(values[SITE]) : NULL;
+    if (!site_runs(r->d, site, PROCESS_SERVER))
+        return fail(r, line_of(node), "a home needs a 'site' in which a machine runs servers");
+    for (const struct deployment_home *other = r->d->homes; other < home; other++)
+        if (strcmp(other->home.site, site) == 0)
+            return fail(r, line_of(node), "the home %s is listed twice", site);
+    int only = values[ONLY] ? index_in(truths, text_of(values[ONLY])) : 0;
+    if (only < 0) return fail(r, line_of(values[ONLY]), "'only' must be 'yes' or 'no'");
+    snprintf(home->home.site, sizeof(home->home.site), "%s", site);
+    home->home.only = only % 2;
+    home->shards = 1;
+    return read_number(r, values[COUNT], keys[COUNT], 1, DEPLOYMENT_SHARDS_MAX, &home->shards) &&
+           read_pins(r, values[PINS], home, all);
+}
+
+/* Two pins of different homes must not claim the same slot or the same keys. */
+static bool check_pins(struct reader *r, unsigned line, const struct deployment_home *home,
+                       const struct pins *all) {
+    for (const struct pin *own = home->pins.all; own < home->pins.all + home->pins.count; own++)
+        for (const struct pin *other = all->all; other < all->all + all->count; other++) {
+            bool takes_keys = home->home.only && own->db == PIN_NO_DB && other->db != PIN_NO_DB;
+            if (!pins_has(&home->pins, other) && (takes_keys || own->slot == other->slot))
+                return fail(r, line, "%s and %s cannot have different homes, because %s", own->name,
+                            other->name,
+                            takes_keys ? "a database's pin comes before prefixes" : "they share a slot");
+        }
+    return true;
+}
+
+static bool read_homes(struct reader *r, yaml_node_t *node) {
+    struct deployment *d = r->d;
+    struct pins all = {0};
+    unsigned shards = 0;
+    if (node == NULL) return true;
+    if (d->standby)
+        return fail(r, line_of(node),
+                    "with a standby, all primaries are in the other site, so there are no homes");
+    if (item_count(node) > RECORD_SITES_MAX)
+        return fail(r, line_of(node), "'homes' lists at most %d sites", RECORD_SITES_MAX);
+    d->homes = mem_zalloc((item_count(node) + 1) * sizeof(*d->homes));
+    for (; d->home_count < item_count(node); d->home_count++) {
+        if (!read_home(r, item_at(r, node, d->home_count), &d->homes[d->home_count], &all)) return false;
+        shards += d->homes[d->home_count].shards;
+    }
+    for (unsigned i = 0; i < d->home_count; i++)
+        if (!check_pins(r, line_of(item_at(r, node, i)), &d->homes[i], &all)) return false;
+    return shards <= d->shards ||
+           fail(r, line_of(node), "the homes have %u shards, but 'shards' is %u", shards, d->shards);
+}
+
+/* It becomes an option of the proxies. */
+static bool read_regional(struct reader *r, yaml_node_t *node) {
+    struct buf patterns = {0};
+    if (node == NULL) return true;
+    bool ok = deployment_option(r->d, PROCESS_PROXY, "regional-keys") == NULL ||
+              fail(r, line_of(node), "give either 'regional', or the proxies' option 'regional-keys'");
+    for (unsigned i = 0; ok && i < item_count(node); i++) {
+        const char *text = text_of(item_at(r, node, i));
+        ok = (text && text[0] && !strpbrk(text, " \t\r\n")) ||
+             fail(r, line_of(node), "'regional' must list patterns without blanks, such as ['views:*']");
+        if (ok) buf_printf(&patterns, "%s%s", i ? " " : "", text);
+    }
+    if (ok)
+        deployment_options_add(&r->d->options[PROCESS_PROXY], "regional-keys", buf_cstr(&patterns),
+                               line_of(node));
+    buf_deinit(&patterns);
+    return ok;
+}
+
 /* --- the whole file --- */
 
 enum {
@@ -416,6 +557,9 @@ enum {
     OPTIONS,
     SENTINEL_OPTIONS,
     PROXY_OPTIONS,
+    STANDBY,
+    HOMES,
+    REGIONAL,
     TOP_KEYS
 };
 static const char *const top_keys[TOP_KEYS + 1] = {
@@ -436,20 +580,26 @@ static const char *const top_keys[TOP_KEYS + 1] = {
     [OPTIONS] = "options",
     [SENTINEL_OPTIONS] = "sentinel-options",
     [PROXY_OPTIONS] = "proxy-options",
+    [STANDBY] = "standby",
+    [HOMES] = "homes",
+    [REGIONAL] = "regional",
 };
 
-static bool has_servers_in_two_zones(const struct deployment *d) {
+/* Whether two servers can be apart as `from` demands, within `site` unless that is NULL. */
+static bool has_servers_apart(const struct deployment *d, enum acks_from from, const char *site) {
     const char *first = NULL;
     for (const struct deployment_machine *m = d->machines; m < d->machines + d->machine_count; m++) {
-        if (!m->runs[PROCESS_SERVER] || m->zone == NULL) continue;
-        if (first && strcmp(first, m->zone) != 0) return true;
-        first = m->zone;
+        const char *name = from == ACKS_OTHER_ZONE && m->zone ? m->zone : m->site;
+        if (!m->runs[PROCESS_SERVER] || name == NULL || (site && !deployment_is_in_site(m, site))) continue;
+        if (first && strcmp(first, name) != 0) return true;
+        first = name;
     }
     return false;
 }
 
 static bool read_acks(struct reader *r, yaml_node_t **values) {
-    static const char *const zones[] = {"any", "other", NULL};
+    static const char *const zones[] = {
+        [ACKS_ANYWHERE] = "any", [ACKS_OTHER_ZONE] = "other", [ACKS_OTHER_SITE] = "other-site", NULL};
     struct deployment *d = r->d;
     if (!read_number(r, values[ACKS], top_keys[ACKS], 0, RECORD_MEMBERS_MAX - 1, &d->acks)) return false;
     if (d->acks > d->replicas)
@@ -457,11 +607,19 @@ static bool read_acks(struct reader *r, yaml_node_t **values) {
                     d->replicas);
     if (values[ACKS_ZONE] == NULL) return true;
     int choice = index_in(zones, text_of(values[ACKS_ZONE]));
-    if (choice < 0) return fail(r, line_of(values[ACKS_ZONE]), "'acks-zone' must be 'any' or 'other'");
-    d->acks_other_zone = choice == 1;
-    if (d->acks_other_zone && (d->acks == 0 || !has_servers_in_two_zones(d)))
+    if (choice < 0)
+        return fail(r, line_of(values[ACKS_ZONE]), "'acks-zone' must be 'any', 'other' or 'other-site'");
+    d->acks_from = (enum acks_from)choice;
+    if (d->acks_from == ACKS_ANYWHERE) return true;
+    if (d->acks == 0 || !has_servers_apart(d, d->acks_from, NULL))
         return fail(r, line_of(values[ACKS_ZONE]),
-                    "'acks-zone: other' needs 'acks' of 1 or more, and servers in at least two zones");
+                    "'acks-zone: %s' needs 'acks' of 1 or more, and servers in at least two %ss",
+                    zones[choice], zones_noun(d->acks_from));
+    for (unsigned i = 0; d->standby && i < d->machine_count; i++)
+        if (!has_servers_apart(d, d->acks_from, d->machines[i].site))
+            return fail(r, line_of(values[ACKS_ZONE]),
+                        "a standby acknowledges no writes, and %s alone cannot meet 'acks-zone: %s'",
+                        d->machines[i].site, zones[choice]);
     return true;
 }
 
@@ -470,11 +628,13 @@ static bool read_sizes(struct reader *r, yaml_node_t **values) {
     unsigned machines = count_running(d, PROCESS_SERVER);
     d->shards = 1;
     d->replicas = machines < 3 ? machines - 1 : 2;
+    if (d->standby && machines > 3) d->replicas = 3;
     if (!read_number(r, values[SHARDS], top_keys[SHARDS], 1, DEPLOYMENT_SHARDS_MAX, &d->shards) ||
         !read_number(r, values[REPLICAS], top_keys[REPLICAS], 0, 15, &d->replicas))
         return false;
     d->sentinels = d->machine_count == 1 && d->replicas == 0 ? 1 : 3;
-    return read_number(r, values[SENTINELS], top_keys[SENTINELS], 1, RECORD_SENTINELS_MAX, &d->sentinels) &&
+    return read_number(r, values[SENTINELS], top_keys[SENTINELS], 1,
+                       RECORD_SENTINELS_MAX / (d->standby ? 2 : 1), &d->sentinels) &&
            read_number(r, values[DOWN_AFTER], top_keys[DOWN_AFTER], 1, INT32_MAX, &d->down_after_ms) &&
            read_acks(r, values);
 }
@@ -503,8 +663,8 @@ static bool read_root(struct reader *r, const yaml_node_t *root) {
     if (root == NULL) return read_machines(r, NULL);
     if (!read_mapping(r, root, "the file", top_keys, values) ||
         !read_path(r, values[FOLDER], top_keys[FOLDER], &d->folder) || !read_machines(r, values[MACHINES]) ||
-        !read_sizes(r, values) || !read_tls(r, values[TLS]) || !read_ports(r, values[PORTS]) ||
-        !read_memory(r, values[MEMORY]))
+        !read_standby(r, values[STANDBY]) || !read_sizes(r, values) || !read_tls(r, values[TLS]) ||
+        !read_ports(r, values[PORTS]) || !read_memory(r, values[MEMORY]))
         return false;
     for (int kind = 0; kind < PROCESS_KINDS; kind++)
         if (!read_passwords(r, values[PASSWORD + kind], top_keys[PASSWORD + kind], kind) ||
@@ -512,7 +672,8 @@ static bool read_root(struct reader *r, const yaml_node_t *root) {
             return false;
     for (int kind = PROCESS_SENTINEL; kind < PROCESS_KINDS; kind++)
         if (values[PASSWORD + kind] == NULL) texts_copy(&d->passwords[kind], &d->passwords[PROCESS_SERVER]);
-    return check_combinations(r, values);
+    return read_homes(r, values[HOMES]) && read_regional(r, values[REGIONAL]) &&
+           check_combinations(r, values);
 }
 
 static bool fail_syntax(struct reader *r, const yaml_parser_t *parser, struct slice text) {
@@ -598,6 +759,7 @@ void deployment_deinit(struct deployment *d) {
     for (unsigned i = 0; i < d->machine_count; i++) {
         mem_free(d->machines[i].host);
         mem_free(d->machines[i].zone);
+        mem_free(d->machines[i].site);
         mem_free(d->machines[i].folder);
         mem_free(d->machines[i].by_hand);
         texts_clear(&d->machines[i].addresses);
@@ -607,6 +769,8 @@ void deployment_deinit(struct deployment *d) {
         deployment_options_deinit(&d->options[kind]);
     }
     mem_free(d->machines);
+    mem_free(d->standby);
+    mem_free(d->homes);
     mem_free(d->tls.cert_file);
     mem_free(d->tls.key_file);
     mem_free(d->tls.ca_file);
@@ -638,6 +802,15 @@ int deployment_machine_at(const struct deployment *d, const char *host) {
     for (unsigned i = 0; i < d->machine_count; i++)
         if (texts_find(&d->machines[i].addresses, slice_of(host))) return (int)i;
     return -1;
+}
+
+bool deployment_is_in_site(const struct deployment_machine *machine, const char *site) {
+    return machine->site && site && strcmp(machine->site, site) == 0;
+}
+
+enum acks_from deployment_acks_from(const struct deployment *d, const struct record_home *home) {
+    if (!home->only || d->acks_from == ACKS_ANYWHERE) return d->acks_from;
+    return has_servers_apart(d, ACKS_OTHER_ZONE, home->site) ? ACKS_OTHER_ZONE : ACKS_ANYWHERE;
 }
 
 const char *deployment_option(const struct deployment *d, enum process_kind kind, const char *name) {

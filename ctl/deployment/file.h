@@ -4,7 +4,7 @@
 #define TORC_CTL_DEPLOYMENT_FILE_H
 
 #include "common/acl/texts.h"
-#include "common/base/buf.h"
+#include "common/record/record.h"
 
 #define SERVICE_USER            "torc" /* of the units */
 #define DEPLOYMENT_PATH         "/etc/torc/deployment.yaml"
@@ -21,6 +21,7 @@ const char *process_kind_name(enum process_kind kind); /* "server", "sentinel" o
 struct deployment_machine {
     char *host;
     char *zone;             /* NULL: none; all machines have one, or none has */
+    char *site;             /* likewise */
     char *folder;           /* its own, or the deployment's */
     struct texts addresses; /* what `host` resolves to; empty until access_resolve_hosts */
     bool runs[PROCESS_KINDS];
@@ -46,13 +47,22 @@ void deployment_options_add(struct deployment_options *options, const char *name
                             unsigned line);
 void deployment_options_deinit(struct deployment_options *options);
 
+struct deployment_home {
+    struct record_home home;
+    unsigned shards;
+    struct pins pins;
+};
+
 /* Everything is owned, and all paths are absolute. */
 struct deployment {
     char *path;
     struct deployment_machine *machines;
     unsigned machine_count;
     unsigned shards, replicas, sentinels, acks;
-    bool acks_other_zone;
+    enum acks_from acks_from;
+    char *standby; /* NULL: none. Each of the two sites then has `sentinels` sentinels */
+    struct deployment_home *homes;
+    unsigned home_count;
     unsigned down_after_ms; /* of each group; 0: the sentinels' default */
     /* For each kind, the lines of its password file: the first is sent, and all are accepted. */
     struct texts passwords[PROCESS_KINDS];
@@ -79,6 +89,9 @@ void deployment_deinit(struct deployment *d);
 
 /* The index of the machine with this host or address, or -1. */
 int deployment_machine_at(const struct deployment *d, const char *host);
+bool deployment_is_in_site(const struct deployment_machine *machine, const char *site);
+/* What a group with this home demands. One that stays in one site demands no more than it can get there. */
+enum acks_from deployment_acks_from(const struct deployment *d, const struct record_home *home);
 /* The last value of an option, or NULL. */
 const char *deployment_option(const struct deployment *d, enum process_kind kind, const char *name);
 /* False if the options say `cluster-enabled: no`, which only one shard may. */

@@ -27,9 +27,16 @@ static void describe_file(const struct deployment *d, struct buf *out) {
         buf_printf(out, "%s %d %d %d ", m->host, m->runs[PROCESS_SERVER], m->runs[PROCESS_SENTINEL],
                    m->runs[PROCESS_PROXY]);
         add_text(out, m->zone);
+        if (m->site) add_text(out, m->site);
+    }
+    if (d->standby) add_text(out, "standby"); /* its name may go back and forth with each switch */
+    for (unsigned i = 0; i < d->home_count; i++) {
+        buf_printf(out, "home %s %d %u ", d->homes[i].home.site, d->homes[i].home.only, d->homes[i].shards);
+        pins_print(&d->homes[i].pins, out);
+        add_text(out, NULL);
     }
     buf_printf(out, "%u %u %u %u %d %u %u %u %llu %u\n", d->shards, d->replicas, d->sentinels, d->acks,
-               d->acks_other_zone, d->down_after_ms, d->view_port, d->metrics_offset,
+               (int)d->acks_from, d->down_after_ms, d->view_port, d->metrics_offset,
                (unsigned long long)d->memory_bytes, d->memory_percent);
     add_text(out, d->tls.cert_file);
     add_text(out, d->tls.key_file);
@@ -163,6 +170,8 @@ static void print_options(const struct history *h, const struct deployment *d, b
         for (unsigned i = 0; i < d->options[kind].count; i++)
             add_option(&items, kind, d->options[kind].all[i].name);
     if (d->memory_bytes || d->memory_percent) add_option(&items, PROCESS_SERVER, "maxmemory");
+    for (enum process_kind kind = 0; d->machines[0].site && kind < PROCESS_KINDS; kind++)
+        add_option(&items, kind, "site");
     for (size_t i = 0; !is_applied && i < h->options.count; i++)
         add_option(&items, h->options.items[i].tag, h->options.items[i].bytes);
     for (size_t i = 0; i < items.count; i++)

@@ -1,5 +1,5 @@
-/* Servers and sentinels are placed in the same way. The sentinels count as one group, and each member of a
- * group is a seat on a machine:
+/* Servers and sentinels are placed in the same way. The sentinels count as one group (with a standby, as one
+ * for each site), and each member of a group is a seat on a machine:
  *
  *      1. keep     the record's members on the file's machines get a seat where they are
  *      2. trim     a group with too many gives up its worst seats
@@ -7,10 +7,11 @@
  *      4. improve  a seat moves if that spreads its group better, or as well and evens out the machines
  *
  * A member whose seat is gone or has moved leaves, and a seat without a member joins. Each move in step 4
- * lowers the pairs of a group on one machine, or else those in one zone, or else the sum of the squared
- * loads, so it ends. */
+ * lowers the pairs of a group on one machine, or else those in one site, or else its seats outside its home,
+ * or else its pairs in one zone, or else the sum of the squared loads, so it ends. */
 #include "ctl/deployment/layout.h"
 #include "common/base/mem.h"
+#include "common/record/standby.h"
 #include <stdio.h>
 
 struct seat {
@@ -21,6 +22,8 @@ struct seat {
 struct seats {
     struct seat all[RECORD_MEMBERS_MAX];
     unsigned count;
+    struct record_home
+        home; /* the site that gets the first seat, and a seat that is left over; or all seats */
 };
 
 /* A server or sentinel of the record. */
@@ -38,6 +41,7 @@ struct placement {
     unsigned member_count;
     unsigned load[DEPLOYMENT_MACHINES_MAX]; /* seats on each machine */
     unsigned zone[DEPLOYMENT_MACHINES_MAX]; /* the first machine of the same zone */
+    unsigned site[DEPLOYMENT_MACHINES_MAX]; /* the first machine of the same site */
 };
 
 static void placement_init(struct placement *p, const struct deployment *d, enum process_kind kind,
@@ -49,6 +53,9 @@ static void placement_init(struct placement *p, const struct deployment *d, enum
     for (unsigned i = 0; i < d->machine_count; i++)
         while (d->machines[i].zone && strcmp(d->machines[p->zone[i]].zone, d->machines[i].zone) != 0)
             p->zone[i]++;
+    for (unsigned i = 0; i < d->machine_count; i++)
+        while (d->machines[i].site && !deployment_is_in_site(&d->machines[p->site[i]], d->machines[i].site))
+            p->site[i]++;
 }
 
 static void placement_deinit(struct placement *p) {
@@ -61,6 +68,23 @@ static void add_seat(struct placement *p, struct seats *group, unsigned machine,
     p->load[machine]++;
 }
 
+static bool is_away(const struct placement *p, const struct seats *group, unsigned machine) {
+    return group->home.site[0] && !deployment_is_in_site(&p->d->machines[machine], group->home.site);
+}
+
+static bool may_seat(const struct placement *p, const struct seats *group, unsigned machine) {
+    return p->d->machines[machine].runs[p->kind] && !(group->home.only && is_away(p, group, machine));
+}
+
+/* Of a file with a standby. */
+static struct record_home main_site(const struct deployment *d) {
+    struct record_home home = {0};
+    for (unsigned i = 0; i < d->machine_count; i++)
+        if (!deployment_is_in_site(&d->machines[i], d->standby))
+            snprintf(home.site, sizeof(home.site), "%s", d->machines[i].site);
+    return home;
+}
+
 /* Step 1. */
 static void keep(struct placement *p, struct member member, const char *host, bool is_group_wanted) {
     struct layout_process *process = &member.process;
@@ -68,20 +92,25 @@ static void keep(struct placement *p, struct member member, const char *host, bo
     process->state = LAYOUT_LEAVES;
     process->machine = deployment_machine_at(p->d, host);
     snprintf(process->host, sizeof(process->host), "%s", host);
-    if (is_group_wanted && process->machine >= 0 && p->d->machines[process->machine].runs[p->kind])
+    if (is_group_wanted && process->machine >= 0 &&
+        may_seat(p, &p->groups[process->group], (unsigned)process->machine))
         add_seat(p, &p->groups[process->group], (unsigned)process->machine, (int)p->member_count);
     p->members = mem_realloc(p->members, (p->member_count + 1) * sizeof(*p->members));
     p->members[p->member_count++] = member;
 }
 
 /* How badly a seat on this machine would spread the group, apart from the seat `except`. Sharing a machine
- * weighs more than any sharing of zones. */
+ * weighs more than any sharing of sites, that more than being away from home, and that more than any sharing
+ * of zones. */
 static unsigned crowding(const struct placement *p, const struct seats *group, unsigned machine,
                          const struct seat *except) {
-    unsigned sum = 0;
+    enum { AWAY = RECORD_MEMBERS_MAX, SITE = 2 * AWAY, MACHINE = SITE * RECORD_MEMBERS_MAX };
+    unsigned sum = is_away(p, group, machine) * AWAY;
     for (const struct seat *s = group->all; s < group->all + group->count; s++)
         if (s != except)
-            sum += (s->machine == machine) * RECORD_MEMBERS_MAX + (p->zone[s->machine] == p->zone[machine]);
+            sum += (s->machine == machine) * MACHINE +
+                   (p->d->machines[0].site && p->site[s->machine] == p->site[machine]) * SITE +
+                   (p->zone[s->machine] == p->zone[machine]);
     return sum;
 }
 
@@ -121,7 +150,7 @@ static unsigned best_machine(const struct placement *p, const struct seats *grou
     unsigned best = moving ? moving->machine : 0;
     uint64_t best_score = moving ? score(p, group, best, moving) : UINT64_MAX;
     for (unsigned machine = 0; machine < p->d->machine_count; machine++) {
-        uint64_t its = p->d->machines[machine].runs[p->kind] ? score(p, group, machine, moving) : UINT64_MAX;
+        uint64_t its = may_seat(p, group, machine) ? score(p, group, machine, moving) : UINT64_MAX;
         if (its >= best_score) continue;
         best = machine;
         best_score = its;
@@ -214,15 +243,43 @@ static bool has_group(const struct layout *l, const char *name) {
     return false;
 }
 
-/* The groups whose names sort last leave. That does not depend on their slots, which change while they do. */
+/* Gives the home to further groups, by name, until it has its number. With `r`, only to groups that have that
+ * site as their home there. */
+static void assign_home(struct layout *l, const struct deployment_home *wanted, const struct record *r) {
+    unsigned count = 0;
+    for (unsigned i = 0; i < l->group_count; i++)
+        count += sites_same_home(&l->groups[i].home, &wanted->home);
+    for (; count < wanted->shards; count++) {
+        struct layout_group *first = NULL;
+        for (unsigned i = 0; i < l->group_count; i++) {
+            struct layout_group *g = &l->groups[i];
+            if (g->home.site[0] || g->state == LAYOUT_LEAVES ||
+                (r && strcmp(r->groups[i].home.site, wanted->home.site) != 0))
+                continue;
+            if (first == NULL || strverscmp(g->name, first->name) < 0) first = g;
+        }
+        if (first == NULL) return;
+        first->home = wanted->home;
+    }
+}
+
+static bool stays_before(const struct layout_group *a, const struct layout_group *b) {
+    if (!a->home.site[0] != !b->home.site[0]) return a->home.site[0];
+    return strverscmp(a->name, b->name) < 0;
+}
+
+/* Of the groups that keep no home, those whose names sort last leave. That does not depend on their slots,
+ * which change while they do. */
 static void choose_groups(struct layout *l, const struct deployment *d, const struct record *r) {
     l->groups = mem_zalloc((r->group_count + d->shards) * sizeof(*l->groups));
-    for (; l->group_count < r->group_count; l->group_count++) {
-        struct layout_group *g = &l->groups[l->group_count];
+    for (; l->group_count < r->group_count; l->group_count++)
+        memcpy(l->groups[l->group_count].name, r->groups[l->group_count].name, sizeof(l->groups->name));
+    for (unsigned i = 0; i < d->home_count; i++)
+        assign_home(l, &d->homes[i], r);
+    for (struct layout_group *g = l->groups; g < l->groups + l->group_count; g++) {
         unsigned earlier = 0;
-        memcpy(g->name, r->groups[l->group_count].name, sizeof(g->name));
-        for (unsigned k = 0; k < r->group_count; k++)
-            earlier += strverscmp(r->groups[k].name, g->name) < 0;
+        for (unsigned k = 0; k < l->group_count; k++)
+            earlier += stays_before(&l->groups[k], g);
         g->state = earlier < d->shards ? LAYOUT_STAYS : LAYOUT_LEAVES;
     }
     for (unsigned number = 1; l->group_count < d->shards; number++) {
@@ -230,10 +287,12 @@ static void choose_groups(struct layout *l, const struct deployment *d, const st
         snprintf(g.name, sizeof(g.name), "shard-%u", number);
         if (!has_group(l, g.name)) l->groups[l->group_count++] = g;
     }
+    for (unsigned i = 0; i < d->home_count; i++)
+        assign_home(l, &d->homes[i], NULL);
 }
 
-/* Each new group starts on its machine with the fewest primaries. */
-static void choose_primaries(struct layout *l) {
+/* Each new group starts on its machine with the fewest primaries, at home and outside the standby. */
+static void choose_primaries(struct layout *l, const struct deployment *d, const char *standby) {
     unsigned primaries[DEPLOYMENT_MACHINES_MAX] = {0};
     struct layout_process *end = l->processes + l->process_count;
     LAYOUT_FOR(p, l) {
@@ -242,8 +301,15 @@ static void choose_primaries(struct layout *l) {
     for (struct layout_process *p = l->processes; p < end;) {
         struct layout_process *best = p;
         bool joins = l->groups[p->group].state == LAYOUT_JOINS;
-        for (; p < end && p->group == best->group; p++)
-            if (joins && primaries[p->machine] < primaries[best->machine]) best = p;
+        const char *home = l->groups[p->group].home.site;
+        for (unsigned fewest = UINT32_MAX; p < end && p->group == best->group; p++) {
+            if (!joins || primaries[p->machine] >= fewest ||
+                deployment_is_in_site(&d->machines[p->machine], standby) ||
+                (home[0] && !deployment_is_in_site(&d->machines[p->machine], home)))
+                continue;
+            best = p;
+            fewest = primaries[p->machine];
+        }
         if (!joins) continue;
         best->is_primary = true;
         primaries[best->machine]++;
@@ -254,6 +320,8 @@ static void place_servers(struct layout *l, const struct deployment *d, const st
     struct placement p;
     choose_groups(l, d, r);
     placement_init(&p, d, PROCESS_SERVER, l->group_count);
+    for (unsigned i = 0; i < l->group_count; i++)
+        p.groups[i].home = d->standby ? main_site(d) : l->groups[i].home;
     for (unsigned i = 0; i < r->group_count; i++) {
         const struct record_group *g = &r->groups[i];
         for (const struct record_member *m = g->members; m < g->members + g->member_count; m++) {
@@ -265,14 +333,23 @@ static void place_servers(struct layout *l, const struct deployment *d, const st
     place(&p, l->groups, d->replicas + 1);
     add_processes(l, &p);
     placement_deinit(&p);
-    choose_primaries(l);
+    choose_primaries(l, d, r->standby[0] ? r->standby : d->standby);
 }
 
 static void place_sentinels(struct layout *l, const struct deployment *d, const struct record *r) {
     struct placement p;
-    placement_init(&p, d, PROCESS_SENTINEL, 1);
-    for (unsigned i = 0; i < r->sentinel_count; i++)
-        keep(&p, (struct member){.process.port = r->sentinels[i].port}, r->sentinels[i].host, true);
+    placement_init(&p, d, PROCESS_SENTINEL, d->standby ? 2 : 1);
+    if (d->standby) {
+        p.groups[0].home = main_site(d);
+        snprintf(p.groups[1].home.site, sizeof(p.groups[1].home.site), "%s", d->standby);
+        p.groups[0].home.only = p.groups[1].home.only = true;
+    }
+    const struct record_sentinel *s;
+    for (unsigned i = 0; (s = standby_any_sentinel(r, i)); i++) {
+        int machine = deployment_machine_at(d, s->host);
+        unsigned group = machine >= 0 && deployment_is_in_site(&d->machines[machine], d->standby);
+        keep(&p, (struct member){.process = {.port = s->port, .group = group}}, s->host, true);
+    }
     place(&p, NULL, d->sentinels);
     add_processes(l, &p);
     placement_deinit(&p);
@@ -344,6 +421,25 @@ static void expect_sentinels_by_hand(struct layout *l, const struct deployment *
     }
 }
 
+/* With a standby, each site must be able to serve alone. */
+static bool can_switch(const struct layout *l, const struct deployment *d, struct buf *error) {
+    for (unsigned i = 0; d->standby && i < l->group_count; i++) {
+        unsigned members[2] = {0};
+        LAYOUT_FOR(p, l) {
+            if (p->kind == PROCESS_SERVER && p->group == i && p->state != LAYOUT_LEAVES)
+                members[deployment_is_in_site(&d->machines[p->machine], d->standby)]++;
+        }
+        if (l->groups[i].state == LAYOUT_LEAVES || (members[0] > d->acks && members[1] > d->acks)) continue;
+        buf_printf(
+            error,
+            "%s: with a standby and 'acks: %u', a shard needs %u server(s) in each site, but gets %u and %u; "
+            "raise 'replicas', or add machines",
+            d->path, d->acks, d->acks + 1, members[0], members[1]);
+        return false;
+    }
+    return true;
+}
+
 bool layout_compute(struct layout *l, const struct deployment *d, const struct record *r, struct buf *error) {
     static const struct record none;
     *l = (struct layout){0};
@@ -358,7 +454,7 @@ bool layout_compute(struct layout *l, const struct deployment *d, const struct r
     }
     for (unsigned i = 0; i < d->machine_count; i++)
         if (!assign_ports(l, d, (int)i, error)) return false;
-    return true;
+    return can_switch(l, d, error);
 }
 
 void layout_deinit(struct layout *l) {

@@ -28,6 +28,7 @@ struct layout_process {
 struct layout_group {
     char name[RECORD_NAME_MAX + 1];
     enum layout_state state;
+    struct record_home home; /* as the file wants it */
 };
 
 struct layout {
@@ -38,7 +39,8 @@ struct layout {
 };
 
 /* `r` is NULL or empty for a deployment that does not exist yet. Fails only if a machine's ports collide or
- * run out, and then appends the reason to *error. Call layout_deinit either way. */
+ * run out, or if a site is too small for `acks`, and then appends the reason to *error. Call layout_deinit
+ * either way. */
 bool layout_compute(struct layout *l, const struct deployment *d, const struct record *r, struct buf *error);
 void layout_deinit(struct layout *l);
 

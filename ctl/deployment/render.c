@@ -153,6 +153,7 @@ void render_options(const struct deployment *d, const struct layout *l, const st
     render_name(p->kind, p->port, name);
     if (p->kind != PROCESS_PROXY) add(&r, "dir", "%s/%s", r.machine->folder, name);
     add_listeners(&r);
+    add_if(&r, "site", r.machine->site);
     add_accepted_passwords(&r);
     if (p->kind == PROCESS_SERVER) add_server_options(&r, memory_share(&r, l, memory_bytes));
     if (p->kind == PROCESS_SENTINEL) add_sentinel_options(&r);

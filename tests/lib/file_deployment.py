@@ -74,7 +74,7 @@ class FileDeployment:
     """`settings` are the file's keys, with _ for -. Change `self.settings` and call write() to edit the file. Nothing runs until
     up(), and everything ends with the sandbox."""
 
-    def __init__(self, sandbox, machines=3, zones="", password="a secret", **settings):
+    def __init__(self, sandbox, machines=3, zones="", password="a secret", sites="", **settings):
         self.sandbox, self.password, self.machines = sandbox, password, []
         claimed = ports.claim(4 + SERVERS_MAX)
         sandbox.on_close(ports.release, *claimed)
@@ -86,6 +86,8 @@ class FileDeployment:
             self.settings["password-file"] = "../password"
         for i in range(machines):
             self.add_machine(zones[i] if zones else None)
+        for machine, site in zip(self.settings["machines"], sites.split()):
+            machine["site"] = site
         self.write()
 
     def __getitem__(self, index):
