@@ -11,6 +11,7 @@
  *      probe.c          proof that the voters work
  *      standby.c        informs the standby site's sentinels, and hands groups over in a switch
  *      zones.c          copies zones and sites into the record
+ *      round_trips.c, homes.c, site_lag.c   see sites.h
  *      report.c         Redis Sentinel's failover events */
 #ifndef TORC_SENTINEL_CONTROLLER_INT_H
 #define TORC_SENTINEL_CONTROLLER_INT_H

@@ -69,6 +69,7 @@ def test_pinned_keys_stay_at_home(sites):
     print("a write at home takes %.2f ms at the median" % (1000 * statistics.median(times_s)))
     assert statistics.median(times_s) < 0.05  # it crosses no link; a busy machine allows no tighter bound
     sites.shape(round_trip_ms=0)
+    deployment.order("acks", "europe", 0)
 
     near.run("CONFIG", "SET", "site", "us")
     assert PROOF not in wait_for_check(deployment, 1, "its member %s is not in that site" % near.address)
