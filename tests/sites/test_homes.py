@@ -80,3 +80,19 @@ def test_pinned_keys_stay_at_home(sites):
     wait_until(lambda: deployment.primary("europe").info("replication")["connected_slaves"] == 2, "it replicates")
     assert PROOF not in wait_for_check(deployment, 1, "has a replica that is no member")
     stranger.disconnect()
+
+
+def test_a_sentinel_of_the_last_release(sites, released):
+    """It keeps homes from being set, carries the sites along, and can lead a failover although leases are extended."""
+    deployment = sites.deployment({"shop": "eu us asia"}, "asia us eu", tolerant=True)
+    older = deployment.sentinels[2]
+    older.program = str(released / "torc-sentinel")
+    del older.options[-2:]
+    deployment.start()
+    sites.shape(round_trip_ms=80)
+    assert_refused(deployment, "the site of the sentinel %s is not known" % older.address, "home", "shop", "eu")
+    assert_refused(deployment, "upgrade it first", "-s", older.address, "home", "shop", "eu")
+    wait_until(lambda: deployment.record().text.count("round-trip ") == 3, "the round trips are recorded")
+    deployment.order("-s", older.address, "failover", "shop")
+    deployment.wait_for_writes()
+    assert deployment.record().text.count("\nsite shop ") == 3
