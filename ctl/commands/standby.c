@@ -59,6 +59,8 @@ static bool send_change(struct ctl *c, const char *step, const char *site) {
         bool lost_vote = ctl_reply_contains(reply, "is at the standby site");
         if (lost_vote ? tries > 1 : tries == SITE_TRIES || !ctl_reply_contains(reply, "not known yet"))
             return false;
+        if (tries == 1 && !lost_vote)
+            ctl_command(&c->link, "SENTINEL", "HEALTH", NULL); /* it asks for fresh sites */
         ctl_sleep(&c->link, CTL_POLL_MS);
         if (lost_vote && !ctl_connect_sentinel(c)) return false;
     }

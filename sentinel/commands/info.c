@@ -73,7 +73,9 @@ static void write_sentinel(struct buf *out, void *module) {
          ctx->events->crash_after_election | ctx->events->crash_after_promotion << 1,
          controller_id(ctx->controller), (unsigned long long)r->version);
     LINE(out, "sentinel_members:%u\r\nsentinel_majority:%s\r\n", r->sentinel_count,
-         health_usable_voters(&h) > r->sentinel_count / 2 ? "ok" : "lost");
+         health_usable_voters(&h) > r->sentinel_count / 2 && !controller_is_standby(ctx->controller)
+             ? "ok"
+             : "lost");
     LIST_FOR(at, next, &ctx->settings->groups) {
         const struct group_settings *g = LIST_OWNER(at, struct group_settings, link);
         if (g->watching == GROUP_WITHDRAWN) continue;

@@ -103,14 +103,14 @@ static bool is_at_either(const char *const sites[2], const char *site, const cha
 }
 
 static bool has_two_sites(const struct record *r, const char *const sites[2], struct buf *why) {
-    const struct record_sentinel *s;
-    for (unsigned i = 0; (s = standby_any_sentinel(r, i)); i++)
-        if (!is_at_either(sites, s->site, s->host, s->port, why)) return false;
     for (unsigned i = 0; i < r->group_count; i++) {
         const struct record_group *g = &r->groups[i];
         for (const struct record_member *m = g->members; m < g->members + g->member_count; m++)
             if (!is_at_either(sites, m->site, m->host, m->port, why)) return false;
     }
+    const struct record_sentinel *s;
+    for (unsigned i = 0; sites[1][0] && (s = standby_any_sentinel(r, i)); i++)
+        if (!is_at_either(sites, s->site, s->host, s->port, why)) return false;
     if (sites[1][0] && strcmp(standby_other_site(r, sites[1]), sites[0]) == 0) return true;
     buf_printf(why, "a standby needs servers at %s, and at one other site", sites[0]);
     return false;
