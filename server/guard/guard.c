@@ -166,6 +166,11 @@ static const struct record_group *own_group(void *owner) {
     return ((const struct guard *)owner)->group;
 }
 
+static bool has_lease(void *owner) {
+    const struct guard *g = owner;
+    return g->state == GUARD_PRIMARY && (!g->option_needs_lease || guard_lease_ms(g) != 0);
+}
+
 static bool replica_counts(void *owner, const struct replica *replica) {
     return guard_replica_counts(owner, replica);
 }
@@ -221,6 +226,7 @@ bool guard_start(struct guard *g, const struct guard_parts *parts) {
     parts->repl->membership.cancel_handover = guard_cancel_handover;
     parts->repl->membership.check_replica = guard_check_replica;
     parts->repl->membership.group_of = own_group;
+    parts->repl->membership.has_lease = has_lease;
     parts->repl->membership.owner = g;
     g->backup.since_us = g->backup.promised_us = io_elapsed_us(parts->io);
     if (!ok || g->group == NULL) return ok;

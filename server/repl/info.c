@@ -49,6 +49,7 @@ static void write_uplink(const struct repl *r, struct buf *out) {
     LINE("slave_priority:%d\r\nslave_read_only:%d\r\nreplica_announced:%d\r\n", r->conf.priority,
          r->conf.read_only, r->conf.announced);
     LINE("master_refused_empty:%d\r\n", u->state == UPLINK_REFUSED);
+    uplink_write_site_info(u, out);
 }
 
 static void write_replica(const struct repl *r, const struct replica *replica, unsigned number,
@@ -76,6 +77,7 @@ static void write_replication(struct buf *out, void *module) {
         const struct replica *replica = LIST_OWNER(at, struct replica, link);
         if (replica_is_server(replica)) write_replica(r, replica, number++, out);
     }
+    far_replicas_write_info(&r->far, out);
     LINE("feature_level:%d\r\nfeature_level_usable:%u\r\nfeature_level_data:%u\r\n", FEATURE_LEVEL_CURRENT,
          replica_levels_usable(&r->levels), replica_levels_of_data(&r->levels));
     LINE("master_failover_state:%s\r\nmaster_replid:%s\r\n", failover_state_name(r->failover.state), s->id);
@@ -126,6 +128,7 @@ void repl_reset_stats(void *owner) {
     struct repl *r = owner;
     r->stats = (struct repl_stats){0};
     r->use_reports.sent = r->use_reports.received = r->use_reports.log.dropped = 0;
+    r->far.raw_bytes = r->far.sent_bytes = 0;
     r->catch_up.sent = r->catch_up.given_up = 0;
     r->uplink.bytes_in = r->uplink.bytes_out = r->replicas.bytes_out = 0;
 }

@@ -13,6 +13,7 @@
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "server/loop/loop.h"
+#include <stdio.h>
 #include <string.h>
 
 #define SECOND_US 1000000
@@ -108,8 +109,21 @@ static void follow(void *owner, const char *host, int port) {
     repl_set_primary(owner, host, port, true);
 }
 
+/* The handshake decides whether a link crosses sites, so a new site needs new links. */
+static void relink_if_site_changed(struct repl *r) {
+    const char *site = r->conf.site ? r->conf.site : "";
+    if (r->parts.io == NULL || strcmp(site, r->linked_site) == 0) return;
+    snprintf(r->linked_site, sizeof(r->linked_site), "%s", site);
+    uplink_drop(&r->uplink, NULL);
+    LIST_FOR(at, next, &r->replicas.all) {
+        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+        if (replica_is_server(replica)) session_close(replica->session, false);
+    }
+}
+
 static void options_changed(void *owner) {
     struct repl *r = owner;
+    relink_if_site_changed(r);
     repl_stream_set_backlog_size(&r->stream, r->conf.backlog_size);
     repl_update_role(r);
 }
@@ -326,7 +340,8 @@ static void drop_silent(struct repl *r, int64_t now_us) {
     LIST_FOR(at, next, &r->replicas.all) {
         struct replica *replica = LIST_OWNER(at, struct replica, link);
         char name[IO_ADDR_TEXT_MAX + 16];
-        if (replica->state != REPLICA_ONLINE || !replica->used_psync) continue;
+        if ((replica->state != REPLICA_ONLINE && !replica_has_relay(replica)) || !replica->used_psync)
+            continue;
         if (now_us - replica->acked_us <= (int64_t)r->conf.timeout_s * SECOND_US) continue;
         log_warning(r->parts.log, "Disconnecting timedout replica (streaming sync): %s",
                     replica_name(&r->replicas, replica, name));
@@ -371,6 +386,14 @@ static bool has_work(const struct repl *r) {
     return uplink_has_work(&r->uplink) || catch_up_has_work(&r->catch_up);
 }
 
+static uint64_t oldest_needed(const struct repl *r) {
+    uint64_t needed = replicas_oldest_needed(&r->replicas);
+    if (likely(!repl_has_site(&r->conf))) return needed;
+    uint64_t kept = repl_backlog_kept(&r->conf),
+             start = r->stream.applied > kept ? r->stream.applied - kept : 0;
+    return start < needed ? start : needed;
+}
+
 void repl_propagate(struct repl *r) {
     waits_turn(&r->waits);
     if (unlikely(r->uplink.discarded.wanted)) discarded_turn(&r->uplink.discarded);
@@ -383,7 +406,8 @@ void repl_propagate(struct repl *r) {
     if (unlikely(r->failover.state != FAILOVER_NONE)) failover_turn(&r->failover);
     full_sync_turn(&r->full_sync);
     replicas_send_stream(&r->replicas);
-    backlog_trim(&r->stream.backlog, replicas_oldest_needed(&r->replicas));
+    if (unlikely(r->replicas.far_count)) far_replicas_turn(&r->far);
+    backlog_trim(&r->stream.backlog, oldest_needed(r));
     must_slow(backlog_has(&r->stream.backlog, r->stream.applied));
 }
 
@@ -408,6 +432,11 @@ void repl_start(struct repl *r, const struct repl_parts *parts) {
                                                          .address = parts->address,
                                                          .unsent = parts->unsent,
                                                          .describe = parts->describe});
+    r->far = (struct far_replicas){.replicas = &r->replicas,
+                                   .conf = &r->conf,
+                                   .membership = &r->membership,
+                                   .begin_sync = repl_begin_sync,
+                                   .owner = r};
     r->levels = (struct replica_levels){
         .replicas = &r->replicas, .membership = &r->membership, .timeout_s = &r->conf.timeout_s};
     replica_levels_init(&r->levels);
@@ -469,6 +498,7 @@ void repl_start(struct repl *r, const struct repl_parts *parts) {
                                                 .owner = r};
     local_keys_init(&r->local_keys, parts->keyspace);
     add_gates(r);
+    relink_if_site_changed(r);
     parts->persist->tell_point = tell_point;
     parts->persist->key_expired = key_expired;
     parts->persist->stream = &r->stream;
@@ -536,7 +566,11 @@ static void bind_commands(void *self, struct exec *exec) {
 }
 
 static int64_t next_due_us(void *self, const struct loop *loop) {
-    return has_work(self) ? 0 : MODULE_IDLE;
+    const struct repl *r = self;
+    if (has_work(r)) return 0;
+    if (likely(r->replicas.far_count == 0)) return MODULE_IDLE;
+    int64_t left_us = r->far.due_us - io_now_us(r->parts.io);
+    return left_us > 0 ? left_us : 0;
 }
 
 /* Only an established link, or none, has no deadlines that are shorter than a second. */

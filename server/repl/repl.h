@@ -8,6 +8,7 @@
 #include "server/persist/aof/aof.h"
 #include "server/repl/core/options.h"
 #include "server/repl/failover.h"
+#include "server/repl/primary/far_replicas.h"
 #include "server/repl/primary/full_sync.h"
 #include "server/repl/primary/replica_levels.h"
 #include "server/repl/primary/wait.h"
@@ -46,6 +47,7 @@ struct repl {
     struct repl_parts parts;
     struct repl_stream stream;
     struct replicas replicas;
+    struct far_replicas far;
     struct replica_levels levels;
     struct full_sync full_sync;
     struct catch_up catch_up;
@@ -58,7 +60,8 @@ struct repl {
     struct verify verify;
     struct redirect redirect;
     struct repl_stats stats;
-    bool ready; /* the data has been loaded at startup */
+    char linked_site[RECORD_ZONE_MAX + 1]; /* the option `site` that the present links were made with */
+    bool ready;                            /* the data has been loaded at startup */
     struct io_timer second;
     int64_t pinged_us;
     uint64_t durable_position, durable_offset; /* pairs of journal position and stream offset */
@@ -97,6 +100,8 @@ void repl_clear_membership(struct repl *r);
 
 /* Applies the role, and the options that depend on it, to the keyspace and the log. */
 void repl_update_role(struct repl *r);
+/* Lets a replica wait for a catch-up or a full sync. `owner` is the struct repl. */
+void repl_begin_sync(void *owner, struct replica *replica);
 void repl_cmd_role(struct call *call);
 
 void repl_register_info(void *r, struct info_registry *registry);

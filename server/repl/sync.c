@@ -38,6 +38,7 @@ static bool parse_capability(struct replica *replica, struct slice name) {
     if (slice_is(name, "transactions")) replica->keeps_transactions = true;
     if (slice_is(name, "uses")) replica->capa_uses = true;
     if (slice_is(name, "catch-up")) replica->capa_catch_up = true;
+    if (slice_is(name, "site-catch-up")) replica->capa_site_catch_up = true;
     return true; /* unknown capabilities are ignored */
 }
 
@@ -187,6 +188,45 @@ static bool handle_option(struct call *call, int at) {
     return false;
 }
 
+/* Reads `relay-after <ms>`, by which a far replica offers to take a relay. */
+static void take_relay_offer(const struct repl *r, struct site_link *link, const struct call *call) {
+    uint64_t ms;
+    if (call->argc > 4 && slice_is(call->argv[3], "relay-after") && parse_offset(call->argv[4], &ms) &&
+        ms <= INT32_MAX)
+        link->relay_after_us = io_now_us(r->parts.io) + (int64_t)ms * 1000;
+}
+
+/* SITE-LINK <the replica's site> [relay-after <ms>] */
+static void handle_site_link(struct call *call) {
+    struct repl *r = call->module;
+    struct replica *replica = replicas_of(&r->replicas, call->session);
+    struct slice site = call->argv[2];
+    if (site.len > RECORD_ZONE_MAX || !record_is_name(site)) {
+        resp_error(call->reply, "ERR REPLCONF site-link needs the name of a site");
+    } else if (replica->far || replica->state != REPLICA_HANDSHAKE) {
+        resp_error(call->reply, "ERR REPLCONF site-link is allowed once, before PSYNC");
+    } else if (!repl_has_site(&r->conf) || slice_eq(site, slice_of(r->conf.site))) {
+        resp_ok(call->reply);
+    } else {
+        replica->far = site_link_create(site, r->parts.pool);
+        take_relay_offer(r, replica->far, call);
+        resp_simple(call->reply, SITE_WIRE_ACCEPTED);
+    }
+}
+
+/* RESUME <offset> [relay-after <ms>], from a follower that has lost its relay. It gets no reply. */
+static void handle_resume(struct call *call) {
+    struct repl *r = call->module;
+    struct replica *replica = call->session->replica;
+    uint64_t offset;
+    if (!parse_offset(call->argv[2], &offset) || !replica_levels_allow_stream(&r->levels, replica, offset)) {
+        session_close(call->session, false);
+        return;
+    }
+    take_relay_offer(r, replica->far, call);
+    far_replicas_resume(&r->far, replica, offset);
+}
+
 static void cmd_replconf(struct call *call) {
     struct repl *r = call->module;
     if (call->argc % 2 == 0) {
@@ -199,6 +239,19 @@ static void cmd_replconf(struct call *call) {
     }
     if (call->argc > 2 && slice_is(call->argv[1], "getack")) {
         if (call->session->flags & SESSION_PRIMARY) r->apply.ack_wanted = true;
+        return;
+    }
+    if (call->argc > 2 && slice_is(call->argv[1], "site-link")) {
+        handle_site_link(call);
+        return;
+    }
+    bool is_follower = call->argc > 2 && call->session->replica && replica_has_relay(call->session->replica);
+    if (is_follower && slice_is(call->argv[1], "syncing")) {
+        far_replicas_note_syncing(&r->far, call->session->replica);
+        return;
+    }
+    if (is_follower && slice_is(call->argv[1], "resume")) {
+        handle_resume(call);
         return;
     }
     if (call->argc == 3 && slice_is(call->argv[1], "leaves") && (call->session->flags & SESSION_REPLICA)) {
@@ -321,6 +374,20 @@ static void send_functions(struct call *call) {
     session_close(call->session, true);
 }
 
+void repl_begin_sync(void *owner, struct replica *replica) {
+    struct repl *r = owner;
+    size_t keys = keyspace_count(r->parts.keyspace);
+    bool pays = replica_prefers_catch_up(replica)
+                    ? keys && r->conf.catch_up_keys_min
+                    : replica->capa_catch_up && repl_allows_catch_up(&r->conf, keys);
+    must(replica->state == REPLICA_DEFERRED);
+    replica->state = REPLICA_WAITING;
+    if (pays && replica->capa_frames && replica->used_psync && !replica->snapshot_only)
+        replica->catch_up = CATCH_UP_WANTED;
+    else
+        r->stats.full++;
+}
+
 static void cmd_sync(struct call *call) {
     struct repl *r = call->module;
     char name[IO_ADDR_TEXT_MAX + 16];
@@ -362,11 +429,6 @@ static void cmd_sync(struct call *call) {
         }
         note_full_resync(call, wanted);
     }
-    if (replica->capa_catch_up && replica->capa_frames && replica->used_psync && !replica->snapshot_only &&
-        repl_allows_catch_up(&r->conf, keyspace_count(call->keyspace)))
-        replica->catch_up = CATCH_UP_WANTED;
-    else
-        r->stats.full++;
     if (!r->stream.active) {
         repl_stream_start(&r->stream);
         log_notice(r->parts.log,
@@ -374,7 +436,8 @@ static void cmd_sync(struct call *call) {
                    "'0000000000000000000000000000000000000000'",
                    r->stream.id);
     }
-    add_replica(r, replica, REPLICA_WAITING, r->stream.applied);
+    add_replica(r, replica, REPLICA_DEFERRED, r->stream.applied);
+    if (!replica->far) repl_begin_sync(r, replica);
 }
 
 const struct command_binding sync_bindings[] = {

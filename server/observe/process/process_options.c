@@ -51,7 +51,6 @@ static const struct conf_option table[] = {
     CONF_OPT_ENUM("io-engine", FIELD, io_engine, conf_io_engines, "auto", .apply = keep_engine),
     CONF_OPT_REDIS_VERSION(FIELD, redis_version),
     CONF_OPT_STRING("availability-zone", FIELD, availability_zone, NULL, .validate = is_one_line),
-    CONF_OPT_STRING("site", FIELD, site, NULL, .validate = conf_is_site),
     SUPERVISOR_OPTIONS(FIELD, supervisor, "no"),
     MONITORING_OPTIONS(FIELD, monitoring, .apply = keep_monitoring),
     LIVE_VIEW_OPTIONS(FIELD, view, .apply = keep_monitoring),

@@ -24,7 +24,7 @@ struct server_options {
     struct supervisor supervisor;
     struct monitoring_options monitoring;
     struct live_view_options view;
-    char *redis_version, *availability_zone, *site;
+    char *redis_version, *availability_zone;
     int loglevel;
     char *logfile;
     bool syslog_enabled;

@@ -22,6 +22,8 @@ struct repl_membership {
     const char *(*cancel_handover)(void *owner);
     /* Set at boot. This server's group in its record; borrowed, or NULL. */
     const struct record_group *(*group_of)(void *owner);
+    /* Set at boot. Whether this server is the primary, and no successor can have taken a write yet. */
+    bool (*has_lease)(void *owner);
     void *owner;
 };
 

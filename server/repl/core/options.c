@@ -1,6 +1,7 @@
 /* The table of replication options, with the names, aliases and defaults that they have in Redis. Most are
  * read where they are used; those with `.apply` also take effect at once through repl_conf.changed. */
 #include "server/repl/core/options.h"
+#include "common/conf/common_options.h"
 #include "common/net/tls.h"
 #include <limits.h>
 
@@ -37,6 +38,7 @@ static const struct conf_option options[] = {
     CONF_OPT_CUSTOM("masterauth", FIELD, auth_password, &conf_secret_type, NULL, .flags = CONF_SENSITIVE,
                     ALIAS("primaryauth")),
     CONF_OPT_STRING("masteruser", FIELD, auth_user, NULL, .flags = CONF_SENSITIVE, ALIAS("primaryuser")),
+    CONF_OPT_STRING("site", FIELD, site, NULL, .validate = conf_is_site, .apply = notify_changed),
     CONF_OPT_STRING("bind-source-addr", FIELD, source_address, NULL),
     CONF_OPT_BOOL("replica-serve-stale-data", FIELD, serves_stale, "yes", ALIAS("slave-serve-stale-data")),
     CONF_OPT_BOOL("replica-read-only", FIELD, read_only, "yes", ALIAS("slave-read-only"),
@@ -55,6 +57,7 @@ static const struct conf_option options[] = {
     CONF_OPT_INT("repl-timeout", FIELD, timeout_s, 1, INT_MAX, "60"),
     CONF_OPT_MEMORY("repl-backlog-size", FIELD, backlog_size, 1, INT64_MAX, "1mb", .adjust = raise_backlog,
                     .apply = notify_changed),
+    CONF_OPT_MEMORY("repl-site-backlog-size", FIELD, site_backlog_size, 0, INT64_MAX, "16mb"),
     CONF_OPT_INT64("repl-backlog-ttl", FIELD, backlog_ttl_s, 0, INT64_MAX, "3600"),
     CONF_OPT_INT64("repl-catch-up-min-keys", FIELD, catch_up_keys_min, 0, INT64_MAX, "100000"),
     CONF_OPT_INT("replica-priority", FIELD, priority, 0, INT_MAX, "100", ALIAS("slave-priority")),

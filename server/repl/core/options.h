@@ -14,6 +14,7 @@ struct repl_conf {
     struct conf_primary primary; /* replicaof */
     char *auth_user, *source_address;
     struct conf_secret auth_password;
+    char *site; /* NULL: none */
     char *announce_host;
     int announce_port;
     bool announced;
@@ -25,7 +26,7 @@ struct repl_conf {
     int sync_delay_s, sync_replicas_max, load_mode;
     bool redis_replicas_have_modules;
     int ping_period_s, timeout_s;
-    uint64_t backlog_size;
+    uint64_t backlog_size, site_backlog_size;
     uint64_t sync_buffer_max; /* bytes of the stream that a replica buffers during a full sync; 0: no limit */
     int64_t backlog_ttl_s;
     int64_t catch_up_keys_min; /* 0: no catch-ups */
@@ -38,6 +39,16 @@ struct repl_conf {
 /* Whether a server with so many keys takes part in a catch-up. */
 static inline bool repl_allows_catch_up(const struct repl_conf *options, size_t keys) {
     return options->catch_up_keys_min && keys >= (uint64_t)options->catch_up_keys_min;
+}
+
+static inline bool repl_has_site(const struct repl_conf *options) {
+    return options->site && options->site[0];
+}
+
+/* How much of the stream is kept. Between sites, even a reconnect takes many round trips' worth of writes. */
+static inline uint64_t repl_backlog_kept(const struct repl_conf *options) {
+    bool keeps_more = repl_has_site(options) && options->site_backlog_size > options->backlog_size;
+    return keeps_more ? options->site_backlog_size : options->backlog_size;
 }
 
 struct conf;

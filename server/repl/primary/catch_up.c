@@ -9,6 +9,7 @@
  *            ◄────────── a frame D: the sum of the digests of all other keys, and the selection
  *
  * A leaf has about three keys. Larger leaves would cost fewer digests, but more keys that are sent in vain.
+ * Between sites it has one, because outages are long there, and bytes are dear.
  *
  * The selection only has to be a good guess. The snapshot's own walk hashes every key that it leaves out, and
  * the replica merges nothing unless the keys that it keeps have the same 64-bit sum. So neither a collision
@@ -25,7 +26,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#define LEAF_KEYS   3
 #define SELECT_STEP 32768 /* leaves in one turn */
 
 struct catch_up_run {
@@ -78,14 +78,14 @@ static void on_end(void *owner, const char *aborted) {
 }
 
 static void write_to(const struct replica *replica, const void *bytes, size_t len) {
-    resp_raw(&replica->session->reply, bytes, len);
+    resp_raw(replica_output(replica), bytes, len);
     session_output_pending(replica->session);
 }
 
 static void begin_run(struct catch_up *c, struct replica *replica) {
     struct keyspace *ks = c->persist->keyspace;
     struct catch_up_run *run = c->run = mem_zalloc(sizeof(*run));
-    size_t leaves = 1 + keyspace_count(ks) / LEAF_KEYS;
+    size_t leaves = 1 + keyspace_count(ks) / (replica_prefers_catch_up(replica) ? 1 : CATCH_UP_LEAF_KEYS);
     char line[64];
     run->leaf_count = leaves < CATCH_UP_LEAVES_MAX ? (uint32_t)leaves : CATCH_UP_LEAVES_MAX;
     run->differences = mem_zalloc(run->leaf_count * sizeof(*run->differences));
@@ -134,11 +134,12 @@ static void select_some(struct catch_up_run *run) {
 }
 
 /* Why the replica gets a full sync after all, or NULL. */
-static const char *obstacle(const struct catch_up *c) {
+static const char *obstacle(const struct catch_up *c, const struct replica *replica) {
     const struct catch_up_run *run = c->run;
     const struct persist *p = c->persist;
     if (run->error) return run->error;
-    if (run->selected_count > run->leaf_count / 2) return "too many keys differ";
+    if (run->selected_count > run->leaf_count / 2 && !replica_prefers_catch_up(replica))
+        return "too many keys differ";
     if (run->digester.walking && p->wanted == PERSIST_SHUTDOWN) return "the server shuts down";
     if (run->digester.walking && (int64_t)walk_copied_bytes(p->keyspace->walk) > persist_buffer_max(p))
         return "the values that changed meanwhile exceed snapshot-buffer-max";
@@ -152,7 +153,7 @@ static void compare(struct catch_up *c, struct replica *replica) {
     char name[IO_ADDR_TEXT_MAX + 16];
     if (run->digester.walking || run->moved_us == 0) run->moved_us = io_now_us(c->persist->io);
     if (can_select(run)) select_some(run);
-    const char *reason = obstacle(c);
+    const char *reason = obstacle(c, replica);
     if (reason) {
         log_notice(c->persist->log, "Replica %s cannot catch up and gets a full sync: %s.",
                    replica_name(c->replicas, replica, name), reason);

@@ -6,6 +6,7 @@
 #include "server/persist/persist.h"
 #include "server/repl/primary/replicas.h"
 
+#define CATCH_UP_LEAF_KEYS  3
 #define CATCH_UP_LEAVES_MAX ((uint32_t)1 << 28)
 
 struct catch_up_run;

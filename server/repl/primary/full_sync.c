@@ -28,8 +28,9 @@
 #include "server/repl/primary/shared_chunk.h"
 #include <stdio.h>
 
-#define UNSENT_MAX    ((size_t)4 << 20) /* the walk pauses while more than this is unsent */
-#define LAG_MAX_FLOOR ((int64_t)16 << 20)
+#define UNSENT_MAX     ((size_t)4 << 20) /* the walk pauses while more than this is unsent */
+#define FAR_UNSENT_MAX ((size_t)1 << 20)
+#define LAG_MAX_FLOOR  ((int64_t)16 << 20)
 
 /* --- the replicas of a full sync --- */
 
@@ -70,7 +71,7 @@ static bool needs_valkey_format(const struct replica *replica) {
 }
 
 static void write_to(const struct replica *replica, const char *bytes, size_t len) {
-    resp_raw(&replica->session->reply, bytes, len);
+    resp_raw(replica_output(replica), bytes, len);
     session_output_pending(replica->session);
 }
 
@@ -81,8 +82,9 @@ static void send_chunk(struct full_sync *f, struct replica *replica, void *arg) 
     char head[32];
     if (replica->capa_frames && f->spool == NULL)
         write_to(replica, head, (size_t)snprintf(head, sizeof(head), "S%zu\r\n", shared_chunk_len(chunk)));
-    shared_chunk_lend(chunk, &replica->session->reply);
-    replica->unsent += shared_chunk_len(chunk); /* a buffer that is refilled as it drains has made progress */
+    shared_chunk_lend(chunk, replica_output(replica));
+    /* A buffer that is refilled as it drains has made progress. */
+    if (!replica->far) replica->unsent += shared_chunk_len(chunk);
     session_output_pending(replica->session);
 }
 
@@ -93,8 +95,22 @@ static void take(void *owner, struct buf *bytes) {
     shared_chunk_release(chunk);
 }
 
+/* A link to another site sets the walk's pace only while that holds up neither writes nor a replica at this
+ * site. Otherwise its output grows, up to the output limit. */
+static bool waits_for_far_replica(const struct full_sync *f) {
+    bool is_congested = false;
+    LIST_FOR(at, next, &f->parts.replicas->all) {
+        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+        if (replica->state != REPLICA_SYNCING && replica->state != REPLICA_WAITING) continue;
+        if (!replica->far && !replica->is_tool) return false;
+        is_congested |= replica->far && f->parts.replicas->parts.unsent(replica->session) > FAR_UNSENT_MAX;
+    }
+    return is_congested && persist_buffer_bytes(f->parts.persist) < persist_buffer_max(f->parts.persist) / 2;
+}
+
 static bool ready(void *owner) {
-    return ((const struct full_sync *)owner)->unsent < UNSENT_MAX;
+    const struct full_sync *f = owner;
+    return f->unsent < UNSENT_MAX && !(f->parts.replicas->far_count && waits_for_far_replica(f));
 }
 
 /* --- completion --- */
@@ -162,7 +178,7 @@ static bool stream_waits_for(const struct replica *replica) {
 
 static void note_lag(struct full_sync *f, struct replica *replica, void *arg) {
     uint64_t *lag = arg, missing = f->parts.stream->applied - replica->sent;
-    if (stream_waits_for(replica) && missing > *lag) *lag = missing;
+    if (stream_waits_for(replica) && !replica->far && missing > *lag) *lag = missing;
 }
 
 /* The lag at which writes are slowed down. The lag never reaches twice this value. All of it is later
@@ -215,6 +231,10 @@ struct format {
     bool streamed, valkey;
     enum catch_up_state catch_up; /* of its replicas: CATCH_UP_NO or CATCH_UP_READY */
 };
+
+static void note_near(struct full_sync *f, struct replica *replica, void *arg) {
+    *(bool *)arg |= !replica->far;
+}
 
 /* Replicas that need another format wait for the next snapshot. */
 static struct format choose_format(const struct full_sync *f) {
@@ -269,6 +289,9 @@ static void begin(struct full_sync *f) {
     struct snapshot_conf conf;
     persist_snapshot_conf(parts->persist, &conf);
     conf.folder = *parts->persist->folder;
+    bool any_near = false;
+    each(f, REPLICA_SYNCING, note_near, &any_near);
+    conf.compress &= any_near; /* a site link compresses plain values better */
     persist_hold(parts->persist, PERSIST_SYNC, true);
     parts->persist->sending = true;
     if (format.valkey) conf.version = RDB_VERSION_VALKEY;

@@ -58,8 +58,10 @@ void replicas_session_gone(void *owner, struct session *s) {
         char name[IO_ADDR_TEXT_MAX + 16];
         log_notice(r->parts.log, "Connection with replica %s lost.", replica_name(r, replica, name));
         must(r->count > 0);
+        r->far_count -= replica->far != NULL;
         if (--r->count == 0) r->alone_since_us = io_now_us(r->parts.io);
     }
+    if (replica->far) site_link_destroy(&replica->far);
     mem_free(replica->announced_host);
     mem_free(replica->member);
     mem_free_sized(replica, sizeof(*replica));
@@ -91,6 +93,7 @@ void replicas_add(struct replicas *r, struct replica *replica, enum replica_stat
     list_remove(&replica->link); /* keeps the list in order of PSYNC */
     list_append(&r->all, &replica->link);
     r->count++;
+    r->far_count += replica->far != NULL;
     r->changed(r->owner);
 }
 
@@ -102,6 +105,7 @@ void replicas_ack(struct replicas *r, struct replica *replica, uint64_t offset, 
         replica->state = REPLICA_ONLINE;
         log_notice(r->parts.log, "Synchronization with replica %s succeeded", replica_name(r, replica, name));
     }
+    if (replica->far) replica->far->has_acked = true;
     if (replica_counts_in_quorum(r, replica)) r->counted_ack_us = replica->acked_us;
     if (offset > r->parts.stream->applied)
         offset = r->parts.stream->applied; /* do not trust an ACK beyond the stream */
@@ -118,33 +122,34 @@ void replicas_ack(struct replicas *r, struct replica *replica, uint64_t offset, 
 
 /* --- the stream --- */
 
-static void send_stream(struct replicas *r, struct replica *replica) {
+uint64_t replica_queue_stream(struct replicas *r, struct replica *replica) {
     struct repl_stream *stream = r->parts.stream;
-    struct resp_writer *w = &replica->session->reply;
-    uint64_t end = stream->applied;
-    if (replica->sent == end || replica->snapshot_only) return;
+    struct resp_writer *w = replica_output(replica);
+    uint64_t end = stream->applied, bytes = end - replica->sent;
+    if (replica->sent == end || replica->snapshot_only) return 0;
     if (replica->state == REPLICA_SYNCING && replica->capa_frames) {
         char head[32];
-        if (end - replica->sent < FRAME_MIN && r->parts.unsent(replica->session)) return;
+        if (end - replica->sent < FRAME_MIN && r->parts.unsent(replica->session)) return 0;
         int len = snprintf(head, sizeof(head), "L%llu\r\n", (unsigned long long)(end - replica->sent));
         resp_raw(w, head, (size_t)len);
     } else if (replica->state != REPLICA_ONLINE) {
-        return;
+        return 0;
     }
     must(replica->sent < end && backlog_has(&stream->backlog, replica->sent));
     replica->owed = 0;
     backlog_lend(&stream->backlog, replica->sent, end, w);
-    r->bytes_out += end - replica->sent;
     replica->sent = end;
     session_output_pending(replica->session);
+    return bytes;
 }
 
 void replicas_send_stream(struct replicas *r) {
     if (r->count == 0) return;
     LIST_FOR(at, next, &r->all) {
         struct replica *replica = LIST_OWNER(at, struct replica, link);
-        if (replica->state >= REPLICA_SYNCING && !(replica->session->flags & SESSION_CLOSE_NOW))
-            send_stream(r, replica);
+        if (replica->state >= REPLICA_SYNCING && !replica->far &&
+            !(replica->session->flags & SESSION_CLOSE_NOW))
+            r->bytes_out += replica_queue_stream(r, replica);
     }
 }
 
@@ -241,6 +246,7 @@ uint64_t replicas_oldest_needed(const struct replicas *r) {
 const char *replica_state_name(enum replica_state state) {
     switch (state) {
     case REPLICA_HANDSHAKE:
+    case REPLICA_DEFERRED:
     case REPLICA_WAITING:
     case REPLICA_SYNCING: return "wait_bgsave";
     case REPLICA_LOADING: return "send_bulk";

@@ -5,12 +5,14 @@
 #include "common/base/log.h"
 #include "server/exec/exec.h"
 #include "server/repl/core/repl_stream.h"
+#include "server/repl/primary/site_link.h"
 
 enum replica_state {
     REPLICA_HANDSHAKE, /* it has sent REPLCONF, but not yet PSYNC */
+    REPLICA_DEFERRED,  /* it is far and needs a sync, which a member at its site may give it */
     REPLICA_WAITING,   /* it waits for a full sync to start */
     REPLICA_SYNCING,
-    REPLICA_LOADING, /* it was sent the whole snapshot; the stream waits for its first ACK */
+    REPLICA_LOADING, /* it was sent the whole snapshot, or syncs with a relay; its first ACK ends that */
     REPLICA_ONLINE,
 };
 
@@ -20,6 +22,7 @@ enum catch_up_state { CATCH_UP_NO, CATCH_UP_WANTED, CATCH_UP_COMPARING, CATCH_UP
 struct replica {
     struct link link;
     struct session *session; /* borrowed; the replica is freed when its session ends */
+    struct site_link *far;   /* owned; NULL unless it is at another site */
     enum replica_state state;
     enum catch_up_state catch_up;
     uint64_t sent; /* the offset up to which it was sent the stream; invariant: sent <= the applied offset */
@@ -42,6 +45,7 @@ struct replica {
     bool reads_valkey_format;                            /* it has announced Valkey 9 or later */
     bool snapshot_only; /* redis-cli --rdb: it is disconnected after the snapshot */
     bool functions_only, capa_catch_up;
+    bool capa_site_catch_up; /* between sites, it takes a catch-up of any size */
     bool keeps_transactions; /* it stores the locks and commit records of transactions across shards */
     /* The feature level that it has stated, and the lowest one among it and the replicas behind it. */
     unsigned level, chain_level;
@@ -59,6 +63,18 @@ static inline bool replica_is_online_server(const struct replica *replica) {
     return replica->state == REPLICA_ONLINE && !replica->is_tool;
 }
 
+static inline bool replica_has_relay(const struct replica *replica) {
+    return replica->far && replica->far->relay[0];
+}
+/* Whether it is far, or has this server as its relay, and so gets a catch-up however many keys differ. */
+static inline bool replica_prefers_catch_up(const struct replica *replica) {
+    return replica->capa_site_catch_up && (replica->far || replica->is_tool);
+}
+/* Where its snapshot and its stream are written. */
+static inline struct resp_writer *replica_output(const struct replica *replica) {
+    return replica->far ? &replica->far->queue : &replica->session->reply;
+}
+
 struct replicas_parts {
     struct io *io;
     struct logger *log;
@@ -74,6 +90,7 @@ struct replicas {
     struct replicas_parts parts; /* all borrowed */
     struct link all;
     unsigned count;         /* replicas past REPLICA_HANDSHAKE */
+    unsigned far_count;     /* those of them at other sites */
     int64_t alone_since_us; /* when the last replica disconnected */
     int64_t counted_ack_us; /* time of the last ACK that counts towards the quorum, or of the promotion */
     uint64_t getack_offset; /* offset after the latest GETACK */
@@ -96,7 +113,9 @@ void replicas_add(struct replicas *r, struct replica *replica, enum replica_stat
 void replicas_ack(struct replicas *r, struct replica *replica, uint64_t offset, bool has_durable,
                   uint64_t durable);
 
-/* Call at the end of a turn. Sends the new part of the stream. */
+/* Adds the new part of the stream to the replica's output, if its state allows. Returns the bytes added. */
+uint64_t replica_queue_stream(struct replicas *r, struct replica *replica);
+/* Call at the end of a turn. Sends the new part of the stream to the replicas that are not far. */
 void replicas_send_stream(struct replicas *r);
 /* Appends REPLCONF GETACK, unless the stream has not grown since the last one. */
 void replicas_request_acks(struct replicas *r);

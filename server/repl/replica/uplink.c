@@ -5,7 +5,8 @@
  *       └──────── any error or timeout; the delay before a retry grows to one second ───────┘
  *
  * This file has the states, the retries and the acknowledgements. uplink_connection.c moves the bytes,
- * uplink_handshake.c covers HANDSHAKE and PSYNC, and uplink_load.c covers LOADING.
+ * uplink_handshake.c covers HANDSHAKE and PSYNC, and uplink_load.c covers LOADING. uplink_site.c adds
+ * what a primary at another site needs.
  *
  * While UP, the bytes that arrive go into the backlog unchanged, and apply.c executes them from there.
  *
@@ -44,12 +45,16 @@ void uplink_disconnect(struct uplink *u) {
         u->down_since_us = io_now_us(u->parts.io);
         u->stats.attempts = 0;
     }
-    uplink_abandon_connection(u);
+    uplink_abandon_connection(&u->connection);
+    uplink_abandon_connection(&u->far.primary);
+    u->far.has_mark = false;
+    u->far.acked = 0;
 }
 
 void uplink_go_down(struct uplink *u) {
     int64_t now_us = io_now_us(u->parts.io), lasted_us = now_us - u->began_us;
     bool was_up = u->state == UPLINK_UP;
+    if (u->far.primary && !was_up) uplink_relay_failed(u);
     uplink_disconnect(u);
     uplink_set_state(u, UPLINK_DOWN);
     int64_t pause_us = was_up && lasted_us > SECOND_US ? 0 : u->retry_delay_us;
@@ -104,13 +109,14 @@ static void forget_rejection(struct uplink *u) {
 
 static void on_retry(struct io_timer *timer) {
     struct uplink *u = LIST_OWNER(timer, struct uplink, retry);
+    if (u->state == UPLINK_HANDSHAKE && u->far.primary) uplink_ask_relay(u->connection);
     if (u->state != UPLINK_DOWN || u->host == NULL) return;
     if (io_now_us(u->parts.io) < u->paused_until_us)
         io_timer_set(u->parts.io, timer, u->paused_until_us);
     else if (u->discarded.failing) /* spare the primary a full sync that could not finish */
         io_timer_set(u->parts.io, timer, io_now_us(u->parts.io) + SECOND_US);
     else
-        uplink_connect(u);
+        uplink_connect(u, u->host, u->port);
 }
 
 /* --- control --- */
@@ -136,6 +142,7 @@ void uplink_follow(struct uplink *u, const char *host, int port, bool by_operato
     /* The guard repeats its order with each record, which is no reason for another full sync. */
     if (!same || !repl_is_managed(u->parts.membership)) u->rejected_delay_us = u->paused_until_us = 0;
     uplink_disconnect(u);
+    if (!same) u->far.relay_after_us = u->far.relay_pause_us = 0;
     mem_free(u->host);
     u->host = copy;
     u->port = port;
@@ -154,6 +161,7 @@ void uplink_leave(struct uplink *u) {
     mem_free(u->host);
     u->host = NULL;
     u->port = 0;
+    u->far = (struct uplink_far){0};
     u->failover_requested = false;
     uplink_set_state(u, UPLINK_NONE);
 }
@@ -194,8 +202,7 @@ static void add_number(struct ack *ack, const char *name, uint64_t number) {
 }
 
 /* The order of the words is fixed (handle_ack in server/repl/sync.c). */
-static void send_ack(struct uplink *u, struct slice uses) {
-    struct connection *c = u->connection;
+static void send_ack(struct uplink *u, struct connection *c, struct slice uses) {
     struct ack ack = {.words = {SLICE("REPLCONF")}, .count = 1};
     uint64_t durable;
     unsigned usable = replica_levels_usable(u->parts.levels);
@@ -218,12 +225,13 @@ static void send_ack(struct uplink *u, struct slice uses) {
 }
 
 void uplink_send_ack(struct uplink *u) {
-    send_ack(u, SLICE(""));
+    u->far.acked = u->parts.stream->applied;
+    send_ack(u, uplink_to_primary(u), SLICE(""));
 }
 
 bool uplink_report_uses(struct uplink *u, struct slice records) {
-    if (u->state != UPLINK_UP || u->connection->out.len > CONGESTED_BYTES) return false;
-    send_ack(u, records);
+    if (u->state != UPLINK_UP || uplink_to_primary(u)->out.len > CONGESTED_BYTES) return false;
+    send_ack(u, uplink_to_primary(u), records);
     return true;
 }
 
@@ -242,6 +250,7 @@ static void apply_stream(struct uplink *u, int64_t budget_us) {
         uplink_send_ack(u);
     }
     a->ack_wanted = false;
+    if (unlikely(u->far.has_mark)) uplink_pass_mark(u);
     if (unlikely(a->id_changed)) {
         log_notice(u->parts.log, "Master replication ID changed to %s", u->parts.stream->id);
         replicas_disconnect(u->parts.replicas); /* they reconnect and learn the new id */
@@ -262,10 +271,22 @@ void uplink_turn(struct uplink *u, int64_t budget_us) {
         apply_stream(u, budget_us);
     else
         uplink_load_turn(u, io_now_us(u->parts.io) + (budget_us ? budget_us : 1000));
+    if (unlikely(u->far.is_far)) uplink_decode(u);
 }
 
 bool uplink_has_work(const struct uplink *u) {
+    if (unlikely(u->far.is_far) && uplink_can_decode(u)) return true;
     return u->state == UPLINK_UP ? apply_has_work(u->parts.apply) : uplink_load_has_work(u);
+}
+
+/* The primary and the relay each have a timeout for this server. */
+static void keep_both_alive(struct uplink *u) {
+    if (u->state == UPLINK_UP) {
+        send_ack(u, u->connection, SLICE(""));
+        return;
+    }
+    uplink_queue_command(u->far.primary, 3, "REPLCONF", "syncing", "1");
+    uplink_flush(u->far.primary);
 }
 
 void uplink_cron(struct uplink *u) {
@@ -274,6 +295,12 @@ void uplink_cron(struct uplink *u) {
     int64_t quiet_us = io_now_us(u->parts.io) - u->heard_us;
     int64_t timeout_us = (int64_t)u->parts.conf->timeout_s * SECOND_US;
     if (u->state == UPLINK_UP) uplink_send_ack(u);
+    if (u->far.primary) {
+        int64_t primary_quiet_us = io_now_us(u->parts.io) - u->far.primary->heard_us;
+        /* The marks show whether a quiet relay has anything to send. */
+        if (u->state == UPLINK_UP || primary_quiet_us > quiet_us) quiet_us = primary_quiet_us;
+        keep_both_alive(u);
+    }
     if (u->state < UPLINK_LOOKING_UP || u->state > UPLINK_UP || quiet_us <= timeout_us) return;
     if (u->state == UPLINK_UP)
         uplink_drop(u, "MASTER timeout: no data nor PING received...");

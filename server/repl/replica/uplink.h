@@ -55,6 +55,23 @@ struct uplink_stats {
     bool was_up;
 };
 
+/* The link to a primary at another site (uplink_site.c). */
+struct uplink_far {
+    bool is_far; /* as of the latest handshake with the primary */
+    /* Owned; the connection to the primary while the uplink's `connection` goes to a relay; or NULL. */
+    struct connection *primary;
+    char id[STREAM_ID_LEN + 1]; /* the relay must have this stream, up to relay_offset at least */
+    uint64_t relay_offset;
+    int64_t waiting_us;     /* since when the relay has made no progress although it should; 0: it has */
+    int64_t relay_after_us; /* no relay is wanted before this time */
+    int64_t relay_pause_us; /* after the next failure of a relay */
+    uint64_t known_offset;  /* of the latest mark */
+    bool has_mark;          /* one that the data has yet to reach */
+    uint64_t mark_offset, mark_ms;
+    uint64_t complete_until_ms; /* the data has all that the primary wrote before, by its clock; 0: unknown */
+    uint64_t acked;             /* the offset of this link's latest ACK */
+};
+
 struct uplink {
     bool login_rejected;       /* the primary answered the last handshake with NOAUTH or WRONGPASS */
     struct uplink_parts parts; /* all borrowed */
@@ -74,6 +91,7 @@ struct uplink {
     uint64_t goal;          /* the primary's offset when the link came up */
     struct connection *connection; /* owned; NULL: none */
     unsigned closing;              /* connections that are still closing */
+    struct uplink_far far;
     struct io_timer retry;
     int64_t began_us;                /* when the current state began */
     int64_t heard_us, down_since_us; /* when data last arrived; when the link went down */
@@ -91,7 +109,8 @@ struct uplink {
     bool memory_checked;     /* it was checked whether the new data fits beside the old */
     bool old_data_dropped;   /* it did not fit, so the old data was dropped */
     bool sync_overflowed;    /* the last full sync exceeded replica-full-sync-buffer-limit */
-    bool resync_wanted; /* VERIFY RESYNC: the link asks for no partial resync until the data was replaced */
+    bool resync_wanted;  /* VERIFY RESYNC: the link asks for no partial resync until the data was replaced */
+    uint64_t memory_max; /* what this process may use during the catch-up, if `memory_checked` */
     struct uplink_stats stats;
     /* What the primary sent that this server cannot apply; empty: nothing. Until a full sync has succeeded,
      * the link asks for no partial resync, which would bring the same again. */
@@ -136,6 +155,7 @@ void uplink_cron(struct uplink *u); /* each second */
 /* Call until it returns true: connections may still be closing. */
 bool uplink_stop(struct uplink *u);
 const char *uplink_state_name(enum uplink_state state); /* as in the reply of ROLE */
+void uplink_write_site_info(const struct uplink *u, struct buf *out);
 /* The addresses of both ends of the connection, or "?:0" if there is none. */
 void uplink_addresses(const struct uplink *u, char *peer, char *local);
 

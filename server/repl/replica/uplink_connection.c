@@ -4,6 +4,8 @@
  *               ├─ LOADING ──► uplink_load.c
  *               └─ otherwise ► whole lines ─► uplink_handshake.c
  *
+ * Input from another site passes a decoder first, in slices, because it can expand without limit.
+ *
  * Each connection is a separate object that lives until its last callback, so the uplink can abandon one
  * and open the next at once. */
 #include "common/base/mem.h"
@@ -13,8 +15,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#define LINE_BYTES 4096
-#define MAGIC      0x55504c4bu
+#define LINE_BYTES   4096
+#define DECODE_BYTES ((size_t)512 << 10) /* at a time */
+#define MAGIC        0x55504c4bu
 
 /* --- sending --- */
 
@@ -43,6 +46,7 @@ void uplink_queue_command(struct connection *c, int argc, ...) {
 
 static void free_connection(struct connection *c) {
     c->uplink->closing--;
+    if (c->decoder) site_decoder_destroy(&c->decoder);
     buf_deinit(&c->line);
     buf_deinit(&c->out);
     buf_deinit(&c->sending);
@@ -51,11 +55,11 @@ static void free_connection(struct connection *c) {
     mem_free_sized(c, sizeof(*c));
 }
 
-void uplink_abandon_connection(struct uplink *u) {
-    struct connection *c = u->connection;
+void uplink_abandon_connection(struct connection **connection) {
+    struct connection *c = *connection;
     if (c == NULL) return;
-    u->connection = NULL;
-    u->closing++;
+    *connection = NULL;
+    c->uplink->closing++;
     c->dropped = true;
     if (c->looking_up) return; /* looked_up frees it */
     if (c->opened)
@@ -92,6 +96,70 @@ static void receive(struct uplink *u, struct connection *c, const char *at, size
     }
 }
 
+/* --- receiving from another site --- */
+
+static bool is_full(const struct uplink *u, const struct connection *c) {
+    if (c != u->connection) return false;
+    if (u->state == UPLINK_UP) return u->parts.stream->backlog.end - u->parts.apply->taken > AHEAD_MAX;
+    return u->state == UPLINK_LOADING && transfer_is_full(&u->transfer);
+}
+
+/* Returns why the piece breaks the protocol, or an empty slice. */
+static struct slice take_piece(struct uplink *u, struct connection *c, enum site_piece kind,
+                               struct slice piece) {
+    if (kind == SITE_PIECE_INVALID) return piece;
+    if (kind == SITE_PIECE_LINE && site_line_is_note(piece))
+        uplink_take_note(u, piece);
+    else if (c != u->connection || (kind == SITE_PIECE_LINE && u->state >= UPLINK_LOADING))
+        return SLICE("unexpected input");
+    else
+        receive(u, c, piece.ptr, piece.len);
+    return SLICE("");
+}
+
+static void decode(struct uplink *u, struct connection *c) {
+    for (size_t bytes = 0; c->has_undecoded && bytes < DECODE_BYTES && !is_full(u, c);) {
+        struct slice piece;
+        enum site_piece kind = site_decoder_next(c->decoder, &piece);
+        c->has_undecoded = kind != SITE_PIECE_NONE;
+        if (!c->has_undecoded) break;
+        struct slice error = take_piece(u, c, kind, piece);
+        if (error.len) {
+            log_warning(u->parts.log, "Protocol error on the link from the primary's site: %.*s",
+                        (int)error.len, error.ptr);
+            c->is_broken = true;
+            c->has_undecoded = false;
+            uplink_drop(u, NULL);
+        }
+        if (c->dropped) return;
+        bytes += piece.len;
+    }
+    if (c->has_undecoded || is_full(u, c))
+        io_stream_recv_pause(&c->stream);
+    else
+        io_stream_recv_resume(&c->stream);
+}
+
+bool uplink_can_decode(const struct uplink *u) {
+    const struct connection *c = uplink_to_primary(u);
+    return c && c->has_undecoded && !is_full(u, c);
+}
+
+void uplink_decode(struct uplink *u) {
+    struct connection *c = uplink_to_primary(u);
+    if (c && c->has_undecoded) decode(u, c);
+}
+
+static void receive_compressed(struct uplink *u, struct connection *c, struct slice input) {
+    if (c->is_broken) return;
+    site_decoder_add(c->decoder, input);
+    if (c->has_undecoded) return; /* uplink_turn goes on with it */
+    c->has_undecoded = true;
+    decode(u, c);
+}
+
+/* --- callbacks --- */
+
 static struct connection *of_stream(struct io_stream *stream) {
     struct connection *c = LIST_OWNER(stream, struct connection, stream);
     must(c->magic == MAGIC);
@@ -102,8 +170,13 @@ static void on_recv(struct io_stream *stream, struct io_buf buf) {
     struct connection *c = of_stream(stream);
     struct uplink *u = c->uplink;
     u->bytes_in += buf.len;
-    u->heard_us = io_now_us(u->parts.io);
-    receive(u, c, buf.bytes, buf.len);
+    c->heard_us = io_now_us(u->parts.io);
+    if (c == u->connection) u->heard_us = c->heard_us;
+    if (c == u->connection && u->state != UPLINK_HANDSHAKE) u->far.waiting_us = 0;
+    if (c->decoder)
+        receive_compressed(u, c, (struct slice){buf.bytes, buf.len});
+    else
+        receive(u, c, buf.bytes, buf.len);
     io_buf_return(u->parts.io, buf);
 }
 
@@ -111,6 +184,10 @@ static void on_eof(struct io_stream *stream, int error) {
     struct connection *c = of_stream(stream);
     struct uplink *u = c->uplink;
     char why[160];
+    if (u->far.primary && c == u->connection && u->state == UPLINK_UP) {
+        uplink_leave_relay(u, "has closed the connection");
+        return;
+    }
     if (u->state == UPLINK_LOADING && !error) {
         snprintf(why, sizeof(why), "I/O error trying to sync with MASTER: connection lost");
         if (u->transfer.ended) { /* the transfer is complete, and is worth loading */
@@ -195,7 +272,7 @@ static void looked_up(struct io_job *job) {
 }
 
 /* The host name is resolved for each attempt, because its address may have changed. */
-void uplink_connect(struct uplink *u) {
+void uplink_connect(struct uplink *u, const char *host, int port) {
     if (u->parts.membership->unconfirmed) {
         uplink_go_down(u); /* the guard ends the pause before the next attempt */
         return;
@@ -203,11 +280,11 @@ void uplink_connect(struct uplink *u) {
     struct connection *c = u->connection = mem_zalloc(sizeof(*c));
     c->magic = MAGIC;
     c->uplink = u;
-    c->host = mem_strdup(u->host);
-    c->port = u->port;
+    c->host = mem_strdup(host);
+    c->port = port;
     u->stats.attempts++;
     u->stats.attempts_total++;
-    log_notice(u->parts.log, "Connecting to MASTER %s:%d", u->host, u->port);
+    log_notice(u->parts.log, "Connecting to MASTER %s:%d", host, port);
     if (io_addr_parse(&c->addr, c->host, (uint16_t)c->port)) {
         connect_to(c);
         return;

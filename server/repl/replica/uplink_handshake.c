@@ -3,7 +3,7 @@
  * It is sent in two batches: first everything but PSYNC, and PSYNC once all of that was answered. A wrong
  * password then costs the primary no snapshot. Replies are matched to requests by their order (`asked`).
  *
- * A managed replica accepts the reply to PSYNC only from the primary of its own epoch (is_agreed). */
+ * A managed replica accepts the reply to PSYNC only from the primary of its own epoch (uplink_is_agreed). */
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "common/net/resp_client.h"
@@ -16,6 +16,8 @@
 /* Valkey sends hashes with field TTLs only to replicas that announce this version. */
 #define VALKEY_VERSION "9.0.0"
 
+#define ASK_RELAY_AGAIN_US 5000
+
 /* --- requests --- */
 
 static void expect_reply(struct connection *c, enum step step) {
@@ -26,7 +28,7 @@ static void expect_reply(struct connection *c, enum step step) {
 /* The data must stand still while it is compared, and both versions of the changed keys must be in memory. */
 static bool can_catch_up(const struct uplink *u) {
     const struct repl_conf *conf = u->parts.conf;
-    return repl_allows_catch_up(conf, keyspace_count(u->parts.keyspace)) && conf->read_only &&
+    return conf->catch_up_keys_min && keyspace_count(u->parts.keyspace) && conf->read_only &&
            conf->load_mode != REPL_LOAD_FLUSH && !u->catch_up_failed && !u->failover_requested;
 }
 
@@ -41,6 +43,7 @@ static void send_capabilities(struct connection *c) {
                            "transactions",
                            "uses",
                            u->sync_overflowed ? NULL : "frames",
+                           repl_has_site(u->parts.conf) && can_catch_up(u) ? "site-catch-up" : NULL,
                            FEATURE_LEVEL_CURRENT == FEATURE_LEVEL_BASE ? NULL : own,
                            feature_level_is_lower(usable) ? chain : NULL};
     struct slice words[1 + 2 * sizeof(names) / sizeof(*names)] = {SLICE("REPLCONF")};
@@ -52,6 +55,13 @@ static void send_capabilities(struct connection *c) {
     }
     aof_put_command(&c->out, words, count);
     expect_reply(c, STEP_CAPA);
+}
+
+void uplink_ask_relay(struct connection *c) {
+    if (c->asked_first == c->asked_count) c->asked_first = c->asked_count = 0;
+    uplink_queue_command(c, 3, "REPLCONF", "history", c->uplink->far.id);
+    expect_reply(c, STEP_RELAY_OFFSET);
+    uplink_flush(c);
 }
 
 void uplink_send_handshake(struct connection *c) {
@@ -77,7 +87,7 @@ void uplink_send_handshake(struct connection *c) {
         expect_reply(c, STEP_ADDRESS);
     }
     send_capabilities(c);
-    if (can_catch_up(u)) {
+    if (can_catch_up(u) && repl_allows_catch_up(conf, keyspace_count(u->parts.keyspace))) {
         uplink_queue_command(c, 3, "REPLCONF", "capa", "catch-up");
         expect_reply(c, STEP_CAPA_CATCH_UP);
     }
@@ -98,6 +108,16 @@ void uplink_send_handshake(struct connection *c) {
         expect_reply(c, STEP_GENERATION);
         uplink_queue_command(c, 3, "REPLCONF", "history", u->parts.stream->id);
         expect_reply(c, STEP_HISTORY);
+    }
+    if (u->far.primary) { /* the primary counts this server, so the relay must not */
+        uplink_queue_command(c, 5, "REPLCONF", "tool", "1", "no-delay", "1");
+        expect_reply(c, STEP_AS_FOLLOWER);
+        uplink_ask_relay(c);
+    } else if (repl_has_site(conf)) { /* last, because the format changes after its reply */
+        uplink_queue_site_option(c, "site-link", conf->site);
+        expect_reply(c, STEP_SITE);
+    } else {
+        u->far.is_far = false;
     }
     uplink_flush(c);
 }
@@ -164,7 +184,7 @@ static void continue_stream(struct uplink *u, struct slice id, uint64_t goal) {
 /* Whether this is the primary of the epoch that the sentinels agreed on; if not, the link goes down. A
  * primary of an earlier epoch has been replaced. One of a later epoch is followed only after the guard has
  * stored that epoch as its fence, so that no restart can lead back to an earlier one. */
-static bool is_agreed(struct uplink *u, struct slice id) {
+bool uplink_is_agreed(struct uplink *u, struct slice id) {
     const struct repl_membership *membership = u->parts.membership;
     if (!repl_is_managed(membership)) return true;
     uint64_t epoch = stream_epoch_of(id.len ? id : slice_of(u->parts.stream->id));
@@ -189,15 +209,16 @@ static bool handle_psync_reply(struct uplink *u, struct slice line) {
             (void)num_parse_uint64(id.ptr + STREAM_ID_LEN + 1, id.len - STREAM_ID_LEN - 1, &goal);
             id.len = STREAM_ID_LEN;
         }
-        if (!is_agreed(u, id)) return false;
+        if (!uplink_check_relay(u, id, goal) || !uplink_is_agreed(u, id)) return false;
         continue_stream(u, id, goal);
         return true;
     }
     if (begins(line, "+FULLRESYNC ") && line.len > 12 + STREAM_ID_LEN + 1) {
         int64_t offset;
         id = (struct slice){line.ptr + 12, STREAM_ID_LEN};
-        if (!is_agreed(u, id)) return false;
+        if (!uplink_is_agreed(u, id)) return false;
         if (num_parse_int64(line.ptr + 53, line.len - 53, &offset) && offset >= 0) {
+            if (!uplink_check_relay(u, id, (uint64_t)offset)) return false;
             must_be_agreed(u);
             uplink_begin_loading(u, id, (uint64_t)offset);
             return true;
@@ -223,6 +244,18 @@ static bool fail_handshake(struct uplink *u, const char *what, struct slice line
 static bool is_valid_ping_reply(struct slice line) {
     return line.ptr[0] == '+' || begins(line, "-NOAUTH") || begins(line, "-NOPERM") ||
            begins(line, "-MASTERDOWN this server holds") || begins(line, "-ERR operation not permitted");
+}
+
+/* A relay that is behind this server would answer PSYNC with older data, so it is given time. */
+static bool relay_is_ready(struct connection *c, struct slice line) {
+    struct uplink *u = c->uplink;
+    uint64_t offset;
+    if (line.ptr[0] == ':' && num_parse_uint64(line.ptr + 1, line.len - 1, &offset) &&
+        offset > c->relay_offset) {
+        c->relay_offset = offset;
+        u->far.waiting_us = 0;
+    }
+    return c->relay_offset >= u->far.relay_offset;
 }
 
 bool uplink_handle_reply(struct connection *c, struct slice line) {
@@ -263,6 +296,7 @@ bool uplink_handle_reply(struct connection *c, struct slice line) {
                        TEXT(line));
         break;
     case STEP_CAPA_CATCH_UP:
+    case STEP_AS_FOLLOWER:
     case STEP_VERSION: break; /* Redis replies with an error */
     case STEP_MEMBER: c->foreign = error; break;
     case STEP_GROUP:
@@ -274,6 +308,14 @@ bool uplink_handle_reply(struct connection *c, struct slice line) {
     case STEP_HISTORY: /* Redis and earlier releases reply with an error */
         if (line.ptr[0] == ':') (void)num_parse_uint64(line.ptr + 1, line.len - 1, &c->shared_end);
         break;
+    case STEP_SITE: /* Redis and earlier releases reply with an error */
+        u->far.is_far = slice_is(line, "+" SITE_WIRE_ACCEPTED);
+        if (u->far.is_far) c->decoder = site_decoder_create();
+        break;
+    case STEP_RELAY_OFFSET:
+        if (relay_is_ready(c, line)) break;
+        io_timer_set(u->parts.io, &u->retry, io_now_us(u->parts.io) + ASK_RELAY_AGAIN_US);
+        return true;
     case STEP_PSYNC: return handle_psync_reply(u, line);
     }
     if (c->asked_first == c->asked_count) send_psync(c);

@@ -19,6 +19,9 @@ enum step {
     STEP_GROUP,
     STEP_GENERATION,
     STEP_HISTORY,
+    STEP_SITE,
+    STEP_AS_FOLLOWER,
+    STEP_RELAY_OFFSET,
     STEP_PSYNC
 };
 
@@ -31,6 +34,11 @@ struct connection {
     char *host; /* owned */
     int port, lookup_error;
     struct io_addr addr;
+    struct site_decoder *decoder; /* owned; NULL unless the peer is at another site */
+    bool has_undecoded;           /* the decoder holds input for a later turn */
+    bool is_broken;               /* its input was invalid, and the link goes down as soon as it can */
+    int64_t heard_us;
+    uint64_t relay_offset;           /* of a relay, as it last said */
     struct buf line;                 /* an incomplete reply line */
     struct buf out, sending;         /* output that is queued, and output that is being sent */
     enum step asked[STEP_PSYNC + 1]; /* handshake requests that await a reply */
@@ -38,6 +46,11 @@ struct connection {
     uint64_t shared_end; /* the primary has this server's stream up to here, as far as is known */
     bool foreign;        /* the primary is not Torc: it knows no members, and its ids encode no epoch */
 };
+
+/* The connection that goes to the primary itself, or NULL. */
+static inline struct connection *uplink_to_primary(const struct uplink *u) {
+    return u->far.primary ? u->far.primary : u->connection;
+}
 
 /* --- uplink.c --- */
 
@@ -56,9 +69,12 @@ void uplink_send_ack(struct uplink *u);
 /* The connection stops reading while more than this of the stream waits to be parsed. */
 #define AHEAD_MAX ((uint64_t)8 << 20)
 
-void uplink_connect(struct uplink *u);
+void uplink_connect(struct uplink *u, const char *host, int port);
+/* Whether compressed input waits, and there is space for it; and decodes a slice of it. */
+bool uplink_can_decode(const struct uplink *u);
+void uplink_decode(struct uplink *u);
 /* Closes the connection, if there is one. The uplink gets no more callbacks from it. */
-void uplink_abandon_connection(struct uplink *u);
+void uplink_abandon_connection(struct connection **connection);
 /* Queues a command of `argc` C strings for the next uplink_flush. */
 void uplink_queue_command(struct connection *c, int argc, ...);
 void uplink_flush(struct connection *c);
@@ -68,6 +84,25 @@ void uplink_flush(struct connection *c);
 void uplink_send_handshake(struct connection *c);
 /* Handles a reply line that is not empty. Returns false if the link went down. */
 bool uplink_handle_reply(struct connection *c, struct slice line);
+/* Whether `id` is of the primary of this server's epoch. If not, the link goes down. */
+bool uplink_is_agreed(struct uplink *u, struct slice id);
+/* Asks the relay again how much of the primary's stream it has. */
+void uplink_ask_relay(struct connection *c);
+
+/* --- uplink_site.c --- */
+
+/* Queues REPLCONF with this option, and the time from which a relay is welcome. */
+void uplink_queue_site_option(struct connection *c, const char *name, const char *value);
+/* The link may go down, or change its connection. */
+void uplink_take_note(struct uplink *u, struct slice line);
+/* Call when more of the stream was applied while a mark is pending. */
+void uplink_pass_mark(struct uplink *u);
+/* Checks the reply to PSYNC, if it is from a relay. Returns false if the link went down. */
+bool uplink_check_relay(struct uplink *u, struct slice id, uint64_t offset);
+/* A link that is UP goes on with the primary, and any other goes down. */
+void uplink_leave_relay(struct uplink *u, const char *reason);
+/* Puts off the next use of a relay. */
+void uplink_relay_failed(struct uplink *u);
 
 /* --- uplink_load.c --- */
 

@@ -25,7 +25,7 @@ static bool may_discard_writes(const struct uplink *u, struct slice id, uint64_t
     const struct repl_stream *stream = u->parts.stream;
     if (!repl_is_managed(u->parts.membership) || u->by_operator) return false;
     if (keyspace_count(u->parts.keyspace) == 0) return false;
-    uint64_t shared_end = slice_is(id, stream->id) ? offset : u->connection->shared_end;
+    uint64_t shared_end = slice_is(id, stream->id) ? offset : uplink_to_primary(u)->shared_end;
     return shared_end == 0 || repl_stream_writes_end(stream) > shared_end;
 }
 
@@ -176,7 +176,7 @@ bool uplink_begin_catch_up(struct uplink *u, struct slice words) {
         give_up_catch_up(u, "the primary's request is malformed");
         return false;
     }
-    if (leaves > keyspace_count(u->parts.keyspace)) {
+    if (leaves / (u->far.is_far ? CATCH_UP_LEAF_KEYS : 1) > keyspace_count(u->parts.keyspace)) {
         give_up_catch_up(u, "this replica lacks most of the keys");
         return false;
     }
@@ -217,10 +217,15 @@ static bool has_received_all(const struct uplink *u) {
     return u->merge && merge_has_received(u->merge);
 }
 
-/* Less than half of the primary's data arrives. */
-static bool difference_fits(const struct uplink *u) {
-    uint64_t total = limits_memory_bytes(u->parts.io), here = (uint64_t)u->parts.keyspace->account->used;
-    return rdb_receiver_used_mem(u->transfer.receiver) / 2 + here <= total - total / 16;
+/* Within a site, less than half of the primary's data arrives. Between sites it may be more, so the memory
+ * is watched as it fills. */
+static bool difference_fits(struct uplink *u) {
+    uint64_t here = (uint64_t)u->parts.keyspace->account->used;
+    if (u->memory_checked) return !u->far.is_far || here <= u->memory_max;
+    uint64_t total = limits_memory_bytes(u->parts.io);
+    u->memory_checked = true;
+    u->memory_max = total - total / 16;
+    return rdb_receiver_used_mem(u->transfer.receiver) / 2 + here <= u->memory_max;
 }
 
 /* Half merged data must not outlast the link, so a change of role waits for the rest of the merge. */
@@ -231,7 +236,8 @@ static void end_catch_up(struct uplink *u) {
         finish_full_sync(u);
     } else if (u->merge) {
         merge_destroy(&u->merge);
-        u->catch_up_failed = true;
+        /* Between sites, a broken connection is no sign that a full sync would do better. */
+        u->catch_up_failed |= !u->far.is_far || (u->state == UPLINK_LOADING && u->transfer.error[0]);
     }
     u->drop_pending = false;
 }
@@ -271,6 +277,7 @@ static void check_memory(struct uplink *u) {
             "data is dropped now, and clients wait for the new",
             (unsigned long long)(incoming >> 20), (unsigned long long)(here >> 20));
     u->old_data_dropped = parts->persist->loading = true;
+    u->far.complete_until_ms = 0;
     key_flush_all(parts->keyspace);
     state_clear(parts->keyspace);
     repl_stream_reset_id(parts->stream);
@@ -289,12 +296,9 @@ static bool load(struct uplink *u, int64_t until_us) {
         state = transfer_step(&u->transfer, io_now_refresh(u->parts.io));
     } while (state == TRANSFER_MORE && io_now_us(u->parts.io) < until_us);
     if (u->merge == NULL) check_memory(u);
-    if (u->merge && !u->memory_checked && rdb_receiver_keys(u->transfer.receiver)) {
-        u->memory_checked = true;
-        if (!difference_fits(u)) {
-            give_up_catch_up(u, "the changed keys may not fit into memory beside the old ones");
-            return false;
-        }
+    if (u->merge && rdb_receiver_keys(u->transfer.receiver) && !difference_fits(u)) {
+        give_up_catch_up(u, "the changed keys may not fit into memory beside the old ones");
+        return false;
     }
     if (state == TRANSFER_FAILED && rdb_receiver_cause(u->transfer.receiver) != RDB_DAMAGED) {
         reject_snapshot(u);
