@@ -291,6 +291,7 @@ TRANSACTION_RULES := $(shell sed -n 's/^WRAP.[^,]*, \([a-z_]*\),.*/\1/p' $(wildc
 $(FAILOVER_SIM): PLANT := $(addprefix -Wl$(,)--wrap=,$(FAKE_PROCESS) cluster_take_record guard_check_lease guard_replica_counts guard_min_epoch guard_poll \
 	guard_ready guard_satisfied_version guard_store_open lease_counts lease_of_all lease_of_majority move_mark_write record_acks record_may_lead record_version repl_promote \
 	rule_may_abort rule_may_drop rule_move_epochs_hold rule_stays_frozen $(TRANSACTION_RULES)) $(PROXY_LIBS)
+$(FAILOVER_SIM): PLANT += $(addprefix -Wl$(,)--wrap=,uplink_queue_site_option uplink_take_note)
 $(FAILOVER_SIM): $(call obj,$(filter-out %_test.c %/proxy.c %/sentinel.c,$(wildcard tests/sim/failover/*.c))) \
 	$(addprefix $(OUT)/tests/sim/failover/,sentinel-whole.o proxy-whole.o)
 $(OUT)/tests/sim/failover/sentinel-whole.o: $(call obj,tests/sim/failover/sentinel.c) $(SENTINEL_LIB)
@@ -476,6 +477,12 @@ bench-replication: ## what replicas and promises cost, beside Redis (ARGS for te
 	@deps/install build test
 	@$(SUBMAKE) -s -j2 BUILD=release programs
 	@tests/bench/replication $(ARGS)
+
+.PHONY: bench-site-links
+bench-site-links: ## the bytes of session writes between sites (ARGS for tests/bench/site_links.py)
+	@deps/install build test
+	@$(SUBMAKE) -s -j2 BUILD=release programs
+	@tests/bench/site_links.py $(ARGS)
 
 .PHONY: bench-repair
 bench-repair: ## the bytes of a repair and of a catch-up against a full sync's, with five million keys (ARGS for tests/bench/repair)

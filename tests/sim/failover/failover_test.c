@@ -1,6 +1,7 @@
 /* Real servers, sentinels and a proxy in simulated worlds (world.h). seeds.h explains how to replay one. */
 #include "tests/sim/failover/faults.h"
 #include "tests/sim/failover/planted.h"
+#include "tests/sim/failover/relays.h"
 #include "tests/sim/failover/scenarios.h"
 #include "tests/sim/failover/standby.h"
 #include "tests/sim/failover/transfer_scenarios.h"
@@ -173,6 +174,14 @@ static void a_standby_takes_over(void **state) {
     seeds_run_scenario(takeover, ACKS_AND_LEASES);
 }
 
+static void with_relays(uint64_t seed, int unused, struct world_result *result) {
+    relays_run(any_layout, seed, (int)(seed % 3), result);
+}
+
+static void random_faults_with_relays(void **state) {
+    seeds_run_costly(with_relays, 0, SEEDS);
+}
+
 /* --- scenarios --- */
 
 #define SCENARIO_TEST(name, safeguards)                                                                      \
@@ -201,6 +210,8 @@ SCENARIO_TEST(undisturbed_moves, LEASES_ONLY)
 SCENARIO_TEST(late_ready, ACKS_AND_LEASES)
 SCENARIO_TEST(slow_commit, ACKS_AND_LEASES)
 SCENARIO_TEST(lost_copy, LEASES_ONLY)
+SCENARIO_TEST(failing_relay, ACKS_AND_LEASES)
+SCENARIO_TEST(stale_relay, LEASES_ONLY)
 SCENARIO_TEST(undisturbed_transfers, ACKS_AND_LEASES)
 SCENARIO_TEST(hot_accounts, ACKS_AND_LEASES)
 SCENARIO_TEST(moving_accounts, ACKS_AND_LEASES)
@@ -250,6 +261,7 @@ static void planted_bugs_are_found(void **state) {
                 {PLANT_ANY_EPOCHS, ACKS_AND_LEASES, scenario_late_ready},
                 {PLANT_LATE_ABORT, ACKS_AND_LEASES, scenario_slow_commit},
                 {PLANT_EARLY_DROP, LEASES_ONLY, scenario_lost_copy},
+                {PLANT_STALE_RELAY, LEASES_ONLY, scenario_stale_relay},
                 {PLANT_OVERTAKING, ACKS_AND_LEASES, scenario_undisturbed_transfers},
                 {PLANT_ANY_SHARD_ORDER, ACKS_AND_LEASES, scenario_undisturbed_transfers},
                 {PLANT_EARLY_VOTE, ACKS_AND_LEASES, scenario_lost_lock},
@@ -317,6 +329,9 @@ int main(void) {
         cmocka_unit_test(late_ready),
         cmocka_unit_test(slow_commit),
         cmocka_unit_test(lost_copy),
+        cmocka_unit_test(random_faults_with_relays),
+        cmocka_unit_test(failing_relay),
+        cmocka_unit_test(stale_relay),
         cmocka_unit_test(undisturbed_transfers),
         cmocka_unit_test(hot_accounts),
         cmocka_unit_test(moving_accounts),

@@ -1,6 +1,7 @@
 /* read-policy fresh under lagging replicas, failovers and slot moves (sessions.h). */
 #include "tests/sim/failover/faults.h"
 #include "tests/sim/failover/plans.h"
+#include "tests/sim/failover/relays.h"
 #include "tests/sim/failover/sessions.h"
 #include "tests/unit/support/test.h"
 #include <stdlib.h>
@@ -103,6 +104,14 @@ static void a_replica_with_an_old_record_serves_no_dropped_keys(void **state) {
     seeds_run(late_records, SCOPE_CLIENT, SEEDS, NULL);
 }
 
+static void with_relays(uint64_t seed, int scope, struct world_result *result) {
+    relays_run(random_faults, seed, scope, result);
+}
+
+static void followers_of_relays_serve_fresh_reads(void **state) {
+    seeds_run_costly(with_relays, SCOPE_PROXY, SEEDS);
+}
+
 static void planted_bugs_are_found(void **state) {
     static const struct {
         enum reads_plant plant;
@@ -131,6 +140,7 @@ int main(void) {
         cmocka_unit_test(no_client_reads_backwards),
         cmocka_unit_test(no_client_of_the_proxy_reads_behind_another),
         cmocka_unit_test(a_replica_with_an_old_record_serves_no_dropped_keys),
+        cmocka_unit_test(followers_of_relays_serve_fresh_reads),
         cmocka_unit_test(planted_bugs_are_found),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

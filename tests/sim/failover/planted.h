@@ -32,6 +32,7 @@ enum plant {
     PLANT_ANY_EPOCHS,        /* a move is committed after a failover */
     PLANT_LATE_ABORT,        /* a committed move can be aborted */
     PLANT_EARLY_DROP,        /* the source drops its keys as soon as the move is committed */
+    PLANT_STALE_RELAY,       /* a follower syncs with a relay that is behind it */
     /* Transactions across shards; the number is that of the rule. */
     PLANT_OVERTAKING,           /* 1: the proxy sends a client's next command while its transaction runs */
     PLANT_ANY_SHARD_ORDER,      /* 2: some requests lock their participants in the opposite order */

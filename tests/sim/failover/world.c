@@ -10,6 +10,7 @@
 #include "tests/sim/failover/operator.h"
 #include "tests/sim/failover/plans.h"
 #include "tests/sim/failover/planted.h"
+#include "tests/sim/failover/relays.h"
 #include "tests/sim/failover/slot_owners.h"
 #include "tests/sim/failover/transfers.h"
 #include <stdio.h>
@@ -126,7 +127,8 @@ static void start_server(struct world *w, int server, const struct machine *prim
         w->leases ? "yes" : "no", "--cluster-enabled", w->config.cluster ? "yes" : "no", "--sentinel-managed",
         managed ? "yes" : "no",
         /* The map file would be read from the real disk. */
-        "--cluster-map", "", world_sites > 1 ? "--site" : NULL, world_site_name(server / SITE_SIZE), NULL};
+        "--cluster-map", "", "--site", world_sites > 1 ? world_site_name(server / SITE_SIZE) : relays_site(),
+        NULL};
     neighbor_leave_port(w, w->servers[server].port);
     world_log(w, "server %d starts", w->servers[server].port);
     machine_start(&w->servers[server], rng_next(&w->rng), primary, options);

@@ -1,0 +1,242 @@
+"""Replication between sites: compression, relays, slow links and long outages."""
+import random
+import time
+
+import pytest
+
+from lib import Counters, Deployment, wait_until
+from lib.datasets import large_commands, run_all, small_commands
+from lib.repair import fill, verify, wait_until_caught_up, writing
+from lib.site_links import raw_and_sent, session_writes, site_links
+
+MB = 1 << 20
+
+
+def far_pair(sandbox, *options, **settings):
+    return [sandbox.server("--site", site, *options, **settings) for site in ("eu", "us")]
+
+
+def assert_equal(primary, *replicas):
+    for replica in replicas:
+        wait_until_caught_up(primary, replica)
+        assert replica.run("DEBUG", "DIGEST") == primary.run("DEBUG", "DIGEST")
+
+
+def syncs(server):
+    stats = server.info("stats")
+    return stats["sync_full"], stats["sync_catch_up"]
+
+
+def write_noise(server, megabytes, seed=1):
+    """Overwrites the same keys with values that cannot be compressed."""
+    rng, client = random.Random(seed), server.client()
+    for i in range(16 * megabytes):
+        client.set("noise:%d" % i, rng.randbytes(MB // 16))
+
+
+def far_group(sandbox, far=2, options=()):
+    """A primary in one site and its replicas in another, not yet started."""
+    deployment = Deployment(sandbox, {"mymaster": 1 + far}, use_ctl=True, tolerant=True, server_options=options, server_password="secret")
+    for i, server in enumerate(deployment.servers):
+        server.options += ["--site", "us" if i else "eu"]
+    return deployment
+
+
+def wait_for_relay(primary, replicas):
+    """Returns the one replica that the primary feeds, and then the others."""
+    def settled():
+        links = site_links(primary)
+        fed = [r for r in replicas if r.info("replication").get("master_relay") == "none"]
+        online = all(r.follows(primary) and links.get(r.port, {}).get("state") == "online" for r in replicas)
+        return online and len(fed) == 1 and fed + [r for r in replicas if r not in fed]
+
+    return wait_until(settled, "one replica relays for the others", pause_s=0.05)
+
+
+# --- compression ---
+
+@pytest.mark.quick
+def test_sessions_take_a_third_of_their_bytes(sandbox):
+    primary, replica = far_pair(sandbox)
+    run_all(primary.client(), session_writes(2000))
+    replica.follow(primary)
+    run_all(primary.client(), session_writes(2000, seed=2))
+    assert_equal(primary, replica)
+    raw, _ = raw_and_sent(primary)
+    assert raw > 4000 * 550
+    assert replica.info("stats")["total_net_repl_input_bytes"] < raw / 3
+
+
+def test_all_types_cross_under_writes_and_after_a_reconnect(sandbox):
+    primary, replica = far_pair(sandbox)
+    run_all(primary.client(), small_commands(20) + large_commands())
+    with writing(primary):
+        replica.follow(primary)
+        primary.client().client_kill_filter(_type="slave")
+        write_noise(primary, 3)  # more than repl-backlog-size
+        wait_until(lambda: primary.info("stats")["sync_partial_ok"] == 1, "the replica continues")
+    assert verify(sandbox, primary)[0] == 0
+    assert syncs(primary) == (1, 0)
+
+
+def test_input_that_expands_a_thousandfold(sandbox):
+    primary, replica = far_pair(sandbox)
+    primary.client().set("in the snapshot", bytes(30 * MB))
+    replica.follow(primary)
+    primary.client().set("in the stream", bytes(30 * MB))
+    wait_until_caught_up(primary, replica)
+    assert replica.client().mget("in the snapshot", "in the stream") == [bytes(30 * MB)] * 2
+    assert raw_and_sent(primary)[1] < MB
+
+
+def test_only_different_sites_compress(sandbox):
+    primary, replica = sandbox.server("--site", "eu"), sandbox.server()
+    replica.follow(primary)
+    for server, site, is_far in ((replica, "eu", False), (replica, "us", True), (primary, "us", False), (primary, "eu", True)):
+        server.client().config_set("site", site)
+        primary.client().incr("changes")
+        assert_equal(primary, replica)
+        assert (bool(site_links(primary)), "master_relay" in replica.info("replication")) == (is_far, is_far)
+    assert syncs(primary) == (1, 0)
+
+
+def replicate_through(sandbox, program):
+    first, last = far_pair(sandbox)
+    middle = sandbox.server(program=program)
+    middle.follow(first)
+    last.follow(middle)
+    first.client().set("key", "value")
+    wait_until(lambda: last.client().get("key") == b"value", "the write has passed both links")
+    assert not site_links(first)
+
+
+def test_redis_and_valkey_are_unaffected(sandbox, peer):
+    replicate_through(sandbox, peer.server)
+
+
+def test_the_last_release_is_unaffected(sandbox, released):
+    replicate_through(sandbox, released / "torc-server")
+
+
+def test_lag_in_time_and_bytes(sandbox):
+    primary, replica = far_pair(sandbox)
+    replica.follow(primary)
+    with replica.paused():
+        primary.client().set("key", "x" * 5000)
+        written_ms = time.time() * 1000
+        wait_until(lambda: site_links(primary)[replica.port]["lag_ms"] > 500, "the lag grows")
+        assert site_links(primary)[replica.port]["lag_bytes"] > 5000
+    wait_until(lambda: replica.info("replication")["master_complete_until_ms"] > written_ms, "the replica vouches for that time")
+    assert replica.client().exists("key")
+    wait_until(lambda: site_links(primary)[replica.port]["lag_ms"] == 0, "the lag is gone")
+    primary.kill()
+    killed_ms = time.time() * 1000
+    wait_until(lambda: replica.info("replication")["master_lag_ms"] > 500, "the replica's own figure grows")
+    assert written_ms < replica.info("replication")["master_complete_until_ms"] <= killed_ms
+
+
+# --- slow links ---
+
+def test_a_stuck_link_is_cut_at_the_output_limit(sandbox):
+    primary, replica = far_pair(sandbox, "--client-output-buffer-limit", "replica 4mb 0 0", "--repl-site-backlog-size", "1mb")
+    replica.follow(primary)
+    with replica.paused():
+        for seed in range(20):
+            write_noise(primary, 2, seed)
+        assert not site_links(primary)
+        assert primary.info("memory")["used_memory_peak"] < 30 * MB
+    assert_equal(primary, replica)
+
+
+def test_a_sync_over_a_slow_lossy_link_holds_up_no_write(sandbox, sites):
+    """The link would need minutes for the old values, which are far more than a snapshot may buffer."""
+    options = ("--snapshot-buffer-max", "8mb", "--enable-debug-command", "yes")
+    primary, replica = (sandbox.server("--site", site, *options, machine=sites[site]) for site in ("eu", "us"))
+    write_noise(primary, 28)
+    sites.shape(round_trip_ms=80, loss=0.01, bytes_per_s=100_000)
+    replica.client().replicaof(primary.host, primary.port)
+    wait_until(lambda: replica.info("replication")["master_sync_in_progress"], "the sync has begun")
+    write_noise(primary, 28, seed=2)
+    assert sites.link("eu", "us").bytes < 2 * MB
+    sites.shape(round_trip_ms=0, loss=0, bytes_per_s=0)
+    assert_equal(primary, replica)
+    assert syncs(primary) == (1, 0)
+
+
+# --- relays ---
+
+def test_followers_count_and_take_over_from_a_dead_relay(sandbox):
+    deployment = far_group(sandbox, far=3, options=("--min-replicas-ack-timeout", 20000)).start(replicate=False)
+    primary, *replicas = deployment.servers
+    relay, *followers = wait_for_relay(primary, replicas)
+    deployment.set_acks(2)
+    primary.client().config_resetstat()
+    with Counters(deployment) as counters:
+        counters.wait_for_progress()
+        relay.kill()
+        wait_for_relay(primary, followers)
+        counters.wait_for_progress()
+        assert syncs(primary) == (0, 0)
+        deployment.recover()
+        wait_for_relay(primary, replicas)
+        deployment.hand_over()
+    counters.assert_undisturbed()
+    assert_equal(deployment.primary(), *deployment.replicas())
+
+
+def test_a_hung_relay_is_left_and_a_follower_can_be_promoted(sandbox):
+    deployment = far_group(sandbox, options=("--min-replicas-ack-timeout", 20000)).start(replicate=False)
+    primary, *replicas = deployment.servers
+    relay, _ = wait_for_relay(primary, replicas)
+    deployment.set_acks(1)
+    with Counters(deployment) as counters:
+        with relay.paused():
+            assert primary.client().set("needs the follower", 1)
+        _, follower = wait_for_relay(primary, replicas)
+        primary.run("FAILOVER", "TO", follower.host, follower.port)
+        assert deployment.wait_for_failover(primary) is follower
+    counters.assert_undisturbed()
+
+
+def test_snapshot_and_stream_cross_once(sites):
+    """The network counts the bytes."""
+    deployment = sites.deployment({"one": "eu us us us"}, "eu eu eu", tolerant=True, server_options=("--enable-debug-command", "yes"))
+    primary, *replicas = deployment.start().servers
+    wait_for_relay(primary, replicas)
+    sites.shape(round_trip_ms=80)
+    link = sites.link("eu", "us")
+    before = link.bytes
+    write_noise(primary, 4)
+    assert_equal(primary, *replicas)
+    assert 4 * MB < link.bytes - before < 6 * MB
+
+    for replica in replicas:
+        replica.kill()
+    before = link.bytes
+    deployment.recover()
+    assert_equal(primary, *replicas)
+    assert 4 * MB < link.bytes - before < 6 * MB
+
+
+# --- outages ---
+
+def test_an_hour_of_writes_ends_without_a_full_sync(sandbox):
+    """100 writes a second for an hour, to a quarter of the keys. No timer limits a catch-up, so only the volume matters."""
+    deployment = far_group(sandbox).start(replicate=False)
+    primary, *replicas = deployment.servers
+    client = primary.client()
+    fill(primary, 20000, 200)
+    assert_equal(primary, *replicas)
+    for replica in replicas:
+        replica.client().config_set("masterauth", "wrong")
+    client.client_kill_filter(_type="slave")
+    script = "for i = 0, 19999, 4 do redis.call('SETRANGE', 'key:' .. i, 0, ARGV[1]) end"
+    for number in range(100 * 3600 // 5000):
+        client.eval(script, 0, "%020d" % number)
+    for server in deployment.servers:
+        server.client().config_resetstat()
+        server.client().config_set("masterauth", "secret")
+    assert_equal(primary, *replicas)
+    assert syncs(primary) == (0, 1)
+    assert sorted(map(syncs, replicas)) == [(0, 0), (0, 1)]
+    assert raw_and_sent(primary)[0] < 20000 * 200 / 2
