@@ -57,7 +57,7 @@ bool settle_parse_item(struct settle_item *item, const struct slice words[SETTLE
     if (item->amount.len == 0) return true;
     if (kind < SETTLE_LIMIT) return kind != SETTLE_KEY;
     if (!read_number(words[6], 1, LIMITER_MAX + 1, &plan->limit) ||
-        !read_number(item->amount, 1, LIMITER_MAX, &plan->cost))
+        !read_number(item->amount, 0, LIMITER_MAX, &plan->cost))
         return false;
     if (!is_bucket(item->kind)) return read_number(words[7], 1, LIMITER_MAX, &plan->period_ms);
     return read_number(words[7], 1, INT64_MAX, &plan->interval_ns) && limiter_bucket_is_valid(plan);

@@ -48,9 +48,9 @@ static int64_t read_deadline(struct batch_run *run, const struct settle_item *it
     return RUN(run, CMD_PEXPIRETIME, item->key).count;
 }
 
-/* The type of the token is '$' unless the value cannot be a counter. */
+/* The token is null or a string, unless the value cannot be a counter. */
 static struct resp_token read_value(struct batch_run *run, const struct settle_item *item) {
-    if (item->kind == SETTLE_KEY) return (struct resp_token){.type = '$', .null = true};
+    if (item->kind == SETTLE_KEY) return (struct resp_token){.null = true};
     bool is_field = item->kind == SETTLE_FIELD;
     const struct slice args[] = {item->key, item->field};
     struct resp_token length = run_words(run, is_field ? CMD_HSTRLEN : CMD_STRLEN, args, 1 + is_field);
@@ -118,10 +118,10 @@ static bool run_item(struct batch_run *run, struct settle_item *item, bool appli
         resp_null(&run->results);
 
     struct resp_token value = read_value(run, item);
-    if (value.type != '$')
-        resp_int(&run->results, 0);
-    else if (value.null)
+    if (value.null)
         resp_null(&run->results);
+    else if (value.type != '$')
+        resp_int(&run->results, 0);
     else
         resp_bulk_slice(&run->results, value.text);
     resp_int(&run->results, read_deadline(run, item));
