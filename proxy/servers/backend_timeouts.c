@@ -26,14 +26,17 @@ bool backend_blocks(const struct backend *b, const struct request *r) {
 /* A replaced primary may be stalled or cut off, so its requests time out early. One that has stepped down
  * will answer them, but first stores its new role, which takes long on a slow disk. */
 static bool is_given_up(const struct upstream *u, const struct request *r, int64_t now_us) {
-    if (!u->demoted_us || r->sent_us > u->demoted_us || now_us - u->demoted_us <= DEMOTED_US) return false;
+    int64_t allowed_us =
+        DEMOTED_US + 2 * u->round_trip_us; /* a new connection shows whether it has stepped down */
+    if (!u->demoted_us || r->sent_us > u->demoted_us || now_us - u->demoted_us <= allowed_us) return false;
     int64_t waited_us = now_us - (is_blocking(r) ? u->demoted_us : r->sent_us);
     return !u->identity.stepped_down || waited_us > (int64_t)u->thread->conf->request_timeout_ms * 1000;
 }
 
 /* The primary can answer a fresh read in time. */
 static bool stalls_fresh_reads(const struct backend *b, int64_t now_us, int64_t timeout_us) {
-    int64_t since_us = now_us - (timeout_us / 2 < STALLED_US ? timeout_us / 2 : STALLED_US);
+    int64_t stalled_us = STALLED_US + UPSTREAM_FIRST_REPLY_TRIPS * b->upstream->round_trip_us;
+    int64_t since_us = now_us - (timeout_us / 2 < stalled_us ? timeout_us / 2 : stalled_us);
     if (b->upstream->thread->conf->read_policy != READ_FRESH || backend_is_mid_reply(b)) return false;
     if (b->first_held && backend_is_fresh_read(b->first_held) && b->first->sent_us < since_us) return true;
     for (const struct request *r = b->first; r && r->sent_us < since_us; r = r->behind)

@@ -152,7 +152,8 @@ static void check(struct upstream *u, int64_t now_us, int64_t stalled_us) {
     const struct proxy_options *conf = u->thread->conf;
     if (u->checking) { /* the previous check is still unanswered */
         u->check_us += stalled_us;
-        if (now_us - u->check_us < (int64_t)conf->health_timeout_ms * 1000) return;
+        int64_t way_us = UPSTREAM_FIRST_REPLY_TRIPS * u->round_trip_us;
+        if (now_us - u->check_us < (int64_t)conf->health_timeout_ms * 1000 + way_us) return;
         if (u->replies_bytes != u->check_bytes)
             passed(u);
         else

@@ -19,6 +19,20 @@ static void add_replica(struct upstream *primary, struct upstream *u, unsigned w
     primary->replicas[primary->replica_count++] = u;
 }
 
+static void locate_server(const struct servers *s, struct upstream *u, const struct topology_server *server) {
+    const char *site = s->thread->conf->site;
+    u->is_in_own_site = site && strcmp(site, server->site) == 0;
+    u->round_trip_us = u->is_in_own_site ? 0 : s->map->round_trip_us;
+}
+
+static void locate_shard(const struct servers *s, uint16_t shard) {
+    struct upstream *u = shard < s->count ? s->of[shard] : NULL;
+    if (u == NULL) return;
+    locate_server(s, u, &s->map->shards[shard].primary);
+    for (unsigned i = 0; i < u->replica_count; i++)
+        locate_server(s, u->replicas[i], &s->map->shards[shard].replica[i]);
+}
+
 struct upstream *servers_make(struct servers *s, uint16_t shard) {
     if (shard >= s->count) {
         s->of = mem_realloc(s->of, s->map->shard_count * sizeof(*s->of));
@@ -35,6 +49,7 @@ struct upstream *servers_make(struct servers *s, uint16_t shard) {
     for (unsigned i = 0; i < of->replica_count; i++)
         add_replica(u, upstream_create(s->thread, &s->traffic, of->replica[i].at, of->name),
                     of->replica[i].weight);
+    locate_shard(s, shard);
     return u;
 }
 
@@ -276,6 +291,7 @@ void servers_take(struct servers *s, const struct topology *map) {
     s->map = topology_hold(map);
     s->knows_has_slots = false;
     sort_upstreams(s, old);
+    TOPOLOGY_FOR(shard, map) locate_shard(s, shard);
     notify_listeners(s, old);
     topology_return(&old);
 }
@@ -288,6 +304,7 @@ void servers_set(struct servers *s) {
     struct ring_shape fresh = proxy_options_shape(s->thread->conf);
     const struct ring_shape *was = &s->router.ring.shape;
     s->settings_epoch++;
+    TOPOLOGY_FOR(shard, s->map) locate_shard(s, shard);
     /* Under the former options, replies may not have raised them. */
     watermarks_lose_shared(&s->thread->crew->watermarks);
     if (!s->map->is_pool) return;

@@ -49,6 +49,8 @@ struct traffic {
 };
 
 #define UPSTREAM_SAMPLES 8
+/* Round trips until the first reply on a new connection: TCP, TLS, the handshake and the request. */
+#define UPSTREAM_FIRST_REPLY_TRIPS 4
 
 struct position_sample {
     struct position position;
@@ -114,6 +116,8 @@ struct upstream {
     unsigned replica_count;
     unsigned turn, weight;
     uint64_t name_hash;
+    bool is_in_own_site;   /* the proxy has a site, and the server has the same */
+    int64_t round_trip_us; /* what timeouts allow for the way to its site; 0 without sites */
     struct upstream_progress progress;
 
     /* What the server said about itself in the last handshake (identity.c). */

@@ -29,6 +29,7 @@ struct topology_server {
     char *at;        /* owned; "cache-1.example:7001", or "@mymaster" until Sentinel reports it */
     unsigned weight; /* for read-policy weighted, or on a pool's ring */
     char member[RECORD_ID_LEN + 1]; /* its id in the sentinels' record; "": the map is not from a record */
+    char site[RECORD_SITE_MAX + 1]; /* from the record; "": not known */
 };
 
 struct topology_shard {
@@ -56,6 +57,7 @@ struct topology {
     struct slot_set redirected;    /* the slots whose owner was learned from a MOVED */
     struct colocation colocation;  /* from the record */
     uint8_t set_of[SLOTS_COUNT];   /* 1 + the index of the slot's set in `colocation`; 0: it is in none */
+    int64_t round_trip_us;         /* the longest between two sites of the record */
     bool has_acks;                 /* some group of the record has `acks` above 0 */
     bool is_pool;                  /* keys are placed by a hash ring, and no slots are assigned */
     struct map index; /* name or address -> 1 + the shard's number at the time of topology_index */

@@ -360,7 +360,8 @@ void acl_poller_tend(struct clients *clients, int64_t now_us) {
     struct acl_poller *c = clients->acl_poller;
     if (c == NULL || !(c->active || lends_server_user(c)) || c->publishing || clients->thread->closing)
         return;
-    if (c->polling && now_us - c->began_us > ROUND_MAX_US)
+    int64_t way_us = UPSTREAM_FIRST_REPLY_TRIPS * clients->servers->map->round_trip_us;
+    if (c->polling && now_us - c->began_us > ROUND_MAX_US + way_us)
         end_round(c);
     else if (!c->polling && is_due(c, now_us))
         begin(c);

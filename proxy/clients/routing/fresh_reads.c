@@ -111,10 +111,13 @@ static struct shard_route *route_of(struct fresh_client *f, uint16_t shard) {
 
 /* --- choosing a replica --- */
 
+/* A replica in another site is no nearer than the primary, and a wrong guess there costs a second trip. */
 static bool is_usable(const struct upstream *u) {
+    if (u->round_trip_us && u->thread->conf->site && !upstream_is_down(u->primary)) return false;
     int64_t now_us = io_now_us(u->thread->io);
     const struct request *oldest = u->usual ? u->usual->first : NULL;
-    if (u->progress.is_stalled || (oldest && now_us - oldest->sent_us > SLOW_US)) return false;
+    if (u->progress.is_stalled || (oldest && now_us - oldest->sent_us > SLOW_US + u->round_trip_us))
+        return false;
     return !upstream_is_down(u) && positions_are_told(u) && replica_lag_is_allowed(u);
 }
 
@@ -271,6 +274,10 @@ void fresh_reads_replied(struct client *c, const struct request *r) {
     if (r->spec == NULL || r->spec->route == ROUTE_LOCAL || r->spec->flags & COMMAND_PUBSUB) return;
     if ((r->position_wait && fresh_of(r)->is_counted) || !fresh_reads_apply(c)) return;
     c->thread->stats.fresh_unplaced++;
+    watermarks_lose(state_of(c)->marks);
+}
+
+void fresh_reads_note_unseen_writes(struct client *c) {
     watermarks_lose(state_of(c)->marks);
 }
 

@@ -32,5 +32,7 @@ void fresh_reads_split(struct request *whole);
 /* The reply to `r` is about to leave. */
 void fresh_reads_replied(struct client *c, const struct request *r);
 void fresh_reads_leave(struct client *c);
+/* Writes of the client have reached a primary without its requests, so their positions are not known. */
+void fresh_reads_note_unseen_writes(struct client *c);
 
 #endif

@@ -31,6 +31,14 @@ static void add(struct choice *choice, struct upstream *u) {
         choice->of[choice->count++] = u;
 }
 
+/* Leaves out other sites if a server in the proxy's own can answer, be it only the primary. */
+static void prefer_own_site(struct choice *choice, const struct upstream *owner) {
+    unsigned count = 0;
+    for (unsigned i = 0; i < choice->count; i++)
+        if (choice->of[i]->is_in_own_site) choice->of[count++] = choice->of[i];
+    if (count || (owner->is_in_own_site && is_fit(owner))) choice->count = count;
+}
+
 static struct upstream *by_weight(const struct choice *choice) {
     uint32_t sum = 0;
     for (unsigned i = 0; i < choice->count; i++)
@@ -88,6 +96,7 @@ struct upstream *reads_choose(struct upstream *owner, const struct client *c) {
     for (unsigned i = 0; i < owner->replica_count; i++)
         add(&choice, owner->replicas[i]);
     if (policy != READ_REPLICAS_FIRST) add(&choice, owner);
+    if (owner->thread->conf->site) prefer_own_site(&choice, owner);
     if (choice.count == 0) return owner;
     unsigned turn = owner->turn++;
     switch (policy) {

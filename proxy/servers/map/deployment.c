@@ -4,6 +4,7 @@
 #include "proxy/servers/map/deployment.h"
 #include "common/base/mem.h"
 #include "common/record/record.h"
+#include "common/record/sites.h"
 #include "common/record/standby.h"
 #include "common/resp/resp_reply.h"
 #include "proxy/servers/backend.h"
@@ -60,11 +61,14 @@ static void set_identities(struct topology_shard *shard, const struct record_gro
     shard->epoch = g->epoch;
     memcpy(shard->run, g->run, sizeof(shard->run));
     memcpy(shard->primary.member, g->primary, sizeof(shard->primary.member));
+    memcpy(shard->primary.site, record_primary(g)->site, sizeof(shard->primary.site));
     for (unsigned i = 0; i < g->member_count; i++) {
         put_address(g->members[i].host, g->members[i].port, at);
-        for (unsigned k = 0; k < shard->replica_count; k++)
-            if (strcmp(shard->replica[k].at, at) == 0)
-                memcpy(shard->replica[k].member, g->members[i].id, sizeof(g->members[i].id));
+        for (unsigned k = 0; k < shard->replica_count; k++) {
+            if (strcmp(shard->replica[k].at, at) != 0) continue;
+            memcpy(shard->replica[k].member, g->members[i].id, sizeof(g->members[i].id));
+            memcpy(shard->replica[k].site, g->members[i].site, sizeof(g->members[i].site));
+        }
     }
 }
 
@@ -90,6 +94,7 @@ static struct topology *map_of(const struct record *r, struct conf_error *err) {
     const struct topology *held = map;
     map->deployment = r->deployment;
     map->pins = r->pins;
+    map->round_trip_us = sites_longest_round_trip_us(r);
     topology_set_colocation(map, &r->colocation);
     uint16_t numbers[RECORD_GROUPS_MAX];
     for (unsigned i = 0; i < r->group_count; i++) {
