@@ -452,6 +452,12 @@ bench-limits: ## what a rate limit costs, beside INCR and the peers' scripts (AR
 	@$(SUBMAKE) -s -j2 BUILD=release programs
 	@tests/bench/limits $(ARGS)
 
+.PHONY: bench-sites
+bench-sites: ## the latency of regional counters and of writes at home, with sites 200 ms apart; needs root (ARGS for tests/bench/sites)
+	@deps/install build test
+	@$(SUBMAKE) -s -j2 BUILD=release programs
+	@tests/bench/sites $(ARGS)
+
 .PHONY: bench-search
 bench-search: ## JSON, search and vectors, beside the modules in VALKEY_MODULES and REDIS8_MODULES (ARGS for tests/bench/search)
 	@deps/install build test bench-search
