@@ -30,6 +30,7 @@
 #include "proxy/commands/local/config.h"
 #include "proxy/core/retry.h"
 #include "proxy/handover.h"
+#include "proxy/regional/regional.h"
 #include "proxy/servers/health.h"
 #include "proxy/servers/hints.h"
 #include "proxy/servers/map/crossings.h"
@@ -67,6 +68,7 @@ static void on_cron(struct io_timer *timer) {
     wait_queues_tend(w->clients.wait_queues, now_us);
     use_reports_tend(&w->clients, now_us);
     hot_cache_tend(&w->clients, now_us);
+    regional_tend(&w->clients);
     tracking_conns_tend(&w->servers, now_us);
     commands_tend(&w->commands, now_us);
     config_tend(&w->commands, now_us);
@@ -120,6 +122,12 @@ static void leaves(struct client *c) {
     hot_cache_leave(c);
     fresh_reads_leave(c);
     detour_leave(c);
+    if (c->regional) regional_leave(c);
+}
+
+static void replied(struct client *c, const struct request *r) {
+    fresh_reads_replied(c, r);
+    if (c->regional) regional_replied(c, r);
 }
 
 static void told(struct client *c, const struct request *r) {
@@ -133,7 +141,7 @@ static const struct client_hooks hooks = {.comes = access_reset_client,
                                           .run = dispatch,
                                           .idle = private_idle,
                                           .told = told,
-                                          .replied = fresh_reads_replied,
+                                          .replied = replied,
                                           .leaves = leaves,
                                           .departs = departure_begin,
                                           .detours = detour_go_on,
@@ -166,6 +174,7 @@ bool worker_init(struct worker *w, unsigned index, struct crew *crew, struct pro
     w->clients.wait_queues = wait_queues_create(&w->clients, waiters_wake);
     use_reports_create(&w->clients);
     hot_cache_create(&w->clients);
+    regional_set(&w->clients);
     access_create(&w->clients, client_command_describe);
     if (index == 0) acl_poller_create(&w->clients);
     commands_init(&w->commands, &w->clients, index == 0 ? config_ctx : NULL);
@@ -206,6 +215,7 @@ void worker_deinit(struct worker *w) {
         commands_deinit(&w->commands);
         monitor_destroy(&w->clients.monitor);
         hot_cache_destroy(&w->clients);
+        regional_destroy(&w->clients);
         use_reports_destroy(&w->clients);
         wait_queues_destroy(&w->clients.wait_queues);
         tracking_destroy(&w->clients.tracking);
@@ -224,12 +234,15 @@ void worker_deinit(struct worker *w) {
 
 void worker_close(struct worker *w) {
     struct thread *t = &w->thread;
+    w->settling = !regional_may_close(&w->clients);
+    if (w->settling) return;
     t->closing = true;
     io_timer_cancel(t->io, &w->cron);
     http_server_close(w->exporter.monitoring.http);
     listeners_close(&w->listeners, LISTENERS_CLOSE);
     clients_close(&w->clients);
     hot_cache_close(&w->clients);
+    regional_close(&w->clients);
     wait_queues_close(w->clients.wait_queues);
     servers_close(&w->servers);
     sentinels_close(w->servers.sentinels);
@@ -264,7 +277,7 @@ static bool drained(const struct worker *w) {
 
 bool worker_turn(struct worker *w) {
     struct thread *t = &w->thread;
-    if (unlikely(w->retiring) && !t->closing && is_deserted(w)) worker_close(w);
+    if (unlikely(w->settling) || (unlikely(w->retiring) && !t->closing && is_deserted(w))) worker_close(w);
     if (t->closing && drained(w)) return false;
     bool frees = t->pool.dying || (!t->closing && tracking_has_work(w->clients.tracking));
     io_turn(t->io, frees || w->servers.gathers ? 0 : -1);

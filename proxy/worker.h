@@ -26,6 +26,7 @@ struct worker {
     struct io_timer cron;
     int64_t ticked_us;
     bool retiring, vacated, complete; /* complete: worker_init got to its end */
+    bool settling;                    /* it closes once the regional keys are settled */
 };
 
 /* By the thread that will run it. crew, log and config_ctx are borrowed, settings are held. `world`: of a

@@ -126,7 +126,8 @@ void client_advance(struct client *c) {
         c->queued--;
         c->queued_bytes -= r->cost;
         note(c->clients, r);
-        if (unlikely(c->thread->conf->read_policy == READ_FRESH)) c->clients->hooks->replied(c, r);
+        if (unlikely(c->thread->conf->read_policy == READ_FRESH || c->regional))
+            c->clients->hooks->replied(c, r);
         if (r->reply.len && likely(!(r->flags & REQUEST_MUTE)))
             resp_raw(&c->out.writer, r->reply.ptr, r->reply.len);
         if (unlikely(r->flags & (REQUEST_TELLS | REQUEST_MARKS))) c->clients->hooks->told(c, r);

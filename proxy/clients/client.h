@@ -48,7 +48,7 @@ enum client_flags {
     CLIENT_WANTS_DEBUGGER = 1 << 24,  /* has sent SCRIPT DEBUG YES or SYNC: its EVAL commands are rejected */
     CLIENT_RUNS_ALONE = 1 << 25,      /* its command in flight may be repeated, so the next one waits */
     CLIENT_GONE = 1 << 26,      /* its connection has failed: its input is still run, its output dropped */
-    CLIENT_FENCED = 1 << 27,    /* is paused briefly for a repair, so its input runs even if it closes */
+    CLIENT_FENCED = 1 << 27,    /* waits for a repair or a settlement; its input runs even if it closes */
     CLIENT_DETOURS = 1 << 28,   /* has left a shared connection, until its queue is empty (detour.h) */
     CLIENT_REDIRECTS = 1 << 29, /* has sent CLIENT CAPA redirect; only filters look at it */
     CLIENT_WORKER = 1 << 30,    /* has taken or recorded a job (routing/recovery.h) */
@@ -68,6 +68,8 @@ struct departure;
 struct fresh_client;
 struct user_entry;
 struct monitor;
+struct regional;
+struct regional_client;
 struct subscriber;
 struct subscriptions;
 struct tracker;
@@ -86,7 +88,7 @@ struct client_hooks {
     /* A request with REQUEST_TELLS or REQUEST_MARKS leaves the queue: all replies up to it are in the
      * output. */
     void (*told)(struct client *c, const struct request *r);
-    /* Under read-policy fresh: a request leaves the queue, and its reply is about to be sent. */
+    /* With read-policy fresh or regional keys: a request leaves the queue, and its reply is sent next. */
     void (*replied)(struct client *c, const struct request *r);
     void (*leaves)(struct client *c);  /* it closes: other modules release their state for it */
     void (*departs)(struct client *c); /* departure_begin */
@@ -130,7 +132,8 @@ struct clients {
     struct wait_queues *wait_queues;
     struct use_reports *use_reports;
     struct hot_cache *hot_cache;
-    bool hot_cache_is_on;
+    bool hot_cache_is_on, regional_is_on;
+    struct regional *regional;              /* NULL until there are regional keys */
     struct access *access;                  /* users/access.h */
     struct acl_poller *acl_poller;          /* first thread only, else NULL */
     bool is_open;                           /* new clients are the default user and need no password */
@@ -184,6 +187,7 @@ struct client {
     struct cache_client *cache_client; /* owned by cache/hot_cache.c; NULL until the cache sees it */
     struct departure *departure;       /* owned by departure.c; NULL unless it has left while it may block */
     struct fresh_client *fresh;        /* owned by fresh_reads.c; NULL under other read policies */
+    struct regional_client *regional;  /* owned by regional/admission.c; NULL until it uses such a key */
     /* A bit for each script text that it has in flight, and in its MULTI (routing/scripts.h). */
     uint32_t scripts_sent, scripts_queued;
     bool names_digests; /* it has called a script by its digest */

@@ -57,6 +57,7 @@
 #include "proxy/commands/places.h"
 #include "proxy/commands/search/route.h"
 #include "proxy/commands/stats/heat.h"
+#include "proxy/regional/regional.h"
 #include "proxy/users/access.h"
 #include <stdio.h>
 
@@ -698,12 +699,15 @@ static void route(const struct way *way) {
 }
 
 /* If the proxy answers a command itself, MONITOR shows the command after its reply. */
-static void run_routed(const struct way *way) {
+static void run_routed(const struct way *way, enum regional_verdict regional) {
     struct client *c = way->client;
-    if (unlikely(c->batch != NULL) && way->spec->route != ROUTE_PRIVATE)
-        route_to_batch(way);
-    else if (likely(!c->clients->hot_cache_is_on) || !hot_cache_serve(c, way->spec, way->argv, way->argc))
-        route(way);
+    if (likely(regional != REGIONAL_ANSWERED)) {
+        if (unlikely(c->batch != NULL) && way->spec->route != ROUTE_PRIVATE)
+            route_to_batch(way);
+        else if (likely(!c->clients->hot_cache_is_on) || regional == REGIONAL_PASSES ||
+                 !hot_cache_serve(c, way->spec, way->argv, way->argc))
+            route(way);
+    }
     if (unlikely(c->servers->router.copies > 1)) use_reports_add_command(c, way->spec, way->argv, way->argc);
     if (unlikely(c->tracker != NULL)) tracking_ran(c, way->spec, way->argv, way->argc);
     if (unlikely(monitor_watched(c->clients->monitor))) monitor_show(c, way->spec, way->argv, way->argc);
@@ -744,7 +748,16 @@ bool dispatch(struct client *c, const struct resp_command *command, struct slice
     if (unlikely(error != NULL)) {
         refuse_now(&way, error);
         if (c->tracker && !transaction_queues(c)) tracking_refused(c);
+        if (c->regional) regional_end_wait(c);
         return true;
+    }
+    enum regional_verdict regional = REGIONAL_UNRELATED;
+    if (unlikely(c->clients->regional_is_on) && !is_queued(&way))
+        regional = regional_take(c, way.spec, way.argv, way.argc);
+    if (unlikely(regional == REGIONAL_WAITS)) {
+        c->thread->stats.commands--; /* it comes again */
+        client_hold(c);
+        return false;
     }
     if (unlikely(--commands_of(c)->until_sample == 0))
         heat_sample(commands_of(c), c->db, way.spec, way.argv, way.argc);
@@ -754,6 +767,6 @@ bool dispatch(struct client *c, const struct resp_command *command, struct slice
         route_queued(&way);
         return true;
     }
-    run_routed(&way);
+    run_routed(&way, regional);
     return true;
 }

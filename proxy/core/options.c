@@ -171,6 +171,11 @@ static const struct conf_option table[] = {
     CONF_OPT_MEMORY("hot-key-cache-size", FIELD, hot_key_cache_size, 1 << 20, 1 << 30, "32mb"),
     CONF_OPT_INT("hot-key-max-age", FIELD, hot_key_max_age_ms, 1, 3600000, "1000"),
     CONF_OPT_INT("hot-key-min-reads", FIELD, hot_key_min_reads, 1, 100000000, "100"),
+    CONF_OPT_STRING("regional-keys", FIELD, regional_keys, NULL, .apply = ring_ok),
+    CONF_OPT_INT("regional-interval", FIELD, regional_interval_ms, 50, 3600000, "100"),
+    CONF_OPT_INT("regional-max-age", FIELD, regional_max_age_ms, 100, 86400000, "10000"),
+    CONF_OPT_INT("regional-offline-after", FIELD, regional_offline_after_ms, 0, 86400000, "3000"),
+    CONF_OPT_MEMORY("regional-memory", FIELD, regional_memory, 1 << 16, 1 << 30, "64mb"),
     CONF_OPT_INT("health-check-interval", FIELD, health_interval_ms, 0, 3600000, "1000"),
     CONF_OPT_INT("health-check-timeout", FIELD, health_timeout_ms, 1, 3600000, "1000"),
     CONF_OPT_INT("health-check-failures", FIELD, health_failures, 1, 1000, "3"),
@@ -260,6 +265,7 @@ bool proxy_options_check(const struct proxy_options *o, struct conf_error *err) 
     if (quorum > 1 && (!map->is_pool || quorum > o->pool_copies || (unsigned)quorum > topology_shards(map)))
         return conf_fail(err, "a quorum of %d needs a pool with at least that many servers and pool-copies",
                          quorum);
+    if (o->regional_keys && map->is_pool) return conf_fail(err, "a hashing pool has no regional-keys");
     if (map->pins.count && map->is_pool)
         return conf_fail(err, "a hashing pool has no pins; use its hash tag");
     if (map->pins.count && map->shard_count == 0 && o->sentinels)
@@ -313,6 +319,8 @@ struct proxy_settings *proxy_settings_take(const struct proxy_options *o) {
     s->o.server_user = copy_text(o->server_user);
     s->o.server_password = copy_text(o->server_password);
     s->o.pool_hash_tag = copy_text(o->pool_hash_tag);
+    s->o.regional_keys = copy_text(o->regional_keys);
+    s->o.site = copy_text(o->site);
     s->o.sentinels = copy_text(o->sentinels);
     s->o.sentinel_user = copy_text(o->sentinel_user);
     s->o.sentinel_password = copy_text(o->sentinel_password);
@@ -335,6 +343,8 @@ void proxy_settings_return(struct proxy_settings **settings) {
     mem_free(s->o.server_user);
     mem_free(s->o.server_password);
     mem_free(s->o.pool_hash_tag);
+    mem_free(s->o.regional_keys);
+    mem_free(s->o.site);
     mem_free(s->o.sentinels);
     mem_free(s->o.sentinel_user);
     mem_free(s->o.sentinel_password);

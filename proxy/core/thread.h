@@ -19,6 +19,7 @@
 
 struct hints;
 struct large_arg;
+struct regional_table;
 struct request;
 struct thread;
 struct watermarks;
@@ -28,10 +29,11 @@ struct watermarks;
 struct crew {
     struct thread *const *threads;
     unsigned count;
-    unsigned occupied;             /* atomic: threads that have clients or still accept them */
-    unsigned clients;              /* atomic: clients of all threads, for maxclients */
-    struct watermarks *watermarks; /* atomic, owned: of fresh-reads-scope proxy; NULL: not used yet */
-    struct hints *hints;           /* atomic: the stale copies of a pool (servers/hints.h), or NULL */
+    unsigned occupied;               /* atomic: threads that have clients or still accept them */
+    unsigned clients;                /* atomic: clients of all threads, for maxclients */
+    struct watermarks *watermarks;   /* atomic, owned: of fresh-reads-scope proxy; NULL: not used yet */
+    struct hints *hints;             /* atomic: the stale copies of a pool (servers/hints.h), or NULL */
+    struct regional_table *regional; /* atomic: regional/table.h; NULL: not used yet */
     char sender_id[25]; /* begins the names of its requests; a secret, because a name yields the reply */
     char run_id[41];    /* shown by INFO, like the next two fields */
     const char *program, *config_file; /* borrowed; NULL: unknown */
@@ -76,6 +78,9 @@ struct thread_stats {
     uint64_t bytes_in, bytes_out;                  /* client traffic */
     uint64_t cache_hits, cache_fills, cache_joins; /* reads of hot keys (cache/hot_cache.h) */
     uint64_t cache_invalidations, cache_evictions, cache_flushes, cache_declined;
+    /* commands/stats/cache_stats.c says what these count. */
+    uint64_t regional_answers, regional_offline_answers, regional_waits, regional_passed, regional_no_room;
+    uint64_t regional_batches, regional_retries, regional_expired, regional_lost;
     uint64_t denied_auth, denied_command, denied_key, denied_channel,
         denied_database; /* ACL denials (access.h) */
 };

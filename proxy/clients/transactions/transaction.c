@@ -492,21 +492,46 @@ static void send_all(struct transaction *t, struct backend *b) {
     backend_send(b, last, exec, sizeof(exec) - 1);
 }
 
-/* Shows the queued commands as they run to who watches them, or remembers what they read. */
-static void show_queued(const struct client *c, const struct transaction *t,
-                        void (*show)(const struct client *c, const struct command_spec *spec,
-                                     const struct slice *argv, int argc)) {
+static const struct command_words *parse_queued(const struct transaction *t, struct buf *room,
+                                                size_t *count) {
     const struct queued *queued = queued_of(t);
     const char *text = t->texts.ptr;
     struct resp_parser parser;
     struct resp_command command;
     size_t consumed;
+    buf_recycle(room);
     resp_parser_init(&parser);
     parser.bulk_len_max = INT64_MAX; /* it has passed */
     for (unsigned i = 0; i < t->count; text += queued[i++].len)
-        if (resp_parse(&parser, &c->thread->arena, text, queued[i].len, &consumed, &command) == RESP_OK)
-            show(c, queued[i].spec, command.argv, (int)command.argc);
+        if (resp_parse(&parser, &t->clients->thread->arena, text, queued[i].len, &consumed, &command) ==
+            RESP_OK)
+            buf_append(room,
+                       &(struct command_words){
+                           .spec = queued[i].spec, .argv = command.argv, .argc = (int)command.argc},
+                       sizeof(struct command_words));
     resp_parser_deinit(&parser);
+    *count = room->len / sizeof(struct command_words);
+    return (const struct command_words *)(const void *)room->ptr;
+}
+
+const struct command_words *transaction_commands(const struct client *c, struct buf *room, size_t *count) {
+    return parse_queued(c->transaction, room, count);
+}
+
+bool transaction_is_plain(const struct client *c) {
+    return !c->transaction->spoiled && !c->transaction->watches && !c->transaction->amendments;
+}
+
+/* Shows the queued commands as they run to who watches them, or remembers what they read. */
+static void show_queued(const struct client *c, const struct transaction *t,
+                        void (*show)(const struct client *c, const struct command_spec *spec,
+                                     const struct slice *argv, int argc)) {
+    struct buf room = {0};
+    size_t count;
+    const struct command_words *commands = parse_queued(t, &room, &count);
+    for (size_t i = 0; i < count; i++)
+        show(c, commands[i].spec, commands[i].argv, commands[i].argc);
+    buf_deinit(&room);
 }
 
 /* Celery records the job that it has taken in this way, on a connection that never pops. An error for its

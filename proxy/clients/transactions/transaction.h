@@ -9,6 +9,7 @@
 #ifndef TORC_PROXY_TRANSACTION_H
 #define TORC_PROXY_TRANSACTION_H
 
+#include "common/commands/across.h"
 #include "proxy/clients/client.h"
 #include "proxy/clients/transactions/amendments.h"
 
@@ -38,6 +39,10 @@ bool transaction_runs_alone(const struct client *c);
 /* Whether EXEC can begin the client's batch, or be added to it (batch.h). */
 bool transaction_fits_batch(const struct client *c);
 bool transaction_writes(const struct client *c); /* some queued command may */
+/* Whether EXEC would do nothing but run the queued commands. */
+bool transaction_is_plain(const struct client *c);
+/* The queued commands. They lie in `room`, and are valid in this turn while the transaction is. */
+const struct command_words *transaction_commands(const struct client *c, struct buf *room, size_t *count);
 /* A command of the transaction was refused: EXEC will abort. */
 void transaction_spoil(struct client *c);
 

@@ -13,6 +13,7 @@
 #include "proxy/commands/fanout/gather.h"
 #include "proxy/commands/fanout/shared_change.h"
 #include "proxy/commands/stats/metrics.h"
+#include "proxy/regional/regional.h"
 #include "proxy/servers/backend.h"
 #include "proxy/servers/map/publisher.h"
 #include "proxy/topology/map_lines.h"
@@ -29,6 +30,7 @@ static void take_settings(struct commands *c, struct proxy_settings *fresh) {
     access_set(c->clients);
     clients_set(c->clients);
     hot_cache_set(c->clients);
+    regional_set(c->clients);
 }
 
 struct change {

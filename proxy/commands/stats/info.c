@@ -163,6 +163,7 @@ static const struct section {
                 {"shards", "Shards", true, write_shards, NULL, false},
                 {"transactions", "Transactions", true, write_across, NULL, false},
                 {"hotcache", "Hotcache", true, NULL, cache_stats_write_info, false},
+                {"regional", "Regional", true, NULL, cache_stats_write_regional_info, false},
                 {"reads", "Reads", true, write_reads, NULL, false},
                 {"pool", "Pool", true, write_pool, NULL, false},
                 {"heat", "Heat", false, write_heat, NULL, false}};

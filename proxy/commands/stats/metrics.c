@@ -69,6 +69,7 @@ static void add_clients(const struct clients *clients, struct metrics_totals *t)
     }
     tracking_count(clients->tracking, &t->tracking);
     hot_cache_count(clients, &t->hot_cache);
+    regional_count(clients, &t->regional);
 }
 
 static void add_pace(const struct commands *c, struct pace *sum) {

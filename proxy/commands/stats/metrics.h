@@ -11,6 +11,7 @@
 #include "proxy/cache/hot_cache.h"
 #include "proxy/clients/tracking/tracking.h"
 #include "proxy/commands/core/commands.h"
+#include "proxy/regional/regional.h"
 
 struct server_total {
     char shard[TOPOLOGY_TEXT_MAX + 1], at[TOPOLOGY_TEXT_MAX + 1];
@@ -38,6 +39,7 @@ struct metrics_totals {
     size_t clients, blocked, subscribers, monitors, client_bytes;
     struct tracking_totals tracking;
     struct hot_cache_totals hot_cache;
+    struct regional_totals regional;
     struct command_stat *commands; /* owned; by command id */
     struct server_total *servers;  /* owned */
     unsigned server_count;

@@ -1,0 +1,162 @@
+"""Regional counters and limits across sites: the bounds that docs/guides/regional-counters.md states."""
+import concurrent.futures
+import contextlib
+import statistics
+import threading
+import time
+
+import pytest
+from lib import ReplyError, wait_until
+from lib.regional import ALGORITHMS, REGIONAL, figure, wait_until_settled
+from lib.resp import encode, replies
+from lib.scaling import group_of
+
+ROUND_TRIP_S, INTERVAL_S = 0.2, 0.1
+DELAY_S = 2 * INTERVAL_S + 3 * ROUND_TRIP_S  # the guide's D
+KEYS = ["n:%d" % i for i in range(20)]
+
+
+@pytest.fixture(name="far")
+def one_server_and_two_far_proxies(sandbox, sites):
+    server = sandbox.server("--appendonly", "yes", "--appendfsync", "always", machine=sites["eu"])
+    proxies = [sandbox.proxy("--shard", "one", server.address, "0-16383", "--protected-mode", "no", "--threads", 2, *REGIONAL,
+                             machine=sites[site]) for site in ("us", "asia")]
+    for proxy in proxies:
+        proxy.run("GET", "n:a")
+    sites.shape(round_trip_ms=1000 * ROUND_TRIP_S)
+    return server, *proxies
+
+
+@contextlib.contextmanager
+def counting(*proxies):
+    """Increments all KEYS at each proxy. Yields a list with the time of each round that was answered."""
+    rounds, stop = [], threading.Event()
+
+    def count(client):
+        while not stop.wait(0.02):
+            client.socket.sendall(b"".join(encode(["INCR", key]) for key in KEYS))
+            assert all(client.read() > 0 for _ in KEYS)
+            rounds.append(time.monotonic())
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        runs = [pool.submit(count, proxy.connect()) for proxy in proxies]
+        try:
+            wait_for_rounds(rounds)
+            yield rounds
+        finally:
+            stop.set()
+            for run in runs:
+                run.result()
+
+
+def wait_for_rounds(rounds, count=40):
+    goal = len(rounds) + count
+    wait_until(lambda: len(rounds) >= goal, "the counters advance")
+
+
+def rounds_before(rounds, moment):
+    return sum(at < moment for at in rounds)
+
+
+def test_an_answer_is_at_most_the_delay_behind_and_a_death_loses_no_more(far):
+    server, writer, reader = far
+    client, is_within = reader.connect(), []
+    with counting(writer) as rounds:
+        for _ in range(60):
+            is_within.append(rounds_before(rounds, time.monotonic() - DELAY_S) <= int(client.run("GET", KEYS[0]) or 0))
+            wait_for_rounds(rounds, 1)
+    writer.kill()
+    assert statistics.mean(is_within) >= 0.8  # a busy machine adds its own pauses
+    settled = rounds_before(rounds, rounds[-1] - INTERVAL_S - 2 * ROUND_TRIP_S)
+    wait_until(lambda: settled <= int(server.run("GET", KEYS[0])) <= len(rounds), "the owner has the older increments")
+
+
+def test_a_pipeline_of_unknown_keys_waits_once(far):
+    client = far[1].connect()
+    commands = [words for key in KEYS for words in (["MULTI"], ["INCR", key], ["EXPIRE", key, 99], ["EXEC"])]
+    client.socket.sendall(b"".join(map(encode, commands)))
+    assert [client.read() for _ in commands][3::4] == [[1, 1]] * len(KEYS)
+    assert figure(far[1], "waits") <= 3 and figure(far[1], "passed") == 0
+
+
+def test_a_limit_is_exceeded_only_by_what_passes_within_the_delay(far):
+    clients, began = [proxy.connect() for proxy in far[1:]], time.monotonic()
+    commands = [("RATELIMIT", 1, "rate:" + name, name, 150, 360000000) for name in ALGORITHMS]
+    commands.append(("RATELIMIT", 1, "rate:steady", "TOKEN-BUCKET", 20, 1000))
+    admitted = [0] * len(commands)
+    for _ in range(250):
+        for client in clients:
+            admitted = [count + reply[0] for count, reply in zip(admitted, replies(client, commands))]
+        time.sleep(0.02)
+    assert all(150 <= count <= 150 + DELAY_S / 0.02 for count in admitted[:-1]), admitted
+    assert 80 <= admitted[-1] <= 20 * (2 + time.monotonic() - began + DELAY_S), "the proxies share a bucket's rate"
+
+
+def test_a_site_that_is_cut_off_counts_alone(sites, far):
+    server, proxy, other = far
+    client = proxy.connect()
+    proxy.run("CONFIG", "SET", "regional-offline-after", 500, "request-timeout", 1500)
+    limit = [("RATELIMIT", 1, "rate:a", "FIXED-WINDOW", 5, 3600000)] * 8
+    server.run("SET", "n:unknown", 100)
+    sites.cut("us")
+    assert replies(client, [("INCR", "n:a"), ("INCR", "n:unknown")]) == [1, 1]
+    assert [sum(reply[0] for reply in replies(node.connect(), limit)) for node in (proxy, other)] == [5, 5]
+    proxy.run("CONFIG", "SET", "regional-offline-after", 0)
+    for command in ("DEL", "n:a"), ("INCR", "n:unknown"):
+        with pytest.raises(ReplyError, match="CLUSTERDOWN .* Nothing was executed"):
+            client.run(*command)
+    assert figure(proxy, "lag_ms") >= 500 and figure(proxy, "offline_answers") == 9
+    sites.heal()
+    wait_until_settled(proxy, other)
+    assert server.run("MGET", "n:a", "n:unknown", "rate:a") == ["1", "101", "10"]
+
+
+@pytest.mark.parametrize("event", ["restart", "rewrite and restart", "failover", "slot move", "removal"])
+def test_a_batch_whose_reply_was_lost_counts_once(sites, event):
+    members = "eu eu eu" if event == "failover" else "eu"
+    deployment = sites.deployment({"one": members, "two": "eu"}, "eu", proxies="eu us", named=False, tolerant=event != "failover",
+                                  server_options=("--appendonly", "yes", "--appendfsync", "always"), proxy_options=REGIONAL).start()
+    if event == "failover":
+        deployment.set_acks(1, "one")
+    proxy, owner = deployment.proxies["us"], deployment.primary("one")
+    key = next(key for key in KEYS if group_of(deployment, key) == "one")
+    proxy.run("INCRBY", key, 1)
+    wait_until_settled(proxy)
+    proxy.run("CONFIG", "SET", "request-timeout", 1000)
+    sites.link("eu", "us").is_cut = 1
+    proxy.run("INCRBY", key, 10)
+    wait_until(lambda: owner.run("GET", key) == "11" and figure(proxy, "retries"), "the batch has run, and the proxy has given up its reply")
+    proxy.run("INCRBY", key, 100)
+
+    if event == "rewrite and restart":
+        owner.run("BGREWRITEAOF")
+        wait_until(lambda: not owner.info("persistence")["aof_rewrite_in_progress"], "the file is rewritten")
+    if event == "failover":
+        owner.kill()
+        deployment.wait_for_failover(owner)
+    elif event == "slot move":
+        deployment.order("move", "two", proxy.run("CLUSTER KEYSLOT", key))
+    elif event == "removal":
+        deployment.order("remove-shard", "one")
+    else:
+        owner.restart()
+    sites.heal()
+    wait_until_settled(proxy)
+    assert (deployment.proxy.run("MGET", key), figure(proxy, "lost")) == (["111"], 0)
+
+
+def test_sums_are_exact_after_loss_a_cut_a_handover_and_a_move(sites):
+    deployment = sites.deployment({"one": "eu eu", "two": "eu"}, "eu", proxies="eu us asia", tolerant=True, proxy_options=REGIONAL).start()
+    proxies = deployment.proxies.values()
+    sites.shape("us", round_trip_ms=80, loss=0.02)
+    sites.shape("asia", round_trip_ms=200, loss=0.02, bytes_per_s=100_000)
+    with counting(*proxies) as rounds:
+        sites.cut("us")
+        deployment.hand_over("one")
+        deployment.order("move", "two", "0-4000")
+        wait_for_rounds(rounds)
+        sites.heal()
+        deployment.order("pin", "n:1*")
+        wait_for_rounds(rounds)
+    wait_until_settled(*proxies)
+    assert deployment.proxy.client().mget(KEYS) == [b"%d" % len(rounds)] * len(KEYS)
