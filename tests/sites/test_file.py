@@ -64,6 +64,18 @@ def test_homes_are_created_and_changed(sandbox):
     assert {pin["pin"]: pin["home"] for pin in status(deployment)["pins"]} == {"eu:*": "eu", "us:*": "asia"}
     assert deployment[0].client().get("us:1") == b"kept"
 
+    homes.append({"site": "us", "pins": ["ca:*"], "only": True})
+    deployment.settings["shards"] = 3
+    deployment.write()
+    deployment.up()
+    deployment[0].ctl("apply", "--yes")
+    assert "The keys of ca:* are stored only in us, on shard-3" in deployment[0].ctl("status").stdout
+    del homes[1]
+    deployment.settings["shards"] = 2
+    deployment.write()
+    deployment[0].ctl("apply", "--yes", "--shrink")
+    assert placement(deployment) == ["eu eu eu", "us us us"] and deployment[0].client().get("us:1") == b"kept"
+
 
 def test_a_running_deployment_gets_a_standby(sandbox):
     deployment = FileDeployment(sandbox, 2, sentinels=1)
