@@ -3,7 +3,6 @@
 #include "sentinel/monitoring.h"
 #include "common/metrics/prometheus.h"
 #include "common/service/info_metrics.h"
-#include "sentinel/control/sites.h"
 #include "sentinel/health/health.h"
 
 static const struct command_context *context_of(struct monitoring *m) {

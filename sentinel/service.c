@@ -15,7 +15,6 @@
 #include "common/base/panic.h"
 #include "common/record/standby.h"
 #include "sentinel/control/controller.h"
-#include "sentinel/control/sites.h"
 #include "sentinel/health/health.h"
 #include "sentinel/members/failure_reports.h"
 #include "sentinel/members/own_address.h"

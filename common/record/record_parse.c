@@ -9,7 +9,6 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/record/record.h"
-#include "common/record/sites.h"
 #include "common/record/standby.h"
 #include "common/record/words.h"
 #include <ctype.h>
@@ -248,16 +247,23 @@ static bool take_standby_member(struct reader *r, struct slice rest) {
     return m->standby_coming || at_end(r, rest);
 }
 
+/* Whether this pair of words was given before. No id has a blank, so the pairs share their table. */
+static bool is_repeated(struct reader *r, const char *first, const char *second) {
+    char key[RECORD_SITE_MAX + PIN_PREFIX_MAX + 4];
+    snprintf(key, sizeof(key), "%s %s", first, second);
+    return map_put(&r->ids, slice_of(key), r) != NULL;
+}
+
 /* round-trip <site> <site> <ms> */
 static bool take_round_trip(struct reader *r, struct slice rest) {
     struct record *record = r->record;
     struct record_round_trip trip = {0};
     uint64_t ms;
     if (!take_location(r, &rest, true, trip.from) || !take_location(r, &rest, true, trip.to)) return false;
-    if (!take_number(&rest, &ms) || ms > RECORD_ROUND_TRIP_MS_MAX || !sites_differ(trip.from, trip.to))
+    if (!take_number(&rest, &ms) || ms > RECORD_ROUND_TRIP_MS_MAX || strcmp(trip.from, trip.to) == 0)
         return fail(r, "a round trip needs two sites and at most %d ms", RECORD_ROUND_TRIP_MS_MAX);
     if (record->round_trip_count == RECORD_ROUND_TRIPS_MAX ||
-        sites_find_round_trip(record, trip.from, trip.to))
+        is_repeated(r, trip.from, trip.to) || is_repeated(r, trip.to, trip.from))
         return fail(r, "duplicate round trip, or more than %d", RECORD_ROUND_TRIPS_MAX);
     trip.ms = (unsigned)ms;
     record->round_trips = mem_realloc(record->round_trips, (record->round_trip_count + 1) * sizeof(trip));
@@ -286,7 +292,7 @@ static bool take_pin_home(struct reader *r, struct slice rest) {
     bool ok = pin_parse(&entry.pin, next_word(&rest), &why) || fail(r, "%s", buf_cstr(&why));
     buf_deinit(&why);
     if (!ok || !take_home(r, rest, &entry.home)) return false;
-    if (record->pin_home_count == PINS_MAX || sites_pin_home(record, entry.pin.name))
+    if (record->pin_home_count == PINS_MAX || is_repeated(r, "", entry.pin.name))
         return fail(r, "duplicate home of a pin, or more than %d", PINS_MAX);
     record->pin_homes = mem_realloc(record->pin_homes, (record->pin_home_count + 1) * sizeof(entry));
     record->pin_homes[record->pin_home_count++] = entry;

@@ -54,5 +54,9 @@ bool sites_fits_pin(const struct record_group *g, const struct record_pin_home *
 /* A pin whose home forbids the group to own this slot, or NULL. */
 const struct record_pin_home *sites_slot_conflict(const struct record *r, unsigned slot,
                                                   const struct record_group *g);
+/* Whether there is no such pin. Otherwise the reason is appended to *why. */
+bool sites_may_own_slot(const struct record *r, unsigned slot, const struct record_group *g, struct buf *why);
+/* Appends why the group must not own the pin's slot, and returns false. */
+bool sites_refuse_owner(const struct record_pin_home *kept, const char *group, struct buf *why);
 
 #endif

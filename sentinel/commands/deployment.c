@@ -11,7 +11,6 @@
 #include "common/record/applied.h"
 #include "common/record/zones.h"
 #include "sentinel/commands/commands.h"
-#include "sentinel/control/sites.h"
 #include "sentinel/record/changes.h"
 #include "sentinel/record/colocation_changes.h"
 #include "sentinel/record/site_changes.h"

@@ -13,6 +13,7 @@
 #define TORC_SENTINEL_CONTROLLER_H
 
 #include "common/record/record.h"
+#include "common/record/site_status.h"
 #include "sentinel/failover/failover.h"
 #include "sentinel/record/moves.h"
 
@@ -234,6 +235,18 @@ unsigned controller_rejected_logins(const struct controller *c, const char *id);
 enum voter_state controller_voter_state(const struct controller *c, const char *id, int64_t since_us);
 /* Whether the final answer of this sentinel to a round since then may still arrive. */
 bool controller_awaits_voter(const struct controller *c, const char *id, int64_t since_us);
+
+/* --- sites --- */
+
+/* Call on every tick. */
+void controller_sites_tick(struct controller *c, int64_t now_us);
+/* A member has answered a request after this time. */
+void controller_member_round_trip(struct controller *c, const char *member_id, int64_t took_us);
+/* Whether a member's fresh INFO shows a long operation, such as an upgrade or a backup. */
+void controller_member_operation(struct controller *c, const char *member_id, bool runs);
+void controller_site_statuses(const struct controller *c, struct site_statuses *out);
+/* Why the primary of a group that has a home is elsewhere, as the end of a sentence. */
+const char *controller_home_delay(const struct controller *c, const char *group);
 
 /* --- zones --- */
 

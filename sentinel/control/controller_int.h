@@ -11,7 +11,7 @@
  *      probe.c          proof that the voters work
  *      standby.c        informs the standby site's sentinels, and hands groups over in a switch
  *      zones.c          copies zones and sites into the record
- *      round_trips.c, homes.c, site_lag.c   see sites.h
+ *      round_trips.c, homes.c, site_lag.c   see site_state.h
  *      report.c         Redis Sentinel's failover events */
 #ifndef TORC_SENTINEL_CONTROLLER_INT_H
 #define TORC_SENTINEL_CONTROLLER_INT_H
@@ -19,7 +19,7 @@
 #include "common/base/map.h"
 #include "common/base/rng.h"
 #include "sentinel/control/controller.h"
-#include "sentinel/control/sites.h"
+#include "sentinel/control/site_state.h"
 #include "sentinel/control/stalls.h"
 #include "sentinel/record/moves.h"
 #include "sentinel/register/register.h"

@@ -4,7 +4,6 @@
  *                                                                       ─► no other server replicates them
  *
  * zones.c tries the loss of each site. */
-#include "sentinel/control/sites.h"
 #include "common/metrics/info_text.h"
 #include "sentinel/health/health.h"
 

@@ -6,7 +6,6 @@
  *
  * Each new record is applied to the list by member id, so a member keeps its struct server when it moves. */
 #include "common/base/panic.h"
-#include "sentinel/control/sites.h"
 #include "sentinel/members/monitored_int.h"
 #include "sentinel/record/changes.h"
 #include <stdio.h>

@@ -7,7 +7,7 @@
 #include "common/record/standby.h"
 #include "common/record/zones.h"
 #include "sentinel/record/rules.h"
-#include "sentinel/record/site_changes.h"
+#include "common/record/sites.h"
 #include <stdio.h>
 
 static bool fail(struct buf *why, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
@@ -321,7 +321,7 @@ bool record_assign_slots(struct record *r, const char *group, const char *slots,
             listed[slot] = true;
     }
     for (unsigned slot = 0; slot < SLOTS_COUNT; slot++)
-        if (listed[slot] && !record_may_own_slot(r, slot, g, why)) return false;
+        if (listed[slot] && !sites_may_own_slot(r, slot, g, why)) return false;
     for (unsigned slot = 0; slot < SLOTS_COUNT; slot++)
         if (listed[slot] || r->owner[slot] == index)
             record_set_owner(r, slot, listed[slot] ? index : SLOT_MAP_NONE);

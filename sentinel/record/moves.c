@@ -12,7 +12,7 @@
 #include "common/base/panic.h"
 #include "common/record/move_rules.h"
 #include "sentinel/record/changes.h"
-#include "sentinel/record/site_changes.h"
+#include "common/record/sites.h"
 #include <stdio.h>
 
 #define FIRST_MOVE_SLOTS 512
@@ -67,7 +67,7 @@ static bool draft_steps(const struct record *r, const struct plan_destination *d
             return fail(why, "slot %u belongs to group '%s' already", slot, d->group);
         if (r->owner[slot] == SLOT_MAP_NONE)
             return fail(why, "slot %u has no owner to move it from; assign it with 'torc-ctl slots'", slot);
-        if (!record_may_own_slot(r, slot, &r->groups[target], why)) return false;
+        if (!sites_may_own_slot(r, slot, &r->groups[target], why)) return false;
         slot_set_add(taken, slot);
     }
     SLOT_SET_FOR(first, &slots) {

@@ -33,18 +33,6 @@ bool record_set_round_trip(struct record *r, const char *from, const char *to, u
     return true;
 }
 
-static bool refuse_for(const struct record_pin_home *kept, const char *group, struct buf *why) {
-    return fail(
-        why, "the keys of %s (slot %u) must stay on a group whose home is %s%s, so '%s' could not own them",
-        kept->pin.name, kept->pin.slot, kept->home.only ? "only " : "", kept->home.site, group);
-}
-
-bool record_may_own_slot(const struct record *r, unsigned slot, const struct record_group *g,
-                         struct buf *why) {
-    const struct record_pin_home *conflict = sites_slot_conflict(r, slot, g);
-    return conflict == NULL || refuse_for(conflict, g->name, why);
-}
-
 bool record_may_change_pin(const struct record *r, const struct pin_change *change, struct buf *why) {
     const struct pin *pin = &change->pin;
     if (change->removes)
@@ -80,7 +68,7 @@ bool record_set_home(struct record *r, const char *group, const struct record_ho
     for (unsigned i = 0; i < r->pin_home_count; i++) {
         const struct record_pin_home *kept = &r->pin_homes[i];
         if (!sites_fits_pin(g, kept) || sites_fits_pin(&after, kept)) continue;
-        if (sites_owner_of(r, &kept->pin) == g) return refuse_for(kept, group, why);
+        if (sites_owner_of(r, &kept->pin) == g) return sites_refuse_owner(kept, group, why);
         if (record_is_moving(r, group)) return fail(why, MOVING);
     }
     g->home = *home;
@@ -96,7 +84,7 @@ bool record_set_pin_home(struct record *r, const struct record_pin_home *wanted,
         return true;
     }
     if (owner == NULL) return fail(why, "slot %u has no owner", wanted->pin.slot);
-    if (!sites_fits_pin(owner, wanted)) return refuse_for(wanted, owner->name, why);
+    if (!sites_fits_pin(owner, wanted)) return sites_refuse_owner(wanted, owner->name, why);
     if (record_is_moving(r, owner->name)) return fail(why, MOVING);
     if (entry == NULL) {
         if (r->pin_home_count == PINS_MAX) return fail(why, "%d pins have a home already", PINS_MAX);

@@ -11,9 +11,7 @@ bool record_set_round_trip(struct record *r, const char *from, const char *to, u
 bool record_set_home(struct record *r, const char *group, const struct record_home *home, struct buf *why);
 bool record_set_pin_home(struct record *r, const struct record_pin_home *wanted, struct buf *why);
 
-/* Whether the homes of pins allow these changes. If not, the reason is appended to *why. */
-bool record_may_own_slot(const struct record *r, unsigned slot, const struct record_group *g,
-                         struct buf *why);
+/* Whether the homes of pins allow the change. If not, the reason is appended to *why. */
 bool record_may_change_pin(const struct record *r, const struct pin_change *change, struct buf *why);
 
 #endif

@@ -5,7 +5,6 @@
 #include "tests/sim/sentinel/deployment.h"
 #include "common/base/mem.h"
 #include "common/record/lease.h"
-#include "sentinel/control/sites.h"
 #include "sentinel/record/changes.h"
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,23 +1,9 @@
-/* The controller's work for a deployment with several sites: round trips (round_trips.c), the return of
+/* The controller's state for a deployment with several sites: round trips (round_trips.c), the return of
  * primaries to their homes (homes.c), and each site's lag (site_lag.c). */
-#ifndef TORC_SENTINEL_CONTROL_SITES_H
-#define TORC_SENTINEL_CONTROL_SITES_H
+#ifndef TORC_SENTINEL_CONTROL_SITE_STATE_H
+#define TORC_SENTINEL_CONTROL_SITE_STATE_H
 
-#include "common/record/site_status.h"
-
-struct controller;
-
-/* Call on every tick. */
-void controller_sites_tick(struct controller *c, int64_t now_us);
-/* A member has answered a request after this time. */
-void controller_member_round_trip(struct controller *c, const char *member_id, int64_t took_us);
-/* Whether a member's fresh INFO shows a long operation, such as an upgrade or a backup. */
-void controller_member_operation(struct controller *c, const char *member_id, bool runs);
-void controller_site_statuses(const struct controller *c, struct site_statuses *out);
-/* Why the primary of a group that has a home is elsewhere, as the end of a sentence. */
-const char *controller_home_delay(const struct controller *c, const char *group);
-
-/* --- state, for controller_int.h --- */
+#include "common/record/record.h"
 
 #define ROUND_TRIP_SAMPLES 5
 #define LAG_MARKS          16
