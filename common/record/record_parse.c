@@ -262,8 +262,8 @@ static bool take_round_trip(struct reader *r, struct slice rest) {
     if (!take_location(r, &rest, true, trip.from) || !take_location(r, &rest, true, trip.to)) return false;
     if (!take_number(&rest, &ms) || ms > RECORD_ROUND_TRIP_MS_MAX || strcmp(trip.from, trip.to) == 0)
         return fail(r, "a round trip needs two sites and at most %d ms", RECORD_ROUND_TRIP_MS_MAX);
-    if (record->round_trip_count == RECORD_ROUND_TRIPS_MAX ||
-        is_repeated(r, trip.from, trip.to) || is_repeated(r, trip.to, trip.from))
+    if (record->round_trip_count == RECORD_ROUND_TRIPS_MAX || is_repeated(r, trip.from, trip.to) ||
+        is_repeated(r, trip.to, trip.from))
         return fail(r, "duplicate round trip, or more than %d", RECORD_ROUND_TRIPS_MAX);
     trip.ms = (unsigned)ms;
     record->round_trips = mem_realloc(record->round_trips, (record->round_trip_count + 1) * sizeof(trip));

@@ -142,12 +142,14 @@ const struct record_group *sites_choose_owner(const struct record *r, unsigned s
 }
 
 bool sites_refuse_owner(const struct record_pin_home *kept, const char *group, struct buf *why) {
-    buf_printf(why, "the keys of %s (slot %u) must stay on a group whose home is %s%s, so '%s' could not own them",
-                kept->pin.name, kept->pin.slot, kept->home.only ? "only " : "", kept->home.site, group);
+    buf_printf(why,
+               "the keys of %s (slot %u) must stay on a group whose home is %s%s, so '%s' could not own them",
+               kept->pin.name, kept->pin.slot, kept->home.only ? "only " : "", kept->home.site, group);
     return false;
 }
 
-bool sites_may_own_slot(const struct record *r, unsigned slot, const struct record_group *g, struct buf *why) {
+bool sites_may_own_slot(const struct record *r, unsigned slot, const struct record_group *g,
+                        struct buf *why) {
     const struct record_pin_home *conflict = sites_slot_conflict(r, slot, g);
     return conflict == NULL || sites_refuse_owner(conflict, g->name, why);
 }

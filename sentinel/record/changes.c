@@ -4,10 +4,10 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/record/applied.h"
+#include "common/record/sites.h"
 #include "common/record/standby.h"
 #include "common/record/zones.h"
 #include "sentinel/record/rules.h"
-#include "common/record/sites.h"
 #include <stdio.h>
 
 static bool fail(struct buf *why, const char *fmt, ...) __attribute__((format(printf, 2, 3)));

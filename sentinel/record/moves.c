@@ -11,8 +11,8 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/record/move_rules.h"
-#include "sentinel/record/changes.h"
 #include "common/record/sites.h"
+#include "sentinel/record/changes.h"
 #include <stdio.h>
 
 #define FIRST_MOVE_SLOTS 512
