@@ -205,8 +205,13 @@ static uint64_t next_epoch(const struct rebuild *b, const struct record_group *g
     uint64_t epoch = g->epoch, fence = 0, margin = 0;
     for (unsigned i = 0; i < g->member_count; i++) {
         const struct rebuild_report *report = rebuild_report_of(b, &g->members[i]);
+        /* A standby member's fence may come from a takeover, whose epochs must stay out of reach. */
+        if (b->kind == REBUILD_AUTOMATIC && rule_may_be_absent(&b->newest, &g->members[i], b->generation)) {
+            margin = UNREPORTED_EPOCHS;
+            continue;
+        }
         if (!has_promised(b, &g->members[i])) {
-            margin = b->kind == REBUILD_AUTOMATIC && !g->members[i].standby ? margin : UNREPORTED_EPOCHS;
+            margin = b->kind == REBUILD_AUTOMATIC ? margin : UNREPORTED_EPOCHS;
             continue;
         }
         if (report->last_epoch > epoch) epoch = report->last_epoch;
@@ -288,7 +293,6 @@ void rebuild_finish(struct rebuild *b, const struct record_sentinel *self, uint6
     must(generation_compare(b->generation, r->generation) > 0);
     uint64_t floor = generation_version_floor(b->generation);
     r->version = (r->version > floor ? r->version : floor) + 1;
-    r->generation = b->generation;
     if (b->kind == REBUILD_CLONE) r->standby[0] = '\0';
     if (b->kind == REBUILD_TAKEOVER)
         snprintf(r->standby, sizeof(r->standby), "%s", standby_other_site(r, b->site));
@@ -298,6 +302,7 @@ void rebuild_finish(struct rebuild *b, const struct record_sentinel *self, uint6
     if (b->kind == REBUILD_CLONE || r->deployment == 0) r->deployment = fresh_id;
     for (unsigned i = 0; i < r->group_count; i++)
         rebuild_group(b, &r->groups[i], r->version);
+    r->generation = b->generation;
     record_rebuild_plan(r, b->kind == REBUILD_AUTOMATIC);
     record_print(r, text);
 }

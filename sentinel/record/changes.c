@@ -593,6 +593,8 @@ bool record_promote(struct record *r, const struct record_promotion *p, struct b
     if (next == NULL) return false;
     if (!rule_still_applies(r, g, p)) return fail(why, "group '%s' changed meanwhile", p->group);
     rule_assert_next_epoch(g, p->epoch + 1);
+    for (unsigned i = 0; rule_replicas_start_away(r, g) && i < g->member_count; i++)
+        g->members[i].away |= !g->members[i].standby;
     next->away = false;
     if (next->standby) activate_site(g, next->site);
     if (strcmp(g->primary, next->id) != 0) put_setting(g, RECORD_FIRST_REPLICA, NULL);

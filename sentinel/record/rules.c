@@ -12,6 +12,10 @@ bool rule_may_commit_pending(const struct record_group *g, uint64_t epoch, uint6
     return g->epoch == epoch && version >= g->changed;
 }
 
+bool rule_replicas_start_away(const struct record *r, const struct record_group *g) {
+    return generation_takeovers(r->generation) && record_group_is_rebuilt(g) && record_election_acks(g);
+}
+
 void rule_assert_next_epoch(const struct record_group *g, uint64_t epoch) {
     must(epoch == g->epoch + 1);
 }

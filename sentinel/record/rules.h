@@ -12,6 +12,10 @@ bool rule_still_applies(const struct record *r, const struct record_group *g,
 /* A higher `acks` or a removed member shrinks the fence quorum. It may do so only after the primary has
  * reported that every write it ever acknowledged satisfies the new requirement. */
 bool rule_may_commit_pending(const struct record_group *g, uint64_t epoch, uint64_t version);
+/* The standby's members acknowledged nothing, so after a takeover only the best one is sure to have the
+ * writes that survived. The group's first promotion therefore marks the other replicas `away` until they
+ * catch up. */
+bool rule_replicas_start_away(const struct record *r, const struct record_group *g);
 
 /* Asserts that a promotion raises the group's epoch by exactly one. The simulation skips this while a rule is
  * disabled. */

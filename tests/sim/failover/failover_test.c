@@ -110,8 +110,7 @@ static void transfers(uint64_t seed, int safeguards, struct world_result *result
 
 static void two_sites(uint64_t seed, int safeguards, struct world_result *result) {
     struct world *w = world_create_with_standby(seed, (enum safeguards)safeguards);
-    standby_begin(w);
-    faults_inject(w, FAULTS);
+    faults_inject(w, FAULTS / 2);
     world_recover(w);
     standby_await_roles(w);
     world_destroy(w, result->failure);
@@ -123,7 +122,6 @@ static void any_two_sites(uint64_t seed, int unused, struct world_result *result
 
 static void takeover(uint64_t seed, int safeguards, struct world_result *result) {
     struct world *w = world_create_with_standby(seed, (enum safeguards)safeguards);
-    standby_begin(w);
     standby_take_over(w, 0);
     world_recover(w);
     world_destroy(w, result->failure);

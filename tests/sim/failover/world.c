@@ -12,6 +12,7 @@
 #include "tests/sim/failover/planted.h"
 #include "tests/sim/failover/relays.h"
 #include "tests/sim/failover/slot_owners.h"
+#include "tests/sim/failover/standby.h"
 #include "tests/sim/failover/transfers.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -339,6 +340,7 @@ static const char *bootstrap(struct world *w) {
         sim_sentinel_set_acks(w->sentinels[0].process, world_group_name(shard), w->acks);
     if (missing == NULL) missing = wait_for(w, missing_acks, BOOTSTRAP_US);
     if (missing == NULL) missing = wait_for(w, missing_replica, BOOTSTRAP_US);
+    if (missing == NULL && world_sites > 1) standby_begin(w);
     w->deployment = sim_sentinel_record(w->sentinels[0].process)->deployment;
     world_start_proxy(w);
     if (w->config.cluster) operator_start(w);

@@ -102,7 +102,7 @@ struct world {
 
 /* Returns once the deployment is recorded and all clients are being answered. */
 struct world *world_create(uint64_t seed, struct world_config config);
-/* The same with one shard at two sites. Go on with standby_begin. */
+/* The same with one shard at two sites (standby.h). */
 struct world *world_create_with_standby(uint64_t seed, enum safeguards safeguards);
 const char *world_site_name(int site);
 void world_run(struct world *w, int64_t us);

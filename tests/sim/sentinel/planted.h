@@ -75,6 +75,7 @@ enum plant {
     PLANT_STANDBY_REBUILDS,     /* a sentinel of the standby site rebuilds by itself */
     PLANT_NEXT_GENERATION,      /* a takeover skips no generations */
     PLANT_NEXT_EPOCH,           /* a takeover skips no epochs */
+    PLANT_LAGGARDS_COUNT,       /* after a takeover, replicas count before they have caught up */
     PLANTS
 };
 

@@ -2,6 +2,7 @@
 #include "common/record/sites.h"
 #include "sentinel/failover/rules.h"
 #include "sentinel/rebuild/rules.h"
+#include "sentinel/record/rules.h"
 #include "tests/sim/sentinel/planted.h"
 
 PLANTED_RULE(bool, rule_takes_part, (bool is_standby), (is_standby), PLANT_STANDBY_ELECTS, true)
@@ -14,6 +15,8 @@ PLANTED_RULE(bool, rule_may_rebuild_at, (const struct record *r, const char *sit
 PLANTED_RULE(uint64_t, rule_takeover_counter, (uint64_t counter), (counter), PLANT_NEXT_GENERATION,
              counter + 1)
 PLANTED_RULE(uint64_t, rule_takeover_epoch, (uint64_t epoch), (epoch), PLANT_NEXT_EPOCH, epoch)
+PLANTED_RULE(bool, rule_replicas_start_away, (const struct record *r, const struct record_group *g), (r, g),
+             PLANT_LAGGARDS_COUNT, false)
 
 bool __real_rule_may_be_absent(const struct record *r, const struct record_member *m, struct generation next);
 bool __wrap_rule_may_be_absent(const struct record *r, const struct record_member *m, struct generation next);

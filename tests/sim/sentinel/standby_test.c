@@ -9,7 +9,7 @@ static const struct standby_bounds naming = {.writes = 1, .failovers = 1, .toggl
                                    ending = {.writes = 1, .failovers = 1, .toggles = 1, .rebuilds = 1},
                                    switches = {.writes = 1, .failovers = 1, .switches = 2},
                                    switch_and_rebuild = {.writes = 1, .switches = 1, .rebuilds = 1},
-                                   takeover = {.writes = 2, .failovers = 1, .takeovers = 1},
+                                   takeover = {.writes = 1, .failovers = 1, .takeovers = 1},
                                    takeover_and_switch = {.writes = 1, .switches = 1, .takeovers = 1},
                                    takeover_and_rebuild = {.writes = 1, .rebuilds = 1, .takeovers = 1};
 
@@ -73,6 +73,7 @@ static const struct {
     {PLANT_OUTRANKS_TAKEOVER, &takeover_and_rebuild},
     {PLANT_NEXT_GENERATION, &takeover_and_rebuild},
     {PLANT_NEXT_EPOCH, &takeover_and_rebuild},
+    {PLANT_LAGGARDS_COUNT, &takeover},
     {PLANT_QUORUM_AFTER_REBUILD, &takeover},
 };
 

@@ -35,7 +35,20 @@ struct world {
     bool is_taken_over;
 };
 
-enum event { ADOPT, SYNC, WRITE, FAIL_OVER, HAND_OVER, SETTLE, SWITCH, TOGGLE, REBUILD, TAKE_OVER, EVENTS };
+enum event {
+    ADOPT,
+    READMIT,
+    SYNC,
+    WRITE,
+    FAIL_OVER,
+    HAND_OVER,
+    SETTLE,
+    SWITCH,
+    TOGGLE,
+    REBUILD,
+    TAKE_OVER,
+    EVENTS
+};
 enum violation { NONE, UNASKED_PRIMARY, UNASKED_VOTES, EARLIER_EPOCH };
 
 /* `actor` is a register, a primary or a site. `object` is a server, or the set of those that answer. */
@@ -93,11 +106,11 @@ static uint16_t number_of(const struct record *r) {
     return number;
 }
 
-/* The record after an event, or 0 if it is refused. SETTLE takes the primary's report, and FAIL_OVER a
- * promotion. */
-static uint16_t changed(unsigned record, enum event event, uint64_t version,
+/* The record after an event, or 0 if it is refused. SETTLE takes the primary's report, READMIT a server, and
+ * FAIL_OVER a promotion. */
+static uint16_t changed(unsigned record, enum event event, uint64_t operand,
                         const struct record_promotion *p) {
-    const uint64_t inputs[] = {event, record, version, p ? (uint64_t)p->primary[0] << 8 | p->loss : 0};
+    const uint64_t inputs[] = {event, record, operand, p ? (uint64_t)p->primary[0] << 8 | p->loss : 0};
     struct slice key = {(const char *)inputs, sizeof(inputs)};
     uint16_t result;
     if (recall(key, &result)) return result;
@@ -107,10 +120,12 @@ static uint16_t changed(unsigned record, enum event event, uint64_t version,
     copy_record(&r, records[record], &text);
     if (event == SWITCH)
         ok = r.standby[0] && record_set_standby(&r, standby_other_site(&r, r.standby), &text);
+    else if (event == READMIT)
+        ok = record_readmit_member(&r, "g", r.groups->members[operand].id, r.groups->epoch, &text);
     else if (event == TOGGLE)
         ok = record_set_standby(&r, r.standby[0] ? "" : sites[1], &text);
     else
-        ok = p ? record_promote(&r, p, &text) : record_settle_marks(&r, "g", r.groups->epoch, version, &text);
+        ok = p ? record_promote(&r, p, &text) : record_settle_marks(&r, "g", r.groups->epoch, operand, &text);
     result = remember(key, ok ? number_of(&r) : 0);
     record_deinit(&r);
     buf_deinit(&text);
@@ -253,6 +268,12 @@ static void fail_over(struct world *w, const struct step *step) {
     if (chosen->standby && sites_is_standby(records[record], chosen->site)) w->violation = UNASKED_PRIMARY;
 }
 
+static void readmit(struct world *w, uint16_t *record, unsigned at) {
+    const struct record_group *g = group_of(*record);
+    if (g->members[at].away && w->servers[at].data_epoch == g->epoch)
+        *record = changed(*record, READMIT, at, NULL);
+}
+
 static void change(struct world *w, uint16_t *record, enum event event) {
     uint8_t *left = event == SWITCH ? &w->left.switches : &w->left.toggles;
     if (event == SETTLE ? !primary_serves(w, *record) : *left == 0) return;
@@ -351,6 +372,7 @@ static void move(void *state, unsigned number) {
     const struct step *s = &steps[number];
     switch (s->event) {
     case ADOPT: adopt(w, w->registers[s->actor], s->object); break;
+    case READMIT: readmit(w, &w->registers[s->actor], s->object); break;
     case SYNC:
     case WRITE: replicate(w, s->actor, s->object, s->event == WRITE); break;
     case FAIL_OVER:
@@ -367,6 +389,7 @@ static void move(void *state, unsigned number) {
 static bool is_step(const struct step *s) {
     bool is_register = s->actor <= (unsigned)bounds.rebuilds + bounds.takeovers;
     switch (s->event) {
+    case READMIT:
     case ADOPT: return is_register && s->object < SERVERS && s->detail == 0;
     case SYNC:
     case WRITE: return s->object < SERVERS && s->object != s->actor && s->detail == 0;
@@ -419,8 +442,9 @@ static const char *violation(const void *state) {
 }
 
 static void print(const void *state, unsigned number) {
-    static const char *const names[EVENTS] = {"adopt",  "sync",   "write",  "fail over", "hand over",
-                                              "settle", "switch", "toggle", "rebuild",   "take over"};
+    static const char *const names[EVENTS] = {"adopt",     "readmit",   "sync",     "write",
+                                              "fail over", "hand over", "settle",   "switch",
+                                              "toggle",    "rebuild",   "take over"};
     const struct step *s = &steps[number];
     printf("%s %u %x %x\n", names[s->event], s->actor, s->object, s->detail);
 }
