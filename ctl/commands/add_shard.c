@@ -5,6 +5,7 @@
  * completed, so the command can be repeated after a failure or a cancel. */
 #include "common/base/num.h"
 #include "common/metrics/info_text.h"
+#include "common/record/standby.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/create.h"
 #include "ctl/commands/managed.h"
@@ -135,9 +136,9 @@ static void list_sentinels(struct new_shard *s, struct buf *list) {
     struct ctl *c = s->reshard.ctl;
     const struct record *record = &s->reshard.view.record;
     char at[USAGE_ADDRESS_MAX];
-    for (unsigned i = 0; i < record->sentinel_count; i++)
-        if (ctl_link_reach(&c->link, usage_address(record->sentinels[i].host, record->sentinels[i].port, at),
-                           CTL_GIVE_UP_MS))
+    const struct record_sentinel *one;
+    for (unsigned i = 0; (one = standby_any_sentinel(record, i)); i++)
+        if (ctl_link_reach(&c->link, usage_address(one->host, one->port, at), CTL_GIVE_UP_MS))
             buf_printf(list, "%s%s", list->len ? "," : "", at);
         else if (c->server_login.password)
             ctl_say(c,
@@ -201,6 +202,8 @@ static bool is_ready(struct new_shard *s, int64_t acks) {
     const struct record_group *g =
         view_fetch(&v, &c->link) ? record_group(&v.record, slice_of(s->name)) : NULL;
     bool ready = g && g->epoch && g->acks >= acks && (g->slots || replicas_have_synced(c, g));
+    for (unsigned i = 0; ready && v.record.standby[0] && i < g->member_count; i++)
+        ready = g->members[i].site[0] && standby_is_settled(&v.record, g);
     view_deinit(&v);
     return ready;
 }

@@ -72,9 +72,16 @@ static bool monitor(struct ctl *c, const struct plan *p) {
 static bool is_recorded(struct ctl *c, const char *group) {
     struct view v;
     bool there = view_fetch(&v, &c->link) && record_group(&v.record, slice_of(group)) &&
-                 v.record.sentinel_count >= count_sentinels(c);
+                 v.record.sentinel_count + v.record.standby_sentinel_count >= count_sentinels(c);
     view_deinit(&v);
     return there;
+}
+
+static bool has_standby(struct ctl *c) {
+    struct view v;
+    bool has = view_fetch(&v, &c->link) && v.record.standby[0];
+    view_deinit(&v);
+    return has;
 }
 
 static bool primary_rejects_login(struct ctl *c, const char *group) {
@@ -114,6 +121,7 @@ static bool make_group(struct ctl *c, struct plan *p) {
         }
         ctl_sleep(&c->link, CTL_POLL_MS);
     }
+    if (has_standby(c) && !ctl_connect_sentinel(c)) return false; /* the last one may have no vote */
     ctl_next_item(&rest, at, sizeof(at));
     while (ctl_next_item(&rest, at, sizeof(at)))
         if (!ctl_send_with_address(c, "ADD", p->name, at, NULL)) return false;

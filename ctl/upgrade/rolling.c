@@ -5,6 +5,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/metrics/info_text.h"
+#include "common/record/standby.h"
 #include "common/record/zones.h"
 #include "ctl/core/colocation_pause.h"
 #include "ctl/deployment/file.h"
@@ -34,12 +35,13 @@ static struct remote *add(struct rolling *r, enum remote_kind kind, const char *
 
 static bool list_processes(struct rolling *r, const struct texts *addresses) {
     const struct record *record = &r->gate.view.record;
-    size_t count = record->sentinel_count + addresses->count;
+    size_t count = record->sentinel_count + record->standby_sentinel_count + addresses->count;
     for (unsigned i = 0; i < record->group_count; i++)
         count += record->groups[i].member_count;
     r->all = mem_zalloc(count * sizeof(*r->all));
-    for (unsigned i = 0; i < record->sentinel_count; i++)
-        add(r, REMOTE_SENTINEL, record->sentinels[i].host, record->sentinels[i].port);
+    const struct record_sentinel *s;
+    for (unsigned i = 0; (s = standby_any_sentinel(record, i)); i++)
+        add(r, REMOTE_SENTINEL, s->host, s->port);
     for (const struct record_group *g = record->groups; g < record->groups + record->group_count; g++)
         for (const struct record_member *m = g->members; m < g->members + g->member_count; m++)
             memcpy(add(r, REMOTE_SERVER, m->host, m->port)->group, g->name, sizeof(g->name));
@@ -111,10 +113,13 @@ static int64_t replicas_needed(struct remote *p, const struct record_group *g) {
 
 /* Why the clients of this server's group are interrupted by a restart, or NULL. */
 static const char *downtime_reason(struct remote *p, const struct record_group *g) {
+    const struct record_member *m = record_member_at(g, p->host, p->port);
+    if (m && m->standby) return NULL;
     if (g->member_count == 1) return "has no replica";
-    if (replicas_needed(p, g) > g->member_count - 2) return "needs all its replicas for each write";
+    if (record_active_replicas(g) == 0) return "has no replica at the main site";
+    if (replicas_needed(p, g) >= record_active_replicas(g)) return "needs all its replicas for each write";
     for (unsigned i = 0; record_demands_other_zone(g) && i < g->member_count; i++)
-        if (zones_replicas_elsewhere(g, &g->members[i]) <= record_acks(g))
+        if (!g->members[i].standby && zones_replicas_elsewhere(g, &g->members[i]) <= record_acks(g))
             return "has no replica to spare in another zone";
     return NULL;
 }
@@ -150,7 +155,7 @@ static bool may_restart(struct rolling *r, struct remote *p) {
     if (p->kind != REMOTE_SERVER) return true;
     const struct record_group *g = group_of(r, p);
     if (g == NULL) return ctl_error(c, "the group %s was removed meanwhile", p->group);
-    if (g->member_count == 1 && !saves_its_data(p))
+    if (record_active_replicas(g) == 0 && !saves_its_data(p))
         return ctl_error(c,
                          "a restart would lose the data of %s, which has neither a replica nor persistence. "
                          "Add a replica, or run 'torc-ctl config set appendonly yes'",
@@ -207,6 +212,8 @@ static bool restart(struct rolling *r, struct remote *p) {
     /* A sentinel is ready when it sees a healthy deployment itself. If this fails, another one is asked. */
     if (p->kind == REMOTE_SENTINEL) ctl_link_reach(&c->link, p->address, CTL_GIVE_UP_MS);
     if (!settle(r)) return false;
+    if (p->kind == REMOTE_SENTINEL && r->gate.view.record.standby[0])
+        ctl_connect_sentinel(c); /* to a voter */
     if (c->json) ctl_print_event("restarted", p->address);
     return true;
 }
@@ -274,7 +281,8 @@ static bool restart_group(struct rolling *r, struct remote *first, const struct 
     for (struct remote *p = first; p < end; p++)
         if (p->is_selected && p != primary && !(set_role(r, p, false) && restart(r, p))) return false;
     if (!primary->is_selected) return true;
-    if (end - first == 1) return restart(r, primary);
+    const struct record_group *g = group_of(r, primary);
+    if (g && record_active_replicas(g) == 0) return restart(r, primary);
     return set_role(r, primary, false) && restart(r, primary) && set_role(r, primary, true) &&
            renew_claims(r, first, end);
 }

@@ -155,6 +155,21 @@ def test_an_empty_main_site_does_not_erase_the_standby(sites):
     wait_for_key(deployment, "eu", "key")
 
 
+def test_a_new_shard_and_an_upgrade_include_the_standby(sites, sandbox):
+    deployment = start(sites, {"shop": "eu eu us"}, "eu eu eu us", acks=1, server_options=["--appendonly", "yes"])
+    new = [sandbox.server(*deployment.servers[0].options, "--site", site, machine=sites[site]) for site in ("us", "eu", "eu")]
+    deployment.proxy.client().set("key", 1)
+    deployment.order("add-shard", "cart=" + ",".join(server.address for server in new), "--slot-of", "key")
+    deployment.groups["cart"] = new
+    wait_until_main_site(deployment, "eu")
+    assert deployment.record().groups["cart"].acks == 1
+    before = {node: node.info("server")["run_id"] for node in deployment.servers}
+    assert deployment.sentinels[-1].address in deployment.order("upgrade", "--force")
+    assert all(node.info("server")["run_id"] != run for node, run in before.items())
+    wait_until_main_site(deployment, "eu")
+    wait_for_key(deployment, "us", "key")
+
+
 def test_refusals(sites):
     def refusal(*words):
         status, output = deployment.ctl("--yes", *words)

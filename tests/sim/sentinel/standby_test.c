@@ -9,6 +9,7 @@ static const struct standby_bounds naming = {.writes = 1, .failovers = 1, .toggl
                                    ending = {.writes = 1, .failovers = 1, .toggles = 1, .rebuilds = 1},
                                    switches = {.writes = 1, .failovers = 1, .switches = 2},
                                    switch_and_rebuild = {.writes = 1, .switches = 1, .rebuilds = 1},
+                                   takeover_alone = {.writes = 2, .takeovers = 1},
                                    takeover = {.writes = 1, .failovers = 1, .takeovers = 1},
                                    takeover_and_switch = {.writes = 1, .switches = 1, .takeovers = 1},
                                    takeover_and_rebuild = {.writes = 1, .rebuilds = 1, .takeovers = 1};
@@ -48,8 +49,12 @@ static void the_register_may_be_rebuilt_during_a_switch(void **state) {
     holds(&switch_and_rebuild, STANDBY_SWITCHED | STANDBY_REBUILT_ALONE);
 }
 
+static void the_old_site_returns_after_a_takeover(void **state) {
+    holds(&takeover_alone, STANDBY_RETURNED);
+}
+
 static void a_takeover_outranks_the_old_sites_failovers(void **state) {
-    holds(&takeover, STANDBY_RETURNED);
+    holds_in_a_long_run(&takeover, STANDBY_RETURNED);
 }
 
 static void a_takeover_may_come_before_or_during_a_switch(void **state) {
@@ -97,6 +102,7 @@ int main(void) {
         cmocka_unit_test(a_switch_and_back_lose_no_write),
         cmocka_unit_test(the_register_may_be_rebuilt_during_a_switch),
         cmocka_unit_test(a_takeover_outranks_the_old_sites_failovers),
+        cmocka_unit_test(the_old_site_returns_after_a_takeover),
         cmocka_unit_test(a_takeover_may_come_before_or_during_a_switch),
         cmocka_unit_test(a_takeover_outranks_the_old_sites_rebuild),
         cmocka_unit_test(naming_and_ending_a_standby_lose_no_write),
