@@ -148,7 +148,8 @@ TEST = [
     computes("spec-language", "tests/unit/commands/speclang_test.py"),
     computes("reply-schemas", "tests/unit/commands/reply_schema_test.py"),
     simulation("quick-sim", "TORC_SIM_SEEDS=3 " + NO_PLANTS,  # the exhaustive searches are in sim-sentinel
-               "--without sentinel/failover_test --without sentinel/register_test build/debug/tests/sim", SIMS, 2),
+               "--without sentinel/failover_test --without sentinel/register_test --without sentinel/standby_test "
+               "build/debug/tests/sim", SIMS, 2),
     computes("lint", "make -s --no-print-directory BUILD=debug lint-added", SIMS, cores=2, writes="debug"),
 ]
 

@@ -4,7 +4,6 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
-#include "common/record/standby.h"
 #include <string.h>
 
 void record_deinit(struct record *r) {
@@ -127,9 +126,11 @@ static void print_head(const struct record *r, struct buf *out) {
     if (r->generation.counter)
         buf_printf(out, "generation %llu %llu\n", (unsigned long long)r->generation.counter,
                    (unsigned long long)r->generation.nonce);
-    const struct record_sentinel *s;
-    for (unsigned i = 0; (s = standby_any_sentinel(r, i)); i++) {
-        buf_printf(out, "%ssentinel %s ", i < r->sentinel_count ? "" : "standby-", s->id);
+    for (unsigned i = 0; i < r->sentinel_count + r->standby_sentinel_count; i++) {
+        bool votes = i < r->sentinel_count;
+        const struct record_sentinel *s =
+            votes ? &r->sentinels[i] : &r->standby_sentinels[i - r->sentinel_count];
+        buf_printf(out, "%ssentinel %s ", votes ? "" : "standby-", s->id);
         print_address(out, s->host, s->port);
         buf_append_char(out, '\n');
         if (s->zone[0]) buf_printf(out, "sentinel-zone %s %s\n", s->id, s->zone);

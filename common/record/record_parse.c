@@ -9,7 +9,6 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/record/record.h"
-#include "common/record/standby.h"
 #include "common/record/words.h"
 #include <ctype.h>
 #include <stdio.h>
@@ -230,9 +229,16 @@ static bool take_member_location(struct reader *r, struct slice rest, bool is_si
     return take_location(r, &rest, is_site, !m ? NULL : is_site ? m->site : m->zone) && at_end(r, rest);
 }
 
+static struct record_sentinel *sentinel_named(struct record *record, struct slice id) {
+    for (unsigned i = 0; i < record->standby_sentinel_count; i++)
+        if (slice_eq(id, slice_of(record->standby_sentinels[i].id))) return &record->standby_sentinels[i];
+    const struct record_sentinel *voter = record_sentinel(record, id);
+    return voter ? &record->sentinels[voter - record->sentinels] : NULL;
+}
+
 /* sentinel-zone|sentinel-site <id> <name> */
 static bool take_sentinel_location(struct reader *r, struct slice rest, bool is_site) {
-    struct record_sentinel *s = (struct record_sentinel *)standby_find_sentinel(r->record, next_word(&rest));
+    struct record_sentinel *s = sentinel_named(r->record, next_word(&rest));
     return take_location(r, &rest, is_site, !s ? NULL : is_site ? s->site : s->zone) && at_end(r, rest);
 }
 

@@ -195,7 +195,9 @@ void coordinator_fence(struct controller *c, struct watched_group *w, const char
         c->ops->event(c->owner, "+vote-for-leader", NULL, NULL, vote);
     }
     bool is_pending = epoch > watch_record_group(c, w)->epoch;
-    if (is_pending && strcmp(from, controller_id(c)) != 0)
+    bool votes =
+        record_sentinel(&c->record, slice_of(from)) != NULL; /* otherwise it only passes a fence on */
+    if (is_pending && votes && strcmp(from, controller_id(c)) != 0)
         w->peer_wait_until_us = c->now_us + peer_wait_us(c);
     /* The reply waits for the disk even if the fence is not new, since its write may still be in progress. */
     must(w->fence_epoch >= epoch);

@@ -9,12 +9,10 @@
 #include "sentinel/failover/rules.h"
 #include "sentinel/record/standby_changes.h"
 
-#define POLL_US     1000000
-#define HEARD_US    3000000
-#define LAG_MAX_US  1000000 /* clients wait for the rest of the stream, so a handover needs a short lag */
-#define RETRY_US    4000000 /* between the starts of two handovers of a group */
-#define REMINDER_US 3000000 /* longer than a voter leaves a failover to the sentinel that asks for a fence   \
-                             */
+#define POLL_US    1000000
+#define HEARD_US   3000000
+#define LAG_MAX_US 1000000 /* clients wait for the rest of the stream, so a handover needs a short lag */
+#define RETRY_US   4000000 /* between the starts of two handovers of a group */
 
 /* --- sentinels that do not vote --- */
 
@@ -114,7 +112,7 @@ void standby_tick(struct controller *c) {
     for (unsigned i = 0; decides && i < c->group_count; i++)
         hand_over(c, &c->groups[i]);
     if (c->now_us < c->standby.due_us) return;
-    c->standby.due_us = c->now_us + (votes ? POLL_US : REMINDER_US);
+    c->standby.due_us = c->now_us + POLL_US;
     if (controller_is_standby(c)) pass_on_fences(c);
     for (unsigned i = 0; votes && i < c->record.standby_sentinel_count; i++)
         register_poll(c->reg, c->record.standby_sentinels[i].id);
