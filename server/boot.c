@@ -234,6 +234,11 @@ static const char *unfinished_operation(void *owner) {
     return claims_unfinished(&((const struct server *)owner)->claims);
 }
 
+static void report_finding(void *owner, const char *subject, const char *finding) {
+    struct server *s = owner;
+    resolutions_report(&s->transactions.stuck.resolutions, subject, finding);
+}
+
 static void start_migration(struct server *s) {
     struct migration_parts parts = {.io = s->io,
                                     .log = &s->log,
@@ -249,6 +254,7 @@ static void start_migration(struct server *s) {
                                     .credentials = credentials,
                                     .obstacle = operation_obstacle,
                                     .unfinished = unfinished_operation,
+                                    .report_finding = report_finding,
                                     .owner = s,
                                     .measured = s->loop.measured};
     migration_start(&s->migration, &parts);
@@ -283,6 +289,8 @@ static void start_transactions(struct server *s) {
     transactions_start(&s->transactions, &parts);
     stuck_start(&s->transactions.stuck, &s->transactions.parts, &s->transactions.coordinator,
                 &s->transactions.participant);
+    audit_start(&s->transactions.audit, &s->transactions.parts, &s->transactions.links,
+                &s->transactions.stuck.resolutions);
     script_search_start(&s->transactions.script_search, &s->transactions.parts, &s->scripts.eval);
 }
 
@@ -581,6 +589,7 @@ void server_destroy(struct server **server) {
     mem_account_enter(&s->account);
     ahead_deinit(&s->ahead);
     compression_deinit(&s->compression);
+    audit_deinit(&s->transactions.audit);
     stuck_deinit(&s->transactions.stuck);
     script_search_deinit(&s->transactions.script_search);
     transactions_deinit(&s->transactions);

@@ -73,6 +73,7 @@ static void list_modules(struct server *s) {
         {&transactions_module, &s->transactions},
         {&script_search_module, &s->transactions.script_search},
         {&stuck_module, &s->transactions.stuck},
+        {&audit_module, &s->transactions.audit},
         {&scripts_module, &s->scripts},
         {&pubsub_module, s->pubsub},
         {&acl_module, s->acl},
@@ -136,6 +137,8 @@ static void register_state(struct server *s) {
     state_register(ks, &search_graphs_state, &s->search.graphs);
     state_register(ks, &search_memory_state, &s->search.catalog);
     state_register(ks, &senders_state, &s->settlement.senders);
+    state_register(ks, &traces_state, &s->transactions.audit.traces);
+    state_register(ks, &held_slots_state, &s->migration.held);
 }
 
 static void reset_stats(void *owner) {

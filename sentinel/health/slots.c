@@ -108,6 +108,15 @@ void check_transactions(const struct health *h, const struct record_group *g, st
             out,
             "Repair the keys that 'torc-ctl transactions' names, then run 'torc-ctl transactions forget'.");
     }
+    long long partial = info_text_number(server_info_field(&s->info, "transaction_findings"));
+    if (partial > 0) {
+        findings_add(out, FINDING_PROBLEM, g->name,
+                     "%s has found transactions or slot moves of which a part was lost: %lld.", g->name,
+                     partial);
+        findings_fix(
+            out,
+            "Repair the keys that 'torc-ctl transactions' names, then run 'torc-ctl transactions forget'.");
+    }
     long long lock_s = stuck_seconds(s, "transaction_oldest_lock_ms"),
               commit_s = stuck_seconds(s, "transaction_oldest_commit_record_ms");
     if (lock_s)

@@ -17,23 +17,36 @@ static bool answers(const struct migration_parts *parts, const struct replica *r
     return replica_is_online_server(replica) && io_now_us(parts->io) - replica->acked_us < SILENT_US;
 }
 
-/* The offset that all linked replicas that still answer have acknowledged. */
-static uint64_t linked_offset(const struct migration_parts *parts) {
+static bool is_standby(const struct migration_parts *parts, const struct replica *replica) {
+    if (parts->guard->record.standby[0] == 0 || replica->member == NULL) return false;
+    const struct record_member *member = record_member(parts->guard->group, slice_of(replica->member));
+    return member && member->standby;
+}
+
+/* The offset that all linked replicas that still answer have acknowledged, at the standby site or outside. */
+static uint64_t linked_offset(const struct migration_parts *parts, bool at_standby) {
     uint64_t least = parts->repl->stream.applied;
     LIST_FOR(at, next, &parts->repl->replicas.all) {
         const struct replica *replica = LIST_OWNER(at, struct replica, link);
-        if (answers(parts, replica) && replica->acked < least) least = replica->acked;
+        if (answers(parts, replica) && replica->acked < least && is_standby(parts, replica) == at_standby)
+            least = replica->acked;
     }
     return least;
 }
 
 static uint64_t required_offset(const struct migration_parts *parts) {
     unsigned acks = acks_of(parts);
-    return acks ? replicas_quorum_offset(&parts->repl->replicas, acks) : linked_offset(parts);
+    return acks ? replicas_quorum_offset(&parts->repl->replicas, acks) : linked_offset(parts, false);
 }
 
 bool copies_on_linked_replicas(const struct migration_parts *parts, struct write_point point) {
     if (required_offset(parts) >= point.stream_offset) return true;
+    replicas_request_acks(&parts->repl->replicas);
+    return false;
+}
+
+bool copies_on_standby(const struct migration_parts *parts, struct write_point point) {
+    if (linked_offset(parts, true) >= point.stream_offset) return true;
     replicas_request_acks(&parts->repl->replicas);
     return false;
 }
@@ -52,7 +65,7 @@ const struct record_member *copies_absent_replica(const struct migration_parts *
     const struct record_member *absent = NULL;
     unsigned present = 0;
     for (const struct record_member *m = g->members; m < g->members + g->member_count; m++) {
-        if (m->leaving || strcmp(m->id, g->primary) == 0) continue;
+        if (m->leaving || m->standby || strcmp(m->id, g->primary) == 0) continue;
         if (is_linked(parts, m))
             present++;
         else
@@ -86,19 +99,21 @@ bool copies_survive_restart(const struct migration_parts *parts, struct write_po
 
 /* --- reports --- */
 
-static bool has_replica_in(const struct migration_parts *parts, enum replica_state state) {
+static bool has_replica_in(const struct migration_parts *parts, enum replica_state state,
+                           bool counts_standby) {
     LIST_FOR(at, next, &parts->repl->replicas.all) {
-        if (LIST_OWNER(at, struct replica, link)->state == state) return true;
+        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+        if (replica->state == state && (counts_standby || !is_standby(parts, replica))) return true;
     }
     return false;
 }
 
 static bool in_full_sync(const struct migration_parts *parts) {
-    return has_replica_in(parts, REPLICA_SYNCING) || has_replica_in(parts, REPLICA_LOADING);
+    return has_replica_in(parts, REPLICA_SYNCING, false) || has_replica_in(parts, REPLICA_LOADING, false);
 }
 
 bool copies_await_full_sync(const struct migration_parts *parts) {
-    return has_replica_in(parts, REPLICA_WAITING);
+    return has_replica_in(parts, REPLICA_WAITING, true);
 }
 
 void copies_report_replicas(const struct migration_parts *parts, struct move_report *report) {
@@ -127,7 +142,7 @@ void copies_report_files(const struct migration_parts *parts, const char *side, 
 
 uint64_t copies_backlog(const struct migration_parts *parts) {
     const struct journal *journal = journal_of(parts);
-    uint64_t end = parts->repl->stream.applied, linked = linked_offset(parts),
+    uint64_t end = parts->repl->stream.applied, linked = linked_offset(parts, false),
              required = required_offset(parts);
     uint64_t behind = end - (linked < required ? linked : required),
              unwritten = journal ? journal_unwritten(journal) : 0;

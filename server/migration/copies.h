@@ -1,7 +1,8 @@
 /* How far a primary's other copies of its data have come: its replicas and its files.
  *
  * With `acks`, the replicas that count are those that the quorum needs. Without, a failover may promote any
- * member, so keys that arrive must reach all of them. Deletions wait only for the linked ones that answer. */
+ * member, so keys that arrive must reach all of them. Deletions wait only for the linked ones that answer.
+ * Replicas at the standby site count only for copies_on_standby. */
 #ifndef TORC_MIGRATION_COPIES_H
 #define TORC_MIGRATION_COPIES_H
 
@@ -12,6 +13,8 @@
 bool copies_on_linked_replicas(const struct migration_parts *parts, struct write_point point);
 /* Whichever replica a failover promotes. */
 bool copies_survive_failover(const struct migration_parts *parts, struct write_point point);
+/* The standby site's replicas that are linked and answer. No client may wait for this. */
+bool copies_on_standby(const struct migration_parts *parts, struct write_point point);
 /* The append-only file, if there is one, as safely as `appendfsync` promises. */
 bool copies_in_journal(const struct migration_parts *parts, struct write_point point);
 /* The file that a restart loads: the append-only file, or else the snapshot if there are save points. */

@@ -109,7 +109,7 @@ static void set_dropping(struct migration *m, enum migration_drop what, uint64_t
 }
 
 static bool may_drop(const struct migration *m) {
-    return m->dropping && may_write(m) &&
+    return m->dropping && may_write(m) && !held_slots_are_outdated(&m->held) &&
            (m->drop_total == 0 || copies_backlog(&m->parts) < COPIES_BACKLOG_MAX);
 }
 
@@ -291,7 +291,8 @@ static void go_live(struct migration *m) {
 static bool copy_is_safe(struct migration *m, bool live) {
     bool written =
         live ? copies_survive_restart(&m->parts, m->marked) : copies_in_journal(&m->parts, m->marked);
-    return copies_survive_failover(&m->parts, m->marked) && written;
+    return copies_survive_failover(&m->parts, m->marked) && written &&
+           (!live || copies_on_standby(&m->parts, m->marked));
 }
 
 static struct move_target_step target_step(struct migration *m, uint64_t stored_version) {
@@ -334,6 +335,9 @@ static bool update_target(struct migration *m, uint64_t stored_version) {
     if (step.phase == PHASE_WAITING) {
         if (mark->live_id == move->id && !copies_survive_restart(&m->parts, m->marked))
             copies_report_files(&m->parts, "target", &m->report);
+        else if (mark->live_id == move->id && !copies_on_standby(&m->parts, m->marked))
+            snprintf(m->report.reason, sizeof(m->report.reason),
+                     "the standby site is still receiving the keys");
         copies_report_replicas(&m->parts, &m->report);
     }
     if (awaits_abort) m->report.phase = m->failure.phase;
@@ -380,6 +384,20 @@ static void send_report(struct migration *m) {
     m->reported_us = now_us;
 }
 
+/* After a takeover, the target may lack keys that the record tells this server to delete. */
+static void compare_held_slots(struct migration *m) {
+    const struct move *move = move_of(m);
+    bool has_moved_keys = held_slots_compare(&m->held);
+    unit_end(m->parts.keyspace, NULL);
+    if (!has_moved_keys || !is_own_group(m, move->source) ||
+        (move->state != MOVE_DROP && move->state != MOVE_DONE))
+        return;
+    struct move_mark mark = m->parts.keyspace->move_mark;
+    mark.dropped_id = move->id;
+    write_mark(m, &mark);
+    if (m->dropping == DROP_MOVED_KEYS) m->dropping = DROP_NOTHING;
+}
+
 static void update_primary(struct migration *m) {
     const struct guard *g = m->parts.guard;
     if (m->epoch != g->epoch + 1) m->marked = safety_present_point(m->parts.guard);
@@ -418,12 +436,14 @@ void migration_update(struct migration *m) {
     m->seen_version = g->record.version;
     m->seen_state = g->state;
     must(ks->conf.slotted);
+    if (held_slots_are_outdated(&m->held) && may_write(m)) compare_held_slots(m);
     bool pins_busy = pinning_update(&m->pinning, is_primary(m));
     begin_report(m);
     if (is_primary(m))
         update_primary(m);
     else
         update_bystander(m);
+    if (held_slots_are_outdated(&m->held) && may_write(m)) held_slots_note(&m->held);
     send_report(m);
     measure_pause(m);
     bool copies = m->export || m->import.state != IMPORT_IDLE, was_busy = m->busy;
@@ -432,7 +452,7 @@ void migration_update(struct migration *m) {
                  (m->export ? export_buffer_bytes(m->export) : 0) + import_buffer_bytes(&m->import) +
                      pin_mover_buffer_bytes(&m->pinning.mover));
     m->busy = pins_busy || takes_part(m) || copies || m->dropping || m->moving || m->frozen_id ||
-              (guard_is_primary(g) && ks->move_mark.copy_id);
+              (guard_is_primary(g) && (ks->move_mark.copy_id || held_slots_are_outdated(&m->held)));
     int64_t now_us = io_now_us(m->parts.io);
     if (m->busy && !io_timer_is_set(&m->tick)) io_timer_set(m->parts.io, &m->tick, now_us + REPORT_US);
     if (was_busy && !m->busy) io_timer_set(m->parts.io, &m->save, now_us + SAVE_US);
@@ -544,6 +564,7 @@ static void on_tick(struct io_timer *timer) {}
 void migration_start(struct migration *m, const struct migration_parts *parts) {
     m->parts = *parts;
     m->started = true;
+    m->held.parts = &m->parts;
     import_init(&m->import, &m->parts);
     pinning_start(&m->pinning, &m->parts);
     m->tap = (struct journal_sink){m, on_record};
@@ -567,6 +588,7 @@ void migration_deinit(struct migration *m) {
     if (!m->started) return;
     migration_stop(m);
     import_deinit(&m->import);
+    buf_deinit(&m->held.text);
 }
 
 /* --- the module --- */

@@ -12,6 +12,7 @@
 #include "server/migration/closing.h"
 #include "server/migration/copies.h"
 #include "server/migration/export.h"
+#include "server/migration/held_slots.h"
 #include "server/migration/import.h"
 #include "server/migration/pinning.h"
 #include "server/module/module.h"
@@ -53,6 +54,7 @@ struct migration {
     int64_t pause_began_us;
 
     struct pinning pinning;
+    struct held_slots held;
 
     struct journal_sink tap;
     struct evict_exemption buffers; /* they last only as long as the move, and evictions add to them */

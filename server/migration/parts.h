@@ -25,6 +25,8 @@ struct migration_parts {
      * operation that has left the data incomplete. */
     const char *(*obstacle)(void *owner, enum operation wanted);
     const char *(*unfinished)(void *owner);
+    /* Journals a sentence for `torc-ctl transactions`. The caller ends the unit. */
+    void (*report_finding)(void *owner, const char *subject, const char *finding);
     void *owner;
     bool measured; /* false in a simulation, where no time passes within a turn */
 };

@@ -69,7 +69,8 @@ const struct pins *pin_mover_plan(struct pin_mover *m) {
         /* KEYS runs in slices, and must not see the keys change their tables. */
         in.has_locks = !has_begun && (m->is_draining || lock_in_the_way(m) || !list_empty(&ks->tasks));
         in.is_safe = has_begun && in.mark.complete && (is_copying || in.has_new_pins) && is_on_disk(m) &&
-                     copies_survive_failover(m->parts, m->marked);
+                     copies_survive_failover(m->parts, m->marked) &&
+                     (is_copying || copies_on_standby(m->parts, m->marked));
     }
     if (in.mark.id) in.stored_version = copies_record_version(m->parts);
     if (m->step.hold) m->last_pause_us = io_now_us(m->parts->io) - m->began_us;

@@ -7,6 +7,7 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "server/transaction/batch_receipts.h"
+#include "server/transaction/traces.h"
 #include "server/transaction/watched_deadline.h"
 
 /* The requests whose work is executed. */
@@ -160,6 +161,7 @@ void batch_take_conditions(struct batch *b, size_t shard, struct slice body) {
     int64_t clock_ms = (int64_t)fields_number(&in, INT64_MAX);
     note_times(b, clock_ms, (int64_t)fields_number(&in, INT64_MAX));
     b->shards[shard].bundles_clock = fields_number(&in, INT64_MAX);
+    b->shards[shard].keeps_traces = fields_number(&in, 1);
 }
 
 /* `shard` is shard_count for the coordinator. */
@@ -218,9 +220,48 @@ static void exempt_writes(struct batch *b) {
     evict_exempt(b->parts->keyspace, &b->foreign, bytes);
 }
 
-static void write_record(const struct batch *b) {
+static uint64_t next_trace_number(const struct batch *b, struct slice group) {
+    const struct txn_tally *tally = traces_tally(b->parts->traces, trace_origin(buf_slice(&b->id)), group);
+    return tally ? tally->highest + 1 : 1;
+}
+
+/* `shard` is shard_count for the coordinator. */
+static void put_trace_part(const struct batch *b, size_t shard, struct buf *parts) {
+    bool is_own = shard == b->shard_count;
+    struct slice group = slice_of(is_own ? b->parts->guard->group->name : b->shards[shard].link->group);
+    uint64_t number = is_own || b->shards[shard].keeps_traces ? next_trace_number(b, group) : 0;
+    struct buf keys = {0};
+    FOR_WORKS(r, b) {
+        const struct work_part *part = is_own ? work_part(r->work, 0) : part_at(r, shard);
+        if (part && !r->skipped) key_fields_put(&keys, part->keys, part->key_count);
+    }
+    trace_put_part(parts, &(struct trace_part){group, number, buf_slice(&keys)});
+    buf_deinit(&keys);
+}
+
+/* Journals the trace here, and appends it to the writes of each participant. */
+static void write_traces(struct batch *b) {
+    struct buf parts = {0}, message = {0};
+    for (size_t i = 0; i <= b->shard_count; i++)
+        put_trace_part(b, i, &parts);
+    const struct txn_trace trace = {
+        .id = buf_slice(&b->id), .time_ms = b->time_ms, .parts = buf_slice(&parts)};
+    for (size_t i = 0; i <= b->shard_count; i++) {
+        buf_clear(&message);
+        trace_put_message(&message, &trace, i);
+        if (i == b->shard_count)
+            traces_add(b->parts->traces, buf_slice(&message));
+        else if (b->shards[i].keeps_traces)
+            fields_put_bytes(&b->shards[i].writes, buf_slice(&message));
+    }
+    buf_deinit(&parts);
+    buf_deinit(&message);
+}
+
+static void write_record(struct batch *b) {
     struct buf payload = {0};
     must(b->parts->keyspace->unit.in_exec); /* so the record and the writes reach the journal together */
+    if (b->parts->guard->record.standby[0]) write_traces(b);
     fields_put_number(&payload, b->shard_count);
     for (size_t i = 0; i < b->shard_count; i++) {
         fields_put_bytes(&payload, slice_of(b->shards[i].link->group));

@@ -30,7 +30,7 @@ struct batch_shard {
     uint64_t bundles_clock; /* in its vote; 0: it has no part in the bundle */
     struct buf positions;   /* for that part */
     struct buf replies;     /* the body of its APPLIED, if the batch has receipts */
-    bool confirmed;
+    bool keeps_traces, confirmed;
 };
 
 struct batch {

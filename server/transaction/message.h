@@ -19,8 +19,8 @@ enum message_type {
     MESSAGE_VALUES = 'L', /* body: pairs of a request's number and a piece of the values for it */
     MESSAGE_VOTE = 'V',   /* epoch: the participant's; body: the last such pairs */
     /* Body: the highest feature level that the vote promises to apply, the highest among the lent values, the
-     * participant's clock, the earliest deadline of its watched keys, and bundles_clock. Older servers
-     * neither send nor read it, and have the base level. */
+     * participant's clock, the earliest deadline of its watched keys, bundles_clock, and 1 because it keeps
+     * traces. Older servers neither send nor read it, and have the base level. */
     MESSAGE_CONDITIONS = 'F',
     MESSAGE_RETRY = 'R',   /* nothing is locked, and a later attempt may work; body: an error reply */
     MESSAGE_CHANGED = 'W', /* nothing is locked, because a watched key has changed */
@@ -28,11 +28,14 @@ enum message_type {
     /* Just before a COMMIT, if bundles_clock was not 0 (server/pubsub/bundle.h). Epoch: the stamp; body: the
      * parts, and the position of each command and event in the writes. */
     MESSAGE_BUNDLE = 'B',
-    MESSAGE_COMMIT = 'C',  /* epoch: the vote's; body: the writes of each request */
+    MESSAGE_COMMIT = 'C',  /* epoch: the vote's; body: the writes of each request, then any trace */
     MESSAGE_APPLIED = 'D', /* body: the replies for each request */
     MESSAGE_UNKNOWN = 'U', /* it has no lock, or no longer; body: as for APPLIED, if it kept that */
     MESSAGE_ABORT = 'A',
     MESSAGE_INQUIRE = 'Q',
+    MESSAGE_AUDIT = 'a', /* belongs to no transaction (audit.h), and is answered by the next */
+    MESSAGE_TALLIES =
+        'n', /* body: the origins of its locks; then pairs of an origin and the applied numbers */
     /* These two belong to no transaction (script_search.h). */
     MESSAGE_FIND_SCRIPTS = 's', /* body: digests */
     MESSAGE_SCRIPTS =

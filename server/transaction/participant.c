@@ -17,6 +17,7 @@
 #include "server/transaction/batch_receipts.h"
 #include "server/transaction/lock_queue.h"
 #include "server/transaction/safe.h"
+#include "server/transaction/traces.h"
 #include "server/transaction/watched_deadline.h"
 #include "server/transaction/work.h"
 
@@ -58,6 +59,7 @@ struct job {
     struct work_writes **writes;
     size_t write_count;
     bool building_last;
+    struct slice trace;        /* in `message`; may be empty */
     struct buf bundle_message; /* the BUNDLE before it, encoded; may be empty, or of another transaction */
     struct bundle bundle;
 };
@@ -224,6 +226,7 @@ static void tell_conditions(const struct job *job) {
     fields_put_number(&body, (uint64_t)job->participant->parts->keyspace->now_ms);
     fields_put_number(&body, (uint64_t)job->watched_deadline_ms);
     fields_put_number(&body, bundles_clock(job->participant->parts->pubsub));
+    fields_put_number(&body, 1); /* it keeps traces */
     tell(job, MESSAGE_CONDITIONS, buf_slice(&body));
     buf_deinit(&body);
 }
@@ -361,6 +364,7 @@ static void apply(struct job *job, const struct txn_record *lock) {
         fields_put_bytes(&job->answer_body, buf_slice(&replies));
     }
     bundles_pause(parts->pubsub);
+    if (job->trace.len) traces_add(parts->traces, job->trace);
     if (batch_receipts_are_wanted(job->id))
         receipts_write_part(parts->receipts, job->id, buf_slice(&job->answer_body));
     work_unit_end(parts->work);
@@ -382,6 +386,10 @@ static void on_apply_turn(struct lock_request *request, enum lock_outcome outcom
 static enum work_progress build_step(struct job *job) {
     if (!job->building_last) {
         struct slice bytes = fields_bytes(&job->body);
+        if (trace_is_message(bytes)) {
+            job->trace = bytes;
+            return WORK_DONE;
+        }
         size_t count = job->write_count++;
         if ((count & (count - 1)) == 0)
             job->writes = mem_realloc(job->writes, (count ? 2 * count : 1) * sizeof(struct work_writes *));

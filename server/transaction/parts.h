@@ -57,6 +57,7 @@ struct transaction_parts {
     /* Filled in by transactions_start. */
     struct work_context *work;
     struct transaction_stats *stats;
+    struct traces *traces;
     const uint64_t *bytes_max; /* transaction-max-bytes */
     enum transaction_service service;
 };

@@ -1,5 +1,5 @@
 /* The text of a resolution is these fields (fields.h): id, outcome, whether it is contradicted, time, number
- * of keys, keys. An id alone drops it. */
+ * of keys, keys, and any finding. An id alone drops it. */
 #include "server/transaction/resolutions.h"
 #include "common/base/mem.h"
 #include "server/keyspace/request/unit.h"
@@ -22,13 +22,28 @@ static void print(const struct resolution *r, struct buf *out) {
     fields_put_number(out, (uint64_t)r->since_ms);
     fields_put_number(out, r->key_count);
     fields_put_bytes(out, buf_slice(&r->keys));
+    if (r->finding.len) fields_put_bytes(out, buf_slice(&r->finding));
+}
+
+static void free_buffers(struct resolution *r) {
+    buf_deinit(&r->id);
+    buf_deinit(&r->keys);
+    buf_deinit(&r->finding);
+}
+
+static void count_finding(struct resolutions *all, const struct resolution *r, bool is_added) {
+    if (r->finding.len == 0) return;
+    size_t bytes = sizeof(*r) + buf_memory(&r->id) + buf_memory(&r->keys) + buf_memory(&r->finding);
+    size_t before = all->finding_memory.bytes;
+    all->finding_count = is_added ? all->finding_count + 1 : all->finding_count - 1;
+    evict_exempt(all->parts->keyspace, &all->finding_memory, is_added ? before + bytes : before - bytes);
 }
 
 static void remove_id(struct resolutions *all, struct slice id) {
     struct resolution *r = map_remove(&all->by_id, id);
     if (r == NULL) return;
-    buf_deinit(&r->id);
-    buf_deinit(&r->keys);
+    count_finding(all, r, false);
+    free_buffers(r);
     mem_free_sized(r, sizeof(*r));
 }
 
@@ -54,6 +69,8 @@ static void load(void *owner, struct slice text) {
     read.id = r->id;
     *r = read;
     buf_append_slice(&r->keys, keys);
+    if (in.rest.len) buf_append_slice(&r->finding, fields_bytes(&in));
+    count_finding(owner, r, true);
 }
 
 static void replay(void *owner, struct slice text, bool from_primary) {
@@ -103,6 +120,24 @@ void resolutions_add(struct resolutions *all, const struct txn_record *lock, enu
     key_fields_put(&r->keys, lock->keys,
                    r->key_count < RESOLUTION_KEYS_MAX ? r->key_count : RESOLUTION_KEYS_MAX);
     journal(all, r);
+}
+
+void resolutions_add_finding(struct resolutions *all, struct resolution *r) {
+    struct buf text = {0};
+    r->outcome = OUTCOME_COMMITTED;
+    r->contradicted = true;
+    print(r, &text);
+    replay(all, buf_slice(&text), false);
+    buf_deinit(&text);
+    free_buffers(r);
+}
+
+void resolutions_report(struct resolutions *all, const char *subject, const char *finding) {
+    struct resolution r = {.since_ms = all->parts->keyspace->now_ms};
+    buf_printf(&r.id, "%s in epoch %llu", subject, (unsigned long long)all->parts->guard->epoch);
+    buf_append_str(&r.finding, finding);
+    log_warning(all->parts->log, "On this shard, %s", finding);
+    resolutions_add_finding(all, &r);
 }
 
 void resolutions_drop(struct resolutions *all, struct resolution *r) {

@@ -4,6 +4,9 @@
  *      CLUSTER RESOLVE ─► open ─┬─ the coordinator sends the same outcome ─► dropped
  *                               └─ it sends the other one ─► contradicted, until the operator drops it
  *
+ * A *finding* says what a takeover has left in part (audit.h, server/migration/held_slots.h). It is stored as
+ * a resolution that is contradicted from the start.
+ *
  * The journal carries each change as `PING "torc-txn-resolution <text>"`, and snapshots carry each resolution
  * as an aux field of that name. */
 #ifndef TORC_TRANSACTION_RESOLUTIONS_H
@@ -24,13 +27,16 @@ struct resolution {
     bool contradicted;
     int64_t since_ms;
     size_t key_count;
-    struct buf keys; /* the first RESOLUTION_KEYS_MAX, as key_fields_put writes them */
+    struct buf keys; /* as key_fields_put writes them: the first RESOLUTION_KEYS_MAX, or all of a finding */
+    struct buf finding; /* a sentence for the operator; empty: it is no finding */
 };
 
 struct resolutions {
     const struct transaction_parts *parts;
     struct map by_id;
-    struct lock_request turn; /* to journal what was heard */
+    size_t finding_count;
+    struct evict_exemption finding_memory; /* no eviction of keys would free it */
+    struct lock_request turn;              /* to journal what was heard */
     int64_t inquired_us;
 };
 
@@ -42,9 +48,18 @@ extern const struct state_kind resolutions_state;
 /* *cursor starts at 0. The resolution that was returned last may be dropped. */
 struct resolution *resolutions_next(const struct resolutions *all, size_t *cursor);
 
-/* These two journal the change. The caller ends the unit. */
+/* These journal the change. The caller ends the unit. */
 void resolutions_add(struct resolutions *all, const struct txn_record *lock, enum outcome outcome);
+/* Takes the buffers of `r`. */
+void resolutions_add_finding(struct resolutions *all, struct resolution *r);
+/* Adds and logs a finding without keys. It replaces one of this epoch with the same subject. */
+void resolutions_report(struct resolutions *all, const char *subject, const char *finding);
 void resolutions_drop(struct resolutions *all, struct resolution *r);
+
+/* Whether there is any that is no finding. */
+static inline bool resolutions_by_operator(const struct resolutions *all) {
+    return all->by_id.count > all->finding_count;
+}
 
 /* The coordinator's group has sent this outcome. Returns true if that has yet to be journaled. */
 bool resolutions_hear(struct resolutions *all, struct slice id, enum outcome outcome);

@@ -70,17 +70,22 @@ struct entry_head {
     enum outcome outcome;
     int64_t since_ms;
     size_t key_count;
+    struct slice finding;
 };
 
 /* The value of "waits-for" is left to the caller. */
 static void put_entry(struct call *call, struct entry_head head, struct slice key_fields) {
     struct resp_writer *w = call->reply;
     size_t shown = 0;
-    resp_map(w, 7);
+    resp_map(w, head.finding.len ? 8 : 7);
     resp_bulk_cstr(w, "id");
     resp_bulk_slice(w, head.id);
     resp_bulk_cstr(w, "state");
     resp_bulk_cstr(w, head.state);
+    if (head.finding.len) {
+        resp_bulk_cstr(w, "finding");
+        resp_bulk_slice(w, head.finding);
+    }
     resp_bulk_cstr(w, "outcome");
     resp_bulk_cstr(w, outcome_name(head.outcome));
     resp_bulk_cstr(w, "age-ms");
@@ -107,8 +112,10 @@ static void put_lock(struct call *call, const struct txn_record *lock) {
     struct slice coordinator = coordinator_of(lock->id);
     key_fields_put(&keys, lock->keys,
                    lock->key_count < RESOLUTION_KEYS_MAX ? lock->key_count : RESOLUTION_KEYS_MAX);
-    put_entry(call, (struct entry_head){lock->id, "locked", OUTCOME_UNKNOWN, lock->since_ms, lock->key_count},
-              buf_slice(&keys));
+    put_entry(
+        call,
+        (struct entry_head){lock->id, "locked", OUTCOME_UNKNOWN, lock->since_ms, lock->key_count, SLICE("")},
+        buf_slice(&keys));
     resp_bulk_array(call->reply, &coordinator, 1);
     buf_deinit(&keys);
 }
@@ -120,7 +127,7 @@ static void put_commit_record(const struct stuck *s, struct call *call, const st
     size_t count = !is_sent;
     put_entry(call,
               (struct entry_head){record->id, "unconfirmed", is_sent ? OUTCOME_COMMITTED : OUTCOME_UNKNOWN,
-                                  record->since_ms, 0},
+                                  record->since_ms, 0, SLICE("")},
               SLICE(""));
     struct resp_deferred groups = resp_deferred(call->reply);
     if (!is_sent) resp_bulk_slice(call->reply, coordinator_of(record->id));
@@ -136,7 +143,7 @@ static void put_resolution(struct call *call, const struct resolution *r) {
     struct slice id = buf_slice(&r->id), coordinator = coordinator_of(id);
     put_entry(call,
               (struct entry_head){id, r->contradicted ? "contradicted" : "resolved", r->outcome, r->since_ms,
-                                  r->key_count},
+                                  r->key_count, buf_slice(&r->finding)},
               buf_slice(&r->keys));
     resp_bulk_array(call->reply, &coordinator, !r->contradicted);
 }
@@ -295,7 +302,9 @@ static void bind_commands(void *self, struct exec *exec) {
 static void write_info(struct buf *out, void *module) {
     const struct stuck *s = module;
     size_t contradicted = 0, cursor = 0;
-    RESOLUTIONS_FOR(r, &s->resolutions, cursor) contradicted += r->contradicted;
+    if (resolutions_by_operator(&s->resolutions)) {
+        RESOLUTIONS_FOR(r, &s->resolutions, cursor) contradicted += r->contradicted && r->finding.len == 0;
+    }
     if (s->parts->keyspace->conf.slotted) buf_printf(out, "transaction_contradictions:%zu\r\n", contradicted);
 }
 
@@ -311,12 +320,12 @@ static bool is_in_use(void *self) {
 
 static void tick(void *self, struct loop *loop) {
     struct stuck *s = self;
-    if (s->resolutions.by_id.count && has_lease(s))
+    if (resolutions_by_operator(&s->resolutions) && has_lease(s))
         resolutions_inquire(&s->resolutions, s->participant->links);
 }
 
 static bool needs_ticks(void *self) {
-    return ((const struct stuck *)self)->resolutions.by_id.count > 0;
+    return resolutions_by_operator(&((const struct stuck *)self)->resolutions);
 }
 
 const struct module stuck_module = {

@@ -144,6 +144,7 @@ static void on_peer_message(void *owner, struct shard_peer *peer, const struct m
     case MESSAGE_COMMIT: take_commit(t, peer, m); break;
     case MESSAGE_ABORT: take_abort(t, m->id); break;
     case MESSAGE_INQUIRE: coordinator_take_inquiry(&t->coordinator, peer, m->id); break;
+    case MESSAGE_AUDIT: audit_take_question(&t->audit, peer); break;
     case MESSAGE_FIND_SCRIPTS: script_search_answer(&t->script_search, peer, m); break;
     default: peer_close(peer); break;
     }
@@ -159,6 +160,8 @@ static void on_link_message(void *owner, struct shard_link *link, const struct m
     struct transactions *t = owner;
     if (m->type == MESSAGE_ABORT)
         take_abort(t, m->id);
+    else if (m->type == MESSAGE_TALLIES)
+        audit_take_answer(&t->audit, link, m->body);
     else
         coordinator_take_answer(&t->coordinator, link, m);
 }
@@ -172,6 +175,7 @@ static void on_link_loss(void *owner, struct shard_link *link) {
 static void abandon(struct transactions *t) {
     coordinator_abandon(&t->coordinator);
     participant_abandon(&t->participant);
+    audit_abandon(&t->audit);
     peers_close(&t->peers);
     links_close(&t->links);
     handover_reset(&t->handover);
@@ -214,6 +218,7 @@ static void receive_messages(struct transactions *t) {
 static void send_messages(struct transactions *t) {
     if (!has_lease(t)) return;
     coordinator_flush(&t->coordinator);
+    if (t->audit.is_running) audit_continue(&t->audit);
     peers_flush(&t->peers);
     t->handover.owes_replies =
         coordinator_owes_replies(&t->coordinator) || participant_owes_replies(&t->participant);
@@ -267,6 +272,7 @@ static void transactions_register_options(void *t, struct conf *conf) {
 void transactions_start(struct transactions *t, const struct transaction_parts *parts) {
     t->parts = *parts;
     t->parts.stats = &t->stats;
+    t->parts.traces = &t->audit.traces;
     t->parts.bytes_max = &t->bytes_max;
     t->peers = (struct peers){&t->parts, .on_message = on_peer_message, .on_loss = on_peer_loss, .owner = t};
     list_init(&t->peers.all);

@@ -9,6 +9,7 @@
 #define TORC_TRANSACTION_TRANSACTION_H
 
 #include "server/module/module.h"
+#include "server/transaction/audit.h"
 #include "server/transaction/coordinator.h"
 #include "server/transaction/handover.h"
 #include "server/transaction/participant.h"
@@ -28,6 +29,7 @@ struct transactions {
     struct handover handover;
     struct script_search script_search; /* a module of its own */
     struct stuck stuck;                 /* another one */
+    struct audit audit;                 /* and a third */
     struct map connections;             /* session id → the state of a proxy's coordinating connection */
     struct io_timer tick;
     bool tick_due;
