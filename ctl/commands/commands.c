@@ -109,6 +109,8 @@ const struct ctl_command ctl_commands[] = {
      "  --no-follow, --no-compare\tend after the copy; skip the comparison at the end\n"},
     {"abandon", ctl_abandon, 0, 0, CTL_HAS_DRY_RUN | CTL_HAS_SERVER,
      "abandon\tgive up an interrupted restore or import, and accept the data as it is\n"},
+    {"drill", ctl_drill, 0, 1, CTL_NEEDS_SENTINEL,
+     "drill [--quick]\tprove that the standby site could take over; --quick does not compare the data\n"},
     {"verify", ctl_verify, 0, -1, CTL_HAS_SERVER,
      "verify [--repair]\tcompare each replica with its primary; name, or repair, the keys that differ\n"
      "  [--every seconds]\trepeat it with this pause, until interrupted\n"

@@ -16,10 +16,11 @@
 
 /* --- the connections --- */
 
-static void connect_members(struct member_links *m, const struct record *r, bool primaries) {
+static void connect_members(struct member_links *m, const struct record *r, bool primaries,
+                            bool with_standby) {
     for (const struct record_group *g = r->groups; g < r->groups + r->group_count; g++)
         for (const struct record_member *one = g->members; one < g->members + g->member_count; one++) {
-            if ((one == record_primary(g)) != primaries) continue;
+            if ((one == record_primary(g)) != primaries || (one->standby && !with_standby)) continue;
             struct member_link *member = &m->all[m->count++];
             snprintf(member->address, sizeof(member->address), strchr(one->host, ':') ? "[%s]:%u" : "%s:%u",
                      one->host, one->port);
@@ -32,7 +33,7 @@ static void connect_members(struct member_links *m, const struct record *r, bool
         }
 }
 
-bool member_links_open(struct member_links *m, struct ctl *c) {
+static bool open_links(struct member_links *m, struct ctl *c, bool with_standby) {
     struct view v;
     size_t count = 0;
     *m = (struct member_links){.ctl = c};
@@ -45,11 +46,19 @@ bool member_links_open(struct member_links *m, struct ctl *c) {
         ctl_fail("the sentinels know no server", "run 'torc-ctl create' first");
     } else {
         m->all = mem_zalloc(count * sizeof(*m->all));
-        connect_members(m, &v.record, true);
-        connect_members(m, &v.record, false);
+        connect_members(m, &v.record, true, true);
+        connect_members(m, &v.record, false, with_standby);
     }
     view_deinit(&v);
     return count > 0;
+}
+
+bool member_links_open(struct member_links *m, struct ctl *c) {
+    return open_links(m, c, true);
+}
+
+bool member_links_open_main_site(struct member_links *m, struct ctl *c) {
+    return open_links(m, c, false);
 }
 
 void member_links_close(struct member_links *m) {

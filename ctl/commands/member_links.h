@@ -24,6 +24,8 @@ struct member_links {
 /* Reads the record through c->link, and connects to its members. Prints an error and returns false if there
  * are none. Call member_links_close either way. */
 bool member_links_open(struct member_links *m, struct ctl *c);
+/* The same without standby replicas, whose site may be lost. */
+bool member_links_open_main_site(struct member_links *m, struct ctl *c);
 void member_links_close(struct member_links *m);
 /* The first member that answers. Prints an error and returns NULL if there is none. */
 struct member_link *member_links_any(const struct member_links *m);

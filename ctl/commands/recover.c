@@ -5,6 +5,7 @@
 #include "common/base/mem.h"
 #include "common/record/standby.h"
 #include "ctl/commands/commands.h"
+#include "ctl/commands/standby_data.h"
 #include <stdio.h>
 
 #define POLL_MS          100
@@ -157,6 +158,13 @@ static void describe(struct ctl *c, const struct request *q, const char *plan) {
         return;
     }
     ctl_say(c, "%s will become the main site, with the data that it has now.\n%s", q->site, plan);
+    struct record r = {0};
+    if (fetch_record(&c->link, &r) && r.version)
+        standby_announce_loss(c, &r, q->site);
+    else
+        ctl_say(c, "This sentinel has no record, so the loss is not known here. Each server's INFO has the "
+                   "time up to which it has all writes, as master_complete_until_ms.\n");
+    record_deinit(&r);
     ctl_say(c,
             "If the old site is only cut off, it goes on taking writes until the link returns, and then sets "
             "them aside. Stop it, or keep clients away from it.\n");
@@ -258,6 +266,7 @@ static int finish(struct ctl *c, const struct request *q, const struct sentinels
     struct record rebuilt = {0};
     int code = fetch_record(&c->link, &rebuilt) ? gather(c, q, found, &rebuilt) : fail(q, c->link.why);
     record_deinit(&rebuilt);
+    if (code == 0 && q->site) code = standby_report_partial(c);
     if (code == 0 && c->json) ctl_print_event("done", NULL);
     return code;
 }

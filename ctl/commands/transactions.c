@@ -106,10 +106,14 @@ static void describe_state(struct slice entry, struct buf *out) {
 
 static void print_entry(const struct member_link *m, struct slice entry) {
     struct buf out = {0};
-    struct slice id = text_of(entry, "id");
+    struct slice id = text_of(entry, "id"), finding = text_of(entry, "finding");
     long long unnamed = resp_field(entry, "key-count").count;
-    buf_printf(&out, "On %s, transaction '%.*s' ", m->group, (int)id.len, id.ptr);
-    describe_state(entry, &out);
+    if (finding.len) {
+        buf_printf(&out, "On %s, %.*s", m->group, (int)finding.len, finding.ptr);
+    } else {
+        buf_printf(&out, "On %s, transaction '%.*s' ", m->group, (int)id.len, id.ptr);
+        describe_state(entry, &out);
+    }
     buf_append_str(&out, ".\n");
     for (struct slice pair = {0}; resp_next_element(resp_field_value(entry, "keys"), &pair); unnamed--) {
         buf_append_str(&out, "    ");
@@ -135,6 +139,7 @@ static void print_entry_json(const struct member_link *m, struct slice entry) {
     json_string(&j, "group", m->group);
     put_text(&j, "id", text_of(entry, "id"));
     put_text(&j, "state", text_of(entry, "state"));
+    if (text_of(entry, "finding").len) put_text(&j, "finding", text_of(entry, "finding"));
     put_text(&j, "outcome", text_of(entry, "outcome"));
     json_int(&j, "age_ms", resp_field(entry, "age-ms").count);
     json_open(&j, "waits_for", '[');
@@ -360,7 +365,8 @@ static int forget(const struct survey *s) {
         return !s->is_complete;
     }
     ctl_say(s->ctl,
-            "Resolutions that are contradicted, or whose coordinator was removed, will be forgotten: %zu. "
+            "Reports of half-applied changes, and resolutions whose coordinator was removed, will be "
+            "forgotten: %zu. "
             "Their keys stay as they are, so repair these first.\n",
             count);
     if (!ctl_confirm(s->ctl)) return ctl_declined(s->ctl);
@@ -405,7 +411,9 @@ int ctl_transactions(struct ctl *c, int count, char **words) {
     bool resolves = count == 1 && strcmp(words[0], "resolve") == 0,
          forgets = count == 1 && strcmp(words[0], "forget") == 0;
     if (!resolves && (s.lost || (count && !forgets))) return CTL_USAGE;
-    int code = member_links_open(&s.members, c) ? run(&s, resolves ? resolve : forgets ? forget : NULL) : 1;
+    /* A standby replica never takes over by itself, but may have the commit record of a lost group. */
+    bool is_open = (s.lost ? member_links_open : member_links_open_main_site)(&s.members, c);
+    int code = is_open ? run(&s, resolves ? resolve : forgets ? forget : NULL) : 1;
     member_links_close(&s.members);
     return code;
 }

@@ -1,0 +1,223 @@
+/* `torc-ctl drill`: does each step of a takeover that changes no role and no key.
+ *
+ *      each standby sentinel has the record, and plans the takeover with all servers of its site
+ *      each standby server can write its state, receives the stream up to now, and has room for the data
+ *      each group could acknowledge writes there, and its old servers would keep their diverged data
+ *      the copies equal their primaries (verify.c) */
+#include "common/metrics/info_text.h"
+#include "ctl/commands/commands.h"
+#include "ctl/commands/standby_data.h"
+#include "ctl/core/view.h"
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#define ADDRESS_MAX (RECORD_HOST_MAX + 16)
+
+struct drill {
+    struct ctl *ctl;
+    const struct record *record;
+    unsigned problems;
+};
+
+/* What a copy is compared with. */
+struct primary_facts {
+    struct standby_copy position;
+    int64_t data_bytes;
+    bool is_cluster;
+};
+
+__attribute__((format(printf, 2, 3))) static void report_problem(struct drill *d, const char *format, ...) {
+    struct buf text = {0};
+    va_list args;
+    va_start(args, format);
+    buf_vprintf(&text, format, args);
+    va_end(args);
+    ctl_say(d->ctl, "PROBLEM: %s\n", buf_cstr(&text));
+    if (d->ctl->json) ctl_print_event("problem", buf_cstr(&text));
+    buf_deinit(&text);
+    d->problems++;
+}
+
+static bool is_at_standby(const struct drill *d, const struct record_member *m) {
+    return strcmp(m->site, d->record->standby) == 0;
+}
+
+/* --- sentinels --- */
+
+/* These two set l->why on failure. */
+static bool await_record(const struct drill *d, struct ctl_link *l) {
+    for (int tries = 0; tries < CTL_RELEASE_TRIES_MAX; tries++, ctl_sleep(l, CTL_POLL_MS)) {
+        struct view view = {0};
+        bool fetched = view_fetch(&view, l), is_current = record_compare(&view.record, d->record) >= 0;
+        view_deinit(&view);
+        if (!fetched || is_current) return fetched;
+    }
+    snprintf(l->why, sizeof(l->why), "its record is out of date");
+    return false;
+}
+
+/* A plan only asks the servers for reports, and the sentinel drops it unless it is started. */
+static bool fetch_plan(struct ctl_link *l, struct buf *plan) {
+    if (!ctl_is_ok(l, ctl_command(l, "SENTINEL", "RECOVER", "PLAN", "TAKEOVER", "", "", NULL))) return false;
+    for (int tries = 0; tries < CTL_TRIES_MAX; tries++, ctl_sleep(l, CTL_POLL_MS)) {
+        const struct buf *reply = ctl_command(l, "SENTINEL", "RECOVER", "STATE", NULL);
+        if (!ctl_is_ok(l, reply)) return false;
+        if (strcmp(ctl_field(buf_slice(reply), "state", plan), "surveying") == 0) continue;
+        ctl_field(buf_slice(reply), "plan", plan);
+        return true;
+    }
+    snprintf(l->why, sizeof(l->why), "its survey of the servers does not end");
+    return false;
+}
+
+static void check_plan(struct drill *d, const char *sentinel, const char *plan) {
+    const struct record *r = d->record;
+    for (const struct record_group *g = r->groups; g < r->groups + r->group_count; g++) {
+        for (const struct record_member *m = g->members; m < g->members + g->member_count; m++) {
+            char line[ADDRESS_MAX + 16];
+            snprintf(line, sizeof(line), " %s:%u takes part\n", m->host, m->port);
+            if (is_at_standby(d, m) && strstr(plan, line) == NULL)
+                report_problem(d,
+                               "%s: the sentinel %s gets no record from %s:%u. Check the connection, and its "
+                               "password for the servers.",
+                               g->name, sentinel, m->host, m->port);
+        }
+    }
+}
+
+static void check_sentinels(struct drill *d) {
+    const struct record *r = d->record;
+    if (r->standby_sentinel_count == 0)
+        report_problem(d, "%s has no sentinel. Start one there with 'site %s'.", r->standby, r->standby);
+    for (unsigned i = 0; i < r->standby_sentinel_count; i++) {
+        const struct record_sentinel *s = &r->standby_sentinels[i];
+        char address[ADDRESS_MAX];
+        struct ctl_link link;
+        struct buf plan = {0};
+        snprintf(address, sizeof(address), strchr(s->host, ':') ? "[%s]:%u" : "%s:%u", s->host, s->port);
+        ctl_link_init_like(&link, &d->ctl->link);
+        if (ctl_link_reach(&link, address, CTL_GIVE_UP_MS) && await_record(d, &link) &&
+            fetch_plan(&link, &plan))
+            check_plan(d, address, buf_cstr(&plan));
+        else
+            report_problem(d, "The sentinel %s cannot plan a takeover: %s.", address, link.why);
+        buf_deinit(&plan);
+        ctl_link_deinit(&link);
+    }
+}
+
+/* --- servers --- */
+
+/* `facts` may be NULL. Returns whether the server has answered. */
+static bool check_main_server(struct drill *d, const struct record_group *g, const struct record_member *m,
+                              struct primary_facts *facts) {
+    struct ctl_link link;
+    struct standby_copy copy;
+    struct buf value = {0};
+    ctl_server_link_init(d->ctl, &link);
+    bool answers = standby_copy_read(&copy, &link, m);
+    if (answers) {
+        struct slice reply =
+            ctl_reply_bytes(ctl_command(&link, "CONFIG", "GET", "discarded-data-files", NULL));
+        if (strcmp(ctl_field(reply, "discarded-data-files", &value), "0") == 0)
+            report_problem(d,
+                           "%s: on its return, %s would destroy the writes that the standby site lacks. Set "
+                           "its discarded-data-files above 0.",
+                           g->name, copy.address);
+    }
+    if (answers && facts) {
+        struct slice info = ctl_reply_bytes(ctl_command(&link, "INFO", "memory", "cluster", NULL));
+        *facts = (struct primary_facts){copy, info_text_int(info, "used_memory_dataset"),
+                                        info_text_is(info, "cluster_enabled", "1")};
+    } else if (facts) {
+        report_problem(d, "%s: the primary %s cannot be asked: %s.", g->name, copy.address, link.why);
+    }
+    buf_deinit(&value);
+    ctl_link_deinit(&link);
+    return answers;
+}
+
+/* Returns why the member could not take over, or NULL. */
+static const char *copy_obstacle(struct standby_copy *copy, struct ctl_link *l, const struct record_member *m,
+                                 const struct primary_facts *primary) {
+    for (int tries = 0;; tries++, ctl_sleep(l, CTL_POLL_MS)) {
+        if (!standby_copy_read(copy, l, m)) return l->why;
+        if (!copy->is_linked) return "it does not follow its primary";
+        if (copy->epoch >= primary->position.epoch && copy->offset >= primary->position.offset &&
+            copy->complete_until_ms)
+            break;
+        if (tries == CTL_TRIES_MAX) return "it is more than 20 seconds behind";
+    }
+    if (!ctl_is_ok(l, ctl_command(l, "GUARD", "PROBE", NULL))) return l->why;
+    const struct buf *reply = ctl_command(l, "INFO", "memory", "persistence", "cluster", NULL);
+    if (!ctl_is_ok(l, reply)) return l->why;
+    struct slice info = buf_slice(reply);
+    int64_t limit = info_text_int(info, "maxmemory");
+    if (limit && limit < primary->data_bytes) return "its maxmemory is below the size of the data";
+    if (info_text_is(info, "cluster_enabled", "1") != primary->is_cluster)
+        return "its cluster-enabled differs from the primary's";
+    if (info_text_is(info, "aof_last_write_status", "err") ||
+        info_text_is(info, "rdb_last_bgsave_status", "err"))
+        return "it cannot write its data files";
+    return NULL;
+}
+
+static void check_group(struct drill *d, const struct record_group *g) {
+    struct primary_facts primary;
+    unsigned ready = 0, promotable = 0;
+    if (is_at_standby(d, record_primary(g))) {
+        report_problem(d, "%s: its primary is at the standby site, because a switch has not finished.",
+                       g->name);
+        return;
+    }
+    if (!check_main_server(d, g, record_primary(g), &primary)) return;
+    for (const struct record_member *m = g->members; m < g->members + g->member_count; m++) {
+        struct ctl_link link;
+        struct standby_copy copy;
+        if (!is_at_standby(d, m)) {
+            if (m != record_primary(g)) check_main_server(d, g, m, NULL);
+            continue;
+        }
+        ctl_server_link_init(d->ctl, &link);
+        const char *obstacle = copy_obstacle(&copy, &link, m, &primary);
+        if (obstacle) report_problem(d, "%s: %s is not ready: %s.", g->name, copy.address, obstacle);
+        ready += obstacle == NULL;
+        promotable += obstacle == NULL && copy.is_promotable;
+        ctl_link_deinit(&link);
+    }
+    if (promotable == 0)
+        report_problem(d, "%s has no server at %s that is ready, and whose replica-priority is above 0.",
+                       g->name, d->record->standby);
+    else if (ready <= record_election_acks(g))
+        report_problem(d, "%s: writes would wait after a takeover. They need %u servers at %s, which has %u.",
+                       g->name, record_election_acks(g) + 1, d->record->standby, ready);
+}
+
+/* --- the command --- */
+
+static int run(struct drill *d, bool is_quick) {
+    const struct record *r = d->record;
+    if (r->standby[0] == 0)
+        return ctl_fail("drill", "there is no standby site; 'torc-ctl standby' names one");
+    check_sentinels(d);
+    for (unsigned i = 0; i < r->group_count; i++)
+        check_group(d, &r->groups[i]);
+    if (d->problems == 0 && !is_quick && ctl_verify(d->ctl, 0, NULL) != 0)
+        report_problem(d, "Not every copy could be proved equal to its primary.");
+    if (!standby_announce_loss(d->ctl, r, r->standby) || d->problems)
+        return ctl_fail("drill", "the standby site is not ready. Nothing was changed");
+    return ctl_done(d->ctl, is_quick ? "The standby site could take over. Its data was not compared."
+                                     : "The standby site could take over.");
+}
+
+int ctl_drill(struct ctl *c, int count, char **words) {
+    bool is_quick = false;
+    struct view view = {0};
+    if (!ctl_take_options((struct ctl_option[]){{"--quick", .flag = &is_quick}, {0}}, &count, words) || count)
+        return CTL_USAGE;
+    int code = view_fetch(&view, &c->link) ? run(&(struct drill){.ctl = c, .record = &view.record}, is_quick)
+                                           : ctl_fail("the record cannot be read", c->link.why);
+    view_deinit(&view);
+    return code;
+}
