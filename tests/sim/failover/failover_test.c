@@ -1,5 +1,6 @@
 /* Real servers, sentinels and a proxy in simulated worlds (world.h). seeds.h explains how to replay one. */
 #include "tests/sim/failover/faults.h"
+#include "tests/sim/failover/half_transfers.h"
 #include "tests/sim/failover/planted.h"
 #include "tests/sim/failover/relays.h"
 #include "tests/sim/failover/scenarios.h"
@@ -180,6 +181,11 @@ static void random_faults_with_relays(void **state) {
     seeds_run_costly(with_relays, 0, SEEDS);
 }
 
+static void half_transfers_are_named(void **state) {
+    skip_if_sanitized();
+    seeds_run_costly(scenario_half_transfers, 0, SEEDS);
+}
+
 /* --- scenarios --- */
 
 #define SCENARIO_TEST(name, safeguards)                                                                      \
@@ -255,6 +261,8 @@ static void planted_bugs_are_found(void **state) {
                 {PLANT_FEW_PROMISES, LEASES_ONLY, scenario_rebuild_from_stale_replica},
                 {PLANT_NEXT_GENERATION, ACKS_AND_LEASES, takeover},
                 {PLANT_STANDBY_ELECTS, ACKS_AND_LEASES, takeover},
+                {PLANT_NO_PARTICIPANT_AUDIT, LEASES_ONLY, scenario_half_transfers},
+                {PLANT_AUDIT_PASSES_LOCKS, LEASES_ONLY, scenario_half_transfers},
                 {PLANT_THAWS_EARLY, ACKS_AND_LEASES, scenario_slow_commit},
                 {PLANT_ANY_EPOCHS, ACKS_AND_LEASES, scenario_late_ready},
                 {PLANT_LATE_ABORT, ACKS_AND_LEASES, scenario_slow_commit},
@@ -307,6 +315,7 @@ int main(void) {
         cmocka_unit_test(random_faults_during_transfers),
         cmocka_unit_test(random_faults_with_a_standby_site),
         cmocka_unit_test(a_standby_takes_over),
+        cmocka_unit_test(half_transfers_are_named),
         cmocka_unit_test(restart_during_failover),
         cmocka_unit_test(crash_together),
         cmocka_unit_test(minority),

@@ -43,7 +43,7 @@ struct ledger_mark ledger_mark(const struct ledger *l) {
 }
 
 /* As BITFIELD's `u2 #number` reads it. */
-static int receipt(struct slice receipts, unsigned number) {
+int ledger_receipt(struct slice receipts, unsigned number) {
     return number / 4 < receipts.len ? (unsigned char)receipts.ptr[number / 4] >> (6 - number % 4 * 2) & 3
                                      : 0;
 }
@@ -53,7 +53,7 @@ void ledger_check_receipts(struct ledger *l, const struct ledger_mark *sent, int
     for (unsigned n = 0; n < l->count; n++) {
         const struct ledger_entry *t = &l->transfers[n];
         if (t->amounts[account] == 0) continue;
-        int count = receipt(receipts, n);
+        int count = ledger_receipt(receipts, n);
         if (count > 1)
             VIOLATION(l, "transfer %u has run %d times in account %d", n, count, account);
         else if (count && t->refused)
@@ -71,7 +71,7 @@ static void check_balances(struct ledger *l, const struct statement statements[A
         int with = -1, without = -1;
         for (int a = 0; a < ACCOUNTS; a++) {
             if (l->transfers[n].amounts[a] == 0) continue;
-            bool has_run = receipt(statements[a].receipts, n);
+            bool has_run = ledger_receipt(statements[a].receipts, n);
             *(has_run ? &with : &without) = a;
             if (has_run) expected[a] += l->transfers[n].amounts[a];
         }

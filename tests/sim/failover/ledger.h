@@ -62,6 +62,8 @@ void ledger_refuse(struct ledger *l, unsigned number);
 /* Adds `change` to the moves between these accounts. */
 void coin_moves_add(struct coin_moves *moves, int from, int to, int change);
 
+/* How often the transfer has run in the account with these receipts. */
+int ledger_receipt(struct slice receipts, unsigned number);
 struct ledger_mark ledger_mark(const struct ledger *l);
 /* These check a read of one account's receipts, and an atomic read of all accounts. */
 void ledger_check_receipts(struct ledger *l, const struct ledger_mark *sent, int account,

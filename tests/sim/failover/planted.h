@@ -58,8 +58,10 @@ enum plant {
     PLANT_RECORDS_NOT_SAVED,    /* 12: snapshots lack them */
     PLANT_MOVE_PASSES_LOCKS,    /* 12: slots are frozen and moved while their keys are locked */
     /* With a standby site: */
-    PLANT_NEXT_GENERATION, /* a takeover skips no generations */
-    PLANT_STANDBY_ELECTS,  /* standby members count in a failover */
+    PLANT_NEXT_GENERATION,      /* a takeover skips no generations */
+    PLANT_STANDBY_ELECTS,       /* standby members count in a failover */
+    PLANT_NO_PARTICIPANT_AUDIT, /* a shard audits only the transactions that it has coordinated */
+    PLANT_AUDIT_PASSES_LOCKS,   /* an audit does not wait for the locks of the other shard */
     PLANTS
 };
 

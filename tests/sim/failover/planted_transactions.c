@@ -3,6 +3,7 @@
 #include "tests/sim/failover/planted_transactions.h"
 #include "server/exec/lock_needs.h"
 #include "server/migration/closing.h"
+#include "server/transaction/audit.h"
 #include "server/transaction/batch.h"
 #include "tests/sim/failover/planted.h"
 #include <stdio.h>
@@ -152,6 +153,23 @@ WRAP(void, closing_note_freeze, struct closing *c, const struct migration_parts 
         c->frozen_at = safety_present_point(parts->guard);
     else
         __real_closing_note_freeze(c, parts);
+}
+
+/* --- audits after a takeover --- */
+
+WRAP(void, audit_take_answer, struct audit *a, const struct shard_link *link, struct slice body) {
+    struct fields in = {.rest = body};
+    struct slice locks = fields_bytes(&in);
+    struct buf changed = {0};
+    struct txn_tally *tally;
+    fields_put_bytes(&changed, planted == PLANT_AUDIT_PASSES_LOCKS ? SLICE("") : locks);
+    buf_append_slice(&changed, in.rest);
+    for (size_t cursor = 0; (tally = traces_next_tally(&a->traces, &cursor)) != NULL;)
+        if (planted == PLANT_NO_PARTICIPANT_AUDIT &&
+            memcmp(tally->origin.ptr, a->parts->guard->group->name, 2) != 0)
+            tally->audited = 0;
+    __real_audit_take_answer(a, link, buf_slice(&changed));
+    buf_deinit(&changed);
 }
 
 /* --- links that lead to the wrong server --- */

@@ -13,7 +13,8 @@ static int random_below(struct world *w, int limit) {
     return (int)rng_below(&w->rng, (uint64_t)limit);
 }
 
-static bool await(struct world *w, bool (*holds)(struct world *, int site), int site, const char *otherwise) {
+bool standby_await(struct world *w, bool (*holds)(struct world *, int site), int site,
+                   const char *otherwise) {
     for (int64_t us = 0; us < WAIT_US && w->failure[0] == '\0'; us += POLL_US) {
         if (holds(w, site)) return true;
         world_run(w, POLL_US);
@@ -45,7 +46,7 @@ static bool has_roles(struct world *w, int unused) {
 }
 
 void standby_await_roles(struct world *w) {
-    await(w, has_roles, 0, "no site becomes the main one, with the other as its standby");
+    standby_await(w, has_roles, 0, "no site becomes the main one, with the other as its standby");
 }
 
 static bool names_standby(struct world *w, int site) {
@@ -54,7 +55,7 @@ static bool names_standby(struct world *w, int site) {
 }
 
 void standby_begin(struct world *w) {
-    if (await(w, names_standby, 1, "the standby site cannot be named")) standby_await_roles(w);
+    if (standby_await(w, names_standby, 1, "the standby site cannot be named")) standby_await_roles(w);
 }
 
 /* Ends all faults, and returns the main site. */
@@ -126,7 +127,7 @@ static bool serves(struct world *w, int site) {
 
 static void await_service(struct world *w, int site, const char *otherwise) {
     counters_checker.expect_service(w);
-    await(w, serves, site, otherwise);
+    standby_await(w, serves, site, otherwise);
 }
 
 static bool has_register(struct world *w, int site) {
@@ -136,7 +137,7 @@ static bool has_register(struct world *w, int site) {
 
 static void rebuild_alone(struct world *w, int site) {
     standby_wipe_sentinels(w, site * SITE_SIZE);
-    await(w, has_register, site, "the main site does not rebuild its register without the standby");
+    standby_await(w, has_register, site, "the main site does not rebuild its register without the standby");
 }
 
 void standby_lose(struct world *w, int server) {
@@ -181,7 +182,7 @@ void standby_take_over(struct world *w, int server) {
     }
     world_run(w, 500000);
     counters_expect_only(w, site * SITE_SIZE, SITE_SIZE);
-    if (!await(w, takes_over, site, "the takeover does not end")) return;
+    if (!standby_await(w, takes_over, site, "the takeover does not end")) return;
     await_service(w, site, "the standby does not serve after its takeover");
     FOR_EACH_AT(i, old) {
         world_start_sentinel(w, &w->sentinels[i]);
@@ -189,5 +190,5 @@ void standby_take_over(struct world *w, int server) {
     }
     world_run(w, random_below(w, 1000000));
     set_links_between_sites(w, world_restore_link);
-    await(w, is_fenced, old, "the old site is not fenced on its return");
+    standby_await(w, is_fenced, old, "the old site is not fenced on its return");
 }

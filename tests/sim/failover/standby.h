@@ -5,6 +5,8 @@
 
 #include "tests/sim/failover/world.h"
 
+/* Runs until the condition holds. Fails the world with `otherwise` if that takes long. */
+bool standby_await(struct world *w, bool (*holds)(struct world *, int site), int site, const char *otherwise);
 /* Names the second site as the standby, and waits until that is in force. */
 void standby_begin(struct world *w);
 /* Waits until one site has the votes and the primary, and the other stands by. Fails the world otherwise. */

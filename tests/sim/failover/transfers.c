@@ -63,6 +63,10 @@ static struct ledger *ledger_of(const struct customer *c) {
     return &c->client.world->transfers->ledger;
 }
 
+const struct ledger *transfers_ledger(const struct world *w) {
+    return &w->transfers->ledger;
+}
+
 /* --- requests --- */
 
 static int random_bit(struct world *w, unsigned bits, int limit) {

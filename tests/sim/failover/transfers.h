@@ -38,6 +38,7 @@ const struct batch *transfers_await(struct world *w, enum batch_stage stage, int
 /* Stops the clients until no server has a lock or a commit record, and then reads all accounts. Fails the
  * world if that takes long, so call it only when all shards can serve. */
 void transfers_settle(struct world *w);
+const struct ledger *transfers_ledger(const struct world *w);
 /* Whether both requests without borrowed values and equal moves have been seen to share a batch. */
 bool transfers_have_shared_batches(const struct world *w);
 

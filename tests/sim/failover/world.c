@@ -22,6 +22,7 @@
 #define POLL_US      50000
 
 int world_sites = 1;
+static bool has_small_standby;
 
 static const struct checker *const checkers[] = {&counters_checker,
                                                  &slot_owners_checker,
@@ -123,13 +124,14 @@ bool world_server_is_unprotected(const struct world *w, int server) {
 }
 
 static void start_server(struct world *w, int server, const struct machine *primary, bool managed) {
+    int site = has_small_standby ? server % SITE_SIZE == SITE_SIZE - 1 : server / SITE_SIZE;
     const char *const options[] = {
         "--appendfsync", w->fsync_always ? "always" : "everysec", "--primary-needs-lease",
         w->leases ? "yes" : "no", "--cluster-enabled", w->config.cluster ? "yes" : "no", "--sentinel-managed",
         managed ? "yes" : "no",
         /* The map file would be read from the real disk. */
-        "--cluster-map", "", "--site", world_sites > 1 ? world_site_name(server / SITE_SIZE) : relays_site(),
-        NULL};
+        "--cluster-map", "", "--site",
+        world_sites > 1 || has_small_standby ? world_site_name(site) : relays_site(), NULL};
     neighbor_leave_port(w, w->servers[server].port);
     world_log(w, "server %d starts", w->servers[server].port);
     machine_start(&w->servers[server], rng_next(&w->rng), primary, options);
@@ -170,6 +172,7 @@ void world_start_sentinel(struct world *w, struct sentinel_host *s) {
     neighbor_leave_port(w, s->port);
     int site = world_sites > 1 && s->host >= HOST_FIRST_SERVER;
     if (world_sites > 1) buf_printf(&groups, "site %s\n", world_site_name(site));
+    if (has_small_standby) buf_printf(&groups, "site %s\n", world_site_name(s->host == SENTINELS));
     for (int i = site * SITE_SIZE; i < w->server_count; i += SHARD_SERVERS) {
         const char *name = world_group_name(world_shard_of(i));
         buf_printf(&groups, "sentinel monitor %s 127.0.0.%u %d 2\n", name, w->servers[i].host,
@@ -308,6 +311,7 @@ static const char *missing_replica(const struct world *w) {
 static const char *missing_service(const struct world *w) {
     const char *missing = NULL;
     FOR_EACH_CHECKER(it, w) {
+        if (has_small_standby && *it == &health_checker) continue; /* two voters are never healthy */
         if (missing == NULL) missing = (*it)->missing_service(w);
     }
     return missing;
@@ -390,6 +394,11 @@ struct world *world_create_with_standby(uint64_t seed, enum safeguards safeguard
     return world_create(seed, (struct world_config){.safeguards = safeguards, .shards = 1});
 }
 
+struct world *world_create_with_small_standby(uint64_t seed) {
+    has_small_standby = true;
+    return world_create(seed, (struct world_config){LEASES_ONLY, SHARDS_MAX, true, false});
+}
+
 static void log_server_state(const struct world *w, const struct machine *m) {
     const struct server *s = m->server;
     world_log(w, "server %d: %s, epoch %llu, record %llu, stream %.16s at %llu", m->port,
@@ -444,5 +453,6 @@ void world_destroy(struct world *w, char *failure) {
     sim_destroy(&w->sim);
     memcpy(failure, w->failure, sizeof(w->failure));
     mem_free(w);
+    has_small_standby = false;
     world_sites = 1;
 }

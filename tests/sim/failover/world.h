@@ -104,6 +104,8 @@ struct world {
 struct world *world_create(uint64_t seed, struct world_config config);
 /* The same with one shard at two sites (standby.h). */
 struct world *world_create_with_standby(uint64_t seed, enum safeguards safeguards);
+/* Three shards without acks. The last sentinel and each shard's last server are at the second site. */
+struct world *world_create_with_small_standby(uint64_t seed);
 const char *world_site_name(int site);
 void world_run(struct world *w, int64_t us);
 /* Ends all faults, waits until every checker has seen full service without an operator's help, and runs the

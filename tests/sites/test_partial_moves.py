@@ -1,0 +1,56 @@
+"""Slot moves and changes of pins with a standby site that is slow, or that has only a part of them at a takeover."""
+import os
+
+from lib import wait_until
+from lib.moves import slot_of
+from lib.scaling import assert_holds, fill, stored_keys
+from lib.takeover import TwoSites, findings
+
+GROUPS = ("shard1", "shard2")
+
+
+def wait_for_record(pair):
+    main, standby = pair.deployment.sentinels
+    wait_until(lambda: standby.run("SENTINEL", "RECORD") == main.run("SENTINEL", "RECORD"), "the standby site has the record")
+
+
+def test_the_source_keeps_its_keys_until_a_slow_standby_has_them(sites):
+    pair = TwoSites(sites, GROUPS)
+    data = {key: os.urandom(4000) for key in ("key:%d" % i for i in range(8000)) if slot_of(key) < 500}
+    pair.deployment.proxy.client().mset(data)
+    pair.catch_up(*GROUPS)
+    sites.shape(bytes_per_s=400_000)
+    pair.deployment.order("move", "shard2", "0-499")
+    pair.destroy_main_site()
+    assert not any("LOST" in text for text, _ in findings(pair.take_over()))
+    assert_holds(pair.deployment, data)
+
+
+def test_a_move_that_only_the_record_has_is_named_and_can_be_undone(sites):
+    pair = TwoSites(sites, GROUPS)
+    data = fill(pair.deployment, 1000)
+    slots = pair.deployment.record().slots["shard1"]
+    for group in GROUPS:
+        pair.stall(group)
+    before = stored_keys(pair.copies["shard1"])
+    pair.deployment.order("move", "shard2", "0-499")
+    wait_for_record(pair)
+    pair.destroy_main_site()
+    moved, missing = sorted(text for text, _ in findings(pair.take_over()))
+    assert "0-499 belong to another shard" in moved and "0-499 have LOST THEIR KEYS" in missing
+    assert stored_keys(pair.copies["shard1"]) == before
+    pair.deployment.order("slots", "shard1", slots, "--force")
+    assert_holds(pair.deployment, data)
+
+
+def test_keys_that_no_copy_has_are_reported(sites):
+    pair = TwoSites(sites, GROUPS)
+    fill(pair.deployment, 1000)
+    pair.stall("shard2")
+    pair.deployment.order("move", "shard2", "0-499")
+    pair.deployment.order("pin", "key:1*")
+    pair.catch_up("shard1")
+    wait_for_record(pair)
+    pair.destroy_main_site()
+    pin, slots = sorted(text for text, _ in findings(pair.take_over()))
+    assert "a pin MAY BE MISSING" in pin and "0-499 have LOST THEIR KEYS" in slots
