@@ -2,6 +2,8 @@
 #include "server/transaction/handover.h"
 #include "commands/command_ids.h"
 #include "common/base/num.h"
+#include "common/record/sites.h"
+#include "server/keyspace/state/txn_records.h"
 
 #define HOLD_US  200000 /* a forced failover gives the primary half a second */
 #define DRAIN_US 400000 /* if no fence has followed by then, the sentinel has gone */
@@ -10,10 +12,22 @@ static int64_t age_us(const struct handover *h) {
     return h->began_us ? io_now_us(h->parts->io) - h->began_us : 0;
 }
 
+/* Between sites, a vote and its COMMIT take a round trip, and acknowledgements may take another. */
+static int64_t travel_us(const struct handover *h) {
+    return 2 * sites_longest_round_trip_us(&h->parts->guard->record);
+}
+
+/* In a switch of sites, all groups hand over at once. A coordinator then cannot wait for the successor of a
+ * participant, so the participant waits for the outcome of its votes. */
+static bool owes_outcomes(const struct handover *h) {
+    return h->parts->guard->record.standby[0] && txn_record_count(h->parts->keyspace, TXN_LOCK);
+}
+
 /* Without a lease, no reply could leave. */
 static bool is_active(void *owner) {
     const struct handover *h = owner;
-    return h->owes_replies && h->parts->guard->state == GUARD_PRIMARY && age_us(h) < HOLD_US;
+    return (h->owes_replies || owes_outcomes(h)) && h->parts->guard->state == GUARD_PRIMARY &&
+           (h->began_us == 0 || age_us(h) < HOLD_US + travel_us(h));
 }
 
 static struct exec_verdict hold_fence(void *owner, struct call *call) {
@@ -34,7 +48,7 @@ void handover_start(struct handover *h, struct transaction_parts *parts) {
 
 void handover_update(struct handover *h) {
     const struct guard *g = h->parts->guard;
-    if (age_us(h) >= DRAIN_US) h->began_us = 0;
+    if (h->began_us && age_us(h) >= DRAIN_US + travel_us(h)) h->began_us = 0;
     h->parts->service = g->store.next.fence_epoch > g->epoch ? SERVICE_FENCING
                         : h->began_us                        ? SERVICE_DRAINING
                                                              : SERVICE_NORMAL;
