@@ -36,6 +36,17 @@ def test_a_primary_returns_after_maintenance(sites):
     counters.assert_undisturbed()
 
 
+def test_a_return_waits_for_an_upgrade(sites):
+    deployment = sites.deployment({"shop": "us eu asia"}, "eu us asia", tolerant=True).start()
+    upgrade = deployment.primary("shop").client(single_connection_client=True)
+    upgrade.execute_command("TRANSFER", "CLAIM", "upgrade")
+    deployment.wait_until_check_passes()
+    deployment.sentinel().execute_command("SENTINEL", "HOME", "shop", "eu")
+    wait_for_check(deployment, 0, "is not in its home eu: it waits for the end of an operation")
+    upgrade.connection.disconnect()
+    wait_until(lambda: deployment.ctl("check").status == 0 and deployment.primary_site("shop") == "eu", "the primary is at home")
+
+
 def test_pinned_keys_stay_at_home(sites):
     deployment = sites.deployment({"world": "us asia eu", "europe": "eu"}, "eu us asia", proxies="eu us", tolerant=True).start()
     near, far = (sites.sandbox.server(*CLUSTER_MODE, "--site", site, machine=sites.add_machine(site)) for site in ("eu", "us"))

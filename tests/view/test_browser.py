@@ -73,6 +73,8 @@ class Browser:
 def test_failover_and_migration_with_markup_in_key_names(sandbox):
     deployment = Deployment(sandbox, {"one": 2, "two": 2}, use_ctl=True, tolerant=True, server_options=CLUSTER_MODE)
     view = add_view_port(sandbox, deployment.sentinels[0])
+    for node in deployment.servers + deployment.sentinels:
+        node.options += ["--site", "europe-west"]
     deployment.start(replicate=False)
     browser = Browser(sandbox)
     client = deployment.proxy.client()
@@ -83,6 +85,7 @@ def test_failover_and_migration_with_markup_in_key_names(sandbox):
 
     browser.driver.get(view.url)
     browser.wait_for("#status", "Nothing is wrong")
+    browser.wait_for("#sites", "europe-west: 4 of 4 servers up", "lag 0.")
     browser.wait_for("#shards", "8,192 slots", "0 B", *(server.address for server in deployment.servers))
     browser.wait_for("#hot-keys", *HOSTILE_KEYS.values())
     browser.wait_for("#big-keys", *HOSTILE_KEYS.values())
@@ -97,7 +100,7 @@ def test_failover_and_migration_with_markup_in_key_names(sandbox):
     old.kill()
     new = deployment.wait_for_failover(old)
     browser.wait_for("#failovers", "from %s to %s" % (old.address, new.address))
-    browser.wait_for("#shards", "primary " + new.address, "replica %s does not answer" % old.address)
+    browser.wait_for("#shards", "primary " + new.address, "replica %s europe-west does not answer" % old.address)
 
     browser.find("#notices summary").click()
 
