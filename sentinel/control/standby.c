@@ -12,6 +12,7 @@
 #define POLL_US    1000000
 #define HEARD_US   3000000
 #define LAG_MAX_US 1000000 /* clients wait for the rest of the stream, so a handover needs a short lag */
+#define TURN_US    1500000 /* each voter lets those before it try first */
 #define RETRY_US   4000000 /* between the starts of two handovers of a group */
 
 /* --- sentinels that do not vote --- */
@@ -91,7 +92,7 @@ static void hand_over(struct controller *c, struct watched_group *w) {
         *h = (struct site_handover){0};
         return;
     }
-    if (h->due_us == 0) h->due_us = c->now_us + 5 * watch_stagger_us(c);
+    if (h->due_us == 0) h->due_us = c->now_us + (int64_t)controller_own_index(c) * TURN_US;
     if (w->failover || p->down || p->observed.state != MEMBER_LEADING || c->now_us < h->due_us ||
         c->now_us < w->peer_wait_until_us)
         return;

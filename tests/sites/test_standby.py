@@ -4,6 +4,7 @@ import shutil
 from lib import Operator, page_blocks, wait_until
 from lib.counters import Counters
 from lib.record import Record
+from lib.releases import VERSION, write_as_release
 from lib.wait import succeeds
 
 
@@ -43,6 +44,15 @@ def wait_until_main_site(deployment, site):
     deployment.wait_until_healthy()
 
 
+def begin_switch(deployment, site):
+    """This is all that an interrupted `torc-ctl switch` has done."""
+    def has_begun():
+        succeeds(deployment.sentinel().execute_command, "SENTINEL", "STANDBY", "SWITCH", site)
+        return all(record_of(sentinel).standby != site for sentinel in deployment.sentinels)
+
+    wait_until(has_begun, "the votes have moved")
+
+
 def write_everywhere(deployment, key):
     assert deployment.primary("shop").client().pipeline(False).set(key, 1).wait(len(deployment.servers) - 1, 0).execute()[0]
 
@@ -57,14 +67,13 @@ def test_a_switch_and_back_disturb_no_client(sites):
     wait_until_main_site(deployment, "eu")
     deployment.wait_until_check_passes()
     follow(deployment, "Name the standby")
-    sites.shape(round_trip_ms=80)
+    sites.shape(round_trip_ms=200)
     with Counters(deployment) as counters:
         follow(deployment, "Switch sites")
         assert {deployment.primary_site(group) for group in deployment.groups} == {"us"}
         wait_until_main_site(deployment, "us")
         counters.wait_for_progress()
-        # This is all that an interrupted torc-ctl has done.
-        deployment.sentinel().execute_command("SENTINEL", "STANDBY", "SWITCH", "eu")
+        begin_switch(deployment, "eu")
         assert "already" in deployment.order("switch", "eu")
         wait_until_main_site(deployment, "eu")
         counters.wait_for_progress()
@@ -133,8 +142,7 @@ def test_a_takeover_ends_a_switch_whose_old_site_is_lost(sites):
     deployment.wait_until_healthy()
     old = deployment.primary("shop")
     with old.paused():
-        wait_until(lambda: succeeds(deployment.sentinels[0].run, "SENTINEL", "STANDBY", "SWITCH", "us"), "the switch begins")
-        wait_until(lambda: record_of(deployment.sentinels[1]).standby == "eu", "the votes have moved")
+        begin_switch(deployment, "us")
         sites.cut("eu")
     deployment.order("takeover", "us")
     wait_for_key(deployment, "us", "key")
@@ -156,6 +164,13 @@ def test_an_empty_main_site_does_not_erase_the_standby(sites):
 
 
 def test_a_new_shard_and_an_upgrade_include_the_standby(sites, sandbox):
+    def install(version):
+        for name in ("torc-server", "torc-sentinel", "torc-proxy", "torc-ctl"):
+            write_as_release(build / name, sandbox.build / name, version)
+
+    build, sandbox.build = sandbox.build, sandbox.folder / "bin"
+    sandbox.build.mkdir()
+    install("0.2.9")
     deployment = start(sites, {"shop": "eu eu us"}, "eu eu eu us", acks=1, server_options=["--appendonly", "yes"])
     new = [sandbox.server(*deployment.servers[0].options, "--site", site, machine=sites[site]) for site in ("us", "eu", "eu")]
     deployment.proxy.client().set("key", 1)
@@ -163,9 +178,9 @@ def test_a_new_shard_and_an_upgrade_include_the_standby(sites, sandbox):
     deployment.groups["cart"] = new
     wait_until_main_site(deployment, "eu")
     assert deployment.record().groups["cart"].acks == 1
-    before = {node: node.info("server")["run_id"] for node in deployment.servers}
-    assert deployment.sentinels[-1].address in deployment.order("upgrade", "--force")
-    assert all(node.info("server")["run_id"] != run for node, run in before.items())
+    install(VERSION)
+    deployment.order("upgrade", "--force")
+    assert {node.info("server")["torc_version"] for node in deployment.servers + deployment.sentinels} == {VERSION}
     wait_until_main_site(deployment, "eu")
     wait_for_key(deployment, "us", "key")
 

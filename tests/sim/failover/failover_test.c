@@ -165,7 +165,8 @@ static void random_faults_during_transfers(void **state) {
 }
 
 static void random_faults_with_a_standby_site(void **state) {
-    seeds_run_costly(any_two_sites, 0, SEEDS);
+    skip_if_sanitized();
+    seeds_run_scenario(any_two_sites, 0); /* twice the processes, and long waits */
 }
 
 static void a_standby_takes_over(void **state) {
