@@ -1,0 +1,60 @@
+"""`torc-ctl standby` and `switch`, as docs/operations/standby.md prints them."""
+from lib import Counters, wait_until
+from lib.two_sites import begin_switch, follow, start, wait_for_key, wait_until_main_site, write_everywhere
+
+
+def test_a_switch_and_back_disturb_no_client(sites):
+    deployment = start(sites, {"shop": "eu eu us us", "cart": "us us eu eu"}, acks=1)
+    wait_until_main_site(deployment, "eu")
+    deployment.wait_until_check_passes()
+    follow(deployment, "Name the standby")
+    sites.shape(round_trip_ms=200)
+    with Counters(deployment) as counters:
+        follow(deployment, "Switch sites")
+        assert {deployment.primary_site(group) for group in deployment.groups} == {"us"}
+        wait_until_main_site(deployment, "us")
+        counters.wait_for_progress()
+        begin_switch(deployment, "eu")
+        assert "already" in deployment.order("switch", "eu")
+        wait_until_main_site(deployment, "eu")
+        counters.wait_for_progress()
+    counters.assert_undisturbed()
+    sites.shape(round_trip_ms=0)
+    deployment.order("standby", "--none")
+    wait_until(lambda: len(deployment.record().sentinels) == 6, "all sentinels vote")
+    assert not deployment.record().standby_members
+
+
+def test_a_takeover_ends_a_switch_whose_old_site_is_lost(sites):
+    deployment = start(sites, {"shop": "eu us"}, "eu us")
+    write_everywhere(deployment, "key")
+    deployment.wait_until_healthy()
+    old = deployment.primary("shop")
+    with old.paused():
+        begin_switch(deployment, "us")
+        sites.cut("eu")
+    deployment.order("takeover", "us")
+    wait_for_key(deployment, "us", "key")
+    sites.heal()
+    wait_until_main_site(deployment, "us")
+
+
+def test_refusals(sites):
+    def refusal(*words):
+        status, output = deployment.ctl("--yes", *words)
+        assert status == 1, output
+        return output
+
+    deployment = sites.deployment({"shop": "eu eu us"}, "eu us", tolerant=True).start()
+    deployment.set_acks(1, "shop")
+    assert "no standby site" in refusal("switch", "us")
+    assert "not at a standby site" in refusal("takeover", "us")
+    assert "exactly two sites" in refusal("standby", "asia")
+    assert "too few replicas at us" in refusal("standby", "eu")
+    deployment.order("standby", "us")
+    assert "torc-ctl switch us" in refusal("standby", "eu")
+    assert "no such site" in refusal("switch", "asia")
+    assert "needs 2 of its servers at us" in refusal("switch", "us")
+    assert "at the main site" in refusal("-s", deployment.sentinels[1].address, "acks", "shop", 2)
+    assert "is alive" in refusal("takeover", "us")
+    assert deployment.record().generation == 0
