@@ -5,6 +5,7 @@ import time
 import pytest
 
 from lib import Counters, Deployment, wait_until
+from lib.certificates import Certificates
 from lib.datasets import large_commands, run_all, small_commands
 from lib.repair import fill, verify, wait_until_caught_up, writing
 from lib.site_links import raw_and_sent, session_writes, site_links
@@ -79,8 +80,9 @@ def test_all_types_cross_under_writes_and_after_a_reconnect(sandbox):
     assert syncs(primary) == (1, 0)
 
 
-def test_input_that_expands_a_thousandfold(sandbox):
-    primary, replica = far_pair(sandbox)
+@pytest.mark.parametrize("encrypted", [False, True])
+def test_input_that_expands_a_thousandfold(sandbox, encrypted):
+    primary, replica = far_pair(sandbox, tls=Certificates(sandbox.folder / "tls", "ec") if encrypted else None)
     primary.client().set("in the snapshot", bytes(30 * MB))
     replica.follow(primary)
     primary.client().set("in the stream", bytes(30 * MB))
