@@ -20,11 +20,13 @@ static bool is_bucket(enum settle_kind kind) {
     return kind >= SETTLE_LIMIT && rate_is_bucket(settle_algorithm(kind));
 }
 
-void settle_append_head(struct buf *out, struct slice sender, int64_t number, unsigned count) {
+void settle_append_head(struct buf *out, struct slice sender, int64_t number, int64_t origin,
+                        unsigned count) {
     buf_printf(out, "*%u\r\n", SETTLE_HEAD_WORDS + count * SETTLE_ITEM_WORDS);
     append_word(out, SLICE("SETTLE"));
     append_word(out, sender);
     append_number(out, number);
+    append_number(out, origin);
     append_number(out, count);
 }
 

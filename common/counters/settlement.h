@@ -1,11 +1,14 @@
 /* The format of SETTLE (docs/internals/regional-counters.md).
  *
- *      SETTLE sender number count  { key kind field amount deadline rule limit pace } ...
+ *      SETTLE sender number origin count  { key kind field amount deadline rule limit pace } ...
  *
- *      reply:  applied  rejected  now-ms  is-full  { error value deadline } ...
+ *      reply:  applied  rejected  now-ms  is-full  origin  { error value deadline } ...
  *
  * A sender has one batch under way, and its numbers grow. A batch that changes nothing has the number 0. One
  * without items withdraws its number, unless that was applied.
+ *
+ * The origin names a shard's collection of numbers, and is never 0. A batch with another origin is not
+ * applied.
  *
  * `rejected` counts the changes that the keys' values did not allow, and `error` is the reason or null.
  * `value` is null if there is none, and 0 if it is too long or of another type. `deadline` is as PEXPIRETIME
@@ -16,9 +19,9 @@
 #include "common/base/buf.h"
 #include "common/counters/rate_limits.h"
 
-#define SETTLE_HEAD_WORDS  4
+#define SETTLE_HEAD_WORDS  5
 #define SETTLE_ITEM_WORDS  8
-#define SETTLE_REPLY_HEAD  4
+#define SETTLE_REPLY_HEAD  5
 #define SETTLE_REPLY_ITEM  3
 #define SETTLE_ITEMS_MAX   1024
 #define SETTLE_SENDER_MAX  64
@@ -55,7 +58,7 @@ static inline enum rate_algorithm settle_algorithm(enum settle_kind kind) {
 }
 
 /* These append to a request in RESP. */
-void settle_append_head(struct buf *out, struct slice sender, int64_t number, unsigned count);
+void settle_append_head(struct buf *out, struct slice sender, int64_t number, int64_t origin, unsigned count);
 void settle_append_item(struct buf *out, const struct settle_item *item);
 /* The item borrows the words. */
 bool settle_parse_item(struct settle_item *item, const struct slice words[SETTLE_ITEM_WORDS]);

@@ -24,7 +24,7 @@
 struct sender {
     struct channel *channel;
     struct regional_batch batch;
-    int64_t number, begun_us;
+    int64_t number, origin, begun_us;
     bool awaits_reply, may_have_run, withdraws;
 };
 
@@ -37,6 +37,7 @@ struct channel {
     int db;
     unsigned id;
     struct backend *conn; /* may be NULL */
+    int64_t origin;       /* of the latest reply; 0: there was none, so no batch can run */
     int64_t mapped_us, next_send_us, silent_since_us;
     struct sender senders[SENDERS_MAX];
 };
@@ -143,7 +144,7 @@ static void publish_silence(struct settler *s, int64_t now_us) {
 /* --- replies --- */
 
 struct reply_head {
-    int64_t applied, rejected, now_ms, is_full;
+    int64_t applied, rejected, now_ms, is_full, origin;
 };
 
 /* Leaves the items in `reply`. */
@@ -156,7 +157,7 @@ static bool read_head(struct slice *reply, struct reply_head *head) {
         if (!resp_token_next(&at, end, &token) || token.type != ':' || token.count < 0) return false;
         numbers[i] = token.count;
     }
-    *head = (struct reply_head){numbers[0], numbers[1], numbers[2], numbers[3]};
+    *head = (struct reply_head){numbers[0], numbers[1], numbers[2], numbers[3], numbers[4]};
     *reply = (struct slice){at, (size_t)(end - at)};
     return true;
 }
@@ -168,6 +169,15 @@ static void end_batch(struct sender *sender, enum regional_outcome outcome) {
     regional_batch_end(&sender->batch, outcome);
     table->hurries_all = true;
     io_lock_release(&table->lock);
+}
+
+/* A batch whose outcome no server can tell any more is not repeated, so that it cannot count twice. */
+static void give_up(struct sender *sender) {
+    struct thread *t = sender->batch.thread;
+    log_warning(t->log, "Shard '%s' has never confirmed %u changes of regional keys, which may be lost",
+                sender->channel->shard, sender->batch.count);
+    t->stats.regional_lost += sender->batch.count;
+    end_batch(sender, REGIONAL_APPLIED);
 }
 
 static void note_refusal(const struct channel *ch) {
@@ -184,7 +194,10 @@ static void take_answer(struct sender *sender, const struct reply_head *head, st
     struct regional_batch *b = &sender->batch;
     ch->silent_since_us = 0;
     if (head->is_full) note_refusal(ch);
-    if (sender->withdraws || (b->has_changes && !head->applied)) {
+    ch->origin = head->origin;
+    if (sender->may_have_run && sender->origin != head->origin) {
+        give_up(sender);
+    } else if (sender->withdraws || (b->has_changes && !head->applied)) {
         end_batch(sender, head->applied ? REGIONAL_APPLIED : REGIONAL_POSTPONED);
     } else {
         io_lock_acquire(&s->table->lock);
@@ -221,7 +234,7 @@ static void take_error(struct sender *sender, struct slice error) {
     for (unsigned i = 0; has_moved && i < b->count; i++)
         redirect_find_key_owner(s->clients, ch->db, regional_name(regional_batch_key(b, i)));
 
-    sender->may_have_run |= b->has_changes && !has_moved && !is_down && !refuses;
+    sender->may_have_run |= b->has_changes && sender->origin && !has_moved && !is_down && !refuses;
     if (sender->may_have_run)
         sender->withdraws |= has_moved || refuses;
     else
@@ -270,7 +283,7 @@ static void send_batch(struct sender *sender) {
     struct buf text = {0};
     (void)snprintf(name, sizeof(name), "%s-%u-%d", t->crew->run_id, ch->id, (int)(sender - ch->senders));
     sender->withdraws |= ch->shard_number == TOPOLOGY_NONE;
-    settle_append_head(&text, slice_of(name), b->has_changes ? sender->number : 0,
+    settle_append_head(&text, slice_of(name), b->has_changes ? sender->number : 0, sender->origin,
                        sender->withdraws ? 0 : b->count);
     if (!sender->withdraws) buf_append_slice(&text, buf_slice(&b->text));
 
@@ -292,25 +305,21 @@ static void prepare_batch(struct sender *sender) {
         while (!list_empty(queue) && b->count < REGIONAL_BATCH_FULL)
             regional_batch_add(b, LIST_OWNER(queue->next, struct regional_key, queue));
         sender->number += b->has_changes;
+        sender->origin = sender->channel->origin;
         sender->begun_us = io_elapsed_us(b->thread->io);
         sender->may_have_run = sender->withdraws = false;
     }
     io_lock_release(&b->table->lock);
 }
 
-/* A batch whose outcome no server can tell any more is not repeated, so that it cannot count twice. */
 static void give_up_old_batches(struct channel *ch, int64_t now_us) {
     struct thread *t = ch->settler->thread;
     if (ch->shard_number != TOPOLOGY_NONE) ch->mapped_us = now_us;
     for (struct sender *sender = ch->senders; sender < ch->senders + SENDERS_MAX; sender++) {
         if (sender->batch.count == 0 || sender->awaits_reply) continue;
-        if (now_us - ch->mapped_us < REMOVED_US &&
-            io_elapsed_us(t->io) - sender->begun_us < SETTLE_RETRY_MS * 1000)
-            continue;
-        log_warning(t->log, "Shard '%s' has never confirmed %u changes of regional keys, which may be lost",
-                    ch->shard, sender->batch.count);
-        t->stats.regional_lost += sender->batch.count;
-        end_batch(sender, REGIONAL_APPLIED);
+        if (now_us - ch->mapped_us >= REMOVED_US ||
+            io_elapsed_us(t->io) - sender->begun_us >= SETTLE_RETRY_MS * 1000)
+            give_up(sender);
     }
 }
 

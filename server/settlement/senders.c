@@ -1,5 +1,5 @@
-/* An item is `<number> <time> <applied> <rejected> <sender>`. Each new item drops a few that are too much
- * older, so replicas and files forget the same senders without a clock or a message. */
+/* An item is `<origin>` or `<number> <time> <applied> <rejected> <sender>`. Each new item drops a few that
+ * are too much older, so replicas and files forget the same senders without a clock or a message. */
 #include "server/settlement/senders.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
@@ -40,6 +40,8 @@ static bool take_number(struct slice *text, int64_t *out) {
 static void load(void *owner, struct slice text) {
     struct senders *all = owner;
     struct sender_mark mark;
+    int64_t origin;
+    if (num_parse_int64(text.ptr, text.len, &origin) && origin > 0) all->origin = origin;
     if (!take_number(&text, &mark.number) || !take_number(&text, &mark.at_ms) ||
         !take_number(&text, &mark.applied) || !take_number(&text, &mark.rejected) ||
         text.len > SETTLE_SENDER_MAX)
@@ -75,6 +77,8 @@ static void replay(void *owner, struct slice text, bool from_primary) {
 static void each(void *owner, state_visitor *visit, void *arg) {
     struct senders *all = owner;
     struct buf text = {0};
+    buf_printf(&text, "%" PRId64, all->origin);
+    if (all->origin) visit(arg, &senders_state, buf_slice(&text));
     LIST_FOR(at, next, &all->by_age) {
         const struct sender *s = LIST_OWNER(at, struct sender, by_age);
         visit(arg, &senders_state, print(&text, (struct slice){s->name, s->len}, &s->mark));
@@ -83,6 +87,7 @@ static void each(void *owner, state_visitor *visit, void *arg) {
 }
 
 static void clear(void *owner) {
+    ((struct senders *)owner)->origin = 0;
     while (oldest_of(owner))
         drop(owner, oldest_of(owner));
 }
@@ -94,6 +99,11 @@ bool senders_find(const struct senders *all, struct slice name, struct sender_ma
     const struct sender *s = map_get(&all->by_name, name);
     *mark = s ? s->mark : (struct sender_mark){0};
     return s || all->by_name.count < SENDERS_MAX || has_outdated(all, all->keyspace->now_ms);
+}
+
+void senders_ensure_origin(struct senders *all, int64_t now_ms) {
+    char digits[NUM_INT64_CHARS_MAX];
+    if (all->origin == 0) replay(all, (struct slice){digits, num_format_int64(digits, now_ms)}, false);
 }
 
 void senders_write(struct senders *all, struct slice name, const struct sender_mark *mark) {

@@ -13,6 +13,7 @@ struct sender_mark {
 
 struct senders {
     struct keyspace *keyspace;
+    int64_t origin; /* the time of the first SETTLE on this data; 0: there was none */
     struct map by_name;
     struct link by_age;
 };
@@ -24,6 +25,8 @@ void senders_init(struct senders *all, struct keyspace *ks);
 void senders_deinit(struct senders *all);
 /* An unknown sender's mark is all zero. False: it is unknown, and there is no room for it. */
 bool senders_find(const struct senders *all, struct slice name, struct sender_mark *mark);
+/* Stores and journals an origin, unless there is one. The caller ends the unit. */
+void senders_ensure_origin(struct senders *all, int64_t now_ms);
 /* Stores and journals the mark. The caller ends the unit. */
 void senders_write(struct senders *all, struct slice name, const struct sender_mark *mark);
 

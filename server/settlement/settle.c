@@ -155,6 +155,7 @@ static void run_batch(struct call *call, struct sender_mark *mark, bool applies,
         settle_parse_item(&item, call->argv + at);
         mark->rejected += run_item(&run, &item, applies);
     }
+    senders_ensure_origin(&s->senders, call->now_ms);
     if (mark->number) senders_write(&s->senders, call->argv[1], mark);
     exec_inner_end(&run.inner);
 
@@ -163,6 +164,7 @@ static void run_batch(struct call *call, struct sender_mark *mark, bool applies,
     resp_int(call->reply, mark->rejected);
     resp_int(call->reply, call->now_ms);
     resp_int(call->reply, is_full);
+    resp_int(call->reply, s->senders.origin);
     resp_writer_splice(call->reply, &run.results);
     resp_writer_deinit(&run.results);
     session_deinit(&run.session);
@@ -172,9 +174,10 @@ static void run_batch(struct call *call, struct sender_mark *mark, bool applies,
 static void cmd_settle(struct call *call) {
     const struct settlement *s = call->module;
     struct sender_mark mark = {0};
-    int64_t number, count;
+    int64_t number, origin, count;
     if (!call_int64_range(call, 2, 0, INT64_MAX, &number, ERR_NOT_INT) ||
-        !call_int64_range(call, 3, 0, SETTLE_ITEMS_MAX, &count,
+        !call_int64_range(call, 3, 0, INT64_MAX, &origin, ERR_NOT_INT) ||
+        !call_int64_range(call, 4, 0, SETTLE_ITEMS_MAX, &count,
                           "ERR numkeys must be an integer from 0 to 1024"))
         return;
     if (!is_valid(call, count)) {
@@ -185,9 +188,10 @@ static void cmd_settle(struct call *call) {
         resp_error(call->reply, "ERR the sender has sent a later batch");
     } else {
         bool is_new = number > mark.number;
-        if (is_new) mark = (struct sender_mark){.number = number, .applied = count > 0};
+        bool applies = is_new && count > 0 && origin != 0 && origin == s->senders.origin;
+        if (is_new) mark = (struct sender_mark){.number = number, .applied = applies};
         mark.at_ms = call->now_ms;
-        run_batch(call, &mark, is_new, (size_t)count);
+        run_batch(call, &mark, applies, (size_t)count);
     }
 }
 

@@ -1,6 +1,8 @@
 """Regional counters with one server on this machine. tests/sites/test_counters.py has distance and failures."""
 import concurrent.futures
+import os
 import random
+import signal
 import struct
 import time
 
@@ -80,15 +82,17 @@ def test_limits_are_local_and_reach_the_owner(sandbox):
 @pytest.mark.quick
 def test_a_batch_runs_once_and_not_after_its_withdrawal(sandbox):
     server = sandbox.server()
+    origin = server.run("SETTLE", "sender", 0, 0, 0)[4]
     item = (1, "n:a", 1, "", 5, 0, 0, 0, 0)
-    assert [server.run("SETTLE", "sender", 1, *item)[5] for _ in range(2)] == ["5", "5"]
-    assert [server.run("SETTLE", "sender", number, 0)[0] for number in (1, 2)] == [1, 0]
+    assert [server.run("SETTLE", other, 1, other, *item)[0] for other in (0, origin + 1)] == [0, 0]
+    assert [server.run("SETTLE", "sender", 1, origin, *item)[6] for _ in range(2)] == ["5", "5"]
+    assert [server.run("SETTLE", "sender", number, origin, 0)[0] for number in (1, 2)] == [1, 0]
     server.run("SAVE")
     server.restart()
-    assert server.run("SETTLE", "sender", 2, *item)[0] == 0
-    for words in [(1, *item), (3, *item[:-1]), (3, 2, *item[1:]), (3, 1, "n:a", 9, *item[3:]), (3, 1, "n:a", 5, *item[3:]), (-1, 0)]:
+    assert server.run("SETTLE", "sender", 2, origin, *item)[0:5:4] == [0, origin]
+    for number, *words in [(1, *item), (3, *item[:-1]), (3, 2, *item[1:]), (3, 1, "n:a", 9, *item[3:]), (3, 1, "n:a", 5, *item[3:]), (-1, 0)]:
         with pytest.raises(ReplyError, match="^ERR"):
-            server.connect().run("SETTLE", "sender", *words)
+            server.connect().run("SETTLE", "sender", number, origin, *words)
     assert server.run("GET", "n:a") == "5"
 
 
@@ -165,7 +169,7 @@ def test_rights_hold(sandbox):
     proxy.run("ACL", "SETUSER", "app", "on", ">secret", "~n:a", "+@write", "+@transaction")
     client, direct = text_connection(proxy), text_connection(server)
     assert (client.run("AUTH", "app", "secret"), direct.run("AUTH", "app", "secret"), client.run("INCR", "n:a")) == ("OK", "OK", 1)
-    assert all("NOPERM" in reply for reply in (client.run("GET", "n:a"), client.run("INCR", "n:b"), direct.run("SETTLE", "s", 1, 0)))
+    assert all("NOPERM" in reply for reply in (client.run("GET", "n:a"), client.run("INCR", "n:b"), direct.run("SETTLE", "s", 1, 0, 0)))
     replies(client, [("MULTI",), ("INCR", "n:a")])
     proxy.run("ACL", "SETUSER", "app", "-incr")
     assert "NOPERM" in str(client.run("EXEC"))
@@ -222,6 +226,27 @@ def test_a_stop_settles_or_names_the_loss(sandbox):
     with server.paused():
         assert proxy.stop() == 0
     assert 'Lost +0, and perhaps +4, in database 0 for "n:a"' in proxy.log()
+
+
+def test_a_hot_restart_loses_nothing(sandbox):
+    server, proxy = start(sandbox, *ON_DEMAND)
+    old = proxy.connect()
+    assert replies(old, [("INCR", "n:a"), ("EXISTS", "n:a")]) == [1, 1]
+    proxy.signal(signal.SIGUSR2)
+
+    def successor():
+        with proxy.client() as client:
+            return {client.info("server")["process_id"]} - {proxy.pid}
+
+    (pid,) = wait_until(successor, "the new process serves")
+    try:
+        assert old.run("INCRBY", "n:a", 10) == 11
+        replies(old, [("CLIENT", "KILL", "TYPE", "normal"), ("QUIT",)])
+        assert proxy.wait() == 0
+        assert proxy.connect().run("INCRBY", "n:a", 100) == 111
+    finally:
+        os.kill(pid, signal.SIGTERM)
+    wait_until(lambda: server.run("GET", "n:a") == "111", "the new process settles")
 
 
 def test_the_last_release_gets_ordinary_commands(sandbox, released):

@@ -145,6 +145,37 @@ def test_a_batch_whose_reply_was_lost_counts_once(sites, event):
     assert (deployment.proxy.run("MGET", key), figure(proxy, "lost")) == (["111"], 0)
 
 
+def test_a_batch_is_not_repeated_at_a_server_with_restored_keys(sites, far):
+    server, proxy, _ = far
+    proxy.run("CONFIG", "SET", "request-timeout", 1500, "regional-max-age", 3600000)
+    sites.link("eu", "us").is_cut = 1
+    proxy.run("INCRBY", "n:a", 10)
+    wait_until(lambda: server.run("GET", "n:a") == "10" and figure(proxy, "retries"), "the batch has run, and its reply is lost")
+    proxy.run("INCRBY", "n:a", 100)
+    server.options += ["--appendonly", "no"]
+    server.restart()
+    assert server.run("INCRBY", "n:a", 10) == 10
+    sites.heal()
+    wait_until_settled(proxy)
+    assert (server.run("GET", "n:a"), figure(proxy, "lost")) == ("110", 1)
+
+
+def test_sums_are_exact_after_a_switch_and_a_takeover(sites):
+    deployment = sites.deployment({"one": "eu us"}, "eu us", proxies="eu us", tolerant=True, proxy_options=REGIONAL).start()
+    deployment.order("standby", "us")
+    proxies = deployment.proxies.values()
+    with counting(*proxies) as before:
+        deployment.order("switch", "us")
+        wait_for_rounds(before)
+    wait_until_settled(*proxies)
+    assert deployment.proxy.run("WAIT", 1, 0) == 1
+    sites.cut("us")
+    with counting(deployment.proxy) as after:
+        deployment.order("takeover", "eu")
+    wait_until_settled(deployment.proxy)
+    assert deployment.proxy.client().mget(KEYS) == [b"%d" % len(before + after)] * len(KEYS)
+
+
 def test_sums_are_exact_after_loss_a_cut_a_handover_and_a_move(sites):
     deployment = sites.deployment({"one": "eu eu", "two": "eu"}, "eu", proxies="eu us asia", tolerant=True, proxy_options=REGIONAL).start()
     proxies = deployment.proxies.values()

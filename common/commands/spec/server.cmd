@@ -932,7 +932,7 @@ TIME 1
   route       local
   reply       [bulk, bulk]
 
-SETTLE -4
+SETTLE -5
   status      built
   summary     Apply a batch of a proxy's regional counters once, and return their values
   since       8.6.0
@@ -940,7 +940,7 @@ SETTLE -4
   tips        nondeterministic_output
   complexity  O(N) where N is the number of items, at most 1024.
   syscmd
-  key         RW access update at 3 count 0 first 1 step 8
+  key         RW access update at 4 count 0 first 1 step 8
   route       refused
   copies      refused
   effect      rewritten
@@ -948,6 +948,7 @@ SETTLE -4
   args
     sender string
     number integer
+    origin integer
     numkeys integer
     items* block
       key key @0
