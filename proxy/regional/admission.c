@@ -167,7 +167,7 @@ static bool may_be_local(const struct admission *a, struct operation *op) {
 static enum readiness readiness_of(struct admission *a, const struct operation_target *target) {
     struct client *c = a->client;
     uint16_t shard = shard_of(c, target->name);
-    if (shard == TOPOLOGY_NONE ||
+    if (shard == TOPOLOGY_NONE || a->regional->table->shards[shard].lacks_settle ||
         a->regional->table->shards[shard].refuses_until_us > io_now_us(c->thread->io))
         return NOT_LOCAL;
     if (a->writes) c->wrote |= UINT64_C(1) << shard % 64;
@@ -232,7 +232,9 @@ static bool awaits_changes(struct admission *a) {
     for (size_t i = 0; i < a->name_count; i++) {
         struct regional_key *key = regional_find(table, c->db, a->names[i]);
         if (key == NULL || regional_oldest_change(table, key).tick > tick) continue;
-        await_key(a, key, shard_of(c, a->names[i]));
+        uint16_t shard = shard_of(c, a->names[i]);
+        if (shard != TOPOLOGY_NONE && table->shards[shard].lacks_settle) continue;
+        await_key(a, key, shard);
         waits = true;
     }
     return waits;

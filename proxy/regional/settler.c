@@ -16,7 +16,7 @@
 
 #define SENDERS_MAX     32 /* of a channel */
 #define RETRY_US        50000
-#define REFUSAL_US      2000000  /* how long a shard's refusal sends commands on their usual route */
+#define REFUSAL_US      2000000  /* how long full memory sends commands on their usual route */
 #define REMOVED_US      60000000 /* how long a shard that has left the map is asked for outcomes */
 #define WARN_AGAIN_US   10000000
 #define LOGGED_LOST_MAX 100
@@ -36,6 +36,7 @@ struct channel {
     uint16_t shard_number;                                        /* TOPOLOGY_NONE: it has left the map */
     int db;
     unsigned id;
+    bool lacks_settle;    /* by the latest reply of its shard, for any database */
     struct backend *conn; /* may be NULL */
     int64_t origin;       /* of the latest reply; 0: there was none, so no batch can run */
     int64_t mapped_us, next_send_us, silent_since_us;
@@ -113,6 +114,8 @@ static void follow_map(struct settler *s) {
     LIST_FOR(at, next, &s->channels) {
         struct channel *ch = CHANNEL_AT(at);
         ch->shard_number = topology_shard_named(servers->map, slice_of(ch->shard));
+        if (ch->lacks_settle && ch->shard_number != TOPOLOGY_NONE)
+            s->table->shards[ch->shard_number].lacks_settle = true;
         LIST_FOR(queued, next_queued, &ch->queue) {
             list_remove(queued);
             list_append(&s->table->urgent, queued);
@@ -180,11 +183,25 @@ static void give_up(struct sender *sender) {
     end_batch(sender, REGIONAL_APPLIED);
 }
 
-static void note_refusal(const struct channel *ch) {
+static void note_full_memory(const struct channel *ch) {
     const struct settler *s = ch->settler;
     if (ch->shard_number == TOPOLOGY_NONE) return;
     io_lock_acquire(&s->table->lock);
     s->table->shards[ch->shard_number].refuses_until_us = io_now_us(s->thread->io) + REFUSAL_US;
+    io_lock_release(&s->table->lock);
+}
+
+/* Unlike full memory, this outlasts an outage. Only this thread writes it, so it may read without the lock.
+ */
+static void note_support(const struct channel *ch, bool lacks_settle) {
+    const struct settler *s = ch->settler;
+    if (ch->shard_number == TOPOLOGY_NONE || s->table->shards[ch->shard_number].lacks_settle == lacks_settle)
+        return;
+    LIST_FOR(at, next, &s->channels) {
+        if (CHANNEL_AT(at)->shard_number == ch->shard_number) CHANNEL_AT(at)->lacks_settle = lacks_settle;
+    }
+    io_lock_acquire(&s->table->lock);
+    s->table->shards[ch->shard_number].lacks_settle = lacks_settle;
     io_lock_release(&s->table->lock);
 }
 
@@ -193,7 +210,8 @@ static void take_answer(struct sender *sender, const struct reply_head *head, st
     struct settler *s = ch->settler;
     struct regional_batch *b = &sender->batch;
     ch->silent_since_us = 0;
-    if (head->is_full) note_refusal(ch);
+    if (head->is_full) note_full_memory(ch);
+    note_support(ch, false);
     ch->origin = head->origin;
     if (sender->may_have_run && sender->origin != head->origin) {
         give_up(sender);
@@ -225,7 +243,7 @@ static void take_error(struct sender *sender, struct slice error) {
                    resp_is_error(error, "OOM ");
     ch->next_send_us = io_now_us(s->thread->io) + RETRY_US;
     s->thread->stats.regional_retries++;
-    if (refuses) note_refusal(ch);
+    if (refuses) note_support(ch, true);
     if (!has_moved && may_warn(s)) {
         struct slice text = resp_first_token(error).text;
         log_warning(s->thread->log, "Shard '%s' does not settle regional keys now: %.*s", ch->shard,

@@ -79,7 +79,8 @@ struct regional_key {
 
 struct regional_shard {
     int64_t silent_since_us;  /* it has owed a settlement since then; 0: it owes none */
-    int64_t refuses_until_us; /* it lacks SETTLE or memory, so commands take their usual route */
+    int64_t refuses_until_us; /* it lacks memory, so commands take their usual route */
+    bool lacks_settle;        /* the same, and they do not wait for changes, which may never be taken */
 };
 
 struct regional_table {

@@ -249,6 +249,17 @@ def test_a_hot_restart_loses_nothing(sandbox):
     wait_until(lambda: server.run("GET", "n:a") == "111", "the new process settles")
 
 
+def test_an_outage_of_redis_blocks_no_key(sandbox, redis8):
+    server, proxy = start(sandbox, "--regional-offline-after", 100, "--request-timeout", 2500, server=sandbox.server(program=redis8.server))
+    client = text_connection(proxy)
+    with server.paused():
+        assert client.run("INCR", "n:a") == 1
+    wait_until(lambda: "unknown command" in proxy.log(), "the proxy learns that the server cannot settle")
+    assert replies(client, [("SET", "n:a", 5), ("INCR", "n:a")]) == ["OK", 6]
+    with server.paused():
+        assert not any(isinstance(client.run("INCR", "n:b"), int) for _ in range(2))
+
+
 def test_the_last_release_gets_ordinary_commands(sandbox, released):
     server, proxy = start(sandbox, server=sandbox.server(program=released / "torc-server"))
     assert (proxy.run("INCRBY", "n:a", 3), server.run("GET", "n:a")) == (3, "3")
