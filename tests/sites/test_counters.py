@@ -148,6 +148,8 @@ def test_a_batch_whose_reply_was_lost_counts_once(sites, event):
 def test_a_batch_is_not_repeated_at_a_server_with_restored_keys(sites, far):
     server, proxy, _ = far
     proxy.run("CONFIG", "SET", "request-timeout", 1500, "regional-max-age", 3600000)
+    proxy.run("INCRBY", "n:a", 0)
+    wait_until_settled(proxy)  # so that the cut catches no earlier batch
     sites.link("eu", "us").is_cut = 1
     proxy.run("INCRBY", "n:a", 10)
     wait_until(lambda: server.run("GET", "n:a") == "10" and figure(proxy, "retries"), "the batch has run, and its reply is lost")
