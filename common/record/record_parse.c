@@ -244,10 +244,11 @@ static bool take_sentinel_location(struct reader *r, struct slice rest, bool is_
 
 /* standby-member <group> <member-id> [coming] */
 static bool take_standby_member(struct reader *r, struct slice rest) {
-    const struct record_group *g = take_group(r, &rest);
-    if (g == NULL) return false;
-    struct record_member *m = record_member(g, next_word(&rest));
-    if (m == NULL || strcmp(m->id, g->primary) == 0) return fail(r, "a standby member must be a replica");
+    uintptr_t index = (uintptr_t)map_get(&r->names, next_word(&rest));
+    const struct record_group *g = index ? &r->record->groups[index - 1] : NULL;
+    struct record_member *m = g ? record_member(g, next_word(&rest)) : NULL;
+    /* A sentinel of an older release keeps the line when it removes or promotes the member. */
+    if (m == NULL || strcmp(m->id, g->primary) == 0) return true;
     m->standby_coming = slice_eq(rest, SLICE("coming"));
     m->standby = !m->standby_coming;
     return m->standby_coming || at_end(r, rest);
