@@ -139,7 +139,7 @@ void backends_end_all(struct upstream *u, const char *why); /* of this server al
 void backends_end_private(struct upstream *u, const char *why);
 /* The server has become a replica. Shared connections send READONLY, which it requires for reads. Private
  * ones are retired: the server's own replies tell whether their requests have run. */
-void backends_demote(struct upstream *u);
+void backends_demote(struct upstream *u, bool has_stepped_down);
 /* The server has become a primary. Sends READWRITE, so that it refuses reads if it is
  * replaced in turn. */
 void backends_promote(struct upstream *u);

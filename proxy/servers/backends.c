@@ -190,14 +190,14 @@ static void ask_identity(struct upstream *u) {
     create(u, 0, 2, NULL, NULL, ignore_close)->retired = true;
 }
 
-void backends_demote(struct upstream *u) {
+void backends_demote(struct upstream *u, bool has_stepped_down) {
     LIST_FOR(at, next, &u->backends) {
         struct backend *b = LIST_OWNER(at, struct backend, all);
         b->retired = b->is_private && b->first && (b->holder || b->coordinates) && b->state == BACKEND_UP &&
                      b->greetings == 0;
         if (b->is_private && !b->retired) backend_close(b, "it is a replica now");
     }
-    u->identity.stepped_down = false;
+    u->identity.stepped_down = has_stepped_down;
     if (u->outstanding && u->identity.has_guard) ask_identity(u);
     send_to_shared(u, SLICE("READONLY"));
 }

@@ -169,6 +169,16 @@ static struct upstream *reuse_or_create(struct servers *s, struct spares *spares
     return u;
 }
 
+/* With a standby, no automatic failover leaves a site, and a takeover skips epochs. So the maps show that the
+ * former primary has handed over, however long it takes to say so itself. */
+static bool has_switched_sites(const struct topology *old, const struct topology *now, const char *shard) {
+    uint16_t was = topology_shard_named(old, slice_of(shard)),
+             is = topology_shard_named(now, slice_of(shard));
+    return now->has_standby && was != TOPOLOGY_NONE && is != TOPOLOGY_NONE &&
+           now->shards[is].epoch == old->shards[was].epoch + 1 &&
+           strcmp(now->shards[is].primary.site, old->shards[was].primary.site) != 0;
+}
+
 /* Builds the upstreams of a shard whose servers or roles have changed. Adds former primaries to `demoted`. */
 static struct upstream *assemble_shard(struct servers *s, struct spares *spares, uint16_t shard,
                                        struct spares *demoted) {
@@ -267,7 +277,7 @@ static void sort_upstreams(struct servers *s, const struct topology *old) {
     for (unsigned i = 0; i < spares.count; i++)
         if (spares.of[i]) unmap(s, spares.of[i]);
     for (unsigned i = 0; i < demoted.count; i++)
-        backends_demote(demoted.of[i]);
+        backends_demote(demoted.of[i], has_switched_sites(old, now, demoted.of[i]->shard));
     for (unsigned i = 0; i < old->shard_count && i < now->shard_count; i++)
         if (fresh[i] && old->shards[i].epoch != now->shards[i].epoch)
             reconnect_if_restarted(fresh[i], &now->shards[i]);

@@ -57,6 +57,7 @@ struct topology {
     struct slot_set redirected;    /* the slots whose owner was learned from a MOVED */
     struct colocation colocation;  /* from the record */
     uint8_t set_of[SLOTS_COUNT];   /* 1 + the index of the slot's set in `colocation`; 0: it is in none */
+    bool has_standby;              /* the record names a standby site */
     int64_t round_trip_us;         /* the longest between two sites of the record */
     bool has_acks;                 /* some group of the record has `acks` above 0 */
     bool is_pool;                  /* keys are placed by a hash ring, and no slots are assigned */
