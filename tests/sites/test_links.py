@@ -165,6 +165,22 @@ def test_a_sync_over_a_slow_lossy_link_holds_up_no_write(sandbox, sites):
     assert syncs(primary) == (1, 0)
 
 
+def begin_slow_sync(sandbox, sites, megabytes, *options):
+    primary, replica = (sandbox.server("--site", site, *options, machine=sites[site]) for site in ("eu", "us"))
+    write_noise(primary, megabytes)
+    sites.shape(bytes_per_s=200_000)
+    replica.client().replicaof(primary.host, primary.port)
+    wait_until(lambda: replica.info("replication")["master_sync_in_progress"], "the sync has begun")
+    return primary, replica
+
+
+def test_the_final_save_does_not_wait_for_a_slow_sync(sandbox, sites):
+    primary, _ = begin_slow_sync(sandbox, sites, 28, "--shutdown-timeout", 0)
+    primary.client().config_set("save", "3600 1")
+    primary.stop()
+    assert "DB saved on disk" in primary.log()
+
+
 # --- relays ---
 
 def test_followers_count_and_take_over_from_a_dead_relay(sandbox):

@@ -119,6 +119,10 @@ static void disconnect(struct full_sync *f, struct replica *replica, void *arg) 
     session_close(replica->session, false);
 }
 
+static void disconnect_if_far(struct full_sync *f, struct replica *replica, void *arg) {
+    if (replica->far) disconnect(f, replica, arg);
+}
+
 static void set_online(struct full_sync *f, struct replica *replica) {
     char name[IO_ADDR_TEXT_MAX + 16];
     replica->state = REPLICA_ONLINE;
@@ -336,6 +340,7 @@ void full_sync_turn(struct full_sync *f) {
     if (unlikely(f->spool != NULL)) spool_turn(f->spool);
     if (unlikely(full_sync_active(f))) {
         const char *reason = persist_must_end(f->parts.persist);
+        if (f->parts.persist->wanted == PERSIST_SHUTDOWN) each(f, REPLICA_SYNCING, disconnect_if_far, NULL);
         if (count_in(f, REPLICA_SYNCING) == 0 && !f->aborted) {
             log_notice(f->parts.log, "Full sync: the last replica dropped, aborting the snapshot.");
             abort_sync(f, "no replica waits for it any more");
