@@ -342,7 +342,7 @@ static void drop_silent(struct repl *r, int64_t now_us) {
         char name[IO_ADDR_TEXT_MAX + 16];
         if ((replica->state != REPLICA_ONLINE && !replica_has_relay(replica)) || !replica->used_psync)
             continue;
-        if (now_us - replica->acked_us <= (int64_t)r->conf.timeout_s * SECOND_US) continue;
+        if (now_us - replica_heard_us(replica) <= (int64_t)r->conf.timeout_s * SECOND_US) continue;
         log_warning(r->parts.log, "Disconnecting timedout replica (streaming sync): %s",
                     replica_name(&r->replicas, replica, name));
         session_close(replica->session, false);

@@ -245,12 +245,12 @@ static void cmd_replconf(struct call *call) {
         handle_site_link(call);
         return;
     }
-    bool is_follower = call->argc > 2 && call->session->replica && replica_has_relay(call->session->replica);
-    if (is_follower && slice_is(call->argv[1], "syncing")) {
+    bool is_far = call->argc > 2 && call->session->replica && call->session->replica->far;
+    if (is_far && slice_is(call->argv[1], "syncing")) {
         far_replicas_note_syncing(&r->far, call->session->replica);
         return;
     }
-    if (is_follower && slice_is(call->argv[1], "resume")) {
+    if (is_far && replica_has_relay(call->session->replica) && slice_is(call->argv[1], "resume")) {
         handle_resume(call);
         return;
     }

@@ -181,6 +181,12 @@ def test_the_final_save_does_not_wait_for_a_slow_sync(sandbox, sites):
     assert "DB saved on disk" in primary.log()
 
 
+def test_a_finished_snapshot_may_take_longer_than_the_timeout_to_cross(sandbox, sites):
+    primary, replica = begin_slow_sync(sandbox, sites, 1, "--repl-timeout", 3)
+    wait_until(lambda: replica.follows(primary) or "timedout" in primary.log(), "the sync has ended")
+    assert "timedout" not in primary.log()
+
+
 # --- relays ---
 
 def test_followers_count_and_take_over_from_a_dead_relay(sandbox):

@@ -22,7 +22,7 @@
 #define BATCH_US    5000
 #define BATCH_BYTES ((uint64_t)32 << 10)
 #define SILENT_US   2000000  /* a replica acknowledges at least every second */
-#define LOADING_US  15000000 /* how long a future relay may take from its snapshot's end to its first ACK */
+#define LOADING_US  15000000 /* how long a future relay may be silent before its first ACK */
 
 static int64_t now_us(const struct far_replicas *f) {
     return io_now_us(f->replicas->parts.io);
@@ -101,7 +101,7 @@ static bool may_share_link(const struct far_replicas *f, const struct replica *r
 
 static bool is_responsive(const struct far_replicas *f, const struct replica *replica) {
     if (replica->state != REPLICA_ONLINE) return replica->state != REPLICA_DEFERRED;
-    return now_us(f) - replica->acked_us < (replica->far->has_acked ? SILENT_US : LOADING_US);
+    return now_us(f) - replica_heard_us(replica) < (replica->far->has_acked ? SILENT_US : LOADING_US);
 }
 
 /* The most advanced replica that this server feeds at the follower's site, or NULL. It may be the follower
@@ -120,9 +120,9 @@ static const struct replica *best_relay(const struct far_replicas *f, const stru
     return best;
 }
 
-void far_replicas_note_syncing(struct far_replicas *f, struct replica *follower) {
-    follower->state = REPLICA_LOADING;
-    follower->acked_us = now_us(f);
+void far_replicas_note_syncing(struct far_replicas *f, struct replica *replica) {
+    if (replica_has_relay(replica)) replica->state = REPLICA_LOADING;
+    replica->far->syncing_us = now_us(f);
 }
 
 /* `sent` is at least the offset at the follower's PSYNC, and at least all that it has acknowledged. */

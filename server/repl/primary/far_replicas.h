@@ -29,8 +29,8 @@ struct far_replicas {
 
 /* Call at the end of each turn while there are far replicas, after all else that writes to replicas. */
 void far_replicas_turn(struct far_replicas *f);
-/* A follower is alive, but cannot acknowledge until it has synced with its relay. */
-void far_replicas_note_syncing(struct far_replicas *f, struct replica *follower);
+/* A far replica is alive, but cannot acknowledge until it has synced, with this server or its relay. */
+void far_replicas_note_syncing(struct far_replicas *f, struct replica *replica);
 /* A follower has lost its relay. It gets the stream from `offset` on, or is disconnected. */
 void far_replicas_resume(struct far_replicas *f, struct replica *replica, uint64_t offset);
 void far_replicas_write_info(const struct far_replicas *f, struct buf *out);

@@ -66,6 +66,11 @@ static inline bool replica_is_online_server(const struct replica *replica) {
 static inline bool replica_has_relay(const struct replica *replica) {
     return replica->far && replica->far->relay[0];
 }
+/* Its last sign of life. A snapshot may still be crossing a slow link long after the replica is ONLINE. */
+static inline int64_t replica_heard_us(const struct replica *replica) {
+    int64_t syncing_us = replica->far ? replica->far->syncing_us : 0;
+    return syncing_us > replica->acked_us ? syncing_us : replica->acked_us;
+}
 /* Whether it is far, or has this server as its relay, and so gets a catch-up however many keys differ. */
 static inline bool replica_prefers_catch_up(const struct replica *replica) {
     return replica->capa_site_catch_up && (replica->far || replica->is_tool);

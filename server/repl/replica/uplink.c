@@ -279,14 +279,14 @@ bool uplink_has_work(const struct uplink *u) {
     return u->state == UPLINK_UP ? apply_has_work(u->parts.apply) : uplink_load_has_work(u);
 }
 
-/* The primary and the relay each have a timeout for this server. */
-static void keep_both_alive(struct uplink *u) {
-    if (u->state == UPLINK_UP) {
+/* A far primary and the relay each have a timeout for this server. */
+static void keep_far_link_alive(struct uplink *u) {
+    if (u->far.primary && u->state == UPLINK_UP) {
         send_ack(u, u->connection, SLICE(""));
-        return;
+    } else if (u->far.primary || u->state == UPLINK_LOADING) {
+        uplink_queue_command(uplink_to_primary(u), 3, "REPLCONF", "syncing", "1");
+        uplink_flush(uplink_to_primary(u));
     }
-    uplink_queue_command(u->far.primary, 3, "REPLCONF", "syncing", "1");
-    uplink_flush(u->far.primary);
 }
 
 void uplink_cron(struct uplink *u) {
@@ -299,8 +299,8 @@ void uplink_cron(struct uplink *u) {
         int64_t primary_quiet_us = io_now_us(u->parts.io) - u->far.primary->heard_us;
         /* The marks show whether a quiet relay has anything to send. */
         if (u->state == UPLINK_UP || primary_quiet_us > quiet_us) quiet_us = primary_quiet_us;
-        keep_both_alive(u);
     }
+    if (u->far.is_far) keep_far_link_alive(u);
     if (u->state < UPLINK_LOOKING_UP || u->state > UPLINK_UP || quiet_us <= timeout_us) return;
     if (u->state == UPLINK_UP)
         uplink_drop(u, "MASTER timeout: no data nor PING received...");
