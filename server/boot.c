@@ -493,7 +493,7 @@ static bool start_net(struct server *s) {
                               .uplink = {&s->repl, uplink_ends, drop_uplink},
                               .replica_count = &s->repl.replicas.count,
                               .ack_timeout_ms = &s->exec_conf.replicas_ack_timeout_ms,
-                              .backlog_size = &s->repl.conf.backlog_size};
+                              .backlog_size = &s->repl.backlog_kept};
     return net_start(s->net, &parts);
 }
 

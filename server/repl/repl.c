@@ -124,6 +124,7 @@ static void relink_if_site_changed(struct repl *r) {
 static void options_changed(void *owner) {
     struct repl *r = owner;
     relink_if_site_changed(r);
+    r->backlog_kept = repl_backlog_kept(&r->conf);
     repl_stream_set_backlog_size(&r->stream, r->conf.backlog_size);
     repl_update_role(r);
 }
@@ -389,8 +390,7 @@ static bool has_work(const struct repl *r) {
 static uint64_t oldest_needed(const struct repl *r) {
     uint64_t needed = replicas_oldest_needed(&r->replicas);
     if (likely(!repl_has_site(&r->conf))) return needed;
-    uint64_t kept = repl_backlog_kept(&r->conf),
-             start = r->stream.applied > kept ? r->stream.applied - kept : 0;
+    uint64_t start = r->stream.applied > r->backlog_kept ? r->stream.applied - r->backlog_kept : 0;
     return start < needed ? start : needed;
 }
 
@@ -498,6 +498,7 @@ void repl_start(struct repl *r, const struct repl_parts *parts) {
                                                 .owner = r};
     local_keys_init(&r->local_keys, parts->keyspace);
     add_gates(r);
+    r->backlog_kept = repl_backlog_kept(&r->conf);
     relink_if_site_changed(r);
     parts->persist->tell_point = tell_point;
     parts->persist->key_expired = key_expired;

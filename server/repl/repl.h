@@ -62,6 +62,7 @@ struct repl {
     struct repl_stats stats;
     char linked_site[RECORD_ZONE_MAX + 1]; /* the option `site` that the present links were made with */
     bool ready;                            /* the data has been loaded at startup */
+    uint64_t backlog_kept;                 /* repl_backlog_kept of `conf`, for the output limit */
     struct io_timer second;
     int64_t pinged_us;
     uint64_t durable_position, durable_offset; /* pairs of journal position and stream offset */

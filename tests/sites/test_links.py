@@ -7,7 +7,7 @@ import pytest
 from lib import Counters, Deployment, wait_until
 from lib.certificates import Certificates
 from lib.datasets import large_commands, run_all, small_commands
-from lib.repair import fill, verify, wait_until_caught_up, writing
+from lib.repair import cut_off, fill, verify, wait_until_caught_up, writing
 from lib.site_links import raw_and_sent, session_writes, site_links
 
 MB = 1 << 20
@@ -243,6 +243,15 @@ def test_snapshot_and_stream_cross_once(sites):
 
 
 # --- outages ---
+
+def test_the_backlog_may_exceed_the_output_limit(sandbox):
+    primary, replica = far_pair(sandbox, "--client-output-buffer-limit", "replica 2mb 0 0")
+    replica.follow(primary)
+    with cut_off(primary, replica):
+        write_noise(primary, 8)
+    assert_equal(primary, replica)
+    assert primary.info("stats")["sync_partial_ok"] == 1
+
 
 def test_an_hour_of_writes_ends_without_a_full_sync(sandbox):
     """100 writes a second for an hour, to a quarter of the keys. No timer limits a catch-up, so only the volume matters."""
