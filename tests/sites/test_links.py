@@ -7,7 +7,7 @@ import pytest
 from lib import Counters, Deployment, wait_until
 from lib.certificates import Certificates
 from lib.datasets import large_commands, run_all, small_commands
-from lib.repair import cut_off, fill, verify, wait_until_caught_up, writing
+from lib.repair import alter, cut_off, fill, verify, wait_until_caught_up, writing
 from lib.site_links import raw_and_sent, session_writes, site_links
 
 MB = 1 << 20
@@ -220,6 +220,17 @@ def test_a_hung_relay_is_left_and_a_follower_can_be_promoted(sandbox):
         primary.run("FAILOVER", "TO", follower.host, follower.port)
         assert deployment.wait_for_failover(primary) is follower
     counters.assert_undisturbed()
+
+
+def test_a_repair_does_not_copy_the_relay(sandbox):
+    primary, *replicas = far_group(sandbox).start(replicate=False).servers
+    primary.client().set("key", "right")
+    assert_equal(primary, *replicas)
+    _, follower = wait_for_relay(primary, replicas)
+    for replica in replicas:
+        alter(replica, ("SET", "key", "wrong"))
+    follower.run("VERIFY", "RESYNC")
+    assert_equal(primary, follower)
 
 
 def test_snapshot_and_stream_cross_once(sites):

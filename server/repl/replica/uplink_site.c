@@ -17,6 +17,7 @@
 #define SYNC_STALL_US ((int64_t)3 * SECOND_US) /* keepalives come every second */
 #define PAUSE_MIN_US  ((int64_t)2 * SECOND_US)
 #define PAUSE_MAX_US  ((int64_t)300 * SECOND_US)
+#define REPAIR_US     ((int64_t)10 * SECOND_US) /* outlasts the rest of the handshake */
 #define STEADY_US     ((int64_t)60 * SECOND_US) /* a relay that has worked so long resets the pause */
 
 /* --- leaving a relay --- */
@@ -33,6 +34,8 @@ void uplink_relay_failed(struct uplink *u) {
 void uplink_queue_site_option(struct connection *c, const char *name, const char *value) {
     char pause_ms[24];
     int64_t pause_us = c->uplink->far.relay_after_us - io_now_us(c->uplink->parts.io);
+    /* A repair needs the primary's own data, because a relay may have the same damage. */
+    if (c->uplink->resync_wanted && pause_us < REPAIR_US) pause_us = REPAIR_US;
     snprintf(pause_ms, sizeof(pause_ms), "%" PRId64, pause_us > 0 ? pause_us / 1000 : 0);
     uplink_queue_command(c, 5, "REPLCONF", name, value, "relay-after", pause_ms);
 }
