@@ -137,6 +137,16 @@ def test_lag_in_time_and_bytes(sandbox):
     assert written_ms < replica.info("replication")["master_complete_until_ms"] <= killed_ms
 
 
+def test_data_of_another_history_is_not_called_complete(sandbox):
+    primary, replica = far_pair(sandbox)
+    replica.follow(primary)
+    wait_until(lambda: replica.info("replication")["master_complete_until_ms"], "the replica vouches for a time")
+    other = sandbox.server("--site", "eu")
+    other.follow(sandbox.server())  # as a replica, it vouches for nothing
+    replica.follow(other)
+    assert replica.info("replication")["master_complete_until_ms"] == 0
+
+
 # --- slow links ---
 
 def test_a_stuck_link_is_cut_at_the_output_limit(sandbox):

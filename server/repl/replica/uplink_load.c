@@ -130,6 +130,7 @@ static void finish_full_sync(struct uplink *u) {
         struct shadow *shadow = rdb_receiver_take(t->receiver);
         shadow_serve(&shadow);
     }
+    if (strcmp(u->id, parts->stream->id) != 0) u->far.complete_until_ms = 0; /* it was of another history */
     repl_stream_replace(parts->stream, u->id, &t->stream, u->offset);
     parts->stream->db = db;
     replicas_disconnect(parts->replicas);
