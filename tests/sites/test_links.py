@@ -1,5 +1,6 @@
 """Replication between sites: compression, relays, slow links and long outages."""
 import random
+import socket
 import time
 
 import pytest
@@ -272,6 +273,18 @@ def test_the_backlog_may_exceed_the_output_limit(sandbox):
         write_noise(primary, 8)
     assert_equal(primary, replica)
     assert primary.info("stats")["sync_partial_ok"] == 1
+
+
+def test_a_near_catch_up_does_not_wait_for_far_digests(sandbox):
+    primary, near = (sandbox.server("--site", "eu", "--repl-catch-up-min-keys", 1) for _ in range(2))
+    fill(primary, 100, 10)
+    near.follow(primary)
+    with socket.create_connection((primary.host, primary.port)) as far:
+        far.sendall(b"REPLCONF capa frames capa site-catch-up\r\nREPLCONF site-link us\r\nPSYNC ? -1\r\n")
+        wait_until(lambda: site_links(primary), "the far replica waits")
+        near.run("VERIFY", "RESYNC")
+        assert_equal(primary, near)
+    assert syncs(primary) == (1, 1)
 
 
 def test_an_hour_of_writes_ends_without_a_full_sync(sandbox):

@@ -174,11 +174,25 @@ static struct replica *first_with(const struct catch_up *c, bool has_run) {
     return NULL;
 }
 
+/* Whether the run only waits for digests from another site, and so holds up a replica at this one. Writes may
+ * be waiting for that replica. */
+static bool holds_up_near_replica(const struct catch_up *c, const struct replica *replica) {
+    if (!replica->far || c->run->digester.walking || c->run->received == c->run->leaf_count) return false;
+    LIST_FOR(at, next, &c->replicas->all) {
+        const struct replica *other = LIST_OWNER(at, struct replica, link);
+        if (!other->far && other->catch_up == CATCH_UP_WANTED) return true;
+    }
+    return false;
+}
+
 void catch_up_turn(struct catch_up *c) {
     if (unlikely(c->run != NULL)) {
         struct replica *replica = first_with(c, true);
         if (c->run->sending && c->persist->sending) return; /* the snapshot's walk uses the digester */
-        if (replica && !c->run->sending) {
+        if (replica && holds_up_near_replica(c, replica)) {
+            log_notice(c->persist->log, "Catch-up: a replica at another site gives way to one at this site.");
+            session_close(replica->session, false);
+        } else if (replica && !c->run->sending) {
             compare(c, replica);
             return;
         }
