@@ -203,9 +203,14 @@ static void handle_site_link(struct call *call) {
     struct slice site = call->argv[2];
     if (site.len > RECORD_ZONE_MAX || !record_is_name(site)) {
         resp_error(call->reply, "ERR REPLCONF site-link needs the name of a site");
-    } else if (replica->far || replica->state != REPLICA_HANDSHAKE) {
+        return;
+    }
+    if (replica->far || replica->state != REPLICA_HANDSHAKE) {
         resp_error(call->reply, "ERR REPLCONF site-link is allowed once, before PSYNC");
-    } else if (!repl_has_site(&r->conf) || slice_eq(site, slice_of(r->conf.site))) {
+        return;
+    }
+    snprintf(replica->site, sizeof(replica->site), "%.*s", (int)site.len, site.ptr);
+    if (!repl_has_site(&r->conf) || slice_eq(site, slice_of(r->conf.site))) {
         resp_ok(call->reply);
     } else {
         replica->far = site_link_create(site, r->parts.pool);
@@ -388,6 +393,21 @@ void repl_begin_sync(void *owner, struct replica *replica) {
         r->stats.full++;
 }
 
+/* Refuses a server that does not name the only site where the group's keys may be. Backups are exempt, and so
+ * are the followers of a relay, which the primary has accepted. */
+static bool check_home(struct call *call, const struct replica *replica) {
+    const struct repl *r = call->module;
+    const struct repl_membership *membership = &r->membership;
+    if (!repl_is_managed(membership) || !membership->group_of || replica->is_tool || replica->snapshot_only)
+        return true;
+    const struct record_group *g = membership->group_of(membership->owner);
+    if (g == NULL || !g->home.only || strcmp(replica->site, g->home.site) == 0) return true;
+    resp_errorf(call->reply,
+                "NOMASTERLINK The keys of '%s' must stay in %s, and this replica does not name that site",
+                g->name, g->home.site);
+    return false;
+}
+
 static void cmd_sync(struct call *call) {
     struct repl *r = call->module;
     char name[IO_ADDR_TEXT_MAX + 16];
@@ -404,6 +424,7 @@ static void cmd_sync(struct call *call) {
         send_functions(call);
         return;
     }
+    if (!check_home(call, replica)) return;
     /* Redis cannot state a level. Every Torc that replicates keeps transactions. Valkey lacks most types. */
     if (r->conf.redis_replicas_have_modules && !replica->keeps_transactions && !replica->sent_version &&
         replica->level == FEATURE_LEVEL_BASE) {

@@ -52,7 +52,8 @@ struct replica {
     bool is_redis_with_modules; /* it has its level from redis-replicas-have-modules */
     bool no_delay;              /* its snapshot does not wait for more replicas */
     bool is_tool; /* a backup or an import: it keeps no copy, so it is not listed, counted or promoted */
-    bool capa_uses, reports_uses; /* it can report the keys that it reads; the latest PING asked it to */
+    bool capa_uses, reports_uses;   /* it can report the keys that it reads; the latest PING asked it to */
+    char site[RECORD_SITE_MAX + 1]; /* by its own report; "": it named none */
 };
 
 /* Whether it is a server that replicates this one, or has asked to. */
