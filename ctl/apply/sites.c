@@ -73,11 +73,12 @@ static void compare_group_home(struct apply *a, const struct layout_group *wante
     step->shrinks = g && home->only; /* it no longer survives the loss of that site */
 }
 
-static void compare_pins(struct apply *a, const struct deployment_home *wanted) {
+static void compare_pins(struct apply *a, const struct deployment_home *wanted, bool of_databases) {
     const struct record *r = &a->view.record;
     const struct record_home *home = &wanted->home;
     for (const struct pin *pin = wanted->pins.all; pin < wanted->pins.all + wanted->pins.count; pin++) {
         const struct record_pin_home *kept = sites_pin_home(r, pin->name);
+        if ((pin->db != PIN_NO_DB) != of_databases) continue;
         if (kept && sites_same_home(&kept->home, home) && pins_has(&r->pins, pin)) continue;
         struct step *step =
             plan_add(a, STAGE_SITES, step_run_command, "Pin %s to a shard in %s.", pin->name, home->site);
@@ -120,6 +121,8 @@ void sites_compare(struct apply *a) {
     release_pins(a);
     for (unsigned i = 0; i < a->layout.group_count; i++)
         compare_group_home(a, &a->layout.groups[i]);
-    for (unsigned i = 0; i < a->d->home_count; i++)
-        compare_pins(a, &a->d->homes[i]);
+    for (unsigned i = 0; i < a->d->home_count; i++) {
+        compare_pins(a, &a->d->homes[i], true); /* first, because they hold keys of every prefix */
+        compare_pins(a, &a->d->homes[i], false);
+    }
 }

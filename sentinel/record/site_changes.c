@@ -86,6 +86,10 @@ bool record_set_pin_home(struct record *r, const struct record_pin_home *wanted,
     if (owner == NULL) return fail(why, "slot %u has no owner", wanted->pin.slot);
     if (!sites_fits_pin(owner, wanted)) return sites_refuse_owner(wanted, owner->name, why);
     if (record_is_moving(r, owner->name)) return fail(why, MOVING);
+    for (const struct pin *other = r->pins.all; other < r->pins.all + r->pins.count; other++)
+        if (sites_pin_escapes(r, wanted, other))
+            return fail(why, "the pin %s comes before prefixes; unpin it, or give it the same home first",
+                        other->name);
     if (entry == NULL) {
         if (r->pin_home_count == PINS_MAX) return fail(why, "%d pins have a home already", PINS_MAX);
         r->pin_homes = mem_realloc(r->pin_homes, (r->pin_home_count + 1) * sizeof(*entry));
