@@ -128,17 +128,18 @@ bool reshard_find(struct reshard *r, const char *name, unsigned *shard) {
     return ctl_error(r->ctl, "there is no group '%.100s'; 'torc-ctl status' lists the groups", name);
 }
 
-static bool has_only_pins_at_home(const struct record *record, const struct record_group *g) {
+/* Besides its pins with a home, such a shard has at most a few slots that are or were used with them. */
+static bool is_kept_for_pins(const struct record *record, const struct record_group *g) {
     unsigned pins = 0;
     for (unsigned i = 0; i < record->pin_home_count; i++)
         pins += sites_owner_of(record, &record->pin_homes[i].pin) == g;
-    return pins >= g->slots;
+    return pins && g->slots <= pins + SLOT_LIST_MAX;
 }
 
 bool reshard_shares_keys(const struct reshard *r, unsigned shard) {
     return shard < r->view.record.group_count && r->view.record.groups[shard].slots > 1 &&
            !whole_sets_fill_group(&r->view.record, shard) &&
-           !has_only_pins_at_home(&r->view.record, &r->view.record.groups[shard]);
+           !is_kept_for_pins(&r->view.record, &r->view.record.groups[shard]);
 }
 
 /* --- planning --- */

@@ -1,9 +1,15 @@
 """Homes of groups and pins. tests/sim/sentinel/sites_test.c has the timing of a return."""
+import os
 import statistics
 import time
 
+import pytest
+import redis
+
 from lib import Counters, wait_until
-from lib.scaling import CLUSTER_MODE
+from lib.moves import slot_of, wait_for_plan
+from lib.scaling import CLUSTER_MODE, group_of
+from lib.transactions import key_on
 
 PROOF = "The keys of eu:* are stored only in eu"
 
@@ -57,6 +63,9 @@ def test_pinned_keys_stay_at_home(sites):
     assert_refused(deployment, "no shard with that home", "home", "--pin", "eu:*", "eu")
     deployment.order("home", "europe", "eu", "--only")
     deployment.order("add", "europe", near.address)
+    deployment.order("pin", "db2")
+    assert_refused(deployment, "db2 comes before prefixes", "home", "--pin", "eu:*", "eu", "--only")
+    deployment.order("unpin", "db2")
     deployment.order("home", "--pin", "eu:*", "eu", "--only")
     wait_for_check(deployment, 0, PROOF)
 
@@ -87,10 +96,35 @@ def test_pinned_keys_stay_at_home(sites):
     near.run("CONFIG", "SET", "site", "eu")
     wait_for_check(deployment, 0, PROOF)
     stranger = deployment.primary("europe").client().connection_pool.make_connection()
+    stranger.send_command("SYNC")
+    with pytest.raises(redis.ResponseError, match="must stay in eu"):
+        stranger.read_response()
+    stranger.send_command("REPLCONF", "site-link", "eu")
     stranger.send_command("PSYNC", "?", -1)
     wait_until(lambda: deployment.primary("europe").info("replication")["connected_slaves"] == 2, "it replicates")
     assert PROOF not in wait_for_check(deployment, 1, "has a replica that is no member")
     stranger.disconnect()
+    deployment.sentinel().execute_command("SENTINEL", "ADD", "europe", far.host, far.port)
+    wait_until(lambda: "must stay in eu" in far.log(), "the primary refuses the server of another site")
+    assert not far.info("keyspace")
+
+
+def test_slots_that_are_used_with_a_pin_come_to_its_home(sites):
+    deployment = sites.deployment({"world": "us", "europe": "eu"}, "eu us asia", tolerant=True, automatic_moves=True).start()
+    deployment.order("home", "europe", "eu", "--only")
+    for pin in ("eu:*", "de:*"):
+        deployment.order("home", "--pin", pin, "eu", "--only")
+    client, heavy = deployment.proxy.client(), key_on(deployment, "world", "queue")
+    client.rpush(heavy, *[os.urandom(1000) for _ in range(4000)])  # without the home, the lighter slot would move
+    for sentinel in deployment.sentinels:
+        sentinel.run("SENTINEL", "CROSSINGS", "crossing %d,%d" % (slot_of("eu:"), slot_of(heavy)))
+    wait_until(lambda: group_of(deployment, heavy) == "europe", "the other slot has moved")
+    wait_for_plan(deployment)
+    assert_refused(deployment, "must stay", "move", "world", "--slot-of", "eu:1")
+    deployment.order("rebalance", "--weights", "europe=0")
+    assert group_of(deployment, "eu:") == group_of(deployment, heavy) == "europe"
+    deployment.order("rebalance")
+    assert set(deployment.record().slots["europe"].split(",")) == {str(slot_of(key)) for key in ("eu:", "de:", heavy)}
 
 
 def test_a_sentinel_of_the_last_release(sites, released):
