@@ -168,6 +168,7 @@ static void take_role(struct guard *g, const struct record_group *was) {
     failover_abort(&r->failover, "sentinels manage this server now");
     guard_set_membership(g);
     r->membership.acks = record_acks(g->group);
+    repl_enforce_home(r);
     uplink_retry_now(&r->uplink);
     if (!is_named_primary(g)) {
         become_replica(g, record_primary(g->group));

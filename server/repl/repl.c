@@ -121,6 +121,22 @@ static void relink_if_site_changed(struct repl *r) {
     }
 }
 
+/* Backups are exempt, and so are the followers of a relay, which the primary has accepted. */
+const char *repl_home_excluding(const struct repl *r, const struct replica *replica) {
+    const struct repl_membership *membership = &r->membership;
+    const struct record_group *g = membership->group_of ? membership->group_of(membership->owner) : NULL;
+    if (g == NULL || !g->home.only || replica->is_tool || replica->snapshot_only) return NULL;
+    return strcmp(replica->site, g->home.site) == 0 ? NULL : g->home.site;
+}
+
+void repl_enforce_home(struct repl *r) {
+    LIST_FOR(at, next, &r->replicas.all) {
+        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+        if (replica_is_server(replica) && repl_home_excluding(r, replica))
+            session_close(replica->session, false);
+    }
+}
+
 static void options_changed(void *owner) {
     struct repl *r = owner;
     relink_if_site_changed(r);

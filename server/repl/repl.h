@@ -103,6 +103,10 @@ void repl_clear_membership(struct repl *r);
 void repl_update_role(struct repl *r);
 /* Lets a replica wait for a catch-up or a full sync. `owner` is the struct repl. */
 void repl_begin_sync(void *owner, struct replica *replica);
+/* The only site that may store this server's keys, if the replica has not named it; otherwise NULL. */
+const char *repl_home_excluding(const struct repl *r, const struct replica *replica);
+/* Call when the record has changed. Disconnects such replicas. */
+void repl_enforce_home(struct repl *r);
 void repl_cmd_role(struct call *call);
 
 void repl_register_info(void *r, struct info_registry *registry);

@@ -393,21 +393,6 @@ void repl_begin_sync(void *owner, struct replica *replica) {
         r->stats.full++;
 }
 
-/* Refuses a server that does not name the only site where the group's keys may be. Backups are exempt, and so
- * are the followers of a relay, which the primary has accepted. */
-static bool check_home(struct call *call, const struct replica *replica) {
-    const struct repl *r = call->module;
-    const struct repl_membership *membership = &r->membership;
-    if (!repl_is_managed(membership) || !membership->group_of || replica->is_tool || replica->snapshot_only)
-        return true;
-    const struct record_group *g = membership->group_of(membership->owner);
-    if (g == NULL || !g->home.only || strcmp(replica->site, g->home.site) == 0) return true;
-    resp_errorf(call->reply,
-                "NOMASTERLINK The keys of '%s' must stay in %s, and this replica does not name that site",
-                g->name, g->home.site);
-    return false;
-}
-
 static void cmd_sync(struct call *call) {
     struct repl *r = call->module;
     char name[IO_ADDR_TEXT_MAX + 16];
@@ -424,7 +409,13 @@ static void cmd_sync(struct call *call) {
         send_functions(call);
         return;
     }
-    if (!check_home(call, replica)) return;
+    const char *home = repl_home_excluding(r, replica);
+    if (home) {
+        resp_errorf(call->reply,
+                    "NOMASTERLINK The group's keys must stay in %s, and this replica does not name that site",
+                    home);
+        return;
+    }
     /* Redis cannot state a level. Every Torc that replicates keeps transactions. Valkey lacks most types. */
     if (r->conf.redis_replicas_have_modules && !replica->keeps_transactions && !replica->sent_version &&
         replica->level == FEATURE_LEVEL_BASE) {

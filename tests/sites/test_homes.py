@@ -61,7 +61,10 @@ def test_pinned_keys_stay_at_home(sites):
     client.mset(keys)
     deployment.order("move", "world", "--slot-of", "eu:")
     assert_refused(deployment, "no shard with that home", "home", "--pin", "eu:*", "eu")
+    deployment.order("add", "europe", far.address)
+    deployment.order("remove", "europe", far.address)  # it keeps replicating
     deployment.order("home", "europe", "eu", "--only")
+    wait_until(lambda: "must stay in eu" in far.log(), "the primary refuses the server of another site")
     deployment.order("add", "europe", near.address)
     deployment.order("pin", "db2")
     assert_refused(deployment, "db2 comes before prefixes", "home", "--pin", "eu:*", "eu", "--only")
@@ -104,9 +107,7 @@ def test_pinned_keys_stay_at_home(sites):
     wait_until(lambda: deployment.primary("europe").info("replication")["connected_slaves"] == 2, "it replicates")
     assert PROOF not in wait_for_check(deployment, 1, "has a replica that is no member")
     stranger.disconnect()
-    deployment.sentinel().execute_command("SENTINEL", "ADD", "europe", far.host, far.port)
-    wait_until(lambda: "must stay in eu" in far.log(), "the primary refuses the server of another site")
-    assert not far.info("keyspace")
+    assert far.info("replication")["master_link_status"] == "down"
 
 
 def test_slots_that_are_used_with_a_pin_come_to_its_home(sites):
