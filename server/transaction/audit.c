@@ -84,6 +84,7 @@ void audit_take_answer(struct audit *a, const struct shard_link *link, struct sl
     for (size_t cursor = 0; (tally = next_tally_of(a, shard, &cursor)) != NULL;) {
         range_set_deinit(&tally->accounted);
         range_set_add_all(&tally->accounted, &tally->reported);
+        if (tally->irrelevant) range_set_add(&tally->accounted, (struct number_range){1, tally->irrelevant});
     }
     while (in.rest.len) {
         struct range_set unused = {0};
@@ -191,12 +192,8 @@ static void finish_shard(struct audit *a, struct audited_shard *shard) {
 /* A group without slots has passed its keys on. A later group of the same name owes nothing. */
 static void excuse_departed_groups(struct audit *a) {
     struct txn_tally *tally;
-    for (size_t cursor = 0; (tally = traces_next_tally(&a->traces, &cursor)) != NULL;) {
-        if (!range_set_count_missing(&tally->reported, tally->highest) || !has_left(a, tally->group))
-            continue;
-        range_set_add(&tally->reported, (struct number_range){1, tally->highest});
-        traces_journal_reported(&a->traces, tally);
-    }
+    for (size_t cursor = 0; (tally = traces_next_tally(&a->traces, &cursor)) != NULL;)
+        if (has_left(a, tally->group) && traces_excuse(tally)) traces_journal_reported(&a->traces, tally);
     LIST_FOR(at, next, &a->shards) {
         if (has_left(a, slice_of(shard_at(at)->link->group))) destroy_shard(shard_at(at));
     }

@@ -1,7 +1,8 @@
 /* An item or a message is a letter and fields (fields.h):
  *
  *      T   the index of this shard's part, a trace
- *      N   a tally: origin, group, highest, highest evicted, applied, reported. It adds to the present one
+ *      N   a tally: origin, group, highest, highest evicted, applied, reported, irrelevant.
+ *          It adds to the present one
  *      C   a chunk of traces, which the tallies cover already
  *      A   the audited epoch
  *
@@ -87,6 +88,16 @@ static void raise_to(uint64_t *highest, uint64_t number) {
     if (number > *highest) *highest = number;
 }
 
+static bool is_all_reported(const struct txn_tally *tally) {
+    return tally->reported.count <= 1 && range_set_count_missing(&tally->reported, tally->highest) == 0;
+}
+
+bool traces_excuse(struct txn_tally *tally) {
+    if (is_all_reported(tally)) return false;
+    range_set_add(&tally->reported, (struct number_range){1, tally->highest});
+    return true;
+}
+
 static void put_tally(struct buf *out, const struct txn_tally *tally) {
     fields_put_number(out, ITEM_TALLY);
     fields_put_bytes(out, tally->origin);
@@ -95,6 +106,7 @@ static void put_tally(struct buf *out, const struct txn_tally *tally) {
     fields_put_number(out, tally->highest_evicted);
     range_set_put(out, &tally->applied);
     range_set_put(out, &tally->reported);
+    fields_put_number(out, tally->irrelevant);
 }
 
 static void load_tally(struct traces *all, struct fields *in) {
@@ -105,6 +117,7 @@ static void load_tally(struct traces *all, struct fields *in) {
     raise_to(&tally->highest_evicted, fields_number(in, RANGE_SET_MAX));
     range_set_read(&tally->applied, in);
     range_set_read(&tally->reported, in);
+    raise_to(&tally->irrelevant, fields_number(in, RANGE_SET_MAX));
 }
 
 /* --- chunks --- */
@@ -171,8 +184,10 @@ static void load_trace(struct traces *all, struct fields *in) {
     if (!trace_next(in, &trace) || in->rest.len) return;
     for (struct fields parts = {.rest = trace.parts}; trace_next_part(&parts, &part); index++) {
         struct txn_tally *tally = find_or_add_tally(all, trace.origin, part.group);
+        if (part.number == 0) continue;
+        if (part.number <= tally->irrelevant || is_all_reported(tally)) tally->irrelevant = part.number - 1;
         raise_to(&tally->highest, part.number);
-        if (index == own_index && part.number)
+        if (index == own_index)
             range_set_add(&tally->applied, (struct number_range){part.number, part.number});
     }
     append(all, text);
@@ -242,9 +257,18 @@ static void clear(void *owner) {
     all->audited_epoch = 0;
 }
 
+/* FLUSHALL, with which a restore begins too, leaves nothing of this shard's parts. */
+static void flush(void *owner, int db, bool is_local) {
+    struct txn_tally *tally;
+    if (db != STATE_ALL_DATABASES) return;
+    for (size_t cursor = 0; (tally = traces_next_tally(owner, &cursor)) != NULL;)
+        traces_excuse(tally);
+}
+
 const struct state_kind traces_state = {
     .name = "torc-txn-trace",
     .each = each,
+    .flush = flush,
     .load = load,
     .clear = clear,
     .replay = replay,

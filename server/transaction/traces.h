@@ -32,8 +32,9 @@ struct txn_trace {
 struct txn_tally {
     struct slice origin, group;        /* in `name` */
     uint64_t highest, highest_evicted; /* among the traces that this shard has had */
+    uint64_t irrelevant;               /* up to this, each number is excused or in no trace of this shard */
     struct range_set applied;          /* only if the group is this shard */
-    struct range_set reported;         /* the group lacks them, and an audit has dealt with that */
+    struct range_set reported;         /* an audit has found them missing, or they are excused */
     /* Only during an audit, and not part of the data: */
     uint64_t audited;           /* `highest` when it began */
     struct range_set accounted; /* applied by the group, or reported before */
@@ -88,6 +89,8 @@ const struct trace_chunk *traces_chunk_after(const struct traces *all, uint64_t 
 void traces_add(struct traces *all, struct slice message);
 void traces_journal_reported(struct traces *all, const struct txn_tally *tally);
 void traces_set_audited(struct traces *all, uint64_t epoch);
+/* No audit will report the parts so far. Returns false if that was so already. */
+bool traces_excuse(struct txn_tally *tally);
 /* Evicts a slice of what exceeds `bytes_max`. */
 void traces_trim(struct traces *all);
 
