@@ -8,6 +8,7 @@
 struct holding {
     uint64_t generation;
     struct slot_set served, kept;
+    struct slice shards; /* only from `parse`: their names, separated by spaces */
 };
 
 static void expected_holding(const struct migration_parts *parts, struct holding *out) {
@@ -28,20 +29,30 @@ static bool holds(const struct holding *holding, unsigned slot) {
 
 /* --- as state --- */
 
-static void print(const struct holding *holding, struct buf *out) {
+static void print(const struct holding *holding, const struct record *r, struct buf *out) {
     buf_printf(out, "%" PRIu64 " ", holding->generation);
     slot_set_print(&holding->served, ',', out);
     buf_append_char(out, ' ');
     slot_set_print(&holding->kept, ',', out);
+    for (const struct record_group *g = r->groups; g < r->groups + r->group_count; g++)
+        if (g->slots) buf_printf(out, " %s", g->name);
+}
+
+/* A word may be empty. */
+static struct slice take_word(struct slice *text) {
+    const char *space = memchr(text->ptr, ' ', text->len);
+    struct slice word = {text->ptr, space ? (size_t)(space - text->ptr) : text->len};
+    size_t taken = word.len + (space != NULL);
+    *text = (struct slice){text->ptr + taken, text->len - taken};
+    return word;
 }
 
 static bool parse(struct holding *holding, struct slice text) {
     if (text.len == 0) return false;
-    const char *end = text.ptr + text.len, *first = memchr(text.ptr, ' ', text.len);
-    const char *second = first ? memchr(first + 1, ' ', (size_t)(end - first - 1)) : NULL;
-    return second && num_parse_uint64(text.ptr, (size_t)(first - text.ptr), &holding->generation) &&
-           slot_set_parse(&holding->served, (struct slice){first + 1, (size_t)(second - first - 1)}) &&
-           slot_set_parse(&holding->kept, (struct slice){second + 1, (size_t)(end - second - 1)});
+    struct slice generation = take_word(&text), served = take_word(&text), kept = take_word(&text);
+    holding->shards = text;
+    return num_parse_uint64(generation.ptr, generation.len, &holding->generation) &&
+           slot_set_parse(&holding->served, served) && slot_set_parse(&holding->kept, kept);
 }
 
 static void clear(void *owner) {
@@ -91,7 +102,7 @@ void held_slots_note(struct held_slots *held) {
     struct holding holding;
     struct buf text = {0};
     expected_holding(parts, &holding);
-    if (parts->guard->record.standby[0]) print(&holding, &text);
+    if (parts->guard->record.standby[0]) print(&holding, &parts->guard->record, &text);
     if (!slice_eq(buf_slice(&text), buf_slice(&held->text))) {
         replay(held, buf_slice(&text), false);
         unit_end(parts->keyspace, NULL);
@@ -112,6 +123,23 @@ static void report_slots(const struct migration_parts *parts, const char *subjec
     buf_printf(&text, " %s", finding);
     parts->report_finding(parts->owner, subject, buf_cstr(&text));
     buf_deinit(&text);
+}
+
+/* A removed shard has passed on its keys, but not the traces of its transactions. */
+static void report_removed_shards(const struct migration_parts *parts, struct slice shards) {
+    while (shards.len) {
+        struct slice name = take_word(&shards);
+        struct buf subject = {0}, text = {0};
+        if (record_group(&parts->guard->record, name)) continue;
+        buf_printf(&subject, "removal of %.*s", (int)name.len, name.ptr);
+        buf_printf(&text,
+                   "the lost transactions with %.*s MAY BE HALF APPLIED: that shard gave up its slots after "
+                   "this copy had stopped",
+                   (int)name.len, name.ptr);
+        parts->report_finding(parts->owner, buf_cstr(&subject), buf_cstr(&text));
+        buf_deinit(&subject);
+        buf_deinit(&text);
+    }
 }
 
 bool held_slots_compare(const struct held_slots *held) {
@@ -136,6 +164,7 @@ bool held_slots_compare(const struct held_slots *held) {
         parts, "moved slots", &moved,
         "belong to another shard, but the standby site had only a part of their move. Their keys were "
         "still here, and transactions on them may be half applied");
+    report_removed_shards(parts, had.shards);
     if (r->pin_change.stage != PIN_STAGE_SWITCH
             ? !pins_equal(&parts->keyspace->pins, &r->pins)
             : parts->keyspace->pin_mark.id != r->pin_change.id || !parts->keyspace->pin_mark.complete)

@@ -3,7 +3,8 @@
  * primary of a new generation compares the two, and reports the slots that it lacks or has lost.
  *
  * The journal carries `PING "torc-held-slots <text>"`, and snapshots have an aux field of that name. The text
- * is "<generation counter> <served slots> <kept slots>", or empty. */
+ * is "<generation counter> <served slots> <kept slots>", then a space and the name of each group with
+ * slots. Without a standby site it is empty. */
 #ifndef TORC_MIGRATION_HELD_SLOTS_H
 #define TORC_MIGRATION_HELD_SLOTS_H
 

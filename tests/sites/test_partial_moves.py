@@ -5,6 +5,7 @@ from lib import wait_until
 from lib.moves import slot_of
 from lib.scaling import assert_holds, fill, stored_keys
 from lib.takeover import TwoSites, findings
+from lib.transactions import key_on
 
 GROUPS = ("shard1", "shard2")
 
@@ -54,3 +55,20 @@ def test_keys_that_no_copy_has_are_reported(sites):
     pair.destroy_main_site()
     pin, slots = sorted(text for text, _ in findings(pair.take_over()))
     assert "a pin MAY BE MISSING" in pin and "0-499 have LOST THEIR KEYS" in slots
+
+
+def test_a_copy_that_missed_the_removal_of_a_shard_is_reported(sites):
+    """The only trace of the half transaction has left with shard1."""
+    pair = TwoSites(sites)
+    keys = [key_on(pair.deployment, group) for group in ("shard1", "shard3")]
+    pair.stall("shard3")
+    pair.deployment.proxy.client().msetnx(dict.fromkeys(keys, 1))
+    pair.deployment.order("move", "shard2", pair.deployment.record().slots["shard1"])
+    pair.deployment.order("remove-shard", "shard1")
+    pair.catch_up("shard2")
+    wait_for_record(pair)
+    pair.destroy_main_site()
+    del pair.deployment.groups["shard1"]
+    found = findings(pair.take_over())
+    assert pair.deployment.proxy.client().mget(keys) == [b"1", None]
+    assert len(found) == 1 and "with shard1 MAY BE HALF APPLIED" in found[0][0]
