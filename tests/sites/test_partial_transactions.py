@@ -102,7 +102,7 @@ def test_only_a_standby_site_causes_traces(sites, has_standby):
     deployment = sites.deployment({"shard1": "eu us", "shard2": "eu us"}, "eu us", tolerant=True).start()
     if has_standby:
         deployment.order("standby", "us")
-    deployment.proxy.client().mset({key_on(deployment, group): 1 for group in deployment.groups})
+    deployment.proxy.client().pipeline().mset({key_on(deployment, group): 1 for group in deployment.groups}).execute()
     for server in map(deployment.primary, deployment.groups):
         server.run("SAVE")
         saved = (server.folder / "dump.rdb").read_bytes()
