@@ -71,6 +71,20 @@ def test_an_empty_main_site_does_not_erase_the_standby(sites):
     wait_for_key(deployment, "eu", "key")
 
 
+def test_a_standby_with_too_few_servers_for_acks_hands_back(sites):
+    deployment = start(sites, {"shop": "eu eu us"}, "eu us", acks=1)
+    write_everywhere(deployment, "key")
+    for server in deployment.servers[:2]:
+        server.kill()
+    for server in deployment.servers[:2]:
+        server.wipe()
+        server.start()
+    wait_until(lambda: "Only standby servers" in deployment.ctl("check").output, "check names the way out")
+    follow(deployment, "If one group is lost at the main site")
+    wait_until_main_site(deployment, "eu")
+    wait_for_key(deployment, "eu", "key")
+
+
 def test_a_new_shard_and_an_upgrade_include_the_standby(sites, sandbox):
     def install(version):
         for name in ("torc-server", "torc-sentinel", "torc-proxy", "torc-ctl"):
