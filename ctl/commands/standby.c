@@ -6,10 +6,9 @@
 #include "ctl/core/view.h"
 #include <stdio.h>
 
-#define STALL_US   30000000 /* without another group that is done */
-#define SITE_TRIES 30       /* the sites of new processes take a moment to reach the record */
+#define STALL_US 30000000 /* without another group that is done */
+#define TRIES    30       /* of a change that is refused for a passing reason */
 
-/* Whether the sentinel has seen the group's primary begin its epoch. */
 static bool is_serving(const struct record_group *g, const struct member_view *members) {
     const struct member_view *primary = &members[record_primary(g) - g->members];
     return primary->known && !primary->down && primary->condition[0] == '\0';
@@ -51,14 +50,19 @@ static int await_groups(struct ctl *c, const char *command, const char *standby)
     return ctl_done(c, sentence);
 }
 
+/* The sites of new processes take a moment to reach the record, and replicas to follow a new primary. */
+static bool may_pass(const struct buf *refusal) {
+    return ctl_reply_contains(refusal, "not known yet") || ctl_reply_contains(refusal, "at the moment") ||
+           ctl_reply_contains(refusal, "to follow the primary");
+}
+
 /* The sentinel that makes a change may lose its vote by it, and then cannot tell whether it took effect. */
 static bool send_change(struct ctl *c, const char *step, const char *site) {
     for (int tries = 1;; tries++) {
         const struct buf *reply = ctl_command(&c->link, "SENTINEL", "STANDBY", step, site, NULL);
         if (ctl_is_ok(&c->link, reply)) return true;
         bool lost_vote = ctl_reply_contains(reply, "is at the standby site");
-        if (lost_vote ? tries > 1 : tries == SITE_TRIES || !ctl_reply_contains(reply, "not known yet"))
-            return false;
+        if (lost_vote ? tries > 1 : tries == TRIES || !may_pass(reply)) return false;
         if (tries == 1 && !lost_vote)
             ctl_command(&c->link, "SENTINEL", "HEALTH", NULL); /* it asks for fresh sites */
         ctl_sleep(&c->link, CTL_POLL_MS);

@@ -20,6 +20,8 @@ def test_a_switch_and_back_disturb_no_client(sites):
         counters.wait_for_progress()
     counters.assert_undisturbed()
     sites.shape(round_trip_ms=0)
+    deployment.order("switch", "us")
+    deployment.order("switch", "eu")
     deployment.order("standby", "--none")
     wait_until(lambda: len(deployment.record().sentinels) == 6, "all sentinels vote")
     assert not deployment.record().standby_members
