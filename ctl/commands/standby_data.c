@@ -63,7 +63,7 @@ static void announce_group(const struct ctl *c, const char *group, const struct 
     struct json j = {0};
     ctl_say(c, "  %s: ", group);
     if (copy->address[0] == 0) {
-        ctl_say(c, "ALL its data. No replica there answers and may be promoted.\n");
+        ctl_say(c, "ALL its data, for all that is known. No replica that could be asked may be promoted.\n");
     } else if (copy->epoch == 0) {
         ctl_say(c, "ALL its data. %s has not synced since it started empty.\n", copy->address);
     } else if (copy->complete_until_ms == 0) {
