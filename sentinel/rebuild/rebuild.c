@@ -146,8 +146,13 @@ struct generation rebuild_next_generation(struct rebuild *b, uint64_t nonce) {
     uint64_t counter = rebuild_newest(b)->generation.counter;
     for (unsigned i = 0; i < b->report_count; i++)
         if (b->reports[i]->promised.counter > counter) counter = b->reports[i]->promised.counter;
-    return (struct generation){b->kind == REBUILD_TAKEOVER ? rule_takeover_counter(counter) : counter + 1,
-                               nonce};
+    if (b->kind != REBUILD_TAKEOVER) return (struct generation){counter + 1, nonce};
+    /* Both sites may take over during a switch. They use alternate steps, so that the winner's versions and
+     * epochs are the higher ones too. */
+    struct generation next = {rule_takeover_counter(counter), nonce};
+    bool uses_odd_steps = strcmp(b->site, standby_other_site(rebuild_newest(b), b->site)) > 0;
+    if (generation_takeovers(next) % 2 != uses_odd_steps) next.counter = rule_takeover_counter(next.counter);
+    return next;
 }
 
 /* --- one group --- */
@@ -218,7 +223,9 @@ static uint64_t next_epoch(const struct rebuild *b, const struct record_group *g
         if (report->fence_epoch > fence) fence = report->fence_epoch;
     }
     epoch = rule_rebuilt_epoch(epoch, fence);
-    return b->kind == REBUILD_TAKEOVER ? rule_takeover_epoch(epoch) : epoch + margin;
+    if (b->kind != REBUILD_TAKEOVER) return epoch + margin;
+    return rule_takeover_epoch(epoch, generation_takeovers(b->generation) -
+                                          generation_takeovers(b->newest.generation));
 }
 
 /* A clone's record must hold no address of the original, so its missing members are dropped. */

@@ -38,6 +38,6 @@ uint64_t rule_takeover_counter(uint64_t highest_counter) {
     return (highest_counter / GENERATION_TAKEOVER_STEP + 1) * GENERATION_TAKEOVER_STEP;
 }
 
-uint64_t rule_takeover_epoch(uint64_t rebuilt_epoch) {
-    return rebuilt_epoch + TAKEOVER_EPOCHS;
+uint64_t rule_takeover_epoch(uint64_t rebuilt_epoch, uint64_t generation_steps) {
+    return rebuilt_epoch + generation_steps * TAKEOVER_EPOCHS;
 }

@@ -34,6 +34,6 @@ bool rule_may_rebuild_at(const struct record *r, const char *site);
 /* The old site may be alive, and go on rebuilding and failing over. So a takeover skips the generations and
  * epochs that it could reach. */
 uint64_t rule_takeover_counter(uint64_t highest_counter);
-uint64_t rule_takeover_epoch(uint64_t rebuilt_epoch);
+uint64_t rule_takeover_epoch(uint64_t rebuilt_epoch, uint64_t generation_steps);
 
 #endif

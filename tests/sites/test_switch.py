@@ -41,6 +41,22 @@ def test_a_takeover_ends_a_switch_whose_old_site_is_lost(sites):
     wait_until_main_site(deployment, "us")
 
 
+def test_one_of_two_takeovers_wins(sites):
+    deployment = start(sites, {"shop": "eu us us"}, "eu us")
+    write_everywhere(deployment, "key")
+    with deployment.primary("shop").paused():
+        begin_switch(deployment, "us")
+        sites.cut("eu")
+    for site in ("eu", "us"):
+        deployment.order("takeover", site)
+    wait_until(lambda: deployment.ctl("--yes", "-s", deployment.sentinels[1].address, "failover", "shop").status == 0, "us has moved on")
+    wait_for_key(deployment, "eu", "key")
+    deployment.proxy.client().set("at eu", 1)
+    sites.heal()
+    wait_until_main_site(deployment, "eu")
+    wait_for_key(deployment, "us", "at eu")
+
+
 def test_refusals(sites):
     def refusal(*words):
         status, output = deployment.ctl("--yes", *words)

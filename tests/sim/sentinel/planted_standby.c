@@ -14,7 +14,8 @@ PLANTED_RULE(bool, rule_may_rebuild_at, (const struct record *r, const char *sit
              PLANT_STANDBY_REBUILDS, true)
 PLANTED_RULE(uint64_t, rule_takeover_counter, (uint64_t counter), (counter), PLANT_NEXT_GENERATION,
              counter + 1)
-PLANTED_RULE(uint64_t, rule_takeover_epoch, (uint64_t epoch), (epoch), PLANT_NEXT_EPOCH, epoch)
+PLANTED_RULE(uint64_t, rule_takeover_epoch, (uint64_t epoch, uint64_t steps), (epoch, steps),
+             PLANT_NEXT_EPOCH, epoch)
 PLANTED_RULE(bool, rule_replicas_start_away, (const struct record *r, const struct record_group *g), (r, g),
              PLANT_LAGGARDS_COUNT, false)
 
