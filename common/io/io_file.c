@@ -125,6 +125,11 @@ static int64_t real_size(struct io *io, int fd) {
     return fstat(fd, &st) < 0 ? -errno : st.st_size;
 }
 
+static int64_t real_free_bytes(struct io *io, int fd) {
+    struct statfs fs;
+    return fstatfs(fd, &fs) < 0 ? -errno : (int64_t)fs.f_bavail * (int64_t)fs.f_frsize;
+}
+
 static int real_rename(struct io *io, const char *from, const char *to) {
     return result(rename(from, to));
 }
@@ -234,6 +239,7 @@ const struct io_disk_ops io_disk_real = {.open = real_open,
                                          .sync = real_sync,
                                          .truncate = real_truncate,
                                          .size = real_size,
+                                         .free_bytes = real_free_bytes,
                                          .rename = real_rename,
                                          .unlink = real_unlink,
                                          .symlink = real_symlink,
@@ -268,6 +274,9 @@ int io_disk_truncate(struct io *io, int fd, int64_t size) {
 }
 int64_t io_disk_size(struct io *io, int fd) {
     return io->ops->disk->size(io, fd);
+}
+int64_t io_disk_free_bytes(struct io *io, int fd) {
+    return io->ops->disk->free_bytes(io, fd);
 }
 int io_disk_rename(struct io *io, const char *from, const char *to) {
     return io->ops->disk->rename(io, from, to);

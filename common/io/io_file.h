@@ -24,6 +24,7 @@ ssize_t io_disk_write(struct io *io, int fd, const void *bytes, size_t len, int6
 int io_disk_sync(struct io *io, int fd, bool data_only);
 int io_disk_truncate(struct io *io, int fd, int64_t size);
 int64_t io_disk_size(struct io *io, int fd);
+int64_t io_disk_free_bytes(struct io *io, int fd); /* of the file system that holds the file */
 int io_disk_rename(struct io *io, const char *from, const char *to);
 int io_disk_unlink(struct io *io, const char *path);
 /* A link: `path`, which must not be there, leads to `target`. Opening follows it; renaming and unlinking do

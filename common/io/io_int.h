@@ -128,6 +128,7 @@ struct io_disk_ops {
     int (*sync_dir)(struct io *io, const char *path);
     bool (*exists)(struct io *io, const char *path);
     int (*lock)(struct io *io, int fd);
+    int64_t (*free_bytes)(struct io *io, int fd);
     bool (*is_remote)(struct io *io, const char *path);
     /* Of an open file; of a path, where fd is -1. */
     int (*identify)(struct io *io, int fd, const char *path, struct io_file_id *out);

@@ -255,13 +255,23 @@ static ssize_t sim_read(struct io *io, int fd, void *out, size_t len, int64_t of
     return (ssize_t)len;
 }
 
-/* Whether this write finds no room; files that are open count, too. */
-static bool is_full(const struct sim_disk *d, const struct file *f, int64_t end) {
+static size_t used_bytes(const struct sim_disk *d) {
     size_t used = 0;
-    if (d->limit == 0 || (size_t)end <= f->data.len) return false;
     for (size_t i = 0; i < d->file_count; i++)
         used += d->files[i]->data.len;
-    return used + (size_t)end - f->data.len > d->limit;
+    return used;
+}
+
+static int64_t sim_free_bytes(struct io *io, int fd) {
+    const struct sim_disk *d = disk_of(io);
+    if (d->limit == 0) return INT64_MAX;
+    return d->limit > used_bytes(d) ? (int64_t)(d->limit - used_bytes(d)) : 0;
+}
+
+/* Whether this write finds no room; files that are open count, too. */
+static bool is_full(const struct sim_disk *d, const struct file *f, int64_t end) {
+    if (d->limit == 0 || (size_t)end <= f->data.len) return false;
+    return used_bytes(d) + (size_t)end - f->data.len > d->limit;
 }
 
 static ssize_t sim_write(struct io *io, int fd, const void *bytes, size_t len, int64_t offset) {
@@ -471,6 +481,7 @@ const struct io_disk_ops io_disk_sim = {.open = sim_open,
                                         .sync = sim_sync,
                                         .truncate = sim_truncate,
                                         .size = sim_size,
+                                        .free_bytes = sim_free_bytes,
                                         .rename = sim_rename,
                                         .unlink = sim_unlink,
                                         .symlink = sim_symlink,
