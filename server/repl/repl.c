@@ -357,8 +357,7 @@ static void drop_silent(struct repl *r, int64_t now_us) {
     LIST_FOR(at, next, &r->replicas.all) {
         struct replica *replica = LIST_OWNER(at, struct replica, link);
         char name[IO_ADDR_TEXT_MAX + 16];
-        if ((replica->state != REPLICA_ONLINE && !replica_has_relay(replica)) || !replica->used_psync)
-            continue;
+        if ((!replica_takes_stream(replica) && !replica_has_relay(replica)) || !replica->used_psync) continue;
         if (now_us - replica_heard_us(replica) <= (int64_t)r->conf.timeout_s * SECOND_US) continue;
         log_warning(r->parts.log, "Disconnecting timedout replica (streaming sync): %s",
                     replica_name(&r->replicas, replica, name));
@@ -451,6 +450,8 @@ void repl_start(struct repl *r, const struct repl_parts *parts) {
     r->far = (struct far_replicas){.replicas = &r->replicas,
                                    .conf = &r->conf,
                                    .membership = &r->membership,
+                                   .persist = parts->persist,
+                                   .appendonly = &parts->aof->conf.appendonly,
                                    .begin_sync = repl_begin_sync,
                                    .owner = r};
     r->levels = (struct replica_levels){

@@ -1,4 +1,7 @@
 """Replication between sites: compression, relays, slow links and long outages."""
+import contextlib
+import os
+import pathlib
 import random
 import socket
 import time
@@ -187,9 +190,54 @@ def begin_slow_sync(sandbox, sites, megabytes, *options):
 
 def test_the_final_save_does_not_wait_for_a_slow_sync(sandbox, sites):
     primary, _ = begin_slow_sync(sandbox, sites, 28, "--shutdown-timeout", 0)
-    primary.client().config_set("save", "3600 1")
+    primary.client().config_set("shutdown-on-sigterm", "save")
     primary.stop()
     assert "DB saved on disk" in primary.log()
+
+
+def spool_files(server):
+    names = []
+    for descriptor in pathlib.Path("/proc/%d/fd" % server.info("server")["process_id"]).iterdir():
+        with contextlib.suppress(FileNotFoundError):
+            names.append(os.readlink(descriptor))
+    return [name for name in names if "temp-site-" in name]
+
+
+def begin_spooled_sync(sandbox, sites, *options):
+    """Returns when the snapshot, which is far over the output limit, has ended."""
+    primary, replica = begin_slow_sync(sandbox, sites, 28, "--client-output-buffer-limit", "replica 12mb 0 0",
+                                       "--repl-site-backlog-size", "1mb", "--enable-debug-command", "yes", *options)
+    wait_until(lambda: site_links(primary)[replica.port]["state"] == "send_bulk", "the snapshot has ended")
+    assert [name.endswith("(deleted)") for name in spool_files(primary)] == [True]
+    return primary, replica
+
+
+def test_a_save_completes_while_a_slow_sync_crosses(sandbox, sites):
+    primary, replica = begin_spooled_sync(sandbox, sites, "--save", "3600 1")
+    write_noise(primary, 16, seed=2)
+    primary.run("BGSAVE")
+    wait_until(lambda: primary.info("persistence")["rdb_changes_since_last_save"] == 0, "the save is complete")
+    assert replica.info("replication")["master_sync_in_progress"]
+    assert sites.link("eu", "us").bytes < 14 * MB
+    sites.shape(bytes_per_s=0)
+    wait_until(lambda: not spool_files(primary), "the file is freed")
+    primary.client().set("after the file", 1)
+    assert_equal(primary, replica)
+    assert syncs(primary) == (1, 0)
+
+
+def test_the_file_of_a_hung_replica_is_freed(sandbox, sites):
+    primary, replica = begin_spooled_sync(sandbox, sites, "--appendonly", "yes")
+    with replica.paused():
+        primary.client().config_set("repl-timeout", 1)
+        wait_until(lambda: not spool_files(primary), "the file is freed")
+
+
+def test_a_server_without_persistence_keeps_a_sync_off_its_disk(sandbox, sites):
+    primary, replica = begin_slow_sync(sandbox, sites, 28)
+    wait_until(lambda: sites.link("eu", "us").bytes > MB // 2, "the link has been full for a while")
+    assert site_links(primary)[replica.port]["state"] == "wait_bgsave"
+    assert not spool_files(primary)
 
 
 def test_a_finished_snapshot_may_take_longer_than_the_timeout_to_cross(sandbox, sites):

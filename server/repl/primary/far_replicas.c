@@ -19,10 +19,11 @@
 
 #define TICK_US 100000
 /* Writes that no client waits for are gathered, because larger blocks cost fewer bytes and less time. */
-#define BATCH_US    5000
-#define BATCH_BYTES ((uint64_t)32 << 10)
-#define SILENT_US   2000000  /* a replica acknowledges at least every second */
-#define LOADING_US  15000000 /* how long a future relay may be silent before its first ACK */
+#define BATCH_US     5000
+#define BATCH_BYTES  ((uint64_t)32 << 10)
+#define SILENT_US    2000000  /* a replica acknowledges at least every second */
+#define LOADING_US   15000000 /* how long a future relay may be silent before its first ACK */
+#define SPOOL_MARGIN ((int64_t)64 << 20)
 
 static int64_t now_us(const struct far_replicas *f) {
     return io_now_us(f->replicas->parts.io);
@@ -47,6 +48,10 @@ static const struct record_member *member_of(const struct far_replicas *f, const
 
 /* --- output --- */
 
+static struct resp_writer *wire_of(const struct replica *replica) {
+    return replica->far->spool ? site_spool_input(replica->far->spool) : &replica->session->reply;
+}
+
 static void count_output(struct far_replicas *f, struct replica *replica, size_t bytes_before) {
     size_t bytes = resp_writer_bytes(&replica->session->reply) - bytes_before;
     replica->far->sent_bytes += bytes;
@@ -58,7 +63,7 @@ static void count_output(struct far_replicas *f, struct replica *replica, size_t
 
 static void send_note(struct far_replicas *f, struct replica *replica, const struct site_note *note) {
     size_t before = resp_writer_bytes(&replica->session->reply);
-    site_note_write(note, &replica->session->reply);
+    site_note_write(note, wire_of(replica));
     count_output(f, replica, before);
 }
 
@@ -77,12 +82,48 @@ static void feed(struct far_replicas *f, struct replica *replica) {
     if (site_link_queued(link) == 0) return;
 
     size_t before = resp_writer_bytes(&replica->session->reply);
-    size_t raw = site_link_compress(link, &replica->session->reply);
+    size_t raw = site_link_compress(link, wire_of(replica));
     link->compressed_us = now_us(f);
     link->raw_bytes += raw;
     f->raw_bytes += raw;
     count_output(f, replica, before);
     if (site_link_queued(link)) wake_at(f, now_us(f));
+}
+
+static bool is_connection_full(const struct far_replicas *f, const struct replica *replica) {
+    return f->replicas->parts.unsent(replica->session) > SITE_LINK_UNSENT_MAX;
+}
+
+/* The disk keeps room for a save and a rewrite. The data's size in memory is the estimate for each. */
+static void begin_spool_if_needed(const struct far_replicas *f, struct replica *replica) {
+    const struct persist *p = f->persist;
+    bool may_use_disk = (p->conf.save.count > 0 || *f->appendonly) && !f->spool_was_unreadable;
+    if (!may_use_disk || replica->far->spool || !is_connection_full(f, replica)) return;
+    int64_t data_bytes = p->keyspace->account->used + SPOOL_MARGIN;
+    struct site_spool_conf conf = {.io = p->io,
+                                   .log = p->log,
+                                   .pool = replica->far->queue.pool,
+                                   .id = replica->session->id,
+                                   .file_max = data_bytes,
+                                   .leave_free = 2 * data_bytes};
+    replica->far->spool = site_spool_create(&conf, *p->folder);
+}
+
+/* The spool outlasts the snapshot, until the link has also taken the writes behind it. */
+static void drain_spool(struct far_replicas *f, struct replica *replica) {
+    struct site_link *link = replica->far;
+    struct resp_writer *out = &replica->session->reply;
+    size_t before = resp_writer_bytes(out);
+    if (!site_spool_turn(link->spool, out, !is_connection_full(f, replica))) {
+        log_warning(f->persist->log, "Cannot read the file of a sync to another site. The sync starts again, "
+                                     "and syncs use no file until the server restarts.");
+        f->spool_was_unreadable = true;
+        session_close(replica->session, false);
+        return;
+    }
+    if (resp_writer_bytes(out) > before) count_output(f, replica, before);
+    bool is_empty = site_spool_file_bytes(link->spool) == 0 && site_spool_memory_bytes(link->spool) == 0;
+    if (is_empty && replica->state != REPLICA_SYNCING) site_spool_destroy(&link->spool);
 }
 
 /* The backlog keeps what a follower has not acknowledged, in case its relay fails. */
@@ -232,9 +273,12 @@ void far_replicas_turn(struct far_replicas *f) {
         if (!replica_has_relay(replica)) feed(f, replica);
         if (replica->state == REPLICA_DEFERRED) place_deferred(f, replica);
         if (ticks) tick(f, replica);
+        if (replica->state == REPLICA_SYNCING) begin_spool_if_needed(f, replica);
+        if (replica->far->spool) drain_spool(f, replica);
         if (replica_has_relay(replica)) replica->sent = needed_by_follower(f, replica);
         if (replica->state >= REPLICA_SYNCING)
-            replica->owed = site_link_queued(replica->far) + (stream_of(f)->applied - replica->sent);
+            replica->owed = site_link_queued(replica->far) + site_link_spool_memory(replica->far) +
+                            (stream_of(f)->applied - replica->sent);
     }
 }
 

@@ -2,6 +2,7 @@
 #ifndef TORC_REPL_FAR_REPLICAS_H
 #define TORC_REPL_FAR_REPLICAS_H
 
+#include "server/persist/persist.h"
 #include "server/repl/core/membership.h"
 #include "server/repl/core/options.h"
 #include "server/repl/primary/replicas.h"
@@ -13,6 +14,8 @@ struct far_replicas {
     struct replicas *replicas;
     const struct repl_conf *conf;
     const struct repl_membership *membership;
+    const struct persist *persist;
+    const bool *appendonly;
     void (*begin_sync)(void *owner, struct replica *replica); /* for a replica in REPLICA_DEFERRED */
     void *owner;
 
@@ -25,6 +28,7 @@ struct far_replicas {
     } samples[FAR_SAMPLES_MAX];
     unsigned sample_count;
     uint64_t raw_bytes, sent_bytes;
+    bool spool_was_unreadable; /* so no later sync relies on the disk */
 };
 
 /* Call at the end of each turn while there are far replicas, after all else that writes to replicas. */

@@ -28,9 +28,8 @@
 #include "server/repl/primary/shared_chunk.h"
 #include <stdio.h>
 
-#define UNSENT_MAX     ((size_t)4 << 20) /* the walk pauses while more than this is unsent */
-#define FAR_UNSENT_MAX ((size_t)1 << 20)
-#define LAG_MAX_FLOOR  ((int64_t)16 << 20)
+#define UNSENT_MAX    ((size_t)4 << 20) /* the walk pauses while more than this is unsent */
+#define LAG_MAX_FLOOR ((int64_t)16 << 20)
 
 /* --- the replicas of a full sync --- */
 
@@ -95,6 +94,11 @@ static void take(void *owner, struct buf *bytes) {
     shared_chunk_release(chunk);
 }
 
+static bool is_link_congested(const struct full_sync *f, const struct replica *replica) {
+    if (replica->far->spool) return site_link_spool_memory(replica->far) > SITE_LINK_UNSENT_MAX;
+    return f->parts.replicas->parts.unsent(replica->session) > SITE_LINK_UNSENT_MAX;
+}
+
 /* A link to another site sets the walk's pace only while that holds up neither writes nor a replica at this
  * site. Otherwise its output grows, up to the output limit. */
 static bool waits_for_far_replica(const struct full_sync *f) {
@@ -103,7 +107,7 @@ static bool waits_for_far_replica(const struct full_sync *f) {
         const struct replica *replica = LIST_OWNER(at, struct replica, link);
         if (replica->state != REPLICA_SYNCING && replica->state != REPLICA_WAITING) continue;
         if (!replica->far && !replica->is_tool) return false;
-        is_congested |= replica->far && f->parts.replicas->parts.unsent(replica->session) > FAR_UNSENT_MAX;
+        is_congested |= replica->far && is_link_congested(f, replica);
     }
     return is_congested && persist_buffer_bytes(f->parts.persist) < persist_buffer_max(f->parts.persist) / 2;
 }
@@ -138,7 +142,12 @@ static void complete(struct full_sync *f, struct replica *replica, void *arg) {
         if (replica->catch_up) catch_up_send_selection(f->parts.catch_up, replica);
         replica->catch_up = CATCH_UP_NO;
         write_to(replica, "E\r\n", 3);
-        set_online(f, replica);
+        if (replica->far && replica->far->spool) { /* the snapshot may need hours to arrive */
+            replica->state = REPLICA_LOADING;
+            replica->acked_us = io_now_us(f->parts.io);
+        } else {
+            set_online(f, replica);
+        }
     } else if (f->spool == NULL) {
         write_to(replica, f->mark, 40);
         replica->state = REPLICA_LOADING;

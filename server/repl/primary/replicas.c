@@ -132,7 +132,7 @@ uint64_t replica_queue_stream(struct replicas *r, struct replica *replica) {
         if (end - replica->sent < FRAME_MIN && r->parts.unsent(replica->session)) return 0;
         int len = snprintf(head, sizeof(head), "L%llu\r\n", (unsigned long long)(end - replica->sent));
         resp_raw(w, head, (size_t)len);
-    } else if (replica->state != REPLICA_ONLINE) {
+    } else if (!replica_takes_stream(replica)) {
         return 0;
     }
     must(replica->sent < end && backlog_has(&stream->backlog, replica->sent));

@@ -67,6 +67,10 @@ static inline bool replica_is_online_server(const struct replica *replica) {
 static inline bool replica_has_relay(const struct replica *replica) {
     return replica->far && replica->far->relay[0];
 }
+/* Whether the plain stream is sent to it. That includes a far replica whose snapshot is still in a spool. */
+static inline bool replica_takes_stream(const struct replica *replica) {
+    return replica->state == REPLICA_ONLINE || (replica->state == REPLICA_LOADING && replica->capa_frames);
+}
 /* Its last sign of life. A snapshot may still be crossing a slow link long after the replica is ONLINE. */
 static inline int64_t replica_heard_us(const struct replica *replica) {
     int64_t syncing_us = replica->far ? replica->far->syncing_us : 0;

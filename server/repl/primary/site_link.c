@@ -1,7 +1,8 @@
 /*      backlog, snapshot ── lent ──► queue ── a slice per turn ──► zstd ──► the connection's output
  *
  * The queue does not wait for the network. So what a slow link cannot take yet is held compressed, in the
- * connection's output, where the replicas' output limit bounds it. */
+ * connection's output, where the replicas' output limit bounds it. During a sync it may wait on disk
+ * instead (site_spool.c). */
 #include "server/repl/primary/site_link.h"
 #include "common/base/mem.h"
 
@@ -21,6 +22,7 @@ void site_link_destroy(struct site_link **link) {
     resp_chunks_return((*link)->queue.pool, (*link)->taken);
     resp_writer_deinit(&(*link)->queue);
     site_encoder_destroy(&(*link)->encoder);
+    if ((*link)->spool) site_spool_destroy(&(*link)->spool);
     mem_free(*link);
     *link = NULL;
 }

@@ -4,6 +4,9 @@
 
 #include "common/record/record.h"
 #include "server/repl/core/site_wire.h"
+#include "server/repl/primary/site_spool.h"
+
+#define SITE_LINK_UNSENT_MAX ((size_t)1 << 20) /* with more compressed output in memory, it is congested */
 
 struct site_link {
     char site[RECORD_ZONE_MAX + 1];
@@ -13,7 +16,8 @@ struct site_link {
     size_t taken_at;          /* in the first of them */
     size_t taken_bytes;       /* that are left of all of them */
     struct site_encoder *encoder;
-    int64_t compressed_us; /* when output was last compressed */
+    struct site_spool *spool; /* owned, or NULL; all compressed output and all notes pass through it */
+    int64_t compressed_us;    /* when output was last compressed */
     uint64_t raw_bytes, sent_bytes;
 
     char relay[RECORD_ID_LEN + 1]; /* the member that gives it the stream; "": this server does */
@@ -27,6 +31,9 @@ struct site_link *site_link_create(struct slice site, struct resp_pool *pool);
 void site_link_destroy(struct site_link **link);
 static inline size_t site_link_queued(const struct site_link *link) {
     return link->taken_bytes + resp_writer_bytes(&link->queue);
+}
+static inline size_t site_link_spool_memory(const struct site_link *link) {
+    return link->spool ? site_spool_memory_bytes(link->spool) : 0;
 }
 /* Compresses one slice of the queue into `out`, and returns the bytes that it took. */
 size_t site_link_compress(struct site_link *link, struct resp_writer *out);
