@@ -17,7 +17,7 @@
 struct drill {
     struct ctl *ctl;
     const struct record *record;
-    unsigned problems;
+    unsigned problems, silent_primaries;
 };
 
 /* What a copy is compared with. */
@@ -131,6 +131,7 @@ static bool check_main_server(struct drill *d, const struct record_group *g, con
         *facts = (struct primary_facts){copy, info_text_int(info, "used_memory_dataset"),
                                         info_text_is(info, "cluster_enabled", "1")};
     } else if (facts) {
+        d->silent_primaries++;
         report_problem(d, "%s: the primary %s cannot be asked: %s.", g->name, copy.address, link.why);
     }
     buf_deinit(&value);
@@ -205,7 +206,11 @@ static int run(struct drill *d, bool is_quick) {
         check_group(d, &r->groups[i]);
     if (d->problems == 0 && !is_quick && ctl_verify(d->ctl, 0, NULL) != 0)
         report_problem(d, "Not every copy could be proved equal to its primary.");
-    if (!standby_announce_loss(d->ctl, r, r->standby) || d->problems)
+    bool has_copies = standby_announce_loss(d->ctl, r, r->standby);
+    if (has_copies && d->silent_primaries && d->silent_primaries == r->group_count)
+        return ctl_fail("drill", "no primary can be asked, so the standby's servers were not tested. If the "
+                                 "main site is lost, run 'torc-ctl takeover', which needs no drill");
+    if (!has_copies || d->problems)
         return ctl_fail("drill", "the standby site is not ready. Nothing was changed");
     return ctl_done(d->ctl, is_quick ? "The standby site could take over. Its data was not compared."
                                      : "The standby site could take over.");

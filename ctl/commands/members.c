@@ -206,9 +206,11 @@ int ctl_acks(struct ctl *c, int count, char **words) {
     if (before > from)
         ctl_say(c, "%s will no longer demand another %s; --other-%s keeps that.\n", group, zones_noun(before),
                 zones_noun(before));
+    int code = make_change(c, &(struct group_change){group, .acks = number, .from = from});
+    if (code) return code;
     ctl_say(c, "Writes to %s are acknowledged when %s of its replicas%s have them.\n", group, number,
             other_site   ? " outside the primary's site"
             : other_zone ? " outside the primary's zone"
                          : "");
-    return make_change(c, &(struct group_change){group, .acks = number, .from = from});
+    return 0;
 }

@@ -144,7 +144,8 @@ static bool make_plan(struct ctl *c, const struct request *q, struct plan *p) {
                 "'torc-ctl check' tells what is wrong");
     } else {
         ctl_say(c, "%s", buf_cstr(&p->text));
-        fail(q, "the register cannot be rebuilt from these servers. Nothing was changed");
+        fail(q, q->site ? "that site cannot take over. Nothing was changed"
+                        : "the register cannot be rebuilt from these servers. Nothing was changed");
     }
     return false;
 }

@@ -324,7 +324,9 @@ void membership_tick(struct controller *c) {
 
 const char *controller_membership_problem(const struct controller *c) {
     if (register_is_member(c->reg)) return "";
-    if (controller_is_standby(c)) return "this sentinel is at the standby site; ask one at the main site";
+    if (controller_is_standby(c))
+        return "this sentinel is at the standby site; ask one at the main site, or see 'torc-ctl takeover' "
+               "if that site is lost";
     if (record_is_forgotten(&c->record, controller_id(c)))
         return "this sentinel was removed from its deployment; to let it join again, delete its state files";
     if (c->join_error.len) return buf_cstr((struct buf *)&c->join_error);

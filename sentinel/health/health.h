@@ -90,5 +90,7 @@ health_group_check check_elections;
 
 /* --- standby.c --- */
 health_deployment_check check_standby;
+/* Of the servers that answer. Always false at the standby site, which may be cut off. */
+bool health_only_standby_has_data(const struct health *h, const struct record_group *g);
 
 #endif

@@ -138,9 +138,27 @@ static bool primary_may_be_alone(const struct health *h, const struct record_gro
     return (o->guarded || o->run[0] == '\0') && record_primary_may_be_alone(g, o->version);
 }
 
+/* A server that is down or loading may have data. */
+static bool main_site_is_empty(const struct health *h, const struct record_group *g) {
+    for (const struct record_member *m = g->members; m < g->members + g->member_count; m++) {
+        const struct server *s = monitored_find(h->monitored, m->id);
+        if (m->standby) continue;
+        if (!is_running(h, s) || !slice_is(server_info_field(&s->info, "loading"), "0")) return false;
+    }
+    return health_only_standby_has_data(h, g);
+}
+
 /* The harmless fix comes first. No other finding offers one that can lose writes while the group waits. */
 static void advise_on_lost_primary(const struct health *h, const struct record_group *g,
                                    struct findings *out) {
+    if (main_site_is_empty(h, g)) {
+        findings_fix(
+            out,
+            "Its servers at the main site are empty, so waiting does not help. Run 'torc-ctl failover %s "
+            "--force' to continue with the standby's copy, which may lack the latest writes.",
+            g->name);
+        return;
+    }
     struct buf fix = {0};
     for (unsigned i = 0; i < g->member_count; i++) {
         const struct record_member *m = &g->members[i];
@@ -285,6 +303,13 @@ static bool report_link(const struct health *h, const struct record_group *g, co
         findings_fix(out, "Run 'CONFIG SET masterauth PASSWORD' on it, and set masteruser if needed.");
     } else if (primary_is_lost(h, g)) {
         return true; /* the primary's finding explains it */
+    } else if (slice_is(server_info_field(&x->s->info, "master_refused_empty"), "1")) {
+        findings_add(out, FINDING_PROBLEM, g->name,
+                     "%s keeps its data and does not follow its primary, which was empty.", x->title);
+        findings_fix(out,
+                     "Make sure that you have a copy, such as its discarded-*.rdb file. Then run 'torc-ctl "
+                     "remove %s %s' and 'torc-ctl add %s %s', which replaces its data with the primary's.",
+                     g->name, x->at, g->name, x->at);
     } else if (x->s->info.link_up || x->s->info.syncs) {
         findings_add(out, FINDING_PROBLEM, g->name, "%s has not caught up with its primary yet.", x->title);
         findings_fix(out, "Wait; 'INFO replication' on it shows the progress.");

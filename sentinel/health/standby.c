@@ -41,20 +41,26 @@ static void check_sentinels(const struct health *h, struct findings *out) {
     }
 }
 
-static void check_members(const struct health *h, const struct record_group *g, struct findings *out) {
-    const struct record *r = h->record;
-    unsigned at_standby = 0, active_copies = 0, standby_copies = 0;
-    for (const struct record_member *m = g->members; m < g->members + g->member_count; m++) {
-        at_standby += sites_is_standby(r, m->site);
+bool health_only_standby_has_data(const struct health *h, const struct record_group *g) {
+    unsigned active_copies = 0, standby_copies = 0;
+    for (const struct record_member *m = g->members; m < g->members + g->member_count; m++)
         if (!controller_is_sdown(h->controller, m->id) &&
             controller_observed_state(h->controller, m->id)->offset)
             ++*(m->standby ? &standby_copies : &active_copies);
+    return active_copies == 0 && standby_copies && !controller_is_standby(h->controller);
+}
+
+static void check_members(const struct health *h, const struct record_group *g, struct findings *out) {
+    const struct record *r = h->record;
+    unsigned at_standby = 0;
+    for (const struct record_member *m = g->members; m < g->members + g->member_count; m++) {
+        at_standby += sites_is_standby(r, m->site);
         if (m->site[0]) continue;
         findings_add(out, FINDING_PROBLEM, g->name,
                      "The site of %s:%u is not known, so it may not be promoted.", m->host, m->port);
         findings_fix(out, "Run 'CONFIG SET site NAME' on it.");
     }
-    if (active_copies == 0 && standby_copies && !controller_is_standby(h->controller)) {
+    if (health_only_standby_has_data(h, g)) {
         findings_add(out, FINDING_NO_FAILOVER, g->name, "Only standby servers of %s answer and have data.",
                      g->name);
         findings_fix(out, "Start the others. If their data is lost, run 'torc-ctl failover %s --force'.",

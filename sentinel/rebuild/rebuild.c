@@ -272,6 +272,11 @@ static bool has_absent_group(const struct rebuild *b) {
     return false;
 }
 
+static bool has_nothing_to_take_over(struct rebuild *b) {
+    const struct record *r = rebuild_newest(b);
+    return b->kind == REBUILD_TAKEOVER && !sites_is_standby(r, b->site) && standby_groups_to_switch(r) == 0;
+}
+
 /* Why the sites rule this rebuild out, or NULL. */
 static const char *site_obstacle(struct rebuild *b) {
     const struct record *r = rebuild_newest(b);
@@ -280,8 +285,10 @@ static const char *site_obstacle(struct rebuild *b) {
         return rule_may_rebuild_at(r, b->site)
                    ? NULL
                    : "This sentinel is not at the main site. Name one that is, or run 'torc-ctl takeover'.";
-    if (!sites_is_standby(r, b->site) && standby_groups_to_switch(r) == 0)
-        return "This sentinel is not at a standby site. If the sentinels are lost, run 'torc-ctl recover'.";
+    if (has_nothing_to_take_over(b))
+        return r->standby[0] ? "This is the main site already. Only the standby site can take over."
+                             : "This sentinel is not at a standby site. If the sentinels are lost, run "
+                               "'torc-ctl recover'.";
     for (unsigned i = 0; i < r->group_count; i++)
         if (find(b, &r->groups[i], has_promised)) return NULL;
     return "No server of this site answers.";
@@ -363,7 +370,8 @@ static void describe_risks(const struct rebuild *b, const struct record_group *g
 
 void rebuild_describe(struct rebuild *b, struct buf *out) {
     const struct record *r = rebuild_newest(b);
-    for (unsigned i = 0; i < r->group_count; i++) {
+    unsigned group_count = has_nothing_to_take_over(b) ? 0 : r->group_count;
+    for (unsigned i = 0; i < group_count; i++) {
         const struct record_group *g = &r->groups[i];
         buf_printf(out, "%s\n", g->name);
         for (unsigned k = 0; k < g->member_count; k++) {

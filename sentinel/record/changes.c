@@ -443,8 +443,10 @@ static bool has_replicas_elsewhere(const struct record_group *present, unsigned 
                         g.other_site ? "the option 'site'" : "an availability-zone");
     if (elsewhere >= acks && elsewhere >= record_setting_number(&g, RECORD_PROMISED, 0)) return true;
     return fail(
-        why, "group '%s' has only %u of its replicas outside the primary's %s, so writes would wait forever",
-        g.name, elsewhere, noun);
+        why,
+        "group '%s' has only %u of its replicas outside the primary's %s, so writes would wait forever%s",
+        g.name, elsewhere, noun,
+        record_active_replicas(&g) + 1 < g.member_count ? "; replicas at the standby site do not count" : "");
 }
 
 bool record_set_acks(struct record *r, const char *group, unsigned acks, struct buf *why) {

@@ -58,6 +58,27 @@ def test_a_takeover_wins_against_a_site_that_is_alive(sites, sandbox):
     assert reader.retrying_client().exists("at eu")
 
 
+def test_an_empty_standby_does_not_erase_the_old_site(sites):
+    deployment = start(sites, {"shop": "eu us"}, "eu us", server_options=["--save", ""])
+    write_everywhere(deployment, "key")
+    old, new = deployment.servers
+    old.run("SAVE")
+    for node in (deployment.sentinels[0], old, new):
+        node.kill()
+    (new.folder / "dump.rdb").unlink(missing_ok=True)
+    new.start()
+    assert "torc-ctl takeover" in deployment.ctl("--yes", "switch", "us").output
+    assert "needs no drill" in deployment.ctl("drill", "--quick").output
+    deployment.order("takeover", "us")
+    deployment.sentinels[0].start()
+    old.start()
+    wait_until(lambda: "and 'torc-ctl add shop " + old.address in deployment.ctl("check").output, "check names the way out")
+    wait_until(lambda: list(old.folder.glob("discarded-*.rdb")), "the data is saved")
+    deployment.order("remove", "shop", old.address)
+    deployment.order("add", "shop", old.address)
+    wait_until_main_site(deployment, "us")
+
+
 def test_an_empty_main_site_does_not_erase_the_standby(sites):
     deployment = start(sites, {"shop": "eu us"}, "eu us", server_options=["--save", ""])
     write_everywhere(deployment, "key")
@@ -65,6 +86,7 @@ def test_an_empty_main_site_does_not_erase_the_standby(sites):
     primary.kill()
     (primary.folder / "dump.rdb").unlink(missing_ok=True)
     primary.start()
+    wait_until(lambda: "waiting does not help" in deployment.ctl("check").output, "the finding that `up` prints names the way out")
     wait_until(lambda: "Only standby servers" in deployment.ctl("check").output, "check names the way out")
     follow(deployment, "If one group is lost at the main site")
     wait_until_main_site(deployment, "eu")

@@ -74,5 +74,9 @@ def test_refusals(sites):
     assert "no such site" in refusal("switch", "asia")
     assert "needs 2 of its servers at us" in refusal("switch", "us")
     assert "at the main site" in refusal("-s", deployment.sentinels[1].address, "acks", "shop", 2)
+    output = refusal("acks", "shop", 1, "--other-site")
+    assert "standby site do not count" in output and "are acknowledged" not in output
+    output = refusal("takeover", "eu")
+    assert "main site already" in output and "AT RISK" not in output and "recover" not in output
     assert "is alive" in refusal("takeover", "us")
     assert deployment.record().generation == 0
