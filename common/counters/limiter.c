@@ -116,9 +116,8 @@ int64_t limiter_charge_sliding_window(const struct limiter_request *r, struct sl
     return w->start_ms + 2 * r->period_ms;
 }
 
-int64_t limiter_charge_bucket(const struct limiter_request *r, int64_t *full_ns) {
+void limiter_charge_bucket(const struct limiter_request *r, int64_t *full_ns) {
     int64_t now_ns = r->now_ms * NS_PER_MS, tokens = r->cost < 2 * r->limit ? r->cost : 2 * r->limit;
     *full_ns = now_ns + at_least_zero(*full_ns - now_ns) + tokens * r->interval_ns;
     limiter_fit_bucket(r, full_ns);
-    return ms_of(*full_ns);
 }

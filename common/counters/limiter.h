@@ -59,8 +59,8 @@ struct limiter_decision limiter_bucket(const struct limiter_request *r, int64_t 
 /* Whether its limit and interval, which are positive, are within the range. */
 bool limiter_bucket_is_valid(const struct limiter_request *r);
 
-/* These count the cost in a fitted state without a decision, and return the end of the state's life. */
+/* These count the cost in a fitted state without a decision. The first returns the end of its life. */
 int64_t limiter_charge_sliding_window(const struct limiter_request *r, struct sliding_window *w);
-int64_t limiter_charge_bucket(const struct limiter_request *r, int64_t *full_ns);
+void limiter_charge_bucket(const struct limiter_request *r, int64_t *full_ns);
 
 #endif

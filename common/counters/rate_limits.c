@@ -49,6 +49,18 @@ struct slice rate_state_format(const struct rate_state *s, enum rate_algorithm a
                           num_format_int64(room, rate_is_bucket(algorithm) ? s->full_ns : s->fixed.count)};
 }
 
+/* The key of a bucket in debt outlives the refill, which tells debt from the state of a slower plan. */
+static void set_bucket_deadline(const struct limiter_request *r, struct rate_state *s) {
+    bool has_debt = s->full_ns - r->now_ms * NS_PER_MS > r->limit * r->interval_ns;
+    s->deadline_ms = (s->full_ns + NS_PER_MS - 1) / NS_PER_MS + has_debt;
+}
+
+/* Debt reaches two bucketfuls ahead, and a third allows for clocks. More than that is from another plan. */
+static bool is_in_debt(const struct limiter_request *r, const struct rate_state *s) {
+    return s->deadline_ms == (s->full_ns - 1) / NS_PER_MS + 2 &&
+           s->full_ns - r->now_ms * NS_PER_MS <= 3 * r->limit * r->interval_ns;
+}
+
 /* Adapts a stored state to a changed plan, or to a clock that is behind the one that stored it. */
 static bool fit(const struct limiter_request *r, enum rate_algorithm algorithm, struct rate_state *s) {
     if (s->deadline_ms == 0) return false;
@@ -58,8 +70,10 @@ static bool fit(const struct limiter_request *r, enum rate_algorithm algorithm, 
         s->deadline_ms = s->fixed.end_ms;
         return true;
     }
-    if (!limiter_fit_bucket(r, &s->full_ns)) return false;
-    s->deadline_ms = (s->full_ns + NS_PER_MS - 1) / NS_PER_MS;
+    struct limiter_request plan = *r;
+    plan.allows_debt = r->allows_debt && is_in_debt(r, s);
+    if (!limiter_fit_bucket(&plan, &s->full_ns)) return false;
+    set_bucket_deadline(r, s);
     return true;
 }
 
@@ -68,12 +82,14 @@ void rate_state_charge(struct rate_state *s, enum rate_algorithm algorithm, cons
     if (algorithm == RATE_FIXED_WINDOW && s->fixed.end_ms <= r->now_ms)
         *s = (struct rate_state){.fixed = {0, window_end_ms}, .deadline_ms = window_end_ms};
     fit(r, algorithm, s);
-    if (algorithm == RATE_FIXED_WINDOW)
+    if (algorithm == RATE_FIXED_WINDOW) {
         s->fixed.count = num_clamp(s->fixed.count + r->cost, 0, LIMITER_MAX);
-    else if (algorithm == RATE_SLIDING_WINDOW)
+    } else if (algorithm == RATE_SLIDING_WINDOW) {
         s->deadline_ms = limiter_charge_sliding_window(r, &s->sliding);
-    else
-        s->deadline_ms = limiter_charge_bucket(r, &s->full_ns);
+    } else {
+        limiter_charge_bucket(r, &s->full_ns);
+        set_bucket_deadline(r, s);
+    }
 }
 
 /* --- the decision --- */
