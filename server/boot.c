@@ -609,6 +609,7 @@ void server_destroy(struct server **server) {
         scripts_deinit(&s->scripts);
         aof_deinit(&s->aof);
         senders_deinit(&s->settlement.senders);
+        ttl_history_deinit(&s->settlement.ttls);
         receipts_destroy(&s->receipts);
         exec_destroy(&s->exec);
         claims_deinit(&s->claims);

@@ -37,6 +37,11 @@ void settle_append_item(struct buf *out, const struct settle_item *item) {
     append_word(out, item->amount);
     append_number(out, item->deadline_ms);
     append_number(out, item->rule);
+    if (item->kind < SETTLE_LIMIT) {
+        append_number(out, item->basis.stamp);
+        append_number(out, item->basis.opened_ms);
+        return;
+    }
     append_number(out, item->plan.limit);
     append_number(out, is_bucket(item->kind) ? item->plan.interval_ns : item->plan.period_ms);
 }
@@ -57,7 +62,9 @@ bool settle_parse_item(struct settle_item *item, const struct slice words[SETTLE
     item->kind = (enum settle_kind)kind;
     item->rule = (enum settle_rule)rule;
     if (item->amount.len == 0) return true;
-    if (kind < SETTLE_LIMIT) return kind != SETTLE_KEY;
+    if (kind < SETTLE_LIMIT)
+        return kind != SETTLE_KEY && read_number(words[6], 0, INT64_MAX, &item->basis.stamp) &&
+               read_number(words[7], 0, INT64_MAX, &item->basis.opened_ms);
     if (!read_number(words[6], 1, LIMITER_MAX + 1, &plan->limit) ||
         !read_number(item->amount, 0, LIMITER_MAX, &plan->cost))
         return false;

@@ -2,7 +2,7 @@
  *
  *      SETTLE sender number origin count  { key kind field amount deadline rule limit pace } ...
  *
- *      reply:  applied  rejected  now-ms  is-full  origin  { error value deadline } ...
+ *      reply:  applied  rejected  now-ms  is-full  origin  stamp  { error value deadline } ...
  *
  * A sender has one batch under way, and its numbers grow. A batch that changes nothing has the number 0. One
  * without items withdraws its number, unless that was applied.
@@ -12,7 +12,9 @@
  *
  * `rejected` counts the changes that the keys' values did not allow, and `error` is the reason or null.
  * `value` is null if there is none, and 0 if it is too long or of another type. `deadline` is as PEXPIRETIME
- * replies. */
+ * replies. `error` is 0 for an increment that has ended with its key's TTL.
+ *
+ * A counter has its struct settle_basis in place of `limit` and `pace`. */
 #ifndef TORC_COUNTERS_SETTLEMENT_H
 #define TORC_COUNTERS_SETTLEMENT_H
 
@@ -21,7 +23,7 @@
 
 #define SETTLE_HEAD_WORDS  5
 #define SETTLE_ITEM_WORDS  8
-#define SETTLE_REPLY_HEAD  5
+#define SETTLE_REPLY_HEAD  6
 #define SETTLE_REPLY_ITEM  3
 #define SETTLE_ITEMS_MAX   1024
 #define SETTLE_SENDER_MAX  64
@@ -42,12 +44,19 @@ enum settle_kind {
 /* When a counter gets the item's deadline. Each rule includes those before it. */
 enum settle_rule { SETTLE_IF_CREATED, SETTLE_IF_NONE, SETTLE_IF_LATER };
 
+/* What the proxy knew when it answered the first increment of an amount. */
+struct settle_basis {
+    int64_t stamp;     /* of the latest reply for the key; 0: there was none */
+    int64_t opened_ms; /* when it counted from zero; 0: it continued a count */
+};
+
 struct settle_item {
     struct slice key, field;
     enum settle_kind kind;
     struct slice amount; /* an integer, or a number with an exponent; empty: the item only reads */
     int64_t deadline_ms; /* 0: none. Of a limit: from then on its cost does not count */
     enum settle_rule rule;
+    struct settle_basis basis;
     /* Of a limit. Its pace is the period of a window, or the interval of a bucket. Parsing sets its cost to
      * the amount. */
     struct limiter_request plan;

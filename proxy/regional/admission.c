@@ -179,12 +179,24 @@ static enum readiness readiness_of(struct admission *a, const struct operation_t
     return AWAITS_OWNER;
 }
 
+/* Another proxy may have begun the count, so the owner must see such an EXPIRE. */
+static bool expires_missing_key(const struct admission *a, size_t index, const struct operation *op) {
+    struct operation earlier;
+    if (op->type != OPERATION_EXPIRE || op->targets[0].key->exists) return false;
+    for (size_t i = 0; i < index; i++)
+        if (slice_eq(a->commands[i].argv[1], op->targets[0].name) &&
+            operation_parse(&earlier, &a->commands[i]) && earlier.type == OPERATION_ADD)
+            return false;
+    return true;
+}
+
 static enum readiness prepare(struct admission *a, struct operation *op) {
     struct client *c = a->client;
     enum readiness worst = a->regional->table->is_stopping ? NOT_LOCAL : READY;
     for (size_t i = 0; i < a->count && worst != NOT_LOCAL; i++) {
         if (a->is_exec) operation_parse(op, &a->commands[i]);
-        if (!operation_open(op, a->regional->table, c->thread, c->db) || !operation_is_local(op, c->thread))
+        if (!operation_open(op, a->regional->table, c->thread, c->db) || !operation_is_local(op, c->thread) ||
+            expires_missing_key(a, i, op))
             return NOT_LOCAL;
         for (int k = 0; k < op->target_count; k++) {
             enum readiness readiness = readiness_of(a, &op->targets[k]);

@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #define NO_KEY (-2)
+#define NO_TTL (-1)
 
 struct batch_item {
     struct regional_key *key;
@@ -46,6 +47,7 @@ static void add_cell(struct regional_batch *b, struct regional_cell *cell, struc
 
     item.kind = cell->key->kind;
     item.field = regional_field(cell);
+    item.basis = change->basis;
     item.amount.ptr = text;
     if (change->exists && item.kind >= SETTLE_LIMIT) {
         item.amount.len = num_format_int64(text, cost_of(change));
@@ -80,6 +82,7 @@ static void return_cell(struct regional_table *table, struct regional_cell *cell
     struct regional_change *pending = &cell->pending;
     if (outcome != REGIONAL_APPLIED && cell->sent.exists) {
         if (!pending->exists) pending->until_ms = cell->sent.until_ms;
+        pending->basis = cell->sent.basis;
         pending->amount += cell->sent.amount;
         pending->is_float |= cell->sent.is_float;
         pending->exists = true;
@@ -161,11 +164,24 @@ static bool has_pending_amount(const struct regional_key *key) {
 
 /* The key becomes what the owner will make of it when the pending changes arrive. */
 static void take_deadline(struct regional_key *key, int64_t owners_ms) {
+    if (owners_ms != NO_TTL)
+        key->recheck_us = 0;
+    else if (!key->exists || key->deadline_ms)
+        key->recheck_us = key->asked.at_us + REGIONAL_RECHECK_US;
     key->exists = owners_ms != NO_KEY || has_pending_amount(key);
+    if (!key->exists && key->rule != SETTLE_IF_CREATED) key->lapsed_ms = key->deadline_ms;
     if (!key->exists) key->rule = SETTLE_IF_CREATED;
     bool keeps_own = key->rule == SETTLE_IF_LATER && key->deadline_ms > owners_ms;
     if (owners_ms < 0) keeps_own = owners_ms == NO_KEY ? key->exists : key->rule != SETTLE_IF_CREATED;
     if (!keeps_own) key->deadline_ms = owners_ms < 0 ? 0 : owners_ms;
+}
+
+/* The owner has not taken an amount because its key has gone. What was counted on top of it ends too, so that
+ * the next client sees 1. */
+static void end_count(struct regional_batch *b, struct regional_cell *cell) {
+    b->thread->stats.regional_expired++;
+    if (cell->pending.basis.opened_ms == 0 && cell->key->deadline_ms == 0)
+        cell->pending = (struct regional_change){0};
 }
 
 static void note_problem(struct regional_batch *b, const struct batch_item *item, struct slice error) {
@@ -182,7 +198,8 @@ static int64_t clock_offset_ms(const struct regional_batch *b, int64_t owner_ms)
     return num_clamp(0, least_ms, least_ms + (io_now_us(io) - b->asked.at_us) / 1000 + 1);
 }
 
-void regional_batch_take_reply(struct regional_batch *b, struct slice items, int64_t owner_ms) {
+void regional_batch_take_reply(struct regional_batch *b, struct slice items, int64_t owner_ms,
+                               int64_t stamp) {
     const char *at = items.ptr, *end = at + items.len;
     int64_t offset_ms = clock_offset_ms(b, owner_ms);
     for (unsigned i = 0; i < b->count; i++) {
@@ -194,7 +211,9 @@ void regional_batch_take_reply(struct regional_batch *b, struct slice items, int
             break;
         if (error.type == '$' && !error.null) note_problem(b, item, error.text);
         key->clock_offset_ms = offset_ms;
+        key->stamp = stamp;
         key->asked = b->asked;
+        if (item->cell && !error.null && deadline.count == NO_KEY) end_count(b, item->cell);
         confirm_deadlines(item);
         regional_expire(b->table, b->thread, key);
 

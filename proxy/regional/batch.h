@@ -28,7 +28,7 @@ void regional_batch_add(struct regional_batch *b, struct regional_key *key);
 /* The key of an item. Its name and database may be read without the lock until the batch ends. */
 const struct regional_key *regional_batch_key(const struct regional_batch *b, unsigned item);
 /* Ends it with the items of a reply, which the owner made at `owner_ms` on its clock. */
-void regional_batch_take_reply(struct regional_batch *b, struct slice items, int64_t owner_ms);
+void regional_batch_take_reply(struct regional_batch *b, struct slice items, int64_t owner_ms, int64_t stamp);
 /* Ends it without new values. */
 void regional_batch_end(struct regional_batch *b, enum regional_outcome outcome);
 void regional_batch_deinit(struct regional_batch *b);

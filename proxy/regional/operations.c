@@ -119,6 +119,10 @@ bool operation_open(struct operation *op, struct regional_table *table, struct t
             target->key = target->cell->key;
         }
         regional_expire(table, t, target->key);
+        if (op->type == OPERATION_LIMIT && target->cell)
+            target->changes_plan =
+                target->cell->pending.amount != 0 &&
+                target->cell->plan.interval_ns != op->limits.of[target - op->targets].request.interval_ns;
     }
     return true;
 }
@@ -157,13 +161,16 @@ static void reply_value(struct regional_cell *cell, struct resp_writer *reply) {
     }
 }
 
-static bool run_add(const struct operation *op, struct resp_writer *reply) {
+static bool run_add(const struct operation *op, const struct thread *t, struct resp_writer *reply) {
     struct regional_cell *cell = op->targets[0].cell;
     if (!op->is_float && !is_integer(cell->value)) {
         resp_error(reply, cell->key->kind == SETTLE_FIELD ? "ERR hash value is not an integer"
                                                           : "ERR value is not an integer or out of range");
         return false;
     }
+    if (!cell->pending.exists)
+        cell->pending.basis =
+            (struct settle_basis){cell->key->stamp, cell->value == 0 ? regional_now_ms(t, cell->key) : 0};
     cell->value += op->amount;
     cell->pending.amount += op->amount;
     cell->pending.is_float |= op->is_float;
@@ -220,7 +227,7 @@ void operation_run(struct operation *op, struct regional_table *table, struct th
                    struct resp_writer *reply) {
     bool has_changed = false;
     switch (op->type) {
-    case OPERATION_ADD: has_changed = run_add(op, reply); break;
+    case OPERATION_ADD: has_changed = run_add(op, t, reply); break;
     case OPERATION_GET: reply_value(op->targets[0].cell, reply); break;
     case OPERATION_EXPIRE: has_changed = run_expire(op, t, reply); break;
     case OPERATION_TTL: resp_int(reply, ttl_of(op, t)); break;

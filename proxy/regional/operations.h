@@ -19,6 +19,7 @@ struct operation_target {
     enum settle_kind kind;
     struct regional_key *key;   /* these two are set by operation_open */
     struct regional_cell *cell; /* NULL with SETTLE_KEY */
+    bool changes_plan;          /* of a bucket whose pending cost must be settled at its own rate */
 };
 
 struct operation {

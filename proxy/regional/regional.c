@@ -31,6 +31,10 @@ bool regional_is_recent(const struct regional *r, const struct operation_target 
     const struct thread *t = r->clients->thread;
     struct regional_moment asked = target->cell ? target->cell->asked : target->key->asked;
     if (waits_since && asked.tick > waits_since) return true;
+    int64_t recheck_us = target->key->recheck_us;
+    if (target->changes_plan ||
+        (asked.at_us < recheck_us - REGIONAL_RECHECK_US / 2 && recheck_us <= io_now_us(t->io)))
+        return false;
     return asked.tick > target->key->overwritten_tick && asked.tick > r->table->overwritten_tick &&
            io_now_us(t->io) - asked.at_us <= (int64_t)t->conf->regional_max_age_ms * 1000;
 }

@@ -147,7 +147,7 @@ static void publish_silence(struct settler *s, int64_t now_us) {
 /* --- replies --- */
 
 struct reply_head {
-    int64_t applied, rejected, now_ms, is_full, origin;
+    int64_t applied, rejected, now_ms, is_full, origin, stamp;
 };
 
 /* Leaves the items in `reply`. */
@@ -160,7 +160,7 @@ static bool read_head(struct slice *reply, struct reply_head *head) {
         if (!resp_token_next(&at, end, &token) || token.type != ':' || token.count < 0) return false;
         numbers[i] = token.count;
     }
-    *head = (struct reply_head){numbers[0], numbers[1], numbers[2], numbers[3], numbers[4]};
+    *head = (struct reply_head){numbers[0], numbers[1], numbers[2], numbers[3], numbers[4], numbers[5]};
     *reply = (struct slice){at, (size_t)(end - at)};
     return true;
 }
@@ -219,7 +219,7 @@ static void take_answer(struct sender *sender, const struct reply_head *head, st
         end_batch(sender, head->applied ? REGIONAL_APPLIED : REGIONAL_POSTPONED);
     } else {
         io_lock_acquire(&s->table->lock);
-        regional_batch_take_reply(b, items, head->now_ms);
+        regional_batch_take_reply(b, items, head->now_ms, head->stamp);
         io_lock_release(&s->table->lock);
     }
     s->thread->stats.regional_batches++;

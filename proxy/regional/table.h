@@ -15,6 +15,9 @@
 #include "proxy/core/thread.h"
 
 #define REGIONAL_NAME_MAX 1024 /* of a key, and of a field */
+/* A key that appears without a TTL may be about to get one. Values from the first half of this time end with
+ * it. */
+#define REGIONAL_RECHECK_US 1000000
 
 struct regional_moment {
     uint64_t tick; /* 0: never */
@@ -22,8 +25,9 @@ struct regional_moment {
 };
 
 struct regional_change {
-    long double amount; /* exact for every integer that is counted here */
-    int64_t until_ms;   /* of a limit: from then on the cost does not count */
+    long double amount;        /* exact for every integer that is counted here */
+    int64_t until_ms;          /* of a limit: from then on the cost does not count */
+    struct settle_basis basis; /* of a counter */
     bool exists, is_float;
 };
 
@@ -65,9 +69,11 @@ struct regional_key {
     struct regional_unsettled pending, sent;
     struct regional_moment asked;
     uint64_t overwritten_tick; /* of the latest write that took the usual route */
+    int64_t stamp;             /* of the owner's latest reply */
+    int64_t recheck_us;        /* the end of REGIONAL_RECHECK_US; 0: none */
     int64_t clock_offset_ms;   /* the owner's clock less the proxy's; deadlines are on the owner's */
     int64_t deadline_ms;       /* 0: none */
-    int64_t lapsed_ms;         /* a deadline that passed before the owner had confirmed it; 0: none */
+    int64_t lapsed_ms;         /* an unconfirmed deadline of a count that has ended; 0: none */
     enum settle_rule rule;     /* above SETTLE_IF_CREATED while the owner has not confirmed the deadline */
     enum settle_kind kind;
     enum regional_urgency urgency;

@@ -5,6 +5,7 @@
 #include "commands/command_ids.h"
 #include "common/base/num.h"
 #include "server/keyspace/request/keys.h"
+#include "server/keyspace/request/ttl_history.h"
 
 enum expire_condition { IF_NONE = 1 << 0, IF_ANY = 1 << 1, IF_GREATER = 1 << 2, IF_LESS = 1 << 3 };
 
@@ -65,6 +66,8 @@ static void expire_generic(struct call *call, int64_t base_ms, int64_t unit_ms) 
 
     struct key_ref ref;
     key_open(call, 1, &ref);
+    if (call->keyspace->ttls && !(conditions & (IF_ANY | IF_GREATER)))
+        ttl_history_note_expire(call->keyspace->ttls, call, call->argv[1], when);
     if (key_entry(&ref) == NULL || !conditions_hold(conditions, key_entry(&ref), when)) {
         resp_int(call->reply, 0);
         return;

@@ -163,6 +163,7 @@ struct keyspace {
     struct trial *trial;            /* borrowed; NULL unless commands run on trial (trial.h) */
     struct walk *walk;              /* the snapshot under way, or NULL */
     struct use_log *uses;           /* borrowed; gets the reads of clients. NULL: no primary wants them */
+    struct ttl_history *ttls;       /* borrowed; is told of each EXPIRE. NULL before the first SETTLE */
     struct feed feed;
     bool unsettled;                     /* keyspace_settle has work */
     int64_t compress_above;             /* see struct keyspace_compressor */

@@ -18,6 +18,7 @@
 struct batch_run {
     struct exec_inner inner;
     struct session session;
+    struct ttl_history *ttls;
     struct buf reply;           /* of the latest command */
     struct resp_writer results; /* of the items */
 };
@@ -80,6 +81,8 @@ static bool takes_deadline(const struct settle_item *item, int64_t before_ms) {
 static struct slice change_counter(struct batch_run *run, const struct settle_item *item) {
     char digits[NUM_INT64_CHARS_MAX];
     struct slice deadline = {digits, num_format_int64(digits, item->deadline_ms)};
+    if (item->rule != SETTLE_IF_CREATED)
+        ttl_history_note_expire(run->ttls, run->inner.outer, item->key, item->deadline_ms);
     bool expires = takes_deadline(item, read_deadline(run, item));
     struct slice error = item->amount.len ? add_amount(run, item) : SLICE("");
     if (expires && error.len == 0) RUN(run, CMD_PEXPIREAT, item->key, deadline);
@@ -108,12 +111,28 @@ static struct slice charge_limit(struct batch_run *run, struct settle_item *item
 
 /* --- the command --- */
 
+/* Whether an increment may create its key, if that is missing. It takes the deadline of an EXPIRE that its
+ * proxy had not seen. */
+static bool may_create(struct batch_run *run, struct settle_item *item, const struct ttl_record *record) {
+    if (item->amount.len == 0 || item->deadline_ms || read_deadline(run, item) != NO_KEY) return true;
+    int64_t counted_ms = item->basis.opened_ms ? item->basis.opened_ms : run->inner.outer->now_ms;
+    if (record->stamp > item->basis.stamp && record->deadline_ms > counted_ms)
+        item->deadline_ms = record->deadline_ms;
+    return item->deadline_ms || item->basis.opened_ms || record->is_permanent;
+}
+
 /* Returns whether its change was rejected. */
 static bool run_item(struct batch_run *run, struct settle_item *item, bool applies) {
     struct slice error = SLICE("");
-    if (applies) error = item->kind >= SETTLE_LIMIT ? charge_limit(run, item) : change_counter(run, item);
+    struct ttl_record *record =
+        item->kind < SETTLE_LIMIT ? ttl_history_use(run->ttls, run->inner.outer, item->key) : NULL;
+    bool has_ended = applies && record && !may_create(run, item, record);
+    if (has_ended && record->stamp == 0) error = SLICE("ERR the key is gone, and its TTL is unknown");
+    if (applies && !has_ended) error = record ? change_counter(run, item) : charge_limit(run, item);
     if (error.len)
         resp_bulk_slice(&run->results, error);
+    else if (has_ended)
+        resp_int(&run->results, 0);
     else
         resp_null(&run->results);
 
@@ -124,7 +143,9 @@ static bool run_item(struct batch_run *run, struct settle_item *item, bool appli
         resp_int(&run->results, 0);
     else
         resp_bulk_slice(&run->results, value.text);
-    resp_int(&run->results, read_deadline(run, item));
+    int64_t deadline_ms = read_deadline(run, item);
+    if (record && deadline_ms != NO_KEY) record->is_permanent = deadline_ms < 0;
+    resp_int(&run->results, deadline_ms);
     return error.len != 0;
 }
 
@@ -144,7 +165,8 @@ static void run_batch(struct call *call, struct sender_mark *mark, bool applies,
     bool is_full = evict_excess(ks) > call->reply->pool->fresh_bytes && !ks->paused &&
                    evict_make_room(ks, &call->reply->pool->fresh_bytes, 1) == EVICT_FAILED;
     unit_end(ks, NULL);
-    struct batch_run run = {0};
+    ks->ttls = &s->ttls;
+    struct batch_run run = {.ttls = &s->ttls};
     session_init(&run.session, 0, call->db, call->reply->pool, NULL, SESSION_INTERNAL);
     resp_writer_init(&run.results, call->reply->pool);
     run.results.proto = call->reply->proto;
@@ -165,6 +187,7 @@ static void run_batch(struct call *call, struct sender_mark *mark, bool applies,
     resp_int(call->reply, call->now_ms);
     resp_int(call->reply, is_full);
     resp_int(call->reply, s->senders.origin);
+    resp_int(call->reply, ttl_history_stamp(&s->ttls, call->now_ms));
     resp_writer_splice(call->reply, &run.results);
     resp_writer_deinit(&run.results);
     session_deinit(&run.session);

@@ -2,12 +2,14 @@
 #ifndef TORC_SETTLEMENT_SETTLE_H
 #define TORC_SETTLEMENT_SETTLE_H
 
+#include "server/keyspace/request/ttl_history.h"
 #include "server/module/module.h"
 #include "server/settlement/senders.h"
 
 struct settlement {
     struct exec *exec;
     struct senders senders;
+    struct ttl_history ttls;
 };
 
 extern const struct module settlement_module;

@@ -83,9 +83,9 @@ def test_limits_are_local_and_reach_the_owner(sandbox):
 def test_a_batch_runs_once_and_not_after_its_withdrawal(sandbox):
     server = sandbox.server()
     origin = server.run("SETTLE", "sender", 0, 0, 0)[4]
-    item = (1, "n:a", 1, "", 5, 0, 0, 0, 0)
+    item = (1, "n:a", 1, "", 5, 0, 0, 0, 1)
     assert [server.run("SETTLE", other, 1, other, *item)[0] for other in (0, origin + 1)] == [0, 0]
-    assert [server.run("SETTLE", "sender", 1, origin, *item)[6] for _ in range(2)] == ["5", "5"]
+    assert [server.run("SETTLE", "sender", 1, origin, *item)[7] for _ in range(2)] == ["5", "5"]
     assert [server.run("SETTLE", "sender", number, origin, 0)[0] for number in (1, 2)] == [1, 0]
     server.run("SAVE")
     server.restart()
@@ -132,6 +132,85 @@ def test_no_window_is_left_without_its_ttl(sandbox):
     wait_until(lambda: client.run("GET", "n:b") is None, "the key expires before the owner knows of its TTL")
     assert replies(client, [("INCR", "n:b"), ("MGET", "n:b")]) == [1, [b"1"]]
     assert figure(proxy, "expired") == 1
+
+
+def two_proxies(sandbox):
+    server, first = start(sandbox, *ON_DEMAND)
+    return server, first.connect(), start(sandbox, *ON_DEMAND, server=server)[1].connect()
+
+
+def settled(client, *command):
+    return replies(client, [command, ("WAIT", 0, 0)])[0]
+
+
+def test_a_proxy_that_missed_the_expire_begins_the_next_window(sandbox):
+    server, first, second = two_proxies(sandbox)
+    assert [settled(first, "INCR", "rate:k"), settled(second, "INCR", "rate:k"), settled(first, "EXPIRE", "rate:k", 1)] == [1, 2, 1]
+    wait_until(lambda: not server.run("EXISTS", "rate:k"), "the window ends")
+    assert second.run("INCR", "rate:k") == 1
+
+
+@pytest.mark.parametrize("end", ["expiry", "DEL", "eviction", "restart"])
+@pytest.mark.parametrize("count", [("INCR", "n:a"), ("HINCRBY", "n:a", "x", 1)], ids=["string", "field"])
+def test_a_late_increment_creates_no_key_without_its_ttl(sandbox, count, end):
+    server, first, second = two_proxies(sandbox)
+    assert [settled(first, *count), second.run(*count)] == [1, 2]  # the second stays unsettled, as behind a cut link
+    settled(first, "PEXPIRE", "n:a", 50 if end == "expiry" else HOUR_MS)
+    if end == "eviction":
+        server.run("CONFIG", "SET", "maxmemory-policy", "allkeys-lru", "maxmemory", 1)
+    elif end != "expiry":
+        server.run("DEL", "n:a")
+    wait_until(lambda: not server.run("EXISTS", "n:a"), "the key is gone")
+    server.run("CONFIG", "SET", "maxmemory", 0)
+    if end == "restart":
+        server.run("SAVE")
+        server.restart()
+    second.run("WAIT", 0, 0)
+    if end in ("DEL", "eviction"):
+        assert server.run("TTL", "n:a") > 0
+    else:
+        assert (server.run("TTL", "n:a"), second.run(*count)) == (-2, 1)
+
+
+def test_no_order_of_incr_expire_and_del_leaves_a_key_without_a_ttl(sandbox, rng):
+    server, *clients = two_proxies(sandbox)
+    for key in ("n:%d" % i for i in range(150)):
+        owed, steps = 0, []
+        while len(steps) < 8 or owed:
+            commands = [("INCR", key), ("INCR", key), ("EXISTS", key), ("DEL", key)] + [("EXPIRE", key, 1000)] * owed
+            proxy, command = rng.randrange(2), rng.choice(commands)
+            reply = clients[proxy].run(*command)
+            owed += (command[0] == "INCR" and reply == 1) - (command[0] == "EXPIRE")
+            steps.append((proxy, command[0], reply))
+        for client in clients:
+            client.run("EXISTS", key)
+        assert server.run("TTL", key) != -1, steps
+
+
+def test_a_counter_without_a_ttl_keeps_late_increments(sandbox):
+    _, first, second = two_proxies(sandbox)
+    assert [settled(first, "INCR", "n:a"), second.run("INCRBY", "n:a", 5), first.run("GETDEL", "n:a")] == [1, 6, b"1"]
+    assert replies(second, [("MGET", "n:a"), ("TTL", "n:a")]) == [[b"5"], -1]
+
+
+@pytest.mark.parametrize("period_ms", [HOUR_MS, 300000])
+def test_a_faster_plan_is_no_debt(sandbox, period_ms):
+    server, first, second = two_proxies(sandbox)
+    slow, fast = ("TOKEN-BUCKET", 2, period_ms, "COST", 2), ("TOKEN-BUCKET", 10, 200000)
+    for key, client in ("plain", first), ("rate:same", first), ("rate:other", second):
+        first.run("RATELIMIT", 1, key, *slow)
+        if client is second:
+            first.run("WAIT", 0, 0)
+        assert settled(client, "RATELIMIT", 1, key, *fast)[5] == 20000
+        assert all(10000 < node.run("RATELIMIT", 1, key, *fast)[5] < 21000 for node in (client, server))
+
+
+def test_a_bucket_pays_its_excess_back(sandbox):
+    _, *clients = two_proxies(sandbox)
+    command = ("RATELIMIT", 1, "rate:a", "TOKEN-BUCKET", 1, HOUR_MS)
+    assert [client.run(*command)[0] for client in clients] == [1, 1]
+    assert [client.run("EXISTS", "rate:a") for client in clients] == [1, 1]
+    assert clients[1].run(*command)[5] > 1.9 * HOUR_MS
 
 
 @pytest.mark.parametrize("ahead_s", [-86400, 86400])
