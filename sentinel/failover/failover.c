@@ -79,6 +79,11 @@ static bool position_of(const struct failover_member *m, struct member_position 
     return m->state == MEMBER_FOLLOWING;
 }
 
+/* A member that is still loading its files reports no data, and is asked again. */
+static bool has_final_report(const struct failover_member *m) {
+    return m->reported && m->data.completeness != DATA_NONE;
+}
+
 /* --- the lease --- */
 
 /* The latest time at which a majority of sentinels can have renewed the old primary's lease. Sentinels
@@ -227,13 +232,34 @@ static bool is_empty(const struct failover *f, const struct member_position *dat
     return f->promotion.epoch > 1 || (data->offset == 0 && !died_unwritten);
 }
 
-/* An empty primary would erase the standby site's data. If that site has any, an operator has to decide. */
+/* Whether crashes may have left the main site with less than the standby has. A takeover has given up the
+ * other site's data. */
+static bool may_lag_standby(const struct failover *f, const struct member_position *data) {
+    struct member_position ignored;
+    if (!f->has_standby) return false;
+    return is_empty(f, data) ||
+           !(f->ends_takeover || (has_report_quorum(f) && best_candidate(f, true, &ignored)));
+}
+
+static bool standby_is_ahead(const struct failover *f, const struct member_position *data) {
+    struct member_position other;
+    for (const struct failover_member *m = f->members; m < f->members + f->member_count; m++)
+        if (m->standby && position_of(m, &other) && other.completeness != DATA_NONE &&
+            other.epoch <= f->promotion.epoch && rule_compare(&other, data) > 0)
+            return true;
+    return false;
+}
+
+/* A primary with `data` must not roll the standby site back. If that site has more, an operator decides. */
 static int64_t standby_deadline_us(const struct failover *f, const struct member_position *data) {
+    bool forced = f->kind == FAILOVER_FORCED;
     int64_t until_us = 0;
-    if (f->kind == FAILOVER_FORCED || !is_empty(f, data)) return 0;
+    if (!forced && standby_is_ahead(f, data)) return INT64_MAX;
     for (const struct failover_member *m = f->members; m < f->members + f->member_count; m++) {
-        if (m->standby && has_data(m)) return INT64_MAX;
-        if (m->standby && m->state == MEMBER_SILENT) until_us = f->phase_us + LONG_WAIT_US;
+        if (!m->standby || has_final_report(m) || (forced && m->state == MEMBER_SILENT)) continue;
+        if (!forced && m->guarded && !m->reported && has_data(m) && m->offset > data->offset)
+            return INT64_MAX;
+        until_us = f->phase_us + LONG_WAIT_US;
     }
     return until_us;
 }
@@ -420,9 +446,14 @@ static int64_t step_detach(struct failover *f, int64_t now_us) {
     int64_t until_us = selection_deadline_us(f, chosen, &data),
             stale_us = stale_deadline_us(f, chosen, &data);
     if (stale_us > until_us) until_us = stale_us;
-    int64_t standby_us = standby_deadline_us(f, &data);
+    f->asks_standby = may_lag_standby(f, &data);
+    int64_t standby_us = f->asks_standby ? standby_deadline_us(f, &data) : 0;
     if (standby_us > until_us) until_us = standby_us;
     if (now_us < until_us) return until_us;
+    if (forced && f->asks_standby && standby_is_ahead(f, &data)) {
+        f->uses_standby = true;
+        chosen = best_candidate(f, false, &data);
+    }
     if (proven) rule_assert_promotable(f, &data);
     if (!quorum || chosen->standby) {
         f->promotion.loss = forced ? LOSS_FORCED : LOSS_CRASH;
@@ -445,16 +476,11 @@ static int64_t advance_phase(struct failover *f, int64_t now_us) {
     return INT64_MAX;
 }
 
-/* A member that is still loading its files reports no data, and is asked again. */
-static bool has_final_report(const struct failover_member *m) {
-    return m->reported && m->data.completeness != DATA_NONE;
-}
-
 /* Whether the current phase still needs a reply from this member. */
 static bool is_awaited(const struct failover *f, const struct failover_member *m) {
     const struct failover_member *p = &f->members[f->primary];
     if (!m->guarded || has_final_report(m)) return false;
-    if (!takes_part(f, m) && f->phase != PHASE_CATCH_UP) return false;
+    if (!takes_part(f, m) && f->phase != PHASE_CATCH_UP && !f->asks_standby) return false;
     switch (f->phase) {
     case PHASE_ANNOUNCE: return false;
     case PHASE_STOP_PRIMARY: return m == p;
@@ -509,8 +535,10 @@ static void admit_standby(struct failover *f, const struct record *r, const stru
     f->crosses =
         f->kind == FAILOVER_PLANNED && target && target->standby && rule_may_cross(r, g, primary_version);
     f->uses_standby = f->forced;
+    f->ends_takeover = record_group_is_rebuilt(g) && r->generation.counter % GENERATION_TAKEOVER_STEP == 0;
     for (unsigned i = 0; i < f->member_count; i++) {
         struct failover_member *m = &f->members[i];
+        f->has_standby |= m->standby;
         m->with_target = f->crosses && !m->away && strcmp(g->members[i].site, target->site) == 0;
         if (!m->standby && (has_data(m) || m->state == MEMBER_LEADING)) f->uses_standby = false;
     }

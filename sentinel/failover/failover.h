@@ -19,7 +19,7 @@
  * the primary hangs, it goes on without the primary.
  *
  * Standby members take part in two cases only: as the target of a handover during a switch of sites, and in
- * a forced failover when no other member has data.
+ * a forced failover when crashes have left the others with less data. An automatic failover waits then.
  *
  * Real Redis servers cannot be fenced. They are chosen by their latest INFO, with only the guarantees of
  * Redis Sentinel. */

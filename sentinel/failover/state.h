@@ -59,8 +59,10 @@ struct failover {
     int64_t configuration_since_us, began_us, phase_us, retry_us, due_us;
     int64_t straggler_wait_us, forced_stop_us, handover_timeout_us; /* with the round trips between sites */
     bool propose, end_due;
-    bool crosses;              /* planned: the target is a standby member, whose site takes the group over */
-    bool uses_standby;         /* forced: only standby members have data, so they are candidates */
+    bool crosses; /* planned: the target is a standby member, whose site takes the group over */
+    bool has_standby, ends_takeover;
+    bool asks_standby;         /* its members report their data, but are no candidates */
+    bool uses_standby;         /* forced: standby members have more data, so they are candidates */
     bool awaits_all;           /* no member is chosen until all that are not away have reported */
     bool members_unconfirmed;  /* the primary may not know all of its recorded replicas yet */
     bool primary_may_be_alone; /* it may know none of them, and then it needs no lease */

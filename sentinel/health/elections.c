@@ -11,8 +11,10 @@ static void check_possible_loss(const struct record_group *g, struct findings *o
     findings_add(out, FINDING_NOTICE, g->name,
                  "%s may have lost acknowledged writes: those after offset %llu, where epoch %llu began. %s",
                  g->name, offset, epoch,
-                 strcmp(rest, " forced") == 0
-                     ? "That failover was forced while members were missing."
+                 strcmp(rest, " forced") == 0 ? "That failover was forced while members were missing."
+                 : record_active_replicas(g) + 1 < g->member_count
+                     ? "Several servers had crashed, and the main site's best copy was promoted. No standby "
+                       "server had reported more."
                      : "Several servers had crashed, and the best copy was promoted. It lacks only writes "
                        "that are on none of the members' disks.");
 }

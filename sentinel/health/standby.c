@@ -83,12 +83,31 @@ static void check_members(const struct health *h, const struct record_group *g, 
     }
 }
 
+static void check_rollback(const struct health *h, const struct record_group *g, struct findings *out) {
+    uint64_t main_offset = 0, standby_offset = 0;
+    for (const struct record_member *m = g->members; m < g->members + g->member_count; m++) {
+        if (controller_is_sdown(h->controller, m->id)) continue;
+        const struct observed_state *s = controller_observed_state(h->controller, m->id);
+        uint64_t *best = m->standby ? &standby_offset : &main_offset;
+        if (s->state == MEMBER_LEADING) return;
+        if (s->offset > *best) *best = s->offset;
+    }
+    if (main_offset == 0 || standby_offset <= main_offset) return;
+    findings_add(out, FINDING_NO_FAILOVER, g->name,
+                 "The standby has newer data of %s than the main site's servers that answer.", g->name);
+    findings_fix(out,
+                 "Start any others, then run 'torc-ctl failover %s --force' to go on with the newest copy.",
+                 g->name);
+}
+
 void check_standby(const struct health *h, struct findings *out) {
     if (h->record->standby[0] == '\0') return;
     if (controller_is_standby(h->controller))
         check_from_standby(h, out);
     else
         check_sentinels(h, out);
-    for (unsigned i = 0; i < h->record->group_count; i++)
+    for (unsigned i = 0; i < h->record->group_count; i++) {
         check_members(h, &h->record->groups[i], out);
+        check_rollback(h, &h->record->groups[i], out);
+    }
 }

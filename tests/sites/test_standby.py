@@ -93,15 +93,19 @@ def test_an_empty_main_site_does_not_erase_the_standby(sites):
     wait_for_key(deployment, "eu", "key")
 
 
-def test_a_standby_with_too_few_servers_for_acks_hands_back(sites):
+def test_old_snapshots_do_not_roll_the_standby_back(sites):
+    """The standby has too few servers for acks, and must hand back all the same."""
     deployment = start(sites, {"shop": "eu eu us"}, "eu us", acks=1)
+    crashing = deployment.servers[:2] + sentinels_at(deployment, "eu")
+    for server in deployment.servers:
+        server.run("SAVE")
     write_everywhere(deployment, "key")
-    for server in deployment.servers[:2]:
-        server.kill()
-    for server in deployment.servers[:2]:
-        server.wipe()
-        server.start()
-    wait_until(lambda: "Only standby servers" in deployment.ctl("check").output, "check names the way out")
+    for node in reversed(crashing):
+        node.kill()
+    for node in crashing:
+        node.start()
+    wait_until(lambda: deployment.servers[2].info("everything")["guard_epoch"] > deployment.epoch("shop"), "a failover asks the standby")
+    wait_until(lambda: "standby has newer data" in deployment.ctl("check").output, "check names the way out")
     follow(deployment, "If one group is lost at the main site")
     wait_until_main_site(deployment, "eu")
     wait_for_key(deployment, "eu", "key")
