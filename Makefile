@@ -86,7 +86,8 @@ AR_LTO := $(if $(filter release,$(BUILD)),gcc-ar,ar)
 STATIC_LIBS := uring xxhash lz4 zstd luajit-5.1 stemmer utf8proc pcre2-8 $(if $(filter asan fuzz,$(BUILD)),,jemalloc)
 LIBS_FILE := $(OUT)/libs
 # It also has this option, if the linker and the C library support it. Plain relocations take 700 kB of resident memory.
-PACK_RELOCATIONS := -Wl,-z,pack-relative-relocs
+# Other builds use mold, and Debian 12's packs them in a form that the loader rejects.
+PACK_RELOCATIONS := $(if $(filter release,$(BUILD)),-z pack-relative-relocs)
 LIBS := -Wl,--as-needed @$(LIBS_FILE) -llzf -lssl -lcrypto -lm -lpthread -ldl
 
 # Debian 12 has llhttp as source only. Without that source, the system's library is linked.
