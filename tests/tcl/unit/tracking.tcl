@@ -79,8 +79,10 @@ start_server {tags {tracking}} {
         set client [redis_client]
         $client hello 3
         $client client tracking on
-        r set soon 1 px 20
-        assert_equal 1 [$client get soon]
+        $client multi
+        $client set soon 1 px 20
+        $client get soon
+        assert_equal {OK 1} [$client exec]
         assert_equal {invalidate soon} [$client read]
         r config set maxmemory-policy allkeys-random
         r set victim 1
