@@ -11,7 +11,7 @@
 #define POLL_MS          100
 #define REACH_MS         1000 /* a takeover does not wait longer for a sentinel, which may be at the lost site */
 #define TIMEOUT_US       20000000 /* for each step; servers wait ten seconds for their sentinels */
-#define TAKEOVER_WAIT_US 7000000  /* for the main site to fall silent, or for a rival attempt to end */
+#define TAKEOVER_WAIT_US 11000000 /* for the main site to fall silent: three surveys that time out there */
 #define ADDRESS_MAX      (RECORD_HOST_MAX + 16)
 
 struct request {
