@@ -7,6 +7,7 @@
  * record. Anything else needs --lost. */
 #include "common/base/json.h"
 #include "common/base/mem.h"
+#include "common/metrics/info_text.h"
 #include "common/resp/resp_reply.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/member_links.h"
@@ -25,7 +26,8 @@ struct survey {
     struct member_links members;
     struct buf *lists; /* owned; each member's reply to CLUSTER TRANSACTIONS, or empty */
     bool is_complete;  /* every primary has answered */
-    char *lost;        /* the group of --lost, or NULL */
+    bool is_auditing;
+    char *lost; /* the group of --lost, or NULL */
 };
 
 #define MEMBERS_FOR(m, s)                                                                                    \
@@ -53,6 +55,14 @@ static bool is_no_shard(const struct buf *reply) {
     return reply && resp_is_error(buf_slice(reply), "ERR Transactions across shards need a server");
 }
 
+static bool is_auditing(struct survey *s, struct member_link *m) {
+    struct slice info = ctl_reply_bytes(ctl_command(&m->link, "INFO", "cluster", NULL));
+    if (!info_text_is(info, "transaction_audit_pending", "1")) return false;
+    ctl_say(s->ctl, "%s is still comparing its transactions with the other shards, so its list may grow.\n",
+            m->group);
+    return true;
+}
+
 /* A replica stands in for a primary that does not answer. The primaries come first. */
 static void fetch_lists(struct survey *s) {
     s->lists = mem_zalloc(s->members.count * sizeof(*s->lists));
@@ -62,6 +72,7 @@ static void fetch_lists(struct survey *s) {
         MEMBERS_FOR(other, s)
         is_listed |= s->lists[other - s->members.all].len && strcmp(other->group, m->group) == 0;
         if (is_listed) continue;
+        if (m->is_primary && m->answers && is_auditing(s, m)) s->is_auditing = true;
         const struct buf *reply = m->answers ? ctl_command(&m->link, "CLUSTER", "TRANSACTIONS", NULL) : NULL;
         if (is_no_shard(reply)) continue;
         if (ctl_is_ok(&m->link, reply)) {
@@ -169,7 +180,9 @@ static void print_lists(const struct survey *s) {
             any = true;
         }
     }
-    if (!any) ctl_say(s->ctl, "No transaction is stuck%s.\n", s->is_complete ? "" : " on the other shards");
+    if (!any)
+        ctl_say(s->ctl, "No transaction is stuck%s.\n",
+                s->is_complete && !s->is_auditing ? "" : " on the other shards");
     fflush(stdout);
 }
 
