@@ -102,7 +102,7 @@ static bool primary_lost_data(const struct uplink *u) {
 static void reject_empty_primary(struct uplink *u) {
     struct buf advice = {0};
     if (repl_is_managed(u->parts.membership))
-        buf_append_str(&advice, "'torc-ctl remove' sets it free with its data; 'torc-ctl add' then");
+        buf_append_str(&advice, "'torc-ctl remove' detaches it and keeps its data; 'torc-ctl add' then");
     else
         buf_printf(&advice, "REPLICAOF NO ONE makes it the primary; REPLICAOF %s %d", u->host, u->port);
     log_warning(
