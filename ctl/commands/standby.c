@@ -70,12 +70,28 @@ static bool send_change(struct ctl *c, const char *step, const char *site) {
     }
 }
 
+static bool has_down_standby(struct ctl *c) {
+    struct view v = {0};
+    bool found = false;
+    if (view_fetch(&v, &c->link) && view_observe(&v, &c->link)) {
+        const struct member_view *seen = v.members;
+        for (const struct record_group *g = v.record.groups; g < v.record.groups + v.record.group_count; g++)
+            for (unsigned i = 0; i < g->member_count; i++, seen++)
+                found |= g->members[i].standby && seen->down;
+    }
+    view_deinit(&v);
+    return found;
+}
+
 int ctl_standby(struct ctl *c, int count, char **words) {
     bool none = false;
     const struct ctl_option options[] = {{"--none", .flag = &none}, {0}};
     if (!ctl_take_options(options, &count, words) || count != !none) return CTL_USAGE;
     if (!none && !zones_is_name(slice_of(words[0])))
         return ctl_fail(words[0], "that is not the name of a site");
+    if (none && has_down_standby(c))
+        return ctl_fail("standby", "servers of the standby site are down, and failovers would wait for them. "
+                                   "Start them, or take them out with 'torc-ctl remove'");
     if (!send_change(c, none ? "OFF" : "SET", none ? NULL : words[0]))
         return ctl_fail("standby", c->link.why);
     return await_groups(c, "standby", none ? "" : words[0]);

@@ -14,6 +14,8 @@ def test_the_main_site_does_not_need_the_standby(sites):
         sites.cut("us")
         wait_until(lambda: "does not answer" in deployment.ctl("check").output, "the loss is reported")
         assert "does not answer" in deployment.ctl("--yes", "switch", "us").output
+        wait_until(lambda: "0 of 2 servers up" in deployment.ctl("status").output, "its servers count as down")
+        assert "failovers would wait" in deployment.ctl("standby", "--none").output
         counters.wait_for_progress()
     counters.assert_undisturbed()
 
