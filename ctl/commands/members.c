@@ -76,8 +76,7 @@ static bool send_change(struct ctl *c, const struct group_change *change) {
     return ctl_send_acks(c, change->group, change->acks, change->from);
 }
 
-/* Sends the change, and again after each promotion that cancels it. Reports "Done." only once it is in force.
- */
+/* Sends the change, and again after each promotion that cancels it. Returns 0 once it is in force. */
 static int make_change(struct ctl *c, const struct group_change *change) {
     const char *what = change->address ? change->address : change->group;
     uint64_t sent_epoch, epoch;
@@ -86,7 +85,7 @@ static int make_change(struct ctl *c, const struct group_change *change) {
     for (int tries = 0; tries < CTL_TRIES_MAX; tries++) {
         state = fetch_state(c, change, &epoch);
         if (state == CHANGE_FAILED) return ctl_fail(what, c->link.why);
-        if (state == CHANGE_IN_FORCE) return ctl_done(c, "Done.");
+        if (state == CHANGE_IN_FORCE) return 0;
         if (state == CHANGE_CANCELLED) {
             if (epoch == sent_epoch || epoch == 0)
                 return ctl_fail(what, "another change has replaced this one");
@@ -189,7 +188,8 @@ int ctl_remove(struct ctl *c, int count, char **words) {
         ctl_say(c, "%s will no longer be monitored; its servers keep running.\n", group);
     if (!ctl_confirm(c)) return ctl_declined(c);
     if (at == NULL) return ctl_report(c, group, remove_group(c, group));
-    return make_change(c, &(struct group_change){group, .address = at});
+    int code = make_change(c, &(struct group_change){group, .address = at});
+    return code ? code : ctl_done(c, "Done.");
 }
 
 int ctl_acks(struct ctl *c, int count, char **words) {
@@ -212,5 +212,5 @@ int ctl_acks(struct ctl *c, int count, char **words) {
             other_site   ? " outside the primary's site"
             : other_zone ? " outside the primary's zone"
                          : "");
-    return 0;
+    return ctl_done(c, "Done.");
 }
