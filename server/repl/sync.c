@@ -424,7 +424,10 @@ static void cmd_sync(struct call *call) {
     }
     if ((error = replica_levels_sync_refusal(&r->levels, replica)) != NULL) {
         log_warning(r->parts.log, "Replica %s is refused: %s", name_of(r, call->session, name), error);
-        resp_error(call->reply, error);
+        /* After any other error, Redis retries without a pause, and with SYNC, which it never acknowledges.
+         */
+        bool is_redis = !replica->keeps_transactions && !replica->is_tool;
+        resp_errorf(call->reply, "%s%s", is_redis ? "NOMASTERLINK " : "", error);
         return;
     }
     if (call->spec->id == CMD_PSYNC) {

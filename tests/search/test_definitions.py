@@ -242,6 +242,7 @@ def test_an_older_replica_gets_no_index(sandbox, request, kind):
     wait_until(lambda: "Upgrade the replica" in old.log(), "the sync is refused")
     primary.run("FLUSHALL")
     catch_up(primary, old)
+    assert "Retrying with SYNC" not in old.log()
     with refused(old.address):
         define(primary)
 
