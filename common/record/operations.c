@@ -12,9 +12,9 @@ const struct operation_kind operation_kinds[OPERATION_COUNT] = {
     [OPERATION_RESTORE] = {"restore", "a restore", "w---y-w-", .marks = true, .replaces_all = true},
     [OPERATION_RESTORE_PART] = {"partial-restore", "a partial restore", "w---y-w-", .marks = true},
     [OPERATION_IMPORT] = {"import", "an import", "w---y-w-", .marks = true, .replaces_all = true},
-    [OPERATION_VERIFY] = {"verify", "a verification", "yyyyyyy-"},
+    [OPERATION_VERIFY] = {"verify", "a verification", "yyyyyyy-", .marks = false},
     [OPERATION_MOVE] = {"move", "a slot move", "w---y-w-", .needs_complete_data = true},
-    [OPERATION_PIN] = {"pin", "a change of pins", "----y---"},
+    [OPERATION_PIN] = {"pin", "a change of pins", "----y---", .marks = false},
     [OPERATION_UPGRADE] = {"upgrade", "an upgrade", "w---w-w-", .needs_complete_data = true},
 };
 
