@@ -42,18 +42,17 @@ def test_move_with_files_and_back(sandbox, peer):
     operator = Operator(sandbox, [Host(old), Host(new)])
     host, has_array = operator.hosts[2], peer.name == "redis8"
     connection = old.start().connect()
-    run_all(connection, FIRST + LATER)
+    run_all(connection, FIRST + LATER + (ARRAY if has_array else []) + [("SAVE",)])
     expected = contents(connection)
-    run_all(connection, (ARRAY if has_array else []) + [("SAVE",)])
     old.stop()
     shutil.move(old.folder / "dump.rdb", host.folder / "old.rdb")
 
     (check,), (move,), (convert,) = (page_blocks(PAGE, name) for name in ("Check first", "Move with files", "Move back with files"))
-    assert ("key 'array'" in operator.run(check, host, expected_status=int(has_array))) == has_array
+    assert "RDB looks OK" in operator.run(check, host)
     operator.run(move, host)
     wait_until(new.answers, "Torc has loaded the copy")
     assert contents(new.connect()) == expected
-    operator.run(convert, host)
+    assert ("key 'array'" in operator.run(convert, host, expected_status=int(has_array))) == has_array
     shutil.copy(host.folder / "for-valkey.rdb" if peer.name == "valkey" else new.folder / "dump.rdb", old.folder / "dump.rdb")
     assert contents(old.start().connect()) == expected
 
