@@ -4,9 +4,8 @@ import time
 import pytest
 import redis
 
-pytestmark = pytest.mark.soak
 
-
+@pytest.mark.soak
 def test_links_delay_limit_lose_and_count(sandbox, sites):
     near, far = sandbox.server("--rdbcompression", "no", machine=sites["eu"]), sandbox.server(machine=sites["us"])
 
