@@ -102,6 +102,7 @@ static void engine_init(struct engine *e, struct world *w, bool primary) {
         bool elsewhere =
             spec->parent == CMD_MEMORY || spec->id == CMD_MIGRATE ||
             spec->id == CMD_CLUSTERSCAN || /* the process, the network */
+            spec->id == CMD_SETTLE ||      /* settlement_fuzz.c has its items */
             spec->acl & ACL_SCRIPTING;     /* a mutated script may take for ever: script_fuzz.c bounds it */
         if (!spec->todo && !elsewhere && spec->key_spec_count && !(spec->flags & COMMAND_PUBSUB) &&
             !e->exec->handlers[id].run && spec->id != CMD_WATCH)
@@ -377,6 +378,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     flush_all(w, &w->replica);
     resp_pool_step(&w->pool, UINT32_MAX); /* as the server's loop does */
     resp_pool_trim(&w->pool);
+    for (unsigned i = 0; i < 2; i++)
+        buf_deinit(&w->primary.exec->command_replies[i]); /* a cache, not a leak */
     int64_t more = w->account.used - w->empty_bytes;
     if (more > KEPT_BYTES) panic("%lld bytes more than at the start, though all is flushed", (long long)more);
     if (++w->inputs == INPUTS_MAX) {
