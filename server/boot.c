@@ -251,6 +251,7 @@ static void start_migration(struct server *s) {
                                     .guard = &s->guard,
                                     .pool = &s->pool,
                                     .tls = &s->tls,
+                                    .senders = &s->settlement.senders,
                                     .credentials = credentials,
                                     .obstacle = operation_obstacle,
                                     .unfinished = unfinished_operation,
@@ -531,7 +532,7 @@ bool server_start(struct server *s, const struct server_setup *setup) {
     s->keyspace.fresh_bytes = &s->pool.fresh_bytes;
     s->exec = exec_create(&s->keyspace, &s->exec_conf);
     s->started = true;
-    senders_init(&s->settlement.senders, &s->keyspace);
+    senders_init(&s->settlement.senders, &s->keyspace, &s->guard.record, &s->guard.group);
     s->leave_memory = setup->leave_memory;
     start_system(s, setup);
     loop_init(&s->loop, &s->keyspace, s->exec, &s->system.turn_samples, setup->world == NULL);

@@ -81,6 +81,8 @@
 #define RECORD_POSSIBLE_LOSS "possible-loss"
 /* The version that gave the group its first replica, until the primary is known to have that version. */
 #define RECORD_FIRST_REPLICA "first-replica-version"
+/* The version that began the latest slot move or change of pins that has taken keys from the group. */
+#define RECORD_LAST_EXPORT "last-export-version"
 /* The run that was asked to hand over to a member outside the home. While it lasts, the primary stays there.
  */
 #define RECORD_HOME_HELD "home-held-by"

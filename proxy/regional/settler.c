@@ -213,7 +213,7 @@ static void take_answer(struct sender *sender, const struct reply_head *head, st
     if (head->is_full) note_full_memory(ch);
     note_support(ch, false);
     ch->origin = head->origin;
-    if (sender->may_have_run && sender->origin != head->origin) {
+    if (sender->may_have_run && sender->origin != head->origin && !head->applied) {
         give_up(sender);
     } else if (sender->withdraws || (b->has_changes && !head->applied)) {
         end_batch(sender, head->applied ? REGIONAL_APPLIED : REGIONAL_POSTPONED);

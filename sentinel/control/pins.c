@@ -9,6 +9,7 @@
 #include "common/record/pin_move.h"
 #include "common/record/words.h"
 #include "sentinel/control/controller_int.h"
+#include "sentinel/record/changes.h"
 #include "sentinel/record/site_changes.h"
 #include <inttypes.h>
 
@@ -177,6 +178,8 @@ static bool decide(void *arg, struct record *r, struct buf *why) {
     if (!pin_change_is_active(&r->pin_change) || r->pin_change.id != c->pinning.id ||
         !next_change(c, r, &next, why))
         return false;
+    for (unsigned i = 0; next.stage == PIN_STAGE_SWITCH && i < r->group_count; i++)
+        if (r->groups[i].slots) record_note_version(&r->groups[i], RECORD_LAST_EXPORT, r->pin_change.version);
     if (next.state == PIN_CHANGE_REFUSED)
         copy_reason(next.reason, sizeof(next.reason), buf_slice(why));
     else if (r->pin_change.state == PIN_CHANGE_CHECKING)

@@ -354,17 +354,18 @@ bool record_add_member(struct record *r, const char *group, const char *member_i
     return bump_version(r, g);
 }
 
-void record_note_first_replica(struct record_group *g) {
+void record_note_version(struct record_group *g, const char *setting, uint64_t version) {
     char text[24];
-    snprintf(text, sizeof(text), "%llu", (unsigned long long)g->changed);
-    put_setting(g, RECORD_FIRST_REPLICA, text);
+    snprintf(text, sizeof(text), "%llu", (unsigned long long)version);
+    put_setting(g, setting, text);
 }
 
 bool record_add_replica(struct record *r, const char *group, const char *member_id, const char *host,
                         uint16_t port, struct buf *why) {
     if (!record_add_member(r, group, member_id, host, port, why)) return false;
     struct record_group *g = group_named(r, group, why);
-    if (r->standby[0] == '\0' && record_active_replicas(g) == 1) record_note_first_replica(g);
+    if (r->standby[0] == '\0' && record_active_replicas(g) == 1)
+        record_note_version(g, RECORD_FIRST_REPLICA, g->changed);
     return true;
 }
 

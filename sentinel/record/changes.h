@@ -110,8 +110,7 @@ bool record_set_promised(struct record *r, const char *group, uint64_t epoch, un
 /* Starts the next epoch with the chosen primary, and cancels pending changes. */
 bool record_promote(struct record *r, const struct record_promotion *p, struct buf *why);
 
-/* Part of another change: the group's latest change has given its primary the first replica that a lease
- * depends on. */
-void record_note_first_replica(struct record_group *g);
+/* Part of another change: sets RECORD_FIRST_REPLICA or RECORD_LAST_EXPORT. */
+void record_note_version(struct record_group *g, const char *setting, uint64_t version);
 
 #endif

@@ -275,6 +275,7 @@ static void commit_move(struct record *r, const struct move_evidence *e) {
     SLOT_SET_FOR(slot, &m->slots) r->owner[slot] = target;
     r->groups[source].slots -= count;
     r->groups[target].slots += count;
+    record_note_version(&r->groups[source], RECORD_LAST_EXPORT, m->version);
     enter_state(r, MOVE_MOVED);
 
     const struct move_report *copied = reports(m, &e->source, PHASE_FROZEN) ? &e->source : &e->target;

@@ -176,6 +176,6 @@ bool record_settle_marks(struct record *r, const char *group, uint64_t epoch, ui
         m->standby_coming = wanted && !m->standby;
     }
     g->changed = ++r->version;
-    if (was_alone && record_active_replicas(g)) record_note_first_replica(g);
+    if (was_alone && record_active_replicas(g)) record_note_version(g, RECORD_FIRST_REPLICA, g->changed);
     return true;
 }

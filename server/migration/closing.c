@@ -49,6 +49,10 @@ bool closing_update(struct closing *c, const struct migration_parts *parts, bool
     c->obstacle = NULL;
     c->move_id = 0;
     if (!wanted || !journal_keeps_up(c, parts)) return false;
+    if (parts->keyspace->paused && parts->senders->origin) { /* the freeze would be journaled */
+        c->obstacle = "the source's writes are paused";
+        return false;
+    }
     const struct txn_record *record = record_in_the_way(parts);
     if (record == NULL) return true;
     if (txn_record_is_stuck(parts->keyspace, record)) {
@@ -68,6 +72,7 @@ void closing_apply(struct closing *c, const struct migration_parts *parts, bool 
 
 void closing_note_freeze(struct closing *c, const struct migration_parts *parts) {
     must(record_in_the_way(parts) == NULL);
+    senders_note_export(parts->senders, parts->guard->record.move.version);
     c->frozen_at = safety_present_point(parts->guard);
 }
 

@@ -142,7 +142,10 @@ static void drop_keys(struct migration *m) {
     if (more) return;
     struct move_mark mark = ks->move_mark;
     if (m->dropping == DROP_MOVED_KEYS) {
-        if (m->parts.guard->group->slots == 0) state_leave_deployment(ks);
+        if (m->parts.guard->group->slots == 0) {
+            senders_note_export(m->parts.senders, 0);
+            state_leave_deployment(ks);
+        }
         mark.dropped_id = m->drop_id;
         m->stats.slots_sent += slot_set_count(&m->drop_slots);
     } else {

@@ -5,6 +5,7 @@
 #include "common/base/budget.h"
 #include "common/record/operations.h"
 #include "server/guard/guard.h"
+#include "server/settlement/senders.h"
 
 /* All borrowed. */
 struct migration_parts {
@@ -19,6 +20,7 @@ struct migration_parts {
     struct guard *guard;
     struct resp_pool *pool;
     struct tls_options *tls;
+    struct senders *senders;
     /* The user and password with which this server logs in to others; either may be empty. */
     void (*credentials)(void *owner, const char **user, struct slice *password);
     /* These return a noun such as "a restore", or NULL: a running operation that excludes `wanted`; the

@@ -129,6 +129,7 @@ static bool begin(struct pin_mover *m) {
     }
     end_survey(m);
     if (m->failure[0]) return false;
+    if (m->change.stage == PIN_STAGE_COPY) senders_note_export(m->parts->senders, m->change.version);
     write_mark(m, (struct pin_mark){.id = m->change.id, .pin = m->change.pin});
     return true;
 }

@@ -1,9 +1,11 @@
-/* An item is `<origin>` or `<number> <time> <applied> <rejected> <sender>`. Each new item drops a few that
- * are too much older, so replicas and files forget the same senders without a clock or a message. */
+/* An item is `<origin> <export version>` or `<number> <time> <applied> <rejected> <sender>`. Each new item
+ * drops a few that are too much older, so replicas and files forget the same senders without a clock or a
+ * message. */
 #include "server/settlement/senders.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/counters/settlement.h"
+#include "server/keyspace/request/unit.h"
 #include <inttypes.h>
 
 #define SENDERS_MAX   65536
@@ -40,11 +42,15 @@ static bool take_number(struct slice *text, int64_t *out) {
 static void load(void *owner, struct slice text) {
     struct senders *all = owner;
     struct sender_mark mark;
-    int64_t origin;
-    if (num_parse_int64(text.ptr, text.len, &origin) && origin > 0) all->origin = origin;
-    if (!take_number(&text, &mark.number) || !take_number(&text, &mark.at_ms) ||
-        !take_number(&text, &mark.applied) || !take_number(&text, &mark.rejected) ||
-        text.len > SETTLE_SENDER_MAX)
+    uint64_t version;
+    if (!take_number(&text, &mark.number)) return;
+    if (num_parse_uint64(text.ptr, text.len, &version)) {
+        all->origin = mark.number;
+        all->export_version = version;
+        return;
+    }
+    if (!take_number(&text, &mark.at_ms) || !take_number(&text, &mark.applied) ||
+        !take_number(&text, &mark.rejected) || text.len > SETTLE_SENDER_MAX)
         return;
     for (int i = 0; i < DROPS_AT_ONCE && has_outdated(all, mark.at_ms); i++)
         drop(all, oldest_of(all));
@@ -69,6 +75,11 @@ static struct slice print(struct buf *text, struct slice name, const struct send
     return buf_slice(text);
 }
 
+static struct slice print_origin(struct buf *text, int64_t origin, uint64_t export_version) {
+    buf_printf(text, "%" PRId64 " %" PRIu64, origin, export_version);
+    return buf_slice(text);
+}
+
 static void replay(void *owner, struct slice text, bool from_primary) {
     load(owner, text);
     state_journal(((struct senders *)owner)->keyspace, &senders_state, text);
@@ -77,8 +88,7 @@ static void replay(void *owner, struct slice text, bool from_primary) {
 static void each(void *owner, state_visitor *visit, void *arg) {
     struct senders *all = owner;
     struct buf text = {0};
-    buf_printf(&text, "%" PRId64, all->origin);
-    if (all->origin) visit(arg, &senders_state, buf_slice(&text));
+    if (all->origin) visit(arg, &senders_state, print_origin(&text, all->origin, all->export_version));
     LIST_FOR(at, next, &all->by_age) {
         const struct sender *s = LIST_OWNER(at, struct sender, by_age);
         visit(arg, &senders_state, print(&text, (struct slice){s->name, s->len}, &s->mark));
@@ -87,9 +97,11 @@ static void each(void *owner, state_visitor *visit, void *arg) {
 }
 
 static void clear(void *owner) {
-    ((struct senders *)owner)->origin = 0;
-    while (oldest_of(owner))
-        drop(owner, oldest_of(owner));
+    struct senders *all = owner;
+    all->origin = 0;
+    all->export_version = 0;
+    while (oldest_of(all))
+        drop(all, oldest_of(all));
 }
 
 const struct state_kind senders_state = {
@@ -101,9 +113,32 @@ bool senders_find(const struct senders *all, struct slice name, struct sender_ma
     return s || all->by_name.count < SENDERS_MAX || has_outdated(all, all->keyspace->now_ms);
 }
 
-void senders_ensure_origin(struct senders *all, int64_t now_ms) {
-    char digits[NUM_INT64_CHARS_MAX];
-    if (all->origin == 0) replay(all, (struct slice){digits, num_format_int64(digits, now_ms)}, false);
+static void write_origin(struct senders *all, int64_t origin, uint64_t export_version) {
+    struct buf text = {0};
+    replay(all, print_origin(&text, origin, export_version), false);
+    unit_end(all->keyspace, NULL);
+    buf_deinit(&text);
+}
+
+/* A version above the record's comes from the files of another deployment. */
+void senders_ensure_origin(struct senders *all) {
+    const struct record_group *group = *all->group;
+    bool has_slots = group && group->slots;
+    uint64_t last = group ? (uint64_t)record_setting_number(group, RECORD_LAST_EXPORT, 1) : 0;
+    uint64_t noted = all->export_version;
+    if (all->origin && (noted ? group && last <= noted && noted <= all->record->version : !has_slots)) return;
+    if (all->origin == 0 && noted > last) last = noted;
+    int64_t now_ms = all->keyspace->now_ms;
+    write_origin(all, now_ms + (now_ms == all->origin), has_slots ? last : 0);
+}
+
+void senders_note_export(struct senders *all, uint64_t version) {
+    if (all->origin == 0) {
+        all->export_version = version; /* for an origin that is taken before the export is committed */
+        return;
+    }
+    senders_ensure_origin(all);
+    write_origin(all, all->origin, version);
 }
 
 void senders_write(struct senders *all, struct slice name, const struct sender_mark *mark) {
@@ -112,8 +147,11 @@ void senders_write(struct senders *all, struct slice name, const struct sender_m
     buf_deinit(&text);
 }
 
-void senders_init(struct senders *all, struct keyspace *ks) {
+void senders_init(struct senders *all, struct keyspace *ks, const struct record *record,
+                  const struct record_group *const *group) {
     all->keyspace = ks;
+    all->record = record;
+    all->group = group;
     map_init(&all->by_name, hash_slice(&ks->secret, SLICE("senders")));
     list_init(&all->by_age);
 }

@@ -3,6 +3,7 @@
 #ifndef TORC_SETTLEMENT_SENDERS_H
 #define TORC_SETTLEMENT_SENDERS_H
 
+#include "common/record/record.h"
 #include "server/keyspace/state/registry.h"
 
 struct sender_mark {
@@ -13,7 +14,11 @@ struct sender_mark {
 
 struct senders {
     struct keyspace *keyspace;
-    int64_t origin; /* the time of the first SETTLE on this data; 0: there was none */
+    const struct record *record;
+    const struct record_group *const *group; /* this server's in that record, or NULL */
+    int64_t origin; /* the time from which the marks are complete; 0: there was no SETTLE */
+    /* The marks cover all keys that have left, up to this RECORD_LAST_EXPORT. 0: the data has no slots. */
+    uint64_t export_version;
     struct map by_name;
     struct link by_age;
 };
@@ -21,12 +26,18 @@ struct senders {
 /* Its owner is the struct senders. */
 extern const struct state_kind senders_state;
 
-void senders_init(struct senders *all, struct keyspace *ks);
+/* All are borrowed. */
+void senders_init(struct senders *all, struct keyspace *ks, const struct record *record,
+                  const struct record_group *const *group);
 void senders_deinit(struct senders *all);
 /* An unknown sender's mark is all zero. False: it is unknown, and there is no room for it. */
 bool senders_find(const struct senders *all, struct slice name, struct sender_mark *mark);
-/* Stores and journals an origin, unless there is one. The caller ends the unit. */
-void senders_ensure_origin(struct senders *all, int64_t now_ms);
+/* Takes a new origin if there is none, or if keys may have left with batches that this data lacks. Call it
+ * between units. */
+void senders_ensure_origin(struct senders *all);
+/* Call between units, once no batch can change the keys of an export; and with 0 when the last slot has left.
+ */
+void senders_note_export(struct senders *all, uint64_t version);
 /* Stores and journals the mark. The caller ends the unit. */
 void senders_write(struct senders *all, struct slice name, const struct sender_mark *mark);
 

@@ -177,7 +177,6 @@ static void run_batch(struct call *call, struct sender_mark *mark, bool applies,
         settle_parse_item(&item, call->argv + at);
         mark->rejected += run_item(&run, &item, applies);
     }
-    senders_ensure_origin(&s->senders, call->now_ms);
     if (mark->number) senders_write(&s->senders, call->argv[1], mark);
     exec_inner_end(&run.inner);
 
@@ -195,7 +194,7 @@ static void run_batch(struct call *call, struct sender_mark *mark, bool applies,
 }
 
 static void cmd_settle(struct call *call) {
-    const struct settlement *s = call->module;
+    struct settlement *s = call->module;
     struct sender_mark mark = {0};
     int64_t number, origin, count;
     if (!call_int64_range(call, 2, 0, INT64_MAX, &number, ERR_NOT_INT) ||
@@ -210,6 +209,7 @@ static void cmd_settle(struct call *call) {
     } else if (number < mark.number) {
         resp_error(call->reply, "ERR the sender has sent a later batch");
     } else {
+        senders_ensure_origin(&s->senders);
         bool is_new = number > mark.number;
         bool applies = is_new && count > 0 && origin != 0 && origin == s->senders.origin;
         if (is_new) mark = (struct sender_mark){.number = number, .applied = applies};

@@ -7,6 +7,7 @@ import time
 
 import pytest
 from lib import ReplyError, wait_until
+from lib.moves import slot_of, start_move
 from lib.regional import ALGORITHMS, REGIONAL, figure, wait_until_settled
 from lib.resp import encode, replies
 from lib.scaling import group_of
@@ -111,38 +112,87 @@ def test_a_site_that_is_cut_off_counts_alone(sites, far):
     assert server.run("MGET", "n:a", "n:unknown", "rate:a") == ["1", "101", "10"]
 
 
-@pytest.mark.parametrize("event", ["restart", "rewrite and restart", "failover", "slot move", "removal"])
-def test_a_batch_whose_reply_was_lost_counts_once(sites, event):
-    members = "eu eu eu" if event == "failover" else "eu"
-    deployment = sites.deployment({"one": members, "two": "eu"}, "eu", proxies="eu us", named=False, tolerant=event != "failover",
+def start_two_shards(sites, members="eu"):
+    """Also returns a key with the value 1 on the first shard, which a pin would move to the second."""
+    deployment = sites.deployment({"one": members, "two": "eu"}, "eu", proxies="eu us", named=False, tolerant=members == "eu",
                                   server_options=("--appendonly", "yes", "--appendfsync", "always"), proxy_options=REGIONAL).start()
-    if event == "failover":
-        deployment.set_acks(1, "one")
-    proxy, owner = deployment.proxies["us"], deployment.primary("one")
-    key = next(key for key in KEYS if group_of(deployment, key) == "one")
-    proxy.run("INCRBY", key, 1)
-    wait_until_settled(proxy)
-    proxy.run("CONFIG", "SET", "request-timeout", 1000)
+    key = next(key + ":a" for key in KEYS if (group_of(deployment, key + ":a"), group_of(deployment, key + ":")) == ("one", "two"))
+    deployment.proxies["us"].run("INCRBY", key, 1)
+    wait_until_settled(deployment.proxies["us"])
+    return deployment, key
+
+
+def lose_a_reply(sites, proxy, owner, key):
+    """Adds 10, which reaches the owner, and 100, which stays at the proxy."""
+    proxy.run("CONFIG", "SET", "request-timeout", 1000, "regional-max-age", 3600000)
     sites.link("eu", "us").is_cut = 1
     proxy.run("INCRBY", key, 10)
     wait_until(lambda: owner.run("GET", key) == "11" and figure(proxy, "retries"), "the batch has run, and the proxy has given up its reply")
     proxy.run("INCRBY", key, 100)
 
+
+def move_away(deployment, key, event):
+    if event == "pin":
+        deployment.order("pin", key[:-1] + "*")
+    elif event == "removal":
+        deployment.order("remove-shard", "one")
+    else:
+        deployment.order("move", "two", slot_of(key))
+    assert deployment.primary("two").run("GET", key) == "11"
+
+
+@pytest.mark.parametrize("event", ["restart", "rewrite and restart", "failover", "slot move", "pin", "removal"])
+def test_a_batch_whose_reply_was_lost_counts_once(sites, event):
+    deployment, key = start_two_shards(sites, "eu eu eu" if event == "failover" else "eu")
+    if event == "failover":
+        deployment.set_acks(1, "one")
+    proxy, owner = deployment.proxies["us"], deployment.primary("one")
+    lose_a_reply(sites, proxy, owner, key)
     if event == "rewrite and restart":
         owner.run("BGREWRITEAOF")
         wait_until(lambda: not owner.info("persistence")["aof_rewrite_in_progress"], "the file is rewritten")
+    if event in ("slot move", "pin", "removal"):
+        move_away(deployment, key, event)
     if event == "failover":
         owner.kill()
         deployment.wait_for_failover(owner)
-    elif event == "slot move":
-        deployment.order("move", "two", proxy.run("CLUSTER KEYSLOT", key))
-    elif event == "removal":
-        deployment.order("remove-shard", "one")
     else:
         owner.restart()
     sites.heal()
     wait_until_settled(proxy)
     assert (deployment.proxy.run("MGET", key), figure(proxy, "lost")) == (["111"], 0)
+
+
+@pytest.mark.parametrize("event", ["slot move", "pin", "removal", "arrival and move"])
+def test_a_batch_that_has_moved_away_is_not_repeated_after_a_rollback(sites, event):
+    deployment, key = start_two_shards(sites)
+    proxy, owner = deployment.proxies["us"], deployment.primary("one")
+    if event == "arrival and move":
+        deployment.order("move", "two", slot_of(key))
+    old_files = {path: path.read_bytes() for path in (owner.folder / "appendonlydir").iterdir()}
+    if event == "arrival and move":
+        deployment.order("move", "one", slot_of(key))
+        proxy.run("INCRBY", key, 0)
+        wait_until_settled(proxy)
+    lose_a_reply(sites, proxy, owner, key)
+    move_away(deployment, key, event)
+    owner.kill()
+    for path, content in old_files.items():
+        path.write_bytes(content)
+    owner.start()
+    sites.heal()
+    wait_until_settled(proxy)
+    assert (deployment.proxy.run("MGET", key), figure(proxy, "lost")) == (["111"], 1)
+
+
+def test_a_move_waits_for_the_end_of_a_pause(sites):
+    deployment, key = start_two_shards(sites)
+    deployment.primary("one").run("CLIENT PAUSE", 600000, "WRITE")
+    start_move(deployment, "two", str(slot_of(key)))
+    wait_until(lambda: "writes are paused" in deployment.ctl("status").output, "the move names the pause")
+    deployment.primary("one").run("CLIENT UNPAUSE")
+    wait_until(lambda: group_of(deployment, key) == "two", "the slot has moved")
+    assert deployment.proxy.run("MGET", key) == ["1"]
 
 
 def test_a_batch_is_not_repeated_at_a_server_with_restored_keys(sites, far):
