@@ -80,7 +80,7 @@ void regional_batch_add(struct regional_batch *b, struct regional_key *key) {
 static void return_cell(struct regional_table *table, struct regional_cell *cell,
                         enum regional_outcome outcome) {
     struct regional_change *pending = &cell->pending;
-    if (outcome != REGIONAL_APPLIED && cell->sent.exists) {
+    if (outcome != REGIONAL_APPLIED && outcome != REGIONAL_GIVEN_UP && cell->sent.exists) {
         if (!pending->exists) pending->until_ms = cell->sent.until_ms;
         pending->basis = cell->sent.basis;
         pending->amount += cell->sent.amount;

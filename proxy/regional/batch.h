@@ -22,6 +22,7 @@ enum regional_outcome {
     REGIONAL_APPLIED,
     REGIONAL_POSTPONED, /* it has not run and never will, so its items go into another batch */
     REGIONAL_REFUSED,   /* the same, but only its changes do */
+    REGIONAL_GIVEN_UP,  /* it may have run, so only its deadlines do, which are safe to repeat */
 };
 
 void regional_batch_add(struct regional_batch *b, struct regional_key *key);

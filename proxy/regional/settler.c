@@ -180,7 +180,7 @@ static void give_up(struct sender *sender) {
     log_warning(t->log, "Shard '%s' has never confirmed %u changes of regional keys, which may be lost",
                 sender->channel->shard, sender->batch.count);
     t->stats.regional_lost += sender->batch.count;
-    end_batch(sender, REGIONAL_APPLIED);
+    end_batch(sender, REGIONAL_GIVEN_UP);
 }
 
 static void note_full_memory(const struct channel *ch) {

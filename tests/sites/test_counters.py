@@ -201,7 +201,7 @@ def test_a_batch_is_not_repeated_at_a_server_with_restored_keys(sites, far):
     proxy.run("INCRBY", "n:a", 0)
     wait_until_settled(proxy)  # so that the cut catches no earlier batch
     sites.link("eu", "us").is_cut = 1
-    proxy.run("INCRBY", "n:a", 10)
+    proxy.client().pipeline().incrby("n:a", 10).expire("n:a", 1000).execute()
     wait_until(lambda: server.run("GET", "n:a") == "10" and figure(proxy, "retries"), "the batch has run, and its reply is lost")
     proxy.run("INCRBY", "n:a", 100)
     server.options += ["--appendonly", "no"]
@@ -210,6 +210,7 @@ def test_a_batch_is_not_repeated_at_a_server_with_restored_keys(sites, far):
     sites.heal()
     wait_until_settled(proxy)
     assert (server.run("GET", "n:a"), figure(proxy, "lost")) == ("110", 1)
+    assert server.run("TTL", "n:a") > 0
 
 
 def test_sums_are_exact_after_a_switch_and_a_takeover(sites):
