@@ -79,6 +79,7 @@ static void start_replication(struct server *s) {
                                .net = s,
                                .address = net_session_addr,
                                .unsent = net_session_unsent,
+                               .session_memory = net_session_memory,
                                .describe = net_session_describe};
     s->repl.conf.tls = &s->tls;
     if (s->repl.conf.encrypted || s->tls.conf.cluster)

@@ -83,6 +83,7 @@ void client_memory_note(struct client *c) {
 
 void client_memory_leaves(struct client *c) {
     c->net->memory.sums[c->kind] -= c->memory;
+    c->memory = client_bytes(c);
     evict_exempt(c->net->keyspace, &c->net->memory.leaving, c->net->memory.leaving.bytes + c->memory);
     list_remove(&c->by_memory);
 }

@@ -421,7 +421,7 @@ void repl_propagate(struct repl *r) {
     if (unlikely(r->failover.state != FAILOVER_NONE)) failover_turn(&r->failover);
     full_sync_turn(&r->full_sync);
     replicas_send_stream(&r->replicas);
-    if (unlikely(r->replicas.far_count)) far_replicas_turn(&r->far);
+    if (unlikely(r->replicas.far_count || r->far.output.bytes)) far_replicas_turn(&r->far);
     backlog_trim(&r->stream.backlog, oldest_needed(r));
     must_slow(backlog_has(&r->stream.backlog, r->stream.applied));
 }
@@ -452,6 +452,7 @@ void repl_start(struct repl *r, const struct repl_parts *parts) {
                                    .membership = &r->membership,
                                    .persist = parts->persist,
                                    .appendonly = &parts->aof->conf.appendonly,
+                                   .session_memory = parts->session_memory,
                                    .begin_sync = repl_begin_sync,
                                    .owner = r};
     r->levels = (struct replica_levels){

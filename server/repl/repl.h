@@ -34,6 +34,7 @@ struct repl_parts {
     void *net;
     char *(*address)(const struct session *s, char *out);
     size_t (*unsent)(const struct session *s);
+    size_t (*session_memory)(const struct session *s);
     void (*describe)(const struct session *s, struct buf *out);
 };
 

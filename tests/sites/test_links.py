@@ -164,6 +164,17 @@ def test_a_stuck_link_is_cut_at_the_output_limit(sandbox):
     assert_equal(primary, replica)
 
 
+def test_a_stuck_link_evicts_no_key(sandbox):
+    primary, replica = far_pair(sandbox, "--client-output-buffer-limit", "replica 48mb 0 0", "--repl-site-backlog-size", "1mb",
+                                "--maxmemory", "24mb", "--maxmemory-policy", "allkeys-lru")
+    replica.follow(primary)
+    with replica.paused():
+        for seed in range(50):
+            write_noise(primary, 2, seed)
+        assert not site_links(primary) and primary.info("stats")["evicted_keys"] == 0
+        wait_until(lambda: primary.info("memory")["mem_not_counted_for_evict"] < 8 * MB, "the limit applies in full again")
+
+
 def test_a_sync_over_a_slow_lossy_link_holds_up_no_write(sandbox, sites):
     """The link would need minutes for the old values, which are far more than a snapshot may buffer."""
     options = ("--snapshot-buffer-max", "8mb", "--enable-debug-command", "yes")

@@ -267,6 +267,7 @@ void far_replicas_turn(struct far_replicas *f) {
         take_sample(f);
     }
     f->due_us = f->tick_us;
+    size_t output = 0;
     LIST_FOR(at, next, &f->replicas->all) {
         struct replica *replica = far_replica(at);
         if (replica == NULL) continue;
@@ -279,7 +280,9 @@ void far_replicas_turn(struct far_replicas *f) {
         if (replica->state >= REPLICA_SYNCING)
             replica->owed = site_link_queued(replica->far) + site_link_spool_memory(replica->far) +
                             (stream_of(f)->applied - replica->sent);
+        output += f->session_memory(replica->session) + site_link_spool_memory(replica->far);
     }
+    evict_exempt(f->persist->keyspace, &f->output, output);
 }
 
 /* --- INFO --- */

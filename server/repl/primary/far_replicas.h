@@ -16,6 +16,7 @@ struct far_replicas {
     const struct repl_membership *membership;
     const struct persist *persist;
     const bool *appendonly;
+    size_t (*session_memory)(const struct session *s);
     void (*begin_sync)(void *owner, struct replica *replica); /* for a replica in REPLICA_DEFERRED */
     void *owner;
 
@@ -28,10 +29,12 @@ struct far_replicas {
     } samples[FAR_SAMPLES_MAX];
     unsigned sample_count;
     uint64_t raw_bytes, sent_bytes;
-    bool spool_was_unreadable; /* so no later sync relies on the disk */
+    struct evict_exemption output; /* it grows with each evicted key, and ends with the congestion */
+    bool spool_was_unreadable;     /* so no later sync relies on the disk */
 };
 
-/* Call at the end of each turn while there are far replicas, after all else that writes to replicas. */
+/* Call at the end of each turn while there are far replicas or `output`, after all else that writes to
+ * replicas. */
 void far_replicas_turn(struct far_replicas *f);
 /* A far replica is alive, but cannot acknowledge until it has synced, with this server or its relay. */
 void far_replicas_note_syncing(struct far_replicas *f, struct replica *replica);
