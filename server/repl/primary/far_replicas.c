@@ -141,7 +141,7 @@ static bool may_share_link(const struct far_replicas *f, const struct replica *r
 }
 
 static bool is_responsive(const struct far_replicas *f, const struct replica *replica) {
-    if (replica->state != REPLICA_ONLINE) return replica->state != REPLICA_DEFERRED;
+    if (!replica_takes_stream(replica)) return replica->state != REPLICA_DEFERRED;
     return now_us(f) - replica_heard_us(replica) < (replica->far->has_acked ? SILENT_US : LOADING_US);
 }
 
