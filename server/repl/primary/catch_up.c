@@ -166,23 +166,23 @@ static void compare(struct catch_up *c, struct replica *replica) {
 }
 
 static struct replica *first_with(const struct catch_up *c, bool has_run) {
+    struct replica *far = NULL; /* replicas at this site come first */
     LIST_FOR(at, next, &c->replicas->all) {
         struct replica *replica = LIST_OWNER(at, struct replica, link);
         if (replica->catch_up == CATCH_UP_NO || (replica->session->flags & SESSION_CLOSE_NOW)) continue;
-        if ((replica->catch_up != CATCH_UP_WANTED) == has_run) return replica;
+        if ((replica->catch_up != CATCH_UP_WANTED) != has_run) continue;
+        if (!replica->far) return replica;
+        if (far == NULL) far = replica;
     }
-    return NULL;
+    return far;
 }
 
 /* Whether the run only waits for digests from another site, and so holds up a replica at this one. Writes may
  * be waiting for that replica. */
 static bool holds_up_near_replica(const struct catch_up *c, const struct replica *replica) {
     if (!replica->far || c->run->digester.walking || c->run->received == c->run->leaf_count) return false;
-    LIST_FOR(at, next, &c->replicas->all) {
-        const struct replica *other = LIST_OWNER(at, struct replica, link);
-        if (!other->far && other->catch_up == CATCH_UP_WANTED) return true;
-    }
-    return false;
+    const struct replica *next = first_with(c, false);
+    return next && !next->far;
 }
 
 void catch_up_turn(struct catch_up *c) {
