@@ -136,15 +136,19 @@ static int64_t lease_ends_us(const struct failover *f) {
 
 /* --- choosing the candidate --- */
 
-/* Whether `a` is a better candidate than `b`: by position, then priority, then home, then id. Priority 0
- * outweighs the position only if acks is 0. A real Redis primary keeps writing during a handover, so its
- * replicas' offsets mostly show which was polled last; there the priority comes first. */
+/* Priority 0 outweighs the position only if acks is 0, and not when an operator asks for the standby's copy.
+ */
+static bool is_barred(const struct failover *f, const struct failover_member *m) {
+    return m->priority == 0 && f->fence_quorum == 0 && !(m->standby && f->uses_standby);
+}
+
+/* Whether `a` is a better candidate than `b`: by position, then priority, then home, then id. A real Redis
+ * primary keeps writing during a handover, so its replicas' offsets mostly show which was polled last; there
+ * the priority comes first. */
 static bool is_better(const struct failover *f, const struct failover_member *a,
                       const struct member_position *a_data, const struct failover_member *b,
                       const struct member_position *b_data) {
-    bool a_never = a->priority == 0 && f->fence_quorum == 0,
-         b_never = b->priority == 0 && f->fence_quorum == 0;
-    if (a_never != b_never) return b_never;
+    if (is_barred(f, a) != is_barred(f, b)) return is_barred(f, b);
     int order = rule_compare(a_data, b_data);
     bool still_writing = f->kind == FAILOVER_PLANNED && is_real_redis(&f->members[f->primary]);
     bool by_priority = still_writing && f->fence_quorum == 0 && a->priority != b->priority;
@@ -166,7 +170,7 @@ static const struct failover_member *best_candidate(const struct failover *f, bo
         bool wiped = m->wiped && data.completeness != DATA_COMPLETE; /* its heartbeat may be the older news */
         if (wiped && f->fence_quorum && f->kind != FAILOVER_FORCED) continue;
         if (complete_only && data.completeness != DATA_COMPLETE) continue;
-        if (m->priority == 0 && f->fence_quorum == 0 && !is_primary(f, m)) continue;
+        if (is_barred(f, m) && !is_primary(f, m)) continue;
         if (chosen && !is_better(f, m, &data, chosen, best_data)) continue;
         chosen = m;
         *best_data = data;
@@ -241,13 +245,13 @@ static bool may_lag_standby(const struct failover *f, const struct member_positi
            !(f->ends_takeover || (has_report_quorum(f) && best_candidate(f, true, &ignored)));
 }
 
+static void note_standby_report(struct failover *f, struct member_position data) {
+    if (data.completeness == DATA_NONE || data.epoch > f->promotion.epoch) return;
+    if (rule_compare(&data, &f->standby_writes) > 0) f->standby_writes = data;
+}
+
 static bool standby_is_ahead(const struct failover *f, const struct member_position *data) {
-    struct member_position other;
-    for (const struct failover_member *m = f->members; m < f->members + f->member_count; m++)
-        if (m->standby && position_of(m, &other) && other.completeness != DATA_NONE &&
-            other.epoch <= f->promotion.epoch && rule_compare(&other, data) > 0)
-            return true;
-    return false;
+    return f->standby_writes.completeness != DATA_NONE && rule_compare(&f->standby_writes, data) > 0;
 }
 
 /* A primary with `data` must not roll the standby site back. If that site has more, an operator decides. */
@@ -625,6 +629,7 @@ void failover_member_detached(struct failover *f, const char *id, const struct m
     m->reported = true;
     m->request_due = false;
     m->data = *data;
+    if (m->standby) note_standby_report(f, *data);
     advance(f, now_us);
 }
 

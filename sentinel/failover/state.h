@@ -55,7 +55,9 @@ struct failover {
     unsigned zone_quorum; /* or this many of those that count (rule_zone_quorum); 0: no such shortcut */
     unsigned acks;        /* replicas that an acknowledged write is expected on */
     struct last_heartbeat last;
-    bool forced; /* it was started as FAILOVER_FORCED, whatever `kind` is now */
+    struct member_position
+        standby_writes; /* the most that a standby member has reported, even a silent one */
+    bool forced;        /* it was started as FAILOVER_FORCED, whatever `kind` is now */
     int64_t configuration_since_us, began_us, phase_us, retry_us, due_us;
     int64_t straggler_wait_us, forced_stop_us, handover_timeout_us; /* with the round trips between sites */
     bool propose, end_due;

@@ -1,6 +1,7 @@
 """The loss of either site, with the procedures of docs/operations/standby.md as they are printed."""
 import shutil
 
+import pytest
 from lib import Counters, wait_until
 from lib.releases import VERSION, write_as_release
 from lib.two_sites import follow, record_of, sentinels_at, start, wait_for_key, wait_until_main_site, write_everywhere
@@ -95,17 +96,23 @@ def test_an_empty_main_site_does_not_erase_the_standby(sites):
     wait_for_key(deployment, "eu", "key")
 
 
-def test_old_snapshots_do_not_roll_the_standby_back(sites):
-    """The standby has too few servers for acks, and must hand back all the same."""
-    deployment = start(sites, {"shop": "eu eu us"}, "eu us", acks=1)
+def crash_main_site(deployment):
     crashing = deployment.servers[:2] + sentinels_at(deployment, "eu")
-    for server in deployment.servers:
-        server.run("SAVE")
-    write_everywhere(deployment, "key")
     for node in reversed(crashing):
         node.kill()
     for node in crashing:
         node.start()
+
+
+@pytest.mark.parametrize("acks", [0, 1])
+def test_old_snapshots_do_not_roll_the_standby_back(sites, acks):
+    """The standby has too few servers for acks 1, and must hand back all the same."""
+    deployment = start(sites, {"shop": "eu eu us"}, "eu us", acks=acks)
+    deployment.servers[2].run("CONFIG", "SET", "replica-priority", 0)
+    for server in deployment.servers:
+        server.run("SAVE")
+    write_everywhere(deployment, "key")
+    crash_main_site(deployment)
     wait_until(lambda: deployment.servers[2].info("everything")["guard_epoch"] > deployment.epoch("shop"), "a failover asks the standby")
     wait_until(lambda: "standby has newer data" in deployment.ctl("check").output, "check names the way out")
     follow(deployment, "If one group is lost at the main site")

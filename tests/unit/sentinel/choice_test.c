@@ -78,12 +78,13 @@ static void pass(struct outage *o, int64_t us) {
 }
 
 /* The replicas died in the middle of a failover, a minute ago. */
-static void outage_init(struct outage *o, enum failover_kind kind) {
+static void begin_outage(struct outage *o, enum failover_kind kind, bool has_standby) {
     const struct observed_state dead = {
         .state = MEMBER_SILENT, .guarded = true, .run = "dead", .offset = 200};
     const struct observed_state observed[MEMBERS] = {dead, dead, dead};
     *o = (struct outage){.now_us = 1};
     make(&o->record);
+    o->record.groups[0].members[AHEAD].standby = has_standby;
     const struct record_group *g = &o->record.groups[0];
     o->failover =
         failover_create(kind, &o->record, g, observed, &(struct last_heartbeat){0}, NULL, 0, o->now_us);
@@ -91,6 +92,10 @@ static void outage_init(struct outage *o, enum failover_kind kind) {
     for (unsigned i = AHEAD; i < MEMBERS; i++)
         failover_member_fenced(o->failover, g->members[i].id, 2, 0, o->now_us);
     pass(o, MINUTE_US);
+}
+
+static void outage_init(struct outage *o, enum failover_kind kind) {
+    begin_outage(o, kind, false);
 }
 
 /* Frees the outage and returns the index of the proposed member. */
@@ -204,6 +209,17 @@ static void a_primary_that_may_need_no_lease_is_replaced_only_by_force(void **st
     assert_int_equal(after_first_replica(FAILOVER_FORCED, 1), AHEAD);
 }
 
+static void a_standby_that_falls_silent_is_not_rolled_back(void **state) {
+    const struct observed_state silent = {.state = MEMBER_SILENT, .guarded = true};
+    struct outage o;
+    begin_outage(&o, FAILOVER_UNPLANNED, true);
+    come_back(&o, BEHIND, 1, 100);
+    come_back(&o, AHEAD, 1, 200);
+    failover_member_observed(o.failover, o.record.groups[0].members[AHEAD].id, &silent, o.now_us);
+    pass(&o, MINUTE_US);
+    assert_int_equal(outage_end(&o), MEMBERS);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(an_unplanned_failover_picks_the_most_data),
@@ -215,6 +231,7 @@ int main(void) {
         cmocka_unit_test(data_from_before_the_first_epoch_counts),
         cmocka_unit_test(a_restarted_member_is_fenced_again),
         cmocka_unit_test(a_primary_that_may_need_no_lease_is_replaced_only_by_force),
+        cmocka_unit_test(a_standby_that_falls_silent_is_not_rolled_back),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
