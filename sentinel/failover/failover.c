@@ -247,6 +247,7 @@ static bool may_lag_standby(const struct failover *f, const struct member_positi
 
 static void note_standby_report(struct failover *f, struct member_position data) {
     if (data.completeness == DATA_NONE || data.epoch > f->promotion.epoch) return;
+    if (data.control_bytes <= data.offset) data.offset -= data.control_bytes;
     if (rule_compare(&data, &f->standby_writes) > 0) f->standby_writes = data;
 }
 

@@ -37,6 +37,7 @@ struct member_position {
     /* NONE: it has no usable data set, as in the middle of a full sync. COMPLETE: it has every write that
      * it ever acknowledged. UNCERTAIN: it may have lost some, for example in a restart. */
     enum { DATA_NONE, DATA_COMPLETE, DATA_UNCERTAIN } completeness;
+    uint64_t control_bytes; /* at the stream's end, such as PING; they change no data, and are in no file */
 };
 
 /* What was true at the last heartbeat that this sentinel received from a serving primary of the group. */

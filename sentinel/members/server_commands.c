@@ -73,8 +73,8 @@ void monitored_send_adopt(struct monitored *mon, const struct record_member *m, 
     resp_client_send_argv(&s->commands, words, 4, on_adopted, s);
 }
 
-/* Parses an array that starts with `count` numbers. A further element is stored in *trailing. */
-static bool numbers_of(struct slice reply, uint64_t *out, unsigned count, struct slice *trailing) {
+/* Parses an array that starts with `count` numbers. Up to two further elements are stored in `rest`. */
+static bool numbers_of(struct slice reply, uint64_t *out, unsigned count, struct resp_token *rest) {
     struct resp_token token;
     const char *at = reply.ptr, *end = reply.ptr + reply.len;
     if (at == NULL || !resp_token_next(&at, end, &token) || token.type != '*' || token.count < count)
@@ -86,7 +86,8 @@ static bool numbers_of(struct slice reply, uint64_t *out, unsigned count, struct
         else if (!num_parse_uint64(token.text.ptr, token.text.len, &out[i]))
             return false;
     }
-    if (resp_token_next(&at, end, &token) && trailing) *trailing = token.text;
+    for (unsigned i = 0; rest && i < 2 && resp_token_next(&at, end, &token); i++)
+        rest[i] = token;
     return true;
 }
 
@@ -104,16 +105,17 @@ static void on_fenced(void *owner, struct slice reply) {
 static void on_detached(void *owner, struct slice reply) {
     struct server *s = owner;
     struct monitored *mon = s->watch->owner;
-    struct slice run = {0};
+    struct resp_token rest[2] = {0}; /* older releases send only the first */
     uint64_t numbers[3];
-    if (!numbers_of(reply, numbers, 3, &run)) {
+    if (!numbers_of(reply, numbers, 3, rest)) {
         log_if_error(s, reply);
         return;
     }
     struct member_position data = {.epoch = numbers[0],
                                    .offset = numbers[1],
-                                   .completeness = numbers[2] < 3 ? (int)numbers[2] : DATA_NONE};
-    if (run.len == RECORD_ID_LEN) memcpy(data.run, run.ptr, run.len);
+                                   .completeness = numbers[2] < 3 ? (int)numbers[2] : DATA_NONE,
+                                   .control_bytes = (uint64_t)rest[1].count};
+    if (rest[0].text.len == RECORD_ID_LEN) memcpy(data.run, rest[0].text.ptr, RECORD_ID_LEN);
     controller_member_detached(mon->controller, s->id, &data, watch_now_us(&mon->watch));
 }
 

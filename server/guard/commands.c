@@ -259,11 +259,12 @@ static void cmd_guard_detach(struct call *call) {
         return;
     }
     guard_detach(g, epoch);
-    resp_array(call->reply, 4);
+    resp_array(call->reply, 5);
     resp_int(call->reply, (int64_t)stream_epoch_of(slice_of(stream->id)));
     resp_int(call->reply, (int64_t)stream->applied);
     resp_int(call->reply, completeness(g));
     resp_bulk_cstr(call->reply, g->parts.run_id);
+    resp_int(call->reply, (int64_t)(stream->applied - repl_stream_writes_end(stream)));
 }
 
 /* --- heartbeat connections --- */

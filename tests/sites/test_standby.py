@@ -4,6 +4,7 @@ import shutil
 import pytest
 from lib import Counters, wait_until
 from lib.releases import VERSION, write_as_release
+from lib.repair import wait_until_caught_up
 from lib.two_sites import follow, record_of, sentinels_at, start, wait_for_key, wait_until_main_site, write_everywhere
 
 
@@ -118,6 +119,21 @@ def test_old_snapshots_do_not_roll_the_standby_back(sites, acks):
     follow(deployment, "If one group is lost at the main site")
     wait_until_main_site(deployment, "eu")
     wait_for_key(deployment, "eu", "key")
+
+
+def test_a_main_site_that_has_lost_no_write_needs_no_operator(sites):
+    deployment = start(sites, {"shop": "eu eu us"}, "eu us", acks=1)
+    deployment.proxy.run("INCR", "key")
+    primary = deployment.primary("shop")
+    primary.run("SAVE")
+    saved = primary.info("replication")["master_repl_offset"]
+    primary.run("CONFIG", "SET", "repl-ping-replica-period", 1)
+    wait_until(lambda: primary.info("replication")["master_repl_offset"] > saved, "a PING follows the snapshot")
+    wait_until_caught_up(primary, deployment.servers[2])
+    crash_main_site(deployment)
+    wait_for_key(deployment, "eu", "key")
+    wait_until_main_site(deployment, "eu")
+    assert not list(deployment.servers[2].folder.glob("discarded-*"))
 
 
 def test_a_new_shard_and_an_upgrade_include_the_standby(sites, sandbox):

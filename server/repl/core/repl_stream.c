@@ -54,10 +54,16 @@ static uint64_t append(void *owner, int db_index, const struct slice *argv, int 
     return s->applied = s->backlog.end;
 }
 
+void repl_stream_note_control(struct repl_stream *s, uint64_t begin) {
+    if (s->control_end != begin) s->control_begin = begin;
+    s->control_end = s->applied;
+}
+
 void repl_stream_append_control(struct repl_stream *s, const struct slice *argv, int argc) {
     must(s->active && !s->follows);
-    if (s->control_end != s->applied) s->control_begin = s->applied;
-    s->control_end = append(s, -1, argv, argc);
+    uint64_t begin = s->applied;
+    append(s, -1, argv, argc);
+    repl_stream_note_control(s, begin);
 }
 
 static void update_sink(struct repl_stream *s) {

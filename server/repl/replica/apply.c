@@ -219,6 +219,21 @@ static size_t last_complete_end(const struct batch *batch, size_t done, bool in_
     return end;
 }
 
+/* Other PINGs carry state. */
+static bool is_control(const struct exec_request *r) {
+    return is_word(r, "replconf") ||
+           (is_word(r, "ping") && (r->argc == 1 || slice_eq(r->argv[1], SLICE(USES_MARKER))));
+}
+
+/* The first `done` requests have been applied. The input begins at the stream's offset `base`. */
+static void note_trailing_control(struct apply *a, const struct batch *batch, size_t done, uint64_t base) {
+    size_t first = done;
+    while (first && is_control(&batch->requests[first - 1]))
+        first--;
+    if (first < done)
+        repl_stream_note_control(a->parts.stream, base + (first ? batch->ends[first - 1] : a->at));
+}
+
 /* The index of the request at which the stream stopped: the last one that was dispatched. */
 static size_t failed_request(const struct batch *batch, size_t reached) {
     while (batch->requests[reached - 1].session == NULL || !batch->requests[reached - 1].done) {
@@ -246,6 +261,7 @@ static void run(struct apply *a, struct batch *batch, uint64_t until) {
         stream->applied = base + end;
         stream->db = a->session.db_index;
         ks->unit.stream_position = stream->applied;
+        if (end == batch->ends[done - 1]) note_trailing_control(a, batch, done, base);
     }
     size_t begin = done > 1 ? batch->ends[done - 2] : a->at;
     if (done) a->at = batch->ends[done - 1];

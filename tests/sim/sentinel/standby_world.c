@@ -202,7 +202,7 @@ static void answer(struct server *s, struct failover *f, const struct failover_o
         s->leads = false;
         failover_member_fenced(f, out->to, out->epoch, 0, now_us);
     } else {
-        struct member_position position = {SOME_RUN, s->data_epoch, offset_of(s), DATA_COMPLETE};
+        struct member_position position = {SOME_RUN, s->data_epoch, offset_of(s), DATA_COMPLETE, 0};
         failover_member_detached(f, out->to, &position, now_us);
     }
 }
