@@ -21,6 +21,18 @@ unsigned standby_groups_to_switch(const struct record *r) {
     return count;
 }
 
+unsigned standby_needed_acks(const struct record_group *g) {
+    return record_acks(g) ? record_acks(g) : record_election_acks(g);
+}
+
+bool standby_has_local_acks(const struct record_group *g, const struct record_member *primary) {
+    unsigned count = 0;
+    for (const struct record_member *m = g->members; m < g->members + g->member_count; m++)
+        count += m != primary && !m->leaving && strcmp(m->site, primary->site) == 0 &&
+                 (!record_demands_other_zone(g) || record_are_apart(g, m, primary));
+    return count >= standby_needed_acks(g);
+}
+
 bool standby_wants_mark(const struct record *r, const struct record_group *g, const struct record_member *m) {
     if (r->standby[0] == '\0' || strcmp(m->id, g->primary) == 0) return false;
     const char *primary_site = record_primary(g)->site;

@@ -15,6 +15,10 @@ const char *standby_other_site(const struct record *r, const char *site);
 /* The number of groups whose primary is at the standby site, and has yet to hand over. */
 unsigned standby_groups_to_switch(const struct record *r);
 
+/* How many replicas must acknowledge a write, and whether the site of `primary` has that many. */
+unsigned standby_needed_acks(const struct record_group *g);
+bool standby_has_local_acks(const struct record_group *g, const struct record_member *primary);
+
 /* Whether a member should be marked. While its site is unknown, it stays as it is. */
 bool standby_wants_mark(const struct record *r, const struct record_group *g, const struct record_member *m);
 /* Whether the group's primary is at the main site, and all its marks are as they should be. */

@@ -439,6 +439,13 @@ static int64_t step_fence(struct failover *f, int64_t now_us) {
     return ends_us;
 }
 
+static unsigned live_standby_members(const struct failover *f) {
+    unsigned count = 0;
+    for (const struct failover_member *m = f->members; m < f->members + f->member_count; m++)
+        count += m->standby && !m->away && m->state != MEMBER_SILENT;
+    return count;
+}
+
 static int64_t step_detach(struct failover *f, int64_t now_us) {
     struct member_position data;
     bool forced = f->kind == FAILOVER_FORCED, quorum = has_report_quorum(f);
@@ -464,6 +471,7 @@ static int64_t step_detach(struct failover *f, int64_t now_us) {
         f->promotion.loss = forced ? LOSS_FORCED : LOSS_CRASH;
         f->promotion.offset = data.offset;
     }
+    f->promotion.lacks_replicas = chosen->standby && f->acks && live_standby_members(f) <= f->acks;
     propose(f, chosen, data.run, now_us);
     return until_us;
 }

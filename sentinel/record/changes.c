@@ -584,11 +584,13 @@ static void note_possible_loss(struct record_group *g, const struct record_promo
     put_setting(g, RECORD_POSSIBLE_LOSS, text);
 }
 
-/* The members at `site` form the group's quorums from now on. After a forced failover to the standby, the
- * main site's count too: the standby may lack replicas for `acks`, and could then never hand back. */
-static void activate_site(const struct record *r, struct record_group *g, const char *site) {
+/* The members at the site of `next` form the group's quorums from now on. After a forced failover to a
+ * standby that lacks replicas for `acks`, the main site's count too, or it could never hand back. */
+static void activate_site(const struct record *r, struct record_group *g, const struct record_member *next,
+                          bool lacks_replicas) {
+    bool needs_all = sites_is_standby(r, next->site) && (lacks_replicas || !standby_has_local_acks(g, next));
     for (struct record_member *m = g->members; m < g->members + g->member_count; m++)
-        m->standby = strcmp(m->site, site) != 0 && !sites_is_standby(r, site);
+        m->standby = strcmp(m->site, next->site) != 0 && !needs_all;
 }
 
 bool record_promote(struct record *r, const struct record_promotion *p, struct buf *why) {
@@ -600,7 +602,7 @@ bool record_promote(struct record *r, const struct record_promotion *p, struct b
     for (unsigned i = 0; rule_replicas_start_away(r, g) && i < g->member_count; i++)
         g->members[i].away |= !g->members[i].standby;
     next->away = false;
-    if (next->standby) activate_site(r, g, next->site);
+    if (next->standby) activate_site(r, g, next, p->lacks_replicas);
     if (strcmp(g->primary, next->id) != 0) put_setting(g, RECORD_FIRST_REPLICA, NULL);
     memcpy(g->primary, next->id, sizeof(g->primary));
     memcpy(g->run, p->run, sizeof(g->run));

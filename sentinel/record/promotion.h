@@ -12,6 +12,7 @@ struct record_promotion {
     /* Whether the next primary may lack acknowledged writes, and if so why, and where its stream ends. */
     enum { LOSS_NONE, LOSS_CRASH, LOSS_FORCED } loss;
     uint64_t offset;
+    bool lacks_replicas; /* it is a standby member, and too few others answer for `acks` */
 };
 
 #endif

@@ -59,19 +59,6 @@ void record_keep_standby_sentinels(struct record *r, const struct record_sentine
 
 /* --- naming the standby --- */
 
-/* How many replicas at the site of `primary` could acknowledge its writes. */
-static unsigned local_replicas(const struct record_group *g, const struct record_member *primary) {
-    unsigned count = 0;
-    for (const struct record_member *m = g->members; m < g->members + g->member_count; m++)
-        count += m != primary && !m->leaving && strcmp(m->site, primary->site) == 0 &&
-                 (!record_demands_other_zone(g) || record_are_apart(g, m, primary));
-    return count;
-}
-
-static unsigned needed_replicas(const struct record_group *g) {
-    return record_acks(g) ? record_acks(g) : record_election_acks(g);
-}
-
 static bool can_serve(const struct record_group *g, const char *site, struct buf *why) {
     bool any = false;
     if (record_acks_from(g) == ACKS_OTHER_SITE) {
@@ -81,9 +68,9 @@ static bool can_serve(const struct record_group *g, const char *site, struct buf
     for (const struct record_member *m = g->members; m < g->members + g->member_count; m++) {
         if (m->leaving || strcmp(m->site, site) != 0) continue;
         any = true;
-        if (local_replicas(g, m) >= needed_replicas(g)) continue;
+        if (standby_has_local_acks(g, m)) continue;
         buf_printf(why, "group '%s' has too few replicas at %s for acks %u; add some, or lower acks", g->name,
-                   site, needed_replicas(g));
+                   site, standby_needed_acks(g));
         return false;
     }
     if (!any) buf_printf(why, "group '%s' has no server at %s", g->name, site);
@@ -152,7 +139,7 @@ bool record_set_standby(struct record *r, const char *site, struct buf *why) {
 static bool is_due(const struct record *r, const struct record_group *g, const struct record_member *m) {
     if (m->standby_coming) return true;
     if (m->standby == standby_wants_mark(r, g, m)) return false;
-    return m->standby || local_replicas(g, record_primary(g)) >= needed_replicas(g);
+    return m->standby || standby_has_local_acks(g, record_primary(g));
 }
 
 bool record_marks_are_due(const struct record *r, const struct record_group *g) {

@@ -136,6 +136,20 @@ def test_a_main_site_that_has_lost_no_write_needs_no_operator(sites):
     assert not list(deployment.servers[2].folder.glob("discarded-*"))
 
 
+@pytest.mark.parametrize("is_replica_dead", [False, True])
+def test_a_standby_of_two_servers_hands_back(sites, is_replica_dead):
+    deployment = start(sites, {"shop": "eu eu us us"}, "eu us", acks=1)
+    deployment.primary("shop").run("SAVE")
+    write_everywhere(deployment, "key")
+    if is_replica_dead:
+        deployment.servers[3].kill()
+    crash_main_site(deployment)
+    wait_until(lambda: "standby has newer data" in deployment.ctl("check").output, "check names the way out")
+    follow(deployment, "If one group is lost at the main site")
+    wait_for_key(deployment, "eu", "key")
+    wait_until(lambda: deployment.primary_site("shop") == "eu", "the primary is back")
+
+
 def test_a_new_shard_and_an_upgrade_include_the_standby(sites, sandbox):
     def install(version):
         for name in ("torc-server", "torc-sentinel", "torc-proxy", "torc-ctl"):

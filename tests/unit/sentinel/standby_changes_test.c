@@ -82,6 +82,20 @@ static void outdated_marks_are_dropped_and_invalid_ones_refused(void **state) {
     assert_false(reread("standby-member g " ID("4") " soon\n"));
 }
 
+static void a_forced_failover_to_the_standby_marks_the_main_site(void **state) {
+    settle();
+    settle();
+    struct record_promotion p = {.group = "g",
+                                 .primary = ID("4"),
+                                 .run = ID("7"),
+                                 .epoch = 1,
+                                 .changed = r.groups->changed,
+                                 .configuration = r.configuration,
+                                 .loss = LOSS_FORCED};
+    assert_true(record_promote(&r, &p, &why));
+    assert_true(r.groups->members[0].standby);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void) {
@@ -90,6 +104,7 @@ int main(void) {
         TEST(a_new_member_counts_once_it_is_known_to_be_at_the_main_site),
         TEST(a_standby_sentinel_is_replaced_by_its_address_or_forgotten),
         TEST(outdated_marks_are_dropped_and_invalid_ones_refused),
+        TEST(a_forced_failover_to_the_standby_marks_the_main_site),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
