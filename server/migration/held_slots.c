@@ -2,8 +2,10 @@
  * the target once its copy is live. */
 #include "server/migration/held_slots.h"
 #include "common/base/num.h"
+#include "common/record/sites.h"
 #include "server/keyspace/request/unit.h"
 #include <inttypes.h>
+#include <stdlib.h>
 
 struct holding {
     uint64_t generation;
@@ -109,6 +111,7 @@ void held_slots_note(struct held_slots *held) {
     }
     buf_deinit(&text);
     held->noted_version = parts->guard->record.version;
+    held->noted_epoch = parts->guard->group->epoch;
     held->noted_live_id = parts->keyspace->move_mark.live_id;
 }
 
@@ -142,13 +145,22 @@ static void report_removed_shards(const struct migration_parts *parts, struct sl
     }
 }
 
+/* Whether a forced failover has just promoted this copy at the standby site. */
+static bool was_forced(const struct held_slots *held) {
+    const struct guard *g = held->parts->guard;
+    const char *loss = record_setting(g->group, RECORD_POSSIBLE_LOSS);
+    return loss && strtoull(loss, NULL, 10) == g->group->epoch && held->noted_epoch != g->group->epoch &&
+           sites_is_standby(&g->record, record_primary(g->group)->site);
+}
+
 bool held_slots_compare(const struct held_slots *held) {
     const struct migration_parts *parts = held->parts;
     const struct record *r = &parts->guard->record;
     const struct move_mark *mark = &parts->keyspace->move_mark;
     struct holding had, expected;
     struct slot_set missing = {0}, moved = {0};
-    if (!parse(&had, buf_slice(&held->text)) || had.generation == r->generation.counter) return false;
+    if (!parse(&had, buf_slice(&held->text))) return false;
+    if (had.generation == r->generation.counter && !was_forced(held)) return false;
     expected_holding(parts, &expected);
     bool goes_live = mark->complete && mark->copy_id == r->move.id;
     for (unsigned slot = 0; slot < SLOTS_COUNT; slot++) {

@@ -1,6 +1,7 @@
 /* The slots whose keys a data set has, noted while the deployment has a standby site. That site gets the
  * record and each shard's stream separately, so after a takeover they may disagree about a move. The first
- * primary of a new generation compares the two, and reports the slots that it lacks or has lost.
+ * primary of a new generation compares the two, and reports the slots that it lacks or has lost. So does
+ * a standby member after a forced failover.
  *
  * The journal carries `PING "torc-held-slots <text>"`, and snapshots have an aux field of that name. The text
  * is "<generation counter> <served slots> <kept slots>", then a space and the name of each group with
@@ -14,7 +15,7 @@
 struct held_slots {
     const struct migration_parts *parts; /* borrowed */
     struct buf text;
-    uint64_t noted_version, noted_live_id; /* of the record and the move mark that `text` was made from */
+    uint64_t noted_version, noted_epoch, noted_live_id; /* when `text` was made */
 };
 
 extern const struct state_kind held_slots_state; /* its owner is the struct held_slots */

@@ -57,6 +57,18 @@ def test_keys_that_no_copy_has_are_reported(sites):
     assert "a pin MAY BE MISSING" in pin and "0-499 have LOST THEIR KEYS" in slots
 
 
+def test_a_forced_failover_to_a_copy_that_missed_a_move_reports_it(sites):
+    pair = TwoSites(sites, GROUPS)
+    fill(pair.deployment, 1000)
+    pair.stall("shard2")
+    pair.deployment.order("move", "shard2", "0-499")
+    pair.main["shard2"].kill()
+    pair.end_stalls()
+    wait_until(lambda: "Only standby servers" in pair.deployment.ctl("check").output, "check names the way out")
+    pair.deployment.order("failover", "shard2", "--force")
+    wait_until(lambda: "0-499 have LOST THEIR KEYS" in pair.deployment.ctl("transactions").output, "the slots are named")
+
+
 def test_a_copy_that_missed_the_removal_of_a_shard_is_reported(sites):
     """The only trace of the half transaction has left with shard1."""
     pair = TwoSites(sites)
