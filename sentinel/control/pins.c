@@ -4,7 +4,7 @@
  * count.
  *
  * Every member of a group with slots must report, because any of them may be promoted. An older release
- * never does. */
+ * never does. A standby member that is down is left out, and follows through its primary's stream. */
 #include "common/base/hash.h"
 #include "common/record/pin_move.h"
 #include "common/record/words.h"
@@ -38,10 +38,16 @@ static const char *obstacle(const struct watched_member *w) {
     return w->observed.moves == MOVE_SUPPORTED ? NULL : "runs a release without pins; upgrade it first";
 }
 
+static bool is_absent_standby(const struct controller *c, const struct record_member *m) {
+    const struct watched_member *w = watched(c, m);
+    return m->standby && (w == NULL || !w->heard || w->down);
+}
+
 static enum pin_verdict member_verdict(const struct controller *c, const struct record *r,
                                        const struct record_group *g, const struct record_member *m,
                                        struct buf *why) {
     const struct watched_member *w = watched(c, m);
+    if (is_absent_standby(c, m)) return PIN_READY;
     if (obstacle(w)) return refuse(g, m, obstacle(w), why);
     bool has_reported = w && w->pin_report.id == r->pin_change.id &&
                         (m != record_primary(g) || (g->epoch && w->pin_report.epoch == g->epoch));
@@ -277,7 +283,7 @@ bool controller_pins_begin(const struct controller *c, struct record *r, const s
     for (const struct record_group *g = r->groups; g < r->groups + r->group_count; g++) {
         for (unsigned i = 0; g->slots && i < g->member_count; i++) {
             const char *reason = obstacle(watched(c, &g->members[i]));
-            if (reason == NULL) continue;
+            if (reason == NULL || is_absent_standby(c, &g->members[i])) continue;
             refuse(g, &g->members[i], reason, why);
             return false;
         }

@@ -27,6 +27,20 @@ def test_the_source_keeps_its_keys_until_a_slow_standby_has_them(sites):
     assert_holds(pair.deployment, data)
 
 
+def test_pins_change_while_the_standby_is_cut_off(sites):
+    pair = TwoSites(sites, GROUPS)
+    data = fill(pair.deployment, 1000)
+    sites.cut("us")
+    wait_until(lambda: "0 of 2 servers up" in pair.deployment.ctl("status").output, "its servers count as down")
+    pair.deployment.order("pin", "key:1*")
+    sites.heal()
+    pair.catch_up(*GROUPS)
+    wait_for_record(pair)
+    pair.destroy_main_site()
+    assert not findings(pair.take_over())
+    assert_holds(pair.deployment, data)
+
+
 def test_a_move_that_only_the_record_has_is_named_and_can_be_undone(sites):
     pair = TwoSites(sites, GROUPS)
     data = fill(pair.deployment, 1000)
