@@ -200,7 +200,9 @@ static void compare_settings(struct apply *a, const struct record_group *g,
     unsigned majority = a->d->sentinels / 2 + 1;
     if (a->d->down_after_ms && record_setting_number(g, "down-after-milliseconds", 0) != a->d->down_after_ms)
         plan_setting(a, g, "down-after-milliseconds", a->d->down_after_ms);
-    if (a->view.record.sentinel_count > a->d->sentinels && record_setting_number(g, "quorum", 0) > majority)
+    unsigned present =
+        a->view.record.sentinel_count + (a->d->standby ? 0 : a->view.record.standby_sentinel_count);
+    if (present > a->d->sentinels && record_setting_number(g, "quorum", 0) > majority)
         plan_setting(a, g, "quorum", majority);
     compare_acks(a, g, deployment_acks_from(a->d, &wanted->home));
 }

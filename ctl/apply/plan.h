@@ -24,7 +24,8 @@ enum stage {
     STAGE_LOWER_ACKS,
     STAGE_REMOVE_HOMES,
     STAGE_JOIN,
-    STAGE_DROP_SILENT, /* the next two stages need every member */
+    STAGE_DROP_SILENT, /* the next three stages need every member */
+    STAGE_END_STANDBY,
     STAGE_SHARED_OPTIONS,
     STAGE_RESTART, /* before STAGE_OWN_OPTIONS, whose CONFIG REWRITE would undo what `up` has written */
     STAGE_OWN_OPTIONS,

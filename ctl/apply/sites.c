@@ -97,7 +97,7 @@ static void compare_standby(struct apply *a) {
     const char *wanted = a->d->standby;
     if (wanted == NULL && r->standby[0]) {
         struct step *step =
-            plan_add(a, STAGE_REMOVE_HOMES, step_run_command, "Let %s be a standby no longer.", r->standby);
+            plan_add(a, STAGE_END_STANDBY, step_run_command, "Let %s be a standby no longer.", r->standby);
         words_add(&step->words, "standby", "--none", NULL);
         step->shrinks = true;
     } else if (wanted && sites_differ(wanted, r->standby)) {

@@ -90,6 +90,31 @@ def test_a_running_deployment_gets_a_standby(sandbox):
     assert_matches(deployment)
 
 
+def test_a_lost_standby_is_retired_in_one_run(sandbox):
+    deployment = FileDeployment(sandbox, 2, sites="eu us", standby="us")
+    deployment.up()
+    deployment[1].ctl("down")
+    wait_until(lambda: "0 of 1 server" in deployment[0].ctl("status", check=False).stdout, "its server counts as down")
+    del deployment.settings["standby"], deployment.settings["machines"][1]
+    deployment.settings.update(replicas=0, sentinels=3)
+    deployment.write()
+    deployment[0].ctl("apply", "--yes", "--shrink")
+    assert placement(deployment) == ["eu"] and ["standby", "us"] not in deployment.record()
+    assert ["setting", "shard-1", "quorum", "2"] in deployment.record()
+
+
+def test_a_standby_becomes_one_of_three_sites(sandbox):
+    deployment = FileDeployment(sandbox, 2, sites="eu us", standby="us")
+    deployment.up()
+    deployment.add_machine()
+    deployment.settings["machines"][2]["site"] = "asia"
+    del deployment.settings["standby"]
+    deployment.write()
+    deployment.up(deployment[2])
+    deployment[0].ctl("apply", "--yes", "--shrink")
+    assert placement(deployment) == ["eu asia us"] and ["standby", "us"] not in deployment.record()
+
+
 def test_a_stale_file_undoes_neither_a_switch_nor_a_takeover(sandbox):
     deployment = FileDeployment(sandbox, 2, sites="eu us", standby="us")
     deployment.up()
