@@ -410,7 +410,7 @@ static int run(struct survey *s, int (*change)(const struct survey *s)) {
     if (s->lost && check_lost(s)) return ctl_fail(s->lost, check_lost(s));
     fetch_lists(s);
     print_lists(s);
-    int code = change ? change(s) : !s->is_complete;
+    int code = change ? change(s) : !s->is_complete || s->is_auditing;
     for (size_t i = 0; i < s->members.count; i++)
         buf_deinit(&s->lists[i]);
     mem_free(s->lists);

@@ -45,6 +45,10 @@ class TwoSites:
         self.deployment.wait_for_writes()
         return events(output)
 
+    def listed_findings(self):
+        wait_until(lambda: "may grow" not in self.deployment.ctl("transactions").output, "all audits have ended")
+        return findings(events(self.deployment.order("--json", "transactions")))
+
 
 def findings(printed):
     """The sentence and the key names of each half-applied change among the events."""

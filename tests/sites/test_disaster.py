@@ -118,7 +118,7 @@ def test_switch_disaster_takeover_and_return(sandbox, sites, is_alive):
             assert {deployment.primary_site(group) for group in pair.main} == {site}
             bank.wait_for_progress()
     assert not any(bank.missing(deployment.proxy.client(), group) for group in pair.main)
-    assert "No transaction is stuck" in deployment.order("transactions")
+    wait_until(lambda: "No transaction is stuck." in deployment.ctl("transactions").output, "the audit has found nothing")
 
     with bank.load(deployment.proxy):
         for group in ("shard1", "shard3"):

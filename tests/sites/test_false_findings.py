@@ -1,7 +1,6 @@
 """With a standby site, every new primary audits its transactions. It reports nothing while the data is consistent."""
 from lib import wait_until
-from lib.scaling import events
-from lib.takeover import TwoSites, findings
+from lib.takeover import TwoSites
 from lib.transactions import count, key_on, multi
 from lib.wait import succeeds
 
@@ -24,7 +23,7 @@ def restart_and_audit(pair, group):
 def findings_after_restart(pair, *groups):
     for group in groups:
         restart_and_audit(pair, group)
-    return findings(events(pair.deployment.order("--json", "transactions")))
+    return pair.listed_findings()
 
 
 def test_parts_that_write_nothing(sites):

@@ -3,7 +3,6 @@ import re
 
 import pytest
 from lib import wait_until
-from lib.scaling import events
 from lib.takeover import TwoSites, findings
 from lib.transactions import count, key_on, multi, send_multi, wait_until_settled
 
@@ -59,7 +58,7 @@ def test_lost_parts_are_named_until_they_are_forgotten(sites):
         server.start()
         wait_until(lambda: server.info("replication")["role"] == "master" and not count(server, "transaction_audit_pending"),
                    "it has compared its transactions again")
-        return sorted(findings(events(deployment.order("--json", "transactions"))))
+        return sorted(pair.listed_findings())
 
     assert listed_after_restart() == sorted(findings(printed))
     deployment.order("transactions", "forget")
