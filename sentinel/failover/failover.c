@@ -245,14 +245,12 @@ static bool may_lag_standby(const struct failover *f, const struct member_positi
            !(f->ends_takeover || (has_report_quorum(f) && best_candidate(f, true, &ignored)));
 }
 
-static void note_standby_report(struct failover *f, struct member_position data) {
-    if (data.completeness == DATA_NONE || data.epoch > f->promotion.epoch) return;
-    if (data.control_bytes <= data.offset) data.offset -= data.control_bytes;
-    if (rule_compare(&data, &f->standby_writes) > 0) f->standby_writes = data;
-}
-
 static bool standby_is_ahead(const struct failover *f, const struct member_position *data) {
-    return f->standby_writes.completeness != DATA_NONE && rule_compare(&f->standby_writes, data) > 0;
+    for (const struct failover_member *m = f->members; m < f->members + f->member_count; m++)
+        if (m->writes.completeness != DATA_NONE && m->writes.epoch <= f->promotion.epoch &&
+            rule_compare(&m->writes, data) > 0)
+            return true;
+    return false;
 }
 
 /* A primary with `data` must not roll the standby site back. If that site has more, an operator decides. */
@@ -638,7 +636,10 @@ void failover_member_detached(struct failover *f, const char *id, const struct m
     m->reported = true;
     m->request_due = false;
     m->data = *data;
-    if (m->standby) note_standby_report(f, *data);
+    if (m->standby && has_final_report(m)) {
+        m->writes = *data;
+        if (data->control_bytes <= data->offset) m->writes.offset -= data->control_bytes;
+    }
     advance(f, now_us);
 }
 

@@ -31,6 +31,8 @@ struct failover_member {
     bool wiped; /* it has no record, so it has lost its disk */
     uint64_t epoch, offset;
     unsigned priority;
+    /* Of a standby member: where its writes end, by its latest report of data. It outlasts silence. */
+    struct member_position writes;
 };
 
 /* Invariant: the phase only moves forward in this order. An unplanned failover starts at PHASE_FENCE, and
@@ -55,9 +57,7 @@ struct failover {
     unsigned zone_quorum; /* or this many of those that count (rule_zone_quorum); 0: no such shortcut */
     unsigned acks;        /* replicas that an acknowledged write is expected on */
     struct last_heartbeat last;
-    struct member_position
-        standby_writes; /* the most that a standby member has reported, even a silent one */
-    bool forced;        /* it was started as FAILOVER_FORCED, whatever `kind` is now */
+    bool forced; /* it was started as FAILOVER_FORCED, whatever `kind` is now */
     int64_t configuration_since_us, began_us, phase_us, retry_us, due_us;
     int64_t straggler_wait_us, forced_stop_us, handover_timeout_us; /* with the round trips between sites */
     bool propose, end_due;

@@ -217,7 +217,12 @@ static void a_standby_that_falls_silent_is_not_rolled_back(void **state) {
     come_back(&o, AHEAD, 1, 200);
     failover_member_observed(o.failover, o.record.groups[0].members[AHEAD].id, &silent, o.now_us);
     pass(&o, MINUTE_US);
-    assert_int_equal(outage_end(&o), MEMBERS);
+    assert_int_equal(proposed(o.failover, o.record.groups), MEMBERS);
+
+    const struct observed_state restarted = {.state = MEMBER_FENCED, .guarded = true, .run = "other"};
+    failover_member_observed(o.failover, o.record.groups[0].members[AHEAD].id, &restarted, o.now_us);
+    come_back(&o, AHEAD, 1, 100);
+    assert_int_equal(outage_end(&o), BEHIND);
 }
 
 int main(void) {
