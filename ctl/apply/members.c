@@ -155,9 +155,20 @@ static void compare_replicas(struct apply *a, unsigned group, const struct recor
 
 /* --- settings of groups --- */
 
+static bool will_vote(const struct apply *a, const struct layout_process *p) {
+    return p->kind == PROCESS_SENTINEL && p->state != LAYOUT_LEAVES &&
+           !deployment_is_in_site(&a->d->machines[p->machine], a->view.record.standby);
+}
+
+/* A sentinel that is joining publishes the quorum that `up` gave it, so each one is told the new quorum. */
 static bool set_group_setting(struct apply *a, const struct step *step) {
     struct ctl_link *l = &a->c->link;
     const struct text *group = &step->words.items[2], *name = group + 1, *value = group + 2;
+    LAYOUT_FOR(p, &a->layout) {
+        if (strcmp(name->bytes, "quorum") == 0 && will_vote(a, p) && observed_of(a, p)->answers &&
+            apply_reach(a, p))
+            ctl_command_texts(&a->link, &step->words, 0);
+    }
     if (!ctl_is_ok(l, ctl_command_texts(l, &step->words, 0))) return ctl_error(a->c, "%s", l->why);
     for (int tries = 0; tries < CTL_TRIES_MAX; tries++, ctl_sleep(l, CTL_POLL_MS)) {
         struct view v;
@@ -314,9 +325,7 @@ static bool forget_sentinel(struct apply *a, const struct step *step) {
     for (int tries = 0; tries < CTL_TRIES_MAX; tries++, ctl_sleep(l, CTL_POLL_MS)) {
         bool is_settled = true;
         LAYOUT_FOR(p, &a->layout) {
-            if (p->kind != PROCESS_SENTINEL || p->state == LAYOUT_LEAVES ||
-                deployment_is_in_site(&a->d->machines[p->machine], a->view.record.standby))
-                continue;
+            if (!will_vote(a, p)) continue;
             struct view v = {0};
             is_settled = is_settled && apply_reach(a, p) && view_fetch(&v, &a->link) &&
                          !process_is_recorded(a, &v.record, step->process, NULL) &&
