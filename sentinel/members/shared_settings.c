@@ -135,16 +135,21 @@ void shared_settings_retry(struct monitored *mon) {
 
 /* --- from the record --- */
 
-/* A new sentinel publishes only what it was told. Its defaults must not undo the deployment's settings. */
-static void keep_defaults_local(struct group_settings *g) {
+/* A new sentinel publishes only what it was told. Its defaults must not undo the deployment's settings. Nor
+ * must a value that the record has already: at a standby site, it would be published only after a switch. */
+static void publish_only_news(struct group_settings *g, const struct record_group *recorded) {
     g->unpublished = 0;
-    for (unsigned i = 0; i < OPTIONS; i++)
-        if (get(g, &options[i]) != options[i].default_value) g->unpublished |= 1u << i;
+    for (unsigned i = 0; i < OPTIONS; i++) {
+        const struct shared_option *o = &options[i];
+        if (get(g, o) != o->default_value &&
+            get(g, o) != record_setting_number(recorded, o->name, o->default_value))
+            g->unpublished |= 1u << i;
+    }
 }
 
 bool shared_settings_apply(struct monitored *mon, struct group_settings *g,
                            const struct record_group *recorded) {
-    if (mon->is_newcomer && g->unpublished == ~0u) keep_defaults_local(g);
+    if (mon->is_newcomer && g->unpublished == ~0u) publish_only_news(g, recorded);
     bool changed = load_from_record(g, recorded);
     if (g->unpublished && g->publishing == 0) propose(mon, g);
     return changed;

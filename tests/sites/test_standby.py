@@ -36,6 +36,17 @@ def test_the_main_site_does_not_need_the_standby(sites):
     wait_until_main_site(deployment, "eu")
 
 
+def test_a_sentinel_that_joined_the_standby_does_not_undo_later_settings(sites, sandbox):
+    deployment = start(sites, {"shop": "eu us"}, "eu us")
+    primary, voter = deployment.primary("shop"), deployment.sentinels[0]
+    voter.run("SENTINEL", "SET", "shop", "quorum", 2)
+    wait_until(lambda: "shop quorum 2" in record_of(voter).text, "the quorum is recorded")
+    late = sandbox.sentinel("--site", "us", "--sentinel", "monitor", "shop", primary.host, primary.port, 2, machine=sites["us"])
+    wait_until(lambda: late.address in record_of(late).standby_sentinels.values(), "it has joined")
+    voter.run("SENTINEL", "SET", "shop", "quorum", 1)
+    wait_until(lambda: late.client().sentinel_master("shop")["quorum"] == 1, "it has the new quorum")
+
+
 def test_a_takeover_wins_against_a_site_that_is_alive(sites, sandbox):
     deployment = start(sites, {"shop": "eu eu us us"}, acks=1)
     write_everywhere(deployment, "before")
