@@ -137,10 +137,14 @@ def test_short_pauses_cause_no_failover(deployment):
     epoch, primary = deployment.epoch(), deployment.primary()
     end_s = time.monotonic() + 5 * ROUNDS
     while time.monotonic() < end_s:
+        began_s = time.monotonic()
         with primary.paused():
             time.sleep(0.2)
+        primary.answers()
+        if time.monotonic() - began_s > 0.25:
+            pytest.skip("this machine has stretched a pause beyond 250 ms")
         time.sleep(0.1)
-    assert deployment.epoch() == epoch
+        assert deployment.epoch() == epoch
 
 
 @pytest.mark.quick
