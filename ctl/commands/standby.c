@@ -62,8 +62,9 @@ static bool send_change(struct ctl *c, const char *step, const char *site) {
         const struct buf *reply = ctl_command(&c->link, "SENTINEL", "STANDBY", step, site, NULL);
         if (ctl_is_ok(&c->link, reply)) return true;
         bool lost_vote = ctl_reply_contains(reply, "is at the standby site");
-        if (lost_vote ? tries > 1 : tries == TRIES || !may_pass(reply)) return false;
-        if (tries == 1 && !lost_vote)
+        int limit = ctl_reply_contains(reply, "not known yet") ? CTL_TRIES_MAX : TRIES;
+        if (lost_vote ? tries > 1 : tries >= limit || !may_pass(reply)) return false;
+        if (tries % TRIES == 1 && !lost_vote)
             ctl_command(&c->link, "SENTINEL", "HEALTH", NULL); /* it asks for fresh sites */
         ctl_sleep(&c->link, CTL_POLL_MS);
         if (lost_vote && !ctl_connect_sentinel(c)) return false;
