@@ -132,19 +132,26 @@ def test_server_that_denies_guard_is_not_mistaken_for_redis(deployment):
     deployment.wait_until_check_passes()
 
 
-def test_short_pauses_cause_no_failover(deployment):
-    """The primary is paused for 200 ms again and again."""
+def survives_short_pauses(deployment):
+    """Pauses the primary for 200 ms again and again. False: it was replaced after a pause that the machine had stretched."""
     epoch, primary = deployment.epoch(), deployment.primary()
-    end_s = time.monotonic() + 5 * ROUNDS
-    while time.monotonic() < end_s:
+    pauses_s = []
+    for _ in range(17 * ROUNDS):
         began_s = time.monotonic()
         with primary.paused():
             time.sleep(0.2)
         primary.answers()
-        if time.monotonic() - began_s > 0.25:
-            pytest.skip("this machine has stretched a pause beyond 250 ms")
+        pauses_s.append(time.monotonic() - began_s)
         time.sleep(0.1)
-        assert deployment.epoch() == epoch
+        if deployment.epoch() != epoch:
+            assert max(pauses_s[-3:]) > 0.25, "a short pause has caused a failover"
+            return False
+    return True
+
+
+def test_short_pauses_cause_no_failover(sandbox):
+    """Each attempt has a new deployment, because a group is more patient after a needless failover."""
+    assert any(survives_short_pauses(Deployment(sandbox).start()) for _ in range(4))
 
 
 @pytest.mark.quick
