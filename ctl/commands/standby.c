@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 #define STALL_US 30000000 /* without another group that is done */
-#define TRIES    30       /* of a change that is refused for a passing reason */
+#define TRIES    30       /* of a change that waits for replicas; also between requests for fresh sites */
 
 static bool is_serving(const struct record_group *g, const struct member_view *members) {
     const struct member_view *primary = &members[record_primary(g) - g->members];
@@ -50,24 +50,26 @@ static int await_groups(struct ctl *c, const char *command, const char *standby)
     return ctl_done(c, sentence);
 }
 
-/* The sites of new processes take a moment to reach the record, and replicas to follow a new primary. */
-static bool may_pass(const struct buf *refusal) {
-    return ctl_reply_contains(refusal, "not known yet") || ctl_reply_contains(refusal, "at the moment") ||
-           ctl_reply_contains(refusal, "to follow the primary");
+/* The sites of new processes take a while to reach the record, and replicas a moment to follow a primary. */
+static bool is_worth_retrying(const struct buf *refusal, int tries) {
+    if (ctl_reply_contains(refusal, "not known yet")) return tries < CTL_TRIES_MAX;
+    return tries < TRIES && (ctl_reply_contains(refusal, "at the moment") ||
+                             ctl_reply_contains(refusal, "to follow the primary"));
 }
 
 /* The sentinel that makes a change may lose its vote by it, and then cannot tell whether it took effect. */
 static bool send_change(struct ctl *c, const char *step, const char *site) {
-    for (int tries = 1;; tries++) {
+    bool has_reconnected = false;
+    for (int tries = 0;; tries++) {
         const struct buf *reply = ctl_command(&c->link, "SENTINEL", "STANDBY", step, site, NULL);
         if (ctl_is_ok(&c->link, reply)) return true;
-        bool lost_vote = ctl_reply_contains(reply, "is at the standby site");
-        int limit = ctl_reply_contains(reply, "not known yet") ? CTL_TRIES_MAX : TRIES;
-        if (lost_vote ? tries > 1 : tries >= limit || !may_pass(reply)) return false;
-        if (tries % TRIES == 1 && !lost_vote)
+        bool reconnects = !has_reconnected && ctl_reply_contains(reply, "is at the standby site");
+        if (!reconnects && !is_worth_retrying(reply, tries)) return false;
+        if (tries % TRIES == 0)
             ctl_command(&c->link, "SENTINEL", "HEALTH", NULL); /* it asks for fresh sites */
         ctl_sleep(&c->link, CTL_POLL_MS);
-        if (lost_vote && !ctl_connect_sentinel(c)) return false;
+        if (reconnects && !ctl_connect_sentinel(c)) return false;
+        has_reconnected |= reconnects;
     }
 }
 
