@@ -121,15 +121,18 @@ static void write_origin(struct senders *all, int64_t origin, uint64_t export_ve
 }
 
 /* A version above the record's comes from the files of another deployment. */
+static bool marks_cover_exports(const struct senders *all, const struct record_group *group, uint64_t last) {
+    if (all->export_version == 0) return group == NULL || group->slots == 0;
+    return group && last <= all->export_version && all->export_version <= all->record->version;
+}
+
 void senders_ensure_origin(struct senders *all) {
     const struct record_group *group = *all->group;
-    bool has_slots = group && group->slots;
     uint64_t last = group ? (uint64_t)record_setting_number(group, RECORD_LAST_EXPORT, 1) : 0;
-    uint64_t noted = all->export_version;
-    if (all->origin && (noted ? group && last <= noted && noted <= all->record->version : !has_slots)) return;
-    if (all->origin == 0 && noted > last) last = noted;
+    if (all->origin && marks_cover_exports(all, group, last)) return;
+    if (all->origin == 0 && all->export_version > last) last = all->export_version;
     int64_t now_ms = all->keyspace->now_ms;
-    write_origin(all, now_ms + (now_ms == all->origin), has_slots ? last : 0);
+    write_origin(all, now_ms + (now_ms == all->origin), group && group->slots ? last : 0);
 }
 
 void senders_note_export(struct senders *all, uint64_t version) {
