@@ -169,8 +169,8 @@ static struct upstream *reuse_or_create(struct servers *s, struct spares *spares
     return u;
 }
 
-/* With a standby, no automatic failover leaves a site, and a takeover skips epochs. So the maps show that the
- * former primary has handed over, however long it takes to say so itself. */
+/* With a standby, no automatic failover leaves a site, and a takeover skips epochs. So the former primary has
+ * handed over, unless the failover was forced; then its requests wait for their timeout. */
 static bool has_switched_sites(const struct topology *old, const struct topology *now, const char *shard) {
     uint16_t was = topology_shard_named(old, slice_of(shard)),
              is = topology_shard_named(now, slice_of(shard));
