@@ -196,6 +196,13 @@ static void cmd_set(struct call *call) {
                        "deny-scripts-reconfig configuration directive in your Sentinel configuration");
             return;
         }
+        if (shared_settings_is_read_only(ctx->monitored, option)) {
+            resp_errorf(call->reply,
+                        "ERR this sentinel is at the standby site; set '%.*s' at one of the main site, which "
+                        "shares it with all",
+                        slice_shown(option), option.ptr);
+            return;
+        }
         if (slice_is(option, "first-start") && slice_is(value, "yes")) {
             g->first_start = record_group(controller_record(ctx->controller), slice_of(g->name)) == NULL;
             monitored_refresh_info(ctx->monitored, g->name);

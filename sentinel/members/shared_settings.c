@@ -117,6 +117,12 @@ static void propose(struct monitored *mon, struct group_settings *g) {
     controller_change(mon->controller, apply, applied, change, CHANGE_US, watch_now_us(&mon->watch));
 }
 
+bool shared_settings_is_read_only(const struct monitored *mon, struct slice option) {
+    for (unsigned i = 0; i < OPTIONS; i++)
+        if (slice_is(option, options[i].name)) return controller_is_standby(mon->controller);
+    return false;
+}
+
 void shared_settings_publish(struct monitored *mon, struct group_settings *g, struct slice option) {
     for (unsigned i = 0; i < OPTIONS; i++) {
         if (!slice_is(option, options[i].name)) continue;
@@ -136,7 +142,7 @@ void shared_settings_retry(struct monitored *mon) {
 /* --- from the record --- */
 
 /* A new sentinel publishes only what it was told. Its defaults must not undo the deployment's settings. Nor
- * must a value that the record has already: at a standby site, it would be published only after a switch. */
+ * must a value that the record has already, and that may change before this sentinel has a vote. */
 static void publish_only_news(struct group_settings *g, const struct record_group *recorded) {
     g->unpublished = 0;
     for (unsigned i = 0; i < OPTIONS; i++) {
@@ -150,6 +156,7 @@ static void publish_only_news(struct group_settings *g, const struct record_grou
 bool shared_settings_apply(struct monitored *mon, struct group_settings *g,
                            const struct record_group *recorded) {
     if (mon->is_newcomer && g->unpublished == ~0u) publish_only_news(g, recorded);
+    if (controller_is_standby(mon->controller)) g->unpublished = 0; /* they would be stale after a switch */
     bool changed = load_from_record(g, recorded);
     if (g->unpublished && g->publishing == 0) propose(mon, g);
     return changed;

@@ -6,6 +6,8 @@
 
 #include "sentinel/members/monitored.h"
 
+/* Whether `option` is a shared setting, and this sentinel, at a standby site, cannot change the record. */
+bool shared_settings_is_read_only(const struct monitored *mon, struct slice option);
 /* Call after `option` was set locally. If it is a shared setting, it is proposed for the record. */
 void shared_settings_publish(struct monitored *mon, struct group_settings *g, struct slice option);
 /* Call once a second. Proposes again the values whose change failed, for example by a timeout. */

@@ -2,6 +2,7 @@
 import shutil
 
 import pytest
+import redis
 from lib import Counters, wait_until
 from lib.releases import VERSION, write_as_release
 from lib.repair import wait_until_caught_up
@@ -41,10 +42,12 @@ def test_a_sentinel_that_joined_the_standby_does_not_undo_later_settings(sites, 
     primary, voter = deployment.primary("shop"), deployment.sentinels[0]
     voter.run("SENTINEL", "SET", "shop", "quorum", 2)
     wait_until(lambda: "shop quorum 2" in record_of(voter).text, "the quorum is recorded")
-    late = sandbox.sentinel("--site", "us", "--sentinel", "monitor", "shop", primary.host, primary.port, 2, machine=sites["us"])
+    late = sandbox.sentinel("--site", "us", "--sentinel", "monitor", "shop", primary.host, primary.port, 3, machine=sites["us"])
     wait_until(lambda: late.address in record_of(late).standby_sentinels.values(), "it has joined")
     voter.run("SENTINEL", "SET", "shop", "quorum", 1)
     wait_until(lambda: late.client().sentinel_master("shop")["quorum"] == 1, "it has the new quorum")
+    with pytest.raises(redis.ResponseError, match="set 'quorum' at one of the main site"):
+        late.run("SENTINEL", "SET", "shop", "quorum", 3)
 
 
 def test_a_takeover_wins_against_a_site_that_is_alive(sites, sandbox):
