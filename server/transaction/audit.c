@@ -151,7 +151,7 @@ static void scan_chunk(struct audit *a, struct audited_shard *shard, const struc
 
 static void report_unnamed(struct audit *a, const char *group, uint64_t count) {
     struct resolution r = {.since_ms = a->parts->keyspace->now_ms};
-    buf_printf(&r.id, "unnamed in epoch %" PRIu64 " at %s", a->parts->guard->epoch, group);
+    buf_printf(&r.id, "unnamed in audit %" PRIu64 " at %s", a->epochs, group);
     buf_printf(&r.finding,
                "up to %" PRIu64
                " transactions are HALF APPLIED whose keys CANNOT BE NAMED: %s lacks its parts, and was "
@@ -221,21 +221,30 @@ static void on_turn(struct lock_request *request, enum lock_outcome outcome) {
     } else if (shard) {
         finish_shard(a, shard);
     } else if (a->is_running && list_empty(&a->shards)) {
-        traces_set_audited(&a->traces, a->parts->guard->epoch);
+        traces_set_audited(&a->traces, a->epochs);
         a->is_running = false;
     }
     unit_end(a->parts->keyspace, NULL);
 }
 
+/* It changes when any shard gets a new primary, which may lack parts. */
+static uint64_t sum_of_epochs(const struct record *r) {
+    uint64_t sum = 0;
+    for (unsigned i = 0; i < r->group_count; i++)
+        sum += r->groups[i].epoch;
+    return sum;
+}
+
 bool audit_is_due(const struct audit *a) {
     const struct guard *g = a->parts->guard;
     return (g->record.standby[0] || a->traces.memory.bytes) && g->group &&
-           a->traces.audited_epoch != g->group->epoch;
+           a->traces.audited_epochs != sum_of_epochs(&g->record);
 }
 
 static void begin(struct audit *a) {
     struct txn_tally *tally;
     a->is_running = true;
+    a->epochs = sum_of_epochs(&a->parts->guard->record);
     for (size_t cursor = 0; (tally = traces_next_tally(&a->traces, &cursor)) != NULL;) {
         tally->audited = tally->highest;
         if (tally->highest == 0 || has_left(a, tally->group) ||

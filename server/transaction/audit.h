@@ -1,6 +1,7 @@
 /* Finds the transactions of which this shard has its part and another shard does not, as after a takeover by
- * the standby site. Every new primary compares its traces (traces.h) with the shards that they name, and
- * stores what these lack among the resolutions, where `torc-ctl transactions` lists it. */
+ * the standby site. After any shard's failover, each primary compares its traces (traces.h) with the shards
+ * that they name, and stores what these lack among the resolutions, where `torc-ctl transactions` lists it.
+ */
 #ifndef TORC_TRANSACTION_AUDIT_H
 #define TORC_TRANSACTION_AUDIT_H
 
@@ -16,6 +17,7 @@ struct audit {
     struct resolutions *resolutions;
     struct traces traces;
     bool is_running;
+    uint64_t epochs;          /* the sum of all groups' epochs when it began */
     struct link shards;       /* that have yet to be compared */
     struct lock_request turn; /* to journal the findings */
     uint64_t seen_version;    /* of the record, when it last looked for groups that have left */
@@ -28,7 +30,7 @@ void audit_deinit(struct audit *a);
 /* The server is no longer the primary of its epoch. */
 void audit_abandon(struct audit *a);
 
-/* Whether this epoch's audit has yet to finish. */
+/* Whether the audit for the current primaries has yet to finish. */
 bool audit_is_due(const struct audit *a);
 
 /* For a primary with a lease, in each turn while `is_running`. */

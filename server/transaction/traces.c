@@ -4,7 +4,7 @@
  *      N   a tally: origin, group, highest, highest evicted, applied, reported, irrelevant.
  *          It adds to the present one
  *      C   a chunk of traces, which the tallies cover already
- *      A   the audited epoch
+ *      A   the audited sum of epochs
  *
  * A trace is its id, its time and its parts. A part is its group, its number and its keys. */
 #include "server/transaction/traces.h"
@@ -202,7 +202,7 @@ static void load(void *owner, struct slice text) {
     case ITEM_TRACE: load_trace(all, &in); break;
     case ITEM_TALLY: load_tally(all, &in); break;
     case ITEM_CHUNK: append(all, in.rest); break;
-    case ITEM_AUDITED: all->audited_epoch = fields_number(&in, UINT64_MAX); break;
+    case ITEM_AUDITED: all->audited_epochs = fields_number(&in, UINT64_MAX); break;
     default: break;
     }
 }
@@ -213,17 +213,17 @@ static void replay(void *owner, struct slice text, bool from_primary) {
     state_journal(all->keyspace, &traces_state, text);
 }
 
-static void put_audited(struct buf *out, uint64_t epoch) {
+static void put_audited(struct buf *out, uint64_t epochs) {
     fields_put_number(out, ITEM_AUDITED);
-    fields_put_number(out, epoch);
+    fields_put_number(out, epochs);
 }
 
 static void each(void *owner, state_visitor *visit, void *arg) {
     const struct traces *all = owner;
     const struct txn_tally *tally;
     struct buf text = {0};
-    if (all->audited_epoch) {
-        put_audited(&text, all->audited_epoch);
+    if (all->audited_epochs) {
+        put_audited(&text, all->audited_epochs);
         visit(arg, &traces_state, buf_slice(&text));
     }
     for (size_t cursor = 0; (tally = traces_next_tally(all, &cursor)) != NULL;) {
@@ -254,7 +254,7 @@ static void clear(void *owner) {
     LIST_FOR(at, next, &all->chunks) {
         destroy_chunk(all, chunk_at(at));
     }
-    all->audited_epoch = 0;
+    all->audited_epochs = 0;
 }
 
 /* FLUSHALL, with which a restore begins too, leaves nothing of this shard's parts. */
@@ -289,9 +289,9 @@ void traces_journal_reported(struct traces *all, const struct txn_tally *tally) 
     buf_deinit(&text);
 }
 
-void traces_set_audited(struct traces *all, uint64_t epoch) {
+void traces_set_audited(struct traces *all, uint64_t epochs) {
     struct buf text = {0};
-    put_audited(&text, epoch);
+    put_audited(&text, epochs);
     replay(all, buf_slice(&text), false);
     buf_deinit(&text);
 }

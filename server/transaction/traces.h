@@ -52,7 +52,7 @@ struct traces {
     struct map tallies;
     struct link chunks; /* the oldest first */
     uint64_t last_serial;
-    uint64_t audited_epoch; /* the latest epoch whose primary has finished its audit */
+    uint64_t audited_epochs; /* the sum of all groups' epochs for which an audit has finished */
     size_t bytes_max;
     struct evict_exemption memory; /* of the chunks, which no eviction of keys would free */
     struct buf name;               /* scratch space for looking up a tally */
@@ -88,7 +88,7 @@ const struct trace_chunk *traces_chunk_after(const struct traces *all, uint64_t 
 
 void traces_add(struct traces *all, struct slice message);
 void traces_journal_reported(struct traces *all, const struct txn_tally *tally);
-void traces_set_audited(struct traces *all, uint64_t epoch);
+void traces_set_audited(struct traces *all, uint64_t epochs);
 /* No audit will report the parts so far. Returns false if that was so already. */
 bool traces_excuse(struct txn_tally *tally);
 /* Evicts a slice of what exceeds `bytes_max`. */

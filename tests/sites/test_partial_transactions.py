@@ -106,3 +106,17 @@ def test_only_a_standby_site_causes_traces(sites, has_standby):
         server.run("SAVE")
         saved = (server.folder / "dump.rdb").read_bytes()
         assert (b"torc-txn-trace" in saved, b"torc-held-slots" in saved) == (has_standby, has_standby)
+
+
+def test_a_forced_failover_of_one_shard_has_its_lost_parts_named(sites):
+    """The trace is on shard1, which keeps its primary."""
+    pair = TwoSites(sites)
+    commands = increments(pair, "half", 2, 1)
+    pair.stall("shard2")
+    multi(pair.deployment.proxy.connect(), *commands)
+    pair.main["shard2"].kill()
+    pair.end_stalls()
+    wait_until(lambda: "Only standby servers" in pair.deployment.ctl("check").output, "check names the way out")
+    pair.deployment.order("failover", "shard2", "--force")
+    wait_until(lambda: "shard2 lacks its part" in pair.deployment.ctl("transactions").output, "the transaction is named")
+    assert [keys for _, keys in pair.listed_findings()] == [keys_of(commands)]
