@@ -126,10 +126,10 @@ static bool sets_replication_id(const struct resp_command *command, char *name) 
 }
 
 /* Recognises the PING at which a verification begins (verify.c). */
-static bool is_verify_marker(const struct resp_command *command) {
+static bool is_verify_marker(const struct slice *argv, int argc) {
     const struct slice mark = SLICE(VERIFY_MARKER);
-    return command->argc == 2 && slice_is(command->argv[0], "ping") && command->argv[1].len > mark.len &&
-           memcmp(command->argv[1].ptr, mark.ptr, mark.len) == 0;
+    return argc == 2 && slice_is(argv[0], "ping") && argv[1].len > mark.len &&
+           memcmp(argv[1].ptr, mark.ptr, mark.len) == 0;
 }
 
 /* Only writes and the stream's own commands are allowed. A primary must not be able to shut this server
@@ -192,7 +192,7 @@ static void parse_batch(struct apply *a, struct batch *batch) {
         batch->requests[batch->count++] = (struct exec_request){
             .session = runs ? &a->session : NULL, .argv = command.argv, .argc = (int)command.argc};
         if (unlikely(sets_replication_id(&command, batch->name))) return;
-        if (unlikely(is_verify_marker(&command))) {
+        if (unlikely(is_verify_marker(command.argv, command.argc))) {
             batch->marker = command.argv[1];
             return;
         }
@@ -221,7 +221,7 @@ static size_t last_complete_end(const struct batch *batch, size_t done, bool in_
 
 /* Other PINGs carry state. */
 static bool is_control(const struct exec_request *r) {
-    return is_word(r, "replconf") ||
+    return is_word(r, "replconf") || is_verify_marker(r->argv, r->argc) ||
            (is_word(r, "ping") && (r->argc == 1 || slice_eq(r->argv[1], SLICE(USES_MARKER))));
 }
 
