@@ -434,8 +434,7 @@ static enum repair_kind needs_repair(const struct controller *c, const struct wa
     if (s->promised != record_setting_number(g, RECORD_PROMISED, 0)) return REPAIR_PROMISED;
     int64_t stable_us = c->now_us - (w->promoted_us ? w->promoted_us : c->started_us);
     if (stable_us > LOSS_NOTE_US && record_setting(g, RECORD_POSSIBLE_LOSS)) return REPAIR_FORGET_LOSS;
-    if (record_marks_are_due(&c->record, g) && rule_may_commit_pending(g, s->epoch, s->version))
-        return REPAIR_STANDBY_MARKS;
+    if (record_marks_are_due(&c->record, g, s->epoch, s->version)) return REPAIR_STANDBY_MARKS;
     bool coming = g->coming > 0;
     for (unsigned i = 0; i < g->member_count; i++)
         coming |= g->members[i].leaving;

@@ -135,29 +135,32 @@ bool record_set_standby(struct record *r, const char *site, struct buf *why) {
 
 /* --- marks --- */
 
-/* Marking a replica that writes depend on would stop them. */
-static bool is_due(const struct record *r, const struct record_group *g, const struct record_member *m) {
-    if (m->standby_coming) return true;
-    if (m->standby == standby_wants_mark(r, g, m)) return false;
-    return m->standby || standby_has_local_acks(g, record_primary(g));
+/* Unmarking is like adding a replica, and does not wait for the primary, which may need that replica to
+ * report. Marking a replica that writes depend on would stop them. */
+static bool is_due(const struct record *r, const struct record_group *g, const struct record_member *m,
+                   bool may_commit) {
+    if (m->standby) return !standby_wants_mark(r, g, m);
+    return may_commit && (m->standby_coming ||
+                          (standby_wants_mark(r, g, m) && standby_has_local_acks(g, record_primary(g))));
 }
 
-bool record_marks_are_due(const struct record *r, const struct record_group *g) {
+bool record_marks_are_due(const struct record *r, const struct record_group *g, uint64_t epoch,
+                          uint64_t version) {
     for (const struct record_member *m = g->members; m < g->members + g->member_count; m++)
-        if (is_due(r, g, m)) return true;
+        if (is_due(r, g, m, rule_may_commit_pending(g, epoch, version))) return true;
     return false;
 }
 
 bool record_settle_marks(struct record *r, const char *group, uint64_t epoch, uint64_t version,
                          struct buf *why) {
     struct record_group *g = record_group(r, slice_of(group));
-    if (g == NULL || !record_marks_are_due(r, g) || !rule_may_commit_pending(g, epoch, version)) {
+    if (g == NULL || !record_marks_are_due(r, g, epoch, version)) {
         buf_printf(why, "group '%s' changed meanwhile", group);
         return false;
     }
     bool was_alone = record_active_replicas(g) == 0;
     for (struct record_member *m = g->members; m < g->members + g->member_count; m++) {
-        if (!is_due(r, g, m)) continue;
+        if (!is_due(r, g, m, rule_may_commit_pending(g, epoch, version))) continue;
         bool wanted = standby_wants_mark(r, g, m);
         m->standby = wanted && m->standby_coming;
         m->standby_coming = wanted && !m->standby;

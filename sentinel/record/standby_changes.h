@@ -10,7 +10,8 @@
 bool record_set_standby(struct record *r, const char *site, struct buf *why);
 
 /* Whether record_settle_marks has a step to take. */
-bool record_marks_are_due(const struct record *r, const struct record_group *g);
+bool record_marks_are_due(const struct record *r, const struct record_group *g, uint64_t epoch,
+                          uint64_t version);
 /* Moves the members' marks one step towards standby_wants_mark. The primary has reported `version` in
  * `epoch`. */
 bool record_settle_marks(struct record *r, const char *group, uint64_t epoch, uint64_t version,

@@ -143,6 +143,7 @@ def test_a_main_site_that_has_lost_no_write_needs_no_operator(sites):
     saved = primary.info("replication")["master_repl_offset"]
     primary.run("CONFIG", "SET", "repl-ping-replica-period", 1)
     wait_until(lambda: primary.info("replication")["master_repl_offset"] > saved, "a PING follows the snapshot")
+    deployment.order("verify")
     wait_until_caught_up(primary, deployment.servers[2])
     crash_main_site(deployment)
     wait_for_key(deployment, "eu", "key")
@@ -162,6 +163,35 @@ def test_a_standby_of_two_servers_hands_back(sites, is_replica_dead):
     follow(deployment, "If one group is lost at the main site")
     wait_for_key(deployment, "eu", "key")
     wait_until(lambda: deployment.primary_site("shop") == "eu", "the primary is back")
+
+
+def test_a_standby_whose_replica_cannot_follow_hands_back_with_acks_0(sites):
+    deployment = start(sites, {"shop": "eu eu us us"}, "eu us", acks=1)
+    deployment.primary("shop").run("SAVE")
+    write_everywhere(deployment, "key")
+    deployment.servers[3].run("CONFIG", "SET", "masteruser", "unknown", "masterauth", "wrong")
+    deployment.servers[3].run("CLIENT", "KILL", "TYPE", "master")
+    deployment.proxy.run("SET", "later", 1)
+    wait_until_caught_up(deployment.primary("shop"), deployment.servers[2])
+    crash_main_site(deployment)
+    wait_until(lambda: "standby has newer data" in deployment.ctl("check").output, "check names the way out")
+    follow(deployment, "If one group is lost at the main site")
+    wait_until(lambda: "torc-ctl acks shop 0" in deployment.ctl("check").output, "check names the next step")
+    deployment.order("acks", "shop", 0)
+    wait_until(lambda: deployment.primary_site("shop") == "eu", "the primary is back")
+    deployment.order("acks", "shop", 1)
+    wait_for_key(deployment, "eu", "key")
+
+
+def test_a_new_replica_replaces_the_one_that_writes_wait_for(sites, sandbox):
+    deployment = start(sites, {"shop": "eu eu us"}, "eu us", acks=1)
+    write_everywhere(deployment, "key")
+    lost, new = deployment.servers[1], sandbox.server("--site", "eu", machine=sites["eu"])
+    lost.kill()
+    wait_until(lambda: "shop takes no writes" in deployment.ctl("check").output, "the loss is reported")
+    deployment.order("add", "shop", new.address)
+    wait_for_key(deployment, "eu", "key")
+    deployment.order("remove", "shop", lost.address)
 
 
 def test_a_new_shard_and_an_upgrade_include_the_standby(sites, sandbox):

@@ -56,10 +56,10 @@ static void a_new_member_counts_once_it_is_known_to_be_at_the_main_site(void **s
     settle();
     settle();
     assert_true(record_add_replica(&r, "g", ID("5"), "h", 5, &why));
-    assert_false(record_marks_are_due(&r, r.groups));
+    assert_false(record_marks_are_due(&r, r.groups, 1, r.groups->changed));
     assert_int_equal(record_active_replicas(r.groups), 0);
     assert_true(record_set_member_site(&r, "g", ID("5"), "eu", &why));
-    settle();
+    assert_true(record_settle_marks(&r, "g", 1, 0, &why));
     assert_int_equal(record_active_replicas(r.groups), 1);
     assert_true(record_primary_may_be_alone(r.groups, r.version - 1));
 }
