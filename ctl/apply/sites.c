@@ -92,12 +92,26 @@ static bool has_all_primaries(const struct record *r, const char *site) {
     return true;
 }
 
+/* A standby cannot end while it has such a server. Otherwise it ends early, so that its servers count for
+ * `acks` when others are removed. */
+static bool has_silent_standby_server(struct apply *a) {
+    const struct record *r = &a->view.record;
+    LAYOUT_FOR(p, &a->layout) {
+        const char *id;
+        if (p->kind != PROCESS_SERVER || observed_of(a, p)->answers || !process_is_recorded(a, r, p, &id))
+            continue;
+        if (record_member(record_group_of(r, slice_of(id)), slice_of(id))->standby) return true;
+    }
+    return false;
+}
+
 static void compare_standby(struct apply *a) {
     const struct record *r = &a->view.record;
     const char *wanted = a->d->standby;
     if (wanted == NULL && r->standby[0]) {
+        enum stage stage = has_silent_standby_server(a) ? STAGE_END_LOST_STANDBY : STAGE_REMOVE_HOMES;
         struct step *step =
-            plan_add(a, STAGE_END_STANDBY, step_run_command, "Let %s be a standby no longer.", r->standby);
+            plan_add(a, stage, step_run_command, "Let %s be a standby no longer.", r->standby);
         words_add(&step->words, "standby", "--none", NULL);
         step->shrinks = true;
     } else if (wanted && sites_differ(wanted, r->standby)) {
