@@ -92,8 +92,8 @@ static bool has_all_primaries(const struct record *r, const char *site) {
     return true;
 }
 
-/* A standby cannot end while it has such a server. Otherwise it ends early, so that its servers count for
- * `acks` when others are removed. */
+/* A standby cannot end while it has such a server. Otherwise it ends early, because it keeps sentinels
+ * without a site from joining. */
 static bool has_silent_standby_server(struct apply *a) {
     const struct record *r = &a->view.record;
     LAYOUT_FOR(p, &a->layout) {

@@ -135,13 +135,14 @@ bool record_set_standby(struct record *r, const char *site, struct buf *why) {
 
 /* --- marks --- */
 
-/* Unmarking is like adding a replica, and does not wait for the primary, which may need that replica to
- * report. Marking a replica that writes depend on would stop them. */
+/* A new replica at the main site counts at once, because the primary may need it in order to report. Marking
+ * a replica that writes depend on would stop them. */
 static bool is_due(const struct record *r, const struct record_group *g, const struct record_member *m,
                    bool may_commit) {
-    if (m->standby) return !standby_wants_mark(r, g, m);
-    return may_commit && (m->standby_coming ||
-                          (standby_wants_mark(r, g, m) && standby_has_local_acks(g, record_primary(g))));
+    if (m->standby_coming) return may_commit;
+    if (m->standby == standby_wants_mark(r, g, m)) return false;
+    if (m->standby) return may_commit || (r->standby[0] && standby_is_main_site(r, m->site));
+    return may_commit && standby_has_local_acks(g, record_primary(g));
 }
 
 bool record_marks_are_due(const struct record *r, const struct record_group *g, uint64_t epoch,

@@ -103,15 +103,17 @@ def test_a_lost_standby_is_retired_in_one_run(sandbox):
     assert ["setting", "shard-1", "quorum", "2"] in deployment.record()
 
 
-def test_a_former_standby_replaces_a_lost_replica(sandbox):
-    deployment = FileDeployment(sandbox, 6, sites="eu eu eu us us us", standby="us", replicas=5, acks=2)
+def test_a_standby_ends_before_a_machine_without_a_site_joins(sandbox):
+    deployment = FileDeployment(sandbox, 2, sites="eu us", standby="us")
     deployment.up()
-    deployment[2].ctl("down")
-    del deployment.settings["standby"], deployment.settings["machines"][2]
-    deployment.settings.update(replicas=4, sentinels=5)
+    deployment.add_machine()
+    del deployment.settings["standby"]
+    for machine in deployment.settings["machines"]:
+        machine.pop("site", None)
     deployment.write()
+    deployment.up(deployment[2])
     deployment[0].ctl("apply", "--yes", "--shrink")
-    assert placement(deployment) == ["eu eu us us us"] and ["standby", "us"] not in deployment.record()
+    assert ["standby", "us"] not in deployment.record()
 
 
 def test_a_standby_becomes_one_of_three_sites(sandbox):
