@@ -18,7 +18,8 @@
 #include "server/shared/options.h"
 #include "server/shared/shared_int.h"
 
-#define RECENT_US 3000000 /* sentinels send GUARD SYNC every second */
+#define RECENT_US        3000000 /* sentinels send GUARD SYNC every second */
+#define TAKEOVER_LEAD_MS ((int64_t)1 << 44)
 
 static bool is_recent(const struct shared *sh, int64_t then_us) {
     return then_us && io_now_us(sh->parts.io) - then_us < RECENT_US;
@@ -93,6 +94,13 @@ static bool check_deletion(const struct shared *sh, const struct call *change) {
     return true;
 }
 
+/* Each takeover sets this clock centuries ahead, so that later changes outrank those of a site that is cut
+ * off. */
+static int64_t stamp_clock_ms(const struct shared *sh) {
+    uint16_t takeovers = (uint16_t)generation_takeovers(sh->parts.guard->record.generation);
+    return io_wall_us(sh->parts.io) / 1000 + takeovers * TAKEOVER_LEAD_MS;
+}
+
 /* Makes the present state of a user or an option a new entry. */
 static void add_entry(struct shared *sh, const struct call *change, enum shared_kind kind,
                       struct slice name) {
@@ -103,7 +111,7 @@ static void add_entry(struct shared *sh, const struct call *change, enum shared_
         name = slice_of(conf_option_named(sh->parts.conf, name)->name); /* not its alias */
         conf_print(sh->parts.conf, name.ptr, &text);
     }
-    shared_value_change(&sh->value, kind, name, buf_slice(&text), io_wall_us(sh->parts.io) / 1000,
+    shared_value_change(&sh->value, kind, name, buf_slice(&text), stamp_clock_ms(sh),
                         rng_next(&change->keyspace->rng))
         ->applied = true;
     buf_deinit(&text);

@@ -76,6 +76,27 @@ def test_a_takeover_wins_against_a_site_that_is_alive(sites, sandbox):
     assert reader.retrying_client().exists("at eu")
 
 
+def test_users_and_options_from_after_a_takeover_outrank_the_old_sites(sites):
+    def change(site, *words):
+        wait_until(lambda: succeeds(deployment.proxies[site].run, *words), "the change is taken at " + site)
+
+    deployment = start(sites, {"shop": "eu us"}, "eu us")
+    write_everywhere(deployment, "key")
+    deployment.order("user", "set", "former", "on", ">password")
+    sites.cut("eu")
+    follow(deployment, "Take over after a disaster")
+    wait_for_key(deployment, "us", "key")
+    change("us", "ACL", "DELUSER", "former")
+    change("us", "CONFIG", "SET", "maxmemory-policy", "volatile-ttl")
+    change("eu", "ACL", "SETUSER", "former", "+get")
+    change("eu", "CONFIG", "SET", "maxmemory-policy", "allkeys-lru", "maxmemory-samples", 7)
+    sites.heal()
+    wait_until_main_site(deployment, "us")
+    merged = {"maxmemory-policy": "volatile-ttl", "maxmemory-samples": "7"}
+    wait_until(lambda: all(server.client().config_get(*merged) == merged and server.client().acl_users() == ["default"]
+                           for server in deployment.servers), "both sites have the same")
+
+
 def test_an_empty_standby_does_not_erase_the_old_site(sites):
     deployment = start(sites, {"shop": "eu us"}, "eu us", server_options=["--save", ""])
     write_everywhere(deployment, "key")
