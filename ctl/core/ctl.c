@@ -41,7 +41,8 @@ static bool connect_to_main_site(struct ctl_link *l, int64_t timeout_ms) {
         const struct record_sentinel *s = &r.sentinels[i];
         buf_clear(&text);
         buf_printf(&text, strchr(s->host, ':') ? "[%s]:%u" : "%s:%u", s->host, s->port);
-        reached = ctl_link_reach(l, buf_cstr(&text), timeout_ms);
+        reached = ctl_link_reach(l, buf_cstr(&text), timeout_ms) &&
+                  ctl_reply_contains(ctl_command(l, "SENTINEL", "MYID", NULL), s->id);
     }
     buf_deinit(&text);
     record_deinit(&r);

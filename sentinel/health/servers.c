@@ -267,7 +267,8 @@ static bool report_held_start(const struct subject *x, struct findings *out) {
         findings_add(out, FINDING_NOT_SERVING, x->group, "%s is not started as a new group. %s", x->group,
                      buf_cstr(&why));
         findings_fix(out, "If the group has existed, start its other servers and run 'torc-ctl recover "
-                          "HOST:PORT' with one of them. If it is new, run 'torc-ctl create'.");
+                          "HOST:PORT' with one of them. If only a standby site has its data, run 'torc-ctl "
+                          "takeover SITE'. If it is new, run 'torc-ctl create'.");
     }
     buf_deinit(&why);
     return held;

@@ -322,7 +322,8 @@ void rebuild_finish(struct rebuild *b, const struct record_sentinel *self, uint6
 }
 
 static const char *state_of(const struct rebuild *b, const struct record_member *m) {
-    if (will_stand_by(b, m) && b->kind != REBUILD_TAKEOVER) return "is a standby, and is not needed";
+    if (will_stand_by(b, m) && b->kind != REBUILD_TAKEOVER)
+        return "is a standby; only a forced failover would use its data";
     if (will_stand_by(b, m))
         return has_promised(b, m)
                    ? "is at the old site and answers; it becomes a standby, and its data is not used"

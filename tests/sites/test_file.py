@@ -1,5 +1,6 @@
 """Sites, homes, the standby and regional keys in the deployment file. These sites are no distance apart."""
 import json
+import shutil
 
 import pytest
 import yaml
@@ -126,6 +127,22 @@ def test_a_standby_becomes_one_of_three_sites(sandbox):
     deployment.up(deployment[2])
     deployment[0].ctl("apply", "--yes", "--shrink")
     assert placement(deployment) == ["eu asia us"] and ["standby", "us"] not in deployment.record()
+
+
+def test_a_main_site_that_returns_empty_does_not_hide_the_standby(sandbox):
+    deployment = FileDeployment(sandbox, 2, sites="eu us", standby="us")
+    deployment.up()
+    main, standby = deployment.machines
+    main.client().set("key", "kept")
+    wait_until(standby.client(deployment.settings["ports"]["server"]).dbsize, "the standby has the key")
+    main.ctl("down")
+    shutil.rmtree(main.folder)
+    assert main.ctl("up", "--detach", "--timeout", 3, check=False).returncode
+    wait_until(lambda: "torc-ctl takeover" in main.ctl("check", check=False).stdout, "check names the way out")
+    assert "us (standby)" in standby.ctl("-s", "%s:%d" % (standby.host, deployment.settings["ports"]["sentinel"]), "status").stdout
+    standby.ctl("takeover", "us", "--yes")
+    deployment.up()
+    assert main.client().get("key") == b"kept"
 
 
 def test_a_stale_file_undoes_neither_a_switch_nor_a_takeover(sandbox):

@@ -3,7 +3,7 @@ import shutil
 
 import pytest
 import redis
-from lib import Counters, wait_until
+from lib import Counters, succeeds, wait_until
 from lib.releases import VERSION, write_as_release
 from lib.repair import wait_until_caught_up
 from lib.two_sites import follow, record_of, sentinels_at, start, wait_for_key, wait_until_main_site, write_everywhere
