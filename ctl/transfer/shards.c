@@ -328,7 +328,10 @@ bool shards_check_pins(struct shards *s) {
         if (!read_pins(s, sh, &pins)) return false;
         if (pins_equal(&pins, &s->pins)) continue;
         s->transient = true;
-        return ctl_error(s->ctl, "a pin is being changed, or was changed meanwhile");
+        return ctl_error(s->ctl,
+                         "%s has other pins than expected: a pin is being changed, or that server has lost "
+                         "its folder (see 'torc-ctl check')",
+                         sh->place->address);
     }
     return true;
 }
