@@ -25,7 +25,7 @@ enum stage {
     STAGE_REMOVE_HOMES,
     STAGE_JOIN,
     STAGE_DROP_SILENT, /* the next three stages need every member */
-    STAGE_END_LOST_STANDBY,
+    STAGE_END_STANDBY,
     STAGE_SHARED_OPTIONS,
     STAGE_RESTART, /* before STAGE_OWN_OPTIONS, whose CONFIG REWRITE would undo what `up` has written */
     STAGE_OWN_OPTIONS,

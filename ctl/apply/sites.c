@@ -92,15 +92,13 @@ static bool has_all_primaries(const struct record *r, const char *site) {
     return true;
 }
 
-/* A standby cannot end while it has such a server. Otherwise it ends early, because it keeps sentinels
+/* A standby cannot end while there is such a server. Otherwise it ends early, because it keeps sentinels
  * without a site from joining. */
-static bool has_silent_standby_server(struct apply *a) {
-    const struct record *r = &a->view.record;
+static bool has_silent_server(struct apply *a) {
     LAYOUT_FOR(p, &a->layout) {
-        const char *id;
-        if (p->kind != PROCESS_SERVER || observed_of(a, p)->answers || !process_is_recorded(a, r, p, &id))
-            continue;
-        if (record_member(record_group_of(r, slice_of(id)), slice_of(id))->standby) return true;
+        if (p->kind == PROCESS_SERVER && !observed_of(a, p)->answers &&
+            process_is_recorded(a, &a->view.record, p, NULL))
+            return true;
     }
     return false;
 }
@@ -109,7 +107,7 @@ static void compare_standby(struct apply *a) {
     const struct record *r = &a->view.record;
     const char *wanted = a->d->standby;
     if (wanted == NULL && r->standby[0]) {
-        enum stage stage = has_silent_standby_server(a) ? STAGE_END_LOST_STANDBY : STAGE_REMOVE_HOMES;
+        enum stage stage = has_silent_server(a) ? STAGE_END_STANDBY : STAGE_REMOVE_HOMES;
         struct step *step =
             plan_add(a, stage, step_run_command, "Let %s be a standby no longer.", r->standby);
         words_add(&step->words, "standby", "--none", NULL);

@@ -73,14 +73,14 @@ static bool send_change(struct ctl *c, const char *step, const char *site) {
     }
 }
 
-static bool has_down_standby(struct ctl *c) {
+static bool has_down_server(struct ctl *c) {
     struct view v = {0};
     bool found = false;
     if (view_fetch(&v, &c->link) && view_observe(&v, &c->link)) {
         const struct member_view *seen = v.members;
         for (const struct record_group *g = v.record.groups; g < v.record.groups + v.record.group_count; g++)
             for (unsigned i = 0; i < g->member_count; i++, seen++)
-                found |= g->members[i].standby && seen->down;
+                found |= seen->down;
     }
     view_deinit(&v);
     return found;
@@ -92,8 +92,8 @@ int ctl_standby(struct ctl *c, int count, char **words) {
     if (!ctl_take_options(options, &count, words) || count != !none) return CTL_USAGE;
     if (!none && !zones_is_name(slice_of(words[0])))
         return ctl_fail(words[0], "that is not the name of a site");
-    if (none && has_down_standby(c))
-        return ctl_fail("standby", "servers of the standby site are down, and failovers would wait for them. "
+    if (none && has_down_server(c))
+        return ctl_fail("standby", "servers are down, and this change or failovers would wait for them. "
                                    "Start them, or take them out with 'torc-ctl remove'");
     if (!send_change(c, none ? "OFF" : "SET", none ? NULL : words[0]))
         return ctl_fail("standby", c->link.why);

@@ -210,6 +210,8 @@ def test_a_new_replica_replaces_the_one_that_writes_wait_for(sites, sandbox):
     lost, new = deployment.servers[1], sandbox.server("--site", "eu", machine=sites["eu"])
     lost.kill()
     wait_until(lambda: "shop takes no writes" in deployment.ctl("check").output, "the loss is reported")
+    wait_until(lambda: "1 of 2 servers up" in deployment.ctl("status").output, "it counts as down")
+    assert "servers are down" in deployment.ctl("standby", "--none").output
     deployment.order("add", "shop", new.address)
     wait_for_key(deployment, "eu", "key")
     deployment.order("remove", "shop", lost.address)
