@@ -26,7 +26,7 @@ const char *rule_rebuilt_run(const struct record_group *g) {
 }
 
 bool rule_may_be_absent(const struct record *r, const struct record_member *m, struct generation next) {
-    return m->standby && r->standby[0] && !standby_is_main_site(r, m->site) &&
+    return m->standby && sites_is_standby(r, m->site) &&
            generation_takeovers(next) == generation_takeovers(r->generation);
 }
 
