@@ -28,6 +28,12 @@ bool ctl_is_list(const char *list) {
     return list[0] != '\0' && list[0] != ',' && strstr(list, ",,") == NULL;
 }
 
+/* A sentinel gets a new id when it loses its folder. The user may lack the right to ask. */
+static bool has_other_id(struct ctl_link *l, const char *id) {
+    const struct buf *reply = ctl_command(l, "SENTINEL", "MYID", NULL);
+    return !ctl_reply_contains(reply, id) && !ctl_reply_contains(reply, "NOPERM");
+}
+
 /* The connected sentinel may be at a standby site. If the deployment has one, tries to connect to a voter. */
 static bool connect_to_main_site(struct ctl_link *l, int64_t timeout_ms) {
     struct slice reply = ctl_reply_bytes(ctl_command(l, "SENTINEL", "RECORD", NULL));
@@ -41,8 +47,7 @@ static bool connect_to_main_site(struct ctl_link *l, int64_t timeout_ms) {
         const struct record_sentinel *s = &r.sentinels[i];
         buf_clear(&text);
         buf_printf(&text, strchr(s->host, ':') ? "[%s]:%u" : "%s:%u", s->host, s->port);
-        reached = ctl_link_reach(l, buf_cstr(&text), timeout_ms) &&
-                  ctl_reply_contains(ctl_command(l, "SENTINEL", "MYID", NULL), s->id);
+        reached = ctl_link_reach(l, buf_cstr(&text), timeout_ms) && !has_other_id(l, s->id);
     }
     buf_deinit(&text);
     record_deinit(&r);
