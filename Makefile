@@ -360,6 +360,7 @@ test-full: ## all the tests that make test leaves out: the release build, saniti
 test-package: ## the Debian package and the container files, in a fresh Debian tree; needs root and the package mirror
 	@deps/install build test released package test-package
 	@$(SUBMAKE) -s -j2 BUILD=release programs
+	@utils/build-released
 	@pytest-3 tests/package $(ARGS)
 
 .PHONY: test-fresh
