@@ -275,7 +275,7 @@ def test_names_and_inquiries(sandbox, redis8):
         connection.read()
     assert [inquirer.run("LLEN", key) for key in ("jobs", "empty")] == [1, 1]
     wait_until(lambda: foreign.run("LLEN", "empty"), "Redis has applied the stream")
-    assert foreign.run("LRANGE", "jobs", 0, -1) == ["z"] and not foreign.info("errorstats")
+    assert foreign.run("LRANGE", "jobs", 0, -1) == ["z"] and foreign.info("stats")["unexpected_error_replies"] == 0
 
     connection = primary.connect()  # a halt ends the name
     connection.run("CLIENT", "CAPA", "torc-halt", "")
