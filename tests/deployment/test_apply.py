@@ -136,7 +136,7 @@ def test_replace_a_failed_machine(sandbox):
     set_passwords(d, d.password, "next")
     edit(d, options={"maxmemory": "1gb"})
     assert "run 'torc-ctl up' with this file on %s" % d[2].host in refused(d[0])
-    assert not accepts(d, addresses(d)[1][0], "next")
+    assert not any(accepts(d, address, "next") for address in addresses(d)[1] if not address.startswith(d[2].host))
     d.add_machine()
     del d.machines[2], d.settings["machines"][2]
     d.write()
