@@ -19,7 +19,6 @@
 #define LOAD_SLICE_US    2000
 #define LISTEN_US        10000 /* how long the loop sleeps while a script waits for its debugger */
 #define LOAD_STEPS       4     /* per turn, where time stands still */
-#define CHUNKS_FREED     512   /* of abandoned replies, per turn */
 #define CLOCK_SET_MS     500   /* what is less comes from reading two clocks, or adds up */
 
 static inline __attribute__((always_inline)) void run_stage(struct server *s, enum module_stage stage) {
@@ -235,7 +234,7 @@ bool server_turn(struct server *s) {
         run_stage(s, STAGE_BACKGROUND);
         run_stage(s, STAGE_BEFORE_REPLIES);
         if (!loop_turn_is_over(&s->loop)) net_flush(s->net);
-        resp_pool_step(&s->pool, CHUNKS_FREED);
+        net_free_abandoned_output(s->net);
     }
     run_stage(s, STAGE_END);
     loop_turn_end(&s->loop);

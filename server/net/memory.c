@@ -20,6 +20,7 @@
 
 #define BUCKET_MIN_LOG 15           /* all that is below 32 KiB is in the first one */
 #define EVICTED_MAX    64           /* per turn */
+#define CHUNKS_FREED   512          /* of abandoned output, per turn */
 #define LIMIT_MIN      (128 * 1024) /* with less nobody could stay to correct it */
 
 static size_t text_bytes(const char *text) {
@@ -89,8 +90,19 @@ void client_memory_leaves(struct client *c) {
 }
 
 void client_memory_left(struct client *c) {
-    evict_exempt(c->net->keyspace, &c->net->memory.leaving, c->net->memory.leaving.bytes - c->memory);
+    struct net_memory *m = &c->net->memory;
+    evict_exempt(c->net->keyspace, &m->leaving, m->leaving.bytes - c->memory);
+    if (c->net->parts.resp_pool->dying) evict_exempt(c->net->keyspace, &m->left, m->left.bytes + c->memory);
     c->memory = 0;
+}
+
+void net_free_abandoned_output(struct net *net) {
+    struct evict_exemption *left = &net->memory.left;
+    if (likely(net->parts.resp_pool->dying == NULL && left->bytes == 0)) return;
+    int64_t used_before = net->keyspace->account->used;
+    bool has_more = resp_pool_step(net->parts.resp_pool, CHUNKS_FREED);
+    size_t freed = (size_t)(used_before - net->keyspace->account->used);
+    evict_exempt(net->keyspace, left, has_more && freed < left->bytes ? left->bytes - freed : 0);
 }
 
 void net_memory_note_all(struct net *net) {

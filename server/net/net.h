@@ -74,6 +74,8 @@ void net_destroy(
 void net_run(struct net *net, int64_t budget_us);
 /* Sends what sessions have to say; closes those that are to be closed. */
 void net_flush(struct net *net);
+/* Frees a slice of the output that will never be sent. Call it in each turn. */
+void net_free_abandoned_output(struct net *net);
 /* Input remains that net_run did not get to: the loop must not sleep. */
 bool net_has_work(const struct net *net);
 

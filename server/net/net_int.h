@@ -143,6 +143,7 @@ struct clients_by_id {
 #define NET_MEMORY_BUCKETS 20
 struct net_memory {
     struct evict_exemption leaving; /* clients that are being closed, whose memory is about to be freed */
+    struct evict_exemption left;    /* their output, while the pool frees it in slices */
     bool limited;    /* maxmemory-clients is set: sums are exact after every batch; otherwise once a second */
     bool unfinished; /* more is to be evicted in the next turn */
     size_t sums[CLIENT_KINDS];
@@ -289,7 +290,7 @@ size_t client_bytes(const struct client *c); /* what it takes now */
 void client_memory_note(struct client *c);
 /* It is being closed: what it takes counts for no limit any more … */
 void client_memory_leaves(struct client *c);
-/* … and is free now. */
+/* … and is free now, or left to net_free_abandoned_output. */
 void client_memory_left(struct client *c);
 /* Counts all of them. */
 void net_memory_note_all(struct net *net);

@@ -35,6 +35,23 @@ def test_the_buffers_of_the_append_only_file_evict_no_key(sandbox):
         assert server.run("DBSIZE") == 1000
 
 
+def test_the_output_of_a_closed_client_evicts_no_key(sandbox):
+    """It takes several turns to free."""
+    server = sandbox.server("--maxmemory-policy", "allkeys-lru")
+    writer, idler = server.connect(), server.connect()
+    write(writer, 0, 1000)
+    writer.run("RPUSH", "list", *["v" * 1000] * 1000)
+    limit, idler_id = used(server) + 8 * MB, idler.run("CLIENT", "ID")
+    idler.run("MULTI")
+    replies(idler, [("LRANGE", "list", 0, -1)] * 200)
+    idler.send("EXEC")
+    wait_until(lambda: used(server) > 150 * MB, "the replies wait")
+    replies(writer, [("CLIENT", "KILL", "ID", idler_id), ("CONFIG", "SET", "maxmemory", limit)])
+    write(writer, 0, 1000)
+    wait_until(lambda: used(server) < limit and server.info("memory")["mem_not_counted_for_evict"] < MB, "the replies are freed")
+    assert server.info("stats")["evicted_keys"] == 0
+
+
 def test_a_writable_replica_forgets_its_expired_keys(sandbox):
     primary, replica = sandbox.server(), sandbox.server("--replica-read-only", "no")
     replica.follow(primary)
