@@ -241,6 +241,19 @@ bool audit_is_due(const struct audit *a) {
            a->traces.audited_epochs != sum_of_epochs(&g->record);
 }
 
+/* Such a lock may still bring a trace from before the failover. If this audit missed it, a later one would
+ * name a transaction that the operator has already repaired. */
+static bool has_lock_of_former_primary(const struct audit *a) {
+    struct slice name;
+    uint64_t epoch;
+    TXN_RECORDS_FOR(lock, a->parts->keyspace, TXN_LOCK) {
+        if (!lock->journaled || !transaction_id_parse(lock->id, &name, &epoch)) continue;
+        const struct record_group *coordinator = record_group(&a->parts->guard->record, name);
+        if (coordinator && coordinator->epoch > epoch) return true;
+    }
+    return false;
+}
+
 static void begin(struct audit *a) {
     struct txn_tally *tally;
     a->is_running = true;
@@ -291,7 +304,7 @@ static void tick(void *self, struct loop *loop) {
     if (a->parts->repl->ready) a->traces.bytes_max = trace_limit(a);
     traces_trim(&a->traces);
     if (a->parts->guard->state != GUARD_PRIMARY) return;
-    if (!a->is_running && audit_is_due(a)) begin(a);
+    if (!a->is_running && audit_is_due(a) && !has_lock_of_former_primary(a)) begin(a);
     ask(a);
     audit_continue(a);
 }
