@@ -151,7 +151,7 @@ static void scan_chunk(struct audit *a, struct audited_shard *shard, const struc
 
 static void report_unnamed(struct audit *a, const char *group, uint64_t count) {
     struct resolution r = {.since_ms = a->parts->keyspace->now_ms};
-    buf_printf(&r.id, "unnamed in audit %" PRIu64 " at %s", a->epochs, group);
+    buf_printf(&r.id, "unnamed in audit %" PRIu64 ".%d at %s", a->epochs, a->is_last_pass, group);
     buf_printf(&r.finding,
                "up to %" PRIu64
                " transactions are HALF APPLIED whose keys CANNOT BE NAMED: %s lacks its parts, and was "
@@ -221,7 +221,7 @@ static void on_turn(struct lock_request *request, enum lock_outcome outcome) {
     } else if (shard) {
         finish_shard(a, shard);
     } else if (a->is_running && list_empty(&a->shards)) {
-        traces_set_audited(&a->traces, a->epochs);
+        if (a->is_last_pass) traces_set_audited(&a->traces, a->epochs);
         a->is_running = false;
     }
     unit_end(a->parts->keyspace, NULL);
@@ -243,21 +243,22 @@ bool audit_is_due(const struct audit *a) {
 
 /* Such a lock may still bring a trace from before the failover. If this audit missed it, a later one would
  * name a transaction that the operator has already repaired. */
-static bool has_lock_of_former_primary(const struct audit *a) {
-    struct slice name;
-    uint64_t epoch;
+static bool has_earlier_lock(const struct audit *a) {
     TXN_RECORDS_FOR(lock, a->parts->keyspace, TXN_LOCK) {
-        if (!lock->journaled || !transaction_id_parse(lock->id, &name, &epoch)) continue;
-        const struct record_group *coordinator = record_group(&a->parts->guard->record, name);
-        if (coordinator && coordinator->epoch > epoch) return true;
+        if (lock->journaled) return lock->since_ms <= a->began_ms;
     }
     return false;
 }
 
-static void begin(struct audit *a) {
+/* The first pass waits for no lock, because a stuck one would hold back all findings. */
+static void begin_pass(struct audit *a) {
     struct txn_tally *tally;
+    uint64_t epochs = sum_of_epochs(&a->parts->guard->record);
+    if (epochs == a->epochs && has_earlier_lock(a)) return;
+    if (epochs != a->epochs) a->began_ms = a->parts->keyspace->now_ms;
+    a->epochs = epochs;
     a->is_running = true;
-    a->epochs = sum_of_epochs(&a->parts->guard->record);
+    a->is_last_pass = !has_earlier_lock(a);
     for (size_t cursor = 0; (tally = traces_next_tally(&a->traces, &cursor)) != NULL;) {
         tally->audited = tally->highest;
         if (tally->highest == 0 || has_left(a, tally->group) ||
@@ -304,7 +305,7 @@ static void tick(void *self, struct loop *loop) {
     if (a->parts->repl->ready) a->traces.bytes_max = trace_limit(a);
     traces_trim(&a->traces);
     if (a->parts->guard->state != GUARD_PRIMARY) return;
-    if (!a->is_running && audit_is_due(a) && !has_lock_of_former_primary(a)) begin(a);
+    if (!a->is_running && audit_is_due(a)) begin_pass(a);
     ask(a);
     audit_continue(a);
 }
@@ -315,7 +316,7 @@ void audit_abandon(struct audit *a) {
         destroy_shard(shard_at(at));
     }
     a->is_running = false;
-    a->seen_version = 0;
+    a->epochs = a->seen_version = 0;
 }
 
 /* --- the module --- */

@@ -17,6 +17,8 @@ struct audit {
     struct resolutions *resolutions;
     struct traces traces;
     bool is_running;
+    bool is_last_pass; /* otherwise one more follows, once the locks up to `began_ms` have ended */
+    int64_t began_ms;
     uint64_t epochs;          /* the sum of all groups' epochs when it began */
     struct link shards;       /* that have yet to be compared */
     struct lock_request turn; /* to journal the findings */
