@@ -73,17 +73,21 @@ static bool send_change(struct ctl *c, const char *step, const char *site) {
     }
 }
 
-static bool has_down_server(struct ctl *c) {
+/* Returns NULL if the standby may end. */
+static const char *obstacle_to_ending(struct ctl *c) {
     struct view v = {0};
-    bool found = false;
-    if (view_fetch(&v, &c->link) && view_observe(&v, &c->link)) {
+    const char *obstacle = view_fetch(&v, &c->link) && view_observe(&v, &c->link) ? NULL : c->link.why;
+    if (obstacle == NULL && v.record.standby[0]) {
         const struct member_view *seen = v.members;
         for (const struct record_group *g = v.record.groups; g < v.record.groups + v.record.group_count; g++)
             for (unsigned i = 0; i < g->member_count; i++, seen++)
-                found |= seen->down;
+                if (seen->down)
+                    obstacle =
+                        "servers are down, and this change or failovers would wait for them. Start them, or "
+                        "take them out with 'torc-ctl remove'. If 'acks' needs them, add replacements first";
     }
     view_deinit(&v);
-    return found;
+    return obstacle;
 }
 
 int ctl_standby(struct ctl *c, int count, char **words) {
@@ -92,9 +96,8 @@ int ctl_standby(struct ctl *c, int count, char **words) {
     if (!ctl_take_options(options, &count, words) || count != !none) return CTL_USAGE;
     if (!none && !zones_is_name(slice_of(words[0])))
         return ctl_fail(words[0], "that is not the name of a site");
-    if (none && has_down_server(c))
-        return ctl_fail("standby", "servers are down, and this change or failovers would wait for them. "
-                                   "Start them, or take them out with 'torc-ctl remove'");
+    const char *obstacle = none ? obstacle_to_ending(c) : NULL;
+    if (obstacle) return ctl_fail("standby", obstacle);
     if (!send_change(c, none ? "OFF" : "SET", none ? NULL : words[0]))
         return ctl_fail("standby", c->link.why);
     return await_groups(c, "standby", none ? "" : words[0]);
