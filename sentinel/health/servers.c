@@ -236,6 +236,11 @@ static void report_service(const struct health *h, const struct record_group *g,
         findings_add(out, FINDING_NOT_SERVING, g->name, "%s answers PING with: %s.", x->title,
                      x->s->ping_error);
         findings_fix(out, "See its log. 'torc-ctl failover %s' moves its role to a replica.", g->name);
+    } else if (x->s->info_us >= h->since_us &&
+               slice_is(server_info_field(&x->s->info, "guard_lease"), "expired")) {
+        findings_add(out, FINDING_NOT_SERVING, g->name, "%s holds all commands: its lease has expired.",
+                     x->title);
+        findings_fix(out, "Run 'torc-ctl check' again in a moment. If this lasts, see the log of %s.", x->at);
     } else if (held_ms >= HELD_PING_MS) { /* its heartbeats go on, so no failover follows */
         findings_add(out, FINDING_NOT_SERVING, g->name,
                      "%s holds all commands: it has not answered PING for %lld ms.", x->title,

@@ -306,6 +306,7 @@ static void write_info(struct buf *out, void *module) {
                g->group ? g->group->name : "", member_state_name(guard_member_state(g)),
                (unsigned long long)guard_min_epoch(g), (unsigned long long)g->record.version);
     buf_printf(out, "guard_serving:%d\r\n", !g->unavailable);
+    if (g->state == GUARD_PRIMARY_EXPIRED) buf_append_str(out, "guard_lease:expired\r\n");
     const struct repl *r = g->parts.repl;
     struct slice password = {r->conf.auth_password.bytes, r->conf.auth_password.len};
     if (!acl_would_accept(g->parts.acl, r->conf.auth_user, password))

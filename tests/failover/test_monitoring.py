@@ -170,7 +170,7 @@ def test_ping_fails_where_clients_are_not_served(sandbox):
         for sentinel in deployment.sentinels:
             sentinel.kill()
         wait_until(lambda: "holds all commands" in error_of(primary, "PING"), "the primary without a lease fails PING")
-        assert primary.info("replication")["guard_serving"] == 0
+        assert primary.info("replication")["guard_serving"] == 0 and primary.info("replication")["guard_lease"] == "expired"
         wait_until(lambda: "reaches no primary" in error_of(deployment.proxy, "PING"), "the proxy fails PING")
         wait_until(lambda: deployment.proxy.info("shards")["proxy_state"] == "fail", "the proxy's INFO reports it")
     wait_until(lambda: error_of(primary, "PING") == "", "the replica renews the lease")
