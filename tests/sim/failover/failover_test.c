@@ -112,6 +112,7 @@ static void transfers(uint64_t seed, int safeguards, struct world_result *result
 static void two_sites(uint64_t seed, int safeguards, struct world_result *result) {
     struct world *w = world_create_with_standby(seed, (enum safeguards)safeguards);
     faults_inject(w, FAULTS / 2);
+    standby_heal(w);
     world_recover(w);
     standby_await_roles(w);
     world_destroy(w, result->failure);

@@ -14,6 +14,7 @@
 struct health_client {
     struct client client;
     int sentinel;
+    bool reports_newer_standby;
     char problem[FAILURE_MAX]; /* of the last reply; "" if it was good */
 };
 
@@ -84,6 +85,7 @@ static void on_reply(struct client *c, const struct resp_token *reply) {
     struct world *w = c->world;
     struct slice problem = first_problem(buf_slice(&c->in));
     m->problem[0] = '\0';
+    m->reports_newer_standby = strstr(buf_cstr(&c->in), "The standby has newer data") != NULL;
     if (problem.len)
         snprintf(m->problem, sizeof(m->problem), "sentinel %d reports: %.*s", c->port, (int)problem.len,
                  problem.ptr);
@@ -96,6 +98,12 @@ static void on_reply(struct client *c, const struct resp_token *reply) {
 }
 
 static const struct client_ops ops = {choose_target, write_batch, on_reply, NULL};
+
+bool health_reports_newer_standby(const struct world *w) {
+    for (int i = 0; i < SENTINELS; i++)
+        if (!w->health->clients[i].reports_newer_standby) return false;
+    return true;
+}
 
 /* --- the checker --- */
 

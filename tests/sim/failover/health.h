@@ -10,4 +10,7 @@
 
 extern const struct checker health_checker;
 
+/* Whether the last reply of each sentinel said that the standby has newer data than the main site. */
+bool health_reports_newer_standby(const struct world *w);
+
 #endif

@@ -196,12 +196,19 @@ void sim_sentinel_join(struct sim_sentinel *s, unsigned peer_host, int peer_port
     controller_join(s->service.controller, address, (uint16_t)peer_port, io_now_us(s->service.io));
 }
 
-void sim_sentinel_planned_failover(struct sim_sentinel *s, const char *group) {
+static void fail_over(struct sim_sentinel *s, const char *group, enum failover_kind kind) {
     struct buf why = {0};
-    bool ok = controller_failover(s->service.controller, group, FAILOVER_PLANNED, NULL,
-                                  io_now_us(s->service.io), &why);
+    bool ok = controller_failover(s->service.controller, group, kind, NULL, io_now_us(s->service.io), &why);
     if (!ok && getenv("TORC_TEST_LOG")) fprintf(stderr, "no failover begins: %s\n", buf_cstr(&why));
     buf_deinit(&why);
+}
+
+void sim_sentinel_planned_failover(struct sim_sentinel *s, const char *group) {
+    fail_over(s, group, FAILOVER_PLANNED);
+}
+
+void sim_sentinel_forced_failover(struct sim_sentinel *s, const char *group) {
+    fail_over(s, group, FAILOVER_FORCED);
 }
 
 static bool name_standby(void *arg, struct record *r, struct buf *why) {

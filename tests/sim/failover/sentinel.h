@@ -34,6 +34,7 @@ void sim_sentinel_assign_slots(struct sim_sentinel *s, const char *group, unsign
 void sim_sentinel_join(struct sim_sentinel *s, unsigned peer_host, int peer_port);
 void sim_sentinel_remove(struct sim_sentinel *s, const struct sim_sentinel *removed);
 void sim_sentinel_planned_failover(struct sim_sentinel *s, const char *group);
+void sim_sentinel_forced_failover(struct sim_sentinel *s, const char *group);
 void sim_sentinel_name_standby(struct sim_sentinel *s, const char *site);
 void sim_sentinel_switch_sites(struct sim_sentinel *s);
 /* Takes the next step of `torc-ctl --yes takeover`. Returns true once the register is rebuilt. */

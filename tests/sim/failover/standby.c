@@ -3,9 +3,11 @@
 #include "common/record/standby.h"
 #include "server/guard/guard_int.h"
 #include "tests/sim/failover/counters.h"
+#include "tests/sim/failover/health.h"
 
-#define WAIT_US 40000000
-#define POLL_US 50000
+#define WAIT_US     40000000
+#define PATIENCE_US 15000000 /* of an operator, before a forced failover */
+#define POLL_US     50000
 
 #define FOR_EACH_AT(i, site) for (int i = (site)*SITE_SIZE; i < ((site) + 1) * SITE_SIZE; i++)
 
@@ -58,11 +60,24 @@ void standby_begin(struct world *w) {
     if (standby_await(w, names_standby, 1, "the standby site cannot be named")) standby_await_roles(w);
 }
 
-/* Ends all faults, and returns the main site. */
-static int calm_down(struct world *w) {
+void standby_heal(struct world *w) {
     world_heal(w);
     for (int i = 0; i < w->server_count; i++)
         world_pause_server(w, i, false);
+    for (int64_t us = 0; us < PATIENCE_US && world_primary(w, 0) < 0; us += POLL_US)
+        world_run(w, POLL_US);
+    if (world_primary(w, 0) >= 0 || !health_reports_newer_standby(w)) return;
+    for (int i = 0; i < w->sentinel_count; i++) {
+        if (!sim_sentinel_is_voter(w->sentinels[i].process)) continue;
+        world_log(w, "sentinel %d is asked to force a failover", w->sentinels[i].port);
+        sim_sentinel_forced_failover(w->sentinels[i].process, world_group_name(0));
+        return;
+    }
+}
+
+/* Ends all faults, and returns the main site. */
+static int calm_down(struct world *w) {
+    standby_heal(w);
     standby_await_roles(w);
     world_run(w, 3000000); /* a switch that was asked for may still begin */
     standby_await_roles(w);

@@ -11,6 +11,8 @@ bool standby_await(struct world *w, bool (*holds)(struct world *, int site), int
 void standby_begin(struct world *w);
 /* Waits until one site has the votes and the primary, and the other stands by. Fails the world otherwise. */
 void standby_await_roles(struct world *w);
+/* Ends all faults. If the sentinels then report that the standby has newer data, forces a failover. */
+void standby_heal(struct world *w);
 
 /* These are rows of the table in faults.c. Only the last one uses `server`, to pick a site. */
 void standby_switch(struct world *w, int server);
