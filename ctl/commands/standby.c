@@ -73,6 +73,16 @@ static bool send_change(struct ctl *c, const char *step, const char *site) {
     }
 }
 
+static bool server_answers(struct ctl *c, const struct record_member *m) {
+    char address[RECORD_HOST_MAX + 16];
+    struct ctl_link link;
+    snprintf(address, sizeof(address), strchr(m->host, ':') ? "[%s]:%u" : "%s:%u", m->host, m->port);
+    ctl_server_link_init(c, &link);
+    bool answers = ctl_link_reach(&link, address, CTL_GIVE_UP_MS) || link.login_rejected;
+    ctl_link_deinit(&link);
+    return answers;
+}
+
 /* Returns NULL if the standby may end. */
 static const char *obstacle_to_ending(struct ctl *c) {
     struct view v = {0};
@@ -81,7 +91,7 @@ static const char *obstacle_to_ending(struct ctl *c) {
         const struct member_view *seen = v.members;
         for (const struct record_group *g = v.record.groups; g < v.record.groups + v.record.group_count; g++)
             for (unsigned i = 0; i < g->member_count; i++, seen++)
-                if (seen->down)
+                if (seen->known ? seen->down : !server_answers(c, &g->members[i]))
                     obstacle =
                         "servers are down, and this change or failovers would wait for them. Start them, or "
                         "take them out with 'torc-ctl remove'. If 'acks' needs them, add replacements first";

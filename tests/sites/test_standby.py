@@ -217,6 +217,18 @@ def test_a_new_replica_replaces_the_one_that_writes_wait_for(sites, sandbox):
     deployment.order("remove", "shop", lost.address)
 
 
+def test_a_standby_does_not_end_while_an_unannounced_server_is_down(sites):
+    deployment = start(sites, {"shop": "eu us us"}, "eu us")
+    unannounced = deployment.servers[2]
+    unannounced.run("CONFIG", "SET", "replica-announced", "no")
+    deployment.ctl("check")  # makes the sentinel read INFO
+    wait_until(lambda: len(deployment.sentinels[0].run("SENTINEL", "REPLICAS", "shop")) == 1, "it is not listed")
+    unannounced.kill()
+    assert "servers are down" in deployment.ctl("standby", "--none").output
+    unannounced.start()
+    deployment.order("standby", "--none")
+
+
 def test_a_new_shard_and_an_upgrade_include_the_standby(sites, sandbox):
     def install(version):
         for name in ("torc-server", "torc-sentinel", "torc-proxy", "torc-ctl"):
