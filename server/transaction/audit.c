@@ -160,7 +160,8 @@ static void report_unnamed(struct audit *a, const char *group, uint64_t count) {
     resolutions_add_finding(a->resolutions, &r);
 }
 
-/* Missing numbers above the evicted ones that no trace has named belong to transactions of other shards. */
+/* Missing numbers above the evicted ones that no trace has named belong to transactions of other shards.
+ * Only the last pass may conclude that, because a lock can still bring their trace. */
 static void finish_shard(struct audit *a, struct audited_shard *shard) {
     uint64_t unnamed = 0;
     struct txn_tally *tally;
@@ -174,7 +175,8 @@ static void finish_shard(struct audit *a, struct audited_shard *shard) {
             range_set_add_all(&known, &tally->reported);
             unnamed += range_set_count_missing(&known, evicted);
             range_set_deinit(&known);
-            range_set_add_missing(&tally->reported, &tally->accounted, tally->audited);
+            range_set_add_missing(&tally->reported, &tally->accounted,
+                                  a->is_last_pass ? tally->audited : evicted);
             traces_journal_reported(&a->traces, tally);
         }
         range_set_deinit(&tally->accounted);
