@@ -185,6 +185,7 @@ static void tell_time(struct server *s) {
         s->wall_ahead_ms = ahead_ms;
         exec_clock_was_set(s->exec, by_ms);
         txn_records_clock_was_set(&s->keyspace, by_ms);
+        audit_clock_was_set(&s->transactions.audit, by_ms);
     }
     keyspace_set_now(&s->keyspace, io_wall_us(s->io) / 1000);
 }

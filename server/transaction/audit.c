@@ -312,6 +312,10 @@ static void tick(void *self, struct loop *loop) {
     audit_continue(a);
 }
 
+void audit_clock_was_set(struct audit *a, int64_t by_ms) {
+    a->began_ms += by_ms;
+}
+
 void audit_abandon(struct audit *a) {
     if (a->turn.waiter) lock_queue_leave(a->parts->lock_queue, &a->turn);
     LIST_FOR(at, next, &a->shards) {

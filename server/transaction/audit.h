@@ -31,6 +31,8 @@ void audit_start(struct audit *a, const struct transaction_parts *parts, struct 
 void audit_deinit(struct audit *a);
 /* The server is no longer the primary of its epoch. */
 void audit_abandon(struct audit *a);
+/* Call it with txn_records_clock_was_set, which shifts the times of locks. */
+void audit_clock_was_set(struct audit *a, int64_t by_ms);
 
 /* Whether the audit for the current primaries has yet to finish. */
 bool audit_is_due(const struct audit *a);
