@@ -236,7 +236,7 @@ static void report_service(const struct health *h, const struct record_group *g,
         findings_add(out, FINDING_NOT_SERVING, g->name, "%s answers PING with: %s.", x->title,
                      x->s->ping_error);
         findings_fix(out, "See its log. 'torc-ctl failover %s' moves its role to a replica.", g->name);
-    } else if (x->s->info_us >= h->since_us &&
+    } else if (x->s->info.parsed_us >= h->since_us &&
                slice_is(server_info_field(&x->s->info, "guard_lease"), "expired")) {
         findings_add(out, FINDING_NOT_SERVING, g->name, "%s holds all commands: its lease has expired.",
                      x->title);
