@@ -109,17 +109,17 @@ bool standby_announce_loss(struct ctl *c, const struct record *r, const char *si
 
 /* Adds the number of the primary's findings to *findings. On failure, sets m->link.why. */
 static bool await_audit(struct member_link *m, int64_t *findings) {
+    int64_t of_others = *findings;
     for (int tries = 0; m->answers && tries < CTL_TRIES_MAX; tries++, ctl_sleep(&m->link, CTL_POLL_MS)) {
         const struct buf *reply = ctl_command(&m->link, "INFO", "replication", "cluster", NULL);
         if (!ctl_is_ok(&m->link, reply)) return false;
         struct slice info = buf_slice(reply);
-        if (info_text_is(info, "role", "master") && !info_text_is(info, "transaction_audit_pending", "1")) {
-            *findings += info_text_int(info, "transaction_findings");
+        *findings = of_others + info_text_int(info, "transaction_findings");
+        if (info_text_is(info, "role", "master") && !info_text_is(info, "transaction_audit_pending", "1"))
             return true;
-        }
         snprintf(m->link.why, sizeof(m->link.why),
                  "it has not compared its transactions with all shards yet. Run 'torc-ctl transactions' once "
-                 "they are up");
+                 "they are up, and again after resolving any stuck transaction that it lists");
     }
     return false;
 }
