@@ -118,8 +118,8 @@ static bool await_audit(struct member_link *m, int64_t *findings) {
         if (info_text_is(info, "role", "master") && !info_text_is(info, "transaction_audit_pending", "1"))
             return true;
         snprintf(m->link.why, sizeof(m->link.why),
-                 "it has not compared its transactions with all shards yet. Run 'torc-ctl transactions' once "
-                 "they are up, and again after resolving any stuck transaction that it lists");
+                 "this primary may still find half-applied transactions. Start all shards, resolve any stuck "
+                 "transaction, and then run 'torc-ctl transactions' for the full list");
     }
     return false;
 }
