@@ -89,8 +89,8 @@ void client_memory_leaves(struct client *c) {
     list_remove(&c->by_memory);
 }
 
-/* Values that replies borrow from keys count too, so the exemption can be too large until the pool is done.
- */
+/* The exemption includes values that replies share with keys, although freeing a reply does not free those.
+ * So the exemption can be too large until all abandoned output is freed. */
 void client_memory_left(struct client *c) {
     struct net_memory *m = &c->net->memory;
     evict_exempt(c->net->keyspace, &m->leaving, m->leaving.bytes - c->memory);
