@@ -90,7 +90,7 @@ static const char *obstacle_to_ending(struct ctl *c) {
     if (obstacle == NULL && v.record.standby[0]) {
         const struct member_view *seen = v.members;
         for (const struct record_group *g = v.record.groups; g < v.record.groups + v.record.group_count; g++)
-            for (unsigned i = 0; i < g->member_count; i++, seen++)
+            for (unsigned i = 0; !obstacle && i < g->member_count; i++, seen++)
                 if (seen->known ? seen->down : !server_answers(c, &g->members[i]))
                     obstacle =
                         "servers are down, and this change or failovers would wait for them. Start them, or "
