@@ -179,17 +179,25 @@ static bool is_member(const struct ctl *c, const struct record_group *g, const c
     return member;
 }
 
-/* The command may be repeated, but it cannot give an existing group another primary. */
-static bool is_name_free(struct ctl *c, const struct plan *p) {
+/* The command may be repeated, but it cannot give an existing group another primary, or take its servers. */
+static bool fits_the_record(struct ctl *c, const struct plan *p) {
     struct view v = {0};
-    const char *rest = p->members;
-    char primary[ADDRESS_MAX];
-    ctl_next_item(&rest, primary, sizeof(primary));
-    const struct record_group *g =
-        view_fetch(&v, &c->link) ? record_group(&v.record, slice_of(p->name)) : NULL;
-    bool is_free = g == NULL || is_member(c, g, primary);
+    char at[ADDRESS_MAX];
+    bool fits = true, is_known = view_fetch(&v, &c->link);
+    for (unsigned i = 0; is_known && i < v.record.group_count; i++) {
+        const struct record_group *g = &v.record.groups[i];
+        const char *rest = p->members;
+        bool is_same = strcmp(g->name, p->name) == 0;
+        for (bool first = true; fits && ctl_next_item(&rest, at, sizeof(at)); first = false) {
+            if (is_same && first && !is_member(c, g, at))
+                fits = ctl_error(
+                    c, "a group of this name exists, with other servers; add replicas with 'torc-ctl add'");
+            else if (!is_same && is_member(c, g, at))
+                fits = ctl_error(c, "%s is a member of %s; name servers that are in no group", at, g->name);
+        }
+    }
     view_deinit(&v);
-    return is_free;
+    return fits;
 }
 
 static bool read_plans(struct ctl *c, struct plan *plans, int count, char **words) {
@@ -198,8 +206,8 @@ static bool read_plans(struct ctl *c, struct plan *plans, int count, char **word
         const char *why_not = NULL;
         if (!read_plan(&plans[i], words[i]))
             why_not = "a group is name=host:port,host:port, its primary first";
-        else if (connected && !is_name_free(c, &plans[i]))
-            why_not = "a group of this name exists, with other servers; add replicas with 'torc-ctl add'";
+        else if (connected && !fits_the_record(c, &plans[i]))
+            why_not = c->error;
         for (int k = 0; k < i; k++)
             if (strcmp(plans[k].name, plans[i].name) == 0) why_not = "this group is named twice";
         if (why_not) return !ctl_fail(words[i], why_not);
