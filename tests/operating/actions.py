@@ -8,6 +8,7 @@ import time
 
 from lib import succeeds, wait_until
 
+from .commands import COMMANDS, Row, run_command
 from .promises import apply, follow_advice, state_of
 from .world import SHAPES, UP, Machine, require
 
@@ -23,7 +24,10 @@ class Step:
         self.world, self.load, self.rng = world, load, random.Random(seed)
         self.machine = self.rng.choice(world.machines)
         self.earlier = set(load.acknowledged)
-        self.may_lose, self.must_name_loss, self.accepts_loss, self.undo = lambda key: False, False, False, None
+        self.at_risk = set()  # the keys whose loss the fault accounts for
+        self.is_cut = False   # a primary may take writes that no replica gets, until the advice has been followed
+        self.loss_names = {}  # key -> a pattern that a message must match if the key is lost
+        self.accepts_loss = False
 
     def shuffled(self):
         return self.rng.sample(self.world.machines, len(self.world.machines))
@@ -35,12 +39,12 @@ class Step:
             wait_until(lambda: all(replica["offset"] >= offset for replica in client.info("replication").values()
                                    if isinstance(replica, dict) and "offset" in replica), "the replicas have caught up")
 
-    def risks_latest_writes(self):
+    def cut_begins(self):
         self.await_copies()
-        self.may_lose = lambda key: key not in self.earlier
+        self.is_cut = self.world.settings["replicas"] > 0 and not self.world.settings.get("acks")
 
-    def risks_all_writes(self, must_name_loss=True):
-        self.may_lose, self.must_name_loss, self.accepts_loss = lambda key: True, must_name_loss, True
+    def risks_latest_writes(self):
+        self.at_risk |= self.load.sent() - self.earlier
 
 
 def action(family, shapes=tuple(SHAPES)):
@@ -81,7 +85,7 @@ def down_at_once(step):
 @action("stop")
 def down_all(step):
     step.machine.must("--yes", "down", "--all")
-    require(not any(machine.ports("server") for machine in step.world.machines), "down has its whole effect", "a server runs")
+    require(not any(machine.programs() & {"torc-server"} for machine in step.world.machines), "down has its whole effect", "a server runs")
     start_in_turn(step)
 
 
@@ -109,13 +113,15 @@ def edit_fixed_option(step, settings):
 
 
 def edit_data_files(step, settings):
-    step.undo = step.world.undoer()
     toggle(settings["options"], step.rng.choice(["dbfilename", "dbfilename", "appendfilename", "appenddirname"]), "shop", "store")
 
 
 def edit_appendonly(step, settings):
-    step.undo = step.world.undoer()
     toggle(settings["options"], "appendonly", "yes", "no")
+
+
+def edit_ports(step, settings):
+    settings["ports"] = {"server": step.rng.randrange(7100, 9000), "sentinel": step.rng.randrange(26400, 27000)}
 
 
 def edit_second_password(step, _):
@@ -154,7 +160,7 @@ def nothing(_):
 
 
 EDITS = [edit_options, edit_fixed_option, edit_data_files, edit_appendonly, edit_second_password, edit_password, edit_tls, edit_shards,
-         edit_copies]
+         edit_copies, edit_ports]
 # What the operator does before the edit, and after it.
 WAYS = {"apply": (nothing, lambda step: apply(step.world, machine=step.machine)), "interrupted-apply": (nothing, interrupted_apply),
         "up": (nothing, nothing), "restart-each": (nothing, restart_each), "restart-all": (nothing, restart_all),
@@ -173,6 +179,27 @@ ACTIONS.update({"%s+%s" % (edit.__name__.replace("_", "-"), name): (functools.pa
 
 
 @action("edit")
+def cache_gets_an_append_only_file(step):
+    options = step.world.settings["options"]
+    options.update(save="", appendonly="no")
+    step.world.write()
+    follow_advice(step.world)
+    del options["save"]
+    options["appendonly"] = "yes"
+    step.world.write()
+    step.rng.choice([down_all, down_at_once, nothing])(step)
+
+
+@action("edit")
+def wrong_folder_in_the_file(step):
+    undo = step.world.undoer()
+    step.world.settings["folder"] = "disk/elsewhere"
+    step.world.write()
+    step.machine.ctl(*step.rng.choice([UP, ["down"], ["--yes", "down", "--all"]]))
+    undo()
+
+
+@action("edit")
 def mistake_in_the_file(step):
     before, undo = state_of(step.world), step.world.undoer()
     step.world.settings["options"].update({"slowlog-max-len": "7", "maxmemory-policy": "none-such"})
@@ -185,8 +212,8 @@ def mistake_in_the_file(step):
 # --- machines and their addresses ---
 
 def move(step, machines, stops_first):
-    if not stops_first and not step.world.settings.get("acks") and step.world.settings["replicas"]:
-        step.risks_latest_writes()  # to the others it is a cut link
+    if not stops_first:
+        step.cut_begins()  # to the others it is a cut link
     for machine in machines if stops_first else []:
         machine.must("down")
     for machine in machines:
@@ -232,17 +259,16 @@ def survives_a_machine(world):
 
 
 def crash(step, machines):
-    settings = step.world.settings
-    if len(machines) == 1 and survives_a_machine(step.world):
-        if not settings.get("acks"):
-            step.risks_latest_writes()
-    elif (settings["options"].get("appendonly"), settings["options"].get("appendfsync")) != ("yes", "always"):
-        step.risks_all_writes(must_name_loss=False)  # as with Redis, a crash loses what was not saved
-    elif not settings.get("acks"):
-        step.risks_latest_writes()
+    step.await_copies()
     step.world.note("crash of %s" % [machine.host for machine in machines])
     for machine in machines:
         machine.crash()
+    options = step.world.settings["options"]
+    is_on_disk = (options.get("appendonly"), options.get("appendfsync")) == ("yes", "always")
+    if not is_on_disk and (len(machines) > 1 or not survives_a_machine(step.world)):
+        step.at_risk, step.accepts_loss = step.load.sent(), True  # as with Redis, a crash loses what was not saved
+    elif step.world.settings["replicas"] and not step.world.settings.get("acks"):
+        step.risks_latest_writes()
 
 
 @action("fault")
@@ -255,14 +281,28 @@ def crash_all(step):
     crash(step, step.shuffled())
 
 
-def lose(step, pattern, has_copy):
-    step.machine.must("down")
+def delete_folder(step, pattern):
     folders = sorted(path for path in step.machine.disk.glob(pattern) if path.is_dir())
-    if folders:
-        shutil.rmtree(folder := step.rng.choice(folders))
-        step.world.note("%s is deleted" % folder)
-    if not has_copy:
-        step.risks_all_writes()
+    if not folders:
+        return None
+    folder = step.rng.choice(folders)
+    wait_until(lambda: shutil.rmtree(folder, ignore_errors=True) or not folder.exists(), "the folder is deleted")
+    step.world.note("%s is deleted" % folder)
+    return folder
+
+
+def lose(step, pattern, has_copy):
+    """Without a copy, just the keys in that folder may be lost."""
+    members = [member for member in step.world.record().members if member.address.startswith(step.machine.host + ":") and not has_copy]
+    with contextlib.nullcontext() if has_copy else step.load.paused():
+        held = [(member, step.world.client(step.machine, member.port).keys()) for member in members]
+        step.machine.must("down")
+    folder = delete_folder(step, pattern)
+    for member, keys in held:
+        if folder.name in ("torc", "server-%d" % member.port):
+            step.at_risk.update(keys)
+            step.loss_names.update(dict.fromkeys(keys, member.group + " has lost data|all data is lost"))
+    step.accepts_loss = not has_copy
 
 
 @action("fault")
@@ -282,6 +322,14 @@ def lose_sentinels_folder(step):
 
 
 @action("fault")
+def lose_folder_while_running(step):
+    """The data is still in memory."""
+    delete_folder(step, "torc/server-*")
+    if step.rng.random() < 0.5:
+        step.machine.ctl("down")
+
+
+@action("fault")
 def down_with_full_disk(step):
     filler = step.machine.disk / "filler"
     with contextlib.suppress(OSError):
@@ -292,8 +340,7 @@ def down_with_full_disk(step):
 
 @action("fault", SEVERAL)
 def cut_link(step):
-    if not step.world.settings.get("acks"):
-        step.risks_latest_writes()
+    step.cut_begins()
     step.machine.net.disconnect()
     step.rng.choice(step.world.machines).ctl("up", "--detach", "--timeout", 4)
     time.sleep(step.rng.uniform(0, 3))
@@ -325,20 +372,21 @@ def takeover_and_return(step):
         world.on_all("down", machines=main)
     for machine in main:
         machine.crash()
+    step.risks_latest_writes()
+    step.loss_names = dict.fromkeys(step.at_risk, "AT RISK: writes that have not reached")
     standby[0].must("--yes", "takeover", standby[0].site)
-    at_risk = step.load.acknowledged - step.earlier
-    step.may_lose, step.must_name_loss = lambda key: key in at_risk, True
     wait_until(lambda: succeeds(step.load.write, world.client(standby[0])), "the standby takes writes")
 
 
 @action("site", ["two-sites"])
 def main_site_reboots_before_its_link(step):
     main, _ = sites_of(step.world)
-    step.risks_latest_writes()
+    step.await_copies()
     step.accepts_loss = True
     step.world.sites.cut()
     for machine in main:
         machine.crash()
+    step.risks_latest_writes()
     step.world.on_all("up", "--detach", "--timeout", 10, machines=main)
     step.world.sites.heal()
 
@@ -351,90 +399,44 @@ def restart_a_site(step):
 
 # --- the other commands ---
 
-def run_command(step, words, has_effect=lambda record: True):
-    """It may refuse. If it makes the deployment differ from the file, the advice brings it back."""
-    before = state_of(step.world)
-    code, text = step.machine.ctl("--yes", *words.split())
-    if code == 0:
-        require(has_effect(step.world.record()), words.split()[0] + " has its whole effect", text)
-    else:
-        require(state_of(step.world) == before, "a refusal changes nothing", "torc-ctl %s: %s" % (words, text))
-    return code == 0
-
-
-def commands(step):
-    """For each command: its arguments, and how the record or the servers show its effect."""
-    world, old = step.world, step.world.record()
-    group, number = step.rng.choice(sorted(old.groups)), step.rng.randrange(1, 9999)
-    member = step.rng.choice([member.address for member in old.members if member.group == group])
-    servers = world.clients("server").values()
-    return {
-        "failover": (group, lambda new: new.groups[group].primary_id != old.groups[group].primary_id),
-        "acks": (group + " 1", lambda new: new.groups[group].acks == 1),
-        "remove": ("%s %s" % (group, member), lambda new: member not in [one.address for one in new.members]),
-        "add": ("%s %s" % (min(old.groups), member), lambda new: group == min(old.groups)),
-        "create": ("again=" + member, lambda new: False),
-        "add-shard": ("again=" + member, lambda new: False),
-        "remove-shard": (group, lambda new: group not in new.groups),
-        "move": (group + " 0-999", lambda new: new.slots[group].startswith("0-")),
-        "slots": ("%s %s" % (group, old.slots[group]), lambda new: new.slots == old.slots),
-        "pin": ("order:1*", lambda new: "\npins order:1*" in new.text),
-        "unpin": ("order:1*", lambda new: "\npins order:1*" not in new.text),
-        "home": (group + " eu", lambda new: "\nhome %s eu" % group in new.text),
-        "standby": ("--none", lambda new: new.standby is None),
-        "switch": (old.standby or "us", lambda new: new.standby != old.standby),
-        "config": ("set slowlog-max-len %d" % number,
-                   lambda _: all(server.config_get("slowlog-max-len") == {"slowlog-max-len": str(number)} for server in servers)),
-        "user": ("set app%d on >secret" % number, lambda _: all("app%d" % number in server.acl_users() for server in servers)),
-        "takeover": (old.standby or "us", lambda new: False),
-        "locate": (member,), "colocate": ("on",), "top": ("--count 1",), "upgrade": ("--force",),
-    }
-
-
-def command(name, step):
-    arguments, *has_effect = commands(step).get(name, [""])
-    run_command(step, "%s %s" % (name, arguments), *has_effect)
-
-
-COMMANDS = ("failover acks remove add create add-shard remove-shard move slots pin unpin home standby switch config user takeover "
-            "colocate top upgrade rebalance verify drill recover abandon cancel watch transactions describe status locate").split()
-ACTIONS.update({name: (functools.partial(command, name), "command", tuple(SHAPES)) for name in COMMANDS})
+ACTIONS.update({name: (functools.partial(run_command, name), "command", tuple(SHAPES)) for name in COMMANDS})
 ACTIONS["switch"] = (ACTIONS["switch"][0], "site", ["two-sites"])
 
 
-def replace_data(step, words_for, interrupt_after_s=None):
+def back_up(step):
     folder = step.world.sandbox.folder / "backup"
     shutil.rmtree(folder, ignore_errors=True)
     step.machine.must("--yes", "backup", folder)
+    return folder
+
+
+def replace_data(step, name, paths, interrupt_after_s=None):
     with step.load.paused():
-        later = step.load.acknowledged - step.earlier
+        step.at_risk = step.load.acknowledged - step.earlier
         step.world.client().set("after-the-backup", 1)
         if interrupt_after_s:
-            step.machine.ctl("--yes", *words_for(folder).split(), interrupt_after_s=interrupt_after_s)
-        if run_command(step, words_for(folder), lambda _: not step.world.client().exists("after-the-backup")):
-            step.may_lose = lambda key: key in later
+            step.machine.ctl("--yes", name, *paths, interrupt_after_s=interrupt_after_s)
+        run_command(name, step, Row(" ".join(map(str, paths)), lambda *_: not step.world.client().exists("after-the-backup")))
 
 
 @action("transfer")
 def backup_and_restore(step):
-    replace_data(step, "restore {}".format)
+    replace_data(step, "restore", [back_up(step)])
 
 
 @action("transfer")
 def interrupted_restore(step):
-    replace_data(step, "restore {}".format, step.rng.uniform(0.05, 1))
+    replace_data(step, "restore", [back_up(step)], step.rng.uniform(0.05, 1))
 
 
 @action("transfer")
 def import_files(step):
-    replace_data(step, lambda folder: " ".join(["import", *map(str, folder.glob("*.rdb"))]))
+    replace_data(step, "import", sorted(back_up(step).glob("*.rdb")))
 
 
 @action("transfer")
 def restore_missing_keys(step):
-    folder, client = step.world.sandbox.folder / "backup", step.world.client()
-    shutil.rmtree(folder, ignore_errors=True)
-    step.machine.must("--yes", "backup", folder)
+    folder, client = back_up(step), step.world.client()
     key = step.rng.choice(sorted(step.earlier))
     client.delete(key)
     require(key in step.machine.must("compare", *folder.glob("*.rdb")), "compare has its whole effect", key)
@@ -443,8 +445,6 @@ def restore_missing_keys(step):
 
 @action("transfer")
 def restore_of_a_damaged_backup(step):
-    def damage(folder):
-        path = max(folder.glob("*.rdb"))
-        path.write_bytes(path.read_bytes()[:-20])
-        return "restore %s" % folder
-    replace_data(step, damage)
+    path = max(back_up(step).glob("*.rdb"))
+    path.write_bytes(path.read_bytes()[:-20])
+    run_command("restore", step, Row(str(path.parent), works=False, cause=path.name))

@@ -43,6 +43,10 @@ class Load:
                 while not self.is_stopped.wait(PAUSE_S):
                     self.write(client)
 
+    def sent(self):
+        """The keys of all writes that have begun."""
+        return {"order:%d" % number for number in range(next(self.numbers))}
+
     def missing(self):
         keys = list(self.acknowledged)
         return {key for key, value in zip(keys, self.world.client().mget(keys)) if value != key}

@@ -15,6 +15,8 @@ ONLY_SHOWS = ("status", "check", "watch", "top", "compare")
 ACCEPTS_LOSS = re.compile(r"--new|failover \S+ --force|abandon|recover|takeover|accept")
 # Advice for a machine that is gone for good, which is never the case here.
 GIVES_UP = re.compile(r"remove|acks|cancel")
+# The operator has no more cores, and cannot undelete a folder.
+NOT_AN_OPTION = re.compile(r".*cores and memory.*|To bring the files back.*?\. ")
 # A deployment that is smaller than the manual recommends always has these problems.
 TOO_SMALL = re.compile(r"no replica|only one sentinel|fewer than three|[Nn]o failover|cannot fail over")
 
@@ -25,7 +27,7 @@ def is_ready(result):
 
 def advice_in(text, accepts_loss):
     """The commands of a message that an operator can run as they are printed."""
-    commands = re.findall(r"'torc-ctl ([^']+)'", re.sub(r".*cores and memory.*", "", text))
+    commands = re.findall(r"'torc-ctl ([^']+)'", NOT_AN_OPTION.sub("", text))
     return [command for command in dict.fromkeys(commands)
             if not command.startswith(ONLY_SHOWS) and not re.search(r"\b[A-Z]{3}", command) and not GIVES_UP.match(command) and
             (accepts_loss or not ACCEPTS_LOSS.search(command))]
@@ -64,16 +66,12 @@ def find_trouble(world):
     return {} if is_healthy else {world.machines[0]: "\n".join(problems) or text}
 
 
-def follow_advice(world, accepts_loss=False, undo=None):
-    """Runs `up` everywhere, and does what the messages say, until all machines are ready and `check` passes.
-    `undo` takes back an edit that Torc may refuse."""
+def follow_advice(world, accepts_loss=False):
+    """Runs `up` everywhere, and does what the messages say, until all machines are ready and `check` passes."""
     deadline_s, rounds = time.monotonic() + TIMEOUT_S, 0
     while trouble := find_trouble(world):
         rounds += 1
         require(rounds < 5 or time.monotonic() < deadline_s, "the advice works", "".join(trouble.values()))
-        if undo and rounds == 3:
-            undo()
-            continue
         followed = set()
         for machine, text in trouble.items():
             commands = advice_in(text, accepts_loss)
@@ -105,6 +103,9 @@ def check_file_is_in_force(world, command):
     require(len(record.slots) == settings["shards"] and len(record.members) == settings["shards"] * (settings["replicas"] + 1) and
             {group.acks for group in record.groups.values()} == {settings.get("acks", 0)} and
             {address.split(":")[0] for address in members} <= {machine.host for machine in world.machines}, promise, record.text)
+    require(members <= set(world.clients("")) and all(machine.ports("proxy") for machine in world.machines), promise, "a process is down")
+    first_port = settings.get("ports", {}).get("server", 7001)
+    require(all(first_port <= member.port < first_port + 50 for member in record.members), promise, record.text)
     try:
         check_passwords(world, members)
         servers = {address: client for address, client in world.clients("server").items() if address in members}
@@ -116,8 +117,7 @@ def check_file_is_in_force(world, command):
         raise Violation(promise, repr(error)) from error
 
 
-def check_writes(world, load, may_lose, must_name_loss):
-    """`may_lose` tells for a key whether the step's fault accounts for its loss."""
+def check_writes(world, load, at_risk, loss_names):
     def read():
         with contextlib.suppress(redis.RedisError):
             for machine in world.machines:
@@ -126,15 +126,16 @@ def check_writes(world, load, may_lose, must_name_loss):
         return None
 
     (missing,) = wait_until(read, "every proxy serves")
-    wrong = sorted(key for key in missing if not may_lose(key))
+    wrong = sorted(missing - at_risk)
     require(not wrong, "no acknowledged write is lost", "%d of %d, such as %s" % (len(wrong), len(load.acknowledged), wrong[:5]))
-    require(not missing or not must_name_loss or re.search(r"\blost\b", world.messages), "a loss is named", "%d keys" % len(missing))
+    for pattern in {loss_names[key] for key in missing if key in loss_names}:
+        require(re.search(pattern, world.messages), "a loss is named", pattern)
     load.acknowledged -= missing
 
 
 def check_no_crash(world):
     for path in (path for machine in world.machines for path in machine.folder.glob("*.log")):
-        require(b"BUG REPORT" not in path.read_bytes(), "no process crashes", path)
+        require(not re.search(b"BUG REPORT|panic: |has ended, and will be started again", path.read_bytes()), "no process crashes", path)
 
 
 def state_of(world):

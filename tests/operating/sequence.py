@@ -65,7 +65,7 @@ def run(sequence, build):
     """Returns a Failure, or None."""
     folder, begun = tempfile.mkdtemp(prefix="torc-operator."), []
     with Sandbox(folder, build) as sandbox:
-        world = World(sandbox, sequence.shape, sequence.is_safe)
+        world = World(sandbox, sequence.shape, sequence.is_safe, round_trip_ms=60 if sequence.seed % 5 == 0 else 6)
         load = Load(world)
         try:
             promises.follow_advice(world)
@@ -87,8 +87,10 @@ def run_step(world, load, name, seed=0):
     world.messages = ""
     step = Step(world, load, int(seed))
     ACTIONS[name][0](step)
-    promises.follow_advice(world, step.accepts_loss, step.undo)
-    promises.check_writes(world, load, step.may_lose, step.must_name_loss)
+    promises.follow_advice(world, step.accepts_loss)
+    if step.is_cut:
+        step.risks_latest_writes()
+    promises.check_writes(world, load, step.at_risk, step.loss_names)
     promises.check_no_crash(world)
 
 

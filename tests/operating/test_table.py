@@ -4,7 +4,7 @@ import subprocess
 
 import pytest
 
-from operating.actions import COMMANDS
+from operating.commands import COMMANDS
 
 HAVE_OWN_ACTIONS = {"up", "down", "apply", "check", "export", "backup", "restore", "import", "compare"}
 

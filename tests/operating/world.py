@@ -66,6 +66,8 @@ class Machine:
             self.world.note("%s  -> %s\n%s" % (line, code, text))
             self.world.messages += text
         require(code in (0, 1) or (code is None and interrupt_after_s), "a command ends", "%s has the code %s" % (line, code))
+        if code == 0 and "down" in words:
+            require(self.programs() <= {"torc-ctl"}, "down has its whole effect", self.programs())
         return code, text
 
     def must(self, *words):
@@ -86,6 +88,14 @@ class Machine:
                 if os.readlink(path / "ns/net") == namespace:
                     found.add(int(path.name))
         return found - {self.net.holder.pid}
+
+    def programs(self):
+        """The names of those processes."""
+        names = set()
+        for pid in self.pids():
+            with contextlib.suppress(OSError):
+                names.add(pathlib.Path("/proc/%d/comm" % pid).read_text(encoding="utf-8").strip())
+        return names
 
     def signal(self, number, pids):
         for pid in pids:
@@ -112,10 +122,10 @@ class Machine:
 class World:
     """`settings` has the file's keys, except for the machines. write() copies the file and the passwords to all machines."""
 
-    def __init__(self, sandbox, shape, is_safe):
+    def __init__(self, sandbox, shape, is_safe, round_trip_ms):
         self.sandbox, self.shape, self.began_s = sandbox, shape, time.monotonic()
         self.sites = Sites(Network(sandbox))
-        self.sites.shape(round_trip_ms=60)
+        self.sites.shape(round_trip_ms=round_trip_ms)
         self.certificates = Certificates(sandbox.folder / "certificates", "ec")
         self.machines = [Machine(self, site) for site in SHAPES[shape]]
         self.passwords, self.used_passwords = ["first-password"], set()
