@@ -27,7 +27,7 @@ def is_ready(result):
 
 def advice_in(text, accepts_loss):
     """The commands of a message that an operator can run as they are printed."""
-    commands = re.findall(r"'torc-ctl ([^']+)'", NOT_AN_OPTION.sub("", text))
+    commands = re.findall(r"'torc-ctl (?:-f \S+ )?([^']+)'", NOT_AN_OPTION.sub("", text))
     return [command for command in dict.fromkeys(commands)
             if not command.startswith(ONLY_SHOWS) and not re.search(r"\b[A-Z]{3}", command) and not GIVES_UP.match(command) and
             (accepts_loss or not ACCEPTS_LOSS.search(command))]
