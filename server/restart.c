@@ -59,6 +59,25 @@ static void add_overridden(struct server *s, struct restart_check *check) {
     buf_deinit(&now);
 }
 
+static bool is_passed_on(struct server *s, const char *name) {
+    struct buf now = {0};
+    bool has_changed = false;
+    conf_print(s->conf, name, &now);
+    DATA_OPTIONS_FOR(o) {
+        has_changed |= strcmp(o->name, name) == 0 && !slice_eq(buf_slice(&now), buf_slice(&o->at_start));
+    }
+    buf_deinit(&now);
+    return has_changed;
+}
+
+static void protect_data(struct server *s, struct restart_check *check) {
+    for (const char *const *name = restart_check_data_options; *name; name++)
+        if (!is_passed_on(s, *name)) restart_check_protect(check, *name);
+    if (is_passed_on(s, "appendonly") || server_has_shared(s, SHARED_OPTION, SLICE("appendonly"))) return;
+    restart_check_add_fixed(check, s->conf, "appendonly");
+    restart_check_protect(check, "appendonly");
+}
+
 /* The append-only file may still name a database that has become empty. */
 static void add_facts(struct server *s, struct restart_check *check) {
     struct buf text = {0};
@@ -70,10 +89,7 @@ static void add_facts(struct server *s, struct restart_check *check) {
     buf_printf(&text, "%d", highest);
     restart_check_add_fact(check, FACT_DATABASE, buf_cstr(&text));
     DATA_OPTIONS_FOR(o) {
-        buf_clear(&text);
-        conf_print(s->conf, o->name, &text);
-        if (!slice_eq(buf_slice(&text), buf_slice(&o->at_start)))
-            restart_check_add_fact(check, FACT_PASSED_ON, o->name);
+        if (is_passed_on(s, o->name)) restart_check_add_fact(check, FACT_PASSED_ON, o->name);
     }
     buf_deinit(&text);
 }
@@ -95,6 +111,7 @@ static void check_restart(void *owner, struct session *session) {
     struct restart_check *check = restart_check_create();
     add_overridden(s, check);
     add_facts(s, check);
+    protect_data(s, check);
     restart_check_add_changes(check, s->conf, acl_registry_of(s->acl), is_stored_elsewhere, s);
     session->flags |= SESSION_BLOCKED;
     restart_check_start(check, s->io, on_checked, s, session->id);
@@ -148,6 +165,7 @@ static bool judge(void *owner, enum setting_kind kind, const char *name, const c
         j->has_enough_databases = has_database(j->server, strtol(value, NULL, 10), problem);
     if (strcmp(name, "databases") == 0 || strcmp(name, "cluster-databases") == 0)
         return j->has_enough_databases;
+    if (strcmp(name, "appendonly") == 0) return true; /* a start loads the newer of the two kinds of file */
     return kind == SETTING_FIXED && would_rename(j->server, name, value, problem);
 }
 

@@ -39,12 +39,16 @@
 static const char *const kind_names[] = {
     [SETTING_OPTION] = "option", [SETTING_USER] = "user", [SETTING_FIXED] = "fixed", [SETTING_FACT] = "fact"};
 
+const char *const restart_check_data_options[] = {
+    "dir", "dbfilename", "appenddirname", "appendfilename", "databases", "cluster-databases", NULL};
+
 struct restart_check {
     struct io_job job;
     void (*done)(struct restart_check *check, void *owner, uint64_t client);
     void *owner;
     uint64_t client;
     struct buf input, problem, unsaved, changes, verified, label, next_label;
+    struct texts protected_options;
     char program[PATH_MAX], installed[VERSION_RELEASE_MAX];
     bool is_replaced;
 };
@@ -52,6 +56,15 @@ struct restart_check {
 static void append_name(struct buf *list, enum setting_kind kind, struct slice name) {
     buf_printf(list, "%s%s%.*s", list->len ? ", " : "", kind == SETTING_USER ? "user " : "",
                slice_shown(name), name.ptr);
+}
+
+bool restart_check_lists(const char *list, const char *name) {
+    for (const char *at = list; *at; at += strspn(at, ", ")) {
+        size_t len = strcspn(at, ",");
+        if (slice_is((struct slice){at, len}, name)) return true;
+        at += len;
+    }
+    return false;
 }
 
 /* `name` is terminated. */
@@ -108,6 +121,14 @@ void restart_check_add_changes(struct restart_check *check, struct conf *conf,
             (!is_stored_elsewhere || !is_stored_elsewhere(owner, SETTING_USER, name)))
             add_setting(check, conf, users, SETTING_USER, name);
     }
+}
+
+void restart_check_protect(struct restart_check *check, const char *name) {
+    texts_add(&check->protected_options, slice_of(name), 0);
+}
+
+void restart_check_add_fixed(struct restart_check *check, struct conf *conf, const char *name) {
+    add_setting(check, conf, NULL, SETTING_FIXED, slice_of(name));
 }
 
 void restart_check_add_loss(struct restart_check *check, enum setting_kind kind, struct slice name) {
@@ -179,6 +200,20 @@ static void append_result(struct buf *list, const char *result, const char *mark
     buf_printf(list, "%s%.*s", list->len && len ? ", " : "", len, result);
 }
 
+/* In a rollback to 0.3.0, neither the installed program nor torc-ctl looks at the data. */
+static void require_verified(struct restart_check *check) {
+    for (size_t i = 0; i < check->protected_options.count && check->problem.len == 0; i++) {
+        const char *name = check->protected_options.items[i].bytes;
+        if (restart_check_lists(buf_cstr(&check->changes), name) &&
+            !restart_check_lists(buf_cstr(&check->verified), name))
+            buf_printf(&check->problem,
+                       "its configuration has another '%s', and the installed program cannot prove that it "
+                       "would load the data. Take that change back. With a deployment file, edit that, and "
+                       "run 'torc-ctl up' on each machine",
+                       name);
+    }
+}
+
 /* A program without a release may not know the flag, and could start to serve. */
 static void work(struct io_job *job) {
     struct restart_check *check = LIST_OWNER(job, struct restart_check, job);
@@ -199,6 +234,7 @@ static void work(struct io_job *job) {
         append_result(&check->changes, changes, CHANGES_MARK);
         append_result(&check->verified, changes, VERIFIED_MARK);
         append_result(&check->next_label, changes, LABEL_MARK);
+        require_verified(check);
     }
     buf_deinit(&output);
 }
@@ -241,6 +277,7 @@ void restart_check_finish(struct restart_check *check, struct resp_writer *reply
     buf_deinit(&check->verified);
     buf_deinit(&check->label);
     buf_deinit(&check->next_label);
+    texts_clear(&check->protected_options);
     mem_free(check);
 }
 

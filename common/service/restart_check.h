@@ -14,6 +14,11 @@
 
 #define RESTART_CHECK_FLAG "--check-restart" /* the last argument */
 
+/* The fixed options of a server that decide which data it loads. Ended by NULL. */
+extern const char *const restart_check_data_options[];
+/* Whether a list of the reply, such as `changes`, has this name. */
+bool restart_check_lists(const char *list, const char *name);
+
 /* --- the running process --- */
 
 struct restart_check;
@@ -30,6 +35,10 @@ void restart_check_add_changes(struct restart_check *check, struct conf *conf,
                                void *owner);
 /* Adds a fact for the installed program's judge. Call it before restart_check_add_changes. */
 void restart_check_add_fact(struct restart_check *check, const char *name, const char *value);
+/* Makes it a problem if a restart changes this option, and the installed program does not verify that. */
+void restart_check_protect(struct restart_check *check, const char *name);
+/* Has an option that CONFIG SET can change compared like a fixed one. */
+void restart_check_add_fixed(struct restart_check *check, struct conf *conf, const char *name);
 /* Adds a setting that is known to be lost. */
 void restart_check_add_loss(struct restart_check *check, enum setting_kind kind, struct slice name);
 /* Takes the check. `done` runs on the loop, possibly as late as io_destroy, and calls restart_check_finish.

@@ -1,27 +1,16 @@
 /* The installed program decides whether the data survives a change. Silence is no proof, because release
  * 0.3.0 does not look at the data. */
 #include "ctl/core/restart_verdict.h"
+#include "common/service/restart_check.h"
 #include <stdio.h>
 
-static const char *const data_options[] = {
-    "dir", "dbfilename", "appenddirname", "appendfilename", "databases", "cluster-databases", NULL};
-
-static bool is_listed(const char *list, const char *name) {
-    for (const char *at = list; *at; at += strspn(at, ", ")) {
-        size_t len = strcspn(at, ",");
-        if (slice_is((struct slice){at, len}, name)) return true;
-        at += len;
-    }
-    return false;
-}
-
 bool restart_verdict_changes(struct restart_verdict *v, const char *option) {
-    return is_listed(buf_cstr(&v->changes), option);
+    return restart_check_lists(buf_cstr(&v->changes), option);
 }
 
 static void require_verified(struct restart_verdict *v, const char *verified) {
-    for (const char *const *option = data_options; *option && v->objection.len == 0; option++)
-        if (restart_verdict_changes(v, *option) && !is_listed(verified, *option))
+    for (const char *const *option = restart_check_data_options; *option && v->objection.len == 0; option++)
+        if (restart_verdict_changes(v, *option) && !restart_check_lists(verified, *option))
             buf_printf(
                 &v->objection,
                 "would start with another '%s', and cannot prove that it would load its data. Take that "
@@ -43,9 +32,9 @@ const struct buf *restart_verdict_ask(struct restart_verdict *v, struct ctl_link
     ctl_field(fields, "changes", &v->changes);
     ctl_field(fields, "label", &v->label);
     ctl_field(fields, "next-label", &v->next_label);
-    if (ctl_field(fields, "problem", &text)[0])
-        buf_printf(&v->objection, "would not start again. Mend this: %s", buf_cstr(&text));
     if (is_server) require_verified(v, ctl_field(fields, "verified", &text));
+    if (v->objection.len == 0 && ctl_field(fields, "problem", &text)[0])
+        buf_printf(&v->objection, "would not start again. Mend this: %s", buf_cstr(&text));
     buf_deinit(&text);
     return reply;
 }

@@ -3,6 +3,7 @@ import os
 import pty
 import re
 import shlex
+import shutil
 import signal
 import subprocess
 
@@ -114,6 +115,32 @@ def test_a_file_with_which_a_server_would_not_start_is_refused(sandbox):
     assert "Nothing was changed" in machine.ctl("--yes", "apply", check=False).stdout
     follow_advice(machine)
     assert machine.client(db=5).dbsize() == len(KEYS)
+
+
+def install(sandbox, programs):
+    """From now on, the sandbox runs these programs from a folder of its own."""
+    sandbox.build = sandbox.folder / "bin"
+    sandbox.build.mkdir(exist_ok=True)
+    for name in "torc-server", "torc-sentinel", "torc-proxy", "torc-ctl":
+        os.replace(shutil.copy(programs / name, sandbox.build / "partial"), sandbox.build / name)
+
+
+def test_a_rollback_is_refused_while_a_change_of_the_data_is_pending(sandbox, released):
+    current = sandbox.build
+    install(sandbox, current)
+    d, machine = start(sandbox, options=ONLY_AOF)
+    machine.client().mset(KEYS)
+    for name, value in {"dbfilename": "a.rdb", "appendfilename": "a.aof", "appenddirname": "a", "appendonly": "no", "databases": 4}.items():
+        install(sandbox, current)
+        edit(d, options={**ONLY_AOF, name: value})
+        assert not is_ready(machine.up())
+        install(sandbox, released)
+        output = machine.ctl("--yes", "upgrade", "--force", check=False).stdout
+        assert "nothing was restarted" in output and "another '%s'" % name in output and "on each machine" in output, output
+    edit(d, options=ONLY_AOF)
+    machine.up()
+    machine.ctl("--yes", "upgrade", "--force")
+    assert machine.client().mget(*KEYS) == list(KEYS.values())
 
 
 def test_a_restart_that_loses_data_is_not_done(sandbox):
