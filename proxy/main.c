@@ -321,7 +321,7 @@ int main(int argc, char **argv) {
     struct proxy *p = mem_zalloc(sizeof(*p));
     char *plan = take_plan(&argc, argv);
     bool describes = argc > 1 && strcmp(argv[argc - 1], CONF_DESCRIBE_FLAG) == 0;
-    bool checks_restart = argc > 1 && strcmp(argv[argc - 1], RESTART_CHECK_FLAG) == 0;
+    bool checks_restart = restart_check_take_arguments(argc, argv);
     bool only_checks = describes || checks_restart || (argc > 1 && strcmp(argv[argc - 1], "--check") == 0);
     argc -= only_checks;
     struct buf message = {0};

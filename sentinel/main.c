@@ -100,7 +100,7 @@ int main(int argc, char **argv) {
     s->conf = conf_create("Torc " TORC_VERSION, &s->log);
     options_register(&s->options, s->conf);
     bool describes = argc > 1 && strcmp(argv[argc - 1], CONF_DESCRIBE_FLAG) == 0;
-    bool checks_restart = argc > 1 && strcmp(argv[argc - 1], RESTART_CHECK_FLAG) == 0;
+    bool checks_restart = restart_check_take_arguments(argc, argv);
     bool only_checks = describes || checks_restart || (argc > 1 && strcmp(argv[argc - 1], "--check") == 0);
     if (!conf_load(s->conf, &conf_posix_files, argc - 1 - only_checks, argv + 1, &message)) {
         fputs(buf_cstr(&message), stderr);

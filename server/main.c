@@ -165,7 +165,7 @@ int main(int argc, char **argv) {
     struct server_setup setup = {.program = argv[0], .leave_memory = leave_memory};
     struct buf message = {0};
     bool describes = argc > 1 && strcmp(argv[argc - 1], CONF_DESCRIBE_FLAG) == 0;
-    bool checks_restart = argc > 1 && strcmp(argv[argc - 1], RESTART_CHECK_FLAG) == 0;
+    bool checks_restart = restart_check_take_arguments(argc, argv);
     bool only_checks = describes || checks_restart || (argc > 1 && strcmp(argv[argc - 1], "--check") == 0);
     struct server *s = server_configure(&setup, argc - 1 - only_checks, argv + 1, &message);
     if (s == NULL) {

@@ -24,6 +24,7 @@
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
+#include <sys/file.h>
 #include <sys/mman.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -282,6 +283,17 @@ void restart_check_finish(struct restart_check *check, struct resp_writer *reply
 }
 
 /* --- the installed program --- */
+
+bool restart_check_take_arguments(int argc, char **argv) {
+    static char trial[PATH_MAX];
+    if (argc < 2 || strcmp(argv[argc - 1], RESTART_CHECK_FLAG) != 0) return false;
+    snprintf(trial, sizeof(trial), "%s" RESTART_CHECK_TRIAL_SUFFIX, argv[1]);
+    int fd = open(trial, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    if (fd < 0) return true;
+    if (flock(fd, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK) argv[1] = trial;
+    close(fd);
+    return true;
+}
 
 static void ignore_user(void *owner, const struct acl_user *user, void *by) {}
 

@@ -13,6 +13,9 @@
 #include "common/net/tls.h"
 
 #define RESTART_CHECK_FLAG "--check-restart" /* the last argument */
+/* While a tool holds an exclusive flock on `<configuration file>.trial`, a check reads that file instead. A
+ * start never does. */
+#define RESTART_CHECK_TRIAL_SUFFIX ".trial"
 
 /* The fixed options of a server that decide which data it loads. Ended by NULL. */
 extern const char *const restart_check_data_options[];
@@ -51,6 +54,8 @@ void restart_check_finish(struct restart_check *check, struct resp_writer *reply
 
 /* --- the installed program --- */
 
+/* Whether the arguments ask for a check. During a trial, it replaces the configuration file among them. */
+bool restart_check_take_arguments(int argc, char **argv);
 /* Call it with the loaded configuration, in the folder that the program works in. `users` may be NULL.
  * Returns the exit code. */
 int restart_check_answer(struct conf *conf, struct acl_registry *users, struct tls_options *tls);

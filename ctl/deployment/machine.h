@@ -87,7 +87,8 @@ bool machine_is_known(struct machine *m);
 /* Has the programs judge the file's options, and names the line of a wrong one. */
 bool machine_check_options(struct machine *m, const struct layout *l);
 /* Call it before these options replace a process's configuration. Fails if the running process would not
- * start with them, or not load its data. Keeps the former `maxmemory` in them if a lower one could evict. */
+ * start with them, or not load its data. Keeps the former `maxmemory` in them if a lower one could evict.
+ * Empties them if a server is too busy for the trial, and must keep its configuration. */
 bool machine_try_options(struct machine *m, const struct layout_process *p,
                          struct deployment_options *options);
 /* Writes the configuration of this machine's processes, whether they stay, join or leave, starts those that

@@ -3,11 +3,18 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/io/io_private_file.h"
+#include "common/service/restart_check.h"
 #include "ctl/core/restart_verdict.h"
 #include "ctl/deployment/history.h"
 #include "ctl/deployment/machine.h"
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <sys/file.h>
+#include <unistd.h>
 
-#define REACH_MS 1000
+#define REACH_MS   2000
+#define TRIAL_NAME MACHINE_CONF_NAME RESTART_CHECK_TRIAL_SUFFIX
 
 /* --- a lower memory limit --- */
 
@@ -53,33 +60,67 @@ static void keep_memory_limit(const struct machine *m, const struct local_proces
 
 /* --- the trial --- */
 
-static bool log_in(const struct machine *m, const struct layout_process *p, const struct buf *old,
-                   struct buf *password, struct ctl_link *link) {
-    const struct texts *passwords = &m->deployment->passwords[p->kind];
-    render_read_value(old, "requirepass", password);
-    for (size_t i = 0; i <= passwords->count; i++) {
-        link->login = (struct resp_credentials){.password = i < passwords->count ? passwords->items[i].bytes
-                                                            : password->len      ? password->ptr
-                                                                                 : NULL};
-        if (ctl_link_reach(link, machine_address(m, p).text, REACH_MS)) return true;
-        if (!link->login_rejected) break;
+struct trial {
+    struct machine *m;
+    struct local_process local;
+    struct ctl_link link;
+    struct buf old, text; /* the two configurations */
+    struct texts passwords;
+    bool is_answered;   /* the last question has got a verdict */
+    bool is_impossible; /* the process does not listen at its address, or lacks the command */
+};
+
+static bool log_in(struct trial *t, const struct layout_process *p) {
+    const struct texts *former = &t->m->deployment->former_passwords[p->kind];
+    texts_copy(&t->passwords, &t->m->deployment->passwords[p->kind]);
+    for (size_t i = 0; i < former->count; i++)
+        texts_add(&t->passwords, text_slice(&former->items[i]), 0);
+    for (size_t i = 0; i == 0 || (i < t->passwords.count && t->link.login_rejected); i++) {
+        t->link.login =
+            (struct resp_credentials){.password = t->passwords.count ? t->passwords.items[i].bytes : NULL};
+        if (ctl_link_reach(&t->link, machine_address(t->m, p).text, REACH_MS)) return true;
     }
+    t->is_impossible = !t->link.timed_out && !t->link.login_rejected;
     return false;
+}
+
+static bool ask(struct trial *t, struct restart_verdict *out) {
+    const struct buf *reply = restart_verdict_ask(out, &t->link, t->local.kind == PROCESS_SERVER);
+    t->is_impossible =
+        reply && (resp_is_error(buf_slice(reply), "ERR") || resp_is_error(buf_slice(reply), "NOPERM"));
+    return t->is_answered = ctl_is_ok(&t->link, reply);
+}
+
+static bool ask_with_trial_file(struct trial *t, struct restart_verdict *out) {
+    char path[PATH_MAX + sizeof(TRIAL_NAME)];
+    snprintf(path, sizeof(path), "%s/" TRIAL_NAME, t->local.folder);
+    if (!machine_write(t->m, t->local.folder, TRIAL_NAME, buf_slice(&t->text))) return false;
+    int fd = open(path, O_RDWR | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    bool ok = (fd >= 0 && flock(fd, LOCK_EX) == 0) ||
+              ctl_error(t->m->ctl, "cannot lock %s: %s", path, strerror(errno));
+    if (ok) ask(t, out);
+    unlink(path);
+    if (fd >= 0) close(fd);
+    return ok;
+}
+
+/* For an installed program of release 0.3.0, which knows no trial file. */
+static bool ask_in_place(struct trial *t, struct restart_verdict *out) {
+    if (!machine_write(t->m, t->local.folder, MACHINE_CONF_NAME, buf_slice(&t->text))) return false;
+    ask(t, out);
+    return machine_write(t->m, t->local.folder, MACHINE_CONF_NAME, buf_slice(&t->old));
 }
 
 /* An objection that the old configuration gets too is not the edit's fault, and must not keep `up` from
  * starting other processes. */
-static bool passes_trial(struct machine *m, const struct local_process *local, struct ctl_link *link,
-                         struct slice old, struct slice text) {
+static bool passes_trial(struct trial *t) {
     struct restart_verdict with_new = {0}, with_old = {0};
-    bool is_server = local->kind == PROCESS_SERVER;
-    if (!machine_write(m, local->folder, MACHINE_CONF_NAME, text)) return false;
-    restart_verdict_ask(&with_new, link, is_server);
-    bool ok = machine_write(m, local->folder, MACHINE_CONF_NAME, old);
+    bool ok = ask_with_trial_file(t, &with_new);
+    if (ok && strncmp(with_new.installed, "0.3.", 4) == 0) ok = ask_in_place(t, &with_new);
     if (ok && with_new.objection.len) {
-        restart_verdict_ask(&with_old, link, is_server);
+        ask(t, &with_old);
         ok = slice_eq(buf_slice(&with_old.objection), buf_slice(&with_new.objection)) ||
-             ctl_error(m->ctl, "no configuration was changed, because with this file %s %s", local->name,
+             ctl_error(t->m->ctl, "no configuration was changed, because with this file %s %s", t->local.name,
                        buf_cstr(&with_new.objection));
     }
     restart_verdict_deinit(&with_new);
@@ -87,25 +128,34 @@ static bool passes_trial(struct machine *m, const struct local_process *local, s
     return ok;
 }
 
+/* A process that does not listen may be failing at each start, which only the new configuration mends. */
+static void go_without_verdict(const struct trial *t, struct deployment_options *options) {
+    bool keeps = t->local.kind == PROCESS_SERVER && !t->is_impossible;
+    ctl_say(t->m->ctl, "Notice: %s cannot try its new configuration (%s). %s\n", t->local.name, t->link.why,
+            keeps ? "It keeps the former one; repeat this command when it answers."
+                  : "It reads that at its next start.");
+    if (keeps) deployment_options_deinit(options);
+}
+
 bool machine_try_options(struct machine *m, const struct layout_process *p,
                          struct deployment_options *options) {
-    struct local_process local;
-    struct buf old = {0}, text = {0}, password = {0};
-    struct ctl_link link;
+    struct trial t = {.m = m};
     bool ok = true;
-    machine_process(m, p->kind, p->port, &local);
-    ctl_link_init_like(&link, &m->ctl->link);
-    if (options->count && io_private_file_read(link.io, local.folder, MACHINE_CONF_NAME, &old) == 0) {
+    if (options->count == 0) return true;
+    machine_process(m, p->kind, p->port, &t.local);
+    ctl_link_init_like(&t.link, &m->ctl->link);
+    if (io_private_file_read(t.link.io, t.local.folder, MACHINE_CONF_NAME, &t.old) == 0) {
         if (p->kind == PROCESS_SERVER && p->state != LAYOUT_JOINS)
-            keep_memory_limit(m, &local, &old, options);
-        render_text(options, &text);
-        if (!slice_eq(buf_slice(&old), buf_slice(&text)) && m->runner->is_running(m, &local) &&
-            log_in(m, p, &old, &password, &link))
-            ok = passes_trial(m, &local, &link, buf_slice(&old), buf_slice(&text));
+            keep_memory_limit(m, &t.local, &t.old, options);
+        render_text(options, &t.text);
+        if (!slice_eq(buf_slice(&t.old), buf_slice(&t.text)) && m->runner->is_running(m, &t.local)) {
+            ok = !log_in(&t, p) || passes_trial(&t);
+            if (ok && !t.is_answered) go_without_verdict(&t, options);
+        }
     }
-    ctl_link_deinit(&link);
-    buf_deinit(&old);
-    buf_deinit(&text);
-    buf_deinit(&password);
+    ctl_link_deinit(&t.link);
+    buf_deinit(&t.old);
+    buf_deinit(&t.text);
+    texts_clear(&t.passwords);
     return ok;
 }

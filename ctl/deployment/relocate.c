@@ -200,6 +200,8 @@ static bool survives_restart(struct machine *m, const struct layout *l, const st
     snprintf(p.host, sizeof(p.host), "%s", c->from.host);
     render_options(m->deployment, l, &p, limits_memory_bytes(m->ctl->link.io), &options);
     bool ok = m->has_silent_former_host || (machine_prepare(m) && machine_try_options(m, &p, &options));
+    if (ok && options.count == 0)
+        ok = ctl_error(m->ctl, "%s does not answer, so nothing was moved", c->folder->local.name);
     deployment_options_deinit(&options);
     return ok;
 }
