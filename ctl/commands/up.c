@@ -51,6 +51,7 @@ struct up {
     bool leaves_creation;      /* its last settings have failed, and are left to `apply` */
     bool is_all_cores, is_lost, resets_passwords;
     int64_t began_ms, serving_since_us;
+    int64_t deadline_us; /* of --timeout, or 0 */
 };
 
 static int64_t now_ms(const struct up *u) {
@@ -187,7 +188,8 @@ static enum step await_service(struct up *u) {
                                .proxy = own_proxy(u),
                                .is_all_cores = u->is_all_cores,
                                .is_first_start = u->note.len == 0,
-                               .may_wait = may_wait};
+                               .may_wait = may_wait,
+                               .deadline_us = u->deadline_us};
     return up_report(&report) ? STEP_DONE : STEP_WAITS;
 }
 
@@ -289,6 +291,7 @@ static enum step take_step(struct up *u) {
 static int step_until_done(struct up *u, int64_t timeout_ms, bool stays) {
     struct ctl *c = u->c;
     u->began_ms = now_ms(u);
+    u->deadline_us = timeout_ms ? (u->began_ms + timeout_ms) * 1000 : 0;
     CTL_WAIT(w, &c->link, CTL_WAIT_FOREVER) {
         u->is_last_step = timeout_ms ? w.waited_ms >= timeout_ms : !stays && w.waited_ms >= SERVE_WAIT_MS;
         enum step step = take_step(u);

@@ -95,9 +95,12 @@ static void say_last_line(const struct up_report *r, bool is_ready) {
 bool up_report(const struct up_report *r) {
     struct ctl *c = r->machine->ctl;
     struct apply a;
+    roll_call_set_deadline(c->link.roll_call, r->deadline_us);
     bool is_compared = apply_open(&a, c, &(struct apply_options){0});
+    roll_call_set_deadline(c->link.roll_call, 0);
+    bool is_late = r->deadline_us && io_now_us(c->link.io) >= r->deadline_us;
     bool is_ready = is_compared && !has_differences(&a) && a.obstacles.count == 0;
-    bool waits = !is_ready && r->may_wait && (!is_compared || may_pass(&a));
+    bool waits = !is_ready && r->may_wait && !is_late && (!is_compared || may_pass(&a));
     bool is_empty = is_compared && a.obstacles.count == 0 && !a.has_keys;
     if (!waits) {
         if (is_compared) passwords_note(&a);

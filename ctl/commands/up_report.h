@@ -12,6 +12,7 @@ struct up_report { /* everything is borrowed */
     bool is_all_cores;
     bool is_first_start; /* this machine had not seen the deployment before */
     bool may_wait;
+    int64_t deadline_us; /* of --timeout, or 0 */
 };
 
 /* Returns false, having printed nothing, if it `may_wait` for a difference that may end by itself. */

@@ -53,7 +53,8 @@ void ctl_link_init_like(struct ctl_link *l, const struct ctl_link *model) {
 /* The loop's clock stands still between turns, such as while the operator reads a question. */
 static int64_t deadline_us(struct ctl_link *l) {
     io_turn(l->io, 0);
-    return io_now_us(l->io) + l->timeout_ms * 1000;
+    l->limit_ms = roll_call_limit_ms(l->roll_call, l->timeout_ms);
+    return io_now_us(l->io) + l->limit_ms * 1000;
 }
 
 static void disconnect(struct ctl_link *l) {
@@ -78,9 +79,9 @@ void ctl_link_deinit(struct ctl_link *l) {
 static bool keep_waiting(struct ctl_link *l, int64_t until_us) {
     int64_t left_us = until_us - io_now_us(l->io);
     if (left_us <= 0) return false;
-    if (l->reaching && roll_call_silence_ms(l->roll_call, l->reaching, l->use_tls) >= l->timeout_ms)
+    if (l->reaching && roll_call_silence_ms(l->roll_call, l->reaching, l->use_tls) >= l->limit_ms)
         return false;
-    if (l->reaching && l->timeout_ms * 1000 - left_us >= ROLL_CALL_AFTER_US)
+    if (l->reaching && l->limit_ms * 1000 - left_us >= ROLL_CALL_AFTER_US)
         roll_call_begin(l->roll_call, l->use_tls ? &l->tls.conf : NULL);
     roll_call_turn(l->roll_call);
     return true;
@@ -89,7 +90,7 @@ static bool keep_waiting(struct ctl_link *l, int64_t until_us) {
 /* Otherwise each further command would wait again, or take the late reply for its own. */
 static void give_up(struct ctl_link *l) {
     disconnect(l);
-    snprintf(l->why, sizeof(l->why), "no reply within %lld ms", (long long)l->timeout_ms);
+    snprintf(l->why, sizeof(l->why), "no reply within %lld ms", (long long)l->limit_ms);
     l->timed_out = true;
 }
 

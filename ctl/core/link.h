@@ -22,6 +22,7 @@ struct ctl_link {
     bool up, answered, failed;
     bool timed_out, login_rejected;                           /* why ctl_link_reach has failed */
     int64_t timeout_ms;                                       /* for connecting and for each reply */
+    int64_t limit_ms;                                         /* of the current wait; less near a deadline */
     void (*on_bytes)(struct ctl_link *l, struct slice bytes); /* after resp_client_expect_bytes */
 };
 

@@ -1,12 +1,14 @@
 /* A ping needs no login, because an error is an answer too. So is a refused connection. */
 #include "ctl/core/roll_call.h"
 #include "common/base/mem.h"
+#include "common/base/num.h"
 #include "common/net/resp_client.h"
 
 #define PINGS_MAX 768 /* below the usual limit of open files */
 #define LIFETIME_US                                                                                          \
     15000000 /* the kernel repeats an older attempt to connect too rarely to notice a return */
-#define TURN_US 100000
+#define OVERTIME_MS 1000
+#define TURN_US     100000
 
 struct ping {
     struct roll_call *roll;
@@ -22,7 +24,7 @@ struct roll_call {
     bool uses_tls;
     struct link closing;
     int64_t began_us; /* 0: none is running */
-    int64_t listened_us;
+    int64_t listened_us, deadline_us;
     unsigned count;
     struct ping pings[PINGS_MAX];
 };
@@ -108,4 +110,13 @@ void roll_call_turn(struct roll_call *roll) {
 int64_t roll_call_silence_ms(struct roll_call *roll, const char *address, bool uses_tls) {
     const struct ping *p = is_running(roll) && uses_tls == roll->uses_tls ? find(roll, address) : NULL;
     return p && p->client ? (roll->listened_us - p->sent_us) / 1000 : 0;
+}
+
+void roll_call_set_deadline(struct roll_call *roll, int64_t deadline_us) {
+    roll->deadline_us = deadline_us;
+}
+
+int64_t roll_call_limit_ms(const struct roll_call *roll, int64_t timeout_ms) {
+    if (roll->deadline_us == 0 || timeout_ms <= OVERTIME_MS) return timeout_ms;
+    return num_clamp((roll->deadline_us - io_now_us(roll->io)) / 1000, OVERTIME_MS, timeout_ms);
 }

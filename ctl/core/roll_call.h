@@ -23,5 +23,9 @@ void roll_call_turn(struct roll_call *roll);
 /* For how long the process has not answered its ping, or 0. Silence with TLS says nothing about plain
  * connections. */
 int64_t roll_call_silence_ms(struct roll_call *roll, const char *address, bool uses_tls);
+/* From this time on the loop's clock, no wait for a process is long. 0: no deadline. */
+void roll_call_set_deadline(struct roll_call *roll, int64_t deadline_us);
+/* Shortens a timeout that begins now, so that it ends at the deadline, or soon if that has passed. */
+int64_t roll_call_limit_ms(const struct roll_call *roll, int64_t timeout_ms);
 
 #endif

@@ -205,6 +205,24 @@ def test_a_hung_server_does_not_hide_the_other_processes_of_its_machine(sandbox)
     assert re.findall(r"The (\w+) \S+ does not answer", output) == ["server"], output
 
 
+def test_a_hung_server_gets_no_untried_configuration(sandbox):
+    d, machine = start(sandbox, replicas=1)
+    port = d.settings["ports"]["server"] + 1
+    conf, pid = machine.folder / ("server-%d/torc.conf" % port), machine.pids()["server-%d" % port]
+    before = conf.read_text()
+    conf.with_suffix(".conf.trial").write_text("left by an interrupted run\n")
+    assert b"interrupted" not in b"".join(machine.client(port).execute_command("SHUTDOWN", "RESTART", "CHECK"))
+    os.kill(pid, signal.SIGSTOP)
+    sandbox.on_close(os.kill, pid, signal.SIGCONT)
+    edit(d, options={"dbfilename": "new.rdb"})
+    output = machine.ctl("up", "--detach", "--timeout", 1).stdout
+    assert "keeps the former one" in output and conf.read_text() == before
+    assert "does not answer (no reply within 1000 ms)" in output and not is_ready(output)
+    os.kill(pid, signal.SIGCONT)
+    machine.up()
+    assert "new.rdb" in conf.read_text() and not list(machine.folder.glob("*/*.trial"))
+
+
 def test_turn_tls_on_and_off(sandbox):
     tls = Certificates(sandbox.folder / "tls", "ec")
     d, machine = start(sandbox, machines=2, replicas=1)
