@@ -11,6 +11,7 @@
 #include "ctl/apply/wanted.h"
 #include "ctl/core/colocation_pause.h"
 #include "ctl/deployment/label.h"
+#include "ctl/deployment/relocate.h"
 #include "ctl/upgrade/rolling.h"
 #include <stdlib.h>
 
@@ -219,6 +220,16 @@ static void compare_hidden(struct apply *a, struct comparison *found, const stru
     buf_deinit(&label);
 }
 
+/* This machine's folders have been compared with the layout. */
+static void compare_ports(struct apply *a, const struct restart_verdict *v, const struct layout_process *p) {
+    const char *host = a->d->machines[p->machine].host;
+    if (p->machine == a->machine.index || !v->tells_labels ||
+        !relocate_is_due_at(a->d, &a->layout, &a->history, p, buf_slice(&v->next_label)))
+        return;
+    plan_note(&a->obstacles, "The processes on %s have other ports than this file gives them.", host);
+    plan_note(&a->machines_without_up, "%s", host);
+}
+
 static void compare_process(struct apply *a, struct comparison *found, const struct layout_process *p) {
     const struct wanted *w = &found->wanted;
     const char *kind = process_kind_name(p->kind);
@@ -250,6 +261,7 @@ static void compare_process(struct apply *a, struct comparison *found, const str
     plan_own(a, p, STAGE_OWN_OPTIONS, &own[false]);
     plan_own(a, p, STAGE_LESS_MEMORY, &own[true]);
     compare_hidden(a, found, p);
+    compare_ports(a, &w->verdict, p);
     buf_deinit(&actual);
 }
 

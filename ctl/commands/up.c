@@ -83,8 +83,7 @@ static bool compute(struct up *u, struct layout *l, const struct record *r) {
 
 static bool start_layout(struct up *u) {
     struct machine *m = &u->machine;
-    return locate_remember(m, &u->layout) && machine_start(m, &u->layout) &&
-           (m->index < 0 || relocate_note_ports(m));
+    return locate_remember(m, &u->layout) && machine_start(m, &u->layout);
 }
 
 static bool start_once(struct up *u) {
@@ -205,8 +204,8 @@ static enum step follow_record(struct up *u) {
     }
     if (u->followed_version != v->record.version) {
         bool may_retire = u->found.has_majority && !history_is_older(&u->history, m->deployment);
-        if (!compute(u, &u->layout, &v->record) || !start_layout(u) ||
-            !existence_remember(m, buf_slice(&v->text)) ||
+        if (!compute(u, &u->layout, &v->record) || !relocate_note_ports(m, &u->layout, &u->history) ||
+            !start_layout(u) || !existence_remember(m, buf_slice(&v->text)) ||
             (may_retire && !retire_leftovers(m, &u->layout, &v->record)))
             return STEP_FAILED;
         u->followed_version = u->found.has_majority && !u->layout.is_provisional ? v->record.version : 0;

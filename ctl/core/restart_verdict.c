@@ -30,6 +30,7 @@ const struct buf *restart_verdict_ask(struct restart_verdict *v, struct ctl_link
     v->is_replaced = strcmp(ctl_field(fields, "replaced", &text), "yes") == 0;
     ctl_field(fields, "unsaved", &v->unsaved);
     ctl_field(fields, "changes", &v->changes);
+    v->tells_labels = ctl_reply_contains(reply, "\r\nnext-label\r\n");
     ctl_field(fields, "label", &v->label);
     ctl_field(fields, "next-label", &v->next_label);
     if (is_server) require_verified(v, ctl_field(fields, "verified", &text));

@@ -9,6 +9,7 @@ struct restart_verdict { /* zeroed at first */
     char running[VERSION_RELEASE_MAX];
     char installed[VERSION_RELEASE_MAX]; /* "": not known */
     bool is_replaced;                    /* the installed file is not the one that runs */
+    bool tells_labels;                   /* release 0.3.0 does not */
     struct buf objection;         /* why it must not restart, as words that follow its name; empty: it may */
     struct buf unsaved;           /* the settings that a restart would lose */
     struct buf changes;           /* the fixed options that a restart would change */

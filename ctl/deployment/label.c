@@ -4,6 +4,24 @@
 #include "common/record/words.h"
 #include <openssl/evp.h>
 
+static void print_mark(const struct deployment_option *mark, struct buf *out) {
+    buf_printf(out, " %s:", mark->name);
+    for (const char *at = mark->value; *at; at++)
+        buf_printf(out, "%02x", (unsigned char)*at);
+}
+
+const char *label_read_mark(struct slice label, const char *name, struct buf *out) {
+    size_t len = strlen(name);
+    buf_clear(out);
+    while (label.len) {
+        struct slice word = next_word(&label);
+        if (word.len <= len || memcmp(word.ptr, name, len) != 0 || word.ptr[len] != ':') continue;
+        for (size_t i = len + 1; i + 1 < word.len; i += 2)
+            buf_append_char(out, (char)strtoul((char[]){word.ptr[i], word.ptr[i + 1], '\0'}, NULL, 16));
+    }
+    return buf_cstr(out);
+}
+
 /* The lines of one option follow each other. */
 void label_print(const struct deployment_options *options, struct buf *out) {
     struct buf lines = {0};
@@ -11,6 +29,7 @@ void label_print(const struct deployment_options *options, struct buf *out) {
     buf_append_str(out, "options");
     for (unsigned i = 0; i < options->count; i++) {
         const struct deployment_option *o = &options->all[i];
+        if (o->name[0] == '#') print_mark(o, out);
         if (o->line == 0) continue;
         buf_printf(&lines, "%s\n", o->value);
         if (i + 1 < options->count && o[1].line && strcmp(o[1].name, o->name) == 0) continue;

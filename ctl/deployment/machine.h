@@ -16,6 +16,8 @@
 #include <limits.h>
 #include <sys/types.h>
 
+#define MACHINE_PORTS_NAME "first-ports"
+
 /* A process of this machine. */
 struct local_process {
     enum process_kind kind;
@@ -86,9 +88,12 @@ bool machine_has_folders(const struct machine *m);
 bool machine_is_known(struct machine *m);
 /* Has the programs judge the file's options, and names the line of a wrong one. */
 bool machine_check_options(struct machine *m, const struct layout *l);
-/* Call it before these options replace a process's configuration. Fails if the running process would not
- * start with them, or not load its data. Keeps the former `maxmemory` in them if a lower one could evict.
- * Empties them if a server is too busy for the trial, and must keep its configuration. */
+/* The first port of this kind in the note `first-ports`, or 0. */
+unsigned machine_noted_port(const struct machine *m, enum process_kind kind);
+/* Call it before these options become a process's configuration. Adds the marks (label.h). Fails if the
+ * running process would not start with them, or not load its data. Keeps the former `maxmemory` in them if a
+ * lower one could evict. Empties them if a server is too busy for the trial, and must keep its configuration.
+ */
 bool machine_try_options(struct machine *m, const struct layout_process *p,
                          struct deployment_options *options);
 /* Writes the configuration of this machine's processes, whether they stay, join or leave, starts those that

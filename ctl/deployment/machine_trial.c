@@ -6,6 +6,7 @@
 #include "common/service/restart_check.h"
 #include "ctl/core/restart_verdict.h"
 #include "ctl/deployment/history.h"
+#include "ctl/deployment/label.h"
 #include "ctl/deployment/machine.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -15,6 +16,24 @@
 
 #define REACH_MS   2000
 #define TRIAL_NAME MACHINE_CONF_NAME RESTART_CHECK_TRIAL_SUFFIX
+
+/* --- marks --- */
+
+unsigned machine_noted_port(const struct machine *m, enum process_kind kind) {
+    struct buf note = {0}, value = {0};
+    io_private_file_read(m->ctl->link.io, m->folder, MACHINE_PORTS_NAME, &note);
+    unsigned port = (unsigned)strtoul(render_read_value(&note, process_kind_name(kind), &value), NULL, 10);
+    buf_deinit(&note);
+    buf_deinit(&value);
+    return port;
+}
+
+static void add_marks(const struct machine *m, enum process_kind kind, struct deployment_options *options) {
+    char digits[NUM_INT64_CHARS_MAX + 1];
+    unsigned noted = machine_noted_port(m, kind);
+    snprintf(digits, sizeof(digits), "%u", noted ? noted : m->deployment->ports[kind]);
+    deployment_options_add(options, LABEL_FIRST_PORT, digits, 0);
+}
 
 /* --- a lower memory limit --- */
 
@@ -142,6 +161,7 @@ bool machine_try_options(struct machine *m, const struct layout_process *p,
     struct trial t = {.m = m};
     bool ok = true;
     if (options->count == 0) return true;
+    add_marks(m, p->kind, options);
     machine_process(m, p->kind, p->port, &t.local);
     ctl_link_init_like(&t.link, &m->ctl->link);
     if (io_private_file_read(t.link.io, t.local.folder, MACHINE_CONF_NAME, &t.old) == 0) {

@@ -1,19 +1,19 @@
 /* A process's configuration file has the address with which it runs. The note `first-ports` in the machine's
  * folder has the `ports` from which the folders were numbered: they need not begin there, since processes
- * come and go. */
+ * come and go. Each configuration has a copy as a mark, for other machines, and in case its folder misses a
+ * change. The note stays as it is while a member has no folder, so that this member moves later. */
 #include "ctl/deployment/relocate.h"
 #include "common/base/mem.h"
-#include "common/io/io_private_file.h"
 #include "common/io/io_stream.h"
 #include "common/service/limits.h"
 #include "ctl/core/identity.h"
+#include "ctl/deployment/label.h"
 #include "ctl/deployment/locate.h"
 #include <errno.h>
 #include <stdio.h>
 #include <unistd.h>
 
-#define REACH_MS   1000
-#define PORTS_NAME "first-ports"
+#define REACH_MS 1000
 /* Without the note, a lowest port up to this far above the first one counts as numbered from it. */
 #define GAP_MAX 64
 
@@ -24,6 +24,7 @@ struct change {
 
 struct relocation {
     struct machine *m;
+    const struct layout *layout;
     enum history_age age; /* of the file */
     struct process_folders folders;
     struct change *changes; /* owned; in the folders' order */
@@ -33,17 +34,63 @@ struct relocation {
 /* --- what changes --- */
 
 /* Release 0.3.0 has left no note, and has applied a file with new `ports` without moving a process. */
-static bool has_new_ports(const struct relocation *r, const struct local_process *lowest) {
-    const struct machine *m = r->m;
-    struct buf note = {0}, value = {0};
-    unsigned first = m->deployment->ports[lowest->kind];
-    io_private_file_read(m->ctl->link.io, m->folder, PORTS_NAME, &note);
-    unsigned long noted =
-        strtoul(render_read_value(&note, process_kind_name(lowest->kind), &value), NULL, 10);
-    buf_deinit(&note);
+static bool looks_outdated(unsigned lowest, unsigned first, enum history_age age) {
+    return lowest && age != HISTORY_LATEST && (lowest < first || lowest > first + GAP_MAX);
+}
+
+static bool is_member_on(const struct layout_process *p, int machine, enum process_kind kind) {
+    return machine >= 0 && p->machine == machine && p->kind == kind && p->id[0] && !p->is_by_hand;
+}
+
+static unsigned lowest_port(const struct layout *l, int machine, enum process_kind kind) {
+    unsigned lowest = 0;
+    LAYOUT_FOR(p, l) {
+        if (is_member_on(p, machine, kind) && (lowest == 0 || p->port < lowest)) lowest = p->port;
+    }
+    return lowest;
+}
+
+bool relocate_is_due_at(const struct deployment *d, const struct layout *l, const struct history *h,
+                        const struct layout_process *p, struct slice label) {
+    struct buf value = {0};
+    unsigned long marked = strtoul(label_read_mark(label, LABEL_FIRST_PORT, &value), NULL, 10);
     buf_deinit(&value);
-    if (noted) return noted != first;
-    return r->age != HISTORY_LATEST && (lowest->port < first || lowest->port > first + GAP_MAX);
+    if (marked) return marked != d->ports[p->kind];
+    return looks_outdated(lowest_port(l, p->machine, p->kind), d->ports[p->kind], history_age_of(h, d));
+}
+
+/* The file's first port, unless some process of this kind was numbered from another one. */
+static unsigned numbered_from(const struct relocation *r, enum process_kind kind) {
+    struct buf value = {0};
+    unsigned first = r->m->deployment->ports[kind], known = machine_noted_port(r->m, kind), lowest = 0;
+    PROCESS_FOLDERS_FOR(f, &r->folders) {
+        if (f->local.kind != kind) continue;
+        unsigned marked = (unsigned)strtoul(render_read_value(&f->conf, LABEL_FIRST_PORT, &value), NULL, 10);
+        if (marked && (known == 0 || known == first)) known = marked;
+        if (lowest == 0) lowest = f->local.port;
+    }
+    buf_deinit(&value);
+    if (known) return known;
+    if (lowest == 0) lowest = lowest_port(r->layout, r->m->index, kind);
+    return looks_outdated(lowest, first, r->age) ? lowest : first;
+}
+
+/* Whether a member with one of `count` ports from `from` on has no folder. */
+static bool lacks_folder(const struct relocation *r, enum process_kind kind, unsigned from, unsigned count) {
+    LAYOUT_FOR(p, r->layout) {
+        bool lacks = is_member_on(p, r->m->index, kind) && p->port >= from && p->port - from < count;
+        PROCESS_FOLDERS_FOR(f, &r->folders) {
+            lacks &= f->local.port != p->port;
+        }
+        if (lacks) return true;
+    }
+    return false;
+}
+
+/* No folder takes the name under which a missing one may come back. */
+static bool is_renumbered(const struct relocation *r, enum process_kind kind) {
+    unsigned first = r->m->deployment->ports[kind];
+    return numbered_from(r, kind) != first && !lacks_folder(r, kind, first, r->folders.count);
 }
 
 /* What the file's options set, or what the configuration lacks, counts as unchanged. */
@@ -67,15 +114,16 @@ static struct address configured_address(const struct machine *m, const struct p
 }
 
 /* New ports keep the folders' order, so the result is the same after an interruption. */
-static void relocation_init(struct relocation *r, struct machine *m, const struct history *h) {
+static void relocation_init(struct relocation *r, struct machine *m, const struct layout *l,
+                            const struct history *h) {
     unsigned next = 0; /* 0: this kind keeps its ports */
     *r = (struct relocation){
-        .m = m, .age = history_age_of(h, m->deployment), .folders = process_folders_read(m)};
+        .m = m, .layout = l, .age = history_age_of(h, m->deployment), .folders = process_folders_read(m)};
     r->changes = mem_alloc((r->folders.count + 1) * sizeof(*r->changes));
     PROCESS_FOLDERS_FOR(f, &r->folders) {
         const struct deployment_machine *machine = &m->deployment->machines[m->index];
         if (f == r->folders.all || f[-1].local.kind != f->local.kind)
-            next = has_new_ports(r, &f->local) ? m->deployment->ports[f->local.kind] : 0;
+            next = is_renumbered(r, f->local.kind) ? m->deployment->ports[f->local.kind] : 0;
         while (next && deployment_is_by_hand(machine, next))
             next++;
         unsigned port = next ? next++ : f->local.port;
@@ -92,7 +140,7 @@ static void relocation_deinit(struct relocation *r) {
 
 const char *relocate_due_host(struct machine *m, const struct layout *l, const struct history *h) {
     struct relocation r;
-    relocation_init(&r, m, h);
+    relocation_init(&r, m, l, h);
     const char *host = r.count ? m->deployment->machines[m->index].host : NULL;
     relocation_deinit(&r);
     LAYOUT_FOR(p, l) {
@@ -232,11 +280,22 @@ static bool rename_folders(const struct relocation *r) {
     return true;
 }
 
-bool relocate_note_ports(struct machine *m) {
+/* `moves`: as it is to be after the relocation. */
+static void print_note(const struct relocation *r, bool moves, struct buf *out) {
+    for (enum process_kind kind = PROCESS_SERVER; kind <= PROCESS_SENTINEL; kind++)
+        buf_printf(out, "%s %u\n", process_kind_name(kind),
+                   moves && !lacks_folder(r, kind, 1, UINT16_MAX) ? r->m->deployment->ports[kind]
+                                                                  : numbered_from(r, kind));
+}
+
+bool relocate_note_ports(struct machine *m, const struct layout *l, const struct history *h) {
+    struct relocation r;
     struct buf note = {0};
-    buf_printf(&note, "server %u\nsentinel %u\n", m->deployment->ports[PROCESS_SERVER],
-               m->deployment->ports[PROCESS_SENTINEL]);
-    bool ok = machine_prepare(m) && machine_write(m, m->folder, PORTS_NAME, buf_slice(&note));
+    if (m->index < 0 || machine_noted_port(m, PROCESS_SERVER)) return true;
+    relocation_init(&r, m, l, h);
+    print_note(&r, false, &note);
+    bool ok = machine_prepare(m) && machine_write(m, m->folder, MACHINE_PORTS_NAME, buf_slice(&note));
+    relocation_deinit(&r);
     buf_deinit(&note);
     return ok;
 }
@@ -266,13 +325,16 @@ static void update_proxy(struct machine *m, const struct layout *l, const struct
 
 bool relocate_prepare(struct machine *m, const struct layout *l, const struct history *h) {
     struct relocation r;
+    struct buf note = {0};
     bool ok = true;
-    relocation_init(&r, m, h);
+    relocation_init(&r, m, l, h);
+    print_note(&r, true, &note);
     for (unsigned i = 0; ok && i < r.count; i++)
         ok = can_change(&r, &r.changes[i]) && survives_restart(m, l, &r.changes[i]);
-    if (ok && r.folders.count)
+    if (ok && (r.folders.count || (m->index >= 0 && machine_noted_port(m, PROCESS_SERVER))))
         ok = machine_prepare(m) && locate_remember(m, l) && stop_processes(&r) && rename_folders(&r) &&
-             relocate_note_ports(m);
+             machine_write(m, m->folder, MACHINE_PORTS_NAME, buf_slice(&note));
+    buf_deinit(&note);
     PROCESS_FOLDERS_FOR(f, &r.folders) {
         if (ok && f->local.kind == PROCESS_PROXY) update_proxy(m, l, f);
     }

@@ -11,11 +11,16 @@
 
 /* The host on which `up` has a change of address to make or to finish, or NULL. */
 const char *relocate_due_host(struct machine *m, const struct layout *l, const struct history *h);
+/* Whether `up` has yet to take the file's `ports` on the machine of `p`, whose configuration has this label.
+ */
+bool relocate_is_due_at(const struct deployment *d, const struct layout *l, const struct history *h,
+                        const struct layout_process *p, struct slice label);
 /* Stops the processes whose address the file has changed, and renames their folders for new ports. If a new
  * address cannot be used, it fails before anything stops. Compute the layout again afterwards. */
 bool relocate_prepare(struct machine *m, const struct layout *l, const struct history *h);
-/* Notes that the folders are numbered from the file's `ports`. Call it after making the first ones. */
-bool relocate_note_ports(struct machine *m);
+/* Notes from which ports the processes are numbered, unless that is noted. Call it before a record's members
+ * start. */
+bool relocate_note_ports(struct machine *m, const struct layout *l, const struct history *h);
 /* Tells the sentinels where the processes are that have moved. Returns one of those, or NULL if there is
  * none. */
 const struct layout_process *relocate_announce(struct machine *m, const struct layout *l);

@@ -136,16 +136,44 @@ def test_an_outdated_file_moves_no_running_process_back(sandbox):
     assert places(deployment) == before
 
 
-def test_ports_that_the_last_release_has_applied_move_nothing(sandbox):
+def test_ports_that_the_last_release_has_applied_move_nothing(sandbox, released):
+    current, sandbox.build = sandbox.build, released
     deployment = start(sandbox, machines=1)
-    machine, ports = deployment[0], deployment.settings["ports"]
-    pids, note = machine.pids(), machine.folder / "first-ports"
-    ports["server"] += 1
+    machine, pids = deployment[0], deployment[0].pids()
+    deployment.settings["ports"]["server"] += 1
     deployment.write()
-    note.write_text("server %d\n" % ports["server"])  # so that `apply` acts as that of release 0.3.0
     machine.ctl("apply")
-    note.unlink()
+    sandbox.build = current
     assert "Ready" in machine.up() and machine.pids() == pids
+
+
+@pytest.mark.parametrize("missing, shift, starts, returns", [(0, 4, 1, True), (1, 1, 1, True), (0, 4, 2, True), (1, 4, 1, False)])
+def test_a_folder_is_missing_while_the_ports_change(sandbox, missing, shift, starts, returns):
+    deployment = start(sandbox, machines=1, **{"shards": 2} if returns else {"replicas": 1})
+    machine, ports = deployment[0], deployment.settings["ports"]
+    machine.ctl("down")
+    folder = machine.folder / ("server-%d" % (ports["server"] + missing))
+    away = folder.rename(sandbox.folder / "away")
+    ports["server"] += shift
+    deployment.write()
+    for _ in range(starts):
+        assert "Ready" not in machine.ctl("up", "--detach", "--timeout", 1 if returns else 30, check=False).stdout
+    if returns:
+        machine.ctl("down")
+        shutil.rmtree(folder if starts == 1 else machine.folder / ("server-%d" % ports["server"]))
+        away.rename(folder)
+    assert "Ready" in machine.up()
+    assert {name for name in machine.pids() if "server" in name} == {"server-%d" % (ports["server"] + i) for i in range(2)}
+    assert_served(deployment)
+
+
+def test_another_machine_has_yet_to_take_the_new_ports(sandbox):
+    deployment = start(sandbox, machines=2, shards=2, replicas=0)
+    deployment.settings["ports"]["server"] += 1
+    deployment.write()
+    for output in deployment[0].up(), deployment[0].ctl("apply", check=False).stdout:
+        assert "Ready" not in output and "'torc-ctl up' with this file on " + deployment[1].host in output, output
+    assert "Ready" in deployment[1].up() and "Ready" in deployment[0].up()
 
 
 def test_a_machine_with_only_a_proxy_finds_the_sentinels(sandbox):
