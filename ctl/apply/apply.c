@@ -12,6 +12,7 @@
 #include "common/base/mem.h"
 #include "ctl/apply/options.h"
 #include "ctl/deployment/access.h"
+#include "ctl/deployment/digests.h"
 #include "ctl/deployment/existence.h"
 #include "ctl/deployment/locate.h"
 #include "ctl/deployment/relocate.h"
@@ -350,6 +351,7 @@ static int run(struct apply *a) {
     if (c->dry_run) return ctl_done(c, "The deployment matches the file.");
     if (differs && !(options_try(a) && note_file(a, false) && run_steps(a) && !is_superseded(a))) return 1;
     if (!finish_here(a) || !note_file(a, true)) return 1;
+    if (a->machine.index >= 0) digests_save(c->link.io, a->machine.folder);
     name_leftovers(a);
     if (!is_serving(a) || (differs && !still_matches(a))) return 1;
     return ctl_done(c,

@@ -2,6 +2,7 @@
 #include "ctl/commands/up_report.h"
 #include "ctl/apply/apply.h"
 #include "ctl/deployment/all_cores.h"
+#include "ctl/deployment/digests.h"
 
 /* A migration goes on by itself. */
 static bool has_differences(const struct apply *a) {
@@ -113,6 +114,7 @@ bool up_report(const struct up_report *r) {
     c->error[0] = '\0';
     apply_close(&a);
     if (waits) return false;
+    digests_save(c->link.io, r->machine->folder);
     if (is_empty) is_ready &= up_offer_import(r->machine, is_ready && r->is_first_start);
     say_last_line(r, is_ready);
     return true;

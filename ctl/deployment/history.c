@@ -4,14 +4,11 @@
 #include "common/base/panic.h"
 #include "common/record/words.h"
 #include "ctl/deployment/access.h"
+#include "ctl/deployment/digests.h"
 #include <openssl/rand.h>
 #include <stdio.h>
 
 #define DIGESTS_MAX 64
-
-struct digests {
-    char salt[APPLIED_SALT_LEN + 1], file[APPLIED_DIGEST_LEN + 1], passwords[APPLIED_DIGEST_LEN + 1];
-};
 
 static void add_text(struct buf *out, const char *text) {
     buf_append_str(out, text ? text : "");
@@ -44,23 +41,24 @@ static void describe_file(const struct deployment *d, struct buf *out) {
     }
 }
 
-/* A run of torc-ctl has only one file, so the last result holds while the salt is the same. */
-static struct digests digests_of(const struct deployment *d, const char *salt) {
-    static struct digests digests;
+static struct digest file_digest(const struct deployment *d, const char *salt) {
     struct buf text = {0};
-    if (digests.file[0] && strcmp(digests.salt, salt) == 0) return digests;
-    snprintf(digests.salt, sizeof(digests.salt), "%s", salt);
     describe_file(d, &text);
-    applied_digest(buf_slice(&text), slice_of(salt), digests.file);
-    buf_clear(&text);
+    struct digest digest = digests_get(buf_slice(&text), salt);
+    buf_deinit(&text);
+    return digest;
+}
+
+static struct digest passwords_digest(const struct deployment *d, const char *salt) {
+    struct buf text = {0};
     for (enum process_kind kind = 0; kind < PROCESS_KINDS; kind++) {
         for (size_t i = 0; i < d->passwords[kind].count; i++)
             add_text(&text, d->passwords[kind].items[i].bytes);
         add_text(&text, NULL);
     }
-    applied_digest(buf_slice(&text), slice_of(salt), digests.passwords);
+    struct digest digest = digests_get(buf_slice(&text), salt);
     buf_deinit(&text);
-    return digests;
+    return digest;
 }
 
 /* --- reading --- */
@@ -132,34 +130,27 @@ static enum history_age age_in(const struct texts *list, const char *digest, enu
     return found == NULL ? HISTORY_NEW : found == &list->items[list->count - 1] ? HISTORY_LATEST : older;
 }
 
-/* Of one line of the proxies' password file. Cached like the others. */
-static const char *proxy_digest(const struct deployment *d, const char *salt, size_t line) {
-    static char salts[2][APPLIED_SALT_LEN + 1], digests[2][APPLIED_DIGEST_LEN + 1];
-    must(line < 2 && salt[0]);
-    if (strcmp(salts[line], salt) != 0)
-        applied_digest(text_slice(&d->passwords[PROCESS_PROXY].items[line]), slice_of(salt), digests[line]);
-    snprintf(salts[line], sizeof(salts[line]), "%s", salt);
-    return digests[line];
+/* Of one line of the proxies' password file. */
+static struct digest proxy_digest(const struct deployment *d, const char *salt, size_t line) {
+    return digests_get(text_slice(&d->passwords[PROCESS_PROXY].items[line]), salt);
 }
 
 static bool is_of_proxy(const struct deployment *d, const char *salt, const char *digest) {
     for (size_t i = 0; i < d->passwords[PROCESS_PROXY].count; i++)
-        if (strcmp(digest, proxy_digest(d, salt, i)) == 0) return true;
+        if (strcmp(digest, proxy_digest(d, salt, i).text) == 0) return true;
     return false;
 }
 
 static enum history_age age_of_passwords(const struct history *h, const struct deployment *d) {
     if (h->salt[0] == '\0') return HISTORY_NEW;
-    struct digests digests = digests_of(d, h->salt);
     for (size_t i = 0; i < h->revoked.count; i++)
         if (is_of_proxy(d, h->salt, h->revoked.items[i].bytes)) return HISTORY_OLDER_PASSWORDS;
-    return age_in(&h->passwords, digests.passwords, HISTORY_OLDER_PASSWORDS);
+    return age_in(&h->passwords, passwords_digest(d, h->salt).text, HISTORY_OLDER_PASSWORDS);
 }
 
 enum history_age history_age_of(const struct history *h, const struct deployment *d) {
     if (h->salt[0] == '\0') return HISTORY_NEW;
-    struct digests digests = digests_of(d, h->salt);
-    enum history_age file = age_in(&h->files, digests.file, HISTORY_OLDER_FILE),
+    enum history_age file = age_in(&h->files, file_digest(d, h->salt).text, HISTORY_OLDER_FILE),
                      passwords = age_of_passwords(h, d);
     return file == HISTORY_OLDER_FILE || passwords == HISTORY_LATEST ? file : passwords;
 }
@@ -209,20 +200,16 @@ static void add_options(struct texts *options, const struct deployment *d) {
 
 /* Release 0.3.0 has noted no accepted password, so the machine's former ones stand in. */
 static void add_passwords(struct history *h, const struct deployment *d, bool revokes_others) {
-    const struct digests digests = digests_of(d, h->salt);
     const struct texts *former = &d->former_passwords[PROCESS_PROXY];
-    char digest[APPLIED_DIGEST_LEN + 1];
-    make_latest(&h->passwords, digests.passwords);
-    for (size_t i = h->accepted.count ? 0 : former->count; i-- > 0;) {
-        applied_digest(text_slice(&former->items[i]), slice_of(h->salt), digest);
-        make_latest(&h->accepted, digest);
-    }
+    make_latest(&h->passwords, passwords_digest(d, h->salt).text);
+    for (size_t i = h->accepted.count ? 0 : former->count; i-- > 0;)
+        make_latest(&h->accepted, digests_get(text_slice(&former->items[i]), h->salt).text);
     for (; revokes_others && h->accepted.count; texts_remove(&h->accepted, 0))
         make_latest(&h->revoked, h->accepted.items[0].bytes);
     for (size_t i = h->revoked.count; i-- > 0;)
         if (is_of_proxy(d, h->salt, h->revoked.items[i].bytes)) texts_remove(&h->revoked, i);
     for (size_t i = 0; i < d->passwords[PROCESS_PROXY].count; i++)
-        make_latest(&h->accepted, proxy_digest(d, h->salt, i));
+        make_latest(&h->accepted, proxy_digest(d, h->salt, i).text);
 }
 
 /* Takes `h`, whose text is the one to replace. */
@@ -255,7 +242,7 @@ enum history_result history_store(struct ctl *c, const struct history *h, const 
     parse(&next, buf_slice(&h->text));
     must(RAND_bytes((unsigned char *)&bits, sizeof(bits)) == 1);
     if (next.salt[0] == '\0') snprintf(next.salt, sizeof(next.salt), "%016llx", bits);
-    make_latest(&next.files, digests_of(d, next.salt).file);
+    make_latest(&next.files, file_digest(d, next.salt).text);
     add_passwords(&next, d, is_applied);
     if (is_applied) texts_clear(&next.options);
     add_options(&next.options, d);

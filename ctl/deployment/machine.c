@@ -10,6 +10,7 @@
 #include "common/service/limits.h"
 #include "ctl/deployment/access.h"
 #include "ctl/deployment/children.h"
+#include "ctl/deployment/digests.h"
 #include "ctl/deployment/units.h"
 #include <dirent.h>
 #include <errno.h>
@@ -60,6 +61,7 @@ bool machine_init(struct machine *m, struct ctl *c) {
                       address_make(c->deployment->machines[i].host, c->deployment->ports[PROCESS_SENTINEL]));
     if (!find_machine(m)) return false;
     m->folder = m->index < 0 ? c->deployment->folder : c->deployment->machines[m->index].folder;
+    digests_load(c->link.io, m->folder);
     ssize_t len = readlink("/proc/self/exe", m->programs, sizeof(m->programs) - 1);
     if (len <= 0) return ctl_error(c, "cannot find the programs through /proc/self/exe: %s", strerror(errno));
     *strrchr(m->programs, '/') = '\0';

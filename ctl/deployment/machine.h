@@ -5,6 +5,7 @@
  *      <folder>/server-7001/              a process's working directory; also sentinel-26379/ and proxy/
  *      <folder>/server-7001/torc.conf     its configuration, mode 600; written anew by each `up`
  *      <folder>/first-ports, other-ids    notes for changes of address (relocate.c, locate.h)
+ *      <folder>/digests                   a cache (digests.h)
  *      <folder>/removed/                  the folders of processes that have left
  *
  * Functions that return false have put the reason into the ctl's `error` (ctl_error). */

@@ -188,3 +188,15 @@ def test_the_password_of_the_servers_needs_no_second_auth(sandbox):
     (sandbox.folder / "other").write_text("other\n")
     d = start(sandbox, sentinel_password_file="../other")
     assert d[0].client().config_get("sentinel-password") == {"sentinel-password": "other"}
+
+
+def test_the_cache_of_digests_is_private_and_may_be_damaged(sandbox):
+    d = start(sandbox)
+    cache, applied = d[0].folder / "digests", [line for line in d.record() if line[0] == "applied"]
+    whole = cache.read_text()
+    for content in whole, whole[:70], "":
+        cache.write_text(content)
+        inode = cache.stat().st_ino
+        d[0].ctl("apply")
+        assert applied[0] in d.record() and sorted(cache.read_text().split()) == sorted(whole.split())
+        assert (cache.stat().st_ino == inode) == (content == whole) and cache.stat().st_mode & 0o077 == 0
