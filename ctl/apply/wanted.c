@@ -2,6 +2,7 @@
 #include "ctl/apply/wanted.h"
 #include "common/conf/conf_words.h"
 #include "common/metrics/info_text.h"
+#include "ctl/apply/certificates.h"
 #include "ctl/apply/program.h"
 #include "ctl/deployment/label.h"
 #include "ctl/deployment/render.h"
@@ -43,13 +44,15 @@ static uint64_t memory_of_machine(struct apply *a, const struct layout_process *
 }
 
 /* Other lines may name what only the process's own machine has. A proxy must be told about some servers. */
-static void write_question(struct apply *a, const struct layout_process *p, const struct texts *names,
+static void write_question(struct apply *a, const struct layout_process *p, const struct wanted *w,
                            struct buf *out) {
     struct deployment_options all = {0};
     render_options(a->d, &a->layout, p, memory_of_machine(a, p), &all);
+    certificates_locate(a, p, buf_slice(&w->verdict.next_label), &all);
     buf_printf(out, "# %s\n", process_kind_name(p->kind));
     for (const struct deployment_option *option = all.all; option < all.all + all.count; option++) {
-        bool is_needed = texts_find(names, slice_of(option->name)) || strcmp(option->name, "sentinels") == 0;
+        bool is_needed =
+            texts_find(&w->hidden, slice_of(option->name)) || strcmp(option->name, "sentinels") == 0;
         if (is_needed && strcmp(option->name, "sentinel") != 0) render_line(option, out);
     }
     deployment_options_deinit(&all);
@@ -82,7 +85,7 @@ bool wanted_compute(struct wanted *w, struct apply *a, const struct layout_proce
     restart_verdict_deinit(&w->verdict);
     if (!p->is_by_hand) restart_verdict_ask(&w->verdict, &a->link, p->kind == PROCESS_SERVER);
     label_list_names(buf_slice(&w->verdict.label), &w->hidden);
-    write_question(a, p, &w->hidden, &question);
+    write_question(a, p, w, &question);
     bool is_new = !slice_eq(buf_slice(&question), buf_slice(&w->question));
     buf_deinit(&w->question);
     w->question = question;

@@ -306,6 +306,9 @@ static bool read_tls(struct reader *r, const yaml_node_t *node) {
                        : fail(r, line_of(node), "'tls' needs '%s'", keys[i]);
         if (ok && !memmem(buf_cstr(&content), content.len, "-----BEGIN", 10))
             ok = fail(r, line_of(values[i]), "%s is not in PEM format", *paths[i]);
+        if (ok)
+            r->d->tls.written[i] =
+                *paths[i] + (text_of(values[i])[0] == '/' ? 0 : strrchr(r->d->path, '/') + 1 - r->d->path);
         buf_deinit(&content);
     }
     return ok;

@@ -70,6 +70,7 @@ struct deployment {
     struct texts former_passwords[PROCESS_KINDS]; /* see stored_passwords.h; empty until access_open */
     struct {
         char *cert_file, *key_file, *ca_file; /* all NULL without TLS */
+        const char *written[3];               /* the same as the file has them; each points into its path */
     } tls;
     unsigned ports[PROCESS_KINDS]; /* the first port of each kind, on every machine */
     unsigned view_port;            /* the live view of a machine's first sentinel; 0: none */

@@ -15,7 +15,10 @@ static void add_text(struct buf *out, const char *text) {
     buf_append_char(out, '\n');
 }
 
-static void describe_file(const struct deployment *d, struct buf *out) {
+/* Release 0.3.0 has made relative paths absolute, so its digest differs from machine to machine. */
+enum paths { PATHS_AS_WRITTEN, PATHS_ABSOLUTE };
+
+static void describe_file(const struct deployment *d, enum paths paths, struct buf *out) {
     for (const struct deployment_machine *m = d->machines; m < d->machines + d->machine_count; m++) {
         buf_printf(out, "%s %d %d %d ", m->host, m->runs[PROCESS_SERVER], m->runs[PROCESS_SENTINEL],
                    m->runs[PROCESS_PROXY]);
@@ -31,9 +34,9 @@ static void describe_file(const struct deployment *d, struct buf *out) {
     buf_printf(out, "%u %u %u %u %d %u %u %u %llu %u\n", d->shards, d->replicas, d->sentinels, d->acks,
                (int)d->acks_from, d->down_after_ms, d->view_port, d->metrics_offset,
                (unsigned long long)d->memory_bytes, d->memory_percent);
-    add_text(out, d->tls.cert_file);
-    add_text(out, d->tls.key_file);
-    add_text(out, d->tls.ca_file);
+    const char *absolute[] = {d->tls.cert_file, d->tls.key_file, d->tls.ca_file};
+    for (size_t i = 0; i < CONF_COUNT(absolute); i++)
+        add_text(out, paths == PATHS_ABSOLUTE ? absolute[i] : d->tls.written[i]);
     for (enum process_kind kind = 0; kind < PROCESS_KINDS; kind++) {
         buf_printf(out, "%u\n", d->ports[kind]);
         for (unsigned i = 0; i < d->options[kind].count; i++)
@@ -41,9 +44,9 @@ static void describe_file(const struct deployment *d, struct buf *out) {
     }
 }
 
-static struct digest file_digest(const struct deployment *d, const char *salt) {
+static struct digest file_digest(const struct deployment *d, enum paths paths, const char *salt) {
     struct buf text = {0};
-    describe_file(d, &text);
+    describe_file(d, paths, &text);
     struct digest digest = digests_get(buf_slice(&text), salt);
     buf_deinit(&text);
     return digest;
@@ -148,10 +151,17 @@ static enum history_age age_of_passwords(const struct history *h, const struct d
     return age_in(&h->passwords, passwords_digest(d, h->salt).text, HISTORY_OLDER_PASSWORDS);
 }
 
+enum history_age history_age_of_file(const struct history *h, const struct deployment *d) {
+    enum history_age age = HISTORY_NEW;
+    for (enum paths paths = 0; h->salt[0] && paths <= PATHS_ABSOLUTE && age != HISTORY_LATEST; paths++) {
+        enum history_age its = age_in(&h->files, file_digest(d, paths, h->salt).text, HISTORY_OLDER_FILE);
+        if (its != HISTORY_NEW) age = its;
+    }
+    return age;
+}
+
 enum history_age history_age_of(const struct history *h, const struct deployment *d) {
-    if (h->salt[0] == '\0') return HISTORY_NEW;
-    enum history_age file = age_in(&h->files, file_digest(d, h->salt).text, HISTORY_OLDER_FILE),
-                     passwords = age_of_passwords(h, d);
+    enum history_age file = history_age_of_file(h, d), passwords = age_of_passwords(h, d);
     return file == HISTORY_OLDER_FILE || passwords == HISTORY_LATEST ? file : passwords;
 }
 
@@ -170,9 +180,13 @@ bool history_has_passwords(const struct history *h, const struct deployment *d) 
 
 /* --- writing --- */
 
-static void make_latest(struct texts *list, const char *item) {
+static void forget(struct texts *list, const char *item) {
     const struct text *found = texts_find(list, slice_of(item));
     if (found) texts_remove(list, (size_t)(found - list->items));
+}
+
+static void make_latest(struct texts *list, const char *item) {
+    forget(list, item);
     if (list->count >= DIGESTS_MAX) texts_remove(list, 0);
     texts_add(list, slice_of(item), 0);
 }
@@ -242,7 +256,8 @@ enum history_result history_store(struct ctl *c, const struct history *h, const 
     parse(&next, buf_slice(&h->text));
     must(RAND_bytes((unsigned char *)&bits, sizeof(bits)) == 1);
     if (next.salt[0] == '\0') snprintf(next.salt, sizeof(next.salt), "%016llx", bits);
-    make_latest(&next.files, file_digest(d, next.salt).text);
+    forget(&next.files, file_digest(d, PATHS_ABSOLUTE, next.salt).text); /* or 0.3.0 finds it outdated */
+    make_latest(&next.files, file_digest(d, PATHS_AS_WRITTEN, next.salt).text);
     add_passwords(&next, d, is_applied);
     if (is_applied) texts_clear(&next.options);
     add_options(&next.options, d);

@@ -36,6 +36,8 @@ void history_read(struct history *h, const struct record *r);
 void history_recall(struct history *h, struct io *io, const char *folder);
 void history_deinit(struct history *h);
 enum history_age history_age_of(const struct history *h, const struct deployment *d);
+/* The same, whatever the passwords are. */
+enum history_age history_age_of_file(const struct history *h, const struct deployment *d);
 /* Whether the age is one of the two older ones. */
 bool history_is_older(const struct history *h, const struct deployment *d);
 /* Whatever the age of the file itself. */

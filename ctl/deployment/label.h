@@ -12,7 +12,8 @@
 
 #include "ctl/deployment/file.h"
 
-#define LABEL_FIRST_PORT "#first-port" /* from which the processes of this kind were numbered */
+#define LABEL_FIRST_PORT "#first-port"      /* from which the processes of this kind were numbered */
+#define LABEL_FILE_PATH  "#deployment-file" /* where relative paths of certificates begin */
 
 /* Appends the label of the marks, and of those options that have a line in the deployment file. */
 void label_print(const struct deployment_options *options, struct buf *out);

@@ -236,6 +236,22 @@ def test_turn_tls_on_and_off(sandbox):
         d.write()
 
 
+def test_relative_paths_of_certificates_begin_at_each_machine_s_file(sandbox):
+    tls = Certificates(sandbox.folder / "tls", "ec")
+    d = FileDeployment(sandbox, machines=2, down_after_milliseconds=10000)
+    for folder in "old/tls", "tls":
+        for machine in d.machines:
+            shutil.copytree(sandbox.folder / "tls", machine.home / folder)
+        edit(d, tls={"cert-file": folder + "/node.crt", "key-file": folder + "/node.key", "ca-cert-file": tls.path("ca.crt")})
+        if folder == "tls":
+            follow_advice(d[0])
+            d[1].file = d[1].home / "old/../deployment.yaml"
+        assert all(map(is_ready, d.up()))
+        for machine in d[0], d[1], d[0]:
+            assert "To match" not in machine.ctl("apply").stdout
+            assert machine.client(**tls.client_options()).config_get("tls-key-file") == {"tls-key-file": str(machine.home / folder / "node.key")}
+
+
 @pytest.mark.parametrize("name, has_terminal", [("dump.rdb", True), ("dump.rdb", False), ("appendonlydir", False)])
 def test_up_offers_the_files_of_a_single_server(sandbox, name, has_terminal):
     place = sandbox.folder / "old data"
