@@ -41,6 +41,7 @@ void conf_destroy(struct conf **conf) {
     map_deinit(&c->names);
     mem_free(c->file);
     mem_free(c->label);
+    buf_deinit(&c->renames);
     mem_free(c);
 }
 

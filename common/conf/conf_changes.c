@@ -27,6 +27,10 @@ const char *conf_label(const struct conf *conf) {
     return conf->label ? conf->label : "";
 }
 
+struct slice conf_renames(const struct conf *conf) {
+    return buf_slice(&conf->renames);
+}
+
 void conf_save_passwords(struct conf *conf, const struct conf_files *files) {
     struct conf_error err = {{0}};
     if (conf->is_managed && !conf_rewrite_passwords(conf, files, &err))

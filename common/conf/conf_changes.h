@@ -16,6 +16,8 @@ unsigned conf_times_saved(struct conf *conf, const char *name);
 /* A tool that writes a configuration may label it with a comment, and later ask a process which version it
  * has loaded. Returns the text after CONF_LABEL_MARK, or "". */
 const char *conf_label(const struct conf *conf);
+/* The lines `rename-command` that were loaded, which no command shows. */
+struct slice conf_renames(const struct conf *conf);
 /* Rewrites the lines `requirepass`, `requirepass-next` and `user` of a managed file (conf_managed.h), and
  * does nothing for another. It blocks like CONFIG REWRITE, and logs a failure. */
 void conf_save_passwords(struct conf *conf, const struct conf_files *files);

@@ -278,6 +278,8 @@ static bool load_line(struct load *load, const struct conf_place *place) {
     if (!conf_line_split(place->line, &line))
         return fatal(load, place, "Unbalanced quotes in configuration line",
                      memchr(place->line.ptr, '\0', place->line.len) ? "it holds a NUL byte" : NULL);
+    if (line.count && slice_is(line.word[0], "rename-command"))
+        buf_printf(&load->conf->renames, "%.*s\n", (int)place->line.len, place->line.ptr);
     bool ok = line.count == 0 || load_words(load, place, line.word, line.count);
     conf_line_deinit(&line);
     return ok;

@@ -11,6 +11,7 @@
  *                label:<the label of the configuration>
  */
 #include "common/service/restart_check.h"
+#include "common/base/crc.h"
 #include "common/base/mem.h"
 #include "common/base/version.h"
 #include "common/conf/conf_changes.h"
@@ -48,7 +49,7 @@ struct restart_check {
     void (*done)(struct restart_check *check, void *owner, uint64_t client);
     void *owner;
     uint64_t client;
-    struct buf input, problem, unsaved, changes, verified, label, next_label;
+    struct buf input, problem, unsaved, changes, verified, label, next_label, renames;
     struct texts protected_options;
     char program[PATH_MAX], installed[VERSION_RELEASE_MAX];
     bool is_replaced;
@@ -66,6 +67,11 @@ bool restart_check_lists(const char *list, const char *name) {
         at += len;
     }
     return false;
+}
+
+/* Too short to reveal a command's secret name. */
+void restart_check_print_renames(struct slice lines, struct buf *out) {
+    if (lines.len) buf_printf(out, "%06x", (unsigned)(crc64(0, lines.ptr, lines.len) >> 40));
 }
 
 /* `name` is terminated. */
@@ -108,6 +114,7 @@ void restart_check_add_changes(struct restart_check *check, struct conf *conf,
                                void *owner) {
     size_t at = 0;
     buf_append_str(&check->label, conf_label(conf));
+    restart_check_print_renames(conf_renames(conf), &check->renames);
     for (const struct conf_option *option; (option = conf_next_unsaved(conf, &at));) {
         struct slice name = slice_of(option->name);
         if (!is_stored_elsewhere || !is_stored_elsewhere(owner, SETTING_OPTION, name))
@@ -265,7 +272,8 @@ void restart_check_finish(struct restart_check *check, struct resp_writer *reply
                                {"changes", buf_cstr(&check->changes)},
                                {"verified", buf_cstr(&check->verified)},
                                {"label", buf_cstr(&check->label)},
-                               {"next-label", buf_cstr(&check->next_label)}};
+                               {"next-label", buf_cstr(&check->next_label)},
+                               {"renames", buf_cstr(&check->renames)}};
     if (reply) resp_map(reply, CONF_COUNT(fields));
     for (size_t i = 0; reply && i < CONF_COUNT(fields); i++) {
         resp_bulk_cstr(reply, fields[i][0]);
@@ -278,6 +286,7 @@ void restart_check_finish(struct restart_check *check, struct resp_writer *reply
     buf_deinit(&check->verified);
     buf_deinit(&check->label);
     buf_deinit(&check->next_label);
+    buf_deinit(&check->renames);
     texts_clear(&check->protected_options);
     mem_free(check);
 }

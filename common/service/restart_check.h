@@ -21,6 +21,8 @@
 extern const char *const restart_check_data_options[];
 /* Whether a list of the reply, such as `changes`, has this name. */
 bool restart_check_lists(const char *list, const char *name);
+/* Appends what the reply has as `renames` for these lines `rename-command`. */
+void restart_check_print_renames(struct slice lines, struct buf *out);
 
 /* --- the running process --- */
 

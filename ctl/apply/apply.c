@@ -314,6 +314,7 @@ bool apply_open(struct apply *a, struct ctl *c, const struct apply_options *opti
         return false;
     a->must_rewrite = a->history.is_unfinished;
     a->is_repeated = a->history.is_unfinished && history_age_of(&a->history, a->d) == HISTORY_LATEST;
+    a->has_new_file = a->history.is_unfinished || history_age_of_file(&a->history, a->d) != HISTORY_LATEST;
     a->observed = mem_zalloc(a->layout.process_count * sizeof(*a->observed));
     list_sentinels(&a->layout, &a->sentinels);
     (void)buf_cstr(&a->sentinels);

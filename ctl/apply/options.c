@@ -7,6 +7,7 @@
 #include "ctl/apply/options.h"
 #include "common/metrics/info_text.h"
 #include "common/service/limits.h"
+#include "common/service/restart_check.h"
 #include "ctl/apply/users.h"
 #include "ctl/apply/wanted.h"
 #include "ctl/core/colocation_pause.h"
@@ -61,6 +62,7 @@ static bool would_change_option(const struct apply *a, struct remote *p) {
     struct restart_verdict *v = &p->verdict;
     for (size_t i = 0; i < a->fixed_names.count; i++) {
         const struct text *name = &a->fixed_names.items[i];
+        if (name->tag && v->label.len == 0 && v->next_label.len) return true;
         if (name->tag ? !labels_agree(buf_slice(&v->label), buf_slice(&v->next_label), name->bytes)
                       : restart_verdict_changes(v, name->bytes))
             return true;
@@ -197,7 +199,38 @@ static void note_fixed(struct apply *a, struct comparison *found, const struct l
     }
 }
 
-/* A process has no label if it was started by hand, or by release 0.3.0. */
+static bool has_renames_of(const struct restart_verdict *v, const struct deployment_options *options) {
+    struct buf lines = {0}, checksum = {0};
+    for (unsigned i = 0; i < options->count; i++)
+        if (strcmp(options->all[i].name, "rename-command") == 0) render_line(&options->all[i], &lines);
+    restart_check_print_renames(buf_slice(&lines), &checksum);
+    bool has = slice_eq(buf_slice(&checksum), buf_slice(&v->renames));
+    buf_deinit(&lines);
+    buf_deinit(&checksum);
+    return has;
+}
+
+/* A process has no label if it was started by hand, or with a configuration of release 0.3.0. If the file has
+ * been edited, only a restart proves that it has the option. */
+static void compare_unlabelled(struct apply *a, struct comparison *found, const struct layout_process *p,
+                               const char *name) {
+    const struct restart_verdict *v = &found->wanted.verdict;
+    bool is_known = v->tells_labels && strcmp(name, "rename-command") == 0;
+    if (is_known ? has_renames_of(v, &a->d->options[p->kind]) : !a->has_new_file) return;
+    if (v->tells_labels)
+        note_fixed(a, found, p, name, true);
+    else if (v->running[0])
+        plan_note(&a->obstacles,
+                  "A %s of release %s does not tell its option '%s'. Run 'torc-ctl upgrade' first.",
+                  process_kind_name(p->kind), v->running, name);
+    else
+        plan_note(
+            &a->notices,
+            "The %s option '%s' cannot be compared. A change takes effect when 'torc-ctl up' has run on "
+            "a machine and its processes restart.",
+            process_kind_name(p->kind), name);
+}
+
 static void compare_hidden(struct apply *a, struct comparison *found, const struct layout_process *p) {
     const struct wanted *w = &found->wanted;
     struct slice loaded = buf_slice(&w->verdict.label);
@@ -205,17 +238,15 @@ static void compare_hidden(struct apply *a, struct comparison *found, const stru
     label_print(&a->d->options[p->kind], &label);
     for (size_t i = 0; i < w->hidden.count; i++) {
         const char *name = w->hidden.items[i].bytes;
-        if (loaded.len && !labels_agree(loaded, buf_slice(&label), name))
+        if (loaded.len && !labels_agree(loaded, buf_slice(&label), name)) {
             note_fixed(a, found, p, name, true);
-        else if (p->kind == PROCESS_SERVER && strcmp(name, "user") == 0 &&
-                 process_is_recorded(a, &a->view.record, p, NULL))
-            file_users_compare(a, &found->users);
-        else if (loaded.len == 0 && history_age_of(&a->history, a->d) != HISTORY_LATEST)
-            plan_note(
-                &a->notices,
-                "The %s option '%s' cannot be compared. A change takes effect when 'torc-ctl up' has run on "
-                "a machine and its processes restart.",
-                process_kind_name(p->kind), name);
+            continue;
+        }
+        bool is_proved = loaded.len > 0;
+        if (p->kind == PROCESS_SERVER && strcmp(name, "user") == 0 &&
+            process_is_recorded(a, &a->view.record, p, NULL))
+            is_proved |= !file_users_compare(a, &found->users); /* another user may be from a deleted line */
+        if (!is_proved) compare_unlabelled(a, found, p, name);
     }
     buf_deinit(&label);
 }

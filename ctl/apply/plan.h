@@ -70,6 +70,7 @@ struct apply {
     char *given_sentinels;     /* borrowed: c->sentinels as the run began */
     struct buf sentinels;      /* c->sentinels during the run */
     bool is_repeated;          /* the last run had this file, and did not finish */
+    bool has_new_file;         /* as the run began, no run with this file had come to its end */
     bool must_rewrite;         /* the last run may have ended between a change and its CONFIG REWRITE */
 
     /* Of the latest comparison. */

@@ -37,15 +37,16 @@ static void plan_user(struct apply *a, const struct conf_line *line) {
         texts_add(&step->words, line->word[i], 0);
 }
 
-void file_users_compare(struct apply *a, struct texts *planned) {
+bool file_users_compare(struct apply *a, struct texts *planned) {
     const struct deployment_options *options = &a->d->options[PROCESS_SERVER];
     const struct buf *reply = ctl_command(&a->link, "ACL", "LIST", NULL);
     struct texts lines = {0};
     struct users actual = {0};
     struct conf_line line;
+    size_t named = 1; /* default */
     if (!ctl_is_ok(&a->link, reply)) {
         plan_note(&a->obstacles, "A server does not list its users: %s.", a->link.why);
-        return;
+        return false;
     }
     ctl_read_strings(reply, &lines);
     for (size_t i = 0; i < lines.count; i++)
@@ -54,13 +55,16 @@ void file_users_compare(struct apply *a, struct texts *planned) {
         if (strcmp(options->all[i].name, "user") != 0 ||
             !conf_line_split(slice_of(options->all[i].value), &line))
             continue;
-        if (line.count && strcmp(line.word[0].ptr, "default") != 0 && !texts_find(planned, line.word[0]) &&
-            !is_in_force(&actual, &line)) {
+        bool is_named = line.count && strcmp(line.word[0].ptr, "default") != 0;
+        named += is_named && users_find(&actual, line.word[0]);
+        if (is_named && !texts_find(planned, line.word[0]) && !is_in_force(&actual, &line)) {
             texts_add(planned, line.word[0], 0);
             plan_user(a, &line);
         }
         conf_line_deinit(&line);
     }
+    bool has_others = actual.count > named;
     users_clear(&actual);
     texts_clear(&lines);
+    return has_others;
 }

@@ -4,7 +4,8 @@
 
 #include "ctl/apply/plan.h"
 
-/* a->link is connected to a server. `planned` collects the users that have a step. */
-void file_users_compare(struct apply *a, struct texts *planned);
+/* a->link is connected to a server. `planned` collects the users that have a step. Returns whether the server
+ * has further users. */
+bool file_users_compare(struct apply *a, struct texts *planned);
 
 #endif

@@ -33,6 +33,7 @@ const struct buf *restart_verdict_ask(struct restart_verdict *v, struct ctl_link
     v->tells_labels = ctl_reply_contains(reply, "\r\nnext-label\r\n");
     ctl_field(fields, "label", &v->label);
     ctl_field(fields, "next-label", &v->next_label);
+    ctl_field(fields, "renames", &v->renames);
     if (is_server) require_verified(v, ctl_field(fields, "verified", &text));
     if (v->objection.len == 0 && ctl_field(fields, "problem", &text)[0])
         buf_printf(&v->objection, "would not start again. Mend this: %s", buf_cstr(&text));
@@ -46,5 +47,6 @@ void restart_verdict_deinit(struct restart_verdict *v) {
     buf_deinit(&v->changes);
     buf_deinit(&v->label);
     buf_deinit(&v->next_label);
+    buf_deinit(&v->renames);
     *v = (struct restart_verdict){0};
 }

@@ -14,6 +14,7 @@ struct restart_verdict { /* zeroed at first */
     struct buf unsaved;           /* the settings that a restart would lose */
     struct buf changes;           /* the fixed options that a restart would change */
     struct buf label, next_label; /* of the configuration that it has loaded, and that it would load */
+    struct buf renames;           /* a checksum of the lines `rename-command` that it has loaded */
 };
 
 /* Returns the reply. If that is missing or an error, the verdict is empty, and link->why has the reason.

@@ -143,6 +143,23 @@ def test_a_rollback_is_refused_while_a_change_of_the_data_is_pending(sandbox, re
     assert machine.client().mget(*KEYS) == list(KEYS.values())
 
 
+def test_hidden_options_in_a_configuration_of_the_last_release(sandbox, released):
+    current, options = sandbox.build, {"rename-command": "KEYS first", "user": ["a on nopass", "b on nopass"]}
+    install(sandbox, released)
+    d, machine = start(sandbox, options=options)
+    install(sandbox, current)
+    edit(d, options={**options, "rename-command": "KEYS second"})
+    assert "'torc-ctl upgrade' first" in machine.ctl("--dry-run", "apply", check=False).stdout
+    machine.ctl("--yes", "upgrade", "--force")
+    for edited, restarts_for in [({**options, "hz": 20}, []), ({**options, "user": "a on nopass"}, ["user"]),
+                                 ({**options, "rename-command": "KEYS second"}, ["rename-command"]), ({"user": options["user"]}, ["rename-command"])]:
+        edit(d, options=edited)
+        output = machine.up()
+        assert not is_ready(output) and re.findall(r"at a time, to change (.*)\.", output) == restarts_for, output
+    follow_advice(machine)
+    assert server_of(machine).keys() == []
+
+
 def test_a_restart_that_loses_data_is_not_done(sandbox):
     """The base of the append-only file has been overwritten, which no check before the restart sees."""
     d, machine = start(sandbox, options=ONLY_AOF)
