@@ -3,6 +3,7 @@
 #include "common/metrics/info_text.h"
 #include "common/record/standby.h"
 #include "ctl/apply/plan.h"
+#include "ctl/deployment/retire.h"
 #include "ctl/deployment/stored_passwords.h"
 
 #define HOW_TO_CHANGE                                                                                        \
@@ -143,15 +144,32 @@ static void note_silence(struct apply *a, const struct layout_process *p, struct
     }
 }
 
-/* Joining a group discards a server's keys. Those of a former member are copies. */
+/* Joining a group discards a server's keys. They are copies if a primary has their writes, or if the server
+ * has missed its removal, and so has taken no others. A new shard takes only empty servers. */
 static void check_newcomer(struct apply *a, const struct layout_process *p) {
+    const struct record *r = &a->view.record;
+    const struct record_group *g = record_group(r, slice_of(a->layout.groups[p->group].name));
+    struct address at = ADDRESS_OF(p);
     struct buf id = {0};
     ctl_field(ctl_reply_bytes(ctl_command(&a->link, "GUARD", "STATUS", NULL)), "deployment", &id);
-    if (id.len == 0 || record_parse_deployment(buf_slice(&id)) != a->view.record.deployment)
+    bool is_ours = id.len && record_parse_deployment(buf_slice(&id)) == r->deployment;
+    buf_deinit(&id);
+    const struct record_group *original =
+        retire_find_original(a->c, r, ctl_reply_bytes(ctl_command(&a->link, "INFO", "replication", NULL)));
+    if (g && (is_ours || original)) return;
+    if (original)
+        plan_note(&a->obstacles,
+                  "The server %s was removed from %s, and has a copy of its keys. Run 'torc-ctl add %s %s'.",
+                  at.text, original->name, original->name, at.text);
+    else if (g)
+        plan_note(&a->obstacles,
+                  "The server %s is to join, but it holds keys that no primary is proved to have. Keep a "
+                  "snapshot of them if they are needed. Then run 'torc-ctl add %s %s', which replaces them.",
+                  at.text, g->name, at.text);
+    else
         plan_note(&a->obstacles,
                   "The server %s is to join, but it holds keys. Run FLUSHALL there if they are not needed.",
-                  ADDRESS_OF(p).text);
-    buf_deinit(&id);
+                  at.text);
 }
 
 static bool has_keys(struct apply *a) {

@@ -55,6 +55,17 @@ static bool has_stream(struct slice primary, struct slice own) {
     return false;
 }
 
+const struct record_group *retire_find_original(const struct ctl *c, const struct record *r,
+                                                struct slice info) {
+    const struct record_group *found = NULL;
+    struct ctl_link link;
+    ctl_server_link_init(c, &link);
+    for (const struct record_group *g = r->groups; !found && g < r->groups + r->group_count; g++)
+        if (has_stream(info_of(&link, ADDRESS_OF(record_primary(g)).text, g->primary), info)) found = g;
+    ctl_link_deinit(&link);
+    return found;
+}
+
 static bool continues_without_loss(const struct record_group *was, const struct record_group *g) {
     const char *loss = record_setting(g, RECORD_POSSIBLE_LOSS);
     return was && record_continues(was, g) && (loss == NULL || strtoull(loss, NULL, 10) <= was->epoch);
@@ -71,11 +82,10 @@ static bool data_is_elsewhere(struct machine *m, const struct process_folder *f,
     struct slice own = m->runner->is_running(m, &f->local)
                            ? info_of(&own_link, machine_address(m, &p).text, NULL)
                            : SLICE("");
-    bool is_proved = own.len && !has_keys(own);
-    for (const struct record_group *g = r->groups; !is_proved && g < r->groups + r->group_count; g++) {
-        struct slice primary = info_of(&link, ADDRESS_OF(record_primary(g)).text, g->primary);
-        is_proved = has_stream(primary, own) || (has_keys(primary) && continues_without_loss(was, g));
-    }
+    bool is_proved = own.len && (!has_keys(own) || retire_find_original(m->ctl, r, own));
+    for (const struct record_group *g = r->groups; !is_proved && g < r->groups + r->group_count; g++)
+        is_proved = continues_without_loss(was, g) &&
+                    has_keys(info_of(&link, ADDRESS_OF(record_primary(g)).text, g->primary));
     ctl_link_deinit(&own_link);
     ctl_link_deinit(&link);
     return is_proved;

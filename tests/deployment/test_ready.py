@@ -213,6 +213,23 @@ def test_up_names_each_kind_of_difference(sandbox):
     assert not is_ready(output) and "refuses the command CONFIG" in output
 
 
+def test_a_removed_replica_joins_again(sandbox):
+    d, machine = start(sandbox, replicas=1)
+    machine.client().mset(KEYS)
+    for then in "nothing", "restart", "new shard":
+        replica, = [port for port in range(d.settings["ports"]["server"], d.settings["ports"]["server"] + 2)
+                    if machine.client(port).info()["role"] == "slave"]
+        machine.ctl("--yes", "remove", "shard-1", "%s:%d" % (machine.host, replica))
+        wait_until(lambda: machine.client(replica).execute_command("GUARD", "STATUS")[1] == b"", "the replica knows")
+        if then == "restart":
+            machine.ctl("down")
+        if then == "new shard":
+            edit(d, shards=2)
+            machine.ctl("--yes", *advice(machine.up(), "add"))
+        follow_advice(machine)
+        assert machine.client().mget(*KEYS) == list(KEYS.values())
+
+
 def test_a_hung_server_does_not_hide_the_other_processes_of_its_machine(sandbox):
     d, machine = start(sandbox, machines=2, replicas=1)
     pid = server_of(d[1]).info()["process_id"]
