@@ -11,7 +11,6 @@
 #include "common/metrics/info_text.h"
 #include "proxy/servers/backend.h"
 #include "proxy/users/access.h"
-#include "proxy/users/internal_login.h"
 #include "proxy/users/user_table.h"
 #include <stdio.h>
 
@@ -359,8 +358,7 @@ static bool is_due(const struct acl_poller *c, int64_t now_us) {
 
 void acl_poller_tend(struct clients *clients, int64_t now_us) {
     struct acl_poller *c = clients->acl_poller;
-    if (c == NULL || !(c->active || lends_server_user(c) || internal_login_is_separate(clients)) ||
-        c->publishing || clients->thread->closing)
+    if (c == NULL || !(c->active || lends_server_user(c)) || c->publishing || clients->thread->closing)
         return;
     int64_t way_us = UPSTREAM_FIRST_REPLY_TRIPS * clients->servers->map->round_trip_us;
     if (c->polling && now_us - c->began_us > ROUND_MAX_US + way_us)

@@ -7,7 +7,7 @@
  *
  * It is inactive until first needed, so a proxy whose clients all use its own default user never polls,
  * unless it has a server-user and no password: it then polls to warn if that bypasses the servers' default
- * user. It also polls if it must judge ACL SETUSER (internal_login.h).
+ * user.
  *
  * A waiter that arrives during a round waits for the next one, which is sure to see any earlier change.
  * Failed logins start only a few rounds per second, however many there are. */

@@ -18,14 +18,15 @@ static bool lacks(const struct client *c, const char *password) {
            !access_is_own_password(c->thread->conf, slice_of(password));
 }
 
-bool internal_login_is_separate(const struct clients *clients) {
+/* Whether the proxy serves a deployment, and has a password that is not that of the servers. */
+static bool is_separate(const struct clients *clients) {
     const struct proxy_options *conf = clients->thread->conf;
     return topology_is_deployment(clients->servers->map) && conf->server_password &&
            !access_is_own_password(conf, slice_of(conf->server_password));
 }
 
 static bool is_limited(const struct client *c) {
-    return c->user == NULL && !c->has_internal_login && internal_login_is_separate(c->clients);
+    return c->user == NULL && !c->has_internal_login && is_separate(c->clients);
 }
 
 static struct slice server_user(const struct proxy_options *conf) {
@@ -107,9 +108,13 @@ static void apply_rules(struct acl_user *user, const struct slice *argv, int arg
     texts_clear(&rules);
 }
 
-bool internal_login_refuses_user(struct client *c, const struct slice *argv, int argc) {
+bool internal_login_judges_user(const struct client *c, struct slice name) {
+    return topology_is_deployment(c->servers->map) &&
+           (is_limited(c) || slice_eq(name, server_user(c->thread->conf)));
+}
+
+const char *internal_login_judge_user(const struct client *c, const struct slice *argv, int argc) {
     const struct proxy_options *conf = c->thread->conf;
-    if (!topology_is_deployment(c->servers->map)) return false;
     const struct users *users = access_users(c->clients);
     const struct acl_user *known = users ? users_find(users, argv[2]) : NULL;
     struct acl_user *user = acl_user_create(argv[2], false);
@@ -131,8 +136,5 @@ bool internal_login_refuses_user(struct client *c, const struct slice *argv, int
             "in the deployment file's password-file and run 'torc-ctl apply', or first change the "
             "proxy's server-password";
     acl_user_destroy(user);
-    if (error == NULL) return false;
-    resp_error(client_reply_begin(c), error);
-    client_reply_end(c);
-    return true;
+    return error;
 }

@@ -179,6 +179,9 @@ def test_the_password_of_applications_does_not_reveal_the_internal_one(sandbox):
     with pytest.raises(redis.ResponseError, match="inside MULTI"):
         client.pipeline().config_get("masterauth").execute()
     assert client.execute_command("ACL", "SETUSER", "shop", "+@all", "-@admin") and client.config_set("maxmemory", "1gb")
+    d[0].client(d.settings["ports"]["server"]).execute_command("ACL", "SETUSER", "shop", "+@admin")
+    with pytest.raises(redis.exceptions.NoPermissionError):
+        client.execute_command("ACL", "SETUSER", "shop", "on", ">mine")
     assert not accepts(d[0], "proxy", "inner-2")
     assert client.auth("inner-2") and client.config_get("masterauth") == [b"masterauth", b"inner-2"]
 

@@ -293,9 +293,10 @@ void gather_round(struct request *whole, const struct gather_round *round, bool 
     }
 }
 
-void gather_first_shard(struct client *c, const struct command_spec *spec, struct slice text,
-                        bool (*finished)(struct gather *g), void *owner) {
-    struct gather *g = gather_new(c, spec, 1, text.len);
+void gather_first_shard(struct request *whole, struct slice text, bool (*finished)(struct gather *g),
+                        void *owner) {
+    struct client *c = whole->client;
+    struct gather *g = gather_for(c->clients, whole, 1);
     struct request *r = part_new(g, 0, REQUEST_NO_PLACE);
     struct upstream *u = NULL;
     g->finished = finished;

@@ -76,8 +76,8 @@ void gather_round(struct request *whole, const struct gather_round *round, bool 
 
 /* Asks the first shard that is up, on a connection of the client's own. The client waits as in WAIT, until
  * `finished` calls gather_end_wait. */
-void gather_first_shard(struct client *c, const struct command_spec *spec, struct slice text,
-                        bool (*finished)(struct gather *g), void *owner);
+void gather_first_shard(struct request *whole, struct slice text, bool (*finished)(struct gather *g),
+                        void *owner);
 void gather_end_wait(struct client *c);
 
 /* A gather's `finished` for DEBUG DIGEST. */

@@ -4,6 +4,7 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/resp/resp_reply.h"
+#include "proxy/clients/deferred.h"
 
 struct shared_change {
     struct buf text; /* the plain request */
@@ -52,8 +53,16 @@ static bool on_reply(struct gather *g) {
 
 void shared_change_send(struct client *c, const struct command_spec *spec, struct slice text,
                         bool logins_to_primaries, bool (*finished)(struct gather *g), void *owner) {
-    if (!shared_change_applies(c, spec)) {
+    if (shared_change_applies(c, spec))
+        shared_change_continue(deferred_create(c, spec), text, logins_to_primaries, finished, owner);
+    else
         gather_all_shards(c, spec, text, finished, owner);
+}
+
+void shared_change_continue(struct request *whole, struct slice text, bool logins_to_primaries,
+                            bool (*finished)(struct gather *g), void *owner) {
+    if (!shared_change_applies(whole->client, whole->spec)) {
+        gather_all_more(whole, text, finished, owner);
         return;
     }
     struct shared_change *change = mem_zalloc(sizeof(*change));
@@ -68,6 +77,6 @@ void shared_change_send(struct client *c, const struct command_spec *spec, struc
     must(parsed && header.type == '*');
     buf_printf(&wrapped, "*%lld\r\n$5\r\nGUARD\r\n$5\r\nSHARE\r\n", (long long)header.count + 2);
     buf_append(&wrapped, at, (size_t)(end - at));
-    gather_first_shard(c, spec, buf_slice(&wrapped), on_reply, change);
+    gather_first_shard(whole, buf_slice(&wrapped), on_reply, change);
     buf_deinit(&wrapped);
 }

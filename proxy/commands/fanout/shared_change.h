@@ -16,5 +16,8 @@ bool shared_change_applies(const struct client *c, const struct command_spec *sp
  * in a deployment that shares, unless `logins_to_primaries` is set. */
 void shared_change_send(struct client *c, const struct command_spec *spec, struct slice text,
                         bool logins_to_primaries, bool (*finished)(struct gather *g), void *owner);
+/* The same for a deferred request (deferred.h), whose client is still there. */
+void shared_change_continue(struct request *whole, struct slice text, bool logins_to_primaries,
+                            bool (*finished)(struct gather *g), void *owner);
 
 #endif

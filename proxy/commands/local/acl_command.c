@@ -8,6 +8,7 @@
 #include "common/commands/describe.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/commands/fanout/shared_change.h"
+#include "proxy/servers/backend.h"
 #include "proxy/users/access.h"
 #include "proxy/users/acl_poller.h"
 #include "proxy/users/internal_login.h"
@@ -62,19 +63,20 @@ static void known(struct acl_poller_wait *wait) {
     mem_free_sized(q, sizeof(*q));
 }
 
-static void ask(struct clients *clients, struct request *whole, struct slice *argv, int argc) {
+static void ask(struct clients *clients, struct request *whole, struct slice *argv, int argc,
+                void (*then)(struct acl_poller_wait *wait)) {
     struct pending_query *q = mem_zalloc(sizeof(*q));
     q->whole = whole;
     q->argv = argv;
     q->argc = argc;
     q->wait.why = ACL_POLLER_CHANGED;
-    q->wait.known = known;
+    q->wait.known = then;
     acl_poller_refresh(clients, &q->wait);
 }
 
 void acl_command_ask(struct local_call *call) {
     ask(call->client->clients, deferred_create(call->client, call->spec), slices_copy(call->argv, call->argc),
-        call->argc);
+        call->argc, known);
 }
 
 /* --- changes --- */
@@ -91,15 +93,38 @@ static bool changed(struct gather *g) {
         buf_printf(reply, " (%u of %u shards have done it)\r\n", g->part_count - refused, g->part_count);
     }
     if (g->clients->thread->closing) return true;
-    ask(g->clients, g->whole, NULL, 0);
+    ask(g->clients, g->whole, NULL, 0, known);
     return false;
+}
+
+/* What ACL SETUSER results in depends on the user's present rules. */
+static void judge_change(struct acl_poller_wait *wait) {
+    struct pending_query *q = LIST_OWNER(wait, struct pending_query, wait);
+    struct thread *t = wait->call.origin;
+    struct client *c = q->whole->client;
+    struct buf text = {0};
+    const char *error = c && !t->closing ? internal_login_judge_user(c, q->argv, q->argc) : ERR_USERS_UNKNOWN;
+    if (error) {
+        if (c) c->flags &= ~(uint32_t)CLIENT_ACL_PENDING;
+        resp_error(deferred_begin(t, q->whole), error);
+        deferred_end(t, q->whole);
+        deferred_finish(t, q->whole);
+    } else {
+        backend_append_words(&text, q->argv, q->argc);
+        shared_change_continue(q->whole, buf_slice(&text), false, changed, NULL);
+    }
+    buf_deinit(&text);
+    mem_free(q->argv);
+    mem_free_sized(q, sizeof(*q));
 }
 
 void acl_command_change(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc,
                         struct slice text) {
-    if (spec->id == CMD_ACL_SETUSER && internal_login_refuses_user(c, argv, argc)) return;
     c->flags |= CLIENT_ACL_PENDING;
-    shared_change_send(c, spec, text, false, changed, NULL);
+    if (spec->id == CMD_ACL_SETUSER && internal_login_judges_user(c, argv[2]))
+        ask(c->clients, deferred_create(c, spec), slices_copy(argv, argc), argc, judge_change);
+    else
+        shared_change_send(c, spec, text, false, changed, NULL);
 }
 
 /* --- LOG --- */
