@@ -10,6 +10,7 @@
  * file. So the first step is repeated in full whenever anything differs, and always before the second. */
 #include "common/acl/users.h"
 #include "ctl/apply/plan.h"
+#include "ctl/deployment/proxies.h"
 #include "ctl/deployment/stored_passwords.h"
 
 /* The options with which servers and proxies log in to others. */
@@ -268,6 +269,7 @@ static bool remove_passwords(struct apply *a, const struct step *step) {
         observed_of(a, p)->answers &= p->state != LAYOUT_LEAVES;
     }
     if (!share_user(a, true) || !for_all(a, accept_only)) return false;
+    if (deployment_option(a->d, PROCESS_PROXY, "default-user")) proxies_await_users(a->c);
     stored_passwords_drop_former(a->machine.folder);
     memcpy(a->is_open, a->loses_password, sizeof(a->is_open));
     return !memchr(a->is_open, true, sizeof(a->is_open)) || for_all(a, set_logins);

@@ -6,6 +6,7 @@
 #include "common/base/mem.h"
 #include "common/metrics/info_text.h"
 #include "ctl/core/view.h"
+#include "ctl/deployment/proxies.h"
 #include <stdio.h>
 
 #define SPREAD_US 10000000 /* for all members together to apply and store a change */
@@ -247,5 +248,6 @@ int member_links_confirm(const struct member_links *m, struct member_link *origi
                          const struct shared_change *change) {
     bool is_verified;
     if (!member_links_await(m, origin, change, &is_verified)) return 1;
+    if (change->is_of_users) proxies_await_users(m->ctl);
     return ctl_done(m->ctl, is_verified ? "Done." : "The sentinels have passed the change on.");
 }

@@ -1,6 +1,7 @@
 /* `torc-ctl status`, `check` and `export`: they print a view of the deployment and change nothing. */
 #include "ctl/commands/commands.h"
 #include "ctl/core/view.h"
+#include "ctl/deployment/proxies.h"
 #include <stdio.h>
 
 enum fails_on { NO_PROBLEM, ACUTE_PROBLEM, ANY_PROBLEM };
@@ -9,6 +10,7 @@ static int show(struct ctl *c, enum fails_on fails_on) {
     struct view v;
     struct buf out = {0};
     bool ok = view_fetch(&v, &c->link) && view_check(&v, &c->link);
+    if (ok) proxies_check(c, &v.findings);
     if (ok && c->json)
         view_print_json(&v);
     else if (ok)

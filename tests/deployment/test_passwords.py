@@ -3,11 +3,12 @@ import hashlib
 import os
 import re
 import signal
+import subprocess
 
 import pytest
 import redis
 
-from lib import wait_until
+from lib import TIMEOUT_S, wait_until
 from lib.file_deployment import FileDeployment
 
 
@@ -135,9 +136,12 @@ def test_a_proxy_that_missed_the_change_rejects_the_revoked_password(sandbox):
     with pytest.raises((redis.ConnectionError, redis.ResponseError)):
         early.get("key")
     assert "outdated" in refusal(front)
+    for machine in d.machines:
+        assert re.findall(r"The proxy (\S+):\d+ accepts no", machine.ctl("check", check=False).stdout)[-1] == front.host
     (front.home / "outer").write_text("new\n")
     front.ctl("down")
     front.up()
+    assert "The proxy" not in back.ctl("check", check=False).stdout
     assert front.client(password="new").set("key", "value")
 
 
@@ -203,3 +207,16 @@ def test_the_cache_of_digests_is_private_and_may_be_damaged(sandbox):
         d[0].ctl("apply")
         assert applied[0] in d.record() and sorted(cache.read_text().split()) == sorted(whole.split())
         assert (cache.stat().st_ino == inode) == (content == whole) and cache.stat().st_mode & 0o077 == 0
+
+
+def test_a_changed_user_is_in_force_at_the_proxies_when_done(sandbox):
+    d = start(sandbox, machines=2)
+    without_file = [sandbox.program("torc-ctl"), "-s", "%s:%d" % (d[0].host, d.settings["ports"]["sentinel"]), "-a", d.password]
+    for ctl, change in [(d[0].command(), "set app resetpass >new"), (d[0].command(), "set app -get"), (d[0].command(), "delete app"),
+                        (without_file, "set app off")]:
+        d[0].ctl("user", "set", "app", "on", ">old", "~*", "+@all")
+        assert [machine.client(username="app", password="old").get("key") for machine in d.machines] == [None, None]
+        subprocess.run([*ctl, "user", *change.split()], check=True, timeout=TIMEOUT_S)
+        for machine in d.machines:
+            with pytest.raises((redis.AuthenticationError, redis.ResponseError)):
+                machine.client(username="app", password="old").get("key")

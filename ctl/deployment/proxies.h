@@ -1,0 +1,13 @@
+/* The record has no proxies, so commands that concern them take them from the deployment file. */
+#ifndef TORC_CTL_DEPLOYMENT_PROXIES_H
+#define TORC_CTL_DEPLOYMENT_PROXIES_H
+
+#include "common/record/findings.h"
+#include "ctl/core/ctl.h"
+
+/* Returns when the proxies have the servers' present users. */
+void proxies_await_users(struct ctl *c);
+/* Adds a problem for each proxy that rejects the file's passwords. Does nothing without a file. */
+void proxies_check(const struct ctl *c, struct findings *out);
+
+#endif
