@@ -108,10 +108,28 @@ static bool try_login(struct running *r, struct tls_options *tls, size_t number)
     return has_tried;
 }
 
+/* A proxy with a password for applications halts only after a second AUTH, with that of the servers. */
+static void add_internal_login(struct running *r, const char *password) {
+    RUNNING_FOR(p, r) {
+        if (p->kind == PROCESS_PROXY && p->state == RUNNING_REFUSES) running_send(p, "AUTH", password, NULL);
+    }
+    await_or_drop(r);
+    RUNNING_FOR(p, r) {
+        if (p->kind == PROCESS_PROXY && p->state == RUNNING_REFUSES)
+            running_send(p, "SHUTDOWN", "HALT", "CHECK");
+    }
+    await_or_drop(r);
+    RUNNING_FOR(p, r) {
+        if (p->kind == PROCESS_PROXY && p->state == RUNNING_REFUSES) p->state = judge(p);
+    }
+}
+
 static void reach(struct running *r) {
     for (int i = !r->has_conf; i < 2; i++)
         for (size_t number = 0; try_login(r, r->uses_tls[i] ? &r->tls[i] : NULL, number);)
             number++;
+    for (size_t i = 0; i < r->passwords[PROCESS_SERVER].count; i++)
+        add_internal_login(r, r->passwords[PROCESS_SERVER].items[i].bytes);
     RUNNING_FOR(p, r) {
         if (p->state == RUNNING_UNKNOWN) p->state = p->reply.len ? RUNNING_REFUSES : RUNNING_SILENT;
     }

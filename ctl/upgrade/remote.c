@@ -1,6 +1,7 @@
 /* The process's side is common/service/restart.h. A restart is proved by a new run_id in INFO. */
 #include "ctl/upgrade/remote.h"
 #include "common/metrics/info_text.h"
+#include "ctl/deployment/file.h"
 #include "ctl/transfer/operation.h"
 #include <stdio.h>
 
@@ -122,13 +123,26 @@ static void await_rewrite(struct remote *p, struct ctl *c, int64_t timeout_s) {
     }
 }
 
+/* A proxy may demand a second AUTH, with the password that it sends to the servers. */
+static const struct buf *send_restart(struct remote *p, const struct ctl *c) {
+    const struct texts *lines =
+        c->deployment ? &c->deployment->passwords[PROCESS_SERVER] : &(struct texts){0};
+    const struct buf *reply = ctl_command(&p->link, "SHUTDOWN", "RESTART", NULL);
+    if (p->kind != REMOTE_PROXY || reply == NULL || !resp_is_error(buf_slice(reply), "NOPERM")) return reply;
+    for (size_t i = 0; i <= lines->count; i++) {
+        const char *password = i < lines->count ? lines->items[i].bytes : c->server_login.password;
+        if (password && ctl_is_ok(&p->link, ctl_command(&p->link, "AUTH", password, NULL))) break;
+    }
+    return ctl_command(&p->link, "SHUTDOWN", "RESTART", NULL);
+}
+
 bool remote_restart(struct remote *p, struct ctl *c, const struct data_mark *only_copy, int64_t timeout_s) {
     if (p->kind == REMOTE_SERVER) await_rewrite(p, c, timeout_s);
     if (p->obstacle[0]) {
         ask_operator(p, c);
     } else {
         ctl_say(c, "Restarting %s.\n", p->title);
-        const struct buf *reply = ctl_command(&p->link, "SHUTDOWN", "RESTART", NULL);
+        const struct buf *reply = send_restart(p, c);
         if (reply && !ctl_is_ok(&p->link, reply))
             return ctl_error(c, "%s refuses to restart, and keeps running: %s", p->title, p->link.why);
     }

@@ -3,6 +3,7 @@
 #include "proxy/users/internal_login.h"
 #include "commands/command_ids.h"
 #include "common/kernels/glob.h"
+#include "common/service/restart.h"
 #include "proxy/users/access.h"
 
 #define HOW_TO_PROCEED "Use torc-ctl 0.4.0 or newer, or first send a second AUTH with the servers' password"
@@ -137,4 +138,13 @@ const char *internal_login_judge_user(const struct client *c, const struct slice
             "proxy's server-password";
     acl_user_destroy(user);
     return error;
+}
+
+/* The torc-ctl of 0.3.0 sends no second AUTH for a rollback. So each installation allows one restart. */
+const char *internal_login_judge_shutdown(const struct client *c, const struct slice *argv, int argc) {
+    char program[PATH_MAX];
+    if (!is_limited(c)) return NULL;
+    if (slice_is(argv[1], "restart") && (argc > 2 || !restart_is_running_file(restart_program(program))))
+        return NULL;
+    return "NOPERM The applications' password does not restart or halt the proxy. " HOW_TO_PROCEED;
 }

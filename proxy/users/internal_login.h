@@ -18,5 +18,7 @@ bool internal_login_refuses_options(struct client *c, const struct slice *argv, 
 bool internal_login_judges_user(const struct client *c, struct slice name);
 /* The error for such an ACL SETUSER, or NULL. Refresh the user table first. */
 const char *internal_login_judge_user(const struct client *c, const struct slice *argv, int argc);
+/* The error for SHUTDOWN RESTART or SHUTDOWN HALT, or NULL. */
+const char *internal_login_judge_shutdown(const struct client *c, const struct slice *argv, int argc);
 
 #endif

@@ -175,6 +175,7 @@ def test_the_password_of_applications_does_not_reveal_the_internal_one(sandbox):
     assert not re.findall(".{60}(?:inner-|%s)" % hashlib.sha256(b"inner-2").hexdigest(), repr(shown))
     for command in ("CONFIG SET server-password outer", "CONFIG SET requirepass ", "CONFIG SET requirepass outer SHARD",
                     "CONFIG SET sentinels %s:%d" % (d[0].host, d.settings["ports"]["sentinel"]), "CONFIG SET replica-announce-ip " + d[0].host,
+                    "SHUTDOWN RESTART", "SHUTDOWN HALT",
                     "ACL SETUSER default >outer", "ACL SETUSER boss on nopass +@all", "ACL SETUSER boss (+config|get ~*)"):
         with pytest.raises(redis.exceptions.NoPermissionError):
             client.execute_command(*command.split(" "))
@@ -220,3 +221,14 @@ def test_a_changed_user_is_in_force_at_the_proxies_when_done(sandbox):
         for machine in d.machines:
             with pytest.raises((redis.AuthenticationError, redis.ResponseError)):
                 machine.client(username="app", password="old").get("key")
+
+
+def test_ctl_restarts_and_halts_proxies_that_have_their_own_password(sandbox):
+    (sandbox.folder / "outer").write_text("outer\n")
+    d = start(sandbox, machines=2, proxy_password_file="../outer")
+    d.settings["proxy-options"] = {"tcp-backlog": 100}
+    d.write()
+    d.up()
+    assert "Restarting the proxy" in d[0].ctl("--yes", "apply").stdout
+    d[0].ctl("--yes", "down", "--all")
+    wait_until(lambda: not d[1].pids(), "the other machine's processes have ended")

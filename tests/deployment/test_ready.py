@@ -128,7 +128,9 @@ def install(sandbox, programs):
 def test_a_rollback_is_refused_while_a_change_of_the_data_is_pending(sandbox, released):
     current = sandbox.build
     install(sandbox, current)
-    d, machine = start(sandbox, options=ONLY_AOF)
+    (sandbox.folder / "outer").write_text("outer\n")  # the older torc-ctl restarts the proxy with it
+    d, machine = start(sandbox, options=ONLY_AOF, proxy_password_file="../outer")
+    d.password = "outer"
     machine.client().mset(KEYS)
     for name, value in {"dbfilename": "a.rdb", "appendfilename": "a.aof", "appenddirname": "a", "appendonly": "no", "databases": 4}.items():
         install(sandbox, current)

@@ -8,6 +8,7 @@
 #include "proxy/clients/deferred.h"
 #include "proxy/commands/local/config.h"
 #include "proxy/users/access.h"
+#include "proxy/users/internal_login.h"
 #include <signal.h>
 #include <unistd.h>
 
@@ -50,6 +51,11 @@ void restart_command(struct local_call *call) {
         local_fail(call,
                    "NOPERM A client without a password may not restart the proxy. Log in as a user of the "
                    "servers, or give the proxy a 'requirepass'");
+        return;
+    }
+    const char *refusal = internal_login_judge_shutdown(c, call->argv, call->argc);
+    if (refusal) {
+        local_fail(call, refusal);
         return;
     }
     struct request *request = deferred_create(c, call->spec);
