@@ -84,6 +84,8 @@ bool wanted_compute(struct wanted *w, struct apply *a, const struct layout_proce
     choose_names(a, p, &w->hidden);
     restart_verdict_deinit(&w->verdict);
     if (!p->is_by_hand) restart_verdict_ask(&w->verdict, &a->link, p->kind == PROCESS_SERVER);
+    if (w->verdict.next_label.len == 0 && w->verdict.objection.len) /* the marks of its start stand in */
+        buf_append_slice(&w->verdict.next_label, buf_slice(&w->verdict.label));
     label_list_names(buf_slice(&w->verdict.label), &w->hidden);
     write_question(a, p, w, &question);
     bool is_new = !slice_eq(buf_slice(&question), buf_slice(&w->question));

@@ -247,7 +247,10 @@ def test_a_hung_server_gets_no_untried_configuration(sandbox):
     conf, pid = machine.folder / ("server-%d/torc.conf" % port), machine.pids()["server-%d" % port]
     before = conf.read_text()
     conf.with_suffix(".conf.trial").write_text("left by an interrupted run\n")
-    assert b"interrupted" not in b"".join(machine.client(port).execute_command("SHUTDOWN", "RESTART", "CHECK"))
+    server = machine.client(port)
+    server.response_callbacks.clear()
+    verdict = server.execute_command("SHUTDOWN", "RESTART", "CHECK")
+    assert verdict[verdict.index(b"problem") + 1] == b""
     os.kill(pid, signal.SIGSTOP)
     sandbox.on_close(os.kill, pid, signal.SIGCONT)
     edit(d, options={"dbfilename": "new.rdb"})
