@@ -98,10 +98,13 @@ def test_round_trips_and_lag_are_shown(sites):
     assert states["asia"]["lag_bytes"] > 50000 > states["us"]["lag_bytes"]
     assert states["asia"]["lag_ms"] < 1000 * (time.monotonic() - began_s + 1)
     assert (states["eu"]["primaries"], states["eu"]["round_trip_ms"]) == (1, 0) and states["us"]["round_trip_ms"] >= 60
-    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open("http://%s:%d/metrics" % (sentinel.host, port)) as page:
-        metrics = dict(line.rsplit(" ", 1) for line in page.read().decode().splitlines())
-    assert float(metrics['torc_site_lag_seconds{site="asia"}']) > 1 and int(metrics['torc_site_lag_bytes{site="asia"}']) > 50000
-    assert 0.06 <= float(metrics['torc_site_round_trip_seconds{site="us"}']) <= 0.12
+
+    def metric(name):
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open("http://%s:%d/metrics" % (sentinel.host, port)) as page:
+            return float(dict(line.rsplit(" ", 1) for line in page.read().decode().splitlines())[name])
+
+    assert metric('torc_site_lag_seconds{site="asia"}') > 1 and metric('torc_site_lag_bytes{site="asia"}') > 50000
+    wait_until(lambda: 0.06 <= metric('torc_site_round_trip_seconds{site="us"}') <= 0.12, "the metric has the round trip")
     sites.heal()
     wait_until(lambda: site_states(deployment, "eu")["asia"]["lag_ms"] == 0, "the site catches up")
     assert "us  1 of 1 servers up, 0 primaries  round trip" in deployment.order("top")

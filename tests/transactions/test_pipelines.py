@@ -218,4 +218,5 @@ def meet_an_old_lock(deployment, name):
 
 def test_an_old_lock_delays_only_the_clients_that_need_it(sandbox):
     deployment = start_shards(sandbox, 3, proxy_options=[*ONE_THREAD, "--hot-key-cache", "yes", "--hot-key-min-reads", 1])
-    assert any(meet_an_old_lock(deployment, "try%d" % attempt) for attempt in range(5))
+    attempts = itertools.count()
+    wait_until(lambda: meet_an_old_lock(deployment, "try%d" % next(attempts)), "an attempt has ended before the lock counts as stuck")

@@ -144,12 +144,13 @@ start_server {tags {slices torc}} {
 
     test "A port in use is refused at once" {
         set listener [socket -server port::refuse -myaddr 127.0.0.1 0]
-        r config resetstat
-        assert_error "*Unable to listen on this port*" {
-            r config set port [lindex [fconfigure $listener -sockname] 2]
-        }
+        # A busy machine can lengthen any one turn, but not all of them.
+        wait_for_condition 1000 10 {
+            [r config resetstat] eq "OK" && [catch {r config set port [lindex [fconfigure $listener -sockname] 2]} refusal] &&
+            [s turn_max_usec] < 5000
+        } else { fail "each refusal took a turn of 5 ms or more" }
         close $listener
-        assert_lessthan [s turn_max_usec] 250000
+        assert_match "*Unable to listen on this port*" $refusal
     } {} {external:skip}
 
     test "The keyspace grows and shrinks in steps" {
