@@ -279,6 +279,7 @@ int ctl_recover(struct ctl *c, int count, char **words) {
     struct sentinels found = {0};
     if (!ctl_take_options(options, &q.count, words)) return CTL_USAGE;
     if (q.new_id && q.count == 0) return fail(&q, "--new-id needs the address of every cloned server");
+    if (q.new_id) c->deployment_id = 0;
     if (!find_sentinels(c, &q, &found))
         return fail(&q, "no sentinel answers. Start at least one; an empty one will do");
     return rebuild(c, &q) ? finish(c, &q, &found) : 1;

@@ -42,7 +42,6 @@ struct up {
     struct layout layout; /* with the last record that is known */
     struct existence found;
     struct history history;    /* of the record that was found */
-    uint64_t deployment_id;    /* of the record that the folder remembers, or 0 */
     uint64_t followed_version; /* of a majority's record to which the processes were adjusted, or 0 */
     struct buf note;           /* the path of a note that the deployment has existed; empty: none */
     struct buf waits_for;      /* what the last step has waited for, as a sentence */
@@ -195,7 +194,7 @@ static enum step await_service(struct up *u) {
 static enum step follow_record(struct up *u) {
     const struct view *v = &u->found.view;
     struct machine *m = &u->machine;
-    if (u->deployment_id && v->record.deployment && v->record.deployment != u->deployment_id) {
+    if (u->c->deployment_id && v->record.deployment && v->record.deployment != u->c->deployment_id) {
         ctl_error(u->c,
                   "the sentinel at %s has another deployment than the one that %s/" ACCESS_RECORD_NAME
                   " remembers; see 'Two deployments' in docs/operations/recovery.md",
@@ -350,7 +349,7 @@ static bool read_folder(struct up *u, bool is_new) {
     buf_clear(&u->note);
     if (!is_new && existence_is_remembered(&u->machine, &u->note))
         access_recall(u->c->link.io, u->machine.folder, &seen);
-    u->deployment_id = seen.deployment;
+    u->c->deployment_id = seen.deployment;
     bool ok = compute(u, &u->first, NULL) && compute(u, &u->layout, &seen);
     record_deinit(&seen);
     return ok;

@@ -34,20 +34,39 @@ static bool has_other_id(struct ctl_link *l, const char *id) {
     return !ctl_reply_contains(reply, id) && !ctl_reply_contains(reply, "NOPERM");
 }
 
-/* The connected sentinel may be at a standby site. If the deployment has one, tries to connect to a voter. */
-static bool connect_to_main_site(struct ctl_link *l, int64_t timeout_ms) {
+/* Empty if the sentinel has none. */
+static struct record fetch_record(struct ctl_link *l) {
     struct slice reply = ctl_reply_bytes(ctl_command(l, "SENTINEL", "RECORD", NULL));
     struct record r = {0};
-    struct buf text = {0};
+    struct buf ignored = {0};
     struct resp_token token;
     const char *at = reply.ptr;
+    if (resp_token_next(&at, reply.ptr + reply.len, &token)) record_parse(&r, token.text, &ignored);
+    buf_deinit(&ignored);
+    return r;
+}
+
+/* Another deployment may have taken the addresses of one that is down. */
+static bool reach_own_sentinel(struct ctl *c, const char *at, int64_t timeout_ms) {
+    if (!ctl_link_reach(&c->link, at, timeout_ms)) return false;
+    if (c->deployment_id == 0) return true;
+    struct record r = fetch_record(&c->link);
+    bool is_own = r.deployment == 0 || r.deployment == c->deployment_id;
+    record_deinit(&r);
+    if (is_own) return true;
+    snprintf(c->link.why, sizeof(c->link.why),
+             "the one at %.80s belongs to another deployment than this file's folder does", at);
+    return false;
+}
+
+/* The connected sentinel may be at a standby site. If the deployment has one, tries to connect to a voter. */
+static bool connect_to_main_site(struct ctl_link *l, int64_t timeout_ms) {
+    struct record r = fetch_record(l);
     bool reached = false;
-    if (resp_token_next(&at, reply.ptr + reply.len, &token)) record_parse(&r, token.text, &text);
     for (unsigned i = 0; r.standby[0] && !reached && i < r.sentinel_count; i++) {
         const struct record_sentinel *s = &r.sentinels[i];
         reached = ctl_link_reach(l, ADDRESS_OF(s).text, timeout_ms) && !has_other_id(l, s->id);
     }
-    buf_deinit(&text);
     record_deinit(&r);
     return reached;
 }
@@ -58,7 +77,7 @@ static bool connect_within(struct ctl *c, int64_t timeout_ms, bool *slow) {
     const char *rest = c->sentinels;
     char at[ADDRESS_MAX], fallback[sizeof(at)] = "", rejected[sizeof(c->link.why)] = "";
     while (ctl_next_item(&rest, at, sizeof(at))) {
-        if (ctl_link_reach(&c->link, at, timeout_ms)) {
+        if (reach_own_sentinel(c, at, timeout_ms)) {
             if (!info_text_is(ctl_reply_bytes(ctl_command(&c->link, "INFO", "sentinel", NULL)),
                               "sentinel_majority", "lost"))
                 return true;

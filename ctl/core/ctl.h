@@ -18,6 +18,7 @@ struct ctl {
     struct resp_credentials server_login;
     char *file, *machine, *password_file; /* -f, --machine and --password-file, or NULL */
     struct deployment *deployment; /* what the deployment file says (ctl/deployment/access.h), or NULL */
+    uint64_t deployment_id; /* that the file's folder remembers; sentinels of others are not used. 0: any */
     bool json, yes, dry_run;
     bool is_quiet;     /* ctl_say prints nothing, for a command that runs as a step of another */
     bool is_step;      /* ctl_done prints nothing, because the command is not the last one */

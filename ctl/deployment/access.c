@@ -121,6 +121,7 @@ bool access_open(struct ctl *c, const char *path) {
     bool ok = deployment_load(d, path, &error);
     for (unsigned i = 0; ok && i < d->machine_count && seen.version == 0; i++)
         access_recall(c->link.io, d->machines[i].folder, &seen);
+    if (c->sentinels == NULL) c->deployment_id = seen.deployment;
     ok = ok && layout_compute(&l, d, &seen, &error);
     if (ok)
         fill_in(c, a, &l);

@@ -115,6 +115,17 @@ def test_a_second_deployment_needs_only_another_port(place, sandbox):
     assert redis.Redis().dbsize() == 0
 
 
+def test_no_command_reaches_a_deployment_that_has_taken_the_ports(place, sandbox):
+    place.ctl("up", "--detach", "--shards", "1")
+    place.ctl("backup", "saved")
+    place.ctl("down")
+    Place(sandbox, "there").ctl("up", "--detach", "--shards", "1", "--port", "6380")
+    redis.Redis(port=6380).set("key", 1)
+    for command in ("restore saved", "backup again", "apply", "check", "upgrade --force", "config set maxclients 99", "verify"):
+        assert "another deployment" in place.ctl("--yes", *command.split(), code=1)
+    assert redis.Redis(port=6380).dbsize() == 1
+
+
 def test_a_process_that_cannot_start_ends_the_parent(place):
     place.ctl("up", "--detach", "--shards", "1")
     place.ctl("down")
