@@ -4,6 +4,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "common/record/successor.h"
 #include <string.h>
 
 void record_deinit(struct record *r) {
@@ -176,7 +177,9 @@ void record_print_for(const struct record *r, const struct record_group *g, stru
 
 bool record_is_forgotten(const struct record *r, const char *sentinel_id) {
     for (unsigned i = 0; i < r->forgotten_count; i++)
-        if (strcmp(r->forgotten[i], sentinel_id) == 0) return true;
+        if (strcmp(r->forgotten[i], sentinel_id) == 0 ||
+            strncmp(successor_prefix_of(r->forgotten[i]).text, sentinel_id, SUCCESSOR_PREFIX_LEN) == 0)
+            return record_sentinel(r, slice_of(sentinel_id)) == NULL;
     return false;
 }
 

@@ -4,6 +4,7 @@
 #include "common/record/zones.h"
 #include "ctl/apply/plan.h"
 #include "ctl/core/differences.h"
+#include "ctl/core/identity.h"
 #include <stdio.h>
 
 #define NUMBER_MAX 16
@@ -295,6 +296,14 @@ static bool await_sentinel(struct apply *a, const struct step *step) {
     struct ctl_link *l = &a->c->link;
     const struct record_group *g = a->view.record.groups;
     char port[NUMBER_MAX], quorum[NUMBER_MAX];
+    struct identity found;
+    if (apply_reach(a, step->process) &&
+        identity_ask(&found, &a->link, ADDRESS_OF(step->process).text, true) &&
+        record_is_forgotten(&a->view.record, found.id))
+        return ctl_error(a->c,
+                         "the sentinel %s was removed earlier, and can join only as a new one. On its "
+                         "machine, run 'torc-ctl down', delete the folder sentinel-%u, and run 'torc-ctl up'",
+                         found.address.text, step->process->port);
     if (apply_reach(a, step->process) && !process_is_recorded(a, &a->view.record, step->process, NULL))
         ctl_command(
             &a->link, "SENTINEL", "MONITOR", g->name, record_primary(g)->host,

@@ -22,6 +22,7 @@
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "common/record/standby.h"
+#include "common/record/successor.h"
 #include "sentinel/control/controller_int.h"
 #include "sentinel/record/changes.h"
 #include <stdio.h>
@@ -435,8 +436,9 @@ void controller_abandon_register(struct controller *c, int64_t now_us) {
     }
     while (c->held_count)
         buf_deinit(&c->held[--c->held_count].text);
+    struct successor_prefix prefix = successor_prefix_of(controller_id(c));
     register_destroy(&c->reg);
-    c->reg = register_create(rng_next(&c->rng), now_us);
+    c->reg = register_create_with_prefix(prefix.text, rng_next(&c->rng), now_us);
     c->generation = register_generation(c->reg);
     c->register_storing = false;
     c->join_port = 0;

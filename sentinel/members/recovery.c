@@ -34,6 +34,7 @@ static enum rebuild_kind kind_of(const struct recovery *r) {
 static void leave_register(struct recovery *r, struct generation newer) {
     char text[GENERATION_TEXT_MAX];
     if (!controller_has_register(controller_of(r))) return;
+    r->takeovers = newer.counter / GENERATION_TAKEOVER_STEP;
     controller_abandon_register(controller_of(r), now_of(r));
     memcpy(r->peers->id, controller_id(controller_of(r)), sizeof(r->peers->id));
     memcpy(r->monitored->watch.id, r->peers->id, sizeof(r->monitored->watch.id));
@@ -174,6 +175,8 @@ static void end_automatic_survey(struct recovery *r) {
     join_recorded_sentinel(r);
     if (!r->wide || s->found.wait_ms || has_rival(r)) return;
     if (!rule_may_rebuild_at(rebuild_newest(&s->rebuild), s->rebuild.site)) return;
+    /* The site that has taken over may be out of reach for now. */
+    if (rebuild_next_generation(&s->rebuild, 0).counter / GENERATION_TAKEOVER_STEP < r->takeovers) return;
     if (rebuild_is_complete(&s->rebuild) && s->found.error[0] == '\0') {
         request_promises(r);
     } else if (r->warned_us == 0 || now_of(r) - r->warned_us > WARN_EVERY_US) {

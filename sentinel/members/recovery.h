@@ -42,6 +42,7 @@ struct recovery {
     unsigned joins;   /* requests to join so far; they go to the recorded sentinels in turn */
     int64_t round_us; /* when the current round began, or when the next one may begin; 0: none is planned */
     int64_t warned_us;
+    uint64_t takeovers; /* in the generation that has replaced this sentinel's register */
 
     struct recovery_request request;
     int64_t request_until_us; /* the request is dropped unless the operator polls; 0: there is none */

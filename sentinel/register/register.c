@@ -31,6 +31,13 @@ struct register_node *register_create(uint64_t seed, int64_t now_us) {
     return r;
 }
 
+struct register_node *register_create_with_prefix(const char *prefix, uint64_t seed, int64_t now_us) {
+    struct register_node *r = register_create(seed, now_us);
+    must(strlen(prefix) < REGISTER_ID_LEN / 2);
+    memcpy(r->acceptor.id, prefix, strlen(prefix));
+    return r;
+}
+
 void register_destroy(struct register_node **r) {
     struct register_node *node = *r;
     *r = NULL;

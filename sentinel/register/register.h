@@ -42,6 +42,8 @@ struct register_node;
 /* Creates an empty node with a new id. `seed` must be truly random and never reused, because ballot nonces
  * derive from it. */
 struct register_node *register_create(uint64_t seed, int64_t now_us);
+/* The same, with an id that begins with these hex digits. */
+struct register_node *register_create_with_prefix(const char *prefix, uint64_t seed, int64_t now_us);
 /* Restores a node from its stored state. If the state is corrupt, appends the reason to *error and returns
  * NULL; the node's id must then never be used again. */
 struct register_node *register_restore(struct slice state, uint64_t seed, int64_t now_us, struct buf *error);

@@ -104,6 +104,24 @@ def test_a_lost_standby_is_retired_in_one_run(sandbox):
     assert ["setting", "shard-1", "quorum", "2"] in deployment.record()
 
 
+def test_a_site_that_was_dropped_after_a_takeover_gets_no_vote(sandbox):
+    deployment = FileDeployment(sandbox, 2, sites="eu us", standby="us", sentinels=3, replicas=3)
+    deployment.up()
+    old, new = deployment.machines
+    stale_file = old.file.read_text()
+    old.ctl("down")
+    new.ctl("takeover", "us", "--yes")
+    del deployment.settings["standby"], deployment.settings["machines"][0]
+    deployment.settings["replicas"] = 1
+    deployment.write()
+    new.ctl("apply", "--yes", "--shrink")
+    old.file.write_text(stale_file)
+    old.ctl("up", "--detach", "--timeout", 5, check=False)
+    sentinel = "%s:%d" % (old.host, deployment.settings["ports"]["sentinel"])
+    wait_until(lambda: "SENTINEL FORGET" in old.ctl("-s", sentinel, "check", check=False).stdout, "its request to join is refused")
+    assert old.host + ":" not in new.ctl("export").stdout
+
+
 def test_a_standby_ends_before_a_machine_without_a_site_joins(sandbox):
     deployment = FileDeployment(sandbox, 2, sites="eu us", standby="us")
     deployment.up()
