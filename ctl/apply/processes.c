@@ -117,6 +117,12 @@ static bool rewrite_all(struct apply *a, const struct step *step) {
     return true;
 }
 
+static bool runs_here(struct apply *a, const struct layout_process *p) {
+    struct local_process local;
+    machine_process(&a->machine, p->kind, p->port, &local);
+    return a->machine.runner->is_running(&a->machine, &local);
+}
+
 static void note_silence(struct apply *a, const struct layout_process *p, struct texts *to_start) {
     const char *kind = process_kind_name(p->kind);
     struct address address = ADDRESS_OF(p);
@@ -129,7 +135,13 @@ static void note_silence(struct apply *a, const struct layout_process *p, struct
         plan_note(&a->obstacles,
                   "The %s %s does not answer (%s). Start it, since the file lists it under by-hand.", kind,
                   address.text, a->link.why);
-    else if (p->machine == a->machine.index && !a->options.no_local)
+    else if (p->machine == a->machine.index && a->link.timed_out && runs_here(a, p)) {
+        a->has_silent_member = true;
+        plan_note(&a->obstacles,
+                  "The %s %s runs, but does not answer (%s). If that lasts, run 'torc-ctl down', and then "
+                  "'torc-ctl up'.",
+                  kind, address.text, a->link.why);
+    } else if (p->machine == a->machine.index && !a->options.no_local)
         plan_note(to_start, "the %s %s", kind, address.text);
     else if (p->kind == PROCESS_PROXY && strcmp(machine_address(&a->machine, p).host, p->host) != 0) {
         observed_of(a, p)->is_uncompared = true;
