@@ -13,6 +13,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#define START_MS 2000 /* within which a process listens */
 #define REACH_MS 1000
 /* Without the note, a lowest port up to this far above the first one counts as numbered from it. */
 #define GAP_MAX 64
@@ -113,6 +114,32 @@ static struct address configured_address(const struct machine *m, const struct p
     return address;
 }
 
+static bool resolve(struct io_addr *out, const struct address *address) {
+    return io_addr_parse(out, address->host, address->port) ||
+           io_addr_resolve(out, address->host, address->port) == 0;
+}
+
+/* A process resolves the name in `bind` only at its start. One that is only starting gets time to listen. */
+static bool has_outdated_ip(const struct relocation *r, const struct change *c) {
+    struct machine *m = r->m;
+    struct buf bind = {0};
+    struct io_addr to;
+    struct ctl_link link;
+    bool is_outdated = !io_addr_parse(&to, c->to.host, 1) &&
+                       strcasecmp(render_read_value(&c->folder->conf, "bind", &bind), c->to.host) == 0;
+    buf_deinit(&bind);
+    if (!is_outdated) return false;
+    ctl_link_init_like(&link, &m->ctl->link);
+    link.timeout_ms = REACH_MS;
+    CTL_WAIT(w, &link, r->count ? 0 : START_MS) {
+        is_outdated = m->runner->is_running(m, &c->folder->local) && !ctl_link_open(&link, c->to.text) &&
+                      !link.timed_out;
+        if (!is_outdated) break;
+    }
+    ctl_link_deinit(&link);
+    return is_outdated && resolve(&to, &c->to) && io_listen_check(&to) == 0;
+}
+
 /* New ports keep the folders' order, so the result is the same after an interruption. */
 static void relocation_init(struct relocation *r, struct machine *m, const struct layout *l,
                             const struct history *h) {
@@ -129,7 +156,7 @@ static void relocation_init(struct relocation *r, struct machine *m, const struc
         unsigned port = next ? next++ : f->local.port;
         struct change c = {f, configured_address(m, f),
                            address_make(machine->host, port > UINT16_MAX ? 0 : port)};
-        if (strcasecmp(c.from.text, c.to.text) != 0) r->changes[r->count++] = c;
+        if (strcasecmp(c.from.text, c.to.text) != 0 || has_outdated_ip(r, &c)) r->changes[r->count++] = c;
     }
 }
 
@@ -150,11 +177,6 @@ const char *relocate_due_host(struct machine *m, const struct layout *l, const s
 }
 
 /* --- checks --- */
-
-static bool resolve(struct io_addr *out, const struct address *address) {
-    return io_addr_parse(out, address->host, address->port) ||
-           io_addr_resolve(out, address->host, address->port) == 0;
-}
 
 /* Whether a process that is about to stop may be the one that listens at the new address. */
 static bool is_vacated(const struct relocation *r, const struct change *c, const struct io_addr *to) {
@@ -258,7 +280,11 @@ static bool survives_restart(struct machine *m, const struct layout *l, const st
 
 static bool stop_processes(const struct relocation *r) {
     for (const struct change *c = r->changes; c < r->changes + r->count; c++)
-        ctl_say(r->m->ctl, "%s moves from %s to %s.\n", c->folder->local.name, c->from.text, c->to.text);
+        if (strcasecmp(c->from.text, c->to.text) == 0)
+            ctl_say(r->m->ctl, "%s restarts, since it does not listen on the present address of %s.\n",
+                    c->folder->local.name, c->to.host);
+        else
+            ctl_say(r->m->ctl, "%s moves from %s to %s.\n", c->folder->local.name, c->from.text, c->to.text);
     for (int step = 0; step < PROCESS_KINDS; step++)
         for (const struct change *c = r->changes; c < r->changes + r->count; c++)
             if (c->folder->local.kind == machine_stop_order(r->m, step) &&

@@ -3,6 +3,7 @@ import os
 import shutil
 
 import pytest
+import redis
 
 from lib import wait_until
 from lib.file_deployment import FileDeployment
@@ -165,6 +166,22 @@ def test_a_folder_is_missing_while_the_ports_change(sandbox, missing, shift, sta
     assert "Ready" in machine.up()
     assert {name for name in machine.pids() if "server" in name} == {"server-%d" % (ports["server"] + i) for i in range(2)}
     assert_served(deployment)
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="a mount namespace needs root")
+def test_a_name_gets_another_ip_address(sandbox):
+    deployment = FileDeployment(sandbox, machines=1)
+    machine, hosts = deployment[0], sandbox.folder / "hosts"
+    deployment.settings["proxy-options"] = {"bind": "127.0.0.2"}
+    set_hosts(deployment, "node")
+    plain = machine.command
+    machine.command = lambda *words: ["unshare", "-m", "sh", "-c", 'mount --bind "$0" /etc/hosts && exec "$@"', str(hosts), *plain(*words)]
+    client = redis.Redis("127.0.0.2", deployment.settings["ports"]["proxy"], password=deployment.password)
+    for count, (address, restarts) in enumerate([("127.0.0.2", 0), ("127.0.0.9", 2), ("127.0.0.9", 0)], 1):
+        hosts.write_text(address + " node\n")
+        output = machine.up()
+        assert "Ready" in output and output.count("restarts, since") == restarts, output
+        assert client.incr("count") == count
 
 
 def test_another_machine_has_yet_to_take_the_new_ports(sandbox):
