@@ -117,6 +117,7 @@ static int import_servers(struct import *im, char *address) {
     im->source_conf.spec =
         (struct shards_spec){.server = address, .source_access = &im->access, .is_scanned = im->live.scans};
     if (!source_open(&im->source, im->ctl, &im->source_conf) || !are_distinct(im) ||
+        (im->live.scans && !home_rules_ask_source(&t->homes, shards->all)) ||
         !target_has_database(t, highest_database(shards)))
         return 1;
     show_source(im);

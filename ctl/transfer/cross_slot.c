@@ -6,6 +6,8 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
+#include "common/record/sites.h"
+#include "ctl/transfer/homes.h"
 #include "server/rdb/rdb_format.h"
 #include "server/value/rdb_dump.h"
 #include <stdio.h>
@@ -13,7 +15,7 @@
 #define COPY_BYTES_MAX  (16 << 20)
 #define SPLIT_WORDS_MAX 4
 #define SCRATCH_PREFIX  "{torc-ctl import scratch}"
-#define SCRATCH_CHARS   (sizeof(SCRATCH_PREFIX) + 12)
+#define SCRATCH_CHARS   (PIN_PREFIX_MAX + sizeof(SCRATCH_PREFIX) + 12)
 
 bool cross_slot_is_split(unsigned id) {
     return id == CMD_DEL || id == CMD_UNLINK || id == CMD_MSET || id == CMD_MSETNX || id == CMD_TS_MADD;
@@ -106,15 +108,35 @@ static int first_mention(const struct keyed_command *command, int index) {
     return first;
 }
 
+/* Copies of the keys of an `only` home must stay there too, so their names begin with its prefix. */
+static bool find_scratch_pin(const struct shards *to, const struct keyed_command *command,
+                             struct slice *prefix) {
+    const struct record_pin_home *found = NULL;
+    for (int i = 0; i < command->keys->count; i++) {
+        const struct record_pin_home *home =
+            homes_only_of(to, command->db, command->argv[command->keys->refs[i].pos]);
+        if (home && found && !sites_same_home(&home->home, &found->home)) return false;
+        if (home) found = home;
+    }
+    *prefix = found ? (struct slice){found->pin.name, found->pin.prefix_len} : SLICE("");
+    return true;
+}
+
 static bool run_on_copies(struct writer *w, const struct keyed_command *command, const char **obstacle) {
     const struct key_position *refs = command->keys->refs;
     int count = command->keys->count, db = command->db;
+    struct slice pin;
+    if (!find_scratch_pin(w->to, command, &pin)) {
+        *obstacle = "its keys must stay in different sites";
+        return false;
+    }
     struct slice *argv = mem_alloc(command->argc * sizeof(*argv));
     char(*names)[SCRATCH_CHARS] = mem_alloc((size_t)count * sizeof(*names));
     bool ok = true;
     memcpy(argv, command->argv, command->argc * sizeof(*argv));
     for (int i = 0; ok && i < count; i++) {
-        snprintf(names[i], sizeof(names[i]), SCRATCH_PREFIX "%d", first_mention(command, i));
+        snprintf(names[i], sizeof(names[i]), "%.*s" SCRATCH_PREFIX "%d", (int)pin.len, pin.ptr,
+                 first_mention(command, i));
         argv[refs[i].pos] = slice_of(names[i]);
         ok = copy_key(w, command, command->argv[refs[i].pos], argv[refs[i].pos], obstacle);
     }

@@ -95,8 +95,9 @@ bool follower_open(struct follower *f, struct target *t, struct source *source) 
     *f = (struct follower){
         .target = t, .source = source, .followed = mem_zalloc(count * sizeof(*f->followed))};
     for (unsigned i = 0; i < count; i++) {
-        f->followed[i].replay = (struct replay){&t->writer, shards->all[i].place, &shards->pins, &f->counts,
-                                                .is_only_source = count == 1};
+        f->followed[i].replay =
+            (struct replay){&t->writer, shards->all[i].place,        &shards->pins, &f->counts,
+                            &t->homes,  .is_only_source = count == 1};
         f->followed[i].reached = take_sample(f, i);
     }
     set_limits(f, NO_LIMIT);

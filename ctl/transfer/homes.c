@@ -1,5 +1,6 @@
 /* It is not enough that a key's slot is in the right site now, because only a pin's home keeps it there. */
 #include "ctl/transfer/homes.h"
+#include "common/base/panic.h"
 #include "common/base/printable.h"
 #include "common/base/split.h"
 #include "common/record/sites.h"
@@ -25,11 +26,40 @@ bool home_rules_add_saved(struct home_rules *h, struct slice text) {
     return true;
 }
 
+bool home_rules_ask_source(struct home_rules *h, struct shard *source) {
+    struct slice info = buf_slice(&source->info);
+    if (h->ignores_saved || !info_text_has(info, "guard_state") || info_text_field(info, "site").len == 0 ||
+        info_text_field(info, "cluster_pins").len == 0)
+        return true;
+    struct record r = {0};
+    struct buf text = {0}, why = {0};
+    const struct buf *reply = ctl_command(&source->link, "GUARD", "REPORT", NULL);
+    bool ok = ctl_is_ok(&source->link, reply) &&
+              record_parse(&r, slice_of(ctl_field(buf_slice(reply), "record", &text)), &why);
+    if (!ok)
+        ctl_error(h->target->ctl,
+                  "%s does not tell which keys must stay in one site: %s. Allow GUARD REPORT, or add "
+                  "--ignore-saved-homes",
+                  source->place->address, why.len ? buf_cstr(&why) : source->link.why);
+    must(h->saved_count == 0 && r.pin_home_count <= PINS_MAX);
+    for (unsigned i = 0; ok && i < r.pin_home_count; i++)
+        if (r.pin_homes[i].home.only) h->saved[h->saved_count++] = r.pin_homes[i];
+    record_deinit(&r);
+    buf_deinit(&text);
+    buf_deinit(&why);
+    return ok;
+}
+
+const struct record_pin_home *homes_only_of(const struct shards *target, int db, struct slice name) {
+    const struct pin *pin = pins_find(&target->pins, db, name);
+    const struct record_pin_home *home = pin ? sites_pin_home(&target->record, pin->name) : NULL;
+    return home && home->home.only ? home : NULL;
+}
+
 static bool is_kept_in(const struct shards *to, int db, struct slice name,
                        const struct record_pin_home *wanted) {
-    const struct pin *pin = pins_find(&to->pins, db, name);
-    const struct record_pin_home *its = pin ? sites_pin_home(&to->record, pin->name) : NULL;
-    const struct record_group *owner = its ? sites_owner_of(&to->record, pin) : NULL;
+    const struct record_pin_home *its = homes_only_of(to, db, name);
+    const struct record_group *owner = its ? sites_owner_of(&to->record, &its->pin) : NULL;
     return owner && sites_same_home(&its->home, &wanted->home) && sites_fits_pin(owner, wanted);
 }
 

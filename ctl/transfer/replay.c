@@ -85,6 +85,8 @@ static bool replay_definition(struct replay *r, unsigned id, const struct slice 
 static bool replay_whole_database(struct replay *r, const struct slice *argv, unsigned argc) {
     count_write(r, argv[0], SLICE(""));
     if (!r->is_only_source) return refuse(r, argv[0], "it concerns only that shard's part of the keys");
+    for (unsigned i = 1; slice_is(argv[0], "swapdb") && i < argc; i++)
+        if (!home_rules_check(r->homes, (int)info_text_number(argv[i]), SLICE("*"), SLICE("*"))) return false;
     return writer_send_to_all(r->writer, r->db, argv, argc);
 }
 
@@ -95,6 +97,14 @@ static bool has_key_patterns(const struct slice *argv, unsigned argc) {
             memchr(argv[i + 1].ptr, '*', argv[i + 1].len))
             return true;
     return false;
+}
+
+/* The database into which the command writes. */
+static int destination_of(const struct keyed_command *command) {
+    if (command->id == CMD_MOVE) return (int)info_text_number(command->argv[2]);
+    for (unsigned i = command->argc - 2; command->id == CMD_COPY && i >= 3; i--)
+        if (slice_is(command->argv[i], "db")) return (int)info_text_number(command->argv[i + 1]);
+    return command->db;
 }
 
 static bool route(struct replay *r, const struct keyed_command *command) {
@@ -110,6 +120,9 @@ static bool route(struct replay *r, const struct keyed_command *command) {
             return refuse(
                 r, argv[0],
                 "its key was in another shard's slot, so the source has moved slots or changed pins");
+        if (!(command->keys->refs[i].flags & (KEY_RO | KEY_RM)) &&
+            !home_rules_check(r->homes, destination_of(command), key, key))
+            return false;
         fits &= cluster_mode ? its == slot : to->owner[its] == to->owner[slot];
     }
     if (command->id == CMD_SORT && to->count > 1 && has_key_patterns(argv, command->argc))

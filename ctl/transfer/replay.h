@@ -2,6 +2,7 @@
 #ifndef TORC_CTL_REPLAY_H
 #define TORC_CTL_REPLAY_H
 
+#include "ctl/transfer/homes.h"
 #include "ctl/transfer/writer.h"
 
 struct replay_counts {
@@ -14,10 +15,11 @@ struct replay_counts {
 };
 
 struct replay {
-    struct writer *writer; /* borrowed, as are the next three */
+    struct writer *writer; /* borrowed, as are the next four */
     const struct shard_place *source;
     const struct pins *source_pins;
     struct replay_counts *counts;
+    const struct home_rules *homes;
     bool is_only_source;
     int db;
     uint64_t deletions; /* keys and hash fields that DEL, UNLINK and HDEL have named */

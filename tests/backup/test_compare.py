@@ -3,6 +3,7 @@ import json
 import subprocess
 
 from lib.datasets import FAR_MS, large_commands, run_all, run_tool, sharded, small_commands
+from lib.imports import cut_over, start_import
 
 HOSTILE = 'größe "\\ \x1b[2J\x9b\u202e\nNothing is wrong.'.encode() + b"\xff\0"
 
@@ -30,6 +31,16 @@ def test_the_differences_are_a_list_for_restore(sandbox):
     assert "0 missing, 3 different, 2 equal" in output and "on another shard: 1." in output
     live.order("restore", path, "--keys", listing, "--replace")
     assert "0 missing, 0 different" in live.order("compare", path) and live.proxy.client().get("newer") == b"1"
+
+
+def test_encoding_and_order_are_no_difference(sandbox):
+    writes = [command for i in range(20) for command in (("SADD", "numbers", i), ("SADD", "set", "m%d" % i), ("HSET", "hash", i, i),
+                                                         ("ZADD", "sorted", i, i), ("RPUSH", "list", "same"), ("APPEND", "text", 1))]
+    path, live = saved_file(sandbox, writes), sandbox.server("--list-max-listpack-size", 2, "--set-max-intset-entries", 0)
+    for kind in "set", "hash", "zset":
+        live.run("CONFIG", "SET", kind + "-max-listpack-entries", 0)
+    run_all(live.client(), writes[::-1])
+    assert "0 different, 6 equal" in run_tool(sandbox, "torc-ctl", "--server", live.address, "compare", path).output
 
 
 def test_bad_input_changes_nothing(sandbox):
@@ -70,7 +81,22 @@ def test_no_restore_takes_keys_out_of_their_only_site(sites):
     assert deployment.primary("europe").run("GET", "eu:old:eu:1") == "1"
     deployment.order("import", *folder.glob("*.rdb"))
     ctl = (sandbox, "torc-ctl", "--yes", "--server", abroad.address)
-    for words in ("restore", folder), ("import", deployment.primary("world").address, "--no-follow"):
+    live = ("import", deployment.primary("world").address, "--no-follow")
+    for words in ("restore", folder), live, (*live, "--scan"):
         status, output = run_tool(*ctl, *words)
         assert status == 1 and "was stored only in eu" in output and not abroad.run("EXISTS", "eu:1"), output
     assert run_tool(*ctl, "restore", folder, "--data-only", "--ignore-saved-homes").status == 0 and abroad.run("EXISTS", "eu:1")
+
+    deployment.proxy.client().flushall()
+    tool = start_import(sandbox, "--server", abroad.address, live[1])
+    deployment.proxy.client().set("eu:later", 1)
+    assert tool.wait() == 1 and "was stored only in eu" in tool.log() and not abroad.run("EXISTS", "eu:later"), tool.log()
+
+    assert run_tool(*ctl, "abandon").status == 0
+    tool = start_import(sandbox, "-s", deployment.sentinel_addresses(), abroad.address, "--quiet-for", 0)
+    copies = deployment.primary("europe").client(), deployment.primary("world").client()
+    for client in copies:
+        client.config_resetstat()
+    run_all(abroad.client(), [("SADD", "eu:set", 1), ("SUNIONSTORE", "eu:all", "eu:set", "b")])
+    cut_over(tool)
+    assert ["cmdstat_sunionstore" in client.info("commandstats") for client in copies] == [True, False]
