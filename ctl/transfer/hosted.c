@@ -58,10 +58,13 @@ bool hosted_find_databases(struct shards *s, struct shard *sh, struct buf *lines
                      sh->place->address, db);
 }
 
-/* The key has a TTL, in case torc-ctl is killed. */
+/* The key has a TTL, in case torc-ctl is killed. In import mode a full target takes it, and evicts neither it
+ * nor another key. */
 static bool check_distinct(struct shards *source, struct shards *target, const char *key) {
     struct shard *own = &target->all[shards_owner_of(target, 0, slice_of(key))];
     bool is_seen = false;
+    if (!ctl_is_ok(&own->link, ctl_command(&own->link, "TRANSFER", "IMPORT", NULL)))
+        return shard_error(target, own);
     if (!ctl_is_ok(&own->link, ctl_command(&own->link, "SET", key, "", "EX", "60", NULL)))
         return ctl_error(target->ctl,
                          "%s refuses the test key that proves that the source is another server: %s",
@@ -74,6 +77,10 @@ static bool check_distinct(struct shards *source, struct shards *target, const c
     }
     if (!ctl_is_ok(&own->link, ctl_command(&own->link, "UNLINK", key, NULL))) return shard_error(target, own);
     if (is_seen) ctl_error(target->ctl, "%s leads to the target itself", source->spec.server);
+    if (resp_first_token(buf_slice(&own->link.reply)).count != 1)
+        ctl_error(target->ctl,
+                  "a client has deleted the test key at %s. Stop that client, and run the command again",
+                  own->place->address);
     return target->ctl->error[0] == '\0';
 }
 

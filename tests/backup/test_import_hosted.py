@@ -90,3 +90,12 @@ def test_renamed_commands(sandbox):
     source, target = source_and_target(sandbox, "--rename-command", "SCAN", "walk", "--rename-command", "DUMP", "pack")
     assert "give --source-rename SCAN=NAME" in scan(sandbox, target, source.address).output
     assert "Imported 24 keys" in scan(sandbox, target, source.address, "--source-rename", "SCAN=walk,dump=pack").output
+
+
+@pytest.mark.parametrize("policy", ["noeviction", "volatile-ttl"])
+def test_a_full_target_is_told_from_its_source(sandbox, policy):
+    source, target = source_and_target(sandbox)
+    target.run("SETRANGE", "mine", 12_000_000, "x")
+    target.run("CONFIG", "SET", "maxmemory", "10mb", "maxmemory-policy", policy)
+    status, output = scan(sandbox, target, start_service(sandbox, source))
+    assert status == 0 and contents([target]) == contents([source]), output
