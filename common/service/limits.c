@@ -57,7 +57,16 @@ static uint64_t read_limit(struct io *io, const struct hierarchy *h, struct slic
     return period ? (limit + period - 1) / period : 0;
 }
 
-static uint64_t lowest_limit(struct io *io, const struct hierarchy *hierarchies, uint64_t lowest) {
+static uint64_t inode_of(struct io *io, const struct hierarchy *h, struct slice group) {
+    char path[GROUPS_TEXT_MAX + 64];
+    struct io_file_id file;
+    snprintf(path, sizeof(path), "%s%.*s/%s", h->root, (int)group.len, group.ptr, h->file);
+    return io_disk_identify(io, path, &file) == 0 ? file.number : 0;
+}
+
+/* Unless `inode` is NULL, it gets that of the file with the lowest limit. */
+static uint64_t lowest_limit(struct io *io, const struct hierarchy *hierarchies, uint64_t lowest,
+                             uint64_t *inode) {
     char groups[GROUPS_TEXT_MAX] = "\n";
     read_text(io, "/proc/self/cgroup", groups + 1, sizeof(groups) - 1);
     for (const struct hierarchy *h = hierarchies; h->marker; h++) {
@@ -65,7 +74,9 @@ static uint64_t lowest_limit(struct io *io, const struct hierarchy *hierarchies,
         for (size_t len = strcspn(group, "\n") + 1; len-- > 0;) {
             if (len > 0 && group[len] != '/' && group[len] != '\n') continue;
             uint64_t limit = read_limit(io, h, (struct slice){group, len});
-            if (limit && limit < lowest) lowest = limit;
+            if (limit == 0 || limit > lowest) continue;
+            lowest = limit;
+            if (inode) *inode = inode_of(io, h, (struct slice){group, len});
         }
     }
     return lowest;
@@ -76,14 +87,25 @@ uint64_t limits_machine_memory_bytes(void) {
 }
 
 uint64_t limits_memory_bytes(struct io *io) {
-    return lowest_limit(io, memory_hierarchies, limits_machine_memory_bytes());
+    return lowest_limit(io, memory_hierarchies, limits_machine_memory_bytes(), NULL);
+}
+
+uint64_t limits_memory_group(struct io *io) {
+    uint64_t inode = 0;
+    lowest_limit(io, memory_hierarchies, limits_machine_memory_bytes(), &inode);
+    return inode;
+}
+
+void limits_boot_id(struct io *io, char *out, size_t size) {
+    read_text(io, "/proc/sys/kernel/random/boot_id", out, size);
+    out[strcspn(out, "\n")] = 0;
 }
 
 unsigned limits_cores(struct io *io) {
     cpu_set_t set;
     long cores =
         sched_getaffinity(0, sizeof(set), &set) == 0 ? CPU_COUNT(&set) : sysconf(_SC_NPROCESSORS_ONLN);
-    return (unsigned)lowest_limit(io, cpu_hierarchies, (uint64_t)cores);
+    return (unsigned)lowest_limit(io, cpu_hierarchies, (uint64_t)cores, NULL);
 }
 
 uint64_t limits_largest_maxmemory(uint64_t limit_bytes) {

@@ -7,6 +7,11 @@
 
 uint64_t limits_memory_bytes(struct io *io);
 uint64_t limits_machine_memory_bytes(void);
+/* Processes of one machine that share a memory limit get the same number. 0: there is no such limit. */
+uint64_t limits_memory_group(struct io *io);
+/* The same text in all containers of a machine, until it restarts. It is empty if the kernel does not tell.
+ */
+void limits_boot_id(struct io *io, char *out, size_t size);
 /* Also obeys the CPU affinity. A fraction of a core is rounded up. */
 unsigned limits_cores(struct io *io);
 /* The largest maxmemory with which one server fits into this much memory. */

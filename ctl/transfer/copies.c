@@ -88,6 +88,12 @@ static bool ask_replica(struct shard *replica, const struct address *address) {
     return true;
 }
 
+bool copies_ask_next(struct shard *sh, unsigned *next, struct shard *replica, struct address *address) {
+    while (*next < links_of(sh))
+        if (replica_address(sh, (*next)++, address) && ask_replica(replica, address)) return true;
+    return false;
+}
+
 static bool lacks_command(struct ctl_link *link, const char *name) {
     const struct buf *reply = ctl_command(link, "COMMAND", "INFO", name, NULL);
     return ctl_is_ok(link, reply) && !ctl_reply_contains(reply, name);
@@ -100,8 +106,7 @@ bool copies_check_formats(struct shards *s, struct shard *sh, bool has_field_ttl
     if (shard_number(sh, "feature_level_usable") > FEATURE_LEVEL_BASE)
         return true; /* all replicas are recent */
     shards_link_init(s, &replica.link);
-    for (unsigned i = 0; ok && i < links_of(sh); i++) {
-        if (!replica_address(sh, i, &address) || !ask_replica(&replica, &address)) continue;
+    for (unsigned next = 0; ok && copies_ask_next(sh, &next, &replica, &address);) {
         if (info_text_after(info_text_field(buf_slice(&replica.info), "redis_version"), "7.0.").len)
             *payload_version = RDB_VERSION_MIN_WRITTEN;
         if (has_field_ttls && lacks_command(&replica.link, "hpexpireat"))

@@ -13,6 +13,10 @@ bool copies_persist(struct shards *s, bool caught_up, bool must_save, bool *on_d
 /* Both of the above, for a change that no snapshot on disk must undo. */
 bool copies_settle(struct shards *s);
 
+/* Connects replica->link to the next replica of `sh` that answers, and fills replica->info. *next starts at
+ * 0. */
+bool copies_ask_next(struct shard *sh, unsigned *next, struct shard *replica, struct address *address);
+
 /* A primary cannot tell what a replica of another product applies, so these two ask the replicas. One that
  * cannot be asked is named by copies_persist. */
 /* Refuses field TTLs for a replica that lacks them, and lowers *payload_version to what all replicas read. */

@@ -4,9 +4,9 @@
 #include "common/base/panic.h"
 #include "common/base/printable.h"
 #include "common/commands/command.h"
-#include "ctl/core/progress.h"
 #include "ctl/transfer/copies.h"
 #include "ctl/transfer/readiness.h"
+#include "ctl/transfer/resources.h"
 #include "ctl/transfer/values.h"
 #include "server/value/value_commands.h"
 #include <stdio.h>
@@ -107,20 +107,14 @@ static bool check_samples(struct rehearsal *r) {
     return writer_select(r->real, 0);
 }
 
-/* FLUSHALL frees nothing of an append-only file, which then grows by all commands. */
-static bool check_disk(struct rehearsal *r, struct shard *sh, uint64_t bytes, uint64_t free_bytes) {
-    char needed[PROGRESS_TEXT_MAX], available[PROGRESS_TEXT_MAX];
-    return !shard_number(sh, "aof_enabled") || bytes <= free_bytes ||
-           ctl_error(
-               ctl_of(r),
-               "the append-only file of %s would grow by about %s, but its disk has %s free. Make room there",
-               sh->place->address, progress_amount(PROGRESS_BYTES, bytes, needed),
-               progress_amount(PROGRESS_BYTES, free_bytes, available));
-}
-
-static bool writes_files(struct shard *sh) {
-    struct server_limits own;
-    return shard_number(sh, "aof_enabled") || !server_limits_fetch(&own, &sh->link) || own.has_save_points;
+static bool check_disks(struct rehearsal *r) {
+    struct resources *resources = resources_create(r->real->to);
+    for (unsigned i = 0; i < r->real->to->count; i++)
+        resources_set_need(resources, i, r->needs[i].command_bytes);
+    bool ok = resources_check_disks(resources, !r->was_checked);
+    r->was_checked = true;
+    resources_destroy(&resources);
+    return ok;
 }
 
 static bool check_primary(struct rehearsal *r, struct shard *sh, const struct shard_needs *needs) {
@@ -128,14 +122,12 @@ static bool check_primary(struct rehearsal *r, struct shard *sh, const struct sh
     const struct slice argv[] = {SLICE("TRANSFER"), SLICE("IMPORT"), SLICE("CHECK"),
                                  command_number(level, needs->level)};
     struct texts words = {0};
-    bool needs_disk = writes_files(sh);
     for (size_t i = 0; i < sizeof(argv) / sizeof(argv[0]); i++)
         texts_add(&words, argv[i], 0);
     const struct buf *reply = ctl_command_despite(&sh->link, "TRYAGAIN", &words);
     struct slice bytes = ctl_reply_bytes(reply);
     texts_clear(&words);
-    if (ctl_is_ok(&sh->link, reply))
-        return check_disk(r, sh, needs->command_bytes, (uint64_t)resp_first_token(bytes).count);
+    if (ctl_is_ok(&sh->link, reply)) return true;
     if (resp_is_error(bytes, "UPGRADE"))
         return ctl_error(ctl_of(r), "%s would refuse %s: %s", sh->place->address, needs->level_cause,
                          sh->link.why);
@@ -146,7 +138,7 @@ static bool check_primary(struct rehearsal *r, struct shard *sh, const struct sh
         return needs->level <= shard_number(sh, "feature_level_usable") ||
                ctl_error(ctl_of(r), "%s needs feature level %u, so upgrade %s and its replicas first",
                          needs->level_cause, needs->level, sh->place->address);
-    return (resp_is_error(bytes, "DISK") && !needs_disk) || shard_error(r->real->to, sh);
+    return shard_error(r->real->to, sh);
 }
 
 bool rehearsal_check(struct rehearsal *r) {
@@ -156,7 +148,7 @@ bool rehearsal_check(struct rehearsal *r) {
         if (!check_primary(r, &to->all[i], &r->needs[i]) ||
             !copies_check_formats(to, &to->all[i], r->needs[i].has_field_ttls, &r->real->payload_version))
             return false;
-    return check_samples(r);
+    return check_disks(r) && check_samples(r);
 }
 
 void rehearsal_init(struct rehearsal *r, struct writer *real, const struct server_limits *limits) {

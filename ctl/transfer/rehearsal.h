@@ -12,6 +12,7 @@ struct rehearsal {
     struct writer *real; /* borrowed, as is the next */
     const struct server_limits *limits;
     bool is_part; /* the owner sets it */
+    bool was_checked;
     struct writer silent;
     struct key_sink sink; /* for everything but keys */
     struct map samples;   /* the first command of each name, for each shard and database */

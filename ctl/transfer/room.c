@@ -57,23 +57,17 @@ static uint64_t needed(const struct room *r, const struct footprint *keys, unsig
     return used_when_empty(sh) + bytes;
 }
 
-/* Beyond this the kernel ends the server, whatever its maxmemory is. 0: unknown. */
-static uint64_t machine_limit(struct shard *sh) {
-    uint64_t container = shard_number(sh, "container_memory_limit");
-    return container ? container : shard_number(sh, "total_system_memory");
-}
-
 bool room_needs_compression(const struct room *r, const struct footprint *keys) {
     bool too_large = false;
     for (unsigned i = 0; i < r->shards->count; i++) {
         struct shard *sh = &r->shards->all[i];
         uint64_t own = shard_number(sh, "maxmemory"), limit = own ? own : r->limits->maxmemory;
-        if (limit == 0 || limit > machine_limit(sh)) limit = machine_limit(sh);
         if (!r->limits->has_reserve || !compresses(r, sh)) return false;
         if (limit && used_when_empty(sh) + HEADROOM_BYTES > limit) return false;
         too_large |= limit && needed(r, keys, i) > limit;
+        resources_set_need(r->resources, i, needed(r, keys, i));
     }
-    return too_large;
+    return too_large || !resources_have_memory(r->resources);
 }
 
 static const char *remedy(const struct room *r, struct shard *sh) {
@@ -91,12 +85,7 @@ bool room_check(const struct room *r, const struct footprint *keys, uint64_t *mo
         uint64_t limit = shard_number(sh, "maxmemory"), bytes = needed(r, keys, i);
         bool is_strict = r->is_part || !r->limits->has_reserve;
         if (bytes > *most) *most = bytes;
-        if (machine_limit(sh) && bytes > machine_limit(sh))
-            return ctl_error(r->shards->ctl,
-                             "%s would need about %s, but its machine or container has %s. Give it more "
-                             "memory, or add a shard",
-                             sh->place->address, progress_amount(PROGRESS_BYTES, bytes, amount),
-                             progress_amount(PROGRESS_BYTES, machine_limit(sh), allowed));
+        resources_set_need(r->resources, i, bytes);
         if (limit == 0) continue;
         progress_amount(PROGRESS_BYTES, limit, allowed);
         if (is_strict ? bytes > limit : !room_is_enough(limit, bytes))
@@ -110,7 +99,7 @@ bool room_check(const struct room *r, const struct footprint *keys, uint64_t *mo
                     sh->place->address, progress_amount(PROGRESS_BYTES, bytes, amount), allowed,
                     evicts(sh) ? "evict some keys" : "refuse writes");
     }
-    return true;
+    return resources_check_memory(r->resources);
 }
 
 /* The bytes above maxmemory that compression may still free, over all shards. */

@@ -4,10 +4,12 @@
 #define TORC_CTL_ROOM_H
 
 #include "ctl/transfer/footprint.h"
+#include "ctl/transfer/resources.h"
 #include "ctl/transfer/server_limits.h"
 
 struct room {
-    struct shards *shards;              /* borrowed, as is the next */
+    struct shards *shards; /* borrowed, as are the next two */
+    struct resources *resources;
     const struct server_limits *limits; /* as in struct target */
     bool is_part;                       /* the keys join those that the shards have */
 };

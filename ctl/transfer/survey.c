@@ -220,10 +220,12 @@ static bool count_compressed(struct survey *s, const struct data_set *data) {
 
 static bool check_memory(struct survey *s, const struct data_set *data) {
     struct target *t = s->target;
-    struct room room = {&t->shards, &t->limits, t->part != NULL};
+    struct room room = {&t->shards, resources_create(&t->shards), &t->limits, t->part != NULL};
     count_indexes(s);
-    return (!room_needs_compression(&room, s->memory) || count_compressed(s, data)) &&
-           room_check(&room, s->memory, &t->memory_expected);
+    bool ok = (!room_needs_compression(&room, s->memory) || count_compressed(s, data)) &&
+              room_check(&room, s->memory, &t->memory_expected);
+    resources_destroy(&room.resources);
+    return ok;
 }
 
 /* --- functions, duplicates and pins --- */

@@ -4,20 +4,43 @@
 #include "common/base/list.h"
 #include "common/base/mem.h"
 #include "common/io/io_file.h"
+#include "common/service/limits.h"
 #include "server/exec/exec.h"
 #include "server/repl/primary/replica_levels.h"
 #include <fcntl.h>
 
-/* Runs on a helper thread. */
-static void probe_disk(struct io_job *job) {
-    struct import_check *c = LIST_OWNER(job, struct import_check, job);
+/* Returns the free bytes, or a negative errno. */
+static int64_t probe_disk(struct import_check *c, struct io_file_id *file) {
     int fd = io_disk_open(c->io, c->probe_path, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
-    c->free_bytes = fd;
-    if (fd < 0) return;
+    if (fd < 0) return fd;
+    io_disk_identify(c->io, c->probe_path, file);
     io_disk_unlink(c->io, c->probe_path);
     ssize_t written = io_disk_write(c->io, fd, "x", 1, 0);
-    c->free_bytes = written < 0 ? written : io_disk_free_bytes(c->io, fd);
+    int64_t free_bytes = written < 0 ? written : io_disk_free_bytes(c->io, fd);
     io_disk_close(c->io, fd);
+    return free_bytes;
+}
+
+/* Runs on a helper thread. */
+static void probe(struct io_job *job) {
+    struct import_check *c = LIST_OWNER(job, struct import_check, job);
+    struct io_file_id file = {0};
+    c->free_bytes = probe_disk(c, &file);
+    c->disk = file.device;
+    c->container = limits_memory_group(c->io);
+    limits_boot_id(c->io, c->machine, sizeof(c->machine));
+}
+
+static void write_resources(const struct import_check *c, struct resp_writer *reply) {
+    struct buf text = {0};
+    buf_printf(&text, "machine:%s\r\ncontainer:%lld\r\ndisk:%lld\r\n", c->machine, (long long)c->container,
+               (long long)c->disk);
+    if (c->free_bytes < 0)
+        buf_printf(&text, "disk_error:%s\r\n", strerror((int)-c->free_bytes));
+    else
+        buf_printf(&text, "disk_free_bytes:%lld\r\n", (long long)c->free_bytes);
+    resp_bulk_slice(reply, buf_slice(&text));
+    buf_deinit(&text);
 }
 
 static void answer(struct io_job *job) {
@@ -27,10 +50,7 @@ static void answer(struct io_job *job) {
     if (c->session == NULL) return;
     struct resp_writer *reply = &c->session->reply;
     struct resp_mark before = resp_mark(reply);
-    if (c->free_bytes < 0)
-        resp_errorf(reply, "DISK No file can be written in its folder: %s", strerror((int)-c->free_bytes));
-    else
-        resp_int(reply, c->free_bytes);
+    write_resources(c, reply);
     session_answered(c->session, before);
 }
 
@@ -50,10 +70,15 @@ static bool replicas_confirm(struct import_check *c) {
     return true;
 }
 
-void import_check_run(struct import_check *c, struct call *call, unsigned level, const char *folder) {
-    const char *refusal = c->probe_path || (c->session && c->session != call->session)
-                              ? "TRYAGAIN Another restore or import is running"
-                              : replica_levels_refusal(c->levels, level);
+static bool refuse_second_tool(const struct import_check *c, struct call *call) {
+    bool is_taken = c->probe_path || (c->session && c->session != call->session);
+    if (is_taken) resp_error(call->reply, "TRYAGAIN Another restore or import is running");
+    return is_taken;
+}
+
+void import_check_run(struct import_check *c, struct call *call, unsigned level) {
+    if (refuse_second_tool(c, call)) return;
+    const char *refusal = replica_levels_refusal(c->levels, level);
     if (refusal) {
         resp_error(call->reply, refusal);
         return;
@@ -65,12 +90,18 @@ void import_check_run(struct import_check *c, struct call *call, unsigned level,
                                 "demands. Bring them back, or lower that setting");
         return;
     }
+    resp_ok(call->reply);
+}
+
+void import_check_resources(struct import_check *c, struct call *call, const char *folder) {
+    if (refuse_second_tool(c, call)) return;
+    c->session = call->session;
     struct buf path = {0};
     buf_printf(&path, "%s/temp-import-check", folder);
     c->probe_path = mem_strndup(path.ptr, path.len);
     buf_deinit(&path);
     c->session->flags |= SESSION_BLOCKED;
-    io_job_submit(c->io, &c->job, IO_LANE_DISK, probe_disk, answer);
+    io_job_submit(c->io, &c->job, IO_LANE_DISK, probe, answer);
 }
 
 void import_check_session_gone(struct import_check *c, const struct session *s) {

@@ -13,8 +13,8 @@
  *      Turns on import mode for as long as the connection lasts, with this connection as the source. Keys are
  * then neither expired nor evicted. There is one such connection at most, so two restores cannot mix.
  *
- * TRANSFER IMPORT CHECK <level>
- *      See import_check.h. It does not turn import mode on.
+ * TRANSFER IMPORT CHECK <level>, TRANSFER IMPORT RESOURCES
+ *      See import_check.h. They do not turn import mode on.
  *
  * TRANSFER OPTIONS <name> …
  *      Replies with those of the names that are options of a whole deployment.
@@ -93,10 +93,12 @@ static void cmd_transfer_hold(struct call *call) {
 
 static void check_import(struct data_transfer *t, struct call *call) {
     int64_t level;
-    if (call->argc != 4 || !slice_is(call->argv[2], "check"))
+    if (call->argc == 3 && slice_is(call->argv[2], "resources"))
+        import_check_resources(&t->check, call, *t->parts.persist->folder);
+    else if (call->argc != 4 || !slice_is(call->argv[2], "check"))
         resp_error(call->reply, ERR_SYNTAX);
     else if (call_int64_range(call, 3, 0, FEATURE_LEVEL_CURRENT, &level, NULL))
-        import_check_run(&t->check, call, (unsigned)level, *t->parts.persist->folder);
+        import_check_run(&t->check, call, (unsigned)level);
 }
 
 static void cmd_transfer_import(struct call *call) {

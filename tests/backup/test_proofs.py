@@ -3,12 +3,14 @@ import os
 import shutil
 import signal
 import subprocess
+import tempfile
 
 import pytest
 
 from lib import wait_until
 from lib.datasets import FAR_MS, LIBRARY, contents, run_all, run_tool, sharded, small_commands, wait_for_output
 from lib.imports import cut_over, start_import, type_line
+from lib.network import FakeContainer
 
 SYNC_AT_ONCE = ("--repl-diskless-sync-delay", 0)
 DOCUMENT = ("JSON.SET", "doc", "$", "{}")
@@ -80,6 +82,37 @@ def test_a_folder_that_takes_no_snapshot(sandbox):
     shutil.rmtree(folder)
     assert_all_refused(sandbox, target, ways_in(sandbox, [KEY]), "No file can be written")
     target.run("CONFIG", "SET", "save", "")
+
+
+@pytest.mark.parametrize("resource", ["memory", "disk"])
+@pytest.mark.parametrize("places, message", [("aa", "and 1 more server would"), ("ab", None), ("ac", "{replica} would")],
+                         ids=["shared", "apart", "small-replica"])
+def test_the_resources_of_all_servers(network, resource, places, message):
+    """The data fits once into each of a and b, and not into c."""
+    sandbox, megabytes, servers = network.sandbox, {"a": 36, "b": 36, "c": 10}, []
+    ways = ways_in(sandbox, [("SETRANGE", "large", 20_000_000, "x")])
+    for place in places:
+        folder, options = sandbox.folder / place, [*SYNC_AT_ONCE, "--string-compression", "no", "--repl-backlog-size", "1mb"]
+        if resource == "memory":
+            container = FakeContainer(folder)
+            (folder / "memory.max").write_text(str(megabytes[place] << 20))
+            servers.append(sandbox.server(*options, machine=container))
+            continue
+        if not folder.exists():
+            folder.mkdir()
+            subprocess.run(["mount", "-t", "tmpfs", "-o", "size=%dm" % megabytes[place], "tmpfs", folder], check=True)
+            sandbox.on_close(subprocess.run, ["umount", "--lazy", folder])
+        servers.append(sandbox.server(*options, "--appendonly", "yes", "--dir", tempfile.mkdtemp(dir=folder)))
+    target, replica = servers
+    target.run("SET", "mine", 1)
+    replica.follow(target)
+    if message:
+        assert_all_refused(sandbox, target, {"restore": ways["restore"]}, message.format(replica=replica.address))
+    else:
+        status, output = ctl(sandbox, target, *ways["restore"])
+        assert status == 0, output
+    for server in servers:
+        server.kill()
 
 
 def test_an_old_replica_cannot_join_the_emptied_target(sandbox, redis7):

@@ -133,3 +133,16 @@ class Machine:
         """The new namespace knows none of the old connections. The nodes are not started."""
         self.holder.start()
         self.plug_in()
+
+
+class FakeContainer:
+    """A mount namespace in which a folder of the test takes the place of /sys/fs/cgroup."""
+
+    address = "127.0.0.1"
+
+    def __init__(self, folder):
+        self.folder = folder
+        folder.mkdir(exist_ok=True)
+
+    def prefix(self):
+        return ["unshare", "--map-root-user", "--mount", "sh", "-c", 'mount --bind "$0" /sys/fs/cgroup && exec "$@"', str(self.folder)]

@@ -5,6 +5,7 @@ import subprocess
 import pytest
 
 from lib import wait_until
+from lib.network import FakeContainer
 
 MB = 1 << 20
 BATCH = 20  # keys of one script, which is then as short as a turn
@@ -199,19 +200,6 @@ def test_options_decide_when_compaction_begins(sandbox, option, blocking, allowi
     assert stats["total_active_defrag_time"] > 0 and stats["current_active_defrag_time"] == 0
     m.client.config_resetstat()
     assert not any(value for name, value in m.client.info("stats").items() if "active_defrag" in name)
-
-
-class FakeContainer:
-    """A mount namespace in which a folder of the test takes the place of /sys/fs/cgroup."""
-
-    address = "127.0.0.1"
-
-    def __init__(self, folder):
-        self.folder = folder
-        folder.mkdir()
-
-    def prefix(self):
-        return ["unshare", "--map-root-user", "--mount", "sh", "-c", 'mount --bind "$0" /sys/fs/cgroup && exec "$@"', str(self.folder)]
 
 
 def test_the_server_warns_when_maxmemory_does_not_fit_its_container(sandbox):

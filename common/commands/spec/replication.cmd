@@ -353,10 +353,12 @@ TRANSFER IMPORT -2
   complexity  O(1)
   route       refused
   args
-    check block optional
-      check token CHECK
-      level integer
-  reply       simple "OK" | int >=0
+    question? oneof
+      check block
+        check token CHECK
+        level integer
+      resources token RESOURCES
+  reply       simple "OK" | bulk
 
 TRANSFER CLAIM 3
   status      built
