@@ -4,7 +4,11 @@
  *      each standby server can write its state, receives the stream up to now, and has room for the data
  *      the old servers would keep their diverged data
  *      the copies equal their primaries (verify.c) */
+#include "common/base/split.h"
 #include "common/metrics/info_text.h"
+#include "common/record/applied.h"
+#include "common/record/refusals.h"
+#include "common/record/write_needs.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/standby_data.h"
 #include "ctl/core/view.h"
@@ -16,6 +20,8 @@ struct drill {
     struct ctl *ctl;
     const struct record *record;
     unsigned problems, silent_primaries;
+    bool
+        lacks_forecast; /* a sentinel of release 0.3.0 makes none, so the servers are asked for their needs */
 };
 
 /* What a copy is compared with. */
@@ -43,7 +49,7 @@ static bool is_at_standby(const struct drill *d, const struct record_member *m) 
 
 /* --- sentinels --- */
 
-/* These two set l->why on failure. */
+/* This and fetch_forecast set l->why on failure. */
 static bool await_record(const struct drill *d, struct ctl_link *l) {
     CTL_WAIT(w, l, CTL_WAIT_BRIEF_MS) {
         struct view view = {0};
@@ -55,18 +61,43 @@ static bool await_record(const struct drill *d, struct ctl_link *l) {
     return false;
 }
 
+/* Release 0.3.0 tells only in the text of its plan which servers have reported. */
+static void read_old_plan(const struct drill *d, struct ctl_link *l, struct findings *out) {
+    const struct record *r = d->record;
+    struct buf plan = {0};
+    ctl_field(buf_slice(&l->reply), "plan", &plan);
+    for (const struct record_group *g = r->groups; g < r->groups + r->group_count; g++)
+        for (const struct record_member *m = g->members; m < g->members + g->member_count; m++) {
+            char line[ADDRESS_MAX + 16];
+            snprintf(line, sizeof(line), " %s:%u takes part\n", m->host, m->port);
+            if (!is_at_standby(d, m) || strstr(buf_cstr(&plan), line)) continue;
+            findings_add(out, FINDING_PROBLEM, g->name, "The sentinel gets no record from %s of %s.",
+                         ADDRESS_OF(m).text, g->name);
+            findings_fix(out, "Check the connection, and the sentinel's password for the servers.");
+        }
+    buf_deinit(&plan);
+}
+
+static bool is_surveying(const struct buf *reply) {
+    struct buf state = {0};
+    bool surveys = strcmp(ctl_field(buf_slice(reply), "state", &state), "surveying") == 0;
+    buf_deinit(&state);
+    return surveys;
+}
+
 /* A plan only asks the servers for reports, and the sentinel drops it unless it is started. */
-static bool fetch_forecast(struct ctl_link *l, struct findings *forecast) {
+static bool fetch_forecast(struct drill *d, struct ctl_link *l, struct findings *forecast) {
     if (!ctl_is_ok(l, ctl_command(l, "SENTINEL", "RECOVER", "PLAN", "TAKEOVER", "", "", NULL))) return false;
     CTL_WAIT(w, l, CTL_WAIT_MS) {
         const struct buf *reply = ctl_command(l, "SENTINEL", "RECOVER", "FORECAST", NULL);
         if (reply == NULL) return false;
         if (resp_is_error(buf_slice(reply), "TRYAGAIN")) continue;
         if (findings_read(forecast, buf_slice(reply))) return true;
-        snprintf(l->why, sizeof(l->why),
-                 "its release cannot tell whether writes would work. Run 'torc-ctl upgrade', or use the "
-                 "torc-ctl of that release");
-        return false;
+        d->lacks_forecast = true;
+        if (!ctl_is_ok(l, ctl_command(l, "SENTINEL", "RECOVER", "STATE", NULL))) return false;
+        if (is_surveying(&l->reply)) continue;
+        read_old_plan(d, l, forecast);
+        return true;
     }
     snprintf(l->why, sizeof(l->why), "its survey of the servers does not end");
     return false;
@@ -97,7 +128,7 @@ static void check_sentinels(struct drill *d) {
         struct address address = ADDRESS_OF(s);
         ctl_link_init_like(&link, &d->ctl->link);
         if (ctl_link_reach(&link, address.text, CTL_GIVE_UP_MS) && await_record(d, &link) &&
-            fetch_forecast(&link, &forecasts))
+            fetch_forecast(d, &link, &forecasts))
             report_forecast(d, address.text, &forecasts, known);
         else
             report_problem(d, "The sentinel %s cannot plan a takeover: %s.", address.text, link.why);
@@ -163,6 +194,47 @@ static const char *copy_obstacle(struct standby_copy *copy, struct ctl_link *l, 
     return NULL;
 }
 
+static struct slice option_in(const struct buf *reply, const char *name, struct buf *value) {
+    return slice_of(ctl_field(buf_slice(reply), name, value));
+}
+
+static bool fetch_needs(struct ctl_link *l, struct write_needs *needs) {
+    struct buf value = {0};
+    unsigned *replicas = needs->replicas;
+    const struct buf *reply = ctl_command(l, "CONFIG", "GET", "min-replicas-*", "promise", NULL);
+    if (!ctl_is_ok(l, reply)) return false;
+    replicas[NEED_REPLICAS_ACK] = (unsigned)info_text_number(option_in(reply, "min-replicas-ack", &value));
+    if (info_text_number(option_in(reply, "min-replicas-max-lag", &value)))
+        replicas[NEED_REPLICAS_TO_WRITE] =
+            (unsigned)info_text_number(option_in(reply, "min-replicas-to-write", &value));
+    for (struct slice rest = option_in(reply, "promise", &value), before = SLICE(""); rest.len;) {
+        struct slice word = slice_take_until(&rest, ' ');
+        if (slice_is(before, "replicas") && info_text_number(word) > replicas[NEED_PROMISE])
+            replicas[NEED_PROMISE] = (unsigned)info_text_number(word);
+        before = word;
+    }
+    buf_deinit(&value);
+    return true;
+}
+
+/* What a sentinel's forecast would say of this member as the primary. */
+static void check_writes(struct drill *d, struct ctl_link *l, const struct record_group *g,
+                         const struct record_member *m) {
+    struct findings found = {.has_file = applied_text(d->record).len > 0};
+    struct write_prospect p = {.group = g, .primary = m};
+    for (unsigned i = 0; i < g->member_count; i++)
+        p.working |= (uint64_t)is_at_standby(d, &g->members[i]) << i;
+    refusals_find_as_primary(ctl_reply_bytes(ctl_command(l, "INFO", NULL)), ADDRESS_OF(m).text, g->name,
+                             &found);
+    if (!fetch_needs(l, &p.needs))
+        ctl_say(d->ctl, "Note: the options of %s may demand more replicas, but cannot be read: %s\n",
+                ADDRESS_OF(m).text, l->why);
+    write_needs_find_all(&p, &found);
+    for (unsigned i = 0; i < found.count; i++)
+        report_problem(d, "After a takeover: %s %s", found.all[i].text, found.all[i].fix);
+    findings_deinit(&found);
+}
+
 static void check_group(struct drill *d, const struct record_group *g) {
     struct primary_facts primary;
     unsigned promotable = 0;
@@ -182,6 +254,7 @@ static void check_group(struct drill *d, const struct record_group *g) {
         ctl_server_link_init(d->ctl, &link);
         const char *obstacle = copy_obstacle(&copy, &link, m, &primary);
         if (obstacle) report_problem(d, "%s: %s is not ready: %s.", g->name, copy.address.text, obstacle);
+        if (obstacle == NULL && d->lacks_forecast) check_writes(d, &link, g, m);
         promotable += obstacle == NULL && copy.is_promotable;
         ctl_link_deinit(&link);
     }

@@ -69,9 +69,25 @@ def test_all_tools_name_what_writes_would_lack(sites, need):
     deployment.ctl_machine = sites["us"]
     deployment.sentinels.reverse()
     before, after = deployment.order("takeover", "us").split("Taken over")
-    assert "writes fail: %s demands" % need in before
+    assert "writes fail: %s demands" % need in before and "clients get errors" in after.splitlines()[-1]
     problem = re.search("PROBLEM: (.*?\\.) .*'torc-ctl (.*?)'", after)
     assert problem[1] in deployment.ctl("check").output
     status, output = deployment.ctl("--yes", *shlex.split(problem[2]))
     assert status == 0 or "the change is made" in output, output
     wait_for_key(deployment, "us", "key")
+
+
+def test_a_deployment_of_the_last_release(sites, released):
+    """Its sentinels make no forecast."""
+    build, sites.sandbox.build = sites.sandbox.build, released
+    pair = TwoSites(sites, ("shop",))
+    deployment, copy = pair.deployment, pair.copies["shop"]
+    deployment.ctl_program = str(build / "torc-ctl")
+    assert "could take over" in deployment.order("drill")
+    for command, text in [(("CONFIG", "SET", "min-replicas-to-write", 1), "min-replicas-to-write demands 1"),
+                          (("CONFIG", "SET", "min-replicas-ack", 1), "min-replicas-ack demands 1"),
+                          (("CONFIG", "SET", "promise", "a* replicas 1 b* replicas 2"), "promise demands 2"),
+                          (("ACL", "SETUSER", "default", "-guard|report"), "gets no record from " + copy.address)]:
+        copy.run(*command)
+        status, output = deployment.ctl("drill", "--quick")
+        assert status == 1 and text in output, output
