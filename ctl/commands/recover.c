@@ -267,8 +267,10 @@ static int finish(struct ctl *c, const struct request *q, const struct sentinels
     struct record rebuilt = {0};
     int code = fetch_record(&c->link, &rebuilt) ? gather(c, q, found, &rebuilt) : fail(q, c->link.why);
     record_deinit(&rebuilt);
-    if (code == 0 && q->site) standby_report_refusals(c);
-    if (code == 0 && q->site) code = standby_report_partial(c);
+    if (code == 0 && q->site) {
+        code = standby_report_partial(c);
+        standby_report_refusals(c);
+    }
     if (code == 0 && c->json) ctl_print_event("done", NULL);
     return code;
 }

@@ -134,6 +134,8 @@ void standby_report_refusals(struct ctl *c) {
         if (findings_first(&found, FINDING_NOT_SERVING) == NULL) break;
     }
     say_refusals(c, "problem", &found);
+    if (findings_first(&found, FINDING_NOT_SERVING))
+        ctl_say(c, "The takeover is complete, but clients get errors until you mend each problem above.\n");
     findings_deinit(&found);
 }
 
