@@ -2,6 +2,8 @@
  * file gets the largest number, so that applying it removes nothing. Passwords are never printed. */
 #include "ctl/apply/describe.h"
 #include "common/base/mem.h"
+#include "common/base/printable.h"
+#include "common/base/unicode.h"
 #include "common/conf/conf.h"
 #include "common/conf/conf_words.h"
 #include "common/record/standby.h"
@@ -29,7 +31,37 @@ struct description {
     struct buf out;
 };
 
+static bool is_visible(const char *text) {
+    for (struct slice rest = slice_of(text); rest.len; unicode_next(&rest))
+        if (printable_length(rest) == 0) return false;
+    return true;
+}
+
+static bool is_utf8(const char *text) {
+    for (struct slice rest = slice_of(text); rest.len;)
+        if (unicode_next(&rest) >= UNICODE_INVALID) return false;
+    return true;
+}
+
+/* Standard output passes only visible characters, and YAML has escapes only in double quotes. */
+static void append_escaped(struct buf *out, const char *text) {
+    buf_append_char(out, '"');
+    for (struct slice rest = slice_of(text); rest.len;) {
+        bool is_plain = printable_length(rest) && rest.ptr[0] != '"' && rest.ptr[0] != '\\';
+        uint32_t code = unicode_next(&rest);
+        if (is_plain)
+            unicode_append(out, code);
+        else
+            buf_printf(out, code > UINT16_MAX ? "\\U%08x" : "\\u%04x", code);
+    }
+    buf_append_char(out, '"');
+}
+
 static void append_quoted(struct buf *out, const char *text) {
+    if (!is_visible(text)) {
+        append_escaped(out, text);
+        return;
+    }
     buf_append_char(out, '\'');
     for (; *text; text++)
         buf_append(out, *text == '\'' ? "''" : text, *text == '\'' ? 2 : 1);
@@ -224,6 +256,8 @@ static void print_option(struct description *d, const struct texts *configs, con
                       strcmp(buf_cstr(&first), buf_cstr(&other)) == 0;
     if (!is_uniform) {
         buf_printf(&d->out, "# The servers differ in '%s', so it is left out.\n", name);
+    } else if (!is_utf8(buf_cstr(&first))) {
+        buf_printf(&d->out, "# The value of '%s' is not UTF-8, so it is left out.\n", name);
     } else if (is_known && strcmp(buf_cstr(&first), line->word[3].ptr) != 0) {
         buf_printf(out, "  %s: ", name);
         append_quoted(out, buf_cstr(&first));
