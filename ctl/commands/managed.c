@@ -62,7 +62,7 @@ bool ctl_is_foreign(struct ctl_link *l, const struct resp_credentials *server_lo
     bool foreign = deployment && its && its != deployment;
     if (foreign)
         snprintf(l->why, sizeof(l->why),
-                 "it belongs to another deployment, so nothing was changed. Run 'torc-ctl remove' there "
+                 "it belongs to another deployment, so nothing was changed. Use torc-ctl's remove there "
                  "first, or see 'Two deployments' in docs/operations/recovery.md");
     l->login = sentinel_login;
     buf_deinit(&text);

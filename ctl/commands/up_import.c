@@ -2,6 +2,7 @@
  * must be divided among the shards, which `torc-ctl import` does. It leaves the files as they are. */
 #include "ctl/commands/commands.h"
 #include "ctl/commands/up_report.h"
+#include "ctl/core/advice.h"
 #include "ctl/deployment/access.h"
 #include <dirent.h>
 #include <fnmatch.h>
@@ -10,27 +11,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define PLAIN_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-+:@,"
-
 struct search {
     struct texts found;
     char newest[PATH_MAX];
     int64_t newest_ms;
 };
-
-static void print_shell_word(const char *word, struct buf *out) {
-    for (; *word; word++)
-        buf_printf(out, "%s%c", strchr(PLAIN_CHARACTERS, *word) || (*word & 0x80) ? "" : "\\", *word);
-}
-
-void up_print_file_option(const struct ctl *c, struct buf *out) {
-    const char *usual = access_find_file(c);
-    char one[PATH_MAX], other[PATH_MAX];
-    if (usual && realpath(usual, one) && realpath(c->deployment->path, other) && strcmp(one, other) == 0)
-        return;
-    buf_append_str(out, " -f ");
-    print_shell_word(c->deployment->path, out);
-}
 
 /* Returns 0 unless it is a file with content. */
 static int64_t modified_ms(DIR *folder, const char *name) {
@@ -59,7 +44,7 @@ static void search_in(struct search *s, const char *place) {
     DIR *folder = realpath(place, root) ? opendir(root) : NULL;
     for (const struct dirent *entry; folder && (entry = readdir(folder));) {
         const char *name = entry->d_name;
-        if (name[strspn(name, PLAIN_CHARACTERS " ")] || fnmatch("temp-*", name, 0) == 0 ||
+        if (name[strspn(name, ADVICE_PLAIN_CHARACTERS " ")] || fnmatch("temp-*", name, 0) == 0 ||
             snprintf(path, sizeof(path), "%s/%s", root, name) >= PATH_MAX)
             continue;
         bool is_file = fnmatch("*.rdb", name, 0) == 0 || fnmatch("*.aof", name, 0) == 0;
@@ -95,8 +80,7 @@ bool up_offer_import(struct machine *m, bool may_ask) {
     bool imports = may_ask && !c->json && !c->yes && has_terminal();
     if (imports) ctl_say(c, "Reading %s, to import it if you agree. It stays as it is.\n", s.newest);
     if (imports && ctl_import(c, 1, (char *[]){s.newest}) == 0) return true;
-    print_shell_word(s.newest, &words);
-    up_print_file_option(c, &words);
+    advice_append_word(&words, s.newest);
     ctl_say(c, "To take it in, run 'torc-ctl import %s' before clients write.\n", buf_cstr(&words));
     buf_deinit(&words);
     return c->error[0] == '\0';

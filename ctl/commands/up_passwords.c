@@ -40,37 +40,21 @@ static struct change change_of(struct machine *m, const struct layout_process *p
 
 /* --- refusals --- */
 
-/* Like ctl_error, but each quoted command names the deployment file if it would not find it. */
-__attribute__((format(printf, 2, 3))) static bool refuse(struct machine *m, const char *format, ...) {
-    struct buf text = {0}, full = {0};
-    va_list args;
-    va_start(args, format);
-    buf_vprintf(&text, format, args);
-    va_end(args);
-    const char *rest = buf_cstr(&text);
-    for (const char *end; (end = strstr(rest, "'torc-ctl ")) && (end = strchr(end + 1, '\'')); rest = end) {
-        buf_append(&full, rest, (size_t)(end - rest));
-        up_print_file_option(m->ctl, &full);
-    }
-    ctl_error(m->ctl, "%s%s", buf_cstr(&full), rest);
-    buf_deinit(&text);
-    buf_deinit(&full);
-    return false;
-}
-
 static bool fail_outdated(struct machine *m) {
-    return refuse(m,
-                  "the deployment's passwords have been changed, and the password files that %s names are "
-                  "outdated. Copy the current ones to this machine, and repeat this command. To go back to "
-                  "the earlier passwords instead, " HOW_TO_RESET,
-                  m->deployment->path);
+    return ctl_error(
+        m->ctl,
+        "the deployment's passwords have been changed, and the password files that %s names are "
+        "outdated. Copy the current ones to this machine, and repeat this command. To go back to "
+        "the earlier passwords instead, " HOW_TO_RESET,
+        m->deployment->path);
 }
 
 static bool fail_mismatch(struct machine *m) {
-    return refuse(
-        m, "the password files must match those of the running processes. If the files are new, run "
-           "'torc-ctl apply' while the other machines are up. Or else run 'torc-ctl down' on all machines, "
-           "and then 'torc-ctl up' on each. If they are outdated, copy the current ones to this machine");
+    return ctl_error(
+        m->ctl,
+        "the password files must match those of the running processes. If the files are new, run "
+        "'torc-ctl apply' while the other machines are up. Or else run 'torc-ctl down' on all machines, "
+        "and then 'torc-ctl up' on each. If they are outdated, copy the current ones to this machine");
 }
 
 static bool accepts(struct machine *m, const char *address, char *password, bool *rejects) {
@@ -97,10 +81,11 @@ static bool may_change(struct machine *m, const struct change *change, const str
                        bool is_unedited, bool resets) {
     enum process_kind kind = change->local.kind;
     if (resets && change->is_running && (change->gains || change->loses))
-        return refuse(m, "%s runs with other passwords. To reset them, " HOW_TO_RESET, change->local.name);
+        return ctl_error(m->ctl, "%s runs with other passwords. To reset them, " HOW_TO_RESET,
+                         change->local.name);
     if (!resets && is_unedited && change->was_at_run_time && change->gains)
-        return refuse(
-            m,
+        return ctl_error(
+            m->ctl,
             "the password of %s was changed at run time, and this command would drop it. To keep it, put it "
             "into a file, name that as %spassword-file in %s, and repeat this command. To drop it, %s",
             change->local.name,
@@ -111,9 +96,9 @@ static bool may_change(struct machine *m, const struct change *change, const str
             change->is_running ? "run 'torc-ctl down', and then 'torc-ctl up --reset-passwords'"
                                : "run 'torc-ctl up --reset-passwords'");
     if (change->is_running && change->rejects_all && kind != PROCESS_PROXY && logs_in_with_files(m, found))
-        return refuse(m,
-                      "%s still runs with an earlier password. Run 'torc-ctl down', and then 'torc-ctl up'",
-                      change->local.name);
+        return ctl_error(
+            m->ctl, "%s still runs with an earlier password. Run 'torc-ctl down', and then 'torc-ctl up'",
+            change->local.name);
     /* Running processes without a password send none. */
     bool gets_first = change->was_open && !change->is_running && kind != PROCESS_PROXY &&
                       m->deployment->passwords[kind].count;
@@ -163,8 +148,8 @@ static bool servers_accept(struct machine *m, const struct layout *l) {
         if (p->kind == PROCESS_SERVER && !p->is_by_hand && machine_has(m, p))
             accepts(m, ADDRESS_OF(p).text, m->ctl->server_login.password, &rejects);
         if (rejects)
-            return refuse(
-                m,
+            return ctl_error(
+                m->ctl,
                 "the server %s has another password than %s names, because its user default was changed at "
                 "run time. Put that password into the password file. Or else " HOW_TO_RESET,
                 ADDRESS_OF(p).text, m->deployment->path);

@@ -62,17 +62,15 @@ static void say_differences(const struct apply *a) {
         say_due(c, "Notice: ", "notice", a->notices.items[i].bytes);
     plan_print_list(&a->machines_without_up, &text);
     if (text.len) ctl_say(c, "Run 'torc-ctl up' with this file on %s.\n", buf_cstr(&text));
-    buf_clear(&text);
-    up_print_file_option(c, &text);
     if (differs)
-        ctl_say(c, "%s 'torc-ctl apply%s%s%s' to take these steps.%s\n",
+        ctl_say(c, "%s 'torc-ctl apply%s%s' to take these steps.%s\n",
                 history_is_older(&a->history, a->d) ? "Only if you mean to go back, run"
                 : a->obstacles.count                ? "Then run"
                                                     : "Run",
                 history_is_older(&a->history, a->d) ? " --revert"
                 : shrinks                           ? " --shrink"
                                                     : "",
-                a->downtime.count ? " --force" : "", buf_cstr(&text),
+                a->downtime.count ? " --force" : "",
                 a->downtime.count ? " Clients will wait or get errors during the restarts." : "");
     buf_deinit(&text);
 }

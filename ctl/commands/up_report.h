@@ -23,7 +23,5 @@ bool up_report(const struct up_report *r);
 /* Offers to import the files that a Redis has left in the working directory or the deployment's folder. The
  * deployment must be empty. Returns false if an import has failed. */
 bool up_offer_import(struct machine *m, bool may_ask);
-/* Appends what a printed command needs besides the operator's own options to find the deployment file. */
-void up_print_file_option(const struct ctl *c, struct buf *out);
 
 #endif

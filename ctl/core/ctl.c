@@ -7,12 +7,16 @@
 #include "common/metrics/info_text.h"
 #include "common/record/record.h"
 #include "common/slots/slot_map.h"
+#include "ctl/core/advice.h"
 #include <stdio.h>
 
 #define SKIP_AFTER_MS 1000 /* a sentinel that takes longer is skipped, if another one answers */
 
 int ctl_fail(const char *what, const char *why) {
-    fprintf(stderr, "torc-ctl: %s: %s\n", what, why);
+    struct buf text = {0};
+    buf_append_str(&text, why);
+    fprintf(stderr, "torc-ctl: %s: %s\n", what, advice_complete(&text));
+    buf_deinit(&text);
     return 1;
 }
 
@@ -129,11 +133,14 @@ bool ctl_error(struct ctl *c, const char *format, ...) {
 
 void ctl_say(const struct ctl *c, const char *format, ...) {
     FILE *out = c->json ? stderr : stdout;
+    struct buf text = {0};
     va_list args;
     if (c->is_quiet) return;
     va_start(args, format);
-    vfprintf(out, format, args);
+    buf_vprintf(&text, format, args);
     va_end(args);
+    fputs(advice_complete(&text), out);
+    buf_deinit(&text);
     fflush(out);
 }
 
@@ -173,7 +180,12 @@ void ctl_print_event(const char *event, const char *text) {
     struct json j = {0};
     json_open(&j, NULL, '{');
     json_string(&j, "event", event);
-    if (text) json_string(&j, "text", text);
+    if (text) {
+        struct buf copy = {0};
+        buf_append_str(&copy, text);
+        json_string(&j, "text", advice_complete(&copy));
+        buf_deinit(&copy);
+    }
     json_close(&j, '}');
     json_print(&j);
 }

@@ -2,6 +2,7 @@
  * Every line passes `line`, which cuts it to the terminal's width. */
 #include "ctl/core/dashboard.h"
 #include "common/record/colocation_status.h"
+#include "ctl/core/advice.h"
 #include "ctl/core/plan_status.h"
 #include "ctl/core/progress.h"
 #include <math.h>
@@ -130,7 +131,10 @@ static void print_findings(struct screen *s, const struct overview *o) {
                 continue;
             }
             paragraph(s, notices ? YELLOW : RED, "", f->text);
-            paragraph(s, PLAIN, "  ", f->fix);
+            struct buf fix = {0};
+            buf_append_str(&fix, f->fix);
+            paragraph(s, PLAIN, "  ", advice_complete(&fix));
+            buf_deinit(&fix);
         }
     if (left_out) line(s, YELLOW, "And %u more, which 'torc-ctl check' prints.", left_out);
     if (o->unchecked[0])

@@ -8,6 +8,7 @@
 #include "common/record/colocation_status.h"
 #include "common/record/standby.h"
 #include "common/record/zones.h"
+#include "ctl/core/advice.h"
 #include <stdio.h>
 
 static int64_t number_field(struct slice reply, const char *name) {
@@ -162,6 +163,17 @@ static void check_without_proof(struct view *v) {
     }
 }
 
+static void complete_fixes(struct findings *found) {
+    for (unsigned i = 0; i < found->count; i++) {
+        struct buf fix = {0};
+        buf_append_str(&fix, found->all[i].fix);
+        const char *text = advice_complete(&fix);
+        mem_free(found->all[i].fix);
+        found->all[i].fix = mem_strndup(text, fix.len);
+        buf_deinit(&fix);
+    }
+}
+
 /* SENTINEL HEALTH comes first, because it refreshes what the sentinel knows about the servers. */
 bool view_check(struct view *v, struct ctl_link *l) {
     const struct buf *reply = ctl_command(l, "SENTINEL", "HEALTH", NULL);
@@ -171,7 +183,10 @@ bool view_check(struct view *v, struct ctl_link *l) {
         check_without_proof(v);
         return true;
     }
-    if (findings_read(&v->findings, buf_slice(reply))) return view_observe(v, l);
+    if (findings_read(&v->findings, buf_slice(reply))) {
+        complete_fixes(&v->findings);
+        return view_observe(v, l);
+    }
     snprintf(l->why, sizeof(l->why), "SENTINEL HEALTH was answered with: %.*s",
              slice_shown(buf_slice(reply)) - 2, reply->ptr);
     return false;

@@ -4,6 +4,7 @@
 #include "common/base/mem.h"
 #include "common/io/io_private_file.h"
 #include "common/io/io_stream.h"
+#include "ctl/core/advice.h"
 #include "ctl/core/roll_call.h"
 #include "ctl/deployment/stored_passwords.h"
 #include <sys/stat.h>
@@ -17,11 +18,22 @@ struct access {
     struct buf sentinels;
 };
 
-const char *access_find_file(const struct ctl *c) {
-    const char *named = c->file ? c->file : getenv("TORC_DEPLOYMENT");
+static const char *find_file(const char *option) {
+    const char *named = option ? option : getenv("TORC_DEPLOYMENT");
     if (named && named[0]) return named;
     if (access(DEPLOYMENT_PATH, F_OK) == 0) return DEPLOYMENT_PATH;
     return access(DEPLOYMENT_LOCAL_PATH, F_OK) == 0 ? DEPLOYMENT_LOCAL_PATH : NULL;
+}
+
+const char *access_find_file(const struct ctl *c) {
+    return find_file(c->file);
+}
+
+static bool is_found_without_option(const char *path) {
+    const char *usual = find_file(NULL);
+    struct stat one, other;
+    return usual && stat(usual, &one) == 0 && stat(path, &other) == 0 && one.st_dev == other.st_dev &&
+           one.st_ino == other.st_ino;
 }
 
 bool access_trusts(struct ctl *c, const char *path) {
@@ -118,6 +130,7 @@ bool access_open(struct ctl *c, const char *path) {
     struct buf error = {0};
     struct record seen = {0};
     struct layout l = {0};
+    advice_set_file(is_found_without_option(path) ? NULL : path);
     bool ok = deployment_load(d, path, &error);
     for (unsigned i = 0; ok && i < d->machine_count && seen.version == 0; i++)
         access_recall(c->link.io, d->machines[i].folder, &seen);

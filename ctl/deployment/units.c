@@ -188,7 +188,7 @@ static bool start(struct machine *m, const struct local_process *p) {
     if (ownership(m, u.drop_ins) == UNIT_FOREIGN)
         return ctl_error(m->ctl,
                          "%s runs a deployment in another folder, which 'systemctl cat' shows. Run 'torc-ctl "
-                         "down' with that one's file first",
+                         "-f FILE down' with that one's file first",
                          u.name);
     if (stat(p->folder, &folder) == 0 && folder.st_uid != m->owner)
         return ctl_error(m->ctl, "%s belongs to another user. Run 'chown -R " SERVICE_USER ": %s'", p->folder,

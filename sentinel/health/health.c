@@ -7,7 +7,8 @@
 static void check_record(const struct health *h, struct findings *out) {
     if (h->record->group_count || h->monitored->settings->count) return;
     findings_add(out, FINDING_NO_FAILOVER, NULL, "This sentinel monitors no group.");
-    findings_fix(out, "Run 'torc-ctl up' on every machine, or without a deployment file 'torc-ctl create'. "
+    findings_fix(out, "With a deployment file, run 'torc-ctl up' on every machine. Under Helm, see the log "
+                      "of the chart's job. Otherwise run 'torc-ctl create'. "
                       "If the sentinels have lost their state, run 'torc-ctl recover'.");
 }
 

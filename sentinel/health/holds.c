@@ -21,9 +21,9 @@ static void report_outlived(const struct record_group *g, const char *awaited, s
                  awaited);
     findings_fix(
         out,
-        "Start it (with a deployment file: 'torc-ctl up' on its machine), and let it load its files. "
+        "Start it%s, and let it load its files. "
         "Only if it cannot come back, run 'torc-ctl failover %s --force': those writes are then lost.",
-        g->name);
+        out->has_file ? " with 'torc-ctl up' on its machine" : "", g->name);
 }
 
 static void report_lost_files(const struct record_group *g, const char *awaited, struct findings *out) {
@@ -33,12 +33,13 @@ static void report_lost_files(const struct record_group *g, const char *awaited,
         "%s has lost data: its primary %s:%u has started without its files, or with older ones, and %s.",
         g->name, primary->host, primary->port,
         g->member_count == 1 ? "there is no replica" : "no replica is known to have its last writes");
-    findings_fix(
-        out,
-        "%s%s%sTo bring the files back, stop the primary (with a deployment file: 'torc-ctl down' on "
-        "its machine), put its old folder in place of the present one, and start it ('torc-ctl up'). "
-        "To accept the loss, run 'torc-ctl failover %s --force'.",
-        awaited[0] ? "First start " : "", awaited, awaited[0] ? ", which may have a copy. " : "", g->name);
+    findings_fix(out,
+                 "%s%s%sTo bring the files back, stop the primary%s, put its old folder in place of the "
+                 "present one, and start it%s. "
+                 "To accept the loss, run 'torc-ctl failover %s --force'.",
+                 awaited[0] ? "First start " : "", awaited, awaited[0] ? ", which may have a copy. " : "",
+                 out->has_file ? " with 'torc-ctl down' on its machine" : "",
+                 out->has_file ? " with 'torc-ctl up'" : "", g->name);
 }
 
 bool health_report_hold(const struct health *h, const struct record_group *g, struct findings *out) {

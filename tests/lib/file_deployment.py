@@ -30,6 +30,7 @@ class Machine:
         self.deployment, self.host = deployment, host
         self.home = deployment.sandbox.folder / host
         self.file, self.folder = self.home / "deployment.yaml", self.home / "data"
+        self.env = {"TORC_DEPLOYMENT": str(self.file)}  # as with a file in /etc/torc, advice needs no -f
         self.home.mkdir()
         deployment.sandbox.on_close(self.close)
 
@@ -39,13 +40,13 @@ class Machine:
     def ctl(self, *words, check=True):
         """Returns the CompletedProcess, whose `stdout` has the errors too."""
         done = subprocess.run(self.command(*words), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                              text=True, timeout=2 * TIMEOUT_S, check=False)
+                              env={**os.environ, **self.env}, text=True, timeout=2 * TIMEOUT_S, check=False)
         assert not check or done.returncode == 0, done.stdout
         return done
 
     def spawn(self, *words):
         """Runs torc-ctl in the background, and returns its Process."""
-        return self.deployment.sandbox.spawn("ctl", *self.command(*words))
+        return self.deployment.sandbox.spawn("ctl", *self.command(*words), env=self.env)
 
     def up(self):
         """Returns its output once clients are served."""
