@@ -231,4 +231,8 @@ static void bind_commands(void *self, struct exec *exec) {
     exec_bind(exec, bindings, self);
 }
 
-const struct module settlement_module = {.bind = bind_commands};
+static void age_history(void *self, struct loop *loop) {
+    ttl_history_age(&((struct settlement *)self)->ttls);
+}
+
+const struct module settlement_module = {.bind = bind_commands, .step[STAGE_SECOND] = age_history};

@@ -96,6 +96,20 @@ def test_a_batch_runs_once_and_not_after_its_withdrawal(sandbox):
     assert server.run("GET", "n:a") == "5"
 
 
+def test_the_history_of_ttls_ages_out(sandbox):
+    server = sandbox.server("--appendonly", "yes", "--rdbcompression", "no")
+    empty_bytes = server.info("memory")["used_memory"]
+    for age_days, is_kept in (9, False), (6, True):
+        record = struct.pack("<QqqHHB", age_days, 0, 0, int(time.time()) // 86400 - age_days, 0, 1)
+        server.stop()
+        with open(next(server.folder.glob("appendonlydir/*.incr.aof")), "ab") as file:
+            file.write(encode(["PING", b"torc-ttls " + record]))
+        server.start()
+        wait_until(lambda: (server.info("memory")["used_memory"] > empty_bytes + 3_000_000) == is_kept, "only a table in use stays")
+        server.run("SAVE")
+        assert (record in (server.folder / "dump.rdb").read_bytes()) == is_kept
+
+
 def test_increments_are_collected_exactly_among_threads_evictions_and_lost_connections(sandbox, rng):
     server, proxy = start(sandbox, "--regional-memory", "64kb", "--regional-interval", 50)
     keys = ["n:%d" % i for i in range(150)]

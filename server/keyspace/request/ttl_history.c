@@ -2,6 +2,7 @@
  * item is a sequence of struct stored_record, of which a later one replaces an earlier one. */
 #include "server/keyspace/request/ttl_history.h"
 #include "common/base/mem.h"
+#include "common/counters/settlement.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/request/call.h"
 
@@ -16,7 +17,7 @@
 struct __attribute__((packed)) stored_record {
     uint64_t id;
     int64_t stamp, deadline_ms;
-    uint16_t slot;
+    uint16_t day, slot;
     uint8_t is_permanent;
 };
 _Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "a record is stored as it lies in memory");
@@ -38,12 +39,19 @@ static struct ttl_record *find_or_oldest(struct ttl_record *set, uint64_t id) {
     return record;
 }
 
-static struct ttl_record *use(struct ttl_history *h, uint64_t id) {
+/* A proxy gives an increment up before this. */
+static bool is_outdated(const struct ttl_history *h, uint16_t day) {
+    return h->keyspace->now_ms - (int64_t)(day + 1) * SETTLE_DAY_MS > SETTLE_REMEMBER_MS;
+}
+
+static struct ttl_record *use(struct ttl_history *h, uint64_t id, uint16_t day) {
     must(h->in_use == NULL);
     if (h->records == NULL) h->records = mem_zalloc(sizeof(*h->records) * SETS * WAYS);
     h->keyspace->ttls = h;
+    if (day > h->latest_day) h->latest_day = day;
     struct ttl_record *set = set_of(h, id), *found = find_or_oldest(set, id);
-    struct ttl_record record = found->id == id ? *found : (struct ttl_record){.id = id};
+    struct ttl_record record =
+        found->id == id && !is_outdated(h, found->day) ? *found : (struct ttl_record){.id = id};
     memmove(set + 1, set, (size_t)(found - set) * sizeof(*set));
     *set = record;
     return set;
@@ -59,10 +67,14 @@ void ttl_history_deinit(struct ttl_history *h) {
     buf_deinit(&h->changes);
 }
 
+void ttl_history_age(struct ttl_history *h) {
+    if (h->records && is_outdated(h, h->latest_day)) ttl_history_deinit(h);
+}
+
 /* --- items --- */
 
 static void put_record(struct buf *item, const struct ttl_record *r) {
-    const struct stored_record stored = {r->id, r->stamp, r->deadline_ms, r->slot, r->is_permanent};
+    const struct stored_record stored = {r->id, r->stamp, r->deadline_ms, r->day, r->slot, r->is_permanent};
     buf_append(item, &stored, sizeof(stored));
 }
 
@@ -71,7 +83,8 @@ void ttl_history_each(const struct ttl_history *h, const struct slot_set *slots,
     struct buf item = {0};
     for (size_t i = h->records ? SETS * WAYS : 0; i-- > 0;) {
         const struct ttl_record *record = &h->records[i];
-        if (!is_blank(record) && (slots == NULL || slot_set_has(slots, record->slot)))
+        if (!is_blank(record) && !is_outdated(h, record->day) &&
+            (slots == NULL || slot_set_has(slots, record->slot)))
             put_record(&item, record);
         if (item.len < (i ? CHUNK_BYTES : 1)) continue;
         visit(arg, &ttl_history_state, buf_slice(&item));
@@ -91,8 +104,8 @@ static void load(void *owner, struct slice item) {
     for (size_t at = 0; at < item.len; at += sizeof(s)) {
         memcpy(&s, item.ptr + at, sizeof(s));
         if (s.slot >= SLOTS_COUNT || s.stamp < 0 || s.stamp > INT64_MAX / 2) continue;
-        *use(h, s.id) = (struct ttl_record){
-            s.id, s.stamp, s.deadline_ms, ++h->serial, s.slot, s.is_permanent != 0, false};
+        *use(h, s.id, s.day) = (struct ttl_record){s.id,  s.stamp, s.deadline_ms,       ++h->serial,
+                                                   s.day, s.slot,  s.is_permanent != 0, false};
         if (s.stamp > h->stamp) h->stamp = s.stamp;
     }
 }
@@ -129,11 +142,13 @@ int64_t ttl_history_stamp(struct ttl_history *h, int64_t now_ms) {
 
 const struct ttl_record *ttl_history_borrow(struct ttl_history *h, const struct call *call,
                                             struct slice key) {
-    struct ttl_record *record = use(h, id_of(call, key));
+    uint16_t day = (uint16_t)(call->now_ms / SETTLE_DAY_MS);
+    struct ttl_record *record = use(h, id_of(call, key), day);
     uint16_t slot = pins_slot(&h->keyspace->pins, call->db->number, key);
-    record->is_changed |=
-        !is_blank(record) && (record->slot != slot || h->serial - record->serial > REFRESH_RECORDS);
+    record->is_changed |= !is_blank(record) && (record->slot != slot || record->day != day ||
+                                                h->serial - record->serial > REFRESH_RECORDS);
     record->slot = slot;
+    record->day = day;
     h->in_use = record;
     return record;
 }

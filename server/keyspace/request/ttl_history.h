@@ -1,5 +1,6 @@
 /* What is known of the TTL of recently settled regional counters, even after their keys have gone. A late
- * increment needs it (docs/internals/regional-counters.md). It is a cache of fixed size. Its changes are
+ * increment needs it (docs/internals/regional-counters.md). It is a cache of fixed size, and
+ * forgets a key that no proxy has used for a week. Its changes are
  * journaled, and snapshots and slot moves carry it, so the next owner of a key knows the same. */
 #ifndef TORC_KEYSPACE_TTL_HISTORY_H
 #define TORC_KEYSPACE_TTL_HISTORY_H
@@ -12,9 +13,10 @@ struct ttl_record {
     uint64_t id;                /* a hash of database and key, the same on all servers */
     int64_t stamp, deadline_ms; /* of the latest EXPIRE; 0: none */
     uint32_t serial;            /* the history's, when the record was last journaled or loaded */
-    uint16_t slot;
-    bool is_permanent; /* it was last seen without a TTL, and no EXPIRE has come since */
-    bool is_changed;   /* since it was last journaled */
+    uint16_t day;               /* of its latest use, since 1970 */
+    uint16_t slot : 14;
+    bool is_permanent : 1; /* it was last seen without a TTL, and no EXPIRE has come since */
+    bool is_changed : 1;   /* since it was last journaled */
 };
 
 /* It starts zeroed, apart from `keyspace`. */
@@ -22,6 +24,7 @@ struct ttl_history {
     struct keyspace *keyspace;  /* borrowed; its `ttls` is set with the first record */
     struct ttl_record *records; /* NULL before the first */
     int64_t stamp;
+    uint16_t latest_day;       /* of all records */
     uint32_t serial;           /* counts the records that were journaled or loaded, and wraps */
     struct ttl_record *in_use; /* between ttl_history_borrow and ttl_history_return */
     struct buf changes;        /* for the next message */
@@ -45,6 +48,8 @@ void ttl_history_note_expire(struct ttl_history *h, const struct call *call, str
 /* Visits the items of ttl_history_state for the keys of these slots; NULL: of all. */
 void ttl_history_each(const struct ttl_history *h, const struct slot_set *slots, state_visitor *visit,
                       void *arg);
+/* Frees the table once all its records are outdated. */
+void ttl_history_age(struct ttl_history *h);
 void ttl_history_deinit(struct ttl_history *h);
 
 #endif
