@@ -21,6 +21,8 @@
 #include "server/guard/guard_int.h"
 #include <stdio.h>
 
+#define ELECTION_WAIT_US 250000
+
 void guard_wait_for_disk(struct call *call, uint64_t write,
                          void (*answer)(struct guard *, struct session *)) {
     struct guard *g = call->module;
@@ -377,21 +379,28 @@ void guard_answer_status(struct guard *g, struct session *s) {
     write_status(g, &s->reply);
 }
 
-/* While a promotion is being stored, the reply waits for it. A proxy of release 0.3.0 would take the old role
- * for an outage, and fail the requests that the former primary redirects here. */
-static void cmd_guard_status(struct call *call) {
-    const struct guard *g = call->module;
-    const struct guard_store *store = &g->store;
-    if (store->wanted > store->written && store->next.primary_epoch > store->now.primary_epoch &&
-        !(call->flags & CALL_IN_EXEC))
-        guard_wait_for_disk(call, store->wanted, guard_answer_status);
-    else
+/* A proxy can learn of a promotion before this server has received or stored it. One of release 0.3.0 would
+ * take the old role for an outage, and fail the requests that the former primary redirects here. So the reply
+ * to a new connection waits a moment for the election's result. */
+static void cmd_guard_status(struct call *call, bool is_new_peer) {
+    struct guard *g = call->module;
+    bool may_wait = !(call->flags & CALL_IN_EXEC);
+    if (may_wait && guard_stores_promotion(g)) {
+        guard_wait_for_disk(call, g->store.wanted, guard_answer_status);
+    } else if (may_wait && is_new_peer && guard_is_candidate(g) && cluster_enabled(g->parts.cluster) &&
+               !g->server_stopping) {
+        if (!io_timer_is_set(&g->status_limit))
+            io_timer_set(g->parts.io, &g->status_limit, io_now_us(g->parts.io) + ELECTION_WAIT_US);
+        guard_wait_for_disk(call, GUARD_ELECTION, guard_answer_status);
+    } else {
         write_status(g, call->reply);
+    }
 }
 
 /* --- dispatch --- */
 
 static void cmd_guard(struct call *call) {
+    bool is_new_peer = !(call->session->flags & SESSION_PEER);
     /* Replies to a peer are never withheld. Do not mark a session as one while earlier replies, which may
      * reveal data, are still in its buffer. */
     if (resp_writer_bytes(call->reply) == 0) call->session->flags |= SESSION_PEER;
@@ -404,7 +413,7 @@ static void cmd_guard(struct call *call) {
     case CMD_GUARD_FOUND: cmd_guard_found(call); break;
     case CMD_GUARD_PROBE: cmd_guard_probe(call); break;
     case CMD_GUARD_REFUSE: cmd_guard_refuse(call); break;
-    case CMD_GUARD_STATUS: cmd_guard_status(call); break;
+    case CMD_GUARD_STATUS: cmd_guard_status(call, is_new_peer); break;
     case CMD_GUARD_WATCH: cmd_guard_watch(call); break;
     default: describe_help(call->reply, call->argv[0], command_by_id(call->spec->parent));
     }

@@ -57,10 +57,19 @@ void guard_session_gone(void *owner, struct session *s) {
             i++;
 }
 
+bool guard_is_candidate(const struct guard *g) {
+    return g->state == GUARD_FOLLOWING && g->store.now.fence_epoch > g->group->epoch;
+}
+
+bool guard_stores_promotion(const struct guard *g) {
+    const struct guard_store *store = &g->store;
+    return store->wanted > store->written && store->next.primary_epoch > store->now.primary_epoch;
+}
+
 static void answer_waiters(struct guard *g, const char *error) {
     for (unsigned i = 0; i < g->waiter_count;) {
         struct guard_waiter w = g->waiters[i];
-        if (w.write > g->store.written) {
+        if (w.write == GUARD_ELECTION ? guard_is_candidate(g) : w.write > g->store.written) {
             i++;
             continue;
         }
@@ -72,6 +81,14 @@ static void answer_waiters(struct guard *g, const char *error) {
             w.answer(g, w.session);
         session_answered(w.session, before);
     }
+}
+
+static void on_status_limit(struct io_timer *timer) {
+    struct guard *g = LIST_OWNER(timer, struct guard, status_limit);
+    for (unsigned i = 0; i < g->waiter_count; i++)
+        if (g->waiters[i].write == GUARD_ELECTION)
+            g->waiters[i].write = guard_stores_promotion(g) ? g->store.wanted : 0;
+    answer_waiters(g, NULL);
 }
 
 static void on_stored(void *owner, const char *error) {
@@ -199,6 +216,7 @@ bool guard_start(struct guard *g, const struct guard_parts *parts) {
     g->store.owner = g;
     g->caught_up_epoch = GUARD_NO_EPOCH;
     io_timer_init(&g->dismissal, on_dismissal);
+    io_timer_init(&g->status_limit, on_status_limit);
     heartbeat_init(&g->heartbeat, parts->io, parts->log);
     g->heartbeat.run_id = parts->run_id;
     g->heartbeat.move_support = cluster_enabled(parts->cluster) ? MOVE_SUPPORTED : MOVE_NO_CLUSTER_MODE;
@@ -266,6 +284,7 @@ void guard_ready(struct guard *g) {
 bool guard_stop(void *self) {
     struct guard *g = self;
     if (g->parts.io) io_timer_cancel(g->parts.io, &g->dismissal);
+    if (g->parts.io) io_timer_cancel(g->parts.io, &g->status_limit);
     plan_commands_forget(g);
     if (g->is_announcing) return false;
     bool silent = announcer_stop(&g->announcer);

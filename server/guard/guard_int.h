@@ -34,6 +34,11 @@ void stale_data_start(struct guard *g);
 /* --- commands.c --- */
 /* Also used after a failed write: a proxy takes an error for the reply of a Redis, and checks no role. */
 void guard_answer_status(struct guard *g, struct session *s);
+/* In place of a write's number: wait while guard_is_candidate, or until `status_limit`. */
+#define GUARD_ELECTION UINT64_MAX
+/* Whether it is a working replica, and the sentinels are choosing the next primary. */
+bool guard_is_candidate(const struct guard *g);
+bool guard_stores_promotion(const struct guard *g);
 /* Blocks the session until store write number `write` has finished, and then calls `answer`. */
 void guard_wait_for_disk(struct call *call, uint64_t write, void (*answer)(struct guard *, struct session *));
 void guard_answer_ok(struct guard *g, struct session *s);

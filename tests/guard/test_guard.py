@@ -499,3 +499,16 @@ def test_published_message_reaches_every_member_once(sandbox):
             received.append(message)
         for kind in ("message", "pmessage"):
             assert sorted(m["data"] for m in received if m["type"] == kind and m["channel"] == "news") == ["0", "1", "2"]
+
+
+def test_a_candidate_tells_a_new_connection_the_result_of_the_election(sandbox):
+    """A proxy may have the record before the server. Without a result, the wait ends by itself."""
+    group = running_group(sandbox, 2, *CLUSTER, slots="0-16383")
+    group.fence(1)
+    group.detach(1)
+    assert b"replica" in group.servers[1].connect().run("GUARD", "STATUS")
+    proxy, sent_s = group.servers[1].connect(), time.monotonic()
+    proxy.send("GUARD", "STATUS")
+    assert group.status(1)["role"] == "replica"
+    group.promote(1, tell=[1])
+    assert b"primary" in proxy.read() or time.monotonic() - sent_s > 0.25

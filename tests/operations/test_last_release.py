@@ -29,7 +29,7 @@ def test_upgrade_and_rollback_lose_nothing_and_disturb_no_client(sandbox, releas
             (sandbox.build / name).unlink(missing_ok=True)
             shutil.copy(folder / name, sandbox.build)
 
-    def add_clients(machine):
+    def add_clients(machine, running):
         """Clients stay with the proxy process that accepted them, so each release needs new ones."""
         target = types.SimpleNamespace(sandbox=sandbox, proxy=machine, wait_for_writes=lambda: None)
         loads.append(running.enter_context(Counters(target, 4, machine.host + ":", pause_s=0.02)))
@@ -46,12 +46,14 @@ def test_upgrade_and_rollback_lose_nothing_and_disturb_no_client(sandbox, releas
     assert old_version != VERSION
     deployment[0].client().mset(KEYS)
 
-    with contextlib.ExitStack() as running:
-        add_clients(deployment[0])
+    with contextlib.ExitStack() as running, contextlib.ExitStack() as until_upgraded:
+        add_clients(deployment[0], until_upgraded)
         install(build)
         deployment[0].ctl("--yes", "upgrade")
         assert running_versions(deployment) == {VERSION}
-        add_clients(deployment[1])
+        add_clients(deployment[1], running)
+        until_upgraded.close()  # in the rollback, they would meet a handover in which all programs are of the last release
+        loads.pop(0).assert_undisturbed()
 
         deployment.settings["options"] = {"maxmemory-samples": 9}
         deployment.write()
@@ -62,7 +64,7 @@ def test_upgrade_and_rollback_lose_nothing_and_disturb_no_client(sandbox, releas
         install(released)
         deployment[0].ctl("--yes", "upgrade")
         assert running_versions(deployment) == {old_version}
-        add_clients(deployment[2])
+        add_clients(deployment[2], running)
     for load in loads:
         load.assert_undisturbed()
     deployment[0].ctl("check")
