@@ -11,6 +11,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#define CLOCK_SLACK_MS 20 /* the times of files come from a coarser clock */
+
 struct search {
     struct texts found;
     char newest[PATH_MAX];
@@ -22,6 +24,21 @@ static int64_t modified_ms(DIR *folder, const char *name) {
     struct stat file;
     if (fstatat(dirfd(folder), name, &file, 0) != 0 || !S_ISREG(file.st_mode) || file.st_size == 0) return 0;
     return (int64_t)file.st_mtim.tv_sec * 1000 + file.st_mtim.tv_nsec / 1000000 + 1;
+}
+
+/* A snapshot has the data of its beginning, and an append-only file may get later writes before it ends. */
+static int64_t snapshot_ms(const char *path, int64_t ended_ms) {
+    static const char field[] = "\372\005ctime\302"; /* an aux field with seconds in four bytes */
+    char head[256];
+    uint32_t began_s;
+    FILE *file = ended_ms ? fopen(path, "re") : NULL;
+    size_t len = file ? fread(head, 1, sizeof(head), file) : 0;
+    if (file) fclose(file);
+    const char *at = len > sizeof(began_s) ? memmem(head, len - sizeof(began_s), field, strlen(field)) : NULL;
+    if (at == NULL) return ended_ms;
+    memcpy(&began_s, at + strlen(field), sizeof(began_s));
+    int64_t began_ms = (int64_t)began_s * 1000 - CLOCK_SLACK_MS;
+    return began_ms > 0 && began_ms < ended_ms ? began_ms : ended_ms;
 }
 
 /* Returns 0 unless it is the folder of an append-only file. */
@@ -51,6 +68,7 @@ static void search_in(struct search *s, const char *place) {
         int64_t time_ms = is_file                                ? modified_ms(folder, name)
                           : fnmatch("appendonly*", name, 0) == 0 ? folder_modified_ms(path)
                                                                  : 0;
+        if (fnmatch("*.rdb", name, 0) == 0) time_ms = snapshot_ms(path, time_ms);
         if (time_ms == 0 || texts_find(&s->found, slice_of(path))) continue;
         texts_add(&s->found, slice_of(path), 0);
         if (time_ms <= s->newest_ms) continue;
@@ -76,6 +94,9 @@ bool up_offer_import(struct machine *m, bool may_ask) {
     for (size_t i = 0; i < s.found.count; i++)
         ctl_say(c, "  %s%s\n", s.found.items[i].bytes,
                 s.found.count > 1 && strcmp(s.found.items[i].bytes, s.newest) == 0 ? " (the newest)" : "");
+    if (s.found.count > 1)
+        ctl_say(c, "The times of copied files can mislead. Redis loads the append-only file if it has "
+                   "'appendonly yes', and otherwise the snapshot.\n");
     texts_clear(&s.found);
     bool imports = may_ask && !c->json && !c->yes && has_terminal();
     if (imports) ctl_say(c, "Reading %s, to import it if you agree. It stays as it is.\n", s.newest);

@@ -1,6 +1,9 @@
 """What torc-ctl prints can be used as it is."""
+import os
 import re
+import shutil
 import subprocess
+import time
 
 import yaml
 
@@ -37,3 +40,16 @@ def test_describe_keeps_each_character(sandbox):
     for prefix in "größe", "a\u200c\xa0\U000e0041", "\x1b[2J":
         server.config_set("promise", prefix + "* replicas 1")
         assert yaml.safe_load(deployment.order("describe"))["options"]["promise"] == server.config_get("promise")["promise"]
+
+
+def test_a_snapshot_is_as_new_as_its_beginning(sandbox):
+    """The file's own time is that of its end."""
+    server, machine = sandbox.server(program="redis-server"), FileDeployment(sandbox, machines=1, shards=1, replicas=0)[0]
+    server.run("SAVE")
+    machine.up()
+    shutil.copy(server.folder / "dump.rdb", machine.folder)
+    (machine.folder / "appendonly.aof").write_text("*1\r\n$4\r\nPING\r\n")
+    os.utime(machine.folder / "dump.rdb", (time.time() + 600,) * 2)
+    for age_s, name in (0, "appendonly.aof"), (600, "dump.rdb"):
+        os.utime(machine.folder / "appendonly.aof", (time.time() - age_s,) * 2)
+        assert "/%s' before clients write" % name in machine.up()
