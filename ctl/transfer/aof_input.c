@@ -8,8 +8,10 @@
 #include "common/base/printable.h"
 #include "common/io/io_file.h"
 #include "server/persist/aof/aof_manifest.h"
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <ftw.h>
 #include <limits.h>
 #include <signal.h>
@@ -43,8 +45,24 @@ static bool is_folder(const char *path) {
     return stat(path, &file) == 0 && S_ISDIR(file.st_mode);
 }
 
+/* Whether it is the base of an append-only file that has later writes. */
+static bool has_increments(const char *path) {
+    const char *slash = strrchr(path, '/');
+    char parent[PATH_MAX];
+    struct stat file;
+    bool found = false;
+    if (fnmatch("*.base.rdb", path, 0) != 0) return false;
+    snprintf(parent, sizeof(parent), "%.*s.", slash ? (int)(slash + 1 - path) : 0, path);
+    DIR *folder = opendir(parent);
+    for (const struct dirent *entry; folder && (entry = readdir(folder));)
+        found |= fnmatch("*.incr.aof", entry->d_name, 0) == 0 &&
+                 fstatat(dirfd(folder), entry->d_name, &file, 0) == 0 && file.st_size > 0;
+    if (folder) closedir(folder);
+    return found;
+}
+
 bool aof_input_is_at(const char *path) {
-    return is_folder(path) || ends_in(path, ".manifest") || ends_in(path, ".aof");
+    return is_folder(path) || ends_in(path, ".manifest") || ends_in(path, ".aof") || has_increments(path);
 }
 
 /* The result is valid until the next call. */
@@ -138,7 +156,7 @@ static bool copy_folder(struct conversion *x) {
 static bool copy_original(struct conversion *x) {
     if (is_folder(x->path)) return copy_folder(x);
     if (ends_in(x->path, ".manifest")) return copy_parts(x, x->path);
-    if (strstr(x->path, ".incr.aof") || strstr(x->path, ".base.aof"))
+    if (strstr(x->path, ".incr.aof") || strstr(x->path, ".base.aof") || ends_in(x->path, ".rdb"))
         return ctl_error(x->ctl, "%s is only a part of an append-only file; name its folder", x->path);
     return copy_file(x, x->path, in_folder(x, "", "appendonly.aof"));
 }

@@ -185,7 +185,8 @@ def test_append_only_files(sandbox, redis7, monkeypatch):
     commands = increment.read_bytes() + b"*2\r\n$3\r\nDEL"
     increment.write_bytes(commands)
     single.write_bytes(commands.replace(b"*3", b"?3", 1))
-    for path, message in (single, "could not be loaded"), (increment, "name its folder"), (source.folder, "has 0 files"):
+    for path, message in [(single, "could not be loaded"), (increment, "name its folder"), (base, "name its folder"),
+                          (source.folder, "has 0 files")]:
         assert_all_refused(sandbox, target, {"file": ["import", path]}, message)
     single.write_bytes(base.read_bytes() + commands)
     for path in folder, manifest, single:
