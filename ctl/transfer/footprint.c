@@ -16,7 +16,8 @@ struct table_use {
 
 struct shard_use {
     uint64_t bytes;
-    struct map databases; /* by number: an array of struct table_use */
+    uint64_t overlap_bytes; /* the part of `bytes` for the largest key that exists twice */
+    struct map databases;   /* by number: an array of struct table_use */
 };
 
 struct footprint {
@@ -67,6 +68,12 @@ void footprint_add(struct footprint *f, int db, const struct entry *e, uint64_t 
 
 void footprint_add_to_shard(struct footprint *f, unsigned shard, uint64_t bytes) {
     f->shards[shard].bytes += bytes + TABLE_BYTES_PER_KEY;
+}
+
+void footprint_add_replacement(struct footprint *f, unsigned shard, uint64_t bytes, uint64_t old_bytes) {
+    uint64_t freed = old_bytes < bytes ? old_bytes : bytes, *overlap = &f->shards[shard].overlap_bytes;
+    f->shards[shard].bytes += bytes - (freed < *overlap ? freed : *overlap);
+    if (freed > *overlap) *overlap = freed;
 }
 
 void footprint_add_bytes(struct footprint *f, unsigned shard, uint64_t bytes) {

@@ -14,6 +14,8 @@ void footprint_destroy(struct footprint **f);
 void footprint_add(struct footprint *f, int db, const struct entry *e, uint64_t bytes);
 /* Counts a key that joins the tables which the shard already has. */
 void footprint_add_to_shard(struct footprint *f, unsigned shard, uint64_t bytes);
+/* Counts a key that replaces one of `old_bytes`. For a moment both exist. */
+void footprint_add_replacement(struct footprint *f, unsigned shard, uint64_t bytes, uint64_t old_bytes);
 /* Counts memory that is not a key. */
 void footprint_add_bytes(struct footprint *f, unsigned shard, uint64_t bytes);
 /* The shard's keys with their hash tables and indexes of deadlines. */

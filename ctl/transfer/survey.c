@@ -30,6 +30,7 @@ struct survey {
     const struct key_counts *counts;
     struct savings *savings; /* owned; NULL: strings count at their full size */
     int db_max;
+    bool last_exists[SLOTS_COUNT];                      /* by shard: its latest reply to EXISTS */
     uint64_t documents, documents_in_slot[SLOTS_COUNT]; /* hashes and JSON */
     const struct data_file *file_of_slot[SLOTS_COUNT];  /* the latest with a key in it */
     struct slot_set shared_slots;                       /* with keys in several files */
@@ -40,14 +41,23 @@ struct data_file data_file_at(const char *path) {
     return (struct data_file){.path = path, .bytes = stat(path, &file) == 0 ? (uint64_t)file.st_size : 0};
 }
 
-/* `bytes` are those of the key. A key that is replaced may be much smaller, so it counts as freeing nothing.
- */
+/* In both, `bytes` are those of the new key. */
 static bool count_if_missing(void *survey, unsigned shard, uint64_t bytes, struct slice reply) {
     struct survey *s = survey;
     bool exists = slice_eq(reply, SLICE(":1\r\n"));
     s->target->keys_existing += exists;
-    if (!exists || s->target->part->replaces) footprint_add_to_shard(s->memory, shard, bytes);
+    s->last_exists[shard] = exists;
+    if (!exists) footprint_add_to_shard(s->memory, shard, bytes);
     return reply.ptr[0] == ':';
+}
+
+/* A key that shrinks may come last, so it frees nothing. Nor does one whose size the user may not ask. */
+static bool count_if_replaced(void *survey, unsigned shard, uint64_t bytes, struct slice reply) {
+    struct resp_token size = resp_first_token(reply);
+    struct survey *s = survey;
+    if (s->last_exists[shard])
+        footprint_add_replacement(s->memory, shard, bytes, size.type == ':' ? (uint64_t)size.count : 0);
+    return true;
 }
 
 static bool count_key(void *survey, const struct rdb_key *key) {
@@ -57,7 +67,11 @@ static bool count_key(void *survey, const struct rdb_key *key) {
     if (s->target->part)
         return writer_ask(&s->target->writer, key->db_index, name,
                           &(struct writer_listener){s, count_if_missing, bytes},
-                          WORDS(SLICE("EXISTS"), name));
+                          WORDS(SLICE("EXISTS"), name)) &&
+               (!s->target->part->replaces ||
+                writer_ask(&s->target->writer, key->db_index, name,
+                           &(struct writer_listener){s, count_if_replaced, bytes},
+                           WORDS(SLICE("MEMORY"), SLICE("USAGE"), name, SLICE("SAMPLES"), SLICE("128"))));
     footprint_add(s->memory, key->db_index, key->entry, bytes);
     return true;
 }

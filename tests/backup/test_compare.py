@@ -1,5 +1,6 @@
 """torc-ctl compare, restore from an RDB file, and how the tools show names."""
 import json
+import os
 import subprocess
 
 from lib.datasets import FAR_MS, large_commands, run_all, run_tool, sharded, small_commands
@@ -41,6 +42,15 @@ def test_encoding_and_order_are_no_difference(sandbox):
         live.run("CONFIG", "SET", kind + "-max-listpack-entries", 0)
     run_all(live.client(), writes[::-1])
     assert "0 different, 6 equal" in run_tool(sandbox, "torc-ctl", "--server", live.address, "compare", path).output
+
+
+def test_replaced_keys_count_by_their_growth(sandbox):
+    writes = [("SET", i, os.urandom(4000)) for i in range(1000)]
+    path, live = saved_file(sandbox, writes), sandbox.server()
+    for present, message in ([("SET", i, 1) for i in range(1000)], "would need about"), (writes, "Restored"):
+        run_all(live.client(), [("CONFIG", "SET", "maxmemory", 0), *present])
+        live.run("CONFIG", "SET", "maxmemory", live.info("memory")["used_memory"] + 2_500_000)
+        assert message in run_tool(sandbox, "torc-ctl", "--yes", "--server", live.address, "restore", path, "--db", 0, "--replace").output
 
 
 def test_bad_input_changes_nothing(sandbox):
