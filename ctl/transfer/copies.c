@@ -11,16 +11,21 @@
 
 #define WAIT_MS           "1000"
 #define WAIT_TRIES        60
+#define SILENT_S          10 /* a working replica reports its offset each second */
 #define PATIENCE_US       60000000
 #define SLOW_BYTES_PER_US 2 /* a disk that writes less than this hangs */
 
 /* --- replicas --- */
 
-/* Writes the address of the replica with this index in INFO. Returns false for a tool, which has no port. */
-static bool replica_address(struct shard *sh, unsigned index, struct address *out) {
+static struct slice replica_line(struct shard *sh, unsigned index) {
     char name[24];
     snprintf(name, sizeof(name), "slave%u", index);
-    return address_of_replica(out, info_text_field(buf_slice(&sh->info), name));
+    return info_text_field(buf_slice(&sh->info), name);
+}
+
+/* Writes the address of the replica with this index in INFO. Returns false for a tool, which has no port. */
+static bool replica_address(struct shard *sh, unsigned index, struct address *out) {
+    return address_of_replica(out, replica_line(sh, index));
 }
 
 static unsigned links_of(struct shard *sh) {
@@ -35,10 +40,22 @@ static unsigned replica_count(struct shard *sh) {
     return count;
 }
 
+static unsigned responsive_count(struct shard *sh) {
+    struct address address;
+    unsigned count = 0;
+    for (unsigned i = 0; i < links_of(sh); i++) {
+        struct slice line = replica_line(sh, i);
+        count +=
+            address_of_replica(&address, line) && (!slice_is(info_text_item(line, "state"), "online") ||
+                                                   info_text_number(info_text_item(line, "lag")) < SILENT_S);
+    }
+    return count;
+}
+
 enum wait_for { WAIT_REPLICAS, WAIT_OWN_FILE, WAIT_REPLICAS_FILES };
 
 /* Repeats WAIT or WAITAOF for a minute, or for as long as a rewrite runs, which the file may wait for. All
- * shards' replicas work at once, so their calls share the minute in *tries. */
+ * shards' replicas work at once, so their calls share the minute in *tries. Silent replicas end it early. */
 static bool await_count(struct shards *s, struct shard *sh, enum wait_for what, unsigned wanted, int *tries,
                         bool *reached) {
     struct ctl_link *l = &sh->link;
@@ -53,7 +70,12 @@ static bool await_count(struct shards *s, struct shard *sh, enum wait_for what, 
         if (!ctl_is_ok(l, reply)) return shard_error(s, sh);
         const char *text = buf_cstr(&l->reply),
                    *number = what == WAIT_REPLICAS_FILES ? strrchr(text, ':') : strchr(text, ':');
-        *reached = number && strtoull(number + 1, NULL, 10) >= wanted;
+        uint64_t confirmed = number ? strtoull(number + 1, NULL, 10) : 0;
+        *reached = confirmed >= wanted;
+        if (!*reached && what == WAIT_REPLICAS) {
+            if (!shards_refresh(s)) return false;
+            if (*tries >= SILENT_S / 2 && confirmed >= responsive_count(sh)) break;
+        }
         if (*reached || what != WAIT_OWN_FILE) continue;
         if (!shards_refresh(s)) return false;
         if (info_text_is(buf_slice(&sh->info), "aof_last_bgrewrite_status", "err")) break;
@@ -71,7 +93,7 @@ bool copies_await_replicas(struct shards *s, bool *caught_up) {
         if (!await_count(s, sh, WAIT_REPLICAS, replica_count(sh), &tries, &reached)) return false;
         *caught_up &= reached;
         if (!reached)
-            ctl_say(s->ctl, "Note: after a minute, a replica of %s did not have all the data yet.\n",
+            ctl_say(s->ctl, "Note: a replica of %s is silent or slow, and did not have all the data yet.\n",
                     sh->place->address);
     }
     return true;

@@ -79,7 +79,7 @@ def test_names_cannot_control_the_terminal(sandbox):
 
 
 def test_no_restore_takes_keys_out_of_their_only_site(sites):
-    deployment, sandbox = sites.deployment({"world": "us", "europe": "eu"}, "eu us asia", tolerant=True).start(), sites.sandbox
+    deployment, sandbox = sites.deployment({"europe": "eu", "world": "us"}, "eu us asia", tolerant=True).start(), sites.sandbox
     folder, abroad = sandbox.folder / "backup", sandbox.server("--site", "us")
     deployment.order("home", "europe", "eu", "--only")
     deployment.order("home", "--pin", "eu:*", "eu", "--only")

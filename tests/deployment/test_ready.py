@@ -45,7 +45,7 @@ def is_ready(output):
 
 
 def advice(output, command):
-    return shlex.split(re.search("'torc-ctl (%s[^']*)'" % command, output)[1])
+    return shlex.split(re.search("'torc-ctl ((?:-f [^ ]+ )?%s[^']*)'" % command, output)[1])
 
 
 def follow_advice(machine):

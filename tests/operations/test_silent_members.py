@@ -21,7 +21,8 @@ def test_silent_replicas_cost_one_timeout(sandbox):
         for words in (("config", "set", "maxmemory", "1gb"), ("backup", sandbox.folder / "backup"),
                       ("restore", sandbox.folder / "backup"), ("verify",)):
             began_s = time.monotonic()
-            output = deployment.ctl("--yes", *words).output
+            status, output = deployment.ctl("--yes", *words)
+            assert status == 0 or words[0] in ("config", "verify"), output
             assert time.monotonic() - began_s < SILENT * TIMEOUT_S / 2, output
         assert all(replica.address in output for replica in replicas)
     assert deployment.primary("one").client().config_get("maxmemory") == {"maxmemory": str(1 << 30)}
