@@ -12,6 +12,7 @@
 #include "server/keyspace/lifecycle.h"
 #include "server/migration/position.h"
 #include "server/observe/feed_check.h"
+#include "server/own_folder.h"
 #include "server/server_int.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -455,7 +456,7 @@ static bool follow_file_names(struct server *s) {
     struct buf why = {0};
     bool ok = true;
     if (!s->guard.option_managed) return true;
-    s->aof.replaces_missing_snapshot = s->persist.conf.save.count > 0;
+    s->aof.replaces_missing_snapshot = s->persist.conf.save.count > 0 || s->guard.store.now.saved_offset;
     bool is_member = s->guard.store.now.member[0]; /* the note of a folder may be another server's */
     if (is_member && file_names_recall(&now, &former, &storage)) {
         ok = file_names_follow(&former, &now, &s->log, &why);
@@ -506,7 +507,6 @@ static bool start_persistence(struct server *s) {
     s->compat.dir_owner = s;
     if (!persist_start(p, s->exec) || !aof_start(&s->aof)) return false;
     s->load_more = aof_is_loading(&s->aof);
-    guard_check_files(&s->guard, s->load_more || p->found.file.number);
     if (!s->load_more) persist_load(p);
     return true;
 }
@@ -616,8 +616,8 @@ bool server_start(struct server *s, const struct server_setup *setup) {
     start_transactions(s);
     s->search_partial = (struct search_partial){s->exec, s->cluster, &s->search.catalog, &s->search.runner};
     server_register_modules(s);
-    return start_guard(s) && start_promises(s) && (setup->world || follow_file_names(s)) &&
-           start_persistence(s);
+    return start_guard(s) && start_promises(s) &&
+           (setup->world || (follow_file_names(s) && own_folder_start(s))) && start_persistence(s);
 }
 
 /* --- stopping --- */

@@ -146,6 +146,7 @@ static void end_turn_beside_script(struct server *s) {
 void server_on_loaded(void *owner) {
     struct server *s = owner;
     s->ready = true;
+    guard_check_files(&s->guard);
     repl_ready(&s->repl);
     guard_ready(&s->guard);
     log_notice(&s->log, "Ready to accept connections");

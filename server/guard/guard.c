@@ -261,6 +261,7 @@ bool guard_start(struct guard *g, const struct guard_parts *parts) {
 /* Whether the loaded files hold every write that this server ever acknowledged. */
 static bool files_are_complete(const struct guard *g) {
     const struct durable_state *k = &g->store.now;
+    if (guard_has_lost_files(g)) return false;
     if (k->clean && g->parts.repl->stream.applied == k->clean_offset) return true;
     /* A replica acknowledges a write before it syncs it, so `appendfsync always` proves nothing for a
      * replica. It does for a former primary whose stream has an entry of its own epoch: syncing that entry

@@ -118,9 +118,11 @@ struct guard {
     int64_t replaced_us;
     uint64_t first_replica_session;
 
-    int64_t promoted_us;  /* when its epoch as the primary began */
-    uint64_t stop_offset; /* once it is stopping: where the writes in its files end; 0: not known */
-    bool is_announcing;   /* the stop waits for `announced`, so that its last message leaves */
+    int64_t promoted_us; /* when its epoch as the primary began */
+    uint64_t
+        last_regular_snapshot; /* the number of the last one that began while the server had persistence */
+    uint64_t stop_offset;      /* once it is stopping: where the writes in its files end; 0: not known */
+    bool is_announcing;        /* the stop waits for `announced`, so that its last message leaves */
     struct io_timer announced;
 
     int acks; /* guard_acks as of the last record */
@@ -155,8 +157,10 @@ void guard_register_options(void *self, struct conf *conf);
 /* Reads torc.guard, before the data is loaded. On failure it logs the reason, and the server must not
  * start. */
 bool guard_start(struct guard *g, const struct guard_parts *parts);
-/* Call before the data is loaded. `found_files`: there is a snapshot or an append-only file to load. */
-void guard_check_files(struct guard *g, bool found_files);
+/* Call when the data is loaded, before repl_ready. Notes files that are missing, or are another server's. */
+void guard_check_files(struct guard *g);
+/* Whether the server has save points or an append-only file. */
+bool guard_persists(const struct guard *g);
 /* Call once the data is loaded. The server then takes the role that the record gives it. */
 void guard_ready(struct guard *g);
 /* The three steps of a turn: before the requests, before replies are sent, and at the end. */

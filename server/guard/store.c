@@ -15,6 +15,9 @@
  *      #files yes
  *      #stopped yes
  *      #saved <offset>
+ *      #current <number>     enum current_files
+ *      #origin <id>
+ *      #stream <id>
  *      founding "<text>"     the bootstrap record
  *      record "<text>"
  *      #backup <digest> "<text>"
@@ -109,6 +112,9 @@ void durable_state_print(const struct durable_state *k, struct buf *out) {
     if (k->has_files) buf_append_str(out, "#files yes\n");
     if (k->stopped) buf_append_str(out, "#stopped yes\n");
     if (k->saved_offset) buf_printf(out, "#saved %llu\n", (unsigned long long)k->saved_offset);
+    if (k->files) buf_printf(out, "#current %d\n", (int)k->files);
+    if (k->origin[0]) buf_printf(out, "#origin %s\n", k->origin);
+    if (k->stream[0]) buf_printf(out, "#stream %s\n", k->stream);
     put_text(out, "founding", &k->bootstrap);
     struct buf promising = {0};
     if (k->promise.counter) embed_promise(k, &promising);
@@ -118,6 +124,18 @@ void durable_state_print(const struct durable_state *k, struct buf *out) {
     buf_printf(out, "#backup %llu ", (unsigned long long)k->backup_digest);
     buf_append_quoted(out, k->backup.ptr, k->backup.len);
     buf_append_char(out, '\n');
+}
+
+static bool parse_id(struct slice value, char *out, size_t len) {
+    if (value.len == len) memcpy(out, value.ptr, len);
+    return value.len == len;
+}
+
+static bool parse_files(struct slice value, enum current_files *out) {
+    uint64_t number;
+    if (!num_parse_uint64(value.ptr, value.len, &number) || number > FILES_OUTDATED) return false;
+    *out = (enum current_files)number;
+    return true;
 }
 
 static bool parse_line(struct durable_state *k, const struct conf_line *line) {
@@ -137,10 +155,10 @@ static bool parse_line(struct durable_state *k, const struct conf_line *line) {
         k->clean = true;
         return num_parse_uint64(value.ptr, value.len, &k->clean_offset);
     }
-    if (slice_is(name, "member") && value.len == RECORD_ID_LEN) {
-        memcpy(k->member, value.ptr, RECORD_ID_LEN);
-        return true;
-    }
+    if (slice_is(name, "current")) return parse_files(value, &k->files);
+    if (slice_is(name, "origin")) return parse_id(value, k->origin, ORIGIN_ID_CHARS);
+    if (slice_is(name, "stream")) return parse_id(value, k->stream, STREAM_ID_LEN);
+    if (slice_is(name, "member")) return parse_id(value, k->member, RECORD_ID_LEN);
     struct buf *text = slice_is(name, "record")     ? &k->record
                        : slice_is(name, "founding") ? &k->bootstrap
                                                     : NULL;
@@ -149,7 +167,8 @@ static bool parse_line(struct durable_state *k, const struct conf_line *line) {
 }
 
 static bool is_newer_line(struct slice line) {
-    static const char *const starts[] = {"#backup ", "#files ", "#stopped ", "#saved "};
+    static const char *const starts[] = {"#backup ",  "#files ",  "#stopped ", "#saved ",
+                                         "#current ", "#origin ", "#stream "};
     for (size_t i = 0; i < sizeof(starts) / sizeof(*starts); i++)
         if (line.len > strlen(starts[i]) && memcmp(line.ptr, starts[i], strlen(starts[i])) == 0) return true;
     return false;

@@ -7,25 +7,38 @@
 #include "common/io/io_job.h"
 #include "common/record/record.h"
 #include "server/guard/state_file.h"
+#include "server/persist/files/origin.h"
+#include "server/persist/files/stream_point.h"
 
 #define GUARD_ANY_DATA 1 /* a `saved_offset` that only an empty server does not reach */
+
+/* Which of its files a server keeps current. The numbers are stored. */
+enum current_files {
+    FILES_NONE,
+    FILES_SNAPSHOT,
+    FILES_AOF,
+    FILES_OUTDATED, /* it had persistence, and has gone on without it */
+};
 
 struct durable_state {
     char member[RECORD_ID_LEN + 1]; /* this server's member id; "": it is not managed */
     /* No link to, and no lease renewal for, a primary below this epoch. Invariant: it never decreases
      * while the server stays in its group. */
     uint64_t fence_epoch;
-    uint64_t primary_epoch;       /* the last epoch in which a record made it the primary */
-    bool synced;                  /* writes are synced before they are acknowledged */
-    bool clean;                   /* it was shut down with all data in its files */
-    uint64_t clean_offset;        /* the stream offset of that shutdown */
-    bool has_files;               /* a start should find a snapshot or an append-only file */
-    bool stopped;                 /* it was stopped in order, and has neither caught up nor led since */
-    uint64_t saved_offset;        /* until it catches up or leads: files that end earlier have lost data */
-    struct buf record, bootstrap; /* as text; empty: none */
-    struct generation promise;    /* a promised generation above the record's; zero: none */
-    struct buf backup;            /* the whole record, if `record` leaves out some groups; it may be older */
-    uint64_t backup_digest;       /* tells the sentinels whether the backup is current; 0: there is none */
+    uint64_t primary_epoch; /* the last epoch in which a record made it the primary */
+    bool synced;            /* writes are synced before they are acknowledged */
+    bool clean;             /* it was shut down with all data in its files */
+    uint64_t clean_offset;  /* the stream offset of that shutdown */
+    bool has_files;         /* a start should find a snapshot or an append-only file */
+    bool stopped;           /* it was stopped in order, and has neither caught up nor led since */
+    uint64_t saved_offset;  /* until it catches up or leads: files that end earlier have lost data */
+    enum current_files files;
+    char origin[ORIGIN_ID_CHARS + 1]; /* of its files when it last caught up or led; "": unknown */
+    char stream[STREAM_ID_LEN + 1];   /* the replication id of `saved_offset`; "": unknown */
+    struct buf record, bootstrap;     /* as text; empty: none */
+    struct generation promise;        /* a promised generation above the record's; zero: none */
+    struct buf backup;      /* the whole record, if `record` leaves out some groups; it may be older */
+    uint64_t backup_digest; /* tells the sentinels whether the backup is current; 0: there is none */
 };
 
 void durable_state_deinit(struct durable_state *k);

@@ -555,7 +555,8 @@ static void begin_empty(struct persist *p) {
 
 void persist_load(struct persist *p) {
     p->origin = p->found.origin;
-    if (p->origin.id[0] == 0) origin_generate(&p->origin, &p->keyspace->rng);
+    p->origin_is_loaded = p->origin.id[0];
+    if (!p->origin_is_loaded) origin_generate(&p->origin, &p->keyspace->rng);
     if (p->origin.era < p->least_era) p->origin.era = p->least_era;
     p->origin.journaled = false;
     p->known = p->found.file;

@@ -76,6 +76,7 @@ struct persist {
     bool claim_later;           /* there are now */
     struct io_lockfile leaving; /* of one under way, whose name is not the configured one any more */
     struct origin origin;       /* of what is in memory */
+    bool origin_is_loaded;      /* it comes from a file */
     uint64_t least_era;         /* of it, if the snapshot is loaded at the start */
     struct file_head found;     /* the snapshot that the start found; not plain: there is none */
     struct io_file_id known; /* the snapshot that was loaded or written last: the next one may replace it */

@@ -174,7 +174,7 @@ static const char *end(struct system *sys, struct call *call, unsigned actions) 
     sys->stopping = !save;
     if (save)
         persist_save_for_shutdown(sys->persist, call);
-    else
+    else if (!(actions & (SHUTDOWN_NOSAVE | SHUTDOWN_FORCE | SHUTDOWN_NOW))) /* these skip a halt's proof */
         answer_halt(sys, NULL);
     return NULL;
 }
@@ -186,6 +186,7 @@ static const char *shut_down(struct system *sys, struct call *call, unsigned act
     if (!shutdown_drain_active(f)) log_notice(sys->log, "User requested shutdown...");
     /* Only a handover can make it safe, so writes are not paused in vain. */
     if (!guard_can_hand_over(f->guard) && safe_refuses(sys, actions)) return SHUTDOWN_FAILED;
+    if (sys->prepare_stop) sys->prepare_stop(sys->restart_owner);
     bool waits = shutdown_drain_active(f) ? !(actions & SHUTDOWN_NOW) : shutdown_drain_begin(f, actions);
     if (!waits) {
         const char *error = end(sys, call, actions);
@@ -248,6 +249,7 @@ void system_shutdown_saved(struct system *sys, const char *error) {
 static void begin_halt(struct system *sys, struct session *s) {
     restart_request(false);
     log_notice(sys->log, "User requested shutdown...");
+    if (sys->prepare_stop) sys->prepare_stop(sys->restart_owner);
     shutdown_drain_begin_halt(&sys->drain);
     shutdown_drain_join(&sys->drain, s);
 }

@@ -79,6 +79,8 @@ struct system {
     void *client_owner;
     /* Blocks the session, and answers its SHUTDOWN RESTART CHECK. Set wherever restart_init was called. */
     void (*check_restart)(void *owner, struct session *session);
+    void (*prepare_stop)(
+        void *owner); /* optional; called with `restart_owner` when a shutdown is requested */
     void *restart_owner;
 };
 

@@ -34,9 +34,13 @@ static unsigned count_lagging(const struct shutdown_drain *d) {
 }
 
 /* A member that has just had a full sync is still writing its first AOF, and would refuse to end. */
-static bool has_to_wait(const struct shutdown_drain *d) {
+static bool awaits_first_aof(const struct shutdown_drain *d) {
     const struct aof *aof = d->guard->parts.aof;
-    if (d->guard->group && aof->state == AOF_ON && !aof->published) return true;
+    return d->guard->group && aof->state == AOF_ON && !aof->published;
+}
+
+static bool has_to_wait(const struct shutdown_drain *d) {
+    if (awaits_first_aof(d)) return true;
     return !d->keyspace->follows && (count_lagging(d) || guard_expects_replicas(d->guard));
 }
 
@@ -107,7 +111,7 @@ static bool awaits_sync(struct shutdown_drain *d) {
 
 bool shutdown_drain_poll(struct shutdown_drain *d) {
     bool is_over = d->hands_over ? handover_is_done(d) : io_now_us(d->io) >= d->until_us || !has_to_wait(d);
-    return is_over && !awaits_sync(d);
+    return is_over && !(awaits_first_aof(d) && io_now_us(d->io) < d->until_us) && !awaits_sync(d);
 }
 
 void shutdown_drain_end(struct shutdown_drain *d, const char *error) {

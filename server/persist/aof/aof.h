@@ -115,6 +115,7 @@ struct aof {
     int64_t rewrite_failed_us;
     bool rewrite_limit_told;
     char error[256];                /* what refused writes are told */
+    bool was_found;                 /* at the start, whether it was loaded or not */
     bool replaces_missing_snapshot; /* a start loads the files then, even with appendonly no */
     bool reloading, was_on;         /* DEBUG LOADAOF; the state before */
     struct task reload_task;
@@ -134,6 +135,8 @@ bool aof_follow_dir(struct aof *a, struct conf_error *err);
 
 /* Begins to load where appendonly says so. False: logged, the server cannot start. */
 bool aof_start(struct aof *a);
+/* Has the files rewritten from memory if they were deleted or replaced since the last write. */
+void aof_check_files(struct aof *a);
 /* Goes on loading for a small piece of work. True: it can go on at once; false: it waits for the disk, or is
  * done (then the state tells). */
 bool aof_load_some(struct aof *a);

@@ -271,7 +271,8 @@ void aof_meet_snapshot(struct aof *a) {
 
 static bool begin_load(struct aof *a, const struct origin *origin) {
     struct persist *p = a->parts.persist;
-    if (origin->id[0])
+    p->origin_is_loaded = origin->id[0];
+    if (p->origin_is_loaded)
         p->origin = *origin;
     else
         origin_generate(&p->origin, &a->parts.keyspace->rng);
@@ -314,6 +315,7 @@ static bool start_with_files(struct aof *a) {
     if (error < 0) log_warning(a->parts.log, "Error upgrading the AOF: %s", strerror(-error));
     if (error < 0 || (!manifest_has_files(a) && !rebuild_manifest(a))) return false;
     struct aof_summary files = summarize_files(a);
+    a->was_found = manifest_has_files(a);
     bool adopts = snapshot->file.plain && (!manifest_has_files(a) || snapshot_is_later(&files, snapshot));
     if (adopts) {
         adopt_snapshot(a);
@@ -327,7 +329,8 @@ static bool start_with_files(struct aof *a) {
 /* With appendonly no, persist.c loads the snapshot, unless the append-only file is newer. */
 static bool start_without_files(struct aof *a) {
     struct persist *p = a->parts.persist;
-    if (!manifest_has_files(a)) return true;
+    a->was_found = manifest_has_files(a);
+    if (!a->was_found) return true;
     struct aof_summary files = summarize_files(a);
     bool same = origin_same(&files.origin, &p->found.origin), later = files_are_later(&files, &p->found);
     if (a->replaces_missing_snapshot && !p->found.file.plain) same = later = true;

@@ -107,3 +107,8 @@ void aof_is_lost(struct aof *a) {
     aof_rewrite_abort(a, "the files were moved");
     preserve_foreign_files(a);
 }
+
+void aof_check_files(struct aof *a) {
+    a->watch.looked_us -= SECOND_US;
+    if (a->state == AOF_ON && !aof_in_place(a)) aof_is_lost(a);
+}
