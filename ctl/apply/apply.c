@@ -14,6 +14,7 @@
 #include "ctl/deployment/access.h"
 #include "ctl/deployment/digests.h"
 #include "ctl/deployment/existence.h"
+#include "ctl/deployment/folder_changes.h"
 #include "ctl/deployment/locate.h"
 #include "ctl/deployment/relocate.h"
 #include "ctl/deployment/retire.h"
@@ -309,8 +310,9 @@ bool apply_open(struct apply *a, struct ctl *c, const struct apply_options *opti
                         .given_sentinels = c->sentinels,
                         .given_passwords = {c->link.login.password, c->server_login.password}};
     ctl_server_link_init(c, &a->link);
-    if (!machine_init(&a->machine, a->c) || !fetch_first_record(a) || !compute_layout(a, &a->layout) ||
-        !machine_check_options(&a->machine, &a->layout))
+    if (!machine_init(&a->machine, a->c) ||
+        !(a->options.no_local || folder_changes_check(&a->machine, false)) || !fetch_first_record(a) ||
+        !compute_layout(a, &a->layout) || !machine_check_options(&a->machine, &a->layout))
         return false;
     a->must_rewrite = a->history.is_unfinished;
     a->is_repeated = a->history.is_unfinished && history_age_of(&a->history, a->d) == HISTORY_LATEST;

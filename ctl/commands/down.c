@@ -7,6 +7,7 @@
  * runner then stops what is left on this machine, such as a server that does not answer. */
 #include "common/record/operations.h"
 #include "ctl/commands/commands.h"
+#include "ctl/deployment/folder_changes.h"
 #include "ctl/deployment/running.h"
 #include <errno.h>
 #include <unistd.h>
@@ -51,6 +52,42 @@ static void pause_writes(struct down *d) {
         running_ask_roles(&d->running);
         if (!has_lagging_replica(&d->running)) break;
     }
+}
+
+/* --- servers without persistence --- */
+
+static bool file_has_persistence(const struct down *d) {
+    const char *save = deployment_option(d->machine.deployment, PROCESS_SERVER, "save"),
+               *appendonly = deployment_option(d->machine.deployment, PROCESS_SERVER, "appendonly");
+    return save == NULL || save[0] || (appendonly && strcasecmp(appendonly, "yes") == 0);
+}
+
+/* Returns whether any data will not be saved. */
+static bool name_caches(struct down *d) {
+    bool any = false;
+    running_ask_persistence(&d->running, false);
+    RUNNING_FOR(p, &d->running) {
+        if (!p->is_cache || file_has_persistence(d)) continue;
+        ctl_say(d->c, "The server %s has no persistence, so its copy of %s is lost when it stops.\n",
+                p->at.text, p->group[0] ? p->group : "the data");
+        any = true;
+    }
+    return any;
+}
+
+/* An edit that turns persistence on must already hold for this stop. */
+static bool make_caches_save(struct down *d) {
+    if (!file_has_persistence(d)) return true;
+    running_ask_persistence(&d->running, true);
+    RUNNING_FOR(p, &d->running) {
+        if (p->is_cache)
+            return ctl_error(
+                d->c,
+                "the server %s runs without the persistence that the file asks for, and would lose "
+                "its data, so nothing was stopped. Run 'torc-ctl apply' first",
+                p->at.text);
+    }
+    return true;
 }
 
 /* --- halting --- */
@@ -128,8 +165,9 @@ static bool halt_servers(struct down *d) {
 }
 
 static bool stop(struct down *d) {
-    return machine_stop_kind(&d->machine, PROCESS_PROXY) && halt(d, PROCESS_PROXY, false) &&
-           halt_servers(d) && (!d->is_all || halt(d, PROCESS_SENTINEL, false)) && machine_stop(&d->machine);
+    return make_caches_save(d) && machine_stop_kind(&d->machine, PROCESS_PROXY) &&
+           halt(d, PROCESS_PROXY, false) && halt_servers(d) &&
+           (!d->is_all || halt(d, PROCESS_SENTINEL, false)) && machine_stop(&d->machine);
 }
 
 /* A stopping primary hands over whatever runs on it, so the operator is asked here. Returns whether any does.
@@ -144,6 +182,18 @@ static bool name_operations(const struct down *d) {
         any = true;
     }
     return any;
+}
+
+static bool has_no_strays(struct down *d) {
+    RUNNING_FOR(p, &d->running) {
+        if (p->is_stray && (p->state == RUNNING_ANSWERS || p->state == RUNNING_REFUSES))
+            return ctl_error(
+                d->c,
+                "a %s keeps running at %s, because it is not among the processes of %s. If you have "
+                "edited 'folder', take that back. Repeat this command as the user who ran 'torc-ctl up'",
+                process_kind_name(p->kind), p->at.text, d->machine.folder);
+    }
+    return true;
 }
 
 /* --- the whole deployment --- */
@@ -166,7 +216,7 @@ static bool all_can_halt(struct down *d) {
 static unsigned name_unreachable(struct down *d) {
     unsigned count = 0;
     RUNNING_FOR(p, &d->running) {
-        if (p->state != RUNNING_SILENT || p->is_local) continue;
+        if (p->state != RUNNING_SILENT || p->is_local || (p->is_stray && d->running.has_conf)) continue;
         ctl_say(d->c, "The %s %s cannot be reached (%s), and may keep running.\n", process_kind_name(p->kind),
                 p->at.text, p->why);
         count++;
@@ -183,14 +233,16 @@ static bool all_were_reached(struct down *d) {
 
 static int stop_deployment(struct down *d) {
     struct ctl *c = d->c;
-    if (!running_add_others(&d->running) || !all_can_halt(d)) return ctl_fail("down", c->error);
+    if (!running_add_others(&d->running) || !has_no_strays(d) || !all_can_halt(d))
+        return ctl_fail("down", c->error);
     RUNNING_FOR(p, &d->running) {
-        if (p->state == RUNNING_ABSENT)
+        if (p->state == RUNNING_ABSENT && !p->is_stray)
             ctl_say(c, "No %s listens at %s.\n", process_kind_name(p->kind), p->at.text);
     }
     name_unreachable(d);
     name_operations(d);
-    ctl_say(c, "All processes on all machines will stop, and no client will be served. The data stays.\n");
+    ctl_say(c, "All processes on all machines will stop, and no client will be served.%s\n",
+            name_caches(d) ? "" : " The data stays.");
     if (!ctl_confirm(c)) return ctl_declined(c);
     if (!stop(d) || !all_were_reached(d)) return ctl_fail("down", c->error);
     return ctl_done(c, "The deployment has stopped. To start it again, run 'torc-ctl up' on each machine.");
@@ -200,8 +252,11 @@ static int stop_deployment(struct down *d) {
 
 static int stop_machine(struct down *d) {
     if (name_operations(d) && !ctl_confirm(d->c)) return ctl_declined(d->c);
-    if (!stop(d)) return ctl_fail("down", d->c->error);
-    if (machine_has_folders(&d->machine))
+    bool has_caches = name_caches(d);
+    if (!stop(d) || !running_add_own(&d->running) || !has_no_strays(d)) return ctl_fail("down", d->c->error);
+    if (has_caches)
+        ctl_say(d->c, "This machine's processes have stopped");
+    else if (machine_has_folders(&d->machine))
         ctl_say(d->c, "This machine's processes have stopped. Their data stays in %s", d->machine.folder);
     else
         ctl_say(d->c, "No process has a folder in %s, so nothing was stopped", d->machine.folder);
@@ -216,6 +271,7 @@ int ctl_down(struct ctl *c, int count, char **words) {
     if (!machine_init(m, c)) return ctl_fail("down", c->error);
     if (!d.is_all && !machine_is_known(m)) return ctl_fail("this machine is unknown", c->error);
     if (access(m->folder, R_OK | X_OK) != 0 && errno != ENOENT) return ctl_fail(m->folder, strerror(errno));
+    if (!folder_changes_follow(m)) return ctl_fail("down", c->error);
     running_init(&d.running, m);
     int code = d.is_all ? stop_deployment(&d) : stop_machine(&d);
     running_deinit(&d.running);

@@ -18,6 +18,7 @@
 #include "ctl/deployment/access.h"
 #include "ctl/deployment/all_cores.h"
 #include "ctl/deployment/children.h"
+#include "ctl/deployment/folder_changes.h"
 #include "ctl/deployment/history.h"
 #include "ctl/deployment/locate.h"
 #include "ctl/deployment/relocate.h"
@@ -390,6 +391,7 @@ static int run_up(struct up *u, const struct up_options *options, int64_t timeou
         return ctl_fail("up", u->c->error);
     if (u->c->dry_run) return show_layout(u);
     if (!machine_is_known(m)) return ctl_fail("this machine is unknown", u->c->error);
+    if (!folder_changes_check(m, options->is_new)) return ctl_fail("up", u->c->error);
     look_around(u);
     if (u->found.view.record.group_count == 0) history_recall(&u->history, u->c->link.io, m->folder);
     if (!sets_no_password(u->c) || (u->found.missing.len && !transport_check(m, &u->layout)))

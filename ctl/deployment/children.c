@@ -22,6 +22,7 @@
 #include <unistd.h>
 
 #define ANY_PROGRAM       "torc-" /* a child is torc-ctl until it has executed its program */
+#define DELETED_MARK      " (deleted)"
 #define TICK_MS           250
 #define RESTART_TICKS     4 /* before a restart; it doubles while the process keeps ending early */
 #define RESTART_TICKS_MAX 32
@@ -49,14 +50,47 @@ static void read_start(const char *path, char *out, size_t size) {
     if (fd >= 0) close(fd);
 }
 
-static bool is_process(pid_t pid, const struct local_process *p, const char *name_start) {
+bool children_is_program(pid_t pid, const char *name_start) {
     char path[40], name[16];
-    struct stat its, ours;
     snprintf(path, sizeof(path), "/proc/%d/comm", (int)pid);
     read_start(path, name, strlen(name_start) + 1);
+    return pid > 1 && pid != getpid() && strcmp(name, name_start) == 0;
+}
+
+bool children_read_folder(pid_t pid, char out[PATH_MAX]) {
+    char path[40];
     snprintf(path, sizeof(path), "/proc/%d/cwd", (int)pid);
-    return pid > 1 && pid != getpid() && strcmp(name, name_start) == 0 && stat(path, &its) == 0 &&
-           stat(p->folder, &ours) == 0 && its.st_dev == ours.st_dev && its.st_ino == ours.st_ino;
+    ssize_t len = readlink(path, out, PATH_MAX - 1), mark = len - (ssize_t)strlen(DELETED_MARK);
+    out[len < 0 ? 0 : len] = '\0';
+    bool is_deleted = mark > 0 && strcmp(out + mark, DELETED_MARK) == 0;
+    if (is_deleted) out[mark] = '\0';
+    return is_deleted;
+}
+
+static bool is_same_file(const char *one, const char *other) {
+    struct stat a, b;
+    return stat(one, &a) == 0 && stat(other, &b) == 0 && a.st_dev == b.st_dev && a.st_ino == b.st_ino;
+}
+
+/* A deleted folder has only its path, which must have the same names below a folder that still exists. In
+ * another container that path means another folder. */
+bool children_works_in(pid_t pid, const char *folder) {
+    char its[PATH_MAX + 40], ours[PATH_MAX];
+    snprintf(its, sizeof(its), "/proc/%d/cwd", (int)pid);
+    if (is_same_file(its, folder)) return true;
+    if (!children_read_folder(pid, ours)) return false;
+    snprintf(its, sizeof(its), "/proc/%d/root%s", (int)pid, ours);
+    snprintf(ours, sizeof(ours), "%s", folder);
+    while (!is_same_file(its, ours[0] ? ours : "/")) {
+        char *its_name = strrchr(its, '/'), *our_name = strrchr(ours, '/');
+        if (its_name == NULL || our_name == NULL || strcmp(its_name, our_name) != 0) return false;
+        *its_name = *our_name = '\0';
+    }
+    return true;
+}
+
+static bool is_process(pid_t pid, const struct local_process *p, const char *name_start) {
+    return children_is_program(pid, name_start) && children_works_in(pid, p->folder);
 }
 
 /* The next process in `all`, which is /proc, that runs the program of `p` in its folder; 0: none. */
@@ -121,6 +155,7 @@ struct parent {
     bool shares_output; /* the children write to the parent's output, not to files */
     pid_t worker;       /* the rest of `up`; 0: none */
     int code;           /* not 0 once the worker has failed */
+    int lock_fd;
     sigset_t signals;
 };
 
@@ -139,7 +174,7 @@ static int become_parent(struct parent *parent) {
     char path[PATH_MAX];
     struct flock lock = {.l_type = F_WRLCK};
     watch_signals(parent);
-    int fd =
+    int fd = parent->lock_fd =
         open(path_of(parent->m, "parent", ".lock", path), O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0640);
     if (fd < 0 || fcntl(fd, F_SETLK, &lock) != 0) return errno;
     DIR *wanted = opendir(wanted_path(parent->m, "", path));
@@ -296,8 +331,9 @@ static bool stop_children(struct parent *parent) {
     return true;
 }
 
-/* Returns false once `down --all` has left nothing to supervise. */
+/* Returns false once nothing is left to supervise, after `down --all` or in a deleted folder. */
 static bool keep_children_alive(struct parent *parent, bool is_tick) {
+    struct stat lock;
     bool any_runs = false, any_halted = false;
     add_wanted(parent);
     for (struct child *child = parent->children; child < parent->children + parent->count; child++) {
@@ -305,7 +341,7 @@ static bool keep_children_alive(struct parent *parent, bool is_tick) {
         any_runs |= child->pid != 0;
         any_halted |= child->pid == 0 && is_halted(parent, child);
     }
-    return any_runs || !any_halted;
+    return any_runs || !(any_halted || (fstat(parent->lock_fd, &lock) == 0 && lock.st_nlink == 0));
 }
 
 __attribute__((noreturn)) static void supervise(struct parent *parent) {

@@ -16,4 +16,11 @@ bool children_have_parent(const struct machine *m);
  * everything and exits with its code. No link but the ctl's own may exist. */
 bool children_stay_in_foreground(struct machine *m);
 
+/* Whether this is another process, whose program's name has that start. */
+bool children_is_program(pid_t pid, const char *name_start);
+/* Reads the path of a process's working directory, or "". Returns whether that was deleted. */
+bool children_read_folder(pid_t pid, char out[PATH_MAX]);
+/* Also true if the folder was deleted under the process. */
+bool children_works_in(pid_t pid, const char *folder);
+
 #endif

@@ -1,5 +1,6 @@
 /* A machine that is switched off costs a timeout, so each host gets only one in a round. */
 #include "ctl/deployment/existence.h"
+#include "common/conf/conf_posix.h"
 #include "common/metrics/info_text.h"
 #include "ctl/deployment/access.h"
 #include <errno.h>
@@ -134,12 +135,40 @@ static const char *note_in_folder(const struct machine *m, char out[PATH_MAX]) {
     return out;
 }
 
+/* The note has its own path, because a copy of it must not lead to the original's processes. */
+static void print_note_head(const struct machine *m, struct buf *out) {
+    char note[PATH_MAX], path[PATH_MAX];
+    buf_printf(
+        out, "This deployment has been created, so 'torc-ctl up' will not create it again.\nnote %s\nfolder ",
+        realpath(note_beside_file(m, note), path) ? path : "");
+}
+
+bool existence_recall_folder(const struct machine *m, char out[PATH_MAX]) {
+    struct buf text = {0}, head = {0};
+    struct conf_error err;
+    bool absent;
+    print_note_head(m, &head);
+    bool is_noted = conf_file_read(&conf_posix_files, note_beside_file(m, out), &text, &absent, &err) &&
+                    text.len > head.len && memcmp(text.ptr, head.ptr, head.len) == 0 &&
+                    text.ptr[text.len - 1] == '\n';
+    if (is_noted) snprintf(out, PATH_MAX, "%.*s", (int)(text.len - head.len - 1), text.ptr + head.len);
+    buf_deinit(&text);
+    buf_deinit(&head);
+    return is_noted;
+}
+
 bool existence_remember(struct machine *m, struct slice record_text) {
     char path[PATH_MAX];
+    bool is_due = m->index >= 0 && (!existence_recall_folder(m, path) ||
+                                    (strcmp(path, m->folder) != 0 && machine_has_folders(m)));
     int fd =
-        m->index < 0 ? -1 : open(note_beside_file(m, path), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
+        is_due ? open(note_beside_file(m, path), O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0644)
+               : -1;
     if (fd >= 0) {
-        dprintf(fd, "This deployment has been created, so 'torc-ctl up' will not create it again.\n");
+        struct buf head = {0};
+        print_note_head(m, &head);
+        dprintf(fd, "%s%s\n", buf_cstr(&head), m->folder);
+        buf_deinit(&head);
         close(fd);
     }
     return machine_remember(m, record_text);

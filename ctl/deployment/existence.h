@@ -31,6 +31,8 @@ bool existence_is_unfinished(const struct existence *e, const struct deployment 
 bool existence_remember(struct machine *m, struct slice record_text);
 /* Returns whether there is a note, and appends its path to *path. */
 bool existence_is_remembered(const struct machine *m, struct buf *path);
+/* Reads from the second note which folder the machine last used. Returns false if it does not say. */
+bool existence_recall_folder(const struct machine *m, char out[PATH_MAX]);
 bool existence_forget(struct machine *m);
 
 #endif

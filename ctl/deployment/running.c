@@ -13,7 +13,8 @@
 #include <errno.h>
 #include <stdio.h>
 
-#define REACH_MS 3000
+#define REACH_MS       3000
+#define ANY_SAVE_POINT "3600 1"
 
 /* --- connections --- */
 
@@ -248,7 +249,14 @@ static void add_listed(struct running *r, enum process_kind kind, struct address
     int machine = deployment_machine_at(d, at.host);
     bool is_by_hand = machine >= 0 && deployment_is_by_hand(&d->machines[machine], at.port);
     bool is_own = strcmp(at.host, r->own_host) == 0 || (machine >= 0 && machine == r->machine->index);
-    if (is_own && !is_by_hand) return;
+    if (is_own && !is_by_hand) {
+        /* The proxy's port is often another Redis's, and a new address may still be another machine's. */
+        if (kind == PROCESS_PROXY || (r->has_conf && strcmp(at.host, r->own_host) != 0)) return;
+        struct running_process *p = add(r, kind, at);
+        p->is_stray = !p->is_local;
+        return;
+    }
+    if (!r->lists_others) return;
     add(r, kind, at)->is_by_hand = is_by_hand;
     if (machine < 0) add(r, PROCESS_PROXY, address_make(at.host, r->proxy_port));
 }
@@ -281,10 +289,25 @@ static bool add_all(struct running *r, const struct record *record) {
     return ok;
 }
 
+bool running_add_own(struct running *r) {
+    struct record seen = {0};
+    access_recall(r->machine->ctl->link.io, r->machine->folder, &seen);
+    bool ok = add_all(r, &seen);
+    record_deinit(&seen);
+    return ok;
+}
+
+static void check_deployment(const struct running *r, struct running_process *p, uint64_t id) {
+    if (id == 0 || r->deployment_id == 0 || id == r->deployment_id) return;
+    p->state = RUNNING_REFUSES;
+    snprintf(p->why, sizeof(p->why), "it belongs to another deployment");
+}
+
 bool running_add_others(struct running *r) {
     struct view own = {0}, other = {0};
     struct record seen = {0};
     bool ok;
+    r->lists_others = true;
     if (fetch_record(r, &own)) {
         ok = add_all(r, &own.record);
     } else {
@@ -315,10 +338,27 @@ void running_ask_roles(struct running *r) {
         p->is_linked = info_text_is(info, "master_link_status", "up");
         p->operations = operations_running(info);
         p->offset = info_text_int(info, "master_repl_offset");
-        if (id == 0 || r->deployment_id == 0 || id == r->deployment_id) continue;
-        p->state = RUNNING_REFUSES;
-        snprintf(p->why, sizeof(p->why), "it belongs to another deployment");
+        check_deployment(r, p, id);
     }
+}
+
+/* A server of release 0.3.0 cannot halt, but it answers this. */
+void running_ask_persistence(struct running *r, bool turns_on) {
+    struct buf value = {0};
+    RUNNING_FOR(p, r) {
+        buf_clear(&p->reply);
+        if (p->kind != PROCESS_SERVER || !resp_client_is_up(&p->conn) || (turns_on && !p->is_cache)) continue;
+        if (turns_on) resp_client_send(&p->conn, NULL, NULL, "CONFIG", "SET", "save", ANY_SAVE_POINT, NULL);
+        resp_client_send(&p->conn, on_reply, p, "CONFIG", "GET", "save", "appendonly", NULL);
+        p->is_pending = true;
+    }
+    await_or_drop(r);
+    RUNNING_FOR(p, r) {
+        if (p->reply.len == 0 || p->reply.ptr[0] == '-') continue;
+        p->is_cache = strcmp(ctl_field(buf_slice(&p->reply), "appendonly", &value), "no") == 0 &&
+                      ctl_field(buf_slice(&p->reply), "save", &value)[0] == '\0';
+    }
+    buf_deinit(&value);
 }
 
 const struct running_process *running_find_survivor(struct running *r) {

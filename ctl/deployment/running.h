@@ -20,6 +20,7 @@ struct running_process {
     struct address at;
     bool is_local; /* this machine's runner can stop it */
     bool is_by_hand;
+    bool is_stray; /* it has an address of this machine, but the runner does not know it */
     enum running_state state;
     char why[300]; /* for SILENT and REFUSES, and after an error reply */
     struct resp_client conn;
@@ -31,6 +32,7 @@ struct running_process {
     /* Of a server, from running_ask_roles. */
     char group[RECORD_NAME_MAX + 1];
     bool is_primary, is_linked;
+    bool is_cache; /* from running_ask_persistence: it saves nothing */
     int64_t offset;
     unsigned operations; /* operations_running */
 };
@@ -45,6 +47,7 @@ struct running {
     uint16_t proxy_port;
     char own_host[RECORD_HOST_MAX + 1]; /* as this machine's processes announce it */
     uint64_t deployment_id;
+    bool lists_others;
 };
 
 #define RUNNING_FOR(p, r) for (struct running_process *p = (r)->first; p; p = p->next)
@@ -53,12 +56,16 @@ struct running {
 void running_init(struct running *r, struct machine *m);
 /* Adds the processes of all other machines. Fails, with ctl_error, if they cannot be listed. */
 bool running_add_others(struct running *r);
+/* Adds what the file and the remembered record have on this machine. Fails as running_add_others does. */
+bool running_add_own(struct running *r);
 void running_deinit(struct running *r);
 /* Sends a command of up to three words, without waiting. */
 void running_send(struct running_process *p, const char *first, const char *second, const char *third);
 /* Returns whether nothing is pending any more. */
 bool running_await(struct running *r, int64_t limit_ms);
 void running_ask_roles(struct running *r);
+/* Sets `is_cache`. With `turns_on`, the known caches are first given a save point. */
+void running_ask_persistence(struct running *r, bool turns_on);
 /* Returns a halted process whose port is not closed, or NULL. */
 const struct running_process *running_find_survivor(struct running *r);
 
