@@ -658,7 +658,12 @@ static void advance_durability(struct aof *a) {
     if (wanted) journal_ask_sync(&a->journal, wanted);
 }
 
+/* A stream that has not begun leaves the files their own position: they may be another server's. */
 void aof_note_point(struct aof *a) {
+    struct stream_point now = {0};
+    tell_point(a, &now);
+    if (now.id[0] && now.offset == 0 && a->parts.keyspace->follows && a->parts.persist->loaded.id[0] == 0)
+        return;
     if (a->state == AOF_ON && a->published && aof_is_sound(a)) journal_tell_point(&a->journal);
 }
 
