@@ -434,6 +434,7 @@ bool service_turn(struct service *s) {
     arm_decision_timer(s);
     io_turn(s->io, -1);
     if (s->context.config_dirty) commands_rewrite_config(&s->context);
+    if (s->context.shutdown_requested) controller_prepare_stop(s->controller, io_now_us(s->io));
     if (s->context.shutdown_requested && !controller_is_recording_stops(s->controller)) service_stop(s);
     clients_flush(&s->clients);
     return !s->stopping || !clients_drained(&s->clients) || !monitored_drained(&s->monitored) ||

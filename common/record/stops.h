@@ -12,5 +12,8 @@ enum member_history {
 /* A setting of a group, "<run> <epoch> <offset>": that run of the primary has saved its data and ended, and
  * its writes end at that position. It counts only while the group names that run. */
 #define RECORD_STOPPED_AT "stopped-at"
+/* The same form: the primary had reached that position when a sentinel was stopped while a replica was
+ * missing. */
+#define RECORD_REACHED "reached"
 
 #endif

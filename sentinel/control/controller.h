@@ -160,6 +160,8 @@ enum failover_hold controller_hold(const struct controller *c, const char *group
 /* A primary has sent STOPPED, with the text of RECORD_STOPPED_AT. The sentinel should not end while it is
  * recording that. */
 void controller_primary_stopped(struct controller *c, const char *group, struct slice text, int64_t now_us);
+/* This sentinel is about to end, and may take the majority with it. Only the first call has an effect. */
+void controller_prepare_stop(struct controller *c, int64_t now_us);
 bool controller_is_recording_stops(const struct controller *c);
 /* The time that needless failovers have added to the group's down-after-milliseconds (stalls.h). */
 int64_t controller_extra_down_after_us(const struct controller *c, const char *group);

@@ -230,6 +230,7 @@ struct controller {
 
     struct pending_change *pending; /* owned; the first `in_flight` entries are in the register */
     unsigned pending_count, in_flight, run;
+    bool has_prepared_stop;
     unsigned pending_stops; /* those of the changes that note a stopped primary */
 
     struct buf register_state; /* the register's state as last serialised */

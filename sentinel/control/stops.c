@@ -8,12 +8,13 @@
 
 struct stop_note {
     struct controller *controller;
+    const char *name; /* of the setting */
     char group[RECORD_NAME_MAX + 1], text[RECORD_ID_LEN + 48];
 };
 
 static bool apply(void *arg, struct record *r, struct buf *why) {
     const struct stop_note *note = arg;
-    return record_note_stop(r, note->group, note->text, why);
+    return record_note_stop(r, note->group, note->name, note->text, why);
 }
 
 static void applied(void *arg, const char *why_not) {
@@ -22,16 +23,50 @@ static void applied(void *arg, const char *why_not) {
     mem_free(note);
 }
 
-/* Each sentinel that hears it proposes it, so the note precedes any promotion that this sentinel proposes. */
-void controller_primary_stopped(struct controller *c, const char *group, struct slice text, int64_t now_us) {
+static void propose(struct controller *c, const char *group, const char *name, struct slice text,
+                    int64_t now_us) {
     if (!register_is_member(c->reg) || !controller_has_majority(c)) return;
     struct stop_note *note = mem_zalloc(sizeof(*note));
     note->controller = c;
+    note->name = name;
     snprintf(note->group, sizeof(note->group), "%s", group);
     snprintf(note->text, sizeof(note->text), "%.*s", slice_shown(text), text.ptr);
     c->pending_stops++;
     controller_change(c, apply, applied, note, CHANGE_US + 4 * sites_active_round_trip_us(&c->record),
                       now_us);
+}
+
+/* Each sentinel that hears it proposes it, so the note precedes any promotion that this sentinel proposes. */
+void controller_primary_stopped(struct controller *c, const char *group, struct slice text, int64_t now_us) {
+    propose(c, group, RECORD_STOPPED_AT, text, now_us);
+}
+
+static bool lacks_replica(const struct controller *c, const struct record_group *g) {
+    for (const struct record_member *m = g->members; m < g->members + g->member_count; m++) {
+        const struct observed_state *s = controller_observed_state(c, m->id);
+        if (m != record_primary(g) && !m->standby &&
+            (s == NULL || controller_is_sdown(c, m->id) || s->state != MEMBER_FOLLOWING || s->link_down))
+            return true;
+    }
+    return false;
+}
+
+/* Without a majority, the primary's stop could not be recorded. A replica that has crashed or is cut off does
+ * not know that it is behind, so the record must say so now. */
+void controller_prepare_stop(struct controller *c, int64_t now_us) {
+    char text[RECORD_ID_LEN + 48];
+    if (c->has_prepared_stop || c->record.sentinel_count < 2 || !register_is_member(c->reg)) return;
+    c->has_prepared_stop = true;
+    for (unsigned i = 0; i < c->record.group_count; i++) {
+        const struct record_group *g = &c->record.groups[i];
+        const struct observed_state *s = controller_observed_state(c, g->primary);
+        if (record_election_acks(g) || s == NULL || s->state != MEMBER_LEADING ||
+            controller_is_sdown(c, g->primary) || controller_in_failover(c, g->name) || !lacks_replica(c, g))
+            continue;
+        snprintf(text, sizeof(text), "%s %llu %llu", s->run, (unsigned long long)s->epoch,
+                 (unsigned long long)s->offset);
+        propose(c, g->name, RECORD_REACHED, slice_of(text), now_us);
+    }
 }
 
 bool controller_is_recording_stops(const struct controller *c) {

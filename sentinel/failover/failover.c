@@ -543,7 +543,8 @@ struct failover *failover_create(enum failover_kind kind, const struct record *r
     f->forced = kind == FAILOVER_FORCED;
     f->last = *last;
     f->has_led = g->run[0] != '\0';
-    f->stopped_at = hold_stop_position(g);
+    f->stopped_at = hold_stop_position(g, RECORD_STOPPED_AT);
+    f->reached = hold_stop_position(g, RECORD_REACHED);
     f->fence_quorum = rule_fence_quorum(g, last->promised);
     f->zone_quorum = rule_zone_quorum(g);
     f->configuration_since_us = configuration_since_us;

@@ -1,12 +1,13 @@
 /* Two sources know of an orderly stop. The record has the primary's last position, if the sentinels had a
- * majority then. And each member remembers its own stop, which needs no sentinel. */
+ * majority then, or else its position before they lost that. And each member remembers its own stop, which
+ * needs no sentinel. */
 #include "sentinel/failover/hold.h"
 #include "sentinel/failover/rules.h"
 #include <stdlib.h>
 
-struct member_position hold_stop_position(const struct record_group *g) {
+struct member_position hold_stop_position(const struct record_group *g, const char *name) {
     struct member_position end = {0};
-    const char *note = record_setting(g, RECORD_STOPPED_AT);
+    const char *note = record_setting(g, name);
     char *rest;
     if (note == NULL || g->run[0] == '\0' || strncmp(note, g->run, RECORD_ID_LEN) != 0) return end;
     end.epoch = strtoull(note + RECORD_ID_LEN, &rest, 10);
@@ -45,6 +46,7 @@ enum failover_hold hold_reason(const struct failover *f, const struct member_pos
         if (rule_reaches_stop(data, &f->stopped_at)) return HOLD_NONE;
         return is_back(p) ? HOLD_FILES_LOST : HOLD_OUTLIVED;
     }
+    if (f->reached.offset && !is_back(p) && !rule_reaches_stop(data, &f->reached)) return HOLD_OUTLIVED;
     if (has_witness(f)) return HOLD_NONE;
     if (is_back(p) && rule_needs_lost_files(&p->data, data)) return HOLD_FILES_LOST;
     return rule_may_be_outlived(data) && !all_are_back(f) ? HOLD_OUTLIVED : HOLD_NONE;

@@ -6,8 +6,8 @@
 
 #include "sentinel/failover/state.h"
 
-/* Reads where the group's primary has stopped. The offset is 0 if the record does not say. */
-struct member_position hold_stop_position(const struct record_group *g);
+/* Reads RECORD_STOPPED_AT or RECORD_REACHED. The offset is 0 if the record does not say. */
+struct member_position hold_stop_position(const struct record_group *g, const char *name);
 /* `data` is the best candidate's. `is_proven`: a quorum for `acks` has reported. */
 enum failover_hold hold_reason(const struct failover *f, const struct member_position *data, bool is_proven);
 /* Whether a candidate that has restarted, in a group without acks, may lack acknowledged writes. */

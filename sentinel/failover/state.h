@@ -57,7 +57,7 @@ struct failover {
     unsigned zone_quorum; /* or this many of those that count (rule_zone_quorum); 0: no such shortcut */
     unsigned acks;        /* replicas that an acknowledged write is expected on */
     struct last_heartbeat last;
-    struct member_position stopped_at; /* hold_stop_position */
+    struct member_position stopped_at, reached; /* hold_stop_position */
     enum failover_hold hold;
     bool has_led; /* the record names a run, so the primary is a Torc server that has served */
     bool forced;  /* it was started as FAILOVER_FORCED, whatever `kind` is now */

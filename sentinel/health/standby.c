@@ -117,10 +117,15 @@ static void check_rollback(const struct health *h, const struct record_group *g,
             out, "Start any others, then run 'torc-ctl failover %s --force' to go on with the newest copy.",
             g->name);
     } else if (data == STANDBY_MAY_HAVE_MORE) {
+        struct buf silent = {0};
+        for (const struct record_member *m = g->members; m < g->members + g->member_count; m++)
+            if (m->standby && controller_is_sdown(h->controller, m->id))
+                buf_printf(&silent, " %s:%u does not answer.", m->host, m->port);
         findings_add(out, FINDING_NOT_SERVING, g->name,
                      "%s waits for its servers at the standby site %s: the main site has restarted, and may "
-                     "have lost writes that they have.",
-                     g->name, h->record->standby);
+                     "have lost writes that they have.%s",
+                     g->name, h->record->standby, buf_cstr(&silent));
+        buf_deinit(&silent);
         findings_fix(out,
                      "Restore the link, and start those servers. To go on without their data, make sure that "
                      "%s has not taken over, and run 'torc-ctl failover %s --force'.",

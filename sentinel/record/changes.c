@@ -532,14 +532,15 @@ bool record_set_promised(struct record *r, const char *group, uint64_t epoch, un
     return bump_version(r, g); /* a failover that began without knowing the promise must start again */
 }
 
-bool record_note_stop(struct record *r, const char *group, const char *text, struct buf *why) {
+bool record_note_stop(struct record *r, const char *group, const char *name, const char *text,
+                      struct buf *why) {
     struct record_group *g = group_named(r, group, why);
     if (g == NULL) return false;
-    const char *known = record_setting(g, RECORD_STOPPED_AT);
+    const char *known = record_setting(g, name);
     if (g->run[0] == '\0' || strncmp(text, g->run, RECORD_ID_LEN) != 0 || (known && strcmp(known, text) == 0))
         return fail(why, "group '%s' changed meanwhile", group);
     if (text[strspn(text, "0123456789abcdef ")]) return fail(why, "that is not a position");
-    put_setting(g, RECORD_STOPPED_AT, text);
+    put_setting(g, name, text);
     /* Without acks, a failover that began without knowing the position must start again. */
     return bump_version(r, record_election_acks(g) ? NULL : g);
 }
@@ -617,7 +618,10 @@ bool record_promote(struct record *r, const struct record_promotion *p, struct b
     next->away = false;
     if (next->standby) activate_site(r, g, next, p->lacks_replicas);
     if (strcmp(g->primary, next->id) != 0) put_setting(g, RECORD_FIRST_REPLICA, NULL);
-    if (strcmp(g->run, p->run) != 0) put_setting(g, RECORD_STOPPED_AT, NULL);
+    if (strcmp(g->run, p->run) != 0) {
+        put_setting(g, RECORD_STOPPED_AT, NULL);
+        put_setting(g, RECORD_REACHED, NULL);
+    }
     memcpy(g->primary, next->id, sizeof(g->primary));
     memcpy(g->run, p->run, sizeof(g->run));
     g->epoch = p->epoch + 1;

@@ -104,8 +104,9 @@ bool record_set_run(struct record *r, const char *group, uint64_t epoch, const c
 /* Records how many replicas the primary of `epoch` promises by its own configuration; 0: none. */
 bool record_set_promised(struct record *r, const char *group, uint64_t epoch, unsigned replicas,
                          struct buf *why);
-/* Stores RECORD_STOPPED_AT, if `text` is about the run that is the primary. */
-bool record_note_stop(struct record *r, const char *group, const char *text, struct buf *why);
+/* Stores RECORD_STOPPED_AT or RECORD_REACHED, if `text` is about the run that is the primary. */
+bool record_note_stop(struct record *r, const char *group, const char *name, const char *text,
+                      struct buf *why);
 
 /* --- the end of a failover --- */
 

@@ -190,6 +190,17 @@ def test_a_main_site_that_reboots_before_its_link_waits(sites, link_returns):
     assert "shop may have lost acknowledged writes" in deployment.ctl("status").output
 
 
+def test_a_dead_standby_server_is_named_after_a_crash_of_the_main_site(sites):
+    deployment = start(sites, {"shop": "eu eu us us"}, "eu us")
+    write_everywhere(deployment, "key")
+    deployment.primary("shop").run("SAVE")
+    deployment.servers[3].stop()
+    crash_main_site(deployment)
+    wait_until(lambda: ":%d does not answer." % deployment.servers[3].port in deployment.ctl("check").output, "check names the server")
+    deployment.order("failover", "shop", "--force")
+    wait_for_key(deployment, "eu", "key")
+
+
 def test_a_site_that_returns_after_a_takeover_elects_no_primary(sites):
     deployment = start(sites, {"shop": "eu us"}, "eu us", server_options=["--appendonly", "yes"])
     write_everywhere(deployment, "key")

@@ -60,7 +60,7 @@ static void make_record(const struct world *w, struct record *r) {
     id_of(w->primary, r->groups->primary);
     id_of(w->primary, r->groups->run);
     snprintf(note, sizeof(note), "%s %d %d", r->groups->run, w->epoch, w->epoch + w->writes);
-    if (w->is_stop_recorded) must(record_note_stop(r, "g", note, &why));
+    if (w->is_stop_recorded) must(record_note_stop(r, "g", RECORD_STOPPED_AT, note, &why));
 }
 
 static void report(const struct world *w, struct failover *f, const struct record_group *g, int64_t now_us) {
