@@ -42,6 +42,7 @@ static const char usage[] =
     "       torc-proxy /etc/torc/proxy.conf --threads 4\n";
 
 #define SERVICES_MAX 64
+#define HALT_POLL_US 200000
 
 struct proxy {
     struct service_owner owner;
@@ -55,6 +56,7 @@ struct proxy {
     struct io *io;          /* that takes signals */
     pid_t successor;        /* started by SIGUSR2; 0: none */
     char program[PATH_MAX]; /* where it was at the start */
+    struct io_timer halt_poll;
     char **argv;
     unsigned listening; /* atomic: services all of whose threads accept clients */
     bool retiring;      /* atomic */
@@ -119,6 +121,15 @@ static void on_child(void *owner, int signo) {
     if (p->successor && !is_retiring(p) && handover_failed(&p->log, p->successor)) p->successor = 0;
 }
 
+/* A replaced process serves its last clients, but a halt reaches only the one that listens. */
+static void poll_halt(struct io_timer *timer) {
+    struct proxy *p = LIST_OWNER(timer, struct proxy, halt_poll);
+    if (halt_is_marked())
+        for_all(p, service_stop);
+    else
+        io_timer_set(p->io, timer, io_now_us(p->io) + HALT_POLL_US);
+}
+
 static void on_quit(void *owner, int signo) {
     struct proxy *p = owner;
     log_warning(&p->log, "Received SIGQUIT: no more clients are accepted, the last one ends the process");
@@ -127,6 +138,7 @@ static void on_quit(void *owner, int signo) {
     for (unsigned i = 0; p->successor && i < p->count; i++)
         __atomic_store_n(&p->services[i].config_ctx.is_replaced, true, __ATOMIC_RELAXED);
     for_all(p, service_retire);
+    poll_halt(&p->halt_poll);
 }
 
 static void on_signal(void *owner, int signo) {
@@ -143,6 +155,7 @@ static void has_loop(struct service *s, struct io *io) {
     struct proxy *p = proxy_of(s);
     if (s != &p->services[0]) return;
     p->io = io;
+    io_timer_init(&p->halt_poll, poll_halt);
     io_signal_watch(io, SIGTERM, on_signal, p);
     io_signal_watch(io, SIGINT, on_signal, p);
     io_signal_watch(io, SIGHUP, on_hangup, p);

@@ -11,10 +11,14 @@ static struct {
     bool is_requested;     /* atomic */
 } process;
 
+bool halt_is_marked(void) {
+    return access(process.marker, F_OK) == 0;
+}
+
 bool halt_allows_start(const char *config_file) {
     if (config_file == NULL) return true;
     snprintf(process.marker, sizeof(process.marker), "%s" HALT_SUFFIX, config_file);
-    if (access(process.marker, F_OK) != 0) return true;
+    if (!halt_is_marked()) return true;
     fprintf(stderr,
             "This process was halted, as by 'torc-ctl down --all'. Run 'torc-ctl up', or delete %s.\n",
             process.marker);

@@ -21,6 +21,8 @@ enum halt_command {
 };
 /* Handles the words HALT and CHECK of SHUTDOWN. Any thread may call it. */
 enum halt_command halt_take_command(const struct slice *argv, int argc, struct resp_writer *reply);
+/* Whether another process with this configuration file has halted. */
+bool halt_is_marked(void);
 bool halt_is_requested(void);
 void halt_cancel(void); /* the shutdown has failed */
 /* Call it last, with the process's exit code. Writes the marker after a halt, and returns the code to use. */

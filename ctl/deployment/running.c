@@ -303,6 +303,36 @@ static void check_deployment(const struct running *r, struct running_process *p,
     snprintf(p->why, sizeof(p->why), "it belongs to another deployment");
 }
 
+static uint64_t deployment_of_record(const struct buf *reply) {
+    struct record record = {0};
+    struct buf error = {0};
+    struct resp_token text;
+    const char *at = reply->ptr;
+    bool is_valid = resp_token_next(&at, at + reply->len, &text) && record_parse(&record, text.text, &error);
+    uint64_t id = is_valid ? record.deployment : 0;
+    record_deinit(&record);
+    buf_deinit(&error);
+    return id;
+}
+
+/* An address may have passed to another deployment with the same passwords. Servers tell with their roles. */
+static void check_deployments(struct running *r) {
+    RUNNING_FOR(p, r) {
+        buf_clear(&p->reply);
+        if (p->state != RUNNING_ANSWERS || p->is_local) continue;
+        if (p->kind == PROCESS_SENTINEL) running_send(p, "SENTINEL", "RECORD", NULL);
+        if (p->kind == PROCESS_PROXY) running_send(p, "INFO", "shards", NULL);
+    }
+    await_or_drop(r);
+    RUNNING_FOR(p, r) {
+        if (p->reply.len == 0) continue;
+        check_deployment(r, p,
+                         p->kind == PROCESS_SENTINEL ? deployment_of_record(&p->reply)
+                                                     : record_parse_deployment(info_text_field(
+                                                           buf_slice(&p->reply), "proxy_deployment")));
+    }
+}
+
 bool running_add_others(struct running *r) {
     struct view own = {0}, other = {0};
     struct record seen = {0};
@@ -317,6 +347,7 @@ bool running_add_others(struct running *r) {
     view_deinit(&own);
     view_deinit(&other);
     record_deinit(&seen);
+    check_deployments(r);
     running_ask_roles(r);
     return ok;
 }

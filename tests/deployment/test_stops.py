@@ -11,8 +11,7 @@ import redis
 from lib import wait_until
 from lib.counters import Counter
 from lib.file_deployment import FileDeployment
-
-PERSISTENCE = {"snapshots": {"appendonly": "no"}, "aof": {"appendonly": "yes", "save": ""}}
+from lib.stops import PERSISTENCE, have_ended, parent_of, start_without_service, wait_for_finding
 
 
 def advance(counters):
@@ -38,15 +37,6 @@ def counting(client):
 def assert_all_there(machine, counters):
     assert not [counter.key for counter in counters if counter.wrong or int(machine.client().get(counter.key) or 0) < counter.value]
     assert "may have lost" not in machine.ctl("status", check=False).stdout
-
-
-def start_without_service(*machines):
-    for machine in machines:
-        assert "Ready" not in machine.ctl("up", "--detach", "--timeout", 1, check=False).stdout
-
-
-def wait_for_finding(machine, text):
-    wait_until(lambda: text in machine.ctl("check", check=False).stdout, "check says: " + text)
 
 
 def primary_folder(deployment):
@@ -89,6 +79,60 @@ def test_down_all_stops_at_one_point_although_the_file_was_edited(sandbox, persi
     deployment.up(deployment[1], deployment[2])
     deployment[0].up()
     assert_all_there(deployment[2], counters)
+
+
+def test_a_replica_that_has_crashed_waits_for_a_primary_that_stopped_without_a_majority(sandbox):
+    deployment = FileDeployment(sandbox, shards=1, replicas=1, options=PERSISTENCE["aof"])
+    deployment.up()
+    last, crashed, voter = deployment.machines
+    assert primary_folder(deployment).parent == last.folder
+    (name,) = [name for name in crashed.pids() if name.startswith("server")]
+    with counting(last.client()) as counters:
+        (crashed.folder / "wanted" / name).unlink()
+        os.kill(crashed.pids()[name], signal.SIGKILL)
+        advance(counters)
+        wait_for_finding(voter, crashed.host)
+        for machine in crashed, voter, last:
+            machine.ctl("down")
+    start_without_service(crashed, voter)
+    wait_for_finding(voter, "shard-1 waits for " + last.host)
+    last.up()
+    assert_all_there(last, counters)
+
+
+def test_a_halt_needs_the_internal_password_and_ends_replaced_proxies_too(sandbox):
+    (sandbox.folder / "applications").write_text("theirs\n")
+    deployment = FileDeployment(sandbox, shards=1, replicas=1, proxy_password_file="../applications")
+    deployment.up()
+    machine = deployment[1]
+    client, old = machine.client(password="theirs"), machine.pids()["proxy"]
+    with pytest.raises(redis.exceptions.NoPermissionError):
+        client.execute_command("SHUTDOWN", "HALT")
+    client.execute_command("WATCH", "key")
+    os.kill(parent_of(old), signal.SIGKILL)  # which would end the old process itself
+    os.kill(old, signal.SIGUSR2)
+    wait_until(lambda: "Received SIGQUIT" in (machine.folder / "proxy.log").read_text(), "the proxy is replaced")
+    assert not have_ended(old)
+    deployment[0].ctl("--yes", "down", "--all")
+    wait_until(lambda: have_ended(old), "the old process has ended")
+
+
+def test_a_halt_that_is_overtaken_by_nosave_is_not_confirmed(sandbox):
+    deployment = FileDeployment(sandbox, machines=1, shards=1, replicas=1)
+    deployment.up()
+    machine, primary = deployment[0], primary_folder(deployment).name
+    (replica,) = [pid for name, pid in machine.pids().items() if name.startswith("server") and name != primary]
+    pool = machine.client(int(primary.split("-")[1])).connection_pool
+    halting, other = pool.make_connection(), pool.make_connection()
+    os.kill(replica, signal.SIGSTOP)
+    try:
+        halting.send_command("SHUTDOWN", "HALT")
+        wait_until(lambda: "requested shutdown" in (machine.folder / (primary + ".log")).read_text(), "the halt waits for the replica")
+        other.send_command("SHUTDOWN", "NOSAVE", "NOW")
+        with pytest.raises(redis.RedisError):
+            halting.read_response()
+    finally:
+        os.kill(replica, signal.SIGCONT)
 
 
 def test_down_asks_before_it_ends_an_import(sandbox):

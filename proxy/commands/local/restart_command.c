@@ -58,6 +58,11 @@ void restart_command(struct local_call *call) {
         local_fail(call, refusal);
         return;
     }
+    if (call->argc > 1 && slice_is(call->argv[1], "halt") && c->clients->access->is_retiring) {
+        local_fail(call,
+                   "ERR This process of the proxy takes no new clients. Connect again to halt its successor");
+        return;
+    }
     struct request *request = deferred_create(c, call->spec);
     struct resp_writer *reply = deferred_begin(t, request);
     enum restart_command command = restart_take_command(call->argv, call->argc, t->crew->config_file, reply);

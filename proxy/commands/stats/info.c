@@ -49,6 +49,7 @@ static void write_shards(const struct page *p, struct buf *out) {
     buf_printf(out, "proxy_map_epoch:%llu\r\nproxy_slots_owned:%u\r\nproxy_shards:%u\r\n",
                (unsigned long long)map->epoch, topology_slots_owned(map), topology_shards(map));
     if (p->thread->conf->sentinels) buf_printf(out, "proxy_state:%s\r\n", state_of(p->of->servers));
+    if (map->deployment) buf_printf(out, "proxy_deployment:%016llx\r\n", (unsigned long long)map->deployment);
     for (unsigned i = 0; i < p->t->server_count; i++) {
         const struct server_total *s = &p->t->servers[i];
         buf_printf(out, "%s%u:name=%s,addr=%s,slots=%u,state=%s,", s->is_replica ? "replica" : "shard", i,
