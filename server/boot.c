@@ -12,7 +12,6 @@
 #include "server/keyspace/lifecycle.h"
 #include "server/migration/position.h"
 #include "server/observe/feed_check.h"
-#include "server/own_folder.h"
 #include "server/server_int.h"
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,9 +1,10 @@
-/* A cache is a server with neither save points nor an append-only file.
+/* What a server that `torc-ctl up` runs does with its folder, which it shares with no other. Its
+ * configuration file may have been replaced since the start. A cache is a server with neither save points nor
+ * an append-only file.
  *
  *      start   files from before the server became a cache are set aside: they would bring deleted keys back
  *      stop    files that were deleted are written again from memory
  *              a cache saves a snapshot if its next start will have persistence */
-#include "server/own_folder.h"
 #include "common/base/panic.h"
 #include "common/conf/conf_managed.h"
 #include "common/conf/conf_posix.h"

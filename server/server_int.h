@@ -26,6 +26,11 @@ void server_on_loaded(void *owner);
 /* How far the wall clock is ahead of the monotonic clock. */
 int64_t server_wall_ahead_ms(const struct server *s);
 
+/* --- own_folder.c --- */
+
+/* Call it before the data's files are looked for. After false, which is logged, the server must not start. */
+bool own_folder_start(struct server *s);
+
 /* --- boot.c, for the check of a restart --- */
 
 /* The number of databases that the configuration asks for. */
