@@ -84,6 +84,7 @@ bool children_works_in(pid_t pid, const char *folder) {
     while (!is_same_file(its, ours[0] ? ours : "/")) {
         char *its_name = strrchr(its, '/'), *our_name = strrchr(ours, '/');
         if (its_name == NULL || our_name == NULL || strcmp(its_name, our_name) != 0) return false;
+        if (access(ours, F_OK) == 0) return false;
         *its_name = *our_name = '\0';
     }
     return true;

@@ -55,7 +55,7 @@ static bool next_instance(const struct machine *m, DIR *all, struct instance *p)
         *p = (struct instance){.pid = (pid_t)strtol(entry->d_name, NULL, 10)};
         if (!children_is_program(p->pid, "torc-") || children_is_program(p->pid, "torc-c")) continue;
         p->is_deleted = children_read_folder(p->pid, p->cwd);
-        bool is_ours = (p->cwd[0] && !p->is_deleted && was_moved(m, p)) ||
+        bool is_ours = (!p->is_deleted && children_works_in(p->pid, p->cwd) && was_moved(m, p)) ||
                        (machine_process_named(m, last_name(p->cwd), &p->local) &&
                         children_works_in(p->pid, p->local.folder));
         if (is_ours && !deployment_is_by_hand(&m->deployment->machines[m->index], p->local.port)) return true;
