@@ -140,6 +140,15 @@ static bool has_outdated_ip(const struct relocation *r, const struct change *c) 
     return is_outdated && resolve(&to, &c->to) && io_listen_check(&to) == 0;
 }
 
+/* A proxy listens on all addresses, but its connections from one that is gone stay silent for minutes. */
+static bool has_dead_connections(const struct relocation *r, const struct local_process *p) {
+    struct io_addr former;
+    if (p->kind != PROCESS_PROXY || r->count == 0 || !r->m->runner->is_running(r->m, p)) return false;
+    const struct change *other = r->changes;
+    return strcasecmp(other->from.text, other->to.text) == 0 ||
+           (io_addr_resolve(&former, other->from.host, 0) == 0 && io_listen_check(&former) == EADDRNOTAVAIL);
+}
+
 /* New ports keep the folders' order, so the result is the same after an interruption. */
 static void relocation_init(struct relocation *r, struct machine *m, const struct layout *l,
                             const struct history *h) {
@@ -156,7 +165,9 @@ static void relocation_init(struct relocation *r, struct machine *m, const struc
         unsigned port = next ? next++ : f->local.port;
         struct change c = {f, configured_address(m, f),
                            address_make(machine->host, port > UINT16_MAX ? 0 : port)};
-        if (strcasecmp(c.from.text, c.to.text) != 0 || has_outdated_ip(r, &c)) r->changes[r->count++] = c;
+        if (strcasecmp(c.from.text, c.to.text) != 0 || has_outdated_ip(r, &c) ||
+            has_dead_connections(r, &f->local))
+            r->changes[r->count++] = c;
     }
 }
 
@@ -281,8 +292,8 @@ static bool survives_restart(struct machine *m, const struct layout *l, const st
 static bool stop_processes(const struct relocation *r) {
     for (const struct change *c = r->changes; c < r->changes + r->count; c++)
         if (strcasecmp(c->from.text, c->to.text) == 0)
-            ctl_say(r->m->ctl, "%s restarts, since it does not listen on the present address of %s.\n",
-                    c->folder->local.name, c->to.host);
+            ctl_say(r->m->ctl, "%s restarts, to use the present address of %s.\n", c->folder->local.name,
+                    c->to.host);
         else
             ctl_say(r->m->ctl, "%s moves from %s to %s.\n", c->folder->local.name, c->from.text, c->to.text);
     for (int step = 0; step < PROCESS_KINDS; step++)

@@ -177,10 +177,10 @@ def test_a_name_gets_another_ip_address(sandbox):
     plain = machine.command
     machine.command = lambda *words: ["unshare", "-m", "sh", "-c", 'mount --bind "$0" /etc/hosts && exec "$@"', str(hosts), *plain(*words)]
     client = redis.Redis("127.0.0.2", deployment.settings["ports"]["proxy"], password=deployment.password)
-    for count, (address, restarts) in enumerate([("127.0.0.2", 0), ("127.0.0.9", 2), ("127.0.0.9", 0)], 1):
+    for count, (address, restarts) in enumerate([("127.0.0.2", 0), ("127.0.0.9", 3), ("127.0.0.9", 0)], 1):
         hosts.write_text(address + " node\n")
         output = machine.up()
-        assert "Ready" in output and output.count("restarts, since") == restarts, output
+        assert "Ready" in output and output.count("restarts, to use") == restarts, output
         assert client.incr("count") == count
 
 
