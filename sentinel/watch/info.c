@@ -83,12 +83,15 @@ struct slice server_info_field(const struct server_info *s, const char *name) {
     return info_text_field(buf_slice(&s->text), name);
 }
 
+/* A primary lists a dead connection of the replica beside its new one, until repl-timeout. */
 int64_t server_info_replica_lag_s(const struct server_info *s, const char *host, uint16_t port) {
+    int64_t least_s = -1;
     for (unsigned i = 0; i < s->replica_count; i++) {
         if (s->replicas[i].port != port || strcmp(s->replicas[i].host, host) != 0) continue;
         char name[32];
         snprintf(name, sizeof(name), "slave%u", i);
-        return info_text_number(info_text_item(server_info_field(s, name), "lag"));
+        int64_t lag_s = info_text_number(info_text_item(server_info_field(s, name), "lag"));
+        if (least_s < 0 || lag_s < least_s) least_s = lag_s;
     }
-    return 0;
+    return least_s < 0 ? 0 : least_s;
 }
