@@ -250,8 +250,10 @@ static void add_listed(struct running *r, enum process_kind kind, struct address
     bool is_by_hand = machine >= 0 && deployment_is_by_hand(&d->machines[machine], at.port);
     bool is_own = strcmp(at.host, r->own_host) == 0 || (machine >= 0 && machine == r->machine->index);
     if (is_own && !is_by_hand) {
-        /* The proxy's port is often another Redis's, and a new address may still be another machine's. */
-        if (kind == PROCESS_PROXY || (r->has_conf && strcmp(at.host, r->own_host) != 0)) return;
+        /* The proxy's port is often another Redis's, and a new or former address may be another machine's. */
+        if (kind == PROCESS_PROXY || machine < 0 || machine != r->machine->index ||
+            (r->has_conf && strcmp(at.host, r->own_host) != 0))
+            return;
         struct running_process *p = add(r, kind, at);
         p->is_stray = !p->is_local;
         return;
