@@ -103,7 +103,7 @@ static void on_checked(struct restart_check *check, void *owner, uint64_t client
     }
     struct resp_mark before = resp_mark(&session->reply);
     restart_check_finish(check, &session->reply);
-    session_answered(session, before);
+    wait_answered(session->wait, before);
 }
 
 static void check_restart(void *owner, struct session *session) {
@@ -113,7 +113,7 @@ static void check_restart(void *owner, struct session *session) {
     add_facts(s, check);
     protect_data(s, check);
     restart_check_add_changes(check, s->conf, acl_registry_of(s->acl), is_stored_elsewhere, s);
-    session->flags |= SESSION_BLOCKED;
+    wait_begin(&s->keyspace, session, (struct wait){.kind = WAIT_FOR_SHUTDOWN});
     restart_check_start(check, s->io, on_checked, s, session->id);
 }
 

@@ -16,16 +16,9 @@
 
 /* The session has its answer. That may tell of whatever woke it, so it waits for the same journal position.
  */
-static void answered(struct exec *x, struct session *s, bool silent, struct resp_mark mark) {
-    if (silent) resp_truncate(&s->reply, mark);
+static void answered(struct exec *x, struct session *s, struct resp_mark mark) {
     if (unlikely(x->gate.promised)) commit_gate_saw_all(&x->gate, s);
-    waiting_end(x->keyspace, s);
-    if (unlikely(s->flags & SESSION_PUSHES_WAIT)) session_output_pending(s);
-    if (s->ops && s->ops->resume) s->ops->resume(s);
-}
-
-static bool is_silent(const struct blocked_state *state) {
-    return state->silent || (state->session->flags & SESSION_REPLY_OFF);
+    wait_answered(s->wait, mark);
 }
 
 static void begin_again(struct exec *x, struct call *call, const struct blocked_state *state) {
@@ -44,12 +37,11 @@ static void try_again(void *owner, struct blocked_state *state) {
     begin_again(x, &call, state);
     if (unlikely(hold_skips_blocked(x, &call))) return;
     struct resp_mark mark = resp_mark(call.reply);
-    bool silent = is_silent(state);
-    s->flags &= ~(uint64_t)SESSION_BLOCKED;
+    wait_set_running(s->wait, true);
     x->running = s;
     exec_run_again(x, &call);
     x->running = NULL;
-    if (!(call.flags & CALL_BLOCKED)) answered(x, s, silent, mark);
+    if (!(call.flags & CALL_BLOCKED)) answered(x, s, mark);
 }
 
 void blocking_serve(struct exec *x) {
@@ -71,34 +63,27 @@ static void answer_unserved(struct exec *x, struct blocked_state *state, const c
     else
         block_reply_timeout(s, &(struct block){.null_array = state->null_array,
                                                .timed_out = state->timed_out,
-                                               .owner = state->owner});
+                                               .owner = s->wait->owner});
     call.reply_bytes = resp_writer_bytes(call.reply) - mark.sealed_bytes - mark.offset;
     exec_count(x, &call, state->cycles, call.reply->error_count != errors_before);
-    answered(x, s, is_silent(state), mark);
+    answered(x, s, mark);
 }
 
 void exec_try_again(struct exec *x, struct session *s) {
-    if (s->blocked == NULL) return;
     exec_look_at_switches(x);
     x->cycles = clock_cycles();
-    try_again(x, s->blocked);
+    try_again(x, s->wait->blocked);
 }
 
 void exec_refuse(struct exec *x, struct session *s, const char *error) {
-    answer_unserved(x, s->blocked, error);
+    answer_unserved(x, s->wait->blocked, error);
 }
 
 bool exec_unblock(struct exec *x, struct session *s, bool with_error) {
-    if (s->blocked == NULL) return false;
-    answer_unserved(x, s->blocked, with_error ? "UNBLOCKED client unblocked via CLIENT UNBLOCK" : NULL);
+    if (s->wait == NULL || s->wait->blocked == NULL) return false;
+    answer_unserved(x, s->wait->blocked, with_error ? "UNBLOCKED client unblocked via CLIENT UNBLOCK" : NULL);
     return true;
 }
-
-struct refusing {
-    struct exec *exec;
-    const char *(*why)(void *owner, const struct call *call);
-    void *owner;
-};
 
 /* A proxy continues the command at another server, and needs the ids that `$` stood for. It accepts a push in
  * either protocol. */
@@ -110,24 +95,20 @@ static void push_waiting_command(const struct blocked_state *state) {
         resp_bulk_slice(reply, state->argv[i]);
 }
 
-static void refuse_if_told(void *arg, struct blocked_state *state) {
-    struct refusing *r = arg;
-    struct call call;
-    begin_again(r->exec, &call, state);
-    const char *error = r->why(r->owner, &call);
-    if (error == NULL) return;
-    if (state->spec->id == CMD_XREAD && (state->session->flags & SESSION_PROXY)) push_waiting_command(state);
-    answer_unserved(r->exec, state, error);
-}
-
 void exec_refuse_waiting(struct exec *x, const char *(*why)(void *owner, const struct call *call),
                          void *owner) {
-    struct refusing r = {x, why, owner};
-    waiting_visit(x->keyspace, refuse_if_told, &r);
+    WAIT_EACH(w, &x->keyspace->waiting.for_keys) {
+        struct call call;
+        begin_again(x, &call, w->blocked);
+        const char *error = why(owner, &call);
+        if (error == NULL) continue;
+        if (call.spec->id == CMD_XREAD && (w->session->flags & SESSION_PROXY))
+            push_waiting_command(w->blocked);
+        answer_unserved(x, w->blocked, error);
+    }
 }
 
 void exec_run_due(struct exec *x) {
-    struct blocked_state *state;
     pause_end_if_over(x);
     hold_end_if_over(x);
     if (waiting_ready(x->keyspace)) {
@@ -135,14 +116,16 @@ void exec_run_due(struct exec *x) {
         x->cycles = clock_cycles();
         blocking_serve(x);
     }
-    while ((state = waiting_timed_out(x->keyspace)) != NULL) {
-        if (state->until_ms == state->timeout_ms) {
-            answer_unserved(x, state, NULL);
-            continue;
+    for (struct wait *w; (w = wait_overdue(x->keyspace));) {
+        if (w->blocked == NULL) {
+            w->timed_out(w);
+        } else if (w->due_ms == w->blocked->timeout_ms) {
+            answer_unserved(x, w->blocked, NULL);
+        } else {
+            waiting_set_retry(w, INT64_MAX);
+            exec_try_again(x, w->session);
+            if (waiting_ready(x->keyspace)) blocking_serve(x);
         }
-        waiting_set_retry(x->keyspace, state, INT64_MAX);
-        exec_try_again(x, state->session);
-        if (waiting_ready(x->keyspace)) blocking_serve(x);
     }
 }
 
@@ -153,6 +136,6 @@ void exec_clock_was_set(struct exec *x, int64_t by_ms) {
 }
 
 int64_t exec_next_due_ms(const struct exec *x) {
-    int64_t next_ms = waiting_next_ms(x->keyspace);
+    int64_t next_ms = wait_next_due_ms(x->keyspace);
     return x->pause.active && x->pause.until_ms < next_ms ? x->pause.until_ms : next_ms;
 }

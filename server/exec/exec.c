@@ -12,7 +12,6 @@
 #include "server/exec/exec_int.h"
 #include "server/exec/halt.h"
 #include "server/keyspace/database.h"
-#include "server/keyspace/request/task.h"
 #include "server/keyspace/request/unit.h"
 #include "server/keyspace/request/waiting.h"
 #include "server/keyspace/request/watch.h"
@@ -238,7 +237,7 @@ static inline __attribute__((always_inline)) void run(struct exec *x, struct cal
     uint64_t now = clock_cycles(), took = now - x->cycles;
     x->cycles = now;
     if (unlikely(call->flags & (CALL_BLOCKED | CALL_AGAIN))) { /* counted once, when it is answered */
-        took = call->session->blocked->cycles += took;
+        took = call->session->wait->blocked->cycles += took;
         if (call->flags & CALL_BLOCKED) {
             if (!(call->flags & CALL_AGAIN)) hooks_notify(x, EXEC_BLOCKS, call);
             return;
@@ -404,10 +403,10 @@ static void dispatch_silenced(struct exec *x, struct call *call) {
     s->flags &= ~(uint64_t)SESSION_REPLY_SKIP_NEXT;
     struct resp_mark mark = resp_mark(call->reply);
     dispatch_out_of_line(x, call);
-    if (s->flags & SESSION_PAUSED) s->flags |= skip_next; /* it will come again */
+    if (session_is_held(s)) s->flags |= skip_next; /* it will come again */
     /* Asked afterwards: CLIENT REPLY ON ends the silence for itself, too. */
     if (s->flags & (SESSION_REPLY_OFF | SESSION_REPLY_SKIP)) resp_truncate(call->reply, mark);
-    bool answers_later = (s->flags & SESSION_BLOCKED) && !s->blocked; /* see session_answered */
+    bool answers_later = s->wait && !session_is_held(s); /* see wait_answered */
     if (!answers_later) s->flags &= ~(uint64_t)SESSION_REPLY_SKIP;
 }
 
@@ -449,9 +448,21 @@ static void advance_name(struct session *s) {
         s->flags &= ~(uint64_t)SESSION_NAMED;
 }
 
+/* A named request cannot restart, because it has its receipt already. */
+static __attribute__((noinline)) void began_to_wait(struct exec_request *r, struct call *call) {
+    struct session *s = r->session;
+    if (session_is_held(s)) {
+        s->flags |= SESSION_HELD | (s->flags & SESSION_NAMED ? SESSION_NAMES_NEXT : 0);
+        r->done = false;
+    } else if (s->wait->restartable && !(s->flags & (SESSION_NAMED | SESSION_REPLY_SKIP)) &&
+               exec_halt(call)) {
+        wait_cancel(s->wait);
+    }
+}
+
 void exec_run_request(struct exec *x, struct exec_request *r, const struct prepared *p) {
     struct session *s = r->session;
-    if (unlikely(s->flags & (SESSION_BLOCKED | SESSION_PAUSED | SESSION_HELD))) {
+    if (unlikely(s->flags & (SESSION_BLOCKED | SESSION_HELD))) {
         s->flags |= SESSION_HELD;
         return;
     }
@@ -480,10 +491,7 @@ void exec_run_request(struct exec *x, struct exec_request *r, const struct prepa
     else
         dispatch(x, &call);
     x->running = NULL;
-    if (unlikely(s->flags & SESSION_PAUSED)) { /* held just now */
-        s->flags |= SESSION_HELD | (s->flags & SESSION_NAMED ? SESSION_NAMES_NEXT : 0);
-        r->done = false;
-    }
+    if (unlikely(s->flags & SESSION_BLOCKED)) began_to_wait(r, &call);
     if (unlikely(s->flags & SESSION_PUSHES_WAIT)) session_output_pending(s);
     if (unlikely(waiting_ready(x->keyspace)) && !x->yield.suspended) blocking_serve(x);
 }
@@ -516,13 +524,11 @@ void exec_on_session_gone(struct exec *x, void (*gone)(void *owner, struct sessi
 }
 
 void exec_session_gone(struct exec *x, struct session *s) {
+    wait_cancel(s->wait);
     for (size_t i = 0; i < x->gone_count; i++)
         x->gone_listeners[i].gone(x->gone_listeners[i].owner, s);
     multi_discard(x->keyspace, s);
     if (s->key_share != KEY_SHARE_UNKNOWN) exec_set_proxy_pins(x, s, SLICE(""));
-    waiting_end(x->keyspace, s);
-    list_remove(&s->paused);
-    task_cancel_session(x->keyspace, s);
 }
 
 const struct call *exec_current_call(const struct exec *x) {

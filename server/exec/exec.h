@@ -72,7 +72,7 @@ void exec_run_handler(struct exec *x, struct call *call);
 const struct session *exec_running_session(const struct exec *x);
 
 /* Lets go of what exec and the keyspace hold for a session that is about to be freed (MULTI queue, watches,
- * tasks). */
+ * its waiting request). */
 void exec_session_gone(struct exec *x, struct session *s);
 /* Makes it call a module's `session_gone` first. */
 void exec_on_session_gone(struct exec *x, void (*gone)(void *owner, struct session *s), void *owner);
@@ -88,8 +88,7 @@ bool exec_unblock(struct exec *x, struct session *s, bool with_error);
 void exec_refuse(struct exec *x, struct session *s, const char *error);
 /* Runs a session's command again that waits for something else than a key. */
 void exec_try_again(struct exec *x, struct session *s);
-/* CLIENT PAUSE: commands that write, or all of them, wait until then or until exec_unpause; sessions that
- * wait have SESSION_PAUSED. */
+/* CLIENT PAUSE: commands that write, or all of them, wait until then or until exec_unpause. */
 void exec_pause(struct exec *x, bool all, int64_t until_ms);
 void exec_unpause(struct exec *x);
 bool exec_is_paused(const struct exec *x); /* a primary's stream waits, too */

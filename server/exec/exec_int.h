@@ -28,11 +28,10 @@ struct pause {
 
 struct hook_entry {
     struct exec_hook hook; /* its rank is HOOK_NONE while the place is free */
-    struct link held;      /* sessions, in order of arrival */
+    struct wait_queue held;
     struct link switched;  /* on the list of that name, or on none */
     bool skipped_blocked;  /* a blocked command was not tried again because of it */
     int64_t held_since_ms; /* when it first held a session, since its last release; 0: it has not */
-    bool halts;            /* it holds only some keys, and has done so for long (halt.h) */
 };
 
 /* hooks.c's. */

@@ -12,7 +12,7 @@
 #include "server/keyspace/request/call.h"
 #include "server/keyspace/request/session.h"
 
-#define HALT_AFTER_MS 100 /* a shared connection does not wait for a lock or a frozen slot of this age */
+#define HALT_AFTER_MS 100 /* a shared connection does not wait for a lock or a hold of this age */
 
 /* Reads at a replica have no order to keep. */
 static inline bool exec_may_halt(const struct session *s) {

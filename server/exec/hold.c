@@ -1,6 +1,6 @@
 /* Requests that a hook holds, and the three ways in which most holds choose them.
  *
- *      admit says hold ─► SESSION_PAUSED; the request stays undone, and its connection keeps the bytes
+ *      admit says hold ─► WAIT_FOR_HOLD; the request stays undone, and its connection keeps the bytes
  *      the hook is inactive or removed ─► its sessions resume in order of arrival, and are parsed again
  *
  * A transaction is held as a whole, at its EXEC. A blocked command has no bytes left to parse again, so it
@@ -143,26 +143,35 @@ bool exec_holds_key(struct exec *x, struct database *db, struct slice key) {
 
 /* --- held sessions --- */
 
+/* Whether a halt helps the other clients of a shared connection: the hold lets some of their requests pass.
+ * The hold for locks decides that for each lock. */
+static bool is_worth_halting(const struct exec *x, enum hook_rank rank, const struct call *call) {
+    if (!exec_may_halt(call->session) || rank == HOOK_LOCKS) return false;
+    if (rank == HOOK_MOVING_SLOTS || rank == HOOK_CHANGING_PINS) return true;
+    bool holds_all =
+        rank == HOOK_CLIENT_PAUSE ? x->pause.all : hook_at(x, rank)->admit == exec_hold_data_access;
+    /* A proxy keeps no order among its own requests without keys, except by their connection. */
+    return !holds_all && (call->spec->key_spec_count || call->spec->id == CMD_EXEC);
+}
+
+/* At its deadline the request meets the hold again, and halts. */
 void hold_session(struct exec *x, enum hook_rank rank, struct call *call) {
     struct hook_entry *entry = &x->hooks.by_rank[rank];
-    struct session *s = call->session;
     must(rank == HOOK_CLIENT_PAUSE || hook_set_has(x->hooks.holds, rank));
-    if (entry->halts && exec_halt(call)) return;
     if (entry->held_since_ms == 0) entry->held_since_ms = call->now_ms;
-    s->flags |= SESSION_PAUSED;
-    list_append(&entry->held, &s->paused);
+    int64_t halt_ms = is_worth_halting(x, rank, call) ? entry->held_since_ms + HALT_AFTER_MS : INT64_MAX;
+    if (call->now_ms >= halt_ms && exec_halt(call)) return;
+    struct wait how = {WAIT_FOR_HOLD, .queue = &entry->held, .timed_out = wait_resume};
+    wait_set_deadline(wait_begin(x->keyspace, call->session, how), halt_ms, 0);
     hook_set_put(&x->hooks.holding, rank, true);
 }
 
 bool exec_has_held(const struct exec *x, enum hook_rank rank) {
-    return hook_set_has(x->hooks.holding, rank) && !list_empty(&x->hooks.by_rank[rank].held);
+    return wait_first(&x->hooks.by_rank[rank].held);
 }
 
 void exec_resume_held(struct session *s) {
-    if (!(s->flags & SESSION_PAUSED)) return;
-    list_remove(&s->paused);
-    s->flags &= ~(uint64_t)SESSION_PAUSED;
-    if (s->ops && s->ops->resume) s->ops->resume(s);
+    if (session_is_held(s)) wait_resume(s->wait);
 }
 
 void exec_retry_skipped(struct exec *x, enum hook_rank rank) {
@@ -175,32 +184,13 @@ void hold_release(struct exec *x, enum hook_rank rank) {
     struct hook_entry *entry = &x->hooks.by_rank[rank];
     hook_set_put(&x->hooks.holding, rank, false);
     entry->held_since_ms = 0;
-    entry->halts = false;
-    LIST_FOR(at, next, &entry->held) {
-        exec_resume_held(LIST_OWNER(at, struct session, paused));
-    }
+    WAIT_EACH(w, &entry->held) wait_resume(w);
     exec_retry_skipped(x, rank);
-}
-
-/* These holds concern only some keys, and last as long as another process hangs. A shared connection then
- * meets them again, and halts. The hold for locks decides that for each lock. */
-static void halt_if_long(struct exec *x, enum hook_rank rank) {
-    struct hook_entry *entry = &x->hooks.by_rank[rank];
-    if (entry->halts || (rank != HOOK_MOVING_SLOTS && rank != HOOK_CHANGING_PINS)) return;
-    if (entry->held_since_ms == 0 || x->keyspace->now_ms - entry->held_since_ms < HALT_AFTER_MS) return;
-    entry->halts = true;
-    LIST_FOR(at, next, &entry->held) {
-        struct session *s = LIST_OWNER(at, struct session, paused);
-        if (exec_may_halt(s)) exec_resume_held(s);
-    }
 }
 
 void hold_end_if_over(struct exec *x) {
     for (struct hook_set left = x->hooks.holding; !hook_set_is_empty(left);) {
         enum hook_rank rank = hook_set_take(&left);
-        if (hook_is_active(hook_at(x, rank)))
-            halt_if_long(x, rank);
-        else
-            hold_release(x, rank);
+        if (!hook_is_active(hook_at(x, rank))) hold_release(x, rank);
     }
 }

@@ -57,7 +57,6 @@ void exec_add_hook(struct exec *x, const struct exec_hook *hook) {
     struct hook_entry *entry = &x->hooks.by_rank[hook->rank];
     if (entry->hook.rank != HOOK_NONE) panic("two hooks have the rank %d", hook->rank);
     *entry = (struct hook_entry){.hook = *hook};
-    list_init(&entry->held);
     list_init(&entry->switched);
     update_sets(&x->hooks, hook, true);
     if (is_switched(&x->hooks, hook)) list_append(&x->hooks.switched, &entry->switched);

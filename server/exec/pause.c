@@ -4,12 +4,11 @@
  * for keys are not tried again meanwhile if they would be held; all keys count as changed when the
  * pause ends. Pauses that overlap become one: the stricter of both, until the later of their ends. */
 #include "server/exec/exec_int.h"
-#include "server/keyspace/request/waiting.h"
 
 /* WAITAOF is tried again for the journal's sake, not for a key: nobody would do it at the end of the pause.
  */
 static bool waits_for_no_key(const struct call *call) {
-    return (call->flags & CALL_AGAIN) && call->session->blocked->wait_count == 0;
+    return (call->flags & CALL_AGAIN) && call->session->wait->kind != WAIT_FOR_KEY;
 }
 
 static bool is_paused(void *owner) {

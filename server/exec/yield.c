@@ -91,7 +91,7 @@ void yield_run(struct exec *x, struct call *call) {
     if (likely(fiber_run(y->fiber, run, x))) return;
     copy_arguments(y);
     y->suspended = true;
-    if (!y->listens) y->call.session->flags |= SESSION_BLOCKED;
+    if (!y->listens) wait_begin(x->keyspace, y->call.session, (struct wait){.kind = WAIT_FOR_SCRIPT});
     exec_look_at_switches(x);
 }
 
@@ -116,11 +116,11 @@ static bool resume_fiber(struct exec *x) {
     struct yield_state *y = &x->yield;
     struct session *s = y->call.session;
     must(y->suspended && !fiber_inside(y->fiber));
-    s->flags &= ~(uint64_t)SESSION_BLOCKED;
+    wait_cancel(s->wait);
     exec_look_at_switches(x);
     bool done = fiber_resume(y->fiber);
     if (!done) {
-        if (!y->listens) s->flags |= SESSION_BLOCKED;
+        if (!y->listens) wait_begin(x->keyspace, s, (struct wait){.kind = WAIT_FOR_SCRIPT});
         return false;
     }
     x->running = NULL;

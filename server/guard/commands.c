@@ -23,12 +23,17 @@
 
 #define ELECTION_WAIT_US 250000
 
+static void free_waiter(struct wait *w) {
+    mem_free(w->owner);
+}
+
 void guard_wait_for_disk(struct call *call, uint64_t write,
                          void (*answer)(struct guard *, struct session *)) {
     struct guard *g = call->module;
-    g->waiters = mem_realloc(g->waiters, (g->waiter_count + 1) * sizeof(*g->waiters));
-    g->waiters[g->waiter_count++] = (struct guard_waiter){call->session, write, answer};
-    call->session->flags |= SESSION_BLOCKED;
+    struct guard_waiter *waiter = mem_alloc(sizeof(*waiter));
+    *waiter = (struct guard_waiter){write, answer};
+    struct wait how = {WAIT_FOR_DISK, .owner = waiter, .queue = &g->waiters, .ended = free_waiter};
+    wait_begin(call->keyspace, call->session, how);
 }
 
 void guard_answer_ok(struct guard *g, struct session *s) {

@@ -47,16 +47,6 @@ static void on_dismissal(struct io_timer *timer) {
 
 /* --- commands that wait for the disk --- */
 
-void guard_session_gone(void *owner, struct session *s) {
-    struct guard *g = owner;
-    if (g->plan_waiter.session == s) plan_commands_forget(g);
-    for (unsigned i = 0; i < g->waiter_count;)
-        if (g->waiters[i].session == s)
-            g->waiters[i] = g->waiters[--g->waiter_count];
-        else
-            i++;
-}
-
 bool guard_is_candidate(const struct guard *g) {
     return g->state == GUARD_FOLLOWING && g->store.now.fence_epoch > g->group->epoch;
 }
@@ -67,27 +57,25 @@ bool guard_stores_promotion(const struct guard *g) {
 }
 
 static void answer_waiters(struct guard *g, const char *error) {
-    for (unsigned i = 0; i < g->waiter_count;) {
-        struct guard_waiter w = g->waiters[i];
-        if (w.write == GUARD_ELECTION ? guard_is_candidate(g) : w.write > g->store.written) {
-            i++;
+    WAIT_EACH(w, &g->waiters) {
+        const struct guard_waiter *waiter = w->owner;
+        if (waiter->write == GUARD_ELECTION ? guard_is_candidate(g) : waiter->write > g->store.written)
             continue;
-        }
-        g->waiters[i] = g->waiters[--g->waiter_count];
-        struct resp_mark before = resp_mark(&w.session->reply);
-        if (error && w.answer != guard_answer_status)
-            resp_errorf(&w.session->reply, "ERR This cannot be kept on the disk: %s", error);
+        struct resp_mark before = resp_mark(&w->session->reply);
+        if (error && waiter->answer != guard_answer_status)
+            resp_errorf(&w->session->reply, "ERR This cannot be kept on the disk: %s", error);
         else
-            w.answer(g, w.session);
-        session_answered(w.session, before);
+            waiter->answer(g, w->session);
+        wait_answered(w, before);
     }
 }
 
 static void on_status_limit(struct io_timer *timer) {
     struct guard *g = LIST_OWNER(timer, struct guard, status_limit);
-    for (unsigned i = 0; i < g->waiter_count; i++)
-        if (g->waiters[i].write == GUARD_ELECTION)
-            g->waiters[i].write = guard_stores_promotion(g) ? g->store.wanted : 0;
+    WAIT_EACH(w, &g->waiters) {
+        struct guard_waiter *waiter = w->owner;
+        if (waiter->write == GUARD_ELECTION) waiter->write = guard_stores_promotion(g) ? g->store.wanted : 0;
+    }
     answer_waiters(g, NULL);
 }
 
@@ -286,7 +274,7 @@ bool guard_stop(void *self) {
     struct guard *g = self;
     if (g->parts.io) io_timer_cancel(g->parts.io, &g->dismissal);
     if (g->parts.io) io_timer_cancel(g->parts.io, &g->status_limit);
-    plan_commands_forget(g);
+    wait_cancel(g->plan_waiter.wait);
     if (g->is_announcing) return false;
     bool silent = announcer_stop(&g->announcer);
     return heartbeat_stop(&g->heartbeat) && silent && !g->store.busy;
@@ -296,7 +284,6 @@ void guard_deinit(struct guard *g) {
     announcer_deinit(&g->announcer);
     guard_store_deinit(&g->store);
     record_deinit(&g->record);
-    mem_free(g->waiters);
 }
 
 void guard_follow_dir(struct guard *g) {

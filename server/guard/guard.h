@@ -54,16 +54,14 @@ struct guard_parts {
 struct guard;
 /* A GUARD command whose reply waits for the disk. */
 struct guard_waiter {
-    struct session *session; /* borrowed */
-    uint64_t write;          /* number of the store write that the reply waits for */
+    uint64_t write; /* number of the store write that the reply waits for */
     void (*answer)(struct guard *g, struct session *s);
 };
 
 /* A command that waits until the sentinels have started or cancelled a plan of slot moves (plan_commands.c).
  */
 struct plan_waiter {
-    struct session *session; /* borrowed; NULL: no command waits */
-    struct io_timer timer;
+    struct wait *wait; /* NULL: no command waits */
     char plan[PLAN_ID_LEN + 1],
         previous[PLAN_ID_LEN + 1]; /* the plan to start, and the record's at that time */
     struct buf destinations;       /* of a plan to start */
@@ -93,8 +91,7 @@ struct guard_backup {
 struct guard {
     struct guard_parts parts;
     struct guard_store store;
-    struct guard_waiter *waiters; /* owned */
-    unsigned waiter_count;
+    struct wait_queue waiters; /* each owns a guard_waiter */
     struct plan_waiter plan_waiter;
     struct record record; /* the record in force: always one that is on the disk */
     /* This server's group in `record`. Invariant: it is not NULL in a managed state. */
@@ -167,7 +164,6 @@ void guard_ready(struct guard *g);
 void guard_poll(struct guard *g);
 void guard_check_lease(struct guard *g, bool ran); /* `ran`: this turn has run commands */
 void guard_publish(struct guard *g);
-void guard_session_gone(void *owner, struct session *s);
 /* Asks the sentinels to promote another member (the one at host:port, if `host` is not NULL), or withdraws
  * that request. Both return NULL or an error reply. */
 const char *guard_request_handover(void *guard, const char *host, int port);

@@ -64,7 +64,6 @@ void guard_poll_confirmation(struct guard *g);
 /* --- plan_commands.c --- */
 /* Answers the waiting command if the record now shows its result. */
 void plan_commands_check(struct guard *g);
-void plan_commands_forget(struct guard *g); /* drops it without a reply */
 
 /* --- lease_check.c --- */
 int64_t guard_lease_ms(const struct guard *g); /* time left on the lease; -1: it never expires */

@@ -33,7 +33,6 @@ const struct module guard_module = {
     .info = guard_register_info,
     .needs_ticks = needs_ticks,
     .step = {[STAGE_ROLE] = settle_role, [STAGE_BEFORE_REPLIES] = check_lease, [STAGE_END] = publish},
-    .session_gone = guard_session_gone,
     .stop_begins = guard_begin_stop,
     .stop = guard_stop,
     .stop_phase = STOP_CONNECTIONS,

@@ -15,15 +15,15 @@
 #include "server/guard/guard_int.h"
 #include <stdio.h>
 
-#define ANSWER_US     5000000
-#define OTHER_PLAN_US 1000000
+#define ANSWER_MS     5000
+#define OTHER_PLAN_MS 1000
 #define BUSY_ERROR    "ERR Slots are being moved already, and a deployment runs one migration at a time."
 
 /* --- asking the sentinels --- */
 
-void plan_commands_forget(struct guard *g) {
-    if (g->plan_waiter.session) io_timer_cancel(g->parts.io, &g->plan_waiter.timer);
-    g->plan_waiter.session = NULL;
+static void on_ended(struct wait *wait) {
+    struct guard *g = wait->owner;
+    g->plan_waiter.wait = NULL;
     buf_deinit(&g->plan_waiter.destinations);
 }
 
@@ -46,14 +46,14 @@ static bool send_request(struct guard *g) {
                    buf_cstr(&w->destinations));
     w->sent = heartbeat_broadcast(&g->heartbeat, "MIGRATE", buf_cstr(&text));
     buf_deinit(&text);
-    if (w->sent) io_timer_set(g->parts.io, &w->timer, io_now_us(g->parts.io) + ANSWER_US);
+    if (w->sent) wait_set_deadline(w->wait, g->parts.keyspace->now_ms + ANSWER_MS, 0);
     return w->sent;
 }
 
 static void answer(struct guard *g, bool timed_out) {
     const struct plan_waiter *w = &g->plan_waiter;
     const struct move_plan *p = &g->record.plan;
-    struct session *s = w->session;
+    struct session *s = w->wait->session;
     struct resp_mark before = resp_mark(&s->reply);
     if (timed_out && may_follow_other_plan(g) && move_plan_is_active(p))
         resp_error(&s->reply, BUSY_ERROR);
@@ -71,18 +71,17 @@ static void answer(struct guard *g, bool timed_out) {
         resp_int(&s->reply, 1);
     else
         resp_bulk_cstr(&s->reply, w->plan);
-    plan_commands_forget(g);
-    session_answered(s, before);
+    wait_answered(w->wait, before);
 }
 
-static void on_timeout(struct io_timer *timer) {
-    answer(LIST_OWNER(timer, struct guard, plan_waiter.timer), true);
+static void on_timeout(struct wait *wait) {
+    answer(wait->owner, true);
 }
 
 void plan_commands_check(struct guard *g) {
     const struct plan_waiter *w = &g->plan_waiter;
     const struct move_plan *p = &g->record.plan;
-    if (w->session == NULL) return;
+    if (w->wait == NULL) return;
     bool changed = strcmp(p->id, w->previous) != 0;
     if (may_follow_other_plan(g)) {
         if (!move_plan_is_active(p) && (changed || !w->sent)) send_request(g);
@@ -96,7 +95,7 @@ static void ask_sentinels(struct call *call, const char *destinations, bool like
     struct guard *g = call->module;
     struct plan_waiter *w = &g->plan_waiter;
     const char *previous = g->record.plan.id;
-    if (w->session) {
+    if (w->wait) {
         resp_error(call->reply, "ERR Another request about slot migration is waiting for the sentinels");
         return;
     }
@@ -109,16 +108,14 @@ static void ask_sentinels(struct call *call, const char *destinations, bool like
     sha1_hex(buf_slice(&text), w->plan);
     buf_deinit(&text);
     if (destinations) buf_append_str(&w->destinations, destinations);
-    io_timer_init(&w->timer, on_timeout);
+    struct wait how = {WAIT_FOR_SENTINELS, .owner = g, .ended = on_ended, .timed_out = on_timeout};
+    w->wait = wait_begin(call->keyspace, call->session, how);
     if (may_follow_other_plan(g) && move_plan_is_active(&g->record.plan)) {
-        io_timer_set(g->parts.io, &w->timer, io_now_us(g->parts.io) + OTHER_PLAN_US);
+        wait_set_deadline(w->wait, call->now_ms + OTHER_PLAN_MS, 0);
     } else if (!send_request(g)) {
-        plan_commands_forget(g);
+        wait_cancel(w->wait);
         resp_error(call->reply, "ERR No sentinel watches this server now, and only they can move slots");
-        return;
     }
-    w->session = call->session;
-    call->session->flags |= SESSION_BLOCKED;
 }
 
 /* --- checks: each replies with the error if it returns false --- */

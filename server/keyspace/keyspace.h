@@ -98,13 +98,18 @@ struct keyspace_stats {
                                                and was before for so long */
 };
 
+/* Waiting requests (request/wait.h) in order of arrival. A zeroed queue is empty. */
+struct wait_queue {
+    struct link waits;
+};
+
 /* Sessions that wait for keys: waiting.h. */
 struct waiting {
-    size_t session_count;
+    struct wait_queue for_keys;
     size_t key_count, when_gone_count; /* keys waited for; of them, by those who want to know them gone */
     struct link ready;                 /* keys that changed and were not looked at since */
     struct waited_key *serving;        /* the one that is being looked at, NULL: none */
-    struct blocked_state **timeouts;   /* owned; a heap */
+    struct wait **timeouts;            /* owned; a heap */
     uint32_t timeout_count, timeout_cap;
 };
 
@@ -158,7 +163,7 @@ struct keyspace {
      * hidden slots. */
     struct slot_set *slots_moving;
     struct unit unit;
-    struct link tasks;              /* commands that answer in slices: task.h */
+    struct wait_queue tasks;        /* commands that answer in slices: task.h */
     struct borrowed_keys *borrowed; /* borrowed.h; NULL unless a transaction across shards is executing */
     struct trial *trial;            /* borrowed; NULL unless commands run on trial (trial.h) */
     struct walk *walk;              /* the snapshot under way, or NULL */

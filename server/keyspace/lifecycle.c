@@ -27,7 +27,6 @@ void keyspace_init(struct keyspace *ks, const struct keyspace_conf *conf, struct
     ks->reaper = reaper_create(io);
     ks->big_keys = big_keys_create();
     ks->active_expire = ks->expire_on_access = true;
-    list_init(&ks->tasks);
     map_init(&ks->watched, rng_next(&ks->rng));
     waiting_init(&ks->waiting);
     txn_table_init(&ks->txn, ks->watched.seed);

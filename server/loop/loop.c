@@ -172,7 +172,7 @@ enum urgent { KEYS, EXPIRE, EVICT, FREE, URGENT_KINDS };
 /* Asked first, since a slice costs a look at the clock. */
 static bool may_be_due(const struct keyspace *ks, enum urgent kind) {
     switch (kind) {
-    case KEYS: return !list_empty(&ks->tasks);
+    case KEYS: return wait_first(&ks->tasks);
     case EVICT: return ks->evicting || ks->stats.exceeded_since_ms;
     case FREE: return reaper_due(ks->reaper);
     default: return true;
@@ -212,7 +212,7 @@ static bool urgent_slice(struct loop *loop, int64_t *now_us) {
 
 /* Work that somebody waits for, or memory does. */
 static bool is_urgent(const struct keyspace *ks) {
-    return !list_empty(&ks->tasks) || (ks->evicting && !ks->paused) || expire_next_ms(ks) <= ks->now_ms ||
+    return wait_first(&ks->tasks) || (ks->evicting && !ks->paused) || expire_next_ms(ks) <= ks->now_ms ||
            reaper_due(ks->reaper);
 }
 

@@ -67,7 +67,7 @@ const struct pins *pin_mover_plan(struct pin_mover *m) {
         m->is_draining = is_copying && !has_begun && io_now_us(m->parts->io) - m->began_us < DRAIN_US;
         in.has_new_pins = pins_equal(&ks->pins, &m->after);
         /* KEYS runs in slices, and must not see the keys change their tables. */
-        in.has_locks = !has_begun && (m->is_draining || lock_in_the_way(m) || !list_empty(&ks->tasks));
+        in.has_locks = !has_begun && (m->is_draining || lock_in_the_way(m) || wait_first(&ks->tasks));
         in.is_safe = has_begun && in.mark.complete && (is_copying || in.has_new_pins) && is_on_disk(m) &&
                      copies_survive_failover(m->parts, m->marked) &&
                      (is_copying || copies_on_standby(m->parts, m->marked));

@@ -71,8 +71,7 @@ static bool list_step(struct task *task, struct keyspace *ks) {
     struct list_task *l = LIST_OWNER(task, struct list_task, task);
     struct session *s = task->session;
     struct buf line = {0};
-    uint64_t blocked = s->flags & SESSION_BLOCKED;
-    s->flags &= ~blocked; /* its own line does not say that it waits for its list */
+    wait_set_running(s->wait, true); /* its own line does not say that it waits for its list */
     for (size_t end = l->next + LIST_SLICE; l->next < l->count && l->next < end; l->next++) {
         const struct client *c = client_by_id(l->net, l->ids[l->next]);
         if (c == NULL) continue;
@@ -81,7 +80,7 @@ static bool list_step(struct task *task, struct keyspace *ks) {
         resp_raw(&l->text, line.ptr, line.len);
         buf_clear(&line);
     }
-    s->flags |= blocked;
+    wait_set_running(s->wait, false);
     buf_deinit(&line);
     if (l->next < l->count) return false;
     resp_verbatim_splice(&s->reply, &l->text, "txt");

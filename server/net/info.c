@@ -26,8 +26,8 @@ static void next_second(struct net *net, int64_t now_ms) {
 }
 
 static bool is_idle(const struct net *net, const struct client *c, int64_t now_ms) {
-    uint64_t exempt = SESSION_PAUSED | SESSION_BLOCKED | SESSION_SUBSCRIBED | SESSION_REPLICA |
-                      SESSION_PRIMARY | SESSION_MONITOR;
+    uint64_t exempt =
+        SESSION_BLOCKED | SESSION_SUBSCRIBED | SESSION_REPLICA | SESSION_PRIMARY | SESSION_MONITOR;
     return net->conf.timeout_s && !(c->session.flags & exempt) && !c->is_kept_alive &&
            now_ms - c->active_ms > (int64_t)net->conf.timeout_s * 1000;
 }
@@ -48,7 +48,7 @@ static void look_at_some(struct net *net, int64_t ticks, int64_t now_ms) {
         if (c->soft_since_ms) client_check_output_limit(c);
         /* Who waits and has sent too much ahead is read from now and then all the same: behind it may be the
          * end of the connection. */
-        if (c->session.flags & (SESSION_BLOCKED | SESSION_PAUSED)) io_stream_recv_resume(&c->stream);
+        if (c->session.flags & SESSION_BLOCKED) io_stream_recv_resume(&c->stream);
     }
 }
 
@@ -82,10 +82,17 @@ static size_t greatest(const size_t *values) {
 static void write_clients(struct buf *out, void *module) {
     struct net *net = module;
     const struct waiting *waiting = &net->keyspace->waiting;
-    size_t blocked = 0, plaintext = 0, subscribed = 0, watching = 0, active = 0;
+    size_t blocked = 0, plaintext = 0, subscribed = 0, watching = 0, active = 0, waits[WAIT_KINDS] = {0};
+    int64_t longest_ms[WAIT_KINDS] = {0};
     LIST_FOR(it, tmp, &net->clients) {
         const struct client *c = LIST_OWNER(it, struct client, all);
-        blocked += (c->session.flags & (SESSION_BLOCKED | SESSION_PAUSED)) != 0;
+        blocked += (c->session.flags & SESSION_BLOCKED) != 0;
+        const struct wait *w = c->session.wait;
+        if (w) {
+            waits[w->kind]++;
+            longest_ms[w->kind] =
+                num_clamp(net->keyspace->now_ms - w->since_ms, longest_ms[w->kind], INT64_MAX);
+        }
         subscribed += (c->session.flags & SESSION_SUBSCRIBED) != 0;
         watching += !list_empty(&c->session.watches);
         active += net_now_ms(net) - c->active_ms <= ACTIVE_MS;
@@ -106,6 +113,10 @@ static void write_clients(struct buf *out, void *module) {
     buf_printf(out, "total_blocking_keys:%zu\r\n", waiting->key_count);
     buf_printf(out, "total_blocking_keys_on_nokey:%zu\r\n", waiting->when_gone_count);
     if (net->conf.tls_port) buf_printf(out, "plaintext_connections:%zu\r\n", plaintext);
+    for (int kind = 0; kind < WAIT_KINDS; kind++)
+        if (waits[kind])
+            buf_printf(out, "waiting_for_%s:clients=%zu,longest_ms=%lld\r\n", wait_kind_names[kind],
+                       waits[kind], (long long)longest_ms[kind]);
 }
 
 /* The head of the section. */

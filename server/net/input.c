@@ -278,7 +278,7 @@ static bool detach_early(struct client *c, struct io_buf buf) {
     struct net *net = c->net;
     struct resp_command command;
     size_t skipped, have = 0, len = 0;
-    if (c->session.flags & (SESSION_BLOCKED | SESSION_PAUSED)) return false;
+    if (c->session.flags & SESSION_BLOCKED) return false;
     set_limits(c, &net->parser);
     if (resp_parse(&net->parser, &net->arena, buf.bytes, buf.len, &skipped, &command) == RESP_MORE)
         len = resp_parser_awaits(&net->parser, buf.len - skipped, &have);
@@ -299,7 +299,7 @@ static bool detach_early(struct client *c, struct io_buf buf) {
 void client_input_ready(struct client *c) {
     struct net *net = c->net;
     if ((c->state & CLIENT_CLOSED) || (c->session.flags & SESSION_CLOSE_NOW)) return;
-    if (unlikely(c->session.flags & (SESSION_BLOCKED | SESSION_PAUSED)) && !net->in_batch) {
+    if (unlikely(c->session.flags & SESSION_BLOCKED) && !net->in_batch) {
         stash(c);
         size_t waiting = client_query_bytes(c);
         if (over_query_limit(c, waiting)) return;
@@ -373,16 +373,16 @@ static bool is_clogged(const struct client *c) {
 /* May this client's commands run now? Otherwise it leaves the list. */
 static bool may_run(struct client *c) {
     struct session *s = &c->session;
-    if (likely(!(s->flags & (SESSION_CLOSE_NOW | SESSION_CLOSE_AFTER_REPLY | SESSION_BLOCKED |
-                             SESSION_PAUSED | SESSION_HELD)) &&
-               !is_clogged(c)))
+    if (likely(
+            !(s->flags & (SESSION_CLOSE_NOW | SESSION_CLOSE_AFTER_REPLY | SESSION_BLOCKED | SESSION_HELD)) &&
+            !is_clogged(c)))
         return true;
     if (s->flags & (SESSION_CLOSE_NOW | SESSION_CLOSE_AFTER_REPLY)) {
         list_remove(&c->input);
         drop_input(c);
         return false;
     }
-    if ((s->flags & (SESSION_BLOCKED | SESSION_PAUSED)) || is_clogged(c)) {
+    if ((s->flags & SESSION_BLOCKED) || is_clogged(c)) {
         list_remove(&c->input);
         stash(c);
         if (is_clogged(c)) io_stream_recv_pause(&c->stream);
@@ -514,7 +514,7 @@ static void settle(struct net *net, const struct net_run *run) {
     c->run_bytes = 0;
     while (k > 0 && !net->requests[run->first + k - 1].done)
         k--;
-    bool waits = s->flags & (SESSION_BLOCKED | SESSION_PAUSED);
+    bool waits = s->flags & SESSION_BLOCKED;
     if (unlikely(k < run->count || (waits && (c->state & CLIENT_BROKEN)))) { /* first what it waits for */
         unconsume(c, run, k);
         if (!waits) {

@@ -238,12 +238,13 @@ const struct client_names *client_names_shown(const struct client *c); /* never 
 void client_free_names(struct client *c);
 /* It waits for others: nobody hears the end of that once the peer has gone. */
 static inline bool client_waits(const struct client *c) {
-    return c->session.blocked || c->session.flags & (SESSION_PAUSED | SESSION_SUBSCRIBED | SESSION_MONITOR);
+    return (c->session.wait && !session_is_in_progress(&c->session)) ||
+           c->session.flags & (SESSION_SUBSCRIBED | SESSION_MONITOR);
 }
 /* Something that it has sent is still to be answered: requests, or a command that takes long by itself (KEYS,
  * SAVE). */
 static inline bool client_is_served(const struct client *c) {
-    return list_linked(&c->input) || (c->session.flags & SESSION_BLOCKED && !c->session.blocked);
+    return list_linked(&c->input) || session_is_in_progress(&c->session);
 }
 
 /* --- by_id.c --- */

@@ -1,6 +1,7 @@
 /* SAVE, BGSAVE, LASTSAVE, and the section of INFO. */
 #include "commands/command_ids.h"
 #include "common/io/io.h"
+#include "server/exec/halt.h"
 #include "server/keyspace/walk.h"
 #include "server/persist/migrate.h"
 #include "server/persist/persist_int.h"
@@ -16,7 +17,7 @@ static void cmd_save(struct call *call) {
     struct persist *p = call->module;
     if (persist_is_saving(p))
         resp_error(call->reply, ERR_SAVING);
-    else
+    else if (!exec_halt(call))
         persist_want(p, PERSIST_SAVE, call);
 }
 

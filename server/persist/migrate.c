@@ -58,7 +58,7 @@ struct moving_key {
 struct job {
     struct link at;
     struct migrate *owner;
-    struct session *client;   /* borrowed; NULL once it is gone */
+    struct wait *client;      /* NULL once it is gone */
     struct session inner;     /* watches, deletes */
     struct target_link *link; /* NULL: lost */
     struct io_timer patience;
@@ -132,25 +132,17 @@ static void free_job(struct job *j) {
 
 /* The reply leaves as late as those of the DELs would. */
 static void finish(struct job *j) {
-    struct session *s = j->client;
     if (j->link) release_link(j->link);
-    if (s) {
-        struct resp_mark before = resp_mark(&s->reply);
+    if (j->client) {
+        struct session *s = j->client->session;
         if (j->inner.gate_position > s->gate_position) s->gate_position = j->inner.gate_position;
-        if (j->error[0])
-            resp_error(&s->reply, j->error);
-        else
-            resp_ok(&s->reply);
-        session_answered(s, before);
+        wait_answer(j->client, j->error[0] ? j->error : NULL);
     }
     free_job(j);
 }
 
-void migrate_session_gone(struct migrate *m, struct session *s) {
-    LIST_FOR(at, next, &m->jobs) {
-        struct job *j = LIST_OWNER(at, struct job, at);
-        if (j->client == s) j->client = NULL;
-    }
+static void forget_client(struct wait *w) {
+    ((struct job *)w->owner)->client = NULL;
 }
 
 static void wait_anew(struct job *j) {
@@ -383,6 +375,7 @@ static void delete_key(struct job *j, const struct moving_key *k) {
     struct slice del[2] = {SLICE("DEL"), k->name};
     uint32_t errors = j->inner.reply.error_count;
     exec_one(j->owner->parts.exec, &j->inner, del, 2, 0);
+    if (session_is_held(&j->inner)) wait_answer(j->inner.wait, "ERR writes are held");
     if (j->inner.reply.error_count != errors && !j->error[0])
         snprintf(j->error, sizeof(j->error), "%s The key was copied, but is not to be deleted here",
                  j->inner.reply.error_code);
@@ -543,8 +536,8 @@ void migrate_begin(struct migrate *m, struct call *call) {
         resp_simple(call->reply, "NOKEY");
         return;
     }
-    j->client = call->session;
-    call->session->flags |= SESSION_BLOCKED;
+    j->client = wait_begin(call->keyspace, call->session,
+                           (struct wait){WAIT_FOR_SERVERS, .owner = j, .ended = forget_client});
     call->flags |= CALL_NO_JOURNAL;
     start(j, false);
 }
@@ -573,7 +566,7 @@ void migrate_cron(struct migrate *m) {
 bool migrate_close(struct migrate *m) {
     LIST_FOR(at, next, &m->jobs) {
         struct job *j = LIST_OWNER(at, struct job, at);
-        j->client = NULL;
+        wait_cancel(j->client);
         if (j->link) close_link(j->link);
         free_job(j);
     }

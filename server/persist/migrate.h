@@ -33,7 +33,6 @@ void migrate_note_restored(struct migrate *m, const struct database *db, struct 
 void migrate_turn(struct migrate *m);
 /* Now and then: links that nobody used for ten seconds are closed. */
 void migrate_cron(struct migrate *m);
-void migrate_session_gone(struct migrate *m, struct session *s);
 /* Gives up all that is under way; true when nothing is left. Called until then. */
 bool migrate_close(struct migrate *m);
 void migrate_destroy(struct migrate **m);

@@ -23,48 +23,8 @@
 #define PUT_OFF_US       1000000    /* after one that was too slow */
 #define BUFFER_MAX_LEAST (64 << 20) /* where snapshot-buffer-max is a share */
 
-/* --- clients that wait --- */
-
-/* NULL: OK. */
-static void answer_session(struct session *s, const char *error) {
-    struct resp_mark before = resp_mark(&s->reply);
-    if (error)
-        resp_error(&s->reply, error);
-    else
-        resp_ok(&s->reply);
-    session_answered(s, before);
-}
-
-static void answer(struct persist *p, const char *error) {
-    struct session *s = p->waiting;
-    p->waiting = NULL;
-    if (s) answer_session(s, error);
-}
-
-static void wait_for_emptiness(struct persist *p, struct session *s) {
-    p->emptiers = mem_realloc(p->emptiers, (p->emptier_count + 1) * sizeof(struct session *));
-    p->emptiers[p->emptier_count++] = s;
-    s->flags |= SESSION_BLOCKED;
-}
-
-/* Their data is gone in any case: that the file could not be written is for the log, as with Redis. */
-static void answer_emptiers(struct persist *p) {
-    while (p->emptier_count)
-        answer_session(p->emptiers[--p->emptier_count], NULL);
-}
-
-static void session_gone(void *owner, struct session *s) {
-    struct persist *p = owner;
-    if (p->waiting == s) p->waiting = NULL;
-    for (size_t i = 0; i < p->emptier_count; i++)
-        if (p->emptiers[i] == s) p->emptiers[i--] = p->emptiers[--p->emptier_count];
-    /* An AOF load that a shutdown has interrupted ends its session after persist_deinit. */
-    if (p->migrate) migrate_session_gone(p->migrate, s);
-}
-
-static void wait_for_it(struct persist *p, struct call *call) {
-    p->waiting = call->session;
-    call->session->flags |= SESSION_BLOCKED;
+static void wait_for_disk(struct wait_queue *queue, struct call *call) {
+    wait_begin(call->keyspace, call->session, (struct wait){WAIT_FOR_DISK, .queue = queue});
 }
 
 /* --- function libraries --- */
@@ -175,12 +135,12 @@ static void reloaded(void *owner, const struct load_result *r) {
     p->loading = false;
     if (r->error || p->reload.clash) {
         log_warning(p->log, "%s", r->error ? r->error : "A library of functions is there already");
-        answer(p, "ERR Error trying to load the RDB dump, check server logs.");
+        wait_answer_all(&p->waiting, "ERR Error trying to load the RDB dump, check server logs.");
         return;
     }
     log_loaded(p, r);
     log_warning(p->log, "DB reloaded by DEBUG RELOAD");
-    answer(p, NULL);
+    wait_answer_all(&p->waiting, NULL);
 }
 
 bool persist_load_due(const struct persist *p) {
@@ -314,13 +274,13 @@ static void task_done(void *owner, const char *error) {
     switch (task) {
     case PERSIST_BGSAVE: bgsave_done(p, error); break;
     case PERSIST_SHUTDOWN:
-        if (error) answer(p, "ERR Errors trying to SHUTDOWN. Check logs.");
+        if (error) wait_answer_all(&p->waiting, "ERR Errors trying to SHUTDOWN. Check logs.");
         p->final_offset = error ? 0 : p->begun_offset;
         p->shutdown_done(p->owner, error);
         break;
     case PERSIST_RELOAD:
         if (error)
-            answer(p, "ERR Error trying to save the DB, check server logs.");
+            wait_answer_all(&p->waiting, "ERR Error trying to save the DB, check server logs.");
         else
             begin_reload(p);
         break;
@@ -328,12 +288,12 @@ static void task_done(void *owner, const char *error) {
         if (error && p->flushed)
             p->wanted = PERSIST_SAVE; /* of what there is now: the client waits on */
         else
-            answer(p, error ? "ERR" : NULL);
+            wait_answer_all(&p->waiting, error ? "ERR" : NULL);
         break;
     case PERSIST_EMPTIED:
     case PERSIST_NOTHING: break;
     }
-    if (!p->flushed) answer_emptiers(p);
+    if (!p->flushed) wait_answer_all(&p->emptiers, NULL);
     p->flushed = p->cancelled = false;
 }
 
@@ -419,7 +379,7 @@ static bool on_flushed(void *owner, struct call *call) {
     p->emptied = true;
     if (p->wanted == PERSIST_NOTHING) p->wanted = PERSIST_EMPTIED;
     if (call->flags & (CALL_IN_EXEC | CALL_REPLAYED)) return false;
-    wait_for_emptiness(p, call->session);
+    wait_for_disk(&p->emptiers, call);
     return true;
 }
 
@@ -581,7 +541,6 @@ void persist_deinit(struct persist *p) {
     backpressure_deinit(&p->backpressure);
     persist_let_go(p);
     file_locks_deinit(&p->locks);
-    mem_free(p->emptiers);
     libraries_clear(&p->functions);
 }
 
@@ -590,7 +549,7 @@ bool persist_saves_at_shutdown(const struct persist *p) {
 }
 
 void persist_save_for_shutdown(struct persist *p, struct call *call) {
-    if (p->waiting) answer(p, "ERR The server is shutting down");
+    wait_answer_all(&p->waiting, "ERR The server is shutting down");
     if (p->snapshot) {
         log_warning(p->log, "There is a snapshot under way. Ending it!");
         p->task = PERSIST_NOTHING;
@@ -598,7 +557,7 @@ void persist_save_for_shutdown(struct persist *p, struct call *call) {
     }
     log_notice(p->log, "Saving the final RDB snapshot before exiting.");
     p->wanted = PERSIST_SHUTDOWN;
-    if (call) wait_for_it(p, call);
+    if (call) wait_for_disk(&p->waiting, call);
 }
 
 void persist_unlink_temp(const struct persist *p) {
@@ -612,7 +571,7 @@ void persist_reload(struct persist *p, struct call *call, bool save, struct pers
         return;
     }
     p->reload = reload;
-    wait_for_it(p, call);
+    wait_for_disk(&p->waiting, call);
     if (save)
         p->wanted = PERSIST_RELOAD;
     else
@@ -631,7 +590,7 @@ bool persist_is_saving(const struct persist *p) {
 
 void persist_want(struct persist *p, enum persist_task task, struct call *waits) {
     p->wanted = task;
-    if (waits) wait_for_it(p, waits);
+    if (waits) wait_for_disk(&p->waiting, waits);
 }
 
 /* --- the module --- */
@@ -648,7 +607,6 @@ const struct module persist_module = {
     .reset_stats = persist_reset_stats,
     .needs_ticks = needs_ticks,
     .step = {[STAGE_PREPARE] = prepare_turn, [STAGE_TICK] = tick},
-    .session_gone = session_gone,
     .stop = persist_close,
     .stop_phase = STOP_FILES,
 };

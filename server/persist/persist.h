@@ -89,12 +89,11 @@ struct persist {
     struct migrate *migrate;    /* from persist_start on */
     enum persist_task task;     /* what the snapshot is for */
     enum persist_task wanted;   /* what the next one is for: begins when the last walk left no marks */
-    struct session *waiting;   /* whose SAVE or RELOAD has not answered yet; borrowed, NULL once it is gone */
-    struct session **emptiers; /* the same of FLUSHALL */
-    size_t emptier_count;
-    bool flushed;   /* the snapshot under way ends because of FLUSHALL: no error */
-    bool cancelled; /* … or because of BGSAVE CANCEL */
-    unsigned held;  /* by enum persist_holder: snapshots wait */
+    struct wait_queue waiting;  /* a SAVE, RELOAD or SHUTDOWN */
+    struct wait_queue emptiers; /* FLUSHALL; as in Redis, it succeeds even if the file cannot be written */
+    bool flushed;               /* the snapshot under way ends because of FLUSHALL: no error */
+    bool cancelled;             /* … or because of BGSAVE CANCEL */
+    unsigned held;              /* by enum persist_holder: snapshots wait */
     struct persist_reload reload;
     bool emptied;          /* by FLUSHALL since the last snapshot began */
     uint64_t begun, saved; /* snapshots are numbered from 1: the latest that began, and that succeeded */

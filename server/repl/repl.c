@@ -562,7 +562,6 @@ void repl_deinit(struct repl *r) {
     apply_deinit(&r->apply);
     use_log_clear(&r->use_reports.log);
     uplink_deinit(&r->uplink);
-    waits_deinit(&r->waits);
     local_keys_deinit(&r->local_keys);
     repl_stream_deinit(&r->stream);
     failover_deinit(&r->failover);
@@ -614,7 +613,6 @@ static void propagate(void *self, struct loop *loop) {
 static void session_gone(void *self, struct session *s) {
     struct repl *r = self;
     replicas_session_gone(&r->replicas, s);
-    waits_session_gone(&r->waits, s);
 }
 
 const struct module repl_module = {

@@ -162,7 +162,7 @@ static void cmd_guard_share(struct call *call) {
     resp_writer_deinit(&writer);
     if (changed) {
         shared_save(sh);
-        shared_waiters_add(sh, call->session, &reply);
+        shared_waiters_add(sh, call, &reply);
         (void)heartbeat_broadcast(&sh->parts.guard->heartbeat, "SHARED", "-");
     } else {
         resp_error_slice(call->reply, (struct slice){reply.ptr + 1, reply.len - 3});
@@ -194,7 +194,7 @@ static void answer_sync(struct shared *sh, struct resp_writer *w, uint64_t diges
     resp_bulkf(w, "%llu", (unsigned long long)sh->value.newest);
     resp_bulk_slice(w, buf_slice(&entries));
     resp_bulk_cstr(w, sh->store.error ? "failed" : sh->store.busy ? "writing" : "stored");
-    resp_bulk_cstr(w, list_empty(&sh->waiters) ? "idle" : "waiting");
+    resp_bulk_cstr(w, wait_first(&sh->waiters) ? "waiting" : "idle");
     resp_bulkf(w, "%llu", (unsigned long long)acl_users_digest(sh->parts.acl));
     resp_bulk_slice(w, option ? option->name : SLICE(""));
     buf_deinit(&entries);

@@ -129,7 +129,6 @@ bool shared_open(struct shared *sh, const struct shared_parts *parts, const stru
     sh->parts = *parts;
     sh->store.io = parts->io;
     sh->store.done = on_stored;
-    shared_waiters_init(sh);
     shared_store_name(sh->store.name, state_file_will_be_numbered(server, *parts->dir), server->port);
     bool ok = shared_store_open(&sh->store, *parts->dir, &sh->deployment, &sh->value, &error);
     if (!ok)
@@ -196,7 +195,6 @@ static bool shared_stop(void *self) {
 
 void shared_deinit(struct shared *sh) {
     if (sh->parts.io == NULL) return;
-    shared_waiters_deinit(sh);
     shared_value_deinit(&sh->value);
     shared_store_deinit(&sh->store);
     texts_clear(&sh->passwords.configured);
@@ -228,7 +226,6 @@ static void register_info(void *self, struct info_registry *registry) {
 const struct module shared_module = {
     .bind = bind_commands,
     .info = register_info,
-    .session_gone = shared_waiters_session_gone,
     .stop = shared_stop,
     .stop_phase = STOP_WRITERS,
 };

@@ -43,8 +43,7 @@ struct shared {
     bool mixed;               /* some member cannot hold the value */
     struct buf sentinel_user; /* the user that the sentinel was logged in as */
 
-    struct link waiters; /* GUARD SHARE commands whose change is still spreading, oldest first */
-    struct io_timer timeout;
+    struct wait_queue waiters; /* GUARD SHARE commands whose change is still spreading, oldest first */
 };
 
 /* Reads the file and assigns its options. Call before any module uses its options. On failure it logs the

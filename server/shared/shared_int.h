@@ -13,11 +13,8 @@ void shared_save(struct shared *sh);
 const struct shared_entry *shared_differing_option(const struct shared *sh);
 
 /* --- waiters.c --- */
-void shared_waiters_init(struct shared *sh);
 /* Blocks the session. It gets `reply` (taken) once the change has reached the other members. */
-void shared_waiters_add(struct shared *sh, struct session *s, struct buf *reply);
+void shared_waiters_add(struct shared *sh, struct call *call, struct buf *reply);
 void shared_waiters_answer(struct shared *sh);
-void shared_waiters_session_gone(void *owner, struct session *s);
-void shared_waiters_deinit(struct shared *sh);
 
 #endif

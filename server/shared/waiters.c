@@ -2,82 +2,36 @@
 #include "common/base/mem.h"
 #include "server/shared/shared_int.h"
 
-#define TIMEOUT_US 3000000
+#define TIMEOUT_MS 3000
 
-struct waiter {
-    struct link link;
-    struct session *session; /* borrowed */
-    struct buf reply;
-    int64_t until_us;
-};
-
-static void waiter_destroy(struct waiter *w) {
-    list_remove(&w->link);
-    buf_deinit(&w->reply);
-    mem_free_sized(w, sizeof(*w));
+static void free_reply(struct wait *w) {
+    buf_deinit(w->owner);
+    mem_free(w->owner);
 }
 
-static struct waiter *oldest(const struct shared *sh) {
-    return list_empty(&sh->waiters) ? NULL : LIST_OWNER(sh->waiters.next, struct waiter, link);
+static void on_timeout(struct wait *w) {
+    wait_answer(w,
+                "UNCONFIRMED One server has made the change, but no sentinel has confirmed that the others "
+                "have it. They get it when a sentinel reaches them; run 'torc-ctl check'");
 }
 
-static void answer(struct waiter *w, const char *error) {
-    struct session *s = w->session;
-    struct resp_mark before = resp_mark(&s->reply);
-    if (error)
-        resp_error(&s->reply, error);
-    else
-        resp_raw(&s->reply, w->reply.ptr, w->reply.len);
-    waiter_destroy(w);
-    session_answered(s, before);
-}
-
-static void on_timeout(struct io_timer *timer) {
-    struct shared *sh = LIST_OWNER(timer, struct shared, timeout);
-    struct waiter *w;
-    while ((w = oldest(sh)) && w->until_us <= io_now_us(sh->parts.io))
-        answer(w, "UNCONFIRMED One server has made the change, but no sentinel has confirmed that the others "
-                  "have it. They get it when a sentinel reaches them; run 'torc-ctl check'");
-    if (w) io_timer_set(sh->parts.io, timer, w->until_us);
-}
-
-void shared_waiters_add(struct shared *sh, struct session *s, struct buf *reply) {
-    struct waiter *w = mem_zalloc(sizeof(*w));
-    w->session = s;
-    w->reply = *reply;
+void shared_waiters_add(struct shared *sh, struct call *call, struct buf *reply) {
+    struct buf *kept = mem_alloc(sizeof(*kept));
+    *kept = *reply;
     *reply = (struct buf){0};
-    w->until_us = io_now_us(sh->parts.io) + TIMEOUT_US;
-    list_init(&w->link);
-    list_append(&sh->waiters, &w->link);
-    s->flags |= SESSION_BLOCKED;
-    io_timer_set(sh->parts.io, &sh->timeout, oldest(sh)->until_us);
+    struct wait how = {WAIT_FOR_SENTINELS, .owner = kept, .queue = &sh->waiters, .ended = free_reply,
+                       .timed_out = on_timeout};
+    wait_set_deadline(wait_begin(call->keyspace, call->session, how), call->now_ms + TIMEOUT_MS, 0);
 }
 
 void shared_waiters_answer(struct shared *sh) {
-    const char *error = sh->store.error
-                            ? "UNCONFIRMED The change is in force, but a server cannot store it; run "
-                              "'torc-ctl check'"
-                            : NULL;
-    for (struct waiter *w; (w = oldest(sh));)
-        answer(w, error);
-    io_timer_cancel(sh->parts.io, &sh->timeout);
-}
-
-void shared_waiters_session_gone(void *owner, struct session *s) {
-    struct shared *sh = owner;
-    LIST_FOR(at, next, &sh->waiters) {
-        struct waiter *w = LIST_OWNER(at, struct waiter, link);
-        if (w->session == s) waiter_destroy(w);
+    if (sh->store.error)
+        wait_answer_all(&sh->waiters, "UNCONFIRMED The change is in force, but a server cannot store it; run "
+                                      "'torc-ctl check'");
+    WAIT_EACH(w, &sh->waiters) {
+        const struct buf *reply = w->owner;
+        struct resp_mark before = resp_mark(&w->session->reply);
+        resp_raw(&w->session->reply, reply->ptr, reply->len);
+        wait_answered(w, before);
     }
-}
-
-void shared_waiters_init(struct shared *sh) {
-    list_init(&sh->waiters);
-    io_timer_init(&sh->timeout, on_timeout);
-}
-
-void shared_waiters_deinit(struct shared *sh) {
-    io_timer_cancel(sh->parts.io, &sh->timeout);
-    for (struct waiter *w; (w = oldest(sh));)
-        waiter_destroy(w);
 }

@@ -16,10 +16,8 @@
 
 /* --- replies --- */
 
-void request_forget_session(struct txn_request *r) {
-    if (r->handle) *r->handle = NULL;
-    r->handle = NULL;
-    r->session = NULL;
+static void forget_session(struct wait *w) {
+    ((struct txn_request *)w->owner)->session = NULL;
 }
 
 static void write_error(const struct transaction_parts *parts, struct session *s, struct slice error) {
@@ -36,8 +34,7 @@ static void resume_session(struct txn_request *r, struct resp_mark before, bool 
     if (r->is_exec) exec_session_discard(r->parts->exec, s);
     s->wait_position = r->parts->keyspace->unit.journal_position;
     s->stream_position = r->parts->keyspace->unit.stream_position;
-    request_forget_session(r);
-    session_answered(s, before);
+    wait_answered(s->wait, before);
 }
 
 /* For colocation, a push before the reply tells the proxy what it cannot know: how many bytes were borrowed,
@@ -237,7 +234,8 @@ struct txn_request *request_create(const struct transaction_parts *parts, struct
         return NULL;
     }
     r->session = call->session;
-    r->session->flags |= SESSION_BLOCKED;
+    wait_begin(parts->keyspace, r->session,
+               (struct wait){WAIT_FOR_SERVERS, .owner = r, .ended = forget_session});
     return r;
 }
 

@@ -14,8 +14,7 @@ struct request_shard {
 struct txn_request {
     struct link link; /* in its batch, or among those that wait for another attempt */
     const struct transaction_parts *parts;
-    struct session *session;     /* borrowed; NULL: it has been answered, or is gone */
-    struct txn_request **handle; /* points to the request until then */
+    struct session *session; /* borrowed; NULL: it has been answered, or is gone */
     struct work *work;
     const struct acl_user *user; /* only compared */
     struct request_name name;
@@ -41,7 +40,6 @@ struct txn_request *request_create(const struct transaction_parts *parts, struct
                                    struct call *call, struct slice watchers, uint64_t bytes_max);
 /* It must have been answered, or its session must be gone. */
 void request_destroy(struct txn_request *r);
-void request_forget_session(struct txn_request *r);
 
 /* See work_add_missed_keys. */
 const char *request_add_missed_keys(struct txn_request *r, struct links *links);

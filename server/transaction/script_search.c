@@ -6,6 +6,7 @@
 #include "server/transaction/script_search.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
+#include "server/exec/halt.h"
 #include "server/script/eval.h"
 #include <stdio.h>
 
@@ -256,6 +257,7 @@ static struct exec_verdict admit(void *owner, struct call *call) {
                                                         : EXEC_HOLD;
     if (!(call->flags & CALL_PROBE)) {
         if (last) search_destroy(s, last);
+        if (verdict.action == EXEC_ACTION_HOLD && exec_halt(call)) verdict = EXEC_TAKE;
         if (verdict.action == EXEC_ACTION_HOLD) search_begin(s, call->session, &scan);
     }
     buf_deinit(&scan.missing);

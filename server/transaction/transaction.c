@@ -27,8 +27,7 @@
 
 struct connection {
     struct buf watchers;
-    bool watchers_used;          /* a MULTI has followed them */
-    struct txn_request *request; /* the one that blocks it, or NULL */
+    bool watchers_used; /* a MULTI has followed them */
 };
 
 static struct slice key_of(const struct session *s) {
@@ -45,7 +44,6 @@ static void begin_coordinating(struct transactions *t, struct session *s, struct
 }
 
 static void connection_destroy(struct connection *c) {
-    if (c->request) request_forget_session(c->request);
     buf_deinit(&c->watchers);
     mem_free_sized(c, sizeof(*c));
 }
@@ -98,10 +96,8 @@ static struct exec_verdict take_over(void *owner, struct call *call) {
     }
     if (!needs_coordinator(t, c, call)) return EXEC_PASS;
     struct slice watchers = call->spec->id == CMD_EXEC ? buf_slice(&c->watchers) : SLICE("");
-    c->request = request_create(&t->parts, &t->links, call, watchers, t->bytes_max);
-    if (c->request == NULL) return EXEC_TAKE;
-    c->request->handle = &c->request;
-    coordinator_add(&t->coordinator, c->request);
+    struct txn_request *r = request_create(&t->parts, &t->links, call, watchers, t->bytes_max);
+    if (r) coordinator_add(&t->coordinator, r);
     return EXEC_TAKE;
 }
 

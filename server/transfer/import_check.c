@@ -51,7 +51,7 @@ static void answer(struct io_job *job) {
     struct resp_writer *reply = &c->session->reply;
     struct resp_mark before = resp_mark(reply);
     write_resources(c, reply);
-    session_answered(c->session, before);
+    wait_answered(c->session->wait, before);
 }
 
 /* A test write would tell the same, but while it is unconfirmed, clients' reads would wait for it. */
@@ -100,7 +100,7 @@ void import_check_resources(struct import_check *c, struct call *call, const cha
     buf_printf(&path, "%s/temp-import-check", folder);
     c->probe_path = mem_strndup(path.ptr, path.len);
     buf_deinit(&path);
-    c->session->flags |= SESSION_BLOCKED;
+    wait_begin(call->keyspace, c->session, (struct wait){.kind = WAIT_FOR_DISK});
     io_job_submit(c->io, &c->job, IO_LANE_DISK, probe, answer);
 }
 

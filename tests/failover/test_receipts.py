@@ -129,6 +129,7 @@ def test_requests_that_have_not_run_are_resent(sandbox):
     primary, proxy, requests = deployment.primary("a"), deployment.proxy, Requests(deployment)
     primary.run("CLIENT", "PAUSE", 60000, "WRITE")
     requests.send_all()
+    wait_until(lambda: proxy.info("stats")["proxy_detours"] >= 6, "the held requests have left the shared connections")
     wait_until(lambda: sum(client["cmd"] in ("blpop", "lpop", "lmove", "zmpop", "incr", "exec") and "b" in client["flags"]
                            for client in primary.client().client_list()) >= 3, "requests are held on three connections")
     primary.kill()

@@ -248,7 +248,7 @@ static bool too_much(const struct command_spec *spec, const struct resp_command 
 
 static void work_in_background(struct world *w) {
     struct keyspace *ks = &w->primary.keyspace;
-    for (unsigned i = 0; !list_empty(&ks->tasks); i++) {
+    for (unsigned i = 0; wait_first(&ks->tasks); i++) {
         must(i < 1000000);
         task_step(ks);
     }

@@ -20,11 +20,11 @@ void call_block(struct call *call, const struct block *block) {
         block_reply_timeout(call->session, block);
         return;
     }
-    if (call->session->blocked == NULL)
+    if (call->session->wait == NULL)
         waiting_begin(call, block);
     else
-        call->session->flags |= SESSION_BLOCKED;
-    if (block->retry_ms) waiting_set_retry(call->keyspace, call->session->blocked, block->retry_ms);
+        wait_set_running(call->session->wait, false);
+    if (block->retry_ms) waiting_set_retry(call->session->wait, block->retry_ms);
     call->flags |= CALL_BLOCKED;
 }
 

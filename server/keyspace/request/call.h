@@ -12,6 +12,7 @@
 #include "common/resp/resp_writer.h"
 #include "server/keyspace/databases.h"
 #include "server/keyspace/request/session.h"
+#include "server/keyspace/request/wait.h"
 
 /* Hashes of a command's first keys, computed ahead for prefetching: argv[first + i * step] for i < count. */
 struct key_hashes {

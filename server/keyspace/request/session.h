@@ -20,7 +20,7 @@ enum session_flags {
     SESSION_MULTI = 1u << 1,      /* commands are queued */
     SESSION_DIRTY_EXEC = 1u << 2, /* a queued command was refused: EXEC aborts */
     SESSION_DIRTY_CAS = 1u << 3,  /* a watched key changed: EXEC answers null */
-    SESSION_BLOCKED = 1u << 4,    /* a command of it has not answered yet: further ones wait */
+    SESSION_BLOCKED = 1u << 4,    /* a request of it waits (wait.h), and the later ones behind it */
     SESSION_SUBSCRIBED = 1u << 5, /* has subscriptions (RESP2: only the pub/sub commands) */
     SESSION_CLOSE_AFTER_REPLY = 1u << 6,
     SESSION_CLOSE_NOW = 1u << 7,       /* nothing more is run or sent */
@@ -35,7 +35,6 @@ enum session_flags {
     SESSION_NO_TOUCH = 1u << 16,
     SESSION_UNIX = 1u << 17,
     SESSION_READONLY = 1u << 18, /* READONLY: a replica serves its reads instead of redirecting them */
-    SESSION_PAUSED = 1u << 19,   /* waits for CLIENT PAUSE or a hold to end */
     SESSION_GATED = 1u << 20,    /* replies are held back by the commit gate */
     SESSION_HELD =
         1u
@@ -74,7 +73,7 @@ struct session_ops {
     void (*output_pending)(struct session *s);
     /* The session shall be closed (CLIENT KILL, output limits): now, or once its replies are sent. */
     void (*close)(struct session *s, bool after_reply);
-    /* The session is no longer blocked or paused: what it sent meanwhile can run. */
+    /* The session is no longer blocked: what it sent meanwhile can run. */
     void (*resume)(struct session *s);
     /* Called while a long reply is written: closes the session if its output exceeds its limit. */
     void (*check_output_limit)(struct session *s);
@@ -90,7 +89,7 @@ struct large_arg {
 
 struct multi_state;     /* server/exec/multi.c */
 struct pubsub_member;   /* server/pubsub */
-struct blocked_state;   /* server/keyspace/request/waiting.h */
+struct wait;            /* server/keyspace/request/wait.h */
 struct acl_user;        /* server/acl */
 struct replica;         /* server/repl */
 struct durability_wait; /* server/exec/durability.h */
@@ -108,13 +107,12 @@ struct session {
     uint64_t stream_position;  /* the same of the stream that replicas follow */
     uint64_t gate_position;    /* replies wait until the journal is safe up to here; 0: nothing to wait for */
     struct multi_state *multi; /* owned by exec; NULL outside MULTI */
-    struct link paused;        /* on exec's list while SESSION_PAUSED */
     struct link watches;       /* keys watched, owned by keyspace/watch */
     size_t watch_bytes : 61;   /* memory that they take */
     size_t marks_errors : 1;   /* of scripts that have run: sent CLIENT CAPA torc-script-errors */
     size_t key_share : 2;      /* enum key_share */
     struct pubsub_member *pubsub;            /* owned by pubsub; NULL without subscriptions */
-    struct blocked_state *blocked;           /* owned by keyspace/waiting; NULL: it waits for no key */
+    struct wait *wait;                       /* its request that waits, or NULL */
     const struct acl_user *user;             /* borrowed; NULL: no rights are checked */
     struct durability_wait *durability_wait; /* owned: what its replies wait for besides; NULL: nothing */
     struct replica *replica;                 /* owned by repl; NULL: it never said that it replicates */
@@ -123,15 +121,12 @@ struct session {
 /* pool is borrowed. The session starts in `db`, RESP2, with `flags`. */
 void session_init(struct session *s, uint64_t id, struct database *db, struct resp_pool *pool,
                   const struct session_ops *ops, uint64_t flags);
-/* Whoever holds state for it (multi, watch, pubsub, blocked) must have let go before. */
+/* Whoever holds state for it (multi, watch, pubsub, wait) must have let go before. */
 void session_deinit(struct session *s);
 
 static inline void session_output_pending(struct session *s) {
     if (s->ops && s->ops->output_pending) s->ops->output_pending(s);
 }
-/* A command that left its session blocked, and waits for no key, has written its reply behind `before`: the
- * reply leaves, unless CLIENT REPLY silenced the command, and the session goes on. */
-void session_answered(struct session *s, struct resp_mark before);
 static inline void session_close(struct session *s, bool after_reply) {
     if (s->ops && s->ops->close)
         s->ops->close(s, after_reply);

@@ -1,31 +1,24 @@
 /* See task.h. */
 #include "server/keyspace/request/task.h"
-#include "server/keyspace/keyspace.h"
+#include "server/keyspace/request/wait.h"
+
+static void cancel(struct wait *w) {
+    struct task *task = w->owner;
+    task->cancel(task, w->keyspace);
+}
 
 void task_start(struct keyspace *ks, struct task *task, struct session *s) {
     task->session = s;
-    s->flags |= SESSION_BLOCKED;
-    list_append(&ks->tasks, &task->link);
+    wait_begin(ks, s, (struct wait){WAIT_FOR_TASK, !task->has_effects, task, &ks->tasks, .ended = cancel});
 }
 
 bool task_step(struct keyspace *ks) {
-    if (list_empty(&ks->tasks)) return false;
-    struct task *task = LIST_OWNER(ks->tasks.next, struct task, link);
-    struct session *s = task->session;
-    list_remove(&task->link);
-    struct resp_mark before = resp_mark(&s->reply);
-    if (task->step(task, ks))
-        session_answered(s, before);
-    else
-        list_append(&ks->tasks, &task->link);
-    return !list_empty(&ks->tasks);
-}
-
-void task_cancel_session(struct keyspace *ks, struct session *s) {
-    LIST_FOR(at, next, &ks->tasks) {
-        struct task *task = LIST_OWNER(at, struct task, link);
-        if (task->session != s) continue;
-        list_remove(at);
-        task->cancel(task, ks);
-    }
+    struct wait *w = wait_rotate(&ks->tasks);
+    if (w == NULL) return false;
+    struct task *task = w->owner;
+    struct resp_mark before = resp_mark(&w->session->reply);
+    if (!task->step(task, ks)) return true;
+    w->ended = NULL; /* it has freed itself */
+    wait_answered(w, before);
+    return wait_first(&ks->tasks);
 }

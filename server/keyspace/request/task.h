@@ -5,18 +5,17 @@
 #ifndef TORC_KEYSPACE_TASK_H
 #define TORC_KEYSPACE_TASK_H
 
-#include "common/base/list.h"
 #include "server/keyspace/request/session.h"
 #include <stdbool.h>
 
 struct keyspace;
 
 struct task {
-    struct link link;
     struct session *session;
+    bool has_effects; /* otherwise it is restartable (wait.h) */
     /* A piece of work of well under a millisecond; true when done: it has replied and must free itself. */
     bool (*step)(struct task *task, struct keyspace *ks);
-    /* The session is going away: free without replying. */
+    /* The wait was cancelled: free without replying. */
     void (*cancel)(struct task *task, struct keyspace *ks);
 };
 
@@ -24,6 +23,5 @@ struct task {
 void task_start(struct keyspace *ks, struct task *task, struct session *s);
 /* Runs one step of the task that waits longest; true while there are tasks. */
 bool task_step(struct keyspace *ks);
-void task_cancel_session(struct keyspace *ks, struct session *s);
 
 #endif

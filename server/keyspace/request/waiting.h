@@ -1,9 +1,8 @@
-/* Who waits for which key, and until when: what stands behind call_block (block.h).
+/* Who waits for which key: what stands behind call_block (block.h).
  *
  *      database.waited ─► waited_key ─► wait ─► wait ─► …      in the order in which they began to wait
  *                             │           │
  *      waiting.ready ◄────────┘           └─► blocked_state, one per session ─► session
- *      waiting.timeouts: a heap of those that do not wait for ever
  *
  * A change of a key that somebody waits for puts it on `ready`. Nothing is served in the middle of a command:
  * dispatch calls waiting_serve after each one, and runs those again whose key is worth a try. */
@@ -34,10 +33,14 @@ struct block {
     int argc;
     /* What a timeout replies, where that is no null (WAIT). */
     void (*timed_out)(void *owner, struct session *s);
-    void *owner; /* of that; borrowed */
+    /* For a command that waits for no key. Its owner calls exec_try_again. See struct wait. */
+    enum wait_kind kind;
+    struct wait_queue *queue;
+    void (*ended)(void *owner);
+    void *owner;
 };
 
-struct wait {
+struct key_wait {
     struct link of_key;
     struct waited_key *key;
     struct blocked_state *state;
@@ -50,17 +53,15 @@ struct blocked_state {
     const struct slice *argv; /* what is run again */
     int argc;
     enum value_type type;
-    bool when_gone, null_array, silent; /* silent: CLIENT REPLY SKIP was meant for it */
+    bool when_gone, null_array;
     void (*timed_out)(void *owner, struct session *s);
-    void *owner;        /* of that */
+    void (*ended)(void *owner);
     int64_t timeout_ms; /* INT64_MAX: never */
-    int64_t until_ms;   /* the timeout, or the time of a retry before that */
     int slack_ms;       /* by so much the timeout may be late */
-    uint32_t heap_at;   /* in waiting.timeouts */
     int wait_count;
     uint64_t cycles; /* dispatch's: what it has cost so far */
     size_t bytes;
-    struct wait waits[];
+    struct key_wait waits[];
 };
 
 void waiting_init(struct waiting *w);
@@ -68,10 +69,8 @@ void waiting_deinit(struct waiting *w); /* nobody waits any more */
 
 /* Takes the call's session to wait; it must not wait already. */
 void waiting_begin(struct call *call, const struct block *block);
-/* The session waits no longer (served, timed out, going away); harmless when it did not. */
-void waiting_end(struct keyspace *ks, struct session *s);
 /* The command is to be tried again at that time, unless it times out first; INT64_MAX: no retry. */
-void waiting_set_retry(struct keyspace *ks, struct blocked_state *state, int64_t retry_ms);
+void waiting_set_retry(struct wait *w, int64_t retry_ms);
 /* Memory held for a session that waits, otherwise 0. */
 size_t waiting_bytes(const struct session *s);
 
@@ -97,13 +96,7 @@ static inline bool waiting_ready(const struct keyspace *ks) {
  * further keys ready, and may end the waiting of its own session only. */
 void waiting_serve(struct keyspace *ks, void (*attempt)(void *owner, struct blocked_state *state),
                    void *owner);
-/* Calls `visit` for each session that waits for a key; it may end the waiting of that session. */
-void waiting_visit(struct keyspace *ks, void (*visit)(void *arg, struct blocked_state *state), void *arg);
 /* The clock was set, forwards by so much: deadlines move with it. */
 void waiting_clock_was_set(struct keyspace *ks, int64_t by_ms);
-/* One whose timeout or retry is due, or NULL. */
-struct blocked_state *waiting_timed_out(const struct keyspace *ks);
-/* By when the next one has to be answered, in ms since 1970; INT64_MAX: never. */
-int64_t waiting_next_ms(const struct keyspace *ks);
 
 #endif

@@ -45,7 +45,6 @@ void system_init(struct system *sys, const char *program, struct rng *rng) {
 
 void system_deinit(struct system *sys) {
     run_samples_stop(&sys->turn_samples);
-    shutdown_drain_deinit(&sys->drain);
     mem_free((char *)sys->executable);
 }
 
@@ -154,7 +153,7 @@ static void answer_halt(struct system *sys, const char *cause) {
     }
     snprintf(error, sizeof(error), "ERR %s", cause);
     halt_cancel();
-    shutdown_drain_fail(&sys->drain, error);
+    wait_answer_all(&sys->drain.clients, error);
 }
 
 static const char *end(struct system *sys, struct call *call, unsigned actions) {
@@ -346,15 +345,10 @@ static void watch_memory(void *self, struct loop *loop) {
     memory_watch_second(&((struct system *)self)->memory_watch);
 }
 
-static void session_gone(void *self, struct session *s) {
-    shutdown_drain_session_gone(&((struct system *)self)->drain, s);
-}
-
 const struct module system_module = {
     .bind = bind_commands,
     .info = info_sections_register,
     .reset_stats = system_reset_stats,
     .needs_ticks = needs_ticks,
     .step = {[STAGE_SECOND] = watch_memory, [STAGE_TICK] = tick},
-    .session_gone = session_gone,
 };

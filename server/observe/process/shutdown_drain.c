@@ -2,7 +2,6 @@
  * hands its role over to another server, and any other primary pauses writes until its replicas have
  * acknowledged the whole stream. */
 #include "server/observe/process/shutdown_drain.h"
-#include "common/base/mem.h"
 #include "common/io/io_stream.h"
 #include "common/service/halt.h"
 #include "server/observe/process/process_options.h"
@@ -10,16 +9,6 @@
 #define LINGER_US      200000
 #define CONFIRM_US     1000000
 #define LAST_WRITES_US 1000000
-
-void shutdown_drain_session_gone(void *owner, struct session *s) {
-    struct shutdown_drain *d = owner;
-    for (int i = 0; i < d->count; i++)
-        if (d->sessions[i] == s) d->sessions[i--] = d->sessions[--d->count];
-}
-
-void shutdown_drain_deinit(struct shutdown_drain *d) {
-    mem_free(d->sessions);
-}
 
 static bool is_lagging(const struct shutdown_drain *d, const struct replica *replica) {
     return replica_is_server(replica) && replica->acked != d->replicas->parts.stream->applied;
@@ -95,9 +84,7 @@ void shutdown_drain_begin_halt(struct shutdown_drain *d) {
 }
 
 void shutdown_drain_join(struct shutdown_drain *d, struct session *s) {
-    d->sessions = mem_realloc(d->sessions, (size_t)(d->count + 1) * sizeof(struct session *));
-    d->sessions[d->count++] = s;
-    s->flags |= SESSION_BLOCKED;
+    wait_begin(d->keyspace, s, (struct wait){WAIT_FOR_SHUTDOWN, .queue = &d->clients});
 }
 
 /* The reply to a halt says that the data is saved. A failure of the disk ends this wait, and the halt. */
@@ -123,32 +110,21 @@ void shutdown_drain_end(struct shutdown_drain *d, const char *error) {
     else
         exec_unpause(d->exec);
     d->hands_over = false;
-    shutdown_drain_fail(d, error);
+    wait_answer_all(&d->clients, error);
 }
 
-void shutdown_drain_fail(struct shutdown_drain *d, const char *error) {
-    while (d->count) {
-        struct session *s = d->sessions[--d->count];
-        struct resp_mark before = resp_mark(&s->reply);
-        resp_error(&s->reply, error);
-        session_answered(s, before);
-    }
-}
-
-/* A session leaves the list when it is closed, which is after its reply has been sent. */
+/* A wait ends when its session is closed, which is after its reply has been sent. */
 void shutdown_drain_confirm(struct shutdown_drain *d) {
     d->confirms_until_us = io_now_us(d->io) + CONFIRM_US;
-    for (int i = 0; i < d->count; i++) {
-        struct session *s = d->sessions[i];
-        struct resp_mark before = resp_mark(&s->reply);
-        resp_ok(&s->reply);
-        session_answered(s, before);
+    WAIT_EACH(w, &d->clients) {
+        struct session *s = w->session;
+        if (!(s->flags & (SESSION_REPLY_OFF | SESSION_REPLY_SKIP))) resp_ok(&s->reply);
         session_close(s, true);
     }
 }
 
 bool shutdown_drain_is_confirming(const struct shutdown_drain *d) {
-    return d->count && io_now_us(d->io) < d->confirms_until_us;
+    return wait_first(&d->clients) && io_now_us(d->io) < d->confirms_until_us;
 }
 
 void shutdown_drain_log(const struct shutdown_drain *d) {

@@ -22,15 +22,13 @@ struct shutdown_drain {
     bool hands_over;           /* a handover was requested */
     int64_t until_us;          /* the deadline; 0: no drain is running */
     unsigned actions;          /* enum shutdown_action, from the first request */
-    struct session **sessions; /* the clients that sent SHUTDOWN; each is borrowed */
-    int count;
-    uint64_t sync_position; /* up to which a halt syncs the append-only file; 0: not chosen yet */
+    struct wait_queue clients; /* that sent SHUTDOWN */
+    uint64_t sync_position;    /* up to which a halt syncs the append-only file; 0: not chosen yet */
     int64_t confirms_until_us;
 };
 
 /* The owner of the struct sets its borrowed members before any of these is called. */
-void shutdown_drain_session_gone(void *owner, struct session *s);
-void shutdown_drain_deinit(struct shutdown_drain *d);
+
 /* Starts the drain. Returns false if there is nothing to wait for. */
 bool shutdown_drain_begin(struct shutdown_drain *d, unsigned actions);
 /* Starts it even then, because SHUTDOWN HALT gets its reply as a waiting client. */
@@ -46,8 +44,7 @@ bool shutdown_drain_poll(struct shutdown_drain *d);
 /* Ends the drain. With an error, writes resume and the waiting clients get that error. With NULL the server
  * is about to exit and sends no replies. */
 void shutdown_drain_end(struct shutdown_drain *d, const char *error);
-/* Give the waiting clients this error, or OK. The server does not end while that OK is being sent. */
-void shutdown_drain_fail(struct shutdown_drain *d, const char *error);
+/* Gives the waiting clients an OK. The server does not end while that OK is being sent. */
 void shutdown_drain_confirm(struct shutdown_drain *d);
 bool shutdown_drain_is_confirming(const struct shutdown_drain *d);
 /* Logs the lagging replicas and the number that are in sync. */

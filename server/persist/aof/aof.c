@@ -525,6 +525,10 @@ static bool reload_step(struct task *task, struct keyspace *ks) {
 static void reload_cancel(struct task *task, struct keyspace *ks) {}
 
 void aof_reload(struct aof *a, struct call *call) {
+    if (call->flags & CALL_IN_EXEC) {
+        resp_error(call->reply, "ERR DEBUG LOADAOF waits for the disk, which a transaction cannot");
+        return;
+    }
     if (a->reloading || (a->state != AOF_ON && a->state != AOF_OFF)) {
         resp_error(call->reply, "ERR loading is under way already");
         return;
@@ -533,7 +537,7 @@ void aof_reload(struct aof *a, struct call *call) {
     a->was_on = a->state == AOF_ON;
     a->state = AOF_LOADING;
     loading_begin(a->parts.loading, call->keyspace, 0, io_now_us(a->parts.io));
-    a->reload_task = (struct task){.step = reload_step, .cancel = reload_cancel};
+    a->reload_task = (struct task){.step = reload_step, .cancel = reload_cancel, .has_effects = true};
     task_start(call->keyspace, &a->reload_task, call->session);
 }
 

@@ -1,45 +1,25 @@
 /* WAIT and WAITAOF.
  *
- *      WAIT ─► blocked, and listed in `sessions` ─► an ACK or an fsync ─► the command runs again
+ *      WAIT ─► blocked, and listed in `blocked` ─► an ACK or an fsync ─► the command runs again
  *
  * A session waits for all writes before its last command, including those of other clients. A proxy can
  * therefore wait for a client's writes on a separate connection, by sending a PING there first. */
 #include "server/repl/primary/wait.h"
 #include "commands/command_ids.h"
-#include "common/base/mem.h"
 #include "server/keyspace/request/block.h"
 
 static const char no_replica[] = " cannot be used with replica instances. Please also note that writes to "
                                  "replicas are just local and are not "
                                  "propagated.";
 
-/* --- the waiting sessions --- */
-
-static int find(const struct waits *w, const struct session *s) {
-    for (int i = 0; i < w->count; i++)
-        if (w->sessions[i] == s) return i;
-    return -1;
-}
-
-static void forget(struct waits *w, int at) {
-    w->sessions[at] = w->sessions[--w->count];
-}
-
-static void remember(struct waits *w, struct session *s) {
-    if (find(w, s) >= 0) return;
-    if (w->count == w->cap) {
-        w->cap = w->cap ? 2 * w->cap : 16;
-        w->sessions = mem_realloc(w->sessions, (size_t)w->cap * sizeof(struct session *));
-    }
-    w->sessions[w->count++] = s;
-}
-
 static void park(struct call *call, int64_t until_ms, void (*answer)(void *owner, struct session *s)) {
     struct waits *w = call->module;
-    call_block(call, &(struct block){.until_ms = until_ms, .timed_out = answer, .owner = w});
-    if (!(call->session->flags & SESSION_BLOCKED)) return;
-    remember(w, call->session);
-    w->wants_acks = true;
+    call_block(call, &(struct block){.until_ms = until_ms,
+                                     .timed_out = answer,
+                                     .kind = WAIT_FOR_ACKS,
+                                     .queue = &w->blocked,
+                                     .owner = w});
+    if (call->flags & CALL_BLOCKED) w->wants_acks = true;
 }
 
 /* --- WAIT --- */
@@ -117,39 +97,19 @@ static bool has_changed(struct waits *w) {
 }
 
 void waits_turn(struct waits *w) {
-    if (likely(w->count == 0)) return;
+    if (likely(wait_first(&w->blocked) == NULL)) return;
     if (w->wants_acks && !w->parts.keyspace->paused) {
         replicas_request_acks(w->parts.replicas);
         w->wants_acks = false;
     }
     if (!has_changed(w)) return;
-    for (int i = 0; i < w->count;) {
-        struct session *s = w->sessions[i];
-        exec_try_again(w->parts.exec, s);
-        /* Running the command may have closed the session and removed it from the list. */
-        if (i < w->count && w->sessions[i] == s && !(s->flags & SESSION_BLOCKED)) forget(w, i);
-        if (i < w->count && w->sessions[i] == s) i++;
-    }
+    WAIT_EACH(wait, &w->blocked) exec_try_again(w->parts.exec, wait->session);
 }
 
 void waits_fail_all(struct waits *w, const char *error) {
-    while (w->count) {
-        struct session *s = w->sessions[0];
-        forget(w, 0);
-        if (s->blocked) exec_refuse(w->parts.exec, s, error);
-    }
-}
-
-void waits_session_gone(void *owner, struct session *s) {
-    struct waits *w = owner;
-    int at = find(w, s);
-    if (at >= 0) forget(w, at);
+    WAIT_EACH(wait, &w->blocked) exec_refuse(w->parts.exec, wait->session, error);
 }
 
 void waits_init(struct waits *w, const struct waits_parts *parts) {
     w->parts = *parts;
-}
-
-void waits_deinit(struct waits *w) {
-    mem_free(w->sessions);
 }

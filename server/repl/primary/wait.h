@@ -14,9 +14,8 @@ struct waits_parts {
 };
 
 struct waits {
-    struct waits_parts parts;  /* all borrowed */
-    struct session **sessions; /* the blocked sessions, each borrowed */
-    int count, cap;
+    struct waits_parts parts; /* all borrowed */
+    struct wait_queue blocked;
     bool acks_changed; /* since the sessions were last checked */
     bool wants_acks;   /* a GETACK is to be sent */
     uint64_t synced;
@@ -24,8 +23,6 @@ struct waits {
 };
 
 void waits_init(struct waits *w, const struct waits_parts *parts);
-void waits_session_gone(void *owner, struct session *s);
-void waits_deinit(struct waits *w);
 /* Call at the end of a turn. Replies to the sessions whose condition is now met. */
 void waits_turn(struct waits *w);
 

@@ -11,14 +11,12 @@
 #define POLL_US 1000 /* while every query waits for a lock, or for the end of a pause */
 
 struct job {
-    struct link link;
-    struct session *session;
     bool is_ready; /* its last slice made progress */
     struct search_run run;
 };
 
-static void destroy_job(struct job *job) {
-    if (job->session) list_remove(&job->link);
+static void destroy_job(void *owner) {
+    struct job *job = owner;
     search_run_deinit(&job->run);
     mem_free_sized(job, sizeof(*job));
 }
@@ -49,10 +47,12 @@ static bool run_job(struct search_runner *runner, struct job *job, struct call *
                                     : "WOULDBLOCK the query needs more than one slice");
         return false;
     }
-    if (!job->session) list_append(&runner->runs, &job->link);
-    job->session = call->session;
     job->is_ready = status == SEARCH_RUN_AGAIN;
-    call_block(call, &(struct block){.timed_out = reply_unblocked, .owner = job});
+    call_block(call, &(struct block){.timed_out = reply_unblocked,
+                                     .kind = WAIT_FOR_QUERY,
+                                     .queue = &runner->runs,
+                                     .ended = destroy_job,
+                                     .owner = job});
     return true;
 }
 
@@ -60,7 +60,7 @@ static void serve(struct search_runner *runner, struct call *call, const struct 
                   bool is_partial) {
     struct job *job;
     if (call->flags & CALL_AGAIN) {
-        job = call->session->blocked->owner;
+        job = call->session->wait->owner;
         /* The server may have begun to load, or lost its role. */
         enum hook_rank refuser;
         const char *refusal = exec_ask_gates(runner->exec, call, HOOK_NONE, &refuser);
@@ -80,7 +80,7 @@ static void serve(struct search_runner *runner, struct call *call, const struct 
         resp_error_slice(call->reply, buf_slice(&job->run.error));
     else if (run_job(runner, job, call, part->may_block))
         return;
-    destroy_job(job);
+    if (!(call->flags & CALL_AGAIN)) destroy_job(job); /* otherwise the end of its wait does */
 }
 
 void search_runner_reply_part(struct search_runner *runner, struct call *call,
@@ -133,41 +133,24 @@ static void bind_commands(void *self, struct exec *exec) {
         {CMD_FT_SPELLCHECK, cmd_query}, {CMD_FT_TAGVALS, cmd_query},   COMMAND_BINDINGS_END};
     struct search_runner *runner = self;
     runner->exec = exec;
-    list_init(&runner->runs);
     exec_bind(exec, bindings, runner);
 }
 
 static int64_t next_due_us(void *self, const struct loop *loop) {
     struct search_runner *runner = self;
-    LIST_FOR(link, next, &runner->runs) {
-        if (LIST_OWNER(link, struct job, link)->is_ready) return 0;
+    WAIT_EACH(w, &runner->runs) {
+        if (((struct job *)w->owner)->is_ready) return 0;
     }
-    return list_empty(&runner->runs) ? MODULE_IDLE : POLL_US;
+    return wait_first(&runner->runs) ? POLL_US : MODULE_IDLE;
 }
 
 static void run_next_slice(void *self, struct loop *loop) {
     struct search_runner *runner = self;
-    if (list_empty(&runner->runs)) return;
-    struct job *job = LIST_OWNER(runner->runs.next, struct job, link);
-    if (!job->session->blocked ||
-        job->session->blocked->owner != job) { /* CLIENT UNBLOCK or a change of role has answered */
-        destroy_job(job);
-        return;
-    }
-    list_remove(&job->link);
-    list_append(&runner->runs, &job->link);
-    job->is_ready = false;
-    exec_try_again(runner->exec, job->session);
+    struct wait *w = wait_rotate(&runner->runs);
+    if (w == NULL) return;
+    ((struct job *)w->owner)->is_ready = false;
+    exec_try_again(runner->exec, w->session);
 }
 
-static void forget_session(void *self, struct session *s) {
-    LIST_FOR(link, next, &((struct search_runner *)self)->runs) {
-        struct job *job = LIST_OWNER(link, struct job, link);
-        if (job->session == s) destroy_job(job);
-    }
-}
-
-const struct module search_runner_module = {.bind = bind_commands,
-                                            .next_due_us = next_due_us,
-                                            .step[STAGE_BEFORE_REQUESTS] = run_next_slice,
-                                            .session_gone = forget_session};
+const struct module search_runner_module = {
+    .bind = bind_commands, .next_due_us = next_due_us, .step[STAGE_BEFORE_REQUESTS] = run_next_slice};

@@ -2,14 +2,13 @@
 #ifndef TORC_SEARCH_RUN_RUNNER_H
 #define TORC_SEARCH_RUN_RUNNER_H
 
-#include "common/base/list.h"
 #include "server/keyspace/request/call.h"
 #include "server/module/module.h"
 
 struct search_runner {
     struct search_catalog *catalog; /* borrowed, as is exec */
     struct exec *exec;
-    struct link runs; /* of blocked sessions; the first gets the next slice */
+    struct wait_queue runs; /* of blocked sessions; the first gets the next slice */
 };
 
 extern const struct module search_runner_module; /* self: the struct above */

@@ -74,6 +74,37 @@ static void still_waits(struct rig *r, int i) {
 
 /* --- one thing at a time --- */
 
+static void count_end(struct wait *w) {
+    ++*(int *)w->owner;
+}
+
+static void answer_late(struct wait *w) {
+    wait_answer(w, "ERR late");
+}
+
+static void a_wait_ends_once_by_cancellation_timeout_or_answer(void **state) {
+    struct rig *r = *state;
+    struct keyspace *ks = &r->e.keyspace;
+    struct wait_queue queue = {0};
+    int ends = 0;
+    struct wait how = {WAIT_FOR_DISK, .owner = &ends, .queue = &queue, .ended = count_end,
+                       .timed_out = answer_late};
+    for (int i = 0; i < 3; i++)
+        wait_set_deadline(wait_begin(ks, &r->waiters[i], how), ks->now_ms + 10 + i, 0);
+    assert_false(exec_unblock(r->e.exec, &r->waiters[0], true));
+    exec_session_gone(r->e.exec, &r->waiters[0]);
+    exec_clock_was_set(r->e.exec, 1000);
+    keyspace_set_now(ks, ks->now_ms + 1011);
+    exec_run_due(r->e.exec);
+    hears(r, 0, "");
+    hears(r, 1, "-ERR late\r\n");
+    still_waits(r, 2);
+    wait_answer_all(&queue, NULL);
+    hears(r, 2, "+OK\r\n");
+    assert_int_equal(ends, 3);
+    assert_null(wait_first(&queue));
+}
+
 static void first_come_first_served(void **state) {
     struct rig *r = *state;
     waits(r, 0, "BZPOPMIN a 0");
@@ -266,7 +297,7 @@ static void who_goes_waits_no_more(void **state) {
     engine_run(&r->e, "ZADD a 1 x");
     hears(r, 1, ONE_FROM("a", "x"));
     assert_int_equal(r->e.keyspace.waiting.key_count, 0);
-    assert_int_equal(r->e.keyspace.waiting.session_count, 0);
+    assert_null(wait_first(&r->e.keyspace.waiting.for_keys));
 }
 
 /* --- the journal, and the gate --- */
@@ -606,6 +637,7 @@ static void each_planted_error_is_found(void **state) {
 
 int main(void) {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(a_wait_ends_once_by_cancellation_timeout_or_answer, rig_up, rig_down),
         cmocka_unit_test_setup_teardown(first_come_first_served, rig_up, rig_down),
         cmocka_unit_test_setup_teardown(nobody_is_served_within_a_transaction, rig_up, rig_down),
         cmocka_unit_test_setup_teardown(keys_come_by_many_ways, rig_up, rig_down),

@@ -94,7 +94,7 @@ static const char *send_request(struct rig *r, int client, const char *line) {
     } while (0)
 
 static bool is_held(const struct rig *r, int client) {
-    return r->clients[client].flags & SESSION_PAUSED;
+    return session_is_held(&r->clients[client]);
 }
 
 /* --- order --- */

@@ -57,7 +57,7 @@ static bool runs(struct rig *r, int i, const char *line) {
     struct exec_request request = {.session = &r->clients[i], .argv = argv, .argc = argc};
     r->clients[i].flags &= ~(uint64_t)SESSION_HELD; /* its owner parses anew */
     assert_int_equal(exec_batch(r->e.exec, &request, 1, UINT64_MAX), 1);
-    assert_int_equal(request.done, !(r->clients[i].flags & SESSION_PAUSED));
+    assert_int_equal(request.done, !session_is_held(&r->clients[i]));
     return request.done;
 }
 

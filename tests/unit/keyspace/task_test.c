@@ -196,7 +196,7 @@ static void two_at_a_time_and_one_goes(void **state) {
     for (int i = 0; i < 20; i++)
         assert_true(task_step(&e.keyspace));
     assert_int_equal(a.session.db->tables[0].table.pins, 2);
-    task_cancel_session(&e.keyspace, &a.session);
+    wait_cancel(a.session.wait);
     assert_int_equal(a.session.db->tables[0].table.pins, 1);
     assert_int_equal(a.resumed, 0);
     while (task_step(&e.keyspace)) {

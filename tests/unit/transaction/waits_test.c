@@ -17,7 +17,7 @@ struct request {
     const struct txn_record *lock;
 };
 
-struct wait {
+struct noted_wait {
     struct safe_wait base;
     int safe;
 };
@@ -125,7 +125,7 @@ static const char *run(struct fixture *f, const char *line) {
 }
 
 static bool is_held(const struct fixture *f) {
-    return f->client.flags & SESSION_PAUSED;
+    return session_is_held(&f->client);
 }
 
 /* Whether the command has to wait. It is withdrawn then. */
@@ -318,12 +318,12 @@ static void the_last_slots_leave_only_without_commit_records(void **state) {
 /* --- safe --- */
 
 static void on_done(struct safe_wait *base, bool safe) {
-    LIST_OWNER(base, struct wait, base)->safe = safe;
+    LIST_OWNER(base, struct noted_wait, base)->safe = safe;
 }
 
 /* Journals 100 bytes for the key, and waits for them. */
-static void write_and_wait(struct fixture *f, struct wait *w, const char *key) {
-    *w = (struct wait){.base.done = on_done, .safe = WAITING};
+static void write_and_wait(struct fixture *f, struct noted_wait *w, const char *key) {
+    *w = (struct noted_wait){.base.done = on_done, .safe = WAITING};
     f->repl.stream.applied += 100;
     f->aof.journal.appended += 100;
     safe_wait_begin(f->waits, &w->base, &(struct txn_key){0, slice_of(key)}, 1);
@@ -358,7 +358,7 @@ static void ask_replicas(struct fixture *f) {
 static void a_failed_disk_does_not_end_the_wait(void **state) {
     struct fixture *f = *state;
     struct commit_gate *gate = exec_commit_gate(f->e.exec);
-    struct wait w;
+    struct noted_wait w;
     write_and_wait(f, &w, "a");
     assert_int_equal(w.safe, true);
     f->aof.state = AOF_ON;
@@ -376,7 +376,7 @@ static void a_failed_disk_does_not_end_the_wait(void **state) {
 static void acks_are_awaited_for_as_long_as_the_epoch_lasts(void **state) {
     struct fixture *f = *state;
     struct record_member members[3];
-    struct wait w;
+    struct noted_wait w;
     add_replicas(f, members);
     f->group.acks = 2;
     write_and_wait(f, &w, "a");
@@ -395,7 +395,7 @@ static void acks_are_awaited_for_as_long_as_the_epoch_lasts(void **state) {
 static void without_acks_one_replica_is_awaited_unless_all_are_silent(void **state) {
     struct fixture *f = *state;
     struct record_member members[3];
-    struct wait w;
+    struct noted_wait w;
     add_replicas(f, members);
     advance(f, 5000);
     write_and_wait(f, &w, "a");
@@ -417,7 +417,7 @@ static void promises_of_the_keys_are_kept(void **state) {
     struct promise promise = {"order:*", 7, promise_replicas(2)};
     struct promises promises = {&promise, 1};
     struct record_member members[3];
-    struct wait promised, plain;
+    struct noted_wait promised, plain;
     add_replicas(f, members);
     durability_configure(exec_durability(f->e.exec), &promises, 0);
     write_and_wait(f, &promised, "order:1");
