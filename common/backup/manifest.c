@@ -4,6 +4,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "common/base/split.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <openssl/evp.h>
@@ -78,28 +79,19 @@ void backup_manifest_print(const struct backup_manifest *m, struct buf *out) {
 
 /* --- reading --- */
 
-/* Takes the text before `separator`, and the separator, off `rest`. */
-static struct slice take(struct slice *rest, char separator) {
-    const char *end = memchr(rest->ptr, separator, rest->len);
-    struct slice part = {rest->ptr, end ? (size_t)(end - rest->ptr) : rest->len};
-    size_t used = part.len + (end != NULL);
-    *rest = (struct slice){rest->ptr + used, rest->len - used};
-    return part;
-}
-
 static bool take_number(struct slice *line, uint64_t *out) {
-    struct slice word = take(line, ' ');
+    struct slice word = slice_take_until(line, ' ');
     return num_parse_uint64(word.ptr, word.len, out);
 }
 
 static bool take_text(struct slice *line, char *out, size_t size) {
-    struct slice word = take(line, ' ');
+    struct slice word = slice_take_until(line, ' ');
     snprintf(out, size, "%.*s", slice_shown(word), word.ptr);
     return word.len > 0 && strlen(out) == word.len;
 }
 
 static bool parse_line(struct backup_manifest *m, struct slice line) {
-    struct slice kind = take(&line, ' ');
+    struct slice kind = slice_take_until(&line, ' ');
     struct backup_file f = {0};
     if (slice_is(kind, "created")) return take_number(&line, &m->created_s);
     while (!slice_is(kind, kind_names[f.kind]))
@@ -119,7 +111,8 @@ const char *backup_manifest_parse(struct backup_manifest *m, struct slice text) 
     char end[END_LINE_LEN + 1];
     if (text.len < strlen(FIRST_LINE) + END_LINE_LEN || memcmp(text.ptr, MARK, strlen(MARK)) != 0)
         return "is damaged, or not that of a Torc backup";
-    struct slice rest = {text.ptr + strlen(MARK), text.len - strlen(MARK)}, first = take(&rest, '\n');
+    struct slice rest = {text.ptr + strlen(MARK), text.len - strlen(MARK)},
+                 first = slice_take_until(&rest, '\n');
     uint64_t version;
     if (first.len && first.ptr[first.len - 1] == '\r')
         return "was changed: its lines end with CRLF. Copy the backup again in binary mode, or convert them "
@@ -130,8 +123,8 @@ const char *backup_manifest_parse(struct backup_manifest *m, struct slice text) 
     struct slice lines = {text.ptr, text.len - END_LINE_LEN};
     print_end_line(lines, end);
     if (memcmp(end, text.ptr + lines.len, END_LINE_LEN) != 0) return "is damaged: its checksum is wrong";
-    for (take(&lines, '\n'); lines.len;)
-        if (!parse_line(m, take(&lines, '\n'))) return "has an invalid line";
+    for (slice_take_until(&lines, '\n'); lines.len;)
+        if (!parse_line(m, slice_take_until(&lines, '\n'))) return "has an invalid line";
     return m->count && m->files[0].kind == BACKUP_DATA ? NULL : "lists no data";
 }
 

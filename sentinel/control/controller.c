@@ -21,6 +21,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "common/base/split.h"
 #include "common/record/standby.h"
 #include "common/record/successor.h"
 #include "sentinel/control/controller_int.h"
@@ -46,26 +47,8 @@ static void print_state(struct controller *c, struct buf *out) {
     buf_append_slice(out, buf_slice(&c->register_state));
 }
 
-static struct slice next_line(struct slice *rest) {
-    const char *end = rest->len ? memchr(rest->ptr, '\n', rest->len) : NULL;
-    size_t len = end ? (size_t)(end - rest->ptr) : rest->len;
-    struct slice line = {rest->ptr, len};
-    len += end != NULL;
-    *rest = (struct slice){rest->ptr + len, rest->len - len};
-    return line;
-}
-
-static struct slice next_word(struct slice *rest) {
-    const char *end = rest->len ? memchr(rest->ptr, ' ', rest->len) : NULL;
-    size_t len = end ? (size_t)(end - rest->ptr) : rest->len;
-    struct slice word = {rest->ptr, len};
-    len += end != NULL;
-    *rest = (struct slice){rest->ptr + len, rest->len - len};
-    return word;
-}
-
 static uint64_t next_number(struct slice *rest) {
-    struct slice word = next_word(rest);
+    struct slice word = slice_take_until(rest, ' ');
     uint64_t number = 0;
     num_parse_uint64(word.ptr, word.len, &number);
     return number;
@@ -75,13 +58,14 @@ static uint64_t next_number(struct slice *rest) {
  * slice if the file is corrupt. */
 static struct slice read_state(struct controller *c, struct slice state) {
     struct slice rest = state, none = {0};
-    if (!slice_eq(next_line(&rest), (struct slice){state_head, sizeof(state_head) - 2})) return none;
+    if (!slice_eq(slice_take_until(&rest, '\n'), (struct slice){state_head, sizeof(state_head) - 2}))
+        return none;
     for (;;) {
         const char *begin = rest.ptr;
-        struct slice line = next_line(&rest), word = next_word(&line);
+        struct slice line = slice_take_until(&rest, '\n'), word = slice_take_until(&line, ' ');
         if (slice_eq(word, SLICE("refused"))) {
             char name[RECORD_NAME_MAX + 1] = {0};
-            struct slice group = next_word(&line);
+            struct slice group = slice_take_until(&line, ' ');
             if (group.len > RECORD_NAME_MAX) return none;
             memcpy(name, group.ptr, group.len);
             struct watched_group *w = watch_group(c, name);
@@ -196,9 +180,9 @@ int controller_own_index(const struct controller *c) {
 /* --- incoming messages --- */
 
 static void handle_line(struct controller *c, const char *from, struct slice line) {
-    struct slice rest = line, word = next_word(&rest);
+    struct slice rest = line, word = slice_take_until(&rest, ' ');
     if (slice_eq(word, SLICE("join")) || slice_eq(word, SLICE("join-site"))) {
-        struct slice address = next_word(&rest), site = next_word(&rest);
+        struct slice address = slice_take_until(&rest, ' '), site = slice_take_until(&rest, ' ');
         membership_handle_join(c, from, address, site, rest);
         return;
     }
@@ -211,7 +195,7 @@ static void handle_line(struct controller *c, const char *from, struct slice lin
     if (slice_eq(word, SLICE("probe")) || slice_eq(word, SLICE("probed"))) {
         int64_t round = (int64_t)(next_number(&rest) & INT64_MAX);
         uint64_t number = next_number(&rest);
-        struct slice abilities = rest, disk = next_word(&rest);
+        struct slice abilities = rest, disk = slice_take_until(&rest, ' ');
         if (slice_eq(word, SLICE("probe")))
             probe_on_request(c, from, round, number != 0, abilities);
         else
@@ -219,7 +203,7 @@ static void handle_line(struct controller *c, const char *from, struct slice lin
         return;
     }
     char name[RECORD_NAME_MAX + 1] = {0};
-    struct slice group = next_word(&rest);
+    struct slice group = slice_take_until(&rest, ' ');
     if (group.len > RECORD_NAME_MAX || standby_find_sentinel(&c->record, slice_of(from)) == NULL) return;
     memcpy(name, group.ptr, group.len);
     struct watched_group *w = watch_group(c, name);
@@ -241,7 +225,7 @@ static void handle_line(struct controller *c, const char *from, struct slice lin
 bool controller_is_addressed(const struct controller *c, struct slice message) {
     if (message.len >= 4 && memcmp(message.ptr, "TREG", 4) == 0)
         return register_is_addressed(c->reg, message);
-    return slice_eq(next_word(&message), SLICE("join"));
+    return slice_eq(slice_take_until(&message, ' '), SLICE("join"));
 }
 
 void controller_receive(struct controller *c, const char *id, struct slice message, int64_t now_us) {

@@ -7,6 +7,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "common/base/split.h"
 #include "common/resp/resp_reply.h"
 #include "sentinel/members/dead_primary.h"
 #include "sentinel/members/first_start.h"
@@ -109,22 +110,14 @@ void bootstrap_server_up(struct bootstrap *b, struct server *s) {
 
 /* --- hellos: "<id> <host> <port> <1 if it is a member, else 0>" --- */
 
-static struct slice next_word(struct slice *rest) {
-    const char *blank = memchr(rest->ptr, ' ', rest->len);
-    size_t len = blank ? (size_t)(blank - rest->ptr) : rest->len;
-    struct slice word = {rest->ptr, len};
-    rest->ptr += blank ? len + 1 : len;
-    rest->len -= blank ? len + 1 : len;
-    return word;
-}
-
 /* Hellos on another deployment's server would mix its sentinels with ours. */
 static bool is_foreign(const struct bootstrap *b, const struct server *s) {
     return server_is_foreign(s, controller_record(b->controller)->deployment);
 }
 
 void bootstrap_on_hello(struct bootstrap *b, struct server *s, struct slice hello) {
-    struct slice id = next_word(&hello), host = next_word(&hello), digits = next_word(&hello);
+    struct slice id = slice_take_until(&hello, ' '), host = slice_take_until(&hello, ' '),
+                 digits = slice_take_until(&hello, ' ');
     int64_t port;
     if (!num_parse_int64(digits.ptr, digits.len, &port) || port < 1 || port > 65535) return;
     if (is_foreign(b, s)) return;

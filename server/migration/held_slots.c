@@ -2,6 +2,7 @@
  * the target once its copy is live. */
 #include "server/migration/held_slots.h"
 #include "common/base/num.h"
+#include "common/base/split.h"
 #include "common/record/sites.h"
 #include "server/keyspace/request/unit.h"
 #include <inttypes.h>
@@ -40,18 +41,10 @@ static void print(const struct holding *holding, const struct record *r, struct 
         if (g->slots) buf_printf(out, " %s", g->name);
 }
 
-/* A word may be empty. */
-static struct slice take_word(struct slice *text) {
-    const char *space = memchr(text->ptr, ' ', text->len);
-    struct slice word = {text->ptr, space ? (size_t)(space - text->ptr) : text->len};
-    size_t taken = word.len + (space != NULL);
-    *text = (struct slice){text->ptr + taken, text->len - taken};
-    return word;
-}
-
 static bool parse(struct holding *holding, struct slice text) {
     if (text.len == 0) return false;
-    struct slice generation = take_word(&text), served = take_word(&text), kept = take_word(&text);
+    struct slice generation = slice_take_until(&text, ' '), served = slice_take_until(&text, ' '),
+                 kept = slice_take_until(&text, ' ');
     holding->shards = text;
     return num_parse_uint64(generation.ptr, generation.len, &holding->generation) &&
            slot_set_parse(&holding->served, served) && slot_set_parse(&holding->kept, kept);
@@ -131,7 +124,7 @@ static void report_slots(const struct migration_parts *parts, const char *subjec
 /* A removed shard has passed on its keys, but not the traces of its transactions. */
 static void report_removed_shards(const struct migration_parts *parts, struct slice shards) {
     while (shards.len) {
-        struct slice name = take_word(&shards);
+        struct slice name = slice_take_until(&shards, ' ');
         struct buf subject = {0}, text = {0};
         if (record_group(&parts->guard->record, name)) continue;
         buf_printf(&subject, "removal of %.*s", (int)name.len, name.ptr);

@@ -3,6 +3,7 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/base/split.h"
 #include "server/cluster/homes.h"
 #include "server/exec/inner.h"
 #include "server/keyspace/request/watch.h"
@@ -113,17 +114,9 @@ void watcher_token_put(struct buf *out, const struct guard *g, const struct sess
     buf_printf(out, TOKEN_PREFIX "%" PRIu64 ":%.*s:%s", s->id, RUN_CHARS, g->parts.run_id, g->group->name);
 }
 
-/* Takes the text up to the separator, or all of it, off `rest`. */
-static struct slice cut(struct slice *rest, char separator) {
-    const char *at = rest->len ? memchr(rest->ptr, separator, rest->len) : NULL;
-    struct slice piece = {rest->ptr, at ? (size_t)(at - rest->ptr) : rest->len};
-    *rest = at ? (struct slice){at + 1, rest->len - piece.len - 1} : SLICE("");
-    return piece;
-}
-
 bool watcher_next(struct slice *tokens, struct slice *token) {
     while (tokens->len)
-        if ((*token = cut(tokens, ' ')).len) return true;
+        if ((*token = slice_take_until(tokens, ' ')).len) return true;
     return false;
 }
 
@@ -134,8 +127,8 @@ struct watcher {
 
 static struct watcher parse_token(struct slice token) {
     struct watcher w = {0};
-    struct slice prefix = cut(&token, ':'), id = cut(&token, ':');
-    w.run = cut(&token, ':');
+    struct slice prefix = slice_take_until(&token, ':'), id = slice_take_until(&token, ':');
+    w.run = slice_take_until(&token, ':');
     bool valid = slice_eq(prefix, SLICE("watcher")) && num_parse_int64(id.ptr, id.len, &w.id);
     w.group = valid && record_is_name(token) ? token : SLICE("");
     return w;

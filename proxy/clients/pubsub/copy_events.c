@@ -4,6 +4,7 @@
 #include "proxy/clients/pubsub/copy_events.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/base/split.h"
 #include "common/resp/resp_reply.h"
 #include "proxy/servers/hints.h"
 
@@ -109,17 +110,8 @@ bool copy_events_tend(struct copy_events *e) {
 
 /* --- reading an event --- */
 
-/* Returns the part before the separator, and leaves the part behind it. Without one, it takes all. */
-static struct slice take_until(struct slice *text, char separator) {
-    const char *at = text->len ? memchr(text->ptr, separator, text->len) : NULL;
-    struct slice part = {text->ptr, at ? (size_t)(at - text->ptr) : text->len};
-    size_t taken = part.len + (at != NULL);
-    *text = (struct slice){text->ptr + taken, text->len - taken};
-    return part;
-}
-
 static bool take_number(struct slice *text, char separator, int64_t max, int64_t *number) {
-    struct slice digits = take_until(text, separator);
+    struct slice digits = slice_take_until(text, separator);
     return num_parse_int64(digits.ptr, digits.len, number) && *number >= 0 && *number <= max;
 }
 
@@ -134,14 +126,15 @@ static struct slice payload_of(struct slice push) {
 
 /* The channels are those of server/pubsub/notify.c: <kind>@<database>__:<rest> */
 static bool read_event(struct slice channel, struct slice push, struct event *out) {
-    struct slice kind = take_until(&channel, '@'), payload = payload_of(push);
+    struct slice kind = slice_take_until(&channel, '@'), payload = payload_of(push);
     int64_t number;
-    if (!take_number(&channel, '_', INT32_MAX, &number) || !slice_eq(take_until(&channel, ':'), SLICE("_")))
+    if (!take_number(&channel, '_', INT32_MAX, &number) ||
+        !slice_eq(slice_take_until(&channel, ':'), SLICE("_")))
         return false;
     out->db = (int)number;
     if (slice_eq(kind, SLICE("__keyspace")) || slice_eq(kind, SLICE("__subkeyspace"))) {
         out->key = channel;
-        out->name = take_until(&payload, '|');
+        out->name = slice_take_until(&payload, '|');
     } else if (slice_eq(kind, SLICE("__keyevent"))) {
         out->key = payload;
         out->name = channel;
@@ -150,10 +143,10 @@ static bool read_event(struct slice channel, struct slice push, struct event *ou
         out->key = (struct slice){payload.ptr, (size_t)number};
         out->name = channel;
     } else if (slice_eq(kind, SLICE("__subkeyspaceitem"))) {
-        out->key = take_until(&channel, '\n');
+        out->key = slice_take_until(&channel, '\n');
         out->name = payload;
     } else if (slice_eq(kind, SLICE("__subkeyspaceevent"))) {
-        out->name = take_until(&channel, '|');
+        out->name = slice_take_until(&channel, '|');
         out->key = channel;
     } else {
         return false;
