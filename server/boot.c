@@ -197,12 +197,14 @@ static void drop_uplink(void *owner) {
     uplink_drop(&((struct repl *)owner)->uplink, NULL);
 }
 
-static bool take_capability(void *owner, struct call *call) {
+static bool take_verb(void *owner, enum verb verb, struct call *call) {
     struct server *s = owner;
-    return position_take_capability(&s->migration, call) ||
-           receipts_take_capability(s->receipts, call, s->guard.state == GUARD_PRIMARY) ||
-           transactions_take_capability(&s->transactions, call) ||
-           write_digests_take_capability(&s->scripts.runner.digests, call);
+    switch (verb) {
+    case VERB_POSITION: position_tell(&s->migration, call); return true;
+    case VERB_WRITES: write_digests_tell(&s->scripts.runner.digests, call); return true;
+    case VERB_RECEIPT: return receipts_take_inquiry(s->receipts, call, s->guard.state == GUARD_PRIMARY);
+    default: return transactions_take_verb(&s->transactions, verb, call);
+    }
 }
 
 static const char *role_of(void *owner) {
@@ -533,8 +535,8 @@ static bool start_net(struct server *s) {
                               .moved_owner = s,
                               .role = role_of,
                               .role_owner = &s->repl,
-                              .take_capability = take_capability,
-                              .capability_owner = s,
+                              .take_verb = take_verb,
+                              .verb_owner = s,
                               .uplink = {&s->repl, uplink_ends, drop_uplink},
                               .replica_count = &s->repl.replicas.count,
                               .ack_timeout_ms = &s->exec_conf.replicas_ack_timeout_ms,

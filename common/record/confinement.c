@@ -2,6 +2,7 @@
 #include "common/record/confinement.h"
 #include "common/base/num.h"
 #include "common/record/sites.h"
+#include "common/resp/resp_reply.h"
 
 void confinement_read(struct confinement *c, const struct record *r) {
     c->pins.count = 0;
@@ -33,7 +34,7 @@ void confinement_print_refusal(const struct confinement *c, const struct pin *pi
 bool confinement_parse_refusal(struct slice reply, uint16_t *slot) {
     const struct slice code = SLICE("-" CONFINEMENT_CODE);
     uint64_t number;
-    if (reply.len <= code.len || memcmp(reply.ptr, code.ptr, code.len) != 0) return false;
+    if (!resp_is_error(reply, ERROR_NOTHOME)) return false;
     const char *digits = reply.ptr + code.len, *end = memchr(digits, ' ', reply.len - code.len);
     if (end == NULL || !num_parse_uint64(digits, (size_t)(end - digits), &number) || number >= SLOTS_COUNT)
         return false;

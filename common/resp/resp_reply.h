@@ -3,6 +3,7 @@
 #define TORC_RESP_REPLY_H
 
 #include "common/base/slice.h"
+#include "common/protocol/errors.h"
 #include "common/resp/resp_parser.h"
 #include <stdint.h>
 
@@ -40,10 +41,9 @@ struct slice resp_field_value(struct slice pairs, const char *name);
 struct resp_token resp_field(struct slice pairs, const char *name); /* its first token */
 /* Steps through the elements of a whole aggregate: `element` starts as {0}. False at the end. */
 bool resp_next_element(struct slice aggregate, struct slice *element);
-/* Whether a whole reply is an error that begins with this word. */
-static inline bool resp_is_error(struct slice reply, const char *code) {
-    size_t len = strlen(code);
-    return reply.len > len && reply.ptr[0] == '-' && memcmp(reply.ptr + 1, code, len) == 0;
+/* Whether a whole reply is an error with this code. */
+static inline bool resp_is_error(struct slice reply, enum error_code code) {
+    return reply.len && reply.ptr[0] == '-' && error_is((struct slice){reply.ptr + 1, reply.len - 1}, code);
 }
 
 #endif

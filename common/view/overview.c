@@ -50,7 +50,7 @@ static const char *address_of(struct overview *o, struct slice host, int64_t por
 /* Why a process that answers has given no reply to this query, or "". */
 static const char *refusal_of(struct overview *o, const struct poller *p, enum query query) {
     struct slice error = poller_error(p, query);
-    if (error.len > 4 && memcmp(error.ptr, "ERR ", 4) == 0 && query != QUERY_RECORD && query != QUERY_INFO)
+    if (error_is(error, ERROR_ERR) && query != QUERY_RECORD && query != QUERY_INFO)
         return NEEDS_NEWER_RELEASE;
     return text_of(o, error);
 }

@@ -62,7 +62,7 @@ static void on_login(void *owner, struct slice reply) {
     if (reply.ptr == NULL) return;
     if (reply.ptr[0] != '-') {
         p->state = POLLER_UP;
-    } else if (!resp_is_error(reply, "WRONGPASS")) {
+    } else if (!resp_is_error(reply, ERROR_WRONGPASS)) {
         give_up(p, POLLER_DOWN, resp_first_token(reply).text);
     } else if (p->may_be_anonymous && !p->anonymous) {
         p->anonymous = true;
@@ -76,7 +76,7 @@ static void on_login(void *owner, struct slice reply) {
 static bool is_due(const struct poller *p, enum query query) {
     struct slice reply = buf_slice(&p->answers[query].reply);
     int64_t period_us =
-        resp_is_error(reply, "NOPERM") ? REFUSED_US : queries[query].intervals * p->interval_us;
+        resp_is_error(reply, ERROR_NOPERM) ? REFUSED_US : queries[query].intervals * p->interval_us;
     return reply.len == 0 || now_of(p) - p->answers[query].asked_us >= period_us - p->interval_us / 10;
 }
 

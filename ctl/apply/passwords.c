@@ -160,9 +160,9 @@ static bool share_user(struct apply *a, bool only_these) {
     if (member->kind != PROCESS_SERVER) return ctl_error(a->c, "no member answers");
     words_add(&command, "GUARD", "SHARE", NULL);
     add_rules(&a->d->passwords[PROCESS_SERVER], only_these, &command);
-    if (apply_reach(a, member)) reply = ctl_command_despite(&a->link, "TRYAGAIN", &command);
+    if (apply_reach(a, member)) reply = ctl_command_despite(&a->link, ERROR_TRYAGAIN, &command);
     texts_clear(&command);
-    return ctl_is_ok(&a->link, reply) || (reply && resp_is_error(buf_slice(reply), "NOTSHARED")) ||
+    return ctl_is_ok(&a->link, reply) || ctl_is_error(reply, ERROR_NOTSHARED) ||
            process_fail(a, member, "has not shared the passwords");
 }
 
@@ -194,7 +194,7 @@ static bool set_passwords(struct apply *a, const struct layout_process *p, bool 
     if (!change(a, p, &command)) return false;
     const struct buf *saved = p->kind == PROCESS_SENTINEL ? ctl_command(&a->link, "ACL", "SAVE", NULL) : NULL;
     return p->kind != PROCESS_SENTINEL || ctl_is_ok(&a->link, saved) ||
-           ctl_reply_contains(saved, "not configured") || process_fail(a, p, "cannot write its ACL file");
+           ctl_is_error(saved, ERROR_NO_ACL_FILE) || process_fail(a, p, "cannot write its ACL file");
 }
 
 static bool accept_all(struct apply *a, const struct layout_process *p) {
@@ -224,11 +224,11 @@ static bool set_sentinel_logins(struct apply *a, const struct layout_process *p)
                                                          "sentinel-pass", of_sentinels, NULL));
     if (ok && of_servers && takes_server_password(a, p))
         ok = ctl_is_ok(l, ctl_command(l, "SENTINEL", "CONFIG", "SET", "server-password", of_servers, NULL)) ||
-             strstr(l->why, "Invalid argument");
+             ctl_failed_with(l, ERROR_INVALID_SETTING);
     for (unsigned i = 0; ok && of_servers && i < r->group_count; i++)
         ok = ctl_is_ok(l, ctl_command(l, "SENTINEL", "SET", r->groups[i].name, "auth-user", "", "auth-pass",
                                       of_servers, NULL)) ||
-             strstr(l->why, "No such master");
+             ctl_failed_with(l, ERROR_NOT_MONITORED);
     return ok || process_fail(a, p, "has not taken the new login");
 }
 

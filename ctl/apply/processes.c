@@ -193,9 +193,7 @@ static bool has_keys(struct apply *a) {
 /* Every server of Torc or Redis tells its port, unless the command is renamed or forbidden. */
 static bool has_config_command(struct apply *a, const struct layout_process *p) {
     const struct buf *reply = ctl_command(&a->link, "CONFIG", "GET", "port", NULL);
-    if (reply == NULL ||
-        !(resp_is_error(buf_slice(reply), "ERR") || resp_is_error(buf_slice(reply), "NOPERM")))
-        return true;
+    if (reply == NULL || !(ctl_is_error(reply, ERROR_ERR) || ctl_is_error(reply, ERROR_NOPERM))) return true;
     plan_note(
         &a->obstacles,
         "A %s refuses the command CONFIG, so its options and passwords can be neither compared nor changed. "

@@ -49,7 +49,7 @@ static const struct buf *ask(struct backup_members *m, size_t index, const char 
     if (!m->all[index].is_usable) return NULL;
     const struct buf *reply = ctl_command(link, "TRANSFER", subcommand, first, second, NULL);
     if (ctl_is_ok(link, reply)) return reply;
-    if (reply && resp_is_error(buf_slice(reply), "ERR unknown"))
+    if (ctl_is_error(reply, ERROR_UNKNOWN))
         snprintf(link->why, sizeof(link->why), "it runs Redis or an older release");
     pass_over(m, index);
     return NULL;

@@ -64,10 +64,10 @@ static void on_held(void *owner, struct slice reply) {
     a->unanswered--;
     if (reply.ptr && reply.ptr[0] != '-') return;
     if (a->ctl->error[0] == '\0')
-        a->shards.transient = !resp_is_error(reply, "ERR") && !resp_is_error(reply, "NOPERM");
+        a->shards.transient = !resp_is_error(reply, ERROR_ERR) && !resp_is_error(reply, ERROR_NOPERM);
     if (reply.ptr == NULL)
         ctl_error(a->ctl, "the connection to a primary was lost");
-    else if (resp_is_error(reply, "ERR unknown"))
+    else if (resp_is_error(reply, ERROR_UNKNOWN))
         ctl_error(a->ctl,
                   "a primary runs Redis or an older release, which cannot take part in one point in time");
     else
@@ -78,7 +78,7 @@ static void on_held(void *owner, struct slice reply) {
 static void on_drained(void *owner, struct slice reply) {
     struct attempt *a = owner;
     a->has_commits |= reply.ptr && reply.ptr[0] == ':' && !slice_eq(reply, SLICE(":0\r\n"));
-    on_held(a, reply.ptr && resp_is_error(reply, "ERR unknown") ? SLICE(":0\r\n") : reply);
+    on_held(a, reply.ptr && resp_is_error(reply, ERROR_UNKNOWN) ? SLICE(":0\r\n") : reply);
 }
 
 static bool ask_all(struct attempt *a, const char *subcommand,

@@ -16,7 +16,7 @@ int ctl_colocate(struct ctl *c, int count, char **words) {
         return CTL_USAGE;
     }
     const struct buf *reply = ctl_command(&c->link, "SENTINEL", "COLOCATE", words[0], lapse, NULL);
-    if (reply && resp_is_error(buf_slice(reply), "ERR unknown subcommand"))
+    if (ctl_is_error(reply, ERROR_UNKNOWN_SUBCOMMAND))
         return ctl_fail("colocate", "the sentinel runs a release without automatic moves; upgrade it first");
     if (!ctl_is_ok(&c->link, reply)) return ctl_fail("colocate", c->link.why);
     return ctl_done(c, on ? "Slots that are used together now move to one shard by themselves."

@@ -57,7 +57,7 @@ static bool monitor(struct ctl *c, const struct plan *p) {
     while (ctl_next_item(&rest, at, sizeof(at))) {
         if (!ctl_link_reach(&c->link, at, CTL_GIVE_UP_MS)) return false;
         if (!ctl_send_with_address(c, "MONITOR", p->name, primary, quorum) &&
-            !strstr(c->link.why, "Duplicate"))
+            !ctl_failed_with(&c->link, ERROR_GROUP_EXISTS))
             return false;
         if (!set_if_given(c, p->name, "auth-user", c->server_login.user) ||
             !set_if_given(c, p->name, "auth-pass", c->server_login.password))
@@ -234,7 +234,7 @@ static bool has_no_group(struct ctl *c) {
 /* A sentinel of an older release has no automatic moves. */
 static void turn_colocation_on(struct ctl *c) {
     if (!ctl_is_ok(&c->link, ctl_command(&c->link, "SENTINEL", "COLOCATE", "ON", NULL)) &&
-        !strstr(c->link.why, "unknown subcommand"))
+        !ctl_failed_with(&c->link, ERROR_UNKNOWN_SUBCOMMAND))
         ctl_say(c, "Note: automatic moves are off (%s). Run 'torc-ctl colocate on'.\n", c->link.why);
 }
 

@@ -91,7 +91,7 @@ static bool fetch_forecast(struct drill *d, struct ctl_link *l, struct findings 
     CTL_WAIT(w, l, CTL_WAIT_MS) {
         const struct buf *reply = ctl_command(l, "SENTINEL", "RECOVER", "FORECAST", NULL);
         if (reply == NULL) return false;
-        if (resp_is_error(buf_slice(reply), "TRYAGAIN")) continue;
+        if (ctl_is_error(reply, ERROR_TRYAGAIN)) continue;
         if (findings_read(forecast, buf_slice(reply))) return true;
         d->lacks_forecast = true;
         if (!ctl_is_ok(l, ctl_command(l, "SENTINEL", "RECOVER", "STATE", NULL))) return false;

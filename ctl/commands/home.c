@@ -10,7 +10,7 @@
 
 static bool send_home(struct ctl *c, const char *word, const char *name, const struct record_home *home) {
     if (ctl_send_when_located(c, word, name, home->site, home->only ? "ONLY" : NULL)) return true;
-    if (strstr(c->link.why, "unknown subcommand"))
+    if (ctl_failed_with(&c->link, ERROR_UNKNOWN_SUBCOMMAND))
         return ctl_error(c, "the sentinel runs a release without sites; upgrade it first");
     return ctl_error(c, "%s", c->link.why);
 }

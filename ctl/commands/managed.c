@@ -30,7 +30,7 @@ static void mark(const struct ctl *c, struct ctl_link *l, const char *at) {
         ctl_command(l, "CONFIG", "SET", "sentinel-managed", "no", NULL);
         memcpy(l->why, why, sizeof(why));
     }
-    if (strstr(l->why, "unknown command 'GUARD'") || strstr(l->why, "Unknown option"))
+    if (ctl_failed_with(l, ERROR_UNKNOWN_GUARD) || ctl_failed_with(l, ERROR_UNKNOWN_OPTION))
         return; /* Redis, or an older Torc */
     ctl_say(
         c,

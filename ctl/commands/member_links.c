@@ -79,7 +79,7 @@ bool member_is_result(const struct member_link *member, const struct buf *reply)
     if (reply && reply->ptr[0] != '-') return true;
     if (reply == NULL)
         ctl_fail(member->address.text, member->link.why);
-    else if (resp_is_error(buf_slice(reply), "NOAUTH") || resp_is_error(buf_slice(reply), "WRONGPASS"))
+    else if (ctl_is_error(reply, ERROR_NOAUTH) || ctl_is_error(reply, ERROR_WRONGPASS))
         ctl_fail(member->address.text, LOGIN_ADVICE);
     else
         fprintf(stderr, "torc-ctl: %s: %.*s\n", member->address.text, (int)reply->len - 3, reply->ptr + 1);
@@ -105,7 +105,7 @@ static enum outcome explain(struct ctl_link *l, enum outcome outcome, const char
 /* An error such as BUSY may pass. */
 static enum outcome outcome_of(struct ctl_link *l, const struct buf *reply) {
     if (ctl_is_ok(l, reply)) return IN_FORCE;
-    return reply == NULL ? FAILED : resp_is_error(buf_slice(reply), "NOPERM") ? DENIED : PENDING;
+    return reply == NULL ? FAILED : ctl_is_error(reply, ERROR_NOPERM) ? DENIED : PENDING;
 }
 
 static enum outcome read_users(struct ctl_link *l, const struct texts *names, struct buf *out) {

@@ -52,7 +52,7 @@ bool ctl_send_when_located(struct ctl *c, const char *word, const char *name, co
     CTL_WAIT(w, &c->link, CTL_WAIT_BRIEF_MS) {
         if (ctl_is_ok(&c->link, ctl_command(&c->link, "SENTINEL", word, name, value, flag, NULL)))
             return true;
-        if (!strstr(c->link.why, "is not known yet")) break;
+        if (!ctl_failed_with(&c->link, ERROR_NOT_KNOWN_YET)) break;
         if (w.looks == 1) ctl_command(&c->link, "SENTINEL", "HEALTH", NULL);
     }
     return false;
@@ -61,7 +61,7 @@ bool ctl_send_when_located(struct ctl *c, const char *word, const char *name, co
 bool ctl_send_acks(struct ctl *c, const char *group, const char *acks, enum acks_from from) {
     const char *flag = zones_demand_flag(from);
     if (ctl_send_when_located(c, "ACKS", group, acks, flag ? flag + strlen("--") : NULL)) return true;
-    if (flag && strstr(c->link.why, "wrong number of arguments"))
+    if (flag && ctl_failed_with(&c->link, ERROR_ARITY))
         snprintf(c->link.why, sizeof(c->link.why),
                  "the sentinel runs a release that cannot demand another zone; upgrade it first");
     return false;
@@ -167,7 +167,8 @@ int ctl_add(struct ctl *c, int count, char **words) {
 static const struct buf *remove_group(struct ctl *c, const char *group) {
     const struct buf *reply = ctl_command(&c->link, "SENTINEL", "DROP-GROUP", group, NULL);
     if (reply == NULL || ctl_is_ok(&c->link, reply)) return reply;
-    bool is_unknown = strstr(c->link.why, "unknown subcommand") || strstr(c->link.why, "No such master");
+    bool is_unknown =
+        ctl_failed_with(&c->link, ERROR_UNKNOWN_SUBCOMMAND) || ctl_failed_with(&c->link, ERROR_NOT_MONITORED);
     return is_unknown ? ctl_command(&c->link, "SENTINEL", "REMOVE", group, NULL) : reply;
 }
 

@@ -45,10 +45,10 @@ static bool begin(struct ctl *c, struct pin_change *change) {
     snprintf(wait, sizeof(wait), "%" PRIu64, change->wait_ms);
     const struct buf *reply = ctl_command(&c->link, "SENTINEL", "PIN", change->removes ? "REMOVE" : "ADD",
                                           change->pin.name, change->wait_ms ? wait : NULL, NULL);
-    if (reply && resp_is_error(buf_slice(reply), "ERR wrong number"))
+    if (ctl_is_error(reply, ERROR_ARITY))
         return ctl_error(c,
                          "the sentinel runs a release that cannot move the keys of a pin; upgrade it first");
-    if (reply && resp_is_error(buf_slice(reply), "ERR unknown subcommand"))
+    if (ctl_is_error(reply, ERROR_UNKNOWN_SUBCOMMAND))
         return ctl_error(c, "the sentinel runs a release without pins; upgrade it first");
     if (!ctl_is_ok(&c->link, reply)) return ctl_error(c, "%s", c->link.why);
     const char *at = reply->ptr;

@@ -18,8 +18,7 @@ static void begin_change(struct texts *words, const char *command, const char *s
 }
 
 static bool is_shared(const struct member_link *member, const struct buf *reply) {
-    if (reply == NULL || !resp_is_error(buf_slice(reply), "ERR unknown"))
-        return member_is_result(member, reply);
+    if (!ctl_is_error(reply, ERROR_UNKNOWN)) return member_is_result(member, reply);
     ctl_fail(member->address.text,
              "it runs Redis or an older release, which shares nothing; make the change on each server");
     return false;
@@ -58,9 +57,9 @@ static int change(const struct member_links *m, const char *subcommand, int coun
     begin_change(&words, what->is_of_users ? "ACL" : "CONFIG", subcommand);
     for (int i = 0; i < count; i++)
         texts_add(&words, slice_of(args[i]), 0);
-    const struct buf *reply = origin ? ctl_command_despite(&origin->link, "TRYAGAIN", &words) : NULL;
+    const struct buf *reply = origin ? ctl_command_despite(&origin->link, ERROR_TRYAGAIN, &words) : NULL;
     int code = 1;
-    if (reply && resp_is_error(buf_slice(reply), "LOGIN")) {
+    if (ctl_is_error(reply, ERROR_LOGIN)) {
         code = set_login_on_each(m, &words);
     } else if (origin && is_shared(origin, reply)) {
         note_missing_users(m->ctl, reply, count);
@@ -197,7 +196,7 @@ static bool run_step(struct member_link *member, const struct text *step) {
         texts_add(&words, (struct slice){rule, len}, 0);
         rule += len;
     }
-    bool ok = is_shared(member, ctl_command_despite(&member->link, "TRYAGAIN", &words));
+    bool ok = is_shared(member, ctl_command_despite(&member->link, ERROR_TRYAGAIN, &words));
     texts_clear(&words);
     return ok;
 }

@@ -54,9 +54,8 @@ static int await_groups(struct ctl *c, const char *command, const char *standby)
 
 /* The sites of new processes take a while to reach the record, and replicas a moment to follow a primary. */
 static bool is_worth_retrying(const struct buf *refusal, int64_t waited_ms) {
-    if (ctl_reply_contains(refusal, "not known yet")) return true;
-    return waited_ms < CTL_WAIT_BRIEF_MS && (ctl_reply_contains(refusal, "at the moment") ||
-                                             ctl_reply_contains(refusal, "to follow the primary"));
+    if (ctl_is_error(refusal, ERROR_NOT_KNOWN_YET)) return true;
+    return waited_ms < CTL_WAIT_BRIEF_MS && ctl_is_error(refusal, ERROR_GROUP_NOT_READY);
 }
 
 /* The sentinel that makes a change may lose its vote by it, and then cannot tell whether it took effect. */
@@ -65,7 +64,7 @@ static bool send_change(struct ctl *c, const char *step, const char *site) {
     CTL_WAIT(w, &c->link, CTL_WAIT_MS) {
         const struct buf *reply = ctl_command(&c->link, "SENTINEL", "STANDBY", step, site, NULL);
         if (ctl_is_ok(&c->link, reply)) return true;
-        bool reconnects = !has_reconnected && ctl_reply_contains(reply, "is at the standby site");
+        bool reconnects = !has_reconnected && ctl_is_error(reply, ERROR_AT_STANDBY);
         if (ctl_wait_is_last(&w) || (!reconnects && !is_worth_retrying(reply, w.waited_ms))) break;
         if (w.looks == 1 || ctl_wait_every(&w, REFRESH_MS))
             ctl_command(&c->link, "SENTINEL", "HEALTH", NULL); /* it asks for fresh sites */

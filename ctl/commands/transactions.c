@@ -50,7 +50,7 @@ static bool is_coordinator(const struct member_link *m, struct slice id) {
 
 /* The sentinels may also watch groups that are no shards. */
 static bool is_no_shard(const struct buf *reply) {
-    return reply && resp_is_error(buf_slice(reply), "ERR Transactions across shards need a server");
+    return ctl_is_error(reply, ERROR_NO_TRANSACTIONS);
 }
 
 static bool is_auditing(struct survey *s, struct member_link *m) {

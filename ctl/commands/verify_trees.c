@@ -28,7 +28,7 @@ bool copy_fail(struct copy *copy, const char *format, ...) {
 }
 
 static void fail_with_reply(struct copy *copy) {
-    bool unknown = strstr(copy->link.why, "ERR unknown command") != NULL;
+    bool unknown = ctl_failed_with(&copy->link, ERROR_UNKNOWN_COMMAND);
     copy_fail(copy, "%s", unknown ? "it is not Torc, or an older release" : copy->link.why);
 }
 
@@ -130,7 +130,7 @@ static struct copy *try_run(struct comparison *x, struct slice leaves, struct bu
     const struct slice words[] = {SLICE("VERIFY"), SLICE("BEGIN"), leaves};
     const struct buf *reply = ctl_command_argv(&primary->link, words, leaves.len ? 3 : 2);
     if (!ctl_is_ok(&primary->link, reply)) {
-        if (reply && resp_is_error(buf_slice(reply), "TRYAGAIN")) {
+        if (ctl_is_error(reply, ERROR_TRYAGAIN)) {
             buf_append_str(again, primary->link.why);
             return primary;
         }

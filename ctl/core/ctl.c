@@ -35,7 +35,7 @@ bool ctl_is_list(const char *list) {
 /* A sentinel gets a new id when it loses its folder. The user may lack the right to ask. */
 static bool has_other_id(struct ctl_link *l, const char *id) {
     const struct buf *reply = ctl_command(l, "SENTINEL", "MYID", NULL);
-    return !ctl_reply_contains(reply, id) && !ctl_reply_contains(reply, "NOPERM");
+    return !ctl_reply_contains(reply, id) && !ctl_is_error(reply, ERROR_NOPERM);
 }
 
 /* Empty if the sentinel has none. */

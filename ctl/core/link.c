@@ -170,7 +170,7 @@ bool ctl_link_reach(struct ctl_link *l, const char *address, int64_t timeout_ms)
     const struct buf *reply = ctl_link_open(l, address) ? ctl_command(l, "PING", NULL) : NULL;
     l->reaching = NULL;
     l->timeout_ms = TIMEOUT_MS;
-    l->login_rejected = reply && resp_is_error(buf_slice(reply), "NOAUTH");
+    l->login_rejected = ctl_is_error(reply, ERROR_NOAUTH);
     if (l->login_rejected)
         snprintf(l->why, sizeof(l->why), "%.100s %s", address,
                  l->login.password ? "rejects the login: the user or password is wrong"

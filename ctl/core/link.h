@@ -53,6 +53,13 @@ bool ctl_reply_contains(const struct buf *reply, const char *text); /* `reply` m
 static inline struct slice ctl_reply_bytes(const struct buf *reply) {
     return reply ? buf_slice(reply) : SLICE("");
 }
+static inline bool ctl_is_error(const struct buf *reply, enum error_code code) {
+    return resp_is_error(ctl_reply_bytes(reply), code);
+}
+/* After ctl_is_ok has returned false: whether the cause was this error. */
+static inline bool ctl_failed_with(const struct ctl_link *l, enum error_code code) {
+    return error_is(slice_of(l->why), code);
+}
 /* Returns the value of `name` in a reply of name-value pairs, or "" if it is missing. `out` holds the
  * text. */
 const char *ctl_field(struct slice reply, const char *name, struct buf *out);

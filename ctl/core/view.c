@@ -84,7 +84,7 @@ static bool fetch_members(struct ctl_link *l, const struct record_group *g, stru
     struct buf primary = {0};
     const struct buf *reply = ctl_command(l, "SENTINEL", "MASTER", g->name, NULL);
     if (reply == NULL) return false;
-    bool hidden = resp_is_error(buf_slice(reply), "ERR");
+    bool hidden = ctl_is_error(reply, ERROR_ERR);
     int64_t offset = is_down(buf_slice(reply)) ? -1 : number_field(buf_slice(reply), "master-repl-offset");
     buf_append_slice(&primary, buf_slice(reply));
     reply = ctl_command(l, "SENTINEL", "REPLICAS", g->name, NULL);
@@ -106,7 +106,7 @@ static bool fetch_sentinels(struct view *v, struct ctl_link *l) {
     for (unsigned i = 0; i < r->group_count && !v->sentinels_known; i++) {
         reply = ctl_command(l, "SENTINEL", "SENTINELS", r->groups[i].name, NULL);
         if (reply == NULL) return false;
-        v->sentinels_known = !resp_is_error(buf_slice(reply), "ERR");
+        v->sentinels_known = !ctl_is_error(reply, ERROR_ERR);
     }
     for (unsigned i = 0; v->sentinels_known && standby_any_sentinel(r, i); i++) {
         const struct record_sentinel *s = standby_any_sentinel(r, i);
@@ -129,7 +129,7 @@ bool view_observe(struct view *v, struct ctl_link *l) {
     }
     /* A sentinel of release 0.1.0 keeps the record's plan, but cannot describe it. */
     if (v->record.plan.state != PLAN_NONE && !plan_status_fetch(&v->plan, l) &&
-        !strstr(l->why, "unknown subcommand"))
+        !ctl_failed_with(l, ERROR_UNKNOWN_SUBCOMMAND))
         return false;
     if (sites_list(&v->record).count)
         site_statuses_read(&v->sites, ctl_reply_bytes(ctl_command(l, "SENTINEL", "SITES", NULL)));
@@ -178,7 +178,7 @@ static void complete_fixes(struct findings *found) {
 bool view_check(struct view *v, struct ctl_link *l) {
     const struct buf *reply = ctl_command(l, "SENTINEL", "HEALTH", NULL);
     if (reply == NULL) return false;
-    if (resp_is_error(buf_slice(reply), "ERR unknown subcommand")) {
+    if (ctl_is_error(reply, ERROR_UNKNOWN_SUBCOMMAND)) {
         if (!view_observe(v, l)) return false;
         check_without_proof(v);
         return true;
@@ -209,9 +209,10 @@ bool view_fetch(struct view *v, struct ctl_link *l) {
     if (reply == NULL) return false;
     const char *at = reply->ptr;
     if (!resp_token_next(&at, reply->ptr + reply->len, &text) || text.type != '$') {
+        v->is_no_sentinel = !ctl_is_error(reply, ERROR_NOAUTH) && !ctl_is_error(reply, ERROR_NOPERM);
         snprintf(l->why, sizeof(l->why), "%s: %.*s",
-                 resp_is_error(buf_slice(reply), "NO") ? "the sentinel requires a login (-a, --user)"
-                                                       : "this is not a Torc sentinel",
+                 v->is_no_sentinel ? "this is not a Torc sentinel"
+                                   : "the sentinel requires a login (-a, --user)",
                  (int)(reply->len < 120 ? reply->len : 120), reply->ptr);
         return false;
     }

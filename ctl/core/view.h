@@ -23,6 +23,7 @@ struct view {
     struct member_view *members; /* owned; members of all groups, in the record's order */
     bool *sentinel_down;         /* owned; in the order of standby_any_sentinel */
     bool sentinels_known;        /* the sentinel has described the others */
+    bool is_no_sentinel;         /* why view_fetch has failed: the process is not a Torc sentinel */
     struct findings findings;
     struct plan_status plan;
     struct site_statuses sites;

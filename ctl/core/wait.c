@@ -49,11 +49,11 @@ bool ctl_wait_every(const struct ctl_wait *w, int64_t interval_ms) {
     return w->waited_ms / interval_ms > w->previous_waited_ms / interval_ms;
 }
 
-const struct buf *ctl_command_despite(struct ctl_link *l, const char *code, const struct texts *words) {
+const struct buf *ctl_command_despite(struct ctl_link *l, enum error_code code, const struct texts *words) {
     const struct buf *reply = NULL;
     CTL_WAIT(w, l, CTL_WAIT_BRIEF_MS) {
         reply = ctl_command_texts(l, words, 0);
-        if (reply == NULL || !resp_is_error(buf_slice(reply), code)) break;
+        if (!ctl_is_error(reply, code)) break;
     }
     return reply;
 }

@@ -41,7 +41,7 @@ bool ctl_wait_tells(struct ctl_wait *w);
 bool ctl_wait_every(const struct ctl_wait *w, int64_t interval_ms);
 
 /* Sends a command, and repeats it for a short time while the reply is an error with this code. */
-const struct buf *ctl_command_despite(struct ctl_link *l, const char *code, const struct texts *words);
+const struct buf *ctl_command_despite(struct ctl_link *l, enum error_code code, const struct texts *words);
 /* For an interval that is the purpose itself, as between two samples. */
 void ctl_sleep(struct ctl_link *l, int64_t ms);
 

@@ -243,10 +243,10 @@ static enum history_result store(struct ctl *c, struct history *h) {
         ctl_command(&c->link, "SENTINEL", "APPLIED", buf_cstr(&h->text), buf_cstr(&text), NULL);
     buf_deinit(&text);
     history_deinit(h);
-    return ctl_is_ok(&c->link, reply)                        ? HISTORY_STORED
-           : ctl_reply_contains(reply, "unknown subcommand") ? HISTORY_UNSUPPORTED
-           : ctl_reply_contains(reply, "has changed")        ? HISTORY_CHANGED
-                                                             : HISTORY_FAILED;
+    return ctl_is_ok(&c->link, reply)                      ? HISTORY_STORED
+           : ctl_is_error(reply, ERROR_UNKNOWN_SUBCOMMAND) ? HISTORY_UNSUPPORTED
+           : ctl_is_error(reply, ERROR_HISTORY_CHANGED)    ? HISTORY_CHANGED
+                                                           : HISTORY_FAILED;
 }
 
 enum history_result history_store(struct ctl *c, const struct history *h, const struct deployment *d,

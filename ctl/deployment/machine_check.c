@@ -1,11 +1,9 @@
 /* Only the programs know their options, so each one reads a rendered configuration with --check. Its message
  * names a line of that text, which leads back to the line of the deployment file. */
+#include "common/protocol/compat.h"
 #include "ctl/deployment/machine.h"
 #include "ctl/deployment/subprocess.h"
 #include <stdlib.h>
-
-#define ORIGIN      "standard input:"
-#define LINE_MARKER "at line "
 
 static const char *next_line(const char *text) {
     text += strcspn(text, "\n");
@@ -14,13 +12,14 @@ static const char *next_line(const char *text) {
 
 /* After the line with the marker come the rejected line, the reason, and "origin:line[: detail]". */
 static bool report(struct machine *m, const struct deployment_options *options, const char *message) {
-    const char *marker = strstr(message, LINE_MARKER);
-    unsigned long number = marker ? strtoul(marker + strlen(LINE_MARKER), NULL, 10) : 0;
+    const char *marker = strstr(message, COMPAT_CHECK_LINE);
+    unsigned long number = marker ? strtoul(marker + strlen(COMPAT_CHECK_LINE), NULL, 10) : 0;
     const struct deployment_option *option =
         number >= 1 && number <= options->count ? &options->all[number - 1] : NULL;
     const char *reason = option ? next_line(next_line(marker)) : NULL,
                *place = reason ? next_line(reason) : "";
-    if (option == NULL || option->line == 0 || strncmp(place, ORIGIN, strlen(ORIGIN)) != 0)
+    if (option == NULL || option->line == 0 ||
+        strncmp(place, COMPAT_CHECK_ORIGIN, strlen(COMPAT_CHECK_ORIGIN)) != 0)
         return ctl_error(m->ctl, "%s: %s", m->deployment->path, message);
     const char *detail = strstr(place, ": ");
     if (detail) reason = detail + 2;

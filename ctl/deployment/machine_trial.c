@@ -107,8 +107,7 @@ static bool log_in(struct trial *t, const struct layout_process *p) {
 
 static bool ask(struct trial *t, struct restart_verdict *out) {
     const struct buf *reply = restart_verdict_ask(out, &t->link, t->local.kind == PROCESS_SERVER);
-    t->is_impossible =
-        reply && (resp_is_error(buf_slice(reply), "ERR") || resp_is_error(buf_slice(reply), "NOPERM"));
+    t->is_impossible = reply && (ctl_is_error(reply, ERROR_ERR) || ctl_is_error(reply, ERROR_NOPERM));
     return t->is_answered = ctl_is_ok(&t->link, reply);
 }
 

@@ -82,7 +82,7 @@ static void await_or_drop(struct running *r) {
 
 static enum running_state judge(const struct running_process *p) {
     if (p->error == ECONNREFUSED) return RUNNING_ABSENT;
-    if (p->reply.len == 0 || resp_is_error(buf_slice(&p->reply), "NOAUTH")) return RUNNING_UNKNOWN;
+    if (p->reply.len == 0 || ctl_is_error(&p->reply, ERROR_NOAUTH)) return RUNNING_UNKNOWN;
     return p->reply.ptr[0] == '+' ? RUNNING_ANSWERS : RUNNING_REFUSES;
 }
 

@@ -355,7 +355,7 @@ static bool start_plan(struct reshard *r, struct plan_status *p) {
             c->link.why);
     const char *at = reply->ptr;
     if (!resp_token_next(&at, reply->ptr + reply->len, &id) || id.type != '$') {
-        if (ctl_reply_contains(reply, "unknown subcommand"))
+        if (ctl_is_error(reply, ERROR_UNKNOWN_SUBCOMMAND))
             return ctl_error(c, "this sentinel runs a release that cannot move slots; upgrade it first");
         return ctl_error(c, "the sentinels refuse the plan: %.*s", (int)reply->len - 3, reply->ptr + 1);
     }

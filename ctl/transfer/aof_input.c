@@ -214,8 +214,7 @@ static bool await_snapshot(struct conversion *x, struct ctl_link *l, const struc
             resp_client_send(&l->conn, on_saved, l, "SAVE", NULL);
             state = SAVING;
         } else if (state == SAVING && l->answered) {
-            if (!resp_is_error(buf_slice(&l->reply), "LOADING"))
-                return l->reply.len && ctl_is_ok(l, &l->reply);
+            if (!ctl_is_error(&l->reply, ERROR_LOADING)) return l->reply.len && ctl_is_ok(l, &l->reply);
             state = LOADING;
         }
     }

@@ -235,7 +235,7 @@ static void on_saved(void *member, struct slice reply) {
     if (m->state != SAVE_RUNNING) return;
     if (reply.ptr == NULL)
         fail(m, SLICE("the connection was lost"));
-    else if (resp_is_error(reply, "ERR Background save already in progress"))
+    else if (resp_is_error(reply, ERROR_SAVING))
         m->state = SAVE_DUE; /* that snapshot may lack the last keys */
     else if (reply.ptr[0] == '-')
         fail(m, reply.len > strlen("-ERR\r\n") ? (struct slice){reply.ptr + 1, reply.len - 3}

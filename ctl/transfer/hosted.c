@@ -39,10 +39,9 @@ bool hosted_find_databases(struct shards *s, struct shard *sh, struct buf *lines
     do
         describe_database(l, db++, &found);
     while (!ignores_select && !l->timed_out && select_database(l, db));
-    bool is_denied = !ignores_select && resp_is_error(buf_slice(&l->reply), "NOPERM");
-    bool has_ended =
-        ignores_select || is_denied ||
-        !(resp_is_error(buf_slice(&l->reply), "BUSY") || resp_is_error(buf_slice(&l->reply), "LOADING"));
+    bool is_denied = !ignores_select && ctl_is_error(&l->reply, ERROR_NOPERM);
+    bool has_ended = ignores_select || is_denied ||
+                     !(ctl_is_error(&l->reply, ERROR_BUSY) || ctl_is_error(&l->reply, ERROR_LOADING));
     if (has_ended && l->up && !l->timed_out && (db == 1 || select_database(l, 0))) {
         buf_clear(lines);
         buf_append_slice(lines, buf_slice(&found));

@@ -22,15 +22,14 @@ struct claiming {
 
 /* Why the server cannot take part, as the rest of a sentence; NULL if the reply says no such thing. */
 static const char *inability(const struct buf *reply) {
-    if (reply && resp_is_error(buf_slice(reply), "ERR unknown")) return "runs Redis or an older release";
-    return reply && resp_is_error(buf_slice(reply), "NOPERM") ? "does not grant +transfer to this user"
-                                                              : NULL;
+    if (ctl_is_error(reply, ERROR_UNKNOWN)) return "runs Redis or an older release";
+    return ctl_is_error(reply, ERROR_NOPERM) ? "does not grant +transfer to this user" : NULL;
 }
 
 /* Returns false unless the reply names a conflicting operation. One of a later release counts as a restore.
  */
 static bool read_conflict(const struct buf *reply, enum operation *other, struct slice *client) {
-    if (reply == NULL || !resp_is_error(buf_slice(reply), "CONFLICT ")) return false;
+    if (!ctl_is_error(reply, ERROR_CONFLICT)) return false;
     *client = (struct slice){reply->ptr, reply->len - 2};
     *other = OPERATION_RESTORE;
     next_word(client);
@@ -69,7 +68,7 @@ static const struct buf *send_claim(struct claiming *x, struct ctl_link *link, c
     CTL_WAIT(w, link, GRACE_MS) {
         reply = ctl_command(link, "TRANSFER", "CLAIM", name, NULL);
         /* An older release knows no export, but keeps moves away from a backup too. */
-        if (x->what == OPERATION_EXPORT && resp_is_error(ctl_reply_bytes(reply), "ERR"))
+        if (x->what == OPERATION_EXPORT && ctl_is_error(reply, ERROR_ERR))
             reply = ctl_command(link, "TRANSFER", "CLAIM", operation_kinds[OPERATION_BACKUP].name, NULL);
         if (!read_conflict(reply, &other, &client)) break;
         bool is_automatic = slice_is(client, "(automatic)");

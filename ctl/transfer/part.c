@@ -14,8 +14,8 @@
 static bool count_restore(void *owner, unsigned shard, uint64_t note, struct slice reply) {
     struct part *p = owner;
     p->written += reply.ptr[0] != '-';
-    p->kept += resp_is_error(reply, "BUSYKEY");
-    return reply.ptr[0] != '-' || resp_is_error(reply, "BUSYKEY");
+    p->kept += resp_is_error(reply, ERROR_BUSYKEY);
+    return reply.ptr[0] != '-' || resp_is_error(reply, ERROR_BUSYKEY);
 }
 
 bool part_is_due(const struct part *p, const struct entry *e) {
@@ -25,7 +25,7 @@ bool part_is_due(const struct part *p, const struct entry *e) {
 /* `is_due`: the key may have reached its deadline just before. */
 static bool count_rename(void *owner, unsigned shard, uint64_t is_due, struct slice reply) {
     struct part *p = owner;
-    if (reply.ptr[0] == '-' && !(is_due && resp_is_error(reply, "ERR no such key"))) return false;
+    if (reply.ptr[0] == '-' && !(is_due && resp_is_error(reply, ERROR_NO_KEY))) return false;
     ++*(slice_eq(reply, SLICE(":0\r\n")) ? &p->kept : &p->written);
     return true;
 }

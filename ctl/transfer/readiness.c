@@ -22,11 +22,11 @@ static bool refuses(struct shards *s, const struct shard *sh, const char *comman
 
 static bool try_words(struct shards *s, struct shard *sh, const struct texts *words) {
     /* A new primary may not have stored the record with its slots yet. */
-    const struct buf *reply = ctl_command_despite(&sh->link, "CLUSTERDOWN", words);
+    const struct buf *reply = ctl_command_despite(&sh->link, ERROR_CLUSTERDOWN, words);
     /* With database 0 pinned, one shard has all its keys. The others redirect after checking the rights. */
-    if (reply && pins_has_database(&s->pins, 0) && resp_is_error(buf_slice(reply), "MOVED")) return true;
+    if (reply && pins_has_database(&s->pins, 0) && ctl_is_error(reply, ERROR_MOVED)) return true;
     /* The target will have room once it is emptied. */
-    return ctl_is_ok(&sh->link, reply) || (reply && resp_is_error(buf_slice(reply), "OOM")) ||
+    return ctl_is_ok(&sh->link, reply) || ctl_is_error(reply, ERROR_OOM) ||
            refuses(s, sh, words->items[0].bytes);
 }
 
@@ -72,7 +72,7 @@ static bool try_type(struct shards *s, struct shard *sh, const struct type_table
 static bool try_commands(struct shards *s, struct shard *sh, bool is_part) {
     struct ctl_link *link = &sh->link;
     const struct buf *reply = ctl_command(link, "TRANSFER", "HELP", NULL);
-    if (reply && resp_is_error(buf_slice(reply), "ERR unknown"))
+    if (ctl_is_error(reply, ERROR_UNKNOWN))
         return ctl_error(s->ctl, "%s runs Redis or an older release of Torc; upgrade it first",
                          sh->place->address);
     if (!begin_trial(s, sh) || !try_each(s, sh, is_part ? needed_for_part : needed_for_all) ||
@@ -96,8 +96,8 @@ bool readiness_check_commands(struct shards *s, bool is_part) {
 static bool try_replication(struct shards *s, struct shard *sh) {
     struct ctl_link *l = &sh->link;
     struct slice reply = ctl_reply_bytes(ctl_command(l, "REPLCONF", "capa", NULL));
-    bool is_refused = resp_is_error(reply, "NOPERM") || resp_is_error(reply, "ERR unknown") ||
-                      resp_is_error(ctl_reply_bytes(ctl_command(l, "PSYNC", NULL)), "ERR unknown");
+    bool is_refused = resp_is_error(reply, ERROR_NOPERM) || resp_is_error(reply, ERROR_UNKNOWN) ||
+                      ctl_is_error(ctl_command(l, "PSYNC", NULL), ERROR_UNKNOWN);
     const struct buf *verdict =
         ctl_command(l, "ACL", "DRYRUN", l->login.user ? l->login.user : "default", "PSYNC", "?", "-1", NULL);
     return (!is_refused && !(verdict && verdict->ptr[0] == '$')) ||

@@ -124,17 +124,17 @@ static bool check_primary(struct rehearsal *r, struct shard *sh, const struct sh
     struct texts words = {0};
     for (size_t i = 0; i < sizeof(argv) / sizeof(argv[0]); i++)
         texts_add(&words, argv[i], 0);
-    const struct buf *reply = ctl_command_despite(&sh->link, "TRYAGAIN", &words);
+    const struct buf *reply = ctl_command_despite(&sh->link, ERROR_TRYAGAIN, &words);
     struct slice bytes = ctl_reply_bytes(reply);
     texts_clear(&words);
     if (ctl_is_ok(&sh->link, reply)) return true;
-    if (resp_is_error(bytes, "UPGRADE"))
+    if (resp_is_error(bytes, ERROR_UPGRADE))
         return ctl_error(ctl_of(r), "%s would refuse %s: %s", sh->place->address, needs->level_cause,
                          sh->link.why);
     /* An older release tells only its level. A partial restore needs no right to TRANSFER, and waits only for
      * the promises of its own keys. */
-    if (resp_is_error(bytes, "ERR") ||
-        (r->is_part && (resp_is_error(bytes, "NOPERM") || resp_is_error(bytes, "TRYAGAIN"))))
+    if (resp_is_error(bytes, ERROR_ERR) ||
+        (r->is_part && (resp_is_error(bytes, ERROR_NOPERM) || resp_is_error(bytes, ERROR_TRYAGAIN))))
         return needs->level <= shard_number(sh, "feature_level_usable") ||
                ctl_error(ctl_of(r), "%s needs feature level %u, so upgrade %s and its replicas first",
                          needs->level_cause, needs->level, sh->place->address);

@@ -43,7 +43,7 @@ static const struct buf *ask_resources(struct ctl_link *l) {
     texts_add(&words, SLICE("TRANSFER"), 0);
     texts_add(&words, SLICE("IMPORT"), 0);
     texts_add(&words, SLICE("RESOURCES"), 0);
-    const struct buf *reply = ctl_command_despite(l, "TRYAGAIN", &words);
+    const struct buf *reply = ctl_command_despite(l, ERROR_TRYAGAIN, &words);
     texts_clear(&words);
     return reply;
 }

@@ -76,8 +76,8 @@ static const char *address_of(const struct scanner *s, unsigned shard) {
 
 /* Errors that end by themselves, or that the next check of the source explains. */
 static bool is_passing(struct slice reply) {
-    static const char *const codes[] = {"MOVED",   "ASK",  "TRYAGAIN",  "CLUSTERDOWN",
-                                        "LOADING", "BUSY", "MASTERDOWN"};
+    static const enum error_code codes[] = {ERROR_MOVED,   ERROR_ASK,  ERROR_TRYAGAIN,  ERROR_CLUSTERDOWN,
+                                            ERROR_LOADING, ERROR_BUSY, ERROR_MASTERDOWN};
     for (size_t i = 0; i < sizeof(codes) / sizeof(codes[0]); i++)
         if (resp_is_error(reply, codes[i])) return true;
     return reply.len == 0;
@@ -551,8 +551,8 @@ bool scanner_compare(struct scanner *s) {
  * that the command itself is allowed. */
 static bool allows(struct shard *sh, const char *command) {
     const struct buf *reply = ctl_command(&sh->link, command, "0", NULL);
-    return ctl_is_ok(&sh->link, reply) || resp_is_error(ctl_reply_bytes(reply), "MOVED") ||
-           (resp_is_error(ctl_reply_bytes(reply), "NOPERM") && !ctl_reply_contains(reply, "command"));
+    return ctl_is_ok(&sh->link, reply) || ctl_is_error(reply, ERROR_MOVED) ||
+           (ctl_is_error(reply, ERROR_NOPERM) && !ctl_is_error(reply, ERROR_COMMAND_DENIED));
 }
 
 static bool try_commands(struct scanner *s, struct shard *sh) {

@@ -21,8 +21,8 @@ static const char *const own_defaults[] = {"maxmemory 0", "appendonly no", "appe
 /* Whether the server will never answer this command. Then link->why says so. */
 static bool is_refused(struct ctl_link *link, const struct buf *reply, const char *command,
                        const char *if_unknown) {
-    bool is_unknown = reply && resp_is_error(buf_slice(reply), "ERR unknown");
-    if (!is_unknown && !(reply && resp_is_error(buf_slice(reply), "NOPERM"))) return false;
+    bool is_unknown = ctl_is_error(reply, ERROR_UNKNOWN);
+    if (!is_unknown && !ctl_is_error(reply, ERROR_NOPERM)) return false;
     if (is_unknown)
         snprintf(link->why, sizeof(link->why), "%s", if_unknown);
     else
@@ -283,8 +283,8 @@ static bool change_each_member(struct shards *s, const struct texts *words) {
 /* `words` begin with GUARD SHARE. Sets *unshared if the change lives only in the servers' memory. */
 static bool change(struct shards *s, const struct texts *words, bool *unshared) {
     struct ctl_link *link = &s->all->link;
-    const struct buf *reply = ctl_command_despite(link, "TRYAGAIN", words);
-    if (reply == NULL || !resp_is_error(buf_slice(reply), "NOTSHARED"))
+    const struct buf *reply = ctl_command_despite(link, ERROR_TRYAGAIN, words);
+    if (!ctl_is_error(reply, ERROR_NOTSHARED))
         return ctl_is_ok(link, reply) || report_failure(words, s->all->place->address, link->why);
     *unshared = true;
     return change_each_member(s, words);

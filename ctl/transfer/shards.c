@@ -40,7 +40,7 @@ static bool link_error(struct shards *s, const struct ctl_link *l, const char *a
         return ctl_error(s->ctl, "%s (%s)", l->why,
                          s->spec.source_access ? "--source-password, --source-user"
                                                : "--server-password, --server-user");
-    s->transient = s->layout.version && !strstr(l->why, "NOPERM");
+    s->transient = s->layout.version && !ctl_failed_with(l, ERROR_NOPERM);
     return ctl_error(s->ctl, "%s: %s", address, l->why);
 }
 
@@ -107,7 +107,7 @@ static bool read_record(struct shards *s, struct layout *l) {
             c->link.why);
     if (l == &s->layout) ctl_pause_colocation(c); /* until the claims keep moves away */
     bool ok = view_fetch(&v, &c->link);
-    if (!ok && strstr(c->link.why, "not a Torc sentinel"))
+    if (v.is_no_sentinel)
         ctl_error(c, "-s names no Torc sentinel. For a server without sentinels, give --server host:port");
     ok = ok ? take_record(s, l, &v.record) : ctl_error(c, "%s", c->link.why);
     if (l == &s->layout) {
@@ -260,7 +260,7 @@ static bool is_in_cluster(struct ctl_link *link) {
         return info_text_int(buf_slice(&link->reply), "cluster_enabled");
     if (ctl_reply_contains(ctl_command(link, "CLUSTER", "NODES", NULL), "myself")) return true;
     for (char key[] = "a"; key[0] <= 'p'; key[0]++)
-        if (resp_is_error(ctl_reply_bytes(ctl_command(link, "PTTL", key, NULL)), "MOVED")) return true;
+        if (ctl_is_error(ctl_command(link, "PTTL", key, NULL), ERROR_MOVED)) return true;
     return false;
 }
 
@@ -438,7 +438,7 @@ static bool is_still_leading(struct shards *s, struct shard *sh, uint64_t *versi
     struct buf text = {0};
     if (!ctl_is_ok(&sh->link, ctl_command(&sh->link, "DBSIZE", NULL))) return shard_error(s, sh);
     const struct buf *reply = ctl_command(&sh->link, "GUARD", "STATUS", NULL);
-    if (reply && resp_is_error(buf_slice(reply), "ERR unknown")) return true; /* Redis */
+    if (ctl_is_error(reply, ERROR_UNKNOWN)) return true; /* Redis */
     if (!ctl_is_ok(&sh->link, reply)) return shard_error(s, sh);
     uint64_t its_version = strtoull(ctl_field(buf_slice(reply), "version", &text), NULL, 10);
     uint64_t epoch = strtoull(ctl_field(buf_slice(reply), "epoch", &text), NULL, 10);

@@ -78,7 +78,7 @@ static bool has_ended(struct sync_link *l) {
 
 /* Whether an error reply would be the same later. */
 static bool is_refusal(const char *line) {
-    return strncmp(line, "-ERR", 4) == 0 || strncmp(line, "-NOPERM", 7) == 0;
+    return resp_is_error(slice_of(line), ERROR_ERR) || resp_is_error(slice_of(line), ERROR_NOPERM);
 }
 
 /* --- connecting --- */

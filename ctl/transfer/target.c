@@ -120,7 +120,7 @@ static bool try_durability(struct target *t) {
     for (unsigned i = 0; i < t->shards.count; i++) {
         struct shard *sh = &t->shards.all[i];
         const struct buf *reply = restore_libraries(t, i, &(struct libraries){0}, "APPEND");
-        if (!ctl_is_ok(&sh->link, reply) && !resp_is_error(ctl_reply_bytes(reply), "OOM"))
+        if (!ctl_is_ok(&sh->link, reply) && !ctl_is_error(reply, ERROR_OOM))
             return ctl_error(t->ctl, "%s does not confirm a test write; check its replicas and its disk: %s",
                              sh->place->address, sh->link.why);
     }
@@ -135,10 +135,8 @@ static bool try_libraries(struct target *t) {
     bool is_uniform = library_survey_is_uniform(&t->libraries);
     if (t->libraries.all.count == 0) return true;
     const struct buf *reply = restore_libraries(t, 0, &t->libraries.all, "FLUSH");
-    if (!resp_is_error(ctl_reply_bytes(reply), "ERR") && !resp_is_error(ctl_reply_bytes(reply), "OOM"))
-        t->state = TARGET_INCOMPLETE;
-    if (ctl_is_ok(&sh->link, reply) || (reply && is_uniform && resp_is_error(buf_slice(reply), "OOM")))
-        return true;
+    if (!ctl_is_error(reply, ERROR_ERR) && !ctl_is_error(reply, ERROR_OOM)) t->state = TARGET_INCOMPLETE;
+    if (ctl_is_ok(&sh->link, reply) || (reply && is_uniform && ctl_is_error(reply, ERROR_OOM))) return true;
     return ctl_error(t->ctl, "%s cannot load the function libraries: %s%s", sh->place->address, sh->link.why,
                      is_uniform ? "" : ". With files, choose one file's libraries with --functions-from");
 }

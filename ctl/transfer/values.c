@@ -106,7 +106,7 @@ static bool send_function(void *owner, struct slice library) {
 }
 
 static bool note_refused_script(void *ctl, unsigned shard, uint64_t note, struct slice reply) {
-    if (!resp_is_error(reply, "ERR")) return false;
+    if (!resp_is_error(reply, ERROR_ERR)) return false;
     if (shard == 0)
         ctl_say(ctl, "Note: a cached script is left out: %.*s\n", slice_shown(reply) - 3, reply.ptr + 1);
     return true;

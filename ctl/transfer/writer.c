@@ -69,7 +69,7 @@ static void on_reply(void *owner, struct slice reply) {
     const struct writer_listener *listener = &command->listener;
     if (listener->take && listener->take(listener->owner, p->index, listener->note, reply)) return;
     /* Each shard of a source cluster sends the deletion of a library. */
-    if (reply.ptr[0] != '-' || resp_is_error(reply, "ERR Library not found")) return;
+    if (reply.ptr[0] != '-' || resp_is_error(reply, ERROR_NO_LIBRARY)) return;
     struct slice name = {command->name, command->name_len}, key = {command->key, command->key_len};
     ctl_error(p->ctl, "%s refused %s%s%s%s: %.*s", p->shard->place->address, PRINTABLE(name),
               key.len ? " for the key '" : "", PRINTABLE(key), key.len ? "'" : "", slice_shown(reply) - 3,

@@ -38,7 +38,7 @@ bool remote_check(struct remote *p, struct ctl *c) {
     p->obstacle[0] = '\0';
     if (ctl_is_ok(&p->link, reply)) {
         memcpy(p->running, p->verdict.running, sizeof(p->running));
-    } else if (strstr(p->link.why, "syntax error") || strstr(p->link.why, "does not pass on")) {
+    } else if (ctl_is_error(reply, ERROR_CANNOT_RESTART)) {
         snprintf(p->obstacle, sizeof(p->obstacle), "it runs %s, which cannot restart itself", p->running);
     } else {
         snprintf(p->obstacle, sizeof(p->obstacle), "%s", p->link.why);
@@ -128,7 +128,7 @@ static const struct buf *send_restart(struct remote *p, const struct ctl *c) {
     const struct texts *lines =
         c->deployment ? &c->deployment->passwords[PROCESS_SERVER] : &(struct texts){0};
     const struct buf *reply = ctl_command(&p->link, "SHUTDOWN", "RESTART", NULL);
-    if (p->kind != REMOTE_PROXY || reply == NULL || !resp_is_error(buf_slice(reply), "NOPERM")) return reply;
+    if (p->kind != REMOTE_PROXY || !ctl_is_error(reply, ERROR_NOPERM)) return reply;
     for (size_t i = 0; i <= lines->count; i++) {
         const char *password = i < lines->count ? lines->items[i].bytes : c->server_login.password;
         if (password && ctl_is_ok(&p->link, ctl_command(&p->link, "AUTH", password, NULL))) break;

@@ -145,7 +145,7 @@ static void ask(struct cache_fill *fill, unsigned command, const struct slice *w
 static void take_ttls(struct cache_fill *fill, struct slice reply, bool must_exist) {
     const char *at = reply.ptr, *end = reply.ptr + reply.len;
     struct resp_token token;
-    if (resp_is_error(reply, "ERR unknown command 'HPTTL'")) return; /* its fields have no TTLs */
+    if (resp_is_error(reply, ERROR_UNKNOWN_HPTTL)) return; /* its fields have no TTLs */
     while (resp_token_next(&at, end, &token)) {
         if (token.type == '*' && !token.null) continue;
         bool is_unknown = token.type != ':' || (must_exist && token.count == TTL_MISSING);

@@ -14,6 +14,7 @@
 
 #include "common/base/buf.h"
 #include "common/commands/command.h"
+#include "common/resp/resp_reply.h"
 #include "proxy/core/thread.h"
 #include <stdint.h>
 
@@ -130,5 +131,9 @@ void request_ignore(struct request *r);
 
 /* Copies the slices and their bytes into one allocation, which the caller frees with mem_free. */
 struct slice *slices_copy(const struct slice *words, int count);
+
+static inline bool request_has_error(const struct request *r, enum error_code code) {
+    return resp_is_error(buf_slice(&r->reply), code);
+}
 
 #endif

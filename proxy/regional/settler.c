@@ -241,11 +241,11 @@ static void take_error(struct sender *sender, struct slice error) {
     struct channel *ch = sender->channel;
     struct settler *s = ch->settler;
     struct regional_batch *b = &sender->batch;
-    bool has_moved =
-        resp_is_error(error, "MOVED ") || resp_is_error(error, "ASK ") || resp_is_error(error, "CROSSSLOT ");
-    bool is_down = resp_is_error(error, "READONLY ") || resp_is_error(error, "CLUSTERDOWN ");
-    bool refuses = resp_is_error(error, "ERR unknown command") || resp_is_error(error, "NOPERM ") ||
-                   resp_is_error(error, "OOM ");
+    bool has_moved = resp_is_error(error, ERROR_MOVED) || resp_is_error(error, ERROR_ASK) ||
+                     resp_is_error(error, ERROR_CROSSSLOT);
+    bool is_down = resp_is_error(error, ERROR_READONLY) || resp_is_error(error, ERROR_CLUSTERDOWN);
+    bool refuses = resp_is_error(error, ERROR_UNKNOWN_COMMAND) || resp_is_error(error, ERROR_NOPERM) ||
+                   resp_is_error(error, ERROR_OOM);
     ch->next_send_us = io_now_us(s->thread->io) + RETRY_US;
     s->thread->stats.regional_retries++;
     if (refuses) note_support(ch, true);

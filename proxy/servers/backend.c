@@ -179,7 +179,7 @@ static void complete(struct backend *b) {
         b->upstream->errors++;
         /* The reply of a request that is not wanted is incomplete. */
         if (r->flags & REQUEST_RUNS_SCRIPT && is_wanted(r))
-            r->may_have_run = script_errors_take_mark(&r->reply, b->marks_script_errors);
+            r->may_have_run = script_errors_take_mark(&r->reply, b->understands[VERB_SCRIPT_ERRORS]);
         again =
             is_wanted(r) && !r->may_have_run && !backend_is_fresh_read(r) && r->ops && r->ops->refused(b, r);
     }
@@ -228,8 +228,7 @@ static void take_shared_push(struct backend *b) {
     }
     while (b->first)
         pop(b);
-    backend_send_own(b, (struct slice[]){SLICE("CLIENT"), SLICE("CAPA"), SLICE("torc-resume"), SLICE("")}, 4,
-                     request_ignore);
+    backend_send_own(b, VERB_ARGV(VERB_RESUME, SLICE("")), VERB_ARGC, request_ignore);
     b->upstream->traffic->halted(b, skipped);
 }
 

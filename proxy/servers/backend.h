@@ -19,6 +19,7 @@
 #define TORC_PROXY_BACKEND_H
 
 #include "common/net/outlet.h"
+#include "common/protocol/verbs.h"
 #include "common/resp/resp_reply.h"
 #include "proxy/core/credentials.h"
 #include "proxy/core/request.h"
@@ -36,7 +37,6 @@ struct backend {
     bool received;     /* the server has sent something */
     bool opened;       /* `stream` has been opened */
     bool allows_multi; /* the server has accepted a MULTI on it */
-    bool halts;        /* the server has agreed to halt it (clients/routing/detour.h) */
     bool identifies;   /* its handshake checks the server's identity, and only that marks the server as up */
     struct io_stream stream;
     struct upstream *upstream;
@@ -51,7 +51,7 @@ struct backend {
     uint64_t share_epoch, share_hash; /* the map of the last tell_share, and what that has said */
     uint64_t restarts;                /* upstream.restarts when it was opened */
     bool ignores_share;               /* the server did not understand the last tell_share */
-    bool marks_script_errors;         /* script_errors.h */
+    bool understands[VERB_COUNT];     /* the offers of the handshake that its server has accepted */
     bool keeps_receipts;              /* its server has said so in the handshake */
     bool tracks;                      /* CLIENT TRACKING is on */
     unsigned greetings;               /* unanswered handshake commands; requests wait until it is 0 */
@@ -108,9 +108,8 @@ struct backend *backend_for_pushes(struct upstream *u,
 /* Sends `r`. `text` is a complete request in multibulk form. */
 void backend_send(struct backend *b, struct request *r, const char *text, size_t len);
 void backend_send_words(struct backend *b, struct request *r, const struct slice *words, int count);
-/* Sends `r` as CLIENT CAPA <capability> <the name of `named`>. */
-void backend_send_name(struct backend *b, struct request *r, const char *capability,
-                       const struct request *named);
+/* Sends `r` as this verb, with the name of `named` as its argument. */
+void backend_send_name(struct backend *b, struct request *r, enum verb verb, const struct request *named);
 /* Resends `r` on `to`, copying its bytes from the outlet of `from`. */
 void backend_send_on(struct backend *to, struct backend *from, struct request *r);
 /* Resends on `b` requests that its server has skipped. They are linked by `behind`, in their former order. */

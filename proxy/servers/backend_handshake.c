@@ -22,6 +22,21 @@
     "that a script stays within its shard. Upgrade the server to the proxy's release of Torc, or set the "   \
     "option to no"
 
+/* --- offers: verbs that requests do not wait for, because the connection also works without them --- */
+
+static void on_offer_answered(struct request *r) {
+    struct backend *b = r->owner;
+    b->understands[r->part] = verb_is_answered(r->part, buf_slice(&r->reply));
+    if (r->part == VERB_WATCHER && b->understands[VERB_WATCHER])
+        buf_append(&b->watch_token, r->reply.ptr + 1, r->reply.len - 3);
+}
+
+static void offer(struct backend *b, enum verb verb) {
+    struct request *r = request_new(b->upstream->thread, NULL, on_offer_answered, b);
+    r->part = verb;
+    backend_send_words(b, r, VERB_ARGV(verb, SLICE("")), VERB_ARGC);
+}
+
 /* --- the share --- */
 
 static bool refuses_scripts(const struct backend *b) {
@@ -44,10 +59,10 @@ static void on_share_told(struct request *r) {
     char title[UPSTREAM_TITLE_MAX];
     struct slice reply = buf_slice(&r->reply);
     if (r->flags & REQUEST_FAILED) return;
-    b->ignores_share = !slice_eq(reply, SLICE("+UNDERSTOOD\r\n"));
+    b->ignores_share = !verb_is_answered(VERB_ONLY_SHARD, reply); /* all three have one answer */
     if (b->greetings && refuses_scripts(b)) refuse_queued_scripts(b);
     if (u->share_warned || !b->ignores_share) return;
-    bool denied = resp_is_error(reply, "NOPERM");
+    bool denied = resp_is_error(reply, ERROR_NOPERM);
     if (!denied && topology_shards(*u->traffic->map) == 1) return;
     u->share_warned = true;
     log_warning(
@@ -60,16 +75,6 @@ static void on_share_told(struct request *r) {
                  "them");
 }
 
-static void on_marks_asked(struct request *r) {
-    struct backend *b = r->owner;
-    b->marks_script_errors = slice_eq(buf_slice(&r->reply), SLICE("+UNDERSTOOD\r\n"));
-}
-
-static void ask_for_marks(struct backend *b) {
-    const struct slice words[] = {SLICE("CLIENT"), SLICE("CAPA"), SLICE("torc-script-errors"), SLICE("")};
-    backend_send_own(b, words, 4, on_marks_asked);
-}
-
 /* Tells the server that this is a proxy, its pins, and whether there are other shards (enum key_share in
  * server/keyspace/request/session.h). Only requests that depend on it cause this. Other servers ignore or
  * reject it.
@@ -79,16 +84,15 @@ static void tell_share(struct backend *b) {
     const struct topology *map = *u->traffic->map;
     if (b->share_hash && b->share_epoch == map->epoch) return;
     const char *tag = u->thread->conf->pool_hash_tag;
-    struct slice share = topology_shards(map) == 1                          ? SLICE("torc-only-shard")
-                         : !map->is_pool || (tag && strcmp(tag, "{}") == 0) ? SLICE("torc-shard-by-tag")
-                                                                            : SLICE("torc-shard-by-name");
+    enum verb share = topology_shards(map) == 1                          ? VERB_ONLY_SHARD
+                      : !map->is_pool || (tag && strcmp(tag, "{}") == 0) ? VERB_SHARD_BY_TAG
+                                                                         : VERB_SHARD_BY_NAME;
     struct buf pins = {0};
     pins_print(&map->pins, &pins);
-    const struct slice words[] = {SLICE("CLIENT"), SLICE("CAPA"), share, slice_of(buf_cstr(&pins))};
-    uint64_t hash = (upstream_hash(share) + 31 * upstream_hash(words[3])) | 1;
-    if (b->share_hash == 0) ask_for_marks(b);
-    if (hash != b->share_hash)
-        backend_send_words(b, request_new(u->thread, NULL, on_share_told, b), words, 4);
+    const struct slice *words = VERB_ARGV(share, slice_of(buf_cstr(&pins)));
+    uint64_t hash = (upstream_hash(words[2]) + 31 * upstream_hash(words[3])) | 1;
+    if (b->share_hash == 0) offer(b, VERB_SCRIPT_ERRORS);
+    if (hash != b->share_hash) backend_send_own(b, words, VERB_ARGC, on_share_told);
     b->share_epoch = map->epoch;
     b->share_hash = hash;
     buf_deinit(&pins);
@@ -107,14 +111,12 @@ static bool prepare_share(struct backend *b, struct request *r) {
 
 /* --- names --- */
 
-void backend_send_name(struct backend *b, struct request *r, const char *capability,
-                       const struct request *named) {
+void backend_send_name(struct backend *b, struct request *r, enum verb verb, const struct request *named) {
     char name[80];
     snprintf(name, sizeof(name), "%s.%" PRIx64 " %" PRIu64, b->upstream->thread->crew->sender_id,
              named->sender, named->name);
     b->upstream->own_requests++;
-    backend_send_words(
-        b, r, (struct slice[]){SLICE("CLIENT"), SLICE("CAPA"), slice_of(capability), slice_of(name)}, 4);
+    backend_send_words(b, r, VERB_ARGV(verb, slice_of(name)), VERB_ARGC);
 }
 
 /* Each attempt gets a new number, which is also the time at which it was given. The name counts as a part of
@@ -129,7 +131,7 @@ static void give_name(struct backend *b, struct request *r) {
     struct request *name = request_new(t, NULL, request_ignore, NULL);
     name->whole = r->whole ? r->whole : r;
     name->place = r->place;
-    backend_send_name(b, name, "torc-name", r);
+    backend_send_name(b, name, VERB_NAME, r);
 }
 
 bool backend_prepare(struct backend *b, struct request *r) {
@@ -176,15 +178,6 @@ static void refused(struct backend *b, enum greeting what, const struct buf *rep
                  b->db, why);
     }
     backend_end(b, why, text);
-}
-
-/* An AUTH error is harmless if the server has no password. The two texts are those of Redis 6.0 and later,
- * and of earlier versions. */
-static bool needs_no_password(const struct buf *reply) {
-    static const char *const words[] = {"without any password configured", "no password is set"};
-    for (size_t i = 0; i < 2; i++)
-        if (memmem(reply->ptr, reply->len, words[i], strlen(words[i]))) return true;
-    return false;
 }
 
 /* Nothing but the handshake has been sent, so after a failure the requests can wait for another server. */
@@ -236,12 +229,12 @@ static void greeted(struct request *r) {
     } else if (r->part == GREETING_RUN_ID) {
         if (r->flags & REQUEST_FAILED || !passes_restart_check(b, buf_slice(&r->reply))) return;
     } else if (r->part == GREETING_COORDINATE) {
-        if (!slice_eq(buf_slice(&r->reply), SLICE("+UNDERSTOOD\r\n"))) {
+        if (!verb_is_answered(VERB_COORDINATE, buf_slice(&r->reply))) {
             refuse_coordination(b);
             return;
         }
     } else if (error && r->part != GREETING_PAUSE &&
-               !(r->part == GREETING_AUTH && needs_no_password(&r->reply))) {
+               !(r->part == GREETING_AUTH && request_has_error(r, ERROR_NO_PASSWORD))) {
         refused(b, r->part, &r->reply);
         return;
     }
@@ -284,26 +277,8 @@ static void on_client_id(struct request *r) {
         num_parse_int64(r->reply.ptr + 1, r->reply.len - 3, &b->server_id);
 }
 
-static void on_watch_token(struct request *r) {
-    struct backend *b = r->owner;
-    if (r->reply.len > 11 && memcmp(r->reply.ptr, "+watcher:", 9) == 0)
-        buf_append(&b->watch_token, r->reply.ptr + 1, r->reply.len - 3);
-}
-
-static void on_halt_offered(struct request *r) {
-    ((struct backend *)r->owner)->halts = slice_eq(buf_slice(&r->reply), SLICE("+UNDERSTOOD\r\n"));
-}
-
-static void offer_halts(struct backend *b) {
-    if (b->is_private || b->upstream->is_sentinel || conns_are_side(b->conns_id)) return;
-    if (!topology_is_deployment(*b->upstream->traffic->map)) return;
-    backend_send_own(b, (struct slice[]){SLICE("CLIENT"), SLICE("CAPA"), SLICE("torc-halt"), SLICE("")}, 4,
-                     on_halt_offered);
-}
-
 static void greet_coordinator(struct backend *b, struct slice tokens) {
-    greet(b, GREETING_COORDINATE,
-          (struct slice[]){SLICE("CLIENT"), SLICE("CAPA"), SLICE("torc-coordinate"), tokens}, 4);
+    greet(b, GREETING_COORDINATE, VERB_ARGV(VERB_COORDINATE, tokens), VERB_ARGC);
 }
 
 static void greet_user(struct backend *b) {
@@ -352,16 +327,15 @@ void backend_greet(struct backend *b) {
             request_ignore);
     if (b->upstream->primary) backend_send_own(b, &SLICE("READONLY"), 1, request_ignore);
     if (b->is_private) backend_send_own(b, (struct slice[]){SLICE("CLIENT"), SLICE("ID")}, 2, on_client_id);
-    offer_halts(b);
+    bool is_deployment = !sentinel && topology_is_deployment(*b->upstream->traffic->map);
+    if (is_deployment && !b->is_private && !conns_are_side(b->conns_id)) offer(b, VERB_HALT);
     bool asks_for_checks = conf->require_script_checks && !sentinel;
     if (b->credentials || b->coordinates || asks_for_checks) tell_share(b);
     if (asks_for_checks) greet(b, GREETING_PAUSE, &SLICE("PING"), 1);
     if (b->coordinates)
         greet_coordinator(b, SLICE(""));
-    else if (b->holder && topology_is_deployment(*b->upstream->traffic->map))
-        backend_send_own(b,
-                         (struct slice[]){SLICE("CLIENT"), SLICE("CAPA"), SLICE("torc-watcher"), SLICE("")},
-                         4, on_watch_token);
+    else if (b->holder && is_deployment)
+        offer(b, VERB_WATCHER);
     if (b->credentials) greet_user(b); /* comes last: this user may not be allowed the commands above */
     if (b->greetings) outlet_hold(&b->out);
 }

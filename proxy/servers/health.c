@@ -50,17 +50,13 @@ static void passed(struct upstream *u) {
                u->shard, u->at);
 }
 
-static bool is_error(const struct request *r, const char *prefix) {
-    return r->reply.len > strlen(prefix) && memcmp(r->reply.ptr, prefix, strlen(prefix)) == 0;
-}
-
 /* Errors made by the proxy report a connection failure and do not count. From a replica, MISCONF is the
  * only error that counts as an answer. */
 static bool is_answer(const struct upstream *u, const struct request *r) {
     if (r->reply.len < 4) return false;
     if (r->reply.ptr[0] != '-') return true;
     bool ours = r->flags & REQUEST_FAILED;
-    return !ours && (u->primary == NULL || is_error(r, "-MISCONF "));
+    return !ours && (u->primary == NULL || request_has_error(r, ERROR_MISCONF));
 }
 
 static void checked(struct request *r) {
@@ -69,7 +65,8 @@ static void checked(struct request *r) {
     char why[64];
     u->checking = false;
     u->sent_pong = r->reply.len && r->reply.ptr[0] == '+';
-    u->serves_nothing = is_error(r, "-LOADING ") || is_error(r, "-MASTERDOWN ") || is_error(r, "-BUSY ");
+    u->serves_nothing = request_has_error(r, ERROR_LOADING) || request_has_error(r, ERROR_MASTERDOWN) ||
+                        request_has_error(r, ERROR_BUSY);
     if (is_answer(u, r)) {
         /* A moving average over about eight checks. 0 is reserved for "unknown". */
         u->latency_us = u->latency_us ? (u->latency_us * 7 + (uint64_t)took_us) / 8 : (uint64_t)took_us;
@@ -119,8 +116,9 @@ static int64_t interval_us(const struct upstream *u) {
 static void on_test_read(struct request *r) {
     struct upstream *u = r->owner;
     u->test_read.is_sent = false;
-    u->test_read.has_passed = r->reply.len && (r->reply.ptr[0] != '-' || is_error(r, "-WRONGTYPE ") ||
-                                               is_error(r, "-MOVED ") || is_error(r, "-ASK "));
+    u->test_read.has_passed =
+        r->reply.len && (r->reply.ptr[0] != '-' || request_has_error(r, ERROR_WRONGTYPE) ||
+                         request_has_error(r, ERROR_MOVED) || request_has_error(r, ERROR_ASK));
     u->test_read.refusal[0] = '\0';
     if (!u->test_read.has_passed && r->reply.len > 3)
         snprintf(u->test_read.refusal, sizeof(u->test_read.refusal),

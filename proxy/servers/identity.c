@@ -80,7 +80,8 @@ static const char *compare_role(const struct topology *map, const struct upstrea
 
 static void warn_if_denied(struct upstream *u, struct slice reply) {
     char title[UPSTREAM_TITLE_MAX];
-    if (u->identity.warned || (!resp_is_error(reply, "NOPERM") && !resp_is_error(reply, "NOAUTH"))) return;
+    if (u->identity.warned || (!resp_is_error(reply, ERROR_NOPERM) && !resp_is_error(reply, ERROR_NOAUTH)))
+        return;
     u->identity.warned = true;
     log_warning(
         u->thread->log,

@@ -1,6 +1,7 @@
 /* Replies come in order, so each answer to a question settles exactly the requests that are held then. */
 #include "proxy/servers/positions.h"
 #include "common/base/num.h"
+#include "common/base/split.h"
 #include "common/resp/resp_reply.h"
 #include "proxy/servers/replica_lag.h"
 
@@ -8,33 +9,25 @@
 
 static const struct position unknown;
 
-static struct slice next_word(struct slice *rest) {
-    const char *space = rest->len ? memchr(rest->ptr, ' ', rest->len) : NULL;
-    struct slice word = {rest->ptr, space ? (size_t)(space - rest->ptr) : rest->len};
-    size_t taken = word.len + (space != NULL);
-    *rest = (struct slice){rest->ptr + taken, rest->len - taken};
-    return word;
-}
-
 static bool next_number(struct slice *rest, uint64_t *number) {
-    struct slice word = next_word(rest);
+    struct slice word = slice_take_until(rest, ' ');
     return num_parse_uint64(word.ptr, word.len, number);
 }
 
 static struct position parse(struct slice reply) {
-    if (reply.len < 2) return unknown;
-    struct slice rest = {reply.ptr, reply.len - 2};
-    if (!slice_eq(next_word(&rest), SLICE("+POSITION"))) return unknown;
-    struct position p = {.is_primary = slice_eq(next_word(&rest), SLICE("primary"))};
-    p.history = upstream_hash(next_word(&rest)) | 1;
+    if (!verb_is_answered(VERB_POSITION, reply)) return unknown;
+    size_t start = 1 + strlen(verb_specs[VERB_POSITION].answer);
+    struct slice rest = {reply.ptr + start, reply.len - start - 2};
+    struct position p = {.is_primary = slice_eq(slice_take_until(&rest, ' '), SLICE("primary"))};
+    p.history = upstream_hash(slice_take_until(&rest, ' ')) | 1;
     return next_number(&rest, &p.offset) && next_number(&rest, &p.map_epoch) ? p : unknown;
 }
 
 /* Redis replies with an error, and Valkey with OK. */
 static void note_refusal(struct upstream *u, struct slice reply) {
     char title[UPSTREAM_TITLE_MAX];
-    bool denied = resp_is_error(reply, "NOPERM");
-    if (!denied && !resp_is_error(reply, "ERR") && !slice_eq(reply, SLICE("+OK\r\n"))) return;
+    bool denied = resp_is_error(reply, ERROR_NOPERM);
+    if (!denied && !resp_is_error(reply, ERROR_ERR) && !slice_eq(reply, SLICE("+OK\r\n"))) return;
     if (u->progress.silent_until_us == 0)
         log_warning(u->thread->log,
                     "%s does not tell its replication offset, so reads go to the primary instead of %s. %s",
@@ -74,7 +67,7 @@ static void on_position(struct request *r) {
 }
 
 void positions_ask(struct backend *b, bool unless_asked) {
-    static const char question[] = "*4\r\n$6\r\nCLIENT\r\n$4\r\nCAPA\r\n$13\r\ntorc-position\r\n$0\r\n\r\n";
+    static const char question[] = VERB_POSITION_REQUEST;
     struct upstream *u = b->upstream;
     if (unless_asked && b->question_end > b->out.given) return;
     u->own_requests++;

@@ -178,14 +178,10 @@ static void end_round(struct acl_poller *c) {
 
 /* --- replies --- */
 
-static bool begins_with(const struct buf *reply, const char *word) {
-    size_t len = strlen(word);
-    return reply->len > len && memcmp(reply->ptr, word, len) == 0;
-}
-
 /* Other errors, such as BUSY, are temporary. */
 static bool is_refusal(const struct buf *reply) {
-    return begins_with(reply, "-ERR ") || begins_with(reply, "-NOPERM ") || begins_with(reply, "-NOAUTH ");
+    return resp_is_error(buf_slice(reply), ERROR_ERR) || resp_is_error(buf_slice(reply), ERROR_NOPERM) ||
+           resp_is_error(buf_slice(reply), ERROR_NOAUTH);
 }
 
 static void log_refusal(struct acl_poller *c, unsigned shard, const struct buf *reply) {

@@ -111,7 +111,7 @@ static void follow_plan(struct colocator *c, const struct record *r) {
     memcpy(c->ended_plan, p->id, sizeof(c->ended_plan));
     if (!move_plan_is_automatic(p->id)) {
         c->quiet_until_us = now_of(c) + QUIET_US;
-    } else if (p->state != PLAN_DONE && strcmp(p->reason, COLOCATION_YIELDED) != 0 && p->step_count &&
+    } else if (p->state != PLAN_DONE && !error_is(slice_of(p->reason), ERROR_PLAN_YIELDED) && p->step_count &&
                slot_list_parse(&slots, slice_of(p->steps[0].slots))) {
         const struct colocation_set *set = colocation_set_of(&r->colocation, slots.slots[0]);
         if (set) note_obstacle(c, &set->slots, OBSTACLE_FAILED);
@@ -286,7 +286,8 @@ static void place_measured_set(struct colocator *c, const struct record *r) {
 static const char *reason_to_cancel(const struct colocator *c, const struct record *r) {
     if (r->plan.state != PLAN_RUNNING || !move_plan_is_automatic(r->plan.id)) return NULL;
     const struct move_report *source = &controller_move_evidence(controller_of(c))->source;
-    if (r->move.state == MOVE_COPY && source->phase == PHASE_WAITING && strstr(source->reason, " is running"))
+    if (r->move.state == MOVE_COPY && source->phase == PHASE_WAITING &&
+        error_is(slice_of(source->reason), ERROR_OPERATION_RUNNING))
         return COLOCATION_YIELDED;
     struct buf why = {0};
     bool is_stuck = controller_plan_is_stuck(controller_of(c), &why);

@@ -6,6 +6,7 @@
  * Every member of a group with slots must report, because any of them may be promoted. An older release
  * never does. A standby member that is down is left out, and follows through its primary's stream. */
 #include "common/base/hash.h"
+#include "common/protocol/errors.h"
 #include "common/record/pin_move.h"
 #include "common/record/words.h"
 #include "sentinel/control/controller_int.h"
@@ -129,7 +130,7 @@ static void print_delay(const struct controller *c, const struct record *r, cons
             return;
         }
         /* A shard that fetches may only be waiting for another one. */
-        if (report->reason[0] && (slowest == NULL || strcmp(report->reason, PIN_FETCHING_REASON) != 0))
+        if (report->reason[0] && (slowest == NULL || !error_is(slice_of(report->reason), ERROR_PIN_FETCHING)))
             slowest = g;
     }
     if (slowest) buf_printf(out, "%s'%s' %s", before, slowest->name, report_of(c, r, slowest)->reason);

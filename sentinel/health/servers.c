@@ -32,10 +32,6 @@ static struct subject subject_of(const struct server *s, const char *group, cons
     return x;
 }
 
-static bool begins(const char *error, const char *code) {
-    return strncmp(error, code, strlen(code)) == 0;
-}
-
 static const char *plural(unsigned count) {
     return count == 1 ? "" : "s";
 }
@@ -79,7 +75,7 @@ static bool report_rights(const struct subject *x, enum finding_kind kind, struc
     if (s == NULL) return false;
     const char *errors[] = {s->ping_error, s->info_error, s->guard_error};
     for (size_t i = 0; i < sizeof(errors) / sizeof(errors[0]); i++) {
-        if (!begins(errors[i], "NOPERM")) continue;
+        if (!error_is(slice_of(errors[i]), ERROR_NOPERM)) continue;
         findings_add(out, kind, x->group, "%s denies the sentinel a command that a failover needs: %s.",
                      x->title, errors[i]);
         findings_fix(out, "Run 'ACL SETUSER %s +guard +ping +info' on it.",
@@ -90,7 +86,7 @@ static bool report_rights(const struct subject *x, enum finding_kind kind, struc
 }
 
 static bool report_disk(const struct subject *x, enum finding_kind kind, struct findings *out) {
-    bool misconf = begins(x->s->ping_error, "MISCONF");
+    bool misconf = error_is(slice_of(x->s->ping_error), ERROR_MISCONF);
     if (!misconf && x->s->guard_error[0] == '\0') return false;
     if (misconf)
         findings_add(out, kind, x->group, "%s rejects writes, because it cannot save its data.", x->title);
@@ -188,7 +184,7 @@ static void advise_on_lost_primary(const struct health *h, const struct record_g
 
 static bool report_busy(const struct subject *x, enum finding_kind kind, struct findings *out) {
     const struct server *s = x->s;
-    if (begins(s->ping_error, "BUSY")) {
+    if (error_is(slice_of(s->ping_error), ERROR_BUSY)) {
         findings_add(out, kind, x->group,
                      "%s runs a script that does not end, and answers clients with BUSY.", x->title);
         findings_fix(out,

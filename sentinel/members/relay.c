@@ -65,9 +65,9 @@ static void on_reply(void *owner, struct slice reply) {
     struct shared_copy *copy = &s->shared;
     copy->asking = false;
     if (reply.ptr == NULL || s->leaving || copy->asked_deployment != copy->relay->deployment) return;
-    if (resp_is_error(reply, "ERR unknown"))
+    if (resp_is_error(reply, ERROR_UNKNOWN))
         copy->state = SHARED_COPY_UNSUPPORTED;
-    else if (resp_is_error(reply, "NOPERM"))
+    else if (resp_is_error(reply, ERROR_NOPERM))
         copy->state = SHARED_COPY_DENIED;
     else
         copy->state = take_reply(s, reply) ? SHARED_COPY_KNOWN : SHARED_COPY_UNKNOWN;

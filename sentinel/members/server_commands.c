@@ -58,7 +58,7 @@ bool monitored_release(const struct monitored *mon, struct server *s) {
 static void on_adopted(void *owner, struct slice reply) {
     const struct server *s = owner;
     const struct monitored *mon = s->watch->owner;
-    if (reply.ptr && resp_is_error(reply, "MISFIT"))
+    if (reply.ptr && resp_is_error(reply, ERROR_MISFIT))
         controller_member_needs_whole(mon->controller, s->id, watch_now_us(&mon->watch));
     else
         log_if_error(owner, reply);

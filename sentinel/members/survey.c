@@ -59,9 +59,9 @@ static void on_info(void *owner, struct slice reply) {
 }
 
 static void on_error(struct survey *s, struct survey_link *l, struct slice reply) {
-    if (resp_is_error(reply, "ERR unknown command")) {
+    if (resp_is_error(reply, ERROR_UNKNOWN_COMMAND)) {
         survey_link_send(l, (struct slice[]){SLICE("INFO"), SLICE("replication")}, 2, REPLY_US, on_info);
-    } else if (resp_is_error(reply, "ERR unknown subcommand")) {
+    } else if (resp_is_error(reply, ERROR_UNKNOWN_SUBCOMMAND)) {
         struct rebuild_report report = report_for(l, REPORT_OLDER);
         rebuild_add_report(&s->rebuild, &report);
     } else {

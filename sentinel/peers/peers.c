@@ -215,7 +215,7 @@ static void update_down(struct peer *p, int64_t now_us) {
 
 static void on_login_tested(void *owner, struct slice reply) {
     struct peer *p = owner;
-    p->login_is_stale = reply.ptr && resp_is_error(reply, "WRONGPASS");
+    p->login_is_stale = reply.ptr && resp_is_error(reply, ERROR_WRONGPASS);
 }
 
 /* An open connection stays logged in after its password is removed, so AUTH is repeated. */

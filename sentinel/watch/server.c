@@ -59,11 +59,9 @@ static int64_t info_period_ms(const struct server *s) {
 /* --- PING and INFO --- */
 
 static bool is_valid_pong(struct slice reply) {
-    static const char *const answers[] = {"+PONG", "-LOADING", "-MASTERDOWN", "-BUSY", "-MISCONF", "-FENCED"};
-    for (unsigned i = 0; i < sizeof(answers) / sizeof(answers[0]); i++)
-        if (reply.len >= strlen(answers[i]) && memcmp(reply.ptr, answers[i], strlen(answers[i])) == 0)
-            return true;
-    return false;
+    return slice_eq(reply, SLICE("+PONG\r\n")) || resp_is_error(reply, ERROR_LOADING) ||
+           resp_is_error(reply, ERROR_MASTERDOWN) || resp_is_error(reply, ERROR_BUSY) ||
+           resp_is_error(reply, ERROR_MISCONF);
 }
 
 static void note_error(char error[SERVER_ERROR_MAX], struct slice reply) {
@@ -85,8 +83,8 @@ static void on_pong(void *owner, struct slice reply) {
     s->reply_us = now_of(s);
     s->asked_us = 0;
     note_error(s->ping_error, reply);
-    track_since(&s->loading_us, resp_is_error(reply, "LOADING"), s->reply_us);
-    track_since(&s->misconf_us, resp_is_error(reply, "MISCONF"), s->reply_us);
+    track_since(&s->loading_us, resp_is_error(reply, ERROR_LOADING), s->reply_us);
+    track_since(&s->misconf_us, resp_is_error(reply, ERROR_MISCONF), s->reply_us);
     s->disk_fails = s->misconf_us && ms_since(s, s->misconf_us) >= settings_down_after_ms(s->group);
     if (is_valid_pong(reply)) {
         s->ok_us = s->reply_us;
@@ -146,7 +144,7 @@ void server_refresh_info(struct server *s) {
 /* --- testing the login: an open connection stays logged in after its password is removed --- */
 
 static void on_login_tested(void *owner, struct slice reply) {
-    if (reply.ptr) server_of(owner)->login_is_stale = resp_is_error(reply, "WRONGPASS");
+    if (reply.ptr) server_of(owner)->login_is_stale = resp_is_error(reply, ERROR_WRONGPASS);
 }
 
 static void test_login(struct server *s) {
@@ -169,7 +167,7 @@ static void test_login_if_due(struct server *s) {
 static void on_probed(void *owner, struct slice reply) {
     struct server *s = server_of(owner);
     s->probing = false;
-    if (reply.ptr) note_error(s->guard_error, resp_is_error(reply, "ERR unknown") ? SLICE("+OK") : reply);
+    if (reply.ptr) note_error(s->guard_error, resp_is_error(reply, ERROR_UNKNOWN) ? SLICE("+OK") : reply);
 }
 
 static void send_guard_probe(struct server *s) {
@@ -230,8 +228,8 @@ static void update_beats_connection(struct server *s) {
 /* Whether the reply to GUARD STATUS shows the server's kind. An error such as NOAUTH must not turn a known
  * Torc server into a Redis one. */
 static bool reveals_kind(const struct server *s, struct slice reply) {
-    if (reply.ptr[0] != '-' || resp_is_error(reply, "ERR unknown command")) return true;
-    return s->kind != SERVER_TORC && !resp_is_error(reply, "NOAUTH");
+    if (reply.ptr[0] != '-' || resp_is_error(reply, ERROR_UNKNOWN_COMMAND)) return true;
+    return s->kind != SERVER_TORC && !resp_is_error(reply, ERROR_NOAUTH);
 }
 
 static void read_generation(struct server *s, struct slice reply) {
@@ -248,9 +246,9 @@ static void on_status(void *owner, struct slice reply) {
     struct server *s = server_of(owner);
     char run[sizeof(s->reported_run_id)] = "", dropped[2] = "";
     if (reply.ptr == NULL || s->leaving) return;
-    note_error(s->guard_error, resp_is_error(reply, "NOPERM") ? reply : SLICE("+OK"));
+    note_error(s->guard_error, resp_is_error(reply, ERROR_NOPERM) ? reply : SLICE("+OK"));
     if (!reveals_kind(s, reply)) return;
-    if (resp_is_error(reply, "NOPERM") && !s->identified)
+    if (resp_is_error(reply, ERROR_NOPERM) && !s->identified)
         log_warning(s->watch->log,
                     "%s:%u denied GUARD STATUS, so it is monitored as a Redis server, without fencing. The "
                     "user in 'auth-user' needs +guard there",

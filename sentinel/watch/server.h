@@ -187,7 +187,7 @@ static inline bool server_is_probing(const struct server *s) {
     return server_is_up(s) && s->commands.count > 0;
 }
 static inline bool server_rejects_login(const struct server *s) {
-    return strncmp(s->ping_error, "NOAUTH", 6) == 0;
+    return error_is(slice_of(s->ping_error), ERROR_NOAUTH);
 }
 /* Requests INFO now, and then every second for 15 seconds. */
 void server_refresh_info(struct server *s);

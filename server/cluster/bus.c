@@ -40,20 +40,17 @@ struct peer {
 
 static void send_more(struct peer *p);
 
-static bool begins(struct slice text, const char *prefix) {
-    return text.len >= strlen(prefix) && memcmp(text.ptr, prefix, strlen(prefix)) == 0;
-}
-
 static void on_reply(void *owner, struct slice reply) {
     struct peer *p = owner;
     struct bus *b = p->bus;
     struct slice text = slice_take_until(&reply, '\r');
     p->up = true;
     if (p->unanswered && --p->unanswered == 0) send_more(p);
-    bool unavailable = begins(text, ":-1") || begins(text, "-BUSY") || begins(text, "-LOADING");
+    bool unavailable =
+        slice_eq(text, SLICE(":-1")) || resp_is_error(text, ERROR_BUSY) || resp_is_error(text, ERROR_LOADING);
     p->silent_probes = 0;
     p->health = unavailable ? BUS_UNAVAILABLE : BUS_ONLINE;
-    if (unavailable || !begins(text, "-") || b->logged_error) return;
+    if (unavailable || text.len == 0 || text.ptr[0] != '-' || b->logged_error) return;
     b->logged_error = true; /* every message would get the same error */
     log_warning(b->log,
                 "Cluster member %s:%d rejects pub/sub messages from this server: %.*s. Members log in to "

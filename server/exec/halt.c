@@ -2,6 +2,8 @@
  * redirected too. */
 #include "server/exec/halt.h"
 #include "common/commands/keys.h"
+#include "common/protocol/errors.h"
+#include "common/protocol/verbs.h"
 #include "server/exec/exec_int.h"
 #include "server/keyspace/database.h"
 
@@ -16,7 +18,7 @@ bool exec_halt(struct call *call) {
 }
 
 void halt_skip(struct session *s, const struct slice *argv, int argc) {
-    if (argc != 4 || !slice_is(argv[0], "client") || !slice_is(argv[2], "torc-resume")) return;
+    if (!verb_is(argv, argc, VERB_RESUME) || !slice_is(argv[0], "client")) return;
     s->flags &= ~(uint64_t)SESSION_HALTED;
     resp_ok(&s->reply);
 }
@@ -55,13 +57,10 @@ static bool may_span_slots(const struct call *call) {
     return false;
 }
 
-static bool has_code(const char *error, const char *code) {
-    return strncmp(error, code, strlen(code)) == 0;
-}
-
 bool halt_instead_of(struct call *call, const char *error) {
     if (!exec_may_halt(call->session)) return false;
+    struct slice text = slice_of(error);
     bool is_resent =
-        has_code(error, "MOVED ") || has_code(error, "CROSSSLOT ") || has_code(error, "READONLY ");
+        error_is(text, ERROR_MOVED) || error_is(text, ERROR_CROSSSLOT) || error_is(text, ERROR_READONLY);
     return is_resent && may_span_slots(call) && exec_halt(call);
 }

@@ -11,6 +11,7 @@
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "common/io/io.h"
+#include "common/protocol/verbs.h"
 #include "server/exec/exec_int.h"
 #include "server/keyspace/background/evict.h"
 #include "server/keyspace/request/unit.h"
@@ -226,8 +227,7 @@ static struct exec_verdict take_name(void *receipts, struct call *call) {
     struct receipts *r = receipts;
     struct session *s = call->session;
     struct request_name name;
-    if (call->argc != 4 || !slice_is(call->argv[2], "torc-name") || s->flags & SESSION_MULTI)
-        return EXEC_PASS;
+    if (!verb_is(call->argv, call->argc, VERB_NAME) || s->flags & SESSION_MULTI) return EXEC_PASS;
     if (!parse_name(call->argv[3], &name)) return exec_refusal("ERR A name is a sender and a number above 0");
     struct request_name *kept = map_get(&r->names, id_of(s));
     if (kept == NULL) map_put(&r->names, id_of(s), kept = mem_alloc(sizeof(*kept)));
@@ -339,10 +339,8 @@ static void await_fence(struct exec *x, struct session *s, const struct request_
     if (x->gate.promised) commit_gate_saw_all(&x->gate, s);
 }
 
-bool receipts_take_capability(struct receipts *r, struct call *call, bool may_write) {
+bool receipts_take_inquiry(struct receipts *r, struct call *call, bool may_write) {
     struct request_name name;
-    if (call->argc != 4 || call->flags & CALL_IN_EXEC || !slice_is(call->argv[2], "torc-receipt"))
-        return false;
     if (!parse_name(call->argv[3], &name)) return false;
     if (!may_write || exec_has_yielded(r->exec)) {
         resp_error(call->reply, "TRYAGAIN This server takes no writes now");

@@ -34,9 +34,8 @@ void receipts_tick(struct receipts *r);
 /* Whether a name can reach its hook, which rename-command may prevent. */
 bool receipts_are_possible(const struct exec *x);
 
-/* Answers a proxy's inquiry, and returns false for any other capability. Only a primary with a lease
- * `may_write`. */
-bool receipts_take_capability(struct receipts *r, struct call *call, bool may_write);
+/* Answers VERB_RECEIPT, or returns false for an invalid name. Only a primary with a lease `may_write`. */
+bool receipts_take_inquiry(struct receipts *r, struct call *call, bool may_write);
 
 /* --- for transactions across shards. What writes a receipt leaves ending the unit to the caller. --- */
 

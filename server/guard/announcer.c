@@ -27,7 +27,7 @@ static void on_answer(void *owner, struct slice reply) {
         return;
     if (b->warned_us && now_us - b->warned_us < WARN_AGAIN_US) return;
     char at[IO_ADDR_TEXT_MAX];
-    bool wants_login = resp_is_error(reply, "NOAUTH") || resp_is_error(reply, "NOPERM");
+    bool wants_login = resp_is_error(reply, ERROR_NOAUTH) || resp_is_error(reply, ERROR_NOPERM);
     b->warned_us = now_us;
     log_warning(
         b->parts.link->log, "No sentinel watches this server, and the one at %s answers: %.*s%s",

@@ -111,13 +111,13 @@ static unsigned read_array(struct slice reply, struct resp_token values[REPLY_VA
 
 struct slice import_error_text(struct slice reply) {
     if (reply.ptr[0] != '-') return SLICE("its reply is not understood");
-    size_t skipped = resp_is_error(reply, "ERR ") ? 5 : 1;
+    size_t skipped = resp_is_error(reply, ERROR_ERR) ? 5 : 1;
     return (struct slice){reply.ptr + skipped, reply.len - skipped - 2};
 }
 
 bool import_error_is_temporary(struct slice reply) {
-    return resp_is_error(reply, "TRYAGAIN") || resp_is_error(reply, "BUSY") ||
-           resp_is_error(reply, "LOADING");
+    return resp_is_error(reply, ERROR_TRYAGAIN) || resp_is_error(reply, ERROR_BUSY) ||
+           resp_is_error(reply, ERROR_LOADING);
 }
 
 static void on_begin_error(struct import *im, struct slice reply) {
@@ -125,9 +125,9 @@ static void on_begin_error(struct import *im, struct slice reply) {
     if (import_error_is_temporary(reply)) {
         im->began_us = io_now_us(im->parts->io);
         pause_for(im, ++im->idle_rounds < IDLE_ROUNDS ? PAUSE_US : LONG_PAUSE_US);
-    } else if (im->stated_level && resp_is_error(reply, "ERR wrong number of arguments")) {
+    } else if (im->stated_level && resp_is_error(reply, ERROR_ARITY)) {
         im->source_lacks_levels = true; /* the next request goes without the level */
-    } else if (resp_is_error(reply, "NOAUTH") || resp_is_error(reply, "NOPERM")) {
+    } else if (resp_is_error(reply, ERROR_NOAUTH) || resp_is_error(reply, ERROR_NOPERM)) {
         end_as(im, IMPORT_REFUSED,
                "the source rejects the target (%.6s): check masteruser and masterauth, and give that user "
                "+cluster|fetchslots",
@@ -164,7 +164,7 @@ static void on_data_reply(void *owner, struct slice reply) {
     struct resp_token values[REPLY_VALUES_MAX];
     im->requests--;
     if (reply.ptr == NULL || im->state != IMPORT_FETCHING || im->has_end) return;
-    if (resp_is_error(reply, "BUSY")) {
+    if (resp_is_error(reply, ERROR_BUSY)) {
         pause_for(im, LONG_PAUSE_US);
         return;
     }

@@ -70,7 +70,7 @@ static void rest(struct source *s) {
 static void take_error(struct source *s, struct slice reply) {
     if (import_error_is_temporary(reply))
         rest(s);
-    else if (resp_is_error(reply, "NOAUTH") || resp_is_error(reply, "NOPERM"))
+    else if (resp_is_error(reply, ERROR_NOAUTH) || resp_is_error(reply, ERROR_NOPERM))
         fail(s->import,
              "is rejected by '%s': check masteruser and masterauth, and give that user +cluster|fetchslots",
              s->group);

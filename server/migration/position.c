@@ -24,14 +24,13 @@ static bool replica_has_position(const struct migration *m) {
            g->record.version >= m->parts.keyspace->move_mark.record_version;
 }
 
-bool position_take_capability(const struct migration *m, struct call *call) {
-    if (call->argc != 4 || !slice_is(call->argv[2], "torc-position")) return false;
+void position_tell(const struct migration *m, struct call *call) {
     const struct repl_stream *stream = &m->parts.repl->stream;
     bool is_replica = repl_is_replica(m->parts.repl);
     if (!m->parts.repl->ready || !stream->active ||
         !(is_replica ? replica_has_position(m) : primary_has_position(m))) {
         resp_simple(call->reply, "POSITION none");
-        return true;
+        return;
     }
     char text[128];
     uint16_t own_shard;
@@ -39,5 +38,4 @@ bool position_take_capability(const struct migration *m, struct call *call) {
              (unsigned long long)(is_replica ? stream->applied : repl_stream_writes_end(stream)),
              (unsigned long long)cluster_map(m->parts.cluster, &own_shard)->epoch);
     resp_simple(call->reply, text);
-    return true;
 }

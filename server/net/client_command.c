@@ -50,41 +50,33 @@ void cmd_client_no_touch(struct call *call) {
     call->session->flags = client_run_switch(call->session->flags, SESSION_NO_TOUCH, call->argv, call->reply);
 }
 
-/* A proxy sends CLIENT CAPA torc-… <its pins>. Returns false for any other form. */
-static bool take_key_share(struct call *call) {
-    if (call->argc != 4) return false;
-    enum key_share share = slice_is(call->argv[2], "torc-only-shard")      ? KEY_SHARE_ALL
-                           : slice_is(call->argv[2], "torc-shard-by-tag")  ? KEY_SHARE_BY_TAG
-                           : slice_is(call->argv[2], "torc-shard-by-name") ? KEY_SHARE_BY_NAME
-                                                                           : KEY_SHARE_UNKNOWN;
-    if (share == KEY_SHARE_UNKNOWN) return false;
+static void set_key_share(struct call *call, enum key_share share) {
     const struct net *net = call->module;
     call->session->key_share = share;
     if (!call->keyspace->conf.slotted) exec_set_proxy_pins(net->exec, call->session, call->argv[3]);
-    return true;
 }
 
-static bool take_halt(struct call *call) {
-    if (call->argc != 4 || !slice_is(call->argv[2], "torc-halt")) return false;
-    call->session->flags |= SESSION_MAY_HALT;
-    return true;
-}
-
-static bool take_error_marks(struct call *call) {
-    if (call->argc != 4 || !slice_is(call->argv[2], "torc-script-errors")) return false;
-    call->session->marks_errors = true;
-    return true;
-}
-
-/* Valkey replies OK to capabilities that it ignores, so the proxy gets another word. */
-void cmd_client_capa(struct call *call) {
+/* Returns false if the verb does not apply here. Dispatch takes VERB_NAME and VERB_RESUME before any gate. */
+static bool take_verb(struct call *call, enum verb verb) {
     const struct net_parts *parts = &((const struct net *)call->module)->parts;
-    if (parts->take_capability && parts->take_capability(parts->capability_owner, call)) return;
-    if (take_key_share(call) || take_halt(call) || take_error_marks(call))
-        resp_simple(call->reply, "UNDERSTOOD");
-    else
-        call->session->flags =
-            client_run_capa(call->session->flags, SESSION_REDIRECTS, call->argv, call->argc, call->reply);
+    if (call->flags & CALL_IN_EXEC && !verb_specs[verb].works_in_exec) return false;
+    switch (verb) {
+    case VERB_ONLY_SHARD: set_key_share(call, KEY_SHARE_ALL); break;
+    case VERB_SHARD_BY_TAG: set_key_share(call, KEY_SHARE_BY_TAG); break;
+    case VERB_SHARD_BY_NAME: set_key_share(call, KEY_SHARE_BY_NAME); break;
+    case VERB_HALT: call->session->flags |= SESSION_MAY_HALT; break;
+    case VERB_SCRIPT_ERRORS: call->session->marks_errors = true; break;
+    default: return parts->take_verb && parts->take_verb(parts->verb_owner, verb, call);
+    }
+    resp_simple(call->reply, VERB_UNDERSTOOD);
+    return true;
+}
+
+void cmd_client_capa(struct call *call) {
+    for (enum verb verb = 0; verb < VERB_COUNT; verb++)
+        if (verb_is(call->argv, call->argc, verb) && take_verb(call, verb)) return;
+    call->session->flags =
+        client_run_capa(call->session->flags, SESSION_REDIRECTS, call->argv, call->argc, call->reply);
 }
 
 void cmd_client_import_source(struct call *call) {

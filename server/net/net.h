@@ -15,6 +15,7 @@
 #include "common/io/io.h"
 #include "common/metrics/info.h"
 #include "common/net/tls.h"
+#include "common/protocol/verbs.h"
 #include "server/acl/acl.h"
 #include "server/exec/exec.h"
 #include "server/pubsub/pubsub.h"
@@ -46,9 +47,9 @@ struct net_parts {
     void *role_owner;
     void (*moved)(void *owner); /* CONFIG SET port or bind: it listens elsewhere now; NULL: nobody cares */
     void *moved_owner;
-    /* Returns true if it has answered a CLIENT CAPA that another module understands; may be NULL. */
-    bool (*take_capability)(void *owner, struct call *call);
-    void *capability_owner;
+    /* Returns true if it has answered a verb that belongs to another module; may be NULL. */
+    bool (*take_verb)(void *owner, enum verb verb, struct call *call);
+    void *verb_owner;
     struct net_uplink uplink;
     const unsigned *replica_count; /* of the connections; replicas are no clients */
     const int *ack_timeout_ms;     /* how long replies wait for replicas */

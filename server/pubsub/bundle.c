@@ -8,6 +8,7 @@
 #include "common/base/panic.h"
 #include "common/base/split.h"
 #include "common/io/io.h"
+#include "common/protocol/verbs.h"
 #include "server/keyspace/request/call.h"
 #include "server/pubsub/pubsub_int.h"
 #include <inttypes.h>
@@ -60,12 +61,10 @@ static struct slice key_of(const struct session *s) {
     return (struct slice){(const char *)&s->id, sizeof(s->id)};
 }
 
-bool bundles_take_capability(struct pubsub *ps, struct call *call) {
-    if (call->argc != 4 || !slice_is(call->argv[2], "torc-bundles") || (call->flags & CALL_IN_EXEC) ||
-        call->reply->proto != 3 || ps->cluster.map == NULL)
-        return false;
+bool bundles_add_feed(struct pubsub *ps, struct call *call) {
+    if (call->reply->proto != 3 || ps->cluster.map == NULL) return false;
     map_put(&ps->feeds, key_of(call->session), call->session);
-    resp_simple(call->reply, "UNDERSTOOD");
+    resp_simple(call->reply, VERB_UNDERSTOOD);
     return true;
 }
 

@@ -51,8 +51,8 @@ struct bundle_cluster {
 void bundles_start(struct pubsub *ps, const struct bundle_cluster *cluster);
 /* Publishes what another server has forwarded: at least a channel and a message. Returns the receivers. */
 size_t bundle_deliver(struct pubsub *ps, const struct slice *words, int count);
-void bundles_end_turn(struct pubsub *ps); /* before replies leave */
-bool bundles_take_capability(struct pubsub *ps, struct call *call);
+void bundles_end_turn(struct pubsub *ps);                    /* before replies leave */
+bool bundles_add_feed(struct pubsub *ps, struct call *call); /* answers VERB_BUNDLES, or returns false */
 
 /* The logical clock, or 0 if no proxy can receive a keyspace event or a sharded message from this server. */
 uint64_t bundles_clock(const struct pubsub *ps);

@@ -412,8 +412,7 @@ static void prepare_next(struct batch *b) {
 }
 
 static void take_refusal(struct batch *b, struct slice error) {
-    bool is_full = error.len > 4 && memcmp(error.ptr, "OOM ", 4) == 0;
-    if (is_full && work_note_full_participant(first_request(b)->work))
+    if (error_is(error, ERROR_OOM) && work_note_full_participant(first_request(b)->work))
         abort_and_retry(b, error);
     else
         abort_and_fail(b, error);

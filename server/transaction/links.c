@@ -53,12 +53,12 @@ static void lose(struct shard_link *link, struct slice why) {
 
 static void lose_by_error(struct shard_link *link, struct slice reply) {
     lose(link, (struct slice){reply.ptr + 1, reply.len - 3});
-    if (resp_is_error(reply, "NOAUTH") || resp_is_error(reply, "NOPERM"))
+    if (resp_is_error(reply, ERROR_NOAUTH) || resp_is_error(reply, ERROR_NOPERM))
         snprintf(link->error, sizeof(link->error),
                  "NOPERM Shard %s rejects transactions of other shards: check masteruser and masterauth, and "
                  "give that user +cluster|transaction",
                  link->group);
-    else if (resp_is_error(reply, "ERR unknown"))
+    else if (resp_is_error(reply, ERROR_UNKNOWN))
         snprintf(link->error, sizeof(link->error),
                  "CROSSSLOT Keys in request belong to different shards, and shard %s does not support "
                  "transactions across shards. Upgrade its servers",

@@ -1,14 +1,7 @@
 /* Connects the coordinator and the participant to the loop, to dispatch and to each other's messages.
  *
  * Both act for one primary in one epoch, and forget everything when that ends: what must outlast it is in the
- * locks and commit records. While the lease is expired, no message is handled or sent.
- *
- * A proxy sends three capabilities, which servers of older releases answer with OK:
- *
- *      CLIENT CAPA torc-coordinate "<token> …"   UNDERSTOOD. The connection's requests may have keys of other
- *                                                shards. The tokens name the watches of its next MULTI.
- *      CLIENT CAPA torc-watcher ""               the token of this connection
- *      CLIENT CAPA torc-bundles ""               UNDERSTOOD. See server/pubsub/bundle.h. */
+ * locks and commit records. While the lease is expired, no message is handled or sent. */
 #include "server/transaction/transaction.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
@@ -48,17 +41,15 @@ static void connection_destroy(struct connection *c) {
     mem_free_sized(c, sizeof(*c));
 }
 
-bool transactions_take_capability(void *transactions, struct call *call) {
-    struct transactions *t = transactions;
-    if (t->enabled && bundles_take_capability(t->parts.pubsub, call)) return true;
-    if (call->argc != 4 || (call->flags & CALL_IN_EXEC) || !t->enabled || t->parts.guard->group == NULL)
-        return false;
-    if (slice_is(call->argv[2], "torc-coordinate")) {
+bool transactions_take_verb(struct transactions *t, enum verb verb, struct call *call) {
+    if (verb == VERB_BUNDLES) return t->enabled && bundles_add_feed(t->parts.pubsub, call);
+    if (!t->enabled || t->parts.guard->group == NULL) return false;
+    if (verb == VERB_COORDINATE) {
         begin_coordinating(t, call->session, call->argv[3]);
-        resp_simple(call->reply, "UNDERSTOOD");
+        resp_simple(call->reply, VERB_UNDERSTOOD);
         return true;
     }
-    if (!slice_is(call->argv[2], "torc-watcher")) return false;
+    if (verb != VERB_WATCHER) return false;
     struct buf token = {0};
     watcher_token_put(&token, t->parts.guard, call->session);
     resp_simple(call->reply, buf_cstr(&token));

@@ -8,6 +8,7 @@
 #ifndef TORC_TRANSACTION_TRANSACTION_H
 #define TORC_TRANSACTION_TRANSACTION_H
 
+#include "common/protocol/verbs.h"
 #include "server/module/module.h"
 #include "server/transaction/audit.h"
 #include "server/transaction/coordinator.h"
@@ -39,8 +40,8 @@ struct transactions {
 void transactions_start(struct transactions *t, const struct transaction_parts *parts);
 void transactions_deinit(struct transactions *t);
 
-/* Answers CLIENT CAPA torc-coordinate and torc-watcher. Returns false for anything else. */
-bool transactions_take_capability(void *transactions, struct call *call);
+/* Answers VERB_COORDINATE, VERB_WATCHER and VERB_BUNDLES, or returns false. */
+bool transactions_take_verb(struct transactions *t, enum verb verb, struct call *call);
 
 /* CLUSTER TRANSACTION. Its module is the struct transactions. */
 extern const struct command_binding transaction_bindings[];

@@ -112,10 +112,10 @@ static uint64_t read_count(struct awaited_key *key) {
 static const struct buf *find_failure(const struct awaited_key *key, bool *is_refused) {
     for (const struct buf *reply = key->replies; reply < key->replies + REPLIES; reply++) {
         struct slice text = buf_slice(reply);
-        if (resp_is_error(text, "WRONGTYPE") || resp_is_error(text, "NOGROUP") ||
-            resp_is_error(text, "ERR no such key"))
+        if (resp_is_error(text, ERROR_WRONGTYPE) || resp_is_error(text, ERROR_NOGROUP) ||
+            resp_is_error(text, ERROR_NO_KEY))
             *is_refused = true;
-        else if (resp_is_error(text, ""))
+        else if (text.len && text.ptr[0] == '-')
             return reply;
     }
     return NULL;
@@ -127,7 +127,8 @@ static void end_check(struct awaited_key *key) {
     buf_clear(&key->error);
     if (failure) {
         buf_append_slice(&key->error, buf_slice(failure));
-        key->is_denied |= key->subject.kind != BLOCKING_STREAM && resp_is_error(buf_slice(failure), "NOPERM");
+        key->is_denied |=
+            key->subject.kind != BLOCKING_STREAM && resp_is_error(buf_slice(failure), ERROR_NOPERM);
         key->count = 0;
         key->is_stale = true;
     } else {

@@ -209,7 +209,7 @@ static void on_tried(void *owner, struct buf *reply) {
         finish_unserved(w);
     } else if (is_null(text)) {
         sleep_again(w);
-    } else if (resp_is_error(text, "TRYAGAIN") && !has_ended(w)) {
+    } else if (resp_is_error(text, ERROR_TRYAGAIN) && !has_ended(w)) {
         retry_after(w->clients->thread, &w->retry, UINT8_MAX, on_pause_over);
     } else {
         if (w->ticket) wait_queues_leave(&w->ticket, text.ptr[0] != '-' && w->whole->client);

@@ -157,7 +157,7 @@ static void sharded_answered(struct request *r) {
     struct subscriptions *s = r->owner;
     if (r->reply.len == 0) return;
     s->refused = true;
-    s->moved |= r->reply.len > 7 && memcmp(r->reply.ptr, "-MOVED ", 7) == 0;
+    s->moved |= request_has_error(r, ERROR_MOVED);
 }
 
 /* The reply is the confirmation, which is a push, or an error. */
@@ -199,13 +199,13 @@ static void ask_for_gossip(struct upstream *u) {
 
 static void on_bundles_answered(struct request *r) {
     struct backend *b = r->owner;
-    if (slice_eq(buf_slice(&r->reply), SLICE("+UNDERSTOOD\r\n")) && b->upstream->push_conn == b)
+    if (verb_is_answered(VERB_BUNDLES, buf_slice(&r->reply)) && b->upstream->push_conn == b)
         b->owner = merge_add_feed(&subscriptions_of(b)->merge, b->upstream->shard);
 }
 
 static void ask_for_bundles(struct backend *feed) {
-    const struct slice words[] = {SLICE("CLIENT"), SLICE("CAPA"), SLICE("torc-bundles"), SLICE("")};
-    backend_send_words(feed, request_new(feed->upstream->thread, NULL, on_bundles_answered, feed), words, 4);
+    backend_send_words(feed, request_new(feed->upstream->thread, NULL, on_bundles_answered, feed),
+                       VERB_ARGV(VERB_BUNDLES, SLICE("")), VERB_ARGC);
 }
 
 static bool belongs(const struct channel *ch, const struct upstream *u) {

@@ -78,10 +78,10 @@ static void give_up(struct inquiry *q) {
 /* The server says for how long it has kept every receipt. A name's number is the time at which it was given.
  */
 static bool has_never_run(const struct inquiry *q, struct slice reply) {
-    const struct slice word = SLICE("+ABSENT ");
+    size_t start = 1 + strlen(verb_specs[VERB_RECEIPT].answer);
     int64_t complete_us, age_us = io_elapsed_us(q->thread->io) - (int64_t)q->request->name;
-    if (reply.len < word.len + 2 || memcmp(reply.ptr, word.ptr, word.len) != 0) return false;
-    return num_parse_int64(reply.ptr + word.len, reply.len - word.len - 2, &complete_us) &&
+    if (!verb_is_answered(VERB_RECEIPT, reply)) return false;
+    return num_parse_int64(reply.ptr + start, reply.len - start - 2, &complete_us) &&
            complete_us > age_us + age_us / DRIFT_DIVISOR;
 }
 
@@ -100,7 +100,7 @@ static void on_answer(struct request *answer) {
     } else if (q->keeps_order && has_never_run(q, reply)) {
         t->stats.writes_resent++;
         finish(q, true);
-    } else if (reply.ptr[0] == '-' && !resp_is_error(reply, "NOPERM") && !t->closing) {
+    } else if (reply.ptr[0] == '-' && !resp_is_error(reply, ERROR_NOPERM) && !t->closing) {
         retry_after(t, &q->retry, q->tries++, ask);
     } else {
         give_up(q);
@@ -117,7 +117,7 @@ static void ask(struct thread *t, struct retry *retry) {
     }
     struct backend *b = backend_for_client(servers_upstream(s, shard), 0, 2, conns_side(0, 0), NULL);
     if (b)
-        backend_send_name(b, request_new(t, NULL, on_answer, q), "torc-receipt", q->request);
+        backend_send_name(b, request_new(t, NULL, on_answer, q), VERB_RECEIPT, q->request);
     else
         retry_after(t, retry, q->tries++, ask);
 }

@@ -31,8 +31,4 @@ void recovery_begin(struct backend *b, struct request *r, struct request *whole,
  * with the error of a request that was never sent if it may be resent. */
 bool recovery_take_part(struct backend *b, struct request *r, struct request *whole);
 
-static inline bool recovery_is_unconfirmed(const struct request *r) {
-    return resp_is_error(buf_slice(&r->reply), "UNCONFIRMED ");
-}
-
 #endif

@@ -54,16 +54,12 @@ static bool parse(struct slice line, uint16_t *slot, struct slice *address) {
     return true;
 }
 
-static bool begins_with(const struct buf *reply, const char *word) {
-    size_t len = strlen(word);
-    return reply->len > len && memcmp(reply->ptr, word, len) == 0;
-}
-
 /* Writes "host:port" to `at`. A missing or unknown ("?") host means the host of the server that replied. */
 bool redirect_read(const struct backend *b, const struct buf *reply, uint16_t *slot,
                    char at[TOPOLOGY_TEXT_MAX + 1]) {
     struct slice address;
-    if (!begins_with(reply, "-MOVED ") && !begins_with(reply, "-ASK ")) return false;
+    if (!resp_is_error(buf_slice(reply), ERROR_MOVED) && !resp_is_error(buf_slice(reply), ERROR_ASK))
+        return false;
     if (!parse(buf_slice(reply), slot, &address) || address.len == 0 || address.len > TOPOLOGY_TEXT_MAX)
         return false;
     bool unknown = address.ptr[0] == '?';
@@ -78,8 +74,8 @@ bool redirect_read(const struct backend *b, const struct buf *reply, uint16_t *s
 }
 
 bool redirect_explain_crossslot(const struct servers *s, struct buf *reply) {
-    if (!begins_with(reply, "-CROSSSLOT ")) return false;
-    bool needs_one_slot = begins_with(reply, "-CROSSSLOT Keys in request don't hash to the same slot");
+    if (!resp_is_error(buf_slice(reply), ERROR_CROSSSLOT)) return false;
+    bool needs_one_slot = resp_is_error(buf_slice(reply), ERROR_SEVERAL_SLOTS);
     buf_clear(reply);
     buf_printf(reply, "-%s\r\n",
                needs_one_slot
@@ -220,7 +216,7 @@ static bool wait_for_probe(struct backend *b, struct request *r, uint16_t slot, 
 
 static bool may_go_across(const struct request *r) {
     return r->client && r->flags & REQUEST_RUNS_ALONE &&
-           (begins_with(&r->reply, "-" REDIRECT_PARTED) || begins_with(&r->reply, "-" REDIRECT_NOT_LOCAL)) &&
+           (request_has_error(r, ERROR_SEVERAL_SHARDS) || request_has_error(r, ERROR_NOTLOCAL)) &&
            topology_is_deployment(r->client->servers->map);
 }
 
@@ -264,8 +260,8 @@ static bool joins_detour(struct backend *b, struct request *r) {
 
 /* Whether the record that gives every slot an owner has reached the proxy before the server that replied. */
 static bool lacks_record(const struct servers *s, const struct buf *reply) {
-    return (begins_with(reply, "-CLUSTERDOWN Hash slot not served") ||
-            begins_with(reply, "-CLUSTERDOWN The cluster is down")) &&
+    return (resp_is_error(buf_slice(reply), ERROR_SLOT_UNSERVED) ||
+            resp_is_error(buf_slice(reply), ERROR_SLOTS_UNCOVERED)) &&
            topology_slots_owned(s->map) == SLOTS_COUNT;
 }
 
@@ -278,20 +274,20 @@ bool redirect_refused(struct backend *b, struct request *r) {
         r->moved_us = 0; /* earlier redirects belong to an earlier change */
         r->redirects = 0;
     }
-    if (begins_with(&r->reply, "-READONLY ") && redirect_may_wait(s, r->place) && let_watch_pass(r))
+    if (request_has_error(r, ERROR_READONLY) && redirect_may_wait(s, r->place) && let_watch_pass(r))
         return false;
-    if (begins_with(&r->reply, "-READONLY ") || begins_with(&r->reply, "-UNBLOCKED force unblock"))
+    if (request_has_error(r, ERROR_READONLY) || request_has_error(r, ERROR_DEMOTED))
         return waits_for_primary(b, r); /* the server was just demoted */
     if (lacks_record(s, &r->reply)) return waits_for_primary(b, r);
-    if (recovery_is_unconfirmed(r)) return recovers(b, r);
+    if (request_has_error(r, ERROR_UNCONFIRMED)) return recovers(b, r);
     if (s->map->is_pool) return false; /* in a pool only the ring places keys */
-    if (r->spans && begins_with(&r->reply, "-" REDIRECT_PARTED) && joins_detour(b, r)) return true;
+    if (r->spans && request_has_error(r, ERROR_SEVERAL_SHARDS) && joins_detour(b, r)) return true;
     if (may_go_across(r)) {
         go_across(b, r);
         return true;
     }
     if (redirect_explain_crossslot(s, &r->reply) || !redirect_read(b, &r->reply, &slot, at)) return false;
-    bool moved = begins_with(&r->reply, "-MOVED ");
+    bool moved = request_has_error(r, ERROR_MOVED);
     struct upstream *to = servers_at(s, at);
     if (to == NULL) return false;
     /* A replica that has failed its checks was promoted. It gets another chance with the new map. */

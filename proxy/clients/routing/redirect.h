@@ -15,10 +15,6 @@ void redirect_probe_done(struct thread *t, struct request *r);
 /* Extracts the slot and address from a MOVED or ASK that `b` sent. Returns false if `reply` is neither. */
 bool redirect_read(const struct backend *b, const struct buf *reply, uint16_t *slot,
                    char at[TOPOLOGY_TEXT_MAX + 1]);
-/* A server's error if, by its map, the keys of a request are on several shards that it cannot coordinate. */
-#define REDIRECT_PARTED "CROSSSLOT Keys in request belong to different shards\r"
-/* A script was undone, because it reached a key that only a coordinator can get. */
-#define REDIRECT_NOT_LOCAL "NOTLOCAL "
 /* If `reply` is a server's CROSSSLOT, replaces it with one that says what to do, and returns true. */
 bool redirect_explain_crossslot(const struct servers *s, struct buf *reply);
 /* True if the place's shard is managed by Sentinel and so will get a new primary soon. Requests that could

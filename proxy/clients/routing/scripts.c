@@ -96,9 +96,7 @@ void scripts_fetch(struct thread *t, struct slice text, uint32_t place, struct r
 static bool begin_search(struct backend *b, struct request *r) {
     struct thread *t = b->upstream->thread;
     struct servers *servers = t->members[CREW_SERVERS];
-    static const char refusal[] = "-NOSCRIPT ";
-    if (r->reply.len < sizeof(refusal) || memcmp(r->reply.ptr, refusal, sizeof(refusal) - 1) != 0)
-        return false;
+    if (!request_has_error(r, ERROR_NOSCRIPT)) return false;
     if (r->flags & REQUEST_SCRIPT_SEARCHED || r->place == REQUEST_NO_PLACE || servers->map->is_pool ||
         t->closing)
         return false;

@@ -132,7 +132,7 @@ static void on_touched(struct request *r) {
     struct upstream *u = r->owner;
     char title[UPSTREAM_TITLE_MAX];
     u->uses.unanswered--;
-    if (u->uses.has_refused || !resp_is_error(buf_slice(&r->reply), "NOPERM")) return;
+    if (u->uses.has_refused || !request_has_error(r, ERROR_NOPERM)) return;
     u->uses.has_refused = true;
     log_warning(u->thread->log,
                 "%s refuses TOUCH, so it may evict keys that are read elsewhere. Give 'server-user' the "

@@ -218,24 +218,13 @@ static void await_colocation(struct thread *t, struct retry *retry) {
 
 /* --- the coordinator's reply --- */
 
-/* Also finds the error in the reply to an EXEC that was refused as a whole. */
-static bool has_error(struct slice reply, const char *start) {
-    static const char aborted[] = "-EXECABORT Transaction discarded because of: ";
-    size_t len = strlen(start), at = 1;
-    if (reply.len == 0 || reply.ptr[0] != '-') return false;
-    if (reply.len > sizeof(aborted) && memcmp(reply.ptr, aborted, sizeof(aborted) - 1) == 0)
-        at = sizeof(aborted) - 1;
-    return reply.len >= at + len && memcmp(reply.ptr + at, start, len) == 0;
-}
-
 /* Nothing has run, and the cause should pass soon: a failover, or a new record that not all servers have. */
 static bool is_passing_error(const struct across *a, const struct request *r) {
-    struct slice reply = buf_slice(&r->reply);
-    if (has_error(reply, "TRYAGAIN "))
+    if (exec_errors_has(&r->reply, ERROR_TRYAGAIN))
         return a->request.whole->flags & REQUEST_PROTECTED ||
                io_now_us(a->clients->thread->io) - a->begun_us < TRYAGAIN_US;
-    return has_error(reply, "READONLY ") ||
-           (has_error(reply, "CLUSTERDOWN ") && !has_error(reply, "CLUSTERDOWN Hash slot not served"));
+    return exec_errors_has(&r->reply, ERROR_READONLY) || (exec_errors_has(&r->reply, ERROR_CLUSTERDOWN) &&
+                                                          !exec_errors_has(&r->reply, ERROR_SLOT_UNSERVED));
 }
 
 /* If the server has refused MULTI itself, it runs the commands. */
@@ -249,8 +238,8 @@ static void on_queued(struct request *r) {
 /* Of the proxy's own errors, only those for a request that was sent begin with ERR, or they apply to any
  * request. The connection is closing then, so the owner is told later, when it can take another. */
 static void end_joined(struct across *a, const struct request *r) {
-    const char *unknown = r->flags & REQUEST_FAILED ? "ERR " : "UNCONFIRMED ";
-    *a->request.may_have_run |= resp_is_error(buf_slice(&r->reply), unknown);
+    enum error_code unknown = r->flags & REQUEST_FAILED ? ERROR_ERR : ERROR_UNCONFIRMED;
+    *a->request.may_have_run |= request_has_error(r, unknown);
     set_error(a, buf_slice(&r->reply));
     end_early(a);
 }
@@ -267,20 +256,19 @@ static void on_reply(struct request *r) {
     } else if (likely(r->reply.ptr[0] != '-') || r->may_have_run || client_of(a) == NULL ||
                a->clients->thread->closing) {
         finish(a, &r->reply);
-    } else if (has_error(buf_slice(&r->reply), REDIRECT_PARTED) ||
-               has_error(buf_slice(&r->reply), "MOVED ")) {
+    } else if (exec_errors_has(&r->reply, ERROR_SEVERAL_SHARDS) || exec_errors_has(&r->reply, ERROR_MOVED)) {
         retry_because_moved(a);
     } else if (!a->has_home_slot && confinement_parse_refusal(buf_slice(&r->reply), &a->home_slot)) {
         a->has_home_slot = true;
         set_error(a, buf_slice(&r->reply));
         retry_later(a);
-    } else if (a->is_apart && has_error(buf_slice(&r->reply), "ERR values too large to cross")) {
+    } else if (a->is_apart && exec_errors_has(&r->reply, ERROR_TOO_LARGE_TO_CROSS)) {
         set_error(a, buf_slice(&r->reply));
         await_colocation(a->clients->thread, &a->retry);
     } else if (is_passing_error(a, r)) {
         set_error(a, buf_slice(&r->reply));
         retry_later(a);
-    } else if (a->is_script && !a->has_searched_script && has_error(buf_slice(&r->reply), "NOSCRIPT ") &&
+    } else if (a->is_script && !a->has_searched_script && exec_errors_has(&r->reply, ERROR_NOSCRIPT) &&
                scripts_applies(a->request.whole->spec)) {
         a->has_searched_script = true;
         set_error(a, buf_slice(&r->reply));
@@ -322,7 +310,7 @@ static bool part_lost(struct backend *b, struct request *r) {
 }
 
 static bool part_refused(struct backend *b, struct request *r) {
-    return recovery_is_unconfirmed(r) && part_lost(b, r);
+    return request_has_error(r, ERROR_UNCONFIRMED) && part_lost(b, r);
 }
 
 static const struct request_ops reply_ops = {.refused = part_refused, .lost = part_lost};

@@ -13,10 +13,15 @@ static inline void exec_errors_note(struct buf *cause, struct slice queued_reply
         buf_append_slice(cause, queued_reply);
 }
 
+/* Like resp_is_error, but also finds the error in the reply to an EXEC that was refused as a whole. */
+static inline bool exec_errors_has(const struct buf *reply, enum error_code code) {
+    return reply->len && reply->ptr[0] == '-' &&
+           error_is(error_cause((struct slice){reply->ptr + 1, reply->len - 1}), code);
+}
+
 /* Replaces a reply that names no cause, and returns what it is then. */
 static inline struct slice exec_errors_name_cause(struct buf *exec_reply, const struct buf *cause) {
-    static const char vague[] = "EXECABORT Transaction discarded because of previous errors";
-    if (cause->len && resp_is_error(buf_slice(exec_reply), vague)) {
+    if (cause->len && resp_is_error(buf_slice(exec_reply), ERROR_EXEC_DIRTY)) {
         buf_clear(exec_reply);
         buf_append_slice(exec_reply, buf_slice(cause));
     }

@@ -267,11 +267,6 @@ static void finish(struct transaction *t, struct slice reply) {
     transaction_free(t);
 }
 
-static bool begins_with(const struct buf *reply, const char *word) {
-    size_t len = strlen(word);
-    return reply->len > len && memcmp(reply->ptr, word, len) == 0;
-}
-
 /* Sentinel names another primary soon. */
 static bool may_wait(const struct transaction *t) {
     return !t->clients->thread->closing && redirect_may_wait(t->clients->servers, goes_to(t));
@@ -290,10 +285,8 @@ static bool part_lost(struct backend *b, struct request *r) {
 /* Parts do not follow MOVED one by one. */
 static bool part_refused(struct backend *b, struct request *r) {
     struct transaction *t = r->owner;
-    if (recovery_is_unconfirmed(r)) return part_lost(b, r);
-    bool demoted = begins_with(&r->reply, "-READONLY ") ||
-                   begins_with(&r->reply, "-EXECABORT Transaction discarded because of: READONLY ");
-    if (demoted && may_wait(t)) { /* it was primary a moment ago */
+    if (request_has_error(r, ERROR_UNCONFIRMED)) return part_lost(b, r);
+    if (exec_errors_has(&r->reply, ERROR_READONLY) && may_wait(t)) { /* it was primary a moment ago */
         t->at[0] = '\0';
         t->moved = true;
         return false;
@@ -301,7 +294,7 @@ static bool part_refused(struct backend *b, struct request *r) {
     const struct servers *s = t->clients->servers;
     uint16_t slot;
     if (s->map->is_pool || t->crossslot.len || (t->moved && t->places.spans)) return false;
-    t->parted |= begins_with(&r->reply, "-" REDIRECT_PARTED);
+    t->parted |= request_has_error(r, ERROR_SEVERAL_SHARDS);
     if (redirect_explain_crossslot(s, &r->reply)) {
         buf_append_slice(&t->crossslot, buf_slice(&r->reply));
     } else if (redirect_read(b, &r->reply, &slot, t->at)) {
@@ -414,13 +407,13 @@ static void go_on_parted(struct transaction *t) {
 /* A queued command, or EXEC itself, met a slot that is somewhere else: the server did nothing. */
 static void exec_done(struct request *r) {
     struct transaction *t = r->owner;
-    bool moved = t->moved && (begins_with(&r->reply, "-MOVED ") || begins_with(&r->reply, "-ASK ") ||
-                              begins_with(&r->reply, "-EXECABORT"));
-    if (r->flags & REQUEST_FAILED && begins_with(&r->reply, "-CLUSTERDOWN ") && may_wait(t)) {
+    bool moved = t->moved && (request_has_error(r, ERROR_MOVED) || request_has_error(r, ERROR_ASK) ||
+                              request_has_error(r, ERROR_EXECABORT));
+    if (r->flags & REQUEST_FAILED && request_has_error(r, ERROR_CLUSTERDOWN) && may_wait(t)) {
         t->at[0] = '\0'; /* EXEC was never sent */
         moved = true;
     }
-    bool is_not_local = begins_with(&r->reply, "-" REDIRECT_NOT_LOCAL);
+    bool is_not_local = request_has_error(r, ERROR_NOTLOCAL);
     if (is_not_local && t->watches)
         t->clients->watched_scripts_cross_until_us = io_now_us(t->clients->thread->io) + CROSSING_US;
     bool parted = (is_not_local || (t->parted && t->places.spans)) && t->whole->client &&
@@ -436,7 +429,7 @@ static void exec_done(struct request *r) {
         detour_wait(t->whole, &t->retry, on_detour_turn);
     else if (parted)
         go_on_parted(t);
-    else if (t->crossslot.len && begins_with(&r->reply, "-EXECABORT"))
+    else if (t->crossslot.len && request_has_error(r, ERROR_EXECABORT))
         finish(t, buf_slice(&t->crossslot));
     else if (!moved)
         finish(t, exec_errors_name_cause(&r->reply, &t->refusal));

@@ -100,7 +100,7 @@ static struct upstream *owner_of(const struct client *c, struct slice key) {
 /* A handover is no error: EXEC returns null. */
 static bool met_handover(const struct command *command, const struct request *r) {
     const struct upstream *u = owner_of(command->whole->client, command->keys[r->part]);
-    if (resp_is_error(buf_slice(&r->reply), "READONLY")) return true;
+    if (request_has_error(r, ERROR_READONLY)) return true;
     return r->flags & REQUEST_FAILED && u &&
            (upstream_awaits_role(u) || u->name_hash != command->asked[r->part]);
 }
@@ -110,7 +110,7 @@ static void on_watched(struct request *r) {
     struct client *c = command->whole->client;
     if (c && r->reply.ptr[0] == '-') {
         c->flags |= CLIENT_LOST;
-        if (resp_is_error(buf_slice(&r->reply), "MOVED"))
+        if (request_has_error(r, ERROR_MOVED))
             redirect_find_key_owner(c->clients, c->db, command->keys[r->part]);
         else if (command->whole->reply.len == 0 && !met_handover(command, r))
             buf_append_slice(&command->whole->reply, buf_slice(&r->reply));

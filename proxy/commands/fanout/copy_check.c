@@ -5,9 +5,6 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 
-#define DIGEST_REPLY   "+WRITES "
-#define UNKNOWN_DIGEST "+WRITES unknown\r\n"
-
 struct probed_key {
     struct slice key; /* encoded; borrowed */
     uint64_t mark;    /* hints_mark_comparison */
@@ -87,8 +84,7 @@ unsigned copy_check_send(struct copy_check *check, unsigned copy, struct backend
     check->owner = owner;
     if (check->rule == COPIES_SCRIPT) {
         if (b->ignores_share) return 0; /* then it has no digests either */
-        ask(b, on_finding, check, copy,
-            (struct slice[]){SLICE("CLIENT"), SLICE("CAPA"), SLICE("torc-writes"), SLICE("")}, 4);
+        ask(b, on_finding, check, copy, VERB_ARGV(VERB_WRITES, SLICE("")), VERB_ARGC);
         return 1;
     }
     if (check->rule == COPIES_LENGTH) {
@@ -105,10 +101,6 @@ unsigned copy_check_send(struct copy_check *check, unsigned copy, struct backend
 
 /* --- comparing --- */
 
-static bool is_digest(struct slice reply) {
-    return reply.len > strlen(DIGEST_REPLY) && memcmp(reply.ptr, DIGEST_REPLY, strlen(DIGEST_REPLY)) == 0;
-}
-
 static bool key_differs(const struct probed_key *k, unsigned copy, unsigned reference) {
     return !slice_eq(buf_slice(&k->findings[copy]), buf_slice(&k->findings[reference]));
 }
@@ -118,8 +110,10 @@ bool copy_check_differs(const struct copy_check *check, unsigned copy, unsigned 
     if (check->has_failed[reference] || check->has_failed[copy]) return !check->has_failed[reference];
     if (check->rule == COPIES_SCRIPT) {
         struct slice digest = buf_slice(&check->keys->findings[reference]);
-        if (!is_digest(digest) || !is_digest(buf_slice(&check->keys->findings[copy]))) return false;
-        if (slice_eq(digest, SLICE(UNKNOWN_DIGEST))) return true;
+        if (!verb_is_answered(VERB_WRITES, digest) ||
+            !verb_is_answered(VERB_WRITES, buf_slice(&check->keys->findings[copy])))
+            return false;
+        if (slice_eq(digest, SLICE("+" VERB_WRITES_UNKNOWN "\r\n"))) return true;
     }
     for (unsigned k = 0; k < check->count; k++)
         if (key_differs(&check->keys[k], copy, reference)) return true;

@@ -200,7 +200,7 @@ static int grade(const struct copy_request *q, unsigned i) {
     const struct copy *copy = &q->copies[i];
     if (copy->reply.len == 0 || copy->failed) return copy->reply.len != 0;
     if (!merge_is_error(&copy->reply)) return 3;
-    return !q->writes && resp_is_error(buf_slice(&copy->reply), "WRONGTYPE") ? 3 : 2;
+    return !q->writes && resp_is_error(buf_slice(&copy->reply), ERROR_WRONGTYPE) ? 3 : 2;
 }
 
 static unsigned reference_of(const struct copy_request *q) {

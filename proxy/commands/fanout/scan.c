@@ -155,8 +155,8 @@ static bool read_slot_cursor(struct slice text, uint64_t *cursor) {
 }
 
 static bool lacks_clusterscan(struct slice reply) {
-    return resp_is_error(reply, "ERR unknown") || resp_is_error(reply, "NOPERM") ||
-           resp_is_error(reply, "ERR This instance has cluster support disabled");
+    return resp_is_error(reply, ERROR_UNKNOWN) || resp_is_error(reply, ERROR_NOPERM) ||
+           resp_is_error(reply, ERROR_NO_CLUSTER);
 }
 
 static bool slot_answered(struct gather *g) {

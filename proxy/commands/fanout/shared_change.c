@@ -22,15 +22,15 @@ bool shared_change_applies(const struct client *c, const struct command_spec *sp
 
 static bool needs_plain_command(const struct gather *g, const struct shared_change *change) {
     struct slice reply = buf_slice(&g->parts[0].reply);
-    if (resp_is_error(reply, "NOPERM")) {
+    if (resp_is_error(reply, ERROR_NOPERM)) {
         log_warning(
             g->clients->thread->log,
             "A change of users or options is sent to the primaries only, and does not survive a failover: "
             "the proxy's user needs +guard|share on the servers");
         return true;
     }
-    return resp_is_error(reply, "NOTSHARED") || resp_is_error(reply, "ERR unknown") ||
-           (change->logins_to_primaries && resp_is_error(reply, "LOGIN"));
+    return resp_is_error(reply, ERROR_NOTSHARED) || resp_is_error(reply, ERROR_UNKNOWN) ||
+           (change->logins_to_primaries && resp_is_error(reply, ERROR_LOGIN));
 }
 
 static bool on_reply(struct gather *g) {

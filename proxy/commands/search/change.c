@@ -18,7 +18,7 @@ static void release(struct search_job *job) {
 
 static void on_copied(struct search_job *job) {
     struct slice error = search_job_error(job);
-    if (error.len == 0 || search_error_is_transient(error) || search_error_is_lost_reply(error)) {
+    if (error.len == 0 || search_error_is_transient(error) || resp_is_error(error, ERROR_REPLY_LOST)) {
         search_job_reply(job, buf_slice(job->state));
         return;
     }
@@ -30,7 +30,7 @@ static void on_copied(struct search_job *job) {
 
 static void on_changed(struct search_job *job) {
     struct slice reply = buf_slice(&job->parts[0].reply);
-    if (search_error_is_lost_reply(reply)) {
+    if (resp_is_error(reply, ERROR_REPLY_LOST)) {
         search_job_reply(job, reply);
     } else if (!search_job_handle_error(job)) {
         buf_append_slice(job->state, reply);

@@ -106,15 +106,11 @@ static void repeat(struct search_job *job, struct slice error) {
 }
 
 bool search_error_is_transient(struct slice error) {
-    static const char *const codes[] = {"TRYAGAIN ", "CLUSTERDOWN ", "LOADING ",
-                                        "READONLY ", "MASTERDOWN ",  "UNBLOCKED force"};
+    static const enum error_code codes[] = {ERROR_TRYAGAIN, ERROR_CLUSTERDOWN, ERROR_LOADING,
+                                            ERROR_READONLY, ERROR_MASTERDOWN,  ERROR_DEMOTED};
     for (size_t i = 0; i < sizeof(codes) / sizeof(*codes); i++)
         if (resp_is_error(error, codes[i])) return true;
     return false;
-}
-
-bool search_error_is_lost_reply(struct slice error) {
-    return resp_is_error(error, "ERR shard '");
 }
 
 static const struct topology *map_of(const struct search_job *job) {
@@ -123,8 +119,8 @@ static const struct topology *map_of(const struct search_job *job) {
 
 /* Without sentinels, there is no failover to wait for. */
 static void repeat_or_fail(struct search_job *job, struct slice error) {
-    bool may_pass = search_error_is_transient(error) || search_error_is_lost_reply(error);
-    if (may_pass && (topology_has_groups(map_of(job)) || resp_is_error(error, "TRYAGAIN ")))
+    bool may_pass = search_error_is_transient(error) || resp_is_error(error, ERROR_REPLY_LOST);
+    if (may_pass && (topology_has_groups(map_of(job)) || resp_is_error(error, ERROR_TRYAGAIN)))
         repeat(job, error);
     else
         search_job_reply(job, error);
@@ -171,7 +167,7 @@ const char *search_job_confining_site(const struct search_job *job, unsigned par
 static bool read_state(struct search_job *job, unsigned index, struct search_shard_state *state) {
     struct slice reply = buf_slice(&job->parts[index].reply);
     if (search_shard_state_read(state, reply)) return true;
-    if (resp_is_error(reply, "") && !resp_is_error(reply, "ERR unknown command")) {
+    if (reply.len && reply.ptr[0] == '-' && !resp_is_error(reply, ERROR_UNKNOWN_COMMAND)) {
         repeat_or_fail(job, reply);
         return false;
     }

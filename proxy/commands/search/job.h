@@ -76,7 +76,6 @@ const char *search_job_confining_site(const struct search_job *job, unsigned par
 struct slice search_job_error(const struct search_job *job);
 /* Whether an error says that the request has not run, and may succeed later; or that it got no reply. */
 bool search_error_is_transient(struct slice error);
-bool search_error_is_lost_reply(struct slice error);
 /* If a part is an error, begins another attempt or ends the job, and returns true. */
 bool search_job_handle_error(struct search_job *job);
 

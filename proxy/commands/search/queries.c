@@ -165,7 +165,7 @@ static void ask_with_statistics(struct search_job *job) {
 
 static void on_parts(struct search_job *job) {
     const struct query *q = job->state;
-    if (!job->may_block && resp_is_error(search_job_error(job), "WOULDBLOCK")) {
+    if (!job->may_block && resp_is_error(search_job_error(job), ERROR_WOULDBLOCK)) {
         job->may_block = true;
         ask(job);
         return;

@@ -71,7 +71,7 @@ static void begin(struct search_job *job) {
 static void on_cursor_replies(struct search_job *job) {
     struct slice best = buf_slice(&job->parts[0].reply);
     for (unsigned i = 1; i < job->part_count; i++)
-        if (!merge_is_error(&job->parts[i].reply) || resp_is_error(best, "Cursor "))
+        if (!merge_is_error(&job->parts[i].reply) || resp_is_error(best, ERROR_NO_CURSOR))
             best = buf_slice(&job->parts[i].reply);
     search_job_reply(job, best);
 }

@@ -267,7 +267,7 @@ static void ask_all(struct sentinels *all) {
 /* A sentinel of an older release does not know the command, and the others act without it. */
 static void on_reported(struct request *r) {
     struct sentinels *all = r->owner;
-    if (!resp_is_error(buf_slice(&r->reply), "NOPERM") || all->has_warned) return;
+    if (!request_has_error(r, ERROR_NOPERM) || all->has_warned) return;
     all->has_warned = true;
     log_warning(all->servers->thread->log, "Keys that are used together cannot move to one shard. Grant "
                                            "+sentinel|crossings to the proxy's user at the sentinels");

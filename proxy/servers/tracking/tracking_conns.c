@@ -122,11 +122,11 @@ static void broken(struct backend *b) {
 static void note_refusal(struct tracking_conns *tc, const struct inval_conn *inval_conn,
                          const struct request *r) {
     const char *at = inval_conn->upstream->at, *says = r->reply.ptr;
-    if (r->reply.len > 9 && memcmp(says, "-NOPROTO ", 9) == 0)
+    if (request_has_error(r, ERROR_NOPROTO))
         snprintf(tc->refusal, sizeof(tc->refusal), "it needs Redis 6 or later, and the server at %s is older",
                  at);
-    else if (!(r->flags & REQUEST_FAILED) && r->reply.len > 8 &&
-             (memcmp(says, "-ERR ", 5) == 0 || memcmp(says, "-NOPERM ", 8) == 0))
+    else if (!(r->flags & REQUEST_FAILED) &&
+             (request_has_error(r, ERROR_ERR) || request_has_error(r, ERROR_NOPERM)))
         snprintf(tc->refusal, sizeof(tc->refusal), "the server at %s says %.*s", at,
                  (int)(r->reply.len < 160 ? r->reply.len - 3 : 157), says + 1);
 }

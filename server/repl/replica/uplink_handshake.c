@@ -224,7 +224,7 @@ static bool handle_psync_reply(struct uplink *u, struct slice line) {
             return true;
         }
     }
-    if (begins(line, "-NOMASTERLINK") || begins(line, "-LOADING"))
+    if (resp_is_error(line, ERROR_NOMASTERLINK) || resp_is_error(line, ERROR_LOADING))
         log_notice(u->parts.log, "Master is currently unable to PSYNC but should be in the future: %.*s",
                    TEXT(line));
     else
@@ -242,8 +242,8 @@ static bool fail_handshake(struct uplink *u, const char *what, struct slice line
 
 /* A primary without a lease answers MASTERDOWN, and needs its replicas to get one. */
 static bool is_valid_ping_reply(struct slice line) {
-    return line.ptr[0] == '+' || begins(line, "-NOAUTH") || begins(line, "-NOPERM") ||
-           begins(line, "-MASTERDOWN this server holds") || begins(line, "-ERR operation not permitted");
+    return line.ptr[0] == '+' || resp_is_error(line, ERROR_NOAUTH) || resp_is_error(line, ERROR_NOPERM) ||
+           resp_is_error(line, ERROR_AWAITS_ROLE) || resp_is_error(line, ERROR_NOT_PERMITTED);
 }
 
 /* A relay that is behind this server would answer PSYNC with older data, so it is given time. */
@@ -271,7 +271,7 @@ bool uplink_handle_reply(struct connection *c, struct slice line) {
     }
     bool error = line.ptr[0] == '-';
     if (c->asked[c->asked_first] != STEP_PING)
-        u->login_rejected = begins(line, "-NOAUTH") || begins(line, "-WRONGPASS");
+        u->login_rejected = resp_is_error(line, ERROR_NOAUTH) || resp_is_error(line, ERROR_WRONGPASS);
     switch (c->asked[c->asked_first++]) {
     case STEP_PING:
         if (!is_valid_ping_reply(line)) return fail_handshake(u, "Error reply to PING from master", line);
@@ -301,9 +301,10 @@ bool uplink_handle_reply(struct connection *c, struct slice line) {
     case STEP_MEMBER: c->foreign = error; break;
     case STEP_GROUP:
     case STEP_GENERATION: /* older releases reply with a plain error */
-        if (begins(line, "-OTHER "))
+        if (resp_is_error(line, ERROR_OTHER))
             return fail_handshake(u, "Another server has the address of the master", line);
-        if (begins(line, "-TRYAGAIN ")) return fail_handshake(u, "The master cannot be followed yet", line);
+        if (resp_is_error(line, ERROR_TRYAGAIN))
+            return fail_handshake(u, "The master cannot be followed yet", line);
         break;
     case STEP_HISTORY: /* Redis and earlier releases reply with an error */
         if (line.ptr[0] == ':') (void)num_parse_uint64(line.ptr + 1, line.len - 1, &c->shared_end);

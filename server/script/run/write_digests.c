@@ -5,6 +5,7 @@
 #include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "common/commands/copies.h"
+#include "common/protocol/verbs.h"
 #include <stdio.h>
 
 #define ENTRIES 256
@@ -48,14 +49,12 @@ void write_digests_add(struct write_digests *d, const struct call *call) {
         digest->is_known = false;
 }
 
-bool write_digests_take_capability(struct write_digests *d, struct call *call) {
-    if (call->argc != 4 || !slice_is(call->argv[2], "torc-writes")) return false;
+void write_digests_tell(struct write_digests *d, struct call *call) {
     if (d->by_session == NULL) d->by_session = mem_zalloc(ENTRIES * sizeof(*d->by_session));
     const struct write_digest *digest = &d->by_session[call->session->id % ENTRIES];
-    char text[32] = "WRITES unknown";
+    char text[32] = VERB_WRITES_UNKNOWN;
     if (digest->session_id == call->session->id && digest->is_known)
         snprintf(text, sizeof(text), "WRITES %llx", (unsigned long long)digest->hash);
     resp_simple(call->reply, text);
     reset(d, call->session); /* the next script may fail before it begins */
-    return true;
 }

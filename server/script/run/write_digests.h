@@ -1,9 +1,6 @@
 /* A digest of what a connection's last script has written. A proxy that runs one script on several copies of
- * its keys compares these, and so finds out whether the script has used the time or chance:
- *
- *      CLIENT CAPA torc-writes ""  ─►  +WRITES <digest>, or +WRITES unknown
- *
- * Nothing is computed until the first such question. */
+ * its keys compares these, and so finds out whether the script has used the time or chance. Nothing is
+ * computed until a proxy first asks. */
 #ifndef TORC_SCRIPT_WRITE_DIGESTS_H
 #define TORC_SCRIPT_WRITE_DIGESTS_H
 
@@ -21,7 +18,7 @@ void write_digests_deinit(struct write_digests *d);
 void write_digests_begin(struct write_digests *d, const struct session *session);
 /* The running script's write command has replied. Requires `running`. */
 void write_digests_add(struct write_digests *d, const struct call *call);
-/* Answers CLIENT CAPA torc-writes. Returns false for anything else. */
-bool write_digests_take_capability(struct write_digests *d, struct call *call);
+/* Answers VERB_WRITES. */
+void write_digests_tell(struct write_digests *d, struct call *call);
 
 #endif

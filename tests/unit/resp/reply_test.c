@@ -138,8 +138,36 @@ static void random_replies_in_random_pieces(void **state) {
     }
 }
 
+static void errors_are_told_by_their_codes(void **state) {
+    static const struct {
+        const char *reply;
+        enum error_code code;
+        bool matches;
+    } cases[] = {
+        {"-BUSY Redis is busy\r\n", ERROR_BUSY, true},
+        {"-BUSYKEY Target key name already exists.\r\n", ERROR_BUSY, false},
+        {"+BUSY x\r\n", ERROR_BUSY, false},
+        {"-MOVED\r\n", ERROR_MOVED, false},
+        {"--MOVED 1 a:1\r\n", ERROR_MOVED, false},
+        {"-", ERROR_NO_PASSWORD, false},
+        {"", ERROR_ERR, false},
+        {"-ERR unknown command", ERROR_UNKNOWN_COMMAND, true},
+        {"-ERR Client sent AUTH, but no password is set\r\n", ERROR_NO_PASSWORD, true},
+        {"-CROSSSLOT Keys in request belong to different shards\r\n", ERROR_SEVERAL_SHARDS, true},
+        {"-CROSSSLOT Keys in request belong to different shards, and\r\n", ERROR_SEVERAL_SHARDS, false},
+        {"-TRYAGAIN A lock. Nothing was executed\r\n", ERROR_SCRIPT_NOT_RUN, true},
+        {"-TRYAGAIN A lock. Nothing was executed script: 1\r\n", ERROR_SCRIPT_NOT_RUN, false},
+    };
+    for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++)
+        if (resp_is_error(slice_of(cases[i].reply), cases[i].code) != cases[i].matches)
+            fail_msg("%s", cases[i].reply);
+    assert_true(error_is(error_cause(SLICE("EXECABORT Transaction discarded because of: OOM x")), ERROR_OOM));
+    assert_true(error_is(error_cause(SLICE("OOM x")), ERROR_OOM));
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(errors_are_told_by_their_codes),
         cmocka_unit_test(one_of_each),
         cmocka_unit_test(nonsense_is_refused),
         cmocka_unit_test(tokens),

@@ -1,0 +1,28 @@
+/* The errors on which one process acts when another sends them. docs/internals/protocol.md explains them. */
+#ifndef TORC_PROTOCOL_ERRORS_H
+#define TORC_PROTOCOL_ERRORS_H
+
+#include "common/base/slice.h"
+#include "common/protocol/compat.h"
+
+/* A code is the first word of an error. */
+/* clang-format off */
+#define REDIS_ERROR_CODES(X) \
+    X(ASK) X(BUSY) X(BUSYKEY) X(CLUSTERDOWN) X(CROSSSLOT) X(ERR) X(EXECABORT) X(LOADING) X(MASTERDOWN) \
+    X(MISCONF) X(MOVED) X(NOAUTH) X(NOGROUP) X(NOMASTERLINK) X(NOPERM) X(NOPROTO) X(NOSCRIPT) X(OOM) \
+    X(READONLY) X(TRYAGAIN) X(WRONGPASS) X(WRONGTYPE)
+#define TORC_ERROR_CODES(X) \
+    X(CONFLICT) X(LOGIN) X(MISFIT) X(NOTHOME) X(NOTLOCAL) X(NOTSHARED) X(OTHER) X(UNCONFIRMED) \
+    X(UPGRADE) X(WOULDBLOCK)
+/* clang-format on */
+
+#define ERROR_ENUM(name, ...) ERROR_##name,
+enum error_code { REDIS_ERROR_CODES(ERROR_ENUM) TORC_ERROR_CODES(ERROR_ENUM) COMPAT_ERRORS(ERROR_ENUM) };
+
+/* `message` has no leading dash, and may have a line end. For a whole reply, see resp_is_error. */
+bool error_is(struct slice message, enum error_code code);
+/* If `message` says that EXEC was refused as a whole, returns the error that caused it; otherwise `message`.
+ */
+struct slice error_cause(struct slice message);
+
+#endif

@@ -1,0 +1,55 @@
+/* The verbs that a proxy sends to a server, each as CLIENT CAPA <verb> <argument>.
+ * docs/internals/protocol.md says what they do. */
+#ifndef TORC_PROTOCOL_VERBS_H
+#define TORC_PROTOCOL_VERBS_H
+
+#include "common/base/slice.h"
+
+#define VERB_UNDERSTOOD     "UNDERSTOOD" /* not OK, which is also the reply to an unknown capability */
+#define VERB_WRITES_UNKNOWN "WRITES unknown"
+
+/* Name; word on the wire; feature level of the first release that has it; whether it works inside EXEC; start
+ * of the status reply. They are looked up in this order, so the frequent ones come first. */
+#define VERBS(X)                                                                                             \
+    X(VERB_POSITION, "torc-position", 0, true, "POSITION ")                                                  \
+    X(VERB_WRITES, "torc-writes", 1, true, "WRITES ")                                                        \
+    X(VERB_COORDINATE, "torc-coordinate", 0, false, VERB_UNDERSTOOD)                                         \
+    X(VERB_WATCHER, "torc-watcher", 0, false, "watcher:")                                                    \
+    X(VERB_ONLY_SHARD, "torc-only-shard", 0, true, VERB_UNDERSTOOD)                                          \
+    X(VERB_SHARD_BY_TAG, "torc-shard-by-tag", 0, true, VERB_UNDERSTOOD)                                      \
+    X(VERB_SHARD_BY_NAME, "torc-shard-by-name", 0, true, VERB_UNDERSTOOD)                                    \
+    X(VERB_SCRIPT_ERRORS, "torc-script-errors", 1, true, VERB_UNDERSTOOD)                                    \
+    X(VERB_BUNDLES, "torc-bundles", 1, false, VERB_UNDERSTOOD)                                               \
+    X(VERB_HALT, "torc-halt", 1, true, VERB_UNDERSTOOD)                                                      \
+    X(VERB_RESUME, "torc-resume", 1, false, "OK")                                                            \
+    X(VERB_NAME, "torc-name", 1, false, "OK")                                                                \
+    X(VERB_RECEIPT, "torc-receipt", 1, false, "ABSENT ")
+
+#define VERB_ENUM(name, ...) name,
+enum verb { VERBS(VERB_ENUM) VERB_COUNT };
+
+#define VERB_SPEC(name, word, level, works_in_exec, answer) {word, answer, works_in_exec},
+static const struct verb_spec {
+    const char *word, *answer;
+    bool works_in_exec;
+} verb_specs[] = {VERBS(VERB_SPEC)};
+
+#define VERB_ARGC 4
+#define VERB_ARGV(verb, argument)                                                                            \
+    ((struct slice[]){SLICE("CLIENT"), SLICE("CAPA"), slice_of(verb_specs[verb].word), argument})
+/* It may end every batch, so it is encoded in advance. */
+#define VERB_POSITION_REQUEST "*4\r\n$6\r\nCLIENT\r\n$4\r\nCAPA\r\n$13\r\ntorc-position\r\n$0\r\n\r\n"
+
+/* Whether a CLIENT CAPA request carries this verb. */
+static inline bool verb_is(const struct slice *argv, int argc, enum verb verb) {
+    return argc == VERB_ARGC && slice_is(argv[2], verb_specs[verb].word);
+}
+
+/* Whether a whole reply is the verb's status reply. */
+static inline bool verb_is_answered(enum verb verb, struct slice reply) {
+    size_t len = strlen(verb_specs[verb].answer);
+    return reply.len >= len + 3 && reply.ptr[0] == '+' &&
+           !memcmp(reply.ptr + 1, verb_specs[verb].answer, len);
+}
+
+#endif

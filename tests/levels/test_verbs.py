@@ -1,0 +1,30 @@
+"""Servers answer each verb of their feature level as common/protocol/verbs.h declares it."""
+import re
+
+import pytest
+
+from lib import ROOT, Deployment
+from lib.scaling import CLUSTER_MODE
+
+TABLE = (ROOT / "common/protocol/verbs.h").read_text().replace("VERB_UNDERSTOOD", '"UNDERSTOOD"')
+VERBS = re.findall(r'X\(\w+, "(.*?)", (\d+), (\w+), "(.*?)"\)', TABLE)
+
+
+@pytest.mark.parametrize("release", [None, "released"])
+def test_each_verb_gets_its_declared_answer(sandbox, request, release):
+    if release:
+        sandbox.build = request.getfixturevalue(release)
+    deployment = Deployment(sandbox, {"a": 2}, use_ctl=True, tolerant=True, server_options=CLUSTER_MODE).start(replicate=False)
+    deployment.set_acks(1, "a")
+    server = deployment.primary("a")
+    known = [verb for verb in VERBS if int(verb[1]) <= server.info("everything")["feature_level"]]
+    assert len(known) >= 13
+    for word, _, works_in_exec, answer in known:
+        words = ["CLIENT", "CAPA", word, "sender 1" if word in ("torc-name", "torc-receipt") else ""]
+        connection = server.connect()
+        connection.run("HELLO", 3)
+        connection.run("MULTI")
+        connection.run(*words)
+        assert connection.run("EXEC")[0].decode().startswith(answer if works_in_exec == "true" else "OK"), word
+        assert connection.run(*words).decode().startswith(answer), word
+        assert connection.run(*words[:3]) == b"OK", word
