@@ -4,7 +4,7 @@
 #include "common/base/split.h"
 #include "common/kernels/glob.h"
 
-#define BY_CODE(name)         (const char *const[]){#name " *", NULL},
+#define BY_CODE(name)         (const char *const[]){#name " *", #name, NULL},
 #define BY_WORDING(name, ...) (const char *const[]){__VA_ARGS__, NULL},
 static const char *const *const patterns[] = {REDIS_ERROR_CODES(BY_CODE) TORC_ERROR_CODES(BY_CODE)
                                                   COMPAT_ERRORS(BY_WORDING)};

@@ -34,7 +34,7 @@ void confinement_print_refusal(const struct confinement *c, const struct pin *pi
 bool confinement_parse_refusal(struct slice reply, uint16_t *slot) {
     const struct slice code = SLICE("-" CONFINEMENT_CODE);
     uint64_t number;
-    if (!resp_is_error(reply, ERROR_NOTHOME)) return false;
+    if (reply.len <= code.len || !resp_is_error(reply, ERROR_NOTHOME)) return false;
     const char *digits = reply.ptr + code.len, *end = memchr(digits, ' ', reply.len - code.len);
     if (end == NULL || !num_parse_uint64(digits, (size_t)(end - digits), &number) || number >= SLOTS_COUNT)
         return false;

@@ -6,6 +6,7 @@
 static bool is_redirect(struct buf *error) {
     struct slice text = buf_slice(error);
     if (!resp_is_error(text, ERROR_MOVED) && !resp_is_error(text, ERROR_ASK)) return false;
+    if (strchr(buf_cstr(error), ' ') == NULL) return false;
     const char *slot = strchr(buf_cstr(error), ' ') + 1, *address = slot + strspn(slot, "0123456789");
     const char *colon = strrchr(address, ':');
     if (address == slot || *address != ' ' || colon == NULL || strchr(address + 1, ' ')) return false;

@@ -111,7 +111,7 @@ static unsigned read_array(struct slice reply, struct resp_token values[REPLY_VA
 
 struct slice import_error_text(struct slice reply) {
     if (reply.ptr[0] != '-') return SLICE("its reply is not understood");
-    size_t skipped = resp_is_error(reply, ERROR_ERR) ? 5 : 1;
+    size_t skipped = reply.len > 6 && resp_is_error(reply, ERROR_ERR) ? 5 : 1;
     return (struct slice){reply.ptr + skipped, reply.len - skipped - 2};
 }
 

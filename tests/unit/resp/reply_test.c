@@ -147,7 +147,7 @@ static void errors_are_told_by_their_codes(void **state) {
         {"-BUSY Redis is busy\r\n", ERROR_BUSY, true},
         {"-BUSYKEY Target key name already exists.\r\n", ERROR_BUSY, false},
         {"+BUSY x\r\n", ERROR_BUSY, false},
-        {"-MOVED\r\n", ERROR_MOVED, false},
+        {"-EXECABORT\r\n", ERROR_EXECABORT, true},
         {"--MOVED 1 a:1\r\n", ERROR_MOVED, false},
         {"-", ERROR_NO_PASSWORD, false},
         {"", ERROR_ERR, false},
