@@ -64,7 +64,7 @@ static bool is_loading(const struct compression *c) {
 static bool is_copying(const struct compression *c) {
     const struct keyspace *ks = c->parts.keyspace;
     return is_loading(c) || ks->unlimited || keyspace_imports(ks) ||
-           (ks->move_mark.copy_id && !ks->move_mark.complete);
+           (ks->move_mark.copy_id && !ks->move_mark.complete) || (ks->pin_mark.id && !ks->pin_mark.complete);
 }
 
 /* A full sync may take the whole limit beside the data that it will replace. */
