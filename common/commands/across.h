@@ -57,8 +57,18 @@ struct effect_command {
     const char *if_word;
 };
 
+/* The keys that a command may use although no argument names them. */
+enum unnamed_keys {
+    UNNAMED_NONE,
+    UNNAMED_LINKED,    /* those that its keys' values name, in the same slots */
+    UNNAMED_BACKLINKS, /* the same, of which it changes only their links to its key */
+    UNNAMED_SCRIPT,    /* those of a script's commands */
+    UNNAMED_SEARCH,    /* it may read any key */
+};
+
 struct command_across {
     const struct key_need *needs; /* one for each key spec; NULL: all are NEED_DEFAULT */
+    enum unnamed_keys unnamed;
     enum split_kind split;
     const char *checked_token; /* all keys must have the member that follows this token; NULL: no check */
     enum effect_kind effect;

@@ -1,4 +1,4 @@
-"""The attributes that transactions across shards and slot moves read: `needs`, `split`, `effect`, `database` and `across`.
+"""The attributes that transactions across shards and slot moves read: `needs`, `split`, `effect`, `database`, `unnamed` and `across`.
 
 This module parses them, checks them against the rest of the command, and writes their C (across.h). README.md has the language.
 """
@@ -48,6 +48,7 @@ class Across:
     effect_commands: list[EffectCommand] = field(default_factory=list)
     database_at: int = 0
     database_token: str | None = None
+    unnamed: str | None = None
     traits: list[str] = field(default_factory=list)
 
 
@@ -89,6 +90,10 @@ def parse_database(c: Command, text: str) -> None:
     c.across.database_token, c.across.database_at = m[1], int(m[2])
 
 
+def parse_unnamed(c: Command, text: str) -> None:
+    c.across.unnamed = match("linked|backlinks|script|search", text, "unnamed linked | backlinks | script | search")[0]
+
+
 def parse_across(c: Command, text: str) -> None:
     for word in text.split():
         if word not in TRAITS:
@@ -96,7 +101,8 @@ def parse_across(c: Command, text: str) -> None:
         c.across.traits.append(word)
 
 
-PARSERS = {"needs": parse_needs, "split": parse_split, "effect": parse_effect, "database": parse_database, "across": parse_across}
+PARSERS = {"needs": parse_needs, "split": parse_split, "effect": parse_effect, "database": parse_database, "across": parse_across,
+           "unnamed": parse_unnamed}
 
 
 # --- deriving and checking ---
@@ -163,6 +169,8 @@ def mistakes(c: Command, by_name: dict[str, Command]) -> Iterator[str]:
     """Call it once all commands are read, and their flags and keys are derived."""
     across = c.across
     yield from effect_mistakes(c, by_name)
+    if "scripting" in c.acl and c.keys and across.unnamed != "script":
+        yield "a command that runs a script needs `unnamed script`"
     if across.split and not can_split(c):
         yield "`split` needs one key line, with a range to the end"
     if "reply_needs_value" in across.traits and not (c.key_single and across.needs):
@@ -213,6 +221,7 @@ def c_pointer(c: Command) -> str:
                       effect=across.effect and "EFFECT_" + across.effect.upper(),
                       effect_commands=effects and f"(const struct effect_command[]){{{effects}}}",
                       effect_command_count=len(across.effect_commands),
+                      unnamed=across.unnamed and "UNNAMED_" + across.unnamed.upper(),
                       database_at=across.database_at, database_token=c_text(across.database_token),
                       **{word: True for word in across.traits if word != "keeps_keys"}, **derived_traits(c))
     return "&plain_across" if fields == "{0}" else f"&(const struct command_across){fields}"

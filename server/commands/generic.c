@@ -4,6 +4,7 @@
 #include "server/commands/support/journal.h"
 #include "server/keyspace/access.h"
 #include "server/keyspace/request/keys.h"
+#include "server/keyspace/request/trial.h"
 #include "server/keyspace/state/registry.h"
 #include "server/value/value.h"
 
@@ -80,6 +81,7 @@ static struct replaced store_anew(struct call *call, struct key_ref *to, struct 
     if (old.existed) old.type = entry_type(key_entry(to));
     uint32_t access = entry_access(entry);
     key_store(call, to, entry);
+    if (call->keyspace->trial) trial_note_stored(call->keyspace->trial, to->db, to->name);
     entry_set_access(entry, access);
     if (old.existed) unit_event(call->keyspace, to->db, to->name, NOTIFY_NEW, "new");
     return old;
@@ -105,7 +107,7 @@ static bool rename_key(struct call *call, bool only_new) {
     const struct type_commands *type = data_type_commands(entry_type(key_entry(&from)));
     if (type->before_rename && !type->before_rename(call, key_entry(&from), to.name)) return false;
     key_open(call, 1, &from); /* opening the other may have deleted it, being due, and moved this one */
-    struct entry *e = entry_rename(key_take(call, &from), call->argv[2]);
+    struct entry *e = entry_rename(key_take(call, &from, to.db), call->argv[2]);
     key_open(call, 2, &to);
     struct replaced old = store_anew(call, &to, e);
     key_changed(call, &from, NOTIFY_GENERIC, "rename_from");
@@ -183,7 +185,7 @@ static void cmd_move(struct call *call) {
         resp_int(call->reply, 0);
         return;
     }
-    struct entry *e = key_take(call, &from);
+    struct entry *e = key_take(call, &from, to.db);
     store_anew(call, &to, e);
     key_changed(call, &from, NOTIFY_GENERIC, "move_from");
     unit_changed_too(call->keyspace, to_db, to.name, NOTIFY_GENERIC, "move_to");

@@ -55,14 +55,16 @@ static bool has_outstanding_writes(const struct commit_gate *gate) {
     return gate->last > gate->safe;
 }
 
+void durability_note_write(struct durability *d, struct slice key, uint64_t hash) {
+    uint32_t lines = d->all | promises_of(&d->index, key);
+    EACH_LINE(line, lines) {
+        commit_gate_wrote(&d->lines[line], hash, position_of(d, line));
+    }
+}
+
 void durability_note_key(struct durability *d, struct session *s, struct slice key, uint64_t hash,
                          bool wrote) {
-    if (wrote) {
-        uint32_t lines = d->all | promises_of(&d->index, key);
-        EACH_LINE(line, lines) {
-            commit_gate_wrote(&d->lines[line], hash, position_of(d, line));
-        }
-    }
+    if (wrote) durability_note_write(d, key, hash);
     EACH_LINE(line, d->active) {
         const struct commit_gate *gate = &d->lines[line];
         uint64_t position = has_outstanding_writes(gate) ? commit_gate_position_of(gate, hash) : 0;

@@ -45,6 +45,8 @@ void durability_configure(struct durability *d, const struct promises *promises,
  * reply could have seen. */
 void durability_note_key(struct durability *d, struct session *s, struct slice key, uint64_t hash,
                          bool wrote);
+/* Only records the write, for those that read the key later. */
+void durability_note_write(struct durability *d, struct slice key, uint64_t hash);
 void durability_note_all(struct durability *d, struct session *s, bool wrote);
 
 /* Marks `line` as safe up to `position`, and releases the replies that waited for it. */

@@ -6,6 +6,7 @@
 #include "common/base/clock.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
+#include "common/commands/across.h"
 #include "common/commands/describe.h"
 #include "common/commands/keys.h"
 #include "common/metrics/hot_keys.h"
@@ -19,6 +20,15 @@
 
 /* --- life --- */
 
+/* Readers of a key wait for its write, also if no argument has named it. */
+static void note_unnamed(void *exec, struct slice key) {
+    struct exec *x = exec;
+    if (x->keyspace->follows) return;
+    uint64_t hash = hash_slice(&x->keyspace->secret, key);
+    if (x->gate.promised) commit_gate_wrote(&x->gate, hash, x->keyspace->unit.journal_position);
+    if (x->durability.active) durability_note_write(&x->durability, key, hash);
+}
+
 struct exec *exec_create(struct keyspace *ks, const struct exec_conf *conf) {
     struct exec *x = mem_zalloc(sizeof(*x));
     x->keyspace = ks;
@@ -31,6 +41,8 @@ struct exec *exec_create(struct keyspace *ks, const struct exec_conf *conf) {
     map_init(&x->proxy_pins, 0);
     commit_gate_init(&x->gate);
     durability_init(&x->durability, ks);
+    ks->unit.report_unnamed = note_unnamed;
+    ks->unit.report_owner = x;
     yield_init(&x->yield);
     members_init(x);
     hooks_init(&x->hooks);
@@ -44,6 +56,7 @@ struct exec *exec_create(struct keyspace *ks, const struct exec_conf *conf) {
 void exec_destroy(struct exec **x) {
     yield_deinit(&(*x)->yield);
     stats_deinit(*x);
+    (*x)->keyspace->unit.report_unnamed = NULL;
     trials_deinit(&(*x)->trials);
     mem_free((*x)->gone_listeners);
     buf_deinit(&(*x)->command_replies[0]);
@@ -122,8 +135,8 @@ void exec_note_written_any(struct exec *x, struct call *call) {
 /* Commands that look at data without naming its keys. Those that tell of the server are answered also while
  * the disk stands still: then they are needed most. */
 static bool sees_all(const struct command_spec *spec) {
-    if (spec->id == CMD_SORT || spec->id == CMD_SORT_RO) return true;      /* their patterns name any key */
-    if (spec->acl & ACL_TIMESERIES) return spec->flags & COMMAND_READONLY; /* rules write unnamed keys */
+    if (spec->across->has_patterns || spec->across->unnamed == UNNAMED_SEARCH) return true;
+    if (spec->across->unnamed == UNNAMED_LINKED) return spec->flags & COMMAND_READONLY;
     if (spec->first_key) return false;
     if (spec->acl & (ACL_KEYSPACE | ACL_SEARCH) || spec->id == CMD_DEBUG) return true;
     return spec->acl & ACL_DANGEROUS && !(spec->acl & ACL_ADMIN) && spec->id != CMD_INFO;
@@ -260,7 +273,6 @@ static inline __attribute__((always_inline)) void run(struct exec *x, struct cal
 }
 
 void exec_run(struct exec *x, struct call *call) {
-    if (unlikely(x->keyspace->trial != NULL)) inverses_save(call);
     run(x, call);
 }
 

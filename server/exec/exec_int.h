@@ -73,8 +73,6 @@ struct trials {
     void *test_owner;
 };
 void trials_deinit(struct trials *t);
-/* inverses.c: call before each command of a trial. */
-void inverses_save(const struct call *call);
 
 struct exec {
     struct keyspace *keyspace;

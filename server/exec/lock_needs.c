@@ -47,7 +47,7 @@ static void need_use(void *owner, const struct key_use *use) {
     const struct command *c = owner;
     const struct command_spec *spec = c->words.spec;
     struct slice name = c->words.argv[use->arg];
-    if (spec->acl & (ACL_SCRIPTING | ACL_TIMESERIES))
+    if (spec->across->unnamed == UNNAMED_LINKED || spec->across->unnamed == UNNAMED_SCRIPT)
         need_slot(c->needs, pins_slot(&c->keyspace->pins, use->db, name));
     else
         need_key(c->needs, spec->across->database_at ? TXN_ANY_DB : use->db, name);

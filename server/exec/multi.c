@@ -214,7 +214,7 @@ static void cmd_exec(struct call *call) {
     }
     x->nested_cycles += x->cycles - began;
     x->cycles = began; /* EXEC took as long as all of them */
-    bool is_undone = on_trial && !exec_trial_end(x, call->reply->pool);
+    bool is_undone = on_trial && !exec_trial_end(x);
     unit_exec_end(call->keyspace);
     if (is_undone) exec_trial_refuse(x, call, mark);
     bool wrote = unit->journal_position != journal_before || unit->stream_position != stream_before;

@@ -1,11 +1,11 @@
-/* Begins and ends trials, and runs their undo logs. inverses.c writes these logs. Inverse commands run by
- * their ordinary handlers, so snapshots, the change feed and all counts follow them as they do any change. */
+/* Begins and ends trials, and runs their undo logs. Undoing opens each key as a command would, so snapshots,
+ * the change feed and all counts follow it. */
 #include "server/exec/trials.h"
 #include "common/base/panic.h"
 #include "server/exec/exec_int.h"
 #include "server/exec/halt.h"
+#include "server/keyspace/big_keys.h"
 #include "server/keyspace/request/keys.h"
-#include "server/types/stream/stream_saved.h"
 
 #define WANTED_PIN_MS 3600000 /* then a proposal lapses */
 
@@ -32,9 +32,9 @@ void exec_trial_begin(struct exec *x) {
     struct keyspace *ks = x->keyspace;
     struct trial *t = &x->trials.current;
     must(ks->trial == NULL && ks->unit.in_exec && t->latest == NULL);
-    t->failed = t->stopped = t->undoing = t->keeps_deleted = t->notes_popped = false;
+    t->failed = t->stopped = t->undoing = false;
     buf_clear(&t->error);
-    map_init(&t->saved_whole, rng_next(&ks->rng));
+    map_init(&t->by_key, rng_next(&ks->rng));
     x->trials.dirty_before = ks->dirty;
     x->trials.begun++;
     ks->trial = t;
@@ -48,77 +48,73 @@ void exec_trial_stop(struct exec *x, const char *error) {
 
 /* --- undoing --- */
 
-static void restore_value(struct call *call, struct undo_step *step) {
-    struct key_ref ref;
-    key_open(call, 1, &ref);
-    if (key_entry(&ref)) key_delete(call, &ref);
-    if (step->saved == NULL) return;
+static void restore_value(struct call *call, struct key_ref *ref, struct undo_step *step) {
+    if (step->saved == NULL) {
+        if (key_entry(ref)) key_delete(call, ref);
+        return;
+    }
     uint32_t access = entry_access(step->saved);
-    key_open(call, 1, &ref);
-    key_store(call, &ref, step->saved);
-    entry_set_access(key_entry(&ref), access);
+    key_store(call, ref, step->saved);
+    entry_set_access(key_entry(ref), access);
     step->saved = NULL;
 }
 
-static void run_inverse(struct exec *x, struct call *call) {
-    uint32_t errors = call->reply->error_count;
-    call->spec = command_lookup(call->argv[0].ptr, call->argv[0].len);
-    call->command_flags = call->spec->flags;
-    call->module = x->handlers[call->spec->id].module;
-    x->handlers[call->spec->id].run(call);
-    must(call->reply->error_count == errors);
-    resp_writer_deinit(call->reply);
+static void undo_changes(struct call *call, struct key_ref *ref, const struct undo_step *step) {
+    struct value_rules rules = keyspace_value_rules(call->keyspace);
+    unsigned traits = value_traits(key_entry(ref));
+    key_moved(ref, value_undo_run(&step->changes, key_entry(ref), &rules));
+    key_traits_changed(ref, traits);
+    key_set_deadline(call, ref, step->deadline_ms);
+    big_keys_changed(call->keyspace, ref->db->index, ref->name, ref->hash, key_entry(ref));
 }
 
-static void run_step(struct exec *x, struct session *s, struct undo_step *step) {
-    struct call call;
+static void run_step(struct keyspace *ks, struct undo_step *step) {
+    struct call call = {.keyspace = ks, .flags = CALL_REPLAYED};
     struct key_ref ref;
-    s->db = step->db;
-    s->db_index = step->db->number;
-    exec_begin_call(x, &call, s, step->argv, step->argc);
-    call.flags = CALL_IN_EXEC | CALL_REPLAYED;
-    call.hashes = KEY_HASHES_NONE;
-    call.spec = command_by_id(CMD_RESTORE);
-    if (step->kind == UNDO_VALUE) restore_value(&call, step);
-    if (step->kind == UNDO_COMMAND) run_inverse(x, &call);
-    key_open(&call, 1, &ref);
-    if (step->kind == UNDO_STREAM) stream_saved_restore(step->saved, stream_of(key_entry(&ref)));
-    if (step->kind != UNDO_VALUE && key_entry(&ref) && entry_deadline(key_entry(&ref)) != step->deadline_ms)
-        key_set_deadline(&call, &ref, step->deadline_ms);
-    unit_end(x->keyspace, &call);
+    key_open_at(ks, step->db, step->key, hash_slice(&ks->secret, step->key), &ref);
+    must(step->kind == UNDO_VALUE || key_entry(&ref));
+    switch (step->kind) {
+    case UNDO_VALUE: restore_value(&call, &ref, step); break;
+    case UNDO_CHANGES: undo_changes(&call, &ref, step); break;
+    case UNDO_MOVE:
+        step->source->saved = entry_rename(key_take(&call, &ref, step->source->db), step->source->key);
+    }
 }
 
-static void undo(struct exec *x, struct resp_pool *pool) {
+/* The change feed sees only the result, because a value may be empty between two steps. */
+static void undo(struct exec *x) {
     struct keyspace *ks = x->keyspace;
-    struct trial *t = ks->trial;
-    struct session s;
     bool expires = ks->expire_on_access;
     must(ks->borrowed == NULL);
-    session_init(&s, 0, keyspace_database(ks, 0), pool, NULL, SESSION_INTERNAL | SESSION_NO_TOUCH);
-    t->undoing = true;
-    t->notes_popped = false;
+    ks->trial->undoing = true;
     ks->expire_on_access = false;
-    for (struct undo_step *step = t->latest; step; step = step->earlier)
-        run_step(x, &s, step);
+    for (struct undo_step *step = ks->trial->latest; step; step = step->earlier)
+        run_step(ks, step);
+    unit_end(ks, NULL);
     ks->expire_on_access = expires;
     ks->dirty = x->trials.dirty_before;
-    session_deinit(&s);
     x->trials.undone++;
+}
+
+static void dispose(void *keyspace, struct entry *e) {
+    key_free_detached(keyspace, e);
 }
 
 static void drop_steps(struct keyspace *ks, struct trial *t) {
     for (struct undo_step *step; (step = t->latest) != NULL; mem_free(step)) {
         t->latest = step->earlier;
-        if (step->kind == UNDO_VALUE && step->saved) key_free_detached(ks, step->saved);
-        if (step->kind == UNDO_STREAM) stream_saved_free(step->saved);
+        if (step->saved) key_free_detached(ks, step->saved);
+        if (step->kind == UNDO_CHANGES) value_undo_deinit(&step->changes, dispose, ks);
     }
-    map_deinit(&t->saved_whole);
+    map_deinit(&t->by_key);
 }
 
-bool exec_trial_end(struct exec *x, struct resp_pool *pool) {
+bool exec_trial_end(struct exec *x) {
     struct keyspace *ks = x->keyspace;
     struct trial *t = ks->trial;
-    if (t->failed) undo(x, pool);
+    must(t->moving == NULL);
+    value_undo_detach_all();
+    if (t->failed) undo(x);
     ks->trial = NULL;
     drop_steps(ks, t);
     trial_run_deferred(t);

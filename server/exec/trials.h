@@ -27,7 +27,7 @@ bool exec_wants_trial(const struct call *call);
 /* Both are called inside the request's write unit, between commands. The end returns false if it has undone
  * the trial, and exec_trial_error is then valid until the next one begins. */
 void exec_trial_begin(struct exec *x);
-bool exec_trial_end(struct exec *x, struct resp_pool *pool);
+bool exec_trial_end(struct exec *x);
 struct slice exec_trial_error(const struct exec *x);
 /* Replaces the call's reply since `mark` with that error. */
 void exec_trial_refuse(struct exec *x, struct call *call, struct resp_mark mark);

@@ -9,6 +9,7 @@
 #include "server/keyspace/big_keys.h"
 #include "server/keyspace/feed.h"
 #include "server/keyspace/hiding.h"
+#include "server/value/value_undo.h"
 
 /* In ks->arrived, before the key's name. */
 struct arrived {
@@ -72,6 +73,7 @@ struct table_pos keyspace_arrive(struct database *db, uint64_t hash, struct entr
 void keyspace_settle(struct keyspace *ks) {
     struct arrived arrived;
     ks->unsettled = false;
+    if (ks->trial) value_undo_detach_all();
     if (hiding_is_on(ks)) hiding_end(ks);
     feed_close_all(ks);
     for (size_t at = 0; at < ks->arrived.len; at += sizeof(arrived) + arrived.key_len) {

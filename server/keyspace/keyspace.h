@@ -22,8 +22,8 @@
 #include "common/slots/pins.h"
 #include "server/keyspace/txn_table.h"
 #include "server/keyspace/unit_state.h"
-#include "server/types/timeseries/policy.h"
 #include "server/value/rules.h"
+#include "server/value/type_list.h"
 #include <stdint.h>
 
 struct candidates;
@@ -73,7 +73,6 @@ struct keyspace_conf {
     bool slotted;          /* one table per hash slot (cluster-enabled) */
     bool import_mode;      /* see keyspace_imports */
     struct value_limits limits;
-    struct ts_options timeseries;
     uint64_t hll_sparse_max_bytes;
     uint64_t stream_node_max_bytes;
     int64_t stream_node_max_entries;
@@ -85,6 +84,7 @@ struct keyspace_conf {
     int lfu_log_factor, lfu_decay_time;
     bool lazyfree_lazy_eviction, lazyfree_lazy_expire,
         lazyfree_lazy_server_del; /* DEL or UNLINK in the journal */
+    _Alignas(8) char type_options[VALUE_TYPES][TYPE_OPTIONS_BYTES];
 };
 
 struct keyspace_stats {

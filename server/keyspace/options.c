@@ -4,6 +4,7 @@
 #include "common/conf/conf_types.h"
 #include "server/keyspace/background/evict.h"
 #include "server/types/stream/stream_idmp.h"
+#include "server/value/type.h"
 #include <limits.h>
 
 static const struct conf_choice policies[] = {
@@ -98,7 +99,9 @@ static const struct conf_option options[] = {
 void keyspace_register_options(void *self, struct conf *conf) {
     struct keyspace *ks = self;
     conf_register(conf, options, CONF_COUNT(options), &ks->conf, ks);
-    ts_options_register(&ks->conf.timeseries, conf);
+    for (unsigned t = 0; t < VALUE_TYPES; t++)
+        if (type_tables[t]->register_options)
+            type_tables[t]->register_options(ks->conf.type_options[t], conf);
 }
 
 const struct module keyspace_module = {.options = keyspace_register_options};

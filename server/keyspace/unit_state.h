@@ -74,6 +74,12 @@ struct unit {
     bool several_to_file, several_to_stream; /* those that go there stand between MULTI and EXEC */
     bool patient;
     bool encloses, enclosure_is_open; /* unit_enclose_begin; the stream has got its MULTI */
+
+    /* Keys that were opened by key_open_unnamed. Each is reported once the unit's records have their
+     * positions. */
+    struct buf unnamed;
+    void (*report_unnamed)(void *owner, struct slice key); /* may be NULL */
+    void *report_owner;
 };
 
 #endif

@@ -145,7 +145,7 @@ void work_execute(struct work *w, const struct session *client) {
         execute_command(&effects, &w->commands[i]);
     work_effects_end(&effects);
     if (w->needs_trial) ks->rng = rng;
-    w->undone = w->needs_trial && !exec_trial_end(w->context->exec, s->reply.pool);
+    w->undone = w->needs_trial && !exec_trial_end(w->context->exec);
     if (!w->undone) work_report_own_events(w);
 
     ks->now_ms = now_ms;

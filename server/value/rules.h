@@ -17,6 +17,8 @@ struct filter_defaults {
     int cf_initial_size, cf_expansion_factor, cf_bucket_size, cf_max_iterations, cf_max_expansions;
 };
 
+#define TYPE_OPTIONS_BYTES 48 /* see type_table.register_options */
+
 /* The server's options of the same names. */
 struct value_limits {
     int64_t hash_max_listpack_entries;

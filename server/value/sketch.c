@@ -54,6 +54,42 @@ uint64_t sketch_array_bytes(const struct sketch *s, unsigned count) {
     return sum;
 }
 
+/* --- undoing --- */
+
+static struct entry *restore_head(struct entry *e, const struct undo_part *p,
+                                  const struct value_rules *rules) {
+    memcpy(sketch_resize_head(e, p->bytes.len), p->bytes.ptr, p->bytes.len);
+    return e;
+}
+
+void sketch_undo_begin(const struct entry *e) {
+    UNDO_SAVE(sketch_of(e), restore_head, .bytes = sketch_head_slice(sketch_of(e)));
+}
+
+static struct entry *restore_range(struct entry *e, const struct undo_part *p,
+                                   const struct value_rules *rules) {
+    unsigned array = (unsigned)((uint64_t)p->number / SKETCH_ARRAY_BYTES_MAX);
+    size_t offset = (uint64_t)p->number % SKETCH_ARRAY_BYTES_MAX;
+    sketch_will_change(sketch_of(e), array, offset, p->bytes.len);
+    memcpy((char *)sketch_arrays(sketch_of(e))[array].bytes + offset, p->bytes.ptr, p->bytes.len);
+    return e;
+}
+
+void sketch_save_range(const struct sketch *s, unsigned array, size_t offset, size_t len) {
+    UNDO_SAVE(s, restore_range, .number = (int64_t)(array * SKETCH_ARRAY_BYTES_MAX + offset),
+              .bytes = {(const char *)sketch_arrays(s)[array].bytes + offset, len});
+}
+
+/* Adds an array of `number` bytes, or with 0 drops one. */
+static struct entry *restore_last_array(struct entry *e, const struct undo_part *p,
+                                        const struct value_rules *rules) {
+    if (p->number == 0)
+        sketch_drop_last_array(e);
+    else if (!sketch_add_array(e, (uint64_t)p->number))
+        mem_out_of_memory((size_t)p->number);
+    return e;
+}
+
 /* --- the struct --- */
 
 static size_t size_for(size_t head_bytes, unsigned array_count) {
@@ -69,7 +105,7 @@ static struct entry *entry_of(enum value_type type, struct slice key, int64_t de
 }
 
 static struct sketch *moved(struct entry *e, struct sketch *s) {
-    entry_set_pointer(e, s);
+    value_undo_set_body(e, s);
     if (s->walk) s->walk->live = s;
     return s;
 }
@@ -113,6 +149,7 @@ void *sketch_add_array(struct entry *e, uint64_t len) {
     void *bytes =
         len <= SKETCH_ARRAY_BYTES_MAX && s->array_count < SKETCH_ARRAYS_MAX ? array_allocate(len) : NULL;
     if (bytes == NULL) return NULL;
+    UNDO_SAVE(s, restore_last_array, 0);
     s = moved(e, set_array_count(s, s->array_count + 1));
     sketch_arrays(s)[s->array_count - 1] = (struct sketch_array){bytes, len};
     return bytes;
@@ -122,6 +159,8 @@ void sketch_drop_last_array(struct entry *e) {
     struct sketch *s = sketch_of(e);
     must(s->array_count > 0);
     unsigned last = s->array_count - 1;
+    sketch_save_range(s, last, 0, sketch_arrays(s)[last].len);
+    UNDO_SAVE(s, restore_last_array, .number = (int64_t)sketch_arrays(s)[last].len);
     if (s->walk && last < s->walk->shared) {
         s->walk->shared = last;
         s->walk->copied_bytes += sketch_arrays(s)[last].len;

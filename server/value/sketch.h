@@ -13,6 +13,7 @@
 #define TORC_VALUE_SKETCH_H
 
 #include "common/base/panic.h"
+#include "server/value/value_undo.h"
 #include "server/value/value_walk.h"
 
 #define SKETCH_ARRAYS_MAX      UINT16_MAX
@@ -74,8 +75,10 @@ void *sketch_add_array(struct entry *e, uint64_t len);
 void sketch_drop_last_array(struct entry *e);
 
 void sketch_walk_preserve(struct sketch_walk *w, unsigned array, size_t offset, size_t len);
+void sketch_save_range(const struct sketch *s, unsigned array, size_t offset, size_t len);
 static inline void sketch_will_change(const struct sketch *s, unsigned array, size_t offset, size_t len) {
     if (unlikely(s->walk != NULL)) sketch_walk_preserve(s->walk, array, offset, len);
+    if (value_undo_of(s)) sketch_save_range(s, array, offset, len);
 }
 
 /* Growth beyond this needs the permission of a sketch_budget. Less is left to the check of maxmemory that
@@ -101,11 +104,13 @@ void sketch_walk_begin(struct value_walk *w, const struct entry *e);
 bool sketch_walk_step(struct value_walk *w, size_t *budget);
 size_t sketch_walk_copied(const struct value_walk *w);
 struct entry *sketch_walk_end(struct value_walk *w);
+void sketch_undo_begin(const struct entry *e); /* see struct undo_ops */
 
 // clang-format off
 #define SKETCH_TABLE_MEMBERS \
     .feature_level = FEATURE_LEVEL_MODULES, .storage = &sketch_ops, .measure = sketch_measure, \
     .pieces = sketch_pieces, .redis_refuses_copy = true, \
+    .undo = {.can = value_is_tree, .begin = sketch_undo_begin}, \
     .walk = {sizeof(struct sketch_walk), sketch_walk_can, sketch_walk_of, sketch_walk_begin, \
              sketch_walk_step, sketch_walk_copied, sketch_walk_end}
 // clang-format on

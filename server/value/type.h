@@ -17,7 +17,8 @@
 #include "server/value/rules.h"
 
 struct command_writer; /* value_commands.h */
-struct dictionary;     /* compressed.h */
+struct conf;
+struct dictionary; /* compressed.h */
 struct rdb_out;
 struct rdb_value;    /* rdb_read.h */
 struct value_cursor; /* value_cursor.h */
@@ -107,6 +108,18 @@ struct walk_ops {
     size_t (*copied)(const struct value_walk *w);
     /* Returns NULL, or what the walk has kept and is large itself, as an entry for the caller to free. */
     struct entry *(*end)(struct value_walk *w);
+};
+
+/* --- undoing (value_undo.h) --- */
+
+struct undo_ops {
+    /* Whether the value has a body that logs each of its changes. Otherwise a trial copies the value. */
+    bool (*can)(const struct entry *e);
+    /* Optional: adds the log's first step, which saves what changes without a step, such as counts. */
+    void (*begin)(const struct entry *e);
+    /* Optional: takes a value that a step has kept. Returns NULL, or what the caller still has to free. */
+    struct entry *(*release)(struct entry *kept);
+    bool needs_original; /* its steps cannot run on a copy of the value */
 };
 
 /* --- RDB --- */
@@ -257,6 +270,7 @@ struct type_table {
     uint64_t (*pieces)(const struct entry *e, uint64_t cursor, size_t elements, piece_visit *visit,
                        void *arg);
     struct walk_ops walk; /* all NULL if no value is ever large */
+    struct undo_ops undo; /* the same */
 
     const struct rdb_ops *rdb;
     struct command_ops commands;
@@ -272,6 +286,9 @@ struct type_table {
     /* Optional. Without them, FORM_GROWN stands for ENC_TREE, and value_rules.large brings it back. */
     enum value_form (*form)(const struct entry *e);
     struct entry *(*set_form)(struct entry *e, enum value_form form);
+
+    /* Optional: registers options whose values lie in `values`, which has TYPE_OPTIONS_BYTES. */
+    void (*register_options)(void *values, struct conf *conf);
 
     bool serves_blocked_clients; /* a blocking command can wait for such a value */
     bool redis_refuses_copy;     /* so a Redis replica cannot apply its COPY */

@@ -69,7 +69,9 @@ uint32_t graph_add(struct graph *graph, const void *payload) {
 }
 
 void graph_delete(struct graph *graph, uint32_t id) {
-    must(!graph_node(graph, id)->is_linked);
+    const struct graph_node *node = graph_node(graph, id);
+    graph->linked_count -= node->is_linked;
+    graph->level_counts[node->level] -= node->is_linked;
     free_node(graph, id);
     *graph_slot(graph, id) = (union graph_slot){.unused = {1, graph->first_free}};
     graph->first_free = id;

@@ -112,7 +112,7 @@ static inline bool graph_are_duplicates(const struct graph *graph, uint32_t a, u
 
 /* Stores a copy of the payload in a node of level 0 that is not linked, and returns its id. */
 uint32_t graph_add(struct graph *graph, const void *payload);
-/* The node must not be linked. */
+/* The caller sees to the links that lead to the node, and to the entry. */
 void graph_delete(struct graph *graph, uint32_t id);
 /* Moves the node, if there is one, out of a slab that is being evacuated. */
 void graph_compact(struct graph *graph, uint32_t id);

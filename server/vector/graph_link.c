@@ -237,9 +237,6 @@ void graph_remove(struct graph *graph, uint32_t id) {
     struct graph_node *node = graph_node(graph, id);
     for (unsigned layer = node->level + 1U; layer-- > 0;)
         leave_layer(graph, id, layer);
-    graph->linked_count -= node->is_linked;
-    graph->level_counts[node->level] -= node->is_linked;
-    node->is_linked = false;
     graph_delete(graph, id);
     repair_entry(graph);
 }

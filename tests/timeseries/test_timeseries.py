@@ -197,3 +197,16 @@ def test_proxy_writes_a_long_result_in_slices(sandbox):
     leaving.close()
     assert replies(proxy.connect(), [query, (*query, "GROUPBY", "all", "REDUCE", "sum"), ("DEL", "a")]) == [
         [[key, [], [[time, b"1"] for time in times]] for key in (b"a", b"b")], [[b"all=yes", [], [[time, b"2"] for time in times]]], 1]
+
+
+@pytest.mark.parametrize("in_multi", [False, True])
+def test_a_reader_waits_for_the_promise_of_what_a_rule_has_written(sandbox, in_multi):
+    connection = sandbox.server("--min-replicas-ack-timeout", 100).connect()
+    for command in "TS.ADD raw 1 1", "TS.CREATE sum", "TS.CREATERULE raw sum AGGREGATION sum 10", "TS.ADD raw 2 1":
+        connection.run(*command.split())
+    connection.run("CONFIG", "SET", "promise", "sum replicas 1")
+    assert connection.run("DUMP", "sum")
+    for command in ["MULTI", "TS.ADD raw 20 1", "EXEC"] if in_multi else ["TS.ADD raw 20 1"]:
+        connection.run(*command.split())
+    with pytest.raises(ReplyError, match="UNCONFIRMED"):
+        connection.run("DUMP", "sum")

@@ -359,6 +359,7 @@ RENAME 3
   complexity  O(1)
   key         RW access delete at 1
   key         OW update at 2
+  unnamed     backlinks
   route       one-slot
   copies      same
   effect      values
@@ -378,6 +379,7 @@ RENAMENX 3
               same.
   key         RW access delete at 1
   key         OW insert at 2
+  unnamed     backlinks
   route       one-slot
   copies      same
   effect      values

@@ -9,6 +9,7 @@ EVAL -3
   complexity  Depends on the script that is executed.
   key         RW access update at 2 count 0 first 1
   note        We cannot tell how the keys will be used so we assume the worst, RW and UPDATE
+  unnamed     script
   route       one-slot
   copies      script
   args
@@ -26,6 +27,7 @@ EVAL_RO -3
   complexity  Depends on the script that is executed.
   key         RO access at 2 count 0 first 1
   note        We cannot tell how the keys will be used so we assume the worst, RO and ACCESS
+  unnamed     script
   route       one-slot
   args
     script string
@@ -41,6 +43,7 @@ EVALSHA -3
   flags       noscript stale skip_monitor no_mandatory_keys may_replicate
   complexity  Depends on the script that is executed.
   key         RW access update at 2 count 0 first 1
+  unnamed     script
   route       one-slot
   copies      script
   args
@@ -57,6 +60,7 @@ EVALSHA_RO -3
   flags       readonly noscript stale skip_monitor no_mandatory_keys
   complexity  Depends on the script that is executed.
   key         RO access at 2 count 0 first 1
+  unnamed     script
   route       one-slot
   args
     sha1 string
@@ -73,6 +77,7 @@ FCALL -3
   complexity  Depends on the function that is executed.
   key         RW access update at 2 count 0 first 1
   note        We cannot tell how the keys will be used so we assume the worst, RW and UPDATE
+  unnamed     script
   route       one-slot
   copies      script
   args
@@ -90,6 +95,7 @@ FCALL_RO -3
   complexity  Depends on the function that is executed.
   key         RO access at 2 count 0 first 1
   note        We cannot tell how the keys will be used so we assume the worst, RO and ACCESS
+  unnamed     script
   route       one-slot
   args
     function string

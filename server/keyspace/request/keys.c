@@ -4,6 +4,7 @@
  * hears of it. Every new value passes keyspace_arrive. */
 #include "server/keyspace/request/keys.h"
 #include "common/base/panic.h"
+#include "common/commands/across.h"
 #include "common/metrics/use_log.h"
 #include "common/slots/slot_set.h"
 #include "server/keyspace/access.h"
@@ -38,8 +39,8 @@ void key_free_detached(struct keyspace *ks, struct entry *e) {
     free_detached(ks, e);
 }
 
-/* For an entry that was removed as it was. A trial keeps it, and so needs no copy. */
-static void free_unchanged(struct keyspace *ks, struct database *db, struct entry *e) {
+/* For an entry that was deleted or replaced. A trial keeps it, and so needs no copy. */
+static void free_removed(struct keyspace *ks, struct database *db, struct entry *e) {
     if (likely(ks->trial == NULL) || !trial_keep_value(ks->trial, db, e)) free_detached(ks, e);
 }
 
@@ -76,7 +77,7 @@ void key_expire(struct keyspace *ks, struct database *db, struct entry_at at, ui
     ks->stats.expired_keys++;
     delete_unasked(ks, db, at, hash, ks->conf.lazyfree_lazy_expire, NOTIFY_EXPIRED, "expired");
     if (unlikely(ks->watched.count)) watch_key_expired(ks, db, entry_key(at.entry));
-    free_unchanged(ks, db, at.entry);
+    free_removed(ks, db, at.entry);
 }
 
 void key_evict(struct keyspace *ks, struct key_ref *ref) {
@@ -84,7 +85,7 @@ void key_evict(struct keyspace *ks, struct key_ref *ref) {
     delete_unasked(ks, ref->db, ref->at, ref->hash, ks->conf.lazyfree_lazy_eviction, NOTIFY_EVICTED,
                    "evicted");
     if (unlikely(ks->watched.count)) watch_key_changed(ks, ref->db, entry_key(ref->at.entry));
-    free_unchanged(ks, ref->db, ref->at.entry);
+    free_removed(ks, ref->db, ref->at.entry);
     ref->at.entry = NULL;
 }
 
@@ -131,7 +132,7 @@ void key_expire_inside(struct keyspace *ks, struct database *db, struct entry_at
                        bool exact, size_t effort) {
     const struct expiry_ops *ops = &type_of(at->entry)->expiry;
     before_change(ks, db, entry_key(at->entry), *at);
-    if (unlikely(ks->trial != NULL)) trial_save_value(ks->trial, db, entry_key(at->entry), at->entry);
+    if (unlikely(ks->trial != NULL)) trial_open_key(ks->trial, db, entry_key(at->entry), at->entry);
     struct gone_fields gone = {
         .keyspace = ks, .db = db, .command = ops->command, .key = entry_key(at->entry)};
     struct expiry_step x = {ks->now_ms, exact, effort, note_gone, &gone, 0, false};
@@ -152,7 +153,7 @@ void key_expire_inside(struct keyspace *ks, struct database *db, struct entry_at
     if (!x.emptied) return;
     unit_event(ks, db, gone.key, NOTIFY_GENERIC, "del");
     database_remove(db, hash, *at);
-    free_detached(ks, e);
+    free_removed(ks, db, e);
     *at = (struct entry_at){NULL, {NULL, 0}};
 }
 
@@ -308,6 +309,7 @@ static void open_at(struct keyspace *ks, struct database *db, struct slice name,
                     struct key_ref *ref) {
     find_alive(ks, db, name, hash, slot, false, ref);
     if (ref->at.entry) before_change(ks, ref->db, name, ref->at);
+    if (unlikely(ks->trial != NULL)) trial_open_key(ks->trial, ref->db, name, ref->at.entry);
 }
 
 void key_open_at(struct keyspace *ks, struct database *db, struct slice name, uint64_t hash,
@@ -326,7 +328,8 @@ static __attribute__((noinline)) void open_argument(struct call *call, int arg, 
 }
 
 void key_open(struct call *call, int arg, struct key_ref *ref) {
-    if (likely(call->keyspace->walk == NULL && !feed_is_on(call->keyspace) && find_quickly(call, arg, ref)))
+    const struct keyspace *ks = call->keyspace;
+    if (likely(ks->walk == NULL && ks->trial == NULL && !feed_is_on(ks) && find_quickly(call, arg, ref)))
         touch(call, ref->at.entry);
     else
         open_argument(call, arg, ref);
@@ -341,6 +344,12 @@ void key_open_name(struct call *call, struct database *db, struct slice name, st
     open_and_touch(call, db, name, hash_slice(&call->keyspace->secret, name), SLOT_UNKNOWN, ref);
 }
 
+void key_open_unnamed(struct call *call, struct slice name, struct key_ref *ref) {
+    must(call->spec->across->unnamed != UNNAMED_NONE);
+    key_open_name(call, call->db, name, ref);
+    unit_note_unnamed(call->keyspace, name);
+}
+
 /* --- changing --- */
 
 void key_store_as(struct call *call, struct key_ref *ref, struct entry *entry, enum arrival how) {
@@ -348,7 +357,7 @@ void key_store_as(struct call *call, struct key_ref *ref, struct entry *entry, e
     ref->at.pos = keyspace_arrive(ref->db, ref->hash, ref->at, entry, how);
     ref->at.entry = entry;
     if (old)
-        free_detached(call->keyspace, old);
+        free_removed(call->keyspace, ref->db, old);
     else
         unit_event(call->keyspace, ref->db, ref->name, NOTIFY_NEW, "new");
 }
@@ -359,19 +368,21 @@ void key_moved(struct key_ref *ref, struct entry *entry) {
     ref->at.entry = entry;
 }
 
-struct entry *key_take(struct call *call, struct key_ref *ref) {
+static struct entry *remove_entry(struct key_ref *ref) {
     struct entry *e = ref->at.entry;
     database_remove(ref->db, ref->hash, ref->at);
     ref->at.entry = NULL;
     return e;
 }
 
+struct entry *key_take(struct call *call, struct key_ref *ref, const struct database *to) {
+    struct trial *t = call->keyspace->trial;
+    struct entry *e = remove_entry(ref);
+    return unlikely(t != NULL) ? trial_take_value(t, ref->db, e, to) : e;
+}
+
 void key_delete(struct call *call, struct key_ref *ref) {
-    struct keyspace *ks = call->keyspace;
-    if (unlikely(ks->trial != NULL) && ks->trial->keeps_deleted)
-        free_unchanged(ks, ref->db, key_take(call, ref));
-    else
-        free_detached(ks, key_take(call, ref));
+    free_removed(call->keyspace, ref->db, remove_entry(ref));
 }
 
 void key_set_deadline(struct call *call, struct key_ref *ref, int64_t deadline_ms) {

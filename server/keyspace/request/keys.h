@@ -49,6 +49,8 @@ bool key_met_due(struct call *call, const struct entry *entry);
 void key_open(struct call *call, int arg, struct key_ref *ref);
 bool key_open_typed(struct call *call, int arg, enum value_type type, struct key_ref *ref);
 void key_open_name(struct call *call, struct database *db, struct slice name, struct key_ref *ref);
+/* For a key that no argument names, as the spec's `unnamed` declares. The write unit reports it. */
+void key_open_unnamed(struct call *call, struct slice name, struct key_ref *ref);
 
 /* Puts `entry` (taken; its key must be ref->name) in the place of whatever was there, freeing that. Events
  * are the caller's business, but for "new" when the key was absent. */
@@ -70,8 +72,8 @@ void key_moved(struct key_ref *ref, struct entry *entry);
 void key_delete(struct call *call, struct key_ref *ref);
 /* Frees an entry that is in no table, or leaves it to a snapshot or to the reaper. */
 void key_free_detached(struct keyspace *ks, struct entry *e);
-/* Takes the entry out without freeing it (RENAME). */
-struct entry *key_take(struct call *call, struct key_ref *ref);
+/* Takes the entry out, for a key of `to` (RENAME, MOVE). On trial, trial_note_stored must follow. */
+struct entry *key_take(struct call *call, struct key_ref *ref, const struct database *to);
 
 /* Gives it a deadline in ms since 1970, or ENTRY_NO_DEADLINE. Events are the caller's business. */
 void key_set_deadline(struct call *call, struct key_ref *ref, int64_t deadline_ms);

@@ -49,42 +49,71 @@ static struct slice id_of(struct trial *t, const struct database *db, struct sli
     return buf_slice(&t->scratch);
 }
 
-/* Borrowed keys are copies, which a failed transaction drops. */
-bool trial_needs_steps(struct trial *t, const struct database *db, struct slice key) {
+/* Borrowed keys are copies, which a failed transaction drops. If true, *latest is the key's step or NULL. */
+static bool needs_steps(struct trial *t, const struct database *db, struct slice key,
+                        struct undo_step **latest) {
     if (t->undoing || db->index == DATABASE_BORROWED) return false;
-    return t->saved_whole.count == 0 || map_get(&t->saved_whole, id_of(t, db, key)) == NULL;
+    *latest = map_get(&t->by_key, id_of(t, db, key));
+    return *latest == NULL || (*latest)->kind != UNDO_VALUE;
 }
 
-struct undo_step *trial_add_step(struct trial *t, enum undo_kind kind, struct database *db,
-                                 const struct entry *e, const struct slice *argv, int argc) {
-    size_t bytes = sizeof(struct undo_step) + (size_t)argc * sizeof(*argv);
-    for (int i = 0; i < argc; i++)
-        bytes += argv[i].len;
-    struct undo_step *step = mem_alloc(bytes);
-    *step = (struct undo_step){kind, t->latest, db, e ? entry_deadline(e) : ENTRY_NO_DEADLINE, NULL, argc};
-    char *at = (char *)(step->argv + argc);
-    for (int i = 0; i < argc; at += argv[i++].len) {
-        if (argv[i].len) memcpy(at, argv[i].ptr, argv[i].len);
-        step->argv[i] = (struct slice){at, argv[i].len};
-    }
+static struct undo_step *add_step(struct trial *t, enum undo_kind kind, struct database *db,
+                                  struct slice key) {
+    struct undo_step *step = mem_alloc(sizeof(*step) + key.len);
+    *step = (struct undo_step){
+        .kind = kind, .earlier = t->latest, .db = db, .key = {(char *)(step + 1), key.len}};
+    if (key.len) memcpy(step + 1, key.ptr, key.len);
+    map_put(&t->by_key, id_of(t, db, key), step);
     return t->latest = step;
 }
 
-static void add_value(struct trial *t, struct database *db, struct slice key, struct entry *taken) {
-    trial_add_step(t, UNDO_VALUE, db, NULL, (struct slice[]){SLICE(""), key}, 2)->saved = taken;
-    map_put(&t->saved_whole, id_of(t, db, key), t);
+static struct entry *copy_of(const struct entry *e) {
+    struct entry *copy = value_copy(e, entry_key(e), entry_deadline(e));
+    entry_set_access(copy, entry_access(e));
+    return copy;
 }
 
-void trial_save_value(struct trial *t, struct database *db, struct slice key, const struct entry *e) {
-    if (!trial_needs_steps(t, db, key)) return;
-    struct entry *copy = e ? value_copy(e, key, entry_deadline(e)) : NULL;
-    if (e) entry_set_access(copy, entry_access(e));
-    t->large_copies += e && entry_encoding(e) == ENC_TREE;
-    add_value(t, db, key, copy);
+void trial_open_key(struct trial *t, struct database *db, struct slice key, const struct entry *e) {
+    struct undo_step *step;
+    if (!needs_steps(t, db, key, &step)) return;
+    bool has_log = step && step->kind == UNDO_CHANGES;
+    bool is_outgrown = e && has_log && value_undo_has_outgrown(&step->changes, e);
+    t->large_copies += is_outgrown;
+    if (e == NULL || !value_undo_can(e) || is_outgrown) {
+        if (e && entry_has_pointer(e)) value_undo_detach(entry_pointer(e));
+        add_step(t, UNDO_VALUE, db, key)->saved = e ? copy_of(e) : NULL;
+        return;
+    }
+    db->keyspace->unsettled = true; /* keyspace_settle detaches the log */
+    if (has_log) {
+        value_undo_attach(&step->changes, entry_pointer(e));
+        return;
+    }
+    step = add_step(t, UNDO_CHANGES, db, key);
+    step->deadline_ms = entry_deadline(e);
+    value_undo_init(&step->changes, e, t->by_key.seed);
 }
 
 bool trial_keep_value(struct trial *t, struct database *db, struct entry *e) {
-    if (!trial_needs_steps(t, db, entry_key(e))) return false;
-    add_value(t, db, entry_key(e), e);
+    struct undo_step *step;
+    if (!needs_steps(t, db, entry_key(e), &step)) return false;
+    add_step(t, UNDO_VALUE, db, entry_key(e))->saved = e;
     return true;
+}
+
+struct entry *trial_take_value(struct trial *t, struct database *db, struct entry *e,
+                               const struct database *to) {
+    if (!trial_keep_value(t, db, e)) return e;
+    if (to->index == DATABASE_BORROWED) {
+        t->large_copies++;
+        return copy_of(e);
+    }
+    t->moving = t->latest;
+    t->moving->saved = NULL;
+    return e;
+}
+
+void trial_note_stored(struct trial *t, struct database *db, struct slice key) {
+    if (t->moving) add_step(t, UNDO_MOVE, db, key)->source = t->moving;
+    t->moving = NULL;
 }

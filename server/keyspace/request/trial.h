@@ -10,32 +10,31 @@
 #define TORC_KEYSPACE_TRIAL_H
 
 #include "server/keyspace/keyspace.h"
+#include "server/value/value_undo.h"
 
 struct undo_step {
     enum undo_kind {
-        UNDO_VALUE,    /* `saved` is the key's entry; NULL: it was absent */
-        UNDO_DEADLINE, /* this and the following ones restore `deadline_ms` last */
-        UNDO_COMMAND,  /* `argv` is the inverse command */
-        UNDO_STREAM,   /* `saved` is a struct stream_saved */
+        UNDO_VALUE,   /* the key held `saved`; NULL: it was absent */
+        UNDO_CHANGES, /* it had `deadline_ms`, and its value has changed as `changes` says */
+        UNDO_MOVE,    /* its value has come from another key, and goes back into the step `source` */
     } kind;
-    struct undo_step *earlier;
+    struct undo_step *earlier, *source;
     struct database *db;
+    struct entry *saved; /* owned */
     int64_t deadline_ms;
-    void *saved; /* owned */
-    int argc;
-    struct slice argv[]; /* argv[1] is the key; the bytes follow */
+    struct value_undo changes;
+    struct slice key; /* its bytes follow */
 };
 
 struct trial {
-    bool failed;        /* it will be undone */
-    bool stopped;       /* … and no further command is to run */
-    bool undoing;       /* the steps are running, and leave no new ones */
-    bool keeps_deleted; /* the running command deletes keys only as they are, so they need no copy */
-    bool notes_popped;  /* the running SPOP must report its members */
-    struct buf error;   /* why it has stopped; empty if it only lacks keys */
+    bool failed;      /* it will be undone */
+    bool stopped;     /* … and no further command is to run */
+    bool undoing;     /* the steps are running, and leave no new ones */
+    struct buf error; /* why it has stopped; empty if it only lacks keys */
     struct buf deferred;
     struct undo_step *latest; /* owned */
-    struct map saved_whole;   /* the keys with an UNDO_VALUE, which need no further steps */
+    struct map by_key;        /* the latest step of each key; after an UNDO_VALUE it needs no further ones */
+    struct undo_step *moving; /* between trial_take_value and trial_note_stored */
     struct buf scratch;
     uint64_t large_copies; /* since the start of the server */
 };
@@ -52,22 +51,14 @@ void trial_run_deferred(struct trial *t);
 
 /* --- the undo log --- */
 
-bool trial_needs_steps(struct trial *t, const struct database *db, struct slice key);
-/* `e` is the key's entry before the command. argv is copied, and argv[1] must be its key. */
-struct undo_step *trial_add_step(struct trial *t, enum undo_kind kind, struct database *db,
-                                 const struct entry *e, const struct slice *argv, int argc);
-/* Saves a copy of the entry, or that the key is absent, unless the key needs no steps. */
-void trial_save_value(struct trial *t, struct database *db, struct slice key, const struct entry *e);
-/* For an entry that has left its table unchanged. True: the log has taken it. */
+/* The key may be about to change. `e` is NULL if it is absent. */
+void trial_open_key(struct trial *t, struct database *db, struct slice key, const struct entry *e);
+/* For an entry that has left its table for good. True: the log has taken it. */
 bool trial_keep_value(struct trial *t, struct database *db, struct entry *e);
-
-static inline void trial_note_popped(struct keyspace *ks, struct slice member) {
-    struct trial *t = ks->trial;
-    if (__builtin_expect(t == NULL, 1) || !t->notes_popped) return;
-    const struct undo_step *before = t->latest;
-    int64_t deadline_ms = before->deadline_ms;
-    const struct slice argv[] = {SLICE("SADD"), before->argv[1], member};
-    trial_add_step(t, UNDO_COMMAND, before->db, NULL, argv, 3)->deadline_ms = deadline_ms;
-}
+/* For one that has left it to be stored in `to` next. Takes it, and returns the entry to store. */
+struct entry *trial_take_value(struct trial *t, struct database *db, struct entry *e,
+                               const struct database *to);
+/* Call after the key's former value has gone. */
+void trial_note_stored(struct trial *t, struct database *db, struct slice key);
 
 #endif

@@ -383,6 +383,24 @@ void unit_journal_before(struct keyspace *ks, struct database *db, const struct 
     if (ks->unit.journaled) emit(ks, db->number, argv, argc);
 }
 
+/* --- keys that no argument names --- */
+
+void unit_note_unnamed(struct keyspace *ks, struct slice key) {
+    if (ks->unit.report_unnamed == NULL || !unit_is_propagated(&ks->unit)) return;
+    put_u64(&ks->unit.unnamed, key.len);
+    buf_append_slice(&ks->unit.unnamed, key);
+    ks->unsettled = true;
+}
+
+static void report_unnamed(struct unit *u) {
+    for (const char *at = u->unnamed.ptr, *end = at + u->unnamed.len; at < end;) {
+        size_t len = take_u64(&at);
+        u->report_unnamed(u->report_owner, (struct slice){at, len});
+        at += len;
+    }
+    buf_recycle(&u->unnamed);
+}
+
 /* --- the end of a command --- */
 
 static inline void tell_observers(const struct unit *u, const struct change *change) {
@@ -439,7 +457,10 @@ void unit_end(struct keyspace *ks, struct call *call) {
     }
     u->replaced = false;
     u->dirty = 0;
-    if (unlikely(ks->unsettled)) keyspace_settle(ks);
+    if (unlikely(ks->unsettled)) {
+        keyspace_settle(ks);
+        if (u->unnamed.len && !u->in_exec) report_unnamed(u);
+    }
     if (unlikely(u->change_count)) hand_out_changes(u, ks->trial);
 }
 
@@ -457,6 +478,7 @@ void unit_exec_end(struct keyspace *ks) {
         if (u->exec_journaled) append_bracket(ks, SLICE("EXEC"));
     }
     u->exec_journaled = u->patient = false;
+    if (unlikely(u->unnamed.len)) report_unnamed(u);
 }
 
 void unit_deinit(struct keyspace *ks) {
@@ -466,6 +488,7 @@ void unit_deinit(struct keyspace *ks) {
     buf_deinit(&ks->unit.records);
     buf_deinit(&ks->unit.element);
     buf_deinit(&ks->unit.held);
+    buf_deinit(&ks->unit.unnamed);
     mem_free(ks->unit.changes);
     memset(&ks->unit, 0, sizeof(ks->unit));
 }

@@ -43,6 +43,8 @@ static inline void unit_subkeys(struct unit *u, const struct slice *fields, size
     for (size_t i = 0; i < count; i++)
         unit_add_subkey(u, fields[i * step]);
 }
+/* See unit.unnamed. The key is copied. */
+void unit_note_unnamed(struct keyspace *ks, struct slice key);
 /* All keys of a database changed at once. */
 void unit_emptied(struct keyspace *ks);
 /* An event without a change (keymiss). */

@@ -689,7 +689,7 @@ void run_script(struct runner *r, struct call *call, const struct script_request
     lua_settop(L, VM_SLOTS);
     vm_tidy(r->vm);
     if (s->key_share != KEY_SHARE_UNKNOWN) shard_rules_end(&r->rules);
-    bool is_undone = owns_trial && !exec_trial_end(r->parts.exec, r->parts.pool);
+    bool is_undone = owns_trial && !exec_trial_end(r->parts.exec);
     exec_inner_end(&r->inner);
     if (is_undone) exec_trial_refuse(r->parts.exec, call, r->mark);
     unit_route(call->keyspace, true, true);

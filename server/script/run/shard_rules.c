@@ -44,8 +44,8 @@ static bool covers_all_shards(const struct call *call) {
     case CMD_FLUSHDB:
     case CMD_SWAPDB: return true;
     default:
-        return call->spec->across->writes_all_keys ||
-               (call->spec->acl & (ACL_SEARCH | ACL_TIMESERIES) && call->spec->key_spec_count == 0);
+        return call->spec->across->writes_all_keys || call->spec->across->unnamed == UNNAMED_SEARCH ||
+               (call->spec->acl & ACL_SEARCH && call->spec->key_spec_count == 0);
     }
 }
 

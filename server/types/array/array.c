@@ -1,9 +1,11 @@
-/* How an array is stored (see array.h). Every word that leaves it passes `retire`, for the walk. */
+/* How an array is stored (see array.h). Every word that leaves it passes `retire`, for the walk and for
+ * undoing. */
 #include "server/types/array/array.h"
 #include "common/base/panic.h"
 #include "common/base/slab.h"
 #include "server/ds/budget.h"
 #include "server/value/value_cursor.h"
+#include "server/value/value_undo.h"
 
 void array_init(struct array *a) {
     *a = (struct array){0};
@@ -70,6 +72,30 @@ struct array_run array_run_from(const struct array *a, uint64_t from, uint64_t t
     return (struct array_run){p, number * PAGE_SPAN, reverse ? end - 1 : first, reverse ? first - 1 : end};
 }
 
+/* --- undoing --- */
+
+static struct entry *restore_next_insert(struct entry *e, const struct undo_part *p,
+                                         const struct value_rules *rules) {
+    array_of(e)->next_insert = (uint64_t)p->number;
+    return e;
+}
+
+void array_undo_begin(const struct entry *e) {
+    UNDO_SAVE(array_of(e), restore_next_insert, .number = (int64_t)array_of(e)->next_insert);
+}
+
+/* `number` is the word, `bytes` its allocation if it has one, and `name` its index. */
+static struct entry *restore_word(struct entry *e, const struct undo_part *p,
+                                  const struct value_rules *rules) {
+    uint64_t index, word = p->bytes.len ? word_copy((uintptr_t)p->bytes.ptr) : (uint64_t)p->number;
+    memcpy(&index, p->name.ptr, sizeof(index));
+    if (word == WORD_NONE)
+        array_delete(array_of(e), index, index);
+    else
+        array_set(array_of(e), index, word);
+    return e;
+}
+
 /* --- changing --- */
 
 /* `sign` is 1 for an allocation that the array gains, and -1 for one that it loses. */
@@ -101,6 +127,8 @@ static inline uint64_t exchange(struct array *a, uint64_t index, uint64_t word) 
 static inline void retire(struct array *a, uint64_t index, uint64_t word) {
     struct array_walk *w = a->walk;
     size_t bytes = word_is_allocated(word) ? word_bytes(word) : 0;
+    UNDO_SAVE(a, restore_word, .number = (int64_t)word, .name = UNDO_BYTES((uint64_t){index}),
+              .bytes = {bytes ? (const char *)word_pointer(word) : NULL, bytes});
     a->count -= word != WORD_NONE;
     if (bytes) account(a, -1, bytes);
     if (unlikely(w != NULL) && index >= w->next && index < w->length &&

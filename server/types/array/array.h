@@ -35,6 +35,7 @@ struct array_walk {
 };
 
 extern const struct value_ops array_ops;
+void array_undo_begin(const struct entry *e); /* see struct undo_ops */
 
 static inline struct array *array_of(const struct entry *e) {
     return entry_pointer(e);

@@ -229,6 +229,7 @@ const struct type_table array_type = {
     .measure = measure,
     .pieces = pieces,
     .walk = {sizeof(struct array_walk), walk_can, walk_of, walk_begin, walk_step, walk_copied, walk_end},
+    .undo = {.can = value_is_tree, .begin = array_undo_begin},
     .rdb = &array_rdb,
     .commands = {.piece = commands_piece, .examples = COMMAND_EXAMPLES("ARMSET KEY 0 x", "ARSEEK KEY 1")},
     .digest = {.piece = digest_piece},

@@ -56,10 +56,11 @@ static bool large_set_one(struct table *t, uint64_t hash, struct slice field, st
     struct hash_item *item = hash_large_find(t, hash, field, &pos);
     items_note_size(t, field.len + value.len);
     if (!item) {
+        UNDO_SAVE(t, hash_restore_field, .name = field);
         table_insert(t, hash, item_create(field, value));
         return true;
     }
-    items_before_change(t, pos);
+    hash_before_change(t, pos, item);
     bool absent = hash_item_absent(t, item);
     struct hash_item *now = item;
     if (unlikely(item->flags & ITEM_EXPIRES) && (absent || !keep)) {
@@ -75,7 +76,7 @@ static bool large_delete_one(struct table *t, uint64_t hash, struct slice field)
     struct table_pos pos;
     struct hash_item *item = hash_large_find(t, hash, field, &pos);
     if (!item || hash_item_absent(t, item)) return false;
-    items_before_change(t, pos);
+    hash_before_change(t, pos, item);
     if (unlikely(item->flags & ITEM_EXPIRES)) field_deadlines_of(t)->count--;
     table_remove(t, hash, pos);
     item_free(item);

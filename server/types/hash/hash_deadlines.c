@@ -173,7 +173,7 @@ static void large_set_deadline(struct table *t, struct slice field, int64_t dead
     uint64_t hash = hash_field_hash(t, field);
     struct hash_item *item = hash_large_find(t, hash, field, &pos);
     must(item);
-    items_before_change(t, pos);
+    hash_before_change(t, pos, item);
     if (item->flags & ITEM_EXPIRES) field_deadlines_of(t)->count--;
     struct hash_item *now = item_set_deadline(item, deadline_ms);
     if (now != item) table_replace(pos, now);
@@ -213,9 +213,9 @@ static void delete_item(struct table *t, struct hash_item *item) {
     struct slice field = item_field(item);
     uint64_t hash = hash_field_hash(t, field);
     hash_large_find(t, hash, field, &pos);
-    items_before_change(t, pos);
+    hash_before_change(t, pos, item);
     table_remove(t, hash, pos);
-    field_deadlines_of(t)->count--;
+    if (item->flags & ITEM_EXPIRES) field_deadlines_of(t)->count--;
     item_free(item);
 }
 
@@ -327,6 +327,54 @@ static bool large_deadline(const struct table *t, struct slice field, int64_t *d
     return true;
 }
 
+/* --- undoing --- */
+
+/* Without `bytes` the field was absent. One that is due comes back too, because replicas still have it. */
+struct entry *hash_restore_field(struct entry *e, const struct undo_part *p,
+                                 const struct value_rules *rules) {
+    struct table *t = &hash_large(e)->table;
+    struct table_pos pos;
+    uint64_t hash = hash_field_hash(t, p->name);
+    struct hash_item *item = hash_large_find(t, hash, p->name, &pos);
+    if (p->bytes.ptr == NULL) {
+        must(item);
+        delete_item(t, item);
+        return e;
+    }
+    struct hash_item *old = item_set_deadline(item_create(p->name, p->bytes), p->number);
+    if (item) {
+        items_before_change(t, pos);
+        if (item->flags & ITEM_EXPIRES) field_deadlines_of(t)->count--;
+        table_replace(pos, old);
+        item_free(item);
+    } else {
+        table_insert(t, hash, old);
+    }
+    if (p->number != ENTRY_NO_DEADLINE) field_deadlines_note(t, hash, p->number);
+    return e;
+}
+
+static struct entry *restore_horizon(struct entry *e, const struct undo_part *p,
+                                     const struct value_rules *rules) {
+    hash_hide(e, p->number);
+    return e;
+}
+
+static struct entry *drop_deadlines(struct entry *e, const struct undo_part *p,
+                                    const struct value_rules *rules) {
+    struct field_deadlines *d = field_deadlines_of(&hash_large(e)->table);
+    must(d->count == 0);
+    field_deadlines_destroy(&d);
+    hash_large(e)->table.deadlines = NULL;
+    e->flags &= (uint8_t)~ENTRY_ELEMENTS_EXPIRE;
+    return e;
+}
+
+void hash_undo_begin(const struct entry *e) {
+    const struct table *t = &hash_large(e)->table;
+    if (t->deadlines) UNDO_SAVE(t, restore_horizon, .number = field_deadlines_of(t)->horizon_ms);
+}
+
 /* --- reading and making whole hashes --- */
 
 struct deadline_visitor {
@@ -420,6 +468,7 @@ struct entry *hash_set_deadline(struct entry *e, struct slice field, int64_t dea
         if (hash_is_small(e)) {
             e = widen(e);
         } else {
+            UNDO_SAVE(hash_large(e), drop_deadlines, 0);
             field_deadlines_attach(&hash_large(e)->table, deadlines_epoch(rules->now_ms));
             e->flags |= ENTRY_ELEMENTS_EXPIRE;
         }

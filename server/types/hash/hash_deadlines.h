@@ -37,6 +37,7 @@ static inline bool hash_maybe_due(const struct entry *e, int64_t now_ms) {
 /* For a hash with ENTRY_ELEMENTS_EXPIRE: see `all_due` and `hide` of struct expiry_ops. */
 bool hash_all_due(const struct entry *e, int64_t now_ms);
 int64_t hash_hide(struct entry *e, int64_t now_ms);
+void hash_undo_begin(const struct entry *e); /* see struct undo_ops */
 
 /* The deadline of a field, or ENTRY_NO_DEADLINE; false: there is no such field. */
 bool hash_deadline(const struct entry *e, struct slice field, int64_t *deadline_ms);

@@ -8,6 +8,7 @@
 #include "server/ds/listpack.h"
 #include "server/types/hash/hash_item.h"
 #include "server/value/items.h"
+#include "server/value/value_undo.h"
 
 static inline bool hash_is_small(const struct entry *e) {
     return entry_encoding(e) == ENC_LISTPACK;
@@ -54,6 +55,14 @@ static inline bool hash_item_has_field(const void *item, const void *field) {
 static inline struct hash_item *hash_large_find(const struct table *t, uint64_t hash, struct slice field,
                                                 struct table_pos *pos) {
     return table_find(t, hash, hash_item_has_field, &field, pos);
+}
+
+/* Before the item at `pos` changes or goes. */
+undo_restore hash_restore_field;
+static inline void hash_before_change(struct table *t, struct table_pos pos, const struct hash_item *item) {
+    items_before_change(t, pos);
+    UNDO_SAVE(t, hash_restore_field, .name = item_field(item), .bytes = item_value(item),
+              .number = item_deadline(item));
 }
 
 /* What a large hash with deadlines has beside its table. */

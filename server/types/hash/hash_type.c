@@ -117,6 +117,7 @@ const struct type_table hash_type = {
     .pieces = pieces,
     .walk = {sizeof(struct items_walk), value_is_tree, items_walk_of, walk_begin, items_walk_step,
              .end = items_walk_end},
+    .undo = {.can = value_is_tree, .begin = hash_undo_begin},
     .rdb = &hash_rdb,
     .commands = {.piece = commands_piece,
                  .deadlines = commands_deadlines,

@@ -3,6 +3,7 @@
 #include "server/types/json/document_int.h"
 #include "server/value/compressed.h"
 #include "server/value/value_cursor.h"
+#include "server/value/value_undo.h"
 
 #define NODE_BYTES_TYPICAL 512
 #define FREED_AT_ONCE_MAX  64 /* nodes */
@@ -51,6 +52,7 @@ struct entry *json_document_create(struct slice key, int64_t deadline_ms, struct
 /* Gives up the payload, and makes room for another. */
 static struct entry *reshape(struct entry *e, enum value_encoding encoding, size_t size) {
     if (entry_encoding(e) == ENC_COMPRESSED) compressed_release(e);
+    if (value_undo_of(document_of(e))) value_undo_detach(document_of(e));
     if (document_of(e)) slab_free(document_of(e), document_bytes(document_of(e)));
     e->flags &= (uint8_t) ~(ENTRY_UNWRITTEN | ENTRY_INCOMPRESSIBLE);
     return entry_reshape(e, encoding, size);
@@ -79,6 +81,32 @@ struct entry *json_dispose(struct json_garbage *garbage) {
     d->garbage = *garbage;
     *garbage = (struct json_garbage){0};
     return entry_create(VALUE_JSON, ENC_TREE, SLICE(""), ENTRY_NO_DEADLINE, &d, sizeof(void *));
+}
+
+/* --- undo_ops: the log holds the old root, so each change copies the nodes on its path --- */
+
+static struct entry *restore_root(struct entry *e, const struct undo_part *p,
+                                  const struct value_rules *rules) {
+    struct json_document *old = document_of(p->kept);
+    json_hold(old->root);
+    if (document_of(e)) json_release(document_of(e)->root, &old->garbage);
+    return json_document_assign(e, (struct json_value){old->root});
+}
+
+void json_undo_begin(const struct entry *e) {
+    struct json_document *old = create_body((struct json_value){document_of(e)->root}, NULL);
+    json_hold(old->root);
+    UNDO_SAVE(document_of(e), restore_root,
+              .kept = entry_create(VALUE_JSON, ENC_TREE, SLICE(""), ENTRY_NO_DEADLINE, &old, sizeof(void *)));
+}
+
+struct entry *json_undo_release(struct entry *kept) {
+    struct json_document *old = document_of(kept);
+    json_release(old->root, &old->garbage);
+    struct entry *rest = json_dispose(&old->garbage);
+    slab_free(old, document_bytes(old));
+    entry_free_shell(kept);
+    return rest;
 }
 
 /* --- compression_ops --- */

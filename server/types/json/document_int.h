@@ -23,6 +23,8 @@ struct json_walk {
 };
 
 extern const struct value_ops json_ops;
+void json_undo_begin(const struct entry *e); /* see struct undo_ops */
+struct entry *json_undo_release(struct entry *kept);
 
 /* These take the root. The second one does not release the old root, from which the new one was made. It
  * returns where the entry is now. */

@@ -88,6 +88,7 @@ const struct type_table json_type = {
     .measure = measure,
     .pieces = pieces,
     .walk = {sizeof(struct json_walk), walk_can, json_walk_of, walk_begin, walk_step, walk_copied, walk_end},
+    .undo = {.can = value_is_tree, .begin = json_undo_begin, .release = json_undo_release},
     .rdb = &json_rdb,
     .commands = {.piece = commands_piece,
                  .examples = COMMAND_EXAMPLES("JSON.SET KEY $ []", "JSON.ARRAPPEND KEY $ 1",

@@ -11,6 +11,7 @@
 #include "common/base/panic.h"
 #include "common/base/slab.h"
 #include "server/value/value_cursor.h"
+#include "server/value/value_undo.h"
 
 #define INLINE_MAX     1024 /* bytes of a listpack beside its key; more would be moved with every growth */
 #define INLINE_AGAIN   512  /* to which it must come down to be there again */
@@ -153,7 +154,57 @@ static struct entry *settle(struct entry *e, const struct list_rules *rules) {
         if (pack_is_plain(only) || exceeds(pack_bytes(only), only->count, rules, 2)) return e;
         large->named_listpack = true;
     }
-    return pack_bytes(only) <= INLINE_AGAIN ? make_inline(e) : e;
+    return pack_bytes(only) <= INLINE_AGAIN && !value_undo_of(large) ? make_inline(e) : e;
+}
+
+/* --- undoing --- */
+
+bool list_undo_can(const struct entry *e) {
+    return !named_listpack(e);
+}
+
+/* Inserts `bytes` at the index `number`, or without them removes that element. */
+static struct entry *restore_element(struct entry *e, const struct undo_part *p,
+                                     const struct value_rules *rules) {
+    struct deque_rules own = list_rules_from(rules).deque;
+    size_t index = (size_t)p->number;
+    large_of(e)->named_listpack = false; /* as when the log began */
+    if (p->bytes.ptr == NULL)
+        deque_remove(deque_of(e), index, 1, &own);
+    else if (index == 0 || index == list_count(e))
+        deque_push(deque_of(e), p->bytes, index == 0, &own);
+    else
+        deque_insert(deque_of(e), index, p->bytes, &own);
+    return e;
+}
+
+/* Elements that are about to go, one after the other. */
+struct removal {
+    const struct list_large *large;
+    bool reverse;
+    size_t index;       /* for save_next */
+    struct slice value; /* the rest is for save_match */
+    size_t found, limit;
+};
+
+static bool save_next(void *removal, struct slice value) {
+    struct removal *r = removal;
+    UNDO_SAVE(r->large, restore_element, .number = (int64_t)r->index, .bytes = value.len ? value : SLICE(""));
+    r->index -= r->reverse;
+    return true;
+}
+
+static bool save_match(void *removal, uint64_t index) {
+    struct removal *r = removal;
+    r->index = r->reverse ? index : index - r->found;
+    return save_next(r, r->value) && ++r->found < r->limit;
+}
+
+/* The outermost element comes first, so that undoing only pushes. */
+static inline void save_range(const struct entry *e, size_t index, size_t count) {
+    if (!value_undo_of(large_of(e))) return;
+    struct removal r = {large_of(e), index > 0, .index = index ? index + count - 1 : 0};
+    list_range(e, r.index, count, r.reverse, save_next, &r);
 }
 
 /* --- changing --- */
@@ -190,6 +241,7 @@ struct entry *list_push(struct entry *e, const struct slice *values, size_t coun
     const struct deque_rules *deque_rules = rules_of(large, rules);
     for (; i < count; i++) {
         note_size(large, values[i]);
+        UNDO_SAVE(large, restore_element, .number = front ? 0 : (int64_t)list_count(e));
         deque_push(&large->deque, values[i], front, deque_rules);
     }
     return e;
@@ -202,6 +254,7 @@ struct entry *list_insert(struct entry *e, size_t index, struct slice value, con
         listpack_insert(inline_of(e), listpack_at(inline_of(e), (int64_t)index), value);
     } else {
         note_size(large_of(e), value);
+        UNDO_SAVE(large_of(e), restore_element, .number = (int64_t)index);
         deque_insert(deque_of(e), index, value, deque_rules_of(e, rules));
     }
     return e;
@@ -213,6 +266,8 @@ struct entry *list_replace(struct entry *e, size_t index, struct slice value,
     if (is_inline(e)) e = inline_room(e, value);
     if (!is_inline(e)) {
         note_size(large_of(e), value);
+        save_range(e, index, 1);
+        UNDO_SAVE(large_of(e), restore_element, .number = (int64_t)index);
         deque_replace(deque_of(e), index, value, deque_rules_of(e, rules));
         return settle(e, rules);
     }
@@ -225,6 +280,7 @@ struct entry *list_replace(struct entry *e, size_t index, struct slice value,
 struct entry *list_drop(struct entry *e, size_t index, size_t count, const struct list_rules *rules) {
     if (count == 0) return e;
     if (!is_inline(e)) {
+        save_range(e, index, count);
         deque_remove(deque_of(e), index, count, deque_rules_of(e, rules));
         return settle(e, rules);
     }
@@ -238,6 +294,9 @@ struct entry *list_remove_equal(struct entry *e, struct slice value, size_t limi
                                 const struct list_rules *rules, size_t *removed) {
     *removed = 0;
     if (!is_inline(e)) {
+        if (value_undo_of(large_of(e)))
+            list_find(e, value, reverse ? list_count(e) - 1 : 0, list_count(e), reverse, save_match,
+                      &(struct removal){large_of(e), reverse, .value = value, .limit = limit});
         *removed = deque_remove_equal(deque_of(e), value, limit, reverse, deque_rules_of(e, rules));
         return *removed ? settle(e, rules) : e;
     }

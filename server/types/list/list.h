@@ -13,6 +13,7 @@
 #include "server/value/value.h"
 
 extern const struct value_ops list_ops;
+bool list_undo_can(const struct entry *e); /* see struct undo_ops */
 
 struct list_rules {
     struct deque_rules deque;    /* of quicklists */

@@ -236,6 +236,7 @@ const struct type_table list_type = {
     .measure = measure,
     .pieces = pieces,
     .walk = {sizeof(struct walk), value_is_tree, walk_of, walk_begin, walk_step, walk_copied, walk_end},
+    .undo = {.can = list_undo_can},
     .rdb = &list_rdb,
     .commands = {.piece = commands_piece, .examples = COMMAND_EXAMPLES("RPUSH KEY x")},
     .digest = {digest_piece, redis_digest_piece, 1},

@@ -63,6 +63,7 @@ static bool large_add_one(struct table *t, uint64_t hash, struct slice member) {
     struct table_pos pos;
     if (large_find(t, hash, member, &pos)) return false;
     items_note_size(t, member.len);
+    UNDO_SAVE(t, set_restore_member, .name = member, .number = false);
     table_insert(t, hash, member_create(member));
     return true;
 }
@@ -72,6 +73,7 @@ static bool large_remove_one(struct table *t, uint64_t hash, struct slice member
     void *item = large_find(t, hash, member, &pos);
     if (!item) return false;
     items_before_change(t, pos);
+    UNDO_SAVE(t, set_restore_member, .name = member, .number = true);
     table_remove(t, hash, pos);
     member_free(item);
     return true;
@@ -358,6 +360,13 @@ struct entry *set_to_intset(struct entry *e, const struct set_rules *rules) {
     e = replace_payload(e, ENC_INTSET, is, intset_bytes(is));
     mem_free(is);
     return e;
+}
+
+struct entry *set_restore_member(struct entry *e, const struct undo_part *p,
+                                 const struct value_rules *rules) {
+    struct set_rules own = set_rules_from(rules);
+    size_t count = 0;
+    return p->number ? set_add(e, &p->name, 1, &own, &count) : set_remove(e, &p->name, 1, &count);
 }
 
 /* --- looking up --- */

@@ -4,6 +4,7 @@
 
 #include "server/types/set/set.h"
 #include "server/value/items.h"
+#include "server/value/value_undo.h"
 
 extern const struct items_kind set_items;
 
@@ -19,5 +20,8 @@ static inline void *set_small(const struct entry *e) { /* an intset or a listpac
 static inline struct items *set_large(const struct entry *e) {
     return entry_pointer(e);
 }
+
+/* `number` says whether the set had the member. */
+undo_restore set_restore_member;
 
 #endif

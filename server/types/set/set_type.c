@@ -140,6 +140,7 @@ const struct type_table set_type = {
     .pieces = pieces,
     .walk = {sizeof(struct items_walk), value_is_tree, items_walk_of, walk_begin, items_walk_step,
              .end = items_walk_end},
+    .undo = {.can = value_is_tree},
     .rdb = &set_rdb,
     .commands = {.piece = commands_piece, .examples = COMMAND_EXAMPLES("SADD KEY x")},
     .digest = {digest_piece, redis_digest_piece, 2},

@@ -204,6 +204,7 @@ static void pop_of_large(struct table *t, struct rng *rng, const struct visitor 
     void *found = table_find(t, hash, is_item, member, &pos);
     must(found != NULL);
     items_before_change(t, pos);
+    UNDO_SAVE(t, set_restore_member, .name = bytes, .number = true);
     table_remove(t, hash, pos);
     member_free(member);
 }

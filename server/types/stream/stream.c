@@ -12,6 +12,7 @@
 #include "common/base/slab.h"
 #include "server/ds/listpack.h"
 #include "server/types/stream/stream_group.h"
+#include "server/value/value_undo.h"
 
 #define TAIL_ROOM_FIRST 96
 #define NODE_BYTES_MAX  ((uint64_t)1 << 30)
@@ -43,15 +44,30 @@ uint8_t stream_entry_flags(const struct stream *s) {
     return flags;
 }
 
+struct stream_idmp *stream_open_idmp(const struct stream *s) {
+    struct value_undo *u = value_undo_of(s);
+    if (u) value_undo_attach(u, s->idmp);
+    return s->idmp;
+}
+
+static struct entry *restore_idmp(struct entry *e, const struct undo_part *p,
+                                  const struct value_rules *rules) {
+    struct stream_idmp *newer = stream_of(e)->idmp;
+    stream_of(e)->idmp = stream_of(p->kept)->idmp;
+    stream_of(p->kept)->idmp = newer;
+    return e;
+}
+
 struct stream *stream_reset_idmp(struct stream *s, struct stream_idmp_settings settings) {
     struct stream_idmp *former = s->idmp;
     s->idmp = stream_idmp_create(former ? former->summary : STREAM_IDMP_UNUSED);
     s->idmp->summary.settings = settings;
-    if (former == NULL) return NULL;
-    if (s->walk) stream_idmp_walk_detach(former);
+    if (former == NULL && !value_undo_of(s)) return NULL;
+    if (former && s->walk) stream_idmp_walk_detach(former);
     struct stream *alone = stream_alloc();
     alone->idmp = former;
-    return alone;
+    UNDO_SAVE(s, restore_idmp, .kept = stream_entry_create(SLICE(""), ENTRY_NO_DEADLINE, alone));
+    return value_undo_of(s) ? NULL : alone;
 }
 
 /* --- nodes --- */
@@ -81,9 +97,19 @@ static uint32_t node_room(const struct stream *s, const void *value) {
     return is_tail(s, value) ? s->tail_room : listpack_bytes(node_of((void *)(uintptr_t)value));
 }
 
+static undo_restore restore_node;
+
+/* `lp` is NULL for a new node. */
+static inline void save_node(const struct stream *s, struct stream_id master, const void *lp) {
+    struct value_undo *u = value_undo_of(s);
+    if (u && value_undo_is_first(u, UNDO_BYTES(master)))
+        UNDO_SAVE(s, restore_node, .name = UNDO_BYTES(master), .bytes = {lp, lp ? listpack_bytes(lp) : 0});
+}
+
 /* A node is about to change and may need `more` bytes. The last node keeps the room that it gets, which is
  * twice what it had, but not above `room_max` without need. */
 static void *open_node(struct stream *s, struct stream_id master, void *value, size_t more, size_t room_max) {
+    save_node(s, master, node_of(value));
     if (unlikely(s->walk != NULL)) stream_walk_copy_node(s->walk, master, value, node_room(s, value));
     void *lp = node_of(value);
     size_t bytes = listpack_bytes(lp);
@@ -112,6 +138,7 @@ static void drop_node(struct stream *s, struct stream_id master, void *value) {
     bool tail = is_tail(s, value);
     void *lp = node_of(value);
     size_t room = tail ? s->tail_room : listpack_bytes(lp);
+    save_node(s, master, lp);
     s->node_bytes -= slab_good_size(room);
     if (likely(s->walk == NULL) || !stream_walk_keeps_node(s->walk, master, (uint32_t)room))
         slab_free(lp, room);
@@ -121,19 +148,41 @@ static void drop_node(struct stream *s, struct stream_id master, void *value) {
     s->tail_room = last ? listpack_bytes(node_of(last)) : 0;
 }
 
-void stream_put_node(struct stream *s, struct stream_id master, const void *lp) {
-    struct stream_id last;
-    uint32_t bytes = listpack_bytes(lp);
+/* --- undoing --- */
+
+static struct entry *restore_node(struct entry *e, const struct undo_part *p,
+                                  const struct value_rules *rules) {
+    struct stream *s = stream_of(e);
+    struct stream_id master, last;
+    memcpy(&master, p->name.ptr, sizeof(master));
     void *value = id_tree_find(&s->nodes, master);
     if (value) drop_node(s, master, value);
+    if (p->bytes.ptr == NULL) return e;
     value = id_tree_last(&s->nodes, &last);
     if (value == NULL || stream_id_less(last, master)) {
         if (value) seal_tail(s, last, value);
-        s->tail_room = bytes;
+        s->tail_room = (uint32_t)p->bytes.len;
     }
-    void *copy = memcpy(slab_alloc(bytes), lp, bytes);
+    void *copy = memcpy(slab_alloc(p->bytes.len), p->bytes.ptr, p->bytes.len);
     memcpy(id_tree_insert(&s->nodes, master), &copy, sizeof(copy));
-    s->node_bytes += slab_good_size(bytes);
+    s->node_bytes += slab_good_size(p->bytes.len);
+    return e;
+}
+
+static struct entry *restore_counts(struct entry *e, const struct undo_part *p,
+                                    const struct value_rules *rules) {
+    struct stream *s = stream_of(e);
+    memcpy(s, p->bytes.ptr, p->bytes.len);
+    if (s->idmp) memcpy(&s->idmp->summary, p->name.ptr, p->name.len);
+    e->flags = (uint8_t)((e->flags & ~ENTRY_STREAM_FLAGS) | stream_entry_flags(s));
+    return e;
+}
+
+/* The counts and ids are the members before `nodes`. */
+void stream_undo_begin(const struct entry *e) {
+    const struct stream *s = stream_of(e);
+    UNDO_SAVE(s, restore_counts, .bytes = {(const char *)s, offsetof(struct stream, nodes)},
+              .name = s->idmp ? UNDO_BYTES(s->idmp->summary) : SLICE(""));
 }
 
 /* --- adding --- */
@@ -160,6 +209,7 @@ static void *begin_node(struct stream *s, struct stream_id id, const struct slic
     size_t need = stream_node_first_room(pairs, count);
     size_t room = need < TAIL_ROOM_FIRST ? TAIL_ROOM_FIRST : need;
     void *lp = slab_alloc(room);
+    save_node(s, id, NULL);
     stream_node_init(lp, pairs, count);
     memcpy(id_tree_insert(&s->nodes, id), &lp, sizeof(lp));
     s->node_bytes += slab_good_size(room);

@@ -35,6 +35,7 @@ struct stream_rules {
 #define STREAM_ENTRY_FIELDS_MAX ((size_t)1 << 25)
 
 extern const struct value_ops stream_ops;
+void stream_undo_begin(const struct entry *e); /* see struct undo_ops */
 
 /* An empty stream under this key. */
 struct entry *stream_create(struct slice key);
@@ -68,8 +69,10 @@ static inline int64_t stream_next_deadline(const struct entry *e) {
 
 /* --- changing --- */
 
+/* s->idmp, which must exist, for a change of its ids. */
+struct stream_idmp *stream_open_idmp(const struct stream *s);
 /* Gives the stream these settings and no idempotent ids. Returns the former state inside an empty stream, for
- * the caller to free; NULL if there was none. */
+ * the caller to free; NULL if there was none, or an undo log keeps it. */
 struct stream *stream_reset_idmp(struct stream *s, struct stream_idmp_settings settings);
 
 enum stream_added { STREAM_ADDED, STREAM_ID_TOO_SMALL, STREAM_TOO_LARGE };
@@ -80,8 +83,6 @@ enum stream_added stream_append(struct stream *s, struct stream_id id, const str
 bool stream_next_id(const struct stream *s, int64_t now_ms, struct stream_id *id);
 /* Entries to come have ids above `id`, which is not below that of an entry that is there. */
 void stream_set_last_id(struct stream *s, struct stream_id id);
-/* Puts a copy of a node's listpack in the place of the node with that id, if any. It changes no count. */
-void stream_put_node(struct stream *s, struct stream_id master, const void *lp);
 /* Takes the entry out; false if it is not there. */
 bool stream_delete(struct stream *s, struct stream_id id);
 bool stream_has(const struct stream *s, struct stream_id id);

@@ -37,16 +37,19 @@ void stream_claims_drop(struct stream_claims *claims, struct stream_id id) {
     id_tree_remove(&claims->positions, id);
 }
 
-static void insert(struct stream_claims *claims, struct stream_id id, uint64_t ms) {
-    struct stream_id position = {ms, ++claims->serial};
+void stream_claims_insert(struct stream_claims *claims, struct stream_id id, struct stream_id position) {
+    claims->released += position.ms == RELEASED_MS;
     *(struct stream_id *)id_tree_insert(&claims->order, position) = id;
     *(struct stream_id *)id_tree_insert(&claims->positions, id) = position;
+}
+
+static void insert(struct stream_claims *claims, struct stream_id id, uint64_t ms) {
+    stream_claims_insert(claims, id, (struct stream_id){ms, ++claims->serial});
 }
 
 void stream_claims_put_released(struct stream_claims *claims, struct stream_id id) {
     stream_claims_drop(claims, id);
     insert(claims, id, RELEASED_MS);
-    claims->released++;
 }
 
 void stream_claims_put_delivered(struct stream_claims *claims, struct stream_id id, int64_t delivered_ms) {

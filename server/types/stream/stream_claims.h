@@ -25,6 +25,8 @@ size_t stream_claims_memory(const struct stream_claims *claims);
 /* Moves a pending id behind the other released ones, or behind those delivered no later than that. */
 void stream_claims_put_released(struct stream_claims *claims, struct stream_id id);
 void stream_claims_put_delivered(struct stream_claims *claims, struct stream_id id, int64_t delivered_ms);
+/* Puts an id that is not indexed at a free position. */
+void stream_claims_insert(struct stream_claims *claims, struct stream_id id, struct stream_id position);
 /* Takes the id out, if it is indexed. */
 void stream_claims_drop(struct stream_claims *claims, struct stream_id id);
 bool stream_claims_is_released(const struct stream_claims *claims, struct stream_id id);

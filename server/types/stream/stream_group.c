@@ -5,6 +5,7 @@
 #include "server/types/stream/stream_group.h"
 #include "common/base/panic.h"
 #include "common/base/slab.h"
+#include "server/value/value_undo.h"
 
 /* --- how far --- */
 
@@ -57,11 +58,88 @@ bool stream_group_lag(const struct stream *s, const struct stream_group *g, int6
     return true;
 }
 
+/* --- undoing: `name` is a group and `inner_name` a consumer; without `bytes` the part was absent --- */
+
+static struct entry *drop_group(struct entry *e, const struct undo_part *p, const struct value_rules *rules) {
+    value_free(stream_entry_create(SLICE(""), ENTRY_NO_DEADLINE, stream_group_detach(stream_of(e), p->name)));
+    return e;
+}
+
+static struct entry *restore_group(struct entry *e, const struct undo_part *p,
+                                   const struct value_rules *rules) {
+    struct stream_group *g = name_index_pop(&stream_of(p->kept)->groups);
+    name_index_insert(&stream_of(e)->groups, stream_group_name(g), g);
+    return e;
+}
+
+static struct entry *restore_progress(struct entry *e, const struct undo_part *p,
+                                      const struct value_rules *rules) {
+    struct stream_group *g = stream_group_open(stream_of(e), p->name);
+    const struct stream_group *old = (const void *)p->bytes.ptr;
+    g->last_id = old->last_id;
+    g->entries_read = old->entries_read;
+    if (g->claims && old->claims == NULL) stream_claims_free_step(&g->claims, &(size_t){SIZE_MAX});
+    return e;
+}
+
+static struct entry *restore_consumer(struct entry *e, const struct undo_part *p,
+                                      const struct value_rules *rules) {
+    struct stream_group *g = stream_group_open(stream_of(e), p->name);
+    const struct stream_consumer *old = (const void *)p->bytes.ptr;
+    struct stream_consumer *c = stream_consumer_find(g, p->inner_name);
+    if (old == NULL) {
+        stream_consumer_remove(g, c);
+        return e;
+    }
+    if (c == NULL) c = stream_consumer_create(g, p->inner_name, 0);
+    c->seen_ms = old->seen_ms;
+    c->active_ms = old->active_ms;
+    return e;
+}
+
+void stream_consumer_opened(const struct stream_group *g, const struct stream_consumer *c) {
+    UNDO_SAVE(g, restore_consumer, .name = stream_group_name(g), .inner_name = stream_consumer_name(c),
+              .bytes = UNDO_BYTES(*c));
+}
+
+struct saved_nack {
+    struct stream_id id, position; /* in the order of claims; zero: it has none */
+    bool is_pending;
+    struct stream_nack nack;
+};
+
+static struct entry *restore_nack(struct entry *e, const struct undo_part *p,
+                                  const struct value_rules *rules) {
+    struct stream_group *g = stream_group_open(stream_of(e), p->name);
+    const struct saved_nack *old = (const void *)p->bytes.ptr;
+    stream_nack_remove(g, old->id);
+    if (!old->is_pending) return e;
+    struct stream_nack *nack = id_tree_insert(&g->pending, old->id);
+    *nack = (struct stream_nack){old->nack.delivered_ms, old->nack.deliveries, NULL};
+    if (old->nack.consumer) stream_nack_assign(g, nack, old->id, stream_consumer_find(g, p->inner_name));
+    if (stream_id_is_zero(old->position))
+        stream_nack_set_time(g, old->id, nack, nack->delivered_ms);
+    else
+        stream_claims_insert(g->claims, old->id, old->position);
+    return e;
+}
+
+static inline void save_nack(const struct stream_group *g, struct stream_id id) {
+    if (!value_undo_of(g)) return;
+    const struct stream_nack *nack = stream_nack_find(g, id);
+    const struct stream_id *position = g->claims ? id_tree_find(&g->claims->positions, id) : NULL;
+    struct saved_nack old = {id, position ? *position : STREAM_ID_MIN, nack != NULL,
+                             nack ? *nack : (struct stream_nack){0}};
+    UNDO_SAVE(g, restore_nack, .name = stream_group_name(g), .inner_name = stream_nack_owner(&old.nack),
+              .bytes = UNDO_BYTES(old));
+}
+
 /* --- groups --- */
 
 struct stream_group *stream_group_create(struct stream *s, struct slice name, struct stream_id last_id,
                                          int64_t entries_read) {
     if (stream_group_find(s, name)) return NULL;
+    UNDO_SAVE(s, drop_group, .name = name);
     struct stream_group *g = slab_alloc(sizeof(*g) + name.len);
     g->last_id = last_id;
     g->entries_read = entries_read;
@@ -76,6 +154,10 @@ struct stream_group *stream_group_create(struct stream *s, struct slice name, st
 
 void stream_group_opened(const struct stream *s, struct stream_group *g) {
     if (unlikely(s->walk != NULL)) stream_walk_tell_group(s->walk, g);
+    struct value_undo *u = value_undo_of(s);
+    if (u == NULL || value_undo_of(g)) return;
+    value_undo_attach(u, g);
+    UNDO_SAVE(g, restore_progress, .name = stream_group_name(g), .bytes = UNDO_BYTES(*g));
 }
 
 struct stream_group *stream_group_open(const struct stream *s, struct slice name) {
@@ -90,7 +172,8 @@ struct stream *stream_group_detach(struct stream *s, struct slice name) {
     if (g == NULL) return NULL;
     struct stream *alone = stream_alloc();
     name_index_insert(&alone->groups, stream_group_name(g), g);
-    return alone;
+    UNDO_SAVE(s, restore_group, .kept = stream_entry_create(SLICE(""), ENTRY_NO_DEADLINE, alone));
+    return value_undo_of(s) ? stream_alloc() : alone;
 }
 
 static bool consumer_free_step(struct stream_consumer *c, size_t *budget) {
@@ -170,6 +253,7 @@ void stream_group_copy(const struct stream_group *g, struct stream *to) {
 
 struct stream_consumer *stream_consumer_create(struct stream_group *g, struct slice name, int64_t now_ms) {
     if (stream_consumer_find(g, name)) return NULL;
+    UNDO_SAVE(g, restore_consumer, .name = stream_group_name(g), .inner_name = name);
     struct stream_consumer *c = slab_alloc(sizeof(*c) + name.len);
     c->seen_ms = now_ms;
     c->active_ms = -1;
@@ -184,9 +268,11 @@ size_t stream_consumer_remove(struct stream_group *g, struct stream_consumer *c)
     size_t pending = c->pending.count, plenty = SIZE_MAX;
     struct id_cursor at;
     for (bool more = id_cursor_seek(&at, &c->pending, STREAM_ID_MIN); more; more = id_cursor_next(&at)) {
+        save_nack(g, at.id);
         id_tree_remove(&g->pending, at.id);
         if (g->claims) stream_claims_drop(g->claims, at.id);
     }
+    stream_consumer_opened(g, c);
     name_index_remove(&g->consumers, stream_consumer_name(c));
     bool gone = consumer_free_step(c, &plenty);
     must(gone);
@@ -195,8 +281,10 @@ size_t stream_consumer_remove(struct stream_group *g, struct stream_consumer *c)
 
 /* --- what is pending --- */
 
-void stream_nack_assign(struct stream_nack *nack, struct stream_id id, struct stream_consumer *c) {
+void stream_nack_assign(struct stream_group *g, struct stream_nack *nack, struct stream_id id,
+                        struct stream_consumer *c) {
     if (nack->consumer == c) return;
+    save_nack(g, id);
     if (nack->consumer) id_tree_remove(&nack->consumer->pending, id);
     id_tree_insert(&c->pending, id);
     nack->consumer = c;
@@ -204,6 +292,7 @@ void stream_nack_assign(struct stream_nack *nack, struct stream_id id, struct st
 
 void stream_nack_set_time(struct stream_group *g, struct stream_id id, struct stream_nack *nack,
                           int64_t delivered_ms) {
+    save_nack(g, id);
     nack->delivered_ms = delivered_ms;
     if (unlikely(g->claims != NULL)) stream_claims_put_delivered(g->claims, id, delivered_ms);
 }
@@ -214,8 +303,9 @@ struct stream_nack *stream_nack_deliver(struct stream_group *g, struct stream_id
     bool greatest = !id_tree_last(&g->pending, &last) || stream_id_less(last, id);
     struct stream_nack *nack = greatest ? NULL : stream_nack_find(g, id);
     if (nack) {
-        stream_nack_assign(nack, id, c);
+        stream_nack_assign(g, nack, id, c);
     } else {
+        save_nack(g, id);
         nack = id_tree_insert(&g->pending, id);
         id_tree_insert(&c->pending, id);
         nack->consumer = c;
@@ -226,6 +316,7 @@ struct stream_nack *stream_nack_deliver(struct stream_group *g, struct stream_id
 }
 
 struct stream_nack *stream_nack_release(struct stream_group *g, struct stream_id id) {
+    save_nack(g, id);
     struct stream_nack *nack = stream_nack_find(g, id);
     if (nack == NULL) nack = id_tree_insert(&g->pending, id);
     if (nack->consumer) id_tree_remove(&nack->consumer->pending, id);
@@ -239,6 +330,7 @@ struct stream_nack *stream_nack_release(struct stream_group *g, struct stream_id
 bool stream_nack_remove(struct stream_group *g, struct stream_id id) {
     const struct stream_nack *nack = stream_nack_find(g, id);
     if (nack == NULL) return false;
+    save_nack(g, id);
     if (nack->consumer) id_tree_remove(&nack->consumer->pending, id);
     if (unlikely(g->claims != NULL)) stream_claims_drop(g->claims, id);
     id_tree_remove(&g->pending, id);

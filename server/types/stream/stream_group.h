@@ -61,7 +61,7 @@ static inline size_t stream_group_released(const struct stream_group *g) {
 static inline struct stream_group *stream_group_find(const struct stream *s, struct slice name) {
     return name_index_find(&s->groups, name);
 }
-/* For change: a walk under way takes it as it is. */
+/* For change: a walk under way takes it as it is, and an undo log follows it. */
 struct stream_group *stream_group_open(const struct stream *s, struct slice name);
 void stream_group_opened(const struct stream *s,
                          struct stream_group *g); /* the same for one that was found */
@@ -91,6 +91,8 @@ static inline struct stream_consumer *stream_consumer_find(const struct stream_g
 }
 /* NULL if there is one of that name. */
 struct stream_consumer *stream_consumer_create(struct stream_group *g, struct slice name, int64_t now_ms);
+/* Before its times change. */
+void stream_consumer_opened(const struct stream_group *g, const struct stream_consumer *c);
 /* Removes the consumer, which is taken, and all that is pending with it; returns how much that was. */
 size_t stream_consumer_remove(struct stream_group *g, struct stream_consumer *c);
 
@@ -102,7 +104,8 @@ static inline struct stream_nack *stream_nack_find(const struct stream_group *g,
 struct stream_nack *stream_nack_deliver(struct stream_group *g, struct stream_id id,
                                         struct stream_consumer *c, int64_t now_ms);
 /* An id that is pending now belongs to `c`. stream_nack_set_time must follow if it was released. */
-void stream_nack_assign(struct stream_nack *nack, struct stream_id id, struct stream_consumer *c);
+void stream_nack_assign(struct stream_group *g, struct stream_nack *nack, struct stream_id id,
+                        struct stream_consumer *c);
 /* Sets the time of the last delivery of an id that has a consumer. */
 void stream_nack_set_time(struct stream_group *g, struct stream_id id, struct stream_nack *nack,
                           int64_t delivered_ms);

@@ -9,6 +9,8 @@
 #include "server/types/stream/stream_idmp.h"
 #include "common/base/panic.h"
 #include "common/base/slab.h"
+#include "server/types/stream/stream.h"
+#include "server/value/value_undo.h"
 
 /* --- producers and their lists --- */
 
@@ -93,8 +95,11 @@ void stream_idmp_walk_detach(struct stream_idmp *idmp) {
 
 /* --- remembering and forgetting --- */
 
-static void insert(struct stream_idmp *idmp, struct slice producer, struct slice name, struct stream_id entry,
-                   uint64_t deadline_ms) {
+static undo_restore restore_iid;
+
+static struct stream_iid *insert(struct stream_idmp *idmp, struct slice producer, struct slice name,
+                                 struct stream_id entry, struct stream_id deadline) {
+    UNDO_SAVE(idmp, restore_iid, .name = producer, .inner_name = name);
     struct stream_producer *p = name_index_find(&idmp->producers, producer);
     if (p == NULL) {
         p = producer_create(producer);
@@ -102,14 +107,17 @@ static void insert(struct stream_idmp *idmp, struct slice producer, struct slice
     }
     before_change(idmp, p);
     struct stream_iid *iid = iid_append(p, name, entry);
-    iid->deadline = (struct stream_id){deadline_ms, ++idmp->serial};
+    iid->deadline = deadline;
     name_index_insert(&p->by_name, stream_iid_name(iid), iid);
     *(struct stream_iid **)id_tree_insert(&idmp->deadlines, iid->deadline) = iid;
+    return iid;
 }
 
 /* The producer goes with its last id. */
 static void forget(struct stream_idmp *idmp, struct stream_iid *iid) {
     struct stream_producer *p = iid->producer;
+    UNDO_SAVE(idmp, restore_iid, .name = stream_producer_name(p), .inner_name = stream_iid_name(iid),
+              .bytes = UNDO_BYTES(*iid));
     before_change(idmp, p);
     name_index_remove(&p->by_name, stream_iid_name(iid));
     id_tree_remove(&idmp->deadlines, iid->deadline);
@@ -117,6 +125,25 @@ static void forget(struct stream_idmp *idmp, struct stream_iid *iid) {
     if (p->count) return;
     name_index_remove(&idmp->producers, stream_producer_name(p));
     producer_free(p);
+}
+
+/* Without `bytes` the id was unknown. A producer's ids are in the order of their serial numbers. */
+static struct entry *restore_iid(struct entry *e, const struct undo_part *p,
+                                 const struct value_rules *rules) {
+    struct stream_idmp *idmp = stream_of(e)->idmp;
+    const struct stream_iid *old = (const void *)p->bytes.ptr;
+    if (old == NULL) {
+        const struct stream_producer *producer = name_index_find(&idmp->producers, p->name);
+        forget(idmp, name_index_find(&producer->by_name, p->inner_name));
+        return e;
+    }
+    struct stream_iid *iid = insert(idmp, p->name, p->inner_name, old->entry, old->deadline);
+    struct link *before = &iid->producer->oldest_first;
+    while (LIST_OWNER(before->next, struct stream_iid, link)->deadline.seq < old->deadline.seq)
+        before = before->next;
+    list_remove(&iid->link);
+    list_insert_after(before, &iid->link);
+    return e;
 }
 
 const struct stream_iid *stream_idmp_find(const struct stream_idmp *idmp, struct slice producer,
@@ -138,7 +165,8 @@ void stream_idmp_record(struct stream_idmp *idmp, struct slice producer, struct 
     if (__builtin_add_overflow(entry.ms, (int64_t)settings->duration_s * 1000, &deadline_ms))
         deadline_ms = INT64_MAX;
     insert(idmp, producer, name, entry,
-           (uint64_t)(deadline_ms > keep_until_ms ? deadline_ms : keep_until_ms));
+           (struct stream_id){(uint64_t)(deadline_ms > keep_until_ms ? deadline_ms : keep_until_ms),
+                              ++idmp->serial});
 }
 
 void stream_idmp_forget_producer(struct stream_idmp *idmp, struct slice producer) {
@@ -181,7 +209,8 @@ struct stream_idmp *stream_idmp_copy(const struct stream_idmp *idmp) {
     while ((p = name_cursor_next(&producers))) {
         LIST_FOR(at, next, &p->oldest_first) {
             const struct stream_iid *iid = LIST_OWNER(at, struct stream_iid, link);
-            insert(copy, stream_producer_name(p), stream_iid_name(iid), iid->entry, iid->deadline.ms);
+            insert(copy, stream_producer_name(p), stream_iid_name(iid), iid->entry,
+                   (struct stream_id){iid->deadline.ms, ++copy->serial});
         }
     }
     return copy;

@@ -178,7 +178,7 @@ static void redis_digest_piece(unsigned char *digest, const void *piece) {
 /* --- expiry and transactions --- */
 
 static struct entry *expire(struct entry *e, struct expiry_step *x) {
-    stream_idmp_expire(stream_of(e)->idmp, x->now_ms, x->effort * IDS_PER_EFFORT);
+    stream_idmp_expire(stream_open_idmp(stream_of(e)), x->now_ms, x->effort * IDS_PER_EFFORT);
     return e;
 }
 
@@ -200,6 +200,9 @@ const struct type_table stream_type = {
     .measure = measure,
     .pieces = pieces,
     .walk = {sizeof(struct walk), value_is_tree, walk_of, walk_begin, walk_step, walk_copied, walk_end},
+    .undo = {.can = value_is_tree,
+             .begin = stream_undo_begin,
+             .needs_original = true}, /* a copy has other serial numbers */
     .rdb = &stream_rdb,
     .commands = {.begin = stream_rebuild_begin,
                  .piece = stream_rebuild_piece,

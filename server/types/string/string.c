@@ -231,10 +231,60 @@ struct entry *string_create_unfilled(struct slice key, size_t len, int64_t deadl
     return create_raw(key, len, deadline_ms, false, bytes);
 }
 
+/* --- undoing --- */
+
+#define UNDO_COPY_MAX ((size_t)16 << 10) /* includes HyperLogLogs, of which each write would save all */
+
+bool string_undo_can(const struct entry *e) {
+    return entry_encoding(e) == ENC_HEAP && string_heap(e)->len > UNDO_COPY_MAX;
+}
+
+static struct entry *restore_length(struct entry *e, const struct undo_part *p,
+                                    const struct value_rules *rules) {
+    char *bytes;
+    if (string_len(e) != (size_t)p->number) e = string_resize(e, (size_t)p->number, &bytes);
+    e->flags = (uint8_t)((e->flags & ~ENTRY_GREW) | (p->bytes.ptr[0] & ENTRY_GREW));
+    return e;
+}
+
+void string_undo_begin(const struct entry *e) {
+    UNDO_SAVE(string_heap(e), restore_length, .number = (int64_t)string_len(e),
+              .bytes = UNDO_BYTES(e->flags));
+}
+
+struct entry *string_restore_range(struct entry *e, const struct undo_part *p,
+                                   const struct value_rules *rules) {
+    char *bytes;
+    size_t from = (size_t)p->number, to = from + p->bytes.len;
+    must(to <= string_len(e));
+    e = string_resize(e, string_len(e), &bytes);
+    string_before_write(e, from, to);
+    memcpy(bytes + from, p->bytes.ptr, p->bytes.len);
+    return e;
+}
+
+static struct entry *restore_whole(struct entry *e, const struct undo_part *p,
+                                   const struct value_rules *rules) {
+    return string_assign_bytes(e, (struct slice){string_heap(p->kept)->bytes, string_heap(p->kept)->len});
+}
+
+/* Before a string on the heap is replaced or shortened. Its log holds the bytes, unless a walk takes them. */
+static void save_whole(const struct entry *e) {
+    struct heap_string *heap = string_heap(e);
+    if (!value_undo_of(heap)) return;
+    UNDO_SAVE(heap, restore_whole,
+              .kept = heap->walk ? value_copy(e, SLICE(""), ENTRY_NO_DEADLINE)
+                                 : string_create_heap(SLICE(""), heap, ENTRY_NO_DEADLINE));
+    value_undo_detach(heap);
+}
+
 /* --- setting --- */
 
 static inline void become_inline(struct entry *e) {
-    if (unlikely(entry_encoding(e) == ENC_HEAP)) heap_leave(string_heap(e));
+    if (unlikely(entry_encoding(e) == ENC_HEAP)) {
+        save_whole(e);
+        heap_leave(string_heap(e));
+    }
     if (unlikely(entry_encoding(e) == ENC_COMPRESSED)) compressed_release(e);
 }
 
@@ -266,7 +316,8 @@ struct entry *string_assign_heap(struct entry *e, struct heap_string *heap) {
 static struct heap_string *reusable_heap(const struct entry *e, size_t len) {
     if (entry_encoding(e) != ENC_HEAP) return NULL;
     struct heap_string *heap = string_heap(e);
-    return heap->cap == heap_cap(len) && !heap->walk && !is_shared(heap) ? heap : NULL;
+    return heap->cap == heap_cap(len) && !heap->walk && !is_shared(heap) && !value_undo_of(heap) ? heap
+                                                                                                 : NULL;
 }
 
 char *string_overwrite(struct entry *e, size_t len) {
@@ -361,13 +412,15 @@ struct entry *string_resize(struct entry *e, size_t len, char **bytes) {
         entry_set_pointer(e, heap);
     } else if (len <= GROWN_INLINE_MAX && len < string_heap(e)->len) {
         struct heap_string *heap = string_heap(e);
+        save_whole(e);
         e = entry_reshape(e, ENC_BYTES, len);
         if (len) memcpy(entry_payload(e), heap->bytes, len);
         heap_leave(heap);
         *bytes = entry_payload(e);
         return e;
     } else {
-        entry_set_pointer(e, heap_resize(string_heap(e), len));
+        if (len < string_heap(e)->len) save_whole(e);
+        value_undo_set_body(e, heap_resize(string_heap(e), len));
     }
     *bytes = string_heap(e)->bytes;
     return e;

@@ -5,8 +5,11 @@
 
 #include "server/value/compressed.h"
 #include "server/value/value.h"
+#include "server/value/value_undo.h"
 
 extern const struct value_ops string_ops;
+void string_undo_begin(const struct entry *e); /* see struct undo_ops */
+bool string_undo_can(const struct entry *e);
 
 #define ENTRY_GREW ENTRY_TYPE_FLAG(0) /* changed in place: OBJECT ENCODING says raw, as Redis does */
 
@@ -83,9 +86,12 @@ struct entry *string_resize(struct entry *e, size_t len, char **bytes);
 
 /* Before bytes from `from` to below `to` of a string that lies on the heap are written in place. */
 void string_walk_before_write(struct string_walk *w, size_t from, size_t to);
+undo_restore string_restore_range;
 static inline void string_before_write(const struct entry *e, size_t from, size_t to) {
-    if (entry_encoding(e) == ENC_HEAP && __builtin_expect(string_heap(e)->walk != NULL, 0))
-        string_walk_before_write(string_heap(e)->walk, from, to);
+    if (entry_encoding(e) != ENC_HEAP) return;
+    const struct heap_string *heap = string_heap(e);
+    if (__builtin_expect(heap->walk != NULL, 0)) string_walk_before_write(heap->walk, from, to);
+    UNDO_SAVE(heap, string_restore_range, .number = (int64_t)from, .bytes = {heap->bytes + from, to - from});
 }
 
 /* Whether the entry is a string that is compressed, or could be. What is changed in place (bitmaps, counters

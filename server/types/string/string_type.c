@@ -238,6 +238,7 @@ const struct type_table string_type = {
     .measure = measure,
     .pieces = pieces,
     .walk = {sizeof(struct walk), string_walk_can, walk_of, walk_begin, walk_step, walk_copied, walk_end},
+    .undo = {.can = string_undo_can, .begin = string_undo_begin},
     .rdb = &string_rdb,
     .commands = {.begin = commands_begin,
                  .piece = commands_piece,

@@ -122,6 +122,7 @@ const struct type_table suggestions_type = {
     .measure = zset_measure,
     .pieces = zset_pieces,
     .walk = ZSET_WALK_OPS,
+    .undo = {.can = value_is_tree},
     .rdb = &suggestions_rdb,
     .commands = {.piece = commands_piece, .examples = COMMAND_EXAMPLES("FT.SUGADD KEY x 1")},
     .digest = {.piece = digest_piece},

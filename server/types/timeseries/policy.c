@@ -79,6 +79,6 @@ static const struct conf_option table[] = {
     CONF_OPT_STRING("ts-compaction-policy", FIELD, compaction_policy, NULL, .validate = check_policy),
 };
 
-void ts_options_register(struct ts_options *options, struct conf *conf) {
+void ts_options_register(void *options, struct conf *conf) {
     conf_register(conf, table, CONF_COUNT(table), options, NULL);
 }

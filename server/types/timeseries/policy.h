@@ -38,7 +38,7 @@ struct ts_options {
     struct ts_settings settings;
     char *compaction_policy;
 };
-void ts_options_register(struct ts_options *options, struct conf *conf);
+void ts_options_register(void *options, struct conf *conf);
 
 /* One rule of ts-compaction-policy: aggregator:duration:retention[:alignment]. Semicolons separate them. */
 struct ts_default_rule {

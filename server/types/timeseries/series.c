@@ -5,6 +5,7 @@
 #include "common/base/slab.h"
 #include "server/ds/budget.h"
 #include "server/value/value_cursor.h"
+#include "server/value/value_undo.h"
 #include <math.h>
 
 #define SAMPLES_MAX 65536 /* in a chunk, so that a late sample takes a few milliseconds at most */
@@ -98,9 +99,27 @@ static bool retire(struct series_walk *w, struct ts_chunk *c) {
     return true;
 }
 
+static undo_restore restore_chunk;
+
+/* Before splice, or a change that has its effect. */
+static void save_chunks(const struct series *s, size_t at, size_t end, size_t added) {
+    for (size_t i = end; i-- > at;)
+        UNDO_SAVE(s, restore_chunk, .number = (int64_t)i,
+                  .bytes = {(const char *)s->chunks[i], s->chunks[i]->size});
+    for (size_t i = at; i < at + added; i++)
+        UNDO_SAVE(s, restore_chunk, .number = (int64_t)i);
+}
+
+/* Whether undoing begins by dropping the last chunk, whose changes then need no steps. */
+static bool drops_last_chunk(const struct series *s, const struct value_undo_step *step) {
+    return step->restore == restore_chunk && step->part.bytes.ptr == NULL &&
+           step->part.number == s->chunk_count - 1;
+}
+
 /* Puts `added` chunks (taken) in the place of those from `at` on and before `end`. */
 static void splice(struct series *s, size_t at, size_t end, struct ts_chunk **fresh, size_t added) {
     size_t before = s->chunk_count, after = before - (end - at) + added;
+    if (value_undo_of(s)) save_chunks(s, at, end, added);
     for (size_t i = at; i < end; i++) {
         s->sample_count -= s->chunks[i]->count;
         if (!retire(s->walk, s->chunks[i])) ts_chunk_free(s->chunks[i]);
@@ -118,6 +137,8 @@ static void splice(struct series *s, size_t at, size_t end, struct ts_chunk **fr
 
 static struct ts_chunk **open_last_chunk(struct series *s) {
     struct ts_chunk **c = &s->chunks[s->chunk_count - 1];
+    const struct value_undo *u = value_undo_of(s);
+    if (u && !drops_last_chunk(s, u->latest)) save_chunks(s, s->chunk_count - 1, s->chunk_count, 1);
     if (retire(s->walk, *c)) (*c = ts_chunk_copy(*c))->is_retired = false;
     return c;
 }
@@ -129,6 +150,35 @@ bool series_append_chunk(struct series *s, struct ts_chunk *c) {
     else if (c)
         ts_chunk_free(c);
     return fits;
+}
+
+/* --- undoing --- */
+
+/* Inserts `bytes` as the chunk `number`, or without them drops that chunk. */
+static struct entry *restore_chunk(struct entry *e, const struct undo_part *p,
+                                   const struct value_rules *rules) {
+    struct ts_chunk *old = p->bytes.ptr ? ts_chunk_copy((const void *)p->bytes.ptr) : NULL;
+    splice(series_of(e), (size_t)p->number, (size_t)p->number + (old == NULL), &old, old != NULL);
+    return e;
+}
+
+static struct entry *restore_head(struct entry *e, const struct undo_part *p,
+                                  const struct value_rules *rules) {
+    struct series *s = series_of(e);
+    const struct series *old = series_of(p->kept);
+    s->settings = old->settings;
+    s->index_id = 0;
+    series_set_text(&s->labels, old->labels);
+    series_set_text(&s->source, old->source);
+    while (s->rule_count)
+        series_remove_rule(s, &s->rules[s->rule_count - 1]);
+    for (size_t i = 0; i < old->rule_count; i++)
+        series_add_rule(s, old->rules[i]);
+    return e;
+}
+
+void series_undo_begin(const struct entry *e) {
+    UNDO_SAVE(series_of(e), restore_head, .kept = series_copy_head(e, entry_key(e)));
 }
 
 /* --- samples --- */

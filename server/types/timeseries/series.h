@@ -49,6 +49,7 @@ struct series_piece {
 
 extern const struct value_ops series_ops;
 extern const struct rdb_ops series_rdb;
+void series_undo_begin(const struct entry *e); /* see struct undo_ops */
 
 static inline struct series *series_of(const struct entry *e) {
     return entry_pointer(e);

@@ -143,6 +143,8 @@ const struct type_table timeseries_type = {
     .measure = measure,
     .pieces = pieces,
     .walk = {sizeof(struct series_walk), walk_can, walk_of, walk_begin, walk_step, walk_copied, walk_end},
+    .undo = {.can = value_is_tree, .begin = series_undo_begin},
+    .register_options = ts_options_register,
     .rdb = &series_rdb,
     .commands = {.piece = commands_piece,
                  .restore_in_files = true,

@@ -4,9 +4,10 @@
 #include "common/base/slab.h"
 #include "server/ds/budget.h"
 #include "server/value/value_cursor.h"
+#include "server/value/value_undo.h"
 #include "server/vector/graph_link.h"
 
-/* --- names --- */
+/* --- names and attributes --- */
 
 static void *item_of(uint32_t id) {
     return (void *)((uintptr_t)id + 1);
@@ -49,6 +50,112 @@ static void give_name(struct vectorset *set, uint32_t id, struct slice name) {
     rank_tree_insert(&set->in_order, item);
 }
 
+static void assign_attributes(struct vectorset *set, uint32_t id, struct slice text) {
+    vectorset_tell_walk(set, id);
+    struct vectorset_element *element = vectorset_at(set, id);
+    if (element->attributes) {
+        slab_free(element->attributes, element->attributes_len);
+        set->text_bytes -= slab_good_size(element->attributes_len);
+        set->attribute_count--;
+    }
+    element->attributes = NULL;
+    element->attributes_len = text.len;
+    if (text.len == 0) return;
+    element->attributes = memcpy(slab_alloc(text.len), text.ptr, text.len);
+    set->text_bytes += slab_good_size(text.len);
+    set->attribute_count++;
+}
+
+/* Also drops the attributes. The caller destroys the name, to which the element still points. */
+static struct rank_item *take_name(struct vectorset *set, uint32_t id) {
+    assign_attributes(set, id, SLICE(""));
+    struct rank_item *name = vectorset_at(set, id)->name;
+    struct table_pos pos = {0};
+    find_at(set, rank_item_member(name), &pos);
+    table_remove(&set->by_name, hash_of(set, item_of(id)), pos);
+    rank_tree_remove(&set->in_order, name);
+    set->text_bytes -= rank_item_memory(name);
+    return name;
+}
+
+/* --- undoing: `number` is an id. The graph comes back link for link, because replicas have it so --- */
+
+static struct entry *restore_entry(struct entry *e, const struct undo_part *p,
+                                   const struct value_rules *rules) {
+    vectorset_of(e)->graph.entry = (uint32_t)p->number;
+    return e;
+}
+
+void vectorset_undo_begin(const struct entry *e) {
+    UNDO_SAVE(vectorset_of(e), restore_entry, .number = vectorset_of(e)->graph.entry);
+}
+
+static struct entry *restore_links(struct entry *e, const struct undo_part *p,
+                                   const struct value_rules *rules) {
+    memcpy(graph_links(&vectorset_of(e)->graph, (uint32_t)p->number, 0), p->bytes.ptr, p->bytes.len);
+    return e;
+}
+
+/* Once for each id is enough: undoing drops any later node that gets it. */
+static void save_links(const struct vectorset *set, uint32_t id) {
+    struct value_undo *u = value_undo_of(set);
+    if (u == NULL || !value_undo_is_first(u, UNDO_BYTES(id))) return;
+    const struct graph_node *node = graph_node(&set->graph, id);
+    UNDO_SAVE(set, restore_links, .number = id,
+              .bytes = {(const char *)graph_links(&set->graph, id, 0),
+                        (node->level + 1U) * graph_layer_bytes(node->capacity)});
+}
+
+static struct entry *restore_details(struct entry *e, const struct undo_part *p,
+                                     const struct value_rules *rules) {
+    memcpy(&vectorset_at(vectorset_of(e), (uint32_t)p->number)->norm, p->bytes.ptr, p->bytes.len);
+    assign_attributes(vectorset_of(e), (uint32_t)p->number, p->name);
+    return e;
+}
+
+static void save_details(const struct vectorset *set, uint32_t id) {
+    UNDO_SAVE(set, restore_details, .number = id, .bytes = UNDO_BYTES(vectorset_at(set, id)->norm),
+              .name = vectorset_attributes(set, id));
+}
+
+static void drop_name(struct vectorset *set, uint32_t id) {
+    if (id == GRAPH_NONE || vectorset_at(set, id)->name == NULL) return;
+    take_name(set, id);
+    rank_item_destroy(&vectorset_at(set, id)->name);
+}
+
+static struct entry *drop_element(struct entry *e, const struct undo_part *p,
+                                  const struct value_rules *rules) {
+    drop_name(vectorset_of(e), (uint32_t)p->number);
+    graph_delete(&vectorset_of(e)->graph, (uint32_t)p->number);
+    return e;
+}
+
+/* Free ids form a stack, so the element gets its old one. Earlier steps restore its links and the entry. */
+static struct entry *restore_element(struct entry *e, const struct undo_part *p,
+                                     const struct value_rules *rules) {
+    struct vectorset *set = vectorset_of(e);
+    const struct graph_node *node = (const void *)p->bytes.ptr;
+    drop_name(set, vectorset_find(set, p->name)); /* of a node that has replaced it */
+    uint32_t id = graph_add(&set->graph, node->payload);
+    must(id == p->number);
+    set->graph.entry = GRAPH_NONE;
+    graph_place(&set->graph, id, node->level, node->capacity);
+    give_name(set, id, p->name);
+    vectorset_at(set, id)->attributes = NULL;
+    assign_attributes(set, id, p->inner_name);
+    return e;
+}
+
+/* Before its node is removed. */
+static void save_element(const struct vectorset *set, uint32_t id) {
+    save_links(set, id);
+    UNDO_SAVE(set, restore_element, .number = id, .name = vectorset_name(set, id),
+              .inner_name = vectorset_attributes(set, id),
+              .bytes = {(const char *)graph_node(&set->graph, id),
+                        sizeof(struct graph_node) + set->graph.payload_bytes});
+}
+
 /* --- elements --- */
 
 void vectorset_tell_walk(struct vectorset *set, uint32_t id) {
@@ -59,6 +166,7 @@ void vectorset_tell_walk(struct vectorset *set, uint32_t id) {
 
 static void before_change(struct graph *graph, uint32_t id) {
     vectorset_tell_walk((struct vectorset *)graph, id);
+    save_links((struct vectorset *)graph, id);
 }
 
 static float distance(const struct graph *graph, const void *a, const void *b) {
@@ -96,19 +204,8 @@ struct entry *vectorset_create(struct slice key, const struct vectorset_shape *s
 }
 
 void vectorset_set_attributes(struct vectorset *set, uint32_t id, struct slice text) {
-    vectorset_tell_walk(set, id);
-    struct vectorset_element *element = vectorset_at(set, id);
-    if (element->attributes) {
-        slab_free(element->attributes, element->attributes_len);
-        set->text_bytes -= slab_good_size(element->attributes_len);
-        set->attribute_count--;
-    }
-    element->attributes = NULL;
-    element->attributes_len = text.len;
-    if (text.len == 0) return;
-    element->attributes = memcpy(slab_alloc(text.len), text.ptr, text.len);
-    set->text_bytes += slab_good_size(text.len);
-    set->attribute_count++;
+    save_details(set, id);
+    assign_attributes(set, id, text);
 }
 
 static uint32_t add_node(struct vectorset *set, const struct vectorset_element *vector) {
@@ -120,6 +217,7 @@ static uint32_t add_node(struct vectorset *set, const struct vectorset_element *
 uint32_t vectorset_add_unlinked(struct vectorset *set, struct slice name,
                                 const struct vectorset_element *vector) {
     uint32_t id = add_node(set, vector);
+    UNDO_SAVE(set, drop_element, .number = id);
     give_name(set, id, name);
     return id;
 }
@@ -129,14 +227,18 @@ uint32_t vectorset_put(struct vectorset *set, struct slice name, const struct ve
     struct table_pos pos = {0};
     uint32_t old = find_at(set, name, &pos), id = add_node(set, vector);
     if (old == GRAPH_NONE) {
+        UNDO_SAVE(set, drop_element, .number = id);
         give_name(set, id, name);
     } else {
         vectorset_tell_walk(set, old);
         if (graph_are_duplicates(&set->graph, id, old)) {
             graph_delete(&set->graph, id);
+            save_details(set, old);
             vectorset_at(set, old)->norm = vector->norm;
             return old;
         }
+        UNDO_SAVE(set, drop_element, .number = id);
+        save_element(set, old);
         memcpy(vectorset_at(set, id), vectorset_at(set, old), offsetof(struct vectorset_element, norm));
         table_replace(pos, item_of(id));
         graph_remove(&set->graph, old);
@@ -146,14 +248,9 @@ uint32_t vectorset_put(struct vectorset *set, struct slice name, const struct ve
 }
 
 void vectorset_remove(struct vectorset *set, uint32_t id) {
-    vectorset_set_attributes(set, id, SLICE(""));
-    struct rank_item *name = vectorset_at(set, id)->name;
-    struct table_pos pos = {0};
-    find_at(set, rank_item_member(name), &pos);
-    table_remove(&set->by_name, hash_of(set, item_of(id)), pos);
-    rank_tree_remove(&set->in_order, name);
+    save_element(set, id);
+    struct rank_item *name = take_name(set, id);
     graph_remove(&set->graph, id); /* the pre-images of its neighbours need the name */
-    set->text_bytes -= rank_item_memory(name);
     rank_item_destroy(&name);
 }
 

@@ -42,6 +42,7 @@ struct vectorset_walk {
 };
 
 extern const struct value_ops vectorset_ops;
+void vectorset_undo_begin(const struct entry *e); /* see struct undo_ops */
 
 /* The shape must be valid. `projection` is copied; NULL gives the standard one, if the shape needs any. */
 struct entry *vectorset_create(struct slice key, const struct vectorset_shape *shape, const void *projection,

@@ -146,6 +146,7 @@ const struct type_table vectorset_type = {
     .measure = measure,
     .pieces = pieces,
     .walk = {sizeof(struct vectorset_walk), walk_can, walk_of, walk_begin, walk_step, NULL, walk_end},
+    .undo = {.can = value_is_tree, .begin = vectorset_undo_begin},
     .rdb = &vectorset_rdb,
     .commands = {.begin = commands_begin,
                  .piece = commands_piece,

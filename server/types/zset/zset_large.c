@@ -17,6 +17,7 @@
 #include "server/ds/listpack.h"
 #include "server/types/zset/zset_int.h"
 #include "server/value/value_cursor.h"
+#include "server/value/value_undo.h"
 
 static uint64_t item_hash(const void *secret, const void *item) {
     return hash_slice(secret, rank_item_member(item));
@@ -79,7 +80,22 @@ void zset_large_look_ahead(const struct table *members, const struct slice *firs
 
 /* --- changing --- */
 
+/* `bytes` is its score; without one it was absent. */
+static struct entry *restore_member(struct entry *e, const struct undo_part *p,
+                                    const struct value_rules *rules) {
+    struct zset_rules own = zset_rules_from(rules);
+    const double *score = (const void *)p->bytes.ptr;
+    if (score == NULL) return zset_remove(e, &p->name, 1, &(size_t){0});
+    return zset_add(e, &(struct zset_pair){p->name, *score}, 1, 0, &own, &(struct zset_added){0});
+}
+
+static inline void save_member(const struct zset_large *z, const struct rank_item *item) {
+    UNDO_SAVE(z, restore_member, .name = rank_item_member(item),
+              .bytes = UNDO_BYTES((double){rank_item_score(item)}));
+}
+
 void zset_large_insert(struct zset_large *z, uint64_t hash, struct slice member, double score) {
+    UNDO_SAVE(z, restore_member, .name = member);
     struct rank_item *item = rank_item_create(member, score);
     items_note_size(zset_table_of(z), member.len);
     table_insert(zset_table_of(z), hash, item);
@@ -95,6 +111,7 @@ void zset_large_append(struct zset_large *z, struct slice member, double score) 
 
 void zset_large_rescore(struct zset_large *z, struct table_pos pos, double score) {
     struct rank_item *item = table_item(pos);
+    save_member(z, item);
     if (likely(rank_item_can_hold(item, score))) {
         rank_tree_rescore(&z->ranks, item, score);
         return;
@@ -110,6 +127,7 @@ bool zset_large_remove(struct zset_large *z, uint64_t hash, struct slice member)
     struct table_pos pos;
     struct rank_item *item = zset_large_find(zset_table_of(z), hash, member, &pos);
     if (!item) return false;
+    save_member(z, item);
     rank_tree_remove(&z->ranks, item);
     table_remove(zset_table_of(z), hash, pos);
     rank_item_destroy(&item);
@@ -133,6 +151,7 @@ void zset_large_remove_ranks(struct zset_large *z, size_t start, size_t count) {
         for (size_t i = 0; i < n; i++) {
             struct table_pos pos;
             must(table_find(zset_table_of(z), hashes[i], item_is, items[i], &pos) != NULL);
+            save_member(z, items[i]);
             must(rank_tree_remove_at(&z->ranks, start) == items[i]);
             table_remove(zset_table_of(z), hashes[i], pos);
             rank_item_destroy(&items[i]);

@@ -183,6 +183,7 @@ const struct type_table zset_type = {
     .measure = zset_measure,
     .pieces = zset_pieces,
     .walk = ZSET_WALK_OPS,
+    .undo = {.can = value_is_tree},
     .rdb = &zset_rdb,
     .commands = {.piece = commands_piece, .examples = COMMAND_EXAMPLES("ZADD KEY 1 x")},
     .digest = {digest_piece, redis_digest_piece, 3},

@@ -510,7 +510,7 @@ static void test_groups(void **state) {
             struct stream_nack *nack = stream_nack_find(g, id);
             assert_int_equal(nack != NULL, model[i].consumer >= 0);
             if (nack == NULL) break;
-            stream_nack_assign(nack, id, c);
+            stream_nack_assign(g, nack, id, c);
             nack->deliveries++;
             model[i].consumer = who;
             model[i].deliveries++;

@@ -4,7 +4,6 @@
 #include "server/commands/support/journal.h"
 #include "server/commands/support/scan_options.h"
 #include "server/keyspace/request/keys.h"
-#include "server/keyspace/request/trial.h"
 #include "server/keyspace/request/unit.h"
 #include "server/types/set/commands/set_common.h"
 #include "server/types/set/set.h"
@@ -97,7 +96,6 @@ struct popped {
 
 static void answer_popped(void *arg, struct slice member) {
     struct popped *p = arg;
-    trial_note_popped(p->call->keyspace, member);
     resp_bulk_slice(p->call->reply, member);
     journal_element(&p->journal, member);
 }
@@ -171,7 +169,6 @@ static void pop_count(struct call *call) {
 
 static void answer_and_journal(void *arg, struct slice member) {
     struct call *call = arg;
-    trial_note_popped(call->keyspace, member);
     resp_bulk_slice(call->reply, member);
     struct slice srem[3] = {SLICE("SREM"), call->argv[1], member};
     unit_journal(call, srem, 3);

@@ -190,6 +190,7 @@ struct stream_consumer *stream_consumer_take(struct call *call, const struct key
         c = stream_consumer_create(g, name, call->now_ms);
         stream_group_changed(call, ref, "xgroup-createconsumer");
     }
+    stream_consumer_opened(g, c);
     c->seen_ms = call->now_ms;
     return c;
 }

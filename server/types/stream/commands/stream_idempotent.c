@@ -86,7 +86,7 @@ void idempotent_record(struct call *call, const struct key_ref *ref, const struc
                        struct stream_id entry) {
     struct stream *s = stream_of(key_entry(ref));
     if (s->idmp == NULL) stream_reset_idmp(s, settings_of(call, s));
-    stream_idmp_expire(s->idmp, call->now_ms, EXPIRED_PER_RECORD);
+    stream_idmp_expire(stream_open_idmp(s), call->now_ms, EXPIRED_PER_RECORD);
     stream_idmp_record(s->idmp, add->producer, add->name, entry, call->now_ms + KEEP_MIN_MS);
     s->idmp->summary.added++;
     key_stream_changed(ref);

@@ -172,7 +172,7 @@ static void forget(struct call *call, struct claim_request *r, struct stream_id 
 /* Gives a pending id to the consumer. */
 static void take_over(struct call *call, struct claim_request *r, struct stream_id id,
                       struct stream_nack *nack) {
-    stream_nack_assign(nack, id, r->consumer);
+    stream_nack_assign(r->group, nack, id, r->consumer);
     stream_nack_set_time(r->group, id, nack, r->delivered_ms);
     if (r->deliveries >= 0)
         nack->deliveries = (uint64_t)r->deliveries;

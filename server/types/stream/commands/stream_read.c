@@ -293,7 +293,7 @@ static void give_claimed(const struct group_read *g, struct stream_id id) {
     stream_answer_id_and_fields(call->reply, &range);
     resp_int(call->reply, stream_idle_ms(call, nack->delivered_ms));
     resp_int(call->reply, (int64_t)nack->deliveries);
-    stream_nack_assign(nack, id, g->consumer);
+    stream_nack_assign(g->group, nack, id, g->consumer);
     stream_nack_set_time(g->group, id, nack, call->now_ms);
     stream_nack_count_delivery(nack);
     g->consumer->active_ms = call->now_ms;

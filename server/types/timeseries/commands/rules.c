@@ -5,7 +5,6 @@
 #include "server/types/timeseries/commands/rules.h"
 #include "commands/command_ids.h"
 #include "server/keyspace/request/borrowed.h"
-#include "server/keyspace/request/trial.h"
 #include <math.h>
 
 #define SHOWN_MAX 128 /* bytes of a key in an error */
@@ -53,16 +52,11 @@ bool rules_open_sample(const struct database *db, const struct entry *e, struct 
     return true;
 }
 
-void rules_open_key(struct call *call, struct slice name, struct key_ref *ref) {
-    key_open_name(call, call->db, name, ref);
-    if (call->keyspace->trial) trial_save_value(call->keyspace->trial, ref->db, name, key_entry(ref));
-}
-
 /* Both return NULL if the rule is not live. */
 static struct series *open_destination(struct call *call, struct slice source, const struct ts_rule *rule,
                                        struct key_ref *ref) {
     if (!has_source(as_series(stored(call->db, rule->destination)), source)) return NULL;
-    rules_open_key(call, rule->destination, ref);
+    key_open_unnamed(call, rule->destination, ref);
     return as_series(key_entry(ref));
 }
 
@@ -70,7 +64,7 @@ static struct ts_rule *open_source_rule(struct call *call, struct ts_key destina
     struct key_ref ref;
     struct slice source = destination.series->source;
     if (source.ptr == NULL || !as_series(stored(call->db, source))) return NULL;
-    rules_open_key(call, source, &ref);
+    key_open_unnamed(call, source, &ref);
     return key_entry(&ref) ? series_find_rule(series_of(key_entry(&ref)), destination.name) : NULL;
 }
 

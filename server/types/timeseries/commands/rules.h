@@ -13,8 +13,6 @@ struct ts_key {
     struct series *series;
 };
 
-/* Opens a key that the command does not name. */
-void rules_open_key(struct call *call, struct slice name, struct key_ref *ref);
 /* Whether a rule between these keys survives every slot move. Otherwise the error was replied. */
 bool rules_check_slots(struct call *call, struct slice source, struct slice destination);
 /* The same for all rules of a series that is about to change. */

@@ -9,6 +9,7 @@ TS.ADD -4
   flags       write denyoom
   complexity  O(M) where M is the number of compaction rules.
   key         RW access update at 1
+  unnamed     linked
   route       one-slot
   copies      reply
   args
@@ -112,6 +113,7 @@ TS.CREATERULE -6
   complexity  O(M) where M is the number of compaction rules.
   key         RW access update at 1
   key         RW update at 2
+  unnamed     linked
   route       one-slot
   copies      same
   effect      values
@@ -131,6 +133,7 @@ TS.DECRBY -3
   flags       write denyoom
   complexity  O(M) where M is the number of compaction rules.
   key         RW access update at 1
+  unnamed     linked
   route       one-slot
   copies      reply
   args
@@ -165,6 +168,7 @@ TS.DEL 4
   flags       write
   complexity  O(N) where N is the number of samples in the chunks of the range.
   key         RW delete at 1
+  unnamed     linked
   route       one-slot
   copies      same
   args
@@ -181,6 +185,7 @@ TS.DELETERULE 3
   flags       write fast
   complexity  O(M) where M is the number of compaction rules.
   key         RW update at 1
+  unnamed     linked
   route       one-slot
   copies      same
   args
@@ -196,6 +201,7 @@ TS.GET -2
   flags       readonly fast
   complexity  O(1)
   key         RO access at 1
+  unnamed     linked
   route       one-slot
   args
     key key @0
@@ -210,6 +216,7 @@ TS.INCRBY -3
   flags       write denyoom
   complexity  O(M) where M is the number of compaction rules.
   key         RW access update at 1
+  unnamed     linked
   route       one-slot
   copies      reply
   args
@@ -244,6 +251,7 @@ TS.INFO -2
   flags       readonly fast
   complexity  O(M) where M is the number of compaction rules.
   key         RO access at 1
+  unnamed     linked
   route       one-slot
   tips        nondeterministic_output
   args
@@ -259,6 +267,7 @@ TS.MADD -4
   flags       write denyoom
   complexity  O(N) where N is the number of samples.
   key         RW access update at 1 to -1 step 3
+  unnamed     linked
   route       split:gather
   copies      reply
   effect      rewritten
@@ -276,6 +285,7 @@ TS.MGET -3
   level       modules
   flags       readonly
   complexity  O(N) where N is the number of series with the rarest of the labels.
+  unnamed     search
   route       all-shards:series
   across      refused
   args
@@ -293,6 +303,7 @@ TS.MRANGE -4
   level       modules
   flags       readonly
   complexity  O(N) where N is the number of series with the rarest of the labels, plus their samples in the range.
+  unnamed     search
   route       all-shards:series
   across      refused
   args
@@ -326,6 +337,7 @@ TS.MREVRANGE -4
   level       modules
   flags       readonly
   complexity  O(N) where N is the number of series with the rarest of the labels, plus their samples in the range.
+  unnamed     search
   route       all-shards:series
   across      refused
   args
@@ -359,6 +371,7 @@ TS.QUERYINDEX -2
   level       modules
   flags       readonly
   complexity  O(N) where N is the number of series with the rarest of the labels.
+  unnamed     search
   route       all-shards:series
   across      refused
   args
@@ -373,6 +386,7 @@ TS.RANGE -4
   flags       readonly
   complexity  O(N) where N is the number of samples in the chunks of the range.
   key         RO access at 1
+  unnamed     linked
   route       one-slot
   args
     key key @0
@@ -400,6 +414,7 @@ TS.REVRANGE -4
   flags       readonly
   complexity  O(N) where N is the number of samples in the chunks of the range.
   key         RO access at 1
+  unnamed     linked
   route       one-slot
   args
     key key @0

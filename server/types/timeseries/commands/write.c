@@ -9,6 +9,11 @@
 #include <inttypes.h>
 #include <math.h>
 
+static const struct ts_options *options_of(const struct call *call) {
+    _Static_assert(sizeof(struct ts_options) <= TYPE_OPTIONS_BYTES, "the options fit");
+    return (const void *)call->keyspace->conf.type_options[VALUE_TIMESERIES];
+}
+
 /* --- creating --- */
 
 static void journal_creation(struct call *call, struct ts_key key) {
@@ -59,7 +64,7 @@ static struct slice default_destination(struct buf *name, struct slice source,
 static void add_default_rule(struct call *call, struct ts_key source, struct slice name,
                              const struct ts_default_rule *rule) {
     struct key_ref ref;
-    rules_open_key(call, name, &ref);
+    key_open_unnamed(call, name, &ref);
     if (key_entry(&ref)) return;
     char digits[2][NUM_INT64_CHARS_MAX];
     const struct slice words[] = {SLICE("TS.CREATERULE"),
@@ -70,7 +75,7 @@ static void add_default_rule(struct call *call, struct ts_key source, struct sli
                                   command_number(digits[0], rule->grid.duration),
                                   command_number(digits[1], rule->grid.alignment)};
     const struct slice more_labels[] = {SLICE("aggregation"), words[4], SLICE("time_bucket"), words[5]};
-    const struct ts_settings *usual = &call->keyspace->conf.timeseries.settings;
+    const struct ts_settings *usual = &options_of(call)->settings;
     const struct ts_settings settings = {.retention_ms = rule->retention_ms,
                                          .chunk_bytes = usual->chunk_bytes,
                                          .uncompressed = usual->uncompressed,
@@ -87,7 +92,7 @@ static void add_default_rule(struct call *call, struct ts_key source, struct sli
 
 /* Creates the absent key from the arguments from `first` on, with the rules of ts-compaction-policy. */
 static bool create_for_sample(struct call *call, struct key_ref *ref, int first) {
-    const struct ts_options *options = &call->keyspace->conf.timeseries;
+    const struct ts_options *options = options_of(call);
     struct ts_settings settings = options->settings;
     struct ts_default_rule rule;
     struct buf labels = {0}, name = {0};
@@ -108,7 +113,7 @@ static bool create_for_sample(struct call *call, struct key_ref *ref, int first)
 }
 
 static void cmd_ts_create(struct call *call) {
-    struct ts_settings settings = call->keyspace->conf.timeseries.settings;
+    struct ts_settings settings = options_of(call)->settings;
     struct buf labels = {0};
     struct key_ref ref;
     key_open(call, 1, &ref);
@@ -215,7 +220,7 @@ static void add_triple(struct call *call, int at, bool has_options) {
         return;
     }
     int own = series_of(key_entry(&ref))->settings.duplicates,
-        policy = own ? own : call->keyspace->conf.timeseries.settings.duplicates;
+        policy = own ? own : options_of(call)->settings.duplicates;
     if (has_options && !is_new && !ts_parse_duplicates(call, 4, "on_duplicate", &policy)) return;
 
     if (!add_sample(call, &ref, sample, policy, NOTIFY_MODULE, "ts.add")) return;
