@@ -169,13 +169,16 @@ class Case:
             self.data.create(client)
             self.data.check_encodings(client)
         if Condition.FULL not in self.conditions:
-            count = sum(key.row.compresses for key in self.data.keys)
-            groups.set_compression_period(server, 10)
-            server.run("CONFIG", "SET", "string-compression", "yes")  # as if restricted users had come later
-            wait_until(lambda: server.info("memory")["compression_strings"] >= count, server.name + " has compressed the strings")
-            groups.set_compression_period(server)
-            server.run("CONFIG", "SET", "string-compression", "auto")
+            self.compress(server)
         set_maxmemory(server, self.maxmemory)
+
+    def compress(self, server: Server) -> None:
+        count = sum(key.row.compresses for key in self.data.keys)
+        groups.set_compression_period(server, 10)
+        server.run("CONFIG", "SET", "string-compression", "yes")  # as if restricted users had come later
+        wait_until(lambda: server.info("memory")["compression_strings"] >= count, server.name + " has compressed the strings")
+        groups.set_compression_period(server)
+        server.run("CONFIG", "SET", "string-compression", "auto")
 
     def begin(self) -> None:
         """The data is about to leave."""

@@ -35,6 +35,8 @@ PATHS: dict[Path, set[Condition]] = {
     replication.repair: {COMPRESSED, FAILOVER},
     replication.verify: {COMPRESSED, WRITES, EXPIRING},
     shards.slot_move: {COMPRESSED, RESTRICTED, FAILOVER},
+    shards.pin_move: {COMPRESSED, RESTRICTED, FAILOVER},
+    shards.undone_script: {COMPRESSED, FAILOVER},
     shards.transaction_lends: {COMPRESSED, RESTART},
     shards.transaction_writes: {COMPRESSED, FAILOVER},
     pools.pool_repair: {COMPRESSED, WRITES},

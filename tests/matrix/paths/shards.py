@@ -2,16 +2,17 @@
 transactions."""
 from collections.abc import Sequence
 
-from lib import Deployment
+from lib import Deployment, wait_until
 from lib.moves import plan_status, slot_of, start_move
 from lib.scaling import CLUSTER_MODE
 
 from .. import groups
-from ..case import Case
+from ..case import Case, Condition
 from ..client import Client, Fault
 from ..dataset import PREFIX, Key, Life
 from ..groups import Group, ManagedGroup
 from ..row import Command
+from . import walks_held
 
 TAGS = {"one": ("b", "c", "f"), "two": ("a", "d", "e")}
 MOVE_S = 1.5  # the bandwidth makes a move last about so long
@@ -29,6 +30,16 @@ class ScriptClient(Client):
     def write(self, db: int, key: bytes, commands: Sequence[Command]) -> None:
         words = [word for command in commands for word in (len(command), *command)]
         self.run_atomically(db, [("EVAL", SCRIPT, 2, key, PREFIX + b"{a}", *words)])
+
+
+class UndoneClient(Client):
+    """Writes by a script that ends with KEYS, which one of several shards refuses. So each write is undone."""
+
+    def write(self, db: int, key: bytes, commands: Sequence[Command]) -> None:
+        words = [word for command in (*commands, ("KEYS", "*")) for word in (len(command), *command)]
+        reply = self.ask(db, [("EVAL", SCRIPT, 1, key, *words)])[0]
+        if "would cover only one of several shards" not in str(reply):
+            raise Fault("a script on %s is not undone: %s" % (key.decode(), reply))
 
 
 def deploy(case: Case, source: str, target: str) -> ManagedGroup:
@@ -63,6 +74,50 @@ def slot_move(case: Case) -> Group:
 
     case.meanwhile(has_ended)
     case.check_emptied(deployment.primary("one"))
+    return group
+
+
+def pin_move(case: Case) -> Group:
+    """A pin of the keys' prefix takes them to the other shard. Writes wait for it."""
+    source, target = ("two", "one") if slot_of(PREFIX.decode()) < 8192 else ("one", "two")
+    group = deploy(case, source, target)
+    case.define_indexes(group.primary)
+    case.begin()
+    tool = case.start_ctl("-s", group.deployment.sentinel_addresses(), "pin", PREFIX.decode() + "*", "--max-wait", 60)
+    case.meanwhile(lambda: not tool.is_running())
+    case.finish(tool)
+    case.check_emptied(group.deployment.primary(source))
+    return group
+
+
+def undone_script(case: Case) -> Group:
+    """The data stays where it is. Scripts change, rename, replace and delete each key, also during a snapshot."""
+    group = deploy(case, "two", "two")
+    case.define_indexes(group.deployment.primary("one"))
+    if Condition.COMPRESSED in case.conditions:  # the replica got the strings before it had a maxmemory
+        case.compress(group.settle().replica)
+
+    def undo_all() -> None:
+        case.data.wait_for_deadlines()
+        with UndoneClient(group.deployment.proxy, case.login("app")) as client:
+            case.data.drop_due(client)
+            doomed = case.data.frozen()
+            for key in doomed.active:
+                name, other = key.name, key.name + b":renamed"
+                commands = key.value.change(name, case.rng) if key.value else doomed.new_value(key)
+                client.write(key.db, name, commands)
+                client.write(key.db, name, [*commands, ("PERSIST", name), ("RENAME", name, other), *key.value.change(other, case.rng),
+                                            ("SET", name, "new"), case.rng.choice([("DEL", other), ("SET", other, "new")])])
+
+    case.begin()
+    undo_all()
+    groups.wait_for_files(group.primary)
+    with walks_held(group.primary):
+        group.primary.run("BGSAVE")
+        wait_until(lambda: group.primary.info("persistence")["rdb_bgsave_in_progress"], "the snapshot has begun")
+        undo_all()
+        case.meanwhile()
+    groups.wait_for_files(group.primary)
     return group
 
 
