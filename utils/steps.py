@@ -84,7 +84,7 @@ NO_PLANTS = "TORC_TEST_SKIP=*planted*"  # planted bugs test the checkers, so the
 # The build step behind each fixture of tests/conftest.py that needs one.
 FIXTURE_NEEDS = {"peer|redis7|redis8|redis8_with|valkey|redisvl_python": PEERS, "npm_packages": NPM, "released": RELEASED}
 # Steps of pytest_files(), by the beginning of their names.
-BUSY_FILES = ("matrix", "applications", "compression", "differential", "memory", "scaling-grow", "view-browser")
+BUSY_FILES = ("matrix", "laws", "applications", "compression", "differential", "memory", "scaling-grow", "view-browser")
 LONG_FILES = ("matrix", "migration", "failover", "transactions", "manual-upgrade")
 
 
@@ -102,7 +102,7 @@ def pytest_files() -> list[Step]:
         if folder == "package" or "\npytestmark = pytest.mark.soak\n" in text(path):  # other targets run it
             continue
         name = folder if subject == folder else folder + "-" + subject
-        options, programs = (" --build build/debug", PROGRAMS) if folder in ("matrix", "levels") else ("", RELEASE)
+        options, programs = (" --build build/debug", PROGRAMS) if folder in ("matrix", "laws", "levels") else ("", RELEASE)
         planted = ("build-planted",) if name == "matrix-planted" else ()
         make_step = busy if name.startswith(BUSY_FILES) else waits
         steps.append(make_step(name, "pytest-3 %s -m 'not soak'%s" % (path, options), programs + planted + fixture_needs(path)))
@@ -207,8 +207,9 @@ SOAK = [
     BUILD_PROGRAMS,
     build("asan", "asan", "unit-programs sim-programs programs"),
     BUILD_SIMS,
-    alone("marked", "pytest-3 tests -m soak --ignore tests/levels --ignore tests/package",
+    alone("marked", "pytest-3 tests -m soak --ignore tests/laws --ignore tests/levels --ignore tests/package",
           RELEASE + PEERS + RELEASED + ("build-first-release", "build-second-release"), 2 * HOUR),
+    alone("laws", "pytest-3 tests/laws -m soak --build build/debug", PROGRAMS, HOUR),
     alone("levels", "pytest-3 tests/levels -m soak --build build/debug", PROGRAMS + ("build-second-release",)),
     alone("operator", "tests/operating/run --count 100 --jobs 4", RELEASE, 2 * HOUR),
     alone("bench-selftest", "tests/bench/selftest", RELEASE, writes="release"),

@@ -1,0 +1,1 @@
+"""Three promises that hold for every command. README.md explains them."""

@@ -1,0 +1,23 @@
+"""Cost follows the work."""
+import pytest
+
+from laws import planted
+from laws.cost import CostLaw
+from laws.ledger import Ledger
+from laws.subjects import choose
+from matrix.registry import is_debug
+
+
+@pytest.mark.parametrize("share", [pytest.param(0.1, id="share"), pytest.param(1, id="whole", marks=pytest.mark.soak)])
+def test_cost_follows_the_work(sandbox, rng, share):
+    if not is_debug(sandbox.build):
+        pytest.skip("the known violations are those of the debug build")
+    ledger = Ledger.of("cost")
+    ledger.audit(CostLaw(sandbox, ledger).examine, choose("cost", rng, share))
+
+
+def test_a_planted_walk_of_the_value_is_found(sandbox, monkeypatch):
+    planted.implement(monkeypatch, "matrix.client", b"HLEN", "return #redis.call('HKEYS', KEYS[1])")
+    ledger = Ledger()
+    CostLaw(sandbox, ledger).grow_data(planted.only("hash", "HLEN", "HGET", "HKEYS"), with_shards=False)
+    assert list(ledger.found) == [("hash", "plain", "HLEN")]

@@ -1,0 +1,22 @@
+"""A read harms nothing."""
+import pytest
+
+from laws import planted
+from laws.ledger import Ledger
+from laws.reads import ReadsLaw
+from laws.subjects import choose
+
+
+@pytest.mark.parametrize("share", [pytest.param(0.3, id="share"), pytest.param(1, id="whole", marks=pytest.mark.soak)])
+def test_a_read_harms_nothing(sandbox, rng, share):
+    ledger = Ledger.of("reads")
+    ledger.audit(ReadsLaw(sandbox, ledger).examine, choose("reads", rng, share))
+
+
+def test_a_planted_copy_that_stays_is_found(sandbox, monkeypatch):
+    """One copy fits, and those of a crowd do not."""
+    planted.implement(monkeypatch, "laws.reads", b"HLEN",
+                      "redis.call('COPY', KEYS[1], redis.call('INCR', 'copies')) return redis.call('HLEN', KEYS[1])")
+    ledger = Ledger()
+    ReadsLaw(sandbox, ledger).examine(planted.only("hash", "HLEN", "HGET"))
+    assert list(ledger.found) == [("hash", "crowd", "HLEN")]
