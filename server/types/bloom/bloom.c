@@ -94,13 +94,14 @@ static inline bool probe(const struct sketch *s, unsigned index, struct slice it
     uint64_t modulus = f->bits_log2 ? (uint64_t)1 << f->bits_log2 : f->bits;
     bool is_valkey = unlikely(b->options & BLOOM_VALKEY);
     if (is_valkey) h = (struct hashes){bloom_valkey_hash(bytes, 0, item), bloom_valkey_hash(bytes, 1, item)};
+    bool needs_pre_images = sets && (s->walk || value_undo_of(s));
     unsigned all = 1;
     for (uint32_t i = 0, count = f->hashes; i < count; i++) {
         uint64_t hash = h.first + i * h.second;
         if (is_valkey && i > 0) hash = i == 1 ? h.second : hash % VALKEY_PRIME;
         uint64_t bit = hash % modulus, at = bit / 8 + (is_valkey ? BLOOM_VALKEY_BITS_AT : 0);
         if (sets) {
-            sketch_will_change(s, index, at, 1);
+            if (unlikely(needs_pre_images)) sketch_will_change(s, index, at, 1);
             bytes[at] |= (uint8_t)(1 << bit % 8);
         }
         all &= bytes[at] >> bit % 8;
