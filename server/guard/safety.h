@@ -1,29 +1,49 @@
-/* Whether the writes of a managed primary are safe, which means all of these:
- *
- *      with an append-only file            they are written, or synced, as `appendfsync` says
- *      with `acks` or min-replicas-ack     that many replicas have acknowledged them
- *      otherwise, with replicas            one that can be promoted has, unless none has answered for a
- * second with a `promise` for a key          that promise is kept
- *
- * Unlike the wait of a client's reply, there is no exception for a timeout or a failed disk. Transactions
- * across shards and slot moves wait for it before they tell another shard of a write. */
+/* Whether the writes of a managed primary are safe. Transactions across shards and moves ask before they tell
+ * another shard of a write. Unlike the wait of a client's reply (server/exec/durability.h), there is no
+ * exception for a timeout or a failed disk. The server must be in a group. */
 #ifndef TORC_GUARD_SAFETY_H
 #define TORC_GUARD_SAFETY_H
 
 #include "server/guard/guard.h"
 
+enum safety_level {
+    /* As `appendfsync`, `acks`, min-replicas-ack and the point's promises say. If they ask for no replica,
+     * one that can be promoted has the writes, unless none has answered for a second. */
+    SAFE_AS_PROMISED,
+    SAFE_IN_JOURNAL,    /* in the append-only file, if there is one, as `appendfsync` says */
+    SAFE_FROM_RESTART,  /* synced to that file, or else in a snapshot if there are save points */
+    SAFE_ON_REPLICAS,   /* on the quorum of `acks`, or else on all that answer outside the standby site */
+    SAFE_FROM_FAILOVER, /* on whichever replica is promoted; without `acks`, that may be any member */
+    SAFE_ON_STANDBY,    /* on the standby site's replicas that answer; no client may wait for this */
+};
+
 /* A point in this server's history of writes. */
 struct write_point {
     uint64_t stream_offset, journal_position;
     uint64_t snapshots; /* how many had begun; only a later one has everything */
+    uint32_t promised;  /* bit set of further promises for these writes (enum promise_line) */
 };
 
 struct write_point safety_present_point(const struct guard *g);
 
-/* Whether everything up to `point` is safe. `promised` is a bit set of further promises (enum promise_line).
- * The server must be in a group. */
-bool safety_is_reached(const struct guard *g, struct write_point point, uint32_t promised);
-/* Asks the replicas and the disk for what is missing. */
-void safety_ask(const struct guard *g, struct write_point point, uint32_t promised);
+/* Both say whether everything up to `point` is safe. If not, the second asks the replicas or the disk. */
+bool safety_is_reached(const struct guard *g, struct write_point point, enum safety_level level);
+bool safety_ask(const struct guard *g, struct write_point point, enum safety_level level);
+
+/* A member that SAFE_FROM_FAILOVER needs, and that is not linked or does not answer; or NULL. */
+const struct record_member *safety_absent_replica(const struct guard *g);
+bool safety_in_full_sync(const struct guard *g); /* of a replica outside the standby site */
+/* Bytes that the slowest replica or the journal is behind. SAFETY_FAR_BEHIND during a full sync, or
+ * without a quorum. */
+#define SAFETY_FAR_BEHIND  ((uint64_t)1 << 40)
+#define SAFETY_BACKLOG_MAX ((uint64_t)8 << 20) /* beyond this, copying and deleting rest */
+uint64_t safety_backlog(const struct guard *g);
+/* Whether the replicas that `acks` requires are so far behind `offset` of the replication stream that later
+ * writes of clients would wait noticeably. */
+bool safety_delays_writes(const struct guard *g, uint64_t offset);
+/* Whether a replica waits for its full sync to begin. */
+bool safety_awaits_full_sync(const struct guard *g);
+/* The newest version of the record that this server and the replicas that `acks` requires have stored. */
+uint64_t safety_record_version(const struct guard *g);
 
 #endif

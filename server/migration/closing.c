@@ -21,9 +21,9 @@ static const struct txn_record *record_in_the_way(const struct migration_parts *
 /* Without transactions, a source does not wait for replicas or a disk that its clients do not wait for. */
 static bool is_safe(const struct migration_parts *parts, struct write_point point) {
     if (!parts->keyspace->txn.was_journaled && record_acks(parts->guard->group) == 0) return true;
-    uint32_t promised = exec_durability(parts->exec)->active;
-    safety_ask(parts->guard, point, promised);
-    return safety_is_reached(parts->guard, point, promised);
+    point.promised = exec_durability(parts->exec)->active;
+    safety_ask(parts->guard, point, SAFE_AS_PROMISED);
+    return safety_is_reached(parts->guard, point, SAFE_AS_PROMISED);
 }
 
 /* If the disk or the replicas stand still, frozen slots would only wait for the move's timeout. */

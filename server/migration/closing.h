@@ -10,7 +10,8 @@
 #ifndef TORC_MIGRATION_CLOSING_H
 #define TORC_MIGRATION_CLOSING_H
 
-#include "server/migration/copies.h"
+#include "server/guard/safety.h"
+#include "server/migration/parts.h"
 
 /* Zero-initialised, nothing is closed. */
 struct closing {

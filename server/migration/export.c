@@ -15,10 +15,10 @@
 #include "server/migration/export.h"
 #include "common/base/panic.h"
 #include "server/exec/levels.h"
+#include "server/guard/safety.h"
 #include "server/keyspace/big_keys_list.h"
 #include "server/keyspace/request/trial.h"
 #include "server/keyspace/request/ttl_history.h"
-#include "server/migration/copies.h"
 #include "server/migration/copy_state.h"
 #include "server/migration/effects.h"
 #include "server/migration/encoder.h"
@@ -255,7 +255,7 @@ static void raise_allowance(struct export *x) {
 
 static bool has_room(const struct export *x, uint64_t slack) {
     if (x->move.bytes_per_second && x->encoder.bytes >= x->allowed + slack) return false;
-    return copy_queue_bytes(&x->queue) < QUEUE_BYTES + slack && x->backlog < COPIES_BACKLOG_MAX;
+    return copy_queue_bytes(&x->queue) < QUEUE_BYTES + slack && x->backlog < SAFETY_BACKLOG_MAX;
 }
 
 static bool is_copying(const struct export *x) {
@@ -264,7 +264,7 @@ static bool is_copying(const struct export *x) {
 
 static bool waits_for_snapshot(const struct export *x) {
     if (!is_copying(x) || x->encoder.walking) return false;
-    return !persist_is_idle(x->parts->persist) || copies_await_full_sync(x->parts);
+    return !persist_is_idle(x->parts->persist) || safety_awaits_full_sync(x->parts->guard);
 }
 
 bool export_has_work(const struct export *x) {
@@ -320,7 +320,7 @@ static void copy_slots(struct export *x) {
 /* Writes may be waiting for that replica, so it must not wait until a large slot is through. */
 static void give_way_to_full_sync(struct export *x) {
     bool takes_long = x->encoder.walking && io_now_us(x->parts->io) - x->slot_began_us > SLOT_US_MAX;
-    if (!takes_long || !copies_await_full_sync(x->parts)) return;
+    if (!takes_long || !safety_awaits_full_sync(x->parts->guard)) return;
     log_notice(x->parts->log, "Slot move: a replica needs a full sync, so slot %u is copied again after that",
                x->slot);
     encoder_take_back_slot(&x->encoder);
@@ -355,7 +355,7 @@ void export_note_progress(struct export *x, uint64_t applied, uint64_t backlog) 
     x->started = true;
     x->applied = applied < x->sent ? applied : x->sent;
     x->backlog = backlog;
-    if (x->slot < SLOTS_COUNT || x->applied < x->copy_end || backlog >= COPIES_BACKLOG_MAX) {
+    if (x->slot < SLOTS_COUNT || x->applied < x->copy_end || backlog >= SAFETY_BACKLOG_MAX) {
         x->least_lag_us = 0;
     } else if (x->least_lag_us == 0 || lag_of(x) < x->least_lag - x->least_lag / 10) {
         x->least_lag = lag_of(x);

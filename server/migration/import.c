@@ -7,6 +7,7 @@
 #include "common/record/move_rules.h"
 #include "common/service/limits.h"
 #include "server/keyspace/background/evict.h"
+#include "server/migration/delays.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -214,8 +215,8 @@ static const struct record_group *source_group(const struct import *im) {
 /* The source neither copies nor freezes for a target that is far behind. So clients do not wait for a replica
  * that is gone or has stalled. After MOVED they are waiting already. */
 static uint64_t backlog_of(const struct import *im) {
-    bool lacks_replica = may_refuse(im) && !copies_survive_failover(im->parts, im->began_at);
-    return lacks_replica ? COPIES_FAR_BEHIND : copies_backlog(im->parts);
+    bool lacks_replica = may_refuse(im) && !safety_ask(im->parts->guard, im->began_at, SAFE_FROM_FAILOVER);
+    return lacks_replica ? SAFETY_FAR_BEHIND : safety_backlog(im->parts->guard);
 }
 
 static void request(struct import *im) {
@@ -259,7 +260,7 @@ static void connect_to_source(struct import *im) {
 /* --- work --- */
 
 static bool may_clear(const struct import *im) {
-    return im->state == IMPORT_CLEARING && copies_backlog(im->parts) < COPIES_BACKLOG_MAX;
+    return im->state == IMPORT_CLEARING && safety_backlog(im->parts->guard) < SAFETY_BACKLOG_MAX;
 }
 
 static void clear(struct import *im) {
@@ -295,7 +296,8 @@ static bool wants_request(const struct import *im) {
 }
 
 static bool may_apply(const struct import *im) {
-    return !copies_delay_writes(im->parts, im->journaled) && !evict_awaits_compression(im->parts->keyspace);
+    return !safety_delays_writes(im->parts->guard, im->journaled) &&
+           !evict_awaits_compression(im->parts->keyspace);
 }
 
 static void fetch(struct import *im) {
@@ -348,8 +350,8 @@ void import_report(const struct import *im, struct move_report *report) {
     report->bytes_done = im->decoder.applied;
     report->keys_total = im->keys_total > report->keys_done ? im->keys_total : report->keys_done;
     report->bytes_total = im->bytes_total > report->bytes_done ? im->bytes_total : report->bytes_done;
-    if (may_refuse(im) || copies_backlog(im->parts) == COPIES_FAR_BEHIND)
-        copies_report_replicas(im->parts, report);
+    if (may_refuse(im) || safety_backlog(im->parts->guard) == SAFETY_FAR_BEHIND)
+        delays_report_replicas(im->parts->guard, report);
 }
 
 size_t import_buffer_bytes(const struct import *im) {

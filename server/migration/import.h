@@ -4,8 +4,8 @@
 #define TORC_MIGRATION_IMPORT_H
 
 #include "common/net/resp_client.h"
+#include "server/guard/safety.h"
 #include "server/keyspace/background/slot_drop.h"
-#include "server/migration/copies.h"
 #include "server/migration/copy_stream.h"
 #include "server/migration/decoder.h"
 

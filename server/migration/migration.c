@@ -10,6 +10,7 @@
 #include "server/keyspace/request/unit.h"
 #include "server/keyspace/state/move_mark.h"
 #include "server/loop/loop.h"
+#include "server/migration/delays.h"
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -110,7 +111,7 @@ static void set_dropping(struct migration *m, enum migration_drop what, uint64_t
 
 static bool may_drop(const struct migration *m) {
     return m->dropping && may_write(m) && !held_slots_are_outdated(&m->held) &&
-           (m->drop_total == 0 || copies_backlog(&m->parts) < COPIES_BACKLOG_MAX);
+           (m->drop_total == 0 || safety_backlog(m->parts.guard) < SAFETY_BACKLOG_MAX);
 }
 
 /* A move waits only for the snapshots of the primaries. This brings those of the replicas up to date. */
@@ -200,17 +201,17 @@ static bool update_source(struct migration *m, uint64_t stored_version) {
     /* Only the latest move is in the record, so no restart may bring the keys back after the next has begun.
      */
     bool dropped = move->state == MOVE_DROP && !has_keys && is_own_group(m, move->source);
-    bool saved = dropped && copies_survive_restart(&m->parts, m->marked);
+    bool saved = dropped && safety_ask(m->parts.guard, m->marked, SAFE_FROM_RESTART);
     bool awaits_freeze = m->export && move->state == MOVE_COPY && m->frozen_id != move->id;
     bool may_freeze = closing_update(&m->closing, &m->parts, awaits_freeze,
                                      awaits_freeze && export_is_caught_up(m->export));
-    struct move_source_input in = {.stored_version = stored_version,
-                                   .frozen_id = m->frozen_id,
-                                   .sending = m->export != NULL,
-                                   .caught_up = may_freeze,
-                                   .has_keys = has_keys,
-                                   .replicated =
-                                       dropped && copies_on_linked_replicas(&m->parts, m->marked) && saved};
+    struct move_source_input in = {
+        .stored_version = stored_version,
+        .frozen_id = m->frozen_id,
+        .sending = m->export != NULL,
+        .caught_up = may_freeze,
+        .has_keys = has_keys,
+        .replicated = dropped && safety_ask(m->parts.guard, m->marked, SAFE_ON_REPLICAS) && saved};
     struct move_source_step step = move_source_step(&g->record, g->group, &in);
     m->may_send = step.may_send;
     if (step.frozen_id && step.frozen_id != m->frozen_id) closing_note_freeze(&m->closing, &m->parts);
@@ -230,7 +231,7 @@ static bool update_source(struct migration *m, uint64_t stored_version) {
         m->report.phase = step.phase;
         if (m->export) export_report(m->export, &m->report);
         closing_report(&m->closing, &m->report);
-        if (dropped && !saved) copies_report_files(&m->parts, "source", &m->report);
+        if (dropped && !saved) delays_report_files(m->parts.guard, "source", &m->report);
         if (step.drop) {
             m->report.keys_done = m->drop.dropped;
             m->report.keys_total = m->drop_total;
@@ -292,10 +293,9 @@ static void go_live(struct migration *m) {
 
 /* The source deletes its keys after LIVE, so by then the copy must be on the disk. */
 static bool copy_is_safe(struct migration *m, bool live) {
-    bool written =
-        live ? copies_survive_restart(&m->parts, m->marked) : copies_in_journal(&m->parts, m->marked);
-    return copies_survive_failover(&m->parts, m->marked) && written &&
-           (!live || copies_on_standby(&m->parts, m->marked));
+    bool written = safety_ask(m->parts.guard, m->marked, live ? SAFE_FROM_RESTART : SAFE_IN_JOURNAL);
+    return safety_ask(m->parts.guard, m->marked, SAFE_FROM_FAILOVER) && written &&
+           (!live || safety_ask(m->parts.guard, m->marked, SAFE_ON_STANDBY));
 }
 
 static struct move_target_step target_step(struct migration *m, uint64_t stored_version) {
@@ -336,12 +336,12 @@ static bool update_target(struct migration *m, uint64_t stored_version) {
     m->report.phase = step.phase;
     if (import_is_running(&m->import)) import_report(&m->import, &m->report);
     if (step.phase == PHASE_WAITING) {
-        if (mark->live_id == move->id && !copies_survive_restart(&m->parts, m->marked))
-            copies_report_files(&m->parts, "target", &m->report);
-        else if (mark->live_id == move->id && !copies_on_standby(&m->parts, m->marked))
+        if (mark->live_id == move->id && !safety_ask(m->parts.guard, m->marked, SAFE_FROM_RESTART))
+            delays_report_files(m->parts.guard, "target", &m->report);
+        else if (mark->live_id == move->id && !safety_ask(m->parts.guard, m->marked, SAFE_ON_STANDBY))
             snprintf(m->report.reason, sizeof(m->report.reason),
                      "the standby site is still receiving the keys");
-        copies_report_replicas(&m->parts, &m->report);
+        delays_report_replicas(m->parts.guard, &m->report);
     }
     if (awaits_abort) m->report.phase = m->failure.phase;
     if (has_failed && !mark->complete && mark->live_id != move->id && m->report.reason[0] == 0)
@@ -408,7 +408,7 @@ static void update_primary(struct migration *m) {
     /* A higher version comes from the files of another deployment. */
     if (m->parts.keyspace->move_mark.record_version > g->record.version && may_write(m))
         write_record_version(m);
-    uint64_t stored_version = copies_record_version(&m->parts);
+    uint64_t stored_version = safety_record_version(m->parts.guard);
     bool was_finished = m->export && export_is_finished(m->export);
     bool arriving = update_target(m, stored_version), leaving = update_source(m, stored_version);
     /* The stream ends only while commands for its slots are held. */

@@ -8,9 +8,9 @@
 #ifndef TORC_MIGRATION_MIGRATION_H
 #define TORC_MIGRATION_MIGRATION_H
 
+#include "server/guard/safety.h"
 #include "server/keyspace/background/evict.h"
 #include "server/migration/closing.h"
-#include "server/migration/copies.h"
 #include "server/migration/export.h"
 #include "server/migration/held_slots.h"
 #include "server/migration/import.h"

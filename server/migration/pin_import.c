@@ -177,7 +177,7 @@ static void check_size(struct pin_import *im) {
 }
 
 static bool may_apply(const struct pin_import *im) {
-    bool replicas_lag = may_refuse(im) && copies_backlog(im->parts) >= COPIES_BACKLOG_MAX;
+    bool replicas_lag = may_refuse(im) && safety_backlog(im->parts->guard) >= SAFETY_BACKLOG_MAX;
     return !replicas_lag && !evict_awaits_compression(im->parts->keyspace);
 }
 

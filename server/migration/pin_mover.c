@@ -2,11 +2,11 @@
  * switch must put into other tables. It stays valid because the pin's commands are held. */
 #include "server/migration/pin_mover.h"
 #include "common/base/panic.h"
+#include "server/guard/safety.h"
 #include "server/keyspace/databases.h"
 #include "server/keyspace/request/unit.h"
 #include "server/keyspace/state/pin_mark.h"
 #include "server/keyspace/state/txn_records.h"
-#include "server/migration/copies.h"
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -53,8 +53,8 @@ static const struct txn_record *lock_in_the_way(const struct pin_mover *m) {
 }
 
 static bool is_on_disk(const struct pin_mover *m) {
-    if (m->change.stage == PIN_STAGE_COPY) return copies_in_journal(m->parts, m->marked);
-    return !m->needs_files || copies_survive_restart(m->parts, m->marked);
+    if (m->change.stage == PIN_STAGE_COPY) return safety_ask(m->parts->guard, m->marked, SAFE_IN_JOURNAL);
+    return !m->needs_files || safety_ask(m->parts->guard, m->marked, SAFE_FROM_RESTART);
 }
 
 const struct pins *pin_mover_plan(struct pin_mover *m) {
@@ -69,10 +69,10 @@ const struct pins *pin_mover_plan(struct pin_mover *m) {
         /* KEYS runs in slices, and must not see the keys change their tables. */
         in.has_locks = !has_begun && (m->is_draining || lock_in_the_way(m) || wait_first(&ks->tasks));
         in.is_safe = has_begun && in.mark.complete && (is_copying || in.has_new_pins) && is_on_disk(m) &&
-                     copies_survive_failover(m->parts, m->marked) &&
-                     (is_copying || copies_on_standby(m->parts, m->marked));
+                     safety_ask(m->parts->guard, m->marked, SAFE_FROM_FAILOVER) &&
+                     (is_copying || safety_ask(m->parts->guard, m->marked, SAFE_ON_STANDBY));
     }
-    if (in.mark.id) in.stored_version = copies_record_version(m->parts);
+    if (in.mark.id) in.stored_version = safety_record_version(m->parts->guard);
     if (m->step.hold) m->last_pause_us = io_now_us(m->parts->io) - m->began_us;
     m->step = pin_primary_step(&m->change, &in);
     return m->step.needs_old_pins ? &m->before : &m->parts->guard->record.pins;
@@ -217,7 +217,8 @@ static const char *reason_to_wait(const struct pin_mover *m) {
     if (m->survey && !pin_survey_is_done(m->survey)) return "searches for the keys";
     if (mark->id != m->change.id) return "waits for transactions across shards";
     if (!mark->complete) return PIN_FETCHING_REASON;
-    return copies_survive_failover(m->parts, m->marked) ? "waits for its files" : "waits for its replicas";
+    return safety_ask(m->parts->guard, m->marked, SAFE_FROM_FAILOVER) ? "waits for its files"
+                                                                      : "waits for its replicas";
 }
 
 struct pin_report pin_mover_report(const struct pin_mover *m) {
@@ -251,7 +252,7 @@ void pin_mover_serve(struct pin_mover *m, struct call *call, const int64_t numbe
 
 static bool may_survey(const struct pin_mover *m) {
     return m->survey && !pin_survey_is_done(m->survey) &&
-           (!m->survey->is_searched || m->step.hold || copies_backlog(m->parts) < COPIES_BACKLOG_MAX);
+           (!m->survey->is_searched || m->step.hold || safety_backlog(m->parts->guard) < SAFETY_BACKLOG_MAX);
 }
 
 bool pin_mover_has_work(const struct pin_mover *m) {

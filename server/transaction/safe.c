@@ -36,7 +36,8 @@ void safe_wait_cancel(struct safe_wait *wait) {
 
 static struct write_point point_of(const struct safe_wait *wait) {
     return (struct write_point){.stream_offset = wait->stream_offset,
-                                .journal_position = wait->journal_position};
+                                .journal_position = wait->journal_position,
+                                .promised = wait->promised};
 }
 
 static bool is_in_epoch(const struct safe_waits *waits, const struct safe_wait *wait) {
@@ -44,7 +45,7 @@ static bool is_in_epoch(const struct safe_waits *waits, const struct safe_wait *
 }
 
 static bool is_over(const struct safe_waits *waits, const struct safe_wait *wait) {
-    return !is_in_epoch(waits, wait) || safety_is_reached(waits->guard, point_of(wait), wait->promised);
+    return !is_in_epoch(waits, wait) || safety_is_reached(waits->guard, point_of(wait), SAFE_AS_PROMISED);
 }
 
 bool safe_waits_have_work(const struct safe_waits *waits) {
@@ -77,7 +78,7 @@ void safe_waits_ask(struct safe_waits *waits) {
     if (list_empty(&waits->all)) return;
     LIST_FOR(at, next, &waits->all) {
         const struct safe_wait *wait = LIST_OWNER(at, struct safe_wait, link);
-        if (is_in_epoch(waits, wait)) safety_ask(waits->guard, point_of(wait), wait->promised);
+        if (is_in_epoch(waits, wait)) safety_ask(waits->guard, point_of(wait), SAFE_AS_PROMISED);
     }
     if (!io_timer_is_set(&waits->recheck)) io_timer_set(io, &waits->recheck, io_now_us(io) + RECHECK_US);
 }

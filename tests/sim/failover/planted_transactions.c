@@ -25,8 +25,8 @@ WRAP(void, safe_wait_begin, struct safe_waits *waits, struct safe_wait *wait, co
     skips_next_wait = PLANT_NONE;
 }
 
-WRAP(bool, safety_is_reached, const struct guard *g, struct write_point point, uint32_t promised) {
-    return point.stream_offset == UINT64_MAX || __real_safety_is_reached(g, point, promised);
+WRAP(bool, safety_is_reached, const struct guard *g, struct write_point point, enum safety_level level) {
+    return point.stream_offset == UINT64_MAX || __real_safety_is_reached(g, point, level);
 }
 
 /* --- rules 2 and 11: the order of the shards, and what may share a batch --- */
