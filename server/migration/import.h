@@ -3,11 +3,10 @@
 #ifndef TORC_MIGRATION_IMPORT_H
 #define TORC_MIGRATION_IMPORT_H
 
-#include "common/net/resp_client.h"
 #include "server/guard/safety.h"
 #include "server/keyspace/background/slot_drop.h"
 #include "server/migration/copy_stream.h"
-#include "server/migration/decoder.h"
+#include "server/migration/puller.h"
 
 /*      IDLE ─► CLEARING ─► CONNECTING ─► FETCHING ─► COMPLETE
  *                 └────────────┴────────────┴──────► FAILED, REFUSED          import_end: any ─► IDLE */
@@ -24,25 +23,20 @@ enum import_state {
 struct import {
     const struct migration_parts *parts; /* borrowed */
     struct resp_client link;
-    struct io_timer pause; /* while it is set, nothing is sent */
+    struct puller puller;
     enum import_state state;
     /* By how much recent moves exceeded their estimates, because their source had compressed them. */
     int64_t surplus_bytes, completed_us;
     /* The rest belongs to one attempt. */
     struct move move;
-    uint64_t source_epoch;
     int64_t began_us, asked_us;
     struct write_point began_at;
     struct slot_drop drop;
-    struct decoder decoder;
     struct copy_digest digest;
-    bool writing;      /* the journal's records are its own */
-    unsigned requests; /* that await their reply */
+    bool writing; /* the journal's records are its own */
     bool stated_level,
         source_lacks_levels; /* the first request had a feature level; the source rejected it */
-    bool source_has_more;    /* by its last reply */
     unsigned idle_rounds;    /* replies in a row that brought nothing */
-    bool has_end;
     uint64_t final_offset;
     int64_t final_digest;
     uint64_t keys_total, bytes_total; /* the source's estimates */
@@ -72,14 +66,5 @@ bool import_has_work(const struct import *im);
 /* Sets the counts. While it waits for a full sync, it also sets the phase and the reason. */
 void import_report(const struct import *im, struct move_report *report);
 size_t import_buffer_bytes(const struct import *im);
-
-/* --- shared with pin_import.c --- */
-
-/* The memory that a copy may take. *by_option says whether maxmemory is the limit, or the machine. */
-uint64_t import_free_bytes(const struct migration_parts *parts, int64_t reclaimable, bool *by_option);
-bool import_exceeds_memory(const struct keyspace *ks);
-/* The text of a source's error reply, for a reason; and whether the request should be repeated. */
-struct slice import_error_text(struct slice reply);
-bool import_error_is_temporary(struct slice reply);
 
 #endif
