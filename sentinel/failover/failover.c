@@ -22,6 +22,16 @@
 #define FORCED_STOP_US      500000  /* time that a primary gets to stop before a forced failover ignores it */
 #define HANDOVER_TIMEOUT_US 2000000 /* limit on each wait of a planned handover */
 
+static const struct {
+    bool reports, is_candidate, takes_over;
+} standby_cases[] = {
+    [STANDBY_ABSENT] = {0},
+    [STANDBY_IGNORED] = {0},
+    [STANDBY_ASKED] = {.reports = true},
+    [STANDBY_ELIGIBLE] = {.reports = true, .is_candidate = true},
+    [STANDBY_TARGET] = {.takes_over = true},
+};
+
 /* --- member state --- */
 
 static struct failover_member *member_of(struct failover *f, const char *id) {
@@ -35,7 +45,7 @@ static bool is_primary(const struct failover *f, const struct failover_member *m
 }
 
 static bool takes_part(const struct failover *f, const struct failover_member *m) {
-    return rule_takes_part(m->standby) || f->uses_standby;
+    return rule_takes_part(m->standby) || standby_cases[f->standby].is_candidate;
 }
 
 static bool has_data(const struct failover_member *m) {
@@ -140,7 +150,8 @@ static int64_t lease_ends_us(const struct failover *f) {
 /* Priority 0 outweighs the position only if acks is 0, and not when an operator asks for the standby's copy.
  */
 static bool is_barred(const struct failover *f, const struct failover_member *m) {
-    return m->priority == 0 && f->fence_quorum == 0 && !(m->standby && f->uses_standby);
+    return m->priority == 0 && f->fence_quorum == 0 &&
+           !(m->standby && standby_cases[f->standby].is_candidate);
 }
 
 /* Whether `a` is a better candidate than `b`: by position, then priority, then home, then id. A real Redis
@@ -357,7 +368,7 @@ static bool site_has_stream(const struct failover *f,
 /* Whether a handover needs this replica's report: it is the named target, or it has the best priority. The
  * members of a far site may get the stream through each other, so they detach only when enough have it. */
 static bool is_handover_candidate(const struct failover *f, const struct failover_member *m) {
-    if (f->crosses) return m->with_target && site_has_stream(f, has_caught_up);
+    if (standby_cases[f->standby].takes_over) return m->with_target && site_has_stream(f, has_caught_up);
     if (!takes_part(f, m)) return false;
     if (f->target[0]) return strcmp(f->target, m->id) == 0;
     for (unsigned i = 0; i < f->member_count; i++) {
@@ -380,8 +391,9 @@ static int64_t step_catch_up(struct failover *f, int64_t now_us) {
     for (unsigned i = 0; i < f->member_count; i++) {
         const struct failover_member *m = &f->members[i];
         if (!has_reported_all(f, m)) continue;
-        if (f->crosses ? strcmp(f->target, m->id) != 0 || !site_has_stream(f, has_reported_all)
-                       : !takes_part(f, m))
+        if (standby_cases[f->standby].takes_over
+                ? strcmp(f->target, m->id) != 0 || !site_has_stream(f, has_reported_all)
+                : !takes_part(f, m))
             continue;
         if (m->priority == 0 && f->target[0] == '\0') continue;
         if (chosen == NULL || is_better(f, m, &m->data, chosen, &chosen->data)) chosen = m;
@@ -434,7 +446,7 @@ static int64_t step_detach(struct failover *f, int64_t now_us) {
     if (f->hold) return INT64_MAX;
     if (now_us < until_us) return until_us;
     if (forced && f->standby_data == STANDBY_HAS_MORE) {
-        f->uses_standby = true;
+        f->standby = STANDBY_ELIGIBLE;
         chosen = best_candidate(f, false, &data);
     }
     if (proven) rule_assert_promotable(f, &data);
@@ -465,7 +477,7 @@ static int64_t advance_phase(struct failover *f, int64_t now_us) {
 static bool is_awaited(const struct failover *f, const struct failover_member *m) {
     const struct failover_member *p = &f->members[f->primary];
     if (!m->guarded || has_final_report(m)) return false;
-    if (!takes_part(f, m) && f->phase != PHASE_CATCH_UP && !f->asks_standby) return false;
+    if (!takes_part(f, m) && f->phase != PHASE_CATCH_UP && !standby_cases[f->standby].reports) return false;
     switch (f->phase) {
     case PHASE_ANNOUNCE: return false;
     case PHASE_STOP_PRIMARY: return m == p;
@@ -517,17 +529,18 @@ static void admit_standby(struct failover *f, const struct record *r, const stru
     const struct record_member *target = record_member(g, slice_of(f->target));
     f->acks =
         g->acks || record_election_acks(g) > f->last.promised ? record_election_acks(g) : f->last.promised;
-    f->crosses =
+    bool crosses =
         f->kind == FAILOVER_PLANNED && target && target->standby && rule_may_cross(r, g, primary_version);
-    f->uses_standby = f->forced;
+    bool is_needed = f->forced, has_standby = false;
     f->longest_round_trip_us = sites_longest_round_trip_us(r);
     f->ends_takeover = record_group_is_rebuilt(g) && r->generation.counter % GENERATION_TAKEOVER_STEP == 0;
     for (unsigned i = 0; i < f->member_count; i++) {
         struct failover_member *m = &f->members[i];
-        f->has_standby |= m->standby;
-        m->with_target = f->crosses && !m->away && strcmp(g->members[i].site, target->site) == 0;
-        if (!m->standby && (has_data(m) || m->state == MEMBER_LEADING)) f->uses_standby = false;
+        has_standby |= m->standby;
+        m->with_target = crosses && !m->away && strcmp(g->members[i].site, target->site) == 0;
+        if (!m->standby && (has_data(m) || m->state == MEMBER_LEADING)) is_needed = false;
     }
+    if (has_standby) f->standby = crosses ? STANDBY_TARGET : is_needed ? STANDBY_ELIGIBLE : STANDBY_IGNORED;
 }
 
 struct failover *failover_create(enum failover_kind kind, const struct record *r,

@@ -48,14 +48,15 @@ static enum standby_data compare(const struct failover *f, const struct member_p
 int64_t standby_wait_until_us(struct failover *f, const struct member_position *data, bool has_quorum,
                               bool is_empty) {
     f->standby_data = STANDBY_HAS_NO_MORE;
-    f->asks_standby = false;
-    if (!f->has_standby || (f->ends_takeover && !is_empty)) return 0; /* it gave up the other site's data */
+    if (f->standby == STANDBY_ABSENT) return 0;
+    if (f->standby != STANDBY_ELIGIBLE) f->standby = STANDBY_IGNORED;
+    if (f->ends_takeover && !is_empty) return 0; /* it gave up the other site's data */
 
     bool forced = f->kind == FAILOVER_FORCED, survived = has_survivor(f);
     bool is_proven = has_quorum && !is_empty &&
                      rule_proves_site_data(f->fence_quorum, is_complete(&f->members[f->primary]), survived);
-    f->asks_standby = !is_proven || rule_asks_for_takeover(survived);
-    if (!f->asks_standby) return 0;
+    if (is_proven && !rule_asks_for_takeover(survived)) return 0;
+    if (f->standby == STANDBY_IGNORED) f->standby = STANDBY_ASKED;
     f->standby_data = compare(f, data, is_proven);
     if (!forced && !rule_spares_standby(f->standby_data)) return INT64_MAX;
 

@@ -15,7 +15,7 @@
 struct failover;
 
 /* The earliest time at which the candidate with `data` may be proposed. `has_quorum`: enough members have
- * reported complete data. Updates f->asks_standby and f->standby_data. */
+ * reported complete data. Updates f->standby and f->standby_data. */
 int64_t standby_wait_until_us(struct failover *f, const struct member_position *data, bool has_quorum,
                               bool is_empty);
 enum standby_data failover_standby_data(const struct failover *f);

@@ -47,6 +47,15 @@ enum failover_phase {
     PHASE_END
 };
 
+/* The part that standby members play. failover.c has the table of what each case allows. */
+enum standby_case {
+    STANDBY_ABSENT,   /* the group has none */
+    STANDBY_IGNORED,  /* the main site decides alone */
+    STANDBY_ASKED,    /* the election needs to know their data (standby_wait.h) */
+    STANDBY_ELIGIBLE, /* forced: they have more data, or the main site has none; this case is final */
+    STANDBY_TARGET,   /* planned: one is the target, and its site takes the group over */
+};
+
 struct failover {
     enum failover_kind kind;
     enum failover_phase phase;
@@ -64,12 +73,10 @@ struct failover {
     int64_t configuration_since_us, began_us, phase_us, retry_us, due_us;
     int64_t straggler_wait_us, forced_stop_us, handover_timeout_us; /* with the round trips between sites */
     bool propose, end_due;
-    bool crosses; /* planned: the target is a standby member, whose site takes the group over */
+    enum standby_case standby;
     int64_t longest_round_trip_us;
     enum standby_data standby_data;
-    bool has_standby, ends_takeover;
-    bool asks_standby;         /* its members report their data, but are no candidates */
-    bool uses_standby;         /* forced: standby members have more data, so they are candidates */
+    bool ends_takeover;
     bool awaits_all;           /* no member is chosen until all that are not away have reported */
     bool members_unconfirmed;  /* the primary may not know all of its recorded replicas yet */
     bool primary_may_be_alone; /* it may know none of them, and then it needs no lease */
