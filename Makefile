@@ -57,7 +57,8 @@ CFLAGS_release := -O3 -flto=auto -fno-plt $(TUNING)
 LDFLAGS_release := -O3 -flto=auto $(TUNING) -rdynamic
 # The release build spends its time on the path of a request. Folders beside that path get -O2, and those that only
 # configure or report get -O1 without link-time optimisation.
-WARM := common/record server/guard server/migration server/observe server/persist server/transaction ctl sentinel utils
+WARM := common/failover common/health common/moves common/record common/sites \
+	server/fresh server/guard server/migration server/observe server/persist server/transaction ctl sentinel utils
 COLD := common/backup common/conf common/connection common/http common/service common/shared common/view \
 	server/acl/commands server/observe/debug server/observe/info server/shared
 ifeq ($(BUILD),release)
@@ -111,7 +112,7 @@ CTL_SRC := $(filter-out ctl/main.c,$(call find,ctl,*.c))
 
 # The command table and what else is generated from the one declaration of all commands.
 SPEC := $(wildcard common/commands/gen.py)
-SPEC_DEPS := $(if $(SPEC),$(shell find common/commands -name '*.py'; find common server tests -name '*.cmd') $(addprefix common/commands/,command.h copies.h feature_level.h))
+SPEC_DEPS := $(if $(SPEC),$(shell find common/commands -name '*.py'; find common server tests -name '*.cmd') $(addprefix common/commands/,command.h copies_rule.h feature_level.h))
 GENERATED := $(if $(SPEC),$(addprefix $(GEN)/commands/,command_ids.h command_table.c command_handlers.inc))
 GENERATED_OBJ := $(patsubst $(GEN)/%.c,$(OUT)/obj/gen/%.o,$(filter %.c,$(GENERATED)))
 
@@ -313,7 +314,7 @@ $(PROXY_SIM_TESTS): $(OUT)/%: $(OUT)/obj/%.o $(call obj,$(PROXY_HELPERS)) $(PROX
 $(OUT)/tests/sim/proxy/faults_test: PLANT := $(addprefix -Wl$(,)--wrap=,$(PLANTED))
 $(OUT)/tests/sim/proxy/faults_test: $(call obj,tests/sim/proxy/planted/planted.c)
 # Every rule of the sentinel is a function that its tests can take away (tests/sim/sentinel/planted.h).
-SENTINEL_RULES := $(shell grep -ohs 'rule_[a-z_]*' sentinel/*/rules.h common/record/*_rules.h | sort -u)
+SENTINEL_RULES := $(shell grep -ohs 'rule_[a-z_]*' sentinel/*/rules.h common/failover/*_rules.h common/moves/*_rules.h | sort -u)
 $(SENTINEL_SIM_TESTS): $(OUT)/%: $(OUT)/obj/%.o $(call obj,$(SENTINEL_SIM_HELPERS)) $(SENTINEL_LIB) $(COMMON_LIB)
 	$(call link,$(addprefix -Wl$(,)--wrap=,$(SENTINEL_RULES)) -lcmocka)
 $(OUT)/differential: $(call obj,$(DIFFERENTIAL_SRC)) $(COMMON_LIB)

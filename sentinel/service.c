@@ -13,7 +13,7 @@
 #include "common/base/clock.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
-#include "common/record/standby.h"
+#include "common/sites/standby.h"
 #include "sentinel/control/controller.h"
 #include "sentinel/health/health.h"
 #include "sentinel/members/failure_reports.h"

@@ -9,8 +9,8 @@
 #include "common/io/io_file.h"
 #include "common/io/sim.h"
 #include "server/exec/options.h"
+#include "server/fresh/position.h"
 #include "server/keyspace/lifecycle.h"
-#include "server/migration/position.h"
 #include "server/observe/feed_check.h"
 #include "server/server_int.h"
 #include <stdio.h>
@@ -613,7 +613,7 @@ bool server_start(struct server *s, const struct server_setup *setup) {
     log_notice(&s->log, "Server initialized");
     start_replication(s);
     start_migration(s);
-    s->receipts = receipts_create(s->exec, s->io);
+    s->receipts = receipts_create(s->exec, &s->keyspace, s->io);
     start_transactions(s);
     s->search_partial = (struct search_partial){s->exec, s->cluster, &s->search.catalog, &s->search.runner};
     server_register_modules(s);

@@ -1,12 +1,12 @@
 /* The list of the server's modules (server/module/module.h), and the loops that call them. */
 #include "server/commands/families.h"
 #include "server/exec/options.h"
-#include "server/exec/receipts.h"
 #include "server/keyspace/options.h"
 #include "server/keyspace/state/data_pins.h"
 #include "server/keyspace/state/move_mark.h"
 #include "server/keyspace/state/pin_mark.h"
 #include "server/keyspace/state/txn_records.h"
+#include "server/receipts/receipts.h"
 #include "server/search/catalog/state.h"
 #include "server/search/run/cursor_commands.h"
 #include "server/server_int.h"

@@ -8,7 +8,7 @@
 #define TORC_BACKUP_REPORT_H
 
 #include "common/base/buf.h"
-#include "common/record/findings.h"
+#include "common/health/findings.h"
 
 #define BACKUP_TEXT_MAX       512
 #define BACKUP_INTERVAL_MAX_S ((int64_t)366 * 86400)

@@ -1,4 +1,4 @@
-/* Between command.c, copies.c and the generated command_table.c; nobody else includes it. */
+/* Between command.c, copies_rule.c and the generated command_table.c; nobody else includes it. */
 #ifndef TORC_COMMANDS_COMMAND_INT_H
 #define TORC_COMMANDS_COMMAND_INT_H
 

@@ -38,7 +38,7 @@ def vocabulary():
     words["hidden"] = [n.lower() for n in re.findall(r"COMMAND_([A-Z_]+)", hidden)]
     with open(os.path.join(HERE, "feature_level.h"), encoding="utf-8") as f:
         words["level"] = [n.lower() for n in re.findall(r"^    FEATURE_LEVEL_(\w+),", f.read(), re.M)]
-    with open(os.path.join(HERE, "copies.h"), encoding="utf-8") as f:
+    with open(os.path.join(HERE, "copies_rule.h"), encoding="utf-8") as f:
         words["copies"] = [n.lower() for n in re.findall(r"^    COPIES_(\w+),", f.read(), re.M)]
     return words
 
@@ -109,7 +109,7 @@ class Table:
 
     def __init__(self, commands, top_count):
         self.out = [HEADER, '#include "commands/command_ids.h"\n#include "common/commands/across.h"\n'
-                            '#include "common/commands/command_int.h"\n#include "common/commands/copies.h"\n#include <stddef.h>\n']
+                            '#include "common/commands/command_int.h"\n#include "common/commands/copies_rule.h"\n#include <stddef.h>\n']
         for c in commands:
             self.cold(c)
         self.out.append("static const struct command_across plain_across;")

@@ -4,9 +4,9 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/split.h"
+#include "common/health/refusals.h"
 #include "common/metrics/info_text.h"
 #include "common/metrics/prometheus.h"
-#include "common/record/refusals.h"
 #include "common/service/exporter_names.h"
 #include <ctype.h>
 #include <stdio.h>

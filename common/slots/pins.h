@@ -28,7 +28,7 @@ struct pins {
     struct pin all[PINS_MAX]; /* the databases first, and then by name */
 };
 
-/* What a data set knows about a pin whose keys are being moved (common/record/pin_move.h). */
+/* What a data set knows about a pin whose keys are being moved (common/moves/pin_move.h). */
 struct pin_mark {
     uint64_t id;   /* of the change; 0: there is no mark */
     bool complete; /* the data has all keys that the change gives to its shard */

@@ -3,7 +3,7 @@
 #include "common/view/collector.h"
 #include "common/base/mem.h"
 #include "common/metrics/info_text.h"
-#include "common/record/sites.h"
+#include "common/sites/sites.h"
 #include <math.h>
 #include <stdio.h>
 

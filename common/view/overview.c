@@ -5,9 +5,9 @@
 #include "common/backup/report.h"
 #include "common/base/mem.h"
 #include "common/base/printable.h"
+#include "common/health/refusals.h"
 #include "common/metrics/info_text.h"
-#include "common/record/refusals.h"
-#include "common/record/standby.h"
+#include "common/sites/standby.h"
 #include <math.h>
 #include <stdio.h>
 

@@ -3,9 +3,9 @@
 #ifndef TORC_VIEW_OVERVIEW_H
 #define TORC_VIEW_OVERVIEW_H
 
-#include "common/record/findings.h"
-#include "common/record/plan_reply.h"
-#include "common/record/site_status.h"
+#include "common/health/findings.h"
+#include "common/moves/plan_reply.h"
+#include "common/sites/site_status.h"
 #include "common/view/collector.h"
 
 struct overview_server {

@@ -1,6 +1,6 @@
 /* The overview as the page reads it, and as `torc-ctl top --json` prints it. A figure that is not known is
  * null. */
-#include "common/record/colocation_status.h"
+#include "common/moves/colocation_status.h"
 #include "common/view/overview.h"
 
 static void write_findings(const struct overview *o, struct json *j) {

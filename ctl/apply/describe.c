@@ -6,8 +6,8 @@
 #include "common/base/unicode.h"
 #include "common/conf/conf.h"
 #include "common/conf/conf_words.h"
-#include "common/record/standby.h"
-#include "common/record/zones.h"
+#include "common/sites/standby.h"
+#include "common/sites/zones.h"
 #include "ctl/apply/program.h"
 #include "ctl/core/view.h"
 #include <stdio.h>

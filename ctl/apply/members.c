@@ -1,7 +1,7 @@
 /* Compares the record with the layout: shards, replicas, sentinels, and the settings of groups. The steps
  * are commands that an operator could type. */
 #include "common/metrics/info_text.h"
-#include "common/record/zones.h"
+#include "common/sites/zones.h"
 #include "ctl/apply/plan.h"
 #include "ctl/core/differences.h"
 #include "ctl/core/identity.h"

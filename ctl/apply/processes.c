@@ -1,7 +1,7 @@
 /* Talks to the processes of the layout, one at a time. While a password changes, each may accept another
  * line of the password file, so every connection tries them all. */
 #include "common/metrics/info_text.h"
-#include "common/record/standby.h"
+#include "common/sites/standby.h"
 #include "ctl/apply/plan.h"
 #include "ctl/deployment/retire.h"
 #include "ctl/deployment/stored_passwords.h"

@@ -2,7 +2,7 @@
  * of a pin's move is removed early, and homes are set late, when the members are where they belong.
  *
  * Which of two sites is the standby changes only by a switch or a takeover, never by a file. */
-#include "common/record/sites.h"
+#include "common/sites/sites.h"
 #include "ctl/apply/plan.h"
 #include <stdio.h>
 

@@ -1,7 +1,7 @@
 /* `torc-ctl abandon`: gives up a restore or an import that was interrupted. It removes only the mark, so the
  * data counts as complete from then on. */
 #include "ctl/commands/commands.h"
-#include "ctl/transfer/copies.h"
+#include "ctl/transfer/durable.h"
 #include "ctl/transfer/operation.h"
 
 /* Returns false if no shard is marked. Otherwise `mark` is that of one of them. */
@@ -28,7 +28,7 @@ static int abandon(struct shards *s) {
     ctl_say(s->ctl, "The keys stay as they are. 'torc-ctl check' will pass, and backups will save them.\n");
     if (!ctl_confirm(s->ctl)) return ctl_declined(s->ctl);
     if (!operation_finish(s, mark.what)) return 1;
-    if (!copies_settle(s)) {
+    if (!durable_settle(s)) {
         ctl_say(s->ctl, "The mark is removed, but a restart may bring it back. Run BGSAVE on each server.\n");
         return 1;
     }

@@ -5,7 +5,7 @@
  * completed, so the command can be repeated after a failure or a cancel. */
 #include "common/base/num.h"
 #include "common/metrics/info_text.h"
-#include "common/record/standby.h"
+#include "common/sites/standby.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/create.h"
 #include "ctl/commands/managed.h"

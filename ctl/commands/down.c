@@ -5,7 +5,7 @@
  * In this order a whole deployment stops without a failover, and the sentinels record where each primary has
  * stopped. Servers get SHUTDOWN HALT, whose reply proves that they have saved, or says why they cannot. The
  * runner then stops what is left on this machine, such as a server that does not answer. */
-#include "common/record/operations.h"
+#include "common/health/operations.h"
 #include "ctl/commands/commands.h"
 #include "ctl/deployment/folder_changes.h"
 #include "ctl/deployment/running.h"

@@ -5,10 +5,10 @@
  *      the old servers would keep their diverged data
  *      the copies equal their primaries (verify.c) */
 #include "common/base/split.h"
+#include "common/health/refusals.h"
+#include "common/health/write_needs.h"
 #include "common/metrics/info_text.h"
 #include "common/record/applied.h"
-#include "common/record/refusals.h"
-#include "common/record/write_needs.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/standby_data.h"
 #include "ctl/core/view.h"

@@ -2,8 +2,8 @@
  * that sends its keys nowhere but home. A repeated command does those that are left.
  *
  *      move its slot to a group with that home ─► record the pin's home ─► pin the keys */
-#include "common/record/sites.h"
-#include "common/record/zones.h"
+#include "common/sites/sites.h"
+#include "common/sites/zones.h"
 #include "ctl/commands/commands.h"
 #include "ctl/core/view.h"
 #include <stdio.h>

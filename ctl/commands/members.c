@@ -1,7 +1,7 @@
 /* `torc-ctl add`, `remove` and `acks`: the members of a group, and how many of them must have a write. */
 #include "common/base/num.h"
 #include "common/metrics/info_text.h"
-#include "common/record/zones.h"
+#include "common/sites/zones.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/managed.h"
 #include "ctl/core/differences.h"

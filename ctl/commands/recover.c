@@ -3,7 +3,7 @@
  *      pick the sentinel with the newest record ─► show its plan ─► ask ─► start ─► the others join it
  *                                                                                 ─► wait for the primaries */
 #include "common/base/mem.h"
-#include "common/record/standby.h"
+#include "common/sites/standby.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/standby_data.h"
 #include <stdio.h>

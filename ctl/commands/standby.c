@@ -1,7 +1,7 @@
 /* `torc-ctl standby` and `torc-ctl switch`. Each makes one change of the record, and then only watches the
  * sentinels do the rest. So it can be interrupted and repeated. `torc-ctl takeover` is in recover.c. */
-#include "common/record/standby.h"
-#include "common/record/zones.h"
+#include "common/sites/standby.h"
+#include "common/sites/zones.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/handover.h"
 #include "ctl/core/view.h"

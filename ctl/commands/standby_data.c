@@ -3,9 +3,9 @@
  * with the highest epoch and offset, and stays true if that copy receives more before the takeover. */
 #include "ctl/commands/standby_data.h"
 #include "common/base/json.h"
+#include "common/failover/stream_epoch.h"
+#include "common/health/findings.h"
 #include "common/metrics/info_text.h"
-#include "common/record/findings.h"
-#include "common/record/stream_epoch.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/member_links.h"
 #include <inttypes.h>

@@ -4,7 +4,7 @@
 #include "ctl/commands/up_create.h"
 #include "common/base/mem.h"
 #include "common/record/applied.h"
-#include "common/record/zones.h"
+#include "common/sites/zones.h"
 #include "ctl/commands/commands.h"
 #include "ctl/deployment/history.h"
 #include <stdio.h>

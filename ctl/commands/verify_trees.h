@@ -1,8 +1,8 @@
-/* Compares the hash trees of a primary and its replicas (common/record/hash_tree.h). */
+/* Compares the hash trees of a primary and its replicas (common/protocol/hash_tree.h). */
 #ifndef TORC_CTL_VERIFY_TREES_H
 #define TORC_CTL_VERIFY_TREES_H
 
-#include "common/record/hash_tree.h"
+#include "common/protocol/hash_tree.h"
 #include "ctl/core/ctl.h"
 
 enum difference_kind { DIFFERENCE_VALUE, DIFFERENCE_MISSING, DIFFERENCE_EXTRA };

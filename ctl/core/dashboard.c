@@ -1,7 +1,7 @@
 /* The most urgent comes first: problems, charts, servers, changes, and then the lists of keys and commands.
  * Every line passes `line`, which cuts it to the terminal's width. */
 #include "ctl/core/dashboard.h"
-#include "common/record/colocation_status.h"
+#include "common/moves/colocation_status.h"
 #include "ctl/core/advice.h"
 #include "ctl/core/plan_status.h"
 #include "ctl/core/progress.h"

@@ -1,9 +1,9 @@
-/* Asks servers for their safeguards (common/record/safeguards.h) and compares them as `check` does, before
+/* Asks servers for their safeguards (common/health/safeguards.h) and compares them as `check` does, before
  * the sentinels know these servers or before they get data. */
 #ifndef TORC_CTL_DIFFERENCES_H
 #define TORC_CTL_DIFFERENCES_H
 
-#include "common/record/safeguards.h"
+#include "common/health/safeguards.h"
 #include "ctl/core/ctl.h"
 
 /* All borrowed. The flags are those of struct compared_group. */

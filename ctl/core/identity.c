@@ -1,8 +1,8 @@
 /* Asks processes for their ids, and passes new addresses on to sentinels. */
 #include "ctl/core/identity.h"
 #include "common/io/io_stream.h"
-#include "common/record/standby.h"
 #include "common/resp/resp_reply.h"
+#include "common/sites/standby.h"
 #include <stdio.h>
 
 #define REACH_MS 1000

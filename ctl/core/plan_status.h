@@ -2,7 +2,7 @@
 #ifndef TORC_CTL_PLAN_STATUS_H
 #define TORC_CTL_PLAN_STATUS_H
 
-#include "common/record/plan_reply.h"
+#include "common/moves/plan_reply.h"
 #include "ctl/core/link.h"
 
 /* Asks the sentinel that `l` is connected to. On failure, returns false and sets l->why. */

@@ -5,9 +5,9 @@
 #include "common/base/json.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
-#include "common/record/colocation_status.h"
-#include "common/record/standby.h"
-#include "common/record/zones.h"
+#include "common/moves/colocation_status.h"
+#include "common/sites/standby.h"
+#include "common/sites/zones.h"
 #include "ctl/core/advice.h"
 #include <stdio.h>
 

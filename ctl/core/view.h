@@ -3,8 +3,8 @@
 #ifndef TORC_CTL_VIEW_H
 #define TORC_CTL_VIEW_H
 
-#include "common/record/findings.h"
-#include "common/record/site_status.h"
+#include "common/health/findings.h"
+#include "common/sites/site_status.h"
 #include "ctl/core/link.h"
 #include "ctl/core/plan_status.h"
 

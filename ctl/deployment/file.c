@@ -5,7 +5,7 @@
 #include "common/base/num.h"
 #include "common/conf/conf_posix.h"
 #include "common/io/io_stream.h"
-#include "common/record/zones.h"
+#include "common/sites/zones.h"
 #include "ctl/deployment/yaml_text.h"
 #include <ctype.h>
 #include <pwd.h>

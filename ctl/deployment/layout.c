@@ -11,7 +11,7 @@
  * or else its pairs in one zone, or else the sum of the squared loads, so it ends. */
 #include "ctl/deployment/layout.h"
 #include "common/base/mem.h"
-#include "common/record/standby.h"
+#include "common/sites/standby.h"
 #include <stdio.h>
 
 struct seat {

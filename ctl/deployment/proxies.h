@@ -2,7 +2,7 @@
 #ifndef TORC_CTL_DEPLOYMENT_PROXIES_H
 #define TORC_CTL_DEPLOYMENT_PROXIES_H
 
-#include "common/record/findings.h"
+#include "common/health/findings.h"
 #include "ctl/core/ctl.h"
 
 /* Returns when the proxies have the servers' present users. */

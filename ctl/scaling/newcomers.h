@@ -1,5 +1,5 @@
 /* A newcomer is a shard that a plan lets share the keys: it is new, was emptied, or was reserved for one
- * slot. It must protect its data as the shard does from which it gets slots (common/record/safeguards.h). */
+ * slot. It must protect its data as the shard does from which it gets slots (common/health/safeguards.h). */
 #ifndef TORC_CTL_NEWCOMERS_H
 #define TORC_CTL_NEWCOMERS_H
 

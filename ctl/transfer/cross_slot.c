@@ -6,7 +6,7 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
-#include "common/record/sites.h"
+#include "common/sites/sites.h"
 #include "ctl/transfer/homes.h"
 #include "server/rdb/rdb_format.h"
 #include "server/value/rdb_dump.h"

@@ -3,7 +3,7 @@
 #include "common/base/panic.h"
 #include "common/base/printable.h"
 #include "common/base/split.h"
-#include "common/record/sites.h"
+#include "common/sites/sites.h"
 #include <stdio.h>
 
 bool home_rules_add_saved(struct home_rules *h, struct slice text) {

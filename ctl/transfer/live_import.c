@@ -6,7 +6,7 @@
 #include "ctl/transfer/live_import.h"
 #include "common/base/json.h"
 #include "ctl/core/progress.h"
-#include "ctl/transfer/copies.h"
+#include "ctl/transfer/durable.h"
 #include "ctl/transfer/source_clients.h"
 #include <stdio.h>
 #include <unistd.h>
@@ -62,7 +62,7 @@ static bool mark_again(struct live_import *im) {
     c->error[0] = '\0';
     im->has_finished = false;
     im->target->state = TARGET_INCOMPLETE;
-    bool ok = target_begin(im->target) && copies_settle(&im->target->shards);
+    bool ok = target_begin(im->target) && durable_settle(&im->target->shards);
     if (error[0]) memcpy(c->error, error, sizeof(error));
     return ok;
 }

@@ -1,4 +1,4 @@
-/* How a long operation of torc-ctl keeps out of the way of the others. common/record/operations.h says which
+/* How a long operation of torc-ctl keeps out of the way of the others. common/health/operations.h says which
  * may run together.
  *
  *      shards_open ─► operation_claim ─► operation_begin ─► change the data ─► operation_finish ─► shards_close
@@ -8,7 +8,7 @@
 #ifndef TORC_CTL_OPERATION_H
 #define TORC_CTL_OPERATION_H
 
-#include "common/record/operations.h"
+#include "common/health/operations.h"
 #include "ctl/transfer/shards.h"
 
 /* Announces the operation on every primary of `s`, for as long as its links live. Waits for, or refuses and

@@ -4,7 +4,7 @@
 #include "common/base/panic.h"
 #include "common/base/printable.h"
 #include "common/commands/command.h"
-#include "ctl/transfer/copies.h"
+#include "ctl/transfer/durable.h"
 #include "ctl/transfer/readiness.h"
 #include "ctl/transfer/resources.h"
 #include "ctl/transfer/values.h"
@@ -146,7 +146,7 @@ bool rehearsal_check(struct rehearsal *r) {
     if (!shards_refresh(to)) return false;
     for (unsigned i = 0; i < to->count; i++)
         if (!check_primary(r, &to->all[i], &r->needs[i]) ||
-            !copies_check_formats(to, &to->all[i], r->needs[i].has_field_ttls, &r->real->payload_version))
+            !durable_check_formats(to, &to->all[i], r->needs[i].has_field_ttls, &r->real->payload_version))
             return false;
     return check_disks(r) && check_samples(r);
 }

@@ -4,7 +4,7 @@
 #include "ctl/transfer/resources.h"
 #include "common/base/mem.h"
 #include "ctl/core/progress.h"
-#include "ctl/transfer/copies.h"
+#include "ctl/transfer/durable.h"
 #include "ctl/transfer/server_limits.h"
 #include <stdio.h>
 
@@ -86,7 +86,7 @@ struct resources *resources_create(struct shards *s) {
     for (unsigned i = 0; i < s->count; i++) {
         address_parse(&address, s->all[i].place->address);
         add_server(r, i, &address, &s->all[i]);
-        for (unsigned next = 0; copies_ask_next(&s->all[i], &next, &replica, &address);)
+        for (unsigned next = 0; durable_ask_next(&s->all[i], &next, &replica, &address);)
             add_server(r, i, &address, &replica);
         shards_keep_alive(s);
     }

@@ -3,7 +3,7 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "ctl/core/progress.h"
-#include "ctl/transfer/copies.h"
+#include "ctl/transfer/durable.h"
 #include "ctl/transfer/readiness.h"
 #include "ctl/transfer/room.h"
 #include "server/script/function_dump.h"
@@ -213,16 +213,16 @@ bool target_finish(struct target *t) {
     struct shards *s = &t->shards;
     bool caught_up;
     must(t->state == TARGET_INCOMPLETE);
-    if (!writer_drain(&t->writer) || !room_await_compression(s) || !copies_await_replicas(s, &caught_up) ||
+    if (!writer_drain(&t->writer) || !room_await_compression(s) || !durable_await_replicas(s, &caught_up) ||
         !shards_are_unchanged(s) || !has_all_keys(t) || (!t->part && !room_check_result(s)) ||
         !operation_finish(s, t->operation))
         return false;
     t->state = TARGET_COMPLETE;
-    if ((caught_up && !copies_await_replicas(s, &caught_up)) ||
-        !copies_persist(s, caught_up, t->had_save_points, &t->on_disk) || !shards_are_unchanged(s))
+    if ((caught_up && !durable_await_replicas(s, &caught_up)) ||
+        !durable_persist(s, caught_up, t->had_save_points, &t->on_disk) || !shards_are_unchanged(s))
         return false;
     t->state = TARGET_SAVED;
-    return !caught_up || t->part || copies_check_key_counts(s);
+    return !caught_up || t->part || durable_check_key_counts(s);
 }
 
 /* `on_disk` is NULL if it does not apply. */

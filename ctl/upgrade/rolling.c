@@ -5,8 +5,8 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/metrics/info_text.h"
-#include "common/record/standby.h"
-#include "common/record/zones.h"
+#include "common/sites/standby.h"
+#include "common/sites/zones.h"
 #include "ctl/core/colocation_pause.h"
 #include "ctl/deployment/file.h"
 #include <stdio.h>

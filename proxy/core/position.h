@@ -1,4 +1,4 @@
-/* How far a server's data has come (server/migration/position.h). */
+/* How far a server's data has come (server/fresh/position.h). */
 #ifndef TORC_PROXY_POSITION_H
 #define TORC_PROXY_POSITION_H
 

@@ -5,7 +5,7 @@
  * PONG does not prove that a server serves data: a sentinel, a cluster server without slots, and a server
  * that denies the proxy's user all keys send it too. So for /readyz, primaries also get a test read. */
 #include "proxy/servers/health.h"
-#include "common/record/own_requests.h"
+#include "common/protocol/own_requests.h"
 #include "common/resp/resp_reply.h"
 #include "common/slots/slots.h"
 #include "proxy/servers/backend.h"

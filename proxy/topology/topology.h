@@ -13,8 +13,8 @@
 #include "common/base/map.h"
 #include "common/base/slice.h"
 #include "common/conf/conf.h"
-#include "common/record/confinement.h"
 #include "common/record/record.h"
+#include "common/sites/confinement.h"
 #include "common/slots/slot_set.h"
 #include "common/slots/slots.h"
 #include <stdbool.h>

@@ -5,8 +5,8 @@
  * target's own check of its memory remains. */
 #include "sentinel/colocation/measurement.h"
 #include "common/base/mem.h"
+#include "common/health/operations.h"
 #include "common/metrics/info_text.h"
-#include "common/record/operations.h"
 #include <stdio.h>
 
 #define REPLY_US 2000000

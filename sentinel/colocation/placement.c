@@ -3,7 +3,7 @@
  * that sets spread. */
 #include "sentinel/colocation/placement.h"
 #include "common/base/mem.h"
-#include "common/record/sites.h"
+#include "common/sites/sites.h"
 #include "sentinel/record/colocation_changes.h"
 
 #define SLOT_COST_BYTES (1 << 20) /* moving a slot costs as much as moving this much of its data */

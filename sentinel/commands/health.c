@@ -3,7 +3,7 @@
  *      command ─► probe the voters and the servers ─► all have answered, or WAIT_US passed ─► checks ─► reply */
 #include "sentinel/health/health.h"
 #include "common/base/mem.h"
-#include "common/record/standby.h"
+#include "common/sites/standby.h"
 #include "sentinel/commands/commands.h"
 #include "sentinel/control/controller.h"
 #include <stdio.h>

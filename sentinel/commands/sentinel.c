@@ -6,7 +6,7 @@
  * received them. */
 #include "common/base/num.h"
 #include "common/kernels/glob.h"
-#include "common/record/zones.h"
+#include "common/sites/zones.h"
 #include "sentinel/commands/commands.h"
 #include "sentinel/commands/login_options.h"
 #include "sentinel/members/shared_settings.h"

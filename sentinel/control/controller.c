@@ -22,8 +22,8 @@
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "common/base/split.h"
-#include "common/record/standby.h"
 #include "common/record/successor.h"
+#include "common/sites/standby.h"
 #include "sentinel/control/controller_int.h"
 #include "sentinel/record/changes.h"
 #include <stdio.h>

@@ -12,9 +12,9 @@
 #ifndef TORC_SENTINEL_CONTROLLER_H
 #define TORC_SENTINEL_CONTROLLER_H
 
+#include "common/health/write_needs.h"
 #include "common/record/record.h"
-#include "common/record/site_status.h"
-#include "common/record/write_needs.h"
+#include "common/sites/site_status.h"
 #include "sentinel/failover/failover.h"
 #include "sentinel/record/moves.h"
 

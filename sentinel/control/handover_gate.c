@@ -4,7 +4,7 @@
  *      is a successor ready?                           is_ready_successor
  *
  * A forced failover and the failover of a primary that is down do not come here. */
-#include "common/record/operations.h"
+#include "common/health/operations.h"
 #include "sentinel/control/controller_int.h"
 #include "sentinel/failover/rules.h"
 

@@ -10,7 +10,7 @@
  * This file only decides which change to propose. Each one is a seal, and the register's rules keep it safe
  * even if a voter that seems silent is alive. */
 #include "common/base/mem.h"
-#include "common/record/zones.h"
+#include "common/sites/zones.h"
 #include "sentinel/control/controller_int.h"
 #include "sentinel/record/changes.h"
 #include "sentinel/record/standby_changes.h"

@@ -6,8 +6,8 @@
  * Every member of a group with slots must report, because any of them may be promoted. An older release
  * never does. A standby member that is down is left out, and follows through its primary's stream. */
 #include "common/base/hash.h"
+#include "common/moves/pin_move.h"
 #include "common/protocol/errors.h"
-#include "common/record/pin_move.h"
 #include "common/record/words.h"
 #include "sentinel/control/controller_int.h"
 #include "sentinel/record/changes.h"

@@ -5,7 +5,7 @@
  *      silence or lost connection ─► sdown ─► vote sent to all sentinels ─► quorum: odown ─► coordinator.c */
 #include "common/base/mem.h"
 #include "common/base/panic.h"
-#include "common/record/zones.h"
+#include "common/sites/zones.h"
 #include "sentinel/control/controller_int.h"
 #include "sentinel/failover/rules.h"
 #include "sentinel/record/changes.h"

@@ -5,7 +5,7 @@
  *
  * A member's zone is changed by compare-and-swap from the zone that the record had when its INFO arrived. So
  * a sentinel with an older INFO cannot undo what another one has recorded. */
-#include "common/record/zones.h"
+#include "common/sites/zones.h"
 #include "sentinel/control/controller_int.h"
 #include "sentinel/record/changes.h"
 #include <stdio.h>

@@ -10,7 +10,7 @@
 #include "sentinel/failover/failover.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
-#include "common/record/sites.h"
+#include "common/sites/sites.h"
 #include "sentinel/failover/hold.h"
 #include "sentinel/failover/rules.h"
 #include "sentinel/failover/state.h"

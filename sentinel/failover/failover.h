@@ -26,7 +26,7 @@
 #ifndef TORC_SENTINEL_FAILOVER_H
 #define TORC_SENTINEL_FAILOVER_H
 
-#include "common/record/lease.h"
+#include "common/failover/lease.h"
 #include "common/record/record.h"
 #include "sentinel/failover/kind.h"
 #include "sentinel/failover/observed_state.h"

@@ -2,9 +2,9 @@
 #ifndef TORC_SENTINEL_OBSERVED_STATE_H
 #define TORC_SENTINEL_OBSERVED_STATE_H
 
-#include "common/record/member_state.h"
+#include "common/failover/member_state.h"
+#include "common/failover/stops.h"
 #include "common/record/record.h"
-#include "common/record/stops.h"
 
 /* A member's latest report: a Torc server's BEAT, or a real Redis's INFO. A real Redis is MEMBER_FREE as a
  * primary, MEMBER_JOINING during a full sync, and otherwise MEMBER_FOLLOWING, even if its link is down. */

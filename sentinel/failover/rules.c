@@ -2,8 +2,8 @@
  * time. */
 #include "sentinel/failover/rules.h"
 #include "common/base/panic.h"
-#include "common/record/sites.h"
-#include "common/record/zones.h"
+#include "common/sites/sites.h"
+#include "common/sites/zones.h"
 #include "sentinel/failover/state.h"
 #include <string.h>
 

@@ -5,7 +5,7 @@
 #ifndef TORC_SENTINEL_HEALTH_H
 #define TORC_SENTINEL_HEALTH_H
 
-#include "common/record/findings.h"
+#include "common/health/findings.h"
 #include "sentinel/members/monitored.h"
 #include "sentinel/peers/peers.h"
 
@@ -64,7 +64,7 @@ health_group_check check_member_logins;
 health_deployment_check check_shard_backups;
 health_group_check check_group_backups;
 
-/* copies.c */
+/* verify_results.c */
 health_group_check check_copies;
 
 /* --- operations.c --- */

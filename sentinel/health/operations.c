@@ -1,6 +1,6 @@
 /* Reports the long operations that the primaries show in INFO, and data that one has left incomplete. An
  * operation usually spans all shards, so groups that say the same share one finding. */
-#include "common/record/operations.h"
+#include "common/health/operations.h"
 #include "common/metrics/info_text.h"
 #include "sentinel/health/health.h"
 

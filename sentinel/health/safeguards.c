@@ -1,5 +1,5 @@
 /* Members that cannot write their files or keep their promises, and members and shards that protect their
- * data differently. The rules are in common/record/safeguards.h. The users are compared by shared.c. */
+ * data differently. The rules are in common/health/safeguards.h. The users are compared by shared.c. */
 #include "sentinel/health/health.h"
 
 /* A member that is down is described by its last reply. */

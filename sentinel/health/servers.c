@@ -1,9 +1,9 @@
 /* Checks that a group's primary serves clients, and that enough replicas could take over. A server about
  * which nothing is known counts as failed. */
 #include "common/base/num.h"
-#include "common/record/refusals.h"
-#include "common/record/zones.h"
+#include "common/health/refusals.h"
 #include "common/resp/resp_reply.h"
+#include "common/sites/zones.h"
 #include "sentinel/health/health.h"
 #include "sentinel/members/first_start.h"
 #include <stdio.h>

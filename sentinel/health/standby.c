@@ -1,6 +1,6 @@
 /* Checks that the standby site has what a takeover needs, and that the main site does not depend on it. The
  * standby's servers are checked like all replicas (servers.c). */
-#include "common/record/standby.h"
+#include "common/sites/standby.h"
 #include "sentinel/health/health.h"
 
 static void check_from_standby(const struct health *h, struct findings *out) {

@@ -1,5 +1,5 @@
 /* Checks that enough sentinels can vote, by the latest probe round (sentinel/control/probe.c). */
-#include "common/record/standby.h"
+#include "common/sites/standby.h"
 #include "sentinel/control/controller.h"
 #include "sentinel/health/health.h"
 

@@ -1,12 +1,12 @@
-/* Tries the loss of each site, each zone and each machine against the record (common/record/zones.h), and
+/* Tries the loss of each site, each zone and each machine against the record (common/sites/zones.h), and
  * reports what keeps a group from demanding another zone for its writes.
  *
  * A loss that is not survived is a problem only where the operator has asked for zones, and otherwise a
  * notice. Servers alone do not show that: they may have an availability-zone just for clients that prefer a
  * nearby replica. Processes that are down are left to the other checks. The standby site takes no part in
  * failovers, so it is left out. */
-#include "common/record/zones.h"
-#include "common/record/standby.h"
+#include "common/sites/zones.h"
+#include "common/sites/standby.h"
 #include "sentinel/health/health.h"
 #include <limits.h>
 

@@ -1,7 +1,7 @@
 /* Only the first live sentinel reports, and only when the lists change or a server has reconnected. */
 #include "sentinel/members/failure_reports.h"
 #include "common/base/crc.h"
-#include "common/record/failure_report.h"
+#include "common/failover/failure_report.h"
 
 #define REPEAT_US 60000000 /* another sentinel may have reported meanwhile */
 

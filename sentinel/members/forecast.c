@@ -1,8 +1,8 @@
 /* The member with the most data wins a takeover, so writes must work with each candidate as the primary. */
 #include "sentinel/members/forecast.h"
+#include "common/health/refusals.h"
 #include "common/metrics/info_text.h"
 #include "common/record/applied.h"
-#include "common/record/refusals.h"
 #include <stdio.h>
 
 static void check_candidate(struct write_prospect *p, const struct monitored *mon, struct findings *out) {

@@ -6,7 +6,7 @@
 #include "sentinel/peers/peers.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
-#include "common/record/standby.h"
+#include "common/sites/standby.h"
 #include <stdio.h>
 
 #define RETRY_MS      200

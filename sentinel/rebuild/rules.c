@@ -1,7 +1,7 @@
 /* The safety rules that rules.h explains, in their own file so that the simulation can wrap them at link
  * time. */
 #include "sentinel/rebuild/rules.h"
-#include "common/record/standby.h"
+#include "common/sites/standby.h"
 
 #define TAKEOVER_EPOCHS   1000000
 #define TAKEOVER_ATTEMPTS 10 /* each one that collects promises uses two steps of the counter */

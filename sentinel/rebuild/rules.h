@@ -1,4 +1,4 @@
-/* The safety rules of a rebuild. The servers' half is in common/record/server_rules.h, and the rule for the
+/* The safety rules of a rebuild. The servers' half is in common/failover/server_rules.h, and the rule for the
  * failover that follows is rule_awaits_all. Each is a function so that the simulation can replace it. */
 #ifndef TORC_SENTINEL_REBUILD_RULES_H
 #define TORC_SENTINEL_REBUILD_RULES_H

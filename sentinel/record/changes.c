@@ -3,11 +3,11 @@
 #include "sentinel/record/changes.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
+#include "common/failover/stops.h"
 #include "common/record/applied.h"
-#include "common/record/sites.h"
-#include "common/record/standby.h"
-#include "common/record/stops.h"
-#include "common/record/zones.h"
+#include "common/sites/sites.h"
+#include "common/sites/standby.h"
+#include "common/sites/zones.h"
 #include "sentinel/record/rules.h"
 #include <stdio.h>
 

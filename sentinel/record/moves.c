@@ -10,8 +10,8 @@
 #include "sentinel/record/moves.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
-#include "common/record/move_rules.h"
-#include "common/record/sites.h"
+#include "common/moves/move_rules.h"
+#include "common/sites/sites.h"
 #include "sentinel/record/changes.h"
 #include <stdio.h>
 

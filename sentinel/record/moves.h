@@ -3,7 +3,7 @@
 #ifndef TORC_SENTINEL_RECORD_MOVES_H
 #define TORC_SENTINEL_RECORD_MOVES_H
 
-#include "common/record/move.h"
+#include "common/moves/move.h"
 
 /* A plan fails after this many moves in a row that were aborted without a failover. */
 #define PLAN_FAILURES_MAX 5

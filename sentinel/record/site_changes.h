@@ -2,7 +2,7 @@
 #ifndef TORC_SENTINEL_SITE_CHANGES_H
 #define TORC_SENTINEL_SITE_CHANGES_H
 
-#include "common/record/sites.h"
+#include "common/sites/sites.h"
 
 /* An entry is never removed, because leases may have been extended by it (control/round_trips.c). One with 0
  * ms may be reused. Returns false if nothing has changed. */

@@ -3,7 +3,7 @@
 #ifndef TORC_SENTINEL_RECORD_STANDBY_CHANGES_H
 #define TORC_SENTINEL_RECORD_STANDBY_CHANGES_H
 
-#include "common/record/standby.h"
+#include "common/sites/standby.h"
 
 /* Makes `site` the standby, and the other site's sentinels the voters. If the other site was the standby,
  * this begins a switch. With "" there is no standby any more, and its sentinels ask to join the voters. */

@@ -3,8 +3,8 @@
 #define TORC_SENTINEL_INFO_H
 
 #include "common/base/buf.h"
+#include "common/health/safeguards.h"
 #include "common/net/lookup.h"
-#include "common/record/safeguards.h"
 
 enum server_role { ROLE_UNKNOWN, ROLE_PRIMARY, ROLE_REPLICA };
 const char *server_role_name(enum server_role role); /* Redis's words: "master", "slave" */

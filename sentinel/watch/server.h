@@ -14,8 +14,8 @@
 
 #include "common/base/log.h"
 #include "common/net/resp_client.h"
+#include "common/protocol/own_requests.h"
 #include "common/record/generation.h"
-#include "common/record/own_requests.h"
 #include "sentinel/watch/info.h"
 #include "sentinel/watch/settings.h"
 #include "sentinel/watch/shared_copy.h"
@@ -50,7 +50,7 @@ struct watch_ops {
     void (*beats)(struct server *s);                        /* a new `beat`; reply with server_answer_beat */
     void (*on_bye)(struct server *s);                       /* BYE: it asks to be replaced */
     void (*on_stay)(struct server *s);                      /* STAY: it withdraws its BYE */
-    void (*on_stopped)(struct server *s, struct slice end); /* STOPPED: common/record/stops.h */
+    void (*on_stopped)(struct server *s, struct slice end); /* STOPPED: common/failover/stops.h */
     void (*on_move)(struct server *s, struct slice report); /* MOVE: its part in a slot move */
     void (*on_pins)(struct server *s, struct slice report); /* common/record/pin_change.h */
     void (*on_migrate)(struct server *s, struct slice request);     /* MIGRATE: a client asks for a move */

@@ -12,7 +12,7 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/conf/conf_file.h"
-#include "common/record/own_requests.h"
+#include "common/protocol/own_requests.h"
 #include "common/record/record.h"
 #include "common/slots/slot_digest.h"
 #include "server/cluster/cluster_int.h"

@@ -5,7 +5,7 @@
 #include "server/cluster/bus.h"
 #include "common/base/mem.h"
 #include "common/base/split.h"
-#include "common/record/failure_report.h"
+#include "common/failover/failure_report.h"
 #include <stdio.h>
 #include <string.h>
 

@@ -11,7 +11,8 @@
  * other members. No routing or failover depends on the result.
  *
  * In a large cluster, links are open only while messages are published, and the health comes from a sentinel
- * (common/record/failure_report.h). Sentinels of older releases report nothing, so then the probes go on. */
+ * (common/failover/failure_report.h). Sentinels of older releases report nothing, so then the probes go on.
+ */
 #ifndef TORC_CLUSTER_BUS_H
 #define TORC_CLUSTER_BUS_H
 

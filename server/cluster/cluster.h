@@ -56,7 +56,7 @@ bool cluster_is_recorded(const struct cluster *c);                  /* that has 
 const struct cluster_homes *cluster_homes(const struct cluster *c); /* homes.h */
 /* Sets whether this server serves no clients, for its own CLUSTER replies and those of the other members. */
 void cluster_set_unavailable(struct cluster *c, bool unavailable);
-/* Takes a sentinel's report of failed members (common/record/failure_report.h). */
+/* Takes a sentinel's report of failed members (common/failover/failure_report.h). */
 void cluster_take_failures(struct cluster *c, struct slice down, struct slice unavailable);
 
 /* What a slot move means for clients of this server. server/migration holds their commands meanwhile. */

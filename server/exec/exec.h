@@ -14,8 +14,8 @@
 #include "common/commands/names.h"
 #include "common/conf/conf_types.h"
 #include "common/metrics/info.h"
-#include "server/exec/commit_gate.h"
-#include "server/exec/durability.h"
+#include "server/durability/commit_gate.h"
+#include "server/durability/durability.h"
 #include "server/exec/hook.h"
 #include "server/module/module.h"
 
@@ -66,6 +66,8 @@ void exec_one(struct exec *x, struct session *s, const struct slice *argv, int a
  * call->spec without hooks. */
 const struct command_spec *exec_find_command(const struct exec *x, struct slice name);
 void exec_run_handler(struct exec *x, struct call *call);
+/* Runs a command that has passed all hooks, with epilogue and statistics. */
+void exec_run(struct exec *x, struct call *call);
 
 /* The session of the request under way, NULL between requests. Messages for it wait until its command has
  * replied. */
@@ -139,6 +141,7 @@ size_t session_multi_count(const struct session *s);
 /* The selected database; in a transaction, the one that the queued SELECTs will leave selected. */
 int session_multi_database(const struct session *s);
 size_t session_multi_bytes(const struct session *s);
+bool multi_runs_scripts(const struct session *s);
 /* The queued command number `at`; its words are borrowed until the transaction is over. */
 const struct command_spec *session_multi_at(const struct session *s, size_t at, const struct slice **argv,
                                             int *argc);

@@ -65,7 +65,6 @@ struct yield_state {
 /* trials.c's. */
 struct trials {
     struct trial current;
-    uint64_t dirty_before; /* the keyspace's count of changes when it began */
     uint64_t begun, undone;
     struct pin wanted_pin;
     int64_t wanted_until_ms;
@@ -125,8 +124,6 @@ struct exec {
 /* What every call begins with; spec, command_flags and hashes are the caller's to fill in. */
 void exec_begin_call(struct exec *x, struct call *call, struct session *s, const struct slice *argv,
                      int argc);
-/* Runs a command that has passed all hooks, with epilogue and statistics. */
-void exec_run(struct exec *x, struct call *call);
 /* Runs a blocked command again, unless a hook refuses it by now. */
 void exec_run_again(struct exec *x, struct call *call);
 /* For the commit gate: the journal position behind what this call wrote is known only now. */
@@ -259,7 +256,6 @@ void multi_queue(struct call *call);
 void multi_discard(struct keyspace *ks, struct session *s);
 /* The flags of an EXEC, by its own and those of what is queued. */
 uint64_t multi_exec_flags(const struct session *s, uint64_t exec_flags);
-bool multi_runs_scripts(const struct session *s);
 
 /* --- stats.c --- */
 void stats_deinit(struct exec *x);

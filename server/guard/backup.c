@@ -7,8 +7,8 @@
  * Safety does not depend on when a server promises. It waits for its sentinels' silence only so that a
  * working register is not replaced. For a takeover, the sentinel decides how long to wait. */
 #include "common/base/num.h"
-#include "common/record/server_rules.h"
-#include "common/record/stream_epoch.h"
+#include "common/failover/server_rules.h"
+#include "common/failover/stream_epoch.h"
 #include "server/guard/guard_int.h"
 
 #define SILENCE_US 10000000

@@ -15,10 +15,10 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/commands/describe.h"
+#include "common/failover/stream_epoch.h"
 #include "common/record/delta.h"
-#include "common/record/stream_epoch.h"
-#include "server/exec/receipts.h"
 #include "server/guard/guard_int.h"
+#include "server/receipts/receipts.h"
 #include <stdio.h>
 
 #define ELECTION_WAIT_US 250000

@@ -10,7 +10,7 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
-#include "common/record/stream_epoch.h"
+#include "common/failover/stream_epoch.h"
 #include "server/guard/guard_int.h"
 
 #define RETRY_US 50000

@@ -11,7 +11,7 @@
 
 #include "server/acl/acl.h"
 #include "server/cluster/cluster.h"
-#include "server/exec/promises.h"
+#include "server/durability/promises.h"
 #include "server/guard/announcer.h"
 #include "server/guard/heartbeat.h"
 #include "server/guard/state.h"

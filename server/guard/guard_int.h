@@ -2,7 +2,7 @@
 #ifndef TORC_GUARD_INT_H
 #define TORC_GUARD_INT_H
 
-#include "common/record/stops.h"
+#include "common/failover/stops.h"
 #include "server/guard/guard.h"
 
 /* --- roles.c --- */

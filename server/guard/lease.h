@@ -5,7 +5,7 @@
 #ifndef TORC_GUARD_LEASE_H
 #define TORC_GUARD_LEASE_H
 
-#include "common/record/lease.h"
+#include "common/failover/lease.h"
 #include <stdbool.h>
 #include <stdint.h>
 

@@ -13,7 +13,7 @@
  * chosen. */
 #include "common/base/mem.h"
 #include "common/base/panic.h"
-#include "common/record/server_rules.h"
+#include "common/failover/server_rules.h"
 #include "server/guard/guard_int.h"
 
 #define DISMISSAL_US 50000 /* minimum delay before clients are disconnected; the proxy never is */

@@ -1,5 +1,5 @@
 /* Whether the writes of a managed primary are safe. Transactions across shards and moves ask before they tell
- * another shard of a write. Unlike the wait of a client's reply (server/exec/durability.h), there is no
+ * another shard of a write. Unlike the wait of a client's reply (server/durability/durability.h), there is no
  * exception for a timeout or a failed disk. The server must be in a group. */
 #ifndef TORC_GUARD_SAFETY_H
 #define TORC_GUARD_SAFETY_H

@@ -2,7 +2,7 @@
 #ifndef TORC_GUARD_STATE_H
 #define TORC_GUARD_STATE_H
 
-#include "common/record/member_state.h"
+#include "common/failover/member_state.h"
 #include <stdbool.h>
 
 /* The unmanaged states come first, so that guard_state_is_managed is one comparison. */

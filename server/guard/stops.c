@@ -4,7 +4,7 @@
  *      it stops ─► `stopped` and `saved_offset` are stored ─► it starts ─► it catches up or leads ─► cleared
  *
  * A primary that stops without a successor also tells the sentinels where its writes end. */
-#include "common/record/stream_epoch.h"
+#include "common/failover/stream_epoch.h"
 #include "server/guard/guard_int.h"
 #include <stdio.h>
 

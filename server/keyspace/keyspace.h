@@ -89,7 +89,7 @@ struct keyspace_conf {
 
 struct keyspace_stats {
     uint64_t hits, misses;
-    uint64_t own_requests; /* see common/record/own_requests.h */
+    uint64_t own_requests; /* see common/protocol/own_requests.h */
     uint64_t expired_keys, expired_subkeys, evicted_keys;
     uint64_t expired_keys_active, expired_subkeys_active; /* of those, found without an access */
     uint64_t expire_cycle_us;                             /* time spent on active expiry */

@@ -3,7 +3,7 @@
 #include "server/migration/held_slots.h"
 #include "common/base/num.h"
 #include "common/base/split.h"
-#include "common/record/sites.h"
+#include "common/sites/sites.h"
 #include "server/keyspace/request/unit.h"
 #include <inttypes.h>
 #include <stdlib.h>

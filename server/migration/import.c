@@ -1,7 +1,7 @@
 /* A puller fetches the stream. This file clears the slots first, and checks the copy at the end. */
 #include "server/migration/import.h"
 #include "common/base/panic.h"
-#include "common/record/move_rules.h"
+#include "common/moves/move_rules.h"
 #include "server/keyspace/background/evict.h"
 #include "server/migration/delays.h"
 #include <inttypes.h>

@@ -6,7 +6,7 @@
 #include "server/migration/migration.h"
 #include "commands/command_ids.h"
 #include "common/base/panic.h"
-#include "common/record/move.h"
+#include "common/moves/move.h"
 #include "server/keyspace/request/unit.h"
 #include "server/keyspace/state/move_mark.h"
 #include "server/loop/loop.h"

@@ -1,5 +1,5 @@
 /* Live slot migration in the server. The sentinels' record names the move, and the step functions of
- * common/record/move.h say what a primary must do. This module does it, and reports the progress.
+ * common/moves/move.h say what a primary must do. This module does it, and reports the progress.
  *
  *      record ─► move_source_step ─► export.c: send the slots ─► freeze ─► drop the keys
  *            └─► move_target_step ─► import.c: fill hidden slots ─► hold commands ─► go live

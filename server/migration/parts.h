@@ -3,7 +3,7 @@
 #define TORC_MIGRATION_PARTS_H
 
 #include "common/base/budget.h"
-#include "common/record/operations.h"
+#include "common/health/operations.h"
 #include "server/guard/guard.h"
 #include "server/settlement/senders.h"
 

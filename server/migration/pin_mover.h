@@ -1,10 +1,10 @@
 /* A primary's part in moving the keys of a pin. It collects the inputs of pin_primary_step
- * (common/record/pin_move.h) and carries out its actions. pinning.c holds the commands, and brings the data
+ * (common/moves/pin_move.h) and carries out its actions. pinning.c holds the commands, and brings the data
  * to the pins that each step needs. What must outlast this process is in the data's mark and pins. */
 #ifndef TORC_MIGRATION_PIN_MOVER_H
 #define TORC_MIGRATION_PIN_MOVER_H
 
-#include "common/record/pin_move.h"
+#include "common/moves/pin_move.h"
 #include "server/guard/safety.h"
 #include "server/migration/pin_export.h"
 #include "server/migration/pin_import.h"

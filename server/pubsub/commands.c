@@ -5,7 +5,7 @@
 #include "commands/command_ids.h"
 #include "common/commands/describe.h"
 #include "common/kernels/glob.h"
-#include "common/record/own_requests.h"
+#include "common/protocol/own_requests.h"
 #include "server/keyspace/request/call.h"
 #include "server/keyspace/request/trial.h"
 #include "server/pubsub/pubsub_int.h"

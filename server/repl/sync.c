@@ -8,7 +8,7 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
-#include "common/record/stream_epoch.h"
+#include "common/failover/stream_epoch.h"
 #include "server/repl/repl.h"
 #include <stdio.h>
 

@@ -1,6 +1,6 @@
-/* The receipts (server/exec/receipts.h) of a batch's named requests. The coordinator journals them with the
- * commit record, as drafts if participants have parts of the reply. A participant journals its replies with
- * its writes. So the successors of both can complete the drafts. */
+/* The receipts (server/receipts/receipts.h) of a batch's named requests. The coordinator journals them with
+ * the commit record, as drafts if participants have parts of the reply. A participant journals its replies
+ * with its writes. So the successors of both can complete the drafts. */
 #ifndef TORC_TRANSACTION_BATCH_RECEIPTS_H
 #define TORC_TRANSACTION_BATCH_RECEIPTS_H
 

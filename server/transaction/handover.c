@@ -2,7 +2,7 @@
 #include "server/transaction/handover.h"
 #include "commands/command_ids.h"
 #include "common/base/num.h"
-#include "common/record/sites.h"
+#include "common/sites/sites.h"
 #include "server/keyspace/state/txn_records.h"
 
 #define HOLD_US  200000 /* a forced failover gives the primary half a second */

@@ -2,9 +2,9 @@
 #ifndef TORC_TRANSACTION_PARTS_H
 #define TORC_TRANSACTION_PARTS_H
 
-#include "server/exec/receipts.h"
 #include "server/guard/guard.h"
 #include "server/keyspace/background/evict.h"
+#include "server/receipts/receipts.h"
 
 struct net;
 struct pubsub;

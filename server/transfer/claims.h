@@ -6,7 +6,7 @@
 #ifndef TORC_TRANSFER_CLAIMS_H
 #define TORC_TRANSFER_CLAIMS_H
 
-#include "common/record/operations.h"
+#include "common/health/operations.h"
 #include "server/exec/exec.h"
 #include "server/keyspace/state/registry.h"
 

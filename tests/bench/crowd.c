@@ -6,9 +6,9 @@
  *
  * The benchmark thus measures the sentinel's cost alone, without that of real servers. */
 #include "common/base/mem.h"
+#include "common/failover/member_state.h"
 #include "common/io/io_stream.h"
 #include "common/net/outlet.h"
-#include "common/record/member_state.h"
 #include "common/record/record.h"
 #include "common/resp/resp_parser.h"
 

@@ -1,6 +1,6 @@
 /* Requests whose keys are on several shards. The servers run them as one transaction, and the proxy only has
  * to reach its coordinator: the shard with the greatest name among those of the keys and the watches.
- * If some keys are confined (common/record/confinement.h), only their shards count.
+ * If some keys are confined (common/sites/confinement.h), only their shards count.
  *
  *      RENAME a b ─► shards of a and b ─► coordinating connection ─► coordinator ◄─► other primaries
  *                          ▲                                              │

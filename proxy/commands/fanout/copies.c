@@ -3,7 +3,7 @@
 #include "proxy/commands/fanout/copies.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
-#include "common/commands/copies.h"
+#include "common/commands/copies_rule.h"
 #include "proxy/commands/fanout/copy_request.h"
 #include "proxy/commands/fanout/gather.h"
 #include "proxy/servers/pool/repair.h"

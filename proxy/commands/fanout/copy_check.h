@@ -9,7 +9,7 @@
 #ifndef TORC_PROXY_COPY_CHECK_H
 #define TORC_PROXY_COPY_CHECK_H
 
-#include "common/commands/copies.h"
+#include "common/commands/copies_rule.h"
 #include "common/commands/keys.h"
 #include "proxy/servers/backend.h"
 #include "proxy/servers/hints.h"

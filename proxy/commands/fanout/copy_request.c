@@ -7,8 +7,8 @@
  *      flush   goes to all servers; one that misses it is distrusted
  *
  * Replies are compared only if no other write overlapped, because copies may see writes at different times.
- * A write whose effect depends on the server (common/commands/copies.h) is always compared: by its replies or
- * by copy_check.h, and by the times at which they came.
+ * A write whose effect depends on the server (common/commands/copies_rule.h) is always compared: by its
+ * replies or by copy_check.h, and by the times at which they came.
  *
  * While all homes of a key are ejected, the next servers stand in. A write then leaves hints for the homes
  * and the stand-ins, so that the key is deleted from all of them when a home returns. */

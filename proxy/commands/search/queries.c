@@ -6,10 +6,10 @@
  * The shards judge the arguments first, so that errors are those of one server. */
 #include "proxy/commands/search/queries.h"
 #include "common/base/mem.h"
-#include "common/record/confinement.h"
 #include "common/resp/resp_reply.h"
 #include "common/search/pipeline.h"
 #include "common/search/profile.h"
+#include "common/sites/confinement.h"
 
 #define SLICE_US 1000
 

@@ -52,7 +52,7 @@ enum session_flags {
     SESSION_COORDINATES = 1u << 31,  /* sent CLIENT CAPA torc-coordinate: may use keys of other shards */
     SESSION_MAY_HALT = 1ull << 32,   /* sent CLIENT CAPA torc-halt: see server/exec/halt.h */
     SESSION_HALTED = 1ull << 33,     /* its requests are skipped until it resumes */
-    SESSION_NAMES_NEXT = 1ull << 34, /* sent CLIENT CAPA torc-name: see server/exec/receipts.h */
+    SESSION_NAMES_NEXT = 1ull << 34, /* sent CLIENT CAPA torc-name: see server/receipts/receipts.h */
     SESSION_NAMED = 1ull << 35,      /* its current request has that name */
 };
 
@@ -92,7 +92,7 @@ struct pubsub_member;   /* server/pubsub */
 struct wait;            /* server/keyspace/request/wait.h */
 struct acl_user;        /* server/acl */
 struct replica;         /* server/repl */
-struct durability_wait; /* server/exec/durability.h */
+struct durability_wait; /* server/durability/durability.h */
 
 struct session {
     uint64_t flags; /* enum session_flags */

@@ -1,6 +1,6 @@
 /* A trial: commands whose effects can be taken back, because a script among them may turn out to need keys of
  * another shard. The data changes at once. Whatever others would hear of it is deferred, and each change
- * leaves a step in an undo log. server/exec/trials.h begins and ends trials.
+ * leaves a step in an undo log. undo.h begins and ends trials.
  *
  *      command ─┬─► the data ─────────────────────────────► steps ────► run backwards if the trial has failed
  *               └─► journal, events, WATCH, messages, … ──► deferred ─► run in order otherwise
@@ -36,6 +36,7 @@ struct trial {
     struct map by_key;        /* the latest step of each key; after an UNDO_VALUE it needs no further ones */
     struct undo_step *moving; /* between trial_take_value and trial_note_stored */
     struct buf scratch;
+    uint64_t dirty_before; /* the keyspace's count of changes when it began */
     uint64_t large_copies; /* since the start of the server */
 };
 

@@ -1,4 +1,4 @@
-/* What a data set knows about a pin whose keys are being moved (common/record/pin_move.h). While it has a
+/* What a data set knows about a pin whose keys are being moved (common/moves/pin_move.h). While it has a
  * mark, its hidden slots may hold copies or originals of those keys, and so count as moving. The journal
  * carries the mark as `PING "torc-pin-move <text>"`, and snapshots as an aux field of that name:
  *

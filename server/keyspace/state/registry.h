@@ -59,7 +59,8 @@ struct state_kind {
     /* For large state that can be derived from the keys: a snapshot calls it in slices after its last key,
      * until it returns false. What a call appends to `text` becomes an aux field. May be NULL. */
     bool (*next_hint)(void *owner, struct state_cursor *cursor, struct buf *text);
-    const char *digest_name; /* in common/record/hash_tree.h; NULL: replicas may differ from their primary */
+    const char
+        *digest_name; /* in common/protocol/hash_tree.h; NULL: replicas may differ from their primary */
 
     /* --- the journal, and an AOF base of commands --- */
     /* Applies a message without its name, and journals it again. NULL: the kind has no messages. */

@@ -9,7 +9,7 @@
  * old one is valid. */
 #include "server/repl/core/repl_stream.h"
 #include "common/base/panic.h"
-#include "common/record/stream_epoch.h"
+#include "common/failover/stream_epoch.h"
 #include "server/keyspace/request/unit.h"
 #include "server/persist/files/aof_format.h"
 #include <stdio.h>

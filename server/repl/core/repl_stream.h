@@ -18,10 +18,11 @@ struct repl_stream {
      * on a primary it is the backlog's end; it only grows, until a full sync replaces the data. */
     uint64_t applied;
     uint64_t control_begin, control_end; /* the latest run of commands that change no data */
-    uint64_t epoch; /* the epoch that a primary encodes in new ids (common/record/stream_epoch.h); 0: none */
-    int db;         /* the database selected at `applied`; -1: the next write emits SELECT */
-    bool active;    /* writes are recorded: there are replicas, or there were recently */
-    bool follows;   /* the bytes come from a primary */
+    uint64_t
+        epoch;    /* the epoch that a primary encodes in new ids (common/failover/stream_epoch.h); 0: none */
+    int db;       /* the database selected at `applied`; -1: the next write emits SELECT */
+    bool active;  /* writes are recorded: there are replicas, or there were recently */
+    bool follows; /* the bytes come from a primary */
     struct backlog_memory memory;
     struct evict_exemption
         unsent; /* memory beyond the backlog's size: evictions add to what waits for replicas */

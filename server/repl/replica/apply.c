@@ -11,7 +11,7 @@
 #include "common/base/clock.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
-#include "common/record/stream_epoch.h"
+#include "common/failover/stream_epoch.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/written_commands.h"
 #include "server/repl/core/options.h"

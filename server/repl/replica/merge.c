@@ -12,7 +12,7 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/io/io.h"
-#include "common/record/hash_tree.h"
+#include "common/protocol/hash_tree.h"
 #include "server/keyspace/request/keys.h"
 #include "server/repl/verify/digester.h"
 

@@ -6,8 +6,8 @@
  * A managed replica accepts the reply to PSYNC only from the primary of its own epoch (uplink_is_agreed). */
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "common/failover/stream_epoch.h"
 #include "common/net/resp_client.h"
-#include "common/record/stream_epoch.h"
 #include "server/persist/files/aof_format.h"
 #include "server/repl/replica/uplink_int.h"
 #include <stdio.h>

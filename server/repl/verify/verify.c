@@ -1,4 +1,4 @@
-/* A run computes the hash tree (common/record/hash_tree.h) of the data at one offset of the stream.
+/* A run computes the hash tree (common/protocol/hash_tree.h) of the data at one offset of the stream.
  *
  *      torc-ctl ─ VERIFY BEGIN ─► primary ─ PING "torc-verify <id><leaves>" in the stream ─► replicas
  *               ◄─ VERIFY STATUS, LEAVES, KEYS ─ each of them
@@ -12,7 +12,7 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/io/io.h"
-#include "common/record/hash_tree.h"
+#include "common/protocol/hash_tree.h"
 #include "server/repl/verify/digester.h"
 #include <inttypes.h>
 #include <stdio.h>

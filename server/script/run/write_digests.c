@@ -1,10 +1,10 @@
 /* The digest covers the database and arguments of each write, and its reply if that shows a choice of the
- * server (common/commands/copies.h). The question follows its script at once, so a small table is enough: a
- * session that has lost its entry to another gets "unknown". */
+ * server (common/commands/copies_rule.h). The question follows its script at once, so a small table is
+ * enough: a session that has lost its entry to another gets "unknown". */
 #include "server/script/run/write_digests.h"
 #include "common/base/hash.h"
 #include "common/base/mem.h"
-#include "common/commands/copies.h"
+#include "common/commands/copies_rule.h"
 #include "common/protocol/verbs.h"
 #include <stdio.h>
 

@@ -1,6 +1,6 @@
 /* See half_transfers.h. The clients send only requests that share no batch, so a finding is one transfer. */
 #include "tests/sim/failover/half_transfers.h"
-#include "common/record/standby.h"
+#include "common/sites/standby.h"
 #include "server/keyspace/database.h"
 #include "server/types/string/string.h"
 #include "tests/sim/failover/ledger.h"

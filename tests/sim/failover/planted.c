@@ -1,6 +1,6 @@
 /* See planted.h. */
 #include "tests/sim/failover/planted.h"
-#include "common/record/move_rules.h"
+#include "common/moves/move_rules.h"
 #include "server/guard/guard_int.h"
 #include "server/guard/lease.h"
 #include "server/net/net_int.h"

@@ -12,8 +12,8 @@
  *
  * TORC_SIM_SHARDS="10 100 1000" sets the sizes, and TORC_SIM_REAL the number of real shards. */
 #include "common/base/mem.h"
+#include "common/failover/failure_report.h"
 #include "common/net/resp_client.h"
-#include "common/record/failure_report.h"
 #include "server/cluster/cluster_int.h"
 #include "server/guard/guard_int.h"
 #include "tests/sim/failover/planted.h"

@@ -5,10 +5,10 @@
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "common/base/rng.h"
+#include "common/failover/member_state.h"
 #include "common/net/outlet.h"
+#include "common/protocol/own_requests.h"
 #include "common/record/delta.h"
-#include "common/record/member_state.h"
-#include "common/record/own_requests.h"
 #include "common/resp/resp_parser.h"
 #include <stdio.h>
 

@@ -4,7 +4,7 @@
  * the servers. */
 #include "tests/sim/sentinel/deployment.h"
 #include "common/base/mem.h"
-#include "common/record/lease.h"
+#include "common/failover/lease.h"
 #include "sentinel/record/changes.h"
 #include <stdio.h>
 #include <stdlib.h>

@@ -4,7 +4,7 @@
 #include "tests/sim/sentinel/failover_world.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
-#include "common/record/zones.h"
+#include "common/sites/zones.h"
 #include "sentinel/failover/rules.h"
 #include "sentinel/record/changes.h"
 #include "sentinel/record/rules.h"

@@ -4,8 +4,8 @@
 #include "tests/sim/sentinel/move_world.h"
 #include "common/base/crc.h"
 #include "common/base/panic.h"
-#include "common/record/move.h"
-#include "common/record/move_rules.h"
+#include "common/moves/move.h"
+#include "common/moves/move_rules.h"
 #include <stdio.h>
 
 #define VERSIONS_MAX 16

@@ -1,5 +1,5 @@
 /* A model of one slot on its way between two groups, each with a primary and a replica. The step functions
- * and rules are the real ones (common/record/move.h). The register, replication and failovers are modelled.
+ * and rules are the real ones (common/moves/move.h). The register, replication and failovers are modelled.
  *
  * Every server learns the records at its own pace, and the sentinels may act on any report that was ever
  * sent. There are no clocks: a timeout may come at any moment. */

@@ -9,7 +9,7 @@
 #include "tests/sim/sentinel/pin_world.h"
 #include "common/base/hash.h"
 #include "common/base/panic.h"
-#include "common/record/pin_move.h"
+#include "common/moves/pin_move.h"
 #include <stdio.h>
 #include <string.h>
 

@@ -1,5 +1,5 @@
 /* A small model of a pin change that moves one key from a source group to a target group. It runs the real
- * step functions (common/record/pin_move.h). Adding and removing a pin are the same here. */
+ * step functions (common/moves/pin_move.h). Adding and removing a pin are the same here. */
 #ifndef TORC_TESTS_PIN_WORLD_H
 #define TORC_TESTS_PIN_WORLD_H
 

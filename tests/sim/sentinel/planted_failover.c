@@ -1,6 +1,6 @@
 /* Planted bugs in the rules of failovers and of the record (see planted.h). Each wrapper calls the real
  * rule unless its bug is selected. */
-#include "common/record/zones.h"
+#include "common/sites/zones.h"
 #include "sentinel/failover/rules.h"
 #include "sentinel/record/rules.h"
 #include "tests/sim/sentinel/planted.h"

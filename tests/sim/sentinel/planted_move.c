@@ -1,5 +1,5 @@
 /* Planted bugs in the rules of a slot move (see planted.h). */
-#include "common/record/move_rules.h"
+#include "common/moves/move_rules.h"
 #include "tests/sim/sentinel/planted.h"
 
 PLANTED_RULE(bool, rule_move_is_stored, (const struct move *m, uint64_t version), (m, version),

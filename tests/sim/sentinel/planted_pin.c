@@ -1,5 +1,5 @@
 /* Planted bugs in the rules for moving the keys of a pin (see planted.h). */
-#include "common/record/pin_rules.h"
+#include "common/moves/pin_rules.h"
 #include "tests/sim/sentinel/planted.h"
 
 PLANTED_RULE(bool, rule_pin_holds, (const struct pin_change *c, bool is_live), (c, is_live),

@@ -1,5 +1,5 @@
 /* Planted bugs in the rules of a rebuild, for sentinels and servers (see planted.h). */
-#include "common/record/server_rules.h"
+#include "common/failover/server_rules.h"
 #include "sentinel/failover/rules.h"
 #include "sentinel/rebuild/rules.h"
 #include "tests/sim/sentinel/planted.h"

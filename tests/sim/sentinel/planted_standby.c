@@ -1,5 +1,5 @@
 /* Planted bugs in the rules for a standby site (see planted.h). */
-#include "common/record/sites.h"
+#include "common/sites/sites.h"
 #include "sentinel/failover/rules.h"
 #include "sentinel/rebuild/rules.h"
 #include "sentinel/record/rules.h"

@@ -3,7 +3,7 @@
 #include "tests/sim/sentinel/rebuild_world.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
-#include "common/record/server_rules.h"
+#include "common/failover/server_rules.h"
 #include "sentinel/failover/rules.h"
 #include "sentinel/rebuild/rebuild.h"
 #include <stdio.h>

@@ -3,7 +3,7 @@
 #include "tests/sim/sentinel/standby_world.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
-#include "common/record/server_rules.h"
+#include "common/failover/server_rules.h"
 #include "sentinel/failover/failover.h"
 #include "sentinel/rebuild/rebuild.h"
 #include "sentinel/record/changes.h"

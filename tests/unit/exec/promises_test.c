@@ -1,7 +1,7 @@
 /* Compares the promise index with matching every pattern in turn, and tests the option's syntax. */
 #include "common/base/buf.h"
 #include "common/kernels/glob.h"
-#include "server/exec/promises.h"
+#include "server/durability/promises.h"
 #include "tests/unit/support/test.h"
 #include <stdio.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /* The record: printing and parsing round-trip, errors name their line, and the acknowledgement and fence
  * quorums overlap. */
+#include "common/failover/stream_epoch.h"
 #include "common/record/record.h"
-#include "common/record/stream_epoch.h"
 #include "tests/unit/support/test.h"
 #include <stdio.h>
 

@@ -1,5 +1,5 @@
 /* The record's lines about sites. */
-#include "common/record/sites.h"
+#include "common/sites/sites.h"
 #include "tests/unit/support/test.h"
 
 #define ID(digit) "000000000000000000000000000000000000000" #digit

@@ -1,5 +1,5 @@
 /* Zones in the record's text, and the verdicts on the loss of a zone against a search of all cases. */
-#include "common/record/zones.h"
+#include "common/sites/zones.h"
 #include "tests/unit/support/test.h"
 #include <stdio.h>
 

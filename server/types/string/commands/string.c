@@ -14,7 +14,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
-#include "common/record/own_requests.h"
+#include "common/protocol/own_requests.h"
 #include "server/commands/support/expiry_words.h"
 #include "server/commands/support/journal.h"
 #include "server/keyspace/reaper.h"
