@@ -212,7 +212,7 @@ static void write_and_undo(struct fixture *f) {
     for (int i = 0; i < 10; i++)
         write_key(f);
     exec_trial_stop(e->exec, "ERR undone");
-    assert_false(exec_trial_end(e->exec, &e->pool));
+    assert_false(exec_trial_end(e->exec));
     unit_exec_end(&e->keyspace);
 }
 
