@@ -117,6 +117,16 @@ def test_fields_that_expired_on_trial_expire_again(sandbox, rng):
         assert listener.read()[2] == key.encode()
 
 
+def test_an_entry_that_was_deleted_on_trial_can_be_claimed(sandbox, rng):
+    shard = Shard(sandbox, rng)
+    shard.fill("stream", 3)
+    claim = "XREADGROUP GROUP g m2 CLAIM 0 STREAMS K >"
+    shard.run(RUN, [claim])
+    shard.undo(["XDEL K 2-1", claim])
+    [[_, entries]] = shard.direct.run(*(shard.keys.get(word, word) for word in claim.split()))
+    assert [entry[0] for entry in entries] == [b"1-1", b"2-1", b"3-1"]
+
+
 def test_a_log_stops_growing_when_a_copy_is_smaller(sandbox, rng):
     shard = Shard(sandbox, rng)
     shard.fill("bloom", 200)

@@ -352,3 +352,8 @@ bool stream_group_index_claims(struct stream_group *g, size_t budget) {
     if (more) claims->filled_below = at.id;
     return claims->filled;
 }
+
+void stream_group_drop_claim(struct stream_group *g, struct stream_id id) {
+    save_nack(g, id);
+    stream_claims_drop(g->claims, id);
+}

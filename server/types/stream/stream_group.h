@@ -121,5 +121,7 @@ bool stream_nack_remove(struct stream_group *g, struct stream_id id);
 /* Adds up to `budget` more pending entries to g->claims, which is created if need be. True when it has all.
  */
 bool stream_group_index_claims(struct stream_group *g, size_t budget);
+/* Takes an id out of g->claims. It stays pending. */
+void stream_group_drop_claim(struct stream_group *g, struct stream_id id);
 
 #endif

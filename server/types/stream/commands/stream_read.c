@@ -277,7 +277,7 @@ static void find_claimable(const struct group_read *g, struct read_request *r, s
     }
     if (!complete || deleted.count == CLAIM_INDEX_EFFORT) retry_at(r, call->now_ms + 1);
     for (size_t i = 0; i < deleted.count; i++)
-        stream_claims_drop(g->group->claims, deleted.ids[i]);
+        stream_group_drop_claim(g->group, deleted.ids[i]);
     stream_id_list_deinit(&deleted);
 }
 
