@@ -40,6 +40,7 @@ KINDS = {
 }
 ANY_KIND = "RENAME K O; RENAME O K; DEL K; SET K M; PEXPIREAT K T; COPY O K REPLACE; MOVE K 1; RENAME K FAR"
 UNORDERED = ("set", "hash", "dated", "list")  # DUMP depends on how their elements lie in memory
+FIRST_KEY = "8209"  # in slot 8192, where a snapshot of the shard begins
 FILL = """for n = 1, ARGV[1] do for i = 2, #ARGV do redis.call(unpack(cjson.decode((ARGV[i]:gsub('#', n))))) end end"""
 RUN = "for _, words in ipairs(cjson.decode(ARGV[1])) do redis.pcall(unpack(words)) end"
 MEASURE = """local function used() return redis.call('INFO', 'memory'):match('used_memory:(%d+)') end
@@ -98,6 +99,25 @@ def test_random_changes_leave_no_trace(sandbox, rng):
             shard.run(RUN, rng.choices(changes, k=2))
     stats = shard.server.info("commandstats")
     assert not [name for name, row in stats.items() if row["failed_calls"] == row["calls"] > 20], "pcall hides a mistake in KINDS"
+
+
+def test_a_snapshot_holds_nothing_of_an_undone_script(sandbox, rng):
+    shard = Shard(sandbox, rng)
+    for kind, (_, _, changes) in KINDS.items():
+        shard.fill(kind, 6000)
+        shard.direct.run("SET", FIRST_KEY, 1)
+        before, texts = shard.direct.run("DEBUG", "DIGEST"), rng.choices(changes.split(";"), k=15)
+        shard.direct.run("CONFIG", "SET", "rdb-key-save-delay", 600_000_000)
+        shard.direct.run("BGSAVE")
+        wait_until(lambda: shard.server.info("persistence")["current_save_keys_processed"], "the snapshot rests after its first key")
+        shard.undo([*texts, *rng.choices(ANY_KIND.split(";"), k=2)])
+        assert shard.server.info("persistence")["snapshot_phase"] == "value" or kind == "tdigest", kind  # saved whole
+        assert shard.direct.run("DEBUG", "DIGEST") == before, texts
+        shard.run(RUN, texts)
+        shard.direct.run("CONFIG", "SET", "rdb-key-save-delay", 0)
+        wait_until(lambda: not shard.server.info("persistence")["rdb_bgsave_in_progress"], "the snapshot is written")
+        shard.direct.run("DEBUG", "RELOAD", "NOSAVE")
+        assert shard.direct.run("DEBUG", "DIGEST") == before, texts
 
 
 def test_fields_that_expired_on_trial_expire_again(sandbox, rng):
