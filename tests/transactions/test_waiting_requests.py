@@ -1,0 +1,132 @@
+"""A request that waits at a server delays only its own client, although the proxy's clients share a connection."""
+import re
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+import pytest
+
+from lib import wait_until
+from lib.resp import encode, read_or_error, replies
+from lib.shards import start_shards
+from lib.transactions import count, key_on, send_multi, wait_until_settled
+
+SERVER = Path(__file__).parents[2] / "server"
+MODULE = SERVER / "keyspace/request/wait.c"
+STOP_THE_SERVER = {"script", "shutdown"}
+SLOW_PATTERN = "*" + "[ab]" * 40 + "c*"
+
+
+class Causes:
+    """Each context makes a request wait at the first shard, or at the last one, which coordinates."""
+
+    def __init__(self, deployment):
+        self.deployment, self.proxy = deployment, deployment.proxy
+        self.first, self.middle, self.last = (deployment.primary("shard%d" % i) for i in range(3))
+        self.documents = [key_on(deployment, group, "doc") for group in deployment.groups]
+        self.key = key_on(deployment, "shard0")
+
+    @contextmanager
+    def no_element(self):
+        yield
+        self.proxy.run("LPUSH", self.key, "x")
+
+    @contextmanager
+    def no_replica(self):
+        yield
+        for client in self.first.client().client_list():
+            self.first.run("CLIENT", "UNBLOCK", client["id"])
+
+    @contextmanager
+    def pause(self, server=None):
+        (server or self.first).run("CLIENT", "PAUSE", 60000, "WRITE")
+        yield
+        (server or self.first).run("CLIENT", "UNPAUSE")
+
+    @contextmanager
+    def lock(self):
+        writer = self.proxy.connect()
+        with self.pause(self.middle):
+            send_multi(writer, [("HSET", key, "n", 1) for key in self.documents])
+            wait_until(lambda: count(self.first, "transaction_locks"), "the key is locked")
+            yield
+        read_or_error(writer)
+
+    @contextmanager
+    def many_keys(self):
+        self.first.run("MSET", *(word for i in range(5100) for word in ("{%s}%d%s" % (self.key, i, "a" * 500), 1)))
+        yield
+
+    @contextmanager
+    def slow_disk(self):
+        self.first.run("CONFIG", "SET", "rdb-key-save-delay", 20000)
+        with self.many_keys():
+            yield
+        self.first.run("CONFIG", "SET", "rdb-key-save-delay", 0)
+
+    @contextmanager
+    def silent_sentinels(self):
+        with ExitStack() as stack:
+            for sentinel in self.deployment.sentinels:
+                stack.enter_context(sentinel.paused())
+            yield
+
+
+def table(c):
+    """The kind of wait, its cause, the commands, and the last reply."""
+    return [
+        ("key", c.no_element(), [("BLPOP", c.key, 0)], [c.key.encode(), b"x"]),
+        ("acks", c.no_replica(), [("SET", c.key, 1), ("WAIT", 1, 0)], 0),
+        ("hold", c.pause(), [("INCR", c.key), ("GET", c.key)], b"2"),
+        ("hold", c.pause(), [("MULTI",), ("GET", c.key), ("INCR", c.key), ("EXEC",)], [b"2", 3]),
+        ("servers", c.pause(c.middle), [("MULTI",), *(("HSET", key, "n", 1) for key in c.documents), ("EXEC",)], [1, 1, 1]),
+        ("hold", c.lock(), [("HGET", c.documents[0], "n")], b"1"),
+        ("query", c.lock(), [("FT.SEARCH", "index", "*", "LIMIT", 0, 0)], [3]),
+        ("task", c.many_keys(), [("KEYS", SLOW_PATTERN)], []),
+        ("disk", c.slow_disk(), [("SAVE",)], b"OK"),
+        ("sentinels", c.silent_sentinels(), [("ACL", "SETUSER", "app")], b"OK"),
+    ]
+
+
+@pytest.mark.parametrize("proxy_release", ["this", "released"])
+def test_a_waiting_request_delays_only_its_own_client(sandbox, request, proxy_release):
+    deployment = start_shards(sandbox, 3, proxy_options=["--threads", 1])
+    if proxy_release == "released":
+        deployment.proxy.stop()
+        deployment.proxy.program = str(Path(request.getfixturevalue("released")) / "torc-proxy")
+        deployment.proxy.start_listening()
+        deployment.wait_for_writes()
+    rows = table(Causes(deployment))
+    assert {row[0] for row in rows} | STOP_THE_SERVER == set(re.findall(r'\[WAIT_FOR_\w+\] = "(\w+)"', MODULE.read_text()))
+    bystander = deployment.proxy.connect()
+    bystander.run("FT.CREATE", "index", "SCHEMA", "n", "NUMERIC")
+    reads = [("GET", key_on(deployment, group, "other")) for group in deployment.groups]
+    for kind, cause, commands, expected in rows:
+        def is_listed():
+            return any("waiting_for_" + kind in server.info("clients") for server in deployment.servers)
+
+        client = deployment.proxy.connect()
+        with cause:
+            client.socket.sendall(b"".join(map(encode, commands)))
+            wait_until(is_listed, "a request waits for: " + kind)
+            assert replies(bystander, reads) == [None] * 3
+            wait_until(is_listed, "it still waits, perhaps on another connection, for: " + kind)
+        assert [read_or_error(client) for _ in commands][-1] == expected, kind
+        assert not is_listed(), kind
+        wait_until_settled(deployment)
+
+
+def test_only_one_module_changes_the_flag():
+    assert [path for path in SERVER.rglob("*.[ch]") if re.search(r"flags [|&]?= [^;]*SESSION_BLOCKED", path.read_text())] == [MODULE]
+
+
+def test_migrate_reports_keys_whose_deletion_is_held(sandbox):
+    source, target = sandbox.server(), sandbox.server()
+    client = source.connect()
+    client.run("MSET", "a", 1, "b", 2)
+    with target.paused():
+        client.send("MIGRATE", target.host, target.port, "", 0, 60000, "KEYS", "a", "b")
+        wait_until(lambda: "waiting_for_servers" in source.info("clients"), "MIGRATE waits")
+        source.run("CLIENT", "PAUSE", 60000, "WRITE")
+    assert "is not to be deleted here" in str(read_or_error(client))
+    source.run("CLIENT", "UNPAUSE")
+    assert source.run("DBSIZE") == target.run("DBSIZE") == 2
