@@ -130,3 +130,18 @@ def test_migrate_reports_keys_whose_deletion_is_held(sandbox):
     assert "is not to be deleted here" in str(read_or_error(client))
     source.run("CLIENT", "UNPAUSE")
     assert source.run("DBSIZE") == target.run("DBSIZE") == 2
+
+
+def test_a_pipeline_keeps_its_order_behind_a_waiting_request(sandbox):
+    deployment = start_shards(sandbox, 1, proxy_options=["--threads", 1])
+    server, client = deployment.primary("shard0"), deployment.proxy.connect()
+    server.run("MSET", *(word for i in range(5100) for word in ("{a}%d" % i, 1)))  # KEYS becomes a task
+    server.run("CONFIG", "SET", "notify-keyspace-events", "E$")
+    events, keys = server.connect(), [b"key%d" % i for i in range(100)]
+    events.run("SUBSCRIBE", "__keyevent@0__:set")
+    writes = [("SET", key, 1) for key in keys]
+    transactions = [command for write in writes for command in [("MULTI",), write, ("EXEC",)]]
+    for pause_ms, commands in [(0, [("KEYS", "x"), *writes]), (300, writes), (300, transactions)]:
+        server.run("CLIENT", "PAUSE", pause_ms, "WRITE")
+        replies(client, commands)
+        assert [events.read()[2] for _ in keys] == keys, commands[0]

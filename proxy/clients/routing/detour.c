@@ -48,6 +48,11 @@ void detour_wait(const struct request *whole, struct retry *wait,
     client_wake(c);
 }
 
+uint64_t detour_side(const struct request *whole, uint64_t conns_id, uint32_t place) {
+    const struct request *first = whole->client ? whole->client->first : whole;
+    return conns_side(conns_id, first == whole ? place : first->place);
+}
+
 static bool is_next(struct client *c, const struct request *whole) {
     return !list_empty(&c->detoured) && wait_at(c->detoured.next)->serial == whole->serial;
 }

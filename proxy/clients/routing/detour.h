@@ -34,6 +34,10 @@ bool detour_applies(const struct request *whole, uint64_t conns_id);
 void detour_wait(const struct request *whole, struct retry *wait,
                  void (*run)(struct thread *t, struct retry *wait));
 
+/* The side connections for `whole`, whose turn has come. A run uses those of its first request's place, so
+ * that each server executes it in order. */
+uint64_t detour_side(const struct request *whole, uint64_t conns_id, uint32_t place);
+
 /* For client_hooks. */
 void detour_go_on(struct client *c);
 void detour_leave(struct client *c);

@@ -403,7 +403,7 @@ static void resend_aside(struct thread *t, struct retry *retry) {
         return;
     }
     retry->serial = r->serial;
-    p->conns_id = conns_side(p->conns_id, r->place);
+    p->conns_id = detour_side(request_whole(r), p->conns_id, r->place);
     r->moved_us = io_now_us(t->io);
     const struct upstream *to = p->at[0] ? servers_at(s, p->at) : servers_owner(s, r->place);
     if (to && upstream_is_down(to) && redirect_may_wait(s, r->place)) {

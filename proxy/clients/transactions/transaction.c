@@ -322,7 +322,8 @@ static void await_primary(struct transaction *t) {
 
 /* Its timeout starts anew, as that of a command that waited in its client's input. */
 static void send_aside(struct transaction *t) {
-    t->conns_id = conns_side(t->conns_id, goes_to(t));
+    t->whole->place = goes_to(t); /* for the rest of its run */
+    t->conns_id = detour_side(t->whole, t->conns_id, goes_to(t));
     t->begun_us = io_now_us(t->clients->thread->io);
     t->tries = 0;
     send_again(t->clients->thread, &t->retry);
