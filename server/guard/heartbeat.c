@@ -386,6 +386,9 @@ static void run(void *owner) {
     begin(w);
     while (!w->stopping || !list_empty(&w->sentinels))
         io_turn(w->io, -1);
+    /* The data thread may not have finished waking this loop. */
+    while (!__atomic_load_n(&w->stop_sent, __ATOMIC_SEQ_CST))
+        io_turn(w->io, 1000);
     __atomic_store_n(&w->in.open, false, __ATOMIC_SEQ_CST);
     io_destroy(&w->io);
     __atomic_store_n(&w->ended, true, __ATOMIC_SEQ_CST);
@@ -477,7 +480,8 @@ bool heartbeat_stop(struct heartbeat *w) {
     if (w->data_io == NULL) return true;
     if (w->started && !w->joined) {
         if (!w->stop_sent) push(&w->in, new_message(HEARTBEAT_STOP));
-        w->stop_sent = true;
+        __atomic_store_n(&w->in.open, false, __ATOMIC_SEQ_CST);
+        __atomic_store_n(&w->stop_sent, true, __ATOMIC_SEQ_CST);
         if (!w->threaded) w->ended = w->stopping && list_empty(&w->sentinels);
         if (!__atomic_load_n(&w->ended, __ATOMIC_SEQ_CST)) return false;
         if (w->threaded) io_thread_join(&w->thread);
