@@ -1,7 +1,7 @@
 /* A restore sets what differs from the backup, with exceptions that protect the target. A user that is
  * logged in stays as it is, because replicas, sentinels, proxies and torc-ctl itself may depend on its
  * password. A memory limit or persistence option stays if the target has set its own. An option stays if
- * the backup's value would evict restored keys, or stop writes for lack of replicas. */
+ * the backup's value would evict restored keys, end persistence, or stop writes for lack of replicas. */
 #include "ctl/transfer/settings.h"
 #include "common/base/mem.h"
 #include "common/base/printable.h"
@@ -172,6 +172,8 @@ static const char *obstacle_to(const struct text *line, const struct settings_pl
     if (slice_is(name, "promise")) replicas = replicas_promised(line, &needs_sync);
     if (replicas > fewest_replicas(s)) return "the target has too few replicas";
     if (needs_sync && !plan->has_append_only_file) return "the target has no append-only file";
+    if (strcmp(line->bytes, "save \"\"") == 0 && !plan->has_append_only_file)
+        return "the target would save nothing";
     return NULL;
 }
 

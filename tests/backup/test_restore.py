@@ -92,9 +92,10 @@ def test_restored_data_is_on_the_disk_of_each_member(sandbox, options):
         assert contents([server]) == contents([source]) and not server.info("everything")["data_incomplete"]
 
 
-def test_a_backup_that_turns_snapshots_off_leaves_no_marked_snapshot(sandbox):
+def test_the_backup_of_a_cache_leaves_snapshots_on(sandbox):
     target = sandbox.server("--save", "3600 1 300 100 60 10000")
-    assert "will become 'save \"\"'" in succeed(sandbox, target, "restore", backup_of(sandbox, sandbox.server(), [("SET", "a", 1)]))
+    assert "would save nothing" in succeed(sandbox, target, "restore", backup_of(sandbox, sandbox.server(), [("SET", "a", 1)]))
+    assert target.client().config_get("save")["save"]
     target.kill()
     target.start()
     assert target.run("DBSIZE") == 1 and not target.info("persistence")["data_incomplete"]
