@@ -13,7 +13,7 @@
 #include "ctl/deployment/file.h"
 
 #define LABEL_FIRST_PORT "#first-port"      /* from which the processes of this kind were numbered */
-#define LABEL_FILE_PATH  "#deployment-file" /* where relative paths of certificates begin */
+#define LABEL_FILE_PATH  "#deployment-file" /* from which the configuration was made */
 
 /* Appends the label of the marks, and of those options that have a line in the deployment file. */
 void label_print(const struct deployment_options *options, struct buf *out);

@@ -33,8 +33,7 @@ static void add_marks(const struct machine *m, enum process_kind kind, struct de
     unsigned noted = machine_noted_port(m, kind);
     snprintf(digits, sizeof(digits), "%u", noted ? noted : m->deployment->ports[kind]);
     deployment_options_add(options, LABEL_FIRST_PORT, digits, 0);
-    if (m->deployment->tls.cert_file)
-        deployment_options_add(options, LABEL_FILE_PATH, m->deployment->path, 0);
+    deployment_options_add(options, LABEL_FILE_PATH, m->deployment->path, 0);
 }
 
 /* --- a lower memory limit --- */

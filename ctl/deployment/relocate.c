@@ -11,6 +11,7 @@
 #include "ctl/deployment/locate.h"
 #include <errno.h>
 #include <stdio.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define START_MS 2000 /* within which a process listens */
@@ -221,6 +222,21 @@ static bool has_own_port(const struct relocation *r, const struct change *c) {
            ctl_error(r->m->ctl, "%s was not made by 'torc-ctl up'. Move it away", target.folder);
 }
 
+/* A second file with other ports is probably meant for a second deployment. */
+static bool is_from_this_file(struct machine *m, const struct process_folder *f) {
+    struct buf value = {0};
+    struct stat former, own;
+    const char *path = render_read_value(&f->conf, LABEL_FILE_PATH, &value);
+    bool ok = stat(path, &former) != 0 || stat(m->deployment->path, &own) != 0 ||
+              (former.st_dev == own.st_dev && former.st_ino == own.st_ino) ||
+              ctl_error(m->ctl,
+                        "%s has the data of %s, which names other ports. For a second deployment, set "
+                        "another 'folder'. To move that one, edit its own file",
+                        m->folder, path);
+    buf_deinit(&value);
+    return ok;
+}
+
 static bool can_change(const struct relocation *r, const struct change *c) {
     struct machine *m = r->m;
     const struct local_process *p = &c->folder->local;
@@ -231,6 +247,7 @@ static bool can_change(const struct relocation *r, const struct change *c) {
                          "applied. Copy the later version here. To go back on purpose, run 'torc-ctl down', "
                          "and repeat this command",
                          m->deployment->path, p->name, c->to.port);
+    if (c->from.port != c->to.port && !is_from_this_file(m, c->folder)) return false;
     if (!has_own_port(r, c) || (!m->has_silent_former_host && !locate_is_unique(m, c->folder, c->from.text)))
         return false;
     if (!resolve(&to, &c->to))

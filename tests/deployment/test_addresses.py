@@ -122,6 +122,15 @@ def test_new_ports(sandbox, goes_down):
     assert places(deployment) == {id_: "%s:%d" % (at.split(":")[0], int(at.split(":")[1]) + 1) for id_, at in before.items()}
 
 
+def test_a_second_file_does_not_take_the_folder(sandbox):
+    deployment = start(sandbox, machines=1)
+    machine, pids = deployment[0], deployment[0].pids()
+    machine.file = machine.home / "staging.yaml"
+    deployment.settings["ports"]["server"] += 1
+    deployment.write()
+    assert "another 'folder'" in machine.ctl("up", "--detach", check=False).stdout and machine.pids() == pids
+
+
 def test_an_outdated_file_moves_no_running_process_back(sandbox):
     deployment = start(sandbox, machines=1)
     machine, before = deployment[0], places(deployment)
