@@ -161,18 +161,26 @@ static int64_t read_guard_file(const struct machine *m, uint16_t port, struct bu
     return io_disk_identify(m->ctl->link.io, path, &file) == 0 ? file.modified_us : 0;
 }
 
-static bool has_later_data(const struct machine *former, const struct machine *m) {
-    struct processes list = machine_list_folders(former);
-    bool is_later = list.count && !machine_has_folders(m);
+/* The time of the newest torc.guard in `m` of which `other` has no copy, or 0. */
+static int64_t last_change_us(const struct machine *m, const struct machine *other) {
+    struct processes list = machine_list_folders(m);
+    int64_t last_us = 0;
     for (const struct layout_process *p = list.all; p < list.all + list.count; p++) {
-        struct buf old = {0}, copy = {0};
-        is_later |= read_guard_file(former, p->port, &old) > read_guard_file(m, p->port, &copy) &&
-                    !slice_eq(buf_slice(&old), buf_slice(&copy));
-        buf_deinit(&old);
+        struct buf own = {0}, copy = {0};
+        int64_t modified_us = read_guard_file(m, p->port, &own);
+        read_guard_file(other, p->port, &copy);
+        if (modified_us > last_us && !slice_eq(buf_slice(&own), buf_slice(&copy))) last_us = modified_us;
+        buf_deinit(&own);
         buf_deinit(&copy);
     }
     mem_free(list.all);
-    return is_later;
+    return last_us;
+}
+
+/* The note may be outdated, and servers may have left or got other ports since. */
+static bool has_later_data(const struct machine *former, const struct machine *m) {
+    if (!machine_has_folders(m)) return machine_has_folders(former);
+    return last_change_us(former, m) > last_change_us(m, former);
 }
 
 bool folder_changes_check(struct machine *m, bool is_new) {

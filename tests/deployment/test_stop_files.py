@@ -63,6 +63,23 @@ def test_the_data_follows_an_edit_of_the_folder(sandbox, before):
         machine.ctl("down")
 
 
+def test_an_outdated_note_does_not_bring_the_former_folder_back(sandbox):
+    machine = start(sandbox)
+    machine.ctl("down")
+    note, ports = next(machine.home.glob("*.created-*")), machine.deployment.settings["ports"]
+    outdated = note.read_text()
+    shutil.copytree(machine.folder, machine.home / "new")
+    edit(machine, folder="new", ports={**ports, "server": ports["server"] + 1})
+    try:
+        machine.up()
+        machine.client().set("key", "later")
+        machine.ctl("down")
+        note.write_text(outdated)
+        assert "Ready" in machine.up() and machine.client().get("key") == b"later"
+    finally:
+        machine.ctl("down")
+
+
 def test_down_fails_if_it_cannot_find_the_folder_of_running_processes(sandbox):
     machine = start(sandbox)
     next(machine.home.glob("*.created-*")).write_text("")
