@@ -5,6 +5,7 @@
 #include "common/io/io_file.h"
 #include "common/io/io_private_file.h"
 #include "common/service/limits.h"
+#include "ctl/core/advice.h"
 #include "ctl/deployment/access.h"
 #include "ctl/deployment/children.h"
 #include "ctl/deployment/existence.h"
@@ -24,6 +25,11 @@ static bool is_same_folder(const char *one, const char *other) {
 static const char *last_name(const char *path) {
     const char *slash = strrchr(path, '/');
     return slash ? slash + 1 : path;
+}
+
+static const char *escape(const char *path, struct buf *out) {
+    advice_append_word(out, path);
+    return buf_cstr(out);
 }
 
 /* --- the running processes --- */
@@ -79,10 +85,15 @@ static bool is_unmoved(struct machine *m, struct instance *p) {
     if (p->dir[0] == '\0') return true;
     snprintf(parent, sizeof(parent), "%s", p->dir);
     bool is_alone = access(dirname(parent), F_OK) == 0;
-    return ctl_error(m->ctl,
-                     "the folder of %s was moved while it runs, so it cannot save there. Move it back with "
-                     "'mv -T %s %s', and run 'torc-ctl down' before you move it again",
-                     p->local.name, is_alone ? p->cwd : dirname(p->cwd), is_alone ? p->dir : parent);
+    struct buf from = {0}, to = {0};
+    ctl_error(m->ctl,
+              "the folder of %s was moved while it runs, so it cannot save there. Move it back with "
+              "'mv -T %s %s', and run 'torc-ctl down' before you move it again",
+              p->local.name, escape(is_alone ? p->cwd : dirname(p->cwd), &from),
+              escape(is_alone ? p->dir : parent, &to));
+    buf_deinit(&from);
+    buf_deinit(&to);
+    return false;
 }
 
 static bool has_folder(struct machine *m, struct instance *p) {
@@ -191,11 +202,16 @@ bool folder_changes_check(struct machine *m, bool is_new) {
     if (!find_former(m, &former, path) || has_instances(m)) return true;
     bool runs = has_instances(&former);
     if (!runs && (is_new || !has_later_data(&former, m))) return true;
-    return ctl_error(m->ctl,
-                     "the file names the folder %s, but this machine's %s in %s. Take that edit back, or "
-                     "run %s'mkdir -p %s', 'cp -a %s/. %s' and 'torc-ctl up'",
-                     m->folder, runs ? "processes run" : "latest data is", path,
-                     runs ? "'torc-ctl down', " : "", m->folder, path, m->folder);
+    struct buf from = {0}, to = {0};
+    const char *target = escape(m->folder, &to);
+    ctl_error(m->ctl,
+              "the file names the folder %s, but this machine's %s in %s. Take that edit back, or "
+              "run %s'mkdir -p %s', 'cp -a %s/. %s' and 'torc-ctl up'",
+              m->folder, runs ? "processes run" : "latest data is", path, runs ? "'torc-ctl down', " : "",
+              target, escape(path, &from), target);
+    buf_deinit(&from);
+    buf_deinit(&to);
+    return false;
 }
 
 bool folder_changes_follow(struct machine *m) {

@@ -1,6 +1,7 @@
 """A stop keeps the data although the folders or the options of persistence have changed, or says that it does not."""
 import os
 import re
+import shlex
 import shutil
 import signal
 import subprocess
@@ -40,14 +41,14 @@ def follow_refusal(machine, *words):
     done = machine.ctl(*words, check=False)
     assert done.returncode == 1, done.stdout
     for command in re.findall(r"'((?:torc-ctl down|mv|cp|mkdir)[^']*)'", done.stdout):
-        subprocess.run(machine.command("down") if command == "torc-ctl down" else command.split(), check=True)
+        subprocess.run(machine.command("down") if command == "torc-ctl down" else shlex.split(command), check=True)
 
 
 @pytest.mark.parametrize("before", ["nothing", "down --all", "copy", "move"])
 def test_the_data_follows_an_edit_of_the_folder(sandbox, before):
     machine = start(sandbox)
-    pids, new = machine.pids(), machine.home / "new"
-    edit(machine, folder="new")
+    pids, new = machine.pids(), machine.home / "new one"
+    edit(machine, folder=new.name)
     try:
         if before == "copy":
             shutil.copytree(machine.folder, new)
