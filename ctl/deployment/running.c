@@ -291,17 +291,10 @@ static bool add_all(struct running *r, const struct record *record) {
     return ok;
 }
 
-bool running_add_own(struct running *r) {
-    struct record seen = {0};
-    access_recall(r->machine->ctl->link.io, r->machine->folder, &seen);
-    bool ok = add_all(r, &seen);
-    record_deinit(&seen);
-    return ok;
-}
-
 static void check_deployment(const struct running *r, struct running_process *p, uint64_t id) {
     if (id == 0 || r->deployment_id == 0 || id == r->deployment_id) return;
     p->state = RUNNING_REFUSES;
+    p->is_stray = false;
     snprintf(p->why, sizeof(p->why), "it belongs to another deployment");
 }
 
@@ -333,6 +326,16 @@ static void check_deployments(struct running *r) {
                                                      : record_parse_deployment(info_text_field(
                                                            buf_slice(&p->reply), "proxy_deployment")));
     }
+}
+
+bool running_add_own(struct running *r) {
+    struct record seen = {0};
+    access_recall(r->machine->ctl->link.io, r->machine->folder, &seen);
+    bool ok = add_all(r, &seen);
+    record_deinit(&seen);
+    check_deployments(r);
+    running_ask_roles(r);
+    return ok;
 }
 
 bool running_add_others(struct running *r) {

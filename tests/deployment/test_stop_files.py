@@ -1,4 +1,5 @@
 """A stop keeps the data although the folders or the options of persistence have changed, or says that it does not."""
+import copy
 import os
 import re
 import shlex
@@ -79,6 +80,22 @@ def test_an_outdated_note_does_not_bring_the_former_folder_back(sandbox):
         assert "Ready" in machine.up() and machine.client().get("key") == b"later"
     finally:
         machine.ctl("down")
+
+
+def test_down_leaves_another_deployment_at_its_ports_alone(sandbox):
+    machine = start(sandbox)
+    machine.ctl("down")
+    other = copy.copy(machine)
+    other.file = machine.home / "other.yaml"
+    other.file.write_text(machine.file.read_text().replace("folder: data", "folder: other"))
+    try:
+        other.up()
+        machine.ctl("down")
+        for words in ["status"], ["--yes", "down", "--all"]:
+            assert "another deployment" in machine.ctl(*words, check=False).stdout
+        assert other.client().set("key", "value")
+    finally:
+        other.ctl("down")
 
 
 def test_down_fails_if_it_cannot_find_the_folder_of_running_processes(sandbox):
