@@ -176,6 +176,8 @@ void record_print_for(const struct record *r, const struct record_group *g, stru
 /* --- lookups --- */
 
 bool record_is_forgotten(const struct record *r, const char *sentinel_id) {
+    for (unsigned i = 0; i < r->standby_sentinel_count; i++)
+        if (strcmp(r->standby_sentinels[i].id, sentinel_id) == 0) return false;
     for (unsigned i = 0; i < r->forgotten_count; i++)
         if (strcmp(r->forgotten[i], sentinel_id) == 0 ||
             strncmp(successor_prefix_of(r->forgotten[i]).text, sentinel_id, SUCCESSOR_PREFIX_LEN) == 0)
