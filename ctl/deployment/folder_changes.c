@@ -194,6 +194,21 @@ static bool has_later_data(const struct machine *former, const struct machine *m
     return last_change_us(former, m) > last_change_us(m, former);
 }
 
+/* A copy must not be merged with them. The machine's folder itself may be a mount point. Returns whether
+ * there are any. */
+static bool name_outdated_folders(const struct machine *m, const char *escaped_folder) {
+    struct processes list = machine_list_folders(m);
+    long long now_ms = io_wall_us(m->ctl->link.io) / 1000;
+    for (unsigned i = 0; i < list.count; i++) {
+        char name[RENDER_NAME_MAX];
+        render_name(list.all[i].kind, list.all[i].port, name);
+        ctl_say(m->ctl, "This sets an outdated copy aside: 'mv -T %s/%s %s/%s.old-%lld'\n", escaped_folder,
+                name, escaped_folder, name, now_ms);
+    }
+    mem_free(list.all);
+    return list.count > 0;
+}
+
 bool folder_changes_check(struct machine *m, bool is_new) {
     struct machine former;
     char path[PATH_MAX];
@@ -204,11 +219,13 @@ bool folder_changes_check(struct machine *m, bool is_new) {
     if (!runs && (is_new || !has_later_data(&former, m))) return true;
     struct buf from = {0}, to = {0};
     const char *target = escape(m->folder, &to);
+    bool has_outdated = name_outdated_folders(m, target);
     ctl_error(m->ctl,
               "the file names the folder %s, but this machine's %s in %s. Take that edit back, or "
-              "run %s'mkdir -p %s', 'cp -a %s/. %s' and 'torc-ctl up'",
-              m->folder, runs ? "processes run" : "latest data is", path, runs ? "'torc-ctl down', " : "",
-              target, escape(path, &from), target);
+              "run %s%s'mkdir -p %s', 'cp -a %s/. %s' and 'torc-ctl up'",
+              m->folder, runs ? "processes run" : "latest data is", path,
+              has_outdated ? "the commands above, " : "", runs ? "'torc-ctl down', " : "", target,
+              escape(path, &from), target);
     buf_deinit(&from);
     buf_deinit(&to);
     return false;

@@ -65,7 +65,7 @@ def test_the_data_follows_an_edit_of_the_folder(sandbox, before):
         machine.ctl("down")
 
 
-def test_an_outdated_note_does_not_bring_the_former_folder_back(sandbox):
+def test_an_outdated_folder_does_not_replace_the_latest_data(sandbox):
     machine = start(sandbox)
     machine.ctl("down")
     note, ports = next(machine.home.glob("*.created-*")), machine.deployment.settings["ports"]
@@ -77,6 +77,9 @@ def test_an_outdated_note_does_not_bring_the_former_folder_back(sandbox):
         machine.client().set("key", "later")
         machine.ctl("down")
         note.write_text(outdated)
+        assert "Ready" in machine.up() and machine.client().get("key") == b"later"
+        edit(machine, folder="data")
+        follow_refusal(machine, "up", "--detach")
         assert "Ready" in machine.up() and machine.client().get("key") == b"later"
     finally:
         machine.ctl("down")
