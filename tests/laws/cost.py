@@ -186,6 +186,9 @@ class CostLaw:
             for listing, removal in ((("FT._LIST",), "FT.DROPINDEX"), (("KEYS", "*"), "DEL")):
                 rig.client.run(0, [(removal, name) for name in rig.client.run(0, [listing])[0] if not name.startswith(b"unused")])
             sample.load(rig.client, flush=False)
+            # A query completes its index. The background build can stall, when passing the other indexes takes its whole slice.
+            indexes = rig.client.run(0, [("FT._LIST",)])[0]
+            rig.client.run(0, [("FT.SEARCH", name, "*") for name in indexes if not name.startswith(b"unused")])
         for row in subject.rows:
             walks_keys = any("keys in the database" in (spec.complexity or "") for spec in specs_of(row))  # series are keys
             sides = [(rig, 0, sample.steps(row)) for rig, sample in samples.items()]
