@@ -2,6 +2,7 @@
  * password, drop one that was set at run time, or cut the process off from those that run. */
 #include "ctl/commands/up_passwords.h"
 #include "ctl/commands/up_report.h"
+#include "ctl/deployment/acl_file.h"
 #include "ctl/deployment/history.h"
 #include "ctl/deployment/stored_passwords.h"
 
@@ -131,6 +132,9 @@ bool up_passwords_prepare(struct machine *m, const struct layout *l, bool resets
         if (change.loses)
             ctl_say(m->ctl, "%s has a password that is in no password file, and drops it %s.\n",
                     change.local.name, change.is_running ? "at its next start" : "now");
+        if (change.exists && (resets || change.gains || change.loses) &&
+            !acl_file_set_passwords(m, &change.local))
+            return false;
         /* See server/shared/default_user.h. */
         bool overrides_shared = resets || (change.loses && !change.gains);
         if (overrides_shared && p->kind == PROCESS_SERVER && change.exists && !change.is_running &&
@@ -151,7 +155,8 @@ static bool servers_accept(struct machine *m, const struct layout *l) {
             return ctl_error(
                 m->ctl,
                 "the server %s has another password than %s names, because its user default was changed at "
-                "run time. Put that password into the password file. Or else " HOW_TO_RESET,
+                "run time or is in an ACL file. Put that password into the password file. Or "
+                "else " HOW_TO_RESET,
                 ADDRESS_OF(p).text, m->deployment->path);
     }
     return true;
