@@ -14,6 +14,7 @@
 #include "ctl/backup/command.h"
 #include "ctl/backup/members.h"
 #include "ctl/backup/take.h"
+#include "ctl/deployment/access.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -197,6 +198,7 @@ void backup_schedule_run(struct ctl *c, const struct backup_plan *plan) {
     for (;;) {
         run_round(&s);
         ctl_sleep(&c->link, num_clamp(plan->interval_s * 50, ROUND_MIN_MS, ROUND_MAX_MS));
+        access_reload_passwords(c);
     }
 }
 

@@ -96,7 +96,10 @@ static int set_options(const struct member_links *m, int count, char **pairs) {
     for (int i = 0; i < count; i += 2) {
         if (slice_is(slice_of(pairs[i]), "requirepass"))
             return ctl_fail(pairs[i],
-                            "run \"torc-ctl user set default '>PASSWORD'\", which shares only a hash");
+                            m->ctl->deployment
+                                ? "put the password into a file, name that as password-file in the "
+                                  "deployment file, and run 'torc-ctl apply'"
+                                : "run \"torc-ctl user set default '>PASSWORD'\", which shares only a hash");
         if (is_login_option(slice_of(pairs[i])) != is_login_option(slice_of(pairs[0])))
             return ctl_fail(pairs[i], "set logins and other options in separate commands");
     }

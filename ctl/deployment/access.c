@@ -16,6 +16,8 @@
 struct access {
     struct deployment deployment;
     struct buf sentinels;
+    struct layout layout;
+    char **logins[PROCESS_KINDS]; /* the passwords in struct ctl that come from the file */
 };
 
 static const char *find_file(const char *option) {
@@ -120,8 +122,10 @@ static void fill_in(struct ctl *c, struct access *a, const struct layout *l) {
         c->link.login.password = NULL;
     /* A user that was named for the sentinels is the servers' too. */
     if (c->server_login.password == NULL && c->link.login.user == NULL)
-        choose_password(c, l, PROCESS_SERVER, &c->server_login.password);
-    if (c->link.login.password == NULL) choose_password(c, l, PROCESS_SENTINEL, &c->link.login.password);
+        a->logins[PROCESS_SERVER] = &c->server_login.password;
+    if (c->link.login.password == NULL) a->logins[PROCESS_SENTINEL] = &c->link.login.password;
+    for (enum process_kind kind = 0; kind < PROCESS_KINDS; kind++)
+        if (a->logins[kind]) choose_password(c, l, kind, a->logins[kind]);
 }
 
 bool access_open(struct ctl *c, const char *path) {
@@ -129,26 +133,47 @@ bool access_open(struct ctl *c, const char *path) {
     struct deployment *d = c->deployment = &a->deployment;
     struct buf error = {0};
     struct record seen = {0};
-    struct layout l = {0};
     advice_set_file(is_found_without_option(path) ? NULL : path);
     bool ok = deployment_load(d, path, &error);
     for (unsigned i = 0; ok && i < d->machine_count && seen.version == 0; i++)
         access_recall(c->link.io, d->machines[i].folder, &seen);
     if (c->sentinels == NULL) c->deployment_id = seen.deployment;
-    ok = ok && layout_compute(&l, d, &seen, &error);
+    ok = ok && layout_compute(&a->layout, d, &seen, &error);
     if (ok)
-        fill_in(c, a, &l);
+        fill_in(c, a, &a->layout);
     else
         ctl_error(c, "%s", buf_cstr(&error));
-    layout_deinit(&l);
     record_deinit(&seen);
     buf_deinit(&error);
     return ok;
 }
 
+void access_reload_passwords(struct ctl *c) {
+    if (c->deployment == NULL) return;
+    struct access *a = LIST_OWNER(c->deployment, struct access, deployment);
+    struct deployment *d = c->deployment, now = {0};
+    struct buf error = {0};
+    bool is_loaded = deployment_load(&now, d->path, &error);
+    for (enum process_kind kind = 0; is_loaded && kind < PROCESS_KINDS; kind++) {
+        char **used = a->logins[kind];
+        struct texts former = {0};
+        if (used == NULL) continue;
+        if (*used && !texts_find(&now.passwords[kind], slice_of(*used)))
+            texts_add(&former, slice_of(*used), 0);
+        texts_clear(&d->former_passwords[kind]);
+        d->former_passwords[kind] = former;
+        texts_clear(&d->passwords[kind]);
+        texts_copy(&d->passwords[kind], &now.passwords[kind]);
+        choose_password(c, &a->layout, kind, used);
+    }
+    deployment_deinit(&now);
+    buf_deinit(&error);
+}
+
 void access_close(struct ctl *c) {
     if (c->deployment == NULL) return;
     struct access *a = LIST_OWNER(c->deployment, struct access, deployment);
+    layout_deinit(&a->layout);
     deployment_deinit(&a->deployment);
     buf_deinit(&a->sentinels);
     mem_free(a);

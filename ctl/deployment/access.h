@@ -18,6 +18,9 @@ bool access_trusts(struct ctl *c, const char *path);
  * former one only if none accepts the file's. */
 bool access_open(struct ctl *c, const char *path);
 void access_close(struct ctl *c);
+/* For a command that outlasts a change of passwords. No link but c->link may exist. An unreadable file
+ * changes nothing. */
+void access_reload_passwords(struct ctl *c);
 /* Reads the record that a machine's folder remembers. Returns false, without an error, if there is none. */
 bool access_recall(struct io *io, const char *folder, struct record *out);
 /* The same, but the proxy's copy of the record if that is newer. */

@@ -232,3 +232,25 @@ def test_ctl_restarts_and_halts_proxies_that_have_their_own_password(sandbox):
     assert "Restarting the proxy" in d[0].ctl("--yes", "apply").stdout
     d[0].ctl("--yes", "down", "--all")
     wait_until(lambda: not d[1].pids(), "the other machine's processes have ended")
+
+
+def test_scheduled_backups_outlast_a_new_password(sandbox):
+    d, folder = start(sandbox), sandbox.folder / "backups"
+    assert "password-file" in d[0].ctl("config", "set", "requirepass", "new", check=False).stdout
+
+    def await_backups():
+        """One may have begun earlier."""
+        before = set(folder.glob("*[0-9]"))
+        wait_until(lambda: len(set(folder.glob("*[0-9]")) - before) > 1, "there are two more backups")
+
+    with subprocess.Popen([*d[0].command(), "backup", str(folder), "--every", "1"], stdout=subprocess.DEVNULL) as scheduler:
+        try:
+            await_backups()
+            (sandbox.folder / "new").write_text("new\n")
+            d.settings["password-file"] = "../new"
+            d.write()
+            await_backups()
+            d[0].ctl("--yes", "apply")
+            await_backups()
+        finally:
+            scheduler.kill()
