@@ -145,6 +145,10 @@ static void compare_users(const struct pair *p, struct findings *out) {
                  p->server->host, p->server->port, p->model->host, p->model->port);
     findings_fix(out, "Run 'torc-ctl user sync %s:%u', or correct its configuration.", p->model->host,
                  p->model->port);
+    findings_fix_with_file(
+        out,
+        "Run 'torc-ctl apply' with the current file. If they still differ, run 'torc-ctl user sync %s:%u'.",
+        p->model->host, p->model->port);
 }
 
 static struct pair pair_of(const struct compared_group *g, unsigned member,

@@ -27,7 +27,6 @@ struct changes {
 struct comparison {
     struct wanted wanted;
     struct changes shared[2];        /* by whether they lower maxmemory or end persistence */
-    struct texts users;              /* that are set again */
     struct texts restarts, machines; /* the last: other machines with processes to restart */
 };
 
@@ -238,15 +237,11 @@ static void compare_hidden(struct apply *a, struct comparison *found, const stru
     label_print(&a->d->options[p->kind], &label);
     for (size_t i = 0; i < w->hidden.count; i++) {
         const char *name = w->hidden.items[i].bytes;
-        if (loaded.len && !labels_agree(loaded, buf_slice(&label), name)) {
+        if (p->kind == PROCESS_SERVER && strcmp(name, "user") == 0) continue; /* see users.c */
+        if (loaded.len == 0)
+            compare_unlabelled(a, found, p, name);
+        else if (!labels_agree(loaded, buf_slice(&label), name))
             note_fixed(a, found, p, name, true);
-            continue;
-        }
-        bool is_proved = loaded.len > 0;
-        if (p->kind == PROCESS_SERVER && strcmp(name, "user") == 0 &&
-            process_is_recorded(a, &a->view.record, p, NULL))
-            is_proved |= !file_users_compare(a, &found->users); /* another user may be from a deleted line */
-        if (!is_proved) compare_unlabelled(a, found, p, name);
     }
     buf_deinit(&label);
 }
@@ -327,9 +322,9 @@ bool options_compare(struct apply *a) {
     }
     plan_shared(a, STAGE_SHARED_OPTIONS, &found.shared[false]);
     plan_shared(a, STAGE_LESS_MEMORY, &found.shared[true]);
+    if (ok) file_users_compare(a);
     if (found.restarts.count) plan_restart(a, &found);
     wanted_deinit(&found.wanted);
-    texts_clear(&found.users);
     texts_clear(&found.restarts);
     texts_clear(&found.machines);
     return ok;

@@ -1,11 +1,12 @@
-/* The steps that give the servers the users of the file's `user` lines. */
+/* The steps that give the servers the users of the file's `user` lines, and delete those of former lines. */
 #ifndef TORC_CTL_APPLY_USERS_H
 #define TORC_CTL_APPLY_USERS_H
 
 #include "ctl/apply/plan.h"
 
-/* a->link is connected to a server. `planned` collects the users that have a step. Returns whether the server
- * has further users. */
-bool file_users_compare(struct apply *a, struct texts *planned);
+/* Call it after the comparisons of passwords and options, whose steps must run first. */
+void file_users_compare(struct apply *a);
+/* After `up` has written the lines into configurations: notes their users in the record. */
+void file_users_note(struct apply *a, bool is_in_force);
 
 #endif

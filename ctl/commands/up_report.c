@@ -1,6 +1,7 @@
 /* "Ready" means that the comparison of `apply` finds nothing to do, and has seen every process. */
 #include "ctl/commands/up_report.h"
 #include "ctl/apply/apply.h"
+#include "ctl/apply/users.h"
 #include "ctl/deployment/all_cores.h"
 #include "ctl/deployment/digests.h"
 
@@ -103,6 +104,7 @@ bool up_report(const struct up_report *r) {
     bool is_empty = is_compared && a.obstacles.count == 0 && !a.has_keys;
     if (!waits) {
         if (is_compared) passwords_note(&a);
+        if (is_compared) file_users_note(&a, is_ready);
         say_warnings(r, &a.history);
         if (is_compared)
             say_differences(&a);

@@ -1,14 +1,18 @@
 /* Reads and writes the record's line of applied files (see history.h). A digest covers what the file means,
  * so comments and spacing do not count. */
 #include "ctl/deployment/history.h"
+#include "common/base/crc.h"
 #include "common/base/panic.h"
+#include "common/conf/conf_words.h"
 #include "common/record/words.h"
 #include "ctl/deployment/access.h"
 #include "ctl/deployment/digests.h"
 #include <openssl/rand.h>
 #include <stdio.h>
 
-#define DIGESTS_MAX 64
+#define DIGESTS_MAX   64
+#define USERS_MAX     512
+#define UNKNOWN_USERS SLICE("?")
 
 static void add_text(struct buf *out, const char *text) {
     buf_append_str(out, text ? text : "");
@@ -101,10 +105,13 @@ static void parse(struct history *h, struct slice rest) {
         if (slice_is(word, "passwords")) read_list(next_word(&rest), &h->passwords);
         if (slice_is(word, "accepted")) read_list(next_word(&rest), &h->accepted);
         if (slice_is(word, "revoked")) read_list(next_word(&rest), &h->revoked);
+        if (slice_is(word, "users")) read_list(next_word(&rest), &h->users);
         if (slice_is(word, "options")) read_options(next_word(&rest), &h->options);
         h->is_unfinished |= slice_is(word, "unfinished");
         h->moves |= slice_is(word, "moves");
     }
+    const struct text *user = texts_find(&h->options, SLICE("user"));
+    if (user && user->tag == PROCESS_SERVER && h->users.count == 0) texts_add(&h->users, UNKNOWN_USERS, 0);
 }
 
 void history_read(struct history *h, const struct record *r) {
@@ -124,6 +131,7 @@ void history_deinit(struct history *h) {
     texts_clear(&h->passwords);
     texts_clear(&h->accepted);
     texts_clear(&h->revoked);
+    texts_clear(&h->users);
     texts_clear(&h->options);
     *h = (struct history){0};
 }
@@ -178,6 +186,21 @@ bool history_has_passwords(const struct history *h, const struct deployment *d) 
     return age_of_passwords(h, d) == HISTORY_LATEST && !h->is_unfinished;
 }
 
+/* A name may have any length, and commas. */
+static struct digest user_checksum(struct slice name) {
+    struct digest sum;
+    snprintf(sum.text, sizeof(sum.text), "%012llx", (unsigned long long)(crc64(0, name.ptr, name.len) >> 16));
+    return sum;
+}
+
+bool history_has_user(const struct history *h, struct slice name) {
+    return texts_find(&h->users, slice_of(user_checksum(name).text));
+}
+
+bool history_lacks_users(const struct history *h) {
+    return texts_find(&h->users, UNKNOWN_USERS);
+}
+
 /* --- writing --- */
 
 static void forget(struct texts *list, const char *item) {
@@ -212,6 +235,24 @@ static void add_options(struct texts *options, const struct deployment *d) {
         add_option(options, kind, "site");
 }
 
+static void add_users(struct history *h, const struct deployment *d, bool drops_others) {
+    const struct deployment_options *options = &d->options[PROCESS_SERVER];
+    const struct text *option = texts_find(&h->options, SLICE("user"));
+    if (drops_others) texts_clear(&h->users);
+    for (unsigned i = 0; i < options->count; i++) {
+        struct conf_line line;
+        if (strcmp(options->all[i].name, "user") != 0 ||
+            !conf_line_split(slice_of(options->all[i].value), &line))
+            continue;
+        if (line.count && h->users.count <= USERS_MAX && !history_has_user(h, line.word[0])) {
+            struct digest sum = user_checksum(line.word[0]);
+            texts_add(&h->users, h->users.count < USERS_MAX ? slice_of(sum.text) : UNKNOWN_USERS, 0);
+        }
+        conf_line_deinit(&line);
+    }
+    if (h->users.count == 0 && option && option->tag == PROCESS_SERVER) forget(&h->options, "user");
+}
+
 /* Release 0.3.0 has noted no accepted password, so the machine's former ones stand in. */
 static void add_passwords(struct history *h, const struct deployment *d, bool revokes_others) {
     const struct texts *former = &d->former_passwords[PROCESS_PROXY];
@@ -234,6 +275,7 @@ static enum history_result store(struct ctl *c, struct history *h) {
     print_list("passwords", &h->passwords, &text);
     print_list("accepted", &h->accepted, &text);
     print_list("revoked", &h->revoked, &text);
+    print_list("users", &h->users, &text);
     for (size_t i = 0; i < h->options.count; i++)
         buf_printf(&text, "%s%s:%s", i ? "," : " options ", process_kind_name(h->options.items[i].tag),
                    h->options.items[i].bytes);
@@ -261,6 +303,7 @@ enum history_result history_store(struct ctl *c, const struct history *h, const 
     add_passwords(&next, d, is_applied);
     if (is_applied) texts_clear(&next.options);
     add_options(&next.options, d);
+    add_users(&next, d, is_applied);
     next.is_unfinished = !is_applied;
     next.moves = h->moves && !is_applied;
     return store(c, &next);
@@ -273,4 +316,18 @@ enum history_result history_store_passwords(struct ctl *c, const struct history 
     parse(&next, buf_slice(&h->text));
     add_passwords(&next, d, true);
     return store(c, &next);
+}
+
+enum history_result history_store_users(struct ctl *c, const struct history *h, const struct deployment *d,
+                                        bool is_applied) {
+    struct history next = {0};
+    must(h->salt[0]);
+    parse(&next, buf_slice(&h->text));
+    add_users(&next, d, is_applied);
+    bool differs = next.users.count != h->users.count;
+    for (size_t i = 0; i < next.users.count; i++)
+        differs |= !texts_find(&h->users, text_slice(&next.users.items[i]));
+    if (differs) return store(c, &next);
+    history_deinit(&next);
+    return HISTORY_STORED;
 }

@@ -1,12 +1,13 @@
 /* What the record remembers of the deployment files that were applied (common/record/applied.h):
  *
  *      salt <hex> files <digest>,… passwords <digest>,… [accepted <digest>,…] [revoked <digest>,…]
- *      options server:maxmemory,… [unfinished] [moves]
+ *      [users <checksum>,…] options server:maxmemory,… [unfinished] [moves]
  *
  * The digests are in the order of their use, and tell an older copy of the file or of a password file from a
  * new one. The record is no secret, and options can hold passwords too, so all digests are salted and slow.
  * `accepted` and `revoked` have single passwords of the proxies, which reject the revoked ones.
  * The options are those that files have set, so that one which a file no longer names can be reset.
+ * `users` does the same for the names in the servers' `user` lines; `?` stands for unknown ones.
  * `unfinished` stays until a run has come to its end, and so does `moves` after a run that adds shards. */
 #ifndef TORC_CTL_DEPLOYMENT_HISTORY_H
 #define TORC_CTL_DEPLOYMENT_HISTORY_H
@@ -18,7 +19,7 @@
 struct history {
     struct buf text;                 /* as it was read */
     char salt[APPLIED_SALT_LEN + 1]; /* empty until a file is stored */
-    struct texts files, passwords, accepted, revoked;
+    struct texts files, passwords, accepted, revoked, users;
     struct texts options; /* the tag is the enum process_kind */
     bool is_unfinished, moves;
 };
@@ -44,6 +45,10 @@ bool history_is_older(const struct history *h, const struct deployment *d);
 bool history_has_later_passwords(const struct history *h, const struct deployment *d);
 /* Whether these passwords are the latest, and their change has come to its end. */
 bool history_has_passwords(const struct history *h, const struct deployment *d);
+/* Whether a file had a line for this user. */
+bool history_has_user(const struct history *h, struct slice name);
+/* Whether it may have had further ones: release 0.3.0 notes none, and the list has a limit. */
+bool history_lacks_users(const struct history *h);
 
 enum history_result {
     HISTORY_STORED,
@@ -59,5 +64,8 @@ enum history_result history_store(struct ctl *c, const struct history *h, const 
 /* The same for only the passwords, after a restart has put them in force. `h` must have a salt. */
 enum history_result history_store_passwords(struct ctl *c, const struct history *h,
                                             const struct deployment *d);
+/* The same for only the users. It sends nothing if their list stays the same. */
+enum history_result history_store_users(struct ctl *c, const struct history *h, const struct deployment *d,
+                                        bool is_applied);
 
 #endif

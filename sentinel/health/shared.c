@@ -61,6 +61,10 @@ static void check_copy(const char *group, const struct server *s, const struct s
                      s->port, reference->host, reference->port);
         findings_fix(out, "Run 'torc-ctl user sync %s:%u', or name the member whose users are right.",
                      reference->host, reference->port);
+        findings_fix_with_file(out,
+                               "Run 'torc-ctl apply' with the current file. If they still differ, run "
+                               "'torc-ctl user sync %s:%u', or name the member whose users are right.",
+                               reference->host, reference->port);
     }
 }
 

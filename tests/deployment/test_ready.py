@@ -153,11 +153,12 @@ def test_hidden_options_in_a_configuration_of_the_last_release(sandbox, released
     edit(d, options={**options, "rename-command": "KEYS second"})
     assert "'torc-ctl upgrade' first" in machine.ctl("--dry-run", "apply", check=False).stdout
     machine.ctl("--yes", "upgrade", "--force")
-    for edited, restarts_for in [({**options, "hz": 20}, []), ({**options, "user": "a on nopass"}, ["user"]),
+    for edited, restarts_for in [({**options, "hz": 20}, []), ({**options, "user": "a on nopass"}, []),
                                  ({**options, "rename-command": "KEYS second"}, ["rename-command"]), ({"user": options["user"]}, ["rename-command"])]:
         edit(d, options=edited)
         output = machine.up()
         assert not is_ready(output) and re.findall(r"at a time, to change (.*)\.", output) == restarts_for, output
+        assert ("delete the user b" in output) == (edited["user"] != options["user"]), output
     follow_advice(machine)
     assert server_of(machine).keys() == []
 
@@ -194,7 +195,7 @@ def test_up_names_each_kind_of_difference(sandbox):
     machine.ctl("user", "set", "app", "-del")  # from now on, it overrides the servers' files
     edit(d, options={"user": "app on >second %R~a:* +@all -@dangerous +info (+set ~b:*)"})
     output = follow_advice(machine)
-    assert "hz from '20'" in output and "to change user" in output
+    assert "hz from '20'" in output and "give the user app" in output
     assert server_of(machine, username="app", password="second").ping()
     with pytest.raises(redis.RedisError):
         server_of(machine, username="app", password="first").ping()
@@ -213,6 +214,63 @@ def test_up_names_each_kind_of_difference(sandbox):
     edit(d, options={"hz": 30, "rename-command": 'CONFIG ""'})
     output = machine.up()
     assert not is_ready(output) and "refuses the command CONFIG" in output
+
+
+# How an edit is carried out, the file's lines, and the logins that then work. Each row follows from the one before it.
+USER_EDITS = [
+    ("restart", ["a on >1 &* +ping", "b on >1 +ping", "d on >1 +ping"], "a1 b1 d1"),
+    ("apply", ["a on >2 &* +ping", "b on >1 +ping"], "a2 b1"),  # only `up` has seen d
+    ("one restart", ["a on >2 &* +ping", "c on >1 +ping"], "a2 c1"),
+    ("apply", ["a on >2 +ping", "c on >1 +ping", "default on >secret ~* &* +@all -lolwut"], "a2 c1"),
+    ("restart and advice", ["b on >2 +ping"], "b2"),
+    ("apply", [], ""),
+]
+
+
+def test_edits_of_user_lines_take_effect(sandbox):
+    d, machine = start(sandbox, shards=2, password="secret", options={"user": ["a on >2 +ping", "b on >1 +ping", "c on >1 +ping"]})
+    first = d.settings["ports"]["server"]
+    machine.ctl("user", "set", "x", "on", ">1", "+ping")  # no file has it, so it stays
+    for way, lines, logins in USER_EDITS:
+        edit(d, options={"user": lines} if lines else {})
+        if way == "restart":
+            down_and_up(machine)
+        elif way == "apply":
+            pids = machine.pids()
+            assert "Done" in machine.ctl("--yes", "apply").stdout and machine.pids() == pids
+        else:
+            if way == "one restart":
+                machine.up()
+                server_of(machine).shutdown()
+                wait_until(lambda: machine.up() and "'torc-ctl apply' with" in machine.ctl("check", check=False).stdout, "the users differ")
+            else:
+                machine.ctl("down")
+            follow_advice(machine)
+        for client in machine.client(), machine.client(first), machine.client(first + 1):
+            assert {user + password for user in "abcdx" for password in "12" if logs_in(client, user, password)} == {"x1", *logins.split()}, lines
+        listed = machine.ctl("user", "list").stdout
+        for rule in r"\ba on .*&\*", "-lolwut":
+            assert bool(re.search(rule, listed)) == bool(re.search(rule, "\n".join(lines))), listed
+
+
+def logs_in(client, user, password):
+    with client.client() as one:
+        try:
+            return one.auth(password, user)
+        except (redis.AuthenticationError, redis.ResponseError):
+            return False
+
+
+def test_a_saved_acl_file_gets_the_new_password(sandbox):
+    path = sandbox.folder / "users.acl"
+    path.write_text("user app on >own +ping\n")
+    d, machine = start(sandbox, password="old", options={"aclfile": str(path)})
+    server_of(machine).acl_save()
+    (sandbox.folder / "new-password").write_text("new\n")
+    edit(d, password_file="../new-password")
+    down_and_up(machine)
+    server = server_of(machine, password="new")
+    assert logs_in(server, "app", "own") and not logs_in(server, "default", "old")
 
 
 def test_a_removed_replica_joins_again(sandbox):
