@@ -8,6 +8,10 @@
 #define VERB_UNDERSTOOD     "UNDERSTOOD" /* not OK, which is also the reply to an unknown capability */
 #define VERB_WRITES_UNKNOWN "WRITES unknown"
 
+/* The argument of VERB_HALT from a proxy that resends a whole pipeline in order. 0.3.0 does so for each slot.
+ */
+#define VERB_HALT_WAITS "waits"
+
 /* Name; word on the wire; feature level of the first release that has it; whether it works inside EXEC; start
  * of the status reply. They are looked up in this order, so the frequent ones come first. */
 #define VERBS(X)                                                                                             \

@@ -34,7 +34,7 @@ static void on_offer_answered(struct request *r) {
 static void offer(struct backend *b, enum verb verb) {
     struct request *r = request_new(b->upstream->thread, NULL, on_offer_answered, b);
     r->part = verb;
-    backend_send_words(b, r, VERB_ARGV(verb, SLICE("")), VERB_ARGC);
+    backend_send_words(b, r, VERB_ARGV(verb, slice_of(verb == VERB_HALT ? VERB_HALT_WAITS : "")), VERB_ARGC);
 }
 
 /* --- the share --- */

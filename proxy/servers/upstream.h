@@ -25,7 +25,7 @@ struct request;
 #define CONNS_NO_TOUCH ((1ull << CONNS_SIDE_SHIFT) - 1)
 
 /* The top bits of a conns_id choose a side connection (clients/routing/detour.h). There are several, so that
- * a lock seldom delays a request that has left for another reason. Each slot has its fixed one. */
+ * a lock seldom delays a request that has left for another reason. */
 #define CONNS_SIDE_SHIFT 56
 #define CONNS_SIDES      31
 static inline uint64_t conns_without_side(uint64_t conns_id) {

@@ -467,7 +467,7 @@ static __attribute__((noinline)) void began_to_wait(struct exec_request *r, stru
         s->flags |= SESSION_HELD | (s->flags & SESSION_NAMED ? SESSION_NAMES_NEXT : 0);
         r->done = false;
     } else if (s->wait->restartable && !(s->flags & (SESSION_NAMED | SESSION_REPLY_SKIP)) &&
-               exec_halt(call)) {
+               exec_halt_wait(call)) {
         wait_cancel(s->wait);
     }
 }

@@ -22,6 +22,10 @@ static inline bool exec_may_halt(const struct session *s) {
 /* Halts the session at this call, which must have changed and replied nothing, and discards an open MULTI.
  * Returns false, and does nothing, if the session cannot halt or the call is part of EXEC or a script. */
 bool exec_halt(struct call *call);
+/* The same for a call that could wait instead, for anything but a lock or a move. */
+static inline bool exec_halt_wait(struct call *call) {
+    return call->session->flags & SESSION_HALTS_WAITS && exec_halt(call);
+}
 
 /* For dispatch: halts instead of this refusal if the proxy would resend the request, and its order matters to
  * several slots. */

@@ -148,6 +148,7 @@ bool exec_holds_key(struct exec *x, struct database *db, struct slice key) {
 static bool is_worth_halting(const struct exec *x, enum hook_rank rank, const struct call *call) {
     if (!exec_may_halt(call->session) || rank == HOOK_LOCKS) return false;
     if (rank == HOOK_MOVING_SLOTS || rank == HOOK_CHANGING_PINS) return true;
+    if (!(call->session->flags & SESSION_HALTS_WAITS)) return false;
     bool holds_all =
         rank == HOOK_CLIENT_PAUSE ? x->pause.all : hook_at(x, rank)->admit == exec_hold_data_access;
     /* A proxy keeps no order among its own requests without keys, except by their connection. */

@@ -64,7 +64,10 @@ static bool take_verb(struct call *call, enum verb verb) {
     case VERB_ONLY_SHARD: set_key_share(call, KEY_SHARE_ALL); break;
     case VERB_SHARD_BY_TAG: set_key_share(call, KEY_SHARE_BY_TAG); break;
     case VERB_SHARD_BY_NAME: set_key_share(call, KEY_SHARE_BY_NAME); break;
-    case VERB_HALT: call->session->flags |= SESSION_MAY_HALT; break;
+    case VERB_HALT:
+        call->session->flags |=
+            SESSION_MAY_HALT | (slice_is(call->argv[3], VERB_HALT_WAITS) ? SESSION_HALTS_WAITS : 0);
+        break;
     case VERB_SCRIPT_ERRORS: call->session->marks_errors = true; break;
     default: return parts->take_verb && parts->take_verb(parts->verb_owner, verb, call);
     }

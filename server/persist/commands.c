@@ -17,7 +17,7 @@ static void cmd_save(struct call *call) {
     struct persist *p = call->module;
     if (persist_is_saving(p))
         resp_error(call->reply, ERR_SAVING);
-    else if (!exec_halt(call))
+    else if (!exec_halt_wait(call))
         persist_want(p, PERSIST_SAVE, call);
 }
 

@@ -257,7 +257,7 @@ static struct exec_verdict admit(void *owner, struct call *call) {
                                                         : EXEC_HOLD;
     if (!(call->flags & CALL_PROBE)) {
         if (last) search_destroy(s, last);
-        if (verdict.action == EXEC_ACTION_HOLD && exec_halt(call)) verdict = EXEC_TAKE;
+        if (verdict.action == EXEC_ACTION_HOLD && exec_halt_wait(call)) verdict = EXEC_TAKE;
         if (verdict.action == EXEC_ACTION_HOLD) search_begin(s, call->session, &scan);
     }
     buf_deinit(&scan.missing);

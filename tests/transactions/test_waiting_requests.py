@@ -87,14 +87,8 @@ def table(c):
     ]
 
 
-@pytest.mark.parametrize("proxy_release", ["this", "released"])
-def test_a_waiting_request_delays_only_its_own_client(sandbox, request, proxy_release):
+def test_a_waiting_request_delays_only_its_own_client(sandbox):
     deployment = start_shards(sandbox, 3, proxy_options=["--threads", 1])
-    if proxy_release == "released":
-        deployment.proxy.stop()
-        deployment.proxy.program = str(Path(request.getfixturevalue("released")) / "torc-proxy")
-        deployment.proxy.start_listening()
-        deployment.wait_for_writes()
     rows = table(Causes(deployment))
     assert {row[0] for row in rows} | STOP_THE_SERVER == set(re.findall(r'\[WAIT_FOR_\w+\] = "(\w+)"', MODULE.read_text()))
     bystander = deployment.proxy.connect()
@@ -132,8 +126,14 @@ def test_migrate_reports_keys_whose_deletion_is_held(sandbox):
     assert source.run("DBSIZE") == target.run("DBSIZE") == 2
 
 
-def test_a_pipeline_keeps_its_order_behind_a_waiting_request(sandbox):
+@pytest.mark.parametrize("proxy_release", ["this", "released"])
+def test_a_pipeline_keeps_its_order_behind_a_waiting_request(sandbox, request, proxy_release):
     deployment = start_shards(sandbox, 1, proxy_options=["--threads", 1])
+    if proxy_release == "released":
+        deployment.proxy.stop()
+        deployment.proxy.program = str(Path(request.getfixturevalue("released")) / "torc-proxy")
+        deployment.proxy.start_listening()
+        deployment.wait_for_writes()
     server, client = deployment.primary("shard0"), deployment.proxy.connect()
     server.run("MSET", *(word for i in range(5100) for word in ("{a}%d" % i, 1)))  # KEYS becomes a task
     server.run("CONFIG", "SET", "notify-keyspace-events", "E$")
