@@ -2,6 +2,8 @@
 import contextlib
 import re
 import shlex
+import shutil
+import tempfile
 import time
 
 import redis
@@ -74,6 +76,8 @@ def follow_advice(world, accepts_loss=False):
         require(rounds < 5 or time.monotonic() < deadline_s, "the advice works", "".join(trouble.values()))
         followed = set()
         for machine, text in trouble.items():
+            for folder in re.findall(r"(\S+) has files that .* Move them away", text):
+                shutil.move(folder, tempfile.mkdtemp(dir=machine.home))
             commands = advice_in(text, accepts_loss)
             while commands:
                 command = commands.pop(0)
@@ -134,8 +138,9 @@ def check_writes(world, load, at_risk, loss_names):
 
 
 def check_no_crash(world):
+    signs = b"BUG REPORT|panic: " + (b"" if world.has_interrupted_down else b"|has ended, and will be started again")
     for path in (path for machine in world.machines for path in machine.folder.glob("*.log")):
-        require(not re.search(b"BUG REPORT|panic: |has ended, and will be started again", path.read_bytes()), "no process crashes", path)
+        require(not re.search(signs, path.read_bytes()), "no process crashes", path)
 
 
 def state_of(world):

@@ -59,6 +59,7 @@ class Machine:
                                       timeout=interrupt_after_s or 3 * TIMEOUT_S, check=False).returncode
             except subprocess.TimeoutExpired:
                 code = None
+                self.world.has_interrupted_down |= "down" in words
             output.seek(0)
             text = output.read()
         line = "%s$ torc-ctl %s" % (self.host, " ".join(map(str, words)))
@@ -130,6 +131,7 @@ class World:
         self.machines = [Machine(self, site) for site in SHAPES[shape]]
         self.passwords, self.used_passwords = ["first-password"], set()
         self.next_address = 100
+        self.has_interrupted_down = False  # its servers may end only after the next `up`
         self.messages = ""  # all that torc-ctl has printed in this step
         # Only the time until a failover differs from the defaults, because the tests share a busy machine.
         self.settings = {"folder": "disk/torc", "password-file": "password", "shards": 2, "down-after-milliseconds": 2000,
