@@ -87,7 +87,22 @@ static bool is_unshared(struct apply *a, const struct layout_process *p, const c
     return is_absent;
 }
 
+/* Users that have moved into an ACL file may still be shared, which overrides that file. */
+static void compare_moved_users(struct apply *a, const char *text, struct users *actual,
+                                struct texts *planned) {
+    for (const char *at = text + strspn(text, " \t\r\n"); *at; at += strspn(at, " \t\r\n")) {
+        size_t len = strcspn(at, "\r\n");
+        char *line = mem_strndup(at, len), *name = line + strcspn(line, " ");
+        name += strspn(name, " ");
+        if (line[0] != '#' && history_has_user(&a->history, (struct slice){name, strcspn(name, " ")}))
+            compare_line(a, name, actual, planned);
+        mem_free(line);
+        at += len;
+    }
+}
+
 struct comparison {
+    struct buf acl_file;
     struct texts set, deleted, doubtful; /* names of users */
 };
 
@@ -106,6 +121,7 @@ static void compare_server(struct apply *a, const struct layout_process *p, stru
     for (unsigned i = 0; i < options->count; i++)
         if (strcmp(options->all[i].name, "user") == 0)
             compare_line(a, options->all[i].value, &actual, &found->set);
+    compare_moved_users(a, buf_cstr(&found->acl_file), &actual, &found->set);
     if (users_find(&actual, DEFAULT) && history_has_user(&a->history, DEFAULT))
         compare_line(a, "default on nopass ~* &* +@all", &actual, &found->set);
     for (size_t i = 0; i < actual.count; i++) {
@@ -114,21 +130,32 @@ static void compare_server(struct apply *a, const struct layout_process *p, stru
         if (history_has_user(&a->history, slice_of(name)))
             plan_note(&found->deleted, "%s", name);
         else if (a->has_new_file && history_lacks_users(&a->history))
-            plan_note(is_unshared(a, p, name) ? &found->deleted : &found->doubtful, "%s", name);
+            plan_note(found->acl_file.len == 0 && is_unshared(a, p, name) ? &found->deleted
+                                                                          : &found->doubtful,
+                      "%s", name);
     }
     users_clear(&actual);
     texts_clear(&lines);
 }
 
-/* Users may have moved into an ACL file, which a shared deletion would override. */
 static bool is_managed(const struct apply *a) {
-    return (a->history.users.count || deployment_option(a->d, PROCESS_SERVER, "user")) &&
-           !deployment_option(a->d, PROCESS_SERVER, "aclfile");
+    return a->history.users.count || deployment_option(a->d, PROCESS_SERVER, "user");
+}
+
+static bool read_acl_file(struct apply *a, struct buf *text) {
+    const char *path = deployment_option(a->d, PROCESS_SERVER, "aclfile");
+    if (path == NULL || (path[0] == '/' && io_private_file_read(a->link.io, "/", path + 1, text) == 0))
+        return true;
+    plan_note(&a->obstacles,
+              "The users of former 'user' lines cannot be compared with %s. Give 'aclfile' an absolute path "
+              "that this machine can read.",
+              path);
+    return false;
 }
 
 void file_users_compare(struct apply *a) {
     struct comparison found = {0};
-    if (!is_managed(a)) return;
+    if (!is_managed(a) || !read_acl_file(a, &found.acl_file)) return;
     LAYOUT_FOR(p, &a->layout) {
         if (p->kind != PROCESS_SERVER || p->state == LAYOUT_LEAVES || !observed_of(a, p)->answers) continue;
         if (apply_reach(a, p)) compare_server(a, p, &found);
@@ -149,6 +176,7 @@ void file_users_compare(struct apply *a) {
                       "have deleted its line, run 'torc-ctl user delete %s'.",
                       name, name);
     }
+    buf_deinit(&found.acl_file);
     texts_clear(&found.set);
     texts_clear(&found.deleted);
     texts_clear(&found.doubtful);

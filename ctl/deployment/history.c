@@ -238,7 +238,7 @@ static void add_options(struct texts *options, const struct deployment *d) {
 static void add_users(struct history *h, const struct deployment *d, bool drops_others) {
     const struct deployment_options *options = &d->options[PROCESS_SERVER];
     const struct text *option = texts_find(&h->options, SLICE("user"));
-    if (drops_others) texts_clear(&h->users);
+    if (drops_others && !deployment_option(d, PROCESS_SERVER, "aclfile")) texts_clear(&h->users);
     for (unsigned i = 0; i < options->count; i++) {
         struct conf_line line;
         if (strcmp(options->all[i].name, "user") != 0 ||

@@ -372,3 +372,18 @@ def test_up_offers_the_files_of_a_single_server(sandbox, name, has_terminal):
         machine.ctl("--yes", *advice(up(capture_output=True), "import"))
     assert machine.client().mget(*KEYS) == list(KEYS.values())
     assert name not in up(capture_output=True)
+
+
+def test_users_follow_the_acl_file_that_replaces_their_lines(sandbox):
+    deployment = FileDeployment(sandbox, 1)
+    deployment.up()
+    machine, path = deployment[0], sandbox.folder / "users.acl"
+    for options, password in [({"user": ["shop on >first +ping", "gone on >first +ping"]}, "first"),
+                              ({"aclfile": str(path)}, "second"), ({"aclfile": str(path)}, "third")]:
+        path.write_text("user shop on >%s +ping\n" % password)
+        deployment.settings["options"] = options
+        deployment.write()
+        machine.ctl("--yes", "apply", "--force")
+        assert machine.client().execute_command("AUTH", "shop", password)
+        assert len(machine.client().acl_getuser("shop")["passwords"]) == 1
+        assert ("gone" in machine.client().acl_users()) == ("user" in options)
