@@ -120,6 +120,7 @@ void subscriptions_destroy(struct subscriptions **subscriptions) {
     copy_events_deinit(&s->copy_events);
     merge_deinit(&s->merge);
     buf_deinit(&s->key);
+    list_remove(&s->listener.link);
     mem_free_sized(s, sizeof(*s));
     *subscriptions = NULL;
 }

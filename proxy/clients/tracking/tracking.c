@@ -469,6 +469,7 @@ void tracking_destroy(struct tracking **tracking) {
     readers_collect(&t->readers, SIZE_MAX);
     map_deinit(&t->by_id);
     map_deinit(&t->targets);
+    list_remove(&t->listener.link);
     mem_free_sized(t, sizeof(*t));
     *tracking = NULL;
 }

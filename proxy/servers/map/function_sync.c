@@ -110,6 +110,8 @@ struct function_sync *function_sync_create(struct servers *s) {
 }
 
 void function_sync_destroy(struct function_sync **n) {
-    if (*n) mem_free_sized(*n, sizeof(**n));
+    if (*n == NULL) return;
+    list_remove(&(*n)->listener.link);
+    mem_free_sized(*n, sizeof(**n));
     *n = NULL;
 }
