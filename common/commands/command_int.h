@@ -1,4 +1,4 @@
-/* Between command.c, copies_rule.c and the generated command_table.c; nobody else includes it. */
+/* Private to command.c, copies_rule.c and the generated command_table.c. */
 #ifndef TORC_COMMANDS_COMMAND_INT_H
 #define TORC_COMMANDS_COMMAND_INT_H
 

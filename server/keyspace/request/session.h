@@ -122,7 +122,7 @@ struct session {
 /* pool is borrowed. The session starts in `db`, RESP2, with `flags`. */
 void session_init(struct session *s, uint64_t id, struct database *db, struct resp_pool *pool,
                   const struct session_ops *ops, uint64_t flags);
-/* Whoever holds state for it (multi, watch, pubsub, wait) must have let go before. */
+/* End the session's MULTI, watches, subscriptions and wait first. */
 void session_deinit(struct session *s);
 
 static inline void session_output_pending(struct session *s) {

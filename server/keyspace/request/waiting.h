@@ -1,10 +1,10 @@
-/* Who waits for which key: what stands behind call_block (block.h).
+/* The clients that wait for each key, after call_block (block.h).
  *
  *      database.waited ─► waited_key ─► wait ─► wait ─► …      in the order in which they began to wait
  *                             │           │
  *      waiting.ready ◄────────┘           └─► blocked_state, one per session ─► session
  *
- * A change of a key that somebody waits for puts it on `ready`. Nothing is served in the middle of a command:
+ * A change of a key that a client waits for puts it on `ready`. Nothing is served in the middle of a command:
  * dispatch calls waiting_serve after each one, and runs those again whose key is worth a try. */
 #ifndef TORC_KEYSPACE_WAITING_H
 #define TORC_KEYSPACE_WAITING_H
