@@ -5,7 +5,7 @@ import pytest
 
 from lib import ReplyError, wait_until
 from lib.late_moves import BANDWIDTH, LATE, add_ballast, late, own_slots, wait_until_blocked
-from lib.moves import start_move, wait_for_copy, wait_for_plan
+from lib.moves import sentinels_paused, start_move, wait_for_copy, wait_for_move, wait_for_plan
 from lib.proxy_clients import SLOTS, all_clients, fill, key, messages, pipeline, running, scan
 from lib.scaling import new_shard
 
@@ -91,6 +91,28 @@ def test_messages_arrive_once_in_short_moves(shards):
             move(deployment, target)
             old = deployment.primary(source).connect()
             wait_until(lambda c=old: not c.run("PUBSUB", "CHANNELS", "*-SUBSCRIBE"), "the proxy has unsubscribed at the source")
+
+
+def test_sharded_messages_arrive_if_the_target_learns_of_the_move_late(shards):
+    """Until then it refuses the proxy's early subscription."""
+    deployment = shards()
+    source, target, listener = deployment.primary("one"), deployment.primary("two"), deployment.proxy.connect()
+    listener.run("SSUBSCRIBE", key("news"))
+    target.run("ACL", "SETUSER", "default", "-guard|adopt")
+    start_move(deployment, "two", SLOTS)
+    wait_until(lambda: target.info("errorstats").get("errorstat_MOVED") not in (None, "count=1"), "the target has refused twice")
+    record = deployment.record().text
+    with sentinels_paused(deployment):
+        target.run("ACL", "SETUSER", "default", "+guard|adopt")
+        for server in (source, target):
+            status = server.run("GUARD", "STATUS")
+            server.run("GUARD", "ADOPT", status[status.index("member-id") + 1], record)
+        wait_for_move(target, phase="ready")
+        deployment.proxy.pause()
+    wait_for_plan(deployment)
+    receivers = target.run("SPUBLISH", key("news"), "first")
+    deployment.proxy.resume()
+    assert receivers == 1 and listener.read()[-1] == b"first"
 
 
 def test_messages_outlast_a_stall_of_the_old_owner(shards):

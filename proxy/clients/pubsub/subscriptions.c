@@ -326,15 +326,19 @@ static void map_changed(struct map_listener *l, const struct topology *old, cons
     open_feeds(s); /* patterns and keyspace events need a new shard's feed at once */
 }
 
-static void send_scouts(struct subscriptions *s) {
+/* MOVED comes from a former owner, or from a target that has yet to learn of its move. That target is asked
+ * at every tick, because a short move would be over before ASK_AGAIN_US. */
+static void follow_moved(struct subscriptions *s) {
     size_t cursor = 0;
     struct slice key;
     void *value;
     if (!s->moved) return;
     s->moved = false;
     while (map_next(&s->channels, &cursor, &key, &value)) {
-        const struct channel *ch = value;
-        if (ch->kind == KIND_SHARDED && !ch->confirmed) redirect_find_owner(s->clients, name_of(ch));
+        struct channel *ch = value;
+        if (ch->kind != KIND_SHARDED) continue;
+        if (!ch->confirmed) redirect_find_owner(s->clients, name_of(ch));
+        if (ch->second) tell_servers(s, ch, true, ch, &(struct channel){.owner = ch->owner});
     }
 }
 
@@ -389,7 +393,7 @@ void subscriptions_tend(struct subscriptions *s) {
     if (copy_events_tend(&s->copy_events)) relocate_channels(s);
     if (s->channels.count == 0) return;
     deliver_waiting(s);
-    send_scouts(s);
+    follow_moved(s);
     ask_again(s);
     if (s->broken) open_feeds(s);
 }
