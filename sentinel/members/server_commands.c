@@ -67,6 +67,9 @@ static void on_adopted(void *owner, struct slice reply) {
 void monitored_send_adopt(struct monitored *mon, const struct record_member *m, struct slice text) {
     struct server *s = reachable_member(mon, m);
     if (s == NULL || s->kind != SERVER_TORC) return;
+    /* The controller has judged the process of the last heartbeat. Its successor may have lost its disk, and
+     * a record would hide that. */
+    if (strcmp(s->beat.run, s->reported_run_id) != 0) return;
     if (!s->takes_deltas && record_delta_version(text))
         return; /* an older release has just taken its place */
     const struct slice words[] = {SLICE("GUARD"), SLICE("ADOPT"), slice_of(m->id), text};

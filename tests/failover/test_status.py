@@ -3,6 +3,7 @@ import json
 
 from lib import Deployment, wait_until
 from lib.deployment import GROUP
+from lib.moves import sentinels_paused
 
 
 def wait_for_output(deployment, *texts, status=1):
@@ -80,6 +81,26 @@ def test_group_that_waits_for_members(sandbox):
     assert not any(text in output for text in ("lag ", "torc-ctl acks", "torc-ctl add", "torc-ctl remove")), output
     wiped.kill()
     wait_for_output(deployment, wiped.address + "  does not answer\n")
+
+
+def test_wiped_primary_gets_no_record_before_its_first_heartbeat(sandbox):
+    """With a record, it would pass for a member that is back with its files."""
+    deployment = Deployment(sandbox, use_ctl=True, tolerant=True, server_options=("--sentinel-managed", "yes")).start(replicate=False)
+    deployment.set_acks(1)
+    primary, (replica, dead) = deployment.primary(), deployment.replicas()
+    dead.kill()
+    with sentinels_paused(deployment):
+        primary.kill()
+        primary.wipe()
+        primary.options += ["--user", "default", "on", "nopass", "~*", "&*", "+@all", "-guard|watch"]
+        primary.start()
+    wait_until(lambda: primary.info("errorstats").get("errorstat_NOPERM"), "a sentinel has connected again")
+    version = replica.info("all")["guard_record_version"]
+    deployment.set_down_after(20000)
+    wait_until(lambda: replica.info("all")["guard_record_version"] > version, "the sentinels have sent the new record")
+    primary.run("ACL", "SETUSER", "default", "+@all")
+    assert "cmdstat_guard|adopt" not in primary.info("commandstats")
+    wait_for_output(deployment, primary.address + "  is running, but has lost its data\n")
 
 
 def test_hidden_group_is_not_shown_as_down(sandbox):
