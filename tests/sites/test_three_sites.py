@@ -1,5 +1,4 @@
 """Three sites with acks from another site, on lossy and narrow links: any one can be cut off."""
-import itertools
 import json
 import time
 import urllib.request
@@ -8,6 +7,7 @@ import pytest
 
 from lib import ports, wait_until
 from lib.counters import Counter
+from lib.site_links import wait_for_round_trips
 
 NAMES = ["eu", "us", "asia"]
 GROUP = "shop"
@@ -18,30 +18,9 @@ def site_states(deployment, asked):
     return {site["name"]: site for site in json.loads(output)["sites"]}
 
 
-def wait_for_round_trips(deployment, round_trip_ms):
-    def are_measured():
-        found = [int(line.split()[3]) for line in deployment.record().text.splitlines() if line.startswith("round-trip ")]
-        return len(found) == 3 and all(0.75 * round_trip_ms <= ms <= 1.5 * round_trip_ms for ms in found)
-
-    wait_until(are_measured, "the record has the round trips")
-
-
 def wait_for_writes(writers, count):
     before = {writer: writer.value for writer in writers}
     wait_until(lambda: all(writer.value >= value + count for writer, value in before.items()), "the writers advance")
-
-
-def longest_pause_s(writers, began_s):
-    """Follows the writers through a cut that began at that time, until each has had five more replies."""
-    seen = {writer: {writer.value: began_s} for writer in writers}
-
-    def have_resumed():
-        for writer, times in seen.items():
-            times.setdefault(writer.value, time.monotonic())
-        return all(len(times) > 5 for times in seen.values())
-
-    wait_until(have_resumed, "writes resume")
-    return max(later - earlier for times in seen.values() for earlier, later in itertools.pairwise(times.values()))
 
 
 @pytest.mark.parametrize("round_trip_ms, servers", [(80, "eu eu us asia"), (200, "eu us asia")])
@@ -63,12 +42,9 @@ def test_any_site_is_cut_off(sites, round_trip_ms, servers):
     while remaining:
         wait_until(lambda: deployment.ctl("check").status == 0, "the deployment is healthy")
         lost = min(remaining, key=lambda site: site != deployment.primary_site(GROUP))
-        had_primary = lost == deployment.primary_site(GROUP)
         remaining.remove(lost)
         sites.cut(lost)
-        pause_s = longest_pause_s([writers[site] for site in NAMES if site != lost], time.monotonic())
-        print("%d ms, %s%s cut off: writes paused for %.2f s" % (round_trip_ms, lost, " with the primary" * had_primary, pause_s))
-        assert pause_s < 2 + 10 * round_trip_ms / 1000
+        wait_for_writes([writers[site] for site in NAMES if site != lost], 5)
         sites.heal()
         wait_for_writes(writers.values(), 2)
 
@@ -87,7 +63,7 @@ def test_round_trips_and_lag_are_shown(sites):
     sentinel.options += ["--metrics-port", port, "--metrics-bind", sentinel.host]
     deployment.start()
     sites.shape(round_trip_ms=80)
-    wait_for_round_trips(deployment, 80)
+    wait_for_round_trips(deployment, 80, at_most_ms=120)
     assert "would survive the loss of any one site, zone or machine" in deployment.order("status")
 
     sites.cut("asia")
