@@ -1,5 +1,6 @@
 """ACL users at the proxy: authentication and permissions."""
 
+import concurrent.futures
 import contextlib
 import os
 import shutil
@@ -410,7 +411,7 @@ def guessing_passwords_is_no_load_for_servers(world):
     def server(words):
         asked.append(words[0].upper())
         if words[0].upper() == b"ACL":
-            return b"*1\r\n$30\r\nuser default on nopass ~* +@all\r\n"
+            return b"*1\r\n$31\r\nuser default on nopass ~* +@all\r\n"
         return b"+PONG\r\n"
 
     with answering(server) as port, proxy_of(world, "--shard", "a", "127.0.0.1:%d" % port, "0-16383") as proxy:
@@ -419,12 +420,9 @@ def guessing_passwords_is_no_load_for_servers(world):
         def guess(r):
             for i in range(10):
                 refused("WRONGPASS", r.execute_command, "AUTH", "root", i)
-        threads = [threading.Thread(target=guess, args=(r,)) for r in clients]
         before = asked.count(b"ACL")
-        for thread in threads:
-            thread.start()
-        for thread in threads:
-            thread.join()
+        with concurrent.futures.ThreadPoolExecutor(len(clients)) as pool:
+            list(pool.map(guess, clients))
         assert asked.count(b"ACL") - before < 40, asked.count(b"ACL") - before  # for 200 guesses
 
 
