@@ -180,6 +180,7 @@ class CostLaw:
                     loaded = sample
                 sides = [(self.server, 0, widened(sample, row, count)) for count in (LIST_ITEMS if "<<" in row.text else ARGUMENTS)]
                 self.judge(Case(subject.name, "arguments", name_of(row)), row, sides, FACTOR * 1.5)  # N log N
+
     def grow_definitions(self, subject: Subject) -> None:
         samples = {rig: Sample(subject, 100, tagged=True) for rig in self.servers_with_definitions}
         for rig, sample in samples.items():

@@ -20,16 +20,16 @@ class Ledger:
     """In a file, a reason stands at the left edge. Its indented lines are `SUBJECT... / FORM...: COMMAND...`."""
 
     def __init__(self, text: str = "") -> None:
-        self.known: dict[Case, str] = {}
+        self.known: set[Case] = set()
         self.found: dict[Case, str] = {}
         reason = ""
         for line in text.splitlines():
             if line.startswith(" "):
                 assert reason, "this known violation has no reason: " + line
                 subjects, forms, commands = (part.split() for part in line.replace(":", "/").split("/"))
-                self.known.update({Case(s, f, c): reason for s in subjects for f in forms for c in commands})
+                self.known.update(Case(s, f, c) for s in subjects for f in forms for c in commands)
             elif not line.startswith("#"):
-                reason = f"{reason} {line}".strip() if line else ""
+                reason = line
 
     @classmethod
     def of(cls, law: str) -> "Ledger":
@@ -56,7 +56,7 @@ class Ledger:
         """Fails for a violation that is not listed, and for a listed one of these subjects that did not occur."""
         faults = [f"new violation: {case}: {evidence}" for case, evidence in self.found.items() if not self.lists(case)]
         faults += [f"no longer occurs, so remove it from tests/laws/known: {case}"
-                   for case in self.known if case.subject in subjects and case not in self.found]
+                   for case in sorted(self.known) if case.subject in subjects and case not in self.found]
         assert not faults, "\n" + "\n".join(faults)
 
     def audit(self, examine: Callable[[Subject], None], subjects: Sequence[Subject]) -> None:

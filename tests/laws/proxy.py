@@ -2,11 +2,12 @@
 import collections
 import itertools
 import random
+import time
 from collections.abc import Sequence
 from typing import Any, NamedTuple, Optional
 
 from bench.rowlib import Row
-from lib import Connection, Sandbox
+from lib import TIMEOUT_S, Connection, Sandbox
 from lib.moves import plan_status, slot_of, start_move, wait_for_plan
 from lib.nodes import Node
 from lib.scaling import slot_ranges
@@ -159,8 +160,10 @@ class ProxyLaw:
         owners = {slot: name for name, ranges in slot_ranges(self.deployment).items() for piece in ranges for slot in slots if slot in piece}
         target = rng.choice([name for name in self.deployment.groups if set(owners.values()) != {name}])
         start_move(self.deployment, target, ",".join(str(slot) for slot in sorted(slots) if owners[slot] != target))
+        deadline_s = time.monotonic() + 4 * TIMEOUT_S
         for count in itertools.count():
             if plan_status(self.deployment)["state"] == "running":
+                assert time.monotonic() < deadline_s, "the move does not end"
                 during_move += 1
             elif count >= during_move + STEPS_AFTER_MOVE:
                 break

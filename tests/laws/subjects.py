@@ -8,6 +8,8 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
+import pytest
+
 from bench import rowlib
 from matrix.client import Client
 
@@ -48,7 +50,8 @@ def subjects() -> dict[str, Subject]:
 def choose(law: str, rng: random.Random, share: float) -> list[Subject]:
     """A share of the subjects, or those that TORC_LAWS names."""
     names = os.environ.get("TORC_LAWS", "").split() or rng.sample(list(subjects()), round(share * len(subjects())))
-    return [subjects()[name] for name in sorted(names) if subjects()[name].variables.get("only", law) == law]
+    chosen = [subjects()[name] for name in sorted(names) if subjects()[name].variables.get("only", law) == law]
+    return chosen or pytest.skip("these subjects are only for other laws")
 
 
 def specs_of(row: rowlib.Row) -> list[Spec]:
