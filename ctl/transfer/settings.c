@@ -117,6 +117,10 @@ static bool plan_users(struct settings_plan *plan, struct shards *s, const struc
                 find_named(actual, name, true) ? "replaced" : "created");
         texts_add(&plan->users, text_slice(line), 0);
     }
+    if (plan->users.count)
+        ctl_say(s->ctl,
+                "WARNING: Users that are created or replaced get the backup's passwords and rights, even "
+                "those that were revoked since. To keep the present users and options, add --data-only.\n");
     for (size_t i = 0; wanted->count && i < actual->count; i++) {
         struct slice name = name_in(&actual->items[i], true);
         if (find_named(wanted, name, true) == NULL)
