@@ -16,6 +16,7 @@
 #include "ctl/deployment/existence.h"
 #include "ctl/deployment/folder_changes.h"
 #include "ctl/deployment/locate.h"
+#include "ctl/deployment/proxies.h"
 #include "ctl/deployment/relocate.h"
 #include "ctl/deployment/retire.h"
 #include "ctl/deployment/transport.h"
@@ -273,6 +274,14 @@ static void name_leftovers(const struct apply *a) {
         else if (p->machine != a->machine.index || a->options.no_local)
             plan_note(&sentences, "Run 'torc-ctl up' on %s, to stop the processes that have left.",
                       a->d->machines[p->machine].host);
+    }
+    for (unsigned i = 0; i < a->d->machine_count; i++) {
+        const struct deployment_machine *m = &a->d->machines[i];
+        if (!m->runs[PROCESS_PROXY] && proxies_find(a->c, i, a->view.record.deployment))
+            plan_note(&sentences,
+                      "A proxy still serves clients on %s, where the file has none. To stop it, run "
+                      "'torc-ctl up' with this file there%s.",
+                      m->host, m->by_hand_count ? ", unless you run it by hand" : "");
     }
     for (size_t i = 0; i < sentences.count; i++)
         report(a, "leftover", "", sentences.items[i].bytes);

@@ -1,6 +1,7 @@
 /* Tries every password that this machine knows, since an edit may not have been applied yet (see proxies.h).
  */
 #include "ctl/deployment/proxies.h"
+#include "common/metrics/info_text.h"
 #include "ctl/deployment/file.h"
 
 #define REACH_MS 1000
@@ -39,6 +40,16 @@ void proxies_await_users(struct ctl *c) {
     }
     ctl_link_deinit(&link);
     if (listed == 0 || refreshed < listed) ctl_sleep(&c->link, POLL_MS);
+}
+
+bool proxies_find(const struct ctl *c, unsigned machine, uint64_t deployment_id) {
+    struct ctl_link link;
+    ctl_link_init_like(&link, &c->link);
+    struct slice info = ctl_reply_bytes(
+        reach(&link, c->deployment, machine) ? ctl_command(&link, "INFO", "shards", NULL) : NULL);
+    uint64_t id = record_parse_deployment(info_text_field(info, "proxy_deployment"));
+    ctl_link_deinit(&link);
+    return id && id == deployment_id;
 }
 
 void proxies_check(const struct ctl *c, struct findings *out) {

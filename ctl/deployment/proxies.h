@@ -9,5 +9,7 @@
 void proxies_await_users(struct ctl *c);
 /* Adds a problem for each proxy that rejects the file's passwords. Does nothing without a file. */
 void proxies_check(const struct ctl *c, struct findings *out);
+/* Whether a proxy of this deployment answers on a machine of the file. */
+bool proxies_find(const struct ctl *c, unsigned machine, uint64_t deployment_id);
 
 #endif
