@@ -107,7 +107,13 @@ static bool remove_server(struct apply *a, const struct step *step) {
     view_deinit(&v);
     if (!may_leave) return false;
     if (!known) return ctl_error(a->c, "the record cannot be read: %s", a->c->link.why);
-    if (is_primary && !run_words(a, "failover", group, NULL)) return false;
+    if (is_primary && !run_words(a, "failover", group, NULL)) {
+        if (observed_of(a, p)->answers) return false;
+        return ctl_error(a->c,
+                         "the primary of %s does not answer, and no replica has taken over. Do what "
+                         "'torc-ctl status' advises, and repeat this command",
+                         group);
+    }
     return !is_member || run_words(a, "remove", group, ADDRESS_OF(p).text);
 }
 
@@ -126,6 +132,30 @@ static void plan_removal(struct apply *a, const struct layout_process *p, const 
                   ADDRESS_OF(p).text);
 }
 
+static bool has_answering_member(const struct apply *a, unsigned group) {
+    LAYOUT_FOR(p, &a->layout) {
+        if (p->kind == PROCESS_SERVER && p->group == group && observed_of(a, p)->answers &&
+            process_is_recorded(a, &a->view.record, p, NULL))
+            return true;
+    }
+    return false;
+}
+
+/* A server that has no member to copy from is added too, because only a member can be promoted by force. */
+static bool add_server(struct apply *a, const struct step *step) {
+    const struct layout_process *p = step->process;
+    const struct record_group *g = record_group(&a->view.record, slice_of(a->layout.groups[p->group].name));
+    if (g == NULL || has_answering_member(a, p->group)) return step_run_command(a, step);
+    if (!ctl_send_with_address(a->c, "ADD", g->name, ADDRESS_OF(p).text, NULL))
+        return ctl_error(a->c, "%s", a->c->link.why);
+    return ctl_error(
+        a->c,
+        "no server with the data of %s answers, so %s cannot copy it. Run 'torc-ctl up' on %s. If that "
+        "machine is gone for good, the data is lost, and 'torc-ctl failover %s --force' goes on without it. "
+        "Then repeat this command",
+        g->name, ADDRESS_OF(p).text, record_primary(g)->host, g->name);
+}
+
 /* A primary leaves last, so that its successor is a member that stays. */
 static void compare_replicas(struct apply *a, unsigned group, const struct record_group *g) {
     const struct layout_process *leaving_primary = NULL;
@@ -135,7 +165,8 @@ static void compare_replicas(struct apply *a, unsigned group, const struct recor
         bool is_member = process_is_recorded(a, &a->view.record, p, &id);
         if (p->state != LAYOUT_LEAVES && !is_member) {
             struct step *step =
-                plan_add(a, STAGE_JOIN, step_run_command, "Add %s to %s.", ADDRESS_OF(p).text, g->name);
+                plan_add(a, STAGE_JOIN, add_server, "Add %s to %s.", ADDRESS_OF(p).text, g->name);
+            step->process = p;
             words_add(&step->words, "add", g->name, ADDRESS_OF(p).text, NULL);
         } else if (p->state == LAYOUT_LEAVES && is_member && strcmp(id, g->primary) == 0) {
             leaving_primary = p;

@@ -3,6 +3,7 @@
 #include "common/metrics/info_text.h"
 #include "common/sites/standby.h"
 #include "ctl/apply/plan.h"
+#include "ctl/deployment/existence.h"
 #include "ctl/deployment/retire.h"
 #include "ctl/deployment/stored_passwords.h"
 
@@ -158,14 +159,10 @@ static void note_silence(struct apply *a, const struct layout_process *p, struct
 
 /* Joining a group discards a server's keys. They are copies if a primary has their writes, or if the server
  * has missed its removal, and so has taken no others. A new shard takes only empty servers. */
-static void check_newcomer(struct apply *a, const struct layout_process *p) {
+static void check_newcomer(struct apply *a, const struct layout_process *p, bool is_ours) {
     const struct record *r = &a->view.record;
     const struct record_group *g = record_group(r, slice_of(a->layout.groups[p->group].name));
     struct address at = ADDRESS_OF(p);
-    struct buf id = {0};
-    ctl_field(ctl_reply_bytes(ctl_command(&a->link, "GUARD", "STATUS", NULL)), "deployment", &id);
-    bool is_ours = id.len && record_parse_deployment(buf_slice(&id)) == r->deployment;
-    buf_deinit(&id);
     const struct record_group *original =
         retire_find_original(a->c, r, ctl_reply_bytes(ctl_command(&a->link, "INFO", "replication", NULL)));
     if (g && (is_ours || original)) return;
@@ -205,6 +202,33 @@ static bool has_config_command(struct apply *a, const struct layout_process *p) 
     return false;
 }
 
+/* Returns 0 if the process belongs to none. A sentinel is not asked, since it may be joining by itself. */
+static uint64_t ask_deployment_id(struct apply *a, const struct layout_process *p) {
+    struct buf field = {0};
+    if (p->kind == PROCESS_SENTINEL) return 0;
+    if (p->kind == PROCESS_PROXY)
+        return record_parse_deployment(info_text_field(
+            ctl_reply_bytes(ctl_command(&a->link, "INFO", "shards", NULL)), "proxy_deployment"));
+    struct slice status = ctl_reply_bytes(ctl_command(&a->link, "GUARD", "STATUS", NULL));
+    uint64_t id = record_parse_deployment(slice_of(ctl_field(status, "deployment", &field)));
+    if (id != a->view.record.deployment && ctl_field(status, "member-id", &field)[0] == '\0')
+        id = 0; /* it was removed there */
+    buf_deinit(&field);
+    return id;
+}
+
+/* `up` on a new machine finds the deployment only through the machines that the file lists. */
+static void check_new_machines(struct apply *a) {
+    if (a->machines_without_up.count == 0) return;
+    LAYOUT_FOR(p, &a->layout) {
+        if (p->machine >= 0 && (p->id[0] || observed_of(a, p)->answers)) return;
+    }
+    texts_clear(&a->machines_without_up);
+    plan_note(&a->obstacles,
+              "The file lists none of the deployment's machines, so a new machine would create a second, "
+              "empty deployment. List the old and the new machines first; see " EXISTENCE_SEE_MOVING ".");
+}
+
 void processes_survey(struct apply *a) {
     struct texts to_start = {0};
     struct buf list = {0};
@@ -215,15 +239,25 @@ void processes_survey(struct apply *a) {
         *o = (struct observed){.answers = !has_left && apply_reach(a, p)};
         if (!o->answers && p->state != LAYOUT_LEAVES) note_silence(a, p, &to_start);
         if (!o->answers) continue;
+        uint64_t id = is_recorded ? 0 : ask_deployment_id(a, p);
+        if (id && a->view.record.deployment && id != a->view.record.deployment) {
+            *o = (struct observed){.is_uncompared = true};
+            plan_note(&a->obstacles,
+                      "%s runs another deployment, which shares no data with this one and cannot join it. "
+                      "See " EXISTENCE_SEE_MOVING ".",
+                      p->host);
+            continue;
+        }
         struct slice info = ctl_reply_bytes(ctl_command(&a->link, "INFO", "server", NULL));
         o->has_config_file = !info_text_has(info, "config_file") || info_text_field(info, "config_file").len;
         if (p->kind == PROCESS_SERVER && has_keys(a)) {
             a->has_keys = true;
-            if (!is_recorded) check_newcomer(a, p);
+            if (!is_recorded) check_newcomer(a, p, id != 0);
         }
         if (p->kind != PROCESS_SENTINEL && p->state != LAYOUT_LEAVES) o->answers = has_config_command(a, p);
         o->is_uncompared = !o->answers;
     }
+    check_new_machines(a);
     plan_print_list(&to_start, &list);
     if (list.len) plan_add(a, STAGE_START, start_here, "Start %s on this machine.", buf_cstr(&list));
     if (a->must_rewrite)

@@ -114,7 +114,8 @@ static bool create(struct machine *m, const struct layout *first, bool has_group
     bool json = c->json, yes = c->yes;
     if (!machine_make_folder(m, m->folder) || !machine_write(m, m->folder, NOTE_NAME, SLICE("")))
         return false;
-    ctl_say(c, "Creating the deployment.\n");
+    ctl_say(c, "Creating the deployment, new and empty. To bring an existing one here instead, "
+               "see " EXISTENCE_SEE_MOVING ".\n");
     layout_print_sentinels(first, &sentinels);
     buf_cstr(&sentinels);
     c->sentinels = sentinels.ptr;

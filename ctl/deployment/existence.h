@@ -5,6 +5,8 @@
 #include "ctl/core/view.h"
 #include "ctl/deployment/machine.h"
 
+#define EXISTENCE_SEE_MOVING "'Move to other machines' in docs/operations/addresses.md"
+
 struct existence {
     struct view view;        /* the newest record of any sentinel; it has no groups if there is none */
     struct address sentinel; /* the one that has it */

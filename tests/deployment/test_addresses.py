@@ -268,6 +268,65 @@ def test_an_empty_machine_at_the_former_address_takes_no_members_place(sandbox):
     assert_served(deployment)
 
 
+def test_the_only_machine_is_replaced_after_a_false_start(sandbox):
+    deployment = start(sandbox, machines=1, shards=1, replicas=0)
+    old, new = deployment[0], deployment.add_machine()
+    both = deployment.settings["machines"]
+
+    def list_machines(entries):
+        deployment.settings["machines"] = entries
+        deployment.write()
+
+    list_machines(both[1:])
+    said = old.up()
+    assert "List the old and the new" in said and "Run 'torc-ctl up'" not in said
+    assert "new and empty" in new.up()
+    for entries in both[1:], both:
+        list_machines(entries)
+        done = old.ctl("--yes", "apply", "--shrink", check=False)
+        assert done.returncode == 1 and new.host + " runs another deployment" in done.stdout and "==>" not in done.stdout
+    new.ctl("down")
+    new.folder.rename(new.home / "second")
+    new.ctl("up", "--new", "--detach")
+    old.up()
+    old.ctl("--yes", "apply")
+    list_machines(both[1:])
+    new.up()
+    new.ctl("--yes", "apply", "--shrink")
+    old.ctl("down")
+    assert "Ready" in new.up() and new.client().mget(list(KEYS)) == list(KEYS.values())
+
+
+@pytest.mark.parametrize("returns", [True, False])
+def test_a_stopped_machine_with_the_only_copy_is_replaced(sandbox, returns):
+    deployment = start(sandbox, shards=3, replicas=0)
+    first, old, new = deployment[0], deployment[2], deployment.add_machine()
+    old.ctl("down")
+    del deployment.settings["machines"][2]
+    deployment.write()
+    new.ctl("up", "--detach", "--timeout", 1, check=False)
+    said = first.ctl("--yes", "apply", "--shrink", check=False).stdout
+    assert "'torc-ctl up' on " + old.host in said and "'torc-ctl failover shard-3 --force'" in said
+    assert "no replica has taken over" in first.ctl("--yes", "apply", "--shrink", check=False).stdout
+    if returns:
+        old.up()
+    else:
+        wait_until(lambda: first.ctl("--yes", "failover", "shard-3", "--force", check=False).returncode == 0, "the loss is accepted", pause_s=0.2)
+    first.ctl("--yes", "apply", "--shrink")
+    assert (new.client().mget(list(KEYS)) == list(KEYS.values())) == returns
+
+
+def test_a_dropped_proxy_is_named_until_it_has_stopped(sandbox):
+    deployment = start(sandbox, machines=2, shards=2, replicas=0)
+    first, second = deployment.machines
+    deployment.settings["machines"][1]["run"] = ["server", "sentinel"]
+    deployment.write()
+    for _ in range(2):
+        assert "still serves clients on " + second.host in first.ctl("--yes", "apply").stdout
+    second.up()
+    assert "proxy" not in second.pids() and "still serves" not in first.ctl("apply").stdout
+
+
 def test_a_removed_server_with_the_only_copy_keeps_its_folder(sandbox):
     deployment = start(sandbox, machines=1, shards=2, replicas=0)
     machine = deployment[0]
