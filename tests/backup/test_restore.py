@@ -92,6 +92,16 @@ def test_restored_data_is_on_the_disk_of_each_member(sandbox, options):
         assert contents([server]) == contents([source]) and not server.info("everything")["data_incomplete"]
 
 
+def test_a_deleted_user_returns_only_after_a_warning(sandbox):
+    server = sandbox.server()
+    folder = backup_of(sandbox, server, [("ACL", "SETUSER", "gone", "on", ">revoked")])
+    assert "revoked since" not in succeed(sandbox, server, "restore", folder)
+    server.run("ACL", "DELUSER", "gone")
+    for words, warns, returns in (["--dry-run"], True, False), (["--data-only"], False, False), ([], True, True):
+        assert ("revoked since" in succeed(sandbox, server, "restore", folder, *words)) == warns
+        assert ("gone" in server.client().acl_users()) == returns
+
+
 def test_the_backup_of_a_cache_leaves_snapshots_on(sandbox):
     target = sandbox.server("--save", "3600 1 300 100 60 10000")
     assert "would save nothing" in succeed(sandbox, target, "restore", backup_of(sandbox, sandbox.server(), [("SET", "a", 1)]))
