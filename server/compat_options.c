@@ -72,8 +72,6 @@
     KEPT(n, CONF_MEMORY, f, d, why, .min = (lo), .max = (hi), __VA_ARGS__)
 #define ENUM(n, f, list, d, why, ...) KEPT(n, CONF_ENUM, f, d, why, .choices = (list), __VA_ARGS__)
 #define STRING(n, f, d, why, ...)     KEPT(n, CONF_STRING, f, d, why, __VA_ARGS__)
-#define CUSTOM(n, f, how, d, why, ...)                                                                       \
-    KEPT(n, CONF_CUSTOM, (f) | CONF_MULTI_ARG, d, why, .custom = (how), __VA_ARGS__)
 #define LINE(n, lo, hi, why)                                                                                 \
     {                                                                                                        \
         .name = (n), .kind = CONF_LINE, .args_min = (lo), .args_max = (hi), .line = accept_line,             \

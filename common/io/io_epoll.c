@@ -314,7 +314,6 @@ static void listener_close(struct io_listener *l) {
 
 static void source_start(struct io *io, struct io_source *source) {
     if (!add(io, source->fd, EPOLLIN, source, KIND_SOURCE)) panic("epoll_ctl: %s", strerror(errno));
-    source->armed = true;
 }
 
 static void source_event(struct io *io, struct io_source *source) {

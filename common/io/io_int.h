@@ -58,7 +58,6 @@ enum { L_OPEN = 1 << 0, L_ARMED = 1 << 1, L_CLOSING = 1 << 2, L_BACKOFF = 1 << 3
 struct io_source {
     uint32_t magic;
     int fd;
-    bool armed;
     uint32_t room;
     void *bytes; /* room for one read; borrowed */
     void (*on_read)(struct io *io, struct io_source *source, ssize_t len);

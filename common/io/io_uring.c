@@ -317,7 +317,6 @@ static void source_start(struct io *io, struct io_source *source) {
     sqe->addr = (uintptr_t)source->bytes;
     sqe->len = source->room;
     sqe->off = UINT64_MAX;
-    source->armed = true;
 }
 
 /* --- files --- */
@@ -451,7 +450,6 @@ static void on_accept(struct io *io, struct io_listener *l, const struct io_urin
 
 static void on_source(struct io *io, struct io_source *source, int res) {
     must(source->magic == IO_SOURCE_MAGIC);
-    source->armed = false;
     if (res > 0) source->on_read(io, source, res);
     if (res != -ECANCELED) source_start(io, source);
 }

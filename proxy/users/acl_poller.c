@@ -56,8 +56,6 @@ struct publication {
     const struct user_table *user_table; /* held */
 };
 
-static void begin(struct acl_poller *c);
-
 static struct thread *thread_of(const struct acl_poller *c) {
     return c->clients->thread;
 }

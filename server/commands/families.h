@@ -11,7 +11,4 @@ const struct type_commands *data_type_commands(enum value_type type);
 /* The helpers of a command (enum command_id). Those that it lacks are NULL. */
 const struct command_helpers *data_command_helpers(int id);
 
-extern const struct command_helpers zset_algebra_helpers[], stream_read_helpers[];
-#define COMMAND_HELPERS zset_algebra_helpers, stream_read_helpers
-
 #endif

@@ -20,7 +20,6 @@ static bool take_database(void *owner, uint64_t index, struct rdb_in *in) {
 static bool take_key(void *owner, const struct rdb_key *key, struct rdb_in *in) {
     struct aof_rdb *rdb = owner;
     rdb->keys++;
-    rdb->keys_with_deadline += entry_expires(key->entry);
     value_free(key->entry);
     return true;
 }

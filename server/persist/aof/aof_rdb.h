@@ -22,7 +22,7 @@ struct aof_rdb {
     uint64_t crc; /* of what is done with, but for its last bytes: */
     char last[8]; /* these may be the checksum */
     size_t last_len;
-    uint64_t keys, keys_with_deadline;
+    uint64_t keys;
     char error[200];
 };
 

@@ -53,7 +53,6 @@ struct aof_rewrite {
 };
 
 static void end_if_possible(struct aof_rewrite *w);
-static void install(struct aof_rewrite *w);
 
 static void abort_base(struct aof_rewrite *w, const char *reason) {
     if (w->snapshot) snapshot_abort(w->snapshot, reason);

@@ -65,15 +65,6 @@ void libraries_clear(struct libraries *l) {
     *l = (struct libraries){.generation = l->generation + 1};
 }
 
-void libraries_take(struct libraries *l, struct libraries *from) {
-    libraries_clear(l);
-    l->list = from->list;
-    l->count = from->count;
-    l->digest = from->digest;
-    l->positions = from->positions;
-    *from = (struct libraries){0};
-}
-
 void libraries_put_rdb(const struct libraries *l, struct buf *out) {
     struct rdb_out rdb = {.unmarked = true};
     rdb_put_header(&rdb.bytes, RDB_VERSION_MIN_WRITTEN);

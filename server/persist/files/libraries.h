@@ -22,8 +22,6 @@ bool libraries_remove(struct libraries *l, struct slice text);
  */
 struct slice libraries_find(const struct libraries *l, struct slice text);
 void libraries_clear(struct libraries *l);
-/* Replaces all libraries by those of `from`, which is left empty. */
-void libraries_take(struct libraries *l, struct libraries *from);
 /* Appends an RDB file that holds only the libraries. */
 void libraries_put_rdb(const struct libraries *l, struct buf *out);
 

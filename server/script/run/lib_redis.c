@@ -21,10 +21,6 @@ static int redis_pcall(lua_State *L) {
     return run_command(L, false);
 }
 
-static int redis_acl_check_cmd(lua_State *L) {
-    return run_check(L);
-}
-
 /* --- replies --- */
 
 static bool is_one_text(lua_State *L) {
@@ -166,12 +162,9 @@ void lib_redis_open(lua_State *L, enum lib_redis_for use) {
                                       {"error_reply", redis_error_reply},
                                       {"status_reply", redis_status_reply},
                                       {NULL, NULL}};
-    static const luaL_Reg running[] = {{"call", redis_call},
-                                       {"pcall", redis_pcall},
-                                       {"setresp", redis_setresp},
-                                       {"set_repl", redis_set_repl},
-                                       {"acl_check_cmd", redis_acl_check_cmd},
-                                       {NULL, NULL}};
+    static const luaL_Reg running[] = {{"call", redis_call},         {"pcall", redis_pcall},
+                                       {"setresp", redis_setresp},   {"set_repl", redis_set_repl},
+                                       {"acl_check_cmd", run_check}, {NULL, NULL}};
     static const luaL_Reg eval[] = {{"replicate_commands", redis_replicate_commands},
                                     {"breakpoint", redis_breakpoint},
                                     {"debug", redis_debug},

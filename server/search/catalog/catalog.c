@@ -41,12 +41,6 @@ struct search_definition *search_catalog_find(const struct search_catalog *c, in
     return alias ? find_index(c, db, alias->value) : NULL;
 }
 
-struct search_definition *search_catalog_find_id(const struct search_catalog *c, uint64_t id) {
-    for (size_t i = 0; i < c->count; i++)
-        if (c->definitions[i]->id == id) return c->definitions[i];
-    return NULL;
-}
-
 void search_catalog_note_use(struct search_catalog *c, struct search_definition *d) {
     d->uses++;
     d->used_at_ms = c->ks->now_ms;

@@ -64,7 +64,6 @@ void search_catalog_deinit(struct search_catalog *catalog);
 /* Both return NULL if there is none. `name` may be an alias. */
 struct search_definition *search_catalog_find(const struct search_catalog *catalog, int db,
                                               struct slice name);
-struct search_definition *search_catalog_find_id(const struct search_catalog *catalog, uint64_t id);
 /* Counts a query, which also keeps a TEMPORARY index alive. */
 void search_catalog_note_use(struct search_catalog *catalog, struct search_definition *definition);
 

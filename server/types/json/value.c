@@ -96,15 +96,6 @@ struct json_value json_child(struct json_value container, size_t index) {
     return it.value;
 }
 
-bool json_as_doubles(struct json_value v, double *out, size_t count) {
-    if (json_kind_of(v) != JSON_ARRAY || json_count(v) != count) return false;
-    for (struct json_iterator it = json_iterate(v); json_next(&it);) {
-        if (!json_is_number(it.value)) return false;
-        out[it.index] = json_as_double(it.value);
-    }
-    return true;
-}
-
 /* --- comparing --- */
 
 int json_compare_numbers(struct json_value a, struct json_value b) {

@@ -35,8 +35,6 @@ struct json_value json_child(struct json_value container, size_t index);
 /* Members may differ in their order. With `strict`, 1 differs from 1.0. */
 bool json_equal(struct json_value a, struct json_value b, bool strict);
 int json_compare_numbers(struct json_value a, struct json_value b);
-/* Converts an array of exactly `count` numbers; false for any other value. */
-bool json_as_doubles(struct json_value v, double *out, size_t count);
 
 /* for (struct json_iterator it = json_iterate(container); json_next(&it);) */
 struct json_iterator {

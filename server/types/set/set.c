@@ -31,10 +31,6 @@ size_t set_count(const struct entry *e) {
     return set_is_intset(e) ? intset_count(set_small(e)) : listpack_count(set_small(e));
 }
 
-struct table *set_table_of(const struct entry *e) {
-    return set_is_large(e) ? &set_large(e)->table : NULL;
-}
-
 /* --- large --- */
 
 static uint64_t member_hash(const void *secret, const void *member) {

@@ -106,8 +106,6 @@ struct entry *set_add_group(struct entry *e, struct set_group *g, const struct s
                             size_t *added);
 struct entry *set_remove_group(struct entry *e, struct set_group *g, size_t *removed);
 
-/* The table of a large set, for statistics and for walks; NULL if it is small. */
-struct table *set_table_of(const struct entry *e);
 /* The bytes of a set that is an intset (server/ds/intset.h); borrowed. */
 const void *set_intset_of(const struct entry *e);
 
