@@ -9,6 +9,7 @@
 #include "common/commands/describe.h"
 #include "common/conf/conf_posix.h"
 #include "common/io/io_file.h"
+#include "server/commands/support/help.h"
 #include "server/exec/options.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -53,14 +54,13 @@ static void cmd_config_resetstat(struct call *call) {
     resp_ok(call->reply);
 }
 
-static void cmd_config_help(struct call *call) {
-    describe_help(call->reply, call->argv[0], command_by_id(CMD_CONFIG));
-}
-
 const struct command_binding config_bindings[] = {
-    {CMD_CONFIG_GET, cmd_config_get},         {CMD_CONFIG_SET, cmd_config_set},
-    {CMD_CONFIG_REWRITE, cmd_config_rewrite}, {CMD_CONFIG_RESETSTAT, cmd_config_resetstat},
-    {CMD_CONFIG_HELP, cmd_config_help},       COMMAND_BINDINGS_END,
+    {CMD_CONFIG_GET, cmd_config_get},
+    {CMD_CONFIG_SET, cmd_config_set},
+    {CMD_CONFIG_REWRITE, cmd_config_rewrite},
+    {CMD_CONFIG_RESETSTAT, cmd_config_resetstat},
+    {CMD_CONFIG_HELP, cmd_help},
+    COMMAND_BINDINGS_END,
 };
 
 /* --- files through the io door --- */

@@ -1,6 +1,7 @@
 /* OBJECT: how a value is kept, and when it was used. Asking does not count as a use. */
 #include "commands/command_ids.h"
 #include "common/commands/describe.h"
+#include "server/commands/support/help.h"
 #include "server/keyspace/access.h"
 #include "server/keyspace/request/keys.h"
 #include "server/types/string/string.h"
@@ -51,12 +52,11 @@ static void cmd_object_freq(struct call *call) {
         resp_int(call->reply, access_frequency(call->keyspace, e));
 }
 
-static void cmd_object_help(struct call *call) {
-    describe_help(call->reply, call->argv[0], command_by_id(CMD_OBJECT));
-}
-
 const struct command_binding object_bindings[] = {
-    {CMD_OBJECT_ENCODING, cmd_object_encoding}, {CMD_OBJECT_REFCOUNT, cmd_object_refcount},
-    {CMD_OBJECT_IDLETIME, cmd_object_idletime}, {CMD_OBJECT_FREQ, cmd_object_freq},
-    {CMD_OBJECT_HELP, cmd_object_help},         COMMAND_BINDINGS_END,
+    {CMD_OBJECT_ENCODING, cmd_object_encoding},
+    {CMD_OBJECT_REFCOUNT, cmd_object_refcount},
+    {CMD_OBJECT_IDLETIME, cmd_object_idletime},
+    {CMD_OBJECT_FREQ, cmd_object_freq},
+    {CMD_OBJECT_HELP, cmd_help},
+    COMMAND_BINDINGS_END,
 };

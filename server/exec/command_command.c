@@ -1,5 +1,6 @@
 /* COMMAND and its subcommands: their replies are written from the table (common/commands/describe.h). */
 #include "common/commands/describe.h"
+#include "server/commands/support/help.h"
 #include "server/exec/exec_int.h"
 
 static const struct command_names *names_of(const struct call *call) {
@@ -45,10 +46,6 @@ static void cmd_command_getkeysandflags(struct call *call) {
     describe_getkeysandflags(call->reply, names_of(call), call->argv + 2, call->argc - 2);
 }
 
-static void cmd_command_help(struct call *call) {
-    describe_help(call->reply, call->argv[0], command_by_id(CMD_COMMAND));
-}
-
 const struct command_binding command_bindings[] = {
     {CMD_COMMAND, cmd_command},
     {CMD_COMMAND_COUNT, cmd_command_count},
@@ -57,6 +54,6 @@ const struct command_binding command_bindings[] = {
     {CMD_COMMAND_LIST, cmd_command_list},
     {CMD_COMMAND_GETKEYS, cmd_command_getkeys},
     {CMD_COMMAND_GETKEYSANDFLAGS, cmd_command_getkeysandflags},
-    {CMD_COMMAND_HELP, cmd_command_help},
+    {CMD_COMMAND_HELP, cmd_help},
     COMMAND_BINDINGS_END,
 };

@@ -8,10 +8,6 @@ void cmd_client_id(struct call *call) {
     resp_int(call->reply, (int64_t)call->session->id);
 }
 
-void cmd_client_help(struct call *call) {
-    describe_help(call->reply, call->argv[0], command_by_id(call->spec->parent));
-}
-
 /* --- names --- */
 
 void cmd_client_setname(struct call *call) {

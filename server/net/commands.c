@@ -1,5 +1,6 @@
 /* Small commands of a connection, and the table of all that net binds. */
 #include "commands/command_ids.h"
+#include "server/commands/support/help.h"
 #include "server/keyspace/request/call.h"
 #include "server/keyspace/state/registry.h"
 #include "server/net/net_int.h"
@@ -68,6 +69,6 @@ const struct command_binding net_bindings[] = {
     {CMD_CLIENT_NO_TOUCH, cmd_client_no_touch},
     {CMD_CLIENT_CAPA, cmd_client_capa},
     {CMD_CLIENT_IMPORT_SOURCE, cmd_client_import_source},
-    {CMD_CLIENT_HELP, cmd_client_help},
+    {CMD_CLIENT_HELP, cmd_help},
     COMMAND_BINDINGS_END,
 };

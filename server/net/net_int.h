@@ -343,7 +343,6 @@ void cmd_client_setinfo(struct call *call);
 void cmd_client_reply(struct call *call);
 void cmd_client_no_evict(struct call *call);
 void cmd_client_no_touch(struct call *call);
-void cmd_client_help(struct call *call);
 void cmd_client_capa(struct call *call);
 void cmd_client_import_source(struct call *call);
 

@@ -6,6 +6,7 @@
 #include "common/commands/describe.h"
 #include "common/kernels/glob.h"
 #include "common/protocol/own_requests.h"
+#include "server/commands/support/help.h"
 #include "server/keyspace/request/call.h"
 #include "server/keyspace/request/trial.h"
 #include "server/pubsub/pubsub_int.h"
@@ -168,10 +169,6 @@ static void cmd_pubsub_shardnumsub(struct call *call) {
 static void cmd_pubsub_numpat(struct call *call) {
     resp_int(call->reply, (int64_t)pubsub_count(call->module, PUBSUB_PATTERN));
 }
-static void cmd_pubsub_help(struct call *call) {
-    describe_help(call->reply, call->argv[0], command_by_id(call->spec->parent));
-}
-
 const struct command_binding pubsub_bindings[] = {
     {CMD_SUBSCRIBE, cmd_subscribe},
     {CMD_UNSUBSCRIBE, cmd_unsubscribe},
@@ -186,6 +183,6 @@ const struct command_binding pubsub_bindings[] = {
     {CMD_PUBSUB_NUMSUB, cmd_pubsub_numsub},
     {CMD_PUBSUB_SHARDNUMSUB, cmd_pubsub_shardnumsub},
     {CMD_PUBSUB_NUMPAT, cmd_pubsub_numpat},
-    {CMD_PUBSUB_HELP, cmd_pubsub_help},
+    {CMD_PUBSUB_HELP, cmd_help},
     COMMAND_BINDINGS_END,
 };

@@ -7,6 +7,7 @@
 #include "commands/command_ids.h"
 #include "common/base/num.h"
 #include "common/commands/describe.h"
+#include "server/commands/support/help.h"
 #include "server/keyspace/database.h"
 #include "server/rdb/rdb_format.h"
 #include "server/repl/repl.h"
@@ -111,10 +112,6 @@ static void cmd_keys(struct call *call) {
 
 static void cmd_record(struct call *call) {
     verify_record(verify_of(call), call);
-}
-
-static void cmd_help(struct call *call) {
-    describe_help(call->reply, call->argv[0], command_by_id(call->spec->parent));
 }
 
 const struct command_binding verify_bindings[] = {

@@ -5,6 +5,7 @@
 #include "common/base/mem.h"
 #include "common/commands/describe.h"
 #include "common/conf/conf_words.h"
+#include "server/commands/support/help.h"
 #include "server/exec/halt.h"
 #include "server/keyspace/request/trial.h"
 #include "server/keyspace/request/unit.h"
@@ -444,10 +445,6 @@ static void cmd_script_debug(struct call *call) {
     debugger_switch(&e->debugger, call);
 }
 
-static void cmd_script_help(struct call *call) {
-    describe_help(call->reply, call->argv[0], command_by_id(CMD_SCRIPT));
-}
-
 const struct command_binding eval_bindings[] = {
     {CMD_EVAL, cmd_eval},
     {CMD_EVAL_RO, cmd_eval},
@@ -459,7 +456,7 @@ const struct command_binding eval_bindings[] = {
     {CMD_SCRIPT_FLUSH, cmd_script_flush},
     {CMD_SCRIPT_KILL, cmd_script_kill},
     {CMD_SCRIPT_DEBUG, cmd_script_debug},
-    {CMD_SCRIPT_HELP, cmd_script_help},
+    {CMD_SCRIPT_HELP, cmd_help},
     COMMAND_BINDINGS_END,
 };
 

@@ -4,6 +4,7 @@
 #include "common/base/mem.h"
 #include "common/commands/describe.h"
 #include "common/kernels/glob.h"
+#include "server/commands/support/help.h"
 #include "server/script/function_dump.h"
 #include "server/script/functions.h"
 
@@ -223,10 +224,6 @@ static void cmd_stats(struct call *call) {
 static void cmd_kill(struct call *call) {
     const struct functions *f = call->module;
     runner_kill(f->runner, call, false);
-}
-
-static void cmd_help(struct call *call) {
-    describe_help(call->reply, call->argv[0], command_by_id(CMD_FUNCTION));
 }
 
 const struct command_binding function_bindings[] = {

@@ -32,6 +32,7 @@
 #include "common/commands/describe.h"
 #include "common/commands/feature_level.h"
 #include "common/record/record.h"
+#include "server/commands/support/help.h"
 #include "server/keyspace/background/evict.h"
 #include "server/keyspace/state/txn_records.h"
 #include "server/persist/persist.h"
@@ -148,10 +149,6 @@ static void cmd_transfer_limits(struct call *call) {
                    sizeof(patterns) / sizeof(*patterns), call->reply);
 }
 
-static void cmd_transfer_help(struct call *call) {
-    describe_help(call->reply, call->argv[0], command_by_id(call->spec->parent));
-}
-
 /* --- homes in snapshots --- */
 
 static void each_home(void *record, state_visitor *visit, void *arg) {
@@ -200,7 +197,7 @@ void data_transfer_deinit(struct data_transfer *t) {
 static void bind_commands(void *self, struct exec *exec) {
     static const struct command_binding bindings[] = {
         {CMD_TRANSFER_DRAIN, cmd_transfer_drain},
-        {CMD_TRANSFER_HELP, cmd_transfer_help},
+        {CMD_TRANSFER_HELP, cmd_help},
         {CMD_TRANSFER_HOLD, cmd_transfer_hold},
         {CMD_TRANSFER_IMPORT, cmd_transfer_import},
         {CMD_TRANSFER_OPTIONS, cmd_transfer_options},

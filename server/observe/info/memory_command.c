@@ -5,6 +5,7 @@
 #include "common/base/mem.h"
 #include "common/commands/describe.h"
 #include "common/metrics/hot_keys.h"
+#include "server/commands/support/help.h"
 #include "server/keyspace/background/compactor.h"
 #include "server/keyspace/big_keys_list.h"
 #include "server/keyspace/reaper.h"
@@ -280,10 +281,6 @@ static void cmd_memory_hotkeys(struct call *call) {
     }
 }
 
-static void cmd_memory_help(struct call *call) {
-    describe_help(call->reply, call->argv[0], command_by_id(CMD_MEMORY));
-}
-
 const struct command_binding memory_bindings[] = {
     {CMD_MEMORY_USAGE, cmd_memory_usage},
     {CMD_MEMORY_STATS, cmd_memory_stats},
@@ -292,6 +289,6 @@ const struct command_binding memory_bindings[] = {
     {CMD_MEMORY_PURGE, cmd_memory_purge},
     {CMD_MEMORY_BIGKEYS, cmd_memory_bigkeys},
     {CMD_MEMORY_HOTKEYS, cmd_memory_hotkeys},
-    {CMD_MEMORY_HELP, cmd_memory_help},
+    {CMD_MEMORY_HELP, cmd_help},
     COMMAND_BINDINGS_END,
 };

@@ -10,6 +10,7 @@
 #include "common/service/halt.h"
 #include "common/service/process.h"
 #include "common/service/restart.h"
+#include "server/commands/support/help.h"
 #include "server/keyspace/reaper.h"
 #include "server/keyspace/slot_index.h"
 #include "server/net/net.h"
@@ -307,17 +308,13 @@ static void cmd_module_list(struct call *call) {
     builtin_modules_reply(call->reply);
 }
 
-static void cmd_module_help(struct call *call) {
-    describe_help(call->reply, call->argv[0], command_by_id(CMD_MODULE));
-}
-
 const struct command_binding system_bindings[] = {
     {CMD_INFO, cmd_info},
     {CMD_TIME, cmd_time},
     {CMD_LOLWUT, cmd_lolwut},
     {CMD_SHUTDOWN, cmd_shutdown},
     {CMD_MODULE_LIST, cmd_module_list},
-    {CMD_MODULE_HELP, cmd_module_help},
+    {CMD_MODULE_HELP, cmd_help},
     COMMAND_BINDINGS_END,
 };
 

@@ -12,6 +12,7 @@
 #include "common/commands/keys.h"
 #include "common/metrics/hot_keys.h"
 #include "common/slots/slot_set.h"
+#include "server/commands/support/help.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/slot_index.h"
 #include "server/observe/trace/redact.h"
@@ -331,12 +332,8 @@ static void cmd_hotkeys_get(struct call *call) {
     resp_deferred_fill(w, header, RESP_MAP, fields);
 }
 
-static void cmd_hotkeys_help(struct call *call) {
-    describe_help(call->reply, call->argv[0], command_by_id(CMD_HOTKEYS));
-}
-
 const struct command_binding hotkeys_bindings[] = {
     {CMD_HOTKEYS_START, cmd_hotkeys_start}, {CMD_HOTKEYS_STOP, cmd_hotkeys_stop},
     {CMD_HOTKEYS_RESET, cmd_hotkeys_reset}, {CMD_HOTKEYS_GET, cmd_hotkeys_get},
-    {CMD_HOTKEYS_HELP, cmd_hotkeys_help},   COMMAND_BINDINGS_END,
+    {CMD_HOTKEYS_HELP, cmd_help},           COMMAND_BINDINGS_END,
 };

@@ -8,6 +8,7 @@
 #include "common/base/mem.h"
 #include "common/commands/describe.h"
 #include "common/metrics/histogram.h"
+#include "server/commands/support/help.h"
 
 /* --- recording --- */
 
@@ -205,13 +206,13 @@ static void cmd_latency_histogram(struct call *call) {
     resp_deferred_fill(call->reply, map, RESP_MAP, pairs);
 }
 
-static void cmd_latency_help(struct call *call) {
-    describe_help(call->reply, call->argv[0], command_by_id(CMD_LATENCY));
-}
-
 const struct command_binding latency_bindings[] = {
-    {CMD_LATENCY_LATEST, cmd_latency_latest}, {CMD_LATENCY_HISTORY, cmd_latency_history},
-    {CMD_LATENCY_RESET, cmd_latency_reset},   {CMD_LATENCY_GRAPH, cmd_latency_graph},
-    {CMD_LATENCY_DOCTOR, cmd_latency_doctor}, {CMD_LATENCY_HISTOGRAM, cmd_latency_histogram},
-    {CMD_LATENCY_HELP, cmd_latency_help},     COMMAND_BINDINGS_END,
+    {CMD_LATENCY_LATEST, cmd_latency_latest},
+    {CMD_LATENCY_HISTORY, cmd_latency_history},
+    {CMD_LATENCY_RESET, cmd_latency_reset},
+    {CMD_LATENCY_GRAPH, cmd_latency_graph},
+    {CMD_LATENCY_DOCTOR, cmd_latency_doctor},
+    {CMD_LATENCY_HISTOGRAM, cmd_latency_histogram},
+    {CMD_LATENCY_HELP, cmd_help},
+    COMMAND_BINDINGS_END,
 };

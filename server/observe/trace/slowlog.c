@@ -13,6 +13,7 @@
 #include "common/base/mem.h"
 #include "common/commands/describe.h"
 #include "common/io/io_stream.h"
+#include "server/commands/support/help.h"
 #include "server/net/net.h"
 #include "server/observe/trace/redact.h"
 #include <stdio.h>
@@ -243,10 +244,6 @@ static void cmd_reset(struct call *call) {
     if (log == NULL) return;
     cut(log, 0);
     resp_ok(call->reply);
-}
-
-static void cmd_help(struct call *call) {
-    describe_help(call->reply, call->argv[0], command_by_id(call->spec->parent));
 }
 
 const struct command_binding slowlog_bindings[] = {

@@ -2,6 +2,7 @@
 #include "server/search/run/cursor_commands.h"
 #include "common/acl/user.h"
 #include "common/commands/describe.h"
+#include "server/commands/support/help.h"
 #include "server/exec/exec.h"
 #include "server/keyspace/keyspace.h"
 #include "server/search/catalog/catalog.h"
@@ -23,13 +24,9 @@ static void cmd_cursor(struct call *call) {
     search_cursors_command(&client, call->argv + 1, (size_t)call->argc - 1, call->reply);
 }
 
-static void cmd_cursor_help(struct call *call) {
-    describe_help(call->reply, call->argv[0], command_by_id(call->spec->parent));
-}
-
 static void bind_commands(void *self, struct exec *exec) {
     static const struct command_binding bindings[] = {{CMD_FT_CURSOR_DEL, cmd_cursor},
-                                                      {CMD_FT_CURSOR_HELP, cmd_cursor_help},
+                                                      {CMD_FT_CURSOR_HELP, cmd_help},
                                                       {CMD_FT_CURSOR_READ, cmd_cursor},
                                                       COMMAND_BINDINGS_END};
     exec_bind(exec, bindings, self);

@@ -72,6 +72,7 @@ static const char *run(uint16_t id, const char *const words[]) {
     struct resp_writer w;
     resp_writer_init(&w, &f.pool);
     struct call call = {.argv = argv, .argc = argc, .session = &f.session, .reply = &w, .module = &f.config};
+    call.spec = command_by_id(id);
     const struct command_binding *binding = config_bindings;
     while (binding->handler && binding->id != id)
         binding++;

@@ -1,6 +1,7 @@
 /* The commands that read. A path that begins with $ is answered for all its matches, and a legacy path for
  * the first one. A command that reaches a limit takes back what it has replied, and fails. */
 #include "common/commands/describe.h"
+#include "server/commands/support/help.h"
 #include "server/types/json/commands/bindings.h"
 #include "server/types/json/commands/support.h"
 #include "server/types/json/document.h"
@@ -356,21 +357,11 @@ static void cmd_debug_memory(struct call *call) {
         resp_array(call->reply, 0);
 }
 
-static void cmd_debug_help(struct call *call) {
-    describe_help(call->reply, call->argv[0], command_by_id(CMD_JSON_DEBUG));
-}
-
 const struct command_binding json_read_bindings[] = {
-    {CMD_JSON_GET, cmd_get},
-    {CMD_JSON_MGET, cmd_mget},
-    {CMD_JSON_TYPE, cmd_type},
-    {CMD_JSON_RESP, cmd_resp},
-    {CMD_JSON_STRLEN, cmd_strlen},
-    {CMD_JSON_ARRLEN, cmd_arrlen},
-    {CMD_JSON_OBJLEN, cmd_objlen},
-    {CMD_JSON_OBJKEYS, cmd_objkeys},
-    {CMD_JSON_ARRINDEX, cmd_arrindex},
-    {CMD_JSON_DEBUG_MEMORY, cmd_debug_memory},
-    {CMD_JSON_DEBUG_HELP, cmd_debug_help},
-    COMMAND_BINDINGS_END,
+    {CMD_JSON_GET, cmd_get},           {CMD_JSON_MGET, cmd_mget},
+    {CMD_JSON_TYPE, cmd_type},         {CMD_JSON_RESP, cmd_resp},
+    {CMD_JSON_STRLEN, cmd_strlen},     {CMD_JSON_ARRLEN, cmd_arrlen},
+    {CMD_JSON_OBJLEN, cmd_objlen},     {CMD_JSON_OBJKEYS, cmd_objkeys},
+    {CMD_JSON_ARRINDEX, cmd_arrindex}, {CMD_JSON_DEBUG_MEMORY, cmd_debug_memory},
+    {CMD_JSON_DEBUG_HELP, cmd_help},   COMMAND_BINDINGS_END,
 };

@@ -3,6 +3,7 @@
  * Groups are no concern of WATCH, as in Redis, but for a new one, which may have made its stream. */
 #include "commands/command_ids.h"
 #include "common/commands/describe.h"
+#include "server/commands/support/help.h"
 #include "server/keyspace/reaper.h"
 #include "server/keyspace/request/waiting.h"
 #include "server/types/stream/commands/stream_common.h"
@@ -161,10 +162,6 @@ static void cmd_xgroup_delconsumer(struct call *call) {
     resp_int(call->reply, (int64_t)pending);
 }
 
-static void cmd_xgroup_help(struct call *call) {
-    describe_help(call->reply, call->argv[0], command_by_id(CMD_XGROUP));
-}
-
 /* --- acknowledging --- */
 
 static void cmd_xack(struct call *call) {
@@ -198,7 +195,7 @@ const struct command_binding stream_group_bindings[] = {
     {CMD_XGROUP_DESTROY, cmd_xgroup_destroy},
     {CMD_XGROUP_CREATECONSUMER, cmd_xgroup_createconsumer},
     {CMD_XGROUP_DELCONSUMER, cmd_xgroup_delconsumer},
-    {CMD_XGROUP_HELP, cmd_xgroup_help},
+    {CMD_XGROUP_HELP, cmd_help},
     {CMD_XACK, cmd_xack},
     COMMAND_BINDINGS_END,
 };

@@ -6,6 +6,7 @@
  * Fields that Redis 7.2 does not have appear only where the stream uses the feature that they describe. */
 #include "commands/command_ids.h"
 #include "common/commands/describe.h"
+#include "server/commands/support/help.h"
 #include "server/types/stream/commands/stream_common.h"
 
 #define FULL_COUNT 10
@@ -251,14 +252,10 @@ static void cmd_xinfo_stream(struct call *call) {
     answer_first_or_last(w, "last-entry", s, true);
 }
 
-static void cmd_xinfo_help(struct call *call) {
-    describe_help(call->reply, call->argv[0], command_by_id(CMD_XINFO));
-}
-
 const struct command_binding stream_info_bindings[] = {
     {CMD_XINFO_STREAM, cmd_xinfo_stream},
     {CMD_XINFO_GROUPS, cmd_xinfo_groups},
     {CMD_XINFO_CONSUMERS, cmd_xinfo_consumers},
-    {CMD_XINFO_HELP, cmd_xinfo_help},
+    {CMD_XINFO_HELP, cmd_help},
     COMMAND_BINDINGS_END,
 };
