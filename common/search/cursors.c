@@ -71,7 +71,7 @@ static void read_rows(const struct search_cursor_client *client, struct search_c
     search_reply_begin(out, cursor->total, count, 1);
     struct search_arena scratch = {0};
     for (; count; count--, cursor->rows = cursor->rows->next) {
-        struct search_wire in = {.rest = {cursor->rows->bytes, cursor->rows->len}};
+        struct fields in = {.rest = {cursor->rows->bytes, cursor->rows->len}};
         struct search_value fields = search_wire_value(&in, &scratch);
         if (fields.kind == SEARCH_VALUE_ARRAY && fields.len % 2 == 0)
             search_reply_aggregate_row(out, fields);
@@ -138,27 +138,27 @@ void search_cursors_open(const struct search_cursor_client *client, const struct
 
 void search_cursors_export(const struct search_cursor_row *rows, uint64_t total, struct resp_writer *out) {
     struct buf bytes = {0};
-    search_wire_put_count(&bytes, total);
+    fields_put_number(&bytes, total);
     for (; rows; rows = rows->next)
-        search_wire_put_string(&bytes, (struct slice){rows->bytes, rows->len});
+        fields_put_bytes(&bytes, (struct slice){rows->bytes, rows->len});
     resp_bulk_slice(out, buf_slice(&bytes));
     buf_deinit(&bytes);
 }
 
 void search_cursors_import(const struct search_cursor_client *client, const struct search_request *request,
                            struct slice exported, struct resp_writer *out) {
-    struct search_wire in = {.rest = exported};
+    struct fields in = {.rest = exported};
     struct search_arena arena = {0};
     struct search_cursor_row *rows = NULL;
-    uint64_t total = search_wire_count(&in, INT64_MAX);
+    uint64_t total = fields_number(&in, INT64_MAX);
     for (struct search_cursor_row **end = &rows; in.rest.len && arena.bytes <= SEARCH_CURSORS_BYTES_MAX;
          end = &(*end)->next) {
-        struct slice bytes = search_wire_string(&in);
+        struct slice bytes = fields_bytes(&in);
         *end = search_arena_alloc(&arena, sizeof(**end) + bytes.len);
         **end = (struct search_cursor_row){.len = bytes.len};
         memcpy((*end)->bytes, bytes.ptr, bytes.len);
     }
-    if (in.broken || in.rest.len)
+    if (in.damaged || in.rest.len)
         resp_error(out, MALFORMED " or too large");
     else
         search_cursors_open(client, request, &arena, rows, total, out);

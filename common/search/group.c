@@ -159,7 +159,7 @@ static bool pass_group_on(struct search_flow *flow, struct search_group_stage *g
 }
 
 static void send_record(struct search_flow *flow, size_t number, struct search_value value) {
-    search_wire_put_count(&flow->record, number);
+    fields_put_number(&flow->record, number);
     search_wire_put_value(&flow->record, value);
     search_flow_send(flow);
 }
@@ -193,19 +193,19 @@ static bool drain_groups(struct search_flow *flow, struct search_stage *stage) {
 }
 
 void search_group_stage_receive(struct search_flow *flow, struct search_group_stage *grouping,
-                                struct search_wire *in) {
+                                struct fields *in) {
     const struct search_step *step = grouping->step;
-    size_t number = search_wire_count(in, step->reducer_count);
+    size_t number = fields_number(in, step->reducer_count);
     struct search_value value = search_wire_value(in, &flow->scratch);
-    if (in->broken) return;
+    if (in->damaged) return;
     if (number)
-        in->broken = !grouping->received || !search_reducer_merge(&step->reducers[number - 1],
-                                                                  &grouping->received->states[number - 1],
-                                                                  &grouping->context, value);
+        in->damaged = !grouping->received || !search_reducer_merge(&step->reducers[number - 1],
+                                                                   &grouping->received->states[number - 1],
+                                                                   &grouping->context, value);
     else if (value.kind == SEARCH_VALUE_ARRAY && value.len == step->field_count)
         grouping->received = find_group(flow, grouping, value);
     else
-        in->broken = true;
+        in->damaged = true;
 }
 
 void search_group_stage_init(struct search_group_stage *grouping, struct search_flow *flow) {

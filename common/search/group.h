@@ -30,6 +30,6 @@ struct search_group_stage {
 void search_group_stage_init(struct search_group_stage *grouping, struct search_flow *flow);
 /* Merges one record that a shard's stage has sent. */
 void search_group_stage_receive(struct search_flow *flow, struct search_group_stage *grouping,
-                                struct search_wire *in);
+                                struct fields *in);
 
 #endif

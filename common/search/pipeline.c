@@ -33,7 +33,7 @@ struct search_pipeline {
     size_t answer_bytes_used;
 
     struct search_source described; /* a merger's source, which has no functions */
-    struct search_wire *parts;
+    struct fields *parts;
     size_t parts_left;
 };
 
@@ -175,56 +175,56 @@ static void write_header(struct search_pipeline *pipeline) {
     const struct search_source *source = flow->source;
     struct buf description = {0};
     uint32_t distances = flow->request->fusion ? 0 : source->distance_count;
-    search_wire_put_count(&description, distances);
+    fields_put_number(&description, distances);
     for (uint32_t i = 0; i < distances; i++)
-        search_wire_put_string(&description, source->distance_names[i]);
-    search_wire_put_count(&description, distances && source->knn);
-    search_wire_put_count(&description, source->knn_count);
-    search_wire_put_count(&description, (source->normalize_scores ? PART_NORMALIZES : 0) |
-                                            (source->shows_all_matches ? PART_SHOWS_ALL_MATCHES : 0));
-    search_wire_put_count(&description, source->metric);
+        fields_put_bytes(&description, source->distance_names[i]);
+    fields_put_number(&description, distances && source->knn);
+    fields_put_number(&description, source->knn_count);
+    fields_put_number(&description, (source->normalize_scores ? PART_NORMALIZES : 0) |
+                                        (source->shows_all_matches ? PART_SHOWS_ALL_MATCHES : 0));
+    fields_put_number(&description, source->metric);
     const struct search_property *answers = (const void *)pipeline->answers.ptr;
     for (size_t i = 0; i < pipeline->answers.len / sizeof(*answers); i++)
-        search_wire_put_count(&description, answers[i].in_schema);
+        fields_put_number(&description, answers[i].in_schema);
 
-    search_wire_put_count(&flow->record, PART_VERSION);
-    search_wire_put_string(&flow->record, buf_slice(&description));
-    search_wire_put_count(&flow->record, flow->total);
+    fields_put_number(&flow->record, PART_VERSION);
+    fields_put_bytes(&flow->record, buf_slice(&description));
+    fields_put_number(&flow->record, flow->total);
     search_wire_put_number(&flow->record, flow->max_score);
     buf_deinit(&description);
 }
 
 static bool read_description(struct search_pipeline *pipeline, struct slice description) {
-    struct search_wire in = {.rest = description};
+    struct fields in = {.rest = description};
     struct search_source *source = pipeline->flow.source = &pipeline->described;
-    source->distance_count = (uint32_t)search_wire_count(&in, SEARCH_COLUMNS_MAX);
+    source->distance_count = (uint32_t)fields_number(&in, SEARCH_COLUMNS_MAX);
     struct slice *names = search_arena_alloc(&pipeline->flow.arena, source->distance_count * sizeof(*names));
     for (uint32_t i = 0; i < source->distance_count; i++)
-        names[i] = search_wire_string(&in);
+        names[i] = fields_bytes(&in);
     source->distance_names = names;
-    source->knn = search_wire_count(&in, source->distance_count != 0);
-    source->knn_count = search_wire_count(&in, UINT64_MAX);
-    uint64_t flags = search_wire_count(&in, PART_NORMALIZES | PART_SHOWS_ALL_MATCHES);
+    source->knn = fields_number(&in, source->distance_count != 0);
+    source->knn_count = fields_number(&in, UINT64_MAX);
+    uint64_t flags = fields_number(&in, PART_NORMALIZES | PART_SHOWS_ALL_MATCHES);
     source->normalize_scores = flags & PART_NORMALIZES;
     source->shows_all_matches = flags & PART_SHOWS_ALL_MATCHES;
-    source->metric = search_wire_count(&in, SEARCH_SOURCE_COSINE);
+    source->metric = fields_number(&in, SEARCH_SOURCE_COSINE);
     while (in.rest.len) {
-        struct search_property property = {.in_schema = search_wire_count(&in, 1)};
+        struct search_property property = {.in_schema = fields_number(&in, 1)};
         buf_append(&pipeline->answers, &property, sizeof(property));
     }
-    return !in.broken || refuse_part(pipeline);
+    return !in.damaged || refuse_part(pipeline);
 }
 
 static bool read_headers(struct search_pipeline *pipeline) {
     struct search_flow *flow = &pipeline->flow;
     struct slice agreed = {0};
     for (size_t i = 0; i < pipeline->parts_left; i++) {
-        struct search_wire *in = &pipeline->parts[i];
-        if (search_wire_count(in, UINT64_MAX) != PART_VERSION) return refuse_part(pipeline);
-        struct slice description = search_wire_string(in);
-        flow->total += search_wire_count(in, INT64_MAX);
+        struct fields *in = &pipeline->parts[i];
+        if (fields_number(in, UINT64_MAX) != PART_VERSION) return refuse_part(pipeline);
+        struct slice description = fields_bytes(in);
+        flow->total += fields_number(in, INT64_MAX);
         flow->max_score = fmax(flow->max_score, search_wire_number(in));
-        if (in->broken) return refuse_part(pipeline);
+        if (in->damaged) return refuse_part(pipeline);
         if (i && !slice_eq(description, agreed))
             return search_refuse(&flow->error, "TRYAGAIN the shards have different definitions of the index");
         agreed = description;
@@ -251,7 +251,7 @@ bool search_pipeline_part_has_rows(const struct search_pipeline *merger, size_t 
 }
 
 static void merge_record(struct search_pipeline *pipeline) {
-    struct search_wire *in = &pipeline->parts[pipeline->parts_left - 1];
+    struct fields *in = &pipeline->parts[pipeline->parts_left - 1];
     struct search_plan *plan = &pipeline->plan;
     if (!in->rest.len) {
         pipeline->parts_left--;
@@ -262,9 +262,9 @@ static void merge_record(struct search_pipeline *pipeline) {
         search_row_reset(&row);
         search_row_receive(&pipeline->flow, in, &row);
         struct search_stage *stage = plan->stages[plan->cut + row.leg];
-        if (!in->broken) stage->push(&pipeline->flow, stage, &row);
+        if (!in->damaged) stage->push(&pipeline->flow, stage, &row);
     }
-    if (in->broken) refuse_part(pipeline);
+    if (in->damaged) refuse_part(pipeline);
 }
 
 /* --- the result --- */

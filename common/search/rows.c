@@ -80,25 +80,25 @@ bool search_row_is_current(struct search_flow *flow, const struct search_row *ro
 
 void search_row_send(struct search_flow *flow, struct search_row *row) {
     if (!search_flow_has_room(flow, read_ahead(flow, row, true))) return;
-    search_wire_put_count(&flow->record, row->leg);
-    search_wire_put_string(&flow->record, row->key);
+    fields_put_number(&flow->record, row->leg);
+    fields_put_bytes(&flow->record, row->key);
     search_wire_put_number(&flow->record, row->score);
     for (uint32_t i = 0; i < row->layout->count; i++) {
         bool has_value = row->values[i].kind != SEARCH_VALUE_UNREAD;
-        search_wire_put_count(&flow->record, has_value);
+        fields_put_number(&flow->record, has_value);
         if (has_value) search_wire_put_value(&flow->record, row->values[i]);
     }
     search_flow_send(flow);
 }
 
-void search_row_receive(struct search_flow *flow, struct search_wire *in, struct search_row *row) {
-    row->leg = search_wire_count(in, flow->request->fusion ? SEARCH_LEG_VECTOR : SEARCH_LEG_TEXT);
-    row->key = search_wire_string(in);
+void search_row_receive(struct search_flow *flow, struct fields *in, struct search_row *row) {
+    row->leg = fields_number(in, flow->request->fusion ? SEARCH_LEG_VECTOR : SEARCH_LEG_TEXT);
+    row->key = fields_bytes(in);
     row->score = search_wire_number(in);
     for (uint32_t i = 0; i < row->layout->count; i++) {
-        if (search_wire_count(in, 1))
+        if (fields_number(in, 1))
             row->values[i] = search_wire_value(in, &flow->scratch);
         else if (row->layout->columns[i].origin == SEARCH_FROM_DOCUMENT)
-            in->broken = true;
+            in->damaged = true;
     }
 }

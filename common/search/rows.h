@@ -87,6 +87,6 @@ bool search_row_is_current(struct search_flow *flow, const struct search_row *ro
 
 void search_row_send(struct search_flow *flow, struct search_row *row);
 /* Fills a row that has been reset. */
-void search_row_receive(struct search_flow *flow, struct search_wire *in, struct search_row *row);
+void search_row_receive(struct search_flow *flow, struct fields *in, struct search_row *row);
 
 #endif

@@ -10,7 +10,7 @@
 #ifndef TORC_TRANSACTION_MESSAGE_H
 #define TORC_TRANSACTION_MESSAGE_H
 
-#include "server/transaction/fields.h"
+#include "common/base/fields.h"
 
 enum message_type {
     /* Body: the flags, the watchers' tokens, the keys; then for each request of the batch that borrows, its

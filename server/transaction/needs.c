@@ -6,8 +6,8 @@
  *
  * An excerpt never replaces its value: the owner gets the pop or push, or what has overwritten the key. */
 #include "server/transaction/needs.h"
+#include "common/base/fields.h"
 #include "common/base/num.h"
-#include "server/transaction/fields.h"
 #include "server/value/value.h"
 
 #define ELEMENTS_MAX UINT32_MAX /* so that sums cannot overflow */

@@ -2,7 +2,7 @@
 #ifndef TORC_TRANSACTION_RANGE_SET_H
 #define TORC_TRANSACTION_RANGE_SET_H
 
-#include "server/transaction/fields.h"
+#include "common/base/fields.h"
 
 #define RANGE_SET_MAX INT64_MAX
 

@@ -2,12 +2,12 @@
 #ifndef TORC_TRANSACTION_WORK_INT_H
 #define TORC_TRANSACTION_WORK_INT_H
 
+#include "common/base/fields.h"
 #include "server/commands/support/helpers.h"
 #include "server/exec/inner.h"
 #include "server/exec/trials.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/request/borrowed.h"
-#include "server/transaction/fields.h"
 #include "server/transaction/needs.h"
 #include "server/transaction/work.h"
 

@@ -15,9 +15,9 @@ static void evaluate(const struct search_expr *expr, const struct search_value *
     must(ok == (error.len == 0));
     if (ok) {
         search_wire_put_value(&bytes, result);
-        struct search_wire in = {.rest = buf_slice(&bytes)};
+        struct fields in = {.rest = buf_slice(&bytes)};
         struct search_value read = search_wire_value(&in, arena);
-        must(search_value_order(result, read) == 0 && !in.broken && !in.rest.len);
+        must(search_value_order(result, read) == 0 && !in.damaged && !in.rest.len);
     }
     buf_deinit(&error);
     buf_deinit(&bytes);

@@ -1,4 +1,4 @@
-/* The input is a sequence of byte strings (server/transaction/fields.h). Each is loaded as an item of the
+/* The input is a sequence of byte strings (common/base/fields.h). Each is loaded as an item of the
  * traces of transactions, and as the held slots. The sets of numbers must stay ordered, saved traces must
  * load again, and evicting them must free all their memory. */
 #include "common/base/panic.h"

@@ -12,6 +12,7 @@
  * `always` one operation writes and syncs. With `everysec` a second operation syncs beside the writes; it
  * covers what was written when it began, no more. */
 #include "server/persist/aof/journal.h"
+#include "common/base/fields.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
@@ -89,12 +90,8 @@ void journal_trim(struct journal *j) {
     aof_room_trim(&j->room, j->kept_bytes);
 }
 
-static size_t memory_of(const struct buf *buffer) {
-    return buffer->ptr ? mem_good_size(buffer->cap + 1) : 0;
-}
-
 size_t journal_memory(const struct journal *j) {
-    return memory_of(&j->open) + memory_of(&j->flight) + aof_room_memory(&j->room);
+    return buf_memory(&j->open) + buf_memory(&j->flight) + aof_room_memory(&j->room);
 }
 
 /* --- what is safe --- */

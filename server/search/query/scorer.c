@@ -108,7 +108,7 @@ struct statistics {
 
 static struct slice key_of(struct statistics *s, const struct search_node *node) {
     buf_clear(&s->key);
-    search_wire_put_count(&s->key, node->id);
+    fields_put_number(&s->key, node->id);
     uint64_t hash = XXH3_64bits(node->text.ptr, node->text.len);
     buf_append(&s->key, &hash, sizeof(hash));
     return buf_slice(&s->key);
@@ -117,16 +117,16 @@ static struct slice key_of(struct statistics *s, const struct search_node *node)
 static void append_term(void *arg, struct search_node *node) {
     struct statistics *s = arg;
     if (!has_idf(node) || !node->estimate) return;
-    search_wire_put_string(&s->terms, key_of(s, node));
-    search_wire_put_count(&s->terms, node->estimate);
+    fields_put_bytes(&s->terms, key_of(s, node));
+    fields_put_number(&s->terms, node->estimate);
 }
 
 void search_scorer_append_statistics(const struct search_scorer *scorer, struct buf *out) {
     struct statistics s = {0};
     search_node_each_scored(scorer->query->root, append_term, &s);
-    search_wire_put_count(out, scorer->query->index->documents->count);
-    search_wire_put_count(out, scorer->query->index->documents->total_length);
-    search_wire_put_string(out, buf_slice(&s.terms));
+    fields_put_number(out, scorer->query->index->documents->count);
+    fields_put_number(out, scorer->query->index->documents->total_length);
+    fields_put_bytes(out, buf_slice(&s.terms));
     buf_deinit(&s.key);
     buf_deinit(&s.terms);
 }
@@ -140,15 +140,15 @@ static uint64_t *frequency_in_shards(struct statistics *s, struct slice key) {
 
 static void add_shards(struct statistics *s, struct slice statistics) {
     struct search_query *query = s->scorer->query;
-    for (struct search_wire in = {.rest = statistics}; in.rest.len;) {
-        s->documents += search_wire_count(&in, UINT32_MAX);
-        s->total_length += search_wire_count(&in, UINT64_MAX);
-        struct search_wire terms = {.rest = search_wire_string(&in)};
+    for (struct fields in = {.rest = statistics}; in.rest.len;) {
+        s->documents += fields_number(&in, UINT32_MAX);
+        s->total_length += fields_number(&in, UINT64_MAX);
+        struct fields terms = {.rest = fields_bytes(&in)};
         while (terms.rest.len && query->arena.bytes < STATISTICS_BYTES_MAX) {
-            uint64_t *frequency = frequency_in_shards(s, search_wire_string(&terms));
-            *frequency += search_wire_count(&terms, UINT32_MAX);
+            uint64_t *frequency = frequency_in_shards(s, fields_bytes(&terms));
+            *frequency += fields_number(&terms, UINT32_MAX);
         }
-        if (in.broken || terms.broken || terms.rest.len)
+        if (in.damaged || terms.damaged || terms.rest.len)
             search_refuse(query->error, "ERR the statistics of the shards are malformed or too large");
     }
 }

@@ -1,7 +1,7 @@
-/* The encoding of what a transaction's work sends: numbers in groups of seven bits, lowest first, and byte
- * strings after their length. */
-#ifndef TORC_TRANSACTION_FIELDS_H
-#define TORC_TRANSACTION_FIELDS_H
+/* The encoding of what shards send for transactions and searches: numbers in groups of seven bits, lowest
+ * first, and byte strings after their length. */
+#ifndef TORC_BASE_FIELDS_H
+#define TORC_BASE_FIELDS_H
 
 #include "common/base/buf.h"
 #include "common/base/mem.h"
