@@ -1,5 +1,6 @@
 /* Decodes one character at a time. Markup needs no escaping here, because the page sets text, never HTML. */
 #include "common/base/printable.h"
+#include "common/base/unicode.h"
 #include <stdio.h>
 
 /* Characters that control a terminal, reorder text, cannot be seen, or are not valid. */
@@ -14,17 +15,8 @@ static bool is_hidden(uint32_t code) {
 }
 
 size_t printable_length(struct slice bytes) {
-    const unsigned char *at = (const unsigned char *)bytes.ptr;
-    static const uint32_t least[] = {0, 0, 0x80, 0x800, 0x10000}; /* a longer encoding is invalid */
-    if (at[0] < 0x80) return !is_hidden(at[0]);
-    size_t len = (size_t)__builtin_clz(~((uint32_t)at[0] << 24));
-    if (len < 2 || len > 4 || len > bytes.len) return 0;
-    uint32_t code = at[0] & (0x7fU >> len);
-    for (size_t i = 1; i < len; i++) {
-        if ((at[i] & 0xc0) != 0x80) return 0;
-        code = code << 6 | (at[i] & 0x3f);
-    }
-    return code < least[len] || is_hidden(code) ? 0 : len;
+    struct slice rest = bytes;
+    return is_hidden(unicode_next(&rest)) ? 0 : bytes.len - rest.len;
 }
 
 void printable_append(struct buf *out, struct slice bytes, size_t bytes_max) {

@@ -3,6 +3,7 @@
  * allocate nor fail, while the first use of EVP takes 2 ms and 2 MB. */
 #define OPENSSL_SUPPRESS_DEPRECATED
 #include "common/base/sha1.h"
+#include "common/base/num.h"
 
 void sha1_init(struct sha1 *s) {
     SHA1_Init(&s->context);
@@ -17,15 +18,10 @@ void sha1_final(struct sha1 *s, unsigned char digest[20]) {
 }
 
 void sha1_hex(struct slice text, char hex[SHA1_HEX_CHARS + 1]) {
-    static const char digits[] = "0123456789abcdef";
     unsigned char digest[20];
     struct sha1 s;
     sha1_init(&s);
     sha1_update(&s, text.ptr, text.len);
     sha1_final(&s, digest);
-    for (int i = 0; i < 20; i++) {
-        hex[2 * i] = digits[digest[i] >> 4];
-        hex[2 * i + 1] = digits[digest[i] & 15];
-    }
-    hex[SHA1_HEX_CHARS] = 0;
+    num_format_hex(hex, digest, sizeof(digest));
 }

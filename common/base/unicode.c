@@ -24,12 +24,16 @@ size_t unicode_length(struct slice text) {
     return count;
 }
 
+size_t unicode_encode(char out[4], uint32_t character) {
+    if (character >= 0x80 && character < UNICODE_INVALID)
+        return (size_t)utf8proc_encode_char((int32_t)character, (uint8_t *)out);
+    out[0] = (char)character;
+    return 1;
+}
+
 void unicode_append(struct buf *out, uint32_t character) {
     buf_reserve(out, 4);
-    if (character < 0x80 || character >= UNICODE_INVALID)
-        out->ptr[out->len++] = (char)character;
-    else
-        out->len += (size_t)utf8proc_encode_char((int32_t)character, (uint8_t *)out->ptr + out->len);
+    out->len += unicode_encode(out->ptr + out->len, character);
 }
 
 void unicode_append_lower(struct buf *out, struct slice text) {

@@ -9,6 +9,7 @@
 /* Takes the first character off `text`, which is not empty. */
 uint32_t unicode_next(struct slice *text);
 size_t unicode_length(struct slice text);
+size_t unicode_encode(char out[4], uint32_t character); /* returns the number of bytes */
 void unicode_append(struct buf *out, uint32_t character);
 /* Appends the text in lower case. */
 void unicode_append_lower(struct buf *out, struct slice text);

@@ -8,14 +8,9 @@
  * The words' bytes are never longer than the line, so one allocation holds all of them with their
  * terminators: a line of n characters has at most (n + 1) / 2 words. */
 #include "common/conf/conf_words.h"
+#include "common/base/hex.h"
 #include "common/base/mem.h"
 #include <ctype.h>
-
-static int hex_digit(char c) {
-    if (c >= '0' && c <= '9') return c - '0';
-    c = (char)tolower((unsigned char)c);
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
 
 /* Reads an escape that begins at text[*at] (the backslash); leaves *at behind it. */
 static char read_escape(struct slice text, size_t *at) {

@@ -1,6 +1,7 @@
 /* Builds and recognises replication ids that encode an epoch (stream_epoch.h shows the layout). The prefix
  * and the checksum keep an ordinary random id from being mistaken for one. */
 #include "common/failover/stream_epoch.h"
+#include "common/base/hex.h"
 #include "common/base/panic.h"
 #include <stdio.h>
 
@@ -31,11 +32,6 @@ uint64_t stream_epoch_of(struct slice id) {
     if (id.len != STREAM_EPOCH_ID_LEN || memcmp(id.ptr, "70c", EPOCH) != 0) return 0;
     snprintf(checksum, sizeof(checksum), "%08x", crc32_of(id.ptr, CHECKED));
     if (memcmp(id.ptr + CHECKED, checksum, 8) != 0) return 0;
-    uint64_t epoch = 0;
-    for (int i = EPOCH; i < RANDOM; i++) {
-        const char *digits = "0123456789abcdef", *digit = memchr(digits, id.ptr[i], 16);
-        if (digit == NULL) return 0;
-        epoch = epoch << 4 | (uint64_t)(digit - digits);
-    }
-    return epoch;
+    uint64_t epoch;
+    return hex_parse_lower((struct slice){id.ptr + EPOCH, RANDOM - EPOCH}, &epoch) ? epoch : 0;
 }

@@ -2,6 +2,7 @@
  * characters become \xHH and a backslash is doubled, which keeps distinct names distinct. Then
  * Prometheus's own escaping puts a backslash before each backslash and quote. */
 #include "common/metrics/prometheus.h"
+#include "common/base/unicode.h"
 #include "common/metrics/hot_keys.h"
 #define XXH_INLINE_ALL
 #include <xxhash.h>
@@ -17,29 +18,12 @@ void prometheus_single(struct buf *out, const char *name, const char *type, cons
     buf_printf(out, "%s %.17g\n", name, value);
 }
 
-/* Returns the length of the UTF-8 character at `at`, or 0 if it is invalid, overlong or a surrogate. */
-static size_t character(const unsigned char *at, size_t len) {
-    size_t want = at[0] < 0x80   ? 1
-                  : at[0] < 0xc2 ? 0
-                  : at[0] < 0xe0 ? 2
-                  : at[0] < 0xf0 ? 3
-                  : at[0] < 0xf5 ? 4
-                                 : 0;
-    if (want > len) return 0;
-    for (size_t i = 1; i < want; i++)
-        if ((at[i] & 0xc0) != 0x80) return 0;
-    if (at[0] == 0xe0 && at[1] < 0xa0) return 0;
-    if (at[0] == 0xed && at[1] > 0x9f) return 0;
-    if (at[0] == 0xf0 && at[1] < 0x90) return 0;
-    if (at[0] == 0xf4 && at[1] > 0x8f) return 0;
-    return want;
-}
-
 void prometheus_label(struct buf *out, struct slice name) {
     size_t len = name.len <= SHOWN_MAX ? name.len : SHOWN_MAX - 20;
     for (size_t i = 0; i < len;) {
         const unsigned char *at = (const unsigned char *)name.ptr + i;
-        size_t bytes = character(at, len - i);
+        struct slice rest = {name.ptr + i, len - i};
+        size_t bytes = unicode_next(&rest) < UNICODE_INVALID ? len - i - rest.len : 0;
         if (bytes == 0 || *at < ' ' || *at == 0x7f) {
             buf_printf(out, "\\\\x%02x", *at);
             i++;

@@ -5,6 +5,7 @@
  *
  * All validation happens here, so code that holds a struct record can rely on it: ids, names and addresses
  * are unique, every group's primary is one of its members, and every slot has at most one owner. */
+#include "common/base/hex.h"
 #include "common/base/map.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
@@ -45,14 +46,8 @@ bool record_is_id(struct slice text) {
 }
 
 uint64_t record_parse_deployment(struct slice text) {
-    uint64_t id = 0;
-    if (text.len != RECORD_DEPLOYMENT_LEN) return 0;
-    for (size_t i = 0; i < text.len; i++) {
-        char c = text.ptr[i];
-        if (!isdigit((unsigned char)c) && (c < 'a' || c > 'f')) return 0;
-        id = id << 4 | (uint64_t)(c <= '9' ? c - '0' : c - 'a' + 10);
-    }
-    return id;
+    uint64_t id;
+    return text.len == RECORD_DEPLOYMENT_LEN && hex_parse_lower(text, &id) ? id : 0;
 }
 
 bool record_is_name(struct slice text) {

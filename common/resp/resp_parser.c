@@ -15,6 +15,7 @@
  * move; a detached argument is marked in the top bit of its length, because its pointer is final already. A
  * promised count reserves nothing: slots grow with the arguments that really came. */
 #include "common/resp/resp_parser.h"
+#include "common/base/hex.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
@@ -187,13 +188,6 @@ static bool is_blank(char c) {
 /* Not every blank ends a word without quotes: \v and \f are part of it, as in Redis. */
 static bool ends_word(char c) {
     return c == ' ' || c == '\t' || c == '\r' || c == '\n';
-}
-
-static int hex_digit(char c) {
-    if (c >= '0' && c <= '9') return c - '0';
-    if (c >= 'a' && c <= 'f') return c - 'a' + 10;
-    if (c >= 'A' && c <= 'F') return c - 'A' + 10;
-    return -1;
 }
 
 /* Unquotes the word at *at into `out`, which has room for all of the line's rest. False: quotes do not match.

@@ -19,6 +19,7 @@
  * keys come twice then, and none is missed. A server's cursor below 2^28 carries 8 more bits of the mark:
  * │ 1 │ mark (8) │ cursor (28) │. An older proxy passes these on, and servers ignore a cursor's high bits. */
 #include "proxy/commands/fanout/scan.h"
+#include "common/base/hex.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/resp/resp_reply.h"
@@ -137,7 +138,6 @@ static void ask_slot(struct request *whole, struct scan *scan, uint64_t cursor) 
 
 /* Converts "0" or "fingerprint-{tag}-position". */
 static bool read_slot_cursor(struct slice text, uint64_t *cursor) {
-    static const char digits[] = "0123456789abcdef";
     uint64_t position, fingerprint = 0;
     *cursor = 0;
     if (slice_eq(text, SLICE("0"))) return true;
@@ -145,11 +145,8 @@ static bool read_slot_cursor(struct slice text, uint64_t *cursor) {
     if (dash == NULL || !num_parse_uint64(dash + 1, (size_t)(text.ptr + text.len - dash - 1), &position) ||
         position >> POSITION_BITS)
         return false;
-    for (unsigned i = 0; position && i < FINGERPRINT_BITS / 4; i++) {
-        const char *digit = memchr(digits, text.ptr[i], 16);
-        if (digit == NULL) return false;
-        fingerprint = fingerprint << 4 | (uint64_t)(digit - digits);
-    }
+    if (position && !hex_parse_lower((struct slice){text.ptr, FINGERPRINT_BITS / 4}, &fingerprint))
+        return false;
     *cursor = BY_SLOT | (position << FINGERPRINT_BITS | fingerprint) << SLOT_BITS | slots_of_key(text);
     return true;
 }

@@ -1,5 +1,6 @@
 /* See aof_format.h. */
 #include "server/persist/files/aof_format.h"
+#include "common/base/hex.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include <stdio.h>
@@ -121,20 +122,6 @@ bool aof_point_parse(struct slice line, struct aof_point *out) {
     return true;
 }
 
-static bool parse_hex(struct slice word, uint64_t *out) {
-    if (word.len != 16) return false;
-    *out = 0;
-    for (size_t i = 0; i < word.len; i++) {
-        char c = word.ptr[i];
-        unsigned digit = c >= '0' && c <= '9'   ? (unsigned)(c - '0')
-                         : c >= 'a' && c <= 'f' ? (unsigned)(c - 'a') + 10
-                                                : 16;
-        if (digit > 15) return false;
-        *out = *out << 4 | digit;
-    }
-    return true;
-}
-
 bool aof_group_parse(struct slice line, struct aof_group *g) {
     size_t mark = sizeof(AOF_GROUP_MARK) - 1;
     if (line.len <= mark || memcmp(line.ptr, AOF_GROUP_MARK, mark) != 0) return false;
@@ -146,7 +133,8 @@ bool aof_group_parse(struct slice line, struct aof_group *g) {
     if (at != end || !num_parse_int64(w[0].ptr, w[0].len, &g->start) ||
         !num_parse_int64(w[1].ptr, w[1].len, &g->length) || !num_parse_int64(w[2].ptr, w[2].len, &db) ||
         !num_parse_uint64(w[3].ptr, w[3].len, &g->position) ||
-        !num_parse_int64(w[4].ptr, w[4].len, &g->durable) || !parse_hex(w[5], &g->checksum))
+        !num_parse_int64(w[4].ptr, w[4].len, &g->durable) || w[5].len != 16 ||
+        !hex_parse_lower(w[5], &g->checksum))
         return false;
     if (g->start < 0 || g->length < 0 || db < 0 || db > INT32_MAX) return false;
     g->db = (int32_t)db;

@@ -1,5 +1,7 @@
 /* A recursive-descent JSON decoder that accepts the same input as lua-cjson 2.1 and has its error texts: a
  * zero byte ends the text, and strings may contain control characters. */
+#include "common/base/hex.h"
+#include "common/base/unicode.h"
 #include "server/script/lib/json.h"
 #include "server/script/lua/frozen.h"
 #include "server/script/lua/text.h"
@@ -61,32 +63,11 @@ static void set_error(struct token *t, const char *at, const char *error) {
 static int hex4(const char *at) {
     int code = 0;
     for (int i = 0; i < 4; i++) {
-        char c = at[i];
-        int digit = c >= '0' && c <= '9'                     ? c - '0'
-                    : (c | 0x20) >= 'a' && (c | 0x20) <= 'f' ? (c | 0x20) - 'a' + 10
-                                                             : -1;
+        int digit = hex_digit(at[i]);
         if (digit < 0) return -1;
         code = code * 16 + digit;
     }
     return code;
-}
-
-static void add_utf8(struct text *t, unsigned code) {
-    if (code < 0x80) {
-        text_char(t, (char)code);
-    } else if (code < 0x800) {
-        text_char(t, (char)(0xC0 | code >> 6));
-        text_char(t, (char)(0x80 | (code & 0x3F)));
-    } else if (code < 0x10000) {
-        text_char(t, (char)(0xE0 | code >> 12));
-        text_char(t, (char)(0x80 | (code >> 6 & 0x3F)));
-        text_char(t, (char)(0x80 | (code & 0x3F)));
-    } else {
-        text_char(t, (char)(0xF0 | code >> 18));
-        text_char(t, (char)(0x80 | (code >> 12 & 0x3F)));
-        text_char(t, (char)(0x80 | (code >> 6 & 0x3F)));
-        text_char(t, (char)(0x80 | (code & 0x3F)));
-    }
 }
 
 /* Decodes \uXXXX at `at`, or a surrogate pair of them. Returns the position after it, or NULL. */
@@ -101,7 +82,8 @@ static const char *take_unicode(struct decoder *d, const char *at) {
         code = 0x10000 + ((code & 0x3FF) << 10) + (low & 0x3FF);
         at += 6;
     }
-    add_utf8(&d->scratch, (unsigned)code);
+    char bytes[4];
+    text_add(&d->scratch, bytes, unicode_encode(bytes, (uint32_t)code));
     return at;
 }
 

@@ -1,6 +1,7 @@
 /* Writes the encoding of encoding.h in one pass, without recursion. Each function takes the position of its
  * token and returns the position behind it, or NULL after an error. */
 #include "server/types/json/parser.h"
+#include "common/base/unicode.h"
 #include "server/types/json/precision.h"
 #include <math.h>
 
@@ -62,14 +63,6 @@ static const char *parse_escape(struct json_parser *p, const char *at, const cha
     return at;
 }
 
-static void append_utf8(struct buf *out, uint32_t code) {
-    static const uint8_t leads[] = {0, 0xc0, 0xe0, 0xf0};
-    int more = (code >= 0x80) + (code >= 0x800) + (code >= 0x10000);
-    buf_append_char(out, (char)(leads[more] | code >> 6 * more));
-    while (more--)
-        buf_append_char(out, (char)(0x80 | (code >> 6 * more & 0x3f)));
-}
-
 static const char *parse_any_string(struct json_parser *p, struct buf *out, const char *at, const char *end) {
     size_t start = out->len;
     enum json_tag tag = TAG_STRING;
@@ -87,7 +80,7 @@ static const char *parse_any_string(struct json_parser *p, struct buf *out, cons
         at = parse_escape(p, at + 1, end, &code);
         if (at == NULL) return NULL;
         if (code < 0x80 && json_needs_escape((uint8_t)code)) tag = TAG_ESCAPED_STRING;
-        append_utf8(out, code);
+        unicode_append(out, code);
     }
     json_set_header(out, start, 1, tag, 0);
     return at + 1;
