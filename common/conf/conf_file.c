@@ -11,6 +11,7 @@
  * No second file is used, because next to a bind-mounted file nothing else may be persistent. */
 #include "common/conf/conf_file.h"
 #include "common/base/crc.h"
+#include "common/base/split.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -56,21 +57,16 @@ static struct slice body_in(struct slice text) {
 
 static void append_body(struct buf *out, struct slice content) {
     while (content.len) {
-        const char *end = memchr(content.ptr, '\n', content.len);
-        size_t len = end ? (size_t)(end - content.ptr) + 1 : content.len;
         buf_append_str(out, MARK);
-        buf_append(out, content.ptr, len);
-        if (!end) buf_append_char(out, '\n');
-        content = (struct slice){content.ptr + len, content.len - len};
+        buf_append_slice(out, slice_take_until(&content, '\n'));
+        buf_append_char(out, '\n');
     }
 }
 
 static void append_text(struct buf *out, struct slice body) {
     while (body.len) {
-        const char *end = memchr(body.ptr, '\n', body.len);
-        size_t len = end ? (size_t)(end - body.ptr) + 1 : body.len;
-        if (len > strlen(MARK)) buf_append(out, body.ptr + strlen(MARK), len - strlen(MARK));
-        body = (struct slice){body.ptr + len, body.len - len};
+        struct slice line = slice_take_line(&body);
+        if (line.len > strlen(MARK)) buf_append(out, line.ptr + strlen(MARK), line.len - strlen(MARK));
     }
 }
 

@@ -13,6 +13,7 @@
  * included file, which is not ours to change, a new value goes to the end of this file, where it wins.
  * A secret that came from a password file, or that such a file holds by now, is written as its twin. */
 #include "common/base/mem.h"
+#include "common/base/split.h"
 #include "common/conf/conf_file.h"
 #include "common/conf/conf_int.h"
 #include "common/conf/conf_managed.h"
@@ -66,12 +67,8 @@ static void add_line(struct rewrite *rw, struct slice text) {
 }
 
 static void read_lines(struct rewrite *rw, struct slice content) {
-    while (content.len) {
-        const char *end = memchr(content.ptr, '\n', content.len);
-        size_t len = end ? (size_t)(end - content.ptr) : content.len;
-        add_line(rw, (struct slice){content.ptr, len});
-        content = (struct slice){content.ptr + len + (end != NULL), content.len - len - (end != NULL)};
-    }
+    while (content.len)
+        add_line(rw, slice_take_until(&content, '\n'));
 }
 
 /* --- deciding --- */

@@ -2,16 +2,9 @@
 #include "common/record/delta.h"
 #include "common/base/crc.h"
 #include "common/base/map.h"
+#include "common/base/split.h"
 #include "common/record/record.h"
 #include "common/record/words.h"
-
-/* Takes a line off `rest`, with its line break. */
-static struct slice next_line(struct slice *rest) {
-    const char *end = rest->len ? memchr(rest->ptr, '\n', rest->len) : NULL;
-    struct slice line = {rest->ptr, end ? (size_t)(end - rest->ptr) + 1 : rest->len};
-    *rest = (struct slice){rest->ptr + line.len, rest->len - line.len};
-    return line;
-}
 
 /* --- making a step --- */
 
@@ -37,11 +30,11 @@ void record_delta_append(struct buf *delta, struct slice before, struct slice af
     struct map lines;
     map_init(&lines, before.len);
     for (struct slice rest = before; rest.len;) {
-        struct slice line = next_line(&rest);
+        struct slice line = slice_take_line(&rest);
         map_put(&lines, line, (void *)(uintptr_t)line.ptr);
     }
     for (struct slice rest = after; rest.len;) {
-        struct slice line = next_line(&rest);
+        struct slice line = slice_take_line(&rest);
         const char *old = map_get(&lines, line);
         struct run next = {{old ? old : line.ptr, line.len}, old != NULL};
         if (run.bytes.len && run.is_copy == next.is_copy && run.bytes.ptr + run.bytes.len == next.bytes.ptr) {
@@ -69,7 +62,7 @@ struct step {
 
 /* Takes a line off `rest`, and returns it without its line break. */
 static struct slice next_words(struct slice *rest) {
-    struct slice line = next_line(rest);
+    struct slice line = slice_take_line(rest);
     line.len -= line.len && line.ptr[line.len - 1] == '\n';
     return line;
 }

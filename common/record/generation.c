@@ -1,6 +1,7 @@
 /* The text form of a generation, and the range of versions that it uses. */
 #include "common/record/generation.h"
 #include "common/base/num.h"
+#include "common/base/split.h"
 #include <stdio.h>
 
 #define VERSIONS_PER_COUNTER 1000000000
@@ -12,13 +13,9 @@ const char *generation_text(struct generation g, char out[GENERATION_TEXT_MAX]) 
 }
 
 bool generation_parse(struct slice text, struct generation *out) {
-    const char *dash = text.len ? memchr(text.ptr, '-', text.len) : NULL;
-    if (dash == NULL) return false;
-    size_t len = (size_t)(dash - text.ptr);
     struct generation g;
-    if (!num_parse_uint64(text.ptr, len, &g.counter) ||
-        !num_parse_uint64(dash + 1, text.len - len - 1, &g.nonce) || g.counter > GENERATION_COUNTER_MAX ||
-        (g.counter == 0 && g.nonce))
+    if (!slice_take_number(&text, '-', &g.counter) || !num_parse_uint64(text.ptr, text.len, &g.nonce) ||
+        g.counter > GENERATION_COUNTER_MAX || (g.counter == 0 && g.nonce))
         return false;
     *out = g;
     return true;

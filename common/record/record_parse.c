@@ -9,6 +9,7 @@
 #include "common/base/map.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/base/split.h"
 #include "common/record/record.h"
 #include "common/record/words.h"
 #include <ctype.h>
@@ -443,15 +444,11 @@ static bool check_groups(struct reader *r) {
 
 static bool take_lines(struct reader *r, struct slice text) {
     while (text.len) {
-        const char *end = memchr(text.ptr, '\n', text.len);
-        size_t len = end ? (size_t)(end - text.ptr) : text.len;
-        struct slice line = {text.ptr, len};
+        struct slice line = slice_take_until(&text, '\n');
         r->line++;
-        if (memchr(line.ptr, '\0', len) || (len && line.ptr[len - 1] == '\r'))
+        if (memchr(line.ptr, '\0', line.len) || (line.len && line.ptr[line.len - 1] == '\r'))
             return fail(r, "the line contains a NUL byte or ends in a carriage return");
-        if (len && line.ptr[0] != '#' && !take_line(r, line)) return false;
-        len += end != NULL;
-        text = (struct slice){text.ptr + len, text.len - len};
+        if (line.len && line.ptr[0] != '#' && !take_line(r, line)) return false;
     }
     return check_groups(r);
 }
@@ -472,8 +469,7 @@ bool record_parse(struct record *r, struct slice text, struct buf *error) {
 
 uint64_t record_version(struct slice text) {
     uint64_t version = 0;
-    const char *end = text.len ? memchr(text.ptr, '\n', text.len) : NULL;
-    struct slice rest = {text.ptr, end ? (size_t)(end - text.ptr) : text.len};
+    struct slice rest = slice_take_until(&text, '\n');
     return slice_eq(next_word(&rest), SLICE("version")) && take_number(&rest, &version) ? version : 0;
 }
 

@@ -8,6 +8,7 @@
 #include "common/base/map.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/base/split.h"
 #include <ctype.h>
 #include <stdio.h>
 
@@ -211,12 +212,9 @@ static bool take_line(struct reader *r, struct slice line) {
 
 static bool take_lines(struct reader *r, struct slice text) {
     while (text.len) {
-        const char *newline = memchr(text.ptr, '\n', text.len);
-        struct slice line = {text.ptr, newline ? (size_t)(newline - text.ptr) : text.len};
-        size_t used = line.len + (newline != NULL);
+        struct slice line = slice_take_until(&text, '\n');
         r->line++;
         if (!take_line(r, line)) return false;
-        text = (struct slice){text.ptr + used, text.len - used};
     }
     r->line = 0;
     if (r->map->epoch == 0) return fail(r, "there is no line 'epoch N'");

@@ -1,6 +1,7 @@
 /* The file is written on the loop's thread, like the configuration file that it stands in for. That happens
  * only when credentials change. */
 #include "sentinel/watch/logins.h"
+#include "common/base/split.h"
 #include "common/conf/conf_words.h"
 #include "common/io/io_private_file.h"
 #include <errno.h>
@@ -23,16 +24,13 @@ void logins_restore(const struct logins *l, const struct settings *settings, str
     struct resp_credentials own = settings_own_login(settings, g);
     if (own.user || own.password || g->password_file.in_force) return;
     for (struct slice rest = buf_slice(&l->text); rest.len;) {
-        const char *end = memchr(rest.ptr, '\n', rest.len);
-        size_t len = end ? (size_t)(end - rest.ptr) + 1 : rest.len;
         struct conf_line line = {0};
-        if (conf_line_split((struct slice){rest.ptr, len}, &line) && line.count == 3 &&
+        if (conf_line_split(slice_take_line(&rest), &line) && line.count == 3 &&
             slice_eq(line.word[0], slice_of(g->name))) {
             restore_unless_empty(&g->login.user, line.word[1]);
             restore_unless_empty(&g->login.password, line.word[2]);
         }
         conf_line_deinit(&line);
-        rest = (struct slice){rest.ptr + len, rest.len - len};
     }
 }
 

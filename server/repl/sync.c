@@ -8,6 +8,7 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/base/split.h"
 #include "common/failover/stream_epoch.h"
 #include "server/repl/repl.h"
 #include <stdio.h>
@@ -16,10 +17,8 @@
 
 /* Reads `<prefix><level>`. */
 static bool parse_level(struct slice word, const char *prefix, unsigned *out) {
-    size_t len = strlen(prefix);
     uint64_t level;
-    if (word.len < len || memcmp(word.ptr, prefix, len) != 0) return false;
-    if (!num_parse_uint64(word.ptr + len, word.len - len, &level)) return false;
+    if (!slice_take_prefix(&word, prefix) || !num_parse_uint64(word.ptr, word.len, &level)) return false;
     *out = feature_level_known(level);
     return true;
 }

@@ -3,6 +3,7 @@
 #include "server/keyspace/state/data_pins.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/base/split.h"
 #include "server/keyspace/arrival.h"
 #include "server/keyspace/background/shadow.h"
 #include "server/keyspace/database.h"
@@ -68,17 +69,11 @@ void key_names_add(struct buf *list, int db, struct slice name) {
     buf_append_slice(list, name);
 }
 
-/* Reads a number and the one space after it. */
-static bool take_number(struct slice *text, uint64_t *out) {
-    const char *space = text->len ? memchr(text->ptr, ' ', text->len) : NULL;
-    if (space == NULL || !num_parse_uint64(text->ptr, (size_t)(space - text->ptr), out)) return false;
-    *text = (struct slice){space + 1, (size_t)(text->ptr + text->len - space - 1)};
-    return true;
-}
-
 struct database *key_names_next(struct slice *list, struct keyspace *ks, struct slice *name) {
     uint64_t db, len;
-    if (!take_number(list, &db) || db > INT32_MAX || !take_number(list, &len) || len > list->len) return NULL;
+    if (!slice_take_number(list, ' ', &db) || db > INT32_MAX || !slice_take_number(list, ' ', &len) ||
+        len > list->len)
+        return NULL;
     *name = (struct slice){list->ptr, len};
     *list = (struct slice){list->ptr + len, list->len - len};
     return keyspace_database(ks, (int64_t)db);

@@ -1,6 +1,7 @@
 /* The text of a move mark, and its way into the journal (see move_mark.h). */
 #include "server/keyspace/state/move_mark.h"
 #include "common/base/num.h"
+#include "common/base/split.h"
 #include "server/keyspace/databases.h"
 #include <inttypes.h>
 
@@ -11,27 +12,17 @@ static void print(const struct move_mark *mark, struct buf *out) {
     slot_set_print(&mark->slots, ',', out);
 }
 
-/* Reads a number and the space after it. */
-static bool take_number(struct slice *text, uint64_t *out) {
-    const char *space = text->len ? memchr(text->ptr, ' ', text->len) : NULL;
-    if (space == NULL) return false;
-    size_t len = (size_t)(space - text->ptr);
-    if (!num_parse_uint64(text->ptr, len, out)) return false;
-    *text = (struct slice){space + 1, text->len - len - 1};
-    return true;
-}
-
 /* Leaves *mark unchanged if the text is not a mark. */
 static bool parse(struct move_mark *mark, struct slice text) {
     struct move_mark read = {.record_version = 0};
     uint64_t complete;
     if (text.len && text.ptr[0] == 'v') {
         text = (struct slice){text.ptr + 1, text.len - 1};
-        if (!take_number(&text, &read.record_version)) return false;
+        if (!slice_take_number(&text, ' ', &read.record_version)) return false;
     }
-    if (!take_number(&text, &read.copy_id) || !take_number(&text, &complete) || complete > 1 ||
-        !take_number(&text, &read.live_id) || !take_number(&text, &read.dropped_id) ||
-        !slot_set_parse(&read.slots, text))
+    if (!slice_take_number(&text, ' ', &read.copy_id) || !slice_take_number(&text, ' ', &complete) ||
+        complete > 1 || !slice_take_number(&text, ' ', &read.live_id) ||
+        !slice_take_number(&text, ' ', &read.dropped_id) || !slot_set_parse(&read.slots, text))
         return false;
     read.complete = complete;
     *mark = read;

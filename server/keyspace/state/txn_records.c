@@ -2,6 +2,7 @@
 #include "server/keyspace/state/txn_records.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "common/base/split.h"
 
 static const char *const add_words[] = {[TXN_LOCK] = "lock ", [TXN_COMMIT] = "commit "};
 static const char *const drop_words[] = {[TXN_LOCK] = "unlock ", [TXN_COMMIT] = "forget "};
@@ -135,23 +136,13 @@ static void each_record(void *keyspace, state_visitor *visit, void *arg) {
 
 /* --- reading --- */
 
-static bool take_prefix(struct slice *text, const char *prefix) {
-    size_t len = strlen(prefix);
-    if (text->len < len || memcmp(text->ptr, prefix, len) != 0) return false;
-    *text = (struct slice){text->ptr + len, text->len - len};
-    return true;
-}
-
 /* Takes a field and the space after it, if there is more. */
 static bool take_field(struct slice *text, struct slice *out) {
-    const char *colon = text->len ? memchr(text->ptr, ':', text->len) : NULL;
     uint64_t len;
-    if (colon == NULL || !num_parse_uint64(text->ptr, (size_t)(colon - text->ptr), &len)) return false;
-    size_t left = text->len - (size_t)(colon + 1 - text->ptr);
-    if (len > left) return false;
-    *out = (struct slice){colon + 1, len};
-    *text = (struct slice){colon + 1 + len, left - len};
-    return text->len == 0 || take_prefix(text, " ");
+    if (!slice_take_number(text, ':', &len) || len > text->len) return false;
+    *out = (struct slice){text->ptr, len};
+    *text = (struct slice){text->ptr + len, text->len - len};
+    return text->len == 0 || slice_take_prefix(text, " ");
 }
 
 static bool take_keys(struct slice text, struct buf *keys) {
@@ -191,8 +182,8 @@ static bool apply(struct keyspace *ks, struct slice text) {
     struct slice id;
     if (!ks->conf.slotted) return false;
     for (enum txn_record_kind kind = 0; kind < TXN_RECORD_KINDS; kind++) {
-        if (take_prefix(&text, add_words[kind])) return load_record(ks, kind, text);
-        if (!take_prefix(&text, drop_words[kind])) continue;
+        if (slice_take_prefix(&text, add_words[kind])) return load_record(ks, kind, text);
+        if (!slice_take_prefix(&text, drop_words[kind])) continue;
         if (!take_field(&text, &id) || text.len) return false;
         remove_id(ks, kind, id);
         return true;

@@ -3,6 +3,7 @@
 #include "common/base/hex.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "common/base/split.h"
 #include <stdio.h>
 
 /* --- writing --- */
@@ -97,23 +98,17 @@ size_t aof_group_line(struct aof_group *g, struct slice body, char *line) {
     return (size_t)len;
 }
 
-static bool take_word(const char **at, const char *end, struct slice *out) {
-    const char *from = *at;
-    while (*at < end && **at != ' ')
-        ++*at;
-    *out = (struct slice){from, (size_t)(*at - from)};
-    if (*at < end) ++*at;
+static bool take_word(struct slice *line, struct slice *out) {
+    *out = slice_take_until(line, ' ');
     return out->len > 0;
 }
 
 bool aof_point_parse(struct slice line, struct aof_point *out) {
-    size_t mark = sizeof(AOF_POINT_MARK) - 1;
-    if (line.len <= mark || memcmp(line.ptr, AOF_POINT_MARK, mark) != 0) return false;
-    const char *at = line.ptr + mark, *end = line.ptr + line.len;
+    if (!slice_take_prefix(&line, AOF_POINT_MARK) || line.len == 0) return false;
     struct slice id, shift, db;
     int64_t number;
     *out = (struct aof_point){.db = -1};
-    if (!take_word(&at, end, &id) || !take_word(&at, end, &shift) || !take_word(&at, end, &db)) return false;
+    if (!take_word(&line, &id) || !take_word(&line, &shift) || !take_word(&line, &db)) return false;
     if (!num_parse_int64(shift.ptr, shift.len, &out->shift) || !num_parse_int64(db.ptr, db.len, &number))
         return false;
     if (number >= 0 && number <= INT32_MAX) out->db = (int)number;
@@ -123,14 +118,12 @@ bool aof_point_parse(struct slice line, struct aof_point *out) {
 }
 
 bool aof_group_parse(struct slice line, struct aof_group *g) {
-    size_t mark = sizeof(AOF_GROUP_MARK) - 1;
-    if (line.len <= mark || memcmp(line.ptr, AOF_GROUP_MARK, mark) != 0) return false;
-    const char *at = line.ptr + mark, *end = line.ptr + line.len;
+    if (!slice_take_prefix(&line, AOF_GROUP_MARK) || line.len == 0) return false;
     struct slice w[6];
     for (int i = 0; i < 6; i++)
-        if (!take_word(&at, end, &w[i])) return false;
+        if (!take_word(&line, &w[i])) return false;
     int64_t db;
-    if (at != end || !num_parse_int64(w[0].ptr, w[0].len, &g->start) ||
+    if (line.len || !num_parse_int64(w[0].ptr, w[0].len, &g->start) ||
         !num_parse_int64(w[1].ptr, w[1].len, &g->length) || !num_parse_int64(w[2].ptr, w[2].len, &db) ||
         !num_parse_uint64(w[3].ptr, w[3].len, &g->position) ||
         !num_parse_int64(w[4].ptr, w[4].len, &g->durable) || w[5].len != 16 ||

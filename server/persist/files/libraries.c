@@ -3,23 +3,20 @@
 #include "server/persist/files/libraries.h"
 #include "common/base/crc.h"
 #include "common/base/mem.h"
+#include "common/base/split.h"
 #include "server/rdb/rdb_format.h"
 #include "server/rdb/rdb_out.h"
 #include "server/rdb/rdb_version.h"
 
 /* Returns the name from the first line, "#!lua name=<name>"; the whole text if there is none. */
 static struct slice name_of(struct slice text) {
-    static const char mark[] = "name=";
-    const char *end = memchr(text.ptr, '\n', text.len), *at = text.ptr;
-    if (end == NULL) end = text.ptr + text.len;
-    while (end - at >= (ptrdiff_t)strlen(mark) && memcmp(at, mark, strlen(mark)) != 0)
-        at++;
-    if (end - at < (ptrdiff_t)strlen(mark)) return text;
-    at += strlen(mark);
-    const char *from = at;
-    while (at < end && *at != ' ' && *at != '\r')
-        at++;
-    return (struct slice){from, (size_t)(at - from)};
+    struct slice rest = text, line = slice_take_until(&rest, '\n');
+    const char *at = memmem(line.ptr, line.len, "name=", strlen("name="));
+    if (at == NULL) return text;
+    at += strlen("name=");
+    rest = (struct slice){at, (size_t)(line.ptr + line.len - at)};
+    struct slice word = slice_take_until(&rest, ' ');
+    return slice_take_until(&word, '\r');
 }
 
 static uint32_t digest_of(struct slice text) {

@@ -10,6 +10,7 @@
  * that fails for any reason, the next attempt is a full sync. */
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "common/base/split.h"
 #include "common/service/limits.h"
 #include "server/keyspace/request/keys.h"
 #include "server/persist/files/aof_format.h"
@@ -168,12 +169,9 @@ static void give_up_catch_up(struct uplink *u, const char *reason) {
 }
 
 bool uplink_begin_catch_up(struct uplink *u, struct slice words) {
-    const char *space = memchr(words.ptr, ' ', words.len);
-    size_t seed_len = space ? (size_t)(space - words.ptr) : 0;
     uint64_t seed, leaves;
-    if (u->merge || !space || !num_parse_uint64(words.ptr, seed_len, &seed) ||
-        !num_parse_uint64(space + 1, words.len - seed_len - 1, &leaves) || leaves == 0 ||
-        leaves > CATCH_UP_LEAVES_MAX) {
+    if (u->merge || !slice_take_number(&words, ' ', &seed) ||
+        !num_parse_uint64(words.ptr, words.len, &leaves) || leaves == 0 || leaves > CATCH_UP_LEAVES_MAX) {
         give_up_catch_up(u, "the primary's request is malformed");
         return false;
     }
