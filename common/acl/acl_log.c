@@ -2,6 +2,7 @@
  * moves it to the front. See acl_log.h. */
 #include "common/acl/acl_log.h"
 #include "common/base/mem.h"
+#include "common/resp/resp_pairs.h"
 #include <stdlib.h>
 
 #define SAME_WITHIN_MS 60000
@@ -136,26 +137,18 @@ static void reply_entry(const struct entry *e, struct resp_writer *w, int64_t no
                                           [DENIED_CERTIFICATE] = "tls-cert"};
     static const char *const contexts[] = {"toplevel", "multi", "lua"};
     resp_map(w, 10);
-    resp_bulk_cstr(w, "count");
-    resp_int(w, e->count);
-    resp_bulk_cstr(w, "reason");
-    resp_bulk_cstr(w, reasons[e->reason]);
-    resp_bulk_cstr(w, "context");
-    resp_bulk_cstr(w, contexts[e->context]);
+    resp_pair_int(w, "count", e->count);
+    resp_pair_cstr(w, "reason", reasons[e->reason]);
+    resp_pair_cstr(w, "context", contexts[e->context]);
     resp_bulk_cstr(w, "object");
     resp_bulk(w, e->object, e->object_len);
-    resp_bulk_cstr(w, "username");
-    resp_bulk_cstr(w, e->user);
+    resp_pair_cstr(w, "username", e->user);
     resp_bulk_cstr(w, "age-seconds");
     resp_double(w, (double)(now_ms - e->updated_ms) / 1000);
-    resp_bulk_cstr(w, "client-info");
-    resp_bulk_cstr(w, e->client);
-    resp_bulk_cstr(w, "entry-id");
-    resp_int(w, e->id);
-    resp_bulk_cstr(w, "timestamp-created");
-    resp_int(w, e->created_ms);
-    resp_bulk_cstr(w, "timestamp-last-updated");
-    resp_int(w, e->updated_ms);
+    resp_pair_cstr(w, "client-info", e->client);
+    resp_pair_int(w, "entry-id", e->id);
+    resp_pair_int(w, "timestamp-created", e->created_ms);
+    resp_pair_int(w, "timestamp-last-updated", e->updated_ms);
 }
 
 void acl_log_reply(const struct acl_log *log, struct resp_writer *w, size_t count, int64_t now_ms) {

@@ -3,6 +3,7 @@
 #include "common/acl/rights.h"
 #include "common/base/num.h"
 #include "common/commands/describe.h"
+#include "common/resp/resp_pairs.h"
 #include <openssl/rand.h>
 
 #define PASSWORD_BITS_MAX 4096
@@ -54,8 +55,7 @@ static void reply_selector(struct resp_writer *w, const struct selector *s, bool
     } fields[] = {{"keys", selector_describe_keys}, {"channels", selector_describe_channels}};
     struct buf text = {0};
     allowed_describe(&s->commands, &text);
-    resp_bulk_cstr(w, "commands");
-    resp_bulk_cstr(w, buf_cstr(&text));
+    resp_pair_cstr(w, "commands", buf_cstr(&text));
     for (size_t i = 0; i < sizeof(fields) / sizeof(fields[0]); i++) {
         buf_clear(&text);
         fields[i].describe(s, &text);
@@ -65,8 +65,7 @@ static void reply_selector(struct resp_writer *w, const struct selector *s, bool
     if (with_databases) {
         buf_clear(&text);
         databases_describe(&s->databases, &text);
-        resp_bulk_cstr(w, "databases");
-        resp_bulk_cstr(w, buf_cstr(&text));
+        resp_pair_cstr(w, "databases", buf_cstr(&text));
     }
     buf_deinit(&text);
 }

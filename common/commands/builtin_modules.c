@@ -1,5 +1,6 @@
 /* Names and versions are those of Redis 8.8. */
 #include "common/commands/builtin_modules.h"
+#include "common/resp/resp_pairs.h"
 
 #define PREFIXES_MAX 5
 
@@ -20,12 +21,9 @@ void builtin_modules_reply(struct resp_writer *w) {
     resp_array(w, MODULE_COUNT);
     for (size_t i = 0; i < MODULE_COUNT; i++) {
         resp_map(w, 4);
-        resp_bulk_cstr(w, "name");
-        resp_bulk_cstr(w, modules[i].name);
-        resp_bulk_cstr(w, "ver");
-        resp_int(w, modules[i].version);
-        resp_bulk_cstr(w, "path");
-        resp_bulk_cstr(w, "");
+        resp_pair_cstr(w, "name", modules[i].name);
+        resp_pair_int(w, "ver", modules[i].version);
+        resp_pair_cstr(w, "path", "");
         resp_bulk_cstr(w, "args");
         resp_array(w, 0);
     }

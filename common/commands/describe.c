@@ -12,17 +12,8 @@
 #include "common/commands/builtin_modules.h"
 #include "common/commands/keys.h"
 #include "common/kernels/glob.h"
+#include "common/resp/resp_pairs.h"
 #include <ctype.h>
-
-static void field(struct resp_writer *w, const char *name, const char *value) {
-    resp_bulk_cstr(w, name);
-    resp_bulk_cstr(w, value);
-}
-
-static void field_int(struct resp_writer *w, const char *name, int value) {
-    resp_bulk_cstr(w, name);
-    resp_int(w, value);
-}
 
 /* --- COMMAND INFO --- */
 
@@ -45,18 +36,18 @@ static void key_begin(struct resp_writer *w, const struct command_key_spec *key)
     static const char *const names[] = {
         [KEY_BEGIN_UNKNOWN] = "unknown", [KEY_BEGIN_INDEX] = "index", [KEY_BEGIN_KEYWORD] = "keyword"};
     resp_map(w, 2);
-    field(w, "type", names[key->begin]);
+    resp_pair_cstr(w, "type", names[key->begin]);
     resp_bulk_cstr(w, "spec");
     switch ((enum key_begin)key->begin) {
     case KEY_BEGIN_UNKNOWN: resp_map(w, 0); break;
     case KEY_BEGIN_INDEX:
         resp_map(w, 1);
-        field_int(w, "index", key->at);
+        resp_pair_int(w, "index", key->at);
         break;
     case KEY_BEGIN_KEYWORD:
         resp_map(w, 2);
-        field(w, "keyword", key->keyword);
-        field_int(w, "startfrom", key->at);
+        resp_pair_cstr(w, "keyword", key->keyword);
+        resp_pair_int(w, "startfrom", key->at);
         break;
     }
 }
@@ -65,21 +56,21 @@ static void key_find(struct resp_writer *w, const struct command_key_spec *key) 
     static const char *const names[] = {
         [KEY_FIND_UNKNOWN] = "unknown", [KEY_FIND_RANGE] = "range", [KEY_FIND_KEYNUM] = "keynum"};
     resp_map(w, 2);
-    field(w, "type", names[key->find]);
+    resp_pair_cstr(w, "type", names[key->find]);
     resp_bulk_cstr(w, "spec");
     switch ((enum key_find)key->find) {
     case KEY_FIND_UNKNOWN: resp_map(w, 0); break;
     case KEY_FIND_RANGE:
         resp_map(w, 3);
-        field_int(w, "lastkey", key->last);
-        field_int(w, "keystep", key->step);
-        field_int(w, "limit", key->limit);
+        resp_pair_int(w, "lastkey", key->last);
+        resp_pair_int(w, "keystep", key->step);
+        resp_pair_int(w, "limit", key->limit);
         break;
     case KEY_FIND_KEYNUM:
         resp_map(w, 3);
-        field_int(w, "keynumidx", key->count_at);
-        field_int(w, "firstkey", key->first);
-        field_int(w, "keystep", key->step);
+        resp_pair_int(w, "keynumidx", key->count_at);
+        resp_pair_int(w, "firstkey", key->first);
+        resp_pair_int(w, "keystep", key->step);
         break;
     }
 }
@@ -89,7 +80,7 @@ static void key_specs(struct resp_writer *w, const struct command_spec *spec) {
     for (int i = 0; i < spec->key_spec_count; i++) {
         const struct command_key_spec *key = &spec->key_specs[i];
         resp_map(w, key->note ? 4 : 3);
-        if (key->note) field(w, "notes", key->note);
+        if (key->note) resp_pair_cstr(w, "notes", key->note);
         resp_bulk_cstr(w, "flags");
         words(w, key->flags, key_flag_name);
         resp_bulk_cstr(w, "begin_search");
@@ -159,13 +150,13 @@ static void arguments(struct resp_writer *w, const struct command_argument *list
 static void argument(struct resp_writer *w, const struct command_argument *a) {
     resp_map(w, 2 + (a->display != NULL) + (a->key_spec >= 0) + (a->token != NULL) + (a->since != NULL) +
                     (a->deprecated_since != NULL) + (a->flags != 0) + (a->child_count > 0));
-    field(w, "name", a->name);
-    field(w, "type", argument_type_name(a->type));
-    if (a->display) field(w, "display_text", a->display);
-    if (a->key_spec >= 0) field_int(w, "key_spec_index", a->key_spec);
-    if (a->token) field(w, "token", a->token);
-    if (a->since) field(w, "since", a->since);
-    if (a->deprecated_since) field(w, "deprecated_since", a->deprecated_since);
+    resp_pair_cstr(w, "name", a->name);
+    resp_pair_cstr(w, "type", argument_type_name(a->type));
+    if (a->display) resp_pair_cstr(w, "display_text", a->display);
+    if (a->key_spec >= 0) resp_pair_int(w, "key_spec_index", a->key_spec);
+    if (a->token) resp_pair_cstr(w, "token", a->token);
+    if (a->since) resp_pair_cstr(w, "since", a->since);
+    if (a->deprecated_since) resp_pair_cstr(w, "deprecated_since", a->deprecated_since);
     if (a->flags) {
         resp_bulk_cstr(w, "flags");
         resp_set(w, (size_t)__builtin_popcount(a->flags));
@@ -202,18 +193,18 @@ static void docs(struct resp_writer *w, const struct command_spec *spec) {
     resp_map(w, 3 + (d->complexity != NULL) + (d->flags != 0) + (d->deprecated_since != NULL) +
                     (d->replaced_by != NULL) + (d->history_count > 0) + (d->argument_count > 0) +
                     (spec->sub_count > 0));
-    field(w, "summary", d->summary);
-    field(w, "since", d->since);
-    field(w, "group", d->group);
-    if (d->complexity) field(w, "complexity", d->complexity);
+    resp_pair_cstr(w, "summary", d->summary);
+    resp_pair_cstr(w, "since", d->since);
+    resp_pair_cstr(w, "group", d->group);
+    if (d->complexity) resp_pair_cstr(w, "complexity", d->complexity);
     if (d->flags) {
         resp_bulk_cstr(w, "doc_flags");
         resp_set(w, (size_t)__builtin_popcount(d->flags));
         if (d->flags & COMMAND_DOC_DEPRECATED) resp_simple(w, "deprecated");
         if (d->flags & COMMAND_DOC_SYSCMD) resp_simple(w, "syscmd");
     }
-    if (d->deprecated_since) field(w, "deprecated_since", d->deprecated_since);
-    if (d->replaced_by) field(w, "replaced_by", d->replaced_by);
+    if (d->deprecated_since) resp_pair_cstr(w, "deprecated_since", d->deprecated_since);
+    if (d->replaced_by) resp_pair_cstr(w, "replaced_by", d->replaced_by);
     if (d->history_count) history(w, d);
     if (d->argument_count) {
         resp_bulk_cstr(w, "arguments");

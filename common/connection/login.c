@@ -5,6 +5,7 @@
 #include "common/commands/builtin_modules.h"
 #include "common/connection/client_args.h"
 #include "common/connection/client_names.h"
+#include "common/resp/resp_pairs.h"
 
 bool auth_parse(struct login_args *out, const struct slice *argv, int argc, bool no_password,
                 struct resp_writer *w) {
@@ -43,24 +44,17 @@ bool hello_parse(struct login_args *out, const struct slice *argv, int argc, str
 void hello_reply(struct resp_writer *w, uint64_t client_id, const char *mode, const char *role,
                  const char *zone) {
     resp_map(w, zone ? 8 : 7);
-    resp_bulk_cstr(w, "server");
-    resp_bulk_cstr(w, "redis");
-    resp_bulk_cstr(w, "version");
-    resp_bulk_cstr(w, version_announced());
-    resp_bulk_cstr(w, "proto");
-    resp_int(w, w->proto);
-    resp_bulk_cstr(w, "id");
-    resp_int(w, (int64_t)client_id);
-    resp_bulk_cstr(w, "mode");
-    resp_bulk_cstr(w, mode);
-    resp_bulk_cstr(w, "role");
-    resp_bulk_cstr(w, role);
+    resp_pair_cstr(w, "server", "redis");
+    resp_pair_cstr(w, "version", version_announced());
+    resp_pair_int(w, "proto", w->proto);
+    resp_pair_int(w, "id", (int64_t)client_id);
+    resp_pair_cstr(w, "mode", mode);
+    resp_pair_cstr(w, "role", role);
     resp_bulk_cstr(w, "modules");
     if (strcmp(mode, "sentinel") == 0)
         resp_array(w, 0);
     else
         builtin_modules_reply(w);
     if (zone == NULL) return;
-    resp_bulk_cstr(w, "availability_zone");
-    resp_bulk_cstr(w, zone);
+    resp_pair_cstr(w, "availability_zone", zone);
 }

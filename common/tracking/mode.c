@@ -195,13 +195,10 @@ void tracking_write_head(struct resp_writer *w) {
 }
 
 void tracking_write_keys(struct resp_writer *w, const struct slice *keys, size_t count) {
-    if (keys == NULL) {
+    if (keys)
+        resp_bulk_array(w, keys, count);
+    else
         resp_null(w);
-        return;
-    }
-    resp_array(w, count);
-    for (size_t i = 0; i < count; i++)
-        resp_bulk_slice(w, keys[i]);
 }
 
 void tracking_write_broken(struct resp_writer *w, uint64_t redirect) {

@@ -8,6 +8,7 @@
  */
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/resp/resp_pairs.h"
 #include "sentinel/commands/commands.h"
 
 #define CHANGE_US 10000000
@@ -112,14 +113,8 @@ static void cmd_cancel(struct call *call) {
 
 /* --- STATUS --- */
 
-static void put_text(struct resp_writer *w, const char *name, const char *value) {
-    resp_bulk_cstr(w, name);
-    resp_bulk_cstr(w, value);
-}
-
 static void put_number(struct resp_writer *w, const char *name, uint64_t value) {
-    resp_bulk_cstr(w, name);
-    resp_int(w, (int64_t)(value & INT64_MAX));
+    resp_pair_int(w, name, (int64_t)(value & INT64_MAX));
 }
 
 /* Writes three pairs. */
@@ -127,9 +122,9 @@ static void put_slots(struct resp_writer *w, const char *source, const char *tar
                       const struct slot_set *slots) {
     struct buf text = {0};
     slot_set_print(slots, ',', &text);
-    put_text(w, "source", source);
-    put_text(w, "target", target);
-    put_text(w, "slots", buf_cstr(&text));
+    resp_pair_cstr(w, "source", source);
+    resp_pair_cstr(w, "target", target);
+    resp_pair_cstr(w, "slots", buf_cstr(&text));
     buf_deinit(&text);
 }
 
@@ -141,11 +136,11 @@ static void put_move(struct resp_writer *w, const struct move *m, const struct m
     }
     resp_map(w, 12);
     put_number(w, "id", m->id);
-    put_text(w, "state", move_state_name(m->state));
+    resp_pair_cstr(w, "state", move_state_name(m->state));
     put_slots(w, m->source, m->target, &m->slots);
-    put_text(w, "source-phase", move_phase_name(e->source.phase));
-    put_text(w, "target-phase", move_phase_name(e->target.phase));
-    put_text(w, "reason", e->source.reason[0] ? e->source.reason : e->target.reason);
+    resp_pair_cstr(w, "source-phase", move_phase_name(e->source.phase));
+    resp_pair_cstr(w, "target-phase", move_phase_name(e->target.phase));
+    resp_pair_cstr(w, "reason", e->source.reason[0] ? e->source.reason : e->target.reason);
     put_number(w, "keys-done", e->source.keys_done);
     put_number(w, "keys-total", e->source.keys_total);
     put_number(w, "bytes-done", e->source.bytes_done);
@@ -178,13 +173,13 @@ static void put_recent(struct resp_writer *w, const struct move_plan *p) {
     for (unsigned i = p->outcome_count; i-- > 0;) {
         const struct move_plan_outcome *o = &p->outcomes[i];
         resp_map(w, 7);
-        put_text(w, "source", o->step.source);
-        put_text(w, "target", o->step.target);
-        put_text(w, "slots", o->step.slots);
-        put_text(w, "outcome", o->moved ? "done" : "aborted");
+        resp_pair_cstr(w, "source", o->step.source);
+        resp_pair_cstr(w, "target", o->step.target);
+        resp_pair_cstr(w, "slots", o->step.slots);
+        resp_pair_cstr(w, "outcome", o->moved ? "done" : "aborted");
         put_number(w, "keys", o->keys);
         put_number(w, "bytes", o->bytes);
-        put_text(w, "reason", o->reason);
+        resp_pair_cstr(w, "reason", o->reason);
     }
 }
 
@@ -197,13 +192,13 @@ static void cmd_status(struct call *call) {
     struct resp_writer *w = call->reply;
     struct buf stuck = {0};
     resp_map(w, 16);
-    put_text(w, "id", p->id);
-    put_text(w, "state", move_plan_state_name(p->state));
-    put_text(w, "reason", p->reason);
+    resp_pair_cstr(w, "id", p->id);
+    resp_pair_cstr(w, "state", move_plan_state_name(p->state));
+    resp_pair_cstr(w, "reason", p->reason);
     put_number(w, "started-ms", p->started_ms);
     put_number(w, "ended-ms", p->ended_ms);
     put_number(w, "bandwidth", p->bytes_per_second);
-    put_text(w, "remove", p->remove);
+    resp_pair_cstr(w, "remove", p->remove);
     put_number(w, "slots-total", move_plan_slot_count(p));
     put_number(w, "slots-done", p->slots_done);
     put_number(w, "keys-done", p->keys_done + (copying ? e->source.keys_done : 0));

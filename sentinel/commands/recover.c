@@ -8,6 +8,7 @@
  *      JOIN <generation> <host:port>                             join the sentinel that has rebuilt */
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/resp/resp_pairs.h"
 #include "sentinel/commands/commands.h"
 #include <stdio.h>
 
@@ -55,12 +56,9 @@ static void state(struct call *call, struct recovery *r) {
     char digest[24];
     snprintf(digest, sizeof(digest), "%llu", (unsigned long long)recovery_plan_digest(r));
     resp_map(call->reply, 3);
-    resp_bulk_cstr(call->reply, "state");
-    resp_bulk_cstr(call->reply, recovery_poll(r) ? names[r->state] : "none");
-    resp_bulk_cstr(call->reply, "plan");
-    resp_bulk_cstr(call->reply, buf_cstr(&r->plan));
-    resp_bulk_cstr(call->reply, "digest");
-    resp_bulk_cstr(call->reply, digest);
+    resp_pair_cstr(call->reply, "state", recovery_poll(r) ? names[r->state] : "none");
+    resp_pair_cstr(call->reply, "plan", buf_cstr(&r->plan));
+    resp_pair_cstr(call->reply, "digest", digest);
 }
 
 void recover_run(struct call *call) {

@@ -1,6 +1,7 @@
 /* A ring in memory. Every sentinel sees the same records, so each has the list, whichever led the failover.
  */
 #include "sentinel/events/failovers.h"
+#include "common/resp/resp_pairs.h"
 #include <stdio.h>
 
 void failovers_note(struct failovers *f, const struct record_group *before, const struct record_group *now,
@@ -20,15 +21,10 @@ void failovers_write(const struct failovers *f, struct resp_writer *reply) {
     for (size_t i = 1; i <= count; i++) {
         const struct past_failover *entry = &f->ring[(f->count - i) % FAILOVERS_MAX];
         resp_map(reply, 5);
-        resp_bulk_cstr(reply, "time-ms");
-        resp_int(reply, entry->at_ms);
-        resp_bulk_cstr(reply, "group");
-        resp_bulk_cstr(reply, entry->group);
-        resp_bulk_cstr(reply, "from");
-        resp_bulk_cstr(reply, entry->from);
-        resp_bulk_cstr(reply, "to");
-        resp_bulk_cstr(reply, entry->to);
-        resp_bulk_cstr(reply, "epoch");
-        resp_int(reply, (int64_t)entry->epoch);
+        resp_pair_int(reply, "time-ms", entry->at_ms);
+        resp_pair_cstr(reply, "group", entry->group);
+        resp_pair_cstr(reply, "from", entry->from);
+        resp_pair_cstr(reply, "to", entry->to);
+        resp_pair_int(reply, "epoch", (int64_t)entry->epoch);
     }
 }

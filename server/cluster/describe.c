@@ -4,6 +4,7 @@
  * any other map every member is reported as online. The bus port is 0. That messages were sent tells others,
  * as in Redis, that servers pass on what is published. */
 #include "common/io/io_stream.h"
+#include "common/resp/resp_pairs.h"
 #include "server/cluster/cluster_int.h"
 #include <string.h>
 
@@ -241,11 +242,6 @@ void cmd_cluster_slots(struct call *call) {
 
 /* --- CLUSTER SHARDS --- */
 
-static void reply_field(struct resp_writer *w, const char *name, const char *value) {
-    resp_bulk_cstr(w, name);
-    resp_bulk_cstr(w, value);
-}
-
 static void reply_node(struct resp_writer *w, const char *id, const char *host, uint16_t port, bool replica,
                        enum bus_health health) {
     static const char *const health_names[] = {
@@ -253,16 +249,14 @@ static void reply_node(struct resp_writer *w, const char *id, const char *host, 
     struct io_addr addr;
     bool is_ip = host[0] == '\0' || io_addr_parse(&addr, host, port);
     resp_map(w, is_ip ? 7 : 8);
-    reply_field(w, "id", id);
-    resp_bulk_cstr(w, "port");
-    resp_int(w, port);
-    reply_field(w, "ip", is_ip ? host : "");
-    reply_field(w, "endpoint", host);
-    if (!is_ip) reply_field(w, "hostname", host);
-    reply_field(w, "role", replica ? "replica" : "master");
-    resp_bulk_cstr(w, "replication-offset");
-    resp_int(w, 0);
-    reply_field(w, "health", health_names[health]);
+    resp_pair_cstr(w, "id", id);
+    resp_pair_int(w, "port", port);
+    resp_pair_cstr(w, "ip", is_ip ? host : "");
+    resp_pair_cstr(w, "endpoint", host);
+    if (!is_ip) resp_pair_cstr(w, "hostname", host);
+    resp_pair_cstr(w, "role", replica ? "replica" : "master");
+    resp_pair_int(w, "replication-offset", 0);
+    resp_pair_cstr(w, "health", health_names[health]);
 }
 
 static void reply_shard_slots(struct resp_writer *w, const struct slot_map *m, uint16_t shard) {

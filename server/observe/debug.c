@@ -4,6 +4,7 @@
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "common/kernels/glob.h"
+#include "common/resp/resp_pairs.h"
 #include "server/compression/compression.h"
 #include "server/ds/listpack.h"
 #include "server/exec/exec.h"
@@ -345,8 +346,7 @@ static void debug_protocol(struct call *call) {
             resp_attribute(w, 1);
             resp_bulk_cstr(w, "key-popularity");
             resp_array(w, 2);
-            resp_bulk_cstr(w, "key:123");
-            resp_int(w, 90);
+            resp_pair_int(w, "key:123", 90);
         }
         resp_bulk_cstr(w, "Some real reply following the attribute");
     } else if (slice_is(type, "push")) {
@@ -355,8 +355,7 @@ static void debug_protocol(struct call *call) {
             return;
         }
         resp_push(w, 2);
-        resp_bulk_cstr(w, "server-cpu-usage");
-        resp_int(w, 42);
+        resp_pair_int(w, "server-cpu-usage", 42);
         resp_bulk_cstr(w, "Some real reply following the push reply"); /* a push answers nothing */
     } else {
         resp_error(w, "ERR Wrong protocol type name. Please use one of the following: "

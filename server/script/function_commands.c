@@ -4,6 +4,7 @@
 #include "common/base/mem.h"
 #include "common/commands/describe.h"
 #include "common/kernels/glob.h"
+#include "common/resp/resp_pairs.h"
 #include "server/commands/support/help.h"
 #include "server/script/function_dump.h"
 #include "server/script/functions.h"
@@ -128,8 +129,7 @@ static void cmd_restore(struct call *call) {
 static void write_function(struct resp_writer *w, const struct function *fn) {
     size_t count = (size_t)__builtin_popcount(fn->flags);
     resp_map(w, 3);
-    resp_bulk_cstr(w, "name");
-    resp_bulk_cstr(w, fn->name);
+    resp_pair_cstr(w, "name", fn->name);
     resp_bulk_cstr(w, "description");
     if (fn->description)
         resp_bulk_cstr(w, fn->description);
@@ -146,17 +146,14 @@ static void write_function(struct resp_writer *w, const struct function *fn) {
 
 static void write_library(struct resp_writer *w, const struct library *l, bool code) {
     resp_map(w, code ? 4 : 3);
-    resp_bulk_cstr(w, "library_name");
-    resp_bulk_cstr(w, l->name);
-    resp_bulk_cstr(w, "engine");
-    resp_bulk_cstr(w, "LUA");
+    resp_pair_cstr(w, "library_name", l->name);
+    resp_pair_cstr(w, "engine", "LUA");
     resp_bulk_cstr(w, "functions");
     resp_array(w, l->function_count);
     LIST_FOR(at, next, &l->functions)
     write_function(w, LIST_OWNER(at, struct function, link));
     if (!code) return;
-    resp_bulk_cstr(w, "library_code");
-    resp_bulk_slice(w, l->text);
+    resp_pair_slice(w, "library_code", l->text);
 }
 
 static void cmd_list(struct call *call) {
@@ -191,14 +188,10 @@ static void cmd_list(struct call *call) {
 
 static void write_running(struct resp_writer *w, const struct runner *r) {
     resp_map(w, 3);
-    resp_bulk_cstr(w, "name");
-    resp_bulk_cstr(w, r->name);
+    resp_pair_cstr(w, "name", r->name);
     resp_bulk_cstr(w, "command");
-    resp_array(w, (size_t)r->call->argc);
-    for (int i = 0; i < r->call->argc; i++)
-        resp_bulk_slice(w, r->call->argv[i]);
-    resp_bulk_cstr(w, "duration_ms");
-    resp_int(w, runner_ms(r));
+    resp_bulk_array(w, r->call->argv, (size_t)r->call->argc);
+    resp_pair_int(w, "duration_ms", runner_ms(r));
 }
 
 static void cmd_stats(struct call *call) {
@@ -215,10 +208,8 @@ static void cmd_stats(struct call *call) {
     resp_map(w, 1);
     resp_bulk_cstr(w, "LUA");
     resp_map(w, 2);
-    resp_bulk_cstr(w, "libraries_count");
-    resp_int(w, (int64_t)set->libraries.count);
-    resp_bulk_cstr(w, "functions_count");
-    resp_int(w, (int64_t)set->functions.count);
+    resp_pair_int(w, "libraries_count", (int64_t)set->libraries.count);
+    resp_pair_int(w, "functions_count", (int64_t)set->functions.count);
 }
 
 static void cmd_kill(struct call *call) {

@@ -6,6 +6,7 @@
 #include "common/acl/rights.h"
 #include "common/base/hash.h"
 #include "common/base/mem.h"
+#include "common/resp/resp_pairs.h"
 #include "server/keyspace/request/unit.h"
 #include "server/transaction/batch.h"
 
@@ -78,18 +79,13 @@ static void put_entry(struct call *call, struct entry_head head, struct slice ke
     struct resp_writer *w = call->reply;
     size_t shown = 0;
     resp_map(w, head.finding.len ? 8 : 7);
-    resp_bulk_cstr(w, "id");
-    resp_bulk_slice(w, head.id);
-    resp_bulk_cstr(w, "state");
-    resp_bulk_cstr(w, head.state);
+    resp_pair_slice(w, "id", head.id);
+    resp_pair_cstr(w, "state", head.state);
     if (head.finding.len) {
-        resp_bulk_cstr(w, "finding");
-        resp_bulk_slice(w, head.finding);
+        resp_pair_slice(w, "finding", head.finding);
     }
-    resp_bulk_cstr(w, "outcome");
-    resp_bulk_cstr(w, outcome_name(head.outcome));
-    resp_bulk_cstr(w, "age-ms");
-    resp_int(w, call->now_ms - head.since_ms);
+    resp_pair_cstr(w, "outcome", outcome_name(head.outcome));
+    resp_pair_int(w, "age-ms", call->now_ms - head.since_ms);
     resp_bulk_cstr(w, "keys");
     struct resp_deferred keys = resp_deferred(w);
     for (struct fields in = {.rest = key_fields}; in.rest.len;) {
@@ -102,8 +98,7 @@ static void put_entry(struct call *call, struct entry_head head, struct slice ke
         shown++;
     }
     resp_deferred_fill(w, keys, RESP_ARRAY, shown);
-    resp_bulk_cstr(w, "key-count");
-    resp_int(w, (int64_t)head.key_count);
+    resp_pair_int(w, "key-count", (int64_t)head.key_count);
     resp_bulk_cstr(w, "waits-for");
 }
 
@@ -214,8 +209,7 @@ static void cmd_outcome(struct call *call) {
     if (record && b && b->stage >= BATCH_COMMITTING) outcome = OUTCOME_COMMITTED;
     if (record == NULL && b == NULL && is_denied(s, id)) outcome = OUTCOME_ABORTED;
     resp_map(call->reply, 2);
-    resp_bulk_cstr(call->reply, "outcome");
-    resp_bulk_cstr(call->reply, outcome_name(outcome));
+    resp_pair_cstr(call->reply, "outcome", outcome_name(outcome));
     resp_bulk_cstr(call->reply, "record");
     if (record)
         resp_bulk_slice(call->reply, record->payload);

@@ -4,6 +4,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/metrics/prometheus.h"
+#include "common/resp/resp_pairs.h"
 #include "proxy/clients/deferred.h"
 
 #define NAME_SHOWN    128 /* bytes of a key in INFO and Prometheus */
@@ -228,14 +229,10 @@ static void keys_ready(struct metrics_totals *t) {
     resp_array(reply, count);
     for (size_t i = 0; i < count; i++) {
         resp_map(reply, 4);
-        resp_bulk_cstr(reply, "key");
-        resp_bulk_slice(reply, found[i].name);
-        resp_bulk_cstr(reply, "db");
-        resp_int(reply, found[i].db_index);
-        resp_bulk_cstr(reply, "type");
-        resp_bulk_cstr(reply, "unknown");
-        resp_bulk_cstr(reply, "hits");
-        resp_int(reply, (int64_t)found[i].uses);
+        resp_pair_slice(reply, "key", found[i].name);
+        resp_pair_int(reply, "db", found[i].db_index);
+        resp_pair_cstr(reply, "type", "unknown");
+        resp_pair_int(reply, "hits", (int64_t)found[i].uses);
     }
     question_end(t, q);
 }

@@ -5,6 +5,7 @@
 #include "common/base/mem.h"
 #include "common/commands/describe.h"
 #include "common/metrics/hot_keys.h"
+#include "common/resp/resp_pairs.h"
 #include "server/commands/support/help.h"
 #include "server/keyspace/background/compactor.h"
 #include "server/keyspace/big_keys_list.h"
@@ -55,8 +56,7 @@ static void cmd_memory_usage(struct call *call) {
 /* --- STATS --- */
 
 static void put_int(struct resp_writer *w, const char *name, uint64_t value, size_t *pairs) {
-    resp_bulk_cstr(w, name);
-    resp_int(w, (int64_t)value);
+    resp_pair_int(w, name, (int64_t)value);
     ++*pairs;
 }
 
@@ -230,12 +230,9 @@ static bool parse_options(struct call *call, int64_t *count, const struct acl_us
 
 static void put_key(struct resp_writer *w, struct slice name, int db_index, const char *type) {
     resp_map(w, 4);
-    resp_bulk_cstr(w, "key");
-    resp_bulk_slice(w, name);
-    resp_bulk_cstr(w, "db");
-    resp_int(w, db_index);
-    resp_bulk_cstr(w, "type");
-    resp_bulk_cstr(w, type);
+    resp_pair_slice(w, "key", name);
+    resp_pair_int(w, "db", db_index);
+    resp_pair_cstr(w, "type", type);
 }
 
 static void cmd_memory_bigkeys(struct call *call) {

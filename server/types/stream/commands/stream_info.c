@@ -6,17 +6,13 @@
  * Fields that Redis 7.2 does not have appear only where the stream uses the feature that they describe. */
 #include "commands/command_ids.h"
 #include "common/commands/describe.h"
+#include "common/resp/resp_pairs.h"
 #include "server/commands/support/help.h"
 #include "server/types/stream/commands/stream_common.h"
 
 #define FULL_COUNT 10
 
 /* --- pieces --- */
-
-static void answer_field_int(struct resp_writer *w, const char *name, int64_t value) {
-    resp_bulk_cstr(w, name);
-    resp_int(w, value);
-}
 
 static void answer_field_id(struct resp_writer *w, const char *name, struct stream_id id) {
     resp_bulk_cstr(w, name);
@@ -63,8 +59,8 @@ static void cmd_xinfo_groups(struct call *call) {
     while ((g = name_cursor_next(&groups))) {
         resp_map(w, 6);
         answer_field_name(w, stream_group_name(g));
-        answer_field_int(w, "consumers", (int64_t)g->consumers.count);
-        answer_field_int(w, "pending", (int64_t)g->pending.count);
+        resp_pair_int(w, "consumers", (int64_t)g->consumers.count);
+        resp_pair_int(w, "pending", (int64_t)g->pending.count);
         answer_field_id(w, "last-delivered-id", g->last_id);
         answer_progress(w, s, g);
     }
@@ -88,9 +84,9 @@ static void cmd_xinfo_consumers(struct call *call) {
     while ((c = name_cursor_next(&consumers))) {
         resp_map(w, 4);
         answer_field_name(w, stream_consumer_name(c));
-        answer_field_int(w, "pending", (int64_t)c->pending.count);
-        answer_field_int(w, "idle", stream_idle_ms(call, c->seen_ms));
-        answer_field_int(w, "inactive", c->active_ms == -1 ? -1 : stream_idle_ms(call, c->active_ms));
+        resp_pair_int(w, "pending", (int64_t)c->pending.count);
+        resp_pair_int(w, "idle", stream_idle_ms(call, c->seen_ms));
+        resp_pair_int(w, "inactive", c->active_ms == -1 ? -1 : stream_idle_ms(call, c->active_ms));
     }
 }
 
@@ -143,23 +139,23 @@ static int64_t radix_nodes(const struct id_tree *ids) {
 }
 
 static void answer_idmp(struct resp_writer *w, const struct stream_idmp *idmp) {
-    answer_field_int(w, "idmp-duration", idmp->summary.settings.duration_s);
-    answer_field_int(w, "idmp-maxsize", idmp->summary.settings.size_max);
-    answer_field_int(w, "pids-tracked", (int64_t)idmp->producers.count);
-    answer_field_int(w, "iids-tracked", (int64_t)idmp->deadlines.count);
-    answer_field_int(w, "iids-added", (int64_t)idmp->summary.added);
-    answer_field_int(w, "iids-duplicates", (int64_t)idmp->summary.duplicates);
+    resp_pair_int(w, "idmp-duration", idmp->summary.settings.duration_s);
+    resp_pair_int(w, "idmp-maxsize", idmp->summary.settings.size_max);
+    resp_pair_int(w, "pids-tracked", (int64_t)idmp->producers.count);
+    resp_pair_int(w, "iids-tracked", (int64_t)idmp->deadlines.count);
+    resp_pair_int(w, "iids-added", (int64_t)idmp->summary.added);
+    resp_pair_int(w, "iids-duplicates", (int64_t)idmp->summary.duplicates);
 }
 
 /* Begins the map of either form, in which `more` fields follow. */
 static void answer_common(struct resp_writer *w, const struct stream *s, size_t more) {
     resp_map(w, 7 + (s->idmp ? 6 : 0) + more);
-    answer_field_int(w, "length", (int64_t)s->length);
-    answer_field_int(w, "radix-tree-keys", (int64_t)s->nodes.count);
-    answer_field_int(w, "radix-tree-nodes", radix_nodes(&s->nodes));
+    resp_pair_int(w, "length", (int64_t)s->length);
+    resp_pair_int(w, "radix-tree-keys", (int64_t)s->nodes.count);
+    resp_pair_int(w, "radix-tree-nodes", radix_nodes(&s->nodes));
     answer_field_id(w, "last-generated-id", s->last_id);
     answer_field_id(w, "max-deleted-entry-id", s->max_deleted_id);
-    answer_field_int(w, "entries-added", (int64_t)s->entries_added);
+    resp_pair_int(w, "entries-added", (int64_t)s->entries_added);
     answer_field_id(w, "recorded-first-entry-id", s->first_id);
     if (s->idmp) answer_idmp(w, s->idmp);
 }
@@ -169,9 +165,8 @@ static void answer_pending(struct resp_writer *w, const struct stream_group *g,
                            const struct stream_consumer *of, uint64_t count) {
     const struct id_tree *ids = of ? &of->pending : &g->pending;
     if (count == 0 || count > ids->count) count = ids->count;
-    answer_field_int(w, "pel-count", (int64_t)ids->count);
-    if (!of && stream_group_released(g))
-        answer_field_int(w, "nacked-count", (int64_t)stream_group_released(g));
+    resp_pair_int(w, "pel-count", (int64_t)ids->count);
+    if (!of && stream_group_released(g)) resp_pair_int(w, "nacked-count", (int64_t)stream_group_released(g));
     resp_bulk_cstr(w, "pending");
     resp_array(w, count);
     struct id_cursor at;
@@ -201,8 +196,8 @@ static void answer_group(struct resp_writer *w, const struct stream *s, const st
     while ((c = name_cursor_next(&consumers))) {
         resp_map(w, 5);
         answer_field_name(w, stream_consumer_name(c));
-        answer_field_int(w, "seen-time", c->seen_ms);
-        answer_field_int(w, "active-time", c->active_ms);
+        resp_pair_int(w, "seen-time", c->seen_ms);
+        resp_pair_int(w, "active-time", c->active_ms);
         answer_pending(w, g, c, count);
     }
 }
@@ -247,7 +242,7 @@ static void cmd_xinfo_stream(struct call *call) {
         return;
     }
     answer_common(w, s, 3);
-    answer_field_int(w, "groups", (int64_t)s->groups.count);
+    resp_pair_int(w, "groups", (int64_t)s->groups.count);
     answer_first_or_last(w, "first-entry", s, false);
     answer_first_or_last(w, "last-entry", s, true);
 }
