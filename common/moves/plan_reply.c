@@ -25,13 +25,8 @@ static void read_move(struct plan_status *p, struct slice move) {
 }
 
 static void read_retry_reason(struct plan_status *p, struct slice recent) {
-    const char *at = recent.ptr, *end = recent.ptr + recent.len;
-    struct resp_token head;
-    if (!resp_token_next(&at, end, &head)) return;
-    for (const char *from = at; p->retry_reason[0] == '\0' && at < end && resp_value_skip(&at, end);
-         from = at)
-        copy_text((struct slice){from, (size_t)(at - from)}, "reason", p->retry_reason,
-                  sizeof(p->retry_reason));
+    for (struct slice move = {0}; p->retry_reason[0] == '\0' && resp_next_element(recent, &move);)
+        copy_text(move, "reason", p->retry_reason, sizeof(p->retry_reason));
 }
 
 void plan_status_read(struct plan_status *p, struct slice plan) {

@@ -5,11 +5,8 @@
 /* A sentinel of an older release has no gate, and replies with an error. */
 bool handover_ends_operation(struct ctl *c, const char *group) {
     struct slice reply = ctl_reply_bytes(ctl_command(&c->link, "SENTINEL", "HANDOVER-CONFLICT", group, NULL));
-    struct resp_token clause;
-    const char *at = reply.ptr;
-    if (reply.len == 0 || !resp_token_next(&at, reply.ptr + reply.len, &clause) || clause.type != '$' ||
-        clause.text.len == 0)
-        return false;
+    struct resp_token clause = resp_first_token(reply);
+    if (clause.type != '$' || clause.text.len == 0) return false;
     snprintf(c->link.why, sizeof(c->link.why), "%.*s", (int)clause.text.len, clause.text.ptr);
     return true;
 }

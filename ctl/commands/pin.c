@@ -68,10 +68,8 @@ struct progress {
 static struct progress fetch_progress(struct ctl *c) {
     struct progress p = {0};
     const struct buf *reply = ctl_command(&c->link, "SENTINEL", "PIN", "STATUS", NULL);
-    const char *at = reply ? reply->ptr : NULL;
-    struct resp_token t;
-    if (reply && resp_token_next(&at, reply->ptr + reply->len, &t) && t.type == '$' &&
-        take_number(&t.text, &p.sent) && take_number(&t.text, &p.total))
+    struct resp_token t = resp_first_token(ctl_reply_bytes(reply));
+    if (t.type == '$' && take_number(&t.text, &p.sent) && take_number(&t.text, &p.total))
         copy_reason(p.delay, sizeof(p.delay), t.text);
     return p;
 }

@@ -41,10 +41,8 @@ static int set_login_on_each(const struct member_links *m, const struct texts *w
 
 /* Deleting a user that does not exist is no error, so that the command can be repeated. */
 static void note_missing_users(const struct ctl *c, const struct buf *reply, int named) {
-    struct resp_token deleted;
-    const char *at = reply->ptr;
-    if (resp_token_next(&at, reply->ptr + reply->len, &deleted) && deleted.type == ':' &&
-        deleted.count < named)
+    struct resp_token deleted = resp_first_token(buf_slice(reply));
+    if (deleted.type == ':' && deleted.count < named)
         ctl_say(c, "Notice: %lld of these users did not exist; 'torc-ctl user list' has the names.\n",
                 (long long)(named - deleted.count));
 }

@@ -48,9 +48,8 @@ bool copy_extras_differ(const struct copy *copy) {
 }
 
 static struct slice text_of(const struct buf *reply) {
-    struct resp_token token;
-    const char *at = reply ? reply->ptr : NULL;
-    return at && resp_token_next(&at, at + reply->len, &token) && token.type == '$' ? token.text : SLICE("");
+    struct resp_token token = resp_first_token(ctl_reply_bytes(reply));
+    return token.type == '$' ? token.text : SLICE("");
 }
 
 static int64_t now_us(const struct comparison *x) {

@@ -8,9 +8,8 @@
 #define REACH_MS 1000
 
 static struct slice bulk_text(struct slice reply) {
-    struct resp_token token;
-    const char *at = reply.ptr;
-    return resp_token_next(&at, reply.ptr + reply.len, &token) && token.type == '$' ? token.text : SLICE("");
+    struct resp_token token = resp_first_token(reply);
+    return token.type == '$' ? token.text : SLICE("");
 }
 
 bool identity_ask(struct identity *out, struct ctl_link *l, const char *address, bool is_sentinel) {

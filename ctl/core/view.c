@@ -5,6 +5,7 @@
 #include "common/base/json.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/metrics/info_text.h"
 #include "common/moves/colocation_status.h"
 #include "common/sites/standby.h"
 #include "common/sites/zones.h"
@@ -12,12 +13,7 @@
 #include <stdio.h>
 
 static int64_t number_field(struct slice reply, const char *name) {
-    struct buf text = {0};
-    int64_t value = 0;
-    ctl_field(reply, name, &text);
-    num_parse_int64(text.ptr, text.len, &value);
-    buf_deinit(&text);
-    return value;
+    return info_text_number(resp_field(reply, name).text);
 }
 
 static bool has_flag(struct slice reply, const char *flag) {
@@ -30,16 +26,10 @@ static bool has_flag(struct slice reply, const char *flag) {
 /* Finds the entry with this address in an array of servers. Returns an empty slice if there is none. A
  * replica's `ip` may be resolved, but its `name` has the host as the record has it. */
 static struct slice find_server(struct slice reply, const char *host, uint16_t port) {
-    struct resp_token head;
     struct buf name = {0}, text = {0};
-    const char *at = reply.ptr, *end = reply.ptr + reply.len;
     struct slice found = {0};
-    if (!resp_token_next(&at, end, &head)) return found;
     buf_printf(&name, "%s:%u", host, port);
-    for (int64_t i = 0; i < head.count && found.ptr == NULL; i++) {
-        const char *from = at;
-        if (!resp_value_skip(&at, end)) break;
-        struct slice one = {from, (size_t)(at - from)};
+    for (struct slice one = {0}; found.ptr == NULL && resp_next_element(reply, &one);) {
         bool has_address =
             strcmp(ctl_field(one, "ip", &text), host) == 0 && number_field(one, "port") == port;
         if (has_address || strcmp(ctl_field(one, "name", &text), buf_cstr(&name)) == 0) found = one;

@@ -30,12 +30,11 @@ static bool has_our_servers(struct monitored *mon, const struct record *r) {
 static void on_record(void *owner, struct slice reply) {
     struct invitation *i = owner;
     struct monitored *mon = i->monitored;
-    struct resp_token text;
     struct record r = {0};
     struct buf ignored = {0};
-    const char *at = reply.ptr;
-    if (at && resp_token_next(&at, reply.ptr + reply.len, &text) && text.type == '$' &&
-        record_parse(&r, text.text, &ignored) && controller_record(mon->controller)->version == 0) {
+    struct resp_token text = resp_first_token(reply);
+    if (text.type == '$' && record_parse(&r, text.text, &ignored) &&
+        controller_record(mon->controller)->version == 0) {
         if (has_our_servers(mon, &r))
             controller_join(mon->controller, i->host, i->port, watch_now_us(&mon->watch));
         else

@@ -17,12 +17,7 @@ static struct survey *survey_of(struct survey_link *l) {
 }
 
 static struct slice field(struct slice reply, const char *name) {
-    struct resp_token key, value;
-    const char *at = reply.ptr, *end = reply.ptr + reply.len;
-    if (!resp_token_next(&at, end, &key)) return SLICE("");
-    while (resp_token_next(&at, end, &key) && resp_token_next(&at, end, &value))
-        if (slice_is(key.text, name)) return value.text;
-    return SLICE("");
+    return resp_field(reply, name).text;
 }
 
 static uint64_t number_field(struct slice reply, const char *name) {
@@ -33,10 +28,8 @@ static uint64_t number_field(struct slice reply, const char *name) {
 }
 
 static struct slice bulk_of(struct slice reply) {
-    struct resp_token token;
-    const char *at = reply.ptr;
-    bool valid = at && resp_token_next(&at, reply.ptr + reply.len, &token) && token.type == '$';
-    return valid ? token.text : SLICE("");
+    struct resp_token token = resp_first_token(reply);
+    return token.type == '$' ? token.text : SLICE("");
 }
 
 static struct rebuild_report report_for(const struct survey_link *l, enum report_kind kind) {

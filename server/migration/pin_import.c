@@ -57,9 +57,8 @@ static void take_error(struct source *s, struct slice reply) {
 }
 
 static void on_size(struct source *s, struct slice reply) {
-    const char *at = reply.ptr;
-    struct resp_token bytes;
-    if (!resp_token_next(&at, reply.ptr + reply.len, &bytes) || bytes.type != ':' || bytes.count < 0) {
+    struct resp_token bytes = resp_first_token(reply);
+    if (bytes.type != ':' || bytes.count < 0) {
         take_error(s, reply);
         return;
     }

@@ -91,9 +91,8 @@ static void on_answer(struct request *answer) {
     struct inquiry *q = answer->owner;
     struct thread *t = q->thread;
     struct slice reply = buf_slice(&answer->reply);
-    const char *at = reply.ptr;
-    struct resp_token token;
-    if (at[0] == '$' && resp_token_next(&at, at + reply.len, &token) && token.text.len) {
+    struct resp_token token = resp_first_token(reply);
+    if (token.type == '$' && token.text.len) {
         t->stats.replies_recovered++;
         buf_append_slice(&q->request->reply, token.text);
         finish(q, false);

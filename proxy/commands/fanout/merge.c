@@ -257,9 +257,8 @@ void merge_digests(const struct merge *m, struct buf *out) {
     unsigned errors;
     const struct buf *error = first_error(m, &errors);
     for (unsigned i = 0; i < m->part_count && error == NULL; i++) {
-        const char *at = m->parts[i].reply.ptr, *end = at + m->parts[i].reply.len;
-        struct resp_token text;
-        if (!resp_token_next(&at, end, &text) || text.text.len != sizeof(sum)) {
+        struct resp_token text = resp_first_token(buf_slice(&m->parts[i].reply));
+        if (text.text.len != sizeof(sum)) {
             broken(out);
             return;
         }

@@ -163,11 +163,8 @@ static void add_error(struct shard_info *info, struct slice code, struct slice v
 }
 
 void shard_info_add(struct shard_info *info, struct slice reply) {
-    const char *at = reply.ptr;
-    struct resp_token text;
-    if (!resp_token_next(&at, reply.ptr + reply.len, &text) || text.null ||
-        (text.type != '$' && text.type != '='))
-        return;
+    struct resp_token text = resp_first_token(reply);
+    if (text.type != '$' && text.type != '=') return;
     for (struct slice name, value; info_text_next(&text.text, &name, &value);) {
         int database = info_text_index(name, "db");
         struct slice error_code = info_text_after(name, "errorstat_");

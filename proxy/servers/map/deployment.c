@@ -313,11 +313,9 @@ static void on_revocations_ready(struct revocations *v) {
 
 static void on_record(struct request *r) {
     struct deployment *d = r->owner;
-    struct resp_token text;
-    const char *at = r->reply.ptr;
+    struct resp_token text = resp_first_token(buf_slice(&r->reply));
     if (d->servers->thread->closing || r->reply.len == 0 || !deployment_wanted(d)) return;
-    if (!resp_token_next(&at, r->reply.ptr + r->reply.len, &text)) return;
-    if (text.type == '$' && !text.null) consider(d, text.text, r->part);
+    if (text.type == '$') consider(d, text.text, r->part);
     if (text.type == '-' && d->last.version == 0)
         log_verbose(d->servers->thread->log,
                     "A sentinel returned no record: %.*s. Redis Sentinel has none; with it, configure the "

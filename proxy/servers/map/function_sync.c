@@ -61,11 +61,9 @@ static void restored(struct request *r) {
 static void dumped(struct request *r) {
     struct function_sync *n = r->owner;
     struct servers *s = n->servers;
-    const char *at = r->reply.ptr;
-    struct resp_token payload;
+    struct resp_token payload = resp_first_token(buf_slice(&r->reply));
     if (!was_answered(n, r)) return;
-    if (r->reply.ptr[0] != '$' || !resp_token_next(&at, at + r->reply.len, &payload) ||
-        payload.text.len <= DUMP_EMPTY) {
+    if (payload.type != '$' || payload.text.len <= DUMP_EMPTY) {
         clear_pending(n, n->shard); /* there are no functions, as on servers before 7.0 */
         n->busy = false;
         return;

@@ -90,10 +90,9 @@ static void update_ejection(const struct upstream *u, int64_t now_us) {
 
 static void counted(struct request *r) {
     struct upstream *u = r->owner;
-    const char *at = r->reply.ptr, *end = at + r->reply.len;
-    struct resp_token token;
+    struct resp_token token = resp_first_token(buf_slice(&r->reply));
     u->counting = false;
-    if (r->reply.len == 0 || !resp_token_next(&at, end, &token) || token.type != ':') return;
+    if (token.type != ':') return;
     u->keys = (uint64_t)token.count;
     u->counted = true;
 }
