@@ -56,12 +56,10 @@ static void drop_key(struct hot_cache *cache, uint64_t hash) {
     cache->clients->thread->stats.cache_invalidations += cache_store_drop_key(&cache->store, hash);
 }
 
-static void on_invalidated(struct tracking_conns *tc, struct slice push) {
-    const char *at = push.ptr, *end = push.ptr + push.len;
+static void on_invalidated(struct tracking_conns *tc, struct slice names, bool all) {
+    const char *at = names.ptr, *end = names.ptr + names.len;
     struct resp_token token;
-    for (int i = 0; i < 3; i++) /* skip the push header, "invalidate" and the array header */
-        if (!resp_token_next(&at, end, &token)) return;
-    if (token.null) drop_all(tc->owner);
+    if (all) drop_all(tc->owner);
     while (resp_token_next(&at, end, &token))
         drop_key(tc->owner, upstream_hash(token.text));
 }

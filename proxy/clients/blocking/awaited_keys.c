@@ -204,13 +204,11 @@ static void mark_keys_of(struct awaited_keys *table, const struct upstream *u) {
     }
 }
 
-static void on_invalidated(struct tracking_conns *tc, struct slice push) {
+static void on_invalidated(struct tracking_conns *tc, struct slice names, bool all) {
     struct awaited_keys *table = tc->owner;
-    const char *at = push.ptr, *end = push.ptr + push.len;
+    const char *at = names.ptr, *end = names.ptr + names.len;
     struct resp_token token;
-    for (int i = 0; i < 3; i++) /* skip the push header, "invalidate" and the array header */
-        if (!resp_token_next(&at, end, &token)) return;
-    if (token.null) mark_keys_of(table, NULL);
+    if (all) mark_keys_of(table, NULL);
     while (resp_token_next(&at, end, &token))
         for (struct awaited_key *key = map_get(&table->by_name, token.text); key; key = key->same_name)
             mark_stale(key);

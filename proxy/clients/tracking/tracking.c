@@ -105,13 +105,11 @@ static void forget_slots(struct tracking *t, const struct slot_set *set) {
 
 /* --- callbacks of the tracking connections --- */
 
-static void invalidated(struct tracking_conns *tc, struct slice push) {
+static void invalidated(struct tracking_conns *tc, struct slice names, bool all) {
     struct tracking *t = tc->owner;
-    const char *at = push.ptr, *end = push.ptr + push.len;
+    const char *at = names.ptr, *end = names.ptr + names.len;
     struct resp_token token;
-    for (int i = 0; i < 3; i++) /* skip the push header, "invalidate" and the array header */
-        if (!resp_token_next(&at, end, &token)) return;
-    if (token.null) forget_all(t);
+    if (all) forget_all(t);
     while (resp_token_next(&at, end, &token))
         invalidate(t, token.text);
 }
@@ -144,15 +142,13 @@ static void settled(struct tracking_conns *tc) {
 static const struct tracking_conns_ops reads_ops = {invalidated, invalidations_lost, moved, settled};
 
 /* A NOLOOP client has its connections to itself, so every invalidation goes to it without a lookup. */
-static void own_invalidated(struct tracking_conns *tc, struct slice push) {
+static void own_invalidated(struct tracking_conns *tc, struct slice names, bool all) {
     struct tracker *to = tc->owner;
-    const char *at = push.ptr, *end = push.ptr + push.len;
+    const char *at = names.ptr, *end = names.ptr + names.len;
     struct resp_token token;
     size_t count = 0;
-    for (int i = 0; i < 3; i++)
-        if (!resp_token_next(&at, end, &token)) return;
     size_t most = (size_t)(end - at) / 3 + 1; /* bounded by the bytes, not by the server's count */
-    struct slice *keys = token.null ? NULL : mem_alloc(most * sizeof(*keys));
+    struct slice *keys = all ? NULL : mem_alloc(most * sizeof(*keys));
     while (keys && resp_token_next(&at, end, &token))
         keys[count++] = token.text;
     tracking_send(to, keys, count, false);

@@ -61,13 +61,11 @@ static void match_key(struct broadcast *b, struct slice key) {
     }
 }
 
-static void invalidated(struct tracking_conns *tc, struct slice push) {
+static void invalidated(struct tracking_conns *tc, struct slice names, bool all) {
     struct broadcast *b = tc->owner;
-    const char *at = push.ptr, *end = push.ptr + push.len;
+    const char *at = names.ptr, *end = names.ptr + names.len;
     struct resp_token token;
-    for (int i = 0; i < 3; i++) /* skip the push header, "invalidate" and the array header */
-        if (!resp_token_next(&at, end, &token)) return;
-    if (token.null) {
+    if (all) {
         invalidate_members(b);
         return;
     }

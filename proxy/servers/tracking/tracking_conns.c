@@ -72,21 +72,12 @@ static bool is_spare_copy(const struct tracking_conns *tc, const struct upstream
 /* `keys` is the content of the push's array. */
 static void pass_on_without_spares(struct tracking_conns *tc, const struct upstream *from,
                                    struct slice keys) {
-    struct buf kept = {0}, push = {0};
+    struct buf kept = {0};
     struct resp_token key;
-    size_t count = 0;
-    for (const char *at = keys.ptr, *start = at; resp_token_next(&at, keys.ptr + keys.len, &key);
-         start = at) {
-        if (is_spare_copy(tc, from, key.text)) continue;
-        buf_append(&kept, start, (size_t)(at - start));
-        count++;
-    }
-    if (count == 0) return;
-    buf_printf(&push, ">2\r\n$10\r\ninvalidate\r\n*%zu\r\n", count);
-    buf_append_slice(&push, buf_slice(&kept));
-    tc->ops->invalidated(tc, buf_slice(&push));
+    for (const char *at = keys.ptr, *start = at; resp_token_next(&at, keys.ptr + keys.len, &key); start = at)
+        if (!is_spare_copy(tc, from, key.text)) buf_append(&kept, start, (size_t)(at - start));
+    if (kept.len) tc->ops->invalidated(tc, buf_slice(&kept), false);
     buf_deinit(&kept);
-    buf_deinit(&push);
 }
 
 static void pushed(struct backend *b, struct slice message) {
@@ -96,11 +87,12 @@ static void pushed(struct backend *b, struct slice message) {
     struct resp_token head, what, keys;
     if (!resp_token_next(&at, end, &head) || !resp_token_next(&at, end, &what)) return;
     if (!slice_eq(what.text, SLICE("invalidate")) || tc->ops == NULL) return;
-    if (unlikely(tc->servers->router.copies > 1) && is_broadcast(tc) && resp_token_next(&at, end, &keys) &&
-        !keys.null)
-        pass_on_without_spares(tc, b->upstream, (struct slice){at, (size_t)(end - at)});
+    if (!resp_token_next(&at, end, &keys)) return;
+    struct slice names = {at, (size_t)(end - at)};
+    if (unlikely(tc->servers->router.copies > 1) && is_broadcast(tc) && !keys.null)
+        pass_on_without_spares(tc, b->upstream, names);
     else
-        tc->ops->invalidated(tc, message);
+        tc->ops->invalidated(tc, names, keys.null);
 }
 
 static void broken(struct backend *b) {

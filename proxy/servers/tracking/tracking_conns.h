@@ -20,7 +20,8 @@
 struct tracking_conns;
 
 struct tracking_conns_ops {
-    void (*invalidated)(struct tracking_conns *tc, struct slice push); /* a whole "invalidate" push */
+    /* `names` are the keys of an "invalidate" push, as bulk strings. After a flush, `all` is set instead. */
+    void (*invalidated)(struct tracking_conns *tc, struct slice names, bool all);
     /* Keys read from `u` may have changed without an invalidation. NULL means any server. */
     void (*invalidations_lost)(struct tracking_conns *tc, const struct upstream *u);
     void (*moved)(struct tracking_conns *tc, const struct slot_set *slots); /* these slots changed owner */
