@@ -95,5 +95,6 @@ void overview_init(struct overview *o, const struct collector *c);
 void overview_deinit(struct overview *o);
 /* Adds the overview's members to an open object. */
 void overview_json(const struct overview *o, struct json *j);
+void findings_json(struct json *j, const struct findings *found); /* the member "findings" alone */
 
 #endif

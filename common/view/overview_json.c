@@ -3,11 +3,10 @@
 #include "common/moves/colocation_status.h"
 #include "common/view/overview.h"
 
-static void write_findings(const struct overview *o, struct json *j) {
-    json_string(j, "unchecked", o->unchecked);
+void findings_json(struct json *j, const struct findings *found) {
     json_open(j, "findings", '[');
-    for (unsigned i = 0; i < o->findings.count; i++) {
-        const struct finding *f = &o->findings.all[i];
+    for (unsigned i = 0; i < found->count; i++) {
+        const struct finding *f = &found->all[i];
         json_open(j, NULL, '{');
         json_string(j, "kind", finding_kind_name(f->kind));
         json_string(j, "group", f->group);
@@ -178,7 +177,8 @@ void overview_json(const struct overview *o, struct json *j) {
     json_string(j, "source", o->source);
     json_int(j, "time_ms", io_wall_us(c->config.io) / 1000);
     json_int(j, "interval_ms", c->interval_us / 1000);
-    write_findings(o, j);
+    json_string(j, "unchecked", o->unchecked);
+    findings_json(j, &o->findings);
     write_shards(o, j);
     write_slots(&c->record, j);
     write_changes(o, j);

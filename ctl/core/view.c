@@ -9,6 +9,7 @@
 #include "common/moves/colocation_status.h"
 #include "common/sites/standby.h"
 #include "common/sites/zones.h"
+#include "common/view/overview.h"
 #include "ctl/core/advice.h"
 #include <stdio.h>
 
@@ -434,20 +435,6 @@ static void write_lines(struct json *j, const struct findings *found, bool notic
     json_close(j, ']');
 }
 
-static void write_findings(struct json *j, const struct findings *found) {
-    json_open(j, "findings", '[');
-    for (unsigned i = 0; i < found->count; i++) {
-        const struct finding *f = &found->all[i];
-        json_open(j, NULL, '{');
-        json_string(j, "kind", finding_kind_name(f->kind));
-        json_string(j, "group", f->group);
-        json_string(j, "text", f->text);
-        json_string(j, "fix", f->fix);
-        json_close(j, '}');
-    }
-    json_close(j, ']');
-}
-
 void view_print_json(const struct view *v) {
     struct json j = {0};
     json_open(&j, NULL, '{');
@@ -460,7 +447,7 @@ void view_print_json(const struct view *v) {
     write_plan(&j, &v->plan);
     write_lines(&j, &v->findings, false);
     write_lines(&j, &v->findings, true);
-    write_findings(&j, &v->findings);
+    findings_json(&j, &v->findings);
     json_close(&j, '}');
     json_print(&j);
 }

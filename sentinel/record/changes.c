@@ -8,17 +8,9 @@
 #include "common/sites/sites.h"
 #include "common/sites/standby.h"
 #include "common/sites/zones.h"
+#include "sentinel/record/refusal.h"
 #include "sentinel/record/rules.h"
 #include <stdio.h>
-
-static bool fail(struct buf *why, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
-static bool fail(struct buf *why, const char *fmt, ...) {
-    va_list args;
-    va_start(args, fmt);
-    buf_vprintf(why, fmt, args);
-    va_end(args);
-    return false;
-}
 
 /* Completes a change. Pass `g` if the change affects the group's quorums or its primary: that invalidates
  * any failover that began before it. */

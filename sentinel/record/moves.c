@@ -13,21 +13,13 @@
 #include "common/moves/move_rules.h"
 #include "common/sites/sites.h"
 #include "sentinel/record/changes.h"
+#include "sentinel/record/refusal.h"
 #include <stdio.h>
 
 #define FIRST_MOVE_SLOTS 512
 #define MOVE_SLOTS_MIN   16
 #define MOVE_SLOTS_MAX   8192
 #define MOVE_BYTES       (256ull << 20)
-
-static bool fail(struct buf *why, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
-static bool fail(struct buf *why, const char *fmt, ...) {
-    va_list args;
-    va_start(args, fmt);
-    buf_vprintf(why, fmt, args);
-    va_end(args);
-    return false;
-}
 
 /* The group's index, or SLOT_MAP_NONE. */
 static uint16_t index_of(const struct record *r, const char *group) {

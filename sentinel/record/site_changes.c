@@ -4,17 +4,10 @@
 #include "sentinel/record/site_changes.h"
 #include "common/base/mem.h"
 #include "sentinel/record/changes.h"
+#include "sentinel/record/refusal.h"
 #include <stdio.h>
 
 #define MOVING "slots are being moved; wait for that, or stop it with 'torc-ctl cancel'"
-
-__attribute__((format(printf, 2, 3))) static bool fail(struct buf *why, const char *format, ...) {
-    va_list args;
-    va_start(args, format);
-    buf_vprintf(why, format, args);
-    va_end(args);
-    return false;
-}
 
 bool record_set_round_trip(struct record *r, const char *from, const char *to, unsigned ms) {
     struct record_round_trip *entry = sites_find_round_trip(r, from, to), trip = {.ms = ms};

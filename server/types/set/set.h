@@ -49,6 +49,7 @@ struct entry *set_remove(struct entry *e, const struct slice *members, size_t co
 struct entry *set_to_intset(struct entry *e, const struct set_rules *rules);
 
 typedef void set_visit(void *arg, struct slice member);
+void set_each(const struct entry *e, set_visit *visit, void *arg);
 /* Takes `count` members (at most as many as there are) drawn at random out, each after it was visited. */
 struct entry *set_pop(struct entry *e, struct rng *rng, size_t count, set_visit *visit, void *arg);
 

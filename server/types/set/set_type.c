@@ -9,14 +9,6 @@
 
 /* --- pieces --- */
 
-static void each_member(const struct entry *e, set_visit *visit, void *arg) {
-    struct set_walk walk;
-    struct set_group g;
-    for (set_walk_begin(&walk, e); set_walk_next(&walk, &g);)
-        for (size_t i = 0; i < g.count; i++)
-            visit(arg, g.member[i]);
-}
-
 static void measure(const struct entry *e, struct value_head *head) {
     head->count = set_count(e);
 }
@@ -30,7 +22,7 @@ static uint64_t pieces(const struct entry *e, uint64_t cursor, size_t elements, 
                        void *arg) {
     struct piece_visitor visitor = {visit, arg};
     if (elements != SIZE_MAX) return set_scan(e, cursor, elements, visit_member, &visitor);
-    each_member(e, visit_member, &visitor);
+    set_each(e, visit_member, &visitor);
     return 0;
 }
 
@@ -115,7 +107,7 @@ static void redis_digest_piece(unsigned char *digest, const void *piece) {
 
 static void sort_range(const struct entry *e, size_t start, size_t count, bool reverse,
                        struct element_visitor *visitor) {
-    each_member(e, visitor->visit, visitor->arg);
+    set_each(e, visitor->visit, visitor->arg);
 }
 
 static struct entry *excerpt(const struct entry *e, const struct excerpt_needs *needs,

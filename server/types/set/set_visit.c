@@ -90,7 +90,7 @@ static void visit_item(void *arg, void *member) {
     v->visit(v->arg, member_bytes(member, scratch));
 }
 
-static void visit_all(const struct entry *e, set_visit *visit, void *arg) {
+void set_each(const struct entry *e, set_visit *visit, void *arg) {
     struct set_walk walk;
     struct set_group g;
     for (set_walk_begin(&walk, e); set_walk_next(&walk, &g);)
@@ -100,7 +100,7 @@ static void visit_all(const struct entry *e, set_visit *visit, void *arg) {
 
 uint64_t set_scan(const struct entry *e, uint64_t cursor, size_t count, set_visit *visit, void *arg) {
     if (!set_is_large(e)) {
-        visit_all(e, visit, arg);
+        set_each(e, visit, arg);
         return 0;
     }
     struct visitor v = {visit, arg};
@@ -159,7 +159,7 @@ static void visit_chosen(void *arg, struct slice member) {
 void set_random_unique(const struct entry *e, struct rng *rng, size_t count, set_visit *visit, void *arg) {
     size_t n = set_count(e);
     if (count >= n) {
-        visit_all(e, visit, arg);
+        set_each(e, visit, arg);
     } else if (set_is_large(e) && count < n / 8) {
         struct visitor v = {visit, arg};
         items_draw(set_large(e), rng, count, visit_item, &v);
@@ -170,7 +170,7 @@ void set_random_unique(const struct entry *e, struct rng *rng, size_t count, set
             if (sieve_takes(&sieve)) visit(arg, intset_member(set_small(e), i, digits));
     } else if (count > 0) {
         struct chosen c = {{rng, count, n}, {visit, arg}};
-        visit_all(e, visit_chosen, &c);
+        set_each(e, visit_chosen, &c);
     }
 }
 

@@ -233,13 +233,6 @@ static bool get_node(struct rdb_stream *r, struct rdb_in *in, struct rdb_text *t
     return true;
 }
 
-/* What older files do not tell follows from the entries. */
-static void find_first(struct stream *s) {
-    struct stream_range range;
-    stream_range_begin(&range, s, STREAM_ID_MIN, STREAM_ID_MAX, false);
-    s->first_id = stream_range_next(&range) ? range.entry.id : STREAM_ID_MIN;
-}
-
 static bool get_head(struct rdb_stream *r, uint8_t type, struct rdb_in *in) {
     struct stream *s = r->stream;
     struct stream_id first;
@@ -258,7 +251,7 @@ static bool get_head(struct rdb_stream *r, uint8_t type, struct rdb_in *in) {
         s->entries_added = s->length;
         r->mended = MISCOUNTED;
     }
-    find_first(s);
+    stream_find_first(s); /* older files do not tell it */
     if (r->entries && stream_id_less(s->last_id, r->last)) {
         s->last_id = r->last;
         r->mended = "its last id is that of its last entry";

@@ -258,7 +258,7 @@ bool stream_next_id(const struct stream *s, int64_t now_ms, struct stream_id *id
 
 /* --- deleting --- */
 
-static void find_first(struct stream *s) {
+void stream_find_first(struct stream *s) {
     struct stream_range r;
     stream_range_begin(&r, s, STREAM_ID_MIN, STREAM_ID_MAX, false);
     s->first_id = stream_range_next(&r) ? r.entry.id : STREAM_ID_MIN;
@@ -302,7 +302,7 @@ bool stream_delete(struct stream *s, struct stream_id id) {
         mark_entry(s, c.id, c.value, e.at);
     }
     if (stream_id_less(s->max_deleted_id, id)) s->max_deleted_id = id;
-    if (stream_id_eq(id, s->first_id)) find_first(s);
+    if (stream_id_eq(id, s->first_id)) stream_find_first(s);
     return true;
 }
 
@@ -357,7 +357,7 @@ uint64_t stream_trim(struct stream *s, const struct stream_trim *trim) {
         s->length -= live;
         trimmed += live;
     }
-    if (trimmed) find_first(s);
+    if (trimmed) stream_find_first(s);
     return trimmed;
 }
 

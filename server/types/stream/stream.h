@@ -120,4 +120,7 @@ void stream_range_begin(struct stream_range *r, const struct stream *s, struct s
                         struct stream_id end, bool reverse);
 bool stream_range_next(struct stream_range *r);
 
+/* Sets first_id from the entries. */
+void stream_find_first(struct stream *s);
+
 #endif
