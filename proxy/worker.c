@@ -4,7 +4,6 @@
  *      go on:   clients that were held back parse on, which may complete others
  *      flush:   each server and each client that has something to get gets one send */
 #include "proxy/worker.h"
-#include "common/base/mem.h"
 #include "common/io/io_job.h"
 #include "proxy/cache/hot_cache.h"
 #include "proxy/clients/blocking/departure.h"

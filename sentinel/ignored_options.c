@@ -1,6 +1,5 @@
 /* Redis parses a sentinel.conf with the parser for redis.conf, so existing files contain server options
  * that no sentinel uses. They are accepted, survive a rewrite of the file, and have no effect. */
-#include "common/base/mem.h"
 #include "sentinel/options.h"
 
 static const char *const names[] = {

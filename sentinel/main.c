@@ -14,7 +14,6 @@
 #include "sentinel/service.h"
 #include <signal.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <unistd.h>
 
 static const char usage[] =

@@ -10,8 +10,6 @@
  * Shutdown closes all connections, then keeps the loop turning until they and the last state write are
  * done. */
 #include "sentinel/service.h"
-#include "common/base/clock.h"
-#include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/sites/standby.h"
 #include "sentinel/control/controller.h"

@@ -6,7 +6,6 @@
  * modules.c has the list of modules, through which they add options, commands, INFO and their steps. */
 #include "common/base/version.h"
 #include "common/conf/conf_posix.h"
-#include "common/io/io_file.h"
 #include "common/io/sim.h"
 #include "server/exec/options.h"
 #include "server/fresh/position.h"

@@ -6,7 +6,6 @@
 #include "commands/command_ids.h"
 #include "common/base/syscall_filter.h"
 #include "common/commands/command.h"
-#include "common/commands/describe.h"
 #include "common/conf/conf_posix.h"
 #include "common/io/io_file.h"
 #include "server/commands/support/help.h"

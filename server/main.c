@@ -2,7 +2,6 @@
  *
  * Everything that belongs to the process and not to a server: arguments, becoming a daemon, the pid file,
  * signals. */
-#include "common/base/panic.h"
 #include "common/base/version.h"
 #include "common/conf/conf_describe.h"
 #include "common/service/halt.h"

@@ -3,8 +3,6 @@
 #include "server/title.h"
 #include "common/base/arguments.h"
 #include "common/base/mem.h"
-#include <stdio.h>
-#include <stdlib.h>
 #include <unistd.h>
 
 static struct {

@@ -7,7 +7,6 @@
 #include <ctype.h>
 #include <openssl/crypto.h>
 #include <openssl/sha.h>
-#include <stdio.h>
 
 struct acl_user *acl_user_create(struct slice name, bool all_channels) {
     struct acl_user *u = mem_zalloc(sizeof(*u));

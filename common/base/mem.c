@@ -18,7 +18,6 @@
 #include <errno.h>
 #include <malloc.h>
 #include <stdbool.h>
-#include <stdio.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <unistd.h>

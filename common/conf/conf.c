@@ -10,9 +10,7 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/conf/conf_int.h"
-#include "common/conf/conf_words.h"
 #include <ctype.h>
-#include <stdio.h>
 
 #define NAME_LEN_MAX 128
 

@@ -12,7 +12,6 @@
 #include "common/base/panic.h"
 #include "common/io/sim_int.h"
 #include <stdio.h>
-#include <string.h>
 #include <xxhash.h>
 
 #define WALL_START_US 1700000000000000ll

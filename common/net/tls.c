@@ -6,7 +6,6 @@
 #include "common/base/panic.h"
 #include "common/io/io_thread.h"
 #include <limits.h>
-#include <string.h>
 #include <sys/stat.h>
 
 /* A background reload. Until `done` is set, the thread owns every field except `outdated`. */

@@ -8,7 +8,6 @@
 #include "common/base/hex.h"
 #include "common/base/map.h"
 #include "common/base/mem.h"
-#include "common/base/num.h"
 #include "common/base/split.h"
 #include "common/record/record.h"
 #include "common/record/words.h"

@@ -8,7 +8,6 @@
  */
 #include "common/resp/resp_reply.h"
 #include "common/base/num.h"
-#include "common/base/panic.h"
 #include <stdio.h>
 
 #define VALUES_MAX (UINT64_C(1) << 40) /* more are promised by no honest reply */

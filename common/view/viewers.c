@@ -5,7 +5,6 @@
 #include "common/base/num.h"
 #include <openssl/crypto.h>
 #include <openssl/rand.h>
-#include <stdio.h>
 
 static bool same_secret(const char *secret, struct slice given) {
     return strlen(secret) == given.len && CRYPTO_memcmp(secret, given.ptr, given.len) == 0;

@@ -2,7 +2,6 @@
  * goes to standard error, and never into the report, which any client may read. */
 #include "ctl/backup/command.h"
 #include "common/base/mem.h"
-#include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
 #include <spawn.h>

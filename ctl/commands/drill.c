@@ -12,7 +12,6 @@
 #include "ctl/commands/commands.h"
 #include "ctl/commands/standby_data.h"
 #include "ctl/core/view.h"
-#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 

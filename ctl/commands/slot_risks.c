@@ -1,7 +1,6 @@
 /* A server in cluster mode counts its keys by slot. Any other server is scanned until one such key is found.
  */
 #include "ctl/commands/slot_risks.h"
-#include "common/base/num.h"
 #include "common/metrics/info_text.h"
 #include "common/slots/slots.h"
 #include "sentinel/record/changes.h"

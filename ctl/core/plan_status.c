@@ -1,7 +1,6 @@
 /* Fetches the state of a plan, and prints it for an operator. */
 #include "ctl/core/plan_status.h"
 #include "ctl/core/progress.h"
-#include <stdio.h>
 #include <time.h>
 
 bool plan_status_fetch(struct plan_status *p, struct ctl_link *l) {

@@ -4,7 +4,6 @@
 #include "ctl/core/view.h"
 #include "common/base/json.h"
 #include "common/base/mem.h"
-#include "common/base/num.h"
 #include "common/metrics/info_text.h"
 #include "common/moves/colocation_status.h"
 #include "common/sites/standby.h"

@@ -4,7 +4,6 @@
 #include "ctl/upgrade/rolling.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
-#include "common/metrics/info_text.h"
 #include "common/sites/standby.h"
 #include "common/sites/zones.h"
 #include "ctl/core/colocation_pause.h"

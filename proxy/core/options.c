@@ -2,7 +2,6 @@
 #include "proxy/core/options.h"
 #include "common/base/log.h"
 #include "common/base/mem.h"
-#include "common/base/panic.h"
 #include "common/conf/common_options.h"
 #include "proxy/topology/map_lines.h"
 #include <stdio.h>

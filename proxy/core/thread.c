@@ -1,7 +1,6 @@
 /* Creates and destroys a thread's event loop, reply buffers and settings. Cross-thread calls are in
  * crew.c. */
 #include "proxy/core/thread.h"
-#include "common/base/mem.h"
 
 /* Limits what all connections together may receive in one turn, in buffers of 128 KiB. Buffers are
  * returned at once, so a higher limit would only favour a client that sends hundreds of megabytes over all

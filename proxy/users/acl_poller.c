@@ -12,7 +12,6 @@
 #include "proxy/servers/backend.h"
 #include "proxy/users/access.h"
 #include "proxy/users/user_table.h"
-#include <stdio.h>
 
 #define ROUND_EVERY_US  1000000
 #define FAILED_EVERY_US 100000  /* minimum interval of rounds caused by failed logins */

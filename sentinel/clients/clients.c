@@ -2,7 +2,6 @@
  *
  * Subscriptions are short lists inside each client, and publishing scans all clients. That is enough for a
  * sentinel's few clients and rare events. */
-#include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/kernels/glob.h"
 #include "sentinel/clients/client.h"

@@ -13,7 +13,6 @@
 #include "common/service/restart_check.h"
 #include "sentinel/clients/client.h"
 #include "sentinel/members/invitation.h"
-#include <stdio.h>
 
 #define ERR_SYNTAX "ERR syntax error"
 

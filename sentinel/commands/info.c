@@ -1,7 +1,6 @@
 /* The sections of INFO on a sentinel. Field names are Redis Sentinel's, plus Valkey's server_name and
  * server_mode, torc_version and the last four sentinel_ fields. Torc has no TILT mode, so those fields are
  * constant. */
-#include "common/base/mem.h"
 #include "common/service/process.h"
 #include "sentinel/commands/commands.h"
 #include "sentinel/health/health.h"

@@ -8,8 +8,6 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "sentinel/control/controller_int.h"
-#include "sentinel/failover/rules.h"
-#include "sentinel/record/changes.h"
 #include <stdio.h>
 
 #define BACKOFF_US   10000 /* doubles with each failover of a streak */

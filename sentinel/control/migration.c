@@ -9,7 +9,6 @@
 #include "common/base/mem.h"
 #include "common/record/words.h"
 #include "sentinel/control/controller_int.h"
-#include <stdio.h>
 
 #define CHANGE_US        2000000
 #define CHANGE_RETRY_US  100000

@@ -3,7 +3,6 @@
 #include "sentinel/events/scripts.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
-#include <errno.h>
 #include <signal.h>
 #include <spawn.h>
 #include <string.h>

@@ -4,7 +4,6 @@
  * Torc primary guarantees that by storing the first offer. With a Redis primary it is best effort: it
  * relies on the sentinels hearing each other's hellos in time. */
 #include "sentinel/members/bootstrap.h"
-#include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "common/base/split.h"

@@ -4,10 +4,8 @@
 #include "common/base/crc.h"
 #include "common/base/mem.h"
 #include "common/failover/server_rules.h"
-#include "common/sites/standby.h"
 #include "sentinel/members/forecast.h"
 #include "sentinel/rebuild/rules.h"
-#include "sentinel/record/changes.h"
 #include <stdio.h>
 
 #define PAUSE_US      200000 /* between surveys; up to twice as much is added at random */

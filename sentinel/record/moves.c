@@ -14,7 +14,6 @@
 #include "common/sites/sites.h"
 #include "sentinel/record/changes.h"
 #include "sentinel/record/refusal.h"
-#include <stdio.h>
 
 #define FIRST_MOVE_SLOTS 512
 #define MOVE_SLOTS_MIN   16

@@ -9,7 +9,6 @@
  *
  * Input is untrusted, so every length is checked against the bytes that remain. */
 #include "sentinel/register/message.h"
-#include "common/base/mem.h"
 #include <ctype.h>
 
 #define FORMAT 1

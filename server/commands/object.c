@@ -1,6 +1,5 @@
 /* OBJECT: how a value is kept, and when it was used. Asking does not count as a use. */
 #include "commands/command_ids.h"
-#include "common/commands/describe.h"
 #include "server/commands/support/help.h"
 #include "server/keyspace/access.h"
 #include "server/keyspace/request/keys.h"

@@ -3,7 +3,6 @@
  * Searching narrows to one candidate without a branch on the comparison, since its outcome cannot be
  * predicted. */
 #include "server/ds/intset.h"
-#include "common/base/panic.h"
 #include "common/kernels/kernels.h"
 
 #define SIFT_RATIO_MAX 128 /* integers of the set per value; beyond that, a search for each is faster */

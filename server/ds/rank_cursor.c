@@ -7,7 +7,6 @@
  * A walk keeps a copy of the last item that it came to. All items up to there are marked: visited by the
  * walk, or just before they changed, or new. Those that are not keep their order until they are: so the walk
  * goes on at the first greater item, however the tree has changed meanwhile. */
-#include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/base/prefetch.h"
 #include "server/ds/rank_node.h"

@@ -6,7 +6,6 @@
  * Only hashes and slots survive from the first step to the last: an earlier command may move anything. */
 #include "common/base/clock.h"
 #include "common/commands/keys.h"
-#include "common/slots/slots.h"
 #include "server/exec/exec_int.h"
 #include "server/keyspace/arrival.h"
 #include "server/keyspace/database.h"

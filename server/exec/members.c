@@ -18,7 +18,6 @@
 #include "server/ds/rank_tree.h"
 #include "server/exec/exec_int.h"
 #include "server/keyspace/database.h"
-#include "server/value/value.h"
 #include <string.h>
 
 #define SMALL_VALUES_MAX 4 /* if a group begins with so many values without a table, it is given up */

@@ -1,6 +1,5 @@
 /* See pin_survey.h. Deletions are journaled as UNLINK, and cause no events. */
 #include "server/migration/pin_survey.h"
-#include "server/keyspace/databases.h"
 #include "server/keyspace/request/keys.h"
 #include "server/value/value.h"
 

@@ -1,5 +1,4 @@
 /* The CLIENT command: its small subcommands. INFO, LIST and KILL are in client_list.c. */
-#include "common/commands/describe.h"
 #include "common/connection/client_args.h"
 #include "server/keyspace/request/block.h"
 #include "server/net/net_int.h"

@@ -3,7 +3,6 @@
 #include "common/base/num.h"
 #include "server/keyspace/request/watch.h"
 #include "server/net/net_int.h"
-#include <string.h>
 
 #define ACTIVE_MS       512  /* active_clients counts those that sent something within this time */
 #define RESTING_CLIENTS 1000 /* so many can be looked at in one tick */

@@ -20,7 +20,6 @@
 #include "common/base/panic.h"
 #include "server/net/net_int.h"
 #include "server/types/string/string.h"
-#include <stdio.h>
 #include <string.h>
 
 #define QUERY_SLACK 1024  /* bytes that a query keeps beyond what it holds */

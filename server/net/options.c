@@ -1,6 +1,4 @@
 /* The options of net, and what changing them does. */
-#include "common/base/mem.h"
-#include "common/conf/conf_words.h"
 #include "server/net/net_int.h"
 #include <errno.h>
 #include <limits.h>

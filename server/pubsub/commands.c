@@ -3,7 +3,6 @@
  * Subscribing and unsubscribing answer once per name: kind, name, and how many subscriptions are left. The
  * count of channels and patterns is common, that of sharded channels stands alone. */
 #include "commands/command_ids.h"
-#include "common/commands/describe.h"
 #include "common/kernels/glob.h"
 #include "common/protocol/own_requests.h"
 #include "server/commands/support/help.h"

@@ -9,7 +9,6 @@
 #include "server/repl/failover.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
-#include "common/base/num.h"
 #include <stdio.h>
 
 const char *failover_state_name(enum failover_state state) {

@@ -6,7 +6,6 @@
  * declined; VERIFY RESYNC on the replica repairs those, and all that is not a key. */
 #include "commands/command_ids.h"
 #include "common/base/num.h"
-#include "common/commands/describe.h"
 #include "server/commands/support/help.h"
 #include "server/keyspace/database.h"
 #include "server/rdb/rdb_format.h"

@@ -3,7 +3,6 @@
 #include "server/script/eval.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
-#include "common/commands/describe.h"
 #include "common/conf/conf_words.h"
 #include "server/commands/support/help.h"
 #include "server/exec/halt.h"

@@ -1,8 +1,5 @@
 /* Argument parsing and replies of FUNCTION and FCALL. The work is done by functions.c and run.c. */
 #include "commands/command_ids.h"
-#include "common/base/clock.h"
-#include "common/base/mem.h"
-#include "common/commands/describe.h"
 #include "common/kernels/glob.h"
 #include "common/resp/resp_pairs.h"
 #include "server/commands/support/help.h"

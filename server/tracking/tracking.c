@@ -4,7 +4,6 @@
 #include "common/base/mem.h"
 #include "common/commands/keys.h"
 #include "server/tracking/tracking_int.h"
-#include <limits.h>
 
 #define EVICTED_MIN 1000 /* keys that a turn may evict, beyond the number it added */
 #define FREED_MAX   500  /* entries of cleared tables that are freed per turn */

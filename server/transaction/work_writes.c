@@ -3,7 +3,6 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "server/keyspace/reaper.h"
-#include "server/keyspace/request/borrowed.h"
 #include "server/keyspace/request/keys.h"
 #include "server/transaction/payload.h"
 #include "server/transaction/work_int.h"

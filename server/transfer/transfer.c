@@ -29,7 +29,6 @@
 #include "server/transfer/transfer.h"
 #include "commands/command_ids.h"
 #include "common/backup/manifest.h"
-#include "common/commands/describe.h"
 #include "common/commands/feature_level.h"
 #include "common/record/record.h"
 #include "server/commands/support/help.h"

@@ -4,7 +4,6 @@
 #include "common/base/panic.h"
 #include "server/rdb/rdb_format.h"
 #include "server/rdb/rdb_version.h"
-#include "server/value/value.h"
 
 static void forget_attributes(struct rdb_records *r) {
     r->deadline_ms = ENTRY_NO_DEADLINE;

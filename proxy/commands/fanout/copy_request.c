@@ -15,7 +15,6 @@
 #include "proxy/commands/fanout/copy_request.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
-#include "common/base/num.h"
 #include "common/commands/across.h"
 #include "common/resp/resp_reply.h"
 #include "proxy/commands/fanout/copy_check.h"

@@ -22,7 +22,6 @@
 #include "proxy/commands/stats/process_info.h"
 #include "proxy/regional/regional.h"
 #include "proxy/users/access.h"
-#include <stdio.h>
 #include <unistd.h>
 
 typedef void local_handler(struct local_call *call);

@@ -23,7 +23,6 @@
 #include "proxy/servers/health.h"
 #include "proxy/servers/hints.h"
 #include "proxy/users/access.h"
-#include <stdio.h>
 
 struct page {
     const struct commands *of;

@@ -8,7 +8,6 @@
 #include "common/metrics/info_text.h"
 #include "common/resp/resp_reply.h"
 #include "proxy/servers/backend.h"
-#include <stdlib.h>
 
 #define AHEAD_MAX 512 /* the scan waits while this many of its hints are pending */
 

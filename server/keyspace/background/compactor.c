@@ -22,7 +22,6 @@
 #include "server/keyspace/big_keys.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/reaper.h"
-#include "server/value/value.h"
 
 #define BACKOFF_TICKS_MAX 160
 #define USEFUL_SHARE      8   /* a useful pass empties at least this share of its slabs */

@@ -1,8 +1,6 @@
 /* The pins' way into the journal, and the search for misplaced keys (see data_pins.h). Sorting takes a key
  * out of one table and puts it into another, as RENAME does, so a running snapshot is not disturbed. */
 #include "server/keyspace/state/data_pins.h"
-#include "common/base/mem.h"
-#include "common/base/num.h"
 #include "common/base/split.h"
 #include "server/keyspace/arrival.h"
 #include "server/keyspace/background/shadow.h"

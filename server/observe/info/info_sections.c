@@ -1,7 +1,6 @@
 /* INFO's sections of the process as a whole. A field is constant only if what it counts does not exist here:
  * forks, modules, I/O threads, resized reply buffers. */
 #include "server/observe/info/info_sections.h"
-#include "common/base/clock.h"
 #include "common/base/crc.h"
 #include "common/base/num.h"
 #include "common/commands/builtin_modules.h"

@@ -3,7 +3,6 @@
 #include "common/acl/rights.h"
 #include "common/base/heap.h"
 #include "common/base/mem.h"
-#include "common/commands/describe.h"
 #include "common/metrics/hot_keys.h"
 #include "common/resp/resp_pairs.h"
 #include "server/commands/support/help.h"

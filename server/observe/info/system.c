@@ -6,7 +6,6 @@
 #include "common/base/panic.h"
 #include "common/base/version.h"
 #include "common/commands/builtin_modules.h"
-#include "common/commands/describe.h"
 #include "common/service/halt.h"
 #include "common/service/process.h"
 #include "common/service/restart.h"

@@ -9,8 +9,6 @@
 #include "server/observe/trace/redact.h"
 #include <signal.h>
 #include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/time.h>
 #include <ucontext.h>
 #include <unistd.h>

@@ -2,7 +2,6 @@
 #include "server/observe/process/process_options.h"
 #include "common/conf/common_options.h"
 #include <limits.h>
-#include <stdlib.h>
 #include <string.h>
 
 static const struct conf_choice shutdown_actions[] = {

@@ -8,7 +8,6 @@
 #include "server/observe/trace/hotkeys_session.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
-#include "common/commands/describe.h"
 #include "common/commands/keys.h"
 #include "common/metrics/hot_keys.h"
 #include "common/slots/slot_set.h"

@@ -6,7 +6,6 @@
 #include "server/observe/trace/latency.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
-#include "common/commands/describe.h"
 #include "common/metrics/histogram.h"
 #include "server/commands/support/help.h"
 

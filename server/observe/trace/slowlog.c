@@ -11,7 +11,6 @@
 #include "commands/command_ids.h"
 #include "common/acl/rights.h"
 #include "common/base/mem.h"
-#include "common/commands/describe.h"
 #include "common/io/io_stream.h"
 #include "server/commands/support/help.h"
 #include "server/net/net.h"

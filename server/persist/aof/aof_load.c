@@ -12,7 +12,6 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
-#include "common/commands/names.h"
 #include "server/exec/replay_error.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/state/registry.h"
@@ -21,7 +20,6 @@
 #include "server/persist/snapshot/load.h"
 #include "server/rdb/rdb_format.h"
 #include "server/rdb/rdb_version.h"
-#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 

@@ -13,7 +13,6 @@
  * covers what was written when it began, no more. */
 #include "server/persist/aof/journal.h"
 #include "common/base/fields.h"
-#include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "common/io/io.h"

@@ -6,8 +6,6 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/io/io_file.h"
-#include "server/rdb/rdb_format.h"
-#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>

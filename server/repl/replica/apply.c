@@ -15,7 +15,6 @@
 #include "server/keyspace/database.h"
 #include "server/keyspace/written_commands.h"
 #include "server/repl/core/options.h"
-#include <stdio.h>
 
 #define ERRORS_LOGGED 100 /* errors that are logged one by one; after that, every thousandth */
 

@@ -15,7 +15,6 @@
 #include "common/protocol/hash_tree.h"
 #include "server/repl/verify/digester.h"
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #define ID_LEN           16

@@ -5,12 +5,10 @@
  *      unpack    all values of a string, or some of them and the offset of the next
  *
  * Tables nested deeper than 16 levels are packed as nil, as are values of other types. */
-#include "common/base/panic.h"
 #include "server/script/lib/libraries.h"
 #include "server/script/lib/order.h"
 #include "server/script/lua/text.h"
 #include "server/script/lua/vm.h"
-#include <limits.h>
 #include <math.h>
 
 #define NESTING_MAX 16

@@ -9,7 +9,6 @@
 #include "server/script/lib/libraries.h"
 #include "server/script/lua/failure.h"
 #include "server/script/lua/source.h"
-#include "server/script/run/convert.h"
 #include <stdio.h>
 
 #define CONTEXT_LINES 5

@@ -4,11 +4,9 @@
 #include "common/base/sha1.h"
 #include "common/base/version.h"
 #include "server/keyspace/request/unit.h"
-#include "server/script/lib/libraries.h"
 #include "server/script/run/convert.h"
 #include "server/script/run/run.h"
 #include <stdio.h>
-#include <stdlib.h>
 
 #define LOG_BYTES_MAX 1024 /* the log cuts longer lines */
 

@@ -12,7 +12,6 @@
 #include "common/base/num.h"
 #include "common/commands/keys.h"
 #include "common/io/io.h"
-#include "common/slots/slots.h"
 #include "server/exec/lock_needs.h"
 #include "server/exec/trials.h"
 #include "server/keyspace/database.h"

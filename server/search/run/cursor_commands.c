@@ -1,7 +1,6 @@
 /* Connects the store of common/search/cursors.h to sessions, options and the loop. */
 #include "server/search/run/cursor_commands.h"
 #include "common/acl/user.h"
-#include "common/commands/describe.h"
 #include "server/commands/support/help.h"
 #include "server/exec/exec.h"
 #include "server/keyspace/keyspace.h"

@@ -14,10 +14,8 @@
  * order is kept). In a large one the same walk serves when an eighth or more is wanted; below, draws are
  * repeated until they differ. */
 #include "server/types/hash/hash.h"
-#include "common/base/num.h"
 #include "common/base/panic.h"
 #include "common/base/slab.h"
-#include "server/types/hash/hash_deadlines.h"
 #include "server/types/hash/hash_int.h"
 #include "server/value/value_cursor.h"
 

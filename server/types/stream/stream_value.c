@@ -1,6 +1,5 @@
 /* What is done with a stream without knowing that it is one (stream_ops): freeing in steps, measuring,
  * copying. */
-#include "common/base/panic.h"
 #include "common/base/slab.h"
 #include "server/ds/listpack.h"
 #include "server/types/stream/stream_group.h"

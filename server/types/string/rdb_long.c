@@ -1,7 +1,6 @@
 /* Streaming load of long strings (see rdb_long.h). */
 #include "server/types/string/rdb_long.h"
 #include "common/base/panic.h"
-#include "server/rdb/rdb_format.h"
 #include "server/types/string/string.h"
 
 #define LONG_MIN_BYTES ((uint64_t)1 << 20)

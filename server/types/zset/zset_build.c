@@ -2,7 +2,6 @@
  * large form takes items and table over; the tree is filled in order, so that its leaves are packed. */
 #include "server/types/zset/zset_build.h"
 #include "common/base/mem.h"
-#include "common/base/panic.h"
 #include "server/ds/listpack.h"
 #include "server/types/zset/zset_int.h"
 #include <stdlib.h>

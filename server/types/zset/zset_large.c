@@ -12,9 +12,7 @@
  * A snapshot goes by the tree: every change of an item passes it, and it hands out what is about to change
  * (rank_tree_walk_begin). */
 #include "common/base/panic.h"
-#include "common/base/prefetch.h"
 #include "common/base/slab.h"
-#include "server/ds/listpack.h"
 #include "server/types/zset/zset_int.h"
 #include "server/value/value_cursor.h"
 #include "server/value/value_undo.h"

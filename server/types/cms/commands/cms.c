@@ -2,7 +2,6 @@
 #include "server/types/cms/cms.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
-#include "common/base/num.h"
 #include "server/commands/support/helpers.h"
 #include "server/commands/support/sketches.h"
 #include <math.h>

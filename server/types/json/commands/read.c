@@ -1,6 +1,5 @@
 /* The commands that read. A path that begins with $ is answered for all its matches, and a legacy path for
  * the first one. A command that reaches a limit takes back what it has replied, and fails. */
-#include "common/commands/describe.h"
 #include "server/commands/support/help.h"
 #include "server/types/json/commands/bindings.h"
 #include "server/types/json/commands/support.h"

@@ -1,7 +1,6 @@
 /* See list_common.h. A list that loses its last element goes with it; one that loses all at once is not taken
  * to pieces here: the reaper does that, away from the command. */
 #include "server/types/list/commands/list_common.h"
-#include "server/keyspace/request/unit.h"
 
 struct list_rules list_rules_of(const struct call *call) {
     struct value_rules rules = keyspace_value_rules(call->keyspace);

@@ -4,7 +4,6 @@
 #include "server/types/set/set.h"
 #include "commands/command_ids.h"
 #include "server/keyspace/request/keys.h"
-#include "server/keyspace/request/unit.h"
 #include "server/types/set/commands/set_common.h"
 
 /* Adds members to an opened key, which it makes if it is absent; returns how many are new. */

@@ -4,7 +4,6 @@
  * XDEL and XTRIM, which every Redis, Valkey and Torc can apply. */
 #include "server/types/stream/commands/stream_delete.h"
 #include "commands/command_ids.h"
-#include "common/base/mem.h"
 #include "common/base/num.h"
 #include "server/keyspace/request/call.h"
 

@@ -2,7 +2,6 @@
  *
  * Groups are no concern of WATCH, as in Redis, but for a new one, which may have made its stream. */
 #include "commands/command_ids.h"
-#include "common/commands/describe.h"
 #include "server/commands/support/help.h"
 #include "server/keyspace/reaper.h"
 #include "server/keyspace/request/waiting.h"

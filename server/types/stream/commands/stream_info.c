@@ -5,7 +5,6 @@
  *
  * Fields that Redis 7.2 does not have appear only where the stream uses the feature that they describe. */
 #include "commands/command_ids.h"
-#include "common/commands/describe.h"
 #include "common/resp/resp_pairs.h"
 #include "server/commands/support/help.h"
 #include "server/types/stream/commands/stream_common.h"

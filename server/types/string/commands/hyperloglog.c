@@ -6,7 +6,6 @@
 #include "server/ds/hyperloglog.h"
 #include "commands/command_ids.h"
 #include "common/base/buf.h"
-#include "common/base/mem.h"
 #include "common/kernels/kernels.h"
 #include "server/keyspace/request/keys.h"
 #include "server/types/string/string.h"

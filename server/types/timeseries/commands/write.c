@@ -1,7 +1,6 @@
 /* The commands that create a series, or change its samples or settings. The journal gets a TS.CREATE with all
  * settings for a new series, and each sample with its real time. */
 #include "commands/command_ids.h"
-#include "common/base/mem.h"
 #include "server/commands/support/copied.h"
 #include "server/types/timeseries/commands/rules.h"
 #include "server/value/value_commands.h"

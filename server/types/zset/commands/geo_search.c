@@ -10,7 +10,6 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
-#include "server/keyspace/request/unit.h"
 #include "server/types/zset/commands/geo_common.h"
 #include "server/types/zset/commands/zset_common.h"
 #include <stdlib.h>

@@ -6,7 +6,6 @@
 #include "server/commands/support/scan_options.h"
 #include "server/types/zset/commands/zset_common.h"
 #include <math.h>
-#include <stdio.h>
 
 /* --- ZSCAN --- */
 
