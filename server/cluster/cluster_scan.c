@@ -44,10 +44,8 @@ static bool parse_cursor(struct call *call, unsigned *slot, uint64_t *position) 
     struct slice text = call->argv[1], tag = slots_tag(text);
     size_t tag_at = (size_t)(tag.ptr - text.ptr), position_at = tag_at + tag.len + 2;
     if (tag_at < 3 || tag.ptr[-2] != '-' || position_at >= text.len || text.ptr[position_at - 1] != '-' ||
-        !num_parse_uint64(text.ptr + position_at, text.len - position_at, position)) {
-        resp_error(call->reply, "ERR Invalid cursor");
-        return false;
-    }
+        !num_parse_uint64(text.ptr + position_at, text.len - position_at, position))
+        return call_fail(call, "ERR Invalid cursor");
     struct buf own = {0};
     buf_printf(&own, FINGERPRINT, fingerprint(call->keyspace));
     struct slice given = {text.ptr, tag_at - 2};

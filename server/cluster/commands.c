@@ -11,8 +11,7 @@
 bool cluster_is_on(struct call *call) {
     const struct cluster *c = call->module;
     if (c->conf.enabled) return true;
-    resp_error(call->reply, "ERR This instance has cluster support disabled");
-    return false;
+    return call_fail(call, "ERR This instance has cluster support disabled");
 }
 
 /* --- sessions --- */

@@ -97,15 +97,10 @@ static bool add_range(struct call *call, int arg, struct slot_set *slots) {
 
 static bool parse_ranges(struct call *call, struct slot_set *slots) {
     int64_t count;
-    if (!slice_is(call->argv[1], "ranges")) {
-        resp_error(call->reply, "ERR missing ranges argument");
-        return false;
-    }
+    if (!slice_is(call->argv[1], "ranges")) return call_fail(call, "ERR missing ranges argument");
     if (!call_int64(call, 2, &count)) return false;
-    if (count < 1 || count > SLOTS_COUNT || call->argc != 3 + 2 * count) {
-        resp_error(call->reply, "ERR invalid number of ranges");
-        return false;
-    }
+    if (count < 1 || count > SLOTS_COUNT || call->argc != 3 + 2 * count)
+        return call_fail(call, "ERR invalid number of ranges");
     for (int arg = 3; arg < call->argc; arg += 2)
         if (!add_range(call, arg, slots)) return false;
     return true;

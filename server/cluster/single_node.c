@@ -18,8 +18,7 @@ static bool read_slot(struct call *call, int arg, int *slot) {
         *slot = (int)value;
         return true;
     }
-    resp_error(call->reply, "ERR Invalid or out of range slot");
-    return false;
+    return call_fail(call, "ERR Invalid or out of range slot");
 }
 
 /* Sets the slot's owner in `next`. Returns false after replying with an error. */
@@ -41,10 +40,7 @@ static bool assign_named(struct call *call, struct slot_map *next) {
     unsigned id = call->spec->id;
     bool adds = id == CMD_CLUSTER_ADDSLOTS || id == CMD_CLUSTER_ADDSLOTSRANGE;
     int step = id == CMD_CLUSTER_ADDSLOTSRANGE || id == CMD_CLUSTER_DELSLOTSRANGE ? 2 : 1;
-    if (call->argc % step) {
-        call_error_arity(call);
-        return false;
-    }
+    if (call->argc % step) return call_fail_arity(call);
     for (int i = 2; i < call->argc; i += step) {
         int first, last;
         if (!read_slot(call, i, &first) || !read_slot(call, i + step - 1, &last)) return false;
@@ -62,10 +58,8 @@ static bool assign_named(struct call *call, struct slot_map *next) {
 static bool unassign_all(struct call *call, struct slot_map *next) {
     const struct keyspace *ks = call->keyspace;
     for (int i = 0; i < ks->conf.databases; i++)
-        if (ks->databases[i] && database_count(ks->databases[i])) {
-            resp_error(call->reply, "ERR DB must be empty to perform CLUSTER FLUSHSLOTS.");
-            return false;
-        }
+        if (ks->databases[i] && database_count(ks->databases[i]))
+            return call_fail(call, "ERR DB must be empty to perform CLUSTER FLUSHSLOTS.");
     for (unsigned slot = 0; slot < SLOTS_COUNT; slot++)
         next->owner[slot] = SLOT_MAP_NONE;
     return true;

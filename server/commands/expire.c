@@ -27,14 +27,10 @@ static bool parse_conditions(struct call *call, unsigned *conditions) {
         }
         *conditions |= found;
     }
-    if ((*conditions & IF_NONE) && (*conditions & ~(unsigned)IF_NONE)) {
-        resp_error(call->reply, "ERR NX and XX, GT or LT options at the same time are not compatible");
-        return false;
-    }
-    if ((*conditions & IF_GREATER) && (*conditions & IF_LESS)) {
-        resp_error(call->reply, "ERR GT and LT options at the same time are not compatible");
-        return false;
-    }
+    if ((*conditions & IF_NONE) && (*conditions & ~(unsigned)IF_NONE))
+        return call_fail(call, "ERR NX and XX, GT or LT options at the same time are not compatible");
+    if ((*conditions & IF_GREATER) && (*conditions & IF_LESS))
+        return call_fail(call, "ERR GT and LT options at the same time are not compatible");
     return true;
 }
 

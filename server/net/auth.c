@@ -11,8 +11,7 @@ struct slice net_password(const struct net *net) {
 static bool authenticate(struct call *call, const struct login_args *args) {
     const struct net *net = call->module;
     if (acl_login(net->parts.acl, call, args->user, args->password)) return true;
-    resp_error(call->reply, ERR_WRONG_PASSWORD);
-    return false;
+    return call_fail(call, ERR_WRONG_PASSWORD);
 }
 
 void cmd_auth(struct call *call) {

@@ -47,16 +47,13 @@ static bool restore_options(struct call *call, struct restore *r) {
         } else if (slice_is(call->argv[i], "idletime") && more && r->frequency == -1) {
             if (!call_int64(call, ++i, &r->idle_s)) return false;
             if (r->idle_s >= 0) continue;
-            resp_error(call->reply, ERR_IDLE);
-            return false;
+            return call_fail(call, ERR_IDLE);
         } else if (slice_is(call->argv[i], "freq") && more && r->idle_s == -1) {
             if (!call_int64(call, ++i, &r->frequency)) return false;
             if (r->frequency >= 0 && r->frequency <= 255) continue;
-            resp_error(call->reply, ERR_FREQ);
-            return false;
+            return call_fail(call, ERR_FREQ);
         } else {
-            resp_error(call->reply, ERR_SYNTAX);
-            return false;
+            return call_fail(call, ERR_SYNTAX);
         }
     }
     return true;

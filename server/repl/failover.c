@@ -108,10 +108,7 @@ static bool parse(struct call *call, struct request *q) {
         int left = call->argc - i - 1;
         if (slice_is(call->argv[i], "timeout") && left >= 1 && q->timeout_ms == 0) {
             if (!call_int64(call, ++i, &q->timeout_ms)) return false;
-            if (q->timeout_ms <= 0) {
-                resp_error(call->reply, "ERR FAILOVER timeout must be greater than 0");
-                return false;
-            }
+            if (q->timeout_ms <= 0) return call_fail(call, "ERR FAILOVER timeout must be greater than 0");
         } else if (slice_is(call->argv[i], "to") && left >= 2 && q->host == NULL) {
             q->host = &call->argv[i + 1];
             if (!call_int64(call, i + 2, &q->port)) return false;
@@ -121,8 +118,7 @@ static bool parse(struct call *call, struct request *q) {
         } else if (slice_is(call->argv[i], "force")) {
             q->force = true;
         } else {
-            resp_error(call->reply, ERR_SYNTAX);
-            return false;
+            return call_fail(call, ERR_SYNTAX);
         }
     }
     return true;

@@ -108,10 +108,7 @@ static bool parse_host(struct call *call, struct replica *replica, struct slice 
 
 /* The replica's member id in the sentinels' record. */
 static bool parse_member(struct call *call, struct replica *replica, struct slice id) {
-    if (id.len != RECORD_ID_LEN) {
-        resp_error(call->reply, "ERR REPLCONF member is no id of a member");
-        return false;
-    }
+    if (id.len != RECORD_ID_LEN) return call_fail(call, "ERR REPLCONF member is no id of a member");
     mem_free(replica->member);
     replica->member = mem_strndup(id.ptr, id.len);
     return true;
@@ -127,8 +124,7 @@ static bool check_group(struct call *call, const struct repl *r, struct slice gr
         return false;
     }
     if (stream_epoch_of(slice_of(r->stream.id)) <= membership->epoch) return true;
-    resp_error(call->reply, "TRYAGAIN Sentinels have not made this server a primary yet");
-    return false;
+    return call_fail(call, "TRYAGAIN Sentinels have not made this server a primary yet");
 }
 
 /* Lets the guard judge a managed replica. `generation` is NULL if the replica has not sent it. */
@@ -285,18 +281,11 @@ static bool handle_failover(struct call *call) {
     if (call->spec->id != CMD_PSYNC || call->argc < 4 || !slice_is(call->argv[3], "failover")) return true;
     log_warning(r->parts.log, "Failover request received for replid %.*s.", (int)call->argv[1].len,
                 call->argv[1].ptr);
-    if (repl_is_managed(&r->membership)) {
-        resp_error(call->reply, "ERR PSYNC FAILOVER can't be sent to a server that sentinels manage.");
-        return false;
-    }
-    if (!repl_is_replica(r)) {
-        resp_error(call->reply, "ERR PSYNC FAILOVER can't be sent to a master.");
-        return false;
-    }
-    if (!slice_is(call->argv[1], r->stream.id)) {
-        resp_error(call->reply, "ERR PSYNC FAILOVER replid must match my replid.");
-        return false;
-    }
+    if (repl_is_managed(&r->membership))
+        return call_fail(call, "ERR PSYNC FAILOVER can't be sent to a server that sentinels manage.");
+    if (!repl_is_replica(r)) return call_fail(call, "ERR PSYNC FAILOVER can't be sent to a master.");
+    if (!slice_is(call->argv[1], r->stream.id))
+        return call_fail(call, "ERR PSYNC FAILOVER replid must match my replid.");
     repl_set_primary(r, NULL, 0, true);
     log_notice(r->parts.log, "MASTER MODE enabled (failover request from '%s')",
                name_of(r, call->session, name));

@@ -176,10 +176,8 @@ const struct state_kind claims_mark_state = {
 
 /* Returns false if it has replied with an error. */
 static bool may_change_mark(struct call *call) {
-    if (call->keyspace->follows) {
-        resp_error(call->reply, "READONLY This server is a replica; send this to its primary");
-        return false;
-    }
+    if (call->keyspace->follows)
+        return call_fail(call, "READONLY This server is a replica; send this to its primary");
     CLAIMS_FOR(claim, (const struct claims *)call->module) {
         if (claim->session == call->session || !operation_kinds[claim->what].marks) continue;
         reply_conflict(call, claim);

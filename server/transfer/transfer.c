@@ -70,10 +70,8 @@ static bool begin_hold(struct call *call, bool holds_data) {
     }
     bool is_taken = data_transfer_holds_commits(t),
          has_drained = t->holder == call->session && !t->holds_data;
-    if ((is_taken && !has_drained) || !persist_is_idle(t->parts.persist)) {
-        resp_error(call->reply, "TRYAGAIN Another backup, a snapshot or a rewrite is under way");
-        return false;
-    }
+    if ((is_taken && !has_drained) || !persist_is_idle(t->parts.persist))
+        return call_fail(call, "TRYAGAIN Another backup, a snapshot or a rewrite is under way");
     if (holds_data || !is_taken)
         io_timer_set(t->parts.io, &t->hold_limit, io_now_us(t->parts.io) + limit_ms * 1000);
     t->holder = call->session;

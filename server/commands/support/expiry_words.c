@@ -46,10 +46,7 @@ bool expiry_key_deadline(struct call *call, struct expiry expiry, int64_t *deadl
 
 bool expiry_field_deadline(struct call *call, struct expiry expiry, int64_t *deadline_ms) {
     if (!call_int64(call, expiry.arg, deadline_ms)) return false;
-    if (*deadline_ms < 0) {
-        resp_error(call->reply, "ERR invalid expire time, must be >= 0");
-        return false;
-    }
+    if (*deadline_ms < 0) return call_fail(call, "ERR invalid expire time, must be >= 0");
     if (!to_unix_ms(call, expiry.word, deadline_ms)) return refuse_time(call);
     /* Valkey takes later times, and a copy of its data must keep them. */
     return *deadline_ms <= FIELD_DEADLINE_MAX_MS || call_is_copied(call) || refuse_time(call);

@@ -31,8 +31,7 @@ static bool parse_unsigned(struct slice text, uint64_t *out) {
 
 bool scan_parse_cursor(struct call *call, int arg, uint64_t *cursor) {
     if (parse_unsigned(call->argv[arg], cursor)) return true;
-    resp_error(call->reply, "ERR invalid cursor");
-    return false;
+    return call_fail(call, "ERR invalid cursor");
 }
 
 bool scan_parse_options(struct call *call, int arg, struct scan_options *out) {
@@ -43,10 +42,7 @@ bool scan_parse_options(struct call *call, int arg, struct scan_options *out) {
         int64_t count;
         if (has_value && slice_is(name, "count")) {
             if (!call_int64(call, arg + 1, &count)) return false;
-            if (count < 1) {
-                resp_error(call->reply, ERR_SYNTAX);
-                return false;
-            }
+            if (count < 1) return call_fail(call, ERR_SYNTAX);
             out->count = (size_t)count;
         } else if (has_value && slice_is(name, "match")) {
             out->pattern = call->argv[arg + 1];
@@ -60,8 +56,7 @@ bool scan_parse_options(struct call *call, int arg, struct scan_options *out) {
             out->names_only = true;
             arg--; /* it takes no value */
         } else {
-            resp_error(call->reply, ERR_SYNTAX);
-            return false;
+            return call_fail(call, ERR_SYNTAX);
         }
     }
     return true;

@@ -9,7 +9,7 @@
 bool sketch_parse_between(struct call *call, int arg, double low, double high, double *out,
                           const char *error) {
     return (num_parse_double(call->argv[arg].ptr, call->argv[arg].len, out) && *out > low && *out < high) ||
-           sketch_refuse(call, error);
+           call_fail(call, error);
 }
 
 const struct sketch *sketch_read(struct call *call, int arg, enum value_type type, const char *missing) {
@@ -20,7 +20,7 @@ const struct sketch *sketch_read(struct call *call, int arg, enum value_type typ
 }
 
 bool sketch_open(struct call *call, enum value_type type, const char *missing, struct key_ref *ref) {
-    return key_open_typed(call, 1, type, ref) && (key_entry(ref) || sketch_refuse(call, missing));
+    return key_open_typed(call, 1, type, ref) && (key_entry(ref) || call_fail(call, missing));
 }
 
 /* --- creation --- */
@@ -48,7 +48,7 @@ bool sketch_store(struct call *call, struct key_ref *ref, const struct sketch_fo
                   struct slice head, const char *too_large) {
     struct entry *e =
         format->is_valid(head) ? sketch_from_head(format, ref->name, head, sketch_budget_of(call)) : NULL;
-    if (e == NULL) return sketch_refuse(call, too_large);
+    if (e == NULL) return call_fail(call, too_large);
     key_store(call, ref, e);
     return true;
 }

@@ -12,13 +12,9 @@
 #define ERR_FILTER_MEMORY  "ERR Insufficient memory to create filter"
 #define ERR_FILTER_OPTION  "Unknown argument received"
 
-static inline bool sketch_refuse(struct call *call, const char *error) {
-    resp_error(call->reply, error);
-    return false;
-}
 /* RedisBloom ignores some unknown options, and replicates them. Only a client's are refused. */
 static inline bool sketch_skip_option(struct call *call, const char *error) {
-    return call_is_copied(call) || sketch_refuse(call, error);
+    return call_is_copied(call) || call_fail(call, error);
 }
 /* A letter of an option in lower case, or 0. RedisBloom tells the options of INSERT by such letters alone. */
 static inline int sketch_option_letter(struct slice word, size_t at) {

@@ -32,29 +32,18 @@ void call_block(struct call *call, const struct block *block) {
 
 /* `ms` from now on; 0: never. */
 static bool deadline(struct call *call, int64_t ms, int64_t *until_ms) {
-    if (ms < 0) {
-        resp_error(call->reply, "ERR timeout is negative");
-        return false;
-    }
-    if (ms > INT64_MAX - call->now_ms) {
-        resp_error(call->reply, "ERR timeout is out of range");
-        return false;
-    }
+    if (ms < 0) return call_fail(call, "ERR timeout is negative");
+    if (ms > INT64_MAX - call->now_ms) return call_fail(call, "ERR timeout is out of range");
     *until_ms = ms ? call->now_ms + ms : 0;
     return true;
 }
 
 bool call_block_seconds(struct call *call, int arg, int64_t *until_ms) {
     long double seconds;
-    if (!num_parse_long_double(call->argv[arg].ptr, call->argv[arg].len, &seconds)) {
-        resp_error(call->reply, "ERR timeout is not a float or out of range");
-        return false;
-    }
+    if (!num_parse_long_double(call->argv[arg].ptr, call->argv[arg].len, &seconds))
+        return call_fail(call, "ERR timeout is not a float or out of range");
     long double ms = ceill(seconds * 1000);
-    if (ms > (long double)INT64_MAX) {
-        resp_error(call->reply, "ERR timeout is out of range");
-        return false;
-    }
+    if (ms > (long double)INT64_MAX) return call_fail(call, "ERR timeout is out of range");
     return deadline(call, ms < 0 ? -1 : (int64_t)ms, until_ms);
 }
 

@@ -5,8 +5,7 @@
 
 bool call_int64_msg(struct call *call, int arg, int64_t *out, const char *error) {
     if (num_parse_int64(call->argv[arg].ptr, call->argv[arg].len, out)) return true;
-    resp_error(call->reply, error);
-    return false;
+    return call_fail(call, error);
 }
 
 bool call_int64(struct call *call, int arg, int64_t *out) {
@@ -26,14 +25,12 @@ bool call_int64_range(struct call *call, int arg, int64_t min, int64_t max, int6
 
 bool call_double(struct call *call, int arg, double *out) {
     if (num_parse_double(call->argv[arg].ptr, call->argv[arg].len, out)) return true;
-    resp_error(call->reply, ERR_NOT_FLOAT);
-    return false;
+    return call_fail(call, ERR_NOT_FLOAT);
 }
 
 bool call_long_double(struct call *call, int arg, long double *out) {
     if (num_parse_long_double(call->argv[arg].ptr, call->argv[arg].len, out)) return true;
-    resp_error(call->reply, ERR_NOT_FLOAT);
-    return false;
+    return call_fail(call, ERR_NOT_FLOAT);
 }
 
 void call_error_arity(struct call *call) {

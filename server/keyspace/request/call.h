@@ -105,4 +105,14 @@ void call_error_arity(struct call *call); /* ERR wrong number of arguments for '
 /* ERR unknown subcommand or wrong number of arguments for 'x'. Try NAME HELP. */
 void call_error_subcommand(struct call *call);
 
+/* For checks of arguments: these reply with the error, and return false. */
+static inline bool call_fail(const struct call *call, const char *error) {
+    resp_error(call->reply, error);
+    return false;
+}
+static inline bool call_fail_arity(struct call *call) {
+    call_error_arity(call);
+    return false;
+}
+
 #endif

@@ -294,8 +294,7 @@ bool key_met_due(struct call *call, const struct entry *entry) {
 
 static bool has_type(struct call *call, const struct entry *e, enum value_type type) {
     if (e == NULL || likely(entry_type(e) == type)) return true;
-    resp_error(call->reply, ERR_WRONG_TYPE);
-    return false;
+    return call_fail(call, ERR_WRONG_TYPE);
 }
 
 bool key_read_typed(struct call *call, int arg, enum value_type type, const struct entry **out) {

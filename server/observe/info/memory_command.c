@@ -220,8 +220,7 @@ static bool parse_options(struct call *call, int64_t *count, const struct acl_us
                         call->argv[i + 1].ptr);
             return false;
         } else {
-            resp_error(call->reply, ERR_SYNTAX);
-            return false;
+            return call_fail(call, ERR_SYNTAX);
         }
     }
     return true;

@@ -119,11 +119,6 @@ void hotkeys_deinit(struct hotkeys *h) {
 
 /* --- START, STOP, RESET --- */
 
-static bool fail(struct call *call, const char *error) {
-    resp_error(call->reply, error);
-    return false;
-}
-
 /* Each of the next two takes a count at argv[*at] and that many words, and moves *at behind them. */
 static bool parse_metrics(struct call *call, int *at, struct hotkeys_session *s) {
     static const char *const names[METRICS] = {"CPU", "NET"};
@@ -131,7 +126,7 @@ static bool parse_metrics(struct call *call, int *at, struct hotkeys_session *s)
     if (!call_int64_range(call, (*at)++, 1, METRICS, &count, "ERR METRICS count must be > 0 and <= 2"))
         return false;
     if (count > call->argc - *at)
-        return fail(call, "ERR METRICS count does not match number of metric types provided");
+        return call_fail(call, "ERR METRICS count does not match number of metric types provided");
     for (; count > 0; count--, ++*at)
         for (enum metric m = 0; m < METRICS; m++) {
             if (!slice_is(call->argv[*at], names[m])) continue;
@@ -142,18 +137,18 @@ static bool parse_metrics(struct call *call, int *at, struct hotkeys_session *s)
             s->wanted[m] = true;
         }
     return s->wanted[METRIC_CPU] || s->wanted[METRIC_NET] ||
-           fail(call, "ERR METRICS no valid metrics passed. Supported: CPU|NET");
+           call_fail(call, "ERR METRICS no valid metrics passed. Supported: CPU|NET");
 }
 
 static bool parse_slots(struct call *call, int *at, struct hotkeys_session *s) {
     int64_t count, slot;
     if (!call->keyspace->conf.slotted)
-        return fail(call, "ERR SLOTS parameter cannot be used in non-cluster mode");
-    if (s->has_slots) return fail(call, "ERR SLOTS parameter already specified");
+        return call_fail(call, "ERR SLOTS parameter cannot be used in non-cluster mode");
+    if (s->has_slots) return call_fail(call, "ERR SLOTS parameter already specified");
     if (!call_int64_range(call, (*at)++, 1, SLOTS_COUNT, &count,
                           "ERR SLOTS count must be between 1 and 16384"))
         return false;
-    if (count > call->argc - *at) return fail(call, "ERR not enough slot numbers provided");
+    if (count > call->argc - *at) return call_fail(call, "ERR not enough slot numbers provided");
     for (; count > 0; count--) {
         if (!call_int64_range(call, (*at)++, 0, SLOTS_COUNT - 1, &slot, "ERR Invalid or out of range slot"))
             return false;
@@ -161,7 +156,7 @@ static bool parse_slots(struct call *call, int *at, struct hotkeys_session *s) {
             resp_errorf(call->reply, "ERR slot %d not handled by this node", (int)slot);
             return false;
         }
-        if (slot_set_has(&s->slots, (unsigned)slot)) return fail(call, "ERR duplicate slot number");
+        if (slot_set_has(&s->slots, (unsigned)slot)) return call_fail(call, "ERR duplicate slot number");
         slot_set_add(&s->slots, (unsigned)slot);
     }
     return s->has_slots = true;
@@ -169,7 +164,7 @@ static bool parse_slots(struct call *call, int *at, struct hotkeys_session *s) {
 
 static bool parse_option(struct call *call, int *at, struct hotkeys_session *s) {
     struct slice word = call->argv[(*at)++];
-    if (*at == call->argc) return fail(call, ERR_SYNTAX);
+    if (*at == call->argc) return call_fail(call, ERR_SYNTAX);
     if (slice_is(word, "count"))
         return call_int64_range(call, (*at)++, 1, 64, &s->count, "ERR COUNT must be between 1 and 64");
     if (slice_is(word, "duration"))
@@ -178,13 +173,13 @@ static bool parse_option(struct call *call, int *at, struct hotkeys_session *s) 
     if (slice_is(word, "sample"))
         return call_int64_range(call, (*at)++, 1, INT32_MAX, &s->sample_ratio,
                                 "ERR SAMPLE ratio must be positive");
-    return slice_is(word, "slots") ? parse_slots(call, at, s) : fail(call, ERR_SYNTAX);
+    return slice_is(word, "slots") ? parse_slots(call, at, s) : call_fail(call, ERR_SYNTAX);
 }
 
 static bool parse_start(struct call *call, struct hotkeys_session *s) {
     int at = 3;
     if (call->argc < 4 || !slice_is(call->argv[2], "metrics"))
-        return fail(call, "ERR METRICS parameter is required");
+        return call_fail(call, "ERR METRICS parameter is required");
     if (!parse_metrics(call, &at, s)) return false;
     while (at < call->argc)
         if (!parse_option(call, &at, s)) return false;

@@ -54,10 +54,7 @@ static bool unwrap(const struct call *call, int first, struct call *carried) {
         first < call->argc ? exec_find_command(p->exec, call->argv[first]) : NULL;
     bool fits = spec && concerns_all_shards(spec) && command_arity_ok(spec, call->argc - first) &&
                 (call->spec->id == CMD__FT_CHANGE ? (spec->flags & COMMAND_WRITE) != 0 : is_query(spec->id));
-    if (!fits) {
-        resp_error(call->reply, ERR_SYNTAX);
-        return false;
-    }
+    if (!fits) return call_fail(call, ERR_SYNTAX);
     *carried = *call;
     carried->spec = spec;
     carried->command_flags = spec->flags;

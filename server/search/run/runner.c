@@ -41,12 +41,10 @@ static bool run_job(struct search_runner *runner, struct job *job, struct call *
         status = search_run_step(&job->run, call);
     } while (status == SEARCH_RUN_AGAIN && is_atomic);
     if (status == SEARCH_RUN_REPLIED) return false;
-    if (is_atomic || !may_block) {
-        resp_error(call->reply, is_atomic
-                                    ? "TRYAGAIN a key of the index is locked by a transaction across shards"
-                                    : "WOULDBLOCK the query needs more than one slice");
-        return false;
-    }
+    if (is_atomic || !may_block)
+        return call_fail(call, is_atomic
+                                   ? "TRYAGAIN a key of the index is locked by a transaction across shards"
+                                   : "WOULDBLOCK the query needs more than one slice");
     job->is_ready = status == SEARCH_RUN_AGAIN;
     call_block(call, &(struct block){.timed_out = reply_unblocked,
                                      .kind = WAIT_FOR_QUERY,

@@ -196,8 +196,7 @@ static bool read_option(struct call *call, struct grep *g, int *arg) {
     } else if (slice_is(word, "nocase")) {
         g->ignores_case = true;
     } else {
-        resp_error(call->reply, ERR_SYNTAX);
-        return false;
+        return call_fail(call, ERR_SYNTAX);
     }
     return true;
 }

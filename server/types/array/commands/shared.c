@@ -24,8 +24,7 @@ bool array_arg_up_to(struct call *call, int arg, uint64_t max, uint64_t *index) 
     struct slice text = call->argv[arg];
     if ((num_parse_uint64(text.ptr, text.len, index) || parse_unusual_index(text, index)) && *index <= max)
         return true;
-    resp_error(call->reply, "ERR invalid array index");
-    return false;
+    return call_fail(call, "ERR invalid array index");
 }
 
 bool array_check_indexes(struct call *call, int step) {

@@ -43,7 +43,7 @@ static bool create(struct call *call, struct key_ref *ref, const struct paramete
         if (scales)
             f.error *= BLOOM_TIGHTENING; /* so the errors of all sub-filters add up to the wanted one */
     }
-    if (!bloom_size_filter(&f, b.options)) return sketch_refuse(call, "ERR could not create filter");
+    if (!bloom_size_filter(&f, b.options)) return call_fail(call, "ERR could not create filter");
     memcpy(mempcpy(head, &b, sizeof(b)), &f, sizeof(f));
     if (!sketch_store(call, ref, &bloom_format, (struct slice){head, sizeof(head)}, ERR_FILTER_MEMORY))
         return false;
@@ -59,12 +59,12 @@ static bool create(struct call *call, struct key_ref *ref, const struct paramete
 
 static bool parse_reserve(struct call *call, struct parameters *p) {
     if (!num_parse_double(call->argv[2].ptr, call->argv[2].len, &p->error))
-        return sketch_refuse(call, "ERR bad error rate");
+        return call_fail(call, "ERR bad error rate");
     if (p->error <= 0 || p->error >= 1)
-        return sketch_refuse(call, "ERR error rate must be in the range (0.000000, 1.000000)");
+        return call_fail(call, "ERR error rate must be in the range (0.000000, 1.000000)");
     if (!call_int64_msg(call, 3, &p->capacity, "ERR bad capacity")) return false;
     if (p->capacity < 1 || p->capacity > FILTER_CAPACITY_MAX)
-        return sketch_refuse(call, "ERR capacity must be in the range [1, 1073741824]");
+        return call_fail(call, "ERR capacity must be in the range [1, 1073741824]");
     bool has_expansion = false;
     for (int i = 4; i < call->argc; i++) {
         if (slice_is(call->argv[i], "nonscaling")) {
@@ -75,14 +75,14 @@ static bool parse_reserve(struct call *call, struct parameters *p) {
             if (!sketch_skip_option(call, ERR_FILTER_OPTION)) return false;
             continue;
         }
-        if (++i == call->argc) return sketch_refuse(call, "ERR no expansion");
+        if (++i == call->argc) return call_fail(call, "ERR no expansion");
         if (!call_int64_msg(call, i, &p->expansion, "ERR bad expansion")) return false;
         has_expansion = true;
     }
     if (has_expansion && p->expansion && p->not_scaling)
-        return sketch_refuse(call, "Nonscaling filters cannot expand");
+        return call_fail(call, "Nonscaling filters cannot expand");
     return (p->expansion >= 0 && p->expansion <= FILTER_EXPANSION_MAX) ||
-           sketch_refuse(call, "ERR expansion must be in the range [0, 32768]");
+           call_fail(call, "ERR expansion must be in the range [0, 32768]");
 }
 
 static void cmd_bf_reserve(struct call *call) {
@@ -107,7 +107,7 @@ static void add_items(struct call *call, int first, const struct parameters *p) 
     struct key_ref ref;
     if (!key_open_typed(call, 1, VALUE_BLOOM, &ref)) return;
     bool is_new = key_entry(&ref) == NULL, is_list = call->spec->id != CMD_BF_ADD;
-    if (is_new && !(p->must_exist ? sketch_refuse(call, ERR_FILTER_MISSING) : create(call, &ref, p))) return;
+    if (is_new && !(p->must_exist ? call_fail(call, ERR_FILTER_MISSING) : create(call, &ref, p))) return;
 
     struct resp_deferred length = is_list ? resp_deferred(call->reply) : (struct resp_deferred){0};
     enum bloom_result result = BLOOM_PRESENT;
@@ -160,10 +160,7 @@ static enum option option_named(struct slice word) {
 
 /* An option of BF.INSERT whose value is argv[at]. */
 static bool parse_option(struct call *call, enum option option, int at, struct parameters *p) {
-    if (option != UNKNOWN && at == call->argc) {
-        call_error_arity(call);
-        return false;
-    }
+    if (option != UNKNOWN && at == call->argc) return call_fail_arity(call);
     switch (option) {
     case ERROR_RATE: return sketch_parse_between(call, at, 0, 1, &p->error, "Bad error rate");
     case NEW_CAPACITY:
@@ -172,8 +169,8 @@ static bool parse_option(struct call *call, enum option option, int at, struct p
     case TIGHTENING: return sketch_parse_between(call, at, 0, 1, &p->tightening, "ERR bad tightening ratio");
     case SEED:
         p->seed = call->argv[at];
-        return p->seed.len == BLOOM_VALKEY_SEED_BYTES || sketch_refuse(call, "ERR invalid seed");
-    default: return sketch_refuse(call, ERR_FILTER_OPTION);
+        return p->seed.len == BLOOM_VALKEY_SEED_BYTES || call_fail(call, "ERR invalid seed");
+    default: return call_fail(call, ERR_FILTER_OPTION);
     }
 }
 

@@ -19,7 +19,7 @@ static bool parse_dimensions(struct call *call, int64_t *width, int64_t *depth) 
         return false;
     /* The depth is computed in single precision, so that the sketch can be merged with one of RedisBloom. */
     double columns = ceil(2 / error), rows = ceilf(log10f((float)probability) / log10f(0.5F));
-    if (columns >= 0x1p63 || rows < 1 || isinf(rows)) return sketch_refuse(call, ERR_DIMENSIONS);
+    if (columns >= 0x1p63 || rows < 1 || isinf(rows)) return call_fail(call, ERR_DIMENSIONS);
     *width = (int64_t)columns;
     *depth = (int64_t)rows;
     return true;
@@ -27,11 +27,11 @@ static bool parse_dimensions(struct call *call, int64_t *width, int64_t *depth) 
 
 static bool create(struct call *call, struct key_ref *ref) {
     int64_t width, depth;
-    if (key_entry(ref)) return sketch_refuse(call, "CMS: key already exists");
+    if (key_entry(ref)) return call_fail(call, "CMS: key already exists");
     if (!parse_dimensions(call, &width, &depth)) return false;
-    if (width > INT64_MAX / depth) return sketch_refuse(call, ERR_DIMENSIONS);
+    if (width > INT64_MAX / depth) return call_fail(call, ERR_DIMENSIONS);
     if (depth > CMS_DEPTH_MAX && (uint64_t)(width * depth) <= SKETCH_ARRAY_BYTES_MAX)
-        return sketch_refuse(call, "CMS: invalid depth, the limit is 65536");
+        return call_fail(call, "CMS: invalid depth, the limit is 65536");
     struct cms c = {.width = (uint64_t)width, .depth = (uint64_t)depth};
     return sketch_store(call, ref, &cms_format, (struct slice){(const char *)&c, sizeof(c)},
                         "CMS: Insufficient memory to create the key");
@@ -47,7 +47,7 @@ static void cmd_cms_init(struct call *call) {
 
 static bool parse_amount(struct call *call, int arg, int64_t *amount) {
     return call_int64_msg(call, arg, amount, "CMS: Cannot parse number") &&
-           (*amount >= 0 || sketch_refuse(call, "CMS: Number cannot be negative"));
+           (*amount >= 0 || call_fail(call, "CMS: Number cannot be negative"));
 }
 
 static void cmd_cms_incrby(struct call *call) {
@@ -83,13 +83,12 @@ static void cmd_cms_query(struct call *call) {
 
 static bool parse_source_count(struct call *call, int64_t *count) {
     if (!call_int64_msg(call, 2, count, "CMS: invalid numkeys")) return false;
-    if (*count <= 0) return sketch_refuse(call, "CMS: Number of keys must be positive");
+    if (*count <= 0) return call_fail(call, "CMS: Number of keys must be positive");
     int rest = call->argc - 3, keys = 0;
     while (keys < rest && !slice_is(call->argv[3 + keys], "weights"))
         keys++;
-    if (keys == rest) return *count == keys || sketch_refuse(call, "CMS: wrong number of keys");
-    return (*count == keys && rest == 2 * keys + 1) ||
-           sketch_refuse(call, "CMS: wrong number of keys/weights");
+    if (keys == rest) return *count == keys || call_fail(call, "CMS: wrong number of keys");
+    return (*count == keys && rest == 2 * keys + 1) || call_fail(call, "CMS: wrong number of keys/weights");
 }
 
 static bool merge(struct call *call, struct sketch *target, struct cms_source *sources, int count) {
@@ -103,9 +102,9 @@ static bool merge(struct call *call, struct sketch *target, struct cms_source *s
         if (sources[i].sketch == NULL) return false;
         const struct cms *c = sketch_head(sources[i].sketch);
         if (c->width != wanted->width || c->depth != wanted->depth)
-            return sketch_refuse(call, "CMS: width/depth is not equal");
+            return call_fail(call, "CMS: width/depth is not equal");
     }
-    return cms_merge(target, sources, (size_t)count) || sketch_refuse(call, "CMS: MERGE overflow");
+    return cms_merge(target, sources, (size_t)count) || call_fail(call, "CMS: MERGE overflow");
 }
 
 /* `ref` stays valid: a source that expires when it is read ends the command. */

@@ -40,8 +40,7 @@ static bool capacity_is_valid(const struct parameters *p) {
 
 static bool create(struct call *call, struct key_ref *ref, const struct parameters *p) {
     if (!capacity_is_valid(p))
-        return sketch_refuse(call,
-                             "ERR Could not create filter: the capacity is less than twice cf-bucket-size");
+        return call_fail(call, "ERR Could not create filter: the capacity is less than twice cf-bucket-size");
     struct cuckoo c = {.buckets = round_to_power_of_two(p->capacity / p->bucket_size),
                        .filter_count = 1,
                        .bucket_size = (uint16_t)p->bucket_size,
@@ -79,7 +78,7 @@ static bool parse_reserve(struct call *call, struct parameters *p) {
         }
     }
     if (!capacity_is_valid(p))
-        return sketch_refuse(call, "Capacity must be in the range [2 * BUCKETSIZE, 1073741824]");
+        return call_fail(call, "Capacity must be in the range [2 * BUCKETSIZE, 1073741824]");
     return parsed == call->argc || sketch_skip_option(call, ERR_FILTER_OPTION);
 }
 
@@ -117,7 +116,7 @@ static void add_items(struct call *call, int first, const struct parameters *p) 
     if (!key_open_typed(call, 1, VALUE_CUCKOO, &ref)) return;
     unsigned id = call->spec->id;
     bool is_new = key_entry(&ref) == NULL, if_absent = id == CMD_CF_ADDNX || id == CMD_CF_INSERTNX;
-    if (is_new && !(p->must_exist ? sketch_refuse(call, ERR_FILTER_MISSING) : create(call, &ref, p))) return;
+    if (is_new && !(p->must_exist ? call_fail(call, ERR_FILTER_MISSING) : create(call, &ref, p))) return;
     struct entry *e = key_entry(&ref);
     if (!is_new && !call_is_copied(call) &&
         (int)sketch_of(e)->array_count >= call->keyspace->conf.limits.filters.cf_max_expansions) {
@@ -151,7 +150,7 @@ static void cmd_cf_add(struct call *call) {
 static bool parse_capacity(struct call *call, int arg, struct parameters *p) {
     return call_int64_msg(call, arg, &p->capacity, "Bad capacity") &&
            (capacity_is_valid(p) || call_is_copied(call) ||
-            sketch_refuse(call, "Capacity must be in the range [cf-bucket-size * 2, 1073741824]"));
+            call_fail(call, "Capacity must be in the range [cf-bucket-size * 2, 1073741824]"));
 }
 
 static void cmd_cf_insert(struct call *call) {
@@ -176,7 +175,7 @@ static void cmd_cf_insert(struct call *call) {
 /* As in RedisBloom, a key of another type gets the same error as a missing one. */
 static bool open_filter(struct call *call, struct key_ref *ref, const char *error) {
     key_open(call, 1, ref);
-    return (key_entry(ref) && entry_type(key_entry(ref)) == VALUE_CUCKOO) || sketch_refuse(call, error);
+    return (key_entry(ref) && entry_type(key_entry(ref)) == VALUE_CUCKOO) || call_fail(call, error);
 }
 
 static void cmd_cf_del(struct call *call) {

@@ -48,10 +48,7 @@ void hash_update_field(struct call *call, struct key_ref *ref, const struct slic
 }
 
 static bool set_all(struct call *call, size_t *created) {
-    if (call->argc % 2) {
-        call_error_arity(call);
-        return false;
-    }
+    if (call->argc % 2) return call_fail_arity(call);
     struct key_ref ref;
     if (!key_open_typed(call, 1, VALUE_HASH, &ref)) return false;
     size_t count = (size_t)(call->argc - 2) / 2;

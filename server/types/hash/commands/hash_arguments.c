@@ -11,11 +11,6 @@
 #include "server/commands/support/copied.h"
 #include "server/value/entry.h"
 
-static bool fail(struct call *call, const char *error) {
-    resp_error(call->reply, error);
-    return false;
-}
-
 static bool fail_unknown(struct call *call, struct slice word) {
     resp_errorf(call->reply, "ERR unknown argument: %.*s", slice_shown(word), word.ptr);
     return false;
@@ -25,11 +20,11 @@ static bool fail_unknown(struct call *call, struct slice word) {
 #define ERR_MISMATCH  "ERR The `numfields` parameter must match the number of arguments"
 
 bool hash_parse_fields(struct call *call, struct hash_fields *out) {
-    if (!slice_is(call->argv[2], "fields") && !call_is_copied(call)) return fail(call, ERR_NO_FIELDS);
+    if (!slice_is(call->argv[2], "fields") && !call_is_copied(call)) return call_fail(call, ERR_NO_FIELDS);
     int64_t count;
     if (!call_int64_range(call, 3, 1, INT64_MAX, &count, "ERR Number of fields must be a positive integer"))
         return false;
-    if (count != call->argc - 4) return fail(call, ERR_MISMATCH);
+    if (count != call->argc - 4) return call_fail(call, ERR_MISMATCH);
     *out = (struct hash_fields){call->argv + 4, (size_t)count};
     return true;
 }
@@ -60,30 +55,27 @@ bool hash_parse_hexpire(struct call *call, enum expiry_word unit, struct hash_re
     if (!expiry_field_deadline(call, (struct expiry){unit, 2}, &out->deadline_ms)) return false;
     int at = 3;
     take_conditions(call, &at, out);
-    if (at + 1 >= call->argc || !slice_is(call->argv[at], "fields")) return fail(call, ERR_NO_FIELDS);
+    if (at + 1 >= call->argc || !slice_is(call->argv[at], "fields")) return call_fail(call, ERR_NO_FIELDS);
     int64_t count;
     if (!call_int64_range(call, at + 1, 1, INT64_MAX, &count,
                           "ERR Parameter `numFields` should be greater than 0"))
         return false;
-    if (count > call->argc - at - 2) return fail(call, ERR_MISMATCH);
+    if (count > call->argc - at - 2) return call_fail(call, ERR_MISMATCH);
     out->fields = (struct hash_fields){call->argv + at + 2, (size_t)count};
     at += 2 + (int)count;
     take_conditions(call, &at, out);
-    return at == call->argc || fail(call, ERR_MISMATCH);
+    return at == call->argc || call_fail(call, ERR_MISMATCH);
 }
 
 /* --- HGETEX and HSETEX --- */
 
 /* Takes the count behind FIELDS, which is argv[*at], and `width` arguments for each field. */
 static bool take_fields(struct call *call, int *at, int width, struct hash_fields *out) {
-    if (out->count) return fail(call, "ERR FIELDS keyword specified multiple times");
-    if (*at + 1 == call->argc) {
-        call_error_arity(call);
-        return false;
-    }
+    if (out->count) return call_fail(call, "ERR FIELDS keyword specified multiple times");
+    if (*at + 1 == call->argc) return call_fail_arity(call);
     int64_t count;
     if (!call_int64_range(call, *at + 1, 1, INT32_MAX, &count, "ERR invalid number of fields")) return false;
-    if (count * width > call->argc - *at - 2) return fail(call, "ERR wrong number of arguments");
+    if (count * width > call->argc - *at - 2) return call_fail(call, "ERR wrong number of arguments");
     *out = (struct hash_fields){call->argv + *at + 2, (size_t)count};
     *at += 1 + (int)count * width;
     return true;
@@ -98,14 +90,15 @@ static bool take_expiry(struct call *call, int *at, enum expiry_word word, bool 
     }
     out->expiry = word;
     if (word == EXPIRY_KEEP || word == EXPIRY_PERSIST) return true;
-    if (++*at == call->argc) return fail(call, "ERR missing expire time");
+    if (++*at == call->argc) return call_fail(call, "ERR missing expire time");
     return expiry_field_deadline(call, (struct expiry){word, *at}, &out->deadline_ms);
 }
 
 static bool take_set_condition(struct call *call, unsigned condition, struct hash_request *out) {
     bool of_fields = condition & (HASH_FNX | HASH_FXX);
     if (out->conditions & (of_fields ? HASH_FNX | HASH_FXX : (HASH_NX | HASH_XX) & ~condition))
-        return fail(call, of_fields ? "ERR Only one of FXX or FNX arguments can be specified" : ERR_SYNTAX);
+        return call_fail(call,
+                         of_fields ? "ERR Only one of FXX or FNX arguments can be specified" : ERR_SYNTAX);
     out->conditions |= condition;
     return true;
 }
@@ -125,7 +118,7 @@ static bool parse_with_expiry(struct call *call, bool sets, struct hash_request 
                                            : fail_unknown(call, word);
         if (!taken) return false;
     }
-    return out->fields.count || fail(call, "ERR missing FIELDS argument");
+    return out->fields.count || call_fail(call, "ERR missing FIELDS argument");
 }
 
 bool hash_parse_hgetex(struct call *call, struct hash_request *out) {

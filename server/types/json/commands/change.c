@@ -13,7 +13,7 @@ static bool fail(struct json_write *w, const char *error) {
 }
 
 static bool require_target(struct json_write *w, const char *legacy_error) {
-    return w->suitable || !w->path.legacy || json_refuse(w->call, legacy_error);
+    return w->suitable || !w->path.legacy || call_fail(w->call, legacy_error);
 }
 
 static bool change(struct json_write *w, bool (*apply)(struct json_write *w, struct buf *value),
@@ -215,7 +215,7 @@ static bool apply_insert(struct json_write *w, struct buf *array) {
 }
 
 static bool prepare_insertion(struct json_write *w, int first_value) {
-    if (first_value == w->call->argc) return json_refuse_arity(w->call);
+    if (first_value == w->call->argc) return call_fail_arity(w->call);
     for (int i = first_value; i < w->call->argc; i++)
         if (!json_value_argument(w->call, i, NULL, &w->arguments)) return false;
     return select_arrays(w, 2) && json_write_check_size(w);
@@ -250,15 +250,15 @@ static bool prepare_pop(struct json_write *w, enum json_format *format) {
     if (call->argc > 3 && slice_is(call->argv[2], "FORMAT")) {
         path_arg = 4;
         if (!json_format_argument(call, 3, "STRINGS", format)) return false;
-        if (call->reply->proto == 2) return json_refuse(call, JSON_ERR_FORMAT_RESP2);
+        if (call->reply->proto == 2) return call_fail(call, JSON_ERR_FORMAT_RESP2);
         if (*format != JSON_FORMAT_TEXT && json_path_is_legacy(json_path_text(call, path_arg)))
-            return json_refuse(call, "Legacy paths are supported only with FORMAT STRINGS");
+            return call_fail(call, "Legacy paths are supported only with FORMAT STRINGS");
     }
     if (!select_arrays(w, path_arg)) return false;
     /* RedisJSON takes an invalid index for -1, so a Redis primary may send one. */
     struct slice index = call->argc > path_arg + 1 ? call->argv[path_arg + 1] : SLICE("-1");
     return num_parse_int64(index.ptr, index.len, &w->start) || w->suitable == 0 ||
-           call->flags & CALL_REPLAYED || json_refuse(call, JSON_ERR_INTEGER);
+           call->flags & CALL_REPLAYED || call_fail(call, JSON_ERR_INTEGER);
 }
 
 static void cmd_arrpop(struct call *call) {

@@ -75,7 +75,7 @@ static bool may_read(struct reading *r, struct json_value v) {
 
 static bool read_document(struct call *call, int arg, const struct entry **e) {
     *e = key_read(call, arg, KEY_TOUCH);
-    return *e == NULL || json_is_document(*e) || json_refuse(call, JSON_ERR_TYPE);
+    return *e == NULL || json_is_document(*e) || call_fail(call, JSON_ERR_TYPE);
 }
 
 /* --- JSON.GET and JSON.MGET --- */
@@ -109,14 +109,14 @@ static bool parse_get(struct reading *r, int paths[PATHS_MAX], size_t *count) {
     for (int i = 2; i < call->argc; i++) {
         struct slice *spacing = spacing_option(&r->printer, call->argv[i]);
         bool format = slice_is(call->argv[i], "FORMAT");
-        if (format && call->reply->proto == 2 && *count == 0) return json_refuse(call, JSON_ERR_FORMAT_RESP2);
-        if ((spacing || format) && ++i == call->argc) return json_refuse_arity(call);
+        if (format && call->reply->proto == 2 && *count == 0) return call_fail(call, JSON_ERR_FORMAT_RESP2);
+        if ((spacing || format) && ++i == call->argc) return call_fail_arity(call);
         if (spacing) {
             *spacing = call->argv[i];
         } else if (format) {
             if (!json_format_argument(call, i, "STRING", &r->format)) return false;
         } else if (!slice_is(call->argv[i], "NOESCAPE")) {
-            if (*count == PATHS_MAX) return json_refuse(call, "ERR more than 4096 paths");
+            if (*count == PATHS_MAX) return call_fail(call, "ERR more than 4096 paths");
             paths[(*count)++] = i;
         }
     }
@@ -332,7 +332,7 @@ static void cmd_arrindex(struct call *call) {
         (call->argc > 5 && !call_int64_msg(call, 5, &q.stop, JSON_ERR_INTEGER)))
         return;
     if (json_value_argument(call, 3, NULL, &a) && read_document(call, 1, &e) &&
-        (e || json_refuse(call, JSON_ERR_NO_PATH))) {
+        (e || call_fail(call, JSON_ERR_NO_PATH))) {
         q.wanted = json_value_in(&a.values);
         ask_document(call, e, call->argv[2], &q);
     }

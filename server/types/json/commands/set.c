@@ -48,7 +48,7 @@ static bool select_parent(struct json_write *w) {
 static bool check_merge_work(struct json_write *w) {
     if (w->suitable < 2 || w->call->flags & CALL_REPLAYED) return true;
     w->work += (int64_t)(json_text_length(json_bytes(&w->arguments.values)) * (w->suitable - 1));
-    return w->work <= JSON_PATH_WORK_MAX || json_refuse(w->call, JSON_ERR_WORK);
+    return w->work <= JSON_PATH_WORK_MAX || call_fail(w->call, JSON_ERR_WORK);
 }
 
 /* Decides what is to be done, and changes nothing. */
@@ -59,16 +59,16 @@ static bool make_plan(struct setting *s) {
     if (!exists || (at_root && !s->merges)) {
         if (exists ? s->only_new : s->only_existing) return true;
         s->plan = PLAN_DOCUMENT;
-        return at_root || json_refuse(w->call, "ERR new objects must be created at the root");
+        return at_root || call_fail(w->call, "ERR new objects must be created at the root");
     }
     if (!json_write_select(w, JSON_ANY_KIND)) return false;
     bool adds = w->suitable == 0 || s->only_new;
     if (adds) {
         if (s->only_existing) return true;
-        if (!json_path_is_single(&w->path)) return json_refuse(w->call, "Err wrong static path");
+        if (!json_path_is_single(&w->path)) return call_fail(w->call, "Err wrong static path");
         if (w->suitable) return true;
         if (json_part(&w->path, *last_step(&w->path))->kind == PART_INDEX)
-            return json_refuse(w->call, "ERR array index out of range");
+            return call_fail(w->call, "ERR array index out of range");
         if (!select_parent(w)) return false;
     }
     s->plan = json_write_is_too_deep(w, adds) ? PLAN_TOO_DEEP : adds ? PLAN_NEW_MEMBER : PLAN_MATCHES;
@@ -110,16 +110,16 @@ static bool parse_options(struct call *call, struct setting *s) {
         } else if (takes_condition && slice_is(word, "XX")) {
             s->only_existing = true;
         } else if (!s->merges && slice_is(word, "FPHA")) {
-            if (++i == call->argc) return json_refuse_arity(call);
+            if (++i == call->argc) return call_fail_arity(call);
             s->precision = json_precision_named(call->argv[i]);
-            if (s->precision == NULL) return json_refuse(call, "ERR invalid FPHA type");
+            if (s->precision == NULL) return call_fail(call, "ERR invalid FPHA type");
         } else if (slice_is(word, "FORMAT")) {
-            if (++i == call->argc) return json_refuse_arity(call);
-            if (slice_is(call->argv[i], "BSON")) return json_refuse(call, "ERR FORMAT BSON is not supported");
+            if (++i == call->argc) return call_fail_arity(call);
+            if (slice_is(call->argv[i], "BSON")) return call_fail(call, "ERR FORMAT BSON is not supported");
             if (!slice_is(call->argv[i], "JSON") && !slice_is(call->argv[i], "STRING"))
-                return json_refuse(call, "ERR wrong format");
+                return call_fail(call, "ERR wrong format");
         } else {
-            return json_refuse(call, ERR_SYNTAX);
+            return call_fail(call, ERR_SYNTAX);
         }
     }
     return true;
@@ -146,7 +146,7 @@ static void cmd_merge(struct call *call) {
 
 static bool is_shallow_enough(const struct setting *s) {
     return s->plan != PLAN_TOO_DEEP || s->write.call->flags & CALL_REPLAYED ||
-           json_refuse(s->write.call, JSON_ERR_DEPTH);
+           call_fail(s->write.call, JSON_ERR_DEPTH);
 }
 
 /* Each triplet is planned again in its turn, because an earlier one may have changed its document. As in

@@ -19,7 +19,7 @@ bool json_value_argument(struct call *call, int arg, const struct json_precision
                          struct json_arguments *a) {
     struct slice text = call->argv[arg];
     if (text.len > (call->flags & CALL_REPLAYED ? INT32_MAX : JSON_TEXT_BYTES_MAX))
-        return json_refuse(call, JSON_ERR_SIZE);
+        return call_fail(call, JSON_ERR_SIZE);
     struct json_builder builder;
     struct json_parser parser = {&builder, text, .precision = precision};
     a->context.secret = &call->keyspace->secret;
@@ -50,7 +50,7 @@ bool json_format_argument(struct call *call, int arg, const char *text_name, enu
     const char *const names[] = {text_name, "EXPAND1", "EXPAND"};
     for (*out = JSON_FORMAT_TEXT; *out <= JSON_FORMAT_EXPAND; ++*out)
         if (slice_is(call->argv[arg], names[*out])) return true;
-    return json_refuse(call, "ERR wrong reply format");
+    return call_fail(call, "ERR wrong reply format");
 }
 
 static void reply_container(struct resp_writer *reply, struct json_value v, enum json_format format,

@@ -26,14 +26,6 @@
 #define JSON_NUMBER_KINDS   (JSON_KIND_BIT(JSON_INTEGER) | JSON_KIND_BIT(JSON_FLOAT))
 
 /* Functions that take a call and return false have replied an error. */
-static inline bool json_refuse(struct call *call, const char *error) {
-    resp_error(call->reply, error);
-    return false;
-}
-static inline bool json_refuse_arity(struct call *call) {
-    call_error_arity(call);
-    return false;
-}
 
 /* An argument that is absent stands for the root. */
 static inline struct slice json_path_text(const struct call *call, int arg) {

@@ -13,7 +13,7 @@ bool json_write_open(struct json_write *w, int key_arg) {
     key_open(w->call, key_arg, &w->ref);
     w->arguments.context.secret = &w->call->keyspace->secret;
     return key_entry(&w->ref) == NULL || json_is_document(key_entry(&w->ref)) ||
-           json_refuse(w->call, JSON_ERR_TYPE);
+           call_fail(w->call, JSON_ERR_TYPE);
 }
 
 void json_write_deinit(struct json_write *w) {
@@ -59,12 +59,12 @@ bool json_write_select(struct json_write *w, unsigned kinds) {
     w->targets.len = w->places.len = w->suitable = w->depth_max = 0;
     bool complete = json_path_search(&w->path, json_root(key_entry(&w->ref), &scratch), &search);
     w->work = allowed - search.work_left;
-    return complete || json_refuse(w->call, JSON_ERR_WORK);
+    return complete || call_fail(w->call, JSON_ERR_WORK);
 }
 
 bool json_write_begin(struct json_write *w, struct slice path, unsigned kinds) {
     if (!json_write_open(w, 1)) return false;
-    if (key_entry(&w->ref) == NULL) return json_refuse(w->call, JSON_ERR_NO_KEY);
+    if (key_entry(&w->ref) == NULL) return call_fail(w->call, JSON_ERR_NO_KEY);
     return json_path_argument(w->call, path, &w->path) && json_write_select(w, kinds);
 }
 
@@ -76,7 +76,7 @@ bool json_write_check_size(struct json_write *w) {
     for (size_t at = 0; at < values->len; at += json_size(json_bytes(values) + at))
         added += json_text_length(json_bytes(values) + at) + 1;
     size_t present = value_is_tree(e) ? json_text_length(json_root(e, NULL).at) : json_flat_length(e);
-    return present + added * w->suitable <= JSON_TEXT_BYTES_MAX || json_refuse(w->call, JSON_ERR_SIZE);
+    return present + added * w->suitable <= JSON_TEXT_BYTES_MAX || call_fail(w->call, JSON_ERR_SIZE);
 }
 
 /* --- ordering --- */
@@ -165,5 +165,5 @@ bool json_write_apply(struct json_write *w, const struct json_operation *op) {
         key_moved(&w->ref, json_document_assign(e, json_value_in(&root)));
     buf_deinit(&root);
     if (sorted != &only) mem_free(sorted);
-    return w->error == NULL || json_refuse(w->call, w->error);
+    return w->error == NULL || call_fail(w->call, w->error);
 }

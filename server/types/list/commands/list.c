@@ -88,11 +88,9 @@ static bool parse_lpos(struct call *call, struct lpos *p) {
         bool has_value = arg + 1 < call->argc, right = false;
         if (has_value && slice_is(word, "rank")) {
             right = call_int64_range(call, arg + 1, -INT64_MAX, INT64_MAX, &p->rank, NULL);
-            if (right && p->rank == 0) {
-                resp_error(call->reply, "ERR RANK can't be zero: use 1 to start from the first match, 2 from "
-                                        "the second ... or use negative to start from the end of the list");
-                return false;
-            }
+            if (right && p->rank == 0)
+                return call_fail(call, "ERR RANK can't be zero: use 1 to start from the first match, 2 from "
+                                       "the second ... or use negative to start from the end of the list");
         } else if (has_value && slice_is(word, "count")) {
             right = call_int64_range(call, arg + 1, 0, INT64_MAX, &p->count, "ERR COUNT can't be negative");
         } else if (has_value && slice_is(word, "maxlen")) {

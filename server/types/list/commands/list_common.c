@@ -10,8 +10,7 @@ struct list_rules list_rules_of(const struct call *call) {
 bool list_parse_end(struct call *call, int arg, bool *left) {
     *left = slice_is(call->argv[arg], "left");
     if (*left || slice_is(call->argv[arg], "right")) return true;
-    resp_error(call->reply, ERR_SYNTAX);
-    return false;
+    return call_fail(call, ERR_SYNTAX);
 }
 
 static bool answer(void *arg, struct slice value) {

@@ -36,11 +36,9 @@ struct add_request {
 
 /* MAXLEN or MINID at `*i`, with its threshold; moves on to that. */
 static bool parse_strategy(struct call *call, struct add_request *r, bool by_len, int *i) {
-    if (r->trim.by != STREAM_TRIM_NONE) {
-        resp_error(call->reply,
-                   "ERR syntax error, MAXLEN and MINID options at the same time are not compatible");
-        return false;
-    }
+    if (r->trim.by != STREAM_TRIM_NONE)
+        return call_fail(call,
+                         "ERR syntax error, MAXLEN and MINID options at the same time are not compatible");
     r->trim.by = by_len ? STREAM_TRIM_MAXLEN : STREAM_TRIM_MINID;
     r->strategy_arg = (*i)++;
     if (*i + 1 < call->argc) {
@@ -78,8 +76,7 @@ static bool parse_new_id(struct call *call, struct add_request *r, int arg) {
         r->id_kind = ID_AUTO_SEQ;
         text.len -= 2;
         if (memchr(text.ptr, '-', text.len) == NULL && stream_id_parse(text, 0, &r->id)) return true;
-        resp_error(call->reply, ERR_STREAM_ID);
-        return false;
+        return call_fail(call, ERR_STREAM_ID);
     }
     return stream_id_arg(call, arg, &r->id);
 }
@@ -102,10 +99,7 @@ static bool check_options(struct call *call, struct add_request *r, bool adds) {
         error = "ERR syntax error, XTRIM must be called with a trimming strategy";
     else if (r->limited && !r->trim.whole_nodes && !replayed)
         error = "ERR syntax error, LIMIT cannot be used without the special ~ option";
-    if (error) {
-        resp_error(call->reply, error);
-        return false;
-    }
+    if (error) return call_fail(call, error);
     if (replayed)
         r->trim.limit = 0;
     else if (!r->limited && r->trim.whole_nodes)
@@ -138,15 +132,13 @@ static bool parse_options(struct call *call, struct add_request *r, bool adds) {
             if (!parse_new_id(call, r, i)) return false;
             break;
         } else {
-            resp_error(call->reply, ERR_SYNTAX);
-            return false;
+            return call_fail(call, ERR_SYNTAX);
         }
     }
     if (!check_options(call, r, adds)) return false;
     int words = adds ? call->argc - r->id_arg - 1 : 0;
     if (!adds || (r->id_arg && words >= 2 && words % 2 == 0)) return true;
-    call_error_arity(call);
-    return false;
+    return call_fail_arity(call);
 }
 
 /* --- journal --- */
@@ -344,10 +336,7 @@ static bool parse_setid(struct call *call, struct setid_request *r) {
         } else {
             error = ERR_SYNTAX;
         }
-        if (error) {
-            resp_error(call->reply, error);
-            return false;
-        }
+        if (error) return call_fail(call, error);
     }
     return true;
 }

@@ -37,8 +37,7 @@ bool stream_id_parse(struct slice text, uint64_t missing_seq, struct stream_id *
 
 bool stream_id_arg(struct call *call, int arg, struct stream_id *id) {
     if (stream_id_parse(call->argv[arg], 0, id)) return true;
-    resp_error(call->reply, ERR_STREAM_ID);
-    return false;
+    return call_fail(call, ERR_STREAM_ID);
 }
 
 bool stream_ids_valid(struct call *call, int arg, int count) {
@@ -64,24 +63,16 @@ static bool parse_end(struct slice text, uint64_t missing_seq, struct stream_id 
 
 bool stream_start_arg(struct call *call, int arg, struct stream_id *id) {
     bool open;
-    if (!parse_end(call->argv[arg], 0, id, &open)) {
-        resp_error(call->reply, ERR_STREAM_ID);
-        return false;
-    }
+    if (!parse_end(call->argv[arg], 0, id, &open)) return call_fail(call, ERR_STREAM_ID);
     if (!open || stream_id_step_up(id)) return true;
-    resp_error(call->reply, "ERR invalid start ID for the interval");
-    return false;
+    return call_fail(call, "ERR invalid start ID for the interval");
 }
 
 bool stream_end_arg(struct call *call, int arg, struct stream_id *id) {
     bool open;
-    if (!parse_end(call->argv[arg], UINT64_MAX, id, &open)) {
-        resp_error(call->reply, ERR_STREAM_ID);
-        return false;
-    }
+    if (!parse_end(call->argv[arg], UINT64_MAX, id, &open)) return call_fail(call, ERR_STREAM_ID);
     if (!open || stream_id_step_down(id)) return true;
-    resp_error(call->reply, "ERR invalid end ID for the interval");
-    return false;
+    return call_fail(call, "ERR invalid end ID for the interval");
 }
 
 bool stream_read_arg(struct call *call, int arg, const struct stream **s) {

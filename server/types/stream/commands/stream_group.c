@@ -18,8 +18,7 @@
 static bool open_stream(struct call *call, struct key_ref *ref, bool absent_is_fine) {
     if (!key_open_typed(call, 2, VALUE_STREAM, ref)) return false;
     if (key_entry(ref) || absent_is_fine) return true;
-    resp_error(call->reply, ERR_GROUP_NEEDS_KEY);
-    return false;
+    return call_fail(call, ERR_GROUP_NEEDS_KEY);
 }
 
 /* And finds the group argv[3]. */
@@ -46,10 +45,8 @@ static bool parse_position(struct call *call, struct position_request *r, bool c
             r->make_stream = true;
         } else if (slice_is(call->argv[i], "entriesread") && i + 1 < call->argc) {
             if (!call_int64(call, ++i, &r->entries_read)) return false;
-            if (r->entries_read < 0 && r->entries_read != STREAM_READ_UNKNOWN) {
-                resp_error(call->reply, "ERR value for ENTRIESREAD must be positive or -1");
-                return false;
-            }
+            if (r->entries_read < 0 && r->entries_read != STREAM_READ_UNKNOWN)
+                return call_fail(call, "ERR value for ENTRIESREAD must be positive or -1");
         } else {
             call_error_subcommand(call);
             return false;

@@ -40,10 +40,7 @@ bool idempotent_parse(struct call *call, int arg, struct idempotent_add *add) {
                           : "ERR syntax error, IDMP requires a non-empty producer ID";
     else if (!automatic && call->argv[arg + 2].len == 0)
         error = "ERR syntax error, IDMP requires a non-empty idempotent ID";
-    if (error) {
-        resp_error(call->reply, error);
-        return false;
-    }
+    if (error) return call_fail(call, error);
     *add =
         (struct idempotent_add){.arg = arg, .arg_count = automatic ? 2 : 3, .producer = call->argv[arg + 1]};
     if (!automatic) add->name = call->argv[arg + 2];

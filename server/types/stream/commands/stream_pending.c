@@ -36,10 +36,7 @@ static bool parse_pending(struct call *call, struct pending_request *r) {
         first = 5;
         fits = call->argc >= 8;
     }
-    if (!fits) {
-        resp_error(call->reply, ERR_SYNTAX);
-        return false;
-    }
+    if (!fits) return call_fail(call, ERR_SYNTAX);
     r->of_consumer = call->argc > first + 3; /* what stands behind it is ignored, as by Redis */
     if (r->of_consumer) r->consumer = call->argv[first + 3];
     return call_int64(call, first + 2, &r->count) && stream_start_arg(call, first, &r->start) &&
@@ -322,8 +319,7 @@ static bool parse_autoclaim(struct call *call, struct claim_request *r, struct a
             int64_t max = INT64_MAX / (int64_t)sizeof(struct stream_id);
             if (!call_int64_range(call, ++i, 1, max, &a->count, "ERR COUNT must be > 0")) return false;
         } else {
-            resp_error(call->reply, ERR_SYNTAX);
-            return false;
+            return call_fail(call, ERR_SYNTAX);
         }
     }
     return true;
@@ -426,14 +422,12 @@ static bool parse_release(struct call *call, struct release_request *r) {
     } else if (slice_is(call->argv[3], "fatal")) {
         r->mode = RELEASE_FATAL;
     } else if (!slice_is(call->argv[3], "fail")) {
-        resp_error(call->reply, "ERR mode must be SILENT, FAIL, or FATAL");
-        return false;
+        return call_fail(call, "ERR mode must be SILENT, FAIL, or FATAL");
     }
     for (int i = 4; i < call->argc; i++)
         if (!parse_release_option(call, r, &i)) return false;
     if (r->id_count) return stream_ids_valid(call, r->first_id, r->id_count);
-    resp_error(call->reply, "ERR syntax error, expected IDS keyword");
-    return false;
+    return call_fail(call, "ERR syntax error, expected IDS keyword");
 }
 
 static uint64_t deliveries_after_release(const struct release_request *r, uint64_t before) {

@@ -56,11 +56,9 @@ static bool parse_count(struct call *call, struct read_request *r, int arg) {
 }
 
 static bool parse_claim(struct call *call, struct read_request *r, int arg) {
-    if (!r->grouped) {
-        resp_error(call->reply,
-                   "ERR The CLAIM option is only supported by XREADGROUP. You called XREAD instead.");
-        return false;
-    }
+    if (!r->grouped)
+        return call_fail(call,
+                         "ERR The CLAIM option is only supported by XREADGROUP. You called XREAD instead.");
     if (!call_int64_msg(call, arg, &r->idle_min_ms, "ERR min-idle-time is not an integer or out of range"))
         return false;
     r->claims = true;

@@ -63,8 +63,7 @@ static bool parse_overflow(struct call *call, struct slice word, uint8_t *overfl
     } else if (slice_is(word, "fail")) {
         *overflow = OVERFLOW_FAIL;
     } else {
-        resp_error(call->reply, "ERR Invalid OVERFLOW type specified");
-        return false;
+        return call_fail(call, "ERR Invalid OVERFLOW type specified");
     }
     return true;
 }
@@ -80,8 +79,7 @@ static bool parse_op(struct call *call, int *at, struct field_op *op) {
     } else if (slice_is(verb, "incrby") && rest >= 3) {
         op->verb = FIELD_INCRBY;
     } else {
-        resp_error(call->reply, ERR_SYNTAX);
-        return false;
+        return call_fail(call, ERR_SYNTAX);
     }
     if (!parse_type(call, call->argv[*at + 1], op)) return false;
     if (!parse_offset(call, call->argv[*at + 2], op)) return false;

@@ -18,10 +18,7 @@ bool bitmap_offset(struct call *call, struct slice text, uint64_t unit_bits, uin
     /* A journal was within the limit when it was written. */
     ok =
         ok && ((uint64_t)value >> 3 < call->keyspace->conf.proto_max_bulk_len || call->flags & CALL_REPLAYED);
-    if (!ok) {
-        resp_error(call->reply, "ERR bit offset is not an integer or out of range");
-        return false;
-    }
+    if (!ok) return call_fail(call, "ERR bit offset is not an integer or out of range");
     *offset = (uint64_t)value;
     return true;
 }
@@ -66,8 +63,7 @@ static void cmd_getbit(struct call *call) {
 static bool parse_unit(struct call *call, int arg, bool *in_bits) {
     *in_bits = slice_is(call->argv[arg], "bit");
     if (*in_bits || slice_is(call->argv[arg], "byte")) return true;
-    resp_error(call->reply, ERR_SYNTAX);
-    return false;
+    return call_fail(call, ERR_SYNTAX);
 }
 
 /* From indexes of bytes or bits to the bits meant; false: none. */

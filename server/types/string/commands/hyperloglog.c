@@ -21,8 +21,7 @@ static bool view(struct call *call, const struct entry *e, char scratch[static S
                  struct slice *out) {
     *out = string_view(e, scratch);
     if (entry_encoding(e) != ENC_INT && hll_valid(*out)) return true;
-    resp_error(call->reply, ERR_NOT_ONE);
-    return false;
+    return call_fail(call, ERR_NOT_ONE);
 }
 
 /* Reads argv[arg]; an absent one has no bytes. */
@@ -30,11 +29,6 @@ static bool read_one(struct call *call, int arg, char scratch[static STRING_VIEW
     const struct entry *e;
     *out = (struct slice){NULL, 0};
     return key_read_typed(call, arg, VALUE_STRING, &e) && (!e || view(call, e, scratch, out));
-}
-
-static bool fail_damaged(struct call *call) {
-    resp_error(call->reply, ERR_DAMAGED);
-    return false;
 }
 
 /* --- changing --- */
@@ -135,7 +129,7 @@ static void cmd_pfadd(struct call *call) {
     }
 
     if (damaged)
-        fail_damaged(call);
+        call_fail(call, ERR_DAMAGED);
     else
         resp_int(call->reply, changes > 0);
 }
@@ -150,7 +144,7 @@ static bool merge(struct call *call, int first, uint8_t *registers, bool *dense)
         if (!read_one(call, arg, scratch, &bytes)) return false;
         if (bytes.ptr == NULL) continue;
         *dense = *dense || hll_is_dense(bytes.ptr);
-        if (!hll_merge_into(bytes, registers)) return fail_damaged(call);
+        if (!hll_merge_into(bytes, registers)) return call_fail(call, ERR_DAMAGED);
     }
     return true;
 }
@@ -186,7 +180,7 @@ static void count_one(struct call *call) {
         struct opened o;
         bool created;
         if (!hll_estimate(bytes, &count)) {
-            fail_damaged(call);
+            call_fail(call, ERR_DAMAGED);
             return;
         }
         /* The cached count is part of the value, so on a replica only the primary's PFCOUNT may store it. */
@@ -244,7 +238,7 @@ static void debug_registers(struct call *call, const char *dense) {
 static bool debug_make_dense(struct call *call, struct opened *o, bool *changed) {
     *changed = !hll_is_dense(o->bytes);
     if (!*changed) return true;
-    if (!make_dense(o)) return fail_damaged(call);
+    if (!make_dense(o)) return call_fail(call, ERR_DAMAGED);
     key_changed(call, &o->ref, 0, NULL);
     return true;
 }

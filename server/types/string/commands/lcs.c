@@ -21,30 +21,23 @@ static bool lcs_parse(struct call *call, struct lcs_options *options) {
         } else if (slice_is(arg, "minmatchlen") && i + 1 < call->argc) {
             if (!call_int64(call, ++i, &options->min_match_len)) return false;
         } else {
-            resp_error(call->reply, ERR_SYNTAX);
-            return false;
+            return call_fail(call, ERR_SYNTAX);
         }
     }
-    if (options->len && options->idx) {
-        resp_error(call->reply, "ERR If you want both the length and indexes, please just use IDX.");
-        return false;
-    }
+    if (options->len && options->idx)
+        return call_fail(call, "ERR If you want both the length and indexes, please just use IDX.");
     return true;
 }
 
 /* The limit is that of a table with an integer per cell. What is computed here needs a small part of that,
  * but the time grows with the cells, and this is what bounds it. */
 static bool lcs_size_allowed(struct call *call, size_t a_len, size_t b_len) {
-    if (a_len >= UINT32_MAX - 1 || b_len >= UINT32_MAX - 1) {
-        resp_error(call->reply, "ERR String too long for LCS");
-        return false;
-    }
+    if (a_len >= UINT32_MAX - 1 || b_len >= UINT32_MAX - 1)
+        return call_fail(call, "ERR String too long for LCS");
     unsigned __int128 table_bytes = (unsigned __int128)(a_len + 1) * (b_len + 1) * sizeof(uint32_t);
-    if (table_bytes > call->keyspace->conf.proto_max_bulk_len) {
-        resp_error(call->reply,
-                   "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len");
-        return false;
-    }
+    if (table_bytes > call->keyspace->conf.proto_max_bulk_len)
+        return call_fail(call,
+                         "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len");
     return true;
 }
 

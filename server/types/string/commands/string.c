@@ -342,16 +342,10 @@ static void cmd_msetnx(struct call *call) {
 static bool msetex_parse(struct call *call, int *end, struct set_options *options) {
     int64_t count;
     if (!call_int64_range(call, 1, 1, INT32_MAX, &count, "ERR invalid numkeys value")) return false;
-    if (2 * count > call->argc - 2) {
-        resp_error(call->reply, "ERR wrong number of key-value pairs");
-        return false;
-    }
+    if (2 * count > call->argc - 2) return call_fail(call, "ERR wrong number of key-value pairs");
     *end = 2 + 2 * (int)count;
     for (int i = *end; i < call->argc; i++)
-        if (!parse_shared_option(call, &i, options)) {
-            resp_error(call->reply, ERR_SYNTAX);
-            return false;
-        }
+        if (!parse_shared_option(call, &i, options)) return call_fail(call, ERR_SYNTAX);
     return true;
 }
 

@@ -27,13 +27,10 @@ static inline void string_reply(struct call *call, const struct entry *e) {
 static inline bool string_length_allowed(struct call *call, size_t len, size_t more) {
     size_t total;
     bool overflow = __builtin_add_overflow(len, more, &total);
-    if (overflow || (total > call->keyspace->conf.proto_max_bulk_len && !(call->flags & CALL_REPLAYED))) {
-        resp_error(call->reply, ERR_TOO_LONG);
-        return false;
-    }
+    if (overflow || (total > call->keyspace->conf.proto_max_bulk_len && !(call->flags & CALL_REPLAYED)))
+        return call_fail(call, ERR_TOO_LONG);
     if (__builtin_expect(string_has_room(total), 1)) return true;
-    resp_error(call->reply, ERR_NO_ROOM);
-    return false;
+    return call_fail(call, ERR_NO_ROOM);
 }
 
 /* Turns a client's first and last index (negative: from the end) into positions within `len`; false: nothing

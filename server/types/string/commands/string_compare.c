@@ -31,15 +31,10 @@ bool string_condition_test(struct call *call, const struct entry *e, struct stri
                            bool *met) {
     bool by_digest = condition.comparison == STRING_IFDEQ || condition.comparison == STRING_IFDNE;
     bool equal = false;
-    if (e && entry_type(e) != VALUE_STRING) {
-        resp_error(call->reply, ERR_WRONG_TYPE);
-        return false;
-    }
+    if (e && entry_type(e) != VALUE_STRING) return call_fail(call, ERR_WRONG_TYPE);
     if (e && by_digest) {
-        if (condition.operand.len != DIGEST_CHARS) {
-            resp_error(call->reply, "ERR must be exactly 16 hexadecimal characters");
-            return false;
-        }
+        if (condition.operand.len != DIGEST_CHARS)
+            return call_fail(call, "ERR must be exactly 16 hexadecimal characters");
         char digest[DIGEST_CHARS + 1];
         digest_of(e, digest);
         equal = strncasecmp(condition.operand.ptr, digest, DIGEST_CHARS) == 0;

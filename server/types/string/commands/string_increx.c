@@ -23,11 +23,6 @@ struct request {
     int64_t deadline_ms;
 };
 
-static bool fail(struct call *call, const char *error) {
-    resp_error(call->reply, error);
-    return false;
-}
-
 /* --- arguments --- */
 
 static bool parse_number(struct slice text, bool is_float, long double *out) {
@@ -54,7 +49,7 @@ static bool parse_option(struct call *call, int *at, struct request *r) {
         r->has_increment = true;
         r->is_float = slice_is(word, "byfloat");
         if (!read_number(call, call->argv[++*at], "Increment", r->is_float, &r->increment)) return false;
-        if (isinf(r->increment)) return fail(call, "ERR BYFLOAT increment cannot be Infinity");
+        if (isinf(r->increment)) return call_fail(call, "ERR BYFLOAT increment cannot be Infinity");
     } else if (has_value && !r->lower_arg && slice_is(word, "lbound")) {
         r->lower_arg = ++*at;
     } else if (has_value && !r->upper_arg && slice_is(word, "ubound")) {
@@ -64,9 +59,9 @@ static bool parse_option(struct call *call, int *at, struct request *r) {
     } else if (!r->only_new_ttl && slice_is(word, "enx")) {
         r->only_new_ttl = true;
     } else if (r->expiry.word != EXPIRY_NONE || !expiry_parse(call, at, EXPIRY_PERSIST, &r->expiry)) {
-        return fail(call, ERR_SYNTAX);
+        return call_fail(call, ERR_SYNTAX);
     }
-    return !(r->only_new_ttl && r->expiry.word == EXPIRY_PERSIST) || fail(call, ERR_SYNTAX);
+    return !(r->only_new_ttl && r->expiry.word == EXPIRY_PERSIST) || call_fail(call, ERR_SYNTAX);
 }
 
 static bool parse(struct call *call, struct request *r) {
@@ -79,8 +74,8 @@ static bool parse(struct call *call, struct request *r) {
         return false;
     if (r->upper_arg && !read_number(call, call->argv[r->upper_arg], "UBOUND", r->is_float, &r->upper))
         return false;
-    if (r->lower > r->upper) return fail(call, "ERR LBOUND can't be greater than UBOUND");
-    if (r->only_new_ttl && !r->expiry.arg) return fail(call, "ERR ENX flag requires an expiration");
+    if (r->lower > r->upper) return call_fail(call, "ERR LBOUND can't be greater than UBOUND");
+    if (r->only_new_ttl && !r->expiry.arg) return call_fail(call, "ERR ENX flag requires an expiration");
     return !r->expiry.arg || expiry_key_deadline(call, r->expiry, &r->deadline_ms);
 }
 
@@ -89,8 +84,8 @@ static bool parse(struct call *call, struct request *r) {
 static bool read_value(struct call *call, const struct entry *e, bool is_float, long double *value) {
     char scratch[STRING_VIEW_CHARS];
     if (!parse_number(e ? string_view(e, scratch) : SLICE("0"), is_float, value))
-        return fail(call, is_float ? ERR_NOT_FLOAT : ERR_NOT_INT);
-    return !isinf(*value) || fail(call, "ERR value cannot be Infinity");
+        return call_fail(call, is_float ? ERR_NOT_FLOAT : ERR_NOT_INT);
+    return !isinf(*value) || call_fail(call, "ERR value cannot be Infinity");
 }
 
 /* Stores the text of the new value; an integer's becomes an integer again. */

@@ -10,11 +10,6 @@
 #define DEFAULT_COUNT    5
 #define TRIM_FACTOR      10 /* TRIM leaves out what scores so many times less than the best */
 
-static bool refuse(struct call *call, const char *error) {
-    resp_error(call->reply, error);
-    return false;
-}
-
 static bool parse_add(struct call *call, struct suggestion *s, bool *increments) {
     for (int i = 4; i < call->argc; i++) {
         struct slice word = call->argv[i];
@@ -22,7 +17,7 @@ static bool parse_add(struct call *call, struct suggestion *s, bool *increments)
             *increments = true;
         } else if (slice_is(word, "PAYLOAD")) {
             if (++i == call->argc)
-                return refuse(call, "Invalid payload: Expected an argument, but none provided");
+                return call_fail(call, "Invalid payload: Expected an argument, but none provided");
             s->payload = call->argv[i];
         } else {
             resp_errorf(call->reply, "Unknown argument `%.*s`", slice_shown(word), word.ptr);
@@ -31,11 +26,11 @@ static bool parse_add(struct call *call, struct suggestion *s, bool *increments)
     }
     double score;
     if (!num_parse_double(call->argv[3].ptr, call->argv[3].len, &score))
-        return refuse(call, "ERR invalid score");
+        return call_fail(call, "ERR invalid score");
     s->score = (float)score;
     s->text = call->argv[2];
     return suggestion_text_is_valid(s->text) ||
-           refuse(call, "ERR a suggestion must have 1 to 255 characters, and no zero byte");
+           call_fail(call, "ERR a suggestion must have 1 to 255 characters, and no zero byte");
 }
 
 static void cmd_sugadd(struct call *call) {
@@ -91,7 +86,7 @@ struct get_options {
 };
 
 static bool parse_get(struct call *call, struct get_options *o) {
-    if (call->argv[2].len > PREFIX_BYTES_MAX) return refuse(call, "Invalid query length");
+    if (call->argv[2].len > PREFIX_BYTES_MAX) return call_fail(call, "Invalid query length");
     for (int i = 3; i < call->argc; i++) {
         struct slice word = call->argv[i];
         if (slice_is(word, "FUZZY")) {
@@ -103,11 +98,11 @@ static bool parse_get(struct call *call, struct get_options *o) {
         } else if (slice_is(word, "TRIM")) {
             o->trims = true;
         } else if (slice_is(word, "MAX")) {
-            if (++i == call->argc) return refuse(call, "MAX: Expected an argument, but none provided");
+            if (++i == call->argc) return call_fail(call, "MAX: Expected an argument, but none provided");
             if (!call_int64_msg(call, i, &o->count, "MAX: Could not convert argument to expected type"))
                 return false;
             if (o->count < 1 || o->count > UINT32_MAX)
-                return refuse(call, "MAX: Value is outside acceptable bounds");
+                return call_fail(call, "MAX: Value is outside acceptable bounds");
         } else if (!slice_is(word, "OPTIMIZE")) { /* it has no effect in RediSearch either */
             resp_errorf(call->reply, "Unrecognized argument: %.*s", slice_shown(word), word.ptr);
             return false;

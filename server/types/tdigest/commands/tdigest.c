@@ -26,10 +26,9 @@ static bool parse_double(struct slice word, double *out) {
 
 static bool parse_compression(struct call *call, int arg, int64_t *out) {
     if (!call_int64_msg(call, arg, out, ERR_TDIGEST "error parsing compression parameter")) return false;
-    if (*out <= 0)
-        return sketch_refuse(call, ERR_TDIGEST "compression parameter needs to be a positive integer");
+    if (*out <= 0) return call_fail(call, ERR_TDIGEST "compression parameter needs to be a positive integer");
     return *out <= TDIGEST_COMPRESSION_MAX ||
-           sketch_refuse(call, ERR_TDIGEST "allocation failed, the compression is above 1000000");
+           call_fail(call, ERR_TDIGEST "allocation failed, the compression is above 1000000");
 }
 
 /* --- writes --- */
@@ -64,9 +63,8 @@ static void cmd_tdigest_reset(struct call *call) {
 static bool parse_observations(struct call *call, struct centroid *out) {
     for (int i = 2; i < call->argc; i++, out++) {
         if (!parse_double(call->argv[i], &out->mean))
-            return sketch_refuse(call, ERR_TDIGEST "error parsing val parameter");
-        if (isinf(out->mean))
-            return sketch_refuse(call, ERR_TDIGEST "val parameter needs to be a finite number");
+            return call_fail(call, ERR_TDIGEST "error parsing val parameter");
+        if (isinf(out->mean)) return call_fail(call, ERR_TDIGEST "val parameter needs to be a finite number");
         out->weight = 1;
     }
     return true;
@@ -98,7 +96,7 @@ struct merge {
 
 static bool parse_merge(struct call *call, struct merge *m) {
     if (!call_int64_msg(call, 2, &m->count, ERR_TDIGEST "error parsing numkeys")) return false;
-    if (m->count <= 0) return sketch_refuse(call, ERR_TDIGEST "numkeys needs to be a positive integer");
+    if (m->count <= 0) return call_fail(call, ERR_TDIGEST "numkeys needs to be a positive integer");
     int i = m->count < call->argc ? 3 + (int)m->count : call->argc + 1;
     for (; i < call->argc; i++) {
         if (slice_is(call->argv[i], "override")) {

@@ -8,11 +8,6 @@ bool ts_fail(struct call *call, const char *text) {
     return false;
 }
 
-bool ts_fail_arity(struct call *call) {
-    call_error_arity(call);
-    return false;
-}
-
 bool ts_check_key(struct call *call, const struct entry *e) {
     if (e == NULL) return ts_fail(call, "the key does not exist");
     if (entry_type(e) != VALUE_TIMESERIES) resp_error(call->reply, "ERR " ERR_WRONG_TYPE);
@@ -70,13 +65,11 @@ static bool parse_chunks(struct call *call, int first, struct ts_settings *setti
     int64_t bytes = settings->chunk_bytes;
     int at = ts_find_word(call, first, "chunk_size");
     if (at && !parse_integer(call, at + 1, &bytes)) return ts_fail(call, "Couldn't parse CHUNK_SIZE");
-    if (at && (bytes < TS_CHUNK_BYTES_MIN || bytes > TS_CHUNK_BYTES_MAX || bytes % 8)) {
-        resp_error(call->reply, "ERR " TS_CHUNK_BYTES_ERROR);
-        return false;
-    }
+    if (at && (bytes < TS_CHUNK_BYTES_MIN || bytes > TS_CHUNK_BYTES_MAX || bytes % 8))
+        return call_fail(call, "ERR " TS_CHUNK_BYTES_ERROR);
     settings->chunk_bytes = (int)bytes;
     at = ts_find_word(call, first, "encoding");
-    if (at + 1 == call->argc) return ts_fail_arity(call);
+    if (at + 1 == call->argc) return call_fail_arity(call);
     if (at)
         return parse_choice(call->argv[at + 1], ts_encoding_choices, &settings->uncompressed) ||
                ts_fail(call, "unknown ENCODING parameter");
@@ -138,7 +131,7 @@ static bool parse_buckets(struct call *call, int first, struct ts_range *range) 
     if (shift == 0) return true;
     if (shift != at + 3 && shift != at + 4)
         return ts_fail(call, "BUCKETTIMESTAMP flag should be the 3rd or 4th flag after AGGREGATION flag");
-    if (shift + 1 == call->argc) return ts_fail_arity(call);
+    if (shift + 1 == call->argc) return call_fail_arity(call);
     struct slice word = call->argv[shift + 1];
     if (is_either(word, "end", "+"))
         range->shift_ms = range->grid.duration;
@@ -152,7 +145,7 @@ static bool parse_buckets(struct call *call, int first, struct ts_range *range) 
 static bool parse_alignment(struct call *call, int first, struct ts_range *range) {
     int at = ts_find_word(call, first, "align");
     if (at == 0) return true;
-    if (at + 1 == call->argc) return ts_fail_arity(call);
+    if (at + 1 == call->argc) return call_fail_arity(call);
     bool at_start = is_either(call->argv[at + 1], "start", "-"),
          at_end = is_either(call->argv[at + 1], "end", "+");
     range->grid.alignment = at_start ? range->from : range->to;

@@ -8,7 +8,6 @@
 
 /* Replies "ERR TSDB: <text>", and returns false. */
 bool ts_fail(struct call *call, const char *text);
-bool ts_fail_arity(struct call *call);
 /* Whether `e` exists, and is a series. */
 bool ts_check_key(struct call *call, const struct entry *e);
 

@@ -120,7 +120,7 @@ static bool parse_ranges(struct call *call, struct query *q, struct buf *selecte
     if (end == filter + 1) return ts_fail(call, "missing labels for filter argument");
     if (!parse_matchers(call, filter + 1, end, q)) return false;
     if (group == 0) return true;
-    if (call->argc != group + 4 || !slice_is(call->argv[group + 2], "reduce")) return ts_fail_arity(call);
+    if (call->argc != group + 4 || !slice_is(call->argv[group + 2], "reduce")) return call_fail_arity(call);
     enum ts_aggregator kind = ts_aggregator_named(call->argv[group + 3]);
     if (!kind || kind == TS_FIRST || kind == TS_LAST || kind == TS_TWA)
         return ts_fail(call, "Invalid reducer type");
@@ -133,7 +133,7 @@ static bool parse_latest(struct call *call, struct query *q, struct buf *selecte
     int filter = ts_find_word(call, 1, "filter");
     q->range.shape.form = TS_FORM_LATEST;
     q->range.latest = ts_find_word(call, 1, "latest");
-    return (filter || ts_fail_arity(call)) && parse_selection(call, &q->range.shape, selected) &&
+    return (filter || call_fail_arity(call)) && parse_selection(call, &q->range.shape, selected) &&
            parse_matchers(call, filter + 1, call->argc, q);
 }
 

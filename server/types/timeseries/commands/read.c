@@ -7,7 +7,7 @@
 
 static void cmd_ts_get(struct call *call) {
     const struct entry *e = key_read(call, 1, KEY_TOUCH);
-    if (!(call->argc <= 3 || ts_fail_arity(call)) || !ts_check_key(call, e)) return;
+    if (!(call->argc <= 3 || call_fail_arity(call)) || !ts_check_key(call, e)) return;
     if (call->argc == 3 && !slice_is(call->argv[2], "latest")) {
         ts_fail(call, "wrong 3rd argument");
         return;
@@ -87,7 +87,7 @@ static void reply_chunk(struct resp_writer *w, const struct series *s, const str
 
 static void cmd_ts_info(struct call *call) {
     const struct entry *e = key_read(call, 1, KEY_TOUCH);
-    if (!(call->argc <= 3 || ts_fail_arity(call)) || !ts_check_key(call, e)) return;
+    if (!(call->argc <= 3 || call_fail_arity(call)) || !ts_check_key(call, e)) return;
     struct series *s = series_of(e);
     struct resp_writer *w = call->reply;
     struct ts_sample first = {0};

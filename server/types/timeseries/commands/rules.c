@@ -212,7 +212,7 @@ static bool open_named(struct call *call, int arg, struct key_ref *ref, struct t
 }
 
 static bool parse_rule(struct call *call, struct ts_range *rule) {
-    if (call->argc > 7 || !slice_is(call->argv[3], "aggregation")) return ts_fail_arity(call);
+    if (call->argc > 7 || !slice_is(call->argv[3], "aggregation")) return call_fail_arity(call);
     if (!ts_parse_aggregation(call, 3, rule)) return false;
     if (call->argc == 7 && !ts_parse_natural(call, 6, &rule->grid.alignment))
         return ts_fail(call, "Couldn't parse alignTimestamp");

@@ -249,8 +249,7 @@ static void cmd_ts_madd(struct call *call) {
 static bool may_increment(struct call *call, const struct series *s, int64_t time) {
     if (time >= s->last.time)
         return !isnan(s->last.value) || ts_fail(call, "cannot increment/decrement NaN value");
-    resp_error(call->reply, "TSDB: timestamp must be equal to or higher than the maximum existing timestamp");
-    return false;
+    return call_fail(call, "TSDB: timestamp must be equal to or higher than the maximum existing timestamp");
 }
 
 static void cmd_ts_incrby(struct call *call) {

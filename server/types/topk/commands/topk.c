@@ -18,7 +18,7 @@
 static bool create(struct call *call, struct key_ref *ref) {
     int64_t k, width = 8, depth = 7;
     double decay = 0.9;
-    if (key_entry(ref)) return sketch_refuse(call, "TopK: key already exists");
+    if (key_entry(ref)) return call_fail(call, "TopK: key already exists");
     if (!call_int64_range(call, 2, 1, TOPK_K_MAX, &k, "TopK: invalid k")) return false;
     if (call->argc > 3 && !(call_int64_range(call, 3, 1, UINT32_MAX, &width, "TopK: invalid width") &&
                             call_int64_range(call, 4, 1, UINT32_MAX, &depth, "TopK: invalid depth") &&
@@ -26,7 +26,7 @@ static bool create(struct call *call, struct key_ref *ref) {
                                                  "TopK: invalid decay value. must be '<= 1' & '> 0'")))
         return false;
     if (depth > TOPK_DEPTH_MAX && (uint64_t)width * (uint64_t)depth <= SKETCH_ARRAY_BYTES_MAX)
-        return sketch_refuse(call, "TopK: invalid depth, the limit is 65536");
+        return call_fail(call, "TopK: invalid depth, the limit is 65536");
     struct topk t = {.k = (uint32_t)k, .width = (uint32_t)width, .depth = (uint32_t)depth, .decay = decay};
     char *head = memcpy(mem_zalloc(topk_names_offset(&t)), &t, sizeof(t));
     bool stored =

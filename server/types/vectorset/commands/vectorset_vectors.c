@@ -26,8 +26,7 @@ struct arguments {
 };
 
 static bool refuse(const struct arguments *args, const char *error) {
-    resp_error(args->call->reply, error);
-    return false;
+    return call_fail(args->call, error);
 }
 
 /* Takes the word if it comes next and has so many arguments behind it. It replies nothing. */
@@ -119,10 +118,7 @@ static bool read_addition(struct arguments *args, struct addition *add) {
         return false;
     if (!read_vector(args)) return false;
     if (add->reduced > args->count) return refuse(args, ERR_VECTOR);
-    if (args->next == args->call->argc) {
-        call_error_arity(args->call);
-        return false;
-    }
+    if (args->next == args->call->argc) return call_fail_arity(args->call);
     add->name = args->call->argv[args->next++];
     while (args->next < args->call->argc)
         if (!read_add_option(args, add)) return false;

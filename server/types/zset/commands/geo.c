@@ -25,8 +25,7 @@ bool geo_read_unit(struct call *call, int arg, double *metres) {
         *metres = units[i].metres;
         return true;
     }
-    resp_error(call->reply, "ERR unsupported unit provided. please use M, KM, FT, MI");
-    return false;
+    return call_fail(call, "ERR unsupported unit provided. please use M, KM, FT, MI");
 }
 
 void geo_reply_point(struct resp_writer *w, struct geo_point p) {

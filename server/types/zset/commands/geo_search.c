@@ -46,35 +46,30 @@ struct request {
     int store;     /* argument: the destination; 0: none */
 };
 
-static bool fail(struct call *call, const char *error) {
-    resp_error(call->reply, error);
-    return false;
-}
-
 /* The centre is a member, which must be there if the key is. */
 static bool read_member(struct call *call, int arg, struct request *r) {
     double score;
     if (!r->e) return true;
-    if (!zset_score(r->e, call->argv[arg], &score)) return fail(call, ERR_NO_MEMBER);
+    if (!zset_score(r->e, call->argv[arg], &score)) return call_fail(call, ERR_NO_MEMBER);
     r->centre = geo_decode(score);
     return true;
 }
 
 static bool read_length(struct call *call, int arg, const char *not_numeric, double *out) {
     if (num_parse_double(call->argv[arg].ptr, call->argv[arg].len, out)) return true;
-    return fail(call, not_numeric);
+    return call_fail(call, not_numeric);
 }
 
 static bool read_circle(struct call *call, int arg, struct request *r) {
     if (!read_length(call, arg, "ERR need numeric radius", &r->radius)) return false;
-    if (r->radius < 0) return fail(call, "ERR radius cannot be negative");
+    if (r->radius < 0) return call_fail(call, "ERR radius cannot be negative");
     return geo_read_unit(call, arg + 1, &r->unit);
 }
 
 static bool read_box(struct call *call, int arg, struct request *r) {
     if (!read_length(call, arg, "ERR need numeric width", &r->width)) return false;
     if (!read_length(call, arg + 1, "ERR need numeric height", &r->height)) return false;
-    if (r->width < 0 || r->height < 0) return fail(call, "ERR height or width cannot be negative");
+    if (r->width < 0 || r->height < 0) return call_fail(call, "ERR height or width cannot be negative");
     return geo_read_unit(call, arg + 2, &r->unit);
 }
 
@@ -84,7 +79,7 @@ static bool read_polygon(struct call *call, int arg, struct request *r) {
     if (!call_int64_range(call, arg, INT32_MIN, INT32_MAX, &count, "ERR invalid number of vertices"))
         return false;
     if (count < 3 || 2 * count > call->argc - arg - 1)
-        return fail(call, "ERR GEOSEARCH BYPOLYGON must have at least 3 vertices");
+        return call_fail(call, "ERR GEOSEARCH BYPOLYGON must have at least 3 vertices");
     r->vertex_count = (size_t)count;
     r->vertices = mem_realloc(r->vertices, r->vertex_count * sizeof(*r->vertices));
     for (int i = 0; i < count; i++)
@@ -111,7 +106,7 @@ static bool read_common_option(struct call *call, int arg, struct request *r, in
     } else if (slice_is(word, "count") && arg + 1 < call->argc) {
         *taken = 2;
         if (!call_int64(call, arg + 1, &r->count)) return false;
-        if (r->count <= 0) return fail(call, "ERR COUNT must be > 0");
+        if (r->count <= 0) return call_fail(call, "ERR COUNT must be > 0");
     } else {
         *taken = 0;
     }
@@ -184,7 +179,7 @@ static bool check_request(struct call *call, const struct request *r) {
                     slice_shown(call->argv[0]), call->argv[0].ptr);
         return false;
     }
-    return !r->any || r->count || fail(call, "ERR the ANY argument requires COUNT argument");
+    return !r->any || r->count || call_fail(call, "ERR the ANY argument requires COUNT argument");
 }
 
 /* Reads all words behind the key. */
@@ -206,7 +201,7 @@ static bool read_request(struct call *call, struct request *r) {
         if (!taken &&
             !(r->form & FORM_RADIUS ? read_radius_option : read_search_option)(call, arg, r, &taken))
             return false;
-        if (!taken) return fail(call, ERR_SYNTAX);
+        if (!taken) return call_fail(call, ERR_SYNTAX);
         arg += taken;
     }
     /* who wants a few wants the nearest, unless any will do */

@@ -40,8 +40,7 @@ static bool parse_weights(struct call *call, int arg, struct request *r) {
     for (size_t i = 0; i < r->count; i++) {
         struct slice text = call->argv[arg + (int)i];
         if (num_parse_double(text.ptr, text.len, &r->inputs[i].weight)) continue;
-        resp_error(call->reply, "ERR weight value is not a float");
-        return false;
+        return call_fail(call, "ERR weight value is not a float");
     }
     return true;
 }
@@ -90,10 +89,7 @@ static bool parse(struct call *call, struct request *r) {
         resp_errorf(call->reply, "ERR at least 1 input key is needed for '%s' command", call->spec->name);
         return false;
     }
-    if (count > call->argc - first) {
-        resp_error(call->reply, ERR_SYNTAX);
-        return false;
-    }
+    if (count > call->argc - first) return call_fail(call, ERR_SYNTAX);
     r->count = (size_t)count;
     r->inputs = mem_alloc(r->count * sizeof(*r->inputs));
     for (size_t i = 0; r->ahead && i < r->count; i++)

@@ -99,12 +99,10 @@ bool zset_limits_parse(struct call *call, enum zset_by by, int min_arg, int max_
         return call_int64(call, min_arg, &out->min.rank) && call_int64(call, max_arg, &out->max.rank);
     case ZSET_BY_SCORE:
         if (parse_score(argv[min_arg], &out->min) && parse_score(argv[max_arg], &out->max)) return true;
-        resp_error(call->reply, "ERR min or max is not a float");
-        return false;
+        return call_fail(call, "ERR min or max is not a float");
     case ZSET_BY_NAME:
         if (parse_name(argv[min_arg], &out->min) && parse_name(argv[max_arg], &out->max)) return true;
-        resp_error(call->reply, "ERR min or max not valid string range item");
-        return false;
+        return call_fail(call, "ERR min or max not valid string range item");
     }
     return false;
 }

@@ -14,8 +14,7 @@ bool zset_inputs_read(struct call *call, int first, size_t count, struct zset_in
         const struct entry *e = key_read(call, first + (int)i, KEY_TOUCH);
         inputs[i] = (struct zset_input){.e = e, .arg = first + (int)i, .weight = 1};
         if (e == NULL || entry_type(e) == VALUE_ZSET || entry_type(e) == VALUE_SET) continue;
-        resp_error(call->reply, ERR_WRONG_TYPE);
-        return false;
+        return call_fail(call, ERR_WRONG_TYPE);
     }
     return true;
 }

@@ -40,8 +40,7 @@ static bool parse_options(struct call *call, const struct form *form, struct req
         } else if (*by == BY_ANY && slice_is(word, "byscore")) {
             *by = ZSET_BY_SCORE;
         } else {
-            resp_error(call->reply, ERR_SYNTAX);
-            return false;
+            return call_fail(call, ERR_SYNTAX);
         }
     }
     return true;
@@ -56,16 +55,12 @@ static bool parse_request(struct call *call, const struct form *form, struct req
     if (!parse_options(call, form, r, &by, &way)) return false;
     if (by == BY_ANY) by = ZSET_BY_RANK;
     r->reverse = way == BACKWARD;
-    if (r->limit != -1 && by == ZSET_BY_RANK) {
-        resp_error(call->reply,
-                   "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or "
-                   "BYLEX");
-        return false;
-    }
-    if (r->with_scores && by == ZSET_BY_NAME) {
-        resp_error(call->reply, "ERR syntax error, WITHSCORES not supported in combination with BYLEX");
-        return false;
-    }
+    if (r->limit != -1 && by == ZSET_BY_RANK)
+        return call_fail(call,
+                         "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or "
+                         "BYLEX");
+    if (r->with_scores && by == ZSET_BY_NAME)
+        return call_fail(call, "ERR syntax error, WITHSCORES not supported in combination with BYLEX");
     bool swapped = r->reverse && by != ZSET_BY_RANK; /* going down, the upper end comes first */
     return zset_limits_parse(call, (enum zset_by)by, form->key + (swapped ? 2 : 1),
                              form->key + (swapped ? 1 : 2), &r->limits);
