@@ -2,7 +2,6 @@
 #ifndef TORC_BASE_SPLIT_H
 #define TORC_BASE_SPLIT_H
 
-#include "common/base/num.h"
 #include "common/base/slice.h"
 
 /* Returns what precedes the first `separator`, or everything, and leaves what follows it in *rest. */
@@ -19,14 +18,6 @@ static inline struct slice slice_take_line(struct slice *rest) {
     struct slice line = {rest->ptr, end ? (size_t)(end - rest->ptr) + 1 : rest->len};
     *rest = (struct slice){rest->ptr + line.len, rest->len - line.len};
     return line;
-}
-
-/* Takes a number and the `separator` that must follow it. On failure, *rest is unchanged. */
-static inline bool slice_take_number(struct slice *rest, char separator, uint64_t *out) {
-    const char *end = rest->len ? memchr(rest->ptr, separator, rest->len) : NULL;
-    if (end == NULL || !num_parse_uint64(rest->ptr, (size_t)(end - rest->ptr), out)) return false;
-    *rest = (struct slice){end + 1, (size_t)(rest->ptr + rest->len - end - 1)};
-    return true;
 }
 
 /* Takes `prefix` off *rest, if that begins with it. */

@@ -1,7 +1,7 @@
 /* The text form of a generation, and the range of versions that it uses. */
 #include "common/record/generation.h"
 #include "common/base/num.h"
-#include "common/base/split.h"
+#include "common/base/split_number.h"
 #include <stdio.h>
 
 #define VERSIONS_PER_COUNTER 1000000000

@@ -1,7 +1,7 @@
 /* The pins' way into the journal, and the search for misplaced keys (see data_pins.h). Sorting takes a key
  * out of one table and puts it into another, as RENAME does, so a running snapshot is not disturbed. */
 #include "server/keyspace/state/data_pins.h"
-#include "common/base/split.h"
+#include "common/base/split_number.h"
 #include "server/keyspace/arrival.h"
 #include "server/keyspace/background/shadow.h"
 #include "server/keyspace/database.h"

@@ -1,6 +1,6 @@
 /* The text of a move mark, and its way into the journal (see move_mark.h). */
 #include "server/keyspace/state/move_mark.h"
-#include "common/base/split.h"
+#include "common/base/split_number.h"
 #include "server/keyspace/databases.h"
 #include <inttypes.h>
 

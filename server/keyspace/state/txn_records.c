@@ -3,6 +3,7 @@
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "common/base/split.h"
+#include "common/base/split_number.h"
 
 static const char *const add_words[] = {[TXN_LOCK] = "lock ", [TXN_COMMIT] = "commit "};
 static const char *const drop_words[] = {[TXN_LOCK] = "unlock ", [TXN_COMMIT] = "forget "};

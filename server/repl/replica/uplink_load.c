@@ -10,7 +10,7 @@
  * that fails for any reason, the next attempt is a full sync. */
 #include "common/base/num.h"
 #include "common/base/panic.h"
-#include "common/base/split.h"
+#include "common/base/split_number.h"
 #include "common/service/limits.h"
 #include "server/keyspace/request/keys.h"
 #include "server/persist/files/aof_format.h"
