@@ -12,6 +12,7 @@
  * an unknown name which known one is near. What protects and is not built is refused when all was read.
  * Values are written as they come: after an error the conf is of no
  * use. */
+#include "common/base/crc.h"
 #include "common/base/mem.h"
 #include "common/conf/conf_file.h"
 #include "common/conf/conf_int.h"
@@ -20,13 +21,13 @@
 #include <ctype.h>
 #include <inttypes.h>
 
-#define INCLUDE_DEPTH_MAX 16
-
 struct load {
     struct conf *conf;
     const struct conf_files *files; /* may be NULL */
     struct buf *message;
     int depth; /* of includes */
+    bool has_include;
+    uint64_t included_crc;
 };
 
 static bool load_text(struct load *load, const char *origin, struct slice text);
@@ -135,8 +136,9 @@ static void load_match(void *arg, const char *path) {
 
 static bool load_include(struct load *load, const struct conf_place *place, const char *path) {
     if (!load->files) return fatal(load, place, "include is not possible here", NULL);
-    if (load->depth == INCLUDE_DEPTH_MAX)
+    if (load->depth == CONF_INCLUDE_DEPTH_MAX)
         return fatal(load, place, "Too many levels of include", "does a file include itself?");
+    load->has_include = true;
     load->depth++;
     bool ok;
     if (strpbrk(path, "*?[")) {
@@ -265,15 +267,22 @@ static struct slice trim(struct slice line) {
     return line;
 }
 
-static void take_label(struct conf *conf, struct slice line) {
+/* The label follows the last `include`. */
+static void take_label(struct load *load, struct slice line) {
     size_t mark = strlen(CONF_LABEL_MARK);
-    if (conf->label || line.len <= mark || memcmp(line.ptr, CONF_LABEL_MARK, mark) != 0) return;
-    conf->label = memcpy(mem_zalloc(line.len - mark + 1), line.ptr + mark, line.len - mark);
+    struct buf label = {0};
+    if (load->conf->label || load->depth || line.len <= mark || memcmp(line.ptr, CONF_LABEL_MARK, mark) != 0)
+        return;
+    buf_append(&label, line.ptr + mark, line.len - mark);
+    if (load->has_include) buf_printf(&label, " " CONF_LABEL_INCLUDED "=%08x", (unsigned)load->included_crc);
+    load->conf->label = mem_strdup(buf_cstr(&label));
+    buf_deinit(&label);
 }
 
 static bool load_line(struct load *load, const struct conf_place *place) {
-    take_label(load->conf, place->line);
+    take_label(load, place->line);
     if (place->line.len == 0 || place->line.ptr[0] == '#') return true;
+    if (load->depth) load->included_crc = crc64(load->included_crc, place->line.ptr, place->line.len);
     struct conf_line line;
     if (!conf_line_split(place->line, &line))
         return fatal(load, place, "Unbalanced quotes in configuration line",

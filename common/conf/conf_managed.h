@@ -6,4 +6,8 @@
 #define CONF_MANAGED_HEAD  "# 'torc-ctl up' replaces this file. Make changes in the deployment file.\n"
 #define CONF_PASSWORD_MARK "# Passwords were changed at run time.\n"
 
+/* With `include`, a process adds this name to its label, with a checksum of the included lines. */
+#define CONF_LABEL_INCLUDED    "included-files"
+#define CONF_INCLUDE_DEPTH_MAX 16
+
 #endif

@@ -143,7 +143,7 @@ static enum history_result store_history(struct apply *a, bool is_applied) {
     buf_append_slice(&known, buf_slice(&a->history.text));
     CTL_WAIT(w, &a->c->link, CTL_WAIT_BRIEF_MS) {
         a->history.moves |= a->adds_shards;
-        result = history_store(a->c, &a->history, a->d, is_applied);
+        result = history_store(a->c, &a->history, a->d, a->knows_users ? &a->users : NULL, is_applied);
         if (result != HISTORY_CHANGED || !fetch_record(a)) break;
         bool is_of_creation = known.len == 0 && a->history.files.count == 1 && !a->history.is_unfinished;
         if (!is_of_creation && !slice_eq(buf_slice(&known), buf_slice(&a->history.text)) &&

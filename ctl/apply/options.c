@@ -5,6 +5,7 @@
  *      own      on the process itself, which then writes its configuration file
  *      fixed    `up` writes the file on the process's machine, and the process restarts */
 #include "ctl/apply/options.h"
+#include "common/conf/conf_managed.h"
 #include "common/metrics/info_text.h"
 #include "common/service/limits.h"
 #include "common/service/restart_check.h"
@@ -230,6 +231,22 @@ static void compare_unlabelled(struct apply *a, struct comparison *found, const 
             process_kind_name(p->kind), name);
 }
 
+/* Included files may differ from machine to machine, so each process compares its own. */
+static void compare_included(struct apply *a, struct comparison *found, const struct layout_process *p) {
+    struct restart_verdict *v = &found->wanted.verdict;
+    if (!v->tells_labels || strncmp(v->installed, "0.3.", 4) == 0)
+        plan_note(&a->notices,
+                  "A %s of release 0.3.0, or one that was started by hand, does not tell whether "
+                  "its included files were edited.",
+                  process_kind_name(p->kind));
+    else if (v->objection.len)
+        plan_note(&a->obstacles, "The %s %s %s", process_kind_name(p->kind), ADDRESS_OF(p).text,
+                  buf_cstr(&v->objection));
+    else if (v->label.len == 0 ||
+             !labels_agree(buf_slice(&v->label), buf_slice(&v->next_label), CONF_LABEL_INCLUDED))
+        note_fixed(a, found, p, CONF_LABEL_INCLUDED, true);
+}
+
 static void compare_hidden(struct apply *a, struct comparison *found, const struct layout_process *p) {
     const struct wanted *w = &found->wanted;
     struct slice loaded = buf_slice(&w->verdict.label);
@@ -238,6 +255,7 @@ static void compare_hidden(struct apply *a, struct comparison *found, const stru
     for (size_t i = 0; i < w->hidden.count; i++) {
         const char *name = w->hidden.items[i].bytes;
         if (p->kind == PROCESS_SERVER && strcmp(name, "user") == 0) continue; /* see users.c */
+        if (strcmp(name, CONF_LABEL_INCLUDED) == 0) continue;
         if (loaded.len == 0)
             compare_unlabelled(a, found, p, name);
         else if (!labels_agree(loaded, buf_slice(&label), name))
@@ -287,6 +305,7 @@ static void compare_process(struct apply *a, struct comparison *found, const str
     plan_own(a, p, STAGE_OWN_OPTIONS, &own[false]);
     plan_own(a, p, STAGE_LESS_MEMORY, &own[true]);
     compare_hidden(a, found, p);
+    if (deployment_option(a->d, p->kind, "include")) compare_included(a, found, p);
     compare_ports(a, &w->verdict, p);
     buf_deinit(&actual);
 }

@@ -12,6 +12,7 @@ void plan_clear(struct apply *a) {
     a->step_count = 0;
     texts_clear(&a->obstacles);
     texts_clear(&a->notices);
+    texts_clear(&a->users);
     texts_clear(&a->fixed_names);
     texts_clear(&a->downtime);
     a->has_keys = a->has_silent_member = false;

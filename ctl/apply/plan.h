@@ -84,6 +84,8 @@ struct apply {
     bool is_open[PROCESS_KINDS];        /* a process of this kind is to get its first password */
     bool loses_password[PROCESS_KINDS]; /* or to lose its last one */
     bool passwords_match;
+    bool knows_users;       /* this machine can read the files that have the servers' users */
+    struct texts users;     /* their names */
     bool only_open_kinds;   /* logins to the other kinds stay as they are for now */
     struct texts obstacles; /* sentences; no step runs while there is one */
     struct texts notices;

@@ -1,4 +1,4 @@
-/* The steps that give the servers the users of the file's `user` lines, and delete those of former lines. */
+/* The steps that give the servers the users of their `user` lines or ACL file, and delete former ones. */
 #ifndef TORC_CTL_APPLY_USERS_H
 #define TORC_CTL_APPLY_USERS_H
 

@@ -1,9 +1,11 @@
 /* Chooses the options to compare, and has a program interpret their rendered lines (see wanted.h). */
 #include "ctl/apply/wanted.h"
+#include "common/conf/conf_managed.h"
 #include "common/conf/conf_words.h"
 #include "common/metrics/info_text.h"
 #include "ctl/apply/certificates.h"
 #include "ctl/apply/program.h"
+#include "ctl/deployment/includes.h"
 #include "ctl/deployment/label.h"
 #include "ctl/deployment/render.h"
 
@@ -33,6 +35,24 @@ static void choose_names(const struct apply *a, const struct layout_process *p, 
     add_name(names, "tls-cert-file");
     add_name(names, "tls-key-file");
     add_name(names, "tls-ca-cert-file");
+}
+
+/* A process that has loaded the included files may still have other values, such as shared ones. */
+static void add_included_names(const struct apply *a, const struct layout_process *p, struct wanted *w) {
+    struct slice label = buf_slice(&w->verdict.label), next = buf_slice(&w->verdict.next_label);
+    struct deployment_options all = {0};
+    struct local_process local;
+    struct buf wanted = {0};
+    label_print(&a->d->options[p->kind], &wanted);
+    bool has_loaded =
+        labels_agree(label, buf_slice(&wanted), "include") && labels_agree(label, next, CONF_LABEL_INCLUDED);
+    buf_deinit(&wanted);
+    if (p->machine != a->machine.index || !has_loaded) return;
+    machine_process(&a->machine, p->kind, p->port, &local);
+    includes_expand(a->d, p->kind, local.folder, &all);
+    for (unsigned i = 0; i < all.count; i++)
+        if (!deployment_derived_from(p->kind, all.all[i].name)) add_name(&w->hidden, all.all[i].name);
+    deployment_options_deinit(&all);
 }
 
 static uint64_t memory_of_machine(struct apply *a, const struct layout_process *p) {
@@ -87,6 +107,7 @@ bool wanted_compute(struct wanted *w, struct apply *a, const struct layout_proce
     if (w->verdict.next_label.len == 0 && w->verdict.objection.len) /* the marks of its start stand in */
         buf_append_slice(&w->verdict.next_label, buf_slice(&w->verdict.label));
     label_list_names(buf_slice(&w->verdict.label), &w->hidden);
+    add_included_names(a, p, w);
     write_question(a, p, w, &question);
     bool is_new = !slice_eq(buf_slice(&question), buf_slice(&w->question));
     buf_deinit(&w->question);

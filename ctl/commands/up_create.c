@@ -125,7 +125,7 @@ static bool create(struct machine *m, const struct layout *first, bool has_group
     for (unsigned i = 0; ok && i < first->group_count; i++)
         ok = set_up_group(c, first->groups[i]);
     ok = ok && set_up_sites(c) &&
-         (history_store(c, &(struct history){0}, c->deployment, true) != HISTORY_FAILED ||
+         (history_store(c, &(struct history){0}, c->deployment, NULL, true) != HISTORY_FAILED ||
           !ctl_fail("the sentinels cannot note the file", c->link.why));
     c->is_quiet = false;
     c->json = json;

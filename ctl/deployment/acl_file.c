@@ -1,26 +1,78 @@
-/* Other lines stay as they are. The process itself reports a file that is unreadable or invalid. */
+/* A relative path begins at the process's folder. The process itself reports invalid `user` lines. */
 #include "ctl/deployment/acl_file.h"
-#include "common/acl/users.h"
 #include "common/base/split.h"
+#include "common/conf/conf_posix.h"
+#include "common/conf/conf_words.h"
 #include "common/io/io_private_file.h"
+#include "ctl/deployment/includes.h"
+
+#define DEFAULT SLICE("default")
+
+static bool has_all_channels(const struct deployment_options *options) {
+    const char *value = deployment_options_find(options, "acl-pubsub-default");
+    return value && slice_is(slice_of(value), "allchannels");
+}
+
+static bool find_path(const struct deployment_options *options, const char *folder, struct buf *out) {
+    const char *path = deployment_options_find(options, "aclfile");
+    if (path == NULL || path[0] == '\0') return false;
+    if (path[0] != '/') buf_printf(out, "%s/", folder);
+    buf_append_str(out, path);
+    return true;
+}
+
+static void set_passwords(struct acl_user *user, const struct texts *passwords) {
+    acl_user_set_password(user, SLICE(""));
+    for (size_t i = 0; i < passwords->count; i++) {
+        struct buf rule = {0};
+        buf_printf(&rule, ">%s", passwords->items[i].bytes);
+        (void)acl_user_rule(user, buf_slice(&rule), true);
+        buf_deinit(&rule);
+    }
+}
+
+void file_users_read(struct file_users *out, const struct machine *m, const struct local_process *local) {
+    const struct texts *passwords = &m->deployment->passwords[local->kind];
+    struct deployment_options all = {0};
+    struct buf text = {0};
+    struct conf_error err;
+    struct conf_line line;
+    bool absent;
+    *out = (struct file_users){.lacks_include =
+                                   !includes_expand(m->deployment, local->kind, local->folder, &all)};
+    bool all_channels = has_all_channels(&all);
+    for (unsigned i = 0; i < all.count; i++) {
+        if (strcmp(all.all[i].name, "user") != 0 || !conf_line_split(slice_of(all.all[i].value), &line))
+            continue;
+        if (line.count) (void)users_declare(&out->users, line.word, line.count, all_channels, &err);
+        conf_line_deinit(&line);
+    }
+    if (find_path(&all, local->folder, &out->path) &&
+        !conf_file_read(&conf_posix_files, buf_cstr(&out->path), &text, &absent, &err))
+        buf_printf(&out->error, "%s: %s. ", buf_cstr(&out->path), err.text);
+    (void)users_parse(&out->users, buf_slice(&text), buf_cstr(&out->path), all_channels, &out->error);
+    out->names_default = users_find(&out->users, DEFAULT);
+    if (!out->names_default) users_import(&out->users, SLICE("user default on nopass ~* &* +@all"));
+    if (passwords->count) set_passwords(users_find(&out->users, DEFAULT), passwords);
+    deployment_options_deinit(&all);
+    buf_deinit(&text);
+}
+
+void file_users_deinit(struct file_users *u) {
+    users_clear(&u->users);
+    buf_deinit(&u->path);
+    buf_deinit(&u->error);
+}
 
 /* Appends the line, and returns whether it has changed. */
-static bool copy_line(const struct deployment *d, enum process_kind kind, struct slice line,
-                      struct buf *out) {
-    const struct texts *passwords = &d->passwords[kind];
-    const char *channels = deployment_option(d, kind, "acl-pubsub-default");
+static bool copy_line(const struct texts *passwords, bool all_channels, struct slice line, struct buf *out) {
     struct users parsed = {0};
     struct buf before = {0}, after = {0}, scratch = {0};
-    (void)users_parse(&parsed, line, "", channels && slice_is(slice_of(channels), "allchannels"), &scratch);
-    struct acl_user *user = users_find(&parsed, SLICE("default"));
+    (void)users_parse(&parsed, line, "", all_channels, &scratch);
+    struct acl_user *user = users_find(&parsed, DEFAULT);
     if (user) {
         acl_user_describe(user, &before);
-        acl_user_set_password(user, SLICE(""));
-        for (size_t i = 0; i < passwords->count; i++) {
-            buf_clear(&scratch);
-            buf_printf(&scratch, ">%s", passwords->items[i].bytes);
-            (void)acl_user_rule(user, buf_slice(&scratch), true);
-        }
+        set_passwords(user, passwords);
         acl_user_describe(user, &after);
     }
     bool differs = user && !slice_eq(buf_slice(&before), buf_slice(&after));
@@ -34,21 +86,24 @@ static bool copy_line(const struct deployment *d, enum process_kind kind, struct
 }
 
 bool acl_file_set_passwords(struct machine *m, const struct local_process *local) {
-    const char *path = deployment_option(m->deployment, local->kind, "aclfile");
-    if (path == NULL) return true;
-    const char *slash = strrchr(path, '/'), *name = slash ? slash + 1 : path;
-    struct buf folder = {0}, text = {0}, edited = {0};
-    bool differs = false;
-    if (path[0] != '/') buf_printf(&folder, "%s%s", local->folder, slash ? "/" : "");
-    if (slash) buf_printf(&folder, "%.*s", slash == path ? 1 : (int)(slash - path), path);
+    struct deployment_options all = {0};
+    struct buf path = {0}, folder = {0}, text = {0}, edited = {0};
+    includes_expand(m->deployment, local->kind, local->folder, &all);
+    bool has_file = find_path(&all, local->folder, &path), all_channels = has_all_channels(&all),
+         differs = false;
+    deployment_options_deinit(&all);
+    if (!has_file) return true;
+    const char *slash = strrchr(buf_cstr(&path), '/'), *name = slash + 1;
+    buf_append(&folder, path.ptr, slash == path.ptr ? 1 : (size_t)(slash - path.ptr));
     if (io_private_file_read(m->ctl->link.io, buf_cstr(&folder), name, &text) != 0) buf_clear(&text);
     for (struct slice rest = buf_slice(&text); rest.len;)
-        differs |= copy_line(m->deployment, local->kind, slice_take_until(&rest, '\n'), &edited);
+        differs |= copy_line(&m->deployment->passwords[local->kind], all_channels,
+                             slice_take_until(&rest, '\n'), &edited);
     bool ok =
         !differs || (machine_prepare(m) && machine_write(m, buf_cstr(&folder), name, buf_slice(&edited)));
     if (ok && differs)
-        ctl_say(m->ctl, "The user default in %s/%s now has the deployment's passwords.\n", buf_cstr(&folder),
-                name);
+        ctl_say(m->ctl, "The user default in %s now has the deployment's passwords.\n", path.ptr);
+    buf_deinit(&path);
     buf_deinit(&folder);
     buf_deinit(&text);
     buf_deinit(&edited);

@@ -344,8 +344,7 @@ static bool read_memory(struct reader *r, const yaml_node_t *node) {
 
 /* --- options --- */
 
-/* Options that the file derives, and what sets them instead. */
-static const char *derived_from(enum process_kind kind, const char *name) {
+const char *deployment_derived_from(enum process_kind kind, const char *name) {
     static const struct {
         const char *names, *source;
     } rows[] = {
@@ -379,9 +378,9 @@ static bool read_option(struct reader *r, enum process_kind kind, const yaml_nod
                     "this is no option's name; write 'name: value' with a blank after the colon");
     for (size_t i = 0; i <= strlen(text_of(key)); i++)
         name[i] = (char)tolower(text_of(key)[i]);
-    if (derived_from(kind, name))
+    if (deployment_derived_from(kind, name))
         return fail(r, line_of(key), "'%s' cannot be an option here, because %s sets it", name,
-                    derived_from(kind, name));
+                    deployment_derived_from(kind, name));
     if (deployment_option(r->d, kind, name))
         return fail(r, line_of(key), "'%s' is given twice; a list gives it several lines", name);
     if (item_count(value) == 0 || is_null(value))
@@ -748,10 +747,14 @@ enum acks_from deployment_acks_from(const struct deployment *d, const struct rec
     return has_servers_apart(d, ACKS_OTHER_ZONE, home->site) ? ACKS_OTHER_ZONE : ACKS_ANYWHERE;
 }
 
-const char *deployment_option(const struct deployment *d, enum process_kind kind, const char *name) {
-    for (unsigned i = d->options[kind].count; i-- > 0;)
-        if (strcmp(d->options[kind].all[i].name, name) == 0) return d->options[kind].all[i].value;
+const char *deployment_options_find(const struct deployment_options *options, const char *name) {
+    for (unsigned i = options->count; i-- > 0;)
+        if (strcmp(options->all[i].name, name) == 0) return options->all[i].value;
     return NULL;
+}
+
+const char *deployment_option(const struct deployment *d, enum process_kind kind, const char *name) {
+    return deployment_options_find(&d->options[kind], name);
 }
 
 bool deployment_has_slots(const struct deployment *d) {

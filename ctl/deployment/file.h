@@ -46,6 +46,10 @@ struct deployment_options {
 void deployment_options_add(struct deployment_options *options, const char *name, const char *value,
                             unsigned line);
 void deployment_options_deinit(struct deployment_options *options);
+/* The last value of an option, or NULL. */
+const char *deployment_options_find(const struct deployment_options *options, const char *name);
+/* For an option that the file derives: what sets it instead. Otherwise NULL. */
+const char *deployment_derived_from(enum process_kind kind, const char *name);
 
 struct deployment_home {
     struct record_home home;

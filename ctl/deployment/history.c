@@ -3,7 +3,6 @@
 #include "ctl/deployment/history.h"
 #include "common/base/crc.h"
 #include "common/base/panic.h"
-#include "common/conf/conf_words.h"
 #include "common/record/words.h"
 #include "ctl/deployment/access.h"
 #include "ctl/deployment/digests.h"
@@ -13,6 +12,7 @@
 #define DIGESTS_MAX   64
 #define USERS_MAX     512
 #define UNKNOWN_USERS SLICE("?")
+#define NO_USERS      SLICE("-")
 
 static void add_text(struct buf *out, const char *text) {
     buf_append_str(out, text ? text : "");
@@ -91,6 +91,16 @@ static void read_options(struct slice list, struct texts *out) {
     texts_clear(&items);
 }
 
+static bool may_have_users(const struct history *h) {
+    for (size_t i = 0; i < h->options.count; i++) {
+        struct slice name = text_slice(&h->options.items[i]);
+        if (h->options.items[i].tag == PROCESS_SERVER &&
+            (slice_is(name, "user") || slice_is(name, "aclfile") || slice_is(name, "include")))
+            return true;
+    }
+    return false;
+}
+
 static void parse(struct history *h, struct slice rest) {
     history_deinit(h);
     buf_append_slice(&h->text, rest);
@@ -110,8 +120,7 @@ static void parse(struct history *h, struct slice rest) {
         h->is_unfinished |= slice_is(word, "unfinished");
         h->moves |= slice_is(word, "moves");
     }
-    const struct text *user = texts_find(&h->options, SLICE("user"));
-    if (user && user->tag == PROCESS_SERVER && h->users.count == 0) texts_add(&h->users, UNKNOWN_USERS, 0);
+    if (may_have_users(h) && h->users.count == 0) texts_add(&h->users, UNKNOWN_USERS, 0);
 }
 
 void history_read(struct history *h, const struct record *r) {
@@ -235,22 +244,14 @@ static void add_options(struct texts *options, const struct deployment *d) {
         add_option(options, kind, "site");
 }
 
-static void add_users(struct history *h, const struct deployment *d, bool drops_others) {
-    const struct deployment_options *options = &d->options[PROCESS_SERVER];
-    const struct text *option = texts_find(&h->options, SLICE("user"));
-    if (drops_others && !deployment_option(d, PROCESS_SERVER, "aclfile")) texts_clear(&h->users);
-    for (unsigned i = 0; i < options->count; i++) {
-        struct conf_line line;
-        if (strcmp(options->all[i].name, "user") != 0 ||
-            !conf_line_split(slice_of(options->all[i].value), &line))
-            continue;
-        if (line.count && h->users.count <= USERS_MAX && !history_has_user(h, line.word[0])) {
-            struct digest sum = user_checksum(line.word[0]);
+static void add_users(struct history *h, const struct texts *names, bool drops_others) {
+    if (drops_others) texts_clear(&h->users);
+    for (size_t i = 0; i < names->count && h->users.count <= USERS_MAX; i++) {
+        struct digest sum = user_checksum(text_slice(&names->items[i]));
+        if (!texts_find(&h->users, slice_of(sum.text)))
             texts_add(&h->users, h->users.count < USERS_MAX ? slice_of(sum.text) : UNKNOWN_USERS, 0);
-        }
-        conf_line_deinit(&line);
     }
-    if (h->users.count == 0 && option && option->tag == PROCESS_SERVER) forget(&h->options, "user");
+    if (h->users.count == 0 && may_have_users(h)) texts_add(&h->users, NO_USERS, 0);
 }
 
 /* Release 0.3.0 has noted no accepted password, so the machine's former ones stand in. */
@@ -292,7 +293,7 @@ static enum history_result store(struct ctl *c, struct history *h) {
 }
 
 enum history_result history_store(struct ctl *c, const struct history *h, const struct deployment *d,
-                                  bool is_applied) {
+                                  const struct texts *users, bool is_applied) {
     struct history next = {0};
     unsigned long long bits;
     parse(&next, buf_slice(&h->text));
@@ -303,7 +304,7 @@ enum history_result history_store(struct ctl *c, const struct history *h, const 
     add_passwords(&next, d, is_applied);
     if (is_applied) texts_clear(&next.options);
     add_options(&next.options, d);
-    add_users(&next, d, is_applied);
+    if (users) add_users(&next, users, is_applied);
     next.is_unfinished = !is_applied;
     next.moves = h->moves && !is_applied;
     return store(c, &next);
@@ -318,12 +319,12 @@ enum history_result history_store_passwords(struct ctl *c, const struct history 
     return store(c, &next);
 }
 
-enum history_result history_store_users(struct ctl *c, const struct history *h, const struct deployment *d,
+enum history_result history_store_users(struct ctl *c, const struct history *h, const struct texts *users,
                                         bool is_applied) {
     struct history next = {0};
     must(h->salt[0]);
     parse(&next, buf_slice(&h->text));
-    add_users(&next, d, is_applied);
+    if (users) add_users(&next, users, is_applied);
     bool differs = next.users.count != h->users.count;
     for (size_t i = 0; i < next.users.count; i++)
         differs |= !texts_find(&h->users, text_slice(&next.users.items[i]));

@@ -7,7 +7,7 @@
  * new one. The record is no secret, and options can hold passwords too, so all digests are salted and slow.
  * `accepted` and `revoked` have single passwords of the proxies, which reject the revoked ones.
  * The options are those that files have set, so that one which a file no longer names can be reset.
- * `users` does the same for the names in the servers' `user` lines; `?` stands for unknown ones.
+ * `users` does the same for the names of the servers' users; `?` stands for unknown ones, and `-` for none.
  * `unfinished` stays until a run has come to its end, and so does `moves` after a run that adds shards. */
 #ifndef TORC_CTL_DEPLOYMENT_HISTORY_H
 #define TORC_CTL_DEPLOYMENT_HISTORY_H
@@ -58,14 +58,14 @@ enum history_result {
 };
 
 /* Stores `h` with this file as the latest, through c->link. Once the file `is_applied`, the options of
- * earlier files and the two marks are dropped. */
+ * earlier files and the two marks are dropped. `users` has the names of its users; NULL: unknown. */
 enum history_result history_store(struct ctl *c, const struct history *h, const struct deployment *d,
-                                  bool is_applied);
+                                  const struct texts *users, bool is_applied);
 /* The same for only the passwords, after a restart has put them in force. `h` must have a salt. */
 enum history_result history_store_passwords(struct ctl *c, const struct history *h,
                                             const struct deployment *d);
 /* The same for only the users. It sends nothing if their list stays the same. */
-enum history_result history_store_users(struct ctl *c, const struct history *h, const struct deployment *d,
+enum history_result history_store_users(struct ctl *c, const struct history *h, const struct texts *users,
                                         bool is_applied);
 
 #endif

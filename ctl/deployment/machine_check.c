@@ -1,6 +1,7 @@
 /* Only the programs know their options, so each one reads a rendered configuration with --check. Its message
  * names a line of that text, which leads back to the line of the deployment file. */
 #include "common/protocol/compat.h"
+#include "ctl/deployment/includes.h"
 #include "ctl/deployment/machine.h"
 #include "ctl/deployment/subprocess.h"
 #include <stdlib.h>
@@ -48,6 +49,24 @@ static bool check_process(struct machine *m, const struct layout *l, const struc
     return ok;
 }
 
+static bool check_includes(struct machine *m, const struct layout *l) {
+    bool ok = true;
+    LAYOUT_FOR(p, l) {
+        struct deployment_options rendered = {0};
+        struct local_process local;
+        struct buf why = {0};
+        if (!ok || p->is_by_hand || p->machine < 0 || p->machine != m->index) continue;
+        machine_process(m, p->kind, p->port, &local);
+        render_options(m->deployment, l, p, 0, &rendered);
+        ok = !includes_find_override(m->deployment, p->kind, local.folder, &rendered, &why) ||
+             includes_may_override(m->ctl->link.io, local.folder) ||
+             ctl_error(m->ctl, "%s. Delete that line from the included file", buf_cstr(&why));
+        deployment_options_deinit(&rendered);
+        buf_deinit(&why);
+    }
+    return ok;
+}
+
 bool machine_check_options(struct machine *m, const struct layout *l) {
     bool is_checked[PROCESS_KINDS] = {0};
     LAYOUT_FOR(p, l) {
@@ -55,5 +74,5 @@ bool machine_check_options(struct machine *m, const struct layout *l) {
         is_checked[p->kind] = true;
         if (!check_process(m, l, p)) return false;
     }
-    return true;
+    return check_includes(m, l);
 }

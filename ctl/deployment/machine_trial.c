@@ -6,6 +6,7 @@
 #include "common/service/restart_check.h"
 #include "ctl/core/restart_verdict.h"
 #include "ctl/deployment/history.h"
+#include "ctl/deployment/includes.h"
 #include "ctl/deployment/label.h"
 #include "ctl/deployment/machine.h"
 #include <errno.h>
@@ -34,6 +35,17 @@ static void add_marks(const struct machine *m, enum process_kind kind, struct de
     snprintf(digits, sizeof(digits), "%u", noted ? noted : m->deployment->ports[kind]);
     deployment_options_add(options, LABEL_FIRST_PORT, digits, 0);
     deployment_options_add(options, LABEL_FILE_PATH, m->deployment->path, 0);
+}
+
+static void mark_override(const struct machine *m, const struct local_process *local,
+                          struct deployment_options *rendered) {
+    struct buf why = {0};
+    if (includes_find_override(m->deployment, local->kind, local->folder, rendered, &why) &&
+        includes_may_override(m->ctl->link.io, local->folder)) {
+        deployment_options_add(rendered, INCLUDES_OVERRIDE_MARK, "yes", 0);
+        ctl_say(m->ctl, "Notice: %s. %s uses the included value.\n", buf_cstr(&why), local->name);
+    }
+    buf_deinit(&why);
 }
 
 /* --- a lower memory limit --- */
@@ -163,6 +175,7 @@ bool machine_try_options(struct machine *m, const struct layout_process *p,
     if (options->count == 0) return true;
     add_marks(m, p->kind, options);
     machine_process(m, p->kind, p->port, &t.local);
+    mark_override(m, &t.local, options);
     ctl_link_init_like(&t.link, &m->ctl->link);
     if (io_private_file_read(t.link.io, t.local.folder, MACHINE_CONF_NAME, &t.old) == 0) {
         if (p->kind == PROCESS_SERVER && p->state != LAYOUT_JOINS)

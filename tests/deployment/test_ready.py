@@ -374,16 +374,62 @@ def test_up_offers_the_files_of_a_single_server(sandbox, name, has_terminal):
     assert name not in up(capture_output=True)
 
 
-def test_users_follow_the_acl_file_that_replaces_their_lines(sandbox):
-    deployment = FileDeployment(sandbox, 1)
-    deployment.up()
-    machine, path = deployment[0], sandbox.folder / "users.acl"
-    for options, password in [({"user": ["shop on >first +ping", "gone on >first +ping"]}, "first"),
-                              ({"aclfile": str(path)}, "second"), ({"aclfile": str(path)}, "third")]:
-        path.write_text("user shop on >%s +ping\n" % password)
-        deployment.settings["options"] = options
-        deployment.write()
-        machine.ctl("--yes", "apply", "--force")
-        assert machine.client().execute_command("AUTH", "shop", password)
-        assert len(machine.client().acl_getuser("shop")["passwords"]) == 1
-        assert ("gone" in machine.client().acl_users()) == ("user" in options)
+# Where the users are, and their logins. Each row follows from the one before it.
+USER_FILES = [("aclfile", "a1 b1"), ("aclfile", "a2"), ("user", "a1 b2"), ("relative aclfile", "a2 c1"), ("relative aclfile", "c2"),
+              (None, ""), ("include", "a1 d1")]
+
+
+def test_users_follow_their_files(sandbox):
+    d, machine = start(sandbox, shards=2)
+    path, servers = sandbox.folder / "users.acl", sorted(machine.folder.glob("server-*[0-9]"))
+    for count, (source, logins) in enumerate(USER_FILES):
+        lines = ["%s on >%s +ping (+get ~it's)" % tuple(login) if source == "aclfile" else "%s on >%s +ping" % tuple(login)
+                 for login in logins.split()]
+        for folder in sandbox.folder, *servers:
+            if logins == "c2" and folder == servers[1]:
+                assert "Make them equal" in machine.up()
+            (folder / path.name).write_text("".join("user\t%s\n" % line for line in lines))
+        if source != USER_FILES[count - 1][0]:
+            edit(d, options={None: {}, "user": {"user": lines}, "relative aclfile": {"aclfile": path.name}}.get(source, {source: str(path)}))
+        follow_advice(machine)
+        assert {user + password for user in "abcd" for password in "12" if logs_in(machine.client(), user, password)} == set(logins.split())
+
+
+def test_edits_inside_named_files_take_effect(sandbox):
+    outer, inner, users = (sandbox.folder / name for name in ("outer.conf", "1.inner", "users.acl"))
+    outer.write_text('dir ./\ndaemonize no\nrequirepass secret\nlogfile ""\nsave 900 1\nsave 60 100\ninclude %s/*.inner\n' % sandbox.folder)
+    users.write_text("user a on >1 +ping\n")
+    d, machine = start(sandbox, password="secret", options={"include": str(outer)}, sentinel_options={"aclfile": str(users)})
+    machine.client(db=5).mset(KEYS)
+    inner.write_text("# dir /\n")
+    assert is_ready(machine.up())
+    machine.ctl("config", "set", "hz", 20)  # from now on, it overrides the files
+    inner.write_text("appendonly yes\nhz 30\n")
+    follow_advice(machine)
+    assert server_of(machine).config_get("appendonly", "hz") == {"appendonly": "yes", "hz": "30"}
+    for line in "requirepass other", "DIR %s" % sandbox.folder, "daemonize yes", "port 0":
+        inner.write_text(line)
+        assert_refused(machine, "overrides '%s'" % line.split()[0].lower())
+    inner.write_text("user default on >other ~* &* +@all\n")
+    assert_refused(machine, "overrides 'password-file'")
+    inner.write_text("databases 4\n")
+    assert "database 5 is in use" in machine.ctl("--yes", "apply", "--force", check=False).stdout
+    inner.write_text("appendonly yes\nhz 30\n")
+    users.write_text("user a on >2 +ping\n")
+    assert "has other users than %s" % users in machine.up()
+    down_and_up(machine)
+    assert machine.client(db=5).dbsize() == len(KEYS)
+
+
+def test_an_override_of_the_last_release_stays(sandbox, released):
+    current, path = sandbox.build, sandbox.folder / "redis.conf"
+    (sandbox.folder / "login").write_text("secret\n")
+    path.write_text("masterauth-file %s/login\n" % sandbox.folder)
+    install(sandbox, released)
+    _, machine = start(sandbox, password="secret", options={"include": str(path)})
+    install(sandbox, current)
+    machine.ctl("--yes", "upgrade", "--force")
+    assert "uses the included value" in follow_advice(machine)
+    install(sandbox, released)
+    machine.ctl("--yes", "upgrade", "--force")
+    assert is_ready(machine.up())
