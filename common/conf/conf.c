@@ -40,6 +40,7 @@ void conf_destroy(struct conf **conf) {
     mem_free(c->file);
     mem_free(c->label);
     buf_deinit(&c->renames);
+    buf_deinit(&c->included_users);
     mem_free(c);
 }
 

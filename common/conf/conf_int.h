@@ -36,12 +36,13 @@ struct conf {
     struct logger *logger; /* borrowed */
     struct conf_entry *entries;
     size_t count, cap;
-    struct map names;   /* each name and alias → 1 + the index of its entry */
-    char *file;         /* absolute path, or NULL */
-    char *label;        /* conf_changes.h; owned, or NULL */
-    struct buf renames; /* conf_changes.h */
-    bool is_managed;    /* see conf_managed.h */
-    unsigned rewrites;  /* that have succeeded */
+    struct map names;          /* each name and alias → 1 + the index of its entry */
+    char *file;                /* absolute path, or NULL */
+    char *label;               /* conf_changes.h; owned, or NULL */
+    struct buf renames;        /* conf_changes.h */
+    struct buf included_users; /* of a managed file: " name " for each */
+    bool is_managed;           /* see conf_managed.h */
+    unsigned rewrites;         /* that have succeeded */
 };
 
 /* The entry of a name or an alias (case does not matter), or NULL. */

@@ -230,13 +230,33 @@ static void rewrite_option(struct rewrite *rw, struct conf_entry *entry) {
     buf_deinit(&fresh);
 }
 
+/* A second line for a user would fail the next start. */
+static void drop_included_users(struct conf *conf, struct buf *lines) {
+    struct buf kept = {0};
+    for (struct slice rest = buf_slice(lines); rest.len;) {
+        struct slice line = slice_take_until(&rest, '\n'), words = line;
+        bool is_user = slice_is(slice_take_until(&words, ' '), "user");
+        struct slice name = slice_take_until(&words, ' ');
+        if (is_user &&
+            memmem(buf_cstr(&conf->included_users), conf->included_users.len, name.ptr - 1, name.len + 2))
+            continue;
+        buf_append_slice(&kept, line);
+        buf_append_char(&kept, '\n');
+    }
+    buf_deinit(lines);
+    *lines = kept;
+}
+
 static void rewrite_entry(struct rewrite *rw, struct conf_entry *entry) {
     const struct conf_option *option = entry->option;
     if (option->kind != CONF_LINE) {
         rewrite_option(rw, entry);
     } else if (option->line_rewrite) {
         struct buf fresh = {0};
-        if (option->line_rewrite(entry->owner, &fresh)) merge_lines(rw, entry, buf_slice(&fresh));
+        if (option->line_rewrite(entry->owner, &fresh)) {
+            if (rw->conf->included_users.len) drop_included_users(rw->conf, &fresh);
+            merge_lines(rw, entry, buf_slice(&fresh));
+        }
         buf_deinit(&fresh);
     }
 }

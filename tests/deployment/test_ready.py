@@ -404,9 +404,11 @@ def test_edits_inside_named_files_take_effect(sandbox):
     inner.write_text("# dir /\n")
     assert is_ready(machine.up())
     machine.ctl("config", "set", "hz", 20)  # from now on, it overrides the files
-    inner.write_text("appendonly yes\nhz 30\n")
+    inner.write_text("appendonly yes\nhz 30\nuser a on >1 +ping\n")
     follow_advice(machine)
     assert server_of(machine).config_get("appendonly", "hz") == {"appendonly": "yes", "hz": "30"}
+    server_of(machine).config_rewrite()
+    assert "matches" in machine.ctl("--dry-run", "apply").stdout
     for line in "requirepass other", "DIR %s" % sandbox.folder, "daemonize yes", "port 0":
         inner.write_text(line)
         assert_refused(machine, "overrides '%s'" % line.split()[0].lower())
@@ -414,7 +416,7 @@ def test_edits_inside_named_files_take_effect(sandbox):
     assert_refused(machine, "overrides 'password-file'")
     inner.write_text("databases 4\n")
     assert "database 5 is in use" in machine.ctl("--yes", "apply", "--force", check=False).stdout
-    inner.write_text("appendonly yes\nhz 30\n")
+    inner.write_text("appendonly yes\nhz 30\nuser a on >1 +ping\n")
     users.write_text("user a on >2 +ping\n")
     assert "has other users than %s" % users in machine.up()
     down_and_up(machine)
