@@ -21,7 +21,7 @@
 #include "server/receipts/receipts.h"
 #include <stdio.h>
 
-#define ELECTION_WAIT_US 250000
+#define ELECTION_WAIT_MS 250
 
 static void free_waiter(struct wait *w) {
     mem_free(w->owner);
@@ -394,9 +394,9 @@ static void cmd_guard_status(struct call *call, bool is_new_peer) {
         guard_wait_for_disk(call, g->store.wanted, guard_answer_status);
     } else if (may_wait && is_new_peer && guard_is_candidate(g) && cluster_enabled(g->parts.cluster) &&
                !g->server_stopping) {
-        if (!io_timer_is_set(&g->status_limit))
-            io_timer_set(g->parts.io, &g->status_limit, io_now_us(g->parts.io) + ELECTION_WAIT_US);
         guard_wait_for_disk(call, GUARD_ELECTION, guard_answer_status);
+        call->session->wait->timed_out = guard_on_election_timeout;
+        wait_set_deadline(call->session->wait, call->now_ms + ELECTION_WAIT_MS, 0);
     } else {
         write_status(g, call->reply);
     }

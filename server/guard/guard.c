@@ -70,12 +70,11 @@ static void answer_waiters(struct guard *g, const char *error) {
     }
 }
 
-static void on_status_limit(struct io_timer *timer) {
-    struct guard *g = LIST_OWNER(timer, struct guard, status_limit);
-    WAIT_EACH(w, &g->waiters) {
-        struct guard_waiter *waiter = w->owner;
-        if (waiter->write == GUARD_ELECTION) waiter->write = guard_stores_promotion(g) ? g->store.wanted : 0;
-    }
+void guard_on_election_timeout(struct wait *w) {
+    struct guard *g = LIST_OWNER(w->queue, struct guard, waiters);
+    struct guard_waiter *waiter = w->owner;
+    waiter->write = guard_stores_promotion(g) ? g->store.wanted : 0;
+    wait_set_deadline(w, INT64_MAX, 0);
     answer_waiters(g, NULL);
 }
 
@@ -204,7 +203,6 @@ bool guard_start(struct guard *g, const struct guard_parts *parts) {
     g->store.owner = g;
     g->caught_up_epoch = GUARD_NO_EPOCH;
     io_timer_init(&g->dismissal, on_dismissal);
-    io_timer_init(&g->status_limit, on_status_limit);
     heartbeat_init(&g->heartbeat, parts->io, parts->log);
     g->heartbeat.run_id = parts->run_id;
     g->heartbeat.move_support = cluster_enabled(parts->cluster) ? MOVE_SUPPORTED : MOVE_NO_CLUSTER_MODE;
@@ -273,7 +271,6 @@ void guard_ready(struct guard *g) {
 bool guard_stop(void *self) {
     struct guard *g = self;
     if (g->parts.io) io_timer_cancel(g->parts.io, &g->dismissal);
-    if (g->parts.io) io_timer_cancel(g->parts.io, &g->status_limit);
     wait_cancel(g->plan_waiter.wait);
     if (g->is_announcing) return false;
     bool silent = announcer_stop(&g->announcer);

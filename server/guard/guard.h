@@ -129,7 +129,6 @@ struct guard {
     int64_t holding_since_us; /* since when commands have been held; 0: they are not */
     bool unavailable;         /* it serves no clients, and not just for the moment of a failover */
     struct io_timer dismissal;
-    struct io_timer status_limit; /* of the waits for GUARD_ELECTION */
     struct heartbeat heartbeat;
     struct announcer announcer;
     struct guard_backup backup;

@@ -34,8 +34,9 @@ void stale_data_start(struct guard *g);
 /* --- commands.c --- */
 /* Also used after a failed write: a proxy takes an error for the reply of a Redis, and checks no role. */
 void guard_answer_status(struct guard *g, struct session *s);
-/* In place of a write's number: wait while guard_is_candidate, or until `status_limit`. */
+/* In place of a write's number: wait while guard_is_candidate, or until the wait's deadline. */
 #define GUARD_ELECTION UINT64_MAX
+void guard_on_election_timeout(struct wait *w);
 /* Whether it is a working replica, and the sentinels are choosing the next primary. */
 bool guard_is_candidate(const struct guard *g);
 bool guard_stores_promotion(const struct guard *g);
