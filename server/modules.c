@@ -1,6 +1,7 @@
 /* The list of the server's modules (server/module/module.h), and the loops that call them. */
 #include "server/commands/families.h"
 #include "server/exec/options.h"
+#include "server/guard/safety.h"
 #include "server/keyspace/options.h"
 #include "server/keyspace/state/data_pins.h"
 #include "server/keyspace/state/move_mark.h"
@@ -66,7 +67,8 @@ static void list_modules(struct server *s) {
         {&settlement_module, &s->settlement},
         {&loop_module, &s->loop},
         {&persist_module, &s->persist},
-        {&aof_module, &s->aof}, /* behind the background work that writes to it */
+        {&safety_module, &s->guard}, /* before aof and repl, which send what it asks for */
+        {&aof_module, &s->aof},      /* behind the background work that writes to it */
         {&repl_module, &s->repl},
         {&guard_module, &s->guard},
         {&shared_module, &s->shared},

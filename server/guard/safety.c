@@ -28,12 +28,10 @@ static bool lacks_promised_sync(const struct guard *g, struct write_point point)
     return (point.promised >> PROMISE_SYNCED & 1) && journal && journal->synced < point.journal_position;
 }
 
-static unsigned promised_replicas(const struct guard *g, uint32_t promised) {
-    unsigned count = record_acks(g->group);
-    promised |= exec_durability(g->parts.exec)->all;
-    for (unsigned n = count + 1; n <= PROMISE_REPLICAS_MAX; n++)
-        if (promised >> promise_replicas((int)n) & 1) count = n;
-    return count;
+unsigned safety_promised_replicas(unsigned acks, uint32_t promised) {
+    for (unsigned n = PROMISE_REPLICAS_MAX; n > acks; n--)
+        if (promised >> promise_replicas((int)n) & 1) return n;
+    return acks;
 }
 
 static bool has_promotable_member(const struct record_group *group) {
@@ -55,15 +53,39 @@ static bool replicas_are_silent(const struct guard *g) {
 }
 
 static bool is_safe_on_replicas(const struct guard *g, struct write_point point) {
-    const struct replicas *r = &g->parts.repl->replicas;
-    unsigned required = promised_replicas(g, point.promised), count = 0;
-    LIST_FOR(at, next, &r->all) {
-        const struct replica *replica = LIST_OWNER(at, struct replica, link);
-        count += replica->acked >= point.stream_offset && replica_counts_in_quorum(r, replica);
-    }
-    if (required) return count >= required;
-    return count > 0 || !has_promotable_member(g->group) || replicas_are_silent(g);
+    uint32_t promised = point.promised | exec_durability(g->parts.exec)->all;
+    unsigned required = safety_promised_replicas(record_acks(g->group), promised);
+    uint64_t offset = replicas_quorum_offset(&g->parts.repl->replicas, required ? required : 1);
+    if (offset && offset >= point.stream_offset) return true;
+    return required == 0 && (!has_promotable_member(g->group) || replicas_are_silent(g));
 }
+
+/* --- replies that wait for a promise --- */
+
+static void release_replicated(void *self, struct loop *loop) {
+    struct repl *r = ((struct guard *)self)->parts.repl;
+    struct durability *d = exec_durability(r->parts.exec);
+    if (likely(!(d->active >> PROMISE_REPLICAS)) || !r->stream.active || r->stream.follows) return;
+    for (unsigned line = PROMISE_REPLICAS; line < PROMISE_LINES; line++) {
+        if (!durability_awaited(d, line)) continue;
+        unsigned count = safety_promised_replicas(r->membership.acks, 1u << line);
+        durability_advance(d, line, replicas_quorum_offset(&r->replicas, count));
+        if (durability_awaited(d, line)) replicas_request_acks(&r->replicas);
+    }
+}
+
+static void release_synced(void *self, struct loop *loop) {
+    struct aof *a = ((struct guard *)self)->parts.aof;
+    struct durability *d = exec_durability(a->parts.exec);
+    if (likely(!(d->active >> PROMISE_SYNCED & 1)) || !a->published) return;
+    durability_advance(d, PROMISE_SYNCED, a->journal.synced);
+    uint64_t wanted = durability_awaited(d, PROMISE_SYNCED);
+    if (wanted) journal_ask_sync(&a->journal, wanted);
+}
+
+const struct module safety_module = {.step = {[STAGE_PROPAGATE] = release_replicated,
+                                              [STAGE_BESIDE_SCRIPT] = release_replicated,
+                                              [STAGE_BACKGROUND] = release_synced}};
 
 /* --- linked replicas --- */
 

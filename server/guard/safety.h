@@ -1,6 +1,6 @@
-/* Whether the writes of a managed primary are safe. Transactions across shards and moves ask before they tell
- * another shard of a write. Unlike the wait of a client's reply (server/durability/durability.h), there is no
- * exception for a timeout or a failed disk. The server must be in a group. */
+/* Whether a primary's writes are safe. On any server, the module's steps release the replies that wait for a
+ * promise (server/durability). Transactions across shards and moves ask before they tell another shard of a
+ * write. They need a server in a group, and neither a timeout nor a failed disk ends their wait. */
 #ifndef TORC_GUARD_SAFETY_H
 #define TORC_GUARD_SAFETY_H
 
@@ -24,7 +24,11 @@ struct write_point {
     uint32_t promised;  /* bit set of further promises for these writes (enum promise_line) */
 };
 
+extern const struct module safety_module; /* self: the guard */
+
 struct write_point safety_present_point(const struct guard *g);
+/* The number of replicas that a write needs, given the group's `acks` and a bit set of promises. */
+unsigned safety_promised_replicas(unsigned acks, uint32_t promised);
 
 /* Both say whether everything up to `point` is safe. If not, the second asks the replicas or the disk. */
 bool safety_is_reached(const struct guard *g, struct write_point point, enum safety_level level);

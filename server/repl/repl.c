@@ -311,27 +311,8 @@ static void key_expired(void *owner, const struct stream_point *point, int db_in
 
 /* --- writes that wait for replicas --- */
 
-static struct durability *durability_of(const struct repl *r) {
-    return exec_durability(r->parts.exec);
-}
-
 static bool promises_replicas(const struct repl *r) {
-    return durability_of(r)->active >> PROMISE_REPLICAS;
-}
-
-static void advance_durability(struct repl *r) {
-    struct durability *durability = durability_of(r);
-    bool wanted = false;
-    if (likely(!promises_replicas(r)) || r->stream.follows) return;
-    for (int n = 1; n <= PROMISE_REPLICAS_MAX; n++) {
-        unsigned line = promise_replicas(n);
-        if (!durability_awaited(durability, line)) continue;
-        unsigned count =
-            n == PROMISE_REPLICAS_MAX && r->membership.acks > (unsigned)n ? r->membership.acks : (unsigned)n;
-        durability_advance(durability, line, replicas_quorum_offset(&r->replicas, count));
-        wanted |= durability_awaited(durability, line) > 0;
-    }
-    if (wanted) replicas_request_acks(&r->replicas);
+    return exec_durability(r->parts.exec)->active >> PROMISE_REPLICAS;
 }
 
 void repl_promises_changed(struct repl *r) {
@@ -417,7 +398,6 @@ void repl_propagate(struct repl *r) {
     replica_levels_turn(&r->levels);
     catch_up_turn(&r->catch_up);
     if (likely(!r->stream.active)) return;
-    advance_durability(r);
     if (unlikely(r->failover.state != FAILOVER_NONE)) failover_turn(&r->failover);
     full_sync_turn(&r->full_sync);
     replicas_send_stream(&r->replicas);

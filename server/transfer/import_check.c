@@ -5,7 +5,7 @@
 #include "common/base/mem.h"
 #include "common/io/io_file.h"
 #include "common/service/limits.h"
-#include "server/exec/exec.h"
+#include "server/guard/safety.h"
 #include "server/repl/primary/replica_levels.h"
 #include <fcntl.h>
 
@@ -57,9 +57,8 @@ static void answer(struct io_job *job) {
 /* A test write would tell the same, but while it is unconfirmed, clients' reads would wait for it. */
 static bool replicas_confirm(struct import_check *c) {
     struct replicas *replicas = c->levels->replicas;
-    unsigned count = c->levels->membership->acks;
-    for (int n = (int)count + 1; n <= PROMISE_REPLICAS_MAX; n++)
-        if (exec_durability(replicas->parts.exec)->active >> promise_replicas(n) & 1) count = (unsigned)n;
+    uint32_t promised = exec_durability(replicas->parts.exec)->active;
+    unsigned count = safety_promised_replicas(c->levels->membership->acks, promised);
     if (count == 0 || replicas->parts.stream->follows) return true;
     if (c->awaited_offset == 0) c->awaited_offset = replicas->parts.stream->applied + 1;
     if (replicas_quorum_offset(replicas, count) < c->awaited_offset) {

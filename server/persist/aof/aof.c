@@ -653,15 +653,6 @@ static bool has_grown(const struct aof *a) {
     return (size - base) / (base / 100 + 1) >= percentage && size > base;
 }
 
-/* Writes of which more is promised than the policy does. */
-static void advance_durability(struct aof *a) {
-    struct durability *durability = exec_durability(a->parts.exec);
-    if (likely(!(durability->active >> PROMISE_SYNCED & 1)) || !a->published) return;
-    durability_advance(durability, PROMISE_SYNCED, a->journal.synced);
-    uint64_t wanted = durability_awaited(durability, PROMISE_SYNCED);
-    if (wanted) journal_ask_sync(&a->journal, wanted);
-}
-
 /* A stream that has not begun leaves the files their own position: they may be another server's. */
 void aof_note_point(struct aof *a) {
     struct stream_point now = {0};
@@ -677,7 +668,6 @@ void aof_turn(struct aof *a) {
     if (waits_for_base(a)) journal_anew(&a->journal);
     /* Only here, between units: a transaction that turns it off is journaled whole. */
     if (unlikely(a->state == AOF_STOPPING) && a->journaling) listen(a, false);
-    advance_durability(a);
     journal_turn(&a->journal);
     if (unlikely(a->behind_us || is_behind(a))) look_at_backlog(a);
     if (a->state == AOF_STOPPING) close_up(a);
