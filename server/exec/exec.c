@@ -97,31 +97,22 @@ struct durability *exec_durability(struct exec *x) {
 
 /* --- the commit gate's bookkeeping --- */
 
-static void note_key(struct exec *x, struct call *call, int arg, bool wrote) {
-    uint64_t hash = call_hash(call, arg);
+inline void exec_note_key(struct exec *x, struct session *s, struct slice key, uint64_t hash, bool wrote) {
     if (x->gate.promised) {
         if (wrote) commit_gate_wrote(&x->gate, hash, x->keyspace->unit.journal_position);
-        commit_gate_saw(&x->gate, call->session, hash);
+        commit_gate_saw(&x->gate, s, hash);
     }
-    if (x->durability.active)
-        durability_note_key(&x->durability, call->session, call->argv[arg], hash, wrote);
+    if (x->durability.active) durability_note_key(&x->durability, s, key, hash, wrote);
 }
 
-static void note_keys(struct exec *x, struct call *call, bool wrote) {
+void exec_note_keys(struct exec *x, struct call *call, bool wrote) {
     struct key_refs keys;
     key_refs_init(&keys);
     if (command_keys(call->spec, call->argv, call->argc, &keys) == KEYS_OK)
-        for (int i = 0; i < keys.count; i++)
-            note_key(x, call, keys.refs[i].pos, wrote);
-    if (wrote && keys.count == 0 && (call->spec->flags & COMMAND_WRITE)) {
-        if (x->gate.promised) commit_gate_wrote_all(&x->gate, x->keyspace->unit.journal_position);
-        if (x->durability.active) durability_note_all(&x->durability, call->session, true);
-    }
+        for (const struct key_position *k = keys.refs; k < keys.refs + keys.count; k++)
+            exec_note_key(x, call->session, call->argv[k->pos], call_hash(call, k->pos), wrote);
+    if (wrote && keys.count == 0 && (call->spec->flags & COMMAND_WRITE)) exec_note_written_any(x, call);
     key_refs_deinit(&keys);
-}
-
-void exec_note_written(struct exec *x, struct call *call) {
-    note_keys(x, call, true);
 }
 
 void exec_note_written_any(struct exec *x, struct call *call) {
@@ -147,7 +138,7 @@ static void note_positions(struct exec *x, struct call *call, uint64_t journal_b
     uint64_t position = x->keyspace->unit.journal_position;
     bool wrote = position != journal_before, streamed = x->keyspace->unit.stream_position != stream_before;
     if (wrote) x->gate.last = position;
-    note_keys(x, call, wrote || streamed);
+    exec_note_keys(x, call, wrote || streamed);
     bool all = sees_all(call->spec);
     if (x->gate.promised && (wrote || all)) commit_gate_saw_all(&x->gate, call->session);
     if (x->durability.active && all) durability_note_all(&x->durability, call->session, false);

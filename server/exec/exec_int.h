@@ -126,8 +126,9 @@ void exec_begin_call(struct exec *x, struct call *call, struct session *s, const
                      int argc);
 /* Runs a blocked command again, unless a hook refuses it by now. */
 void exec_run_again(struct exec *x, struct call *call);
-/* For the commit gate: the journal position behind what this call wrote is known only now. */
-void exec_note_written(struct exec *x, struct call *call);
+/* Makes the session's replies wait until these keys are safe. A write counts at the present position. */
+void exec_note_key(struct exec *x, struct session *s, struct slice key, uint64_t hash, bool wrote);
+void exec_note_keys(struct exec *x, struct call *call, bool wrote);
 void exec_note_written_any(struct exec *x, struct call *call); /* to keys that nobody named */
 /* Counts a command that was answered, and tells observers. `took` is in cycles. */
 void exec_count(struct exec *x, struct call *call, uint64_t took, bool failed);

@@ -87,29 +87,17 @@ static void collect_written_keys(struct exec_inner *in, const struct call *call)
 
 static void note_written(struct exec_inner *in) {
     struct exec *x = in->exec;
-    struct session *s = in->outer->session;
-    uint64_t position = x->keyspace->unit.journal_position;
     const char *at = in->written.ptr, *end = at + in->written.len;
-    x->gate.last = position;
+    x->gate.last = x->keyspace->unit.journal_position;
     while (at != end) {
         must((size_t)(end - at) >= sizeof(size_t));
         struct slice key;
         memcpy(&key.len, at, sizeof(key.len));
         key.ptr = at + sizeof(key.len);
         at = key.ptr + key.len;
-        uint64_t hash = hash_slice(&x->keyspace->secret, key);
-        if (x->gate.promised) {
-            commit_gate_wrote(&x->gate, hash, position);
-            commit_gate_saw(&x->gate, s, hash);
-        }
-        if (x->durability.active) durability_note_key(&x->durability, s, key, hash, true);
+        exec_note_key(x, in->outer->session, key, hash_slice(&x->keyspace->secret, key), true);
     }
-    if (!in->wrote_any) return;
-    if (x->gate.promised) {
-        commit_gate_wrote_all(&x->gate, position);
-        commit_gate_saw_all(&x->gate, s);
-    }
-    if (x->durability.active) durability_note_all(&x->durability, s, true);
+    if (in->wrote_any) exec_note_written_any(x, in->outer);
 }
 
 void exec_transfer_waits(struct session *from, struct session *to) {

@@ -146,7 +146,7 @@ static void note_written(struct exec *x, const struct call *exec_call, const str
     for (size_t i = 0; i < m->count; i++) {
         struct call call = queued_call(exec_call, &m->commands[i]);
         if (call.command_flags & COMMAND_WRITE)
-            exec_note_written(x, &call);
+            exec_note_keys(x, &call, true);
         else if (call.spec->acl & ACL_SCRIPTING)
             exec_note_written_any(x, &call); /* it may have written whatever it liked */
     }
