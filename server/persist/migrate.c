@@ -15,6 +15,7 @@
 #include "common/base/panic.h"
 #include "common/base/split.h"
 #include "common/net/resp_client.h"
+#include "server/exec/inner.h"
 #include "server/keyspace/request/keys.h"
 #include "server/keyspace/request/watch.h"
 #include "server/keyspace/state/txn_records.h"
@@ -134,8 +135,7 @@ static void free_job(struct job *j) {
 static void finish(struct job *j) {
     if (j->link) release_link(j->link);
     if (j->client) {
-        struct session *s = j->client->session;
-        if (j->inner.gate_position > s->gate_position) s->gate_position = j->inner.gate_position;
+        exec_transfer_waits(&j->inner, j->client->session);
         wait_answer(j->client, j->error[0] ? j->error : NULL);
     }
     free_job(j);
@@ -417,11 +417,13 @@ static void settle(struct job *j) {
     finish(j);
 }
 
-/* A key that a transaction across shards has locked cannot be deleted yet. If the lock is stuck, DEL is
- * refused. */
-static bool awaits_lock(const struct job *j) {
+/* A pause, a hold or a lock puts off the deletion. If the lock is stuck, DEL is refused. */
+static bool deletion_must_wait(const struct job *j) {
+    struct exec *x = j->owner->parts.exec;
     const struct keyspace *ks = j->owner->parts.keyspace;
-    for (size_t i = 0; keyspace_has_locks(ks) && !j->copy && i < j->key_count; i++) {
+    for (size_t i = 0; !j->copy && i < j->key_count; i++) {
+        if (!j->keys[i].taken) continue;
+        if (exec_is_paused(x) || exec_holds_key(x, j->inner.db, j->keys[i].name)) return true;
         const struct txn_record *lock = txn_lock_of(ks, j->inner.db->number, j->keys[i].name);
         if (lock && !txn_record_is_stuck(ks, lock)) return true;
     }
@@ -431,7 +433,7 @@ static bool awaits_lock(const struct job *j) {
 void migrate_turn(struct migrate *m) {
     LIST_FOR(at, next, &m->jobs) {
         struct job *j = LIST_OWNER(at, struct job, at);
-        if (j->ready && !awaits_lock(j)) settle(j);
+        if (j->ready && !deletion_must_wait(j)) settle(j);
     }
 }
 

@@ -113,7 +113,7 @@ def test_only_one_module_changes_the_flag():
     assert [path for path in SERVER.rglob("*.[ch]") if re.search(r"flags [|&]?= [^;]*SESSION_BLOCKED", path.read_text())] == [MODULE]
 
 
-def test_migrate_reports_keys_whose_deletion_is_held(sandbox):
+def test_migrate_waits_while_its_deletion_is_held(sandbox):
     source, target = sandbox.server(), sandbox.server()
     client = source.connect()
     client.run("MSET", "a", 1, "b", 2)
@@ -121,9 +121,17 @@ def test_migrate_reports_keys_whose_deletion_is_held(sandbox):
         client.send("MIGRATE", target.host, target.port, "", 0, 60000, "KEYS", "a", "b")
         wait_until(lambda: "waiting_for_servers" in source.info("clients"), "MIGRATE waits")
         source.run("CLIENT", "PAUSE", 60000, "WRITE")
-    assert "is not to be deleted here" in str(read_or_error(client))
+    wait_until(lambda: target.run("DBSIZE") == 2, "the keys are copied")
+    assert source.run("DBSIZE") == 2 and "waiting_for_servers" in source.info("clients")
     source.run("CLIENT", "UNPAUSE")
-    assert source.run("DBSIZE") == target.run("DBSIZE") == 2
+    assert (client.read(), source.run("DBSIZE")) == (b"OK", 0)
+
+
+def test_migrate_keeps_the_promises_of_its_keys(sandbox):
+    source, target = sandbox.server("--min-replicas-ack-timeout", 100), sandbox.server()
+    source.run("SET", "a", 1)
+    source.run("CONFIG", "SET", "promise", "a replicas 1")
+    assert "UNCONFIRMED" in str(replies(source.connect(), [("MIGRATE", target.host, target.port, "a", 0, 60000)]))
 
 
 @pytest.mark.parametrize("proxy_release", ["this", "released"])
