@@ -205,6 +205,10 @@ static void cmd_exec(struct call *call) {
     bool on_trial = unlikely(m->scripts) && begin_trial(x, call, m);
     for (size_t i = 0; i < m->count && !(on_trial && call->keyspace->trial->stopped); i++) {
         struct call queued = queued_call(call, &m->commands[i]);
+        /* DEBUG LOADAOF replies later, which fits only at the end of the array. */
+        if (unlikely(queued.spec->id == CMD_DEBUG) && slice_is(queued.argv[1], "loadaof") &&
+            i + 1 == m->count && !m->scripts)
+            queued.flags &= ~(uint32_t)CALL_IN_EXEC;
         const char *forbidden = exec_refused_right(x, &queued); /* by now */
         if (unlikely(forbidden != NULL))
             refuse_queued(x, &queued, forbidden);

@@ -526,7 +526,7 @@ static void reload_cancel(struct task *task, struct keyspace *ks) {}
 
 void aof_reload(struct aof *a, struct call *call) {
     if (call->flags & CALL_IN_EXEC) {
-        resp_error(call->reply, "ERR DEBUG LOADAOF waits for the disk, which a transaction cannot");
+        resp_error(call->reply, "ERR DEBUG LOADAOF must come last, in a transaction without scripts");
         return;
     }
     if (a->reloading || (a->state != AOF_ON && a->state != AOF_OFF)) {
