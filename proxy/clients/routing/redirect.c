@@ -109,6 +109,15 @@ static struct backend *next_backend(const struct request *r, struct upstream *to
 
 static void resend_aside(struct thread *t, struct retry *retry);
 
+static struct parked *parked_new(struct request *r, int db, uint8_t proto, uint64_t conns_id,
+                                 struct credentials *as) {
+    struct parked *p = mem_alloc(sizeof(*p));
+    *p = (struct parked){{.serial = r->serial}, r, (uint16_t)r->place, db, conns_id, .proto = proto};
+    p->as = credentials_hold(as);
+    r->flags |= REQUEST_SENT;
+    return p;
+}
+
 static void parked_free(struct parked *p) {
     buf_deinit(&p->text);
     credentials_return(&p->as);
@@ -165,15 +174,9 @@ static void read_for_resend(struct backend *b, const struct request *r, bool red
 
 /* Takes a request off `b` for a later resend. If `at` is NULL it will go to the slot's owner at that time. */
 static struct retry *park(struct backend *b, struct request *r, uint16_t slot, const char *at) {
-    struct parked *p = mem_zalloc(sizeof(*p));
-    p->request = r;
-    p->retry.serial = r->serial;
+    struct parked *p = parked_new(r, b->db, b->proto, b->conns_id, b->credentials);
     p->slot = slot;
-    p->db = b->db;
-    p->proto = b->proto;
-    p->conns_id = b->conns_id;
     p->is_private = b->is_private;
-    p->as = credentials_hold(b->credentials);
     if (at) memcpy(p->at, at, strlen(at));
     read_for_resend(b, r, at != NULL, &p->text);
     buf_clear(&r->reply);
@@ -359,16 +362,8 @@ static void block_later(struct thread *t, struct parked *p) {
 
 void redirect_hold(const struct client *c, struct request *r, struct slice text) {
     struct thread *t = c->thread;
-    struct parked *p = mem_zalloc(sizeof(*p));
-    p->request = r;
-    p->retry.serial = r->serial;
-    p->slot = (uint16_t)r->place;
-    p->db = c->db;
-    p->proto = c->out.writer.proto;
-    p->conns_id = c->conns_id;
-    p->as = credentials_hold(client_credentials(c));
+    struct parked *p = parked_new(r, c->db, c->out.writer.proto, c->conns_id, client_credentials(c));
     buf_append_slice(&p->text, text);
-    r->flags |= REQUEST_SENT; /* keeps it from being freed while it is parked */
     detour_begin_if_spanning(request_whole(r));
     p->is_private = r->spec && r->spec->route_kind == ROUTE_KIND_BLOCKING;
     if (p->is_private) r->flags |= REQUEST_RUNS_ALONE;
@@ -530,14 +525,7 @@ void redirect_send_in(struct clients *c, struct request *r, int db, uint8_t prot
         backend_send_words(b, r, words, count);
         return;
     }
-    struct parked *p = mem_alloc(sizeof(*p));
-    *p = (struct parked){.retry.serial = r->serial,
-                         .request = r,
-                         .slot = (uint16_t)r->place,
-                         .db = db,
-                         .proto = proto,
-                         .conns_id = conns_id};
+    struct parked *p = parked_new(r, db, proto, conns_id, NULL);
     backend_append_words(&p->text, words, count);
-    r->flags |= REQUEST_SENT; /* keeps it from being freed while it is parked */
     hold(c->thread, p);
 }
