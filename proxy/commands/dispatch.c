@@ -50,7 +50,6 @@
 #include "proxy/commands/fanout/publish.h"
 #include "proxy/commands/fanout/scan.h"
 #include "proxy/commands/fanout/series.h"
-#include "proxy/commands/fanout/shared_change.h"
 #include "proxy/commands/local/acl_command.h"
 #include "proxy/commands/local/config.h"
 #include "proxy/commands/local/local.h"
@@ -567,11 +566,6 @@ static bool goes_as_itself(const struct way *way) {
     return needs_own(way) || keys == KEYS_INVALID || keys == KEYS_ARITY;
 }
 
-/* A command for all shards would arrive before an earlier one that is redirected or halted. */
-static bool may_overtake(const struct way *way) {
-    return topology_is_deployment(way->client->servers->map);
-}
-
 /* Until its EXEC, a transaction only collects commands. */
 static bool may_follow_batch(const struct way *way) {
     unsigned id = way->spec->id;
@@ -616,10 +610,8 @@ static bool must_wait(const struct way *way) {
         way->spec->route_kind != ROUTE_KIND_SUBSCRIPTION)
         return true; /* it may publish to itself */
     if (way->spec->route == ROUTE_LOCAL) return local_waits(way->spec);
-    return way->spec->id == CMD_WATCH || needs_own(way) ||
-           (unlikely(way->spec->route == ROUTE_ALL_SHARDS) &&
-            (shared_change_applies(c, way->spec) || may_overtake(way) || search_route_applies(way->spec) ||
-             way->spec->route_kind == ROUTE_KIND_SERIES));
+    /* A command for all shards would arrive before an earlier one that is redirected or halted. */
+    return way->spec->id == CMD_WATCH || needs_own(way) || way->spec->route == ROUTE_ALL_SHARDS;
 }
 
 /* Why a restricted client may not run it; NULL: it may. */

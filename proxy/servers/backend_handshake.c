@@ -27,6 +27,8 @@
 static void on_offer_answered(struct request *r) {
     struct backend *b = r->owner;
     b->understands[r->part] = verb_is_answered(r->part, buf_slice(&r->reply));
+    if (!(r->flags & REQUEST_FAILED) && r->reply.len && r->reply.ptr[0] == '-')
+        b->upstream->errors--; /* a refusal, as from Redis, is no fault */
     if (r->part == VERB_WATCHER && b->understands[VERB_WATCHER])
         buf_append(&b->watch_token, r->reply.ptr + 1, r->reply.len - 3);
 }
@@ -34,6 +36,7 @@ static void on_offer_answered(struct request *r) {
 static void offer(struct backend *b, enum verb verb) {
     struct request *r = request_new(b->upstream->thread, NULL, on_offer_answered, b);
     r->part = verb;
+    b->upstream->own_requests++;
     backend_send_words(b, r, VERB_ARGV(verb, slice_of(verb == VERB_HALT ? VERB_HALT_WAITS : "")), VERB_ARGC);
 }
 
@@ -315,7 +318,8 @@ void backend_greet(struct backend *b) {
         greet(b, GREETING_AUTH, (struct slice[]){SLICE("AUTH"), slice_of(password)}, 2);
     b->identifies = identity_is_checked(*b->upstream->traffic->map, b->upstream);
     if (b->identifies) greet(b, GREETING_IDENTITY, (struct slice[]){SLICE("GUARD"), SLICE("STATUS")}, 2);
-    if (b->upstream->in_pool && conf->pool_copies > 1) {
+    bool has_copies = b->upstream->in_pool && conf->pool_copies > 1;
+    if (has_copies) {
         b->restarts = b->upstream->restarts;
         greet(b, GREETING_RUN_ID, (struct slice[]){SLICE("INFO"), SLICE("server")}, 2);
     }
@@ -327,14 +331,13 @@ void backend_greet(struct backend *b) {
             request_ignore);
     if (b->upstream->primary) backend_send_own(b, &SLICE("READONLY"), 1, request_ignore);
     if (b->is_private) backend_send_own(b, (struct slice[]){SLICE("CLIENT"), SLICE("ID")}, 2, on_client_id);
-    bool is_deployment = !sentinel && topology_is_deployment(*b->upstream->traffic->map);
-    if (is_deployment && !b->is_private && !conns_are_side(b->conns_id)) offer(b, VERB_HALT);
+    if (!sentinel && !b->is_private && !conns_are_side(b->conns_id) && !has_copies) offer(b, VERB_HALT);
     bool asks_for_checks = conf->require_script_checks && !sentinel;
     if (b->credentials || b->coordinates || asks_for_checks) tell_share(b);
     if (asks_for_checks) greet(b, GREETING_PAUSE, &SLICE("PING"), 1);
     if (b->coordinates)
         greet_coordinator(b, SLICE(""));
-    else if (b->holder && is_deployment)
+    else if (b->holder && topology_is_deployment(*b->upstream->traffic->map))
         offer(b, VERB_WATCHER);
     if (b->credentials) greet_user(b); /* comes last: this user may not be allowed the commands above */
     if (b->greetings) outlet_hold(&b->out);

@@ -175,7 +175,7 @@ void backends_end_private(struct upstream *u, const char *why) {
     }
 }
 
-static void send_to_shared(struct upstream *u, struct slice command) {
+void backends_send_to_shared(struct upstream *u, struct slice command) {
     LIST_FOR(at, next, &u->backends) {
         struct backend *b = LIST_OWNER(at, struct backend, all);
         if (b->state != BACKEND_CLOSING && !b->is_private) backend_send_own(b, &command, 1, request_ignore);
@@ -199,9 +199,9 @@ void backends_demote(struct upstream *u, bool has_stepped_down) {
     }
     u->identity.stepped_down = has_stepped_down;
     if (u->outstanding && u->identity.has_guard) ask_identity(u);
-    send_to_shared(u, SLICE("READONLY"));
+    backends_send_to_shared(u, SLICE("READONLY"));
 }
 
 void backends_promote(struct upstream *u) {
-    if (u->identity.has_guard) send_to_shared(u, SLICE("READWRITE"));
+    if (u->identity.has_guard) backends_send_to_shared(u, SLICE("READWRITE"));
 }

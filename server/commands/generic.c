@@ -242,9 +242,10 @@ static void cmd_flushdb(struct call *call) {
 static void cmd_flushall(struct call *call) {
     if (!flush_arguments(call)) return;
     struct keyspace *ks = call->keyspace;
+    bool answered_later = ks->flushed && ks->flushed(ks->flushed_owner, call);
+    if (call->session->flags & SESSION_HALTED) return;
     state_flush(ks, STATE_ALL_DATABASES, is_local_flush(call));
     key_changed_more(call, key_flush_all(ks));
-    bool answered_later = ks->flushed && ks->flushed(ks->flushed_owner, call);
     journal_flush(call);
     if (!answered_later) resp_ok(call->reply);
 }

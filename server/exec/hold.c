@@ -151,8 +151,9 @@ static bool is_worth_halting(const struct exec *x, enum hook_rank rank, const st
     if (!(call->session->flags & SESSION_HALTS_WAITS)) return false;
     bool holds_all =
         rank == HOOK_CLIENT_PAUSE ? x->pause.all : hook_at(x, rank)->admit == exec_hold_data_access;
-    /* A proxy keeps no order among its own requests without keys, except by their connection. */
-    return !holds_all && (call->spec->key_spec_count || call->spec->id == CMD_EXEC);
+    bool writes = call->command_flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE);
+    /* A proxy's other requests without keys may concern the connection itself. */
+    return !holds_all && (writes || call->spec->key_spec_count || call->spec->id == CMD_EXEC);
 }
 
 /* At its deadline the request meets the hold again, and halts. */

@@ -9,6 +9,7 @@
 #include "common/base/mem.h"
 #include "common/base/version.h"
 #include "common/io/io_file.h"
+#include "server/exec/halt.h"
 #include "server/keyspace/request/keys.h"
 #include "server/keyspace/walk.h"
 #include "server/persist/files/stray_files.h"
@@ -369,11 +370,11 @@ static void prepare_turn(void *self, struct loop *loop) {
     if (unlikely(reason != NULL) && snapshot_abort(p->snapshot, reason)) p->too_slow = true;
 }
 
-/* After FLUSHALL. What was being saved is no more (its walk ended with the data); the file must not bring it
- * back either, so the client waits until the file is empty, too. */
+/* Before FLUSHALL, which ends the walk of a running snapshot. The file must not bring the data back, so the
+ * client waits until the file is empty, too. */
 static bool on_flushed(void *owner, struct call *call) {
     struct persist *p = owner;
-    if (p->loading) return false;
+    if (p->loading || (p->conf.save.count && exec_halt_wait(call))) return false;
     p->flushed = p->snapshot;
     if (p->conf.save.count == 0) return false;
     p->emptied = true;

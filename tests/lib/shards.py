@@ -8,11 +8,12 @@ from .scaling import CLUSTER_MODE
 COUNTER = "transactions_across_shards"  # in the proxy's INFO
 
 
-def start_shards(sandbox: Sandbox, count: int, server_options: Sequence[str] = (), proxy_options: Sequence[str] = ()) -> Deployment:
+def start_shards(sandbox: Sandbox, count: int, server_options: Sequence[str] = (), proxy_options: Sequence[str] = (),
+                 env: dict[str, str] | None = None) -> Deployment:
     """Shards of one server each, in cluster mode and without keys."""
     groups = {"shard%d" % i: 1 for i in range(count)}
     deployment = Deployment(sandbox, groups, use_ctl=True, tolerant=True, server_options=[*CLUSTER_MODE, *server_options],
-                            proxy_options=proxy_options).start(replicate=False)
+                            proxy_options=proxy_options, env=env).start(replicate=False)
     deployment.proxy.client().flushall()
     return deployment
 

@@ -8,7 +8,7 @@ import pytest
 from lib import wait_until
 from lib.resp import encode, read_or_error, replies
 from lib.shards import start_shards
-from lib.transactions import count, key_on, send_multi, wait_until_settled
+from lib.transactions import count, send_multi, wait_until_settled
 
 SERVER = Path(__file__).parents[2] / "server"
 MODULE = SERVER / "keyspace/request/wait.c"
@@ -16,14 +16,31 @@ STOP_THE_SERVER = {"script", "shutdown"}
 SLOW_PATTERN = "*" + "[ab]" * 40 + "c*"
 
 
+def start_plain(sandbox, layout, env=None):
+    """A proxy with a list of two servers, and no sentinels."""
+    a, b = servers = [sandbox.server(env=env), sandbox.server()]
+    lines = {"shards": ["--shard", "a", a.address, "0-8191", "--shard", "b", b.address, "8192-16383"],
+             "pool": ["--pool", "a", a.address, "--pool", "b", b.address]}
+    return sandbox.proxy(*lines[layout], "--threads", 1, "--request-timeout", 60000), servers
+
+
 class Causes:
     """Each context makes a request wait at the first shard, or at the last one, which coordinates."""
 
-    def __init__(self, deployment):
-        self.deployment, self.proxy = deployment, deployment.proxy
-        self.first, self.middle, self.last = (deployment.primary("shard%d" % i) for i in range(3))
-        self.documents = [key_on(deployment, group, "doc") for group in deployment.groups]
-        self.key = key_on(deployment, "shard0")
+    def __init__(self, sandbox, layout):
+        self.deployment, self.slow_sync = None, sandbox.folder / "slow"
+        env = {"LD_PRELOAD": sandbox.preload_library(SERVER.parent / "tests/failover/slow_disk.c"),
+               "TORC_TEST_SLOW_DISK": str(self.slow_sync), "TORC_TEST_SLOW_DISK_MS": "2000"}
+        if layout == "deployment":
+            self.deployment = deployment = start_shards(sandbox, 3, proxy_options=["--threads", 1], env=env)
+            self.proxy, self.servers = deployment.proxy, [deployment.primary("shard%d" % i) for i in range(3)]
+        else:
+            self.proxy, self.servers = start_plain(sandbox, layout, env)
+        self.first, self.middle = self.servers[:2]
+        replies(self.proxy.connect(), [("SET", "key%d" % i, 1) for i in range(60)])
+        keys = [server.run("KEYS", "*") for server in self.servers]
+        self.key, self.documents, self.others = keys[0][2], [own[0] for own in keys], [own[1] for own in keys]
+        self.proxy.run("FLUSHALL")
 
     @contextmanager
     def no_element(self):
@@ -64,6 +81,13 @@ class Causes:
         self.first.run("CONFIG", "SET", "rdb-key-save-delay", 0)
 
     @contextmanager
+    def save_point(self):
+        self.first.run("CONFIG", "SET", "save", "3600 1000000")
+        self.slow_sync.touch()
+        yield
+        self.slow_sync.unlink()
+
+    @contextmanager
     def silent_sentinels(self):
         with ExitStack() as stack:
             for sentinel in self.deployment.sentinels:
@@ -78,35 +102,58 @@ def table(c):
         ("acks", c.no_replica(), [("SET", c.key, 1), ("WAIT", 1, 0)], 0),
         ("hold", c.pause(), [("INCR", c.key), ("GET", c.key)], b"2"),
         ("hold", c.pause(), [("MULTI",), ("GET", c.key), ("INCR", c.key), ("EXEC",)], [b"2", 3]),
+        ("hold", c.pause(), [("PUBLISH", channel, 1) for channel in c.others], 0),
+        ("hold", c.pause(), [("MSET", *(word for key in c.documents for word in (key, 1))), ("FLUSHDB",), ("DBSIZE",)], 0),
+        ("hold", c.pause(), [("FLUSHDB",), ("SET", c.key, 1), ("DBSIZE",)], 1),
+        ("task", c.many_keys(), [("KEYS", SLOW_PATTERN)], []),
+        ("disk", c.slow_disk(), [("SAVE",)], b"OK"),
+        ("disk", c.save_point(), [("FLUSHALL",), ("SET", c.key, 1), ("DBSIZE",)], 1),
+    ]
+
+
+def table_of_deployments(c):
+    return [
         ("servers", c.pause(c.middle), [("MULTI",), *(("HSET", key, "n", 1) for key in c.documents), ("EXEC",)], [1, 1, 1]),
         ("hold", c.lock(), [("HGET", c.documents[0], "n")], b"1"),
         ("query", c.lock(), [("FT.SEARCH", "index", "*", "LIMIT", 0, 0)], [3]),
-        ("task", c.many_keys(), [("KEYS", SLOW_PATTERN)], []),
-        ("disk", c.slow_disk(), [("SAVE",)], b"OK"),
         ("sentinels", c.silent_sentinels(), [("ACL", "SETUSER", "app")], b"OK"),
     ]
 
 
-def test_a_waiting_request_delays_only_its_own_client(sandbox):
-    deployment = start_shards(sandbox, 3, proxy_options=["--threads", 1])
-    rows = table(Causes(deployment))
-    assert {row[0] for row in rows} | STOP_THE_SERVER == set(re.findall(r'\[WAIT_FOR_\w+\] = "(\w+)"', MODULE.read_text()))
-    bystander = deployment.proxy.connect()
-    bystander.run("FT.CREATE", "index", "SCHEMA", "n", "NUMERIC")
-    reads = [("GET", key_on(deployment, group, "other")) for group in deployment.groups]
+@pytest.mark.parametrize("layout", ["deployment", "shards", "pool"])
+def test_a_waiting_request_delays_only_its_own_client(sandbox, layout):
+    c = Causes(sandbox, layout)
+    rows, bystander = table(c), c.proxy.connect()
+    if c.deployment:
+        rows = table_of_deployments(c) + rows
+        assert {row[0] for row in rows} | STOP_THE_SERVER == set(re.findall(r'\[WAIT_FOR_\w+\] = "(\w+)"', MODULE.read_text()))
+        bystander.run("FT.CREATE", "index", "SCHEMA", "n", "NUMERIC")
     for kind, cause, commands, expected in rows:
         def is_listed():
-            return any("waiting_for_" + kind in server.info("clients") for server in deployment.servers)
+            return any("waiting_for_" + kind in server.info("clients") for server in c.servers)
 
-        client = deployment.proxy.connect()
+        client = c.proxy.connect()
         with cause:
             client.socket.sendall(b"".join(map(encode, commands)))
-            wait_until(is_listed, "a request waits for: " + kind)
-            assert replies(bystander, reads) == [None] * 3
-            wait_until(is_listed, "it still waits, perhaps on another connection, for: " + kind)
-        assert [read_or_error(client) for _ in commands][-1] == expected, kind
-        assert not is_listed(), kind
-        wait_until_settled(deployment)
+            wait_until(is_listed, "%s waits for: %s" % (commands, kind))
+            assert replies(bystander, [("GET", key) for key in c.others]) == [None] * len(c.others)
+            wait_until(is_listed, "%s still waits, perhaps on another connection" % commands)
+        assert [read_or_error(client) for _ in commands][-1] == expected, commands
+        assert not is_listed(), commands
+        if c.deployment:
+            wait_until_settled(c.deployment)
+
+
+def test_a_pool_that_gains_copies_stops_halting(sandbox):
+    proxy, servers = start_plain(sandbox, "pool")
+    client = proxy.connect()
+    client.run("DBSIZE")
+    client.run("CONFIG", "SET", "pool-copies", 2)
+    wait_until(lambda: proxy.info("pool")["pool_servers_untrusted"] == 0, "the copies are built")
+    for server in servers:
+        server.run("CLIENT", "PAUSE", 300, "WRITE")
+    assert client.run("INCR", "a") == 1
+    wait_until(lambda: [server.run("GET", "a") for server in servers] == ["1"] * 2, "each copy has the write")
 
 
 def test_only_one_module_changes_the_flag():
@@ -132,6 +179,13 @@ def test_migrate_keeps_the_promises_of_its_keys(sandbox):
     source.run("SET", "a", 1)
     source.run("CONFIG", "SET", "promise", "a replicas 1")
     assert "UNCONFIRMED" in str(replies(source.connect(), [("MIGRATE", target.host, target.port, "a", 0, 60000)]))
+
+
+def test_only_the_last_command_of_a_transaction_may_load_the_aof(sandbox):
+    client = sandbox.server("--appendonly", "yes", "--enable-debug-command", "yes").connect()
+    load, write = ("DEBUG", "LOADAOF"), ("INCR", "a")
+    assert replies(client, [("MULTI",), write, load, ("EXEC",), write])[-2:] == [[1, b"OK"], 2]
+    assert "must come last" in str(replies(client, [("MULTI",), load, write, ("EXEC",)])[-1])
 
 
 @pytest.mark.parametrize("proxy_release", ["this", "released"])

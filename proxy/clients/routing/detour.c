@@ -5,7 +5,7 @@
 
 bool detour_is_possible(const struct client *c, int64_t place, const struct credentials *as) {
     struct upstream *u = place < 0 ? NULL : servers_owner(c->servers, (uint32_t)place);
-    if (u == NULL || c->own || upstream_is_down(u)) return false;
+    if (u == NULL || c->own || upstream_is_down(u) || !topology_is_deployment(c->servers->map)) return false;
     const struct backend *b = backend_find(u, c->db, c->out.writer.proto, c->conns_id, as);
     return b && b->understands[VERB_HALT];
 }

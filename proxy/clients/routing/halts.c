@@ -27,8 +27,9 @@ static bool follows(const struct request *r, const struct request *cause) {
 
 static void send_aside(struct backend *b, struct request *r) {
     struct upstream *u = b->upstream;
-    struct backend *side =
-        backend_for_client(u, b->db, b->proto, conns_side(b->conns_id, r->place), b->credentials);
+    const struct client *c = request_whole(r)->client;
+    uint64_t conns_id = conns_side(b->conns_id, c ? (uint32_t)c->id : r->place);
+    struct backend *side = backend_for_client(u, b->db, b->proto, conns_id, b->credentials);
     if (side) {
         backend_send_on(side, b, r);
         return;
@@ -56,6 +57,11 @@ static void leave(struct backend *b, struct request *r) {
 }
 
 void halts_sort(struct backend *b, struct request *skipped) {
+    if (b->upstream->in_pool && b->upstream->thread->conf->pool_copies > 1) {
+        backend_repeat(b, skipped); /* so that they fail as unsent */
+        backend_close(b, "its connection was opened before the pool had copies");
+        return;
+    }
     struct request *staying = NULL, **stays = &staying, *leaving = NULL, **leaves = &leaving;
     for (struct request *r = skipped, *next; r; r = next) {
         struct request ***end = is_given_up(r, skipped) || follows(r, skipped) ? &leaves : &stays;

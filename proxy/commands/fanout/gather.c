@@ -229,6 +229,8 @@ static void ask_all(struct client *c, const struct command_spec *spec, struct re
         whole ? gather_for(c->clients, whole, parts) : gather_new(c, spec, parts, text.len * parts);
     g->finished = finished;
     g->owner = owner;
+    /* After a halt, nothing else would keep the later requests of a closed client behind it. */
+    if (spec->flags & COMMAND_WRITE) g->whole->flags |= REQUEST_RUNS_ALONE;
     if (count == 0) part_refuse(t, part_new(g, 0, REQUEST_NO_PLACE), NULL);
     TOPOLOGY_FOR(shard, s->map) {
         if (!all && servers_left_out(s, shard)) continue;

@@ -26,19 +26,18 @@ def a_shard_that_joins_later_knows_scripts_and_functions(world):
 
 
 @test
-def evalsha_is_not_resent_behind_pipelined_commands(world):
-    """The server has already run the later commands, so the client gets NOSCRIPT. The script is loaded for the next call."""
-    r = world.client()
-    digest = r.script_load("return redis.call('append', KEYS[1], 'script')")
-    world.owner(r, "order").client().script_flush()
-    p = r.pipeline(transaction=False)
-    p.evalsha(digest, 1, "order")
-    p.append("order", "behind")
-    seen = p.execute(raise_on_error=False)
-    equal(isinstance(seen[0], redis.exceptions.NoScriptError), True)
-    equal((seen[1], r.get("order")), (6, b"behind"))
-    wait_until(lambda: world.owner(r, "order").client().script_exists(digest) == [True], "the script is there")
-    equal(r.evalsha(digest, 1, "order"), 12)
+def evalsha_is_not_overtaken_by_pipelined_commands(world):
+    """A server that may not halt runs the later commands, so the client gets NOSCRIPT. The script is loaded for the next call."""
+    for rights, expected in ("+client|capa", b"scriptbehind"), ("-client|capa", b"behind"):
+        with server_of(world) as first, server_of(world) as second:
+            first.client().execute_command("ACL", "SETUSER", "default", rights)
+            digest = second.client().script_load("return redis.call('append', KEYS[1], 'script')")
+            with proxy_of(world, "--shard", "a", "127.0.0.1:%d" % first.port, "0-8191",
+                          "--shard", "b", "127.0.0.1:%d" % second.port, "8192-16383") as proxy:
+                r = proxy.client()
+                seen = r.pipeline(transaction=False).evalsha(digest, 1, "b").append("b", "behind").execute(raise_on_error=False)
+                equal((isinstance(seen[0], redis.exceptions.NoScriptError), r.get("b")), (expected == b"behind", expected))
+                wait_until(lambda: first.client().script_exists(digest) == [True], "the script is there")
 
 
 @test

@@ -634,7 +634,12 @@ static void take_some(struct connection *c, unsigned count) {
     flush(c);
 }
 
+/* Even a mute shard answers the offer that opens a shared connection. */
 static void take(struct connection *c) {
+    static const char offer[] = "*4\r\n$6\r\nCLIENT\r\n$4\r\nCAPA\r\n$9\r\ntorc-halt";
+    size_t len = sizeof(offer) - 1;
+    if (c->shard->mute && c->in_at == 0 && c->in.len >= len && memcmp(c->in.ptr, offer, len) == 0)
+        take_some(c, 1);
     if (!c->shard->mute && c->in.len) take_some(c, UINT32_MAX);
 }
 
