@@ -166,3 +166,15 @@ def test_the_log_holds_only_what_has_changed(sandbox, rng):
         size = shard.direct.run("MEMORY", "USAGE", shard.keys["K"])
         grown = min(shard.run(MEASURE, [changes.split(";")[0], "RENAME K O", "RENAME O K"]) for _ in range(3))
         assert grown < 24 << 10 and (size > 48 << 10 or kind == "tdigest"), (kind, grown, size)
+
+
+def test_the_log_of_a_trimmed_list_is_about_as_large_as_its_elements(sandbox, rng):
+    shard = Shard(sandbox, rng)
+    key, elements = shard.keys["K"], [b"%d" % n for n in range(20000)]
+    for length in (0, 127, 128, 255, 256, 5000) * 5:
+        elements[rng.randrange(len(elements))] = b"\xff" * length
+    shard.direct.run("RPUSH", key, *elements)
+    for text in "LTRIM K 9000 9001", "LTRIM K 0 0", "LTRIM K -1 -1", "RPOP K 20000":
+        shard.undo([text])
+        assert shard.direct.run("LRANGE", key, 0, -1) == elements, text
+    assert shard.run(MEASURE, ["LTRIM K 9000 9001"]) < 20 * len(elements)

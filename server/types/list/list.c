@@ -8,6 +8,7 @@
  * a quicklist before it is added; a quicklist that came down to one node of half the limit becomes a listpack
  * when elements were removed or replaced. */
 #include "server/types/list/list.h"
+#include "common/base/buf.h"
 #include "common/base/panic.h"
 #include "common/base/slab.h"
 #include "server/value/value_cursor.h"
@@ -17,6 +18,7 @@
 #define INLINE_AGAIN   512  /* to which it must come down to be there again */
 #define SAFE_BYTES_MAX 8192 /* of a node whose limit is in elements */
 #define NODE_COUNT_MAX PACK_COUNT_MAX
+#define RUN_BYTES_MAX  (4096 - sizeof(struct value_undo_step)) /* see restore_run */
 
 struct list_large {
     struct deque deque;
@@ -178,11 +180,26 @@ static struct entry *restore_element(struct entry *e, const struct undo_part *p,
     return e;
 }
 
+/* A run saves adjacent short elements in one step. Each is followed by its length in one byte. They return
+ * from last to first: all at the front, or at rising indexes from `number`. */
+static struct entry *restore_run(struct entry *e, const struct undo_part *p,
+                                 const struct value_rules *rules) {
+    struct undo_part one = {.number = p->number};
+    for (size_t end = p->bytes.len; end > 0; one.number += one.number > 0) {
+        size_t len = (uint8_t)p->bytes.ptr[end - 1];
+        end -= len + 1;
+        one.bytes = (struct slice){p->bytes.ptr + end, len};
+        e = restore_element(e, &one, rules);
+    }
+    return e;
+}
+
 /* Elements that are about to go, one after the other. */
 struct removal {
     const struct list_large *large;
     bool reverse;
-    size_t index;       /* for save_next */
+    size_t index;       /* of the next element */
+    struct buf run;     /* not yet saved */
     struct slice value; /* the rest is for save_match */
     size_t found, limit;
 };
@@ -200,11 +217,29 @@ static bool save_match(void *removal, uint64_t index) {
     return save_next(r, r->value) && ++r->found < r->limit;
 }
 
+static void save_run(struct removal *r) {
+    if (r->run.len == 0) return;
+    UNDO_SAVE(r->large, restore_run, .number = (int64_t)(r->index + r->reverse), .bytes = buf_slice(&r->run));
+    buf_clear(&r->run);
+}
+
+static bool add_to_run(void *removal, struct slice value) {
+    struct removal *r = removal;
+    if (value.len > UINT8_MAX || r->run.len + value.len >= RUN_BYTES_MAX) save_run(r);
+    if (value.len > UINT8_MAX) return save_next(r, value);
+    buf_append_slice(&r->run, value);
+    buf_append_char(&r->run, (char)value.len);
+    r->index -= r->reverse;
+    return true;
+}
+
 /* The outermost element comes first, so that undoing only pushes. */
 static inline void save_range(const struct entry *e, size_t index, size_t count) {
     if (!value_undo_of(large_of(e))) return;
     struct removal r = {large_of(e), index > 0, .index = index ? index + count - 1 : 0};
-    list_range(e, r.index, count, r.reverse, save_next, &r);
+    list_range(e, r.index, count, r.reverse, count == 1 ? save_next : add_to_run, &r);
+    save_run(&r);
+    buf_deinit(&r.run);
 }
 
 /* --- changing --- */
