@@ -69,8 +69,9 @@ int target_close(struct target *t, const char *command) {
         [TARGET_UNCHANGED] = "Nothing was changed.\n",
         [TARGET_INCOMPLETE] =
             "The target's data is incomplete. Remove the cause, and run the command again.\n",
-        [TARGET_COMPLETE] = "The target has all the data, but a power cut may lose it. Remove the cause, and "
-                            "run the command again.\n",
+        [TARGET_COMPLETE] =
+            ("The target has all the data, but a power cut may lose it. Remove the cause, and "
+             "run the command again.\n"),
         [TARGET_SAVED] = "The primaries have all the data.\n"};
     struct ctl *c = t->ctl;
     int code = c->error[0] ? ctl_fail(command, c->error) : 0;

@@ -179,7 +179,7 @@ static void on_session_gone(void *owner, struct session *s) {
 }
 
 void data_transfer_init(struct data_transfer *t, const struct data_transfer_parts *parts) {
-    *t = (struct data_transfer){.parts = *parts, .check = {parts->io, parts->levels}};
+    *t = (struct data_transfer){.parts = *parts, .check = {.io = parts->io, .levels = parts->levels}};
     io_timer_init(&t->hold_limit, on_hold_limit);
     exec_add_hook(parts->exec,
                   &(struct exec_hook){HOOK_BACKUP, t, is_holding, .admit = exec_hold_data_access});

@@ -107,8 +107,8 @@ static void on_turn(struct lock_request *base, enum lock_outcome outcome) {
 
 /* Each letter of `keys` is a key. */
 static void enter(struct fixture *f, struct request *r, enum lock_purpose purpose, const char *keys) {
-    *r =
-        (struct request){.base = {purpose, r->keys, strlen(keys), on_turn}, .fixture = f, .outcome = WAITING};
+    *r = (struct request){
+        .base = {purpose, r->keys, strlen(keys), .turn = on_turn}, .fixture = f, .outcome = WAITING};
     for (size_t i = 0; keys[i]; i++)
         r->keys[i] = (struct txn_key){0, {keys + i, 1}};
     lock_queue_enter(f->queue, &r->base);
