@@ -278,10 +278,11 @@ static void name_leftovers(const struct apply *a) {
     for (unsigned i = 0; i < a->d->machine_count; i++) {
         const struct deployment_machine *m = &a->d->machines[i];
         if (!m->runs[PROCESS_PROXY] && proxies_find(a->c, i, a->view.record.deployment))
-            plan_note(&sentences,
-                      "A proxy still serves clients on %s, where the file has none. To stop it, run "
-                      "'torc-ctl up' with this file there%s.",
-                      m->host, m->by_hand_count ? ", unless you run it by hand" : "");
+            plan_note(
+                &sentences,
+                "The proxy port still serves clients on %s, where the file has no proxy. If that is this "
+                "deployment's proxy, stop it with 'torc-ctl up' and this file there%s.",
+                m->host, m->by_hand_count ? ", unless you run it by hand" : "");
     }
     for (size_t i = 0; i < sentences.count; i++)
         report(a, "leftover", "", sentences.items[i].bytes);

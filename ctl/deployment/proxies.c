@@ -45,11 +45,12 @@ void proxies_await_users(struct ctl *c) {
 bool proxies_find(const struct ctl *c, unsigned machine, uint64_t deployment_id) {
     struct ctl_link link;
     ctl_link_init_like(&link, &c->link);
-    struct slice info = ctl_reply_bytes(
-        reach(&link, c->deployment, machine) ? ctl_command(&link, "INFO", "shards", NULL) : NULL);
+    bool is_open = log_in(&link, address_on(c->deployment, machine), &(struct texts){0});
+    bool needs_password = link.login_rejected;
+    struct slice info = ctl_reply_bytes(is_open ? ctl_command(&link, "INFO", "shards", NULL) : NULL);
     uint64_t id = record_parse_deployment(info_text_field(info, "proxy_deployment"));
     ctl_link_deinit(&link);
-    return id && id == deployment_id;
+    return needs_password || (id && id == deployment_id);
 }
 
 void proxies_check(const struct ctl *c, struct findings *out) {

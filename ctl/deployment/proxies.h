@@ -9,7 +9,8 @@
 void proxies_await_users(struct ctl *c);
 /* Adds a problem for each proxy that rejects the file's passwords. Does nothing without a file. */
 void proxies_check(const struct ctl *c, struct findings *out);
-/* Whether a proxy of this deployment answers on a machine of the file. */
+/* Whether a proxy of this deployment may run on a machine of the file. The port may be another program's, so
+ * no password is sent. */
 bool proxies_find(const struct ctl *c, unsigned machine, uint64_t deployment_id);
 
 #endif

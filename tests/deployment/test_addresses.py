@@ -1,6 +1,7 @@
 """Machines change their addresses by docs/operations/addresses.md, and no folder is set aside without proof."""
 import os
 import shutil
+import socket
 
 import pytest
 import redis
@@ -325,6 +326,11 @@ def test_a_dropped_proxy_is_named_until_it_has_stopped(sandbox):
         assert "still serves clients on " + second.host in first.ctl("--yes", "apply").stdout
     second.up()
     assert "proxy" not in second.pids() and "still serves" not in first.ctl("apply").stdout
+    with socket.create_server((second.host, deployment.settings["ports"]["proxy"])) as other_program:
+        first.ctl("apply")
+        other_program.setblocking(False)
+        with other_program.accept()[0] as connection:
+            assert deployment.password.encode() not in connection.recv(1000)
 
 
 def test_a_removed_server_with_the_only_copy_keeps_its_folder(sandbox):
