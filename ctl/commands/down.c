@@ -8,6 +8,7 @@
 #include "common/health/operations.h"
 #include "ctl/commands/commands.h"
 #include "ctl/deployment/folder_changes.h"
+#include "ctl/deployment/includes.h"
 #include "ctl/deployment/running.h"
 #include <errno.h>
 #include <unistd.h>
@@ -57,9 +58,10 @@ static void pause_writes(struct down *d) {
 /* --- servers without persistence --- */
 
 static bool file_has_persistence(const struct down *d) {
-    const char *save = deployment_option(d->machine.deployment, PROCESS_SERVER, "save"),
-               *appendonly = deployment_option(d->machine.deployment, PROCESS_SERVER, "appendonly");
-    return save == NULL || save[0] || (appendonly && strcasecmp(appendonly, "yes") == 0);
+    struct local_process first;
+    machine_process(&d->machine, PROCESS_SERVER, (uint16_t)d->machine.deployment->ports[PROCESS_SERVER],
+                    &first);
+    return includes_have_persistence(d->machine.deployment, first.folder);
 }
 
 /* Returns whether any data will not be saved. */

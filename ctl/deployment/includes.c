@@ -75,6 +75,16 @@ bool includes_expand(const struct deployment *d, enum process_kind kind, const c
     return e.is_complete;
 }
 
+bool includes_have_persistence(const struct deployment *d, const char *folder) {
+    struct deployment_options all = {0};
+    includes_expand(d, PROCESS_SERVER, folder, &all);
+    const char *save = deployment_options_find(&all, "save"),
+               *log = deployment_options_find(&all, "appendonly");
+    bool has = save == NULL || save[0] || (log && strcasecmp(log, "yes") == 0);
+    deployment_options_deinit(&all);
+    return has;
+}
+
 /* --- lines that override the deployment file --- */
 
 /* A former redis.conf has several derived options, with values that change nothing. */

@@ -57,12 +57,16 @@ static int64_t limit_bytes(const char *maxmemory) {
 
 /* A policy that was set for the whole deployment overrides the file's. */
 static bool may_evict(const struct machine *m, const struct local_process *local) {
-    const char *policy = deployment_option(m->deployment, PROCESS_SERVER, "maxmemory-policy");
+    struct deployment_options all = {0};
+    includes_expand(m->deployment, PROCESS_SERVER, local->folder, &all);
+    const char *policy = deployment_options_find(&all, "maxmemory-policy");
     struct buf shared = {0};
     io_private_file_read(m->ctl->link.io, local->folder, "torc.shared", &shared);
-    bool is_shared = strstr(buf_cstr(&shared), "maxmemory-policy") != NULL;
+    bool may =
+        strstr(buf_cstr(&shared), "maxmemory-policy") || (policy && strcasecmp(policy, "noeviction") != 0);
     buf_deinit(&shared);
-    return is_shared || (policy && strcasecmp(policy, "noeviction") != 0);
+    deployment_options_deinit(&all);
+    return may;
 }
 
 static bool is_file_applied(const struct machine *m) {

@@ -7,6 +7,7 @@
 #include "common/io/io_stream.h"
 #include "common/service/limits.h"
 #include "ctl/core/identity.h"
+#include "ctl/deployment/includes.h"
 #include "ctl/deployment/label.h"
 #include "ctl/deployment/locate.h"
 #include <errno.h>
@@ -266,20 +267,16 @@ static bool can_change(const struct relocation *r, const struct change *c) {
 
 /* The former address may be gone, and then only the file can tell. */
 static bool saves_its_data(struct machine *m, const struct change *c) {
-    const char *save = deployment_option(m->deployment, PROCESS_SERVER, "save"),
-               *log = deployment_option(m->deployment, PROCESS_SERVER, "appendonly");
-    struct buf values[2] = {0};
+    bool saves = includes_have_persistence(m->deployment, c->folder->local.folder);
+    struct buf value = {0};
     struct ctl_link link;
     ctl_server_link_init(m->ctl, &link);
     if (!m->has_silent_former_host && ctl_link_reach(&link, c->from.text, REACH_MS) &&
-        ctl_is_ok(&link, ctl_command(&link, "CONFIG", "GET", "save", "appendonly", NULL))) {
-        save = ctl_field(buf_slice(&link.reply), "save", &values[0]);
-        log = ctl_field(buf_slice(&link.reply), "appendonly", &values[1]);
-    }
-    bool saves = save == NULL || save[0] || (log && strcasecmp(log, "yes") == 0);
+        ctl_is_ok(&link, ctl_command(&link, "CONFIG", "GET", "save", "appendonly", NULL)))
+        saves = ctl_field(buf_slice(&link.reply), "save", &value)[0] ||
+                strcmp(ctl_field(buf_slice(&link.reply), "appendonly", &value), "yes") == 0;
     ctl_link_deinit(&link);
-    buf_deinit(&values[0]);
-    buf_deinit(&values[1]);
+    buf_deinit(&value);
     return saves;
 }
 
