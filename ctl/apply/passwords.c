@@ -10,6 +10,7 @@
  * file. So the first step is repeated in full whenever anything differs, and always before the second. */
 #include "common/acl/users.h"
 #include "ctl/apply/plan.h"
+#include "ctl/deployment/includes.h"
 #include "ctl/deployment/proxies.h"
 #include "ctl/deployment/stored_passwords.h"
 
@@ -111,6 +112,22 @@ static bool demands_password(const struct apply *a, const struct layout_process 
     return demands;
 }
 
+/* A line that has stayed since release 0.3.0 would bring its password back at each restart. */
+static void check_included(struct apply *a, const struct layout_process *p, const struct login *login) {
+    struct deployment_options all = {0};
+    struct local_process local;
+    if (p->is_by_hand || p->machine != a->machine.index) return;
+    machine_process(&a->machine, p->kind, p->port, &local);
+    includes_expand(a->d, p->kind, local.folder, &all);
+    const char *included = deployment_options_find(&all, login->password);
+    if (included && strcmp(included, last_password(a, login->to)) != 0)
+        plan_note(&a->obstacles,
+                  "An included file sets '%s' to another password than the password file. Delete that line "
+                  "on every machine.",
+                  login->password);
+    deployment_options_deinit(&all);
+}
+
 static void compare_process(struct apply *a, const struct layout_process *p, struct differences *out) {
     bool has_password = last_password(a, p->kind) != NULL;
     a->loses_password[p->kind] |= !has_password && demands_password(a, p);
@@ -118,8 +135,9 @@ static void compare_process(struct apply *a, const struct layout_process *p, str
     if (has_password && p->kind == PROCESS_PROXY && has_own_password(a, p)) compare_proxy(a, p, out);
     if (p->kind == PROCESS_PROXY && !has_password) return; /* it hides its logins from such a client */
     LOGINS_FOR(login) {
-        if (is_managed(a, p, login))
-            out->sends_other |= !has_value(a, p, login->password, last_password(a, login->to));
+        if (!is_managed(a, p, login)) continue;
+        check_included(a, p, login);
+        out->sends_other |= !has_value(a, p, login->password, last_password(a, login->to));
     }
 }
 
