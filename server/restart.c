@@ -11,6 +11,7 @@
 
 #define FACT_PASSED_ON "passed-on"        /* an option that the restart adds to the arguments */
 #define FACT_DATABASE  "highest-database" /* that the files may name */
+#define FACT_MEMORY    "used-memory"
 
 /* The options that say from which files a start loads the data, and their values at this start. */
 static struct data_option {
@@ -94,6 +95,21 @@ static void add_facts(struct server *s, struct restart_check *check) {
     buf_deinit(&text);
 }
 
+/* These facts have the names of the options that a restart takes from the configuration, and their values. */
+static void add_options_at_risk(struct server *s, struct restart_check *check) {
+    static const char *const names[] = {"appendonly", "save", "maxmemory"};
+    struct buf value = {0};
+    buf_printf(&value, "%lld", (long long)s->keyspace.account->used);
+    restart_check_add_fact(check, FACT_MEMORY, buf_cstr(&value));
+    for (size_t i = 0; i < CONF_COUNT(names); i++) {
+        if (is_passed_on(s, names[i]) || server_has_shared(s, SHARED_OPTION, slice_of(names[i]))) continue;
+        buf_clear(&value);
+        conf_print(s->conf, names[i], &value);
+        restart_check_add_fact(check, names[i], buf_cstr(&value));
+    }
+    buf_deinit(&value);
+}
+
 static void on_checked(struct restart_check *check, void *owner, uint64_t client) {
     struct server *s = owner;
     struct session *session = s->closing ? NULL : net_session_by_id(s->net, client);
@@ -111,6 +127,7 @@ static void check_restart(void *owner, struct session *session) {
     struct restart_check *check = restart_check_create();
     add_overridden(s, check);
     add_facts(s, check);
+    add_options_at_risk(s, check);
     protect_data(s, check);
     restart_check_add_changes(check, s->conf, acl_registry_of(s->acl), is_stored_elsewhere, s);
     wait_begin(&s->keyspace, session, (struct wait){.kind = WAIT_FOR_SHUTDOWN});
@@ -130,6 +147,7 @@ void server_restart_init(struct server *s) {
 struct judgement {
     struct server *server;
     bool has_enough_databases;
+    uint64_t used_memory;
 };
 
 static bool has_database(struct server *s, long index, struct buf *problem) {
@@ -154,6 +172,19 @@ static bool would_rename(struct server *s, const char *option, const char *runni
     return renames;
 }
 
+static bool is_risk(const struct judgement *j, const char *name, const char *running) {
+    struct buf next = {0};
+    conf_print(j->server->conf, name, &next);
+    uint64_t limit = strtoull(buf_cstr(&next), NULL, 10), former = strtoull(running, NULL, 10);
+    bool is_empty = next.len == 0;
+    buf_deinit(&next);
+    if (strcmp(name, "appendonly") == 0)
+        return strcmp(running, "yes") == 0 && !j->server->aof.conf.appendonly;
+    if (strcmp(name, "save") == 0) return running[0] && is_empty;
+    return strcmp(name, "maxmemory") == 0 && limit && limit < j->used_memory &&
+           (former == 0 || limit < former);
+}
+
 static bool judge(void *owner, enum setting_kind kind, const char *name, const char *value,
                   struct buf *problem) {
     struct judgement *j = owner;
@@ -163,10 +194,12 @@ static bool judge(void *owner, enum setting_kind kind, const char *name, const c
     }
     if (strcmp(name, FACT_DATABASE) == 0)
         j->has_enough_databases = has_database(j->server, strtol(value, NULL, 10), problem);
+    if (strcmp(name, FACT_MEMORY) == 0) j->used_memory = strtoull(value, NULL, 10);
+    if (kind == SETTING_FACT) return is_risk(j, name, value);
     if (strcmp(name, "databases") == 0 || strcmp(name, "cluster-databases") == 0)
         return j->has_enough_databases;
     if (strcmp(name, "appendonly") == 0) return true; /* a start loads the newer of the two kinds of file */
-    return kind == SETTING_FIXED && would_rename(j->server, name, value, problem);
+    return would_rename(j->server, name, value, problem);
 }
 
 int server_restart_answer_check(struct server *s) {

@@ -8,6 +8,7 @@
  *                checked:<the options and users that differ>
  *                changes:<the fixed options that differ>
  *                verified:<those of them that concern the data, and keep it>
+ *                risks:<the options that would end persistence, or leave less memory than is used>
  *                label:<the label of the configuration>
  */
 #include "common/service/restart_check.h"
@@ -33,6 +34,7 @@
 #define RESULT_MARK   "\nchecked:"
 #define CHANGES_MARK  "\nchanges:"
 #define VERIFIED_MARK "\nverified:"
+#define RISKS_MARK    "\nrisks:"
 #define LABEL_MARK    "\nlabel:"
 #define SILENCE_MS    4000 /* less than torc-ctl waits for a reply */
 #define OUTPUT_MAX    (1 << 20)
@@ -49,7 +51,7 @@ struct restart_check {
     void (*done)(struct restart_check *check, void *owner, uint64_t client);
     void *owner;
     uint64_t client;
-    struct buf input, problem, unsaved, changes, verified, label, next_label, renames;
+    struct buf input, problem, unsaved, changes, verified, risks, label, next_label, renames;
     struct texts protected_options;
     char program[PATH_MAX], installed[VERSION_RELEASE_MAX];
     bool is_replaced;
@@ -241,6 +243,7 @@ static void work(struct io_job *job) {
         append_result(&check->unsaved, result, RESULT_MARK);
         append_result(&check->changes, changes, CHANGES_MARK);
         append_result(&check->verified, changes, VERIFIED_MARK);
+        append_result(&check->risks, changes, RISKS_MARK);
         append_result(&check->next_label, changes, LABEL_MARK);
         require_verified(check);
     }
@@ -271,6 +274,7 @@ void restart_check_finish(struct restart_check *check, struct resp_writer *reply
                                {"unsaved", buf_cstr(&check->unsaved)},
                                {"changes", buf_cstr(&check->changes)},
                                {"verified", buf_cstr(&check->verified)},
+                               {"risks", buf_cstr(&check->risks)},
                                {"label", buf_cstr(&check->label)},
                                {"next-label", buf_cstr(&check->next_label)},
                                {"renames", buf_cstr(&check->renames)}};
@@ -284,6 +288,7 @@ void restart_check_finish(struct restart_check *check, struct resp_writer *reply
     buf_deinit(&check->unsaved);
     buf_deinit(&check->changes);
     buf_deinit(&check->verified);
+    buf_deinit(&check->risks);
     buf_deinit(&check->label);
     buf_deinit(&check->next_label);
     buf_deinit(&check->renames);
@@ -329,7 +334,7 @@ struct answer {
     const struct acl_registry *users;
     restart_check_judge *judge; /* may be NULL */
     void *owner;
-    struct buf unsaved, changes, verified, problem;
+    struct buf unsaved, changes, verified, risks, problem;
 };
 
 static void compare(struct answer *a, enum setting_kind kind, struct slice name, struct slice running) {
@@ -343,7 +348,7 @@ static void compare(struct answer *a, enum setting_kind kind, struct slice name,
     }
     if (a->judge && (kind == SETTING_FIXED || kind == SETTING_FACT) &&
         a->judge(a->owner, kind, name.ptr, running.ptr, &a->problem))
-        append_name(&a->verified, kind, name);
+        append_name(kind == SETTING_FACT ? &a->risks : &a->verified, kind, name);
 }
 
 static void take_line(struct answer *a, struct slice text) {
@@ -370,13 +375,15 @@ int restart_check_answer_with(struct conf *conf, struct acl_registry *users, str
     }
     fputs(buf_cstr(&a.problem), stdout);
     if (ok)
-        printf(RESULT_MARK "%s" CHANGES_MARK "%s" VERIFIED_MARK "%s" LABEL_MARK "%s\n", buf_cstr(&a.unsaved),
-               buf_cstr(&a.changes), buf_cstr(&a.verified), conf_label(conf));
+        printf(RESULT_MARK "%s" CHANGES_MARK "%s" VERIFIED_MARK "%s" RISKS_MARK "%s" LABEL_MARK "%s\n",
+               buf_cstr(&a.unsaved), buf_cstr(&a.changes), buf_cstr(&a.verified), buf_cstr(&a.risks),
+               conf_label(conf));
     fflush(stdout);
     buf_deinit(&input);
     buf_deinit(&a.unsaved);
     buf_deinit(&a.changes);
     buf_deinit(&a.verified);
+    buf_deinit(&a.risks);
     buf_deinit(&a.problem);
     return !ok;
 }

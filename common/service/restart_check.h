@@ -63,8 +63,8 @@ bool restart_check_take_arguments(int argc, char **argv);
 int restart_check_answer(struct conf *conf, struct acl_registry *users, struct tls_options *tls);
 
 /* Decides whether the data survives. It gets each fact, and then each fixed option that would change, with
- * the running process's value. Returns true for an option whose change it has verified. A reason in *problem
- * fails the check. */
+ * the running process's value. Returns true for an option whose change it has verified, and for a fact that
+ * shows a risk. A reason in *problem fails the check. */
 typedef bool restart_check_judge(void *owner, enum setting_kind kind, const char *name, const char *value,
                                  struct buf *problem);
 /* Like restart_check_answer, for a program that has data. */

@@ -17,6 +17,8 @@
 #include "ctl/upgrade/rolling.h"
 #include <stdlib.h>
 
+#define RISK "less persistence, or less memory than is in use"
+
 /* Options that are set with one command. */
 struct changes {
     struct texts pairs; /* names and values */
@@ -29,6 +31,7 @@ struct comparison {
     struct wanted wanted;
     struct changes shared[2];        /* by whether they lower maxmemory or end persistence */
     struct texts restarts, machines; /* the last: other machines with processes to restart */
+    struct texts risks;              /* of those restarts */
 };
 
 static void changes_add(struct changes *changes, const char *name, const char *value, const char *shown,
@@ -83,13 +86,34 @@ static bool has_new_configurations(const struct apply *a, struct rolling *rollin
     return true;
 }
 
+/* The deployment file's own options have steps of their own. */
+static bool changes_includes(const struct apply *a) {
+    return texts_find(&a->fixed_names, SLICE("include")) ||
+           texts_find(&a->fixed_names, SLICE(CONF_LABEL_INCLUDED));
+}
+
+/* A server sees another `include` only once its configuration is written, which may be after the plan. */
+static bool are_risks_accepted(const struct apply *a, const struct step *step, struct rolling *rolling) {
+    if (step->shrinks || a->options.shrink || a->options.revert || !changes_includes(a)) return true;
+    ROLLING_FOR(p, rolling) {
+        if (p->is_selected && p->verdict.risks.len)
+            return ctl_error(
+                a->c,
+                "%s would start with " RISK " (%s), so nothing was restarted. To accept that, "
+                "add --shrink. Otherwise take the edit back before it restarts, and run 'torc-ctl up'",
+                p->title, buf_cstr(&p->verdict.risks));
+    }
+    return true;
+}
+
 static bool restart(struct apply *a, const struct step *step) {
     struct rolling rolling = {.ctl = a->c, .accepts_problems = true, .accepts_downtime = a->options.force};
     rolling.proxy_login.password = deployment_password(a->d, PROCESS_PROXY);
     if (a->machine.index >= 0 && !a->options.no_local && !machine_start(&a->machine, &a->layout))
         return false;
     bool ok = rolling_open(&rolling, &step->words) && rolling_prepare(&rolling) &&
-              has_new_configurations(a, &rolling) && rolling_run(&rolling);
+              has_new_configurations(a, &rolling) && are_risks_accepted(a, step, &rolling) &&
+              rolling_run(&rolling);
     rolling_close(&rolling);
     ctl_resume_colocation(a->c);
     return ok;
@@ -194,6 +218,8 @@ static void note_fixed(struct apply *a, struct comparison *found, const struct l
             texts_add(&a->fixed_names, slice_of(name), is_hidden);
         plan_note(&found->restarts, "%s", process_address(a, p).text);
         note_downtime(a, p);
+        if (found->wanted.verdict.risks.len)
+            plan_note(&found->risks, "%s", buf_cstr(&found->wanted.verdict.risks));
         if (p->machine != a->machine.index || a->options.no_local)
             plan_note(&found->machines, "%s", a->d->machines[p->machine].host);
     }
@@ -318,6 +344,9 @@ static void plan_restart(struct apply *a, const struct comparison *found) {
     struct step *step = plan_add(a, STAGE_RESTART, restart, "Restart %s, one at a time, to change %s.",
                                  buf_cstr(&addresses), buf_cstr(&names));
     texts_copy(&step->words, &found->restarts);
+    step->shrinks = found->risks.count && changes_includes(a);
+    for (size_t i = 0; step->shrinks && i < found->risks.count; i++)
+        plan_note(&a->notices, "A server would start with " RISK " (%s).", found->risks.items[i].bytes);
     if (machines.len)
         plan_note(
             &a->notices,
@@ -346,5 +375,6 @@ bool options_compare(struct apply *a) {
     wanted_deinit(&found.wanted);
     texts_clear(&found.restarts);
     texts_clear(&found.machines);
+    texts_clear(&found.risks);
     return ok;
 }

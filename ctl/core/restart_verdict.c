@@ -30,6 +30,7 @@ const struct buf *restart_verdict_ask(struct restart_verdict *v, struct ctl_link
     v->is_replaced = strcmp(ctl_field(fields, "replaced", &text), "yes") == 0;
     ctl_field(fields, "unsaved", &v->unsaved);
     ctl_field(fields, "changes", &v->changes);
+    ctl_field(fields, "risks", &v->risks);
     v->tells_labels = ctl_reply_contains(reply, "\r\nnext-label\r\n");
     ctl_field(fields, "label", &v->label);
     ctl_field(fields, "next-label", &v->next_label);
@@ -45,6 +46,7 @@ void restart_verdict_deinit(struct restart_verdict *v) {
     buf_deinit(&v->objection);
     buf_deinit(&v->unsaved);
     buf_deinit(&v->changes);
+    buf_deinit(&v->risks);
     buf_deinit(&v->label);
     buf_deinit(&v->next_label);
     buf_deinit(&v->renames);

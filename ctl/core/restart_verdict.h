@@ -13,6 +13,7 @@ struct restart_verdict { /* zeroed at first */
     struct buf objection;         /* why it must not restart, as words that follow its name; empty: it may */
     struct buf unsaved;           /* the settings that a restart would lose */
     struct buf changes;           /* the fixed options that a restart would change */
+    struct buf risks;             /* the options that would end persistence, or leave too little memory */
     struct buf label, next_label; /* of the configuration that it has loaded, and that it would load */
     struct buf renames;           /* a checksum of the lines `rename-command` that it has loaded */
 };

@@ -177,7 +177,8 @@ def test_a_restart_that_loses_data_is_not_done(sandbox):
 
 
 def test_a_restart_evicts_no_keys_that_a_new_shard_would_take(sandbox):
-    d, machine = start(sandbox, memory="60mb", options={"maxmemory-policy": "allkeys-lru"})
+    (sandbox.folder / "a.conf").write_text("maxmemory-policy allkeys-lru\n")
+    d, machine = start(sandbox, memory="60mb", options={"include": str(sandbox.folder / "a.conf")})
     for i in range(340):
         machine.client().set(i, os.urandom(95000))
     machine.ctl("down")
@@ -423,6 +424,34 @@ def test_edits_inside_named_files_take_effect(sandbox):
     assert machine.client(db=5).dbsize() == len(KEYS)
 
 
+def test_included_lines_that_endanger_data_need_shrink(sandbox):
+    path, other, safe = sandbox.folder / "a.conf", sandbox.folder / "b.conf", "appendonly yes\nmaxmemory-policy allkeys-lru\n"
+    path.write_text(safe)
+    d, machine = start(sandbox, options={"include": str(path)})
+    machine.client().mset(KEYS)
+    for file, line in (path, "maxmemory 1000"), (path, "appendonly no"), (path, 'save ""'), (other, "maxmemory 1000"):
+        path.write_text(safe)
+        file.write_text(safe + line)
+        edit(d, options={"include": str(file)})
+        done = machine.ctl("--yes", "apply", "--force", check=False)
+        assert done.returncode == 1 and "add --shrink" in done.stdout and "(%s)" % line.split()[0] in done.stdout, done.stdout
+    for text, shrinks in (safe + "maxmemory 1gb\nsave 900 1", False), ('save ""', True):
+        other.write_text(text)
+        assert ("--shrink" in follow_advice(machine)) == shrinks
+        assert machine.client().dbsize() == len(KEYS)
+    assert "has no persistence" in machine.ctl("--yes", "down").stdout
+
+
+def test_included_files_of_proxies_and_sentinels(sandbox):
+    path = sandbox.folder / "a.conf"
+    path.write_text("maxclients 500\n")
+    _, machine = start(sandbox, proxy_options={"include": str(path)}, sentinel_options={"include": str(path)})
+    path.write_text("maxclients 600\n")
+    follow_advice(machine)
+    for port in map(machine.deployment.settings["ports"].get, ("proxy", "sentinel")):
+        assert machine.client(port).info("clients")["maxclients"] == 600
+
+
 def test_an_override_of_the_last_release_stays(sandbox, released):
     current, path = sandbox.build, sandbox.folder / "redis.conf"
     (sandbox.folder / "login").write_text("secret\n")
@@ -432,6 +461,10 @@ def test_an_override_of_the_last_release_stays(sandbox, released):
     install(sandbox, current)
     machine.ctl("--yes", "upgrade", "--force")
     assert "uses the included value" in follow_advice(machine)
+    kept = path.read_text()
+    path.write_text("masterauth wrong\n")
+    assert "sets 'masterauth' to another password" in machine.ctl("--yes", "apply", "--force", check=False).stdout
+    path.write_text(kept)
     install(sandbox, released)
     machine.ctl("--yes", "upgrade", "--force")
     assert is_ready(machine.up())
