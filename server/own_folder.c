@@ -1,14 +1,19 @@
-/* What a server that `torc-ctl up` runs does with its folder, which it shares with no other. A cache is a
- * server with neither save points nor an append-only file.
+/* What a server that `torc-ctl up` runs does with its folder, which it shares with no other. Its
+ * configuration file may have been replaced since the start. A cache is a server with neither save points nor
+ * an append-only file.
  *
  *      start   files from before the server became a cache are set aside: they would bring deleted keys back
- *      stop    files that were deleted are written again from memory */
+ *      stop    files that were deleted are written again from memory
+ *              a cache saves a snapshot if its next start will have persistence */
+#include "common/base/panic.h"
 #include "common/conf/conf_managed.h"
 #include "common/conf/conf_posix.h"
 #include "server/server_int.h"
 #include <errno.h>
 #include <limits.h>
 #include <unistd.h>
+
+#define ANY_SAVE_POINT "3600 1"
 
 /* Returns whether `torc-ctl up` has written the file. */
 static bool read_configuration(const struct server *s, struct buf *text) {
@@ -19,6 +24,35 @@ static bool read_configuration(const struct server *s, struct buf *text) {
 }
 
 /* --- the stop --- */
+
+struct persistence {
+    bool saves, appends;
+};
+
+static void note_option(struct persistence *p, struct slice name, struct slice value) {
+    if (slice_is(name, "save")) p->saves = value.len > 0;
+    if (slice_is(name, "appendonly")) p->appends = slice_is(value, "yes");
+}
+
+/* Shared options override the file. */
+static bool next_start_persists(const struct server *s) {
+    struct buf text = {0};
+    struct persistence next = {.saves = read_configuration(s, &text)};
+    for (const char *at = buf_cstr(&text); *at; at += *at == '\n') {
+        struct conf_line line = {0};
+        size_t len = strcspn(at, "\n");
+        if (conf_line_split((struct slice){at, len}, &line) && line.count >= 2)
+            note_option(&next, line.word[0], line.word[1]);
+        conf_line_deinit(&line);
+        at += len;
+    }
+    buf_deinit(&text);
+    for (size_t i = 0; i < s->shared.value.count; i++) {
+        const struct shared_entry *e = s->shared.value.entries[i];
+        if (e->kind == SHARED_OPTION) note_option(&next, e->name, e->text);
+    }
+    return next.saves || next.appends;
+}
 
 /* Every stop writes the snapshot and torc.guard anyway, and reports a folder that is still missing. */
 static void replace_deleted_files(struct server *s) {
@@ -39,8 +73,12 @@ static void replace_deleted_files(struct server *s) {
 /* A member that has lost its files must not overwrite those that an operator is bringing back. */
 static void prepare_stop(void *owner) {
     struct server *s = owner;
+    struct conf_error err;
     if (!s->ready || s->guard.group == NULL || guard_has_lost_files(&s->guard)) return;
     replace_deleted_files(s);
+    if (guard_persists(&s->guard) || !next_start_persists(s)) return;
+    log_notice(&s->log, "The next start will have persistence, so save points are turned on now");
+    must(conf_assign(s->conf, "save", ANY_SAVE_POINT, &err));
 }
 
 /* --- the start --- */

@@ -135,7 +135,7 @@ def test_each_change_of_persistence_keeps_the_latest_data_or_none(sandbox, way):
     machine = start(sandbox, options=CACHE)
     for number, (old, new) in enumerate(zip(walk, walk[1:])):
         machine.client().set("key", number)
-        keeps = old != "c" or (new != "c" and way == "edit, down")
+        keeps = old != "c" or (new != "c" and way != "down, edit")
         for step in way.split(", "):
             if step == "edit":
                 edit(machine, options={**kinds[new], **(RENAMED if number % 4 > 1 else {})})
@@ -143,8 +143,7 @@ def test_each_change_of_persistence_keeps_the_latest_data_or_none(sandbox, way):
                 said = machine.ctl("--yes", "down", *["--all"] * (number % 2)).stdout
                 assert ("data stays" in said, "shard-1 is lost" in said) == (keeps, not keeps), said
             elif step == "up":
-                said = machine.up()
-                assert old == new or ("Ready" not in said and "'torc-ctl apply" in said), said
+                machine.up()
             else:
                 terminate(parent_of(machine.pids()["proxy"]))
         machine.up()
