@@ -6,7 +6,9 @@ import glob
 import os
 import platform
 import re
-from dataclasses import dataclass
+import subprocess
+import zlib
+from dataclasses import dataclass, replace
 from typing import Optional
 
 from repo import ROOT, text
@@ -85,6 +87,9 @@ NO_PLANTS = "TORC_TEST_SKIP=*planted*"  # planted bugs test the checkers, so the
 FIXTURE_NEEDS = {"peer|redis7|redis8|redis8_with|valkey|redisvl_python": PEERS, "npm_packages": NPM, "released": RELEASED}
 # Steps of pytest_files(), by the beginning of their names.
 BUSY_FILES = ("matrix", "laws", "applications", "compression", "differential", "memory", "scaling-grow", "view-browser")
+# These measure or use the programs as they are shipped, as do tests with the last release. All others use the debug build.
+RELEASE_FILES = ("applications", "compression", "containers", "differential", "interop", "manual", "memory", "scaling-grow",
+                 "scaling-make_cluster", "search-libraries", "security", "sketches", "view-browser")
 LONG_FILES = ("matrix", "migration", "failover", "transactions", "manual-upgrade")
 
 
@@ -102,11 +107,23 @@ def pytest_files() -> list[Step]:
         if folder == "package" or "\npytestmark = pytest.mark.soak\n" in text(path):  # other targets run it
             continue
         name = folder if subject == folder else folder + "-" + subject
-        options, programs = (" --build build/debug", PROGRAMS) if folder in ("matrix", "laws", "levels") else ("", RELEASE)
-        planted = ("build-planted",) if name == "matrix-planted" else ()
+        needs = fixture_needs(path) + (("build-planted",) if name == "matrix-planted" else ())
+        shipped = name.startswith(RELEASE_FILES) or (RELEASED[0] in needs and folder != "levels")
+        options, programs = ("", RELEASE) if shipped else (" --build build/debug", PROGRAMS)
         make_step = busy if name.startswith(BUSY_FILES) else waits
-        steps.append(make_step(name, "pytest-3 %s -m 'not soak'%s" % (path, options), programs + planted + fixture_needs(path)))
+        steps.append(make_step(name, "pytest-3 %s -m 'not soak'%s" % (path, options), programs + needs))
     return sorted(steps, key=lambda step: not step.name.startswith(LONG_FILES))
+
+
+def rotating_share(count: int) -> list[Step]:
+    """Steps of `make test-full` that need no further build. Each commit takes the next ones of a fixed, shuffled order.
+    TORC_TEST_TURN stands in for the number of commits. Tests that need a missing peer are skipped."""
+    steps = [step for step in pytest_files() if set(step.needs) <= set(PROGRAMS + NPM + PEERS)]
+    steps.sort(key=lambda step: zlib.crc32(step.name.encode()))
+    commits = subprocess.run(["git", "rev-list", "--count", "HEAD"], cwd=ROOT, capture_output=True, check=False).stdout
+    first = count * int(os.environ.get("TORC_TEST_TURN") or commits or 0)
+    share = (steps[i % len(steps)] for i in range(first, first + count))
+    return [alone(step.name, step.command, PROGRAMS + NPM) for step in share]
 
 
 BUILD_PROGRAMS = build("programs", "debug", "programs")
@@ -155,12 +172,12 @@ TEST = [
 # All the other tests. The aim is 30 minutes on two cores. Processor time is the limit here too, and builds take a third of it.
 # The builds stand in the order in which other steps need them, and the longest steps of each kind stand first.
 TEST_FULL = [
-    BUILD_RELEASE,
+    BUILD_PROGRAMS,
     BUILD_NPM,
     BUILD_PEERS,
-    BUILD_RELEASED,
-    BUILD_PROGRAMS,
     build("planted", "debug", "build/debug/torc-server-planted", PROGRAMS),
+    BUILD_RELEASE,
+    BUILD_RELEASED,
     build("asan", "asan", "programs"),
     BUILD_SIMS,
     build("fuzz-sources", "fuzz", FUZZ_OBJECTS, tool="clang"),  # running the fuzzers takes a fifth build, so the soak does that
@@ -209,6 +226,9 @@ SOAK = [
     BUILD_SIMS,
     alone("marked", "pytest-3 tests -m soak --ignore tests/laws --ignore tests/levels --ignore tests/package",
           RELEASE + PEERS + RELEASED + ("build-first-release", "build-second-release"), 2 * HOUR),
+    *(replace(step, name="release-" + step.name, command=step.command.replace("build/debug", "build/release"),
+              needs=RELEASE + NPM + PEERS) for step in pytest_files()
+      if PROGRAMS[0] in step.needs and not step.name.startswith(("matrix", "laws", "levels"))),
     alone("laws", "pytest-3 tests/laws -m soak --build build/debug", PROGRAMS, HOUR),
     alone("levels", "pytest-3 tests/levels -m soak --build build/debug", PROGRAMS + ("build-second-release",)),
     alone("operator", "tests/operating/run --count 100 --jobs 4", RELEASE, 2 * HOUR),
