@@ -2,10 +2,13 @@
 #
 # Sources are found, not listed: every .c below common/ and server/ goes into one library each, programs are linked from
 # these. Objects are kept by build type under build/<type>/, generated sources under build/<type>/gen/.
-# BUILD=release (default) | debug | asan | ubsan | cov | fuzz | arm64 (as debug, by a cross compiler)
+# BUILD=release (default) | quick (for a first `make run`) | debug | asan | ubsan | cov | fuzz | arm64 (as debug, by a cross compiler)
 
+ifeq ($(MAKECMDGOALS)$(wildcard build/release/torc-server),run)
+BUILD ?= quick
+endif
 BUILD ?= $(if $(filter lint lint-added,$(MAKECMDGOALS)),debug,release)
-BUILDS := release debug asan ubsan cov fuzz arm64
+BUILDS := release quick debug asan ubsan cov fuzz arm64
 ifeq ($(filter $(BUILD),$(BUILDS)),)
 $(error BUILD=$(BUILD): it is one of $(BUILDS))
 endif
@@ -65,6 +68,9 @@ ifeq ($(BUILD),release)
 $(foreach path,$(WARM),$(OUT)/obj/$(path)%o): CFLAGS_release := $(CFLAGS_release) -O2
 $(foreach path,$(COLD),$(OUT)/obj/$(path)%o): CFLAGS_release := -O1 -fno-plt
 endif
+# The release build's behaviour, in the shortest time to compile: not even always_inline functions are inlined.
+CFLAGS_quick := -Og -fno-inline -Dalways_inline=unused -g0 -w -pipe
+LDFLAGS_quick := -rdynamic
 CFLAGS_debug := -O1 -DTORC_DEBUG
 LDFLAGS_debug := -rdynamic
 CFLAGS_arm64 := $(CFLAGS_debug)
@@ -184,6 +190,16 @@ $(OUT)/obj/%.o: %.c $(FLAGS_FILE) | $(GENERATED) $(LIBS_FILE)
 	@mkdir -p $(@D)
 	@echo "  CC    $<"
 	@$(COMPILE) -c $< -o $@
+
+# Most of what the compiler reads is the same few headers, so the quick build compiles them once.
+ifeq ($(BUILD),quick)
+$(call obj,$(SERVER_SRC)): $(OUT)/obj/usual.h.gch
+$(call obj,$(SERVER_SRC)): private CFLAGS_ALL += -include $(OUT)/obj/usual.h
+$(OUT)/obj/usual.h.gch: $(FLAGS_FILE) | $(GENERATED)
+	@mkdir -p $(@D)
+	@printf '#include "%s.h"\n' math stdio stdlib common/base/hash common/kernels/match > $(@:.gch=)
+	@$(COMPILE) $(@:.gch=) -o $@
+endif
 
 $(OUT)/obj/gen/%.o: $(GEN)/%.c $(FLAGS_FILE)
 	@mkdir -p $(@D)
@@ -330,6 +346,10 @@ $(PROXY_FUZZERS): $(OUT)/%: $(OUT)/obj/tests/fuzz/%.o $(call obj,$(PROXY_HELPERS
 run: ## install what is missing, build the server, and run it in the foreground (PORT=6379 ARGS="redis.conf --appendonly yes")
 	@deps/install build
 	@$(MAKE) --no-print-directory -s -j$(shell nproc) BUILD=$(BUILD) $(if $(filter release,$(BUILD)),build,$(OUT))/torc-server
+ifeq ($(BUILD),quick)
+	@echo "This is the quick build, which is not optimised. Before you measure Torc or rely on it, run 'make'." \
+		"'make run' then starts the optimised build." >&2
+endif
 	@exec $(OUT)/torc-server $(ARGS) $(if $(PORT),$(if $(filter --port,$(ARGS)),,--port $(PORT)))
 
 .PHONY: cluster
