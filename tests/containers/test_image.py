@@ -37,7 +37,8 @@ def fill_volume(sandbox, container, program, owner, *options):
 
 
 def users_of(container):
-    return {uid for uid, _, _ in container.processes()}
+    """An ended child of the entry point can remain a zombie until tini collects it."""
+    return {uid for uid, state, _ in container.processes() if state != "Z"}
 
 
 @pytest.mark.parametrize("name", PUBLIC)

@@ -286,6 +286,7 @@ def test_a_standby_does_not_end_while_an_unannounced_server_is_down(sites):
     unannounced.kill()
     assert "servers are down" in deployment.ctl("standby", "--none").output
     unannounced.start()
+    wait_until(lambda: "2 of 2 servers up" in deployment.ctl("status").output, "it counts as up")
     deployment.order("standby", "--none")
 
 
