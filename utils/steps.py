@@ -116,9 +116,9 @@ def pytest_files() -> list[Step]:
 
 
 def rotating_share(count: int) -> list[Step]:
-    """Steps of `make test-full` that need no further build. Each commit takes the next ones of a fixed, shuffled order.
+    """Steps of `make test-full` that mostly wait and need no further build. Each commit takes the next ones of a shuffled order.
     TORC_TEST_TURN stands in for the number of commits. Tests that need a missing peer are skipped."""
-    steps = [step for step in pytest_files() if set(step.needs) <= set(PROGRAMS + NPM + PEERS)]
+    steps = [step for step in pytest_files() if step.kind is Kind.WAITS and set(step.needs) <= set(PROGRAMS + NPM + PEERS)]
     steps.sort(key=lambda step: zlib.crc32(step.name.encode()))
     commits = subprocess.run(["git", "rev-list", "--count", "HEAD"], cwd=ROOT, capture_output=True, check=False).stdout
     first = count * int(os.environ.get("TORC_TEST_TURN") or commits or 0)
