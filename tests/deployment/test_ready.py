@@ -400,7 +400,7 @@ def test_edits_inside_named_files_take_effect(sandbox):
     outer, inner, users = (sandbox.folder / name for name in ("outer.conf", "1.inner", "users.acl"))
     outer.write_text('dir ./\ndaemonize no\nrequirepass secret\nlogfile ""\nsave 900 1\nsave 60 100\ninclude %s/*.inner\n' % sandbox.folder)
     users.write_text("user a on >1 +ping\n")
-    d, machine = start(sandbox, password="secret", options={"include": str(outer)}, sentinel_options={"aclfile": str(users)})
+    _, machine = start(sandbox, password="secret", options={"include": str(outer)}, sentinel_options={"aclfile": str(users)})
     machine.client(db=5).mset(KEYS)
     inner.write_text("# dir /\n")
     assert is_ready(machine.up())
