@@ -178,8 +178,8 @@ struct keyspace {
     struct reaper *reaper;              /* frees what is large, away from the commands */
     int64_t now_ms;                     /* of the turn, or of the command under way */
     uint32_t access_clock;              /* what a touched entry gets */
-    /* Told by FLUSHALL when all is empty; true: it answers the call by itself, later. Set at boot, NULL:
-     * nobody. */
+    /* FLUSHALL calls this before it deletes. It returns true if it will answer the call later. Set at boot,
+     * and may be NULL. */
     bool (*flushed)(void *owner, struct call *call);
     void *flushed_owner;
     bool active_expire;      /* off by DEBUG SET-ACTIVE-EXPIRE 0, and on replicas */
