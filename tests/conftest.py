@@ -1,4 +1,5 @@
 """Options, fixtures and reports of all tests that pytest runs. See README.md."""
+import gc
 import os
 import pathlib
 import random
@@ -36,6 +37,7 @@ def pytest_configure():
         raise KeyboardInterrupt("SIGTERM")
 
     signal.signal(signal.SIGTERM, interrupt)
+    gc.set_threshold(50_000)  # long replies create many lists, and each collection walks the tests' large models
 
 
 def pytest_itemcollected(item):

@@ -51,18 +51,18 @@ class Connection:
         if not line.endswith(b"\r\n"):
             raise ConnectionError("the connection was closed")
         kind, rest = line[:1], line[1:-2]
-        if kind in b"+#(,":
+        if kind in (b"$", b"="):
+            return None if rest == b"-1" else self.convert_bulk(self.file.read(int(rest) + 2)[:-2])
+        if kind == b":":
+            return int(rest)
+        if kind in (b"+", b"#", b"(", b","):
             return self.convert_line(rest)
         if kind == b"-":
             return self.convert_error(rest.decode(errors="replace"))
-        if kind == b":":
-            return int(rest)
-        if kind not in b"_$=*~%>":
+        if kind not in (b"*", b"~", b"%", b">", b"_"):
             raise ConnectionError("not a reply: %r" % line)
         if kind == b"_" or rest == b"-1":
             return None
-        if kind in b"$=":
-            return self.convert_bulk(self.file.read(int(rest) + 2)[:-2])
         return self.read_aggregate(kind, int(rest))
 
     def read_aggregate(self, kind, count):
