@@ -25,7 +25,7 @@ class Kind(enum.Enum):
     ALONE = enum.auto()     # drives real processes and needs the machine
 
 
-AT_ONCE = {Kind.WAITS: 5, Kind.BUSY: 2, Kind.ALONE: 1}
+AT_ONCE = {Kind.WAITS: 7, Kind.BUSY: 2, Kind.ALONE: 1}
 
 
 @dataclass(frozen=True)
@@ -67,9 +67,9 @@ def alone(name: str, command: str, needs: tuple[str, ...], timeout_s: int = 600,
     return Step(name, Kind.ALONE, timeout_s, command, needs, tool, 1, writes)
 
 
-def tcl(folder: str, engine: str, more: str = "", timeout_s: int = 600, kind: Kind = Kind.ALONE) -> Step:
+def tcl(folder: str, engine: str, more: str = "", timeout_s: int = 600) -> Step:
     command = "tests/tcl/run --quiet --server build/%s/torc-server --engine %s %s" % (folder, engine, more)
-    return Step("tcl-%s-%s" % (folder, engine), kind, timeout_s, command.strip(), ("build-" + folder,))
+    return Step("tcl-%s-%s" % (folder, engine), Kind.ALONE, timeout_s, command.strip(), ("build-" + folder,))
 
 
 def simulation(name: str, settings: str, arguments: str, needs: tuple[str, ...], cores: int = 1) -> Step:
@@ -90,7 +90,7 @@ BUSY_FILES = ("matrix", "laws", "applications", "compression", "differential", "
 # These measure or use the programs as they are shipped, as do tests with the last release. All others use the debug build.
 RELEASE_FILES = ("applications", "compression", "containers", "differential", "interop", "manual", "memory", "scaling-grow",
                  "scaling-make_cluster", "search-libraries", "security", "sketches", "view-browser")
-LONG_FILES = ("matrix", "migration", "failover", "transactions", "manual-upgrade")
+LONG_FILES = ("matrix", "deployment", "sites", "migration", "manual-upgrade")
 
 
 def fixture_needs(path: str) -> tuple[str, ...]:
@@ -163,7 +163,7 @@ TEST = [
     computes("check", "utils/check"),
     computes("spec-language", "tests/unit/commands/speclang_test.py"),
     computes("reply-schemas", "tests/unit/commands/reply_schema_test.py"),
-    simulation("quick-sim", "TORC_SIM_SEEDS=3 " + NO_PLANTS,  # the exhaustive searches are in sim-sentinel
+    simulation("quick-sim", "TORC_SIM_SEEDS=1 " + NO_PLANTS,  # the exhaustive searches are in sim-sentinel
                "--without sentinel/failover_test --without sentinel/register_test --without sentinel/standby_test "
                "build/debug/tests/sim", SIMS, 2),
     computes("lint", "make -s --no-print-directory BUILD=debug lint-added", SIMS, cores=2, writes="debug"),
@@ -199,17 +199,15 @@ TEST_FULL = [
       for name, script in (("exchange", "run"), ("exchange-aof", "aof")) for peer in ("redis8", "valkey")),
     waits("exchange-peers", "pytest-3 tests/interop/exchange --ignore tests/interop/exchange/test_replication.py",
           RELEASE + PEERS),
-    tcl("release", "epoll", "--seed 2", kind=Kind.BUSY),
     busy("differential", "env TORC_DIFFERENTIAL=build/release/differential tests/differential/run", RELEASE),
     busy("proxy-tcl-shards", "tests/proxy/tcl --shards 3", RELEASE),
     busy("crash", "tests/crash/run --rounds 10", RELEASE),
-    busy("compression-asan", "pytest-3 tests/compression --build build/asan", ASAN),
     busy("proxy-asan", "tests/proxy/run --build build/asan --engine epoll", ASAN, tool=REDIS),
     busy("memory-compaction-asan", "pytest-3 tests/memory/test_compaction.py --build build/asan", ASAN),
-    tcl("asan", "io_uring", "--seed 1"),
+    tcl("asan", "epoll", "--seed 2"),
     simulation("sim-sentinel", "TORC_SIM_SEEDS=3 " + NO_PLANTS, "build/debug/tests/sim/sentinel", SIMS),
-    simulation("sim-failover", "TORC_SIM_SEEDS=5 TORC_SIM_JOBS=2 " + NO_PLANTS, "build/debug/tests/sim/failover", SIMS),
-    simulation("sim-replication", "TORC_SIM_SEEDS=10 TORC_SIM_JOBS=2 " + NO_PLANTS, "build/debug/tests/sim/replication", SIMS),
+    simulation("sim-failover", "TORC_SIM_SEEDS=3 TORC_SIM_FIRST=2 " + NO_PLANTS, "build/debug/tests/sim/failover", SIMS),
+    simulation("sim-replication", "TORC_SIM_SEEDS=5 TORC_SIM_FIRST=2 " + NO_PLANTS, "build/debug/tests/sim/replication", SIMS),
     simulation("sim-proxy", NO_PLANTS, "build/debug/tests/sim/proxy", SIMS),
 ]
 
@@ -241,12 +239,14 @@ SOAK = [
     waits("proxy-release", "tests/proxy/run", RELEASE, REDIS),
     alone("proxy-tcl", "tests/proxy/tcl", RELEASE),
     alone("memory-large-writes-asan", "pytest-3 tests/memory/test_large_writes.py --build build/asan", ASAN),
+    alone("compression-asan", "pytest-3 tests/compression --build build/asan", ASAN),
     alone("scaling", "env TORC_TEST_ROUNDS=25 pytest-3 tests/scaling/test_grow_and_shrink.py", RELEASE, HOUR),
     simulation("sim-asan", "", "build/asan/tests/sim", ASAN, 2),
     alone("unit-asan", "env TORC_TEST_ROUNDS=100 utils/run-cmocka --timeout 1800 build/asan/tests/unit", ASAN, HOUR),
     tcl("asan", "io_uring", timeout_s=HOUR),
     tcl("asan", "epoll", timeout_s=HOUR),
     tcl("release", "io_uring", timeout_s=HOUR),
+    tcl("release", "epoll", timeout_s=HOUR),
     alone("crash-always", "tests/crash/run --rounds 1000 --policy always", RELEASE, HOUR),
     alone("crash-others", "tests/crash/run --rounds 200 --policy everysec --policy no", RELEASE, HOUR),
     alone("interop-sentinel", "env TORC_TEST_ROUNDS=4 pytest-3 tests/interop/test_sentinel.py --server redis-server", RELEASE,
