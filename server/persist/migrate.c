@@ -74,6 +74,7 @@ struct job {
     unsigned heads;   /* replies to AUTH and SELECT that are still to come */
     size_t next, due; /* the key whose reply is next; replies to come in all */
     unsigned rounds;
+    bool queued;    /* not started, because an earlier job has one of its keys */
     bool kept_link; /* another one used the link before */
     bool replied;   /* to anything: then it is not tried once more */
     bool refused;   /* AUTH or SELECT was */
@@ -430,10 +431,40 @@ static bool deletion_must_wait(const struct job *j) {
     return false;
 }
 
+/* One job at a time moves a key. A second would take the first one's deletion for a client's, and repeat it
+ * at the target. */
+static bool has_earlier_conflict(const struct job *j) {
+    for (struct link *at = j->at.prev; at != &j->owner->jobs; at = at->prev) {
+        const struct job *earlier = LIST_OWNER(at, struct job, at);
+        if (earlier->inner.db != j->inner.db || (earlier->copy && j->copy)) continue;
+        for (size_t i = 0; i < j->key_count; i++)
+            if (map_get(&earlier->names, j->keys[i].name)) return true;
+    }
+    return false;
+}
+
+static void start_queued(struct job *j) {
+    j->queued = false;
+    for (size_t i = 0; i < j->key_count; i++) {
+        if (look_up(j, &j->keys[i]) == NULL) continue;
+        start(j, false);
+        return;
+    }
+    if (j->client) {
+        struct resp_mark before = resp_mark(&j->client->session->reply);
+        resp_simple(&j->client->session->reply, "NOKEY");
+        wait_answered(j->client, before);
+    }
+    free_job(j);
+}
+
 void migrate_turn(struct migrate *m) {
     LIST_FOR(at, next, &m->jobs) {
         struct job *j = LIST_OWNER(at, struct job, at);
-        if (j->ready && !deletion_must_wait(j)) settle(j);
+        if (j->queued && !has_earlier_conflict(j))
+            start_queued(j);
+        else if (j->ready && !deletion_must_wait(j))
+            settle(j);
     }
 }
 
@@ -541,7 +572,8 @@ void migrate_begin(struct migrate *m, struct call *call) {
     j->client = wait_begin(call->keyspace, call->session,
                            (struct wait){WAIT_FOR_SERVERS, .owner = j, .ended = forget_client});
     call->flags |= CALL_NO_JOURNAL;
-    start(j, false);
+    j->queued = has_earlier_conflict(j);
+    if (!j->queued) start(j, false);
 }
 
 /* --- the whole --- */

@@ -12,6 +12,7 @@
 #include "server/exec/halt.h"
 #include "server/keyspace/request/keys.h"
 #include "server/keyspace/walk.h"
+#include "server/loop/loop.h"
 #include "server/persist/files/stray_files.h"
 #include "server/persist/migrate.h"
 #include "server/persist/persist_int.h"
@@ -362,7 +363,8 @@ static void note_buffers(struct persist *p) {
 /* Begins what is wanted, as soon as it can. */
 static void prepare_turn(void *self, struct loop *loop) {
     struct persist *p = self;
-    migrate_turn(p->migrate);
+    /* A reload or a restart would bring back the keys that MIGRATE deletes now. */
+    if (!persist_replaces_data(p) && !*loop->saving) migrate_turn(p->migrate);
     if (p->wanted && can_begin(p)) begin_task(p);
     if (p->snapshot || p->held || unlikely(p->backpressure.bytes)) note_buffers(p);
     if (p->snapshot && p->conf.key_save_delay_us == 0) snapshot_hurry(p->snapshot);

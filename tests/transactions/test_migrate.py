@@ -1,0 +1,37 @@
+"""MIGRATE waits without stopping the server, so other requests can meet its keys."""
+import pytest
+
+from lib import wait_until
+from lib.resp import read_or_error
+
+
+@pytest.mark.parametrize("keys, second_reply", [(["a"], b"NOKEY"), (["a", "b"], b"OK")])
+@pytest.mark.parametrize("gives_up", [False, True])
+def test_a_repeated_migrate_loses_no_key(sandbox, keys, second_reply, gives_up):
+    source, target = sandbox.server(), sandbox.server()
+    first, second = source.connect(), source.connect()
+    first.run("MSET", "a", 1, "b", 1)
+    command = ("MIGRATE", target.host, target.port, "", 0, 60000, "REPLACE", "KEYS")
+    with target.paused():
+        for count, (client, names) in enumerate([(first, ["a"]), (second, keys)], 1):
+            client.send(*command, *names)
+            wait_until(lambda count=count: source.info("clients")["blocked_clients"] == count, "MIGRATE waits")
+        if gives_up:
+            first.close()
+    reply = read_or_error(second)
+    assert gives_up or first.read() == b"OK"
+    assert (target.run("EXISTS", *keys), source.run("EXISTS", *keys), reply) == (len(keys), 0, second_reply)
+
+
+@pytest.mark.parametrize("delay, field", [("key-load-delay", "loading"), ("rdb-key-save-delay", "current_save_keys_total")])
+def test_migrate_waits_for_a_reload(sandbox, delay, field):
+    source, target = sandbox.server("--enable-debug-command", "yes"), sandbox.server()
+    client, admin, keys = source.connect(), source.connect(), ["key%d" % i for i in range(200)]
+    client.run("MSET", *(word for key in keys for word in (key, 1)))
+    admin.run("CONFIG", "SET", delay, 5000)
+    with target.paused():
+        client.send("MIGRATE", target.host, target.port, "", 0, 60000, "KEYS", *keys)
+        wait_until(lambda: "waiting_for_servers" in source.info("clients"), "MIGRATE waits")
+        admin.send("DEBUG", "RELOAD")
+        wait_until(lambda: source.info("persistence")[field], "the reload is under way")
+    assert (admin.read(), read_or_error(client), source.run("DBSIZE"), target.run("DBSIZE")) == (b"OK", b"OK", 0, len(keys))
