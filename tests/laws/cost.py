@@ -2,7 +2,7 @@
 import functools
 import itertools
 from collections.abc import Iterator, Sequence
-from typing import NamedTuple, Optional
+from typing import NamedTuple
 
 from bench.rowlib import Row
 from lib import Deployment, Sandbox
@@ -32,14 +32,18 @@ class Cost(NamedTuple):
     traffic_bytes: int  # of the request and its reply
 
 
+class Refused(Exception):
+    """An error reply, which leaves nothing to measure."""
+
+
 class Rig:
     """Instrumented processes, with a client of the first."""
 
     def __init__(self, sandbox: Sandbox, nodes: Sequence[Node]) -> None:
         self.client, self.meter = forms.connect(nodes[0]), Meter(sandbox, nodes)
 
-    def measure(self, db: int, steps: Iterator[Step], form: str) -> Optional[Cost]:
-        """The cheapest of several runs, because timers and first uses only add. None if this form is refused."""
+    def measure(self, db: int, steps: Iterator[Step], form: str) -> Cost:
+        """The cheapest of several runs, because timers and first uses only add."""
         counts: list[int] = []
         for run, step in enumerate(itertools.islice(steps, 4 * RUNS_MAX)):
             self.client.run(db, step.before)
@@ -52,8 +56,7 @@ class Rig:
                 continue  # instrumented shards can miss a deadline
             if forms.errors(replies):
                 assert form != "plain", "%.200r is refused: %s" % (requests, forms.errors(replies))
-                print("not measured: %s: %.100r: %.100s" % (form, step.commands, forms.errors(replies)[0]))
-                return None
+                raise Refused(forms.errors(replies)[0])
             if run > 0 or form != "plain":  # a row's very first run may insert what the later ones replace
                 counts = sorted([*counts, count])
             if len(counts) == RUNS_MAX or (len(counts) > 1 and counts[1] <= AGREEMENT * counts[0]):
@@ -100,6 +103,12 @@ def applies(form: str, row: Row) -> bool:
     return forms.allows(form, specs)
 
 
+def is_known_refusal(case: Case) -> bool:
+    """Whether the proxy's law lists the case. All its forms are routed, so two have other names there."""
+    form = {"routed": "plain", "function-routed": "script"}.get(case.form, case.form)
+    return case.form in ON_SHARDS and Ledger.of("proxy").lists(case._replace(form=form))
+
+
 class CostLaw:
     """Its processes start when they are first needed."""
 
@@ -134,10 +143,11 @@ class CostLaw:
             return 1
         is_known, pairs = self.ledger.lists(case), []
         for _ in range(MEASUREMENTS_MAX):
-            pairs.append([rig.measure(db, steps, case.form) for rig, db, steps in sides])
-            if not all(pairs[-1]):
-                if pairs[-1][0]:
-                    self.ledger.add(case, row.text + " is refused only at the larger size")
+            try:
+                pairs.append([rig.measure(db, steps, case.form) for rig, db, steps in sides])
+            except Refused as error:
+                if not is_known_refusal(case):  # with a form of its own, so that an entry about cost does not excuse it
+                    self.ledger.add(case._replace(form=case.form + "-refused"), f"{error}, in {row.text}")
                 return 1
             small, large = (min(costs) for costs in zip(*pairs))
             growth = large.instructions / small.instructions
@@ -173,7 +183,7 @@ class CostLaw:
         small, large = (Sample(subject, size, tagged=True) for size in (10, SIZES[0]))
         for row in subject.rows:
             spec, *others = specs_of(row)
-            if "<<" in row.text or (not others and table.repeated_tail(spec)):
+            if "<<" in row.text or (not others and table.repeated_tail(spec) and not row.text.startswith("BITOP NOT")):
                 sample = small if any(run.last or run.first for run in spec.keys) else large  # each key may bring its whole value
                 if sample is not loaded:
                     sample.load(self.server.client)

@@ -1,7 +1,7 @@
 """Cost follows the work."""
 import pytest
 
-from laws import planted
+from laws import forms, planted
 from laws.cost import CostLaw
 from laws.ledger import Ledger
 from laws.subjects import choose
@@ -16,8 +16,9 @@ def test_cost_follows_the_work(sandbox, rng, share):
     ledger.audit(CostLaw(sandbox, ledger).examine, choose("cost", rng, share))
 
 
-def test_a_planted_walk_of_the_value_is_found(sandbox, monkeypatch):
+def test_a_planted_walk_and_a_planted_refusal_are_found(sandbox, monkeypatch):
     planted.implement(monkeypatch, "matrix.client", b"HLEN", "return #redis.call('HKEYS', KEYS[1])")
+    monkeypatch.setattr(forms, "SCRIPT", b"assert(ARGV[2] ~= 'HGET') " + forms.SCRIPT)
     ledger = Ledger()
     CostLaw(sandbox, ledger).grow_data(planted.only("hash", "HLEN", "HGET", "HKEYS"), with_shards=False)
-    assert list(ledger.found) == [("hash", "plain", "HLEN")]
+    assert set(ledger.found) == {("hash", "plain", "HLEN"), ("hash", "script-refused", "HGET")}

@@ -3,8 +3,9 @@ import pytest
 
 from laws import delays, planted
 from laws.ledger import Ledger
-from laws.proxy import ProxyLaw
+from laws.proxy import BARRIERS, ProxyLaw
 from laws.subjects import choose
+from lib import Connection
 from lib.shards import assert_shards_were_crossed, start_shards
 
 
@@ -33,15 +34,22 @@ def test_while_a_shard_is_late(sandbox):
 
 
 def test_planted_differences_are_found(sandbox, monkeypatch):
-    """A wrong reply, a wrong write with the right reply, and a lost event."""
+    """A wrong reply, a wrong write with the right reply, a lost invalidation and a lost event."""
     ledger = Ledger()
     law = ProxyLaw(sandbox, ledger)
     client, mistakes = law.sides[1].client, {b"LLEN": b"EXISTS", b"LPUSHX": b"RPUSHX"}
-    ask = client.ask
+    ask, run = client.ask, Connection.run
+
+    def run_without_tracking(connection, *words):
+        return run(connection, *(("EXISTS", *BARRIERS) if connection is law.sides[1].cache else words))
+
     monkeypatch.setattr(client, "ask", lambda db, commands: ask(db, [(mistakes.get(name, name), *rest) for name, *rest in commands]))
     law.examine(planted.only("list", "LLEN", "LPUSHX", "LINDEX"))
+    with monkeypatch.context() as patch:
+        patch.setattr(Connection, "run", run_without_tracking)
+        law.examine(planted.only("hash", "HINCRBY"))
     for server in law.deployment.servers:
         server.client().config_set("notify-keyspace-events", "K$")
     law.examine(planted.only("list", "LSET"))
     found = {(case.command, evidence.partition(":")[0]) for case, evidence in ledger.found.items() if case.form == "plain"}
-    assert found == {("LLEN", "replies"), ("LPUSHX", "data"), ("LSET", "events")}
+    assert found == {("LLEN", "replies"), ("LPUSHX", "data"), ("HINCRBY", "invalidated"), ("LSET", "events")}

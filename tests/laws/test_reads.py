@@ -20,3 +20,13 @@ def test_a_planted_copy_that_stays_is_found(sandbox, monkeypatch):
     ledger = Ledger()
     ReadsLaw(sandbox, ledger).examine(planted.only("hash", "HLEN", "HGET"))
     assert list(ledger.found) == [("hash", "crowd", "HLEN")]
+
+
+def test_a_planted_peak_of_memory_is_found(sandbox, monkeypatch):
+    """The memory is free again before the next write, so only the peak shows it."""
+    planted.implement(monkeypatch, "laws.reads", b"HLEN",
+                      "redis.call('SETRANGE', 'peak', 64e6, 'x') redis.call('BITOP', 'NOT', 'peak', 'peak') "
+                      "return redis.call('DEL', 'peak')")
+    ledger = Ledger()
+    ReadsLaw(sandbox, ledger).examine(planted.only("hash", "HLEN"))
+    assert ledger.found["hash", "alone", "HLEN"].startswith("a server took")
