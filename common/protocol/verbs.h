@@ -8,9 +8,14 @@
 #define VERB_UNDERSTOOD     "UNDERSTOOD" /* not OK, which is also the reply to an unknown capability */
 #define VERB_WRITES_UNKNOWN "WRITES unknown"
 
-/* The argument of VERB_HALT from a proxy that resends a whole pipeline in order. 0.3.0 does so for each slot.
- */
+/* The argument of VERB_HALT from a proxy that resends a whole pipeline in order, and accepts postponed
+ * replies. 0.3.0 keeps only the order of each slot. */
 #define VERB_HALT_WAITS "waits"
+
+/* What a server pushes on a connection that has sent VERB_HALT, in RESP2 too. */
+#define PUSH_HALT      ">1\r\n+halt\r\n"
+#define PUSH_POSTPONED ">1\r\n+postponed\r\n" /* in place of a reply; these are numbered from 0 */
+#define PUSH_DUE       ">2\r\n+due\r\n"       /* ends with such a number, and that reply follows */
 
 /* Name; word on the wire; feature level of the first release that has it; whether it works inside EXEC; start
  * of the status reply. They are looked up in this order, so the frequent ones come first. */

@@ -35,6 +35,7 @@ void request_free(struct thread *t, struct request *r) {
     must(!(r->flags & (REQUEST_QUEUED | REQUEST_SENT | REQUEST_PARTS)));
     r->magic = 0;
     if (unlikely(r->position_wait != NULL)) mem_free(r->position_wait);
+    if (unlikely(r->postponement != NULL)) mem_free(r->postponement);
     if (r->reply.cap && (r->reply.cap > REPLY_KEPT_BYTES || t->spare_count >= REPLIES_KEPT))
         buf_deinit(&r->reply);
     if (unlikely(t->spare_count == SPARES_MAX)) {

@@ -85,6 +85,7 @@ struct request {
     const struct request_ops *ops;       /* NULL: errors and lost connections are final */
     void *owner;                         /* context for `done` */
     struct position_wait *position_wait; /* owned; its reply waits for the position (servers/positions.h) */
+    struct postponement *postponement;   /* owned; its server has postponed the reply (servers/backend.c) */
     uint32_t part;                       /* for the owner: usually the index of a part */
     uint32_t place; /* slot or ring position of its keys (router.h), or REQUEST_NO_PLACE */
 };

@@ -20,6 +20,11 @@
 #define MAGIC        0xbac4e4d1u
 #define GATHERED_MAX 1024 /* fewer request bytes than this may wait for the next turn */
 
+struct postponement {
+    int64_t number;
+    char text[]; /* the request, because the outlet could keep it only together with all later ones */
+};
+
 /* --- sending --- */
 
 void backend_touch(struct backend *b) {
@@ -72,6 +77,10 @@ static void append(struct backend *b, struct request *r, uint64_t text_at) {
     if (unlikely(has_cursor(r))) r->piece = NULL;
     /* Replies are matched by position, so the queue must be in the order of the bytes. */
     must_slow(b->last != r && (b->last == NULL || b->last->text_at + b->last->text_len <= text_at));
+    if (unlikely(r->postponement != NULL)) {
+        mem_free(r->postponement);
+        r->postponement = NULL;
+    }
     r->text_at = text_at;
     r->text_len = (size_t)(outlet_position(&b->out) - text_at);
     r->sent_us = io_now_us(b->upstream->thread->io);
@@ -110,6 +119,10 @@ void backend_send_own(struct backend *b, const struct slice *words, int count,
 }
 
 void backend_read_back(struct backend *from, const struct request *r, struct buf *text) {
+    if (r->postponement) {
+        buf_append(text, r->postponement->text, r->text_len);
+        return;
+    }
     outlet_collect(&from->out); /* the server may have replied before the whole request was sent */
     outlet_read(&from->out, r->text_at, r->text_len, text);
 }
@@ -171,7 +184,7 @@ static void complete(struct backend *b) {
     slot_heat_count(heat, r->place, r->text_len, b->reply_bytes);
     if (b->first) slot_heat_prefetch(heat, b->first->place);
     b->reply_bytes = 0;
-    uint64_t text_end = r->text_at + r->text_len;
+    uint64_t text_end = unlikely(r->postponement != NULL) ? b->out.done : r->text_at + r->text_len;
     bool is_error = r->reply.len && r->reply.ptr[0] == '-';
     bool again = false;
     if (unlikely(has_cursor(r)) && !is_error && is_wanted(r)) mark_cursor(b, r);
@@ -216,16 +229,59 @@ bool backend_is_mid_reply(const struct backend *b) {
     return b->scan.values_left || b->scan.payload_left || b->scan.line_len || b->scan.is_text;
 }
 
-/* A halt stands for the reply to the first request, and the server skips the others until it is resumed. */
+static void postpone_first(struct backend *b) {
+    struct request *r = pop(b);
+    struct buf text = {0};
+    backend_read_back(b, r, &text);
+    r->postponement = mem_alloc(sizeof(*r->postponement) + text.len);
+    r->postponement->number = b->postponements++;
+    memcpy(r->postponement->text, text.ptr, text.len);
+    buf_deinit(&text);
+    if (b->first_held == NULL) outlet_done(&b->out, r->text_at + r->text_len);
+    r->behind = NULL;
+    *(b->last_postponed ? &b->last_postponed->behind : &b->first_postponed) = r;
+    b->last_postponed = r;
+    b->upstream->outstanding++;
+}
+
+static void prepend(struct backend *b, struct request *first, struct request *last) {
+    last->behind = b->first;
+    b->first = first;
+    if (b->last == NULL) b->last = last;
+}
+
+/* The next reply is that of a postponed request. Returns false if none has this number. */
+static bool take_due(struct backend *b, const char *at, const char *end) {
+    struct request *r = b->first_postponed, *before = NULL;
+    struct resp_token number;
+    if (!resp_token_next(&at, end, &number) || number.type != ':') return false;
+    for (; r && r->postponement->number != number.count; r = r->behind)
+        before = r;
+    if (r == NULL) return false;
+    *(before ? &before->behind : &b->first_postponed) = r->behind;
+    if (b->last_postponed == r) b->last_postponed = before;
+    prepend(b, r, r);
+    return true;
+}
+
+/* A halt or a postponement stands for the reply to the first request. After a halt, the server skips the
+ * others until it is resumed. */
 static void take_shared_push(struct backend *b) {
     struct request *skipped = b->first;
-    bool is_halt = slice_eq(buf_slice(&b->message), SLICE(">1\r\n+halt\r\n"));
+    struct slice push = buf_slice(&b->message), due = SLICE(PUSH_DUE);
+    bool is_halt = slice_eq(push, SLICE(PUSH_HALT)), postpones = slice_eq(push, SLICE(PUSH_POSTPONED));
+    bool is_valid = true;
+    if (is_halt || postpones)
+        is_valid = skipped && skipped->text_at < b->out.given && skipped->postponement == NULL;
+    else if (push.len > due.len && memcmp(push.ptr, due.ptr, due.len) == 0)
+        is_valid = take_due(b, push.ptr + due.len, push.ptr + push.len);
     buf_recycle(&b->message);
-    if (!is_halt) return;
-    if (skipped == NULL || skipped->text_at >= b->out.given) {
+    if (!is_valid) {
         backend_close(b, "it sent a reply without a request");
         return;
     }
+    if (postpones) postpone_first(b);
+    if (!is_halt) return;
     while (b->first)
         pop(b);
     backend_send_own(b, VERB_ARGV(VERB_RESUME, SLICE("")), VERB_ARGC, request_ignore);
@@ -296,6 +352,8 @@ void backend_end(struct backend *b, const char *why, const char *refusal) {
     struct upstream *u = b->upstream;
     must(b->magic == MAGIC);
     if (b->state == BACKEND_CLOSING) return;
+    if (b->first_postponed) prepend(b, b->first_postponed, b->last_postponed);
+    b->first_postponed = b->last_postponed = NULL;
     if (b->state == BACKEND_UP && b->first && !b->is_private && !refusal) u->requests_failed++;
     must(u->idle_count >= b->idle);
     u->idle_count -= b->idle;

@@ -66,12 +66,21 @@ struct backend {
     struct link spare;                 /* in upstream.spare_coordinating */
     struct buf watch_token;            /* names a private connection to other servers; empty: it has none */
 
+    /* Requests that have left the queue because their replies wait for durability (server/net/postponed.c).
+     */
+    struct request *first_postponed, *last_postponed;
+    int64_t postponements;
+
     /* positions.c */
     bool owes_question;                     /* a request of the next batch waits for the position */
     uint64_t question_end;                  /* of the latest question, in `out` */
     struct position position;               /* the latest answer on this connection */
     struct request *first_held, *last_held; /* their replies are complete, and wait for the next answer */
 };
+
+static inline bool backend_is_answered(const struct backend *b) {
+    return b->first == NULL && b->first_postponed == NULL;
+}
 
 /* Returns the shared connection, opening it if needed. NULL means that the server is down; see
  * u->down_why. */

@@ -44,10 +44,41 @@ static bool stalls_fresh_reads(const struct backend *b, int64_t now_us, int64_t 
     return false;
 }
 
+static void expire_from(struct backend *b, struct request *oldest, int64_t now_us, int64_t timeout_us) {
+    struct upstream *u = b->upstream;
+    struct thread *t = u->thread;
+    bool first = oldest == b->first; /* a server that postpones replies has not failed */
+    for (struct request *r = oldest, *next; r; r = next) {
+        bool given_up = is_given_up(u, r, now_us);
+        if (!given_up && now_us - r->sent_us <= timeout_us) break;
+        next = r->behind;
+        /* Already failed, or its reply is arriving. */
+        if (r->flags & (REQUEST_ANSWERED | REQUEST_PASSING)) continue;
+        if (given_up && (r->flags & REQUEST_PROTECTED || r->name)) { /* it must leave the queue to go on */
+            backend_close(b, "it was replaced");
+            return;
+        }
+        if (given_up) {
+            request_fail(t, r, "ERR shard '%s': %s was replaced; if it was a write it may have happened",
+                         u->shard, u->at);
+            continue;
+        }
+        t->stats.timeouts++;
+        u->timeouts++;
+        u->requests_failed += first; /* requests that time out together count as one failure */
+        first = false;
+        request_fail(
+            t, r, "ERR shard '%s' at %s did not reply within %lld ms; if it was a write it may have happened",
+            u->shard, u->at, (long long)(timeout_us / 1000));
+    }
+}
+
 static void expire(struct backend *b, int64_t now_us, int64_t timeout_us) {
     struct upstream *u = b->upstream;
     struct thread *t = u->thread;
+    expire_from(b, b->first_postponed, now_us, timeout_us);
     if (b->first == NULL) {
+        if (b->first_postponed) return;
         bool is_held = b->is_private && !b->idle;
         /* Closing a tracking connection would empty its clients' caches. */
         bool is_spare = list_linked(&b->spare) || (conns_are_side(b->conns_id) && b->left == NULL);
@@ -98,30 +129,7 @@ static void expire(struct backend *b, int64_t now_us, int64_t timeout_us) {
         backend_close(b, "it has been silent for too long");
         return;
     }
-    bool first = true;
-    for (struct request *r = b->first, *next; r; r = next) {
-        bool given_up = is_given_up(u, r, now_us);
-        if (!given_up && now_us - r->sent_us <= timeout_us) break;
-        next = r->behind;
-        /* Already failed, or its reply is arriving. */
-        if (r->flags & (REQUEST_ANSWERED | REQUEST_PASSING)) continue;
-        if (given_up && (r->flags & REQUEST_PROTECTED || r->name)) { /* it must leave the queue to go on */
-            backend_close(b, "it was replaced");
-            return;
-        }
-        if (given_up) {
-            request_fail(t, r, "ERR shard '%s': %s was replaced; if it was a write it may have happened",
-                         u->shard, u->at);
-            continue;
-        }
-        t->stats.timeouts++;
-        u->timeouts++;
-        u->requests_failed += first; /* requests that time out together count as one failure */
-        first = false;
-        request_fail(
-            t, r, "ERR shard '%s' at %s did not reply within %lld ms; if it was a write it may have happened",
-            u->shard, u->at, (long long)(timeout_us / 1000));
-    }
+    expire_from(b, b->first, now_us, timeout_us);
 }
 
 void backends_expire(struct upstream *u, int64_t now_us) {

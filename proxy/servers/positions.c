@@ -85,7 +85,8 @@ void positions_on_send(struct backend *b, struct request *r) {
 }
 
 void positions_on_reply(struct backend *b, struct request *r) {
-    if (!r->position_wait->is_asked && b->first_held == NULL) {
+    /* The answer to its question may have overtaken a postponed reply. */
+    if (r->postponement || (!r->position_wait->is_asked && b->first_held == NULL)) {
         r->position_wait->settle(b, r, &unknown, &unknown);
         return;
     }

@@ -28,10 +28,12 @@ struct durability {
     struct promise_index index;
     uint32_t all;    /* bit set of the lines that apply to every key */
     uint32_t active; /* bit set of the lines that apply to at least one key */
-    /* Callbacks, set at boot; either may be NULL. */
+    /* Callbacks, set at boot; each may be NULL. */
     void (*opened)(void *owner); /* a line advanced, so replies may be released */
     /* The awaited replica acknowledgements will not come. */
     void (*failed)(void *owner, const char *error);
+    /* A request of a proxy's shared connection is about to run, and its reply may have to wait. */
+    void (*shared_request_begins)(struct session *s);
     void *owner;
 };
 

@@ -469,6 +469,9 @@ void exec_run_request(struct exec *x, struct exec_request *r, const struct prepa
         s->flags |= SESSION_HELD;
         return;
     }
+    if (s->flags & SESSION_HALTS_WAITS && (x->gate.promised || x->durability.active) &&
+        x->durability.shared_request_begins)
+        x->durability.shared_request_begins(s);
     r->done = true;
     const uint64_t skips = SESSION_CLOSE_NOW | SESSION_CLOSE_AFTER_REPLY | SESSION_HALTED;
     if (unlikely(s->flags & (skips | SESSION_NAMES_NEXT | SESSION_NAMED))) {

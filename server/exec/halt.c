@@ -8,11 +8,10 @@
 #include "server/keyspace/database.h"
 
 bool exec_halt(struct call *call) {
-    static const char push[] = ">1\r\n+halt\r\n";
     struct session *s = call->session;
     if (!exec_may_halt(s) || call->flags & (CALL_IN_EXEC | CALL_IN_SCRIPT)) return false;
     multi_discard(call->keyspace, s);
-    resp_raw(call->reply, push, sizeof(push) - 1);
+    resp_raw(call->reply, PUSH_HALT, strlen(PUSH_HALT));
     s->flags |= SESSION_HALTED;
     return true;
 }

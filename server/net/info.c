@@ -53,7 +53,7 @@ static void look_at_some(struct net *net, int64_t ticks, int64_t now_ms) {
 
 bool net_needs_ticks(void *self) {
     const struct net *net = self;
-    return net->live_count > RESTING_CLIENTS || !list_empty(&net->gated);
+    return net->live_count > RESTING_CLIENTS || !list_empty(&net->gated) || !list_empty(&net->postponing);
 }
 
 void net_tick(void *self, struct loop *loop) {
@@ -64,7 +64,7 @@ void net_tick(void *self, struct loop *loop) {
     io_stats(net->io, &io);
     rate_sample(&net->net_in, now_us, io.recv_bytes - net->in_base);
     rate_sample(&net->net_out, now_us, io.send_bytes - net->out_base);
-    if (unlikely(!list_empty(&net->gated))) net_durability_check(net);
+    net_durability_check(net);
     next_second(net, net_now_ms(net));
     look_at_some(net, ticks, net_now_ms(net));
 }

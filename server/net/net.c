@@ -20,6 +20,7 @@ struct net *net_create(struct logger *log) {
     list_init(&net->output);
     list_init(&net->pushes);
     list_init(&net->gated);
+    list_init(&net->postponing);
     list_init(&net->dying);
     listeners_init(&net->listeners, NULL, log, net_accept, net);
     net->listeners.logs_as_redis = true;
@@ -38,6 +39,7 @@ bool net_start(struct net *net, const struct net_parts *parts) {
     net->gate->owner = net;
     net->durability = exec_durability(parts->exec);
     net->durability->opened = net_gate_opened;
+    net->durability->shared_request_begins = postponed_begin_request;
     net->durability->failed = net_durability_failed;
     net->durability->owner = net;
     resp_parser_init(&net->parser);

@@ -72,6 +72,8 @@ struct gate_mark {
     struct resp_chunk *chunk;
     struct durability_wait *durability_wait; /* owned: what else it waits for; NULL: nothing */
     bool withheld;                           /* … for net_withhold to end */
+    bool has_spans;                          /* output outside `spans` may overtake it */
+    struct buf spans;                        /* see postponed.c */
     int64_t since_ms;
 };
 struct gate_marks {
@@ -124,6 +126,7 @@ struct client {
     size_t out_bytes;
     size_t out_memory; /* of the chunks */
     struct gate_marks *marks;
+    struct postponed *postponed;      /* owned; only of a shared connection whose replies may wait */
     struct client_names *names;       /* owned; NULL: it has set none */
     struct client_heir *heir;         /* owned; NULL: none */
     struct io_addr_short peer, local; /* asked once: lists of thousands would ask the kernel for each */
@@ -173,6 +176,7 @@ struct net {
     struct net_stats stats;
     bool started, closing;
     enum net_withheld withheld;
+    struct link postponing; /* connections with postponed replies */
 
     struct listeners listeners;
     struct io_lockfile unix_lock; /* of the Unix socket's path */
@@ -282,6 +286,8 @@ void net_gate_failed(void *owner, const char *error);
 /* The same where replicas are waited for; the second looks for who has waited too long. */
 void net_durability_failed(void *owner, const char *error);
 void net_durability_check(struct net *net);
+/* Takes what `w` holds, and sends it before the output that waits at the gate. */
+void client_output_overtake(struct client *c, struct resp_writer *w);
 
 /* --- memory.c --- */
 void net_memory_init(struct net *net);
@@ -349,5 +355,20 @@ void cmd_client_import_source(struct call *call);
 static inline bool client_is_unlimited(const struct client *c) {
     return unlikely(c->state & CLIENT_UNLIMITED) && (c->session.flags & SESSION_PEER);
 }
+
+/* --- postponed.c --- */
+
+void postponed_begin_request(struct session *s);
+/* Call before the session's output is collected. Returns whether that needs a mark. */
+bool postponed_end_turn(struct client *c);
+void postponed_fill_mark(struct postponed *p, struct gate_mark *mark);
+bool postponed_wait_is_long(const struct client *c); /* requires a mark */
+/* Copies the output from the mark up to `end` to `rest`, but postpones the replies that are not safe. */
+void postponed_take(struct client *c, const struct gate_mark *mark, const struct resp_chunk *end,
+                    struct resp_writer *rest);
+/* Sends the postponed replies that are safe. `error`, if any, replaces those whose wait began by `until_ms`:
+ * all of them, or only those that wait for replicas. */
+void postponed_settle(struct net *net, const char *error, int64_t until_ms, bool only_replicas);
+void postponed_destroy(struct postponed **p);
 
 #endif

@@ -10,10 +10,12 @@
  *
  * The commit gate holds parts of the chain: a mark names the first chunk that needs the journal to be safe up
  * to a position. What lies before the first mark may leave, what lies behind it waits, even when it needs
- * nothing itself: the order of a connection is kept. */
+ * nothing itself: the order of a connection is kept. Only a proxy's shared connection may
+ * change that order (postponed.c). */
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/resp/resp_reply.h"
+#include "server/exec/halt.h"
 #include "server/net/net_int.h"
 #include "server/repl/primary/replicas.h"
 #include <stdio.h>
@@ -96,6 +98,24 @@ void client_check_output_limit(struct client *c) {
     client_close_soon(c, NULL);
 }
 
+/* Gives back the chunks from `chunk` up to `end`. */
+static inline void release_chunks(struct client *c, struct resp_chunk *chunk, const struct resp_chunk *end) {
+    for (struct resp_chunk *next; chunk != end; chunk = next) {
+        next = chunk->next;
+        c->out_bytes -= chunk->len;
+        c->out_memory -= resp_chunk_memory(chunk);
+        chunk->next = NULL;
+        resp_chunks_return(c->net->parts.resp_pool, chunk);
+    }
+}
+
+/* Call after the output has shrunk. */
+static inline void resume_input(struct client *c, bool was_full) {
+    if (likely(!was_full) || c->out_bytes > NET_UNREAD_MAX || c->state & CLIENT_CLOSED) return;
+    io_stream_recv_resume(&c->stream);
+    if (client_has_input(c)) client_input_ready(c);
+}
+
 /* --- the commit gate --- */
 
 /* Takes what the session waits for besides. */
@@ -121,16 +141,26 @@ static void add_mark(struct client *c, struct resp_chunk *chunk, uint64_t positi
             m->cap *= 2;
         }
     }
-    m->marks[m->count++] =
-        (struct gate_mark){position, chunk, c->session.durability_wait, withheld, net_now_ms(c->net)};
+    struct gate_mark *mark = &m->marks[m->count++];
+    *mark = (struct gate_mark){position, chunk, .withheld = withheld, .since_ms = net_now_ms(c->net)};
+    if (c->postponed) {
+        postponed_fill_mark(c->postponed, mark);
+        return;
+    }
+    mark->durability_wait = c->session.durability_wait;
     c->session.durability_wait = NULL;
+}
+
+static void pop_mark(struct gate_marks *m) {
+    mem_free(m->marks[m->first].durability_wait);
+    buf_deinit(&m->marks[m->first++].spans);
 }
 
 static void free_marks(struct client *c) {
     if (c->marks == NULL) return;
     list_remove(&c->marks->link);
-    for (uint32_t i = c->marks->first; i < c->marks->count; i++)
-        mem_free(c->marks->marks[i].durability_wait);
+    while (c->marks->first < c->marks->count)
+        pop_mark(c->marks);
     if (c->marks->marks != c->marks->own) mem_free(c->marks->marks);
     mem_free_sized(c->marks, sizeof(*c->marks));
     c->marks = NULL;
@@ -149,18 +179,19 @@ void net_gate_opened(void *owner) {
         struct client *c = m->client;
         uint32_t before = m->first;
         while (m->first < m->count && may_leave(net, &m->marks[m->first]))
-            mem_free(m->marks[m->first++].durability_wait);
+            pop_mark(m);
         if (m->first != before) client_output_ready(c);
         if (m->first == m->count) free_marks(c);
     }
+    postponed_settle(net, NULL, 0, false);
 }
 
 /* Writes what `chain` holds again: messages as they are, each reply as the error. */
 static void write_failed(struct exec *x, struct resp_writer *w, const struct resp_chunk *chain,
-                         const char *error) {
+                         const struct resp_chunk *end, const char *error) {
     struct resp_scan scan = {0};
     struct buf element = {0};
-    for (; chain; chain = chain->next) {
+    for (; chain != end; chain = chain->next) {
         for (size_t at = 0, used; at < chain->len; at += used) {
             const char *bytes = resp_chunk_bytes(chain) + at;
             enum resp_result result = resp_scan(&scan, bytes, chain->len - at, &used);
@@ -179,27 +210,15 @@ static void write_failed(struct exec *x, struct resp_writer *w, const struct res
     buf_deinit(&element);
 }
 
-/* The replies from `first` on, up to `end`, become errors. Subscribers of RESP2 get messages only, which may
- * leave. */
-static void fail_part(struct client *c, struct resp_chunk *first, struct resp_chunk *end, const char *error) {
-    struct resp_chunk *before = NULL, *last = first;
-    if (c->session.reply.proto == 2 && (c->session.flags & SESSION_SUBSCRIBED)) return;
+/* Replaces the unsent chunks from `first` up to `end` with what `w` holds. */
+static void replace_part(struct client *c, struct resp_chunk *first, struct resp_chunk *end,
+                         struct resp_writer *w) {
+    struct resp_chunk *before = NULL, *last = w->last;
     for (struct resp_chunk *at = c->out_first; at != first; at = at->next)
         before = at;
-    for (struct resp_chunk *at = first; at != end; at = at->next) {
-        c->out_bytes -= at->len;
-        c->out_memory -= resp_chunk_memory(at);
-        last = at;
-    }
-    last->next = NULL;
-    struct resp_writer w;
-    resp_writer_init(&w, c->net->parts.resp_pool);
-    write_failed(c->net->exec, &w, first, error);
-    resp_chunks_return(c->net->parts.resp_pool, first);
-    c->out_bytes += resp_writer_bytes(&w);
-    c->out_memory += w.chunk_bytes;
-    last = w.last;
-    struct resp_chunk *chain = resp_writer_take(&w);
+    c->out_bytes += resp_writer_bytes(w);
+    c->out_memory += w->chunk_bytes;
+    struct resp_chunk *chain = resp_writer_take(w);
     if (last)
         last->next = end;
     else
@@ -207,53 +226,93 @@ static void fail_part(struct client *c, struct resp_chunk *first, struct resp_ch
     *(before ? &before->next : &c->out_first) = chain;
     if (end == NULL) c->out_last = last ? last : before;
     if (c->out_unsent == first) c->out_unsent = chain;
+    bool was_full = c->out_bytes > NET_UNREAD_MAX;
+    release_chunks(c, first, end);
+    resume_input(c, was_full);
+}
+
+void client_output_overtake(struct client *c, struct resp_writer *w) {
+    struct resp_chunk *gated = c->marks ? c->marks->marks[c->marks->first].chunk : NULL;
+    replace_part(c, gated, gated, w);
+    client_output_ready(c);
+}
+
+/* Removes the oldest mark. Its replies become `error`; without one, those that must wait are postponed.
+ * Subscribers of RESP2 get messages only, which may leave. */
+static void rewrite_first(struct client *c, const char *error) {
+    struct gate_marks *m = c->marks;
+    const struct gate_mark *mark = &m->marks[m->first];
+    struct resp_chunk *end = m->first + 1 < m->count ? mark[1].chunk : NULL;
+    struct resp_writer w;
+    resp_writer_init(&w, c->net->parts.resp_pool);
+    if (error == NULL)
+        postponed_take(c, mark, end, &w);
+    else if (c->session.reply.proto != 2 || !(c->session.flags & SESSION_SUBSCRIBED))
+        write_failed(c->net->exec, &w, mark->chunk, end, error);
+    if (w.first) replace_part(c, mark->chunk, end, &w);
     resp_writer_deinit(&w);
+    pop_mark(m);
+    if (m->first == m->count) free_marks(c);
+    client_output_ready(c);
+}
+
+/* Also called before replies fail, so that the error reaches only those that wait. */
+static void postpone_marks(struct client *c) {
+    while (c->marks && exec_may_halt(&c->session)) {
+        const struct gate_mark *mark = &c->marks->marks[c->marks->first];
+        if (!mark->has_spans || (mark->withheld && c->net->withheld)) return;
+        rewrite_first(c, NULL);
+    }
 }
 
 void net_gate_failed(void *owner, const char *error) {
     struct net *net = owner;
     LIST_FOR(it, tmp, &net->gated) {
         struct client *c = LIST_OWNER(it, struct gate_marks, link)->client;
-        fail_part(c, c->marks->marks[c->marks->first].chunk, NULL, error);
-        free_marks(c);
-        client_output_ready(c);
+        postpone_marks(c);
+        while (c->marks)
+            rewrite_first(c, error);
     }
-}
-
-/* Fails the oldest part that waits, if it has to. */
-static void fail_first(struct client *c, const char *error) {
-    struct gate_marks *m = c->marks;
-    struct gate_mark *mark = &m->marks[m->first];
-    fail_part(c, mark->chunk, m->first + 1 < m->count ? m->marks[m->first + 1].chunk : NULL, error);
-    mem_free(mark->durability_wait);
-    if (++m->first == m->count) free_marks(c);
-    client_output_ready(c);
+    postponed_settle(net, error, INT64_MAX, false);
 }
 
 #define UNCONFIRMED                                                                                          \
     "UNCONFIRMED not enough replicas have acknowledged this in time: the write stays here, and may survive"
 
 void net_durability_check(struct net *net) {
-    int64_t now_ms = net_now_ms(net);
+    if (likely(list_empty(&net->gated) && list_empty(&net->postponing))) return;
+    int64_t late_ms = net_now_ms(net) - *net->parts.ack_timeout_ms;
     LIST_FOR(it, tmp, &net->gated) {
         struct client *c = LIST_OWNER(it, struct gate_marks, link)->client;
+        if (c->postponed &&
+            (postponed_wait_is_long(c) || c->marks->marks[c->marks->first].since_ms <= late_ms))
+            postpone_marks(c);
         while (c->marks) {
             const struct gate_mark *mark = &c->marks->marks[c->marks->first];
             if (!durability_awaits_replicas(net->durability, mark->durability_wait)) break;
-            if (now_ms - mark->since_ms < *net->parts.ack_timeout_ms) break;
-            fail_first(c, UNCONFIRMED);
+            if (mark->since_ms > late_ms) break;
+            rewrite_first(c, UNCONFIRMED);
         }
     }
+    postponed_settle(net, UNCONFIRMED, late_ms, true);
 }
 
+static bool awaits_replicas(const struct net *net, const struct gate_marks *m) {
+    for (uint32_t i = m->first; i < m->count; i++)
+        if (durability_awaits_replicas(net->durability, m->marks[i].durability_wait)) return true;
+    return false;
+}
+
+/* No mark that waits for replicas may remain, because its positions count as safe afterwards. */
 void net_durability_failed(void *owner, const char *error) {
     struct net *net = owner;
     LIST_FOR(it, tmp, &net->gated) {
         struct client *c = LIST_OWNER(it, struct gate_marks, link)->client;
-        while (c->marks &&
-               durability_awaits_replicas(net->durability, c->marks->marks[c->marks->first].durability_wait))
-            fail_first(c, error);
+        postpone_marks(c);
+        while (c->marks && awaits_replicas(net, c->marks))
+            rewrite_first(c, error);
     }
+    postponed_settle(net, error, INT64_MAX, true);
 }
 
 void net_withhold(struct net *net, enum net_withheld which) {
@@ -273,8 +332,9 @@ void net_withheld_failed(struct net *net, const char *error) {
     LIST_FOR(it, tmp, &net->gated) {
         struct client *c = LIST_OWNER(it, struct gate_marks, link)->client;
         if (!has_withheld(c->marks)) continue;
+        postpone_marks(c);
         while (c->marks)
-            fail_first(c, error);
+            rewrite_first(c, error);
     }
 }
 
@@ -354,6 +414,9 @@ static void collect(struct client *c) {
     struct resp_pool *pool = c->net->parts.resp_pool;
     size_t bytes = resp_writer_bytes(w);
     if (w->first == NULL) return;
+    bool awaits_durability = unlikely(c->postponed != NULL)
+                                 ? postponed_end_turn(c)
+                                 : unlikely(c->session.durability_wait != NULL) && waits_for_durability(c);
     size_t memory = w->chunk_bytes;
     struct resp_chunk *last = w->last, *chain = resp_writer_take(w);
     if (unlikely(bytes == 0)) { /* a silenced command wrote and took it back */
@@ -363,7 +426,6 @@ static void collect(struct client *c) {
     join_loans(chain, &last, &memory, pool);
     c->out_bytes += bytes;
     uint64_t position = needed_position(c);
-    bool awaits_durability = unlikely(c->session.durability_wait != NULL) && waits_for_durability(c);
     bool withheld = unlikely(c->net->withheld == NET_WITHHELD_ALL) &&
                     !(c->session.flags & (SESSION_REPLICA | SESSION_PEER));
     if (unlikely(c->out_last) && !awaits_durability && goes_into_last(c, chain, position)) {
@@ -410,6 +472,7 @@ static void flush(struct client *c) {
     if (likely(!exec_session_has_yielded(c->net->exec, &c->session)) || exec_is_listening(c->net->exec))
         collect(c); /* else it is still being written */
     c->state &= ~(uint32_t)CLIENT_PUSHED;
+    if (unlikely(c->marks != NULL) && c->postponed && postponed_wait_is_long(c)) postpone_marks(c);
     client_check_output_limit(c);
     client_memory_changed(c);
     if (io_stream_sending(&c->stream) || (c->session.flags & SESSION_CLOSE_NOW)) return;
@@ -444,19 +507,6 @@ void net_flush(struct net *net) {
     clients_bury(net);
 }
 
-/* Gives back the chunks up to `end`, which were sent. */
-static void release_sent(struct client *c, const struct resp_chunk *end) {
-    while (c->out_first != end) {
-        struct resp_chunk *chunk = c->out_first;
-        c->out_first = chunk->next;
-        c->out_bytes -= chunk->len;
-        c->out_memory -= resp_chunk_memory(chunk);
-        chunk->next = NULL;
-        resp_chunks_return(c->net->parts.resp_pool, chunk);
-    }
-    if (c->out_first == NULL) c->out_last = NULL;
-}
-
 void client_sent(struct client *c, size_t bytes, int error) {
     if (unlikely(error)) {
         char why[128];
@@ -465,13 +515,12 @@ void client_sent(struct client *c, size_t bytes, int error) {
         return;
     }
     bool was_full = c->out_bytes > NET_UNREAD_MAX;
-    release_sent(c, c->out_unsent);
+    release_chunks(c, c->out_first, c->out_unsent);
+    c->out_first = c->out_unsent;
+    if (c->out_first == NULL) c->out_last = NULL;
     client_memory_changed(c);
     c->active_ms = net_now_ms(c->net);
-    if (unlikely(was_full && c->out_bytes <= NET_UNREAD_MAX)) {
-        io_stream_recv_resume(&c->stream);
-        if (client_has_input(c)) client_input_ready(c);
-    }
+    resume_input(c, was_full);
     if (unlikely(c->out_first || c->session.reply.first || (c->state & CLIENT_EOF) ||
                  (c->session.flags & SESSION_CLOSE_AFTER_REPLY)))
         client_output_ready(c);
@@ -480,6 +529,7 @@ void client_sent(struct client *c, size_t bytes, int error) {
 }
 
 void client_output_free(struct client *c) {
+    postponed_destroy(&c->postponed);
     free_marks(c);
     resp_chunks_return(c->net->parts.resp_pool, c->out_first);
     c->out_first = c->out_last = NULL;

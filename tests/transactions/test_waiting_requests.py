@@ -1,5 +1,6 @@
 """A request that waits at a server delays only its own client, although the proxy's clients share a connection."""
 import re
+import select
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
@@ -88,6 +89,12 @@ class Causes:
         self.slow_sync.unlink()
 
     @contextmanager
+    def missing_ack(self):
+        self.first.run("CONFIG", "SET", "promise", self.key + " replicas 1", "min-replicas-ack-timeout", 60000)
+        yield
+        self.first.run("CONFIG", "SET", "promise", "")
+
+    @contextmanager
     def silent_sentinels(self):
         with ExitStack() as stack:
             for sentinel in self.deployment.sentinels:
@@ -108,6 +115,7 @@ def table(c):
         ("task", c.many_keys(), [("KEYS", SLOW_PATTERN)], []),
         ("disk", c.slow_disk(), [("SAVE",)], b"OK"),
         ("disk", c.save_point(), [("FLUSHALL",), ("SET", c.key, 1), ("DBSIZE",)], 1),
+        ("durability", c.missing_ack(), [("INCR", c.key), ("GET", c.key)], b"2"),
     ]
 
 
@@ -126,15 +134,19 @@ def test_a_waiting_request_delays_only_its_own_client(sandbox, layout):
     rows, bystander = table(c), c.proxy.connect()
     if c.deployment:
         rows = table_of_deployments(c) + rows
-        assert {row[0] for row in rows} | STOP_THE_SERVER == set(re.findall(r'\[WAIT_FOR_\w+\] = "(\w+)"', MODULE.read_text()))
+        kinds = {"durability", *re.findall(r'\[WAIT_FOR_\w+\] = "(\w+)"', MODULE.read_text())}
+        assert {row[0] for row in rows} | STOP_THE_SERVER == kinds
         bystander.run("FT.CREATE", "index", "SCHEMA", "n", "NUMERIC")
     for kind, cause, commands, expected in rows:
         def is_listed():
+            if kind == "durability":  # the request has run, and only its reply waits
+                return c.first.run("CONFIG", "GET", "promise")[1] and "cmdstat_incr" in c.first.info("commandstats") and is_silent(client)
             return any("waiting_for_" + kind in server.info("clients") for server in c.servers)
 
         client = c.proxy.connect()
+        c.first.run("CONFIG", "RESETSTAT")
         with cause:
-            client.socket.sendall(b"".join(map(encode, commands)))
+            send(client, *commands)
             wait_until(is_listed, "%s waits for: %s" % (commands, kind))
             assert replies(bystander, [("GET", key) for key in c.others]) == [None] * len(c.others)
             wait_until(is_listed, "%s still waits, perhaps on another connection" % commands)
@@ -142,6 +154,74 @@ def test_a_waiting_request_delays_only_its_own_client(sandbox, layout):
         assert not is_listed(), commands
         if c.deployment:
             wait_until_settled(c.deployment)
+
+
+def send(connection, *commands):
+    connection.socket.sendall(b"".join(map(encode, commands)))
+    return connection
+
+
+def is_silent(*connections):
+    return not select.select([connection.socket for connection in connections], [], [], 0)[0]
+
+
+# How the wait for a replica ends, and the error of the replies that depend on it.
+OUTCOMES = {
+    "confirmed": (lambda primary, replica, proxy: replica.run("REPLICAOF", primary.host, primary.port), None),
+    "unconfirmed": (lambda primary, replica, proxy: primary.run("CONFIG", "SET", "min-replicas-ack-timeout", 1), "UNCONFIRMED"),
+    "demoted": (lambda primary, replica, proxy: primary.run("REPLICAOF", replica.host, replica.port), "UNCONFIRMED"),
+    "killed": (lambda primary, replica, proxy: primary.kill(), "may have happened"),
+    "timed out": (lambda primary, replica, proxy: proxy.run("CONFIG", "SET", "request-timeout", 100), "did not reply within"),
+}
+
+
+def start_with_promises(sandbox, *proxy_options):
+    primary = sandbox.server("--appendonly", "yes", "--min-replicas-ack-timeout", 60000, "--repl-diskless-sync-delay", 0)
+    primary.run("CONFIG", "SET", "promise", "order:* replicas 1 cart:* synced")
+    return primary, sandbox.proxy("--shard", "a", primary.address, "0-16383", "--threads", 1, "--request-timeout", 60000, *proxy_options)
+
+
+@pytest.mark.parametrize("outcome, policy", [*((outcome, "primary") for outcome in OUTCOMES), ("confirmed", "fresh")])
+def test_only_replies_that_depend_on_a_write_wait_for_its_durability(sandbox, outcome, policy):
+    primary, proxy = start_with_promises(sandbox, "--read-policy", policy)
+    (end, error), large, bystander = OUTCOMES[outcome], b"x" * 100000, proxy.connect()
+    writer = send(proxy.connect(), ("SET", "order:1", large), ("INCR", "ran"), ("INCR", "order:2"))
+    wait_until(lambda: bystander.run("GET", "ran") == b"1", "the write has run")
+    reader = send(proxy.connect(), ("GET", "order:1"), ("INCR", "ran"))
+    wait_until(lambda: bystander.run("GET", "ran") == b"2", "the read has run")
+    transaction, departing = proxy.connect(), send(proxy.connect(), ("INCR", "order:3"), ("INCR", "ran"))
+    send_multi(transaction, [("INCR", "order:4"), ("INCR", "ran")])
+    wait_until(lambda: bystander.run("GET", "ran") == b"4", "all have run")
+    departing.close()
+    primary.run("CLIENT", "PAUSE", 200, "WRITE")  # a halt
+    assert bystander.run("SET", "cache", large) == b"OK"
+    assert replies(bystander, [("INCR", "cart:1"), ("GET", "cache")] * 2) == [1, large, 2, large]
+    assert is_silent(writer, reader, transaction)
+
+    end(primary, sandbox.server(), proxy)
+    first, ran, second, read, ran_too, executed = map(read_or_error, [writer] * 3 + [reader] * 2 + [transaction])
+    assert (ran, ran_too) == (1, 2)
+    if error:
+        assert all(error in reply for reply in (first, second, read, executed))
+    else:
+        assert (first, second, read, executed[0]) == (b"OK", 1, large, 1)
+    if outcome != "killed":
+        proxy.run("CONFIG", "SET", "request-timeout", 60000)
+        primary.run("CONFIG", "SET", "promise", "")  # sends the replies that the proxy has given up
+        assert bystander.run("GET", "absent") is None
+
+
+def test_an_early_error_spares_the_other_replies_of_its_turn(sandbox):
+    primary, proxy = start_with_promises(sandbox)
+    primary.run("CONFIG", "SET", "min-replicas-ack-timeout", 1)
+    client = send(proxy.connect(), ("INCR", "a"), ("INCR", "order:1"), ("INCR", "a"))
+    assert [str(read_or_error(client)).split()[0] for _ in range(3)] == ["1", "UNCONFIRMED", "2"]
+
+
+def test_no_reply_is_postponed_for_a_released_proxy(sandbox):
+    client = sandbox.server("--min-replicas-ack", 1, "--min-replicas-ack-timeout", 300).connect()
+    client.run("CLIENT", "CAPA", "torc-halt", "")
+    assert send(client, ("INCR", "a")).socket.recv(100).startswith(b"-UNCONFIRMED")
 
 
 def test_a_pool_that_gains_copies_stops_halting(sandbox):

@@ -381,7 +381,7 @@ static void end_answered(const struct tracking_conns *tc, struct upstream *u) {
         end_answered(tc, u->replicas[i]);
     LIST_FOR(at, next, &u->backends) {
         struct backend *b = LIST_OWNER(at, struct backend, all);
-        if (conns_without_side(b->conns_id) == tc->number && b->first == NULL)
+        if (conns_without_side(b->conns_id) == tc->number && backend_is_answered(b))
             backend_close(b, "it is not needed any more");
     }
 }
