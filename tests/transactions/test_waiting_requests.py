@@ -25,13 +25,18 @@ def start_plain(sandbox, layout, env=None):
     return sandbox.proxy(*lines[layout], "--threads", 1, "--request-timeout", 60000), servers
 
 
+def slow_disk_env(sandbox):
+    """Syncs are slow while the sandbox has the file `slow`."""
+    return {"LD_PRELOAD": sandbox.preload_library(SERVER.parent / "tests/failover/slow_disk.c"),
+            "TORC_TEST_SLOW_DISK": str(sandbox.folder / "slow"), "TORC_TEST_SLOW_DISK_MS": "2000"}
+
+
 class Causes:
     """Each context makes a request wait at the first shard, or at the last one, which coordinates."""
 
     def __init__(self, sandbox, layout):
         self.deployment, self.slow_sync = None, sandbox.folder / "slow"
-        env = {"LD_PRELOAD": sandbox.preload_library(SERVER.parent / "tests/failover/slow_disk.c"),
-               "TORC_TEST_SLOW_DISK": str(self.slow_sync), "TORC_TEST_SLOW_DISK_MS": "2000"}
+        env = slow_disk_env(sandbox)
         if layout == "deployment":
             self.deployment = deployment = start_shards(sandbox, 3, proxy_options=["--threads", 1], env=env)
             self.proxy, self.servers = deployment.proxy, [deployment.primary("shard%d" % i) for i in range(3)]
@@ -216,6 +221,20 @@ def test_an_early_error_spares_the_other_replies_of_its_turn(sandbox):
     primary.run("CONFIG", "SET", "min-replicas-ack-timeout", 1)
     client = send(proxy.connect(), ("INCR", "a"), ("INCR", "order:1"), ("INCR", "a"))
     assert [str(read_or_error(client)).split()[0] for _ in range(3)] == ["1", "UNCONFIRMED", "2"]
+
+
+def test_a_demotion_fails_a_reply_behind_one_that_waits_for_the_disk(sandbox):
+    primary, successor = sandbox.server("--appendonly", "yes", env=slow_disk_env(sandbox)), sandbox.server()
+    primary.run("CONFIG", "SET", "promise", "order replicas 1 cart synced", "min-replicas-ack-timeout", 60000)
+    client = primary.connect()
+    (sandbox.folder / "slow").touch()
+    for command in ("incr", "cart"), ("decr", "order"):
+        send(client, command)
+        wait_until(lambda name=command[0]: "cmdstat_" + name in primary.info("commandstats"), "the write has run")
+    primary.run("REPLICAOF", successor.host, successor.port)
+    (sandbox.folder / "slow").unlink()
+    read_or_error(client)
+    assert "UNCONFIRMED" in str(read_or_error(client))
 
 
 def test_no_reply_is_postponed_for_a_released_proxy(sandbox):
