@@ -15,7 +15,8 @@
 
 static void cmd_save(struct call *call) {
     struct persist *p = call->module;
-    if (persist_is_saving(p))
+    bool follows_save = p->wanted == PERSIST_SAVE || (p->snapshot && p->task == PERSIST_SAVE);
+    if (persist_is_saving(p) && !follows_save)
         resp_error(call->reply, ERR_SAVING);
     else if (!exec_halt_wait(call))
         persist_want(p, PERSIST_SAVE, call);

@@ -247,6 +247,13 @@ static void put_off(struct persist *p, const char *reason) {
     p->not_before_us = io_now_us(p->io) + PUT_OFF_US;
 }
 
+/* A SAVE that came after the snapshot began has no owner yet, and waits for the next one. */
+static void answer_saves(struct persist *p, const char *error) {
+    WAIT_EACH(w, &p->waiting) {
+        if (w->owner) wait_answer(w, error);
+    }
+}
+
 static void task_done(void *owner, const char *error) {
     struct persist *p = owner;
     enum persist_task task = p->task;
@@ -290,7 +297,7 @@ static void task_done(void *owner, const char *error) {
         if (error && p->flushed)
             p->wanted = PERSIST_SAVE; /* of what there is now: the client waits on */
         else
-            wait_answer_all(&p->waiting, error ? "ERR" : NULL);
+            answer_saves(p, error ? "ERR" : NULL);
         break;
     case PERSIST_EMPTIED:
     case PERSIST_NOTHING: break;
@@ -323,6 +330,7 @@ void persist_hold(struct persist *p, enum persist_holder who, bool held) {
 }
 
 static void begin_task(struct persist *p) {
+    WAIT_EACH(w, &p->waiting) w->owner = p; /* for answer_saves */
     p->begun++;
     p->task = p->wanted;
     p->wanted = PERSIST_NOTHING;

@@ -61,6 +61,27 @@ tags {snapshot external:skip} {
             assert_equal 17 [s rdb_last_load_keys_loaded]
         } {} {needs:debug torc}
 
+        test "A SAVE that meets another SAVE waits for the next snapshot" {
+            set saves [s rdb_saves]
+            set clients [list [redis_deferring_client] [redis_deferring_client] [redis_deferring_client]]
+            r config set rdb-key-save-delay 100000000
+            foreach rd $clients {
+                set waiting [r incr saves]
+                $rd save
+                wait_for_condition 500 10 {
+                    [regexp -all {cmd=save} [r client list]] == $waiting && [s current_save_keys_processed] > 0
+                } else { fail "SAVE has not begun" }
+            }
+            r config set rdb-key-save-delay 0
+            foreach rd $clients {
+                assert_equal OK [$rd read]
+                $rd close
+            }
+            assert_equal [expr {$saves + 2}] [s rdb_saves]
+            r debug reload nosave
+            r getdel saves
+        } {3} {needs:debug torc}
+
         test "BGSAVE holds the moment of its beginning, whatever is written meanwhile" {
             r select 9
             set digest [debug_digest]
