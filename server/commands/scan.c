@@ -2,11 +2,18 @@
  *
  * KEYS over many keys would hold everybody up, so it runs as a task: a few buckets per slice, replies
  * gathered in a writer of its own, the answer when all is seen. The table is pinned meanwhile (it may grow,
- * not shrink), so no key is met twice. Inside EXEC, and for few keys, it runs to completion. */
+ * not shrink), so no key is met twice. Inside EXEC, and for few keys, it runs to completion.
+ *
+ * The reply has the keys of the instant at which the walk began. The change feed reports changes ahead of the
+ * cursor: a deleted key is added to the reply at once, and a new key is skipped. After a flush or a change of
+ * the pins, the walk begins again. */
 #include "server/commands/scan.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
+#include "common/base/panic.h"
 #include "common/kernels/glob.h"
+#include "common/slots/slot_set.h"
+#include "server/keyspace/feed.h"
 #include "server/keyspace/request/keys.h"
 #include "server/keyspace/request/task.h"
 #include "server/value/value.h"
@@ -75,9 +82,12 @@ static void cmd_scan(struct call *call) {
 
 struct keys_task {
     struct task task;
-    struct keytable *tables; /* of the database as it was when KEYS came; SWAPDB does not matter */
+    struct feed_listener feed; /* has an owner only if KEYS runs in slices */
+    struct map changed;        /* keys ahead of the cursor, to &existed or &skipped */
+    struct keytable *tables;   /* as the walk began, so SWAPDB does not matter; NULL: it must begin again */
     uint32_t table_count, table;
-    const uint64_t *hidden; /* slots that are not shown; the keyspace's */
+    struct slot_set hidden;
+    uint64_t pins_serial;
     uint64_t cursor;
     uint32_t generation; /* of the table under way, once it is pinned */
     bool pinned, all;
@@ -88,49 +98,127 @@ struct keys_task {
     struct slice pattern; /* owned */
 };
 
-static void keys_visit(struct keys_task *k, const struct entry *e) {
-    struct slice key = entry_key(e);
-    if (value_has_expired(e, k->now_ms)) return;
-    if (!k->all && !glob_match(k->pattern.ptr, k->pattern.len, key.ptr, key.len, false)) return;
+static char existed, skipped; /* only their addresses are used */
+
+static bool keys_match(const struct keys_task *k, struct slice key) {
+    return k->all || glob_match(k->pattern.ptr, k->pattern.len, key.ptr, key.len, false);
+}
+
+static void keys_add(struct keys_task *k, struct slice key) {
     resp_bulk_slice(&k->found, key);
     k->count++;
 }
+
+static void keys_visit(struct keys_task *k, const struct entry *e) {
+    struct slice key = entry_key(e);
+    if (value_has_expired(e, k->now_ms) || !keys_match(k, key)) return;
+    if (k->changed.count == 0 || !map_remove(&k->changed, key)) keys_add(k, key);
+}
+
+static void keys_abandon_walk(struct keys_task *k) {
+    if (k->pinned && k->tables[k->table].generation == k->generation) k->tables[k->table].table.pins--;
+    k->pinned = false;
+    k->tables = NULL;
+}
+
+static void keys_begin_walk(struct keys_task *k, const struct database *db) {
+    const struct keyspace *ks = db->keyspace;
+    const struct resp_writer *reply = &k->task.session->reply;
+    k->tables = db->tables;
+    k->table_count = db->table_count;
+    k->cursor = k->count = k->table = 0;
+    k->now_ms = ks->now_ms;
+    k->pins_serial = ks->pins_serial;
+    if (ks->slots_hidden) memcpy(k->hidden.bits, ks->slots_hidden, sizeof(k->hidden.bits));
+    map_init(&k->changed, ks->watched.seed);
+    resp_writer_init(&k->found, reply->pool);
+    k->found.proto = reply->proto;
+}
+
+static void keys_end_walk(struct keys_task *k) {
+    keys_abandon_walk(k);
+    map_deinit(&k->changed);
+    resp_writer_deinit(&k->found);
+}
+
+static bool keys_needs_table(const struct keys_task *k, uint32_t table) {
+    return table >= k->table && !slot_set_has(&k->hidden, table);
+}
+
+/* table_scan goes in the order of the reversed hashes, so the lowest bit that differs decides. */
+static bool keys_is_ahead(const struct keys_task *k, const struct database *db, struct slice key) {
+    uint32_t table = (uint32_t)(database_table(db, key) - db->tables);
+    uint64_t differing = hash_slice(&db->keyspace->secret, key) ^ k->cursor;
+    return keys_needs_table(k, table) && (table > k->table || !(differing & -differing & k->cursor));
+}
+
+static char *keys_mark(const struct keys_task *k, const struct entry *e) {
+    return e && !value_has_expired(e, k->now_ms) ? &existed : &skipped;
+}
+
+static void keys_before(void *owner, const struct database *db, struct slice key, const struct entry *e) {
+    struct keys_task *k = owner;
+    if (db->tables == k->tables && keys_match(k, key) && keys_is_ahead(k, db, key) &&
+        !map_get(&k->changed, key))
+        map_put(&k->changed, key, keys_mark(k, e));
+}
+
+/* Only new keys stay in the map. */
+static void keys_after(void *owner, const struct database *db, struct slice key, const struct entry *e) {
+    struct keys_task *k = owner;
+    const char *before = db->tables == k->tables ? map_get(&k->changed, key) : NULL, *now = keys_mark(k, e);
+    if (before == &existed && now == &skipped) keys_add(k, key);
+    if (before == &existed || before == now) map_remove(&k->changed, key);
+}
+
+static void keys_replaced(void *owner, const struct database *db, const struct slot_set *slots) {
+    struct keys_task *k = owner;
+    bool intact = false;
+    for (int i = 0; i < db->keyspace->databases_end; i++) {
+        const struct database *holder = db->keyspace->databases[i];
+        intact |= holder && holder->tables == k->tables && database_count(holder) > 0;
+    }
+    if (slots && db->tables == k->tables) {
+        SLOT_SET_FOR(slot, slots) intact &= !keys_needs_table(k, slot);
+    }
+    if (!intact) keys_abandon_walk(k);
+}
+
+/* The walk has its own copy of the hidden slots. */
+static void keys_slots_changed(void *owner, const struct slot_set *slots) {}
 
 /* Turns to the next table that has keys to show; false: there is none. */
 static bool keys_pin_next(struct keys_task *k) {
     for (; k->table < k->table_count; k->table++) {
         struct keytable *kt = &k->tables[k->table];
-        if (kt->table.count == 0 || slot_is_hidden(k->hidden, k->table)) continue;
+        if (kt->table.count == 0 || !keys_needs_table(k, k->table)) continue;
         kt->table.pins++;
         k->generation = kt->generation;
-        k->cursor = 0;
         return k->pinned = true;
     }
     return false;
 }
 
-/* Some steps of the cursor, each of which sees a bucket or two. A table that was emptied meanwhile is
- * through. */
+/* Some steps of the cursor, each of which sees a bucket or two. */
 static void keys_walk(struct keys_task *k) {
     struct keytable *kt = &k->tables[k->table];
-    if (kt->generation == k->generation) {
-        unsigned steps = KEYS_STEPS;
-        k->batch.count = 0;
-        do
-            k->cursor = table_scan(&kt->table, k->cursor, find, &k->batch);
-        while (k->cursor && --steps);
-        for (size_t i = 0; i < k->batch.count; i++)
-            keys_visit(k, k->batch.entries[i]);
-        if (k->cursor) return;
-        kt->table.pins--;
-    }
+    must(kt->generation == k->generation);
+    unsigned steps = KEYS_STEPS;
+    k->batch.count = 0;
+    do
+        k->cursor = table_scan(&kt->table, k->cursor, find, &k->batch);
+    while (k->cursor && --steps);
+    for (size_t i = 0; i < k->batch.count; i++)
+        keys_visit(k, k->batch.entries[i]);
+    if (k->cursor) return;
+    kt->table.pins--;
     k->pinned = false;
     k->table++;
 }
 
-static void keys_free(struct keys_task *k) {
-    if (k->pinned && k->tables[k->table].generation == k->generation) k->tables[k->table].table.pins--;
-    resp_writer_deinit(&k->found);
+static void keys_free(struct keys_task *k, struct keyspace *ks) {
+    if (k->feed.owner) feed_remove(ks, &k->feed);
+    keys_end_walk(k);
     mem_free(k->batch.entries);
     mem_free((char *)k->pattern.ptr);
     mem_free(k);
@@ -138,20 +226,26 @@ static void keys_free(struct keys_task *k) {
 
 static bool keys_step(struct task *task, struct keyspace *ks) {
     struct keys_task *k = LIST_OWNER(task, struct keys_task, task);
-    k->now_ms = ks->now_ms;
-    if (k->pinned || keys_pin_next(k)) {
+    bool at_once = k->feed.owner == NULL;
+    if (!at_once) feed_close_all(ks);
+    if (k->tables == NULL || k->pins_serial != ks->pins_serial) {
+        keys_end_walk(k);
+        keys_begin_walk(k, task->session->db);
+        at_once = database_count(task->session->db) <= KEYS_AT_ONCE_MAX;
+    }
+    while (k->pinned || keys_pin_next(k)) {
         keys_walk(k);
-        return false;
+        if (!at_once) return false;
     }
     struct resp_writer *reply = &task->session->reply;
     resp_array(reply, k->count);
     resp_writer_splice(reply, &k->found);
-    keys_free(k);
+    keys_free(k, ks);
     return true;
 }
 
 static void keys_cancel(struct task *task, struct keyspace *ks) {
-    keys_free(LIST_OWNER(task, struct keys_task, task));
+    keys_free(LIST_OWNER(task, struct keys_task, task), ks);
 }
 
 static void cmd_keys(struct call *call) {
@@ -161,23 +255,23 @@ static void cmd_keys(struct call *call) {
         return;
     }
     struct keys_task *k = mem_zalloc(sizeof(*k));
-    k->task = (struct task){.step = keys_step, .cancel = keys_cancel};
-    k->tables = call->db->tables;
-    k->table_count = call->db->table_count;
-    k->hidden = call->keyspace->slots_hidden;
+    k->task = (struct task){.session = call->session, .step = keys_step, .cancel = keys_cancel};
     k->all = slice_eq(pattern, SLICE("*"));
     k->pattern = (struct slice){mem_strndup(pattern.ptr, pattern.len), pattern.len};
-    resp_writer_init(&k->found, call->reply->pool);
-    k->found.proto = call->reply->proto;
+    keys_begin_walk(k, call->db);
 
     bool to_the_end = (call->flags & CALL_IN_EXEC) || (call->session->flags & SESSION_INTERNAL);
     if (database_count(call->db) > KEYS_AT_ONCE_MAX && !to_the_end) {
+        k->feed = (struct feed_listener){.owner = k,
+                                         .before = keys_before,
+                                         .after = keys_after,
+                                         .replaced = keys_replaced,
+                                         .slots_changed = keys_slots_changed};
+        feed_listen(call->keyspace, &k->feed);
         task_start(call->keyspace, &k->task, call->session);
         return;
     }
-    k->task.session = call->session;
-    while (!keys_step(&k->task, call->keyspace)) {
-    }
+    keys_step(&k->task, call->keyspace);
 }
 
 const struct command_binding scan_bindings[] = {

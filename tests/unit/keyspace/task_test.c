@@ -86,7 +86,7 @@ static void few_keys_are_answered_at_once(void **state) {
     engine_deinit(&e);
 }
 
-/* Keys that are there all the time are found once, however the table grows and shrinks meanwhile. */
+/* The keys of the beginning are found once, however the table grows and shrinks meanwhile. */
 static void keys_while_others_write(void **state) {
     struct engine e;
     struct listener l;
@@ -117,10 +117,46 @@ static void keys_while_others_write(void **state) {
         assert_int_equal(l.session.db->tables[0].table.pins, 0);
         read_keys(&e, &l, seen, 3 * KEYS);
         for (int i = 0; i < 3 * KEYS; i++)
-            assert_true(i < KEYS ? seen[i] <= 1 : i < 2 * KEYS ? seen[i] == 1 : seen[i] <= 1);
+            assert_int_equal(seen[i], i < 2 * KEYS);
     }
     free(seen);
     listener_deinit(&e, &l);
+    engine_deinit(&e);
+}
+
+static void two_at_a_time_see_one_instant(void **state) {
+    struct engine e;
+    struct listener both[2];
+    static unsigned char seen[2 * KEYS];
+    struct rng rng = test_rng();
+    start(&e);
+    fill(&e, KEYS);
+    for (int i = 0; i < KEYS; i += 7)
+        engine_runf(&e, "PEXPIRE key:%d 100", i);
+    for (struct listener *l = both; l < both + 2; l++) {
+        listener_init(&e, l);
+        exec_one(e.exec, &l->session, (struct slice[]){SLICE("KEYS"), SLICE("key:*")}, 2, 0);
+    }
+    while (task_step(&e.keyspace)) {
+        engine_advance(&e, 1);
+        for (int i = 0; i < 50; i++) {
+            int n = (int)rng_below(&rng, 2 * KEYS);
+            switch (rng_below(&rng, 5)) {
+            case 0: engine_runf(&e, "RENAME key:%d key:%d", n, (n + KEYS) % (2 * KEYS)); break;
+            case 1: engine_runf(&e, "SET key:%d v PX 5", n); break;
+            case 2: engine_runf(&e, "DEL key:%d", n); break;
+            case 3: engine_runf(&e, "MOVE key:%d 1", n); break;
+            default: engine_run(&e, "SWAPDB 0 1");
+            }
+        }
+    }
+    assert_null(e.keyspace.feed.listeners);
+    for (struct listener *l = both; l < both + 2; l++) {
+        read_keys(&e, l, seen, 2 * KEYS);
+        for (int i = 0; i < 2 * KEYS; i++)
+            assert_int_equal(seen[i], i < KEYS);
+        listener_deinit(&e, l);
+    }
     engine_deinit(&e);
 }
 
@@ -172,7 +208,7 @@ static void flushes_and_swaps_meanwhile(void **state) {
         if (round >= 2)
             assert_int_equal(count, KEYS);
         else
-            assert_true(count > 0 && count < KEYS);
+            assert_int_equal(count, round == 0 ? 10 : 0);
         for (int db = 0; db < 2; db++)
             assert_int_equal(keyspace_database(&e.keyspace, db)->tables[0].table.pins, 0);
     }
@@ -235,6 +271,7 @@ int main(void) {
         cmocka_unit_test(few_keys_are_answered_at_once), cmocka_unit_test(patterns_and_due_keys),
         cmocka_unit_test(keys_while_others_write),       cmocka_unit_test(flushes_and_swaps_meanwhile),
         cmocka_unit_test(two_at_a_time_and_one_goes),    cmocka_unit_test(within_a_transaction_it_is_atomic),
+        cmocka_unit_test(two_at_a_time_see_one_instant),
     };
     return cmocka_run_group_tests_name("keyspace/task", tests, NULL, NULL);
 }
