@@ -6,6 +6,7 @@
  *      stop    files that were deleted are written again from memory
  *              a cache saves a snapshot if its next start will have persistence */
 #include "common/base/panic.h"
+#include "common/base/split.h"
 #include "common/conf/conf_managed.h"
 #include "common/conf/conf_posix.h"
 #include "server/server_int.h"
@@ -27,6 +28,7 @@ static bool read_configuration(const struct server *s, struct buf *text) {
 
 struct persistence {
     bool saves, appends;
+    unsigned depth; /* of `include` */
 };
 
 static void note_option(struct persistence *p, struct slice name, struct slice value) {
@@ -34,18 +36,30 @@ static void note_option(struct persistence *p, struct slice name, struct slice v
     if (slice_is(name, "appendonly")) p->appends = slice_is(value, "yes");
 }
 
-/* Shared options override the file. */
+static void note_file(void *owner, const char *path) {
+    struct persistence *p = owner;
+    struct buf text = {0};
+    struct conf_error err;
+    struct conf_line line;
+    bool absent;
+    if (p->depth++ > CONF_INCLUDE_DEPTH_MAX || !conf_file_read(&conf_posix_files, path, &text, &absent, &err))
+        buf_clear(&text);
+    for (struct slice rest = conf_file_text(&text); rest.len;) {
+        if (!conf_line_split(slice_take_until(&rest, '\n'), &line)) continue;
+        if (line.count >= 2) note_option(p, line.word[0], line.word[1]);
+        if (line.count == 2 && slice_is(line.word[0], "include"))
+            conf_posix_files.glob(NULL, line.word[1].ptr, note_file, p, &err);
+        conf_line_deinit(&line);
+    }
+    p->depth--;
+    buf_deinit(&text);
+}
+
+/* Shared options override the files. */
 static bool next_start_persists(const struct server *s) {
     struct buf text = {0};
     struct persistence next = {.saves = read_configuration(s, &text)};
-    for (const char *at = buf_cstr(&text); *at; at += *at == '\n') {
-        struct conf_line line = {0};
-        size_t len = strcspn(at, "\n");
-        if (conf_line_split((struct slice){at, len}, &line) && line.count >= 2)
-            note_option(&next, line.word[0], line.word[1]);
-        conf_line_deinit(&line);
-        at += len;
-    }
+    if (next.saves) note_file(&next, conf_file(s->conf));
     buf_deinit(&text);
     for (size_t i = 0; i < s->shared.value.count; i++) {
         const struct shared_entry *e = s->shared.value.entries[i];
