@@ -120,7 +120,8 @@ static void check_included(struct apply *a, const struct layout_process *p, cons
     machine_process(&a->machine, p->kind, p->port, &local);
     includes_expand(a->d, p->kind, local.folder, &all);
     const char *included = deployment_options_find(&all, login->password);
-    if (included && strcmp(included, last_password(a, login->to)) != 0)
+    const char *wanted = last_password(a, login->to);
+    if (included && strcmp(included, wanted ? wanted : "") != 0)
         plan_note(&a->obstacles,
                   "An included file sets '%s' to another password than the password file. Delete that line "
                   "on every machine.",
