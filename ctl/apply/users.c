@@ -181,6 +181,10 @@ void file_users_compare(struct apply *a) {
                      "On all servers, delete the user %s, which the file no longer has.", name);
         words_add(&step->words, "user", "delete", name, NULL);
     }
+    if ((found.set.count || found.deleted.count) && a->d->machine_count > 1 &&
+        (found.wanted.path.len || deployment_option(a->d, PROCESS_SERVER, "include")))
+        plan_note(&a->notices, "The users come from this machine's 'aclfile' or 'include'. An outdated copy "
+                               "would bring back revoked passwords, so make sure that it is the latest.");
     for (size_t i = 0; i < found.doubtful.count; i++) {
         const char *name = found.doubtful.items[i].bytes;
         if (!texts_find(&found.deleted, slice_of(name)))
