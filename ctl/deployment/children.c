@@ -11,6 +11,7 @@
 #include "ctl/deployment/children.h"
 #include "common/base/mem.h"
 #include "common/service/halt.h"
+#include "ctl/deployment/includes.h"
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -90,37 +91,64 @@ bool children_works_in(pid_t pid, const char *folder) {
     return true;
 }
 
-static bool is_process(pid_t pid, const struct local_process *p, const char *name_start) {
-    return children_is_program(pid, name_start) && children_works_in(pid, p->folder);
+/* Release 0.3.0 accepted an included `dir`. The first `dir` is the rendered one, which in a copied folder
+ * would lead to the original's process. */
+static bool works_in_included_dir(pid_t pid, const struct local_process *p) {
+    struct deployment_options all = {0};
+    struct buf dir = {0};
+    includes_read_configuration(p->folder, &all);
+    unsigned lines = 0;
+    for (unsigned i = 0; i < all.count; i++)
+        lines += strcmp(all.all[i].name, "dir") == 0;
+    const char *last = lines > 1 ? deployment_options_find(&all, "dir") : NULL;
+    if (last) buf_printf(&dir, "%s/%s", last[0] == '/' ? "" : p->folder, last);
+    bool works = last && children_works_in(pid, buf_cstr(&dir));
+    deployment_options_deinit(&all);
+    buf_deinit(&dir);
+    return works;
 }
 
-/* The next process in `all`, which is /proc, that runs the program of `p` in its folder; 0: none. */
-static pid_t next_instance(DIR *all, const struct local_process *p) {
+static bool is_process(pid_t pid, const struct local_process *p) {
+    return children_is_program(pid, ANY_PROGRAM) &&
+           (children_works_in(pid, p->folder) || works_in_included_dir(pid, p));
+}
+
+/* The next process in `all`, which is /proc, that runs the program of `p`; 0: none. */
+static pid_t next_of_program(DIR *all, const struct local_process *p) {
     for (const struct dirent *entry; all && (entry = readdir(all));) {
         pid_t pid = (pid_t)strtol(entry->d_name, NULL, 10);
-        if (is_process(pid, p, strrchr(p->program, '/') + 1)) return pid;
+        if (children_is_program(pid, strrchr(p->program, '/') + 1)) return pid;
     }
     return 0;
 }
 
-/* 0 if it does not run. A full disk leaves the pid file empty. */
+static bool writes_log_of(pid_t pid, const struct machine *m, const struct local_process *p) {
+    char output[40], log[PATH_MAX];
+    snprintf(output, sizeof(output), "/proc/%d/fd/1", (int)pid);
+    return is_same_file(output, path_of(m, p->name, ".log", log));
+}
+
+/* 0 if it does not run. A full disk leaves the pid file empty. A parent of release 0.3.0 overwrites that of a
+ * process in an included `dir`, which it takes for ended. */
 static pid_t pid_of(const struct machine *m, const struct local_process *p) {
     char path[PATH_MAX], text[16];
     read_start(path_of(m, p->name, ".pid", path), text, sizeof(text));
-    pid_t pid = (pid_t)strtol(text, NULL, 10);
-    DIR *all = pid == 0 && access(path, F_OK) == 0 ? opendir("/proc") : NULL;
-    if (all) {
-        pid = next_instance(all, p);
-        closedir(all);
-    }
-    return is_process(pid, p, ANY_PROGRAM) ? pid : 0;
+    pid_t named = (pid_t)strtol(text, NULL, 10), pid;
+    if (is_process(named, p)) return named;
+    DIR *all = access(path, F_OK) == 0 ? opendir("/proc") : NULL;
+    while ((pid = next_of_program(all, p)))
+        if (children_works_in(pid, p->folder) ? named == 0
+                                              : writes_log_of(pid, m, p) && works_in_included_dir(pid, p))
+            break;
+    if (all) closedir(all);
+    return pid;
 }
 
 /* A proxy may have predecessors, which serve their last clients in the same folder. `pid` may be 0. */
 static void send_signal(pid_t pid, const struct local_process *p, int signo) {
     DIR *all = p->kind == PROCESS_PROXY ? opendir("/proc") : NULL;
-    for (pid_t other; (other = next_instance(all, p));)
-        if (other != pid) kill(other, signo);
+    for (pid_t other; (other = next_of_program(all, p));)
+        if (other != pid && children_works_in(other, p->folder)) kill(other, signo);
     if (all) closedir(all);
     if (pid) kill(pid, signo);
 }
@@ -248,9 +276,7 @@ static void spawn(struct parent *parent, struct child *child) {
 /* Follows a proxy to its successor. */
 static void observe(const struct parent *parent, struct child *child) {
     pid_t named = pid_of(parent->m, &child->process);
-    child->pid = named                                                                ? named
-                 : child->pid && is_process(child->pid, &child->process, ANY_PROGRAM) ? child->pid
-                                                                                      : 0;
+    child->pid = named ? named : child->pid && is_process(child->pid, &child->process) ? child->pid : 0;
 }
 
 static void add_wanted(struct parent *parent) {
@@ -447,10 +473,12 @@ static bool stop(struct machine *m, const struct local_process *p) {
     char path[PATH_MAX];
     if (unlink(wanted_path(m, p->name, path)) != 0 && errno != ENOENT)
         return ctl_error(m->ctl, "cannot remove %s: %s", path, strerror(errno));
-    pid_t pid = pid_of(m, p);
-    if (pid) send_signal(pid, p, SIGTERM);
+    pid_t signalled = 0;
     CTL_WAIT(w, &m->ctl->link, STOP_MS) {
-        if (!is_running(m, p)) break;
+        pid_t pid = pid_of(m, p); /* a parent of release 0.3.0 may have started it twice */
+        if (pid == 0) break;
+        if (pid != signalled) send_signal(pid, p, SIGTERM);
+        signalled = pid;
         if (w.waited_ms >= STOP_NOTICE_MS && ctl_wait_tells(&w))
             ctl_say(m->ctl, "Waiting for %s to end.\n", p->name);
         if (ctl_wait_is_last(&w))

@@ -85,6 +85,13 @@ bool includes_have_persistence(const struct deployment *d, const char *folder) {
     return has;
 }
 
+void includes_read_configuration(const char *folder, struct deployment_options *out) {
+    struct buf path = {0};
+    buf_printf(&path, "%s/" MACHINE_CONF_NAME, folder);
+    add_file(&(struct expansion){.folder = folder, .out = out}, buf_cstr(&path));
+    buf_deinit(&path);
+}
+
 /* --- lines that override the deployment file --- */
 
 /* A former redis.conf has several derived options, with values that change nothing. */

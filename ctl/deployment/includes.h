@@ -13,6 +13,8 @@ bool includes_expand(const struct deployment *d, enum process_kind kind, const c
                      struct deployment_options *out);
 /* Whether these options give a server save points or an append-only file. */
 bool includes_have_persistence(const struct deployment *d, const char *folder);
+/* Appends what the process of this folder would read at a start: its torc.conf, with the included lines. */
+void includes_read_configuration(const char *folder, struct deployment_options *out);
 /* Whether an included line overrides what the deployment file sets, such as `dir`. `out` gets a sentence. */
 bool includes_find_override(const struct deployment *d, enum process_kind kind, const char *folder,
                             const struct deployment_options *rendered, struct buf *out);
