@@ -4,6 +4,7 @@
 #include "common/conf/conf_managed.h"
 #include "common/conf/conf_words.h"
 #include "common/io/io_stream.h"
+#include "ctl/deployment/includes.h"
 #include "ctl/deployment/label.h"
 #include <stdio.h>
 
@@ -135,6 +136,22 @@ static void add_sentinel_options(const struct rendering *r, const struct layout 
     buf_deinit(&word);
 }
 
+/* An included line can turn the proxy's protection on, but not off: it may listen on more addresses. */
+static void add_options_of_servers(const struct rendering *r) {
+    struct deployment_options all = {0};
+    struct buf folder = {0};
+    char name[RENDER_NAME_MAX];
+    render_name(PROCESS_SERVER, r->d->ports[PROCESS_SERVER], name);
+    buf_printf(&folder, "%s/%s", r->machine->folder, name);
+    includes_expand(r->d, PROCESS_SERVER, buf_cstr(&folder), &all);
+    const char *mode = deployment_option(r->d, PROCESS_SERVER, "protected-mode");
+    if (mode && strcasecmp(mode, "no") == 0) mode = deployment_options_find(&all, "protected-mode");
+    add_if(r, "protected-mode", mode);
+    add_if(r, "databases", deployment_options_find(&all, "databases"));
+    deployment_options_deinit(&all);
+    buf_deinit(&folder);
+}
+
 static void add_proxy_options(const struct rendering *r, const struct layout *l) {
     const struct deployment *d = r->d;
     struct buf sentinels = {0};
@@ -142,8 +159,7 @@ static void add_proxy_options(const struct rendering *r, const struct layout *l)
     add(r, "sentinels", "%s", buf_cstr(&sentinels));
     buf_deinit(&sentinels);
     add(r, "sentinels-map", "%s/proxy/torc-proxy.map", r->machine->folder);
-    add_if(r, "protected-mode", deployment_option(d, PROCESS_SERVER, "protected-mode"));
-    add_if(r, "databases", deployment_option(d, PROCESS_SERVER, "databases"));
+    add_options_of_servers(r);
     add_if(r, "server-password", deployment_password(d, PROCESS_SERVER));
     add_if(r, "sentinel-password", deployment_password(d, PROCESS_SENTINEL));
     if (d->tls.cert_file == NULL) return;
