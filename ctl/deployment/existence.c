@@ -5,10 +5,12 @@
 #include "ctl/deployment/access.h"
 #include <errno.h>
 #include <fcntl.h>
+#include <glob.h>
 #include <stdio.h>
 #include <unistd.h>
 
-#define REACH_MS 1000
+#define REACH_MS    1000
+#define NOTE_SUFFIX ".created-"
 
 struct round {
     struct existence *e;
@@ -125,7 +127,7 @@ bool existence_is_unfinished(const struct existence *e, const struct deployment 
 /* --- notes --- */
 
 static const char *note_beside_file(const struct machine *m, char out[PATH_MAX]) {
-    snprintf(out, PATH_MAX, "%s.created-%s", m->deployment->path,
+    snprintf(out, PATH_MAX, "%s" NOTE_SUFFIX "%s", m->deployment->path,
              m->index < 0 ? "" : m->deployment->machines[m->index].host);
     return out;
 }
@@ -174,18 +176,38 @@ bool existence_remember(struct machine *m, struct slice record_text) {
     return machine_remember(m, record_text);
 }
 
+/* The file may have come with the note of a machine that this one replaces. */
+static bool find_note_of_former_host(const struct machine *m, char out[PATH_MAX]) {
+    glob_t notes;
+    bool is_found = false;
+    size_t host_at = strlen(m->deployment->path) + strlen(NOTE_SUFFIX);
+    snprintf(out, PATH_MAX, "%s" NOTE_SUFFIX "?*", m->deployment->path);
+    if (m->index < 0 || glob(out, GLOB_NOESCAPE, NULL, &notes) != 0) return false;
+    for (size_t i = 0; !is_found && i < notes.gl_pathc; i++) {
+        is_found = strncmp(notes.gl_pathv[i], out, host_at) == 0 &&
+                   deployment_machine_at(m->deployment, notes.gl_pathv[i] + host_at) < 0;
+        if (is_found) snprintf(out, PATH_MAX, "%s", notes.gl_pathv[i]);
+    }
+    globfree(&notes);
+    return is_found;
+}
+
+static bool find_note(const struct machine *m, char out[PATH_MAX]) {
+    return access(note_in_folder(m, out), F_OK) == 0 || access(note_beside_file(m, out), F_OK) == 0 ||
+           find_note_of_former_host(m, out);
+}
+
 bool existence_is_remembered(const struct machine *m, struct buf *path) {
     char note[PATH_MAX];
-    if (access(note_in_folder(m, note), F_OK) != 0 && access(note_beside_file(m, note), F_OK) != 0)
-        return false;
+    if (!find_note(m, note)) return false;
     buf_append_str(path, note);
     return true;
 }
 
 bool existence_forget(struct machine *m) {
     char path[PATH_MAX];
-    if ((unlink(note_in_folder(m, path)) == 0 || errno == ENOENT) &&
-        (access(note_beside_file(m, path), F_OK) != 0 || unlink(path) == 0))
-        return true;
-    return ctl_error(m->ctl, "cannot remove %s: %s", path, strerror(errno));
+    while (find_note(m, path))
+        if (unlink(path) != 0 && errno != ENOENT)
+            return ctl_error(m->ctl, "cannot remove %s: %s", path, strerror(errno));
+    return true;
 }
