@@ -6,18 +6,15 @@
  *      fixed    `up` writes the file on the process's machine, and the process restarts */
 #include "ctl/apply/options.h"
 #include "common/conf/conf_managed.h"
-#include "common/metrics/info_text.h"
 #include "common/service/limits.h"
 #include "common/service/restart_check.h"
 #include "ctl/apply/users.h"
 #include "ctl/apply/wanted.h"
 #include "ctl/core/colocation_pause.h"
+#include "ctl/core/data_risk.h"
 #include "ctl/deployment/label.h"
 #include "ctl/deployment/relocate.h"
 #include "ctl/upgrade/rolling.h"
-#include <stdlib.h>
-
-#define RISK "less persistence, or less memory than is in use"
 
 /* Options that are set with one command. */
 struct changes {
@@ -92,37 +89,31 @@ static bool changes_includes(const struct apply *a) {
            texts_find(&a->fixed_names, SLICE(CONF_LABEL_INCLUDED));
 }
 
-/* A server sees another `include` only once its configuration is written, which may be after the plan. */
-static bool are_risks_accepted(const struct apply *a, const struct step *step, struct rolling *rolling) {
-    if (step->shrinks || a->options.shrink || a->options.revert || !changes_includes(a)) return true;
-    ROLLING_FOR(p, rolling) {
-        if (p->is_selected && p->verdict.risks.len)
-            return ctl_error(
-                a->c,
-                "%s would start with " RISK " (%s), so nothing was restarted. To accept that, "
-                "add --shrink. Otherwise take the edit back before it restarts, and run 'torc-ctl up'",
-                p->title, buf_cstr(&p->verdict.risks));
-    }
-    return true;
+static bool accepts_risks(const struct apply *a) {
+    for (unsigned i = 0; i < a->step_count; i++)
+        if (a->steps[i].stage == STAGE_RESTART && a->steps[i].shrinks) return true;
+    return a->options.shrink || a->options.revert || !changes_includes(a);
 }
 
 static bool restart(struct apply *a, const struct step *step) {
     struct rolling rolling = {.ctl = a->c, .accepts_problems = true, .accepts_downtime = a->options.force};
+    rolling.accepts_risks = accepts_risks(a);
     rolling.proxy_login.password = deployment_password(a->d, PROCESS_PROXY);
     if (a->machine.index >= 0 && !a->options.no_local && !machine_start(&a->machine, &a->layout))
         return false;
     bool ok = rolling_open(&rolling, &step->words) && rolling_prepare(&rolling) &&
-              has_new_configurations(a, &rolling) && are_risks_accepted(a, step, &rolling) &&
-              rolling_run(&rolling);
+              has_new_configurations(a, &rolling) && rolling_run(&rolling);
     rolling_close(&rolling);
     ctl_resume_colocation(a->c);
     return ok;
 }
 
+/* The plan lacks the risks of an `include` that no configuration has yet. The trial shows them. */
 bool options_try(struct apply *a) {
     struct machine *m = &a->machine;
     if (a->fixed_names.count == 0 || m->index < 0 || a->options.no_local) return true;
     bool ok = m->runner->prepare == NULL || m->runner->prepare(m);
+    m->refuses_risks = !accepts_risks(a);
     LAYOUT_FOR(p, &a->layout) {
         struct deployment_options options = {0};
         if (!ok || p->is_by_hand || p->machine != m->index) continue;
@@ -130,6 +121,7 @@ bool options_try(struct apply *a) {
         ok = machine_try_options(m, p, &options);
         deployment_options_deinit(&options);
     }
+    m->refuses_risks = false;
     return ok;
 }
 
@@ -150,18 +142,28 @@ static enum scope scope_of(const struct apply *a, const struct text *name) {
     return is_share ? SCOPE_OWN : name->tag;
 }
 
-static bool lowers_maxmemory(const char *name, const char *value, const char *before) {
-    uint64_t limit = strtoull(value, NULL, 10), former = strtoull(before, NULL, 10);
-    return strcmp(name, "maxmemory") == 0 && limit && (former == 0 || limit < former);
+/* A shared value also reaches the servers that it is not compared on, whose included files may differ.
+ * Afterwards a->link is connected to `current` again. */
+static enum data_risk risk_of_sharing(struct apply *a, const struct layout_process *current, const char *name,
+                                      const char *value) {
+    enum data_risk highest = DATA_RISK_NONE;
+    struct buf before = {0};
+    LAYOUT_FOR(p, &a->layout) {
+        if (p->kind != PROCESS_SERVER || p->state == LAYOUT_LEAVES || !observed_of(a, p)->answers) continue;
+        if (apply_reach(a, p) && process_get_option(a, p, name, &before)) {
+            enum data_risk risk = data_risk_of(&a->link, name, value, buf_cstr(&before));
+            if (risk > highest) highest = risk;
+        }
+        process_require_link(a, p);
+    }
+    buf_deinit(&before);
+    apply_reach(a, current);
+    return highest;
 }
 
-/* Whether the change ends persistence, or leaves less memory than the server at a->link uses. */
-static bool endangers_data(struct apply *a, const char *name, const char *value, const char *before) {
-    if (strcmp(name, "appendonly") == 0) return strcmp(value, "no") == 0;
-    if (strcmp(name, "save") == 0) return value[0] == '\0';
-    return lowers_maxmemory(name, value, before) &&
-           info_text_int(ctl_reply_bytes(ctl_command(&a->link, "INFO", "memory", NULL)), "used_memory") >
-               strtoll(value, NULL, 10);
+static bool is_planned_for_all(const struct comparison *found, const char *name) {
+    return texts_find(&found->shared[false].names, slice_of(name)) ||
+           texts_find(&found->shared[true].names, slice_of(name));
 }
 
 static void plan_own(struct apply *a, const struct layout_process *p, enum stage stage, struct changes *own) {
@@ -317,9 +319,11 @@ static void compare_process(struct apply *a, struct comparison *found, const str
             continue;
         } else if (scope == SCOPE_FIXED) {
             note_fixed(a, found, p, name, false);
-        } else {
-            bool shrinks = endangers_data(a, name, value, buf_cstr(&actual));
-            bool is_late = shrinks || lowers_maxmemory(name, value, buf_cstr(&actual));
+        } else if (scope == SCOPE_OWN || !is_planned_for_all(found, name)) {
+            enum data_risk risk = scope == SCOPE_SHARED
+                                      ? risk_of_sharing(a, p, name, value)
+                                      : data_risk_of(&a->link, name, value, buf_cstr(&actual));
+            bool shrinks = risk == DATA_RISK_LOSS, is_late = risk != DATA_RISK_NONE;
             struct changes *changes = scope == SCOPE_SHARED ? &found->shared[is_late] : &own[is_late];
             changes_add(changes, name, value, shown_value(a, p->kind, name, value), buf_cstr(&actual));
             changes->shrinks |= shrinks;
@@ -346,7 +350,8 @@ static void plan_restart(struct apply *a, const struct comparison *found) {
     texts_copy(&step->words, &found->restarts);
     step->shrinks = found->risks.count && changes_includes(a);
     for (size_t i = 0; step->shrinks && i < found->risks.count; i++)
-        plan_note(&a->notices, "A server would start with " RISK " (%s).", found->risks.items[i].bytes);
+        plan_note(&a->notices, "A server would start with " DATA_RISK_TEXT " (%s).",
+                  found->risks.items[i].bytes);
     if (machines.len)
         plan_note(
             &a->notices,

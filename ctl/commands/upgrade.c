@@ -2,8 +2,12 @@
  * machines. What is left to do is read from the processes, so a repeated run goes on where one has stopped.
  */
 #include "common/base/num.h"
+#include "common/io/io_private_file.h"
 #include "ctl/commands/commands.h"
+#include "ctl/core/data_risk.h"
+#include "ctl/deployment/includes.h"
 #include "ctl/deployment/layout.h"
+#include "ctl/deployment/machine.h"
 #include "ctl/upgrade/rolling.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -42,6 +46,49 @@ static unsigned select_processes(struct rolling *r) {
     return count;
 }
 
+/* Returns false if the server's files are unreadable. A shared option overrides them. */
+static bool read_risks(struct remote *p, const char *folder) {
+    static const char *const defaults[][2] = {{"appendonly", "no"}, {"save", "3600 1"}, {"maxmemory", "0"}};
+    struct deployment_options next = {0};
+    struct buf shared = {0}, text = {0}, *risks = &p->verdict.risks;
+    includes_read_configuration(folder, &next);
+    bool is_read = next.count > 0;
+    io_private_file_read(p->link.io, folder, "torc.shared", &shared);
+    for (size_t i = 0; is_read && i < sizeof(defaults) / sizeof(*defaults); i++) {
+        const char *name = defaults[i][0], *value = deployment_options_find(&next, name);
+        buf_clear(&text);
+        buf_printf(&text, " option %s ", name);
+        if (strstr(buf_cstr(&shared), buf_cstr(&text))) continue;
+        ctl_field(ctl_reply_bytes(ctl_command(&p->link, "CONFIG", "GET", name, NULL)), name, &text);
+        if (data_risk_of(&p->link, name, value ? value : defaults[i][1], buf_cstr(&text)) == DATA_RISK_LOSS)
+            buf_printf(risks, "%s%s", risks->len ? ", " : "", name);
+    }
+    deployment_options_deinit(&next);
+    buf_deinit(&shared);
+    buf_deinit(&text);
+    return is_read;
+}
+
+/* A server of release 0.3.0 reports no risks, so only its own machine can find them. */
+static bool add_unreported_risks(struct rolling *r) {
+    const struct deployment *d = r->ctl->deployment;
+    struct machine m;
+    struct local_process local;
+    if (r->accepts_risks || d == NULL || !deployment_option(d, PROCESS_SERVER, "include")) return true;
+    if (!machine_init(&m, r->ctl)) return false;
+    ROLLING_FOR(p, r) {
+        if (!p->is_selected || p->kind != REMOTE_SERVER || p->verdict.tells_labels) continue;
+        machine_process(&m, PROCESS_SERVER, p->address.port, &local);
+        if (m.index < 0 || deployment_machine_at(d, p->address.host) != m.index ||
+            !read_risks(p, local.folder))
+            ctl_say(r->ctl,
+                    "Note: %s does not tell whether its included files endanger its data. To check that, run "
+                    "'torc-ctl --dry-run upgrade%s' on its machine first.\n",
+                    p->title, r->accepts_problems ? " --force" : "");
+    }
+    return true;
+}
+
 /* The record has no proxies. */
 static bool list_proxies_of_file(struct ctl *c, struct texts *out) {
     struct layout layout = {0};
@@ -68,7 +115,7 @@ static int upgrade(struct rolling *r, const struct texts *proxies) {
     if (!rolling_open(r, proxies) || !is_installed_everywhere(r)) return stop(c, "nothing was restarted");
     if (proxies->count == 0) ctl_say(c, "Note: no proxy is known. Name them with --proxies host:port,…\n");
     if (select_processes(r) == 0) return ctl_done(c, sentence);
-    if (!rolling_prepare(r)) return stop(c, "nothing was restarted");
+    if (!add_unreported_risks(r) || !rolling_prepare(r)) return stop(c, "nothing was restarted");
     if (!ctl_confirm(c)) return ctl_declined(c);
     if (!rolling_run(r)) return stop(c, "the upgrade has stopped");
     if (proxies->count) ctl_say(c, "A proxy's former process serves its clients until they disconnect.\n");
@@ -82,6 +129,7 @@ int ctl_upgrade(struct ctl *c, int count, char **words) {
     const struct ctl_option options[] = {{"--proxies", .value = &list},
                                          {"--timeout", .value = &timeout},
                                          {"--force", .flag = &r.accepts_problems},
+                                         {"--shrink", .flag = &r.accepts_risks},
                                          {"--by-hand", .flag = &r.accepts_by_hand},
                                          {0}};
     if (!ctl_take_options(options, &count, words) || count || (list && !ctl_is_list(list))) return CTL_USAGE;

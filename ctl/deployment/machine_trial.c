@@ -4,6 +4,7 @@
 #include "common/base/num.h"
 #include "common/io/io_private_file.h"
 #include "common/service/restart_check.h"
+#include "ctl/core/data_risk.h"
 #include "ctl/core/restart_verdict.h"
 #include "ctl/deployment/history.h"
 #include "ctl/deployment/includes.h"
@@ -158,6 +159,11 @@ static bool passes_trial(struct trial *t) {
              ctl_error(t->m->ctl, "no configuration was changed, because with this file %s %s", t->local.name,
                        buf_cstr(&with_new.objection));
     }
+    if (ok && with_new.risks.len && t->m->refuses_risks)
+        ok = ctl_error(t->m->ctl,
+                       "%s would start with " DATA_RISK_TEXT
+                       " (%s), so nothing was changed. To accept that, add --shrink",
+                       t->local.name, buf_cstr(&with_new.risks));
     restart_verdict_deinit(&with_new);
     restart_verdict_deinit(&with_old);
     return ok;

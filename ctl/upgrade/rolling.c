@@ -7,6 +7,7 @@
 #include "common/sites/standby.h"
 #include "common/sites/zones.h"
 #include "ctl/core/colocation_pause.h"
+#include "ctl/core/data_risk.h"
 #include "ctl/deployment/file.h"
 #include <stdio.h>
 
@@ -154,6 +155,11 @@ static bool may_restart(struct rolling *r, struct remote *p) {
     if (p->verdict.objection.len) return ctl_error(c, "%s %s", p->title, buf_cstr(&p->verdict.objection));
     if (!keeps_its_settings(p, c)) return false;
     if (p->kind != REMOTE_SERVER) return true;
+    if (p->verdict.risks.len && !r->accepts_risks)
+        return ctl_error(c,
+                         "%s would start with " DATA_RISK_TEXT
+                         " (%s). Take that edit of its configuration or included files back, or add --shrink",
+                         p->title, buf_cstr(&p->verdict.risks));
     const struct record_group *g = group_of(r, p);
     if (g == NULL) return ctl_error(c, "the group %s was removed meanwhile", p->group);
     if (record_active_replicas(g) == 0 && !saves_its_data(p))

@@ -20,6 +20,7 @@ struct rolling {
         proxy_login;       /* borrowed; by default the deployment file's, or else the servers' */
     bool accepts_problems; /* those that `check` shows at the start, if all processes work */
     bool accepts_downtime; /* of a group that has no replica to spare */
+    bool accepts_risks;    /* those of a server's verdict */
     bool accepts_by_hand;  /* the operator restarts a process that cannot restart itself */
     const char *release;   /* what each process must run afterwards; NULL: any */
     int64_t timeout_s;     /* for each step; 0: ten minutes */
