@@ -435,11 +435,83 @@ def test_included_lines_that_endanger_data_need_shrink(sandbox):
         edit(d, options={"include": str(file)})
         done = machine.ctl("--yes", "apply", "--force", check=False)
         assert done.returncode == 1 and "add --shrink" in done.stdout and "(%s)" % line.split()[0] in done.stdout, done.stdout
+        assert "==>" not in done.stdout and str(path) in next(machine.folder.glob("server-*/torc.conf")).read_text()
     for text, shrinks in (safe + "maxmemory 1gb\nsave 900 1", False), ('save ""', True):
         other.write_text(text)
         assert ("--shrink" in follow_advice(machine)) == shrinks
         assert machine.client().dbsize() == len(KEYS)
     assert "has no persistence" in machine.ctl("--yes", "down").stdout
+
+
+def test_a_shared_included_value_is_checked_on_all_machines(sandbox):
+    path = sandbox.folder / "a.conf"
+    path.write_text("maxmemory 20mb\nmaxmemory-policy allkeys-lru\n")
+    d, machine = start(sandbox, machines=2, shards=2, replicas=0, sentinels=1, options={"include": str(path)})
+    machine.ctl("config", "set", "maxmemory", "1gb")
+    key = next(key for key in KEYS if machine.client().set(key, "") and server_of(d[1]).dbsize())
+    machine.client().set(key, os.urandom(25 << 20))
+    done = machine.ctl("--yes", "apply", check=False)
+    assert machine.client().exists(key) and done.returncode == 1 and "add --shrink" in done.stdout, done.stdout
+
+
+def test_an_upgrade_needs_shrink_for_included_lines_that_endanger_data(sandbox, released):
+    current, path, safe = sandbox.build, sandbox.folder / "a.conf", "appendonly no\nmaxmemory-policy allkeys-lru\n"
+    path.write_text(safe)
+    install(sandbox, released)
+    _, machine = start(sandbox, options={"include": str(path)})
+    machine.ctl("config", "set", "appendonly", "yes")  # which overrides the included line
+    machine.client().mset(KEYS)
+    for last_line, flags in ("", []), ('save ""', ["--shrink"]):  # from the last release, and then from this one
+        install(sandbox, current)
+        for line in "maxmemory 1kb", 'save ""':
+            path.write_text(safe + line)
+            said = machine.ctl("--yes", "upgrade", "--force", check=False).stdout
+            assert "nothing was restarted" in said and "(%s)" % line.split()[0] in said, said
+        path.write_text(safe + last_line)
+        machine.ctl("--yes", "upgrade", "--force", *flags)
+        assert machine.client().dbsize() == len(KEYS)
+
+
+def test_included_lines_hold_for_the_proxy_and_for_a_stop(sandbox):
+    path = sandbox.folder / "a.conf"
+    path.write_text('databases 32\nprotected-mode yes\nsave ""\n')
+    d = FileDeployment(sandbox, machines=1, password=None)
+    machine = d[0]
+    machine.file.write_text(machine.file.read_text() + "options: {protected-mode: 'no', include: %s}\n" % path)  # in this order
+    assert is_ready(machine.up()) and machine.client(db=31).mset(KEYS)
+    assert "protected-mode yes" in (machine.folder / "proxy/torc.conf").read_text()
+    machine.ctl("down")
+    assert not list(machine.folder.glob("*/*.rdb"))
+
+
+def test_down_finds_a_server_in_an_included_dir(sandbox, released):
+    current, path, elsewhere = sandbox.build, sandbox.folder / "a.conf", sandbox.folder / "elsewhere"
+    path.write_text("")
+    install(sandbox, released)
+    _, machine = start(sandbox, options={"include": str(path)})
+    name = "server-%d" % machine.deployment.settings["ports"]["server"]
+    elsewhere.mkdir()
+    path.write_text("dir %s\n" % elsewhere)
+    os.kill(machine.pids()[name], signal.SIGKILL)
+    wait_until(lambda: name not in machine.pids() and succeeds(server_of(machine).info), "it runs in the included folder")
+    pid = server_of(machine).info()["process_id"]
+    wait_until(lambda: (machine.folder / (name + ".pid")).read_text().strip() != str(pid), "the parent has lost track of it")
+    install(sandbox, current)
+    done = machine.ctl("down", check=False)
+    if is_left := succeeds(server_of(machine).info):
+        os.kill(pid, signal.SIGKILL)
+    assert done.returncode == 0 and not is_left, done.stdout
+
+
+def test_the_note_of_a_replaced_machine_prevents_an_empty_deployment(sandbox):
+    d, old = start(sandbox)
+    old.ctl("down")
+    new = d.add_machine()
+    edit(d, machines=d.settings["machines"][1:])
+    shutil.copy(next(old.home.glob("*.created-*")), new.home)
+    done = new.ctl("up", "--detach", check=False)
+    assert done.returncode == 1 and "lost" in done.stdout and old.host in done.stdout and not new.pids(), done.stdout
+    assert is_ready(new.ctl(*advice(done.stdout, "up --new"), "--detach").stdout)
 
 
 def test_included_files_of_proxies_and_sentinels(sandbox):
