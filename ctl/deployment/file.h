@@ -7,6 +7,7 @@
 #include "common/record/record.h"
 
 #define SERVICE_USER            "torc" /* of the units */
+#define MACHINE_CONF_NAME       "torc.conf"
 #define DEPLOYMENT_PATH         "/etc/torc/deployment.yaml"
 #define DEPLOYMENT_FOLDER       "/var/lib/torc"
 #define DEPLOYMENT_LOCAL_FOLDER "torc-data" /* of `up` without a file, which writes its own file there */

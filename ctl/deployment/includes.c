@@ -6,7 +6,6 @@
 #include "common/conf/conf_posix.h"
 #include "common/conf/conf_words.h"
 #include "common/io/io_private_file.h"
-#include "ctl/deployment/render.h"
 #include <ctype.h>
 
 struct expansion {

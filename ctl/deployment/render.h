@@ -4,8 +4,7 @@
 
 #include "ctl/deployment/layout.h"
 
-#define MACHINE_CONF_NAME "torc.conf"
-#define RENDER_NAME_MAX   24
+#define RENDER_NAME_MAX 24
 
 /* The name of a process and of its folder: "server-7001", "sentinel-26379" or "proxy". */
 void render_name(enum process_kind kind, unsigned port, char out[RENDER_NAME_MAX]);
