@@ -63,7 +63,8 @@ enum unnamed_keys {
     UNNAMED_LINKED,    /* those that its keys' values name, in the same slots */
     UNNAMED_BACKLINKS, /* the same, of which it changes only their links to its key */
     UNNAMED_SCRIPT,    /* those of a script's commands */
-    UNNAMED_SEARCH,    /* it may read any key */
+    UNNAMED_SEARCH,    /* any key or index of any shard */
+    UNNAMED_SERVER,    /* any key of the server that gets it */
 };
 
 struct command_across {

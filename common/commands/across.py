@@ -91,7 +91,7 @@ def parse_database(c: Command, text: str) -> None:
 
 
 def parse_unnamed(c: Command, text: str) -> None:
-    c.across.unnamed = match("linked|backlinks|script|search", text, "unnamed linked | backlinks | script | search")[0]
+    c.across.unnamed = match("linked|backlinks|script|search|server", text, "unnamed linked | backlinks | script | search | server")[0]
 
 
 def parse_across(c: Command, text: str) -> None:

@@ -126,11 +126,9 @@ void exec_note_written_any(struct exec *x, struct call *call) {
 /* Commands that look at data without naming its keys. Those that tell of the server are answered also while
  * the disk stands still: then they are needed most. */
 static bool sees_all(const struct command_spec *spec) {
-    if (spec->across->has_patterns || spec->across->unnamed == UNNAMED_SEARCH) return true;
-    if (spec->across->unnamed == UNNAMED_LINKED) return spec->flags & COMMAND_READONLY;
-    if (spec->first_key) return false;
-    if (spec->acl & (ACL_KEYSPACE | ACL_SEARCH) || spec->id == CMD_DEBUG) return true;
-    return spec->acl & ACL_DANGEROUS && !(spec->acl & ACL_ADMIN) && spec->id != CMD_INFO;
+    const struct command_across *across = spec->across;
+    if (across->unnamed == UNNAMED_LINKED) return spec->flags & COMMAND_READONLY;
+    return across->has_patterns || across->unnamed == UNNAMED_SEARCH || across->unnamed == UNNAMED_SERVER;
 }
 
 static void note_positions(struct exec *x, struct call *call, uint64_t journal_before,

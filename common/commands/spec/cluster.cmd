@@ -212,6 +212,7 @@ CLUSTER FLUSHSLOT -3
   acl         keyspace
   complexity  O(N) where N is the number of keys in the slot, or O(1) without replicas and append-only file
   route       refused
+  unnamed     server
   args
     slot integer
     flush-type? oneof
@@ -579,6 +580,7 @@ TRIMSLOTS -5
   acl         keyspace dangerous
   complexity  O(S) where S is the number of slots; memory is freed in the background
   route       refused
+  unnamed     server
   across      keeps_keys
   args
     ranges block RANGES

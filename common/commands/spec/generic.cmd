@@ -134,6 +134,7 @@ KEYS 2
   complexity  O(N) with N being the number of keys in the database, under the assumption that the
               key names in the database and the given pattern have limited length.
   route       all-shards:concat
+  unnamed     search
   args
     pattern pattern
   reply       array of bulk
@@ -349,6 +350,7 @@ RANDOMKEY 1
   tips        request_policy:all_shards response_policy:special nondeterministic_output
   complexity  O(1)
   route       all-shards:any
+  unnamed     search
   reply       bulk | null
 
 RENAME 3
@@ -426,6 +428,7 @@ SCAN -2
               the cursor to return back to 0. N is the number of elements inside the collection.
   history     6.0.0 Added the `TYPE` subcommand.
   route       all-shards:cursor
+  unnamed     search
   args
     cursor integer
     pattern? pattern MATCH

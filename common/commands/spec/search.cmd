@@ -9,6 +9,7 @@ FT.AGGREGATE -3
   flags       readonly
   complexity  O(N) for N matching documents
   route       all-shards:ok
+  unnamed     search
   across      refused
   args
     index string
@@ -24,6 +25,7 @@ FT.ALIASADD 3
   flags       write denyoom
   complexity  O(1)
   route       all-shards:ok
+  unnamed     search
   across      refused keeps_keys
   args
     alias string
@@ -38,6 +40,7 @@ FT.ALIASDEL 2
   flags       write
   complexity  O(1)
   route       all-shards:ok
+  unnamed     search
   across      refused keeps_keys
   args
     alias string
@@ -51,6 +54,7 @@ FT.ALIASUPDATE 3
   flags       write denyoom
   complexity  O(1)
   route       all-shards:ok
+  unnamed     search
   across      refused keeps_keys
   args
     alias string
@@ -65,6 +69,7 @@ FT.ALTER -5
   flags       write denyoom
   complexity  O(N) for N keys, in the background
   route       all-shards:ok
+  unnamed     search
   across      refused keeps_keys
   args
     index string
@@ -87,6 +92,7 @@ FT.CONFIG GET 3
   flags       readonly
   complexity  O(1)
   route       all-shards:ok
+  unnamed     search
   across      refused
   args
     option string
@@ -113,6 +119,7 @@ FT.CONFIG SET 4
   flags       admin noscript
   complexity  O(1)
   route       all-shards:ok
+  unnamed     search
   across      refused
   args
     option string
@@ -127,6 +134,7 @@ FT.CREATE -2
   flags       write denyoom
   complexity  O(N) for N keys, in the background
   route       all-shards:ok
+  unnamed     search
   across      refused keeps_keys
   args
     index string
@@ -178,6 +186,7 @@ FT.CURSOR DEL 4
   flags       readonly
   complexity  O(1)
   route       all-shards:ok
+  unnamed     search
   across      refused
   args
     index string
@@ -202,6 +211,7 @@ FT.CURSOR READ -4
   flags       readonly
   complexity  O(N) for N returned rows
   route       all-shards:ok
+  unnamed     search
   across      refused
   args
     index string
@@ -217,6 +227,7 @@ FT.DICTADD -3
   flags       write denyoom
   complexity  O(N) for N words in the dictionaries
   route       all-shards:ok
+  unnamed     search
   across      refused keeps_keys
   args
     dictionary string
@@ -231,6 +242,7 @@ FT.DICTDEL -3
   flags       write
   complexity  O(N) for N words in the dictionaries
   route       all-shards:ok
+  unnamed     search
   across      refused keeps_keys
   args
     dictionary string
@@ -245,6 +257,7 @@ FT.DICTDUMP 2
   flags       readonly
   complexity  O(N) for N words in the dictionaries
   route       all-shards:ok
+  unnamed     search
   across      refused
   args
     dictionary string
@@ -259,6 +272,7 @@ FT.DROP -2
   acl         search dangerous
   complexity  O(1), or O(N) for N deleted documents
   route       all-shards:ok
+  unnamed     search
   across      refused keeps_keys
   args
     index string
@@ -274,6 +288,7 @@ FT.DROPINDEX -2
   acl         search dangerous
   complexity  O(1), or O(N) for N deleted documents
   route       all-shards:ok
+  unnamed     search
   across      refused keeps_keys
   args
     index string
@@ -288,6 +303,7 @@ FT.EXPLAIN -3
   flags       readonly
   complexity  O(1)
   route       all-shards:ok
+  unnamed     search
   across      refused
   args
     index string
@@ -303,6 +319,7 @@ FT.EXPLAINCLI -3
   flags       readonly
   complexity  O(1)
   route       all-shards:ok
+  unnamed     search
   across      refused
   args
     index string
@@ -318,6 +335,7 @@ FT.HYBRID -3
   flags       readonly
   complexity  O(N) for N matching documents
   route       all-shards:ok
+  unnamed     search
   across      refused
   args
     index string
@@ -335,6 +353,7 @@ FT.INFO 2
   flags       readonly
   complexity  O(1)
   route       all-shards:ok
+  unnamed     search
   across      refused
   args
     index string
@@ -348,6 +367,7 @@ FT.PROFILE -5
   flags       readonly
   complexity  O(N) for N matching documents
   route       all-shards:ok
+  unnamed     search
   across      refused
   args
     index string
@@ -368,6 +388,7 @@ FT.SEARCH -3
   flags       readonly
   complexity  O(N) for N matching documents
   route       all-shards:ok
+  unnamed     search
   across      refused
   args
     index string
@@ -383,6 +404,7 @@ FT.SPELLCHECK -3
   flags       readonly
   complexity  O(N) for N terms in the index
   route       all-shards:ok
+  unnamed     search
   across      refused
   args
     index string
@@ -398,6 +420,7 @@ FT.SYNDUMP 2
   flags       readonly
   complexity  O(N) for N synonyms
   route       all-shards:ok
+  unnamed     search
   across      refused
   args
     index string
@@ -411,6 +434,7 @@ FT.SYNUPDATE -4
   flags       write denyoom
   complexity  O(N) for N synonyms
   route       all-shards:ok
+  unnamed     search
   across      refused keeps_keys
   args
     index string
@@ -427,6 +451,7 @@ FT.TAGVALS 3
   acl         search dangerous
   complexity  O(N) for N tags
   route       all-shards:ok
+  unnamed     search
   across      refused
   args
     index string
@@ -441,6 +466,7 @@ FT._LIST 1
   flags       readonly
   complexity  O(N) for N indexes
   route       all-shards:ok
+  unnamed     search
   across      refused
   reply       set of (simple | bulk)
 
@@ -455,6 +481,7 @@ _FT.CHANGE -2
   syscmd
   complexity  O(1)
   route       refused
+  unnamed     search
   across      refused keeps_keys
   args
     argument+ string
@@ -469,6 +496,7 @@ _FT.PARTIAL -2
   syscmd
   complexity  O(N) for N matching documents
   route       refused
+  unnamed     search
   across      refused
   args
     argument+ string
@@ -484,6 +512,7 @@ _FT.PURGE 2
   syscmd
   complexity  O(N) for N documents
   route       refused
+  unnamed     search
   across      refused keeps_keys
   args
     index string
@@ -499,6 +528,7 @@ _FT.SYNC 2
   syscmd
   complexity  O(1)
   route       refused
+  unnamed     search
   across      refused keeps_keys
   args
     definitions string
@@ -515,6 +545,7 @@ FT._ALIASADDIFNX 3
   syscmd
   complexity  O(1)
   route       refused
+  unnamed     search
   across      refused keeps_keys
   args
     argument+ string
@@ -529,6 +560,7 @@ FT._ALIASDELIFX 2
   syscmd
   complexity  O(1)
   route       refused
+  unnamed     search
   across      refused keeps_keys
   args
     argument+ string
@@ -543,6 +575,7 @@ FT._ALTERIFNX -5
   syscmd
   complexity  O(1)
   route       refused
+  unnamed     search
   across      refused keeps_keys
   args
     argument+ string
@@ -557,6 +590,7 @@ FT._CREATEIFNX -2
   syscmd
   complexity  O(1)
   route       refused
+  unnamed     search
   across      refused keeps_keys
   args
     argument+ string
@@ -572,6 +606,7 @@ FT._DROPIFX -2
   syscmd
   complexity  O(1)
   route       refused
+  unnamed     search
   across      refused keeps_keys
   args
     argument+ string
@@ -587,6 +622,7 @@ FT._DROPINDEXIFX -2
   syscmd
   complexity  O(1)
   route       refused
+  unnamed     search
   across      refused keeps_keys
   args
     argument+ string
@@ -601,6 +637,7 @@ _FT._ALIASADDIFNX 3
   syscmd
   complexity  O(1)
   route       refused
+  unnamed     search
   across      refused keeps_keys
   args
     argument+ string
@@ -615,6 +652,7 @@ _FT._ALIASDELIFX 2
   syscmd
   complexity  O(1)
   route       refused
+  unnamed     search
   across      refused keeps_keys
   args
     argument+ string
@@ -629,6 +667,7 @@ _FT._ALTERIFNX -5
   syscmd
   complexity  O(1)
   route       refused
+  unnamed     search
   across      refused keeps_keys
   args
     argument+ string
@@ -643,6 +682,7 @@ _FT._CREATEIFNX -2
   syscmd
   complexity  O(1)
   route       refused
+  unnamed     search
   across      refused keeps_keys
   args
     argument+ string
@@ -658,6 +698,7 @@ _FT._DROPIFX -2
   syscmd
   complexity  O(1)
   route       refused
+  unnamed     search
   across      refused keeps_keys
   args
     argument+ string
@@ -673,6 +714,7 @@ _FT._DROPINDEXIFX -2
   syscmd
   complexity  O(1)
   route       refused
+  unnamed     search
   across      refused keeps_keys
   args
     argument+ string
@@ -687,6 +729,7 @@ _FT.ALIASUPDATE 3
   syscmd
   complexity  O(1)
   route       refused
+  unnamed     search
   across      refused keeps_keys
   args
     argument+ string
@@ -701,6 +744,7 @@ _FT.DICTADD -3
   syscmd
   complexity  O(1)
   route       refused
+  unnamed     search
   across      refused keeps_keys
   args
     argument+ string
@@ -715,6 +759,7 @@ _FT.DICTDEL -3
   syscmd
   complexity  O(1)
   route       refused
+  unnamed     search
   across      refused keeps_keys
   args
     argument+ string
@@ -729,6 +774,7 @@ _FT.SYNUPDATE -4
   syscmd
   complexity  O(1)
   route       refused
+  unnamed     search
   across      refused keeps_keys
   args
     argument+ string

@@ -410,6 +410,7 @@ DBSIZE 1
   tips        request_policy:all_shards response_policy:agg_sum
   complexity  O(1)
   route       all-shards:sum
+  unnamed     search
   reply       int >=0
 
 DEBUG -2
@@ -420,6 +421,7 @@ DEBUG -2
   complexity  Depends on subcommand.
   syscmd
   route       all-shards:ok
+  unnamed     server
   reply       any
 
 FLUSHALL -1
@@ -433,6 +435,7 @@ FLUSHALL -1
   history     4.0.0 Added the `ASYNC` flushing mode modifier.
   history     6.2.0 Added the `SYNC` flushing mode modifier.
   route       all-shards:ok
+  unnamed     search
   args
     flush-type? oneof
       async token ASYNC since=4.0.0
@@ -450,6 +453,7 @@ FLUSHDB -1
   history     4.0.0 Added the `ASYNC` flushing mode modifier.
   history     6.2.0 Added the `SYNC` flushing mode modifier.
   route       all-shards:ok
+  unnamed     search
   args
     flush-type? oneof
       async token ASYNC since=4.0.0
@@ -652,6 +656,7 @@ MEMORY BIGKEYS -2
   tips        nondeterministic_output
   complexity  O(1): at most 64 keys of each type are known
   route       all-shards:concat
+  unnamed     server
   args
     type? string TYPE
     count? integer COUNT
@@ -685,6 +690,7 @@ MEMORY HOTKEYS -2
   tips        nondeterministic_output
   complexity  O(1): at most 128 keys are counted
   route       local
+  unnamed     server
   args
     count? integer COUNT
     readable? token READABLE
@@ -920,6 +926,7 @@ SWAPDB 3
   acl         keyspace dangerous
   complexity  O(N) where N is the count of clients watching or blocking on keys from both databases.
   route       all-shards:ok
+  unnamed     search
   args
     index1 integer
     index2 integer

@@ -35,17 +35,8 @@ static bool covers_all_shards(const struct call *call) {
     case CMD_PUBSUB_NUMPAT:
     case CMD_PUBSUB_NUMSUB:
     case CMD_PUBSUB_SHARDCHANNELS:
-    case CMD_PUBSUB_SHARDNUMSUB:
-    case CMD_KEYS:
-    case CMD_SCAN:
-    case CMD_DBSIZE:
-    case CMD_RANDOMKEY:
-    case CMD_FLUSHALL:
-    case CMD_FLUSHDB:
-    case CMD_SWAPDB: return true;
-    default:
-        return call->spec->across->writes_all_keys || call->spec->across->unnamed == UNNAMED_SEARCH ||
-               (call->spec->acl & ACL_SEARCH && call->spec->key_spec_count == 0);
+    case CMD_PUBSUB_SHARDNUMSUB: return true;
+    default: return call->spec->across->writes_all_keys || call->spec->across->unnamed == UNNAMED_SEARCH;
     }
 }
 
