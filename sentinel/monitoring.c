@@ -31,8 +31,7 @@ static void write_health(const struct command_context *ctx, struct buf *page) {
     prometheus_head(page, "torc_health_findings", "gauge", "What torc-ctl check finds, by group and kind.");
     health_check_deployment(&h, &found);
     unsigned problems = write_counts(&found, "", page);
-    LIST_FOR(at, next, &ctx->settings->groups) {
-        const struct group_settings *g = LIST_OWNER(at, struct group_settings, link);
+    LIST_EACH(const struct group_settings, g, &ctx->settings->groups, link) {
         health_check_group(&h, g, &found);
         problems += write_counts(&found, g->name, page);
     }

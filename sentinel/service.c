@@ -206,8 +206,7 @@ static void peer_down_changed(void *owner, struct peer *p) {
 
 static void peer_moved(void *owner, struct peer *p) {
     struct service *s = owner;
-    LIST_FOR(at, next, &s->options.settings.groups) {
-        const struct group_settings *g = LIST_OWNER(at, struct group_settings, link);
+    LIST_EACH(const struct group_settings, g, &s->options.settings.groups, link) {
         event_emit(&s->events, LOG_LEVEL_NOTICE, "+sentinel-address-switch", g->name,
                    "master %s %s %u ip %s port %u for %s", g->name, g->host, g->port, p->host, p->port,
                    p->id);

@@ -44,8 +44,7 @@ static bool is_same(const struct entry *e, const struct acl_denial *denial, int6
 
 static struct entry *find_same(const struct acl_log *log, const struct acl_denial *denial, int64_t now_ms) {
     int left = LOOK_BACK;
-    LIST_FOR(it, tmp, &log->entries) {
-        struct entry *e = LIST_OWNER(it, struct entry, link);
+    LIST_EACH(struct entry, e, &log->entries, link) {
         if (left-- == 0) break;
         if (is_same(e, denial, now_ms)) return e;
     }
@@ -115,8 +114,7 @@ static void insert_copy(struct acl_log *log, const struct entry *from) {
 }
 
 void acl_log_merge(struct acl_log *log, const struct acl_log *from) {
-    LIST_FOR(it, tmp, &from->entries) {
-        const struct entry *other = LIST_OWNER(it, struct entry, link);
+    LIST_EACH(const struct entry, other, &from->entries, link) {
         struct acl_denial as = {other->reason,
                                 other->context,
                                 {other->object, other->object_len},

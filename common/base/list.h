@@ -43,4 +43,13 @@ static inline void list_remove(struct link *link) {
 #define LIST_FOR(it, tmp, head)                                                                              \
     for (struct link *it = (head)->next, *tmp = it->next; it != (head); it = tmp, tmp = it->next)
 
+static inline void *list_owner_after(const struct link *head, const struct link *at, size_t offset) {
+    return at->next == head ? NULL : (char *)at->next - offset;
+}
+/* The same loop over the owners, which are linked by their `member`. */
+#define LIST_EACH(type, it, head, member)                                                                    \
+    for (type *it = list_owner_after(head, head, offsetof(type, member)), *it##_next = NULL;                 \
+         it && (it##_next = list_owner_after(head, &it->member, offsetof(type, member)), true);              \
+         it = it##_next)
+
 #endif

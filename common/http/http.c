@@ -303,8 +303,7 @@ static void on_deadline(struct io_timer *timer) {
 }
 
 static void displace_oldest(struct http_server *s) {
-    LIST_FOR(at, next, &s->requests) {
-        struct http_request *r = LIST_OWNER(at, struct http_request, link);
+    LIST_EACH(struct http_request, r, &s->requests, link) {
         if (!r->has_place) continue;
         give_up_place(r);
         if (r->state < SENDING && !r->is_tls) { /* a TLS send could wait for the handshake */

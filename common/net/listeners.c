@@ -92,8 +92,7 @@ static void closed(struct io_listener *socket) {
 }
 
 void listeners_close(struct listeners *set, enum listeners_end how) {
-    LIST_FOR(at, next, &set->open) {
-        struct listener *l = LIST_OWNER(at, struct listener, link);
+    LIST_EACH(struct listener, l, &set->open, link) {
         if (how == LISTENERS_CLOSE_TCP && l->is_unix) continue;
         list_remove(&l->link);
         set->closing++;

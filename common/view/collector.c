@@ -52,8 +52,7 @@ static void retire_servers(struct collector *c) {
 }
 
 static void free_retired(struct collector *c) {
-    LIST_FOR(at, next, &c->retired) {
-        struct collected_server *s = LIST_OWNER(at, struct collected_server, link);
+    LIST_EACH(struct collected_server, s, &c->retired, link) {
         if (!poller_is_drained(&s->poller)) continue;
         list_remove(&s->link);
         poller_deinit(&s->poller);

@@ -210,8 +210,7 @@ static bool try_to_respond(struct live_view *view, const struct waiting_request 
 }
 
 static void serve_waiting(struct live_view *view) {
-    LIST_FOR(at, next, &view->waiting) {
-        struct waiting_request *w = LIST_OWNER(at, struct waiting_request, link);
+    LIST_EACH(struct waiting_request, w, &view->waiting, link) {
         if (!try_to_respond(view, w)) continue;
         w->viewer->waiting--;
         list_remove(&w->link);

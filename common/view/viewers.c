@@ -37,8 +37,7 @@ void viewers_init(struct viewers *all, const struct collector_config *model) {
 struct viewer *viewers_get(struct viewers *all, const struct resp_credentials *login,
                            const struct resp_credentials *sentinel_login) {
     unsigned count = 0;
-    LIST_FOR(at, next, &all->all) {
-        struct viewer *v = LIST_OWNER(at, struct viewer, link);
+    LIST_EACH(struct viewer, v, &all->all, link) {
         if (!v->ended && same_login(&v->login, login) && same_login(&v->sentinel_login, sentinel_login))
             return v;
         count += !v->ended;
@@ -64,8 +63,7 @@ static char *find_token(struct viewer *v, struct slice token) {
 }
 
 struct viewer *viewers_find(struct viewers *all, struct slice token) {
-    LIST_FOR(at, next, &all->all) {
-        struct viewer *v = LIST_OWNER(at, struct viewer, link);
+    LIST_EACH(struct viewer, v, &all->all, link) {
         if (!v->ended && find_token(v, token)) return v;
     }
     return NULL;
@@ -99,8 +97,7 @@ static bool is_needed(const struct viewer *v, int64_t now_us) {
 }
 
 void viewers_sweep(struct viewers *all) {
-    LIST_FOR(at, next, &all->all) {
-        struct viewer *v = LIST_OWNER(at, struct viewer, link);
+    LIST_EACH(struct viewer, v, &all->all, link) {
         if (v->waiting) continue;
         if (!v->ended && !is_needed(v, io_now_us(all->model.io))) viewer_end(v);
         if (!v->ended || !collector_is_drained(v->collector)) continue;

@@ -50,8 +50,7 @@ void cache_store_drop_all(struct cache_store *s) {
 
 /* `spared` may be NULL. */
 static void evict(struct cache_store *s, const struct cache_entry *spared) {
-    LIST_FOR(at, next, &s->by_use) {
-        struct cache_entry *e = LIST_OWNER(at, struct cache_entry, by_use);
+    LIST_EACH(struct cache_entry, e, &s->by_use, by_use) {
         if (s->bytes <= s->bytes_max) return;
         if (e == spared) continue;
         cache_store_drop(s, e);

@@ -62,8 +62,7 @@ static void note_passed(const struct admission *a, int db, struct slice name) {
 }
 
 static bool has_passed(const struct client *c, struct slice name) {
-    LIST_FOR(at, next, &c->regional->passed) {
-        const struct passed_key *p = LIST_OWNER(at, struct passed_key, link);
+    LIST_EACH(const struct passed_key, p, &c->regional->passed, link) {
         if (p->db == ALL_KEYS || slice_eq(name, (struct slice){p->name, p->len})) return true;
     }
     return false;

@@ -100,8 +100,7 @@ static void ask_for_later_keys(struct regional *r, struct client *c) {
 /* A client's input is in its tail only once dispatch has returned. */
 static void on_look_ahead(struct io_timer *timer) {
     struct regional *r = LIST_OWNER(timer, struct regional, look_ahead);
-    LIST_FOR(at, next, &r->waiting) {
-        struct regional_client *state = LIST_OWNER(at, struct regional_client, waiting);
+    LIST_EACH(struct regional_client, state, &r->waiting, waiting) {
         if (!state->has_looked_ahead) ask_for_later_keys(r, state->client);
         state->has_looked_ahead = true;
     }

@@ -406,8 +406,7 @@ struct settler *settler_create(struct clients *clients, struct regional_table *t
 
 static void describe_lost(const struct regional_table *table, const struct regional_key *key,
                           struct buf *lines, unsigned *count) {
-    LIST_FOR(at, next, &key->cells) {
-        const struct regional_cell *cell = LIST_OWNER(at, struct regional_cell, in_key);
+    LIST_EACH(const struct regional_cell, cell, &key->cells, in_key) {
         if (!(cell->pending.exists || cell->sent.exists) || ++*count > LOGGED_LOST_MAX) continue;
         buf_printf(lines, "Lost %+.19Lg, and perhaps %+.19Lg, in database %d for ", cell->pending.amount,
                    cell->sent.amount, key->db);

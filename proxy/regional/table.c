@@ -57,8 +57,7 @@ static bool is_at_rest(const struct regional_key *key) {
 
 bool regional_shrink(struct regional_table *table, size_t bytes, int64_t now_us) {
     unsigned count = 0;
-    LIST_FOR(at, next, &table->idle) {
-        struct regional_cell *cell = LIST_OWNER(at, struct regional_cell, queue);
+    LIST_EACH(struct regional_cell, cell, &table->idle, queue) {
         struct regional_key *key = cell->key;
         if (table->bytes <= bytes || count++ == EVICTIONS_MAX || now_us - cell->asked.at_us < SPARED_US)
             break;
@@ -219,8 +218,7 @@ void regional_expire(struct regional_table *table, struct thread *t, struct regi
     if (key->kind >= SETTLE_LIMIT && !list_empty(&key->cells))
         expire_limit(find_cell(table, key, SLICE("")), now_ms);
     if (key->deadline_ms == 0 || key->deadline_ms >= now_ms) return;
-    LIST_FOR(at, next, &key->cells) {
-        struct regional_cell *cell = LIST_OWNER(at, struct regional_cell, in_key);
+    LIST_EACH(struct regional_cell, cell, &key->cells, in_key) {
         t->stats.regional_expired += cell->pending.exists;
         cell->pending = cell->sent = (struct regional_change){0};
         cell->value = 0;

@@ -458,8 +458,7 @@ static void connect_to(struct backend *b) {
 }
 
 void backends_connect_waiting(struct upstream *u) {
-    LIST_FOR(at, next, &u->backends) {
-        struct backend *b = LIST_OWNER(at, struct backend, all);
+    LIST_EACH(struct backend, b, &u->backends, all) {
         if (b->state == BACKEND_RESOLVING) connect_to(b);
     }
 }
@@ -472,13 +471,11 @@ static void found(struct lookup *l) {
         backends_connect_waiting(u);
     } else {
         upstream_note_down(u, io_addr_resolve_error(l->error));
-        LIST_FOR(at, next, &u->backends) {
-            struct backend *b = LIST_OWNER(at, struct backend, all);
+        LIST_EACH(struct backend, b, &u->backends, all) {
             if (b->state == BACKEND_RESOLVING) backend_close(b, u->down_why);
         }
     }
-    LIST_FOR(at, next, &u->backends) {
-        struct backend *b = LIST_OWNER(at, struct backend, all);
+    LIST_EACH(struct backend, b, &u->backends, all) {
         if (b->state == BACKEND_CLOSING && !b->opened) free_backend(b);
     }
 }

@@ -24,8 +24,7 @@ struct backend *backend_shared(struct upstream *u, int db, uint8_t proto) {
 
 struct backend *backend_find(struct upstream *u, int db, uint8_t proto, uint64_t conns_id,
                              const struct credentials *as) {
-    LIST_FOR(at, next, &u->backends) {
-        struct backend *b = LIST_OWNER(at, struct backend, all);
+    LIST_EACH(struct backend, b, &u->backends, all) {
         if (b->db == db && b->proto == proto && b->conns_id == conns_id && !b->is_private &&
             b->state != BACKEND_CLOSING && credentials_same(b->credentials, as))
             return b;
@@ -62,8 +61,7 @@ struct backend *backend_find_or_open(struct upstream *u, int db, uint8_t proto, 
 
 struct backend *backend_private(struct upstream *u, int db, uint8_t proto, struct credentials *as,
                                 struct client *holder, void (*broken)(struct backend *b)) {
-    LIST_FOR(at, next, &u->backends) {
-        struct backend *b = LIST_OWNER(at, struct backend, all);
+    LIST_EACH(struct backend, b, &u->backends, all) {
         if (!b->idle || b->db != db || b->proto != proto || !credentials_same(b->credentials, as)) continue;
         must(b->first == NULL && b->holder == NULL); /* or the client would get another's reply */
         b->holder = holder;
@@ -77,8 +75,7 @@ struct backend *backend_private(struct upstream *u, int db, uint8_t proto, struc
 
 struct backend *backend_coordinating(struct upstream *u, int db, uint8_t proto, struct credentials *as,
                                      void (*broken)(struct backend *b)) {
-    LIST_FOR(at, next, &u->spare_coordinating) {
-        struct backend *b = LIST_OWNER(at, struct backend, spare);
+    LIST_EACH(struct backend, b, &u->spare_coordinating, spare) {
         if (b->db != db || b->proto != proto || !credentials_same(b->credentials, as)) continue;
         list_remove(&b->spare);
         u->spare_count--;
@@ -103,8 +100,7 @@ struct backend *backend_for_pushes(struct upstream *u,
 
 /* Closes an idle connection of another user, so that one user cannot fill the idle pool. */
 static void evict_idle(const struct backend *b) {
-    LIST_FOR(at, next, &b->upstream->backends) {
-        struct backend *other = LIST_OWNER(at, struct backend, all);
+    LIST_EACH(struct backend, other, &b->upstream->backends, all) {
         if (!other->idle || credentials_same(other->credentials, b->credentials)) continue;
         backend_close(other, "it is not needed any more");
         return;
@@ -169,15 +165,13 @@ void backends_end_all(struct upstream *u, const char *why) {
 }
 
 void backends_end_private(struct upstream *u, const char *why) {
-    LIST_FOR(at, next, &u->backends) {
-        struct backend *b = LIST_OWNER(at, struct backend, all);
+    LIST_EACH(struct backend, b, &u->backends, all) {
         if (b->is_private) backend_close(b, why);
     }
 }
 
 void backends_send_to_shared(struct upstream *u, struct slice command) {
-    LIST_FOR(at, next, &u->backends) {
-        struct backend *b = LIST_OWNER(at, struct backend, all);
+    LIST_EACH(struct backend, b, &u->backends, all) {
         if (b->state != BACKEND_CLOSING && !b->is_private) backend_send_own(b, &command, 1, request_ignore);
     }
 }
@@ -191,8 +185,7 @@ static void ask_identity(struct upstream *u) {
 }
 
 void backends_demote(struct upstream *u, bool has_stepped_down) {
-    LIST_FOR(at, next, &u->backends) {
-        struct backend *b = LIST_OWNER(at, struct backend, all);
+    LIST_EACH(struct backend, b, &u->backends, all) {
         b->retired = b->is_private && b->first && (b->holder || b->coordinates) && b->state == BACKEND_UP &&
                      b->greetings == 0;
         if (b->is_private && !b->retired) backend_close(b, "it is a replica now");

@@ -292,8 +292,7 @@ static void notify_listeners(struct servers *s, const struct topology *old) {
     s->epoch++;
     /* Another thread may still read at a former owner. */
     watermarks_lose_shared(&s->thread->crew->watermarks);
-    LIST_FOR(at, next, &s->listeners) {
-        struct map_listener *l = LIST_OWNER(at, struct map_listener, link);
+    LIST_EACH(struct map_listener, l, &s->listeners, link) {
         l->changed(l, old, s->map);
     }
 }

@@ -190,8 +190,7 @@ void access_take(struct clients *clients, const struct user_table *user_table) {
     const struct user_table *old = a->user_table;
     a->user_table = user_table_hold(user_table);
     update_is_open(clients);
-    LIST_FOR(at, next, &clients->all) {
-        struct client *c = LIST_OWNER(at, struct client, all);
+    LIST_EACH(struct client, c, &clients->all, all) {
         update_client(c);
         if (old == NULL) client_unpause(c); /* it may have been paused by access_awaits_users */
     }
@@ -216,8 +215,7 @@ static void on_map_changed(struct map_listener *l, const struct topology *old, c
                             "Restart the proxy with the current password");
     /* These two are the usual end of a change, at which connections stay logged in. */
     if (revoked < present || clients->access->is_retiring) return;
-    LIST_FOR(at, next, &clients->all) {
-        struct client *c = LIST_OWNER(at, struct client, all);
+    LIST_EACH(struct client, c, &clients->all, all) {
         if (c->user == NULL && !(c->flags & (CLIENT_CLOSED | CLIENT_NEEDS_AUTH))) client_close(c, false);
     }
 }

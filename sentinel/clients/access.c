@@ -64,8 +64,7 @@ static bool may_keep_all(const struct client *c, const struct buf *names, bool p
 static void changed(void *owner, const struct acl_user *user, void *by) {
     struct clients *cs = owner;
     bool is_open = user == cs->users->first && acl_registry_is_open(cs->users);
-    LIST_FOR(at, next, &cs->all) {
-        struct client *c = LIST_OWNER(at, struct client, all);
+    LIST_EACH(struct client, c, &cs->all, all) {
         if (c->user != user || c->flags & CLIENT_CLOSED) continue;
         if (is_open) c->flags |= CLIENT_AUTHENTICATED;
         if (!may_keep_all(c, &c->channels, false) || !may_keep_all(c, &c->patterns, true)) client_kill(c, by);
@@ -74,8 +73,7 @@ static void changed(void *owner, const struct acl_user *user, void *by) {
 
 static void ended(void *owner, const struct acl_user *user, void *by) {
     struct clients *cs = owner;
-    LIST_FOR(at, next, &cs->all) {
-        struct client *c = LIST_OWNER(at, struct client, all);
+    LIST_EACH(struct client, c, &cs->all, all) {
         if (c->user != user) continue;
         c->user = cs->users->first;
         c->flags &= ~(uint32_t)CLIENT_AUTHENTICATED; /* reject any commands that are still buffered */

@@ -98,8 +98,7 @@ bool clients_drained(const struct clients *cs) {
 }
 
 struct client *clients_find(const struct clients *cs, uint64_t id) {
-    LIST_FOR(at, next, (struct link *)(uintptr_t)&cs->all) {
-        struct client *c = LIST_OWNER(at, struct client, all);
+    LIST_EACH(struct client, c, &cs->all, all) {
         if (c->id == id && !(c->flags & CLIENT_CLOSED)) return c;
     }
     return NULL;
@@ -120,8 +119,7 @@ void clients_flush(struct clients *cs) {
 void clients_tick(struct clients *cs) {
     int64_t now_us = io_now_us(cs->io), timeout_us = (int64_t)cs->conf->timeout_s * 1000000;
     if (timeout_us == 0) return;
-    LIST_FOR(at, next, &cs->all) {
-        struct client *c = LIST_OWNER(at, struct client, all);
+    LIST_EACH(struct client, c, &cs->all, all) {
         if (!client_is_subscribed(c) && !(c->flags & CLIENT_IS_PEER) && now_us - c->active_us > timeout_us)
             client_close(c, false);
     }
@@ -185,8 +183,7 @@ static unsigned deliver(struct client *c, struct slice channel, struct slice mes
 
 unsigned clients_publish(struct clients *cs, struct slice channel, struct slice message) {
     unsigned count = 0;
-    LIST_FOR(at, next, &cs->all) {
-        struct client *c = LIST_OWNER(at, struct client, all);
+    LIST_EACH(struct client, c, &cs->all, all) {
         if (client_is_subscribed(c) && !(c->flags & CLIENT_CLOSED)) count += deliver(c, channel, message);
     }
     return count;

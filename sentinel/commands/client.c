@@ -18,8 +18,7 @@ static void cmd_list(struct call *call) {
     struct client_filter f;
     struct buf text = {0};
     if (!parse_filter(call, &f)) return;
-    LIST_FOR(at, next, &call->client->clients->all) {
-        const struct client *c = LIST_OWNER(at, struct client, all);
+    LIST_EACH(const struct client, c, &call->client->clients->all, all) {
         if (c->flags & CLIENT_CLOSED || !client_matches(c, &f)) continue;
         client_describe(c, &text);
         buf_append_char(&text, '\n');
@@ -33,8 +32,7 @@ static void cmd_kill(struct call *call) {
     struct client_filter f;
     int64_t count = 0;
     if (!parse_filter(call, &f)) return;
-    LIST_FOR(at, next, &call->client->clients->all) {
-        struct client *c = LIST_OWNER(at, struct client, all);
+    LIST_EACH(struct client, c, &call->client->clients->all, all) {
         if (c->flags & CLIENT_CLOSED || !client_matches(c, &f)) continue;
         client_kill(c, call->client);
         count++;

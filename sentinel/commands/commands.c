@@ -58,8 +58,7 @@ static void cmd_role(struct call *call) {
     resp_array(call->reply, 2);
     resp_bulk_cstr(call->reply, "sentinel");
     resp_array(call->reply, settings_count_visible(ctx->settings));
-    LIST_FOR(at, next, &ctx->settings->groups) {
-        const struct group_settings *g = LIST_OWNER(at, struct group_settings, link);
+    LIST_EACH(const struct group_settings, g, &ctx->settings->groups, link) {
         if (g->watching != GROUP_WITHDRAWN) resp_bulk_cstr(call->reply, g->name);
     }
 }

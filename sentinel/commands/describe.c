@@ -135,8 +135,7 @@ static void describe_replica(struct command_context *ctx, const struct server *s
 void describe_replicas(struct command_context *ctx, const struct group_settings *g,
                        struct resp_writer *reply) {
     resp_array(reply, count_replicas(ctx, g));
-    LIST_FOR(at, next, (struct link *)(uintptr_t)&g->servers) {
-        const struct server *s = LIST_OWNER(at, struct server, group_link);
+    LIST_EACH(const struct server, s, &g->servers, group_link) {
         if (is_replica(ctx, g, s)) describe_replica(ctx, s, reply);
     }
 }
@@ -166,8 +165,7 @@ static void describe_sentinel(struct command_context *ctx, const struct peer *p,
 
 void describe_sentinels(struct command_context *ctx, struct resp_writer *reply) {
     resp_array(reply, ctx->peers->count);
-    LIST_FOR(at, next, &ctx->peers->all) {
-        const struct peer *p = LIST_OWNER(at, struct peer, link);
+    LIST_EACH(const struct peer, p, &ctx->peers->all, link) {
         if (p->id[0] && !p->leaving) describe_sentinel(ctx, p, reply);
     }
 }

@@ -32,8 +32,7 @@ static void begin(struct call *call, const char *group) {
     list_append(&ctx->health_requests, &request->link);
     client_block(call->client);
     controller_probe(ctx->controller, true, request->since_us);
-    LIST_FOR(at, next, &ctx->monitored->servers) {
-        struct server *s = LIST_OWNER(at, struct server, link);
+    LIST_EACH(struct server, s, &ctx->monitored->servers, link) {
         if (concerns(request, s)) server_probe(s);
     }
 }
@@ -95,8 +94,7 @@ static void reply(const struct health *h, const struct health_request *request, 
 }
 
 static bool awaits_servers(const struct command_context *ctx, const struct health_request *request) {
-    LIST_FOR(at, next, &ctx->monitored->servers) {
-        const struct server *s = LIST_OWNER(at, struct server, link);
+    LIST_EACH(const struct server, s, &ctx->monitored->servers, link) {
         if (concerns(request, s) && server_is_probing(s) && !controller_is_sdown(ctx->controller, s->id))
             return true;
     }
@@ -109,8 +107,7 @@ static void request_free(struct health_request *request) {
 }
 
 void health_requests_tick(struct command_context *ctx) {
-    LIST_FOR(at, next, &ctx->health_requests) {
-        struct health_request *request = LIST_OWNER(at, struct health_request, link);
+    LIST_EACH(struct health_request, request, &ctx->health_requests, link) {
         struct health h = health_of(ctx->monitored, ctx->peers);
         struct client *c = clients_find(ctx->clients, request->client);
         h.since_us = request->since_us;

@@ -75,8 +75,7 @@ static void write_sentinel(struct buf *out, void *module) {
          health_usable_voters(&h) > r->sentinel_count / 2 && !controller_is_standby(ctx->controller)
              ? "ok"
              : "lost");
-    LIST_FOR(at, next, &ctx->settings->groups) {
-        const struct group_settings *g = LIST_OWNER(at, struct group_settings, link);
+    LIST_EACH(const struct group_settings, g, &ctx->settings->groups, link) {
         if (g->watching == GROUP_WITHDRAWN) continue;
         LINE(out, "master%u:name=%s,status=%s,address=%s:%u,slaves=%u,sentinels=%u\r\n", number++, g->name,
              status_of(&h, g, &shared), g->host, g->port, count_replicas(ctx, g), ctx->peers->count + 1);

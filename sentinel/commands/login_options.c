@@ -40,8 +40,7 @@ bool login_options_set(const struct login_parts *parts, struct slice name, struc
     conf_string_set(&before.user, parts->settings->servers.user);
     conf_string_set(&before.password, parts->settings->servers.password);
     bool ok = set_option(parts, name, value, reply);
-    LIST_FOR(at, next, &parts->settings->groups) {
-        struct group_settings *g = LIST_OWNER(at, struct group_settings, link);
+    LIST_EACH(struct group_settings, g, &parts->settings->groups, link) {
         if (ok && settings_inherit_login(parts->settings, g, &before))
             monitored_reconnect_group(parts->monitored, g);
     }

@@ -37,8 +37,7 @@ static void on_done(void *arg, const char *why_not) {
 
 /* A proxy subscribes at every sentinel. One without pins subscribes to exactly these channels. */
 static const struct client *older_proxy(const struct clients *clients) {
-    LIST_FOR(at, next, &clients->all) {
-        const struct client *c = LIST_OWNER(at, struct client, all);
+    LIST_EACH(const struct client, c, &clients->all, all) {
         if (!(c->flags & CLIENT_CLOSED) &&
             slice_eq(buf_slice(&c->channels), SLICE("+switch-master\0+slave\0+record\0")))
             return c;

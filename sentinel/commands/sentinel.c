@@ -67,8 +67,7 @@ static void cmd_master(struct call *call) {
 static void cmd_masters(struct call *call) {
     struct command_context *ctx = context_of(call);
     resp_array(call->reply, settings_count_visible(ctx->settings));
-    LIST_FOR(at, next, &ctx->settings->groups) {
-        struct group_settings *g = LIST_OWNER(at, struct group_settings, link);
+    LIST_EACH(struct group_settings, g, &ctx->settings->groups, link) {
         if (g->watching != GROUP_WITHDRAWN) describe_primary(ctx, g, call->reply);
     }
 }
@@ -160,8 +159,7 @@ static void cmd_remove(struct call *call) {
 static void cmd_reset(struct call *call) {
     struct command_context *ctx = context_of(call);
     int64_t count = 0;
-    LIST_FOR(at, next, &ctx->settings->groups) {
-        struct group_settings *g = LIST_OWNER(at, struct group_settings, link);
+    LIST_EACH(struct group_settings, g, &ctx->settings->groups, link) {
         if (g->watching == GROUP_WITHDRAWN) continue;
         if (!glob_match(call->argv[2].ptr, call->argv[2].len, g->name, strlen(g->name), false)) continue;
         event_emit(ctx->events, LOG_LEVEL_WARNING, "+reset-master", g->name, "master %s %s %u", g->name,
@@ -273,8 +271,7 @@ static void cmd_is_down(struct call *call) {
     struct command_context *ctx = context_of(call);
     int64_t port = 0, down = 0;
     num_parse_int64(call->argv[3].ptr, call->argv[3].len, &port);
-    LIST_FOR(at, next, &ctx->monitored->servers) {
-        const struct server *s = LIST_OWNER(at, struct server, link);
+    LIST_EACH(const struct server, s, &ctx->monitored->servers, link) {
         if (s->port == port && slice_eq(slice_of(s->host), call->argv[2]) && s->id[0])
             down |= controller_is_sdown(ctx->controller, s->id);
     }
@@ -300,8 +297,7 @@ static void cmd_info_cache(struct call *call) {
     struct command_context *ctx = context_of(call);
     struct resp_deferred all = resp_deferred(call->reply);
     size_t groups = 0;
-    LIST_FOR(at, next, &ctx->settings->groups) {
-        const struct group_settings *g = LIST_OWNER(at, struct group_settings, link);
+    LIST_EACH(const struct group_settings, g, &ctx->settings->groups, link) {
         bool wanted = false;
         for (int i = 2; i < call->argc; i++)
             wanted |= slice_eq(slice_of(g->name), call->argv[i]);
@@ -310,8 +306,7 @@ static void cmd_info_cache(struct call *call) {
         resp_bulk_cstr(call->reply, g->name);
         struct resp_deferred servers = resp_deferred(call->reply);
         size_t count = 0;
-        LIST_FOR(one, after, &ctx->monitored->servers) {
-            const struct server *s = LIST_OWNER(one, struct server, link);
+        LIST_EACH(const struct server, s, &ctx->monitored->servers, link) {
             if (s->group != g) continue;
             info_of(call, s);
             count++;

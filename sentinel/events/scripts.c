@@ -48,8 +48,7 @@ void scripts_deinit(struct scripts *s) {
 
 /* Drops the oldest queued scripts until a new one fits. */
 static void evict_if_full(struct scripts *s) {
-    LIST_FOR(at, next, &s->all) {
-        struct script *script = LIST_OWNER(at, struct script, link);
+    LIST_EACH(struct script, script, &s->all, link) {
         if (s->count < QUEUE_MAX) return;
         if (script->pid == 0) script_destroy(s, script);
     }
@@ -153,8 +152,7 @@ void scripts_tick(struct scripts *s) {
 void scripts_describe(const struct scripts *s, struct resp_writer *reply) {
     int64_t now_us = io_now_us(s->io);
     resp_array(reply, s->count);
-    LIST_FOR(at, next, (struct link *)(uintptr_t)&s->all) {
-        const struct script *script = LIST_OWNER(at, struct script, link);
+    LIST_EACH(const struct script, script, &s->all, link) {
         unsigned words = 0;
         while (script->words[words])
             words++;

@@ -11,13 +11,11 @@ enum { REJECTED_BY_SERVER = 1, REJECTED_BY_SENTINEL = 2 }; /* sent to other sent
 
 unsigned health_rejected_logins(const struct monitored *monitored, const struct peers *peers) {
     unsigned rejected = 0;
-    LIST_FOR(at, next, (struct link *)(uintptr_t)&monitored->servers) {
-        const struct server *s = LIST_OWNER(at, struct server, link);
+    LIST_EACH(const struct server, s, &monitored->servers, link) {
         if (s->id[0] && (server_rejects_login(s) || (server_is_up(s) && s->login_is_stale)))
             rejected |= REJECTED_BY_SERVER;
     }
-    LIST_FOR(at, next, (struct link *)(uintptr_t)&peers->all) {
-        const struct peer *p = LIST_OWNER(at, struct peer, link);
+    LIST_EACH(const struct peer, p, &peers->all, link) {
         if (p->id[0] && !p->leaving && p->login_is_stale) rejected |= REJECTED_BY_SENTINEL;
     }
     return rejected;

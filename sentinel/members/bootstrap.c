@@ -134,8 +134,7 @@ static void publish_hello(struct bootstrap *b) {
     snprintf(text, sizeof(text), "%s %s %u %d", b->peers->id, b->peers->address, b->peers->port,
              is_member(b));
     b->hello_us = now_of(b);
-    LIST_FOR(at, next, &b->monitored->servers) {
-        struct server *s = LIST_OWNER(at, struct server, link);
+    LIST_EACH(struct server, s, &b->monitored->servers, link) {
         if (s->wants_hellos && !is_foreign(b, s)) server_publish_hello(s, text);
     }
 }
@@ -143,8 +142,7 @@ static void publish_hello(struct bootstrap *b) {
 /* --- through a Redis primary, which stores nothing for us --- */
 
 static bool has_lowest_id(const struct bootstrap *b) {
-    LIST_FOR(at, next, &b->peers->all) {
-        const struct peer *p = LIST_OWNER(at, struct peer, link);
+    LIST_EACH(const struct peer, p, &b->peers->all, link) {
         if (!p->down && strcmp(p->id, b->peers->id) < 0) return false;
     }
     return true;
@@ -165,8 +163,7 @@ static void bootstrap_through_redis(struct bootstrap *b) {
 static struct server *rendezvous_primary(struct bootstrap *b) {
     struct server *best = NULL;
     const char *first = NULL;
-    LIST_FOR(at, next, &b->monitored->servers) {
-        struct server *s = LIST_OWNER(at, struct server, link);
+    LIST_EACH(struct server, s, &b->monitored->servers, link) {
         if (first == NULL || strcmp(s->group->name, first) < 0) first = s->group->name;
         if (s->reported_id[0] && server_is_up(s)) return NULL;
         if (best && strcmp(s->group->name, best->group->name) >= 0) continue;

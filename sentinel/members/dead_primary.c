@@ -31,8 +31,7 @@ struct server *dead_primary_stand_in(const struct monitored *mon, const struct g
         return NULL;
     struct server *lowest = NULL;
     bool has_data = false;
-    LIST_FOR(at, next, (struct link *)(uintptr_t)&g->servers) {
-        struct server *s = LIST_OWNER(at, struct server, group_link);
+    LIST_EACH(struct server, s, &g->servers, group_link) {
         if (s->reported_id[0]) return NULL; /* the group has a record, which is joined or rebuilt */
         if (!is_orphan(s, primary)) continue;
         if (s->info.link_up) return NULL; /* only this sentinel cannot reach the primary */
@@ -77,8 +76,7 @@ static void propose_group(struct monitored *mon, struct group_settings *g) {
     struct group_change *c = mem_zalloc(sizeof(*c));
     snprintf(c->name, sizeof(c->name), "%s", g->name);
     append(c, mon, primary);
-    LIST_FOR(at, next, &g->servers) {
-        const struct server *s = LIST_OWNER(at, struct server, group_link);
+    LIST_EACH(const struct server, s, &g->servers, group_link) {
         if (is_orphan(s, primary)) append(c, mon, s);
     }
     log_notice(mon->watch.log,
@@ -92,8 +90,7 @@ static void propose_group(struct monitored *mon, struct group_settings *g) {
 static void keep_hellos_on_replicas(struct monitored *mon, struct group_settings *g) {
     const struct server *primary = monitored_primary(mon, g);
     if (primary == NULL || primary->reply_us) return;
-    LIST_FOR(at, next, &g->servers) {
-        struct server *s = LIST_OWNER(at, struct server, group_link);
+    LIST_EACH(struct server, s, &g->servers, group_link) {
         s->wants_hellos |= s->kind == SERVER_REDIS;
     }
 }

@@ -62,8 +62,7 @@ static void propose_member(struct monitored *mon, const struct server *s, const 
 
 /* A server that was just removed may not know it yet, and must not be rediscovered meanwhile. */
 static bool is_leaving(struct monitored *mon, const struct host_port *one) {
-    LIST_FOR(at, next, &mon->leaving) {
-        const struct server *s = LIST_OWNER(at, struct server, link);
+    LIST_EACH(const struct server, s, &mon->leaving, link) {
         if (s->port == one->port && strcmp(s->host, one->host) == 0) return true;
     }
     return false;
@@ -110,8 +109,7 @@ static bool follows(const struct monitored *mon, const struct record_group *g, c
 /* Whether `s` is an existing member under another host name. Redis has no member id, so run ids are
  * compared. */
 static bool is_alias(const struct server *s) {
-    LIST_FOR(at, next, &s->group->servers) {
-        const struct server *other = LIST_OWNER(at, struct server, group_link);
+    LIST_EACH(const struct server, other, &s->group->servers, group_link) {
         if (other->id[0] && strcmp(other->info.run_id, s->info.run_id) == 0) return true;
     }
     return false;

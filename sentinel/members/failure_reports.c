@@ -27,8 +27,7 @@ void failure_reports_tick(struct monitored *mon) {
     struct buf down = {0}, unavailable = {0};
     if (reports) list_failures(c, &down, &unavailable);
     uint64_t digest = crc64(crc64(0, down.ptr, down.len) + 1, unavailable.ptr, unavailable.len);
-    LIST_FOR(at, next, &mon->servers) {
-        struct server *s = LIST_OWNER(at, struct server, link);
+    LIST_EACH(struct server, s, &mon->servers, link) {
         if (!reports) s->failures_told_us = 0;
         if (!reports || !s->takes_failure_reports || !server_is_up(s) || !server_is_member(s)) continue;
         if (s->failures_told_us && s->failures_digest == digest && now_us - s->failures_told_us < REPEAT_US)

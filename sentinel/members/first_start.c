@@ -13,8 +13,7 @@ static const struct known_replica *awaited_replica(const struct server *s) {
     if (s->info.replica_count || (watch_now_us(s->watch) - s->info.role_us) / 1000000 >= REPLICA_WAIT_S)
         return NULL;
     for (const struct known_replica *k = s->group->replicas; k; k = k->next) {
-        LIST_FOR(at, next, &s->group->servers) {
-            const struct server *other = LIST_OWNER(at, struct server, group_link);
+        LIST_EACH(const struct server, other, &s->group->servers, group_link) {
             if (other->port == k->port && strcmp(other->host, k->host) == 0 && !server_is_up(other)) return k;
         }
     }

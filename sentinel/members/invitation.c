@@ -13,8 +13,7 @@ struct invitation {
  * configured address is all that is known. */
 static bool has_our_servers(struct monitored *mon, const struct record *r) {
     bool has_one = false;
-    LIST_FOR(at, next, &mon->servers) {
-        const struct server *s = LIST_OWNER(at, struct server, link);
+    LIST_EACH(const struct server, s, &mon->servers, link) {
         const struct record_group *g = record_group(r, slice_of(s->group->name));
         char host[IO_ADDR_TEXT_MAX];
         if (g == NULL) continue;

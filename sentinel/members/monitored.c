@@ -27,8 +27,7 @@ struct server *monitored_find(const struct monitored *mon, const char *id) {
 
 struct server *monitored_find_at(const struct monitored *mon, const struct group_settings *g,
                                  const char *host, uint16_t port) {
-    LIST_FOR(at, next, (struct link *)(uintptr_t)&g->servers) {
-        struct server *s = LIST_OWNER(at, struct server, group_link);
+    LIST_EACH(struct server, s, &g->servers, group_link) {
         if (s->port == port && strcmp(s->host, host) == 0) return s;
     }
     return NULL;
@@ -73,23 +72,20 @@ void monitored_add_group(struct monitored *mon, struct group_settings *g) {
 }
 
 void monitored_remove_group(struct monitored *mon, struct group_settings *g) {
-    LIST_FOR(at, next, &g->servers) {
-        struct server *s = LIST_OWNER(at, struct server, group_link);
+    LIST_EACH(struct server, s, &g->servers, group_link) {
         remove_server(mon, s);
     }
 }
 
 void monitored_reset_group(struct monitored *mon, struct group_settings *g) {
-    LIST_FOR(at, next, &g->servers) {
-        struct server *s = LIST_OWNER(at, struct server, group_link);
+    LIST_EACH(struct server, s, &g->servers, group_link) {
         if (s->id[0] == '\0') remove_server(mon, s);
     }
     monitored_add_group(mon, g);
 }
 
 void monitored_reconnect_group(struct monitored *mon, struct group_settings *g) {
-    LIST_FOR(at, next, &g->servers) {
-        struct server *s = LIST_OWNER(at, struct server, group_link);
+    LIST_EACH(struct server, s, &g->servers, group_link) {
         server_reconnect(s);
     }
 }
@@ -135,16 +131,14 @@ static void request_zone(struct server *s) {
 }
 
 void monitored_tick(struct monitored *mon) {
-    LIST_FOR(at, next, &mon->servers) {
-        struct server *s = LIST_OWNER(at, struct server, link);
+    LIST_EACH(struct server, s, &mon->servers, link) {
         server_tick(s);
         if (!s->zone_is_reported && server_is_member(s)) request_zone(s);
         discovery_tick(mon, s);
         if (s->handover_until_us) retry_handover(mon, s);
         if (is_gone(mon, s)) remove_server(mon, s);
     }
-    LIST_FOR(gone, after, &mon->leaving) {
-        struct server *s = LIST_OWNER(gone, struct server, link);
+    LIST_EACH(struct server, s, &mon->leaving, link) {
         server_tick(s);
         if (server_is_drained(s)) server_destroy(&s);
     }
@@ -285,8 +279,7 @@ static void apply_group(struct monitored *mon, const struct record_group *g) {
         settings->watching = GROUP_WITHDRAWN;
     for (unsigned i = 0; i < g->member_count; i++)
         apply_member(mon, settings, &g->members[i]);
-    LIST_FOR(at, next, &settings->servers) {
-        struct server *s = LIST_OWNER(at, struct server, group_link);
+    LIST_EACH(struct server, s, &settings->servers, group_link) {
         if (s->id[0] == '\0') continue;
         if (record_member(g, slice_of(s->id)) == NULL) remove_server(mon, s);
         s->wants_hellos = strcmp(s->id, g->primary) == 0;
@@ -326,8 +319,7 @@ void monitored_apply_record(struct monitored *mon, const struct record *before, 
     }
     for (unsigned i = 0; i < now->group_count; i++)
         apply_group(mon, &now->groups[i]);
-    LIST_FOR(at, next, &mon->servers) {
-        struct server *s = LIST_OWNER(at, struct server, link);
+    LIST_EACH(struct server, s, &mon->servers, link) {
         if (!server_is_member(s) && s->info.role != ROLE_UNKNOWN) discovery_consider(mon, s);
     }
 }

@@ -45,8 +45,7 @@ void record_backup_tick(struct record_backup *b, struct monitored *mon) {
     char digest[24];
     snprintf(digest, sizeof(digest), "%llu", (unsigned long long)b->digest);
     struct slice text = b->digest ? controller_record_text(mon->controller) : SLICE("");
-    LIST_FOR(at, next, &mon->servers) {
-        struct server *s = LIST_OWNER(at, struct server, link);
+    LIST_EACH(struct server, s, &mon->servers, link) {
         if (!needs_backup(b, s)) continue;
         const struct slice words[] = {SLICE("GUARD"), SLICE("BACKUP"), slice_of(s->id), slice_of(digest),
                                       text};

@@ -47,8 +47,7 @@ static void leave_register(struct recovery *r, struct generation newer) {
 static void leave_if_replaced(struct recovery *r) {
     const struct record *record = controller_record(controller_of(r));
     struct generation own = record->generation, highest = own;
-    LIST_FOR(at, next, &r->monitored->servers) {
-        const struct server *s = LIST_OWNER(at, struct server, link);
+    LIST_EACH(const struct server, s, &r->monitored->servers, link) {
         if (!rule_obeys(s->generation, highest) && server_is_member(s) &&
             !server_is_foreign(s, record->deployment))
             highest = s->generation;
@@ -82,8 +81,7 @@ static bool ask(struct recovery *r, const char *host, uint16_t port, const struc
 static const struct server *managed_server(const struct recovery *r, unsigned index) {
     unsigned count = 0;
     for (int pass = 0; pass < 2; pass++) {
-        LIST_FOR(at, next, &r->monitored->servers) {
-            const struct server *s = LIST_OWNER(at, struct server, link);
+        LIST_EACH(const struct server, s, &r->monitored->servers, link) {
             if (!server_is_up(s) || (s->reported_id[0] == '\0' && s->beat.version == 0)) continue;
             if (pass && index-- == 0) return s;
             count += !pass;
@@ -106,8 +104,7 @@ static bool ask_more(struct recovery *r) {
     for (unsigned i = 0; i < r->request.address_count; i++)
         any |= ask(r, r->request.addresses[i].host, r->request.addresses[i].port, NULL);
     if (kind_of(r) == REBUILD_CLONE) return any;
-    LIST_FOR(at, next, &r->monitored->servers) {
-        const struct server *s = LIST_OWNER(at, struct server, link);
+    LIST_EACH(const struct server, s, &r->monitored->servers, link) {
         bool is_lost = kind_of(r) == REBUILD_TAKEOVER && controller_is_sdown(controller_of(r), s->id);
         if (server_is_up(s) && !is_lost) any |= ask(r, s->host, s->port, s->group);
     }

@@ -134,15 +134,13 @@ void relay_tick(struct relay *relay, const struct controller *controller, struct
     relay->deployment = deployment;
 
     bool mixed = false, settled = true, waits = now_us - relay->changed_us < SETTLE_US;
-    LIST_FOR(at, next, servers) {
-        const struct server *s = LIST_OWNER(at, struct server, link);
+    LIST_EACH(const struct server, s, servers, link) {
         if (!server_is_member(s)) continue;
         mixed |= cannot_share(s);
         if (waits && !has_stored(relay, s) && !controller_is_sdown(controller, s->id)) settled = false;
     }
     settled &= !mixed;
-    LIST_FOR(at, next, servers) {
-        struct server *s = LIST_OWNER(at, struct server, link);
+    LIST_EACH(struct server, s, servers, link) {
         if (server_is_member(s) && server_is_up(s) && s->kind == SERVER_TORC &&
             is_due(relay, s, settled, now_us))
             send_sync(relay, s, mixed ? "mixed" : settled ? "settled" : "spreading");

@@ -132,8 +132,7 @@ void shared_settings_publish(struct monitored *mon, struct group_settings *g, st
 }
 
 void shared_settings_retry(struct monitored *mon) {
-    LIST_FOR(at, next, &mon->settings->groups) {
-        struct group_settings *g = LIST_OWNER(at, struct group_settings, link);
+    LIST_EACH(struct group_settings, g, &mon->settings->groups, link) {
         if (g->unpublished == 0 || g->publishing) continue;
         if (controller_group(mon->controller, g->name)) propose(mon, g);
     }

@@ -83,16 +83,14 @@ void survey_link_replied(struct survey_link *l) {
 
 bool survey_links_tick(struct survey_links *links) {
     bool pending = false;
-    LIST_FOR(at, next, &links->all) {
-        struct survey_link *l = LIST_OWNER(at, struct survey_link, link);
+    LIST_EACH(struct survey_link, l, &links->all, link) {
         if (l->deadline_us && watch_now_us(links->watch) > l->deadline_us) {
             resp_client_close(&l->conn);
             l->deadline_us = 0;
         }
         pending |= l->deadline_us != 0;
     }
-    LIST_FOR(closed, after, &links->closing) {
-        struct survey_link *l = LIST_OWNER(closed, struct survey_link, link);
+    LIST_EACH(struct survey_link, l, &links->closing, link) {
         if (!resp_client_is_drained(&l->conn)) continue;
         list_remove(&l->link);
         resp_client_deinit(&l->conn);
@@ -105,8 +103,7 @@ bool survey_links_tick(struct survey_links *links) {
 
 void survey_links_close(struct survey_links *links) {
     if (list_empty(&links->all)) return;
-    LIST_FOR(at, next, &links->all) {
-        struct survey_link *l = LIST_OWNER(at, struct survey_link, link);
+    LIST_EACH(struct survey_link, l, &links->all, link) {
         resp_client_close(&l->conn);
         list_remove(&l->link);
         list_append(&links->closing, &l->link);

@@ -23,8 +23,7 @@ void peers_init(struct peers *ps, struct io *io, struct logger *log, struct resp
 }
 
 struct peer *peers_find(const struct peers *ps, struct slice id) {
-    LIST_FOR(at, next, (struct link *)(uintptr_t)&ps->all) {
-        struct peer *p = LIST_OWNER(at, struct peer, link);
+    LIST_EACH(struct peer, p, &ps->all, link) {
         if (!p->leaving && slice_eq(slice_of(p->id), id)) return p;
     }
     return NULL;
@@ -86,8 +85,7 @@ static void send_to(struct peers *ps, struct peer *p, struct slice message) {
 }
 
 void peers_reconnect(struct peers *ps) {
-    LIST_FOR(at, next, &ps->all) {
-        struct peer *p = LIST_OWNER(at, struct peer, link);
+    LIST_EACH(struct peer, p, &ps->all, link) {
         resp_client_close(&p->conn);
     }
 }
@@ -100,8 +98,7 @@ void peers_send(struct peers *ps, const char *id, struct slice message) {
 /* --- the list of peers --- */
 
 static struct peer *at_address(const struct peers *ps, const char *host, uint16_t port) {
-    LIST_FOR(at, next, (struct link *)(uintptr_t)&ps->all) {
-        struct peer *p = LIST_OWNER(at, struct peer, link);
+    LIST_EACH(struct peer, p, &ps->all, link) {
         if (!p->leaving && p->port == port && strcmp(p->host, host) == 0) return p;
     }
     return NULL;
@@ -182,8 +179,7 @@ void peers_apply_record(struct peers *ps, const struct record *before, const str
             peers_learn(ps, slice_of(s->id), slice_of(s->host), s->port);
     }
     /* A sentinel takes a new id when it joins a rebuilt register. Its former id may be in neither record. */
-    LIST_FOR(at, next, &ps->all) {
-        struct peer *p = LIST_OWNER(at, struct peer, link);
+    LIST_EACH(struct peer, p, &ps->all, link) {
         if (p->id[0] == '\0' || standby_find_sentinel(now, slice_of(p->id))) continue;
         for (unsigned i = 0; standby_any_sentinel(now, i); i++) {
             const struct record_sentinel *s = standby_any_sentinel(now, i);
@@ -195,8 +191,7 @@ void peers_apply_record(struct peers *ps, const struct record *before, const str
 }
 
 void peers_forget_strangers(struct peers *ps, const struct record *r) {
-    LIST_FOR(at, next, &ps->all) {
-        struct peer *p = LIST_OWNER(at, struct peer, link);
+    LIST_EACH(struct peer, p, &ps->all, link) {
         if (p->down && standby_find_sentinel(r, slice_of(p->id)) == NULL) forget(ps, p);
     }
 }

@@ -41,8 +41,7 @@ static void append_word(struct buf *out, const char *word, char separator) {
 
 bool logins_save(struct logins *l, const struct settings *settings) {
     struct buf text = {0};
-    LIST_FOR(at, next, &settings->groups) {
-        const struct group_settings *g = LIST_OWNER(at, struct group_settings, link);
+    LIST_EACH(const struct group_settings, g, &settings->groups, link) {
         struct resp_credentials own = settings_own_login(settings, g);
         if (own.user == NULL && own.password == NULL) continue;
         append_word(&text, g->name, ' ');

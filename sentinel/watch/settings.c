@@ -437,8 +437,7 @@ bool settings_finish_load(struct settings *s, struct conf_error *err) {
         conf_line_deinit(&line);
     }
     buf_deinit(&deferred);
-    LIST_FOR(at, next, &s->groups) {
-        struct group_settings *g = LIST_OWNER(at, struct group_settings, link);
+    LIST_EACH(struct group_settings, g, &s->groups, link) {
         settings_inherit_login(s, g, NULL);
         if (ok && !is_host(s, slice_of(g->host)))
             ok = conf_fail(
@@ -456,8 +455,7 @@ static bool check_script(const char *script, struct conf_error *err) {
 
 bool settings_check_scripts(struct settings *s, struct conf_error *err) {
     s->dir_entered = true;
-    LIST_FOR(at, next, &s->groups) {
-        struct group_settings *g = LIST_OWNER(at, struct group_settings, link);
+    LIST_EACH(struct group_settings, g, &s->groups, link) {
         g->loading = false;
         if (!check_script(g->notification_script, err) || !check_script(g->reconfig_script, err))
             return false;

@@ -179,8 +179,7 @@ static void on_probe(struct io_timer *timer) {
     int64_t due_us = io_now_us(b->io) + PROBE_US * 3 / 2;
     io_timer_set(b->io, timer, due_us - due_us % PROBE_US);
     b->unreported += b->is_large && b->unreported <= UNREPORTED_MAX;
-    LIST_FOR(at, next, &b->peers) {
-        struct peer *p = LIST_OWNER(at, struct peer, at);
+    LIST_EACH(struct peer, p, &b->peers, at) {
         bool is_idle = p->message_us == 0 || io_now_us(b->io) - p->message_us > IDLE_US;
         if (p->departed_us && io_now_us(b->io) - p->departed_us > DEPARTED_US)
             drop(p);
@@ -260,8 +259,7 @@ void bus_follow(struct bus *b, const struct slot_map *map, int self) {
 }
 
 uint64_t bus_publish(struct bus *b, const struct slice *words, int count) {
-    LIST_FOR(at, next, &b->peers) {
-        struct peer *p = LIST_OWNER(at, struct peer, at);
+    LIST_EACH(struct peer, p, &b->peers, at) {
         ensure_link(p);
         p->message_us = io_now_us(b->io);
         bool is_full = resp_writer_bytes(&p->waiting) > WAITING_MAX;

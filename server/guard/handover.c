@@ -6,8 +6,7 @@
 #define LINK_US 1000000 /* the time that replicas get to link to a new primary */
 
 static bool has_candidate(const struct guard *g) {
-    LIST_FOR(at, next, &g->parts.repl->replicas.all) {
-        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+    LIST_EACH(const struct replica, replica, &g->parts.repl->replicas.all, link) {
         if (replica->state == REPLICA_ONLINE && guard_replica_counts(g, replica)) return true;
     }
     return false;

@@ -91,8 +91,7 @@ bool heartbeat_lease_is_low(const struct heartbeat *w, int64_t now_us) {
 
 static void update_lease(struct heartbeat *w) {
     int64_t asked_us[RECORD_SENTINELS_MAX] = {0};
-    LIST_FOR(it, tmp, &w->sentinels) {
-        const struct sentinel *s = LIST_OWNER(it, struct sentinel, link);
+    LIST_EACH(const struct sentinel, s, &w->sentinels, link) {
         for (unsigned i = 0; i < w->voters.count; i++)
             if (s->renewed_us > asked_us[i] && strcmp(s->id, w->voters.sentinels[i]) == 0)
                 asked_us[i] = s->renewed_us;
@@ -106,8 +105,7 @@ static void update_lease(struct heartbeat *w) {
 static void update_majority(struct heartbeat *w) {
     int64_t heard_us[RECORD_SENTINELS_MAX] = {0};
     unsigned confirming = 0; /* a bit per voter */
-    LIST_FOR(it, tmp, &w->sentinels) {
-        const struct sentinel *s = LIST_OWNER(it, struct sentinel, link);
+    LIST_EACH(const struct sentinel, s, &w->sentinels, link) {
         for (unsigned i = 0; s->replied && i < w->voters.count; i++) {
             if (strcmp(s->id, w->voters.sentinels[i]) != 0) continue;
             if (s->heard_us > heard_us[i]) heard_us[i] = s->heard_us;
@@ -328,8 +326,7 @@ static void add(struct heartbeat *w, const struct heartbeat_message *message) {
 
 static void broadcast(struct heartbeat *w, const struct heartbeat_message *message) {
     const char *const words[] = {message->word, message->text};
-    LIST_FOR(it, tmp, &w->sentinels) {
-        struct sentinel *s = LIST_OWNER(it, struct sentinel, link);
+    LIST_EACH(struct sentinel, s, &w->sentinels, link) {
         if (!io_stream_closing(&s->stream)) send_command(s, words, 2);
     }
 }

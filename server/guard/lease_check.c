@@ -20,8 +20,7 @@ static const char unconfirmed_error[] =
 /* When the last GETACK that this member answered was sent; 0 if there is none, or if the member has fenced
  * this epoch. */
 static int64_t renewed_by(const struct guard *g, const struct record_member *m) {
-    LIST_FOR(at, next, &g->parts.repl->replicas.all) {
-        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+    LIST_EACH(const struct replica, replica, &g->parts.repl->replicas.all, link) {
         if (replica->member == NULL || strcmp(replica->member, m->id) != 0) continue;
         if (replica->state == REPLICA_ONLINE && replica->epoch <= g->epoch) return replica->renewed_us;
     }

@@ -44,8 +44,7 @@ static bool has_promotable_member(const struct record_group *group) {
 static bool replicas_are_silent(const struct guard *g) {
     const struct replicas *r = &g->parts.repl->replicas;
     if (io_now_us(g->parts.io) - r->counted_ack_us < SILENCE_US) return false;
-    LIST_FOR(at, next, &r->all) {
-        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+    LIST_EACH(const struct replica, replica, &r->all, link) {
         bool overdue = replica->asked && io_elapsed_us(g->parts.io) - replica->asked_us >= SILENCE_US;
         if (replica_counts_in_quorum(r, replica) && !overdue) return false;
     }
@@ -102,8 +101,7 @@ static bool is_standby(const struct guard *g, const struct replica *replica) {
 /* The offset that all linked replicas that still answer have acknowledged, at the standby site or outside. */
 static uint64_t linked_offset(const struct guard *g, bool at_standby) {
     uint64_t least = g->parts.repl->stream.applied;
-    LIST_FOR(at, next, &g->parts.repl->replicas.all) {
-        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+    LIST_EACH(const struct replica, replica, &g->parts.repl->replicas.all, link) {
         if (answers(g, replica) && replica->acked < least && is_standby(g, replica) == at_standby)
             least = replica->acked;
     }
@@ -116,8 +114,7 @@ static uint64_t required_offset(const struct guard *g) {
 }
 
 static bool is_linked(const struct guard *g, const struct record_member *member) {
-    LIST_FOR(at, next, &g->parts.repl->replicas.all) {
-        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+    LIST_EACH(const struct replica, replica, &g->parts.repl->replicas.all, link) {
         if (replica->member && strcmp(replica->member, member->id) == 0 && answers(g, replica)) return true;
     }
     return false;
@@ -185,8 +182,7 @@ bool safety_ask(const struct guard *g, struct write_point point, enum safety_lev
 /* --- what is behind --- */
 
 static bool has_replica_in(const struct guard *g, enum replica_state state, bool counts_standby) {
-    LIST_FOR(at, next, &g->parts.repl->replicas.all) {
-        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+    LIST_EACH(const struct replica, replica, &g->parts.repl->replicas.all, link) {
         if (replica->state == state && (counts_standby || !is_standby(g, replica))) return true;
     }
     return false;
@@ -217,8 +213,7 @@ bool safety_delays_writes(const struct guard *g, uint64_t offset) {
 
 static unsigned count_with_version(const struct replicas *r, uint64_t version) {
     unsigned count = 0;
-    LIST_FOR(at, next, &r->all) {
-        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+    LIST_EACH(const struct replica, replica, &r->all, link) {
         count += replica->state == REPLICA_ONLINE && replica->record_version >= version &&
                  r->counts(r->counts_owner, replica);
     }

@@ -359,8 +359,7 @@ bool receipts_take_inquiry(struct receipts *r, struct call *call, bool may_write
 /* Writing one receipt may drop others, so each search starts anew. Only requests in flight have drafts. */
 static bool complete_one(struct receipts *r,
                          enum receipt_kind (*complete)(void *, struct slice, struct buf *), void *owner) {
-    LIST_FOR(at, next, &r->drafts) {
-        const struct receipt *e = LIST_OWNER(at, struct receipt, in_drafts);
+    LIST_EACH(const struct receipt, e, &r->drafts, in_drafts) {
         struct buf reply = {0};
         enum receipt_kind kind = complete(owner, contents_of(e), &reply);
         bool is_kept = kind == RECEIPT_REPLY && reply.len <= CONTENTS_MAX;

@@ -45,8 +45,7 @@ static bool is_at(const struct failover *f, const struct replica *replica, const
 }
 
 static struct replica *find(struct failover *f, const char *host, int port) {
-    LIST_FOR(at, next, &f->parts.replicas->all) {
-        struct replica *replica = LIST_OWNER(at, struct replica, link);
+    LIST_EACH(struct replica, replica, &f->parts.replicas->all, link) {
         if (replica_is_server(replica) && is_at(f, replica, host, port)) return replica;
     }
     return NULL;
@@ -71,8 +70,7 @@ static void wait_for_target(struct failover *f) {
         }
         return;
     }
-    LIST_FOR(at, next, &f->parts.replicas->all) {
-        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+    LIST_EACH(const struct replica, replica, &f->parts.replicas->all, link) {
         if (!replica_is_online_server(replica) || replica->acked != f->parts.stream->applied) continue;
         if (f->host && !is_at(f, replica, f->host, f->port)) continue;
         replica_host(f->parts.replicas, replica, host);

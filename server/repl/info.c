@@ -73,8 +73,7 @@ static void write_replication(struct buf *out, void *module) {
     LINE("replicas_waiting_psync:0\r\n"); /* a full sync has no second connection */
     if (r->conf.min_to_write && r->conf.max_lag_s)
         LINE("min_slaves_good_slaves:%u\r\n", replicas_good(&r->replicas, r->conf.max_lag_s));
-    LIST_FOR(at, next, &r->replicas.all) {
-        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+    LIST_EACH(const struct replica, replica, &r->replicas.all, link) {
         if (replica_is_server(replica)) write_replica(r, replica, number++, out);
     }
     far_replicas_write_info(&r->far, out);
@@ -139,8 +138,7 @@ static void write_replicas(const struct repl *r, struct resp_writer *w) {
     char host[IO_ADDR_TEXT_MAX];
     struct resp_deferred list = resp_deferred(w);
     size_t count = 0;
-    LIST_FOR(at, next, &r->replicas.all) {
-        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+    LIST_EACH(const struct replica, replica, &r->replicas.all, link) {
         if (!replica_is_online_server(replica)) continue;
         resp_array(w, 3);
         resp_bulk_cstr(w, replica_host(&r->replicas, replica, host));

@@ -115,8 +115,7 @@ static void relink_if_site_changed(struct repl *r) {
     if (r->parts.io == NULL || strcmp(site, r->linked_site) == 0) return;
     snprintf(r->linked_site, sizeof(r->linked_site), "%s", site);
     uplink_drop(&r->uplink, NULL);
-    LIST_FOR(at, next, &r->replicas.all) {
-        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+    LIST_EACH(const struct replica, replica, &r->replicas.all, link) {
         if (replica_is_server(replica)) session_close(replica->session, false);
     }
 }
@@ -130,8 +129,7 @@ const char *repl_home_excluding(const struct repl *r, const struct replica *repl
 }
 
 void repl_enforce_home(struct repl *r) {
-    LIST_FOR(at, next, &r->replicas.all) {
-        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+    LIST_EACH(const struct replica, replica, &r->replicas.all, link) {
         if (replica_is_server(replica) && repl_home_excluding(r, replica))
             session_close(replica->session, false);
     }
@@ -335,8 +333,7 @@ static void ping_replicas(struct repl *r, int64_t now_us) {
 }
 
 static void drop_silent(struct repl *r, int64_t now_us) {
-    LIST_FOR(at, next, &r->replicas.all) {
-        struct replica *replica = LIST_OWNER(at, struct replica, link);
+    LIST_EACH(struct replica, replica, &r->replicas.all, link) {
         char name[IO_ADDR_TEXT_MAX + 16];
         if ((!replica_takes_stream(replica) && !replica_has_relay(replica)) || !replica->used_psync) continue;
         if (now_us - replica_heard_us(replica) <= (int64_t)r->conf.timeout_s * SECOND_US) continue;

@@ -35,8 +35,7 @@ static bool can_report(const struct replica *replica) {
 bool use_reports_ping_is_due(const struct use_reports *r) {
     const struct uplink_parts *parts = &r->uplink->parts;
     bool wanted = access_decides_eviction(parts->keyspace);
-    LIST_FOR(at, next, &parts->replicas->all) {
-        const struct replica *replica = LIST_OWNER(at, const struct replica, link);
+    LIST_EACH(const struct replica, replica, &parts->replicas->all, link) {
         if (can_report(replica) && replica->reports_uses != wanted) return !parts->replicas->silent;
     }
     return false;
@@ -45,8 +44,7 @@ bool use_reports_ping_is_due(const struct use_reports *r) {
 void use_reports_ping(struct use_reports *r) {
     const struct uplink_parts *parts = &r->uplink->parts;
     bool asks = false;
-    LIST_FOR(at, next, &parts->replicas->all) {
-        struct replica *replica = LIST_OWNER(at, struct replica, link);
+    LIST_EACH(struct replica, replica, &parts->replicas->all, link) {
         replica->reports_uses = can_report(replica) && access_decides_eviction(parts->keyspace);
         asks |= replica->reports_uses;
     }

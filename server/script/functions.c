@@ -63,8 +63,7 @@ static size_t bytes_of(const struct library *l) {
 }
 
 static void free_library(struct functions *f, struct library *l) {
-    LIST_FOR(at, next, &l->functions) {
-        struct function *fn = LIST_OWNER(at, struct function, link);
+    LIST_EACH(struct function, fn, &l->functions, link) {
         if (f->vm) luaL_unref(f->vm->L, LUA_REGISTRYINDEX, fn->reference);
         mem_free(fn->name);
         mem_free(fn->description);
@@ -84,8 +83,7 @@ static void take_out(struct function_set *set, struct library *l) {
 
 static void put_in(struct function_set *set, struct library *l) {
     map_put(&set->libraries, slice_of(l->name), l);
-    LIST_FOR(at, next, &l->functions) {
-        struct function *fn = LIST_OWNER(at, struct function, link);
+    LIST_EACH(struct function, fn, &l->functions, link) {
         put_named(&set->functions, slice_of(fn->name), fn);
     }
     set->bytes += bytes_of(l);

@@ -89,8 +89,7 @@ static void each(void *owner, state_visitor *visit, void *arg) {
     struct senders *all = owner;
     struct buf text = {0};
     if (all->origin) visit(arg, &senders_state, print_origin(&text, all->origin, all->export_version));
-    LIST_FOR(at, next, &all->by_age) {
-        const struct sender *s = LIST_OWNER(at, struct sender, by_age);
+    LIST_EACH(const struct sender, s, &all->by_age, by_age) {
         visit(arg, &senders_state, print(&text, (struct slice){s->name, s->len}, &s->mark));
     }
     buf_deinit(&text);

@@ -200,8 +200,7 @@ void tracking_keys_lost(struct tracking *t, bool (*is_lost)(void *owner, struct 
     if (t->tracker_count == 0) return;
     for (unsigned i = 0; i < TRACKING_TABLES; i++)
         readers_each(&t->tables[i], invalidate_if_lost, &loss);
-    LIST_FOR(it, tmp, &t->trackers) {
-        struct tracker *tracker = LIST_OWNER(it, struct tracker, all);
+    LIST_EACH(struct tracker, tracker, &t->trackers, all) {
         if (tracker->mode.broadcast) tracking_send(t, tracker, NULL, 0);
     }
 }

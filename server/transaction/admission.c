@@ -79,8 +79,7 @@ bool admission_may_coordinate(const struct transaction_parts *parts, const struc
 /* A replica that is not linked cannot be asked. */
 static bool has_replica_without_records(const struct transaction_parts *parts) {
     const struct replicas *r = &parts->repl->replicas;
-    LIST_FOR(at, next, &r->all) {
-        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+    LIST_EACH(const struct replica, replica, &r->all, link) {
         if (!replica->keeps_transactions && replica->state != REPLICA_HANDSHAKE &&
             r->counts(r->counts_owner, replica))
             return true;

@@ -650,8 +650,7 @@ static bool is_running_or_recorded(const struct coordinator *c, struct slice id)
 /* The answer waits for the journal: until then, a server that has the commit record might still take over. */
 void coordinator_take_inquiry(struct coordinator *c, struct shard_peer *peer, struct slice id) {
     if (!may_answer_inquiry(c, id) || is_running_or_recorded(c, id)) return;
-    LIST_FOR(at, next, &c->denials) {
-        const struct denial *d = LIST_OWNER(at, struct denial, link);
+    LIST_EACH(const struct denial, d, &c->denials, link) {
         if (d->peer == peer && slice_eq(buf_slice(&d->id), id)) return;
     }
     struct denial *d = mem_zalloc(sizeof(*d));
@@ -663,8 +662,7 @@ void coordinator_take_inquiry(struct coordinator *c, struct shard_peer *peer, st
 }
 
 void coordinator_lost_peer(struct coordinator *c, const struct shard_peer *peer) {
-    LIST_FOR(at, next, &c->denials) {
-        struct denial *d = LIST_OWNER(at, struct denial, link);
+    LIST_EACH(struct denial, d, &c->denials, link) {
         if (d->peer == peer) denial_destroy(d);
     }
 }
@@ -714,8 +712,7 @@ static void abandon_batches(struct link *batches) {
 void coordinator_abandon(struct coordinator *c) {
     abandon_batches(&c->forming);
     abandon_batches(&c->running);
-    LIST_FOR(at, next, &c->retries) {
-        struct txn_request *r = LIST_OWNER(at, struct txn_request, link);
+    LIST_EACH(struct txn_request, r, &c->retries, link) {
         request_fail(r, SLICE(DEPOSED_ERROR));
         request_destroy(r);
     }

@@ -104,8 +104,7 @@ static void on_bytes(void *owner, struct slice bytes) {
 
 struct shard_link *links_to(struct links *links, struct slice group) {
     static const struct resp_client_ops ops = {.up = on_up, .down = on_down, .push = on_bytes};
-    LIST_FOR(at, next, &links->all) {
-        struct shard_link *link = LIST_OWNER(at, struct shard_link, in_links);
+    LIST_EACH(struct shard_link, link, &links->all, in_links) {
         if (slice_eq(slice_of(link->group), group)) return link;
     }
     struct shard_link *link = mem_zalloc(sizeof(*link));
@@ -205,8 +204,7 @@ static void check_connection(struct shard_link *link) {
 }
 
 void links_receive(struct links *links) {
-    LIST_FOR(at, next, &links->all) {
-        struct shard_link *link = LIST_OWNER(at, struct shard_link, in_links);
+    LIST_EACH(struct shard_link, link, &links->all, in_links) {
         read_input(link);
         deliver(link, buf_slice(&link->refusals));
         buf_clear(&link->refusals);
@@ -287,8 +285,7 @@ static void connect_to_primary(struct shard_link *link) {
 
 bool links_flush(struct links *links) {
     bool waits = false;
-    LIST_FOR(at, next, &links->all) {
-        struct shard_link *link = LIST_OWNER(at, struct shard_link, in_links);
+    LIST_EACH(struct shard_link, link, &links->all, in_links) {
         if (link->outbox.len && !link->lost) {
             if (!resp_client_is_up(&link->client))
                 connect_to_primary(link);
@@ -305,8 +302,7 @@ bool links_flush(struct links *links) {
 
 bool links_close(struct links *links) {
     bool drained = true;
-    LIST_FOR(at, next, &links->all) {
-        struct shard_link *link = LIST_OWNER(at, struct shard_link, in_links);
+    LIST_EACH(struct shard_link, link, &links->all, in_links) {
         reset(link);
         drained &= resp_client_is_drained(&link->client);
     }

@@ -495,8 +495,7 @@ void participant_tick(struct participant *p) {
 
 void participant_work(struct participant *p) {
     struct budget budget = budget_for(p->parts->measured, TRANSACTION_WORK_US);
-    LIST_FOR(at, next, &p->jobs) {
-        struct job *job = LIST_OWNER(at, struct job, link);
+    LIST_EACH(struct job, job, &p->jobs, link) {
         if (job->stage == LENDING)
             lend(job, &budget);
         else if (job->stage == BUILDING)
@@ -505,8 +504,7 @@ void participant_work(struct participant *p) {
 }
 
 void participant_lost_peer(struct participant *p, const struct shard_peer *peer) {
-    LIST_FOR(at, next, &p->jobs) {
-        struct job *job = LIST_OWNER(at, struct job, link);
+    LIST_EACH(struct job, job, &p->jobs, link) {
         if (job->peer != peer) continue;
         job->peer = NULL;
         if (is_preparing(job)) withdraw(job);

@@ -4,8 +4,7 @@
 #include "common/base/mem.h"
 
 static struct shard_peer *find(const struct peers *peers, const struct session *s) {
-    LIST_FOR(at, next, &peers->all) {
-        struct shard_peer *peer = LIST_OWNER(at, struct shard_peer, in_peers);
+    LIST_EACH(struct shard_peer, peer, &peers->all, in_peers) {
         if (peer->session == s) return peer;
     }
     return NULL;
@@ -101,8 +100,7 @@ static bool is_closing(const struct shard_peer *peer) {
 }
 
 void peers_receive(struct peers *peers) {
-    LIST_FOR(at, next, &peers->all) {
-        struct shard_peer *peer = LIST_OWNER(at, struct shard_peer, in_peers);
+    LIST_EACH(struct shard_peer, peer, &peers->all, in_peers) {
         struct fields r = {.rest = buf_slice(&peer->inbox)};
         for (struct message m; !is_closing(peer) && message_next(&r, &m);)
             peers->on_message(peers->owner, peer, &m);
@@ -112,8 +110,7 @@ void peers_receive(struct peers *peers) {
 
 /* `resume` sends in this turn. session_output_pending would let the answers wait as published messages do. */
 void peers_flush(struct peers *peers) {
-    LIST_FOR(at, next, &peers->all) {
-        struct shard_peer *peer = LIST_OWNER(at, struct shard_peer, in_peers);
+    LIST_EACH(struct shard_peer, peer, &peers->all, in_peers) {
         struct session *s = peer->session;
         if (peer->outbox.len == 0 || is_closing(peer)) continue;
         resp_bulk_slice(&s->reply, buf_slice(&peer->outbox));

@@ -76,8 +76,7 @@ void safe_waits_ask(struct safe_waits *waits) {
     struct io *io = waits->io;
     waits->must_ask = false;
     if (list_empty(&waits->all)) return;
-    LIST_FOR(at, next, &waits->all) {
-        const struct safe_wait *wait = LIST_OWNER(at, struct safe_wait, link);
+    LIST_EACH(const struct safe_wait, wait, &waits->all, link) {
         if (is_in_epoch(waits, wait)) safety_ask(waits->guard, point_of(wait), SAFE_AS_PROMISED);
     }
     if (!io_timer_is_set(&waits->recheck)) io_timer_set(io, &waits->recheck, io_now_us(io) + RECHECK_US);

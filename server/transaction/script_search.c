@@ -103,8 +103,7 @@ static void scan_call(struct scan *scan, const struct call *call) {
 /* --- silent shards --- */
 
 static struct silent_shard *find_silent(const struct script_search *s, const struct shard_link *to) {
-    LIST_FOR(at, next, &s->silent) {
-        struct silent_shard *shard = LIST_OWNER(at, struct silent_shard, link);
+    LIST_EACH(struct silent_shard, shard, &s->silent, link) {
         if (shard->to == to) return shard;
     }
     return NULL;
@@ -128,8 +127,7 @@ static void end_silence(struct silent_shard *shard) {
 }
 
 static void tend_silent(struct script_search *s) {
-    LIST_FOR(at, next, &s->silent) {
-        struct silent_shard *shard = LIST_OWNER(at, struct silent_shard, link);
+    LIST_EACH(struct silent_shard, shard, &s->silent, link) {
         const struct record_group *group = group_of(s, shard->to);
         if (group == NULL || group->epoch != shard->epoch) {
             end_silence(shard);
@@ -299,8 +297,7 @@ static void on_message(void *owner, struct shard_link *from, const struct messag
     struct script_search *s = owner;
     struct silent_shard *silent = find_silent(s, from);
     if (silent) end_silence(silent);
-    LIST_FOR(at, next, &s->running) {
-        struct search *search = LIST_OWNER(at, struct search, link);
+    LIST_EACH(struct search, search, &s->running, link) {
         if (m->type != MESSAGE_SCRIPTS || !slice_eq(id_of(search), m->id)) continue;
         struct shard_link **entry = find_awaited(search, from);
         if (entry) stop_awaiting(search, entry);
@@ -311,8 +308,7 @@ static void on_message(void *owner, struct shard_link *from, const struct messag
 
 static void on_loss(void *owner, struct shard_link *to) {
     struct script_search *s = owner;
-    LIST_FOR(at, next, &s->running) {
-        struct search *search = LIST_OWNER(at, struct search, link);
+    LIST_EACH(struct search, search, &s->running, link) {
         struct shard_link **entry = find_awaited(search, to);
         if (entry && group_of(s, to) == NULL)
             stop_awaiting(search, entry); /* its scripts have moved with its slots */

@@ -104,8 +104,7 @@ static uint32_t obtain_node(struct vector_index *index, const void *vector, bool
 }
 
 static void tell_readers(struct vector_index *index, uint32_t id) {
-    LIST_FOR(link, next, &index->readers) {
-        struct index_reader *reader = LIST_OWNER(link, struct index_reader, link);
+    LIST_EACH(struct index_reader, reader, &index->readers, link) {
         reader->saw_change = true;
         candidates_push(&reader->ranked, (struct candidate){.distance = -INFINITY, .id = id});
     }

@@ -196,8 +196,7 @@ static void on_check_due(struct io_timer *timer) {
 /* NULL means the keys of all servers. */
 static void mark_keys_of(struct awaited_keys *table, const struct upstream *u) {
     struct servers *s = table->clients->servers;
-    LIST_FOR(at, next, &table->all) {
-        struct awaited_key *key = LIST_OWNER(at, struct awaited_key, all);
+    LIST_EACH(struct awaited_key, key, &table->all, all) {
         if (u == NULL ||
             servers_owner(s, router_key_place(&s->router, key->subject.db, key->subject.name)) == u)
             mark_stale(key);
@@ -285,8 +284,7 @@ struct awaited_key *awaited_keys_get(struct awaited_keys *table, const struct aw
 
 void awaited_keys_tend(struct awaited_keys *table) {
     if (table->conns == NULL) return;
-    LIST_FOR(at, next, &table->all) {
-        struct awaited_key *key = LIST_OWNER(at, struct awaited_key, all);
+    LIST_EACH(struct awaited_key, key, &table->all, all) {
         bool was_used = key->was_used;
         key->was_used = !list_empty(&key->queue);
         if (key->was_used)

@@ -39,8 +39,7 @@ bool requeue_applies(const struct command_spec *spec) {
 
 static void broken(struct backend *b) {
     const struct clients *c = b->upstream->thread->members[CREW_CLIENTS];
-    LIST_FOR(at, next, &c->orphans) {
-        struct orphan *o = LIST_OWNER(at, struct orphan, link);
+    LIST_EACH(struct orphan, o, &c->orphans, link) {
         if (o->backend == b) o->backend = NULL;
     }
 }

@@ -199,8 +199,7 @@ static bool reserve(const struct wait_queues *q, struct stake *s, uint64_t shard
 static void serve(struct wait_queues *q, struct awaited_key *key) {
     if (key->count == 0 && !key->is_refused) return;
     bool competes = key->count && key->subject.kind != BLOCKING_STREAM, is_held_up = false;
-    LIST_FOR(at, next, &key->queue) {
-        struct stake *s = LIST_OWNER(at, struct stake, queue);
+    LIST_EACH(struct stake, s, &key->queue, queue) {
         struct ticket *t = s->ticket;
         if (!has_news(s)) continue;
         struct shards shards = shards_of(q, t);
@@ -232,8 +231,7 @@ static bool is_confirmed(struct stake *s) {
 }
 
 static void confirm(struct wait_queues *q, struct awaited_key *key) {
-    LIST_FOR(at, next, &key->unconfirmed) {
-        struct stake *s = LIST_OWNER(at, struct stake, unconfirmed);
+    LIST_EACH(struct stake, s, &key->unconfirmed, unconfirmed) {
         if (key->asked_at < s->ticket->entered_at) {
             check_for_arrival(key);
             return;
@@ -397,8 +395,7 @@ void wait_queues_tend(struct wait_queues *q, int64_t now_us) {
     if (now_us - q->tended_us < PERIOD_US) return;
     q->tended_us = now_us;
     awaited_keys_tend(q->keys);
-    LIST_FOR(at, next, &q->tickets) {
-        struct ticket *t = LIST_OWNER(at, struct ticket, all);
+    LIST_EACH(struct ticket, t, &q->tickets, all) {
         if (!t->is_woken) tend_ticket(q, t);
     }
     flush(q);

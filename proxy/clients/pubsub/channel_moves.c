@@ -27,8 +27,7 @@ static void forget(struct copy *copy) {
 }
 
 static void expire(struct link *list, int64_t before_us) {
-    LIST_FOR(at, next, list) {
-        struct copy *copy = LIST_OWNER(at, struct copy, link);
+    LIST_EACH(struct copy, copy, list, link) {
         if (copy->at_us >= before_us) return;
         forget(copy);
     }
@@ -44,8 +43,7 @@ static void remember(struct link *list, unsigned slot, struct slice message, int
 }
 
 static bool cancel_twin(struct link *list, unsigned slot, struct slice message) {
-    LIST_FOR(at, next, list) {
-        struct copy *copy = LIST_OWNER(at, struct copy, link);
+    LIST_EACH(struct copy, copy, list, link) {
         if (copy->slot != slot || !slice_eq((struct slice){copy->bytes, copy->len}, message)) continue;
         forget(copy);
         return true;
@@ -110,8 +108,7 @@ bool channel_moves_tend(struct channel_moves *m, int64_t now_us,
         }
         pending |= moved->from != NULL;
     }
-    LIST_FOR(at, next, &m->withheld) {
-        struct copy *copy = LIST_OWNER(at, struct copy, link);
+    LIST_EACH(struct copy, copy, &m->withheld, link) {
         if (m->slots[copy->slot].from) continue;
         deliver(owner, (struct slice){copy->bytes, copy->len});
         forget(copy);

@@ -83,8 +83,7 @@ void copy_events_deinit(struct copy_events *e) {
 
 void copy_events_forget(struct copy_events *e, const struct upstream *u) {
     uint64_t server = hints_server_id(u->shard);
-    LIST_FOR(at, next, &e->by_age) {
-        struct debt *debt = LIST_OWNER(at, struct debt, link);
+    LIST_EACH(struct debt, debt, &e->by_age, link) {
         if (debt->id.server == server) remove_debt(e, debt);
     }
 }
@@ -92,8 +91,7 @@ void copy_events_forget(struct copy_events *e, const struct upstream *u) {
 bool copy_events_tend(struct copy_events *e) {
     struct servers *s = e->servers;
     uint64_t untrusted_before = e->untrusted;
-    LIST_FOR(at, next, &e->by_age) {
-        struct debt *debt = LIST_OWNER(at, struct debt, link);
+    LIST_EACH(struct debt, debt, &e->by_age, link) {
         if (io_now_us(s->thread->io) - debt->grown_us < DEBT_US) break;
         remove_debt(e, debt);
     }

@@ -95,8 +95,7 @@ static void drop_messages(struct merge *m, struct part *p) {
 }
 
 static void bundle_destroy(struct merge *m, struct bundle *b) {
-    LIST_FOR(at, next, &b->parts) {
-        struct part *p = LIST_OWNER(at, struct part, in_bundle);
+    LIST_EACH(struct part, p, &b->parts, in_bundle) {
         if (p->feed && p->feed->marked == p) p->feed->marked = NULL;
         list_remove(&p->in_queue);
         buf_deinit(&p->messages);

@@ -61,8 +61,7 @@ static void remember(struct tracking *t, struct slice key, uint64_t id) {
 static void forget_all(struct tracking *t) {
     for (unsigned i = 0; i < TRACKING_PARTS; i++)
         readers_clear(&t->keys[i]);
-    LIST_FOR(at, next, &t->trackers) {
-        struct tracker *tracker = LIST_OWNER(at, struct tracker, all);
+    LIST_EACH(struct tracker, tracker, &t->trackers, all) {
         if (!tracker->mode.broadcast && !tracker->conns) tracking_send_all(tracker);
     }
 }
@@ -277,8 +276,7 @@ static void settle(struct tracker *t) {
 }
 
 void trackers_settle(struct tracking *t) {
-    LIST_FOR(at, next, &t->trackers) {
-        struct tracker *tracker = LIST_OWNER(at, struct tracker, all);
+    LIST_EACH(struct tracker, tracker, &t->trackers, all) {
         if (tracker->whole && !tracker->finds_target) settle(tracker);
     }
 }

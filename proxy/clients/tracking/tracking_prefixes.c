@@ -41,8 +41,7 @@ static bool listens(const struct tracker *t, const struct broadcast *b) {
 }
 
 static void invalidate_members(struct broadcast *b) {
-    LIST_FOR(at, next, &b->tracking->trackers) {
-        struct tracker *t = LIST_OWNER(at, struct tracker, all);
+    LIST_EACH(struct tracker, t, &b->tracking->trackers, all) {
         if (t->mode.broadcast && !t->conns && listens(t, b)) tracking_send(t, NULL, 0, false);
     }
 }
@@ -128,8 +127,7 @@ static struct slice *words_with(const struct broadcast *b, struct slice bytes, i
 }
 
 static struct broadcast *broadcast_for(struct tracking *t, struct slice bytes) {
-    LIST_FOR(at, next, &t->broadcasts) {
-        struct broadcast *b = LIST_OWNER(at, struct broadcast, link);
+    LIST_EACH(struct broadcast, b, &t->broadcasts, link) {
         if (accepts_prefix(b, bytes)) return b;
     }
     struct broadcast *b = mem_zalloc(sizeof(*b));
@@ -227,8 +225,7 @@ bool prefixes_are_ready(const struct tracker *t, const char **refusal) {
 
 size_t prefixes_count(const struct tracking *t) {
     size_t count = 0;
-    LIST_FOR(at, next, (struct link *)(uintptr_t)&t->broadcasts) {
-        const struct broadcast *b = LIST_OWNER(at, struct broadcast, link);
+    LIST_EACH(const struct broadcast, b, &t->broadcasts, link) {
         size_t cursor = 0;
         struct slice name;
         void *p;

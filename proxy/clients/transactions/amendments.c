@@ -46,8 +46,7 @@ void amendments_insert(struct amendments **a, unsigned index, amendment_handler 
 
 void amendments_destroy(struct amendments **a) {
     if (*a == NULL) return;
-    LIST_FOR(at, next, &(*a)->all) {
-        struct amendment *one = LIST_OWNER(at, struct amendment, link);
+    LIST_EACH(struct amendment, one, &(*a)->all, link) {
         mem_free(one->argv);
         mem_free(one);
     }

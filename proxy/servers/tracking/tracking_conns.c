@@ -32,8 +32,7 @@ struct inval_conn {
 /* --- invalidation connections --- */
 
 static struct inval_conn *inval_conn_at(const struct tracking_conns *tc, const struct upstream *u) {
-    LIST_FOR(at, next, &u->inval_conns) {
-        struct inval_conn *inval_conn = LIST_OWNER(at, struct inval_conn, at);
+    LIST_EACH(struct inval_conn, inval_conn, &u->inval_conns, at) {
         if (inval_conn->conns == tc) return inval_conn;
     }
     return NULL;
@@ -101,8 +100,7 @@ static void broken(struct backend *b) {
     inval_conn->backend = NULL;
     list_remove(&inval_conn->in_set);
     list_remove(&inval_conn->at);
-    LIST_FOR(at, next, &inval_conn->upstream->backends) {
-        struct backend *one = LIST_OWNER(at, struct backend, all);
+    LIST_EACH(struct backend, one, &inval_conn->upstream->backends, all) {
         if (conns_without_side(one->conns_id) == tc->number) one->tracks = false;
     }
     if (inval_conn->ready) report_lost(tc, inval_conn->upstream);
@@ -227,8 +225,7 @@ static void track(struct tracking_conns *tc, struct backend *b) {
 }
 
 static struct tracking_conns *find(struct servers *s, uint64_t number) {
-    LIST_FOR(at, next, &s->tracking_conns) {
-        struct tracking_conns *tc = LIST_OWNER(at, struct tracking_conns, all);
+    LIST_EACH(struct tracking_conns, tc, &s->tracking_conns, all) {
         if (tc->number == number) return tc;
     }
     return NULL;
@@ -287,8 +284,7 @@ void tracking_conns_add_prefix(struct tracking_conns *tc, struct slice prefix, c
     mem_free(tc->words);
     tc->words = slices_copy(words, count);
     tc->word_count = count;
-    LIST_FOR(at, next, &tc->inval_conns) {
-        struct inval_conn *inval_conn = LIST_OWNER(at, struct inval_conn, in_set);
+    LIST_EACH(struct inval_conn, inval_conn, &tc->inval_conns, in_set) {
         inval_conn->ready = false;
         ask(inval_conn,
             (struct slice[]){SLICE("CLIENT"), SLICE("TRACKING"), SLICE("ON"), SLICE("BCAST"), SLICE("PREFIX"),
@@ -364,8 +360,7 @@ static void report_unconnected(struct tracking_conns *tc) {
 
 static void poll_inval_conns(struct tracking_conns *tc) {
     if (is_broadcast(tc)) report_unconnected(tc);
-    LIST_FOR(at, next, &tc->inval_conns) {
-        struct inval_conn *inval_conn = LIST_OWNER(at, struct inval_conn, in_set);
+    LIST_EACH(struct inval_conn, inval_conn, &tc->inval_conns, in_set) {
         if (!inval_conn->ready || inval_conn->asked) continue;
         if (inval_conn->slotless)
             ask(inval_conn, &SLICE("PING"), 1, on_slots);
@@ -379,8 +374,7 @@ static void poll_inval_conns(struct tracking_conns *tc) {
 static void end_answered(const struct tracking_conns *tc, struct upstream *u) {
     for (unsigned i = 0; i < u->replica_count; i++)
         end_answered(tc, u->replicas[i]);
-    LIST_FOR(at, next, &u->backends) {
-        struct backend *b = LIST_OWNER(at, struct backend, all);
+    LIST_EACH(struct backend, b, &u->backends, all) {
         if (conns_without_side(b->conns_id) == tc->number && backend_is_answered(b))
             backend_close(b, "it is not needed any more");
     }
@@ -398,8 +392,7 @@ static void end(struct tracking_conns *tc) {
         if (s->of[i]) end_answered(tc, s->of[i]);
     for (unsigned i = 0; i < s->unmapped_count; i++)
         end_answered(tc, s->unmapped[i]);
-    LIST_FOR(at, next, &tc->inval_conns) {
-        const struct inval_conn *inval_conn = LIST_OWNER(at, struct inval_conn, in_set);
+    LIST_EACH(const struct inval_conn, inval_conn, &tc->inval_conns, in_set) {
         backend_close(inval_conn->backend, "it is not needed any more");
     }
     if (tc->connections == 0) destroy(tc);
@@ -407,8 +400,7 @@ static void end(struct tracking_conns *tc) {
 
 /* Invalidates reads that were sent while their server had no ready invalidation connection. */
 static void report_untracked_reads(struct tracking_conns *tc) {
-    LIST_FOR(at, next, &tc->inval_conns) {
-        struct inval_conn *inval_conn = LIST_OWNER(at, struct inval_conn, in_set);
+    LIST_EACH(struct inval_conn, inval_conn, &tc->inval_conns, in_set) {
         if (inval_conn->untracked_reads) report_lost(tc, inval_conn->upstream);
         inval_conn->untracked_reads = false;
     }
@@ -423,8 +415,7 @@ static void report_takeovers(struct tracking_conns *tc) {
 }
 
 void tracking_conns_tend(struct servers *s, int64_t now_us) {
-    LIST_FOR(at, next, &s->tracking_conns) {
-        struct tracking_conns *tc = LIST_OWNER(at, struct tracking_conns, all);
+    LIST_EACH(struct tracking_conns, tc, &s->tracking_conns, all) {
         if (tc->ops == NULL) {
             end(tc);
             continue;

@@ -131,8 +131,7 @@ void shutdown_drain_log(const struct shutdown_drain *d) {
     unsigned lagging = count_lagging(d), count = replicas_count_servers(d->replicas);
     uint64_t end = d->replicas->parts.stream->applied;
     if (d->keyspace->follows || count == 0) return;
-    LIST_FOR(at, next, &d->replicas->all) {
-        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+    LIST_EACH(const struct replica, replica, &d->replicas->all, link) {
         char name[IO_ADDR_TEXT_MAX + 16];
         if (!is_lagging(d, replica)) continue;
         log_notice(d->log, "Lagging replica %s reported offset %llu behind master, lag=%lld, state=%s.",

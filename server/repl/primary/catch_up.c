@@ -167,8 +167,7 @@ static void compare(struct catch_up *c, struct replica *replica) {
 
 static struct replica *first_with(const struct catch_up *c, bool has_run) {
     struct replica *far = NULL; /* replicas at this site come first */
-    LIST_FOR(at, next, &c->replicas->all) {
-        struct replica *replica = LIST_OWNER(at, struct replica, link);
+    LIST_EACH(struct replica, replica, &c->replicas->all, link) {
         if (replica->catch_up == CATCH_UP_NO || (replica->session->flags & SESSION_CLOSE_NOW)) continue;
         if ((replica->catch_up != CATCH_UP_WANTED) != has_run) continue;
         if (!replica->far) return replica;

@@ -35,8 +35,7 @@
 
 static unsigned count_in(const struct full_sync *f, enum replica_state state) {
     unsigned count = 0;
-    LIST_FOR(at, next, &f->parts.replicas->all) {
-        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+    LIST_EACH(const struct replica, replica, &f->parts.replicas->all, link) {
         count += replica->state == state && !(replica->session->flags & SESSION_CLOSE_NOW);
     }
     return count;
@@ -44,16 +43,14 @@ static unsigned count_in(const struct full_sync *f, enum replica_state state) {
 
 static void each(struct full_sync *f, enum replica_state state,
                  void (*visit)(struct full_sync *f, struct replica *replica, void *arg), void *arg) {
-    LIST_FOR(at, next, &f->parts.replicas->all) {
-        struct replica *replica = LIST_OWNER(at, struct replica, link);
+    LIST_EACH(struct replica, replica, &f->parts.replicas->all, link) {
         if (replica->state == state && !(replica->session->flags & SESSION_CLOSE_NOW)) visit(f, replica, arg);
     }
 }
 
 static unsigned count_waiting(const struct full_sync *f, enum catch_up_state catch_up) {
     unsigned count = 0;
-    LIST_FOR(at, next, &f->parts.replicas->all) {
-        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+    LIST_EACH(const struct replica, replica, &f->parts.replicas->all, link) {
         count += replica->state == REPLICA_WAITING && replica->catch_up == catch_up &&
                  !(replica->session->flags & SESSION_CLOSE_NOW);
     }
@@ -103,8 +100,7 @@ static bool is_link_congested(const struct full_sync *f, const struct replica *r
  * site. Otherwise its output grows, up to the output limit. */
 static bool waits_for_far_replica(const struct full_sync *f) {
     bool is_congested = false;
-    LIST_FOR(at, next, &f->parts.replicas->all) {
-        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+    LIST_EACH(const struct replica, replica, &f->parts.replicas->all, link) {
         if (replica->state != REPLICA_SYNCING && replica->state != REPLICA_WAITING) continue;
         if (!replica->far && !replica->is_tool) return false;
         is_congested |= replica->far && is_link_congested(f, replica);
@@ -254,8 +250,7 @@ static struct format choose_format(const struct full_sync *f) {
     struct format format = {.streamed = false, .valkey = true};
     if (count_waiting(f, CATCH_UP_READY))
         return (struct format){.streamed = true, .catch_up = CATCH_UP_READY};
-    LIST_FOR(at, next, &f->parts.replicas->all) {
-        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+    LIST_EACH(const struct replica, replica, &f->parts.replicas->all, link) {
         if (replica->state != REPLICA_WAITING || (replica->session->flags & SESSION_CLOSE_NOW)) continue;
         if (replica->catch_up) continue;
         if (accepts_diskless(replica) && !format.streamed)

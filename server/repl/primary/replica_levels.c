@@ -46,8 +46,7 @@ static void forget(struct peer *peer) {
 }
 
 static void forget_same(struct replica_levels *l, const struct peer *peer) {
-    LIST_FOR(at, next, &l->remembered) {
-        struct peer *other = LIST_OWNER(at, struct peer, link);
+    LIST_EACH(struct peer, other, &l->remembered, link) {
         bool same_member = peer->member[0] && strcmp(other->member, peer->member) == 0;
         if (same_member || strcmp(other->name, peer->name) == 0) forget(other);
     }
@@ -81,8 +80,7 @@ static const struct record_group *group_of(const struct replica_levels *l) {
 }
 
 static bool remembers_member(const struct replica_levels *l, const char *id) {
-    LIST_FOR(at, next, &l->remembered) {
-        const struct peer *peer = LIST_OWNER(at, struct peer, link);
+    LIST_EACH(const struct peer, peer, &l->remembered, link) {
         if (!peer->unseen && strcmp(peer->member, id) == 0) return true;
     }
     return false;
@@ -114,8 +112,7 @@ void replica_levels_cron(struct replica_levels *l) {
     LIST_FOR(at, next, &l->replicas->all) {
         replica_levels_remember(l, LIST_OWNER(at, struct replica, link));
     }
-    LIST_FOR(at, next, &l->remembered) {
-        struct peer *peer = LIST_OWNER(at, struct peer, link);
+    LIST_EACH(struct peer, peer, &l->remembered, link) {
         if (!is_awaited(l, peer)) forget(peer);
     }
 }
@@ -131,14 +128,12 @@ unsigned replica_levels_of_data(const struct replica_levels *l) {
 /* Returns the usable level. If that is below this server's own, `lowest` (may be NULL) gets the reason. */
 static unsigned find_usable(const struct replica_levels *l, struct peer *lowest) {
     unsigned usable = FEATURE_LEVEL_CURRENT;
-    LIST_FOR(at, next, &l->replicas->all) {
-        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+    LIST_EACH(const struct replica, replica, &l->replicas->all, link) {
         if (!follows_stream(replica) || replica->chain_level >= usable) continue;
         usable = replica->chain_level;
         if (lowest) *lowest = peer_of(l, replica);
     }
-    LIST_FOR(at, next, &l->remembered) {
-        const struct peer *peer = LIST_OWNER(at, struct peer, link);
+    LIST_EACH(const struct peer, peer, &l->remembered, link) {
         unsigned level = peer->unseen ? l->written : peer->level;
         if (level >= usable || !is_awaited(l, peer)) continue;
         usable = level;

@@ -145,8 +145,7 @@ uint64_t replica_queue_stream(struct replicas *r, struct replica *replica) {
 
 void replicas_send_stream(struct replicas *r) {
     if (r->count == 0) return;
-    LIST_FOR(at, next, &r->all) {
-        struct replica *replica = LIST_OWNER(at, struct replica, link);
+    LIST_EACH(struct replica, replica, &r->all, link) {
         if (replica->state >= REPLICA_SYNCING && !replica->far &&
             !(replica->session->flags & SESSION_CLOSE_NOW))
             r->bytes_out += replica_queue_stream(r, replica);
@@ -172,8 +171,7 @@ void replicas_request_acks(struct replicas *r) {
 }
 
 void replicas_disconnect(struct replicas *r) {
-    LIST_FOR(at, next, &r->all) {
-        struct replica *replica = LIST_OWNER(at, struct replica, link);
+    LIST_EACH(struct replica, replica, &r->all, link) {
         if (replica->state != REPLICA_HANDSHAKE) session_close(replica->session, false);
     }
 }
@@ -190,8 +188,7 @@ unsigned replicas_count_servers(const struct replicas *r) {
 
 unsigned replicas_count_acked(const struct replicas *r, uint64_t offset, bool durable) {
     unsigned count = 0;
-    LIST_FOR(at, next, &r->all) {
-        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+    LIST_EACH(const struct replica, replica, &r->all, link) {
         if (!replica_is_online_server(replica)) continue;
         count += (durable ? replica->durable : replica->acked) >= offset;
     }
@@ -205,8 +202,7 @@ bool replica_counts_in_quorum(const struct replicas *r, const struct replica *re
 
 static unsigned count_with(const struct replicas *r, uint64_t offset) {
     unsigned count = 0;
-    LIST_FOR(at, next, &r->all) {
-        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+    LIST_EACH(const struct replica, replica, &r->all, link) {
         count += replica->acked >= offset && replica_counts_in_quorum(r, replica);
     }
     return count;
@@ -214,8 +210,7 @@ static unsigned count_with(const struct replicas *r, uint64_t offset) {
 
 uint64_t replicas_quorum_offset(const struct replicas *r, unsigned count) {
     uint64_t best = 0;
-    LIST_FOR(at, next, &r->all) {
-        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+    LIST_EACH(const struct replica, replica, &r->all, link) {
         if (replica_counts_in_quorum(r, replica) && replica->acked > best &&
             count_with(r, replica->acked) >= count)
             best = replica->acked;
@@ -226,8 +221,7 @@ uint64_t replicas_quorum_offset(const struct replicas *r, unsigned count) {
 unsigned replicas_good(const struct replicas *r, int max_lag_s) {
     unsigned count = 0;
     int64_t now_us = io_now_us(r->parts.io);
-    LIST_FOR(at, next, &r->all) {
-        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+    LIST_EACH(const struct replica, replica, &r->all, link) {
         count += replica_is_online_server(replica) && (now_us - replica->acked_us) / 1000000 <= max_lag_s;
     }
     return count;
@@ -235,8 +229,7 @@ unsigned replicas_good(const struct replicas *r, int max_lag_s) {
 
 uint64_t replicas_oldest_needed(const struct replicas *r) {
     uint64_t least = r->parts.stream->applied;
-    LIST_FOR(at, next, &r->all) {
-        const struct replica *replica = LIST_OWNER(at, struct replica, link);
+    LIST_EACH(const struct replica, replica, &r->all, link) {
         if (replica->state >= REPLICA_SYNCING && !replica->snapshot_only && replica->sent < least)
             least = replica->sent;
     }

@@ -57,8 +57,7 @@ static void producer_free(struct stream_producer *p) {
 static void before_change(struct stream_idmp *idmp, struct stream_producer *p) {
     if (likely(p->walk_slot == NULL)) return;
     struct stream_producer *copy = producer_create(stream_producer_name(p));
-    LIST_FOR(at, next, &p->oldest_first) {
-        const struct stream_iid *iid = LIST_OWNER(at, struct stream_iid, link);
+    LIST_EACH(const struct stream_iid, iid, &p->oldest_first, link) {
         iid_append(copy, stream_iid_name(iid), iid->entry);
     }
     *idmp->walk_copied_bytes += copy->bytes;
@@ -207,8 +206,7 @@ struct stream_idmp *stream_idmp_copy(const struct stream_idmp *idmp) {
     struct stream_producer *p;
     name_cursor_begin(&producers, &idmp->producers);
     while ((p = name_cursor_next(&producers))) {
-        LIST_FOR(at, next, &p->oldest_first) {
-            const struct stream_iid *iid = LIST_OWNER(at, struct stream_iid, link);
+        LIST_EACH(const struct stream_iid, iid, &p->oldest_first, link) {
             insert(copy, stream_producer_name(p), stream_iid_name(iid), iid->entry,
                    (struct stream_id){iid->deadline.ms, ++copy->serial});
         }
