@@ -210,7 +210,7 @@ static void write_failed(struct exec *x, struct resp_writer *w, const struct res
     buf_deinit(&element);
 }
 
-/* Replaces the unsent chunks from `first` up to `end` with what `w` holds. */
+/* Replaces the unsent chunks from `first` up to `end` with what `w` holds, which is not empty. */
 static void replace_part(struct client *c, struct resp_chunk *first, struct resp_chunk *end,
                          struct resp_writer *w) {
     struct resp_chunk *before = NULL, *last = w->last;
@@ -219,12 +219,9 @@ static void replace_part(struct client *c, struct resp_chunk *first, struct resp
     c->out_bytes += resp_writer_bytes(w);
     c->out_memory += w->chunk_bytes;
     struct resp_chunk *chain = resp_writer_take(w);
-    if (last)
-        last->next = end;
-    else
-        chain = end;
+    last->next = end;
     *(before ? &before->next : &c->out_first) = chain;
-    if (end == NULL) c->out_last = last ? last : before;
+    if (end == NULL) c->out_last = last;
     if (c->out_unsent == first) c->out_unsent = chain;
     bool was_full = c->out_bytes > NET_UNREAD_MAX;
     release_chunks(c, first, end);
@@ -295,6 +292,7 @@ void net_durability_check(struct net *net) {
         }
     }
     postponed_settle(net, UNCONFIRMED, late_ms, true);
+    net_gate_opened(net); /* safe replies may have waited behind the failed ones */
 }
 
 static bool awaits_replicas(const struct net *net, const struct gate_marks *m) {
@@ -303,9 +301,21 @@ static bool awaits_replicas(const struct net *net, const struct gate_marks *m) {
     return false;
 }
 
-/* No mark that waits for replicas may remain, because its positions count as safe afterwards. */
+static void collect(struct client *c);
+
+/* No reply that waits for replicas may remain, because its positions count as safe afterwards. Those of this
+ * turn have no mark yet. A session in the middle of a reply cannot get one, so its wait must time out. */
 void net_durability_failed(void *owner, const char *error) {
     struct net *net = owner;
+    LIST_FOR(it, tmp, &net->clients) {
+        struct client *c = LIST_OWNER(it, struct client, all);
+        struct session *s = &c->session;
+        if (s->durability_wait == NULL || s->flags & SESSION_CLOSE_NOW) continue;
+        if (s != exec_running_session(net->exec) && !exec_session_has_yielded(net->exec, s))
+            collect(c);
+        else if (durability_awaits_replicas(net->durability, s->durability_wait))
+            s->durability_wait->positions[PROMISE_REPLICAS] = UINT64_MAX;
+    }
     LIST_FOR(it, tmp, &net->gated) {
         struct client *c = LIST_OWNER(it, struct gate_marks, link)->client;
         postpone_marks(c);
@@ -313,6 +323,7 @@ void net_durability_failed(void *owner, const char *error) {
             rewrite_first(c, error);
     }
     postponed_settle(net, error, INT64_MAX, true);
+    net_gate_opened(net);
 }
 
 void net_withhold(struct net *net, enum net_withheld which) {

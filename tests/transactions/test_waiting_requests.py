@@ -237,6 +237,40 @@ def test_a_demotion_fails_a_reply_behind_one_that_waits_for_the_disk(sandbox):
     assert "UNCONFIRMED" in str(read_or_error(client))
 
 
+@pytest.mark.parametrize("sender", ["client", "proxy", "admin"])
+def test_a_demotion_fails_a_write_of_its_own_turn(sandbox, sender):
+    primary, successor = sandbox.server("--min-replicas-ack", 1, "--min-replicas-ack-timeout", 300), sandbox.server()
+    admin = primary.connect()
+    writer = admin if sender == "admin" else primary.connect()
+    if sender == "proxy":
+        writer.run("CLIENT", "CAPA", "torc-halt", "waits")
+    assert writer.run("PING") == admin.run("PING")
+    write, demotion = ("INCR", "a"), ("REPLICAOF", successor.host, successor.port)
+    if writer is admin:
+        send(admin, write, demotion)
+    else:
+        with primary.paused():
+            wait_until(lambda: ") T " in Path("/proc/%d/stat" % primary.pid).read_text(), "the server has stopped")
+            send(writer, write)
+            send(admin, demotion)
+    while isinstance(reply := read_or_error(writer), list) and reply != [b"halt"]:
+        assert reply[0] in (b"postponed", b"due")
+    assert re.search("UNCONFIRMED|READONLY|halt", str(reply))  # the last two if the demotion ran first
+
+
+@pytest.mark.parametrize("outcome", ["unconfirmed", "demoted"])
+def test_a_safe_reply_follows_one_that_has_failed(sandbox, outcome):
+    primary, proxy = start_with_promises(sandbox)
+    client = primary.connect()
+    for command in ("decr", "order:1"), ("incr", "cart:1"):
+        send(client, command)
+        wait_until(lambda name=command[0]: "cmdstat_" + name in primary.info("commandstats"), "the write has run")
+    assert primary.run("GET", "cart:1") == "1"  # waits for the sync
+    OUTCOMES[outcome][0](primary, sandbox.server(), proxy)
+    assert "UNCONFIRMED" in read_or_error(client)
+    assert client.read() == 1
+
+
 def test_no_reply_is_postponed_for_a_released_proxy(sandbox):
     client = sandbox.server("--min-replicas-ack", 1, "--min-replicas-ack-timeout", 300).connect()
     client.run("CLIENT", "CAPA", "torc-halt", "")
