@@ -41,11 +41,12 @@ static const char *why_unblocked(void *owner, const struct call *call) {
     return call->command_flags & COMMAND_WRITE ? unblocked_text : NULL;
 }
 
-/* On demotion, fails the clients that wait for something that only a primary can provide. */
+/* On demotion, fails the clients that wait for something that only a primary can provide. Replies fail
+ * first, or the errors of blocked commands would become UNCONFIRMED too. */
 static void fail_waiting_clients(struct repl *r) {
+    durability_fail_replica_waits(exec_durability(r->parts.exec), unconfirmed_text);
     exec_refuse_waiting(r->parts.exec, why_unblocked, r);
     waits_fail_all(&r->waits, unblocked_text);
-    durability_fail_replica_waits(exec_durability(r->parts.exec), unconfirmed_text);
 }
 
 void repl_set_primary(struct repl *r, const char *host, int port, bool by_operator) {
