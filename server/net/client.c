@@ -54,7 +54,9 @@ static void on_eof(struct io_stream *stream, int error) {
     c->state |= CLIENT_EOF;
     const struct exec *x = c->net->exec;
     bool debugs = unlikely(exec_is_listening(x)) && exec_session_has_yielded(x, &c->session);
-    if ((client_waits(c) || debugs) && !client_is_served(c))
+    /* The proxy has given up the transaction, which must not run after its client's next request. */
+    bool is_abandoned = c->session.flags & SESSION_COORDINATES;
+    if (is_abandoned || ((client_waits(c) || debugs) && !client_is_served(c)))
         client_close_soon(c, "Client closed connection");
     else
         client_output_ready(c);
