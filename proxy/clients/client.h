@@ -12,6 +12,8 @@
 #define TORC_PROXY_CLIENT_H
 
 #include "common/base/list.h"
+#include "common/base/map.h"
+#include "common/base/sha1.h"
 #include "common/connection/client_names.h"
 #include "common/metrics/histogram.h"
 #include "common/metrics/hot_keys.h"
@@ -139,6 +141,7 @@ struct clients {
     bool is_open;                           /* new clients are the default user and need no password */
     void *above;                            /* the thread's struct commands, for the hooks */
     int64_t watched_scripts_cross_until_us; /* transaction.c's */
+    struct map script_proofs;               /* script_barrier.c: digest -> const bool */
     struct hot_keys across_prefixes;        /* key prefixes of the requests across shards (across.c) */
 };
 
@@ -166,6 +169,16 @@ struct client {
      */
     uint64_t detour_serial;
     struct link detoured;
+    struct {
+        uint32_t choice;
+        uint64_t timeouts;     /* of the thread, when it was chosen */
+        int64_t busy_until_us; /* a request that has timed out may stay there so long */
+    } side;                    /* the side connections of its last detour */
+    struct {
+        int64_t place;
+        bool is_set, is_queued;              /* the script is in flight; it is in the open MULTI */
+        char unknown_digest[SHA1_HEX_CHARS]; /* begins with 0: none */
+    } barrier;                               /* routing/script_barrier.h */
     struct outlet out;
     struct resp_parser parser;
     struct large_arg *large_arg; /* held; large arguments of the current command, newest first */

@@ -66,6 +66,7 @@ void clients_init(struct clients *c, struct thread *t, struct servers *servers,
     list_init(&c->ready);
     list_init(&c->dirty);
     list_init(&c->orphans);
+    map_init(&c->script_proofs, 0);
     io_timer_init(&c->pause_end, on_pause_end);
     c->commands = mem_zalloc(CMD_COUNT * sizeof(*c->commands));
     t->members[CREW_CLIENTS] = c;
@@ -75,6 +76,7 @@ void clients_deinit(struct clients *c) {
     for (unsigned id = 0; c->commands && id < CMD_COUNT; id++)
         histogram_deinit(&c->commands[id].took);
     mem_free(c->commands);
+    map_deinit(&c->script_proofs);
     hot_keys_deinit(&c->across_prefixes);
 }
 

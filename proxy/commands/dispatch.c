@@ -34,6 +34,7 @@
 #include "proxy/clients/routing/reads.h"
 #include "proxy/clients/routing/recovery.h"
 #include "proxy/clients/routing/redirect.h"
+#include "proxy/clients/routing/script_barrier.h"
 #include "proxy/clients/routing/scripts.h"
 #include "proxy/clients/routing/use_reports.h"
 #include "proxy/clients/tracking/tracking.h"
@@ -574,6 +575,10 @@ static bool may_follow_batch(const struct way *way) {
     return id == CMD_EXEC ? transaction_fits_batch(way->client) : fits_batch(way);
 }
 
+static int64_t destination(const struct way *way) {
+    return way->spec->id == CMD_EXEC ? transaction_place(way->client) : way->places.first;
+}
+
 /* What is under way was routed by an older map, or the command changes the connection itself, or the client
  * has a connection of its own, on which one thing happens at a time. */
 static bool must_wait(const struct way *way) {
@@ -588,6 +593,9 @@ static bool must_wait(const struct way *way) {
     }
     if (unlikely((way->spec->acl & ACL_SCRIPTING) | c->scripts_sent | c->scripts_queued) &&
         scripts_wait(way->client, way->spec, way->argv, transaction_queues(c)))
+        return true;
+    if (unlikely(c->barrier.is_set) && !is_queued(way) && way->spec->id != CMD_MULTI &&
+        script_barrier_holds(way->client, destination(way)))
         return true;
     if (unlikely(c->tracker != NULL) && tracking_waits(way->client)) return true;
     if ((fresh_reads_apply(c) || unlikely(c->fresh != NULL)) &&
@@ -757,6 +765,9 @@ bool dispatch(struct client *c, const struct resp_command *command, struct slice
         heat_sample(commands_of(c), c->db, way.spec, way.argv, way.argc);
     if (unlikely(c->clients->hot_cache_is_on)) hot_cache_observe(c, way.spec, way.argv, way.argc);
     if (way.spec->acl & (ACL_LIST | ACL_SORTEDSET)) recovery_note_command(c, way.spec);
+    if (unlikely(way.spec->acl & ACL_SCRIPTING || c->barrier.is_queued))
+        script_barrier_note(c, way.spec, way.argv, destination(&way),
+                            transaction_queues(c) && way.spec->id != CMD_EXEC);
     if (unlikely(is_queued(&way))) {
         route_queued(&way);
         return true;

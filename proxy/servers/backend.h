@@ -25,6 +25,10 @@
 #include "proxy/core/request.h"
 #include "proxy/servers/upstream.h"
 
+/* A silent connection is closed after this many request timeouts. Closing it sooner is unsafe: a stalled
+ * server still has its requests, and would run them in any order with those of the next connection. */
+#define BACKEND_SILENT_TIMES 10
+
 enum backend_state { BACKEND_RESOLVING, BACKEND_CONNECTING, BACKEND_UP, BACKEND_CLOSING };
 
 struct backend {

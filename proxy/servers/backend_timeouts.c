@@ -5,14 +5,11 @@
  * request yet. */
 #include "proxy/servers/backend_int.h"
 
-/* A silent connection is closed after this many request timeouts. Closing it sooner is unsafe: a stalled
- * server still has its requests, and would run them in any order with those of the next connection. */
-#define SILENT_TIMES 10
-#define LOOKUP_US    1000000  /* after this long, a slow DNS lookup falls back to the last address */
-#define DEMOTED_US   300000   /* how long a replaced primary may take to reply */
-#define UNUSED_US    60000000 /* a connection logged in as a user is closed when idle this long */
-#define SPARE_US     10000000 /* and so is a coordinating or side connection */
-#define STALLED_US   500000   /* fresh reads leave a replica that is silent for this long */
+#define LOOKUP_US  1000000  /* after this long, a slow DNS lookup falls back to the last address */
+#define DEMOTED_US 300000   /* how long a replaced primary may take to reply */
+#define UNUSED_US  60000000 /* a connection logged in as a user is closed when idle this long */
+#define SPARE_US   10000000 /* and so is a coordinating or side connection */
+#define STALLED_US 500000   /* fresh reads leave a replica that is silent for this long */
 
 /* Blocking commands have their own timeout, so request-timeout does not apply. */
 static bool is_blocking(const struct request *r) {
@@ -125,7 +122,7 @@ static void expire(struct backend *b, int64_t now_us, int64_t timeout_us) {
     }
     /* A replica has no writes that a new connection could overtake. */
     bool only_reads = u->primary && u->ejected && b->first->sent_us > u->demoted_us;
-    if (now_us - b->first->sent_us > timeout_us * (only_reads ? 1 : SILENT_TIMES)) {
+    if (now_us - b->first->sent_us > timeout_us * (only_reads ? 1 : BACKEND_SILENT_TIMES)) {
         backend_close(b, "it has been silent for too long");
         return;
     }

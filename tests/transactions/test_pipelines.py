@@ -81,6 +81,45 @@ def test_a_pipelined_script_is_fetched_from_another_shard(sandbox):
     assert run(deployment.proxy.connect(), [("INCR", y), ("EVALSHA", sha, 2, x, y)] * 2 + [("INCR", y)]) == [1, [1, 2], 3, [2, 4], 5]
 
 
+def test_a_script_with_an_undeclared_key_keeps_its_place_in_a_pipeline(sandbox):
+    deployment = start_shards(sandbox, 2, proxy_options=ONE_THREAD)
+    c, here, there = deployment.proxy.connect(), key_on(deployment, "shard0"), key_on(deployment, "shard1")
+    script = "return redis.call('incr', ARGV[1])"
+    c.run("FUNCTION", "LOAD", "#!lua name=l\nredis.register_function('f', function(_, ARGV) %s end)" % script)
+    for call in (("EVALSHA", c.run("SCRIPT", "LOAD", script), 1, here, there), ("EVAL", script, 1, here, there),
+                 ("EVAL", script, 0, there), ("FCALL", "f", 1, here, there)):
+        for request in ([call], [("MULTI",), call, ("EXEC",)]):
+            for later, expected in (([("INCR", there)], 12), ([("GET", here), ("MGET", here, there)], [None, b"11"]),
+                                    ([("MULTI",), ("INCR", there), ("EXEC",)], [12]), ([("EVAL", script, 1, there, there)], 12)):
+                assert run(c, [("SET", there, 10), *request, *later])[-1] == expected, (request, later)
+
+    server = deployment.primary("shard0")
+    declared = c.run("SCRIPT", "LOAD", "return redis.call('incr', KEYS[1])")
+    for commands in ([("EVALSHA", declared, 1, key) for key in (here, there)], [("FCALL", "f", 1, here, here)]):
+        before = server.info("stats")["total_reads_processed"]
+        assert all(isinstance(reply, int) for reply in run(c, commands * 1000))
+        assert server.info("stats")["total_reads_processed"] - before < 500, commands
+
+
+def test_a_held_request_that_has_timed_out_does_not_overwrite_a_later_one(sandbox):
+    deployment = start_shards(sandbox, 2, proxy_options=ONE_THREAD)
+    server, here, there = deployment.primary("shard0"), key_on(deployment, "shard0"), key_on(deployment, "shard1")
+    for request in (("RENAME", there, here), ("FLUSHDB",), ("SET", here, "old")):
+        c = deployment.proxy.connect()
+        c.run("SET", there, "old")
+        server.run("CLIENT", "PAUSE", 60000, "WRITE")
+        c.run("CONFIG", "SET", "request-timeout", 500)
+        assert isinstance(run(c, [request])[0], ErrorText)
+        c.run("CONFIG", "SET", "request-timeout", 60000)
+        before = detours(deployment)
+        c.send("SET", here, "new")
+        wait_until(lambda: detours(deployment) > before, "the later write is held")
+        server.run("CLIENT", "UNPAUSE")
+        assert c.read() == b"OK"
+        wait_until_settled(deployment)
+        assert c.run("GET", here) == b"new", request
+
+
 def part_and_join(deployment, wait_for_rounds):
     for target, tags in (("shard1", [X]), ("shard1", [Y]), ("shard0", [X, Y]), ("shard1", [Y]), ("shard0", [Y])):
         start_move(deployment, target, ",".join(str(slot) for slot in sorted(map(slot_of, tags))))

@@ -48,9 +48,21 @@ void detour_wait(const struct request *whole, struct retry *wait,
     client_wake(c);
 }
 
+uint64_t detour_client_side(struct client *c, uint64_t conns_id, uint32_t choice) {
+    if (c == NULL) return conns_side(conns_id, choice);
+    const struct thread *t = c->thread;
+    int64_t now_us = io_now_us(t->io);
+    if (c->side.timeouts == t->stats.timeouts || now_us >= c->side.busy_until_us) {
+        c->side.choice = choice;
+        c->side.timeouts = t->stats.timeouts;
+    }
+    c->side.busy_until_us = now_us + (int64_t)t->conf->request_timeout_ms * 1000 * (BACKEND_SILENT_TIMES + 1);
+    return conns_side(conns_id, c->side.choice);
+}
+
 uint64_t detour_side(const struct request *whole, uint64_t conns_id, uint32_t place) {
-    const struct request *first = whole->client ? whole->client->first : whole;
-    return conns_side(conns_id, first == whole ? place : first->place);
+    struct client *c = whole->client;
+    return detour_client_side(c, conns_id, c == NULL || c->first == whole ? place : c->first->place);
 }
 
 static bool is_next(struct client *c, const struct request *whole) {

@@ -34,6 +34,9 @@ bool detour_applies(const struct request *whole, uint64_t conns_id);
 void detour_wait(const struct request *whole, struct retry *wait,
                  void (*run)(struct thread *t, struct retry *wait));
 
+/* The side connections that `choice` selects. After a timeout the client keeps its last ones instead, so that
+ * it queues behind a request that may still run. `c` may be NULL. */
+uint64_t detour_client_side(struct client *c, uint64_t conns_id, uint32_t choice);
 /* The side connections for `whole`, whose turn has come. A run uses those of its first request's place, so
  * that each server executes it in order. */
 uint64_t detour_side(const struct request *whole, uint64_t conns_id, uint32_t place);

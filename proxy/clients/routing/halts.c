@@ -27,8 +27,8 @@ static bool follows(const struct request *r, const struct request *cause) {
 
 static void send_aside(struct backend *b, struct request *r) {
     struct upstream *u = b->upstream;
-    const struct client *c = request_whole(r)->client;
-    uint64_t conns_id = conns_side(b->conns_id, c ? (uint32_t)c->id : r->place);
+    struct client *c = request_whole(r)->client;
+    uint64_t conns_id = detour_client_side(c, b->conns_id, c ? (uint32_t)c->id : r->place);
     struct backend *side = backend_for_client(u, b->db, b->proto, conns_id, b->credentials);
     if (side) {
         backend_send_on(side, b, r);

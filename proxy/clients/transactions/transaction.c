@@ -179,6 +179,10 @@ bool transaction_fits_batch(const struct client *c) {
     return batch_has_room(c, t->places.first, t->texts.len);
 }
 
+int64_t transaction_place(const struct client *c) {
+    return c->transaction ? c->transaction->places.first : PLACE_NONE;
+}
+
 bool transaction_writes(const struct client *c) {
     return c->transaction && c->transaction->writes;
 }

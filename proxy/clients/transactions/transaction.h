@@ -52,5 +52,7 @@ void transaction_run(struct client *c, const struct command_spec *spec, const st
 
 /* Forgets it, with what is watched (RESET, the end of the client). */
 void transaction_drop(struct client *c);
+/* The place of its first key, PLACE_NONE or PLACE_CROSS. */
+int64_t transaction_place(const struct client *c);
 
 #endif

@@ -7,7 +7,7 @@
 #include "server/script/lua/rewrite.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
-#include "server/script/lua/lexer.h"
+#include "common/commands/lua_lexer.h"
 #include <ctype.h>
 #include <string.h>
 

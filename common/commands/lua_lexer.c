@@ -1,5 +1,5 @@
-/* The tokens of Lua source (see lexer.h). */
-#include "server/script/lua/lexer.h"
+/* The tokens of Lua source (see lua_lexer.h). */
+#include "common/commands/lua_lexer.h"
 #include <ctype.h>
 #include <string.h>
 

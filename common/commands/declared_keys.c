@@ -7,11 +7,11 @@
  * Nothing can be assigned or declared inside brackets, unless a function is there or they hold its
  * parameters.
  */
-#include "server/script/declared_keys.h"
+#include "common/commands/declared_keys.h"
 #include "commands/command_ids.h"
 #include "common/base/buf.h"
 #include "common/commands/across.h"
-#include "server/script/lua/lexer.h"
+#include "common/commands/lua_lexer.h"
 
 #define TOKENS_MAX 4096 /* the proof takes quadratic time */
 #define PADDING    8    /* of TOKEN_EOF at both ends, so that looking around needs no checks */

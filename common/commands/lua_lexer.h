@@ -1,7 +1,7 @@
 /* Splits Lua source into tokens, precisely enough to rewrite it (rewrite.h). It reports no errors: invalid
  * text gives arbitrary tokens, and LuaJIT's parser rejects it later. */
-#ifndef TORC_SCRIPT_LEXER_H
-#define TORC_SCRIPT_LEXER_H
+#ifndef TORC_COMMANDS_LUA_LEXER_H
+#define TORC_COMMANDS_LUA_LEXER_H
 
 #include "common/base/slice.h"
 
