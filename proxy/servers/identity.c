@@ -97,7 +97,7 @@ enum identity_result identity_check(const struct topology *map, struct upstream 
     u->identity.has_guard = parse_status(reply, &s);
     u->identity.in_cluster = s.redirects;
     u->identity.finds_scripts = s.finds_scripts && s.member.len;
-    u->identity.keeps_receipts = s.keeps_receipts && s.member.len;
+    u->identity.keeps_receipts = s.keeps_receipts; /* also before the server has its first record */
     u->identity.stepped_down = s.member.len && (!s.is_primary || s.fence_epoch > s.epoch);
     snprintf(u->identity.member, sizeof(u->identity.member), "%.*s", slice_shown(s.member),
              s.member.len ? s.member.ptr : "");
