@@ -75,6 +75,7 @@ struct job {
     size_t next, due; /* the key whose reply is next; replies to come in all */
     unsigned rounds;
     bool queued;    /* not started, because an earlier job has one of its keys */
+    bool was_held;  /* by a pause or a hold; the target's clients may have written the keys since */
     bool kept_link; /* another one used the link before */
     bool replied;   /* to anything: then it is not tried once more */
     bool refused;   /* AUTH or SELECT was */
@@ -395,7 +396,7 @@ static bool delete_taken(struct job *j) {
             continue;
         }
         if (!k->deleting && changed && has_changed(j, k)) {
-            again = true;
+            again |= !j->was_held || look_up(j, k) != NULL;
             continue;
         }
         if (!k->deleting) delete_key(j, k);
@@ -407,6 +408,9 @@ static bool delete_taken(struct job *j) {
 static void settle(struct job *j) {
     j->ready = false;
     bool again = !j->copy && delete_taken(j);
+    if (again && j->was_held && !j->error[0])
+        snprintf(j->error, sizeof(j->error),
+                 "IOERR a key changed after it was copied: it is on both sides now");
     if (again && j->link == NULL && !j->error[0]) lost(j, "reading");
     if (again && !j->error[0] && ++j->rounds < ROUNDS_MAX) {
         send_round(j);
@@ -419,12 +423,15 @@ static void settle(struct job *j) {
 }
 
 /* A pause, a hold or a lock puts off the deletion. If the lock is stuck, DEL is refused. */
-static bool deletion_must_wait(const struct job *j) {
+static bool deletion_must_wait(struct job *j) {
     struct exec *x = j->owner->parts.exec;
     const struct keyspace *ks = j->owner->parts.keyspace;
     for (size_t i = 0; !j->copy && i < j->key_count; i++) {
         if (!j->keys[i].taken) continue;
-        if (exec_is_paused(x) || exec_holds_key(x, j->inner.db, j->keys[i].name)) return true;
+        if (exec_is_paused(x) || exec_holds_key(x, j->inner.db, j->keys[i].name)) {
+            j->was_held = true;
+            return true;
+        }
         const struct txn_record *lock = txn_lock_of(ks, j->inner.db->number, j->keys[i].name);
         if (lock && !txn_record_is_stuck(ks, lock)) return true;
     }
@@ -432,11 +439,11 @@ static bool deletion_must_wait(const struct job *j) {
 }
 
 /* One job at a time moves a key. A second would take the first one's deletion for a client's, and repeat it
- * at the target. */
+ * at the target. Databases are not compared, because MOVE and SWAPDB take a key to another one. */
 static bool has_earlier_conflict(const struct job *j) {
     for (struct link *at = j->at.prev; at != &j->owner->jobs; at = at->prev) {
         const struct job *earlier = LIST_OWNER(at, struct job, at);
-        if (earlier->inner.db != j->inner.db || (earlier->copy && j->copy)) continue;
+        if (earlier->copy && j->copy) continue;
         for (size_t i = 0; i < j->key_count; i++)
             if (map_get(&earlier->names, j->keys[i].name)) return true;
     }

@@ -35,3 +35,38 @@ def test_migrate_waits_for_a_reload(sandbox, delay, field):
         admin.send("DEBUG", "RELOAD")
         wait_until(lambda: source.info("persistence")[field], "the reload is under way")
     assert (admin.read(), read_or_error(client), source.run("DBSIZE"), target.run("DBSIZE")) == (b"OK", b"OK", 0, len(keys))
+
+
+@pytest.mark.parametrize("change", [("DEL", "k"), ("EXPIRE", "k", 1000), ("APPEND", "k", "more")])
+def test_a_held_migrate_keeps_later_writes_at_the_target(sandbox, change):
+    source, target = sandbox.server(), sandbox.server()
+    client, writer = source.connect(), source.connect()
+    client.run("SET", "k", "old")
+    with target.paused():
+        client.send("MIGRATE", target.host, target.port, "k", 0, 60000)
+        wait_until(lambda: "waiting_for_servers" in source.info("clients"), "MIGRATE waits")
+        source.run("CLIENT", "PAUSE", 60000, "WRITE")
+    wait_until(lambda: target.run("EXISTS", "k"), "the key is copied")
+    target.run("SET", "k", "new")
+    writer.send(*change)
+    wait_until(lambda: "waiting_for_hold" in source.info("clients"), "the change waits")
+    source.run("CLIENT", "UNPAUSE")
+    reply = read_or_error(client)
+    assert reply == b"OK" or "on both sides" in reply
+    assert target.connect().run("GET", "k") == b"new"
+
+
+@pytest.mark.parametrize("change", [("MOVE", "k", 1), ("SWAPDB", 0, 1)])
+def test_two_migrates_from_different_databases_lose_no_key(sandbox, change):
+    source, target = sandbox.server(), sandbox.server()
+    first, second = source.connect(), source.connect()
+    first.run("SET", "k", 1)
+    command = ("MIGRATE", target.host, target.port, "k", 0, 60000, "REPLACE")
+    with target.paused():
+        first.send(*command)
+        wait_until(lambda: source.info("clients")["blocked_clients"] == 1, "the first MIGRATE waits")
+        second.run(*change)
+        second.run("SELECT", 1)
+        second.send(*command)
+        wait_until(lambda: source.info("clients")["blocked_clients"] == 2, "both wait")
+    assert (first.read(), second.read(), target.run("EXISTS", "k")) == (b"OK", b"OK", 1)
