@@ -388,17 +388,20 @@ static inline void clear_reply(struct resp_writer *w) {
         resp_writer_deinit(w);
 }
 
-static void push_reply(struct runner *r, lua_State *L) {
+/* Returns whether it is an error. The kept chunk may be empty, if the reply came in one longer piece. */
+static bool push_reply(struct runner *r, lua_State *L) {
     struct resp_writer *w = &r->session.reply;
     if (likely(w->first == w->last)) {
         convert_push_reply(L, w->first->bytes, w->pos);
-    } else {
-        buf_clear(&r->reply);
-        resp_writer_move(w, &r->reply);
-        free_returned_chunks(r, r->reply.len);
-        convert_push_reply(L, r->reply.ptr, r->reply.ptr + r->reply.len);
-        buf_recycle(&r->reply);
+        return w->first->bytes[0] == '-';
     }
+    buf_clear(&r->reply);
+    resp_writer_move(w, &r->reply);
+    free_returned_chunks(r, r->reply.len);
+    bool failed = r->reply.ptr[0] == '-';
+    convert_push_reply(L, r->reply.ptr, r->reply.ptr + r->reply.len);
+    buf_recycle(&r->reply);
+    return failed;
 }
 
 static int fail(lua_State *L, bool raise, const char *error) {
@@ -461,8 +464,7 @@ int run_command(lua_State *L, bool raise) {
         write_digests_add(&r->digests, &call);
     lua_settop(L, 0); /* the arguments may have left no stack space for the reply */
     if (unlikely(resp_writer_overflowed(reply))) return fail_oversized_reply(r, L, raise);
-    bool failed = reply->first->bytes[0] == '-';
-    push_reply(r, L);
+    bool failed = push_reply(r, L);
     return raise && failed ? lua_error(L) : 1;
 }
 
