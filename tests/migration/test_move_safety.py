@@ -80,7 +80,7 @@ def test_a_target_that_dies_before_it_has_saved_fetches_the_keys_again(shards):
     target.run("CONFIG", "SET", "rdb-key-save-delay", 1_000_000)
     start_move(deployment, "two", SLOTS)
     wait_for_reason(deployment, "the target saves a snapshot")
-    assert source.info("cluster")["cluster_kept_keys"] > 0
+    wait_until(lambda: source.info("cluster")["cluster_kept_keys"] > 0, "the source knows of the commit, and keeps the keys")
     target.kill()
     target.start()
     wait_for_plan(deployment)
