@@ -218,12 +218,12 @@ class Deployment:
             sentinel.start()
 
     def request_handover(self, group=GROUP):
-        """Sends SENTINEL FAILOVER, as soon as the sentinels know a replica that can take over."""
+        """Sends SENTINEL FAILOVER, as soon as the sentinels know a replica that can take over, and of no long operation."""
         def accepted():
             try:
                 return self.sentinel().execute_command("SENTINEL", "FAILOVER", group)
             except redis.ResponseError as error:
-                if "NOGOODSLAVE" in str(error) or "INPROG" in str(error):
+                if any(code in str(error) for code in ("NOGOODSLAVE", "INPROG", "CONFLICT")):
                     return False
                 raise
 
