@@ -16,14 +16,12 @@
 #include "server/keyspace/feed.h"
 #include "server/keyspace/request/keys.h"
 #include "server/keyspace/request/task.h"
-#include "server/keyspace/request/wait.h"
 #include "server/value/value.h"
 
 #define KEYS_AT_ONCE_MAX   5000 /* keys that KEYS looks at without giving the loop back */
 #define SCAN_BUCKETS_EACH  10   /* SCAN gives up after so many empty steps per element asked for */
-#define KEYS_LONG_BYTES    4096
-#define KEYS_STEPS         8  /* of the cursor in one slice, so that their cache misses overlap */
-#define KEY_PREFETCH_BYTES 31 /* of an entry: its header and a short key */
+#define KEYS_STEPS         8    /* of the cursor in one slice, so that their cache misses overlap */
+#define KEY_PREFETCH_BYTES 31   /* of an entry: its header and a short key */
 
 /* --- SCAN --- */
 
@@ -226,19 +224,6 @@ static void keys_free(struct keys_task *k, struct keyspace *ks) {
     mem_free(k);
 }
 
-/* Only the oldest KEYS builds a long reply, because many such replies together would evict keys. */
-static bool keys_must_wait(const struct keys_task *k, const struct keyspace *ks) {
-    if (resp_writer_bytes(&k->found) < KEYS_LONG_BYTES) return false;
-    WAIT_EACH(w, &ks->tasks) {
-        const struct task *task = w->owner;
-        if (task->step != k->task.step) continue;
-        int64_t begun_ms = LIST_OWNER(w->owner, struct keys_task, task)->now_ms;
-        if (begun_ms != k->now_ms ? begun_ms < k->now_ms : task->session->id < k->task.session->id)
-            return true;
-    }
-    return false;
-}
-
 static bool keys_step(struct task *task, struct keyspace *ks) {
     struct keys_task *k = LIST_OWNER(task, struct keys_task, task);
     bool at_once = k->feed.owner == NULL;
@@ -248,7 +233,6 @@ static bool keys_step(struct task *task, struct keyspace *ks) {
         keys_begin_walk(k, task->session->db);
         at_once = database_count(task->session->db) <= KEYS_AT_ONCE_MAX;
     }
-    if (keys_must_wait(k, ks)) return false;
     while (k->pinned || keys_pin_next(k)) {
         keys_walk(k);
         if (!at_once) return false;

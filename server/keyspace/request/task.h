@@ -12,6 +12,7 @@ struct keyspace;
 
 struct task {
     struct session *session;
+    uint64_t serial;  /* higher than that of every older task */
     bool has_effects; /* otherwise it is restartable (wait.h) */
     /* A piece of work of well under a millisecond; true when done: it has replied and must free itself. */
     bool (*step)(struct task *task, struct keyspace *ks);
