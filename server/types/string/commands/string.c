@@ -219,7 +219,10 @@ static void cmd_get(struct call *call) {
         string_reply(call, e);
         return;
     }
-    if (unlikely(is_test_key(call->argv[1]))) call->keyspace->stats.own_requests++;
+    if (unlikely(is_test_key(call->argv[1]))) {
+        call->keyspace->stats.own_requests++;
+        call->keyspace->stats.misses--; /* it would spoil the hit rate of the applications */
+    }
     resp_null(call->reply);
 }
 
