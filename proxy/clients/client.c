@@ -114,8 +114,11 @@ static void note(struct clients *clients, const struct request *r) {
     uint64_t took_us = (uint64_t)(io_now_us(clients->thread->io) - r->sent_us);
     stat->calls++;
     stat->usec += took_us;
-    stat->failed += r->reply.len && r->reply.ptr[0] == '-';
     histogram_record(&stat->took, took_us);
+    if (likely(r->reply.len == 0 || r->reply.ptr[0] != '-')) return;
+    stat->failed++;
+    call_stats_count_error(clients->calls, r->spec, r->may_have_run ? CALL_EXECUTED : CALL_ADMITTED,
+                           (struct slice){r->reply.ptr + 1, r->reply.len - 1});
 }
 
 void client_advance(struct client *c) {
@@ -167,6 +170,7 @@ void client_hold(struct client *c) {
 
 struct resp_writer *client_reply_begin(struct client *c) {
     struct thread *t = c->thread;
+    c->out.writer.error_count = t->own_reply.error_count = 0;
     if (likely(c->first == NULL) && likely(!(c->flags & (CLIENT_MUTE | CLIENT_SKIPPING))))
         return &c->out.writer;
     t->own_reply.proto = c->out.writer.proto;
@@ -175,6 +179,11 @@ struct resp_writer *client_reply_begin(struct client *c) {
 
 void client_reply_end(struct client *c) {
     struct thread *t = c->thread;
+    const struct resp_writer *used = t->own_reply.error_count ? &t->own_reply : &c->out.writer;
+    if (unlikely(used->error_count != 0))
+        call_stats_count_error(c->clients->calls, c->last_command,
+                               c->is_admitted ? CALL_ADMITTED : CALL_NOT_ADMITTED,
+                               slice_of(used->error_code));
     client_touch_output(c);
     if (unlikely(c->flags & (CLIENT_MUTE | CLIENT_SKIPPING)))
         resp_chunks_return(&t->pool, resp_writer_take(&t->own_reply));
@@ -220,6 +229,7 @@ static void await_large_arg(struct client *c) {
         return;
     struct large_arg *large_arg = len <= c->thread->conf->query_limit ? large_arg_create(len) : NULL;
     if (large_arg == NULL) {
+        c->thread->stats.oversized += len > c->thread->conf->query_limit;
         log_warning(c->thread->log, "Closing client %llu: there is no room for an argument of %zu bytes",
                     (unsigned long long)c->id, len);
         client_close(c, false);
@@ -281,6 +291,7 @@ static size_t run(struct client *c, const char *bytes, size_t len) {
     }
     if (result != RESP_ERR) return at + (result == RESP_MORE ? consumed : 0);
     t->stats.protocol_errors++;
+    c->last_command = NULL;
     resp_errorf(client_reply_begin(c), "ERR %s", c->parser.error);
     client_reply_end(c);
     client_close(c, true);
@@ -326,6 +337,7 @@ static void check_query(struct client *c) {
     for (const struct large_arg *large_arg = c->large_arg; large_arg; large_arg = large_arg->next)
         bytes += large_arg->len;
     if (bytes <= c->thread->conf->query_limit) return;
+    c->thread->stats.oversized++;
     log_warning(c->thread->log, "Closing client %llu that sent a request of more than %llu bytes",
                 (unsigned long long)c->id, (unsigned long long)c->thread->conf->query_limit);
     client_close(c, false);

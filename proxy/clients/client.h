@@ -19,6 +19,7 @@
 #include "common/metrics/hot_keys.h"
 #include "common/net/outlet.h"
 #include "common/resp/resp_parser.h"
+#include "proxy/clients/call_stats.h"
 #include "proxy/core/request.h"
 #include "proxy/servers/servers.h"
 
@@ -122,6 +123,7 @@ struct clients {
     struct link ready;             /* clients with buffered input that may resume */
     struct link dirty;             /* clients with output to send */
     struct command_stat *commands; /* owned; indexed by command id */
+    struct call_stats *calls;      /* owned */
     struct io_timer pause_end;
     int64_t paused_until_us; /* end of CLIENT PAUSE; 0: not paused */
     bool pauses_all;         /* the pause covers all commands, not only writes */
@@ -187,6 +189,7 @@ struct client {
     int64_t created_us, active_us;
     int64_t unread_us; /* since when its output is over the soft limit; 0: it is not */
     const struct command_spec *last_command;
+    bool is_admitted;                /* that command has passed the proxy's checks, and was not queued */
     const struct user_entry *user;   /* in the thread's user table; NULL: the proxy's default user */
     const char *user_name;           /* borrowed */
     struct credentials *credentials; /* held; NULL for the proxy's default user */

@@ -69,6 +69,7 @@ void clients_init(struct clients *c, struct thread *t, struct servers *servers,
     map_init(&c->script_proofs, 0);
     io_timer_init(&c->pause_end, on_pause_end);
     c->commands = mem_zalloc(CMD_COUNT * sizeof(*c->commands));
+    c->calls = call_stats_create();
     t->members[CREW_CLIENTS] = c;
 }
 
@@ -77,6 +78,7 @@ void clients_deinit(struct clients *c) {
         histogram_deinit(&c->commands[id].took);
     mem_free(c->commands);
     map_deinit(&c->script_proofs);
+    mem_free(c->calls);
     hot_keys_deinit(&c->across_prefixes);
 }
 

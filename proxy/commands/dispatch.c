@@ -729,6 +729,7 @@ bool dispatch(struct client *c, const struct resp_command *command, struct slice
         client_close(c, false);
         return true;
     }
+    c->is_admitted = false;
     way.spec = resolve(c, way.argv, way.argc);
     if (unlikely(way.spec == NULL)) {
         if (transaction_queues(c))
@@ -753,8 +754,9 @@ bool dispatch(struct client *c, const struct resp_command *command, struct slice
         if (c->regional) regional_end_wait(c);
         return true;
     }
+    c->is_admitted = !is_queued(&way);
     enum regional_verdict regional = REGIONAL_UNRELATED;
-    if (unlikely(c->clients->regional_is_on) && !is_queued(&way))
+    if (unlikely(c->clients->regional_is_on) && c->is_admitted)
         regional = regional_take(c, way.spec, way.argv, way.argc);
     if (unlikely(regional == REGIONAL_WAITS)) {
         c->thread->stats.commands--; /* it comes again */
@@ -768,10 +770,11 @@ bool dispatch(struct client *c, const struct resp_command *command, struct slice
     if (unlikely(way.spec->acl & ACL_SCRIPTING || c->barrier.is_queued))
         script_barrier_note(c, way.spec, way.argv, destination(&way),
                             transaction_queues(c) && way.spec->id != CMD_EXEC);
-    if (unlikely(is_queued(&way))) {
+    if (unlikely(!c->is_admitted)) {
         route_queued(&way);
         return true;
     }
+    c->clients->calls->of[way.spec->id].calls++;
     run_routed(&way, regional);
     return true;
 }

@@ -65,7 +65,8 @@ struct crew_inbox {
 /* Counters of the thread, in addition to those of its modules. */
 struct thread_stats {
     uint64_t connections, rejected, commands, protocol_errors;
-    uint64_t unread; /* clients closed for exceeding the output buffer limit */
+    uint64_t unread;    /* clients closed for exceeding the output buffer limit */
+    uint64_t oversized; /* and for exceeding the query buffer limit */
     uint64_t forwarded, split, everywhere, local;
     uint64_t moved, detours, timeouts, refused_down;
     uint64_t across, across_retries; /* requests across shards, and their repeated attempts (across.h) */

@@ -228,6 +228,8 @@ static void finish_answer(const struct admission *a, const struct command_spec *
     histogram_record(&stat->took, took_us);
     c->thread->stats.regional_answers++;
     c->thread->stats.regional_offline_answers += readiness == READY_OFFLINE;
+    for (size_t i = 0; a->is_exec && i < a->count; i++)
+        c->clients->calls->of[a->commands[i].spec->id].calls++;
     for (size_t i = 0; a->is_exec && monitor_watched(c->clients->monitor) && i < a->count; i++)
         monitor_show(c, a->commands[i].spec, a->commands[i].argv, a->commands[i].argc);
 }

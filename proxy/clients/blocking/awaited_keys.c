@@ -282,6 +282,12 @@ struct awaited_key *awaited_keys_get(struct awaited_keys *table, const struct aw
     return key;
 }
 
+size_t awaited_keys_count(const struct awaited_keys *table) {
+    size_t count = 0;
+    LIST_EACH(const struct awaited_key, key, &table->all, all) count += !list_empty(&key->queue);
+    return count;
+}
+
 void awaited_keys_tend(struct awaited_keys *table) {
     if (table->conns == NULL) return;
     LIST_EACH(struct awaited_key, key, &table->all, all) {

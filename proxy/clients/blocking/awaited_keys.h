@@ -58,7 +58,8 @@ struct awaited_keys *awaited_keys_create(struct clients *clients,
                                          void (*checked)(void *owner, struct awaited_key *key), void *owner);
 void awaited_keys_close(struct awaited_keys *table); /* cancels its timers */
 void awaited_keys_destroy(struct awaited_keys **table);
-void awaited_keys_tend(struct awaited_keys *table); /* call it once a second */
+void awaited_keys_tend(struct awaited_keys *table);          /* call it once a second */
+size_t awaited_keys_count(const struct awaited_keys *table); /* those that have a waiter */
 
 /* A counter that grows with each call. It orders checks, arrivals and wake-ups. */
 uint64_t awaited_keys_now(struct awaited_keys *table);

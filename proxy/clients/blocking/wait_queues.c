@@ -413,6 +413,10 @@ struct wait_queues *wait_queues_create(struct clients *clients, wait_event_handl
     return q;
 }
 
+size_t wait_queues_key_count(const struct wait_queues *q) {
+    return awaited_keys_count(q->keys);
+}
+
 /* Reports are ignored from now on. */
 void wait_queues_close(struct wait_queues *q) {
     must(q->clients->thread->closing);

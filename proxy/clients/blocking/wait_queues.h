@@ -32,6 +32,7 @@ struct wait_queues *wait_queues_create(struct clients *clients, wait_event_handl
 void wait_queues_close(struct wait_queues *q);
 void wait_queues_destroy(struct wait_queues **q);
 void wait_queues_tend(struct wait_queues *q, int64_t now_us); /* called from the thread's timer */
+size_t wait_queues_key_count(const struct wait_queues *q);
 
 /* Sets *ticket, and may then call the handler with WAIT_TRY. `argv` has no `$`, and is copied. */
 void wait_queues_enter(struct wait_queues *q, struct ticket **ticket, struct waiter *w, int db,

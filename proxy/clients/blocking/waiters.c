@@ -85,6 +85,10 @@ void waiters_unblock(struct client *c, bool with_error) {
     if (!w->is_busy) finish_unserved(w);
 }
 
+bool waiters_has_timeout(const struct client *c) {
+    return c->waiter && io_timer_is_set(&c->waiter->timeout);
+}
+
 bool waiters_has_blocked(const struct client *c) {
     return c->waiter && c->waiter->has_blocked;
 }

@@ -19,6 +19,7 @@ void waiters_block(struct request *whole, struct slice text);
 void waiters_unblock(struct client *c, bool with_error);
 /* Whether the client has a waiter whose keys were found empty. */
 bool waiters_has_blocked(const struct client *c);
+bool waiters_has_timeout(const struct client *c);
 /* Called when the client closes. */
 void waiters_leave(struct client *c);
 /* The handler for wait_queues_create. */

@@ -89,6 +89,10 @@ bool transaction_queues(const struct client *c) {
     return c->transaction && c->transaction->queues;
 }
 
+bool transaction_watches(const struct client *c) {
+    return c->transaction && c->transaction->watches;
+}
+
 int transaction_length(const struct client *c) {
     return transaction_queues(c) ? (int)c->transaction->count : -1;
 }
@@ -260,7 +264,12 @@ static bool is_probe(const struct transaction *t) {
     return probe_is(t->clients, goes_to(t), t->retry.serial);
 }
 
+static const struct command_spec *spec_at(const void *transaction, unsigned index) {
+    return queued_of(transaction)[index].spec;
+}
+
 static void finish(struct transaction *t, struct slice reply) {
+    call_stats_count_exec(t->clients->calls, reply, t->count, spec_at, t);
     if (unlikely(t->amendments != NULL) && reply.ptr[0] == '*' && reply.ptr[1] != '-') {
         amendments_apply(&t->amendments, t->clients->thread, t->whole, reply, t->count);
     } else {

@@ -54,5 +54,6 @@ void transaction_run(struct client *c, const struct command_spec *spec, const st
 void transaction_drop(struct client *c);
 /* The place of its first key, PLACE_NONE or PLACE_CROSS. */
 int64_t transaction_place(const struct client *c);
+bool transaction_watches(const struct client *c);
 
 #endif

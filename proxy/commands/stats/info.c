@@ -1,5 +1,5 @@
-/* INFO of the proxy: its own process, what it knows of the shards, and of what they hold. Its own numbers are
- * those of all threads, gathered by a call that goes round the crew; the reply is written when it comes back.
+/* INFO of the proxy, as of one server that has the data of all shards and this proxy's clients. The proxy's
+ * own numbers are those of all threads, gathered by a call that goes round the crew.
  *
  *      INFO ─┬─ a section with numbers of the servers ─► shards: INFO … ─► shard_info ─┐
  *            └─ others ────────────────────────────────────────────────────────────────┴─► crew ─► reply
@@ -28,8 +28,8 @@ struct page {
     const struct commands *of;
     const struct thread *thread;
     struct metrics_totals *t;
-    const struct shard_info *servers; /* NULL: they were not asked */
-    bool names_keys;                  /* the client may see the names of keys */
+    const struct shard_info *servers;
+    bool names_keys; /* the client may see the names of keys */
 };
 
 static void write_cluster(const struct page *p, struct buf *out) {
@@ -104,13 +104,23 @@ static void write_pool(const struct page *p, struct buf *out) {
 /* A subcommand is written "config|get", as Redis does. */
 static void write_commandstats(const struct page *p, struct buf *out) {
     for (unsigned id = 0; id < CMD_COUNT; id++) {
-        const struct command_stat *s = &p->t->commands[id];
-        if (s->calls == 0) continue;
+        const struct call_counts *s = &p->t->calls->of[id];
+        uint64_t usec = p->t->commands[id].usec;
+        if (s->calls == 0 && s->rejected == 0 && s->failed == 0) continue;
         buf_printf(
-            out, "cmdstat_%s:calls=%llu,usec=%llu,usec_per_call=%.2f,rejected_calls=0,failed_calls=%llu\r\n",
-            command_by_id(id)->name, (unsigned long long)s->calls, (unsigned long long)s->usec,
-            (double)s->usec / (double)s->calls, (unsigned long long)s->failed);
+            out,
+            "cmdstat_%s:calls=%llu,usec=%llu,usec_per_call=%.2f,rejected_calls=%llu,failed_calls=%llu\r\n",
+            command_by_id(id)->name, (unsigned long long)s->calls, (unsigned long long)usec,
+            s->calls ? (double)usec / (double)s->calls : 0, (unsigned long long)s->rejected,
+            (unsigned long long)s->failed);
     }
+}
+
+static void write_errorstats(const struct page *p, struct buf *out) {
+    const struct call_stats *s = p->t->calls;
+    for (unsigned i = 0; i < s->code_count; i++)
+        buf_printf(out, "errorstat_%s:count=%llu\r\n", s->codes[i].code,
+                   (unsigned long long)s->codes[i].count);
 }
 
 static void write_latencystats(const struct page *p, struct buf *out) {
@@ -153,11 +163,12 @@ static const struct section {
                 {"persistence", "Persistence", true, NULL, NULL, true},
                 {"stats", "Stats", true, NULL, process_info_stats, true},
                 {"replication", "Replication", true, NULL, process_info_replication, false},
-                {"cpu", "CPU", true, NULL, process_info_cpu, false},
+                {"cpu", "CPU", true, NULL, process_info_cpu, true},
                 {"modules", "Modules", true, write_modules, NULL, false},
+                {"search", "Search", false, NULL, NULL, true},
                 {"commandstats", "Commandstats", false, write_commandstats, NULL, false},
                 {"latencystats", "Latencystats", false, write_latencystats, NULL, false},
-                {"errorstats", "Errorstats", true, NULL, NULL, true},
+                {"errorstats", "Errorstats", true, write_errorstats, NULL, false},
                 {"cluster", "Cluster", true, write_cluster, NULL, false},
                 {"keyspace", "Keyspace", true, NULL, NULL, true},
                 {"shards", "Shards", true, write_shards, NULL, false},
@@ -185,10 +196,11 @@ static bool asks_for_heat(const struct slice *names, int count) {
 /* --- the reply, when the totals are there --- */
 
 struct waiting {
+    struct thread *thread;
     struct request *whole;
     int count;
     struct slice *names;        /* owned, with their bytes */
-    struct shard_info *servers; /* owned; NULL: not asked */
+    struct shard_info *servers; /* owned */
     struct amendments *exec;    /* NULL unless the reply is an element of EXEC's */
     bool names_keys;
 };
@@ -196,6 +208,7 @@ struct waiting {
 /* The names behind the first `skip` words. */
 static struct waiting *waiting_new(struct local_call *call, int skip) {
     struct waiting *wait = mem_zalloc(sizeof(*wait));
+    wait->thread = call->client->thread;
     wait->names_keys = access_may_list_keys(call->client);
     wait->count = call->argc - skip;
     wait->names = slices_copy(call->argv + skip, wait->count);
@@ -219,14 +232,15 @@ static void info_ready(struct metrics_totals *t) {
     struct page page = {t->call.origin->members[CREW_COMMANDS], t->call.origin, t, wait->servers,
                         wait->names_keys};
     struct buf text = {0};
+    process_info_add_share(t, wait->servers);
     for (size_t i = 0; i < sizeof(sections) / sizeof(sections[0]); i++) {
         if (!wanted(&sections[i], wait->names, wait->count)) continue;
         if (sections[i].write == write_pool && !page.of->servers->map->is_pool) continue;
         if (text.len) buf_append_str(&text, "\r\n");
         buf_printf(&text, "# %s\r\n", sections[i].title);
+        if (sections[i].of_servers) shard_info_write(page.servers, sections[i].name, &text);
         if (sections[i].write) sections[i].write(&page, &text);
         if (sections[i].of_process) sections[i].of_process(page.thread, t, &text);
-        if (page.servers) shard_info_write(page.servers, sections[i].name, &text);
     }
     resp_verbatim(deferred_begin(t->call.origin, wait->whole), buf_cstr(&text), text.len, "txt");
     buf_deinit(&text);
@@ -249,26 +263,20 @@ static void info_of_shard(struct local_call *call) {
     mem_free(words);
 }
 
-static bool servers_answered(struct gather *g) {
-    struct waiting *wait = g->owner;
-    for (unsigned i = 0; i < g->part_count; i++)
-        shard_info_add(wait->servers, buf_slice(&g->parts[i].reply));
-    metrics_collect(g->clients->thread, asks_for_heat(wait->names, wait->count), info_ready, wait);
-    return false;
+static void servers_answered(void *owner, struct shard_info *servers) {
+    struct waiting *wait = owner;
+    wait->servers = servers;
+    metrics_collect(wait->thread, asks_for_heat(wait->names, wait->count), info_ready, wait);
 }
 
 static void collect(struct request *whole, struct waiting *wait) {
-    struct client *c = whole->client;
-    bool asks = false;
+    struct slice asked[sizeof(sections) / sizeof(sections[0])];
+    int count = 0;
     wait->whole = whole;
     for (size_t i = 0; i < sizeof(sections) / sizeof(sections[0]); i++)
-        asks |= sections[i].of_servers && wanted(&sections[i], wait->names, wait->count);
-    if (asks && c->servers->map->shard_count) {
-        wait->servers = shard_info_create((int)c->thread->conf->databases);
-        gather_all_more(whole, shard_info_request, servers_answered, wait);
-    } else {
-        metrics_collect(c->thread, asks_for_heat(wait->names, wait->count), info_ready, wait);
-    }
+        if (sections[i].of_servers && wanted(&sections[i], wait->names, wait->count))
+            asked[count++] = slice_of(sections[i].name);
+    shard_info_collect(whole, asked, count, servers_answered, wait);
 }
 
 void proxy_info(struct local_call *call) {

@@ -2,6 +2,8 @@
 #include "proxy/commands/stats/metrics.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
+#include "proxy/clients/blocking/waiters.h"
+#include "proxy/clients/transactions/transaction.h"
 #include <stdio.h>
 
 static struct server_total *server_of(struct metrics_totals *t, const char *at) {
@@ -58,6 +60,16 @@ static void add_servers(const struct servers *servers, struct metrics_totals *t)
     mem_free(shares);
 }
 
+/* A call in flight may yet be rejected, and a counter must not fall. So such calls are left out of the
+ * totals, and survive a reset. */
+static void add_calls_in_flight(const struct clients *clients, struct call_stats *stats, int sign) {
+    LIST_EACH(const struct client, c, &clients->all, all) {
+        for (const struct request *r = c->first; r; r = r->next)
+            if (r->spec && (sign > 0 || stats->of[r->spec->id].calls))
+                stats->of[r->spec->id].calls += (uint64_t)sign;
+    }
+}
+
 static void add_clients(const struct clients *clients, struct metrics_totals *t) {
     LIST_FOR(at, next, &clients->all) {
         const struct client *c = LIST_OWNER(at, struct client, all);
@@ -66,7 +78,14 @@ static void add_clients(const struct clients *clients, struct metrics_totals *t)
         t->subscribers += c->listens > 0;
         t->monitors += (c->flags & CLIENT_MONITORS) != 0;
         t->client_bytes += client_bytes(c);
+        t->watchers += transaction_watches(c);
+        t->timed_waiters += waiters_has_timeout(c);
+        if (c->tail_cap > t->input_bytes_max) t->input_bytes_max = c->tail_cap;
+        if (outlet_waiting(&c->out) > t->output_bytes_max) t->output_bytes_max = outlet_waiting(&c->out);
     }
+    t->awaited_keys += wait_queues_key_count(clients->wait_queues);
+    call_stats_add(t->calls, clients->calls);
+    add_calls_in_flight(clients, t->calls, -1);
     tracking_count(clients->tracking, &t->tracking);
     hot_cache_count(clients, &t->hot_cache);
     regional_count(clients, &t->regional);
@@ -123,6 +142,7 @@ void metrics_collect(struct thread *thread, bool with_heat, void (*ready)(struct
     t->ready = ready;
     t->owner = owner;
     t->commands = mem_zalloc(CMD_COUNT * sizeof(*t->commands));
+    t->calls = call_stats_create();
     if (with_heat) t->heat = mem_zalloc(SLOTS_COUNT * sizeof(*t->heat));
     crew_start(thread, &t->call, 0, thread->crew->count);
 }
@@ -133,6 +153,7 @@ void metrics_totals_free(struct metrics_totals **totals) {
     for (unsigned id = 0; id < CMD_COUNT; id++)
         histogram_deinit(&t->commands[id].took);
     mem_free(t->commands);
+    mem_free(t->calls);
     mem_free(t->servers);
     mem_free(t->heat);
     hot_keys_deinit(&t->hot_keys);
@@ -146,6 +167,8 @@ static void reset_server(struct upstream *u) {
 
 void metrics_reset(struct commands *c) {
     c->thread->stats = (struct thread_stats){0};
+    call_stats_reset(c->clients->calls);
+    add_calls_in_flight(c->clients, c->clients->calls, 1);
     rate_reset(&c->rates.commands);
     rate_reset(&c->rates.bytes_in);
     rate_reset(&c->rates.bytes_out);

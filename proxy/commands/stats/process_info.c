@@ -5,9 +5,8 @@
 #include "common/service/process.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/clients/pubsub/subscriber_counts.h"
-#include "proxy/commands/fanout/gather.h"
-#include "proxy/commands/stats/shard_info.h"
-#include <unistd.h>
+#include <math.h>
+#include <sys/resource.h>
 
 #define LINE(out, ...) buf_printf(out, __VA_ARGS__)
 
@@ -43,6 +42,15 @@ void process_info_clients(const struct thread *t, const struct metrics_totals *t
     put(out, "tracking_clients", totals->tracking.clients);
     put(out, "pubsub_clients", totals->subscribers);
     put(out, "monitor_clients", totals->monitors);
+    put(out, "watching_clients", totals->watchers);
+    put(out, "client_recent_max_input_buffer", totals->input_bytes_max);
+    put(out, "client_recent_max_output_buffer", totals->output_bytes_max);
+    const struct clients *clients = t->members[CREW_CLIENTS];
+    int64_t pause_us = num_clamp(clients->paused_until_us - io_now_us(t->io), 0, INT64_MAX);
+    const char *actions = clients->pauses_all ? "all" : "write";
+    LINE(out, "paused_reason:%s\r\npaused_actions:%s\r\n", pause_us ? "client_pause" : "none",
+         pause_us ? actions : "none");
+    put(out, "paused_timeout_milliseconds", (uint64_t)pause_us / 1000);
 }
 
 void process_info_stats(const struct thread *t, const struct metrics_totals *totals, struct buf *out) {
@@ -54,7 +62,7 @@ void process_info_stats(const struct thread *t, const struct metrics_totals *tot
         const char *name;
         uint64_t value;
     } rows[] = {{"total_connections_received", st->connections},
-                {"total_commands_processed", st->commands},
+                {"total_commands_processed", call_stats_total_calls(totals->calls)},
                 {"instantaneous_ops_per_sec", pace->commands},
                 {"total_net_input_bytes", st->bytes_in},
                 {"total_net_output_bytes", st->bytes_out},
@@ -65,6 +73,8 @@ void process_info_stats(const struct thread *t, const struct metrics_totals *tot
                 {"acl_access_denied_channel", st->denied_channel},
                 {"acl_access_denied_db", st->denied_database},
                 {"client_output_buffer_limit_disconnections", st->unread},
+                {"client_query_buffer_limit_disconnections", st->oversized},
+                {"total_error_replies", totals->calls->error_replies},
                 {"protocol_errors", st->protocol_errors},
                 {"proxy_forwarded", st->forwarded},
                 {"proxy_split", st->split},
@@ -78,9 +88,6 @@ void process_info_stats(const struct thread *t, const struct metrics_totals *tot
                 {"proxy_given_back", st->given_back},
                 {"proxy_replies_recovered", st->replies_recovered},
                 {"proxy_writes_resent", st->writes_resent},
-                {"sync_full", 0},
-                {"sync_partial_ok", 0},
-                {"sync_partial_err", 0},
                 {"pubsub_channels", subscriber_counts_names(subscriber_counts, 'c')},
                 {"pubsub_patterns", subscriber_counts_names(subscriber_counts, 'p')},
                 {"pubsubshard_channels", subscriber_counts_names(subscriber_counts, 's')},
@@ -102,144 +109,111 @@ void process_info_replication(const struct thread *t, const struct metrics_total
 }
 
 void process_info_cpu(const struct thread *t, const struct metrics_totals *totals, struct buf *out) {
-    process_write_cpu(out, false);
+    struct rusage use = {0};
+    getrusage(RUSAGE_SELF, &use);
+    LINE(out, "proxy_used_cpu_sys:%ld.%06ld\r\n", (long)use.ru_stime.tv_sec, (long)use.ru_stime.tv_usec);
+    LINE(out, "proxy_used_cpu_user:%ld.%06ld\r\n", (long)use.ru_utime.tv_sec, (long)use.ru_utime.tv_usec);
+}
+
+/* The proxy's memory is no part of used_memory, which programs compare with maxmemory. */
+void process_info_add_share(const struct metrics_totals *t, struct shard_info *shards) {
+    struct buf lines = {0};
+    put(&lines, "clients_in_timeout_table", t->timed_waiters);
+    put(&lines, "total_blocking_keys", t->awaited_keys);
+    put(&lines, "mem_clients_normal", t->client_bytes);
+    process_write_cpu(&lines, false);
+    shard_info_add_own(shards, buf_slice(&lines));
+    buf_deinit(&lines);
 }
 
 /* --- memory --- */
 
-/* The proxy stores no data. Memory beyond startup and clients (`rest`) serves the connections to servers,
- * and is reported as the dataset. */
-struct memory_use {
-    struct mem_allocator_stats heap;
-    uint64_t used, peak, startup, clients, overhead, rest, rss;
-};
-
-static struct memory_use use_of(const struct metrics_totals *t) {
-    struct memory_use use = {
-        .startup = t->pace.startup, .clients = t->client_bytes, .rss = process_resident_bytes()};
-    mem_allocator_stats(&use.heap);
-    use.used = use.heap.allocated;
-    use.peak = use.used > t->pace.peak ? use.used : t->pace.peak;
-    use.overhead = use.startup + use.clients;
-    if (use.overhead > use.used) use.overhead = use.used;
-    use.rest = use.used - use.overhead;
-    return use;
-}
-
-static double ratio(uint64_t a, uint64_t b) {
-    return b ? (double)a / (double)b : 1;
-}
-
-static double rest_percent(const struct memory_use *use) {
-    return use->used > use->startup ? ratio(use->rest, use->used - use->startup) * 100 : 0;
-}
-
 void process_info_memory(const struct thread *thread, const struct metrics_totals *t, struct buf *out) {
-    struct memory_use use = use_of(t);
-    put_human(out, "used_memory", use.used);
-    put_human(out, "used_memory_rss", use.rss);
-    put_human(out, "used_memory_peak", use.peak);
-    LINE(out, "used_memory_peak_perc:%.2f%%\r\n", ratio(use.used, use.peak) * 100);
-    put(out, "used_memory_overhead", use.overhead);
-    put(out, "used_memory_startup", use.startup);
-    put(out, "used_memory_dataset", use.rest);
-    LINE(out, "used_memory_dataset_perc:%.2f%%\r\n", rest_percent(&use));
-    put(out, "allocator_allocated", use.heap.allocated);
-    put(out, "allocator_active", use.heap.active);
-    put(out, "allocator_resident", use.heap.resident);
-    put_human(out, "total_system_memory",
-              (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE));
-    put_human(out, "used_memory_lua", 0);
-    put_human(out, "used_memory_scripts", 0);
-    LINE(out, "allocator_frag_ratio:%.2f\r\nallocator_rss_ratio:%.2f\r\n",
-         ratio(use.heap.active, use.heap.allocated), ratio(use.heap.resident, use.heap.active));
-    LINE(out, "mem_fragmentation_ratio:%.2f\r\nmem_fragmentation_bytes:%lld\r\n", ratio(use.rss, use.used),
-         (long long)(use.rss - use.used));
-    put(out, "mem_replication_backlog", 0);
-    put(out, "mem_clients_slaves", 0);
-    put(out, "mem_clients_normal", use.clients);
-    put(out, "mem_aof_buffer", 0);
-    LINE(out, "mem_allocator:%s\r\nactive_defrag_running:0\r\n", mem_allocator_name());
+    struct mem_allocator_stats heap;
+    mem_allocator_stats(&heap);
+    put_human(out, "proxy_used_memory", heap.allocated);
+    put_human(out, "proxy_used_memory_rss", process_resident_bytes());
+    put_human(out, "proxy_used_memory_peak", heap.allocated > t->pace.peak ? heap.allocated : t->pace.peak);
+    put(out, "proxy_used_memory_startup", t->pace.startup);
+    put(out, "proxy_mem_clients_normal", t->client_bytes);
+    put(out, "proxy_allocator_active", heap.active);
+    put(out, "proxy_allocator_resident", heap.resident);
 }
 
-static void write_memory_stats(const struct metrics_totals *t, uint64_t keys, struct resp_writer *reply) {
-    struct memory_use use = use_of(t);
-    const struct mem_allocator_stats *heap = &use.heap;
-    const struct {
-        const char *name;
-        int64_t value;
-        double ratio; /* reported instead of `value` unless it is 0 */
-    } rows[] = {{"peak.allocated", (int64_t)use.peak, 0},
-                {"total.allocated", (int64_t)use.used, 0},
-                {"startup.allocated", (int64_t)use.startup, 0},
-                {"replication.backlog", 0, 0},
-                {"clients.slaves", 0, 0},
-                {"clients.normal", (int64_t)use.clients, 0},
-                {"cluster.links", 0, 0},
-                {"aof.buffer", 0, 0},
-                {"lua.caches", 0, 0},
-                {"functions.caches", 0, 0},
-                {"overhead.total", (int64_t)use.overhead, 0},
-                {"keys.count", (int64_t)keys, 0},
-                {"keys.bytes-per-key", 0, 0},
-                {"dataset.bytes", (int64_t)use.rest, 0},
-                {"dataset.percentage", 0, rest_percent(&use)},
-                {"peak.percentage", 0, ratio(use.used, use.peak) * 100},
-                {"allocator.allocated", (int64_t)heap->allocated, 0},
-                {"allocator.active", (int64_t)heap->active, 0},
-                {"allocator.resident", (int64_t)heap->resident, 0},
-                {"allocator-fragmentation.ratio", 0, ratio(heap->active, heap->allocated)},
-                {"allocator-fragmentation.bytes", (int64_t)(heap->active - heap->allocated), 0},
-                {"allocator-rss.ratio", 0, ratio(heap->resident, heap->active)},
-                {"allocator-rss.bytes", (int64_t)(heap->resident - heap->active), 0},
-                {"rss-overhead.ratio", 0, ratio(use.rss, heap->resident)},
-                {"rss-overhead.bytes", (int64_t)(use.rss - heap->resident), 0},
-                {"fragmentation", 0, ratio(use.rss, use.used)},
-                {"fragmentation.bytes", (int64_t)(use.rss - use.used), 0}};
-    resp_map(reply, sizeof(rows) / sizeof(rows[0]));
+static void write_memory_stats(const struct shard_info *shards, struct resp_writer *reply) {
+    static const struct {
+        const char *name, *field; /* of INFO */
+        bool is_fraction;
+    } rows[] = {
+        {"peak.allocated", "used_memory_peak", false},
+        {"total.allocated", "used_memory", false},
+        {"startup.allocated", "used_memory_startup", false},
+        {"replication.backlog", "mem_replication_backlog", false},
+        {"clients.slaves", "mem_clients_slaves", false},
+        {"clients.normal", "mem_clients_normal", false},
+        {"cluster.links", "mem_cluster_links", false},
+        {"aof.buffer", "mem_aof_buffer", false},
+        {"lua.caches", "used_memory_scripts_eval", false},
+        {"functions.caches", "used_memory_functions", false},
+        {"overhead.total", "used_memory_overhead", false},
+        {"dataset.bytes", "used_memory_dataset", false},
+        {"dataset.percentage", "used_memory_dataset_perc", true},
+        {"peak.percentage", "used_memory_peak_perc", true},
+        {"allocator.allocated", "allocator_allocated", false},
+        {"allocator.active", "allocator_active", false},
+        {"allocator.resident", "allocator_resident", false},
+        {"allocator-fragmentation.ratio", "allocator_frag_ratio", true},
+        {"allocator-fragmentation.bytes", "allocator_frag_bytes", false},
+        {"allocator-rss.ratio", "allocator_rss_ratio", true},
+        {"allocator-rss.bytes", "allocator_rss_bytes", false},
+        {"rss-overhead.ratio", "rss_overhead_ratio", true},
+        {"rss-overhead.bytes", "rss_overhead_bytes", false},
+        {"fragmentation", "mem_fragmentation_ratio", true},
+        {"fragmentation.bytes", "mem_fragmentation_bytes", false},
+    };
+    resp_map(reply, sizeof(rows) / sizeof(rows[0]) + 2);
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+        double number = shard_info_number(shards, rows[i].field);
         resp_bulk_cstr(reply, rows[i].name);
-        if (rows[i].ratio != 0)
-            resp_double(reply, rows[i].ratio);
+        if (rows[i].is_fraction)
+            resp_double(reply, number);
         else
-            resp_int(reply, rows[i].value);
+            resp_int(reply, llround(number));
     }
+    double keys = shard_info_keys(shards), bytes = shard_info_number(shards, "used_memory") -
+                                                   shard_info_number(shards, "used_memory_startup");
+    resp_bulk_cstr(reply, "keys.count");
+    resp_int(reply, llround(keys));
+    resp_bulk_cstr(reply, "keys.bytes-per-key");
+    resp_int(reply, keys > 0 && bytes > 0 ? llround(bytes / keys) : 0);
 }
 
 struct memory_stats {
+    struct thread *thread;
     struct request *whole;
-    uint64_t keys; /* of all shards */
+    struct shard_info *shards; /* owned */
 };
 
 static void memory_stats_ready(struct metrics_totals *t) {
-    struct thread *thread = t->call.origin;
     struct memory_stats *stats = t->owner;
-    write_memory_stats(t, stats->keys, deferred_begin(thread, stats->whole));
-    deferred_end(thread, stats->whole);
-    deferred_finish(thread, stats->whole);
+    process_info_add_share(t, stats->shards);
+    write_memory_stats(stats->shards, deferred_begin(stats->thread, stats->whole));
+    deferred_end(stats->thread, stats->whole);
+    deferred_finish(stats->thread, stats->whole);
+    shard_info_destroy(&stats->shards);
     mem_free(stats);
     metrics_totals_free(&t);
 }
 
-static void collect_memory_stats(struct thread *thread, struct request *whole, uint64_t keys) {
-    struct memory_stats *stats = mem_alloc(sizeof(*stats));
-    *stats = (struct memory_stats){whole, keys};
-    metrics_collect(thread, false, memory_stats_ready, stats);
-}
-
-static bool keys_counted(struct gather *g) {
-    struct shard_info *info = shard_info_create((int)g->clients->thread->conf->databases);
-    for (unsigned i = 0; i < g->part_count; i++)
-        shard_info_add(info, buf_slice(&g->parts[i].reply));
-    collect_memory_stats(g->clients->thread, g->whole, shard_info_keys(info));
-    shard_info_destroy(&info);
-    return false;
+static void on_shards(void *owner, struct shard_info *shards) {
+    struct memory_stats *stats = owner;
+    stats->shards = shards;
+    metrics_collect(stats->thread, false, memory_stats_ready, stats);
 }
 
 void process_memory_stats(struct local_call *call) {
-    struct client *c = call->client;
-    if (c->servers->map->shard_count)
-        gather_all_shards(c, call->spec, SLICE("*2\r\n$4\r\nINFO\r\n$8\r\nkeyspace\r\n"), keys_counted, NULL);
-    else
-        collect_memory_stats(c->thread, deferred_create(c, call->spec), 0);
+    struct memory_stats *stats = mem_alloc(sizeof(*stats));
+    *stats = (struct memory_stats){call->client->thread, deferred_create(call->client, call->spec), NULL};
+    shard_info_collect(stats->whole, (struct slice[]){SLICE("memory"), SLICE("keyspace")}, 2, on_shards,
+                       stats);
 }

@@ -1,5 +1,5 @@
-/* Each server is asked for the same sections; a line that the table below names is put together by its rule,
- * all others are a matter of one server alone (INFO SHARD name).
+/* Each shard is asked for the same sections, and each field is combined by its rule in shard_fields.c.
+ * Databases and search indexes have a line each, whose items are combined here.
  *
  *      one:  keyspace_hits:3  aof_last_write_status:ok   db0:keys=2,expires=1,avg_ttl=100
  *      two:  keyspace_hits:4  aof_last_write_status:err  db0:keys=5,expires=3,avg_ttl=500
@@ -10,211 +10,296 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/metrics/info_text.h"
-#include "common/resp/resp_reply.h"
+#include "proxy/commands/fanout/gather.h"
+#include "proxy/commands/stats/shard_fields.h"
+#include <stdio.h>
 
-const struct slice shard_info_request = SLICE("*7\r\n$4\r\nINFO\r\n$7\r\nclients\r\n$6\r\nmemory\r\n$"
-                                              "11\r\npersistence\r\n$5\r\nstats\r\n$10\r\nerrorstats\r\n"
-                                              "$8\r\nkeyspace\r\n");
+#define DECIMALS_MAX 6
+#define NUMBER_MAX   1e20 /* no counter is larger */
 
-enum rule { SUM, BYTES, THEIRS, MOST, LEAST, ALL_OK, SAME }; /* SAME: the word that all say, or "mixed" */
-/* BYTES: a sum that is also shown for humans. THEIRS: likewise, of what the proxy has a number of its own
- * for. */
-enum { WORD_MAX = 31 };
-
-static const struct field {
-    const char *section, *name;
-    enum rule rule;
-} fields[] = {
-    {"clients", "total_blocking_keys", SUM},
-    {"clients", "total_blocking_keys_on_nokey", SUM},
-    {"memory", "used_memory", THEIRS},
-    {"memory", "maxmemory", BYTES},
-    {"memory", "maxmemory_policy", SAME},
-    {"persistence", "loading", MOST},
-    {"persistence", "async_loading", MOST},
-    {"persistence", "rdb_changes_since_last_save", SUM},
-    {"persistence", "rdb_bgsave_in_progress", MOST},
-    {"persistence", "rdb_last_save_time", LEAST},
-    {"persistence", "rdb_last_bgsave_status", ALL_OK},
-    {"persistence", "rdb_last_bgsave_time_sec", MOST},
-    {"persistence", "rdb_current_bgsave_time_sec", MOST},
-    {"persistence", "rdb_saves", SUM},
-    {"persistence", "aof_enabled", MOST},
-    {"persistence", "aof_rewrite_in_progress", MOST},
-    {"persistence", "aof_rewrite_scheduled", MOST},
-    {"persistence", "aof_last_rewrite_time_sec", MOST},
-    {"persistence", "aof_current_rewrite_time_sec", MOST},
-    {"persistence", "aof_last_bgrewrite_status", ALL_OK},
-    {"persistence", "aof_last_write_status", ALL_OK},
-    {"persistence", "aof_rewrites", SUM},
-    {"persistence", "aof_current_size", SUM},
-    {"persistence", "aof_base_size", SUM},
-    {"persistence", "aof_buffer_length", SUM},
-    {"persistence", "aof_pending_bio_fsync", SUM},
-    {"persistence", "aof_delayed_fsync", SUM},
-    {"stats", "expired_keys", SUM},
-    {"stats", "expired_subkeys", SUM},
-    {"stats", "evicted_keys", SUM},
-    {"stats", "keyspace_hits", SUM},
-    {"stats", "keyspace_misses", SUM},
-    {"stats", "latest_fork_usec", MOST},
-    {"stats", "total_error_replies", SUM},
-    {"stats", "turns_over_5ms", SUM},
+struct value {
+    long double number; /* exact for 64 bits */
+    int decimals;
+    bool is_known, has_percent_sign;
+    char word[32];
 };
-enum { FIELDS = sizeof(fields) / sizeof(fields[0]) };
 
 struct database {
-    uint64_t keys, expires, subexpiry;
+    double keys, expires, subexpiry;
     double ttl_ms; /* of all keys that expire, added up */
 };
 
-enum { ERRORS_MAX = 128, ERROR_CODE_MAX = 31 };
+struct index {
+    char *name; /* owned */
+    double db, documents, bytes, failures, uses, progress;
+};
 
-struct error_count {
-    char code[ERROR_CODE_MAX + 1];
-    uint64_t count;
+/* A shard that was asked. */
+struct source {
+    uint64_t host; /* a hash */
+    bool counts;   /* it can have keys, and has not failed to answer */
 };
 
 struct shard_info {
-    bool known[FIELDS];
-    bool bad[FIELDS]; /* of ALL_OK: a server did not say ok */
-    int64_t values[FIELDS];
-    char words[FIELDS][WORD_MAX + 1];
-    unsigned error_count;
-    struct error_count errors[ERRORS_MAX];
+    void (*ready)(void *owner, struct shard_info *info);
+    void *owner;
+    struct source *sources; /* owned; in the order of the gather's parts */
+    struct value *values;   /* owned; one for each of shard_fields */
+    struct index *indexes;  /* owned */
+    unsigned source_count, index_count, missing;
+    double fullest; /* the highest used_memory / maxmemory */
     int databases;
     struct database db[];
 };
 
-struct shard_info *shard_info_create(int databases) {
-    struct shard_info *info = mem_zalloc(sizeof(*info) + (size_t)databases * sizeof(*info->db));
-    info->databases = databases;
-    return info;
-}
-
 void shard_info_destroy(struct shard_info **info) {
-    mem_free(*info);
+    struct shard_info *gone = *info;
     *info = NULL;
+    if (gone == NULL) return;
+    for (unsigned i = 0; i < gone->index_count; i++)
+        mem_free(gone->indexes[i].name);
+    mem_free(gone->indexes);
+    mem_free(gone->values);
+    mem_free(gone->sources);
+    mem_free(gone);
 }
 
 /* --- reading --- */
 
-static void add_word(struct shard_info *info, unsigned i, struct slice value) {
-    char *word = info->words[i];
-    if (info->known[i] && !slice_eq(value, slice_of(word))) value = SLICE("mixed");
-    if (value.len > WORD_MAX) return;
-    memcpy(word, value.ptr, value.len);
-    word[value.len] = '\0';
-    info->known[i] = true;
+/* Searches from *at on, because servers list their fields in about the table's order. */
+static bool find_field(struct slice name, unsigned *at) {
+    for (unsigned left = shard_field_count; name.len && left; left--) {
+        const char *candidate = shard_fields[*at].name;
+        if (candidate[0] == name.ptr[0] && slice_eq(name, slice_of(candidate))) return true;
+        if (++*at == shard_field_count) *at = 0;
+    }
+    return false;
 }
 
-static void add_field(struct shard_info *info, unsigned i, struct slice value) {
-    int64_t number = 0, *sum = &info->values[i];
-    if (fields[i].rule == SAME) {
-        add_word(info, i, value);
+static void add_word(struct value *v, struct slice word, struct slice if_different) {
+    if (v->is_known && !slice_eq(word, slice_of(v->word))) word = if_different;
+    snprintf(v->word, sizeof(v->word), "%.*s", slice_shown(word), word.ptr);
+    v->is_known = true;
+}
+
+static void add_number(struct value *v, enum field_rule rule, struct slice text) {
+    long double number;
+    v->has_percent_sign = text.len && text.ptr[text.len - 1] == '%';
+    text.len -= v->has_percent_sign;
+    if (!num_parse_long_double(text.ptr, text.len, &number) || number > NUMBER_MAX || number < -NUMBER_MAX)
+        return;
+    const char *point = memchr(text.ptr, '.', text.len);
+    if (point) v->decimals = (int)num_clamp(text.ptr + text.len - point - 1, v->decimals, DECIMALS_MAX);
+    if (!v->is_known)
+        v->number = number;
+    else if (rule == FIELD_MAX || rule == FIELD_MIN)
+        v->number = (number > v->number) == (rule == FIELD_MAX) ? number : v->number;
+    else
+        v->number = rule == FIELD_LIMIT && (number == 0 || v->number == 0) ? 0 : v->number + number;
+    v->is_known = true;
+}
+
+static void add_fields(struct shard_info *info, struct slice text, bool is_new_host) {
+    unsigned at = 0;
+    for (struct slice name, value; info_text_next(&text, &name, &value);) {
+        if (!find_field(name, &at)) continue;
+        enum field_rule rule = shard_fields[at].rule;
+        if (rule == FIELD_STATUS || rule == FIELD_WORD)
+            add_word(&info->values[at], value, rule == FIELD_WORD ? SLICE("mixed") : SLICE("err"));
+        else if (rule != FIELD_PER_MACHINE || is_new_host)
+            add_number(&info->values[at], rule, value);
+    }
+}
+
+void shard_info_add_own(struct shard_info *info, struct slice lines) {
+    add_fields(info, lines, false);
+}
+
+static double item(struct slice value, const char *name) {
+    struct slice text = info_text_item(value, name);
+    double number;
+    return text.len && num_parse_double(text.ptr, text.len, &number) && number > 0 && number < NUMBER_MAX
+               ? number
+               : 0;
+}
+
+/* While slots move, a server also counts copies of another's keys. It tells only their total, so each of its
+ * databases loses the same share. */
+static void add_databases(struct shard_info *info, struct slice text) {
+    double total = 0, copies = (double)info_text_int(text, "cluster_kept_keys");
+    int number;
+    for (struct slice rest = text, value; info_text_next_database(&rest, &number, &value);)
+        total += item(value, "keys");
+    if (copies < 0 || copies >= total) return;
+    double share = (total - copies) / total;
+    for (struct slice value; info_text_next_database(&text, &number, &value);) {
+        if (number >= info->databases) continue;
+        struct database *sum = &info->db[number];
+        sum->keys += share * item(value, "keys");
+        sum->expires += share * item(value, "expires");
+        sum->subexpiry += share * item(value, "subexpiry");
+        sum->ttl_ms += share * item(value, "expires") * item(value, "avg_ttl");
+    }
+}
+
+/* Shards usually have an index at the same position. */
+static struct index *index_of(struct shard_info *info, unsigned position, struct slice name, double db) {
+    for (unsigned i = 0; i < info->index_count; i++) {
+        struct index *index = &info->indexes[(position + i) % info->index_count];
+        if (index->db == db && slice_eq(name, slice_of(index->name))) return index;
+    }
+    info->indexes = mem_realloc(info->indexes, (info->index_count + 1) * sizeof(*info->indexes));
+    info->indexes[info->index_count] =
+        (struct index){.name = mem_strndup(name.len ? name.ptr : "", name.len), .db = db, .progress = 1};
+    return &info->indexes[info->index_count++];
+}
+
+static void add_indexes(struct shard_info *info, struct slice text) {
+    for (struct slice name, value; info_text_next(&text, &name, &value);) {
+        int position = info_text_index(name, "search_index");
+        if (position < 0) continue;
+        struct index *sum =
+            index_of(info, (unsigned)position, info_text_item(value, "name"), item(value, "db"));
+        sum->documents += item(value, "documents");
+        sum->bytes += item(value, "bytes");
+        sum->failures += item(value, "failures");
+        if (item(value, "uses") > sum->uses) sum->uses = item(value, "uses"); /* a query uses all shards */
+        if (item(value, "progress") < sum->progress) sum->progress = item(value, "progress");
+    }
+}
+
+static void add_reply(struct shard_info *info, struct source *source, struct slice reply) {
+    struct resp_token token = resp_first_token(reply);
+    source->counts = token.type == '$' || token.type == '=';
+    if (!source->counts) return;
+    bool is_new_host = true;
+    for (const struct source *other = info->sources; other < source; other++)
+        is_new_host &= !other->counts || other->host != source->host;
+    info->missing--;
+    add_fields(info, token.text, is_new_host);
+    add_databases(info, token.text);
+    add_indexes(info, token.text);
+    double used = (double)info_text_int(token.text, "used_memory"),
+           limit = (double)info_text_int(token.text, "maxmemory");
+    if (limit > 0 && used / limit > info->fullest) info->fullest = used / limit;
+}
+
+/* --- asking --- */
+
+static bool on_answered(struct gather *g) {
+    struct shard_info *info = g->owner;
+    must(g->part_count == info->source_count);
+    for (unsigned i = 0; i < g->part_count; i++)
+        if (info->sources[i].counts) add_reply(info, &info->sources[i], buf_slice(&g->parts[i].reply));
+    info->ready(info->owner, info);
+    return false;
+}
+
+static uint64_t host_of(const char *address) {
+    const char *colon = strrchr(address, ':');
+    return upstream_hash((struct slice){address, colon ? (size_t)(colon - address) : 0});
+}
+
+void shard_info_collect(struct request *whole, const struct slice *sections, int count,
+                        void (*ready)(void *owner, struct shard_info *info), void *owner) {
+    struct servers *s = whole->client->servers;
+    int databases = (int)s->thread->conf->databases;
+    struct shard_info *info = mem_zalloc(sizeof(*info) + (size_t)databases * sizeof(*info->db));
+    *info = (struct shard_info){.ready = ready,
+                                .owner = owner,
+                                .sources = mem_alloc((s->map->shard_count + 1) * sizeof(*info->sources)),
+                                .values = mem_zalloc(shard_field_count * sizeof(*info->values)),
+                                .databases = databases};
+    TOPOLOGY_FOR(shard, s->map) {
+        bool counts = !s->map->can_migrate || servers_has_slots(s, shard);
+        info->missing += counts;
+        if (servers_left_out(s, shard)) continue;
+        info->sources[info->source_count++] =
+            (struct source){host_of(s->map->shards[shard].primary.at), counts};
+    }
+    if (count == 0 || info->source_count == 0) {
+        ready(owner, info);
         return;
     }
-    if (fields[i].rule == ALL_OK)
-        info->bad[i] |= !slice_eq(value, SLICE("ok"));
-    else if (!num_parse_int64(value.ptr, value.len, &number))
-        return;
-    bool first = !info->known[i];
-    info->known[i] = true;
-    switch (fields[i].rule) {
-    case SUM:
-    case BYTES:
-    case THEIRS: *sum = (int64_t)((uint64_t)*sum + (uint64_t)number); break;
-    case MOST: *sum = first || number > *sum ? number : *sum; break;
-    case LEAST: *sum = first || number < *sum ? number : *sum; break;
-    case ALL_OK:
-    case SAME: break;
-    }
+    struct buf text = {0};
+    buf_printf(&text, "*%d\r\n$4\r\nINFO\r\n$7\r\ncluster\r\n", count + 2);
+    for (int i = 0; i < count; i++)
+        buf_printf(&text, "$%zu\r\n%.*s\r\n", sections[i].len, (int)sections[i].len, sections[i].ptr);
+    gather_all_more(whole, buf_slice(&text), on_answered, info);
+    buf_deinit(&text);
 }
 
-static uint64_t count_in(struct slice value, const char *item) {
-    int64_t count = info_text_number(info_text_item(value, item));
-    return count > 0 ? (uint64_t)count : 0;
-}
+/* --- results --- */
 
-/* keys=2,expires=1,avg_ttl=100,subexpiry=0 */
-static void add_database(struct shard_info *info, int number, struct slice value) {
-    if (number >= info->databases) return;
-    struct database *sum = &info->db[number];
-    uint64_t expires = count_in(value, "expires");
-    sum->keys += count_in(value, "keys");
-    sum->expires += expires;
-    sum->subexpiry += count_in(value, "subexpiry");
-    sum->ttl_ms += (double)count_in(value, "avg_ttl") * (double)expires;
-}
-
-/* errorstat_WRONGTYPE:count=3 */
-static void add_error(struct shard_info *info, struct slice code, struct slice value) {
-    uint64_t count = count_in(value, "count");
-    if (code.len > ERROR_CODE_MAX || count == 0) return;
-    struct error_count *e = info->errors, *end = e + info->error_count;
-    while (e < end && !slice_eq(code, slice_of(e->code)))
-        e++;
-    if (e == end) {
-        if (info->error_count == ERRORS_MAX) return;
-        info->error_count++;
-        memcpy(e->code, code.ptr, code.len);
-    }
-    e->count += count;
-}
-
-void shard_info_add(struct shard_info *info, struct slice reply) {
-    struct resp_token text = resp_first_token(reply);
-    if (text.type != '$' && text.type != '=') return;
-    for (struct slice name, value; info_text_next(&text.text, &name, &value);) {
-        int database = info_text_index(name, "db");
-        struct slice error_code = info_text_after(name, "errorstat_");
-        if (database >= 0) add_database(info, database, value);
-        if (error_code.len) add_error(info, error_code, value);
-        for (unsigned i = 0; i < FIELDS; i++)
-            if (slice_eq(name, slice_of(fields[i].name))) add_field(info, i, value);
-    }
-}
-
-uint64_t shard_info_keys(const struct shard_info *info) {
-    uint64_t keys = 0;
+double shard_info_keys(const struct shard_info *info) {
+    double keys = 0;
     for (int i = 0; i < info->databases; i++)
         keys += info->db[i].keys;
     return keys;
 }
 
-/* --- writing --- */
+static unsigned field_named(const char *name) {
+    unsigned at = 0;
+    bool exists = find_field(slice_of(name), &at);
+    must(exists);
+    return at;
+}
+
+static long double number_at(const struct shard_info *info, unsigned at) {
+    const struct shard_field *f = &shard_fields[at];
+    const struct value *values = info->values;
+    if (f->rule != FIELD_RATIO && f->rule != FIELD_PERCENT) return values[at].number;
+    long double base =
+        values[field_named(f->to)].number - (f->less ? values[field_named(f->less)].number : 0);
+    return base > 0 ? values[field_named(f->of)].number / base * (f->rule == FIELD_PERCENT ? 100 : 1) : 0;
+}
+
+double shard_info_number(const struct shard_info *info, const char *name) {
+    return (double)number_at(info, field_named(name));
+}
+
+static void write_field(const struct shard_info *info, unsigned at, const char *name, struct buf *out) {
+    const struct value *v = &info->values[at];
+    char human[32];
+    if (shard_fields[at].rule == FIELD_STATUS || shard_fields[at].rule == FIELD_WORD)
+        buf_printf(out, "%s:%s\r\n", name, v->word);
+    else
+        buf_printf(out, "%s:%.*Lf%s\r\n", name, v->decimals, number_at(info, at),
+                   v->has_percent_sign ? "%" : "");
+    if (!shard_fields[at].has_human) return;
+    num_format_memory_human(human, v->number < 0            ? 0
+                                   : v->number < UINT64_MAX ? (uint64_t)v->number
+                                                            : UINT64_MAX);
+    buf_printf(out, "%s_human:%s\r\n", name, human);
+}
 
 static void write_databases(const struct shard_info *info, struct buf *out) {
     for (int i = 0; i < info->databases; i++) {
         const struct database *d = &info->db[i];
-        if (d->keys == 0) continue;
-        buf_printf(out, "db%d:keys=%llu,expires=%llu,avg_ttl=%.0f,subexpiry=%llu\r\n", i,
-                   (unsigned long long)d->keys, (unsigned long long)d->expires,
-                   d->expires ? d->ttl_ms / (double)d->expires : 0, (unsigned long long)d->subexpiry);
+        if (d->keys <= 0.5) continue;
+        buf_printf(out, "db%d:keys=%.0f,expires=%.0f,avg_ttl=%.0f,subexpiry=%.0f\r\n", i, d->keys, d->expires,
+                   d->expires > 0 ? d->ttl_ms / d->expires : 0, d->subexpiry);
     }
 }
 
-static void write_number(const struct field *f, int64_t value, struct buf *out) {
-    const char *whose = f->rule == THEIRS ? "servers_" : "";
-    char text[32];
-    buf_printf(out, "%s%s:%lld\r\n", whose, f->name, (long long)value);
-    if (f->rule != BYTES && f->rule != THEIRS) return;
-    num_format_memory_human(text, (uint64_t)value);
-    buf_printf(out, "%s%s_human:%s\r\n", whose, f->name, text);
+static void write_indexes(const struct shard_info *info, struct buf *out) {
+    for (unsigned i = 0; i < info->index_count; i++) {
+        const struct index *x = &info->indexes[i];
+        buf_printf(out,
+                   "search_index%u:name=%s,db=%.0f,documents=%.0f,bytes=%.0f,failures=%.0f,uses=%.0f,"
+                   "progress=%.3f\r\n",
+                   i, x->name, x->db, x->documents, x->bytes, x->failures, x->uses, x->progress);
+    }
 }
 
 void shard_info_write(const struct shard_info *info, const char *section, struct buf *out) {
-    for (unsigned i = 0; i < FIELDS; i++) {
-        if (!info->known[i] || strcmp(fields[i].section, section) != 0) continue;
-        if (fields[i].rule == ALL_OK)
-            buf_printf(out, "%s:%s\r\n", fields[i].name, info->bad[i] ? "err" : "ok");
-        else if (fields[i].rule == SAME)
-            buf_printf(out, "%s:%s\r\n", fields[i].name, info->words[i]);
-        else
-            write_number(&fields[i], info->values[i], out);
-    }
-    for (unsigned i = 0; i < info->error_count && strcmp(section, "errorstats") == 0; i++)
-        buf_printf(out, "errorstat_%s:count=%llu\r\n", info->errors[i].code,
-                   (unsigned long long)info->errors[i].count);
+    for (unsigned i = 0; i < shard_field_count; i++)
+        if (info->values[i].is_known && strcmp(shard_fields[i].section, section) == 0)
+            write_field(info, i, shard_fields[i].name, out);
     if (strcmp(section, "keyspace") == 0) write_databases(info, out);
+    if (strcmp(section, "search") == 0) write_indexes(info, out);
+    if (strcmp(section, "memory") != 0) return;
+    write_field(info, field_named("used_memory"), "servers_used_memory", out);
+    buf_printf(out, "proxy_fullest_shard_perc:%.2f\r\nproxy_shards_missing:%u\r\n", 100 * info->fullest,
+               info->missing);
 }

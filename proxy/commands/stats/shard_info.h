@@ -1,22 +1,23 @@
-/* What the servers' INFO says, as one server would: keys, expiry, hits, persistence, blocked keys, errors. */
+/* Combines the INFO of all shards into that of one server that has all their data. */
 #ifndef TORC_PROXY_SHARD_INFO_H
 #define TORC_PROXY_SHARD_INFO_H
 
-#include "common/base/buf.h"
+#include "proxy/clients/client.h"
 
 struct shard_info;
 
-/* The request whose replies shard_info_add reads, in multibulk form. */
-extern const struct slice shard_info_request;
-
-/* Of databases 0 to databases - 1. */
-struct shard_info *shard_info_create(int databases);
+/* Asks the shards for these sections, on behalf of a deferred request whose client is there. `ready` takes
+ * the result, and may run before this returns. A shard that gives no answer adds nothing. */
+void shard_info_collect(struct request *whole, const struct slice *sections, int count,
+                        void (*ready)(void *owner, struct shard_info *info), void *owner);
 void shard_info_destroy(struct shard_info **info);
-/* Adds a server's reply (borrowed). One that is an error, or is not understood, adds nothing. */
-void shard_info_add(struct shard_info *info, struct slice reply);
-uint64_t shard_info_keys(const struct shard_info *info); /* in all databases */
-/* Appends the lines of a section ("clients", "persistence", "stats", "errorstats", "keyspace"), without its
- * title. */
+
+/* Adds the proxy's own share of some sums, given as lines of INFO. */
+void shard_info_add_own(struct shard_info *info, struct slice lines);
+double shard_info_keys(const struct shard_info *info); /* in all databases */
+/* `name` must be a number among the fields of shard_fields.h. */
+double shard_info_number(const struct shard_info *info, const char *name);
+/* Appends the lines of a section, without its title. */
 void shard_info_write(const struct shard_info *info, const char *section, struct buf *out);
 
 #endif

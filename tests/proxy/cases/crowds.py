@@ -45,7 +45,7 @@ def many_clients_get_their_own_replies(world):
 def one_who_reads_nothing_costs_little(world):
     r = world.client()
     r.set("fat", "x" * 10000)
-    before = r.info("memory")["used_memory"]
+    before = r.info("memory")["proxy_used_memory"]
     s = world.raw()
     s.settimeout(0.5)
     request = b"*2\r\n$3\r\nGET\r\n$3\r\nfat\r\n" * 1000
@@ -57,7 +57,7 @@ def one_who_reads_nothing_costs_little(world):
     except socket.timeout:
         pass
     assert sent < 1000, "everything was taken"
-    used = r.info("memory")["used_memory"] - before
+    used = r.info("memory")["proxy_used_memory"] - before
     assert used < 64 << 20, "%d MiB are held for it" % (used >> 20)
     equal(r.get("fat"), b"x" * 10000)
     s.close()
@@ -91,7 +91,7 @@ def a_burst_of_replies_leaves_little_behind(world):
     slow = "slow"
     other = next("other:%d" % i for i in range(100) if world.owner(r, "other:%d" % i) is not world.owner(r, slow))
     r.set(other, "x" * 3000)
-    before = r.info("memory")["used_memory"]
+    before = r.info("memory")["proxy_used_memory"]
     busy = socket.create_connection(("127.0.0.1", world.owner(r, slow).port))
     busy.sendall(b"DEBUG SLEEP 1\r\n")
     crowd = [world.raw() for _ in range(50)]
@@ -101,7 +101,7 @@ def a_burst_of_replies_leaves_little_behind(world):
         read_exactly(s, 5 + 500 * 3009)
         s.close()
     busy.close()
-    wait_until(lambda: r.info("memory")["used_memory"] < before + (20 << 20), "memory is given back")
+    wait_until(lambda: r.info("memory")["proxy_used_memory"] < before + (20 << 20), "memory is given back")
 
 
 @test
@@ -119,7 +119,7 @@ def ten_thousand_clients(world):
         sockets = []
         try:
             r = redis.Redis(port=port, socket_timeout=PATIENCE_S, single_connection_client=True)
-            before = r.info("memory")["used_memory"]
+            before = r.info("memory")["proxy_used_memory"]
             for _ in range(count):
                 s = socket.create_connection(("127.0.0.1", port))
                 s.settimeout(PATIENCE_S)
@@ -137,7 +137,7 @@ def ten_thousand_clients(world):
             s.settimeout(PATIENCE_S)
             assert s.recv(100).startswith(b"-ERR max number of clients"), "one too many was let in"
             s.close()
-            used = r.info("memory")["used_memory"] - before
+            used = r.info("memory")["proxy_used_memory"] - before
             assert used < count * 4096, "%d bytes a client" % (used // count)
         finally:
             for s in sockets:
