@@ -137,7 +137,7 @@ static bool repeats_expire(const struct admission *a, size_t index) {
     const struct command_words *command = &a->commands[index];
     struct operation op;
     for (const struct command_words *earlier = a->commands; earlier < command; earlier++)
-        if (slice_eq(earlier->argv[1], command->argv[1]) && operation_parse(&op, earlier) &&
+        if (slice_eq(earlier->argv[1], command->argv[1]) && operation_read(&op, earlier) &&
             op.type == OPERATION_EXPIRE &&
             (earlier->spec != command->spec || !slice_eq(earlier->argv[2], command->argv[2])))
             return true;
@@ -184,7 +184,7 @@ static bool expires_missing_key(const struct admission *a, size_t index, const s
     if (op->type != OPERATION_EXPIRE || op->targets[0].key->exists) return false;
     for (size_t i = 0; i < index; i++)
         if (slice_eq(a->commands[i].argv[1], op->targets[0].name) &&
-            operation_parse(&earlier, &a->commands[i]) && earlier.type == OPERATION_ADD)
+            operation_read(&earlier, &a->commands[i]) && earlier.type == OPERATION_ADD)
             return false;
     return true;
 }
@@ -193,7 +193,7 @@ static enum readiness prepare(struct admission *a, struct operation *op) {
     struct client *c = a->client;
     enum readiness worst = a->regional->table->is_stopping ? NOT_LOCAL : READY;
     for (size_t i = 0; i < a->count && worst != NOT_LOCAL; i++) {
-        if (a->is_exec) operation_parse(op, &a->commands[i]);
+        if (a->is_exec) operation_read(op, &a->commands[i]);
         if (!operation_open(op, a->regional->table, c->thread, c->db) || !operation_is_local(op, c->thread) ||
             expires_missing_key(a, i, op))
             return NOT_LOCAL;
@@ -210,7 +210,7 @@ static void answer(const struct admission *a, struct operation *op) {
     struct resp_writer *reply = client_reply_begin(c);
     if (a->is_exec) resp_array(reply, a->count);
     for (size_t i = 0; i < a->count; i++) {
-        bool is_open = !a->is_exec || (operation_parse(op, &a->commands[i]) &&
+        bool is_open = !a->is_exec || (operation_read(op, &a->commands[i]) &&
                                        operation_open(op, a->regional->table, c->thread, c->db));
         must(is_open);
         operation_run(op, a->regional->table, c->thread, reply);

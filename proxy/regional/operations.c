@@ -72,7 +72,7 @@ static bool parse_field(struct operation *op, struct slice field) {
     return field.len <= REGIONAL_NAME_MAX;
 }
 
-bool operation_parse(struct operation *op, const struct command_words *command) {
+bool operation_read(struct operation *op, const struct command_words *command) {
     const struct slice *argv = command->argv;
     unsigned id = command->spec->id;
     if (command->argc < 2) return false;

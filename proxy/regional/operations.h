@@ -1,6 +1,6 @@
 /* The commands that the proxy answers from its regional keys.
  *
- *      operation_parse ─► operation_open ─► (the values are recent) ─► operation_is_local ─► operation_run
+ *      operation_read ─► operation_open ─► (the values are recent) ─► operation_is_local ─► operation_run
  *
  * A command that fails a step takes its usual route, and so gets its errors from a server. All steps but the
  * first need the table's lock, without a break. */
@@ -36,7 +36,7 @@ struct operation {
 };
 
 /* The operation borrows the words. */
-bool operation_parse(struct operation *op, const struct command_words *command);
+bool operation_read(struct operation *op, const struct command_words *command);
 bool operation_open(struct operation *op, struct regional_table *table, struct thread *t, int db);
 bool operation_is_local(const struct operation *op, const struct thread *t);
 void operation_run(struct operation *op, struct regional_table *table, struct thread *t,

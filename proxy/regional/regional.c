@@ -20,7 +20,7 @@ bool regional_matches(const struct regional *r, struct slice key) {
 }
 
 bool regional_parse(const struct client *c, struct operation *op, const struct command_words *command) {
-    if (!operation_parse(op, command)) return false;
+    if (!operation_read(op, command)) return false;
     for (int i = 0; i < op->target_count; i++)
         if (!regional_matches(c->clients->regional, op->targets[i].name) ||
             !topology_may_keep(c->servers->map, c->thread->conf->site, c->db, op->targets[i].name))
