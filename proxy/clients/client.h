@@ -189,7 +189,10 @@ struct client {
     int64_t created_us, active_us;
     int64_t unread_us; /* since when its output is over the soft limit; 0: it is not */
     const struct command_spec *last_command;
-    bool is_admitted;                /* that command has passed the proxy's checks, and was not queued */
+    bool is_admitted; /* that command has passed the proxy's checks, and was not queued */
+    struct {
+        bool takes_mark, snapshot_only, functions_only;
+    } sync;                          /* what it has said with REPLCONF */
     const struct user_entry *user;   /* in the thread's user table; NULL: the proxy's default user */
     const char *user_name;           /* borrowed */
     struct credentials *credentials; /* held; NULL for the proxy's default user */

@@ -370,8 +370,9 @@ static void route_all(const struct way *way) {
 static void refuse(const struct way *way) {
     char text[128];
     unsigned id = way->spec->id;
-    if (id == CMD_SHUTDOWN && way->argc > 1 &&
-        (slice_is(way->argv[1], "restart") || slice_is(way->argv[1], "halt"))) {
+    bool ends_proxy = id == CMD_SHUTDOWN && way->argc > 1 &&
+                      (slice_is(way->argv[1], "restart") || slice_is(way->argv[1], "halt"));
+    if (ends_proxy || id == CMD_SYNC || id == CMD_REPLCONF) {
         local_run(way->client, way->spec, way->argv, way->argc);
         return;
     }
@@ -617,7 +618,7 @@ static bool must_wait(const struct way *way) {
     if (unlikely(c->subscriber != NULL) && subscriptions_pending(c) &&
         way->spec->route_kind != ROUTE_KIND_SUBSCRIPTION)
         return true; /* it may publish to itself */
-    if (way->spec->route == ROUTE_LOCAL) return local_waits(way->spec);
+    if (way->spec->route == ROUTE_LOCAL || way->spec->route == ROUTE_REFUSED) return local_waits(way->spec);
     /* A command for all shards would arrive before an earlier one that is redirected or halted. */
     return way->spec->id == CMD_WATCH || needs_own(way) || way->spec->route == ROUTE_ALL_SHARDS;
 }

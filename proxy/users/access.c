@@ -128,6 +128,12 @@ bool access_may_list_keys(const struct client *c) {
                DENIED_NOTHING;
 }
 
+bool access_may_read_all_keys(const struct client *c) {
+    for (unsigned i = 0; c->flags & CLIENT_RESTRICTED && i < c->user->view_count; i++)
+        if (!rights_read_all_keys(c->user->views[i])) return false;
+    return true;
+}
+
 bool access_awaits_users(const struct client *c) {
     return servers_define_default(c->clients) && c->clients->access->user_table == NULL;
 }

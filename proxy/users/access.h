@@ -56,6 +56,7 @@ bool access_needs_no_password(const struct client *c);
 bool access_is_anonymous(const struct client *c);
 /* True if the client may see the names of all keys, as MEMORY HOTKEYS shows them. Logs no denial. */
 bool access_may_list_keys(const struct client *c);
+bool access_may_read_all_keys(const struct client *c); /* in all databases */
 
 /* Returns the error if a restricted client may not run the command, else NULL. The text is valid until the
  * next call. */

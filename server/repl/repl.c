@@ -125,7 +125,8 @@ static void relink_if_site_changed(struct repl *r) {
 const char *repl_home_excluding(const struct repl *r, const struct replica *replica) {
     const struct repl_membership *membership = &r->membership;
     const struct record_group *g = membership->group_of ? membership->group_of(membership->owner) : NULL;
-    if (g == NULL || !g->home.only || replica->is_tool || replica->snapshot_only) return NULL;
+    if (g == NULL || !g->home.only) return NULL;
+    if ((replica->is_tool || replica->snapshot_only) && replica->part == NULL) return NULL;
     return strcmp(replica->site, g->home.site) == 0 ? NULL : g->home.site;
 }
 

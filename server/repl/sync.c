@@ -10,6 +10,7 @@
 #include "common/base/num.h"
 #include "common/base/split.h"
 #include "common/failover/stream_epoch.h"
+#include "server/persist/snapshot/part.h"
 #include "server/repl/repl.h"
 #include <stdio.h>
 
@@ -95,6 +96,30 @@ static bool parse_filter(struct call *call, struct replica *replica, struct slic
     return false;
 }
 
+/* Returns false if it has replied with an error. */
+static bool check_home(struct call *call, const struct replica *replica) {
+    const char *home = repl_home_excluding(call->module, replica);
+    if (home && replica->part)
+        resp_errorf(call->reply, "NOTHOME The keys must stay in %s, so ask a proxy of that site", home);
+    else if (home)
+        resp_errorf(call->reply,
+                    "NOMASTERLINK The group's keys must stay in %s, and this replica does not name that site",
+                    home);
+    return home == NULL;
+}
+
+static bool parse_part(struct call *call, struct replica *replica, struct slice text) {
+    struct snapshot_part part;
+    struct slice site;
+    if (replica->state != REPLICA_HANDSHAKE || !part_parse(&part, text, &site) || site.len > RECORD_SITE_MAX)
+        return call_fail(call, "ERR REPLCONF " PART_OPTION " is invalid, or comes after SYNC");
+    if (replica->part == NULL) replica->part = mem_alloc(sizeof(part));
+    *replica->part = part;
+    snprintf(replica->site, sizeof(replica->site), "%.*s", (int)site.len, site.ptr);
+    replica->snapshot_only = replica->is_tool = replica->no_delay = replica->capa_eof = true;
+    return check_home(call, replica);
+}
+
 static bool parse_host(struct call *call, struct replica *replica, struct slice host) {
     if (host.len >= 256) {
         resp_errorf(call->reply,
@@ -152,6 +177,7 @@ static bool handle_option(struct call *call, int at) {
     if (slice_is(name, "ip-address")) return parse_host(call, replica, value);
     if (slice_is(name, "capa")) return parse_capability(replica, value);
     if (slice_is(name, "rdb-filter-only")) return parse_filter(call, replica, value);
+    if (slice_is(name, PART_OPTION)) return parse_part(call, replica, value);
     if (slice_is(name, "rdb-only")) {
         if (!call_int64_range(call, at + 1, 0, 1, &number, NULL)) return false;
         replica->snapshot_only = number;
@@ -427,13 +453,11 @@ static void cmd_sync(struct call *call) {
         send_functions(call);
         return;
     }
-    const char *home = repl_home_excluding(r, replica);
-    if (home) {
-        resp_errorf(call->reply,
-                    "NOMASTERLINK The group's keys must stay in %s, and this replica does not name that site",
-                    home);
+    if (replica->part && (call->spec->id == CMD_PSYNC || replica->far || replica->capa_frames)) {
+        resp_error(call->reply, "ERR REPLCONF " PART_OPTION " needs SYNC, without frames or a site link");
         return;
     }
+    if (!check_home(call, replica)) return;
     /* Redis cannot state a level. Every Torc that replicates keeps transactions. Valkey lacks most types. */
     if (r->conf.redis_replicas_have_modules && !replica->keeps_transactions && !replica->sent_version &&
         replica->level == FEATURE_LEVEL_BASE) {

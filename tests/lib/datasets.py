@@ -1,11 +1,12 @@
 """Data for the tests of backup, restore and import, and ways to compare it."""
+import pathlib
 import subprocess
 
 import redis
 from redis.crc import key_slot
 
 from .deployment import CtlResult, Deployment
-from .nodes import Server
+from .nodes import Node, Server
 from .process import Process
 from .sandbox import Sandbox
 from .wait import TIMEOUT_S, succeeds, wait_until
@@ -78,6 +79,12 @@ def run_tool(sandbox: Sandbox, program: str, *words: object, answer: str = "") -
     done = subprocess.run([sandbox.program(program), *map(str, words)], input=answer, text=True, stdout=subprocess.PIPE,
                           stderr=subprocess.STDOUT, timeout=2 * TIMEOUT_S, check=False)
     return CtlResult(done.returncode, done.stdout)
+
+
+def fetch_rdb(node: Node, path: pathlib.Path, *options: str, flag: str = "--rdb") -> subprocess.CompletedProcess:
+    """Runs redis-cli to its end."""
+    return subprocess.run(["redis-cli", "-h", node.host, "-p", str(node.port), *options, flag, str(path)], text=True, capture_output=True,
+                          timeout=TIMEOUT_S, check=False)
 
 
 def wait_for_output(process: Process, text: str, count: int = 1) -> None:

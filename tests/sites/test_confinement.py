@@ -6,6 +6,7 @@ import pathlib
 import re
 
 from lib import Deployment, wait_until
+from lib.datasets import fetch_rdb, run_tool
 from lib.regional import figure
 from lib.resp import TextConnection, replies
 from lib.scaling import CLUSTER_MODE
@@ -100,6 +101,19 @@ def test_no_path_takes_keys_out_of_their_site(sandbox):
     # A proxy keeps them only in their site.
     client.run("CONFIG", "SET", "regional-keys", "*:count")
     assert [(client.run("INCR", site + ":count"), figure(deployment.proxy, "keys")) for site in ("asia", "eu")] == [(1, 0), (1, 1)]
+
+
+def test_only_a_proxy_of_the_home_gets_a_snapshot(sandbox):
+    deployment, client = start(sandbox, {"a-europe": "eu", "c-world": "us"}, "eu", ["a-europe"])
+    path = sandbox.folder / "all.rdb"
+    client.run("SET", "eu:1", SECRET)
+    assert fetch_rdb(deployment.proxy, path).returncode == 0 and SECRET.encode() in path.read_bytes()
+    refused = run_tool(sandbox, "torc-ctl", "--server", sandbox.server("--site", "us").address, "import", path, "--yes")
+    assert refused.status == 1 and "eu:*" in refused.output
+    for site in ("--site", "us"), ():
+        proxy = sandbox.proxy(*site, start=False)
+        deployment.start_proxy(proxy)
+        assert "NOTHOME" in fetch_rdb(proxy, path).stderr
 
 
 def test_mixed_transactions_end_under_contention_and_leave_no_name_at_a_standby(sandbox):

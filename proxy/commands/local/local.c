@@ -17,6 +17,7 @@
 #include "proxy/commands/local/login.h"
 #include "proxy/commands/local/restart_command.h"
 #include "proxy/commands/local/tracking_command.h"
+#include "proxy/commands/snapshot/sync_command.h"
 #include "proxy/commands/stats/heat.h"
 #include "proxy/commands/stats/info.h"
 #include "proxy/commands/stats/process_info.h"
@@ -238,6 +239,8 @@ static const struct local_entry {
     {CMD_CLIENT_NO_EVICT, 0, client_command_switch},
     {CMD_CLIENT_NO_TOUCH, WAITS, client_command_switch},
     {CMD_ROLE, 0, local_role},
+    {CMD_REPLCONF, 0, sync_command_replconf},
+    {CMD_SYNC, WAITS | DEFERS, sync_command_run},
     {CMD_SHUTDOWN, DEFERS, restart_command},
     {CMD_ACL_CAT, 0, acl_command_answer},
     {CMD_ACL_DRYRUN, DEFERS, acl_command_ask},

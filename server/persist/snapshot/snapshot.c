@@ -23,6 +23,7 @@
 #include "server/keyspace/databases.h"
 #include "server/keyspace/state/registry.h"
 #include "server/keyspace/walk.h"
+#include "server/persist/snapshot/part.h"
 #include "server/persist/snapshot/snapshot_file.h"
 #include "server/rdb/rdb_format.h"
 #include "server/rdb/rdb_version.h"
@@ -42,6 +43,7 @@
 struct chunk {
     struct chunk *next;
     struct rdb_out out;
+    bool ends_run; /* of a part */
 };
 
 struct track {
@@ -59,6 +61,8 @@ struct snapshot {
     struct io_job job; /* first: jobs come back by it */
     struct snapshot_conf conf;
     struct walk_sink sink;
+    struct snapshot_part *part; /* owned; NULL: it is none */
+    bool is_in_run;             /* of a part: the last chunk that was queued does not end its run */
     struct track main;
     struct pieces deferred;
     int deferred_db;
@@ -86,12 +90,23 @@ struct snapshot {
 
 static void next_job(struct snapshot *s);
 
-static void enqueue(struct snapshot *s, const struct rdb_out *out) {
+static struct chunk *enqueue(struct snapshot *s, const struct rdb_out *out) {
     struct chunk *chunk = mem_alloc(sizeof(*chunk));
     *chunk = (struct chunk){.out = *out};
     *s->queue_end = chunk;
     s->queue_end = &chunk->next;
     s->queued_bytes += out->bytes.len;
+    s->is_in_run = s->part != NULL;
+    return chunk;
+}
+
+/* Between two values, this also ends the run of a part. The caller replaces the buffer. */
+static void enqueue_main(struct snapshot *s) {
+    struct chunk *chunk = enqueue(s, &s->main.out);
+    if (s->part == NULL || s->turn) return;
+    chunk->ends_run = true;
+    s->is_in_run = false;
+    s->main.db = NO_DATABASE;
 }
 
 static struct rdb_out empty_out(const struct snapshot *s) {
@@ -121,7 +136,7 @@ static void note_length(struct snapshot *s, const struct rdb_out *out) {
 static void push(struct snapshot *s) {
     if (s->main.out.bytes.len == 0) return;
     note_length(s, &s->main.out);
-    enqueue(s, &s->main.out);
+    enqueue_main(s);
     s->main.out = roomy_out(s);
     next_job(s);
 }
@@ -323,6 +338,12 @@ static void sink_finish(void *owner, struct walk_value *v) {
         s->main.db = s->deferred_db;
         s->deferred_db = NO_DATABASE;
     }
+    if (s->is_in_run) { /* the other parts wait for the end of this value */
+        note_length(s, &s->main.out);
+        enqueue_main(s);
+        s->main.out = empty_out(s);
+        next_job(s);
+    }
     key_written(s);
     push_if_full(s);
     mem_account_enter(outer);
@@ -360,7 +381,7 @@ static void sink_end(void *owner, const char *aborted) {
         s->queue_end = &s->queue;
         rdb_out_clear(&s->main.out);
     } else {
-        rdb_put_byte(&s->main.out, RDB_EOF);
+        if (s->part == NULL) rdb_put_byte(&s->main.out, RDB_EOF);
         push(s);
     }
     mem_account_enter(outer);
@@ -378,10 +399,20 @@ static void pack_piece(struct snapshot *s, const struct rdb_out *out) {
     if (s->file.checksum) s->file.crc = crc64(s->file.crc, s->piece.ptr + before, s->piece.len - before);
 }
 
+static void pack_frames(struct snapshot *s, const struct chunk *chunk) {
+    struct buf packed = {0};
+    if (chunk->out.mark_count) rdb_pack(&chunk->out, &packed);
+    part_put_frames(&s->piece, buf_slice(chunk->out.mark_count ? &packed : &chunk->out.bytes),
+                    chunk->ends_run ? PART_RUN_ENDS : PART_RUN_CONTINUES);
+    buf_deinit(&packed);
+}
+
 static void work_append(struct io_job *job) {
     struct snapshot *s = (struct snapshot *)job;
     for (const struct chunk *chunk = s->out_chunks; chunk; chunk = chunk->next)
-        if (s->conf.target)
+        if (s->part)
+            pack_frames(s, chunk);
+        else if (s->conf.target)
             pack_piece(s, &chunk->out);
         else
             snapshot_file_append(&s->file, &chunk->out);
@@ -389,7 +420,9 @@ static void work_append(struct io_job *job) {
 
 static void work_commit(struct io_job *job) {
     struct snapshot *s = (struct snapshot *)job;
-    if (s->conf.target)
+    if (s->part)
+        part_put_frames(&s->piece, SLICE(""), PART_ENDS);
+    else if (s->conf.target)
         buf_append(&s->piece, &s->file.crc, sizeof(s->file.crc));
     else
         snapshot_file_commit(&s->file);
@@ -408,6 +441,7 @@ static void destroy(struct snapshot *s) {
     pieces_free(&s->deferred);
     buf_deinit(&s->piece);
     snapshot_file_deinit(&s->file);
+    mem_free(s->part);
     mem_free(s);
     mem_account_enter(outer);
 }
@@ -478,8 +512,12 @@ static void put_aux_int(struct snapshot *s, const char *name, int64_t value) {
     put_aux(s, name, (struct slice){digits, num_format_int64(digits, value)});
 }
 
+static bool has_state(const struct snapshot *s, const struct state_kind *kind) {
+    return s->part == NULL || part_has_state(s->part, kind);
+}
+
 static void put_state_aux(void *snapshot, const struct state_kind *kind, struct slice text) {
-    if (!kind->is_rdb_function) put_aux(snapshot, kind->name, text);
+    if (!kind->is_rdb_function && has_state(snapshot, kind)) put_aux(snapshot, kind->name, text);
 }
 
 static void put_function(void *snapshot, const struct state_kind *kind, struct slice text) {
@@ -488,12 +526,35 @@ static void put_function(void *snapshot, const struct state_kind *kind, struct s
     rdb_put_string(&s->main.out, text);
 }
 
+static void put_state(struct snapshot *s) {
+    const struct keyspace *ks = s->conf.keyspace;
+    state_each(ks, put_state_aux, s);
+    STATE_FOR(entry, ks) {
+        if (entry->kind->put_module_records && has_state(s, entry->kind))
+            entry->kind->put_module_records(entry->owner, &s->main.out);
+    }
+    const struct state_entry *functions = state_of_rdb_function(ks);
+    if (functions && has_state(s, functions->kind)) functions->kind->each(functions->owner, put_function, s);
+}
+
+static void put_version_and_time(struct snapshot *s) {
+    put_aux(s, "redis-ver", slice_of(s->conf.redis_version));
+    put_aux_int(s, "redis-bits", (int64_t)sizeof(void *) * 8);
+    put_aux_int(s, "ctime", s->conf.keyspace->now_ms / 1000);
+}
+
+static void begin_part(struct snapshot *s, const struct snapshot_part *part) {
+    must(s->conf.target != NULL);
+    s->part = mem_alloc(sizeof(*part));
+    *s->part = *part;
+    if (part->is_first) put_version_and_time(s);
+    put_state(s);
+}
+
 static void put_header(struct snapshot *s) {
     const struct keyspace *ks = s->conf.keyspace;
     rdb_put_header(&s->main.out.bytes, s->conf.version);
-    put_aux(s, "redis-ver", slice_of(s->conf.redis_version));
-    put_aux_int(s, "redis-bits", (int64_t)sizeof(void *) * 8);
-    put_aux_int(s, "ctime", ks->now_ms / 1000);
+    put_version_and_time(s);
     put_aux_int(s, "used-mem", ks->account->used);
     if (s->conf.point.id[0]) {
         put_aux_int(s, "repl-stream-db", s->conf.point.db < 0 ? 0 : s->conf.point.db);
@@ -505,12 +566,7 @@ static void put_header(struct snapshot *s) {
     origin_print(&s->conf.origin, &origin);
     put_aux(s, ORIGIN_AUX, buf_slice(&origin));
     buf_deinit(&origin);
-    state_each(ks, put_state_aux, s);
-    STATE_FOR(entry, ks) {
-        if (entry->kind->put_module_records) entry->kind->put_module_records(entry->owner, &s->main.out);
-    }
-    const struct state_entry *functions = state_of_rdb_function(ks);
-    if (functions) functions->kind->each(functions->owner, put_function, s);
+    put_state(s);
     for (int i = 0; i < ks->conf.databases; i++) {
         const struct database *db = ks->databases[i];
         if (db == NULL || database_count(db) == 0) continue;
@@ -570,7 +626,10 @@ struct snapshot *snapshot_begin(const struct snapshot_conf *conf,
     s->file.origin = conf->origin;
     s->file.keeps_others = conf->known;
     if (conf->known) s->file.known = *conf->known;
-    put_header(s);
+    if (conf->part)
+        begin_part(s, conf->part);
+    else
+        put_header(s);
     mem_account_enter(outer);
     s->sink = (struct walk_sink){.owner = s,
                                  .wants_pieces = value_walk_can,
@@ -581,12 +640,13 @@ struct snapshot *snapshot_begin(const struct snapshot_conf *conf,
                                  .forget = sink_forget,
                                  .ready = sink_ready,
                                  .flushed = conf->aof_base ? NULL : sink_flushed,
-                                 .after_keys = put_next_hint,
+                                 .after_keys = s->part ? NULL : put_next_hint,
                                  .end = sink_end};
     bool begun = walk_begin(conf->keyspace, &s->sink);
     must(begun);
+    if (s->part) part_limit_walk(s->part, conf->keyspace);
     mem_account_enter(conf->account);
-    enqueue(s, &s->main.out); /* a file that cannot be made ends it now, not behind the first full chunk */
+    enqueue_main(s); /* a file that cannot be made ends it now, not behind the first full chunk */
     s->main.out = empty_out(s);
     next_job(s);
     mem_account_enter(outer);
@@ -606,6 +666,10 @@ void snapshot_hurry(struct snapshot *s) {
 
 void snapshot_unlink(const struct snapshot *s) {
     if (s->conf.target == NULL) io_disk_unlink(s->conf.io, s->file.temp);
+}
+
+int snapshot_version(const struct snapshot *s) {
+    return s->conf.version;
 }
 
 size_t snapshot_keys(const struct snapshot *s, size_t *total) {

@@ -18,6 +18,7 @@ struct logger;
 struct entry;
 struct rdb_out;
 struct snapshot;
+struct snapshot_part;
 
 /* Takes the bytes of a snapshot that is not for a file. */
 struct snapshot_target {
@@ -35,6 +36,7 @@ struct snapshot_conf {
     int64_t *longest; /* borrowed, or NULL: raised to the memory of a record that is longer than any buffer */
     const char *folder, *name;            /* copied */
     const struct snapshot_target *target; /* borrowed; NULL: it goes into that file */
+    const struct snapshot_part *part;     /* copied; only with a target. NULL: a whole RDB file */
     struct stream_point point;
     const char *redis_version; /* borrowed */
     struct logger *log;        /* borrowed */
@@ -60,6 +62,7 @@ bool snapshot_abort(struct snapshot *s, const char *reason);
 void snapshot_hurry(struct snapshot *s);
 /* Takes its unfinished file away: the process ends now. */
 void snapshot_unlink(const struct snapshot *s);
+int snapshot_version(const struct snapshot *s); /* of the RDB format */
 /* Keys written so far, and those that there were. */
 size_t snapshot_keys(const struct snapshot *s, size_t *total);
 

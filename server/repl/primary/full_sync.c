@@ -19,6 +19,7 @@
  *
  *      to Torc:    $FRAMES ─ S<len> snapshot bytes ─ L<len> stream bytes ─ S… ─ L… ─ E ─ the stream
  *      to Redis:   $EOF:<mark> ─ the snapshot ─ <mark> ─ the stream, after the first REPLCONF ACK
+ *      to a proxy: a part of a snapshot of all shards (common/protocol/snapshot_part.h)
  *      to others:  $<length> ─ the snapshot, written to a file first (spool.h) ─ the stream */
 #include "server/repl/primary/full_sync.h"
 #include "common/base/panic.h"
@@ -29,6 +30,7 @@
 #include <stdio.h>
 
 #define UNSENT_MAX    ((size_t)4 << 20) /* the walk pauses while more than this is unsent */
+#define BEHIND_MAX_US 1000000
 #define LAG_MAX_FLOOR ((int64_t)16 << 20)
 
 /* --- the replicas of a full sync --- */
@@ -110,6 +112,7 @@ static bool waits_for_far_replica(const struct full_sync *f) {
 
 static bool ready(void *owner) {
     const struct full_sync *f = owner;
+    if (f->is_part && (int64_t)f->unsent > persist_buffer_max(f->parts.persist) / 4) return false;
     return f->unsent < UNSENT_MAX && !(f->parts.replicas->far_count && waits_for_far_replica(f));
 }
 
@@ -145,7 +148,7 @@ static void complete(struct full_sync *f, struct replica *replica, void *arg) {
             set_online(f, replica);
         }
     } else if (f->spool == NULL) {
-        write_to(replica, f->mark, 40);
+        if (replica->part == NULL) write_to(replica, f->mark, 40);
         replica->state = REPLICA_LOADING;
         f->any_loading = true;
         log_notice(f->parts.log,
@@ -170,7 +173,8 @@ static void ended(struct full_sync *f, const char *error) {
     }
     f->snapshot = NULL;
     f->spool = NULL;
-    f->aborted = false;
+    f->aborted = f->is_part = false;
+    f->behind_us = 0;
     persist_hold(f->parts.persist, PERSIST_SYNC, false);
     f->parts.persist->sending = false;
 }
@@ -224,6 +228,17 @@ static void update_backpressure(struct full_sync *f) {
     f->any_loading = count_in(f, REPLICA_LOADING) > 0;
 }
 
+/* A replica is worth slowing down writes, but a client of the proxy is not. */
+static bool part_is_too_slow(struct full_sync *f) {
+    const struct persist *p = f->parts.persist;
+    int64_t now_us = io_now_us(f->parts.io), bytes = persist_buffer_bytes(p) - p->longest;
+    if (ready(f) || bytes <= persist_buffer_max(p))
+        f->behind_us = 0;
+    else if (f->behind_us == 0)
+        f->behind_us = now_us;
+    return f->behind_us && now_us - f->behind_us > BEHIND_MAX_US;
+}
+
 /* --- start --- */
 
 static void send_length(struct full_sync *f, struct replica *replica, void *arg) {
@@ -238,7 +253,8 @@ static void length_known(void *owner, int64_t bytes) {
 
 struct format {
     bool streamed, valkey;
-    enum catch_up_state catch_up; /* of its replicas: CATCH_UP_NO or CATCH_UP_READY */
+    const struct snapshot_part *part; /* of its only replica, or NULL */
+    enum catch_up_state catch_up;     /* of its replicas: CATCH_UP_NO or CATCH_UP_READY */
 };
 
 static void note_near(struct full_sync *f, struct replica *replica, void *arg) {
@@ -253,6 +269,9 @@ static struct format choose_format(const struct full_sync *f) {
     LIST_EACH(const struct replica, replica, &f->parts.replicas->all, link) {
         if (replica->state != REPLICA_WAITING || (replica->session->flags & SESSION_CLOSE_NOW)) continue;
         if (replica->catch_up) continue;
+        if (replica->part)
+            return (struct format){
+                .streamed = true, .valkey = needs_valkey_format(replica), .part = replica->part};
         if (accepts_diskless(replica) && !format.streamed)
             format = (struct format){.streamed = true, .valkey = true};
         if (accepts_diskless(replica) == format.streamed) format.valkey &= needs_valkey_format(replica);
@@ -269,7 +288,7 @@ static void enrol(struct full_sync *f, struct replica *replica, void *arg) {
     char line[128];
     int len = 0;
     if (accepts_diskless(replica) != streamed || needs_valkey_format(replica) != format->valkey) return;
-    if (replica->catch_up != format->catch_up) return;
+    if (replica->catch_up != format->catch_up || replica->part != format->part) return;
     if (replica->catch_up) write_to(replica, "+DIFFERENCE\r\n", 13);
     replica->state = REPLICA_SYNCING;
     replica->sent = stream->applied;
@@ -279,10 +298,15 @@ static void enrol(struct full_sync *f, struct replica *replica, void *arg) {
                        (unsigned long long)stream->applied);
     if (streamed && replica->capa_frames)
         len += snprintf(line + len, sizeof(line) - (size_t)len, "$FRAMES\r\n");
-    else if (streamed)
+    else if (streamed && replica->part == NULL)
         len += snprintf(line + len, sizeof(line) - (size_t)len, "$EOF:%s\r\n", f->mark);
     write_to(replica, line, (size_t)len);
     f->begun++;
+}
+
+static void send_version(struct full_sync *f, struct replica *replica, void *arg) {
+    char line[32];
+    write_to(replica, line, (size_t)snprintf(line, sizeof(line), ":%d\r\n", snapshot_version(f->snapshot)));
 }
 
 static void begin(struct full_sync *f) {
@@ -305,7 +329,10 @@ static void begin(struct full_sync *f) {
     if (format.valkey) conf.version = RDB_VERSION_VALKEY;
     if (format.streamed) {
         conf.target = &f->target;
+        conf.part = format.part;
+        f->is_part = format.part != NULL;
         f->snapshot = snapshot_begin(&conf, snapshot_done, f);
+        if (f->is_part) each(f, REPLICA_SYNCING, send_version, NULL);
         if (format.catch_up) catch_up_begin_snapshot(parts->catch_up);
     } else {
         f->spool = spool_begin(&conf, &f->spool_events);
@@ -344,6 +371,8 @@ void full_sync_turn(struct full_sync *f) {
     if (unlikely(f->spool != NULL)) spool_turn(f->spool);
     if (unlikely(full_sync_active(f))) {
         const char *reason = persist_must_end(f->parts.persist);
+        if (f->is_part && part_is_too_slow(f))
+            reason = "the proxy's client reads too slowly for snapshot-buffer-max";
         if (f->parts.persist->wanted == PERSIST_SHUTDOWN) each(f, REPLICA_SYNCING, disconnect_if_far, NULL);
         if (count_in(f, REPLICA_SYNCING) == 0 && !f->aborted) {
             log_notice(f->parts.log, "Full sync: the last replica dropped, aborting the snapshot.");
@@ -374,7 +403,7 @@ void full_sync_turn(struct full_sync *f) {
 /* --- timeouts and keepalives --- */
 
 static void keep_alive(struct full_sync *f, struct replica *replica, void *arg) {
-    write_to(replica, "\n", 1);
+    if (replica->part == NULL) write_to(replica, "\n", 1);
 }
 
 static void check_progress(struct full_sync *f, struct replica *replica, void *arg) {

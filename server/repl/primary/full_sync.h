@@ -35,6 +35,8 @@ struct full_sync {
     size_t unsent;    /* bytes of snapshot chunks that connections still hold */
     int64_t since_us; /* when the first replica began to wait; 0: none waits */
     bool aborted;
+    bool is_part;      /* the snapshot is one (common/protocol/snapshot_part.h) */
+    int64_t behind_us; /* since when the reader of that part slows down writes; 0: it does not */
     struct backpressure backpressure; /* slows down writes while a replica loads */
     bool any_loading;                 /* a replica is in REPLICA_LOADING */
     uint64_t begun;                   /* full syncs started, one per replica */

@@ -64,6 +64,7 @@ void replicas_session_gone(void *owner, struct session *s) {
     if (replica->far) site_link_destroy(&replica->far);
     mem_free(replica->announced_host);
     mem_free(replica->member);
+    mem_free(replica->part);
     mem_free_sized(replica, sizeof(*replica));
     r->changed(r->owner);
 }

@@ -21,8 +21,9 @@ enum catch_up_state { CATCH_UP_NO, CATCH_UP_WANTED, CATCH_UP_COMPARING, CATCH_UP
 
 struct replica {
     struct link link;
-    struct session *session; /* borrowed; the replica is freed when its session ends */
-    struct site_link *far;   /* owned; NULL unless it is at another site */
+    struct session *session;    /* borrowed; the replica is freed when its session ends */
+    struct site_link *far;      /* owned; NULL unless it is at another site */
+    struct snapshot_part *part; /* owned; NULL unless it is a proxy that wants one */
     enum replica_state state;
     enum catch_up_state catch_up;
     uint64_t sent; /* the offset up to which it was sent the stream; invariant: sent <= the applied offset */
