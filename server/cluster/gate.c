@@ -157,8 +157,14 @@ bool cluster_uses_slots(const struct database *db, const struct command_spec *sp
     return uses;
 }
 
+bool cluster_slots_have_left(const struct cluster *c) {
+    unsigned slot = c->moving == CLUSTER_LEAVING ? slot_set_next(&c->moving_slots, 0) : SLOTS_COUNT;
+    return slot < SLOTS_COUNT && !cluster_serves(c, slot);
+}
+
 /* A script was held if it declared a key of a moving slot, so this is about keys that it did not declare. */
 static const char *check_script(const struct cluster *c, const struct call *call) {
+    if (cluster_slots_have_left(c) && !call->spec->across->writes_all_keys) return NULL;
     return cluster_uses_slots(call->db, call->spec, call->argv, call->argc, &c->moving_slots)
                ? "TRYAGAIN The script uses undeclared keys of a slot that is being moved"
                : NULL;

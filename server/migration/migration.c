@@ -54,6 +54,8 @@ static void write_mark(struct migration *m, const struct move_mark *mark) {
 static bool holds_command(void *owner, const struct database *db, const struct command_spec *spec,
                           const struct slice *argv, int argc) {
     const struct migration *m = owner;
+    if (cluster_slots_have_left(m->parts.cluster))
+        return !m->parts.keyspace->follows && cluster_slot_of(db, spec, argv, argc) == CLUSTER_ALL_SLOTS;
     if (!cluster_uses_slots(db, spec, argv, argc, &m->moving_slots)) return false;
     return !m->parts.keyspace->follows || cluster_slot_of(db, spec, argv, argc) != CLUSTER_ALL_SLOTS;
 }
@@ -67,8 +69,8 @@ static void add_hold(struct migration *m) {
                   &(struct exec_hook){HOOK_MOVING_SLOTS, m, .admit = admit, .holds_blocked = true});
 }
 
-/* Commands that the cluster's gate redirects never reach the hold. So slots that have left hold only FLUSHALL
- * and its kin, and on a replica nothing is held. */
+/* Slots that have left hold only FLUSHALL and its kin: the gate redirects their commands, or this server
+ * coordinates them with the new owner. On a replica nothing is held. */
 static void set_moving(struct migration *m, enum cluster_moving moving, uint64_t id) {
     if (moving == CLUSTER_NOT_MOVING) id = 0;
     if (moving == m->moving && id == m->moving_id) return;
