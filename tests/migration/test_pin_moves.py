@@ -1,12 +1,14 @@
 """Pins of keys that exist. The keys move while clients work and processes die, and none is lost, doubled or outdated."""
 import contextlib
 import threading
+import time
 
 import pytest
 
 from lib import ReplyError, wait_until
 from lib.datasets import contents, large_commands, primaries, run_all, run_tool, small_commands
 from lib.moves import sentinels_paused
+from lib.resp import read_or_error
 from lib.scaling import CLUSTER_MODE, group_of, start_cluster
 from lib.transactions import key_on, multi
 
@@ -77,6 +79,8 @@ def test_clients_notice_only_a_pause(sandbox):
     accounts = [key_on(deployment, group, "job:account") for group in deployment.groups]
     deployment.proxy.client().mset({**dict.fromkeys(accounts, 0), "job:counter": 0, "job:watched": 0, "job:scripted": 0})
     deployment.proxy.client().rpush("job:log", 0)
+    pairs = [("job:{%s}" % other, "user:{%s}" % other) for other in others]
+    deployment.proxy.client().mset({key: 0 for pair in pairs for key in pair})
     total, stopping, errors, rounds = deployment.proxy.client().dbsize(), threading.Event(), [], {}
 
     def count(connection, done):
@@ -102,6 +106,13 @@ def test_clients_notice_only_a_pause(sandbox):
             connection.send("RPUSH", "job:log", done)
         assert [connection.read() for _ in range(20)] == list(range(20 * done + 2, 20 * done + 22))
 
+    def share_a_slot(connection, done):
+        for pair in 3 * pairs:
+            for words in (["MSET", pair[0], done, pair[1], done], ["MULTI"], ["INCR", pair[0]], ["INCR", pair[1]], ["EXEC"], ["MGET", *pair]):
+                connection.send(*words)
+        for _ in 3 * pairs:
+            assert [connection.read() for _ in range(6)][4:] == [[done + 1] * 2, [b"%d" % (done + 1)] * 2]
+
     def look_at_all(connection, done):
         assert connection.run("DBSIZE") == len(connection.run("KEYS", "*")) == total
 
@@ -114,7 +125,7 @@ def test_clients_notice_only_a_pause(sandbox):
         except (AssertionError, ReplyError) as error:
             errors.append((work.__name__, error))
 
-    rounds.update(dict.fromkeys([count, transfer, write_many, watch, run_script, pipeline, look_at_all], 0))
+    rounds.update(dict.fromkeys([count, transfer, write_many, watch, run_script, pipeline, share_a_slot, look_at_all], 0))
     threads = [threading.Thread(target=repeat, args=(work,)) for work in rounds]
     for thread in threads:
         thread.start()
@@ -128,6 +139,48 @@ def test_clients_notice_only_a_pause(sandbox):
         for thread in threads:
             thread.join()
     assert errors == []
+
+
+# Pipelines, and their last reply. JOB and USER share a slot until the pin parts them; ELSE has another one.
+PARTED = [
+    ("MSET JOB 1 USER 1; INCR USER; INCR JOB; MGET JOB USER", [b"2", b"2"]),
+    ("MSET JOB 1 ELSE 2 USER 3; INCR USER; MGET USER ELSE JOB", [b"4", b"2", b"1"]),
+    ("SET USER 1; MGET JOB ELSE USER", [None, None, b"1"]),
+    ("SET USER 1; DEL JOB ELSE USER", 1),
+    ("SET USER 1; RENAME USER JOB; SET USER 2; GET JOB", b"1"),
+    ("MULTI; INCR USER; INCR JOB; EXEC; INCR USER", 2),
+    ("MULTI; INCR JOB; INCR ELSE; EXEC", [1, 1]),
+    ("EVAL return(redis.call('incr',KEYS[1])+redis.call('incr',KEYS[2])) 2 JOB USER", 2),
+    ("EVAL return(redis.call('incr',ARGV[1])) 1 USER JOB", 1),
+    ("RPUSH USER 1; BLMOVE USER JOB LEFT LEFT 0; LPOP JOB", b"1"),
+    ("WATCH JOB USER; MULTI; GET JOB; EXEC; PING", b"PONG"),
+    ("WATCH USER; WATCH JOB; MULTI; GET JOB; EXEC; PING", b"PONG"),
+    ("WATCH USER; MULTI; GET JOB; GET USER; EXEC; PING", b"PONG"),
+]
+
+
+def test_requests_whose_keys_a_pin_parts_get_no_error(sandbox):
+    deployment = start_cluster(sandbox, ("one", "two"), members=2)
+    deployment.proxy.client().mset(JOBS)
+    for verb in "ADD", "REMOVE":
+        cases = []
+        for group in deployment.groups:
+            for text, last in PARTED:
+                tag = key_on(deployment, group, "%s%d" % (verb, len(cases)))
+                keys = {"JOB": "job:{%s}" % tag, "USER": "user:{%s}" % tag, "ELSE": key_on(deployment, "one", tag)}
+                cases.append((deployment.proxy.connect(), [[keys.get(word, word) for word in part.split()] for part in text.split(";")], last))
+        with deployment.replicas(group_of(deployment, "job:"))[0].paused():
+            deployment.sentinels[0].run("SENTINEL", "PIN", verb, "job:*", 60000)
+            wait_until(lambda: all(stage_of(server) == "copy" for server in primaries(deployment)), "commands are held")
+            for connection, commands, _ in cases:
+                for words in commands:
+                    connection.send(*words)
+            time.sleep(2.2)  # longer than a transaction across shards may take
+        for connection, commands, last in cases:
+            replies = [read_or_error(connection) for _ in commands]
+            assert replies[-1] == last and not any(isinstance(reply, (ReplyError, str)) for reply in replies), (verb, commands, replies)
+        wait_until(lambda: all(stage_of(server) == "none" for server in primaries(deployment)), "the change has ended")
+        assert (group_of(deployment, "job:{a}") == group_of(deployment, "job:{b}")) == (verb == "ADD")
 
 
 def test_a_target_without_room_refuses_before_it_copies(sandbox):

@@ -1,6 +1,7 @@
 /* client.detoured holds the waits in the order of the client's queue. A wait depends only on older requests,
  * as does one for a probe, so there is no deadlock. */
 #include "proxy/clients/routing/detour.h"
+#include "common/commands/keys.h"
 #include "proxy/servers/backend.h"
 
 bool detour_is_possible(const struct client *c, int64_t place, const struct credentials *as) {
@@ -69,10 +70,12 @@ static bool is_next(struct client *c, const struct request *whole) {
     return !list_empty(&c->detoured) && wait_at(c->detoured.next)->serial == whole->serial;
 }
 
-/* A script may turn out to need other slots, and another part of a split command may be under way. */
+/* A script may turn out to need other slots, and another part of a split command may be under way. Keys of
+ * one slot may have been parted by a pin that this proxy does not know yet. */
 static bool needs_to_be_alone(const struct request *whole) {
-    return whole->spans || whole->flags & REQUEST_RUNS_SCRIPT ||
-           (whole->flags & REQUEST_PARTS && whole->spec->id != CMD_EXEC);
+    const struct command_spec *spec = whole->spec;
+    return whole->spans || whole->flags & (REQUEST_RUNS_SCRIPT | REQUEST_PARTS) ||
+           (spec && (spec->key_spec_count || spec->extractor) && command_key_single(spec) <= 0);
 }
 
 void detour_go_on(struct client *c) {

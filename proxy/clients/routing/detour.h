@@ -6,7 +6,7 @@
  *
  * A server halts at a request that would wait long for its keys, and at one over several slots that it would
  * redirect. That request and its client's later ones then wait here. Each goes on a side connection, which
- * never halts, when all before it are answered; a run of requests with one slot each goes together. There
+ * never halts, when all before it are answered; a run of requests with one key each goes together. There
  * they get the server's own reply, and redirect.h applies. The client's new commands wait until its queue is
  * empty.
  *

@@ -215,17 +215,25 @@ static bool wait_for_probe(struct backend *b, struct request *r, uint16_t slot, 
     return false;
 }
 
-/* --- requests whose slots have parted in a move --- */
+/* --- requests whose keys were parted by a move or a pin --- */
+
+/* If the proxy saw one slot and the server sees several, the server has other pins. */
+static bool has_parted(const struct request *r) {
+    const struct client *c = request_whole(r)->client;
+    return c && topology_is_deployment(c->servers->map) &&
+           (request_has_error(r, ERROR_SEVERAL_SHARDS) ||
+            (!r->spans && r->place != REQUEST_NO_PLACE && request_has_error(r, ERROR_SEVERAL_SLOTS)));
+}
 
 static bool may_go_across(const struct request *r) {
-    return r->client && r->flags & REQUEST_RUNS_ALONE &&
-           (request_has_error(r, ERROR_SEVERAL_SHARDS) || request_has_error(r, ERROR_NOTLOCAL)) &&
-           topology_is_deployment(r->client->servers->map);
+    return request_whole(r)->flags & REQUEST_RUNS_ALONE &&
+           (has_parted(r) || (r->client && request_has_error(r, ERROR_NOTLOCAL) &&
+                              topology_is_deployment(r->client->servers->map)));
 }
 
 /* Nothing of its client is behind it, so it can take another route without changing the order. */
 static void go_across(struct backend *b, struct request *r) {
-    struct client *c = r->client;
+    struct client *c = request_whole(r)->client;
     struct buf text = {0};
     bool blocks = backend_blocks(b, r);
     read_for_resend(b, r, true, &text);
@@ -243,8 +251,8 @@ static void go_across(struct backend *b, struct request *r) {
 static bool waits_for_primary(struct backend *b, struct request *r);
 static bool recovers(struct backend *b, struct request *r);
 
-/* A WATCH that meets a handover succeeds, and its EXEC returns null as if the keys had changed. Returns false
- * for any other request. */
+/* A WATCH that meets a handover or a new pin succeeds, and its EXEC returns null as if the keys had changed.
+ * Returns false for any other request. */
 static bool let_watch_pass(struct request *r) {
     if (r->client == NULL || r->spec == NULL || r->spec->id != CMD_WATCH) return false;
     r->client->flags |= CLIENT_LOST;
@@ -284,7 +292,12 @@ bool redirect_refused(struct backend *b, struct request *r) {
     if (lacks_record(s, &r->reply)) return waits_for_primary(b, r);
     if (request_has_error(r, ERROR_UNCONFIRMED)) return recovers(b, r);
     if (s->map->is_pool) return false; /* in a pool only the ring places keys */
-    if (r->spans && request_has_error(r, ERROR_SEVERAL_SHARDS) && joins_detour(b, r)) return true;
+    if (has_parted(r)) {
+        if (let_watch_pass(r)) return false;
+        if (backend_blocks(b, r) && r->client && r->client->first == r) r->flags |= REQUEST_RUNS_ALONE;
+        if (!(request_whole(r)->flags & REQUEST_RUNS_ALONE)) detour_begin(request_whole(r));
+        if (joins_detour(b, r)) return true;
+    }
     if (may_go_across(r)) {
         go_across(b, r);
         return true;

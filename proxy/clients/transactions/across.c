@@ -451,12 +451,14 @@ static void on_run_done(void *owner, struct buf *reply) {
     struct buf unused = run->whole->reply;
     run->whole->reply = *reply;
     *reply = unused;
+    if (run->whole->whole) request_answer(run->thread, run->whole); /* a part has no client of its own */
     deferred_finish(run->thread, run->whole);
     mem_free_sized(run, sizeof(*run));
 }
 
 void across_run(struct request *whole, struct slice text) {
     struct run *run = mem_alloc(sizeof(*run));
-    *run = (struct run){whole->client->thread, whole};
-    across_start(&(struct across_request){.whole = whole, .text = text, .done = on_run_done, .owner = run});
+    *run = (struct run){request_whole(whole)->client->thread, whole};
+    across_start(&(struct across_request){
+        .whole = request_whole(whole), .text = text, .done = on_run_done, .owner = run});
 }

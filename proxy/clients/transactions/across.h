@@ -37,7 +37,8 @@ static inline bool across_is_possible(const struct client *c) {
 }
 
 void across_start(const struct across_request *request);
-/* Runs one command, and answers `whole`, a deferred request (deferred.h), with its reply. */
+/* Runs one command, and answers `whole`, a deferred request (deferred.h), with its reply. That may also be a
+ * part of a split command. */
 void across_run(struct request *whole, struct slice text);
 
 #endif

@@ -430,8 +430,7 @@ static void exec_done(struct request *r) {
     bool is_not_local = request_has_error(r, ERROR_NOTLOCAL);
     if (is_not_local && t->watches)
         t->clients->watched_scripts_cross_until_us = io_now_us(t->clients->thread->io) + CROSSING_US;
-    bool parted = (is_not_local || (t->parted && t->places.spans)) && t->whole->client &&
-                  across_is_possible(t->whole->client);
+    bool parted = (is_not_local || t->parted) && t->whole->client && across_is_possible(t->whole->client);
     bool awaits_turn = parted && !t->watches && !(t->whole->flags & REQUEST_RUNS_ALONE);
     if (awaits_turn)
         detour_begin(t->whole);
@@ -484,7 +483,9 @@ static void send_all(struct transaction *t, struct backend *b) {
     buf_clear(&t->refusal);
     if (t->writes && t->whole->client) t->whole->client->wrote |= b->upstream->bit;
     struct request *first = part_new(t, request_ignore);
-    if (t->places.spans || t->has_scripts) first->flags |= REQUEST_NEEDS_SHARE;
+    /* Where pins can change, the keys of one slot may have parted when they arrive. */
+    if (t->places.spans || t->has_scripts || t->clients->servers->map->can_migrate)
+        first->flags |= REQUEST_NEEDS_SHARE;
     request_protect_like(first, t->whole);
     backend_send(b, first, multi, sizeof(multi) - 1);
     for (unsigned i = 0; i < t->count; text += queued[i++].len) {
