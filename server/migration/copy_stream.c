@@ -1,5 +1,6 @@
 /* The source's queue of records, and the digest (see copy_stream.h). */
 #include "server/migration/copy_stream.h"
+#include "common/base/fields.h"
 #include "common/base/panic.h"
 #include "server/keyspace/database.h"
 #include "server/persist/files/aof_format.h"
@@ -30,6 +31,7 @@ static void free_first(struct copy_queue *q) {
     struct copy_chunk *chunk = q->first;
     q->first = chunk->next;
     q->consumed = 0;
+    q->chunk_memory -= buf_memory(&chunk->bytes);
     buf_deinit(&chunk->bytes);
     mem_free_sized(chunk, sizeof(*chunk));
 }
@@ -39,6 +41,10 @@ void copy_queue_deinit(struct copy_queue *q) {
         free_first(q);
     buf_deinit(&q->open);
     copy_queue_init(q);
+}
+
+size_t copy_queue_memory(const struct copy_queue *q) {
+    return q->chunk_memory + buf_memory(&q->open);
 }
 
 static void link_chunks(struct copy_queue *q, struct copy_chunk *first, struct copy_chunk *last,
@@ -53,6 +59,7 @@ static void seal(struct copy_queue *q) {
     struct copy_chunk *chunk = mem_alloc(sizeof(*chunk));
     *chunk = (struct copy_chunk){.bytes = q->open};
     link_chunks(q, chunk, chunk, q->open.len);
+    q->chunk_memory += buf_memory(&q->open);
     if (q->open.len > q->longest) q->longest = q->open.len;
     q->open = (struct buf){0};
 }
@@ -79,6 +86,7 @@ void copy_queue_splice(struct copy_queue *q, struct copy_queue *from) {
     if (from->first) {
         seal(q);
         link_chunks(q, from->first, from->last, from->chunk_bytes);
+        q->chunk_memory += from->chunk_memory;
         from->first = NULL;
     }
     buf_append_slice(&q->open, buf_slice(&from->open));

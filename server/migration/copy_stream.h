@@ -47,6 +47,7 @@ struct copy_chunk;
 struct copy_queue {
     struct copy_chunk *first, *last; /* owned */
     size_t chunk_bytes;              /* in the chunks, and not consumed */
+    size_t chunk_memory;             /* allocated for the chunks */
     size_t consumed;                 /* of the first chunk */
     size_t longest;                  /* the largest chunk so far */
     struct buf open;                 /* records are appended here */
@@ -58,6 +59,7 @@ void copy_queue_deinit(struct copy_queue *q);
 static inline size_t copy_queue_bytes(const struct copy_queue *q) {
     return q->chunk_bytes + q->open.len;
 }
+size_t copy_queue_memory(const struct copy_queue *q);
 void copy_queue_select(struct copy_queue *q, int db);
 void copy_queue_put(struct copy_queue *q, const struct slice *argv, int argc);
 /* Call after appending to `open` directly. */

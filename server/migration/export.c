@@ -13,6 +13,7 @@
  * are never delayed. If they pile up beyond snapshot-buffer-max, the clients that write to copied slots are
  * slowed down (server/persist/backpressure.h). */
 #include "server/migration/export.h"
+#include "common/base/fields.h"
 #include "common/base/panic.h"
 #include "server/exec/levels.h"
 #include "server/guard/safety.h"
@@ -166,13 +167,17 @@ static bool target_takes(struct export *x, unsigned level) {
 
 /* --- writes during the copy --- */
 
+/* What the target has not applied may still be in the replies of its connection. */
 size_t export_buffer_bytes(const struct export *x) {
-    return copy_queue_bytes(&x->queue) + copy_queue_bytes(&x->deferred);
+    size_t unapplied = x->sent - x->applied;
+    return copy_queue_memory(&x->queue) + copy_queue_memory(&x->deferred) +
+           buf_memory(&x->encoder.small.bytes) + buf_memory(&x->encoder.commands.bytes) +
+           (unapplied < QUEUE_BYTES ? unapplied : QUEUE_BYTES);
 }
 
 static int64_t extra_bytes(const struct export *x) {
     size_t copied = x->encoder.walking ? walk_copied_bytes(x->parts->keyspace->walk) : 0;
-    return (int64_t)(export_buffer_bytes(x) + copied);
+    return (int64_t)(copy_queue_bytes(&x->queue) + copy_queue_bytes(&x->deferred) + copied);
 }
 
 /* The walk alone fills the queue to QUEUE_BYTES, which must not slow any client down. */
