@@ -143,6 +143,8 @@ static void register_state(struct server *s) {
     state_register(ks, &ttl_history_state, &s->settlement.ttls);
     state_register(ks, &traces_state, &s->transactions.audit.traces);
     state_register(ks, &held_slots_state, &s->migration.held);
+    state_register(ks, &move_log_state, &s->migration.log);
+    state_register(ks, &move_replay_state, &s->migration.replay);
 }
 
 static void reset_stats(void *owner) {

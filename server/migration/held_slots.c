@@ -32,11 +32,15 @@ static bool holds(const struct holding *holding, unsigned slot) {
 
 /* --- as state --- */
 
-static void print(const struct holding *holding, const struct record *r, struct buf *out) {
+static void print_slots(const struct holding *holding, struct buf *out) {
     buf_printf(out, "%" PRIu64 " ", holding->generation);
     slot_set_print(&holding->served, ',', out);
     buf_append_char(out, ' ');
     slot_set_print(&holding->kept, ',', out);
+}
+
+static void print(const struct holding *holding, const struct record *r, struct buf *out) {
+    print_slots(holding, out);
     for (const struct record_group *g = r->groups; g < r->groups + r->group_count; g++)
         if (g->slots) buf_printf(out, " %s", g->name);
 }
@@ -106,6 +110,20 @@ void held_slots_note(struct held_slots *held) {
     held->noted_version = parts->guard->record.version;
     held->noted_epoch = parts->guard->group->epoch;
     held->noted_live_id = parts->keyspace->move_mark.live_id;
+}
+
+void held_slots_note_move(struct held_slots *held, const struct slot_set *slots, bool arrived) {
+    struct holding holding;
+    struct buf text = {0};
+    if (!parse(&holding, buf_slice(&held->text))) return;
+    SLOT_SET_FOR(slot, slots) {
+        slot_set_remove(&holding.kept, slot);
+        (arrived ? slot_set_add : slot_set_remove)(&holding.served, slot);
+    }
+    print_slots(&holding, &text);
+    buf_printf(&text, " %.*s", (int)holding.shards.len, holding.shards.ptr);
+    replay(held, buf_slice(&text), false);
+    buf_deinit(&text);
 }
 
 /* --- after a takeover --- */

@@ -27,5 +27,7 @@ bool held_slots_are_outdated(const struct held_slots *held);
 bool held_slots_compare(const struct held_slots *held);
 /* Afterwards, and before any moved key is deleted. */
 void held_slots_note(struct held_slots *held);
+/* For a move that is applied from its log. The caller ends the unit. */
+void held_slots_note_move(struct held_slots *held, const struct slot_set *slots, bool arrived);
 
 #endif

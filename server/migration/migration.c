@@ -49,6 +49,50 @@ static void write_mark(struct migration *m, const struct move_mark *mark) {
     m->marked = safety_present_point(m->parts.guard);
 }
 
+/* --- durability --- */
+
+static bool is_automatic(const struct migration *m) {
+    return takes_part(m) && move_plan_is_automatic(m->parts.guard->record.plan.id);
+}
+
+/* Whether a restart would find the last mark. If it is not going to, asks the disk. */
+static bool is_durable(struct migration *m) {
+    enum move_log_status status = move_log_status(&m->log, move_of(m)->id);
+    return status == MOVE_LOG_MISSING ? safety_ask(m->parts.guard, m->marked, SAFE_FROM_RESTART)
+                                      : status == MOVE_LOG_DURABLE;
+}
+
+static void report_files(struct migration *m, const char *side) {
+    if (move_log_status(&m->log, move_of(m)->id) == MOVE_LOG_MISSING)
+        delays_report_files(m->parts.guard, side, &m->report);
+}
+
+static void note_unlogged_changes(struct migration *m, bool pins_busy) {
+    m->needs_snapshot |= pins_busy || (!is_automatic(m) && (takes_part(m) || m->dropping == DROP_MOVED_KEYS));
+    if (takes_part(m) && move_of(m)->state != MOVE_COPY) {
+        m->needs_snapshot |= m->unlogged_id && m->unlogged_id != move_of(m)->id;
+        m->unlogged_id = move_of(m)->id;
+    }
+    if (m->unlogged_id == m->log.written_id) m->unlogged_id = 0;
+}
+
+/* A move without a log waits only for the snapshots of the primaries. This brings those of the replicas up to
+ * date. */
+static void on_save_due(struct io_timer *timer) {
+    struct migration *m = LIST_OWNER(timer, struct migration, save);
+    if (m->busy) return; /* the timer is set again afterwards */
+    bool is_needed = m->needs_snapshot || (m->unlogged_id && m->unlogged_id != m->log.written_id);
+    if (is_needed && m->parts.aof->state == AOF_OFF && m->parts.keyspace->dirty)
+        persist_save_soon(m->parts.persist);
+    m->needs_snapshot = false;
+    m->unlogged_id = 0;
+}
+
+static void delete_unneeded_logs(void *self, struct loop *loop) {
+    struct migration *m = self;
+    if (!move_replay_is_needed(&m->replay)) move_log_delete_unneeded(&m->log);
+}
+
 /* --- holding commands --- */
 
 static bool holds_command(void *owner, const struct database *db, const struct command_spec *spec,
@@ -116,15 +160,6 @@ static bool may_drop(const struct migration *m) {
            (m->drop_total == 0 || safety_backlog(m->parts.guard) < SAFETY_BACKLOG_MAX);
 }
 
-/* A move waits only for the snapshots of the primaries. This brings those of the replicas up to date. */
-static void on_save_due(struct io_timer *timer) {
-    struct migration *m = LIST_OWNER(timer, struct migration, save);
-    if (m->busy)
-        io_timer_set(m->parts.io, timer, io_now_us(m->parts.io) + SAVE_US);
-    else if (m->parts.aof->state == AOF_OFF && m->parts.keyspace->dirty)
-        persist_save_soon(m->parts.persist);
-}
-
 static void write_record_version(struct migration *m) {
     struct move_mark mark = m->parts.keyspace->move_mark;
     mark.record_version = m->parts.guard->record.version;
@@ -150,12 +185,14 @@ static void drop_keys(struct migration *m) {
             state_leave_deployment(ks);
         }
         mark.dropped_id = m->drop_id;
+        mark.record_version = m->parts.guard->record.version;
         m->stats.slots_sent += slot_set_count(&m->drop_slots);
     } else {
         mark = (struct move_mark){
             .live_id = mark.live_id, .dropped_id = mark.dropped_id, .record_version = mark.record_version};
     }
     write_mark(m, &mark);
+    if (is_automatic(m) && mark.dropped_id == move_of(m)->id) move_log_announce(&m->log, false);
     log_notice(m->parts.log, "Slot move %" PRIu64 ": deleted %" PRIu64 " keys %s", m->drop_id,
                m->drop.dropped,
                m->dropping == DROP_MOVED_KEYS ? "that the target owns now" : "of a copy that is not needed");
@@ -203,7 +240,7 @@ static bool update_source(struct migration *m, uint64_t stored_version) {
     /* Only the latest move is in the record, so no restart may bring the keys back after the next has begun.
      */
     bool dropped = move->state == MOVE_DROP && !has_keys && is_own_group(m, move->source);
-    bool saved = dropped && safety_ask(m->parts.guard, m->marked, SAFE_FROM_RESTART);
+    bool saved = dropped && is_durable(m);
     bool awaits_freeze = m->export && move->state == MOVE_COPY && m->frozen_id != move->id;
     bool may_freeze = closing_update(&m->closing, &m->parts, awaits_freeze,
                                      awaits_freeze && export_is_caught_up(m->export));
@@ -233,7 +270,7 @@ static bool update_source(struct migration *m, uint64_t stored_version) {
         m->report.phase = step.phase;
         if (m->export) export_report(m->export, &m->report);
         closing_report(&m->closing, &m->report);
-        if (dropped && !saved) delays_report_files(m->parts.guard, "source", &m->report);
+        if (dropped && !saved) report_files(m, "source");
         if (step.drop) {
             m->report.keys_done = m->drop.dropped;
             m->report.keys_total = m->drop_total;
@@ -256,6 +293,7 @@ static void begin_import(struct migration *m) {
     /* A group without slots has missed the changes of the functions. The source sends the current ones. */
     if (m->parts.guard->group->slots == 0) state_leave_deployment(m->parts.keyspace);
     write_mark(m, &mark);
+    if (is_automatic(m)) move_log_announce(&m->log, true);
     import_begin(&m->import);
     log_notice(m->parts.log, "Slot move %" PRIu64 ": fetching %u slots from '%s'", move->id,
                slot_set_count(&move->slots), move->source);
@@ -290,12 +328,12 @@ static void go_live(struct migration *m) {
     log_notice(m->parts.log, "Slot move %" PRIu64 ": serving %u new slots", ks->move_mark.copy_id, slots);
     write_mark(m, &(struct move_mark){.live_id = ks->move_mark.copy_id,
                                       .dropped_id = ks->move_mark.dropped_id,
-                                      .record_version = ks->move_mark.record_version});
+                                      .record_version = m->parts.guard->record.version});
 }
 
 /* The source deletes its keys after LIVE, so by then the copy must be on the disk. */
 static bool copy_is_safe(struct migration *m, bool live) {
-    bool written = safety_ask(m->parts.guard, m->marked, live ? SAFE_FROM_RESTART : SAFE_IN_JOURNAL);
+    bool written = live ? is_durable(m) : safety_ask(m->parts.guard, m->marked, SAFE_IN_JOURNAL);
     return safety_ask(m->parts.guard, m->marked, SAFE_FROM_FAILOVER) && written &&
            (!live || safety_ask(m->parts.guard, m->marked, SAFE_ON_STANDBY));
 }
@@ -338,8 +376,8 @@ static bool update_target(struct migration *m, uint64_t stored_version) {
     m->report.phase = step.phase;
     if (import_is_running(&m->import)) import_report(&m->import, &m->report);
     if (step.phase == PHASE_WAITING) {
-        if (mark->live_id == move->id && !safety_ask(m->parts.guard, m->marked, SAFE_FROM_RESTART))
-            delays_report_files(m->parts.guard, "target", &m->report);
+        if (mark->live_id == move->id && !is_durable(m))
+            report_files(m, "target");
         else if (mark->live_id == move->id && !safety_ask(m->parts.guard, m->marked, SAFE_ON_STANDBY))
             snprintf(m->report.reason, sizeof(m->report.reason),
                      "the standby site is still receiving the keys");
@@ -434,6 +472,23 @@ static void begin_report(struct migration *m) {
     m->report.reason[0] = 0;
 }
 
+static void exempt_buffers(struct migration *m) {
+    evict_exempt(m->parts.keyspace, &m->buffers,
+                 (m->export ? export_buffer_bytes(m->export) : 0) + import_buffer_bytes(&m->import) +
+                     pin_mover_buffer_bytes(&m->pinning.mover));
+}
+
+/* Returns whether the data still lacks logged moves. Until it has them, the record is not compared with it.
+ */
+static bool update_replay(struct migration *m) {
+    bool replays = is_primary(m) && move_replay_is_needed(&m->replay);
+    if (replays) set_moving(m, CLUSTER_NOT_MOVING, 0);
+    move_replay_set_active(&m->replay, replays);
+    m->busy |= replays;
+    if (replays && may_write(m) && !m->replay.is_under_way) move_replay_work(&m->replay);
+    return replays;
+}
+
 void migration_update(struct migration *m) {
     const struct guard *g = m->parts.guard;
     struct keyspace *ks = m->parts.keyspace;
@@ -441,6 +496,7 @@ void migration_update(struct migration *m) {
     m->seen_version = g->record.version;
     m->seen_state = g->state;
     must(ks->conf.slotted);
+    if (update_replay(m)) return;
     if (held_slots_are_outdated(&m->held) && may_write(m)) compare_held_slots(m);
     bool pins_busy = pinning_update(&m->pinning, is_primary(m));
     begin_report(m);
@@ -451,11 +507,10 @@ void migration_update(struct migration *m) {
     if (held_slots_are_outdated(&m->held) && may_write(m)) held_slots_note(&m->held);
     send_report(m);
     measure_pause(m);
+    note_unlogged_changes(m, pins_busy);
     bool copies = m->export || m->import.state != IMPORT_IDLE, was_busy = m->busy;
     unit_attach(ks, SINK_TAP, &m->tap, copies);
-    evict_exempt(ks, &m->buffers,
-                 (m->export ? export_buffer_bytes(m->export) : 0) + import_buffer_bytes(&m->import) +
-                     pin_mover_buffer_bytes(&m->pinning.mover));
+    exempt_buffers(m);
     m->busy = pins_busy || takes_part(m) || copies || m->dropping || m->moving || m->frozen_id ||
               (guard_is_primary(g) && (ks->move_mark.copy_id || held_slots_are_outdated(&m->held)));
     int64_t now_us = io_now_us(m->parts.io);
@@ -463,8 +518,13 @@ void migration_update(struct migration *m) {
     if (was_busy && !m->busy) io_timer_set(m->parts.io, &m->save, now_us + SAVE_US);
 }
 
+static bool may_import(const struct migration *m) {
+    return may_write(m) && !move_log_lags(&m->log);
+}
+
 static bool has_work(const struct migration *m) {
-    return (m->export && export_has_work(m->export)) || (may_write(m) && import_has_work(&m->import)) ||
+    if (m->replay.holds) return may_write(m) && m->replay.jobs == 0;
+    return (m->export && export_has_work(m->export)) || (may_import(m) && import_has_work(&m->import)) ||
            may_drop(m) || pinning_has_work(&m->pinning);
 }
 
@@ -472,7 +532,8 @@ static bool has_work(const struct migration *m) {
 static void work(struct migration *m) {
     uint64_t offset = m->parts.repl->stream.applied;
     if (m->export) export_work(m->export);
-    if (may_write(m)) import_work(&m->import);
+    if (may_write(m)) move_replay_work(&m->replay);
+    if (may_import(m)) import_work(&m->import);
     if (may_drop(m)) drop_keys(m);
     if (is_primary(m)) pinning_work(&m->pinning);
     if (m->parts.repl->stream.applied != offset) replicas_request_acks(&m->parts.repl->replicas);
@@ -562,6 +623,7 @@ static void cmd_fetchslots(struct call *call) {
         resp_error(call->reply, "ERR the source no longer sends the slots");
     else
         resp_error(call->reply, "TRYAGAIN This server does not know that move or change of pins");
+    exempt_buffers(m);
 }
 
 const struct command_binding migration_bindings[] = {{CMD_CLUSTER_FETCHSLOTS, cmd_fetchslots},
@@ -575,7 +637,8 @@ static void on_tick(struct io_timer *timer) {}
 void migration_start(struct migration *m, const struct migration_parts *parts) {
     m->parts = *parts;
     m->started = true;
-    m->held.parts = &m->parts;
+    m->held.parts = m->log.parts = &m->parts;
+    m->replay = (struct move_replay){.parts = &m->parts, .log = &m->log, .held = &m->held};
     import_init(&m->import, &m->parts);
     pinning_start(&m->pinning, &m->parts);
     m->tap = (struct journal_sink){m, on_record};
@@ -592,13 +655,19 @@ static bool migration_stop(void *self) {
     io_timer_cancel(m->parts.io, &m->save);
     m->busy = false;
     bool pins_drained = pin_mover_stop(&m->pinning.mover);
-    return import_stop(&m->import) && pins_drained;
+    move_replay_set_active(&m->replay, false);
+    delete_unneeded_logs(m, NULL);
+    bool logs_drained = move_log_stop(&m->log) && m->replay.jobs == 0;
+    return import_stop(&m->import) && pins_drained && logs_drained;
 }
 
 void migration_deinit(struct migration *m) {
     if (!m->started) return;
     migration_stop(m);
+    while (!move_log_stop(&m->log) || m->replay.jobs)
+        io_turn(m->parts.io, -1);
     import_deinit(&m->import);
+    move_replay_deinit(&m->replay);
     buf_deinit(&m->held.text);
 }
 
@@ -644,7 +713,9 @@ const struct module migration_module = {
     .info = migration_register_info,
     .in_use = is_slotted,
     .next_due_us = next_due_us,
-    .step = {[STAGE_PREPARE] = follow_record, [STAGE_BACKGROUND] = move_slots},
+    .step = {[STAGE_PREPARE] = follow_record,
+             [STAGE_BACKGROUND] = move_slots,
+             [STAGE_TICK] = delete_unneeded_logs},
     .session_gone = on_session_gone,
     .stop = migration_stop,
     .stop_phase = STOP_WRITERS,

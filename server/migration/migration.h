@@ -14,6 +14,7 @@
 #include "server/migration/export.h"
 #include "server/migration/held_slots.h"
 #include "server/migration/import.h"
+#include "server/migration/move_replay.h"
 #include "server/migration/pinning.h"
 #include "server/module/module.h"
 
@@ -45,6 +46,11 @@ struct migration {
     uint64_t drop_total;
 
     struct write_point marked; /* behind the last mark that it wrote, or where it became the primary */
+
+    struct move_log log;
+    struct move_replay replay;
+    uint64_t unlogged_id; /* a committed move for which this server has no log yet, or 0 */
+    bool needs_snapshot;  /* for changes that no log has */
 
     /* What clients see. */
     enum cluster_moving moving;

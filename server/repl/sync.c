@@ -69,7 +69,7 @@ static void take_chain_level(struct repl *r, struct replica *replica, const stru
 }
 
 /* ACK <offset> [FACK <synced offset> [EPOCH <the only epoch that it links to> [RECORD <stored version>]]]
- * [USED <report>] [LEVEL <of its chain>]. It gets no reply. */
+ * [MOVELOG <move id>] [USED <report>] [LEVEL <of its chain>]. It gets no reply. */
 static void handle_ack(struct call *call) {
     struct repl *r = call->module;
     struct replica *replica = call->session->replica;
@@ -80,6 +80,8 @@ static void handle_ack(struct call *call) {
     if (call->argc > 6 && slice_is(call->argv[5], "epoch")) parse_offset(call->argv[6], &replica->epoch);
     if (call->argc > 8 && slice_is(call->argv[7], "record"))
         parse_offset(call->argv[8], &replica->record_version);
+    if (call->argc > 10 && slice_is(call->argv[9], "movelog"))
+        parse_offset(call->argv[10], &replica->logged_move);
     for (int i = 3; i < call->argc; i += 2) {
         if (!slice_is(call->argv[i], "used")) continue;
         use_reports_receive(&r->use_reports, call->argv[i + 1]);

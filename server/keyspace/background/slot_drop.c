@@ -48,7 +48,7 @@ static void drop_table(struct slot_drop *drop, struct database *db) {
 
 bool slot_drop_step(struct slot_drop *drop, struct keyspace *ks, const struct slot_set *slots) {
     for (; (drop->slot = slot_set_next(slots, drop->slot)) < SLOTS_COUNT; drop->slot++, drop->db_index = 0) {
-        if (!slot_is_hidden(ks->slots_hidden, drop->slot)) continue;
+        if (!drop->includes_served && !slot_is_hidden(ks->slots_hidden, drop->slot)) continue;
         for (; drop->db_index < ks->databases_end; drop->db_index++, drop->cursor = 0) {
             struct database *db = ks->databases[drop->db_index];
             if (db == NULL || db->slots->counts[drop->slot] == 0) continue;

@@ -1,5 +1,5 @@
-/* Deletes the keys of hidden slots in slices, in all databases. Slots that this server serves are never
- * touched. The journal gets UNLINK commands, and no keyspace event is sent. */
+/* Deletes the keys of hidden slots in slices, in all databases. Slots that this server serves are touched
+ * only on request. The journal gets UNLINK commands, and no keyspace event is sent. */
 #ifndef TORC_KEYSPACE_SLOT_DROP_H
 #define TORC_KEYSPACE_SLOT_DROP_H
 
@@ -11,7 +11,8 @@ struct slot_drop {
     unsigned slot;
     int db_index;
     uint64_t cursor;
-    uint64_t dropped; /* keys so far */
+    uint64_t dropped;     /* keys so far */
+    bool includes_served; /* only while no client can use the data */
 };
 
 /* Deletes a few dozen keys or one table, between units. Returns false when the hidden slots of `slots` are

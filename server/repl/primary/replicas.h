@@ -38,6 +38,7 @@ struct replica {
     char *member;                 /* its member id, owned; NULL: it sent none */
     uint64_t epoch;               /* it links only to the primary of this epoch, by its own report */
     uint64_t record_version;      /* the version of the record that it has stored, by its own report */
+    uint64_t logged_move;         /* the id in its last move log, by its own report */
     uint64_t asked;               /* offset of the oldest GETACK that it has not answered; 0: none */
     int64_t asked_us, renewed_us; /* when that GETACK was sent, and when the last answered one was */
     char *announced_host;         /* owned; NULL: the connection's address is used */

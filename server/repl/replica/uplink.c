@@ -190,8 +190,8 @@ bool uplink_stop(struct uplink *u) {
 /* --- acknowledgements --- */
 
 struct ack {
-    struct slice words[13];
-    char digits[13][NUM_INT64_CHARS_MAX];
+    struct slice words[15];
+    char digits[15][NUM_INT64_CHARS_MAX];
     int count;
 };
 
@@ -214,6 +214,7 @@ static void send_ack(struct uplink *u, struct connection *c, struct slice uses) 
     if (is_member) {
         add_number(&ack, "EPOCH", u->parts.membership->epoch);
         add_number(&ack, "RECORD", u->parts.membership->record_version);
+        if (u->parts.membership->logged_move) add_number(&ack, "MOVELOG", u->parts.membership->logged_move);
     }
     if (uses.len) {
         ack.words[ack.count++] = SLICE("USED");

@@ -1,0 +1,49 @@
+/* Move logs make an automatic move durable without a snapshot, on members with save points and no append-only
+ * file. A log holds what the move has changed, and lasts until the next snapshot. move_replay.h applies it
+ * after a crash.
+ *
+ *      primary ── PING "torc-move-log <head>" ──► replicas
+ *      each member: the journal's records for the slots ─► file ─► the mark has the move ─► sync, rename
+ *      primary ◄── REPLCONF ACK … MOVELOG <move id> ── replicas
+ *
+ * Any member may have the latest snapshot and be elected after a crash, so all need the log. If one lacks it,
+ * the primary saves a snapshot, which is then the latest. */
+#ifndef TORC_MIGRATION_MOVE_LOG_H
+#define TORC_MIGRATION_MOVE_LOG_H
+
+#include "server/guard/safety.h"
+#include "server/keyspace/background/evict.h"
+#include "server/keyspace/state/registry.h"
+#include "server/migration/parts.h"
+
+struct move_log {
+    const struct migration_parts *parts; /* borrowed */
+    struct move_log_writer *writer;      /* owned; NULL: no log is being written */
+    struct evict_exemption buffers;      /* they last only as long as the move */
+    uint64_t written_id;                 /* the move of the last log that became durable, */
+    int64_t written_us;                  /* and when it did */
+    uint64_t kept_version;               /* of the newest log on the disk; 0: there is none */
+    struct write_point kept_until;       /* the logs are needed until the data's files reach this point */
+    bool is_deleting;
+};
+
+extern const struct state_kind move_log_state; /* it has no items; its owner is the struct move_log */
+
+/* Makes all members log the record's move. The target's primary calls it when the mark has the new copy, and
+ * the source's when the mark has the drop. */
+void move_log_announce(struct move_log *log, bool arrives);
+/* Whether the copy should rest until the disk has caught up. */
+bool move_log_lags(const struct move_log *log);
+
+enum move_log_status { MOVE_LOG_MISSING, MOVE_LOG_PENDING, MOVE_LOG_DURABLE };
+/* For a primary: whether all members outside the standby site have logged this move. */
+enum move_log_status move_log_status(const struct move_log *log, uint64_t move_id);
+
+/* Keeps the logs up to this version until the data's files have the present data. */
+void move_log_keep(struct move_log *log, uint64_t version);
+/* Deletes them once that is so. */
+void move_log_delete_unneeded(struct move_log *log);
+/* Returns false while a helper thread is at work. */
+bool move_log_stop(struct move_log *log);
+
+#endif

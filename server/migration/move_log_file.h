@@ -1,0 +1,45 @@
+/* The files of move logs (move_log.h). All functions with an `io` block.
+ *
+ *      torc-move-<member>-<version>.log:    <head> "\n" <commands in RESP> <CRC-64 of all that>
+ *      head:                                arrived|left <version> <epoch> <move id> <slots> */
+#ifndef TORC_MIGRATION_MOVE_LOG_FILE_H
+#define TORC_MIGRATION_MOVE_LOG_FILE_H
+
+#include "common/base/log.h"
+#include "common/slots/slot_set.h"
+#include "server/keyspace/keyspace.h"
+
+#define MOVE_LOG_BLOCK_BYTES ((size_t)1 << 20)
+
+struct io;
+
+struct move_log_head {
+    bool arrived;     /* otherwise the slots have left, and no command follows */
+    uint64_t version; /* of the record; it orders the logs */
+    uint64_t epoch;   /* of the replication stream that had the move */
+    uint64_t move_id;
+    struct slot_set slots;
+};
+
+void move_log_head_print(const struct move_log_head *head, struct buf *out);
+bool move_log_head_parse(struct move_log_head *head, struct slice text);
+/* Whether data with this mark has the move, or is from a later time. */
+bool move_log_is_included(const struct move_log_head *head, const struct move_mark *mark);
+
+struct move_log_file {
+    struct move_log_head head;
+    char *path;         /* owned */
+    int64_t begin, end; /* of the commands */
+};
+
+void move_log_file_name(const char *member, uint64_t version, struct buf *out);
+/* Returns a member's logs, oldest first; the caller frees them. Sets damaged ones aside, and deletes
+ * unfinished ones. */
+struct move_log_file *move_log_files_find(struct io *io, struct logger *log, const char *folder,
+                                          const char *member, size_t *count);
+/* Deletes a member's logs up to this version. */
+void move_log_files_delete(struct io *io, const char *folder, const char *member, uint64_t version);
+/* Renames a log so that it is neither applied nor deleted, and logs the reason. */
+void move_log_file_set_aside(struct io *io, struct logger *log, const char *path, const char *reason);
+
+#endif

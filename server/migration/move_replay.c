@@ -1,0 +1,213 @@
+/* A log begins by emptying its slots, so an interrupted one is simply applied again. That would also delete
+ * newer writes, so a log is never applied to data that clients have used in a later epoch. */
+#include "server/migration/move_replay.h"
+#include "common/failover/stream_epoch.h"
+#include "common/io/io_file.h"
+#include "server/keyspace/databases.h"
+#include "server/keyspace/request/unit.h"
+#include "server/keyspace/state/move_mark.h"
+#include "server/migration/decoder.h"
+#include "server/migration/move_log_file.h"
+#include <fcntl.h>
+#include <inttypes.h>
+
+#define WORK_US 1000
+
+struct move_log_reader {
+    struct io_job job;
+    struct move_replay *replay;
+    const struct move_log_file *file;
+    struct slot_drop drop;
+    struct decoder decoder;
+    bool is_emptied, is_job_out;
+    /* The job owns the rest while it is out. */
+    bool has_failed;
+    int64_t at;
+    size_t len;
+    char block[MOVE_LOG_BLOCK_BYTES];
+};
+
+/* --- as state --- */
+
+static void load(void *move_replay, struct slice text) {
+    ((struct move_replay *)move_replay)->is_under_way = slice_is(text, "1");
+}
+
+static void clear(void *move_replay) {
+    load(move_replay, SLICE("0"));
+}
+
+static void replay(void *move_replay, struct slice text, bool from_primary) {
+    load(move_replay, text);
+    state_journal(((struct move_replay *)move_replay)->parts->keyspace, &move_replay_state, text);
+}
+
+static void each(void *move_replay, state_visitor *visit, void *arg) {
+    if (((const struct move_replay *)move_replay)->is_under_way) visit(arg, &move_replay_state, SLICE("1"));
+}
+
+const struct state_kind move_replay_state = {
+    .name = "torc-move-replay",
+    .each = each,
+    .load = load,
+    .clear = clear,
+    .replay = replay,
+};
+
+static void write_under_way(struct move_replay *r, bool is_under_way) {
+    if (is_under_way == r->is_under_way) return;
+    replay(r, slice_of(is_under_way ? "1" : "0"), false);
+    unit_end(r->parts->keyspace, NULL);
+}
+
+/* --- one log --- */
+
+static void read_block(struct io_job *job) {
+    struct move_log_reader *x = LIST_OWNER(job, struct move_log_reader, job);
+    size_t left = (size_t)(x->file->end - x->at);
+    int fd = io_disk_open(job->io, x->file->path, O_RDONLY | O_CLOEXEC, 0);
+    x->len = left < sizeof(x->block) ? left : sizeof(x->block);
+    x->has_failed = fd < 0 || io_disk_read(job->io, fd, x->block, x->len, x->at) != (ssize_t)x->len;
+    x->at += (int64_t)x->len;
+    if (fd >= 0) io_disk_close(job->io, fd);
+}
+
+static void on_block(struct io_job *job) {
+    struct move_log_reader *x = LIST_OWNER(job, struct move_log_reader, job);
+    x->is_job_out = false;
+    x->replay->jobs--;
+    if (x != x->replay->reader)
+        mem_free(x);
+    else if (!x->has_failed)
+        decoder_add(&x->decoder, (struct slice){x->block, x->len});
+}
+
+/* The data may have older pins than the log, and so other slots for its keys. */
+static bool takes_any_key(void *owner, const struct database *db, struct slice key) {
+    return true;
+}
+
+static void open_reader(struct move_replay *r) {
+    struct move_log_reader *x = r->reader = mem_zalloc(sizeof(*x));
+    x->replay = r;
+    x->file = &r->files[r->next];
+    x->at = x->file->begin;
+    x->drop.includes_served = x->file->head.arrived;
+    decoder_init(&x->decoder, r->parts, NULL, false);
+    decoder_select(&x->decoder, takes_any_key, NULL);
+    keyspace_set_leaving(r->parts->keyspace, &x->file->head.slots); /* no expiry, eviction or events */
+}
+
+static void close_reader(struct move_replay *r) {
+    if (r->reader == NULL) return;
+    keyspace_set_leaving(r->parts->keyspace, NULL);
+    decoder_deinit(&r->reader->decoder);
+    if (!r->reader->is_job_out) mem_free(r->reader);
+    r->reader = NULL;
+}
+
+/* `failure` NULL: the data has the move. */
+static void end_log(struct move_replay *r, const char *failure) {
+    const struct move_log_file *file = &r->files[r->next++];
+    if (failure) move_log_file_set_aside(r->parts->io, r->parts->log, file->path, failure);
+    move_log_keep(r->log, file->head.version);
+    close_reader(r);
+}
+
+static void write_move(struct move_replay *r, const struct move_log_head *head) {
+    struct keyspace *ks = r->parts->keyspace;
+    struct move_mark mark = ks->move_mark;
+    if (mark.copy_id == head->move_id) mark = (struct move_mark){.dropped_id = mark.dropped_id};
+    if (head->arrived)
+        mark.live_id = head->move_id;
+    else
+        mark.dropped_id = head->move_id;
+    mark.record_version = head->version;
+    held_slots_note_move(r->held, &head->slots, head->arrived);
+    move_mark_write(ks, &mark);
+    unit_end(ks, NULL);
+    log_notice(r->parts->log, "Slot move %" PRIu64 ": applied its log, which is newer than the snapshot",
+               head->move_id);
+}
+
+static void step_reader(struct move_replay *r) {
+    struct move_log_reader *x = r->reader;
+    if (!x->is_emptied) {
+        x->is_emptied = !slot_drop_step(&x->drop, r->parts->keyspace, &x->file->head.slots);
+    } else if (x->has_failed || x->decoder.error[0]) {
+        end_log(r, x->has_failed ? "a part of it is unreadable" : x->decoder.error);
+    } else if (!x->decoder.starved) {
+        decoder_step(&x->decoder);
+    } else if (x->at < x->file->end) {
+        x->is_job_out = true;
+        r->jobs++;
+        io_job_submit(r->parts->io, &x->job, IO_LANE_DISK, read_block, on_block);
+    } else {
+        write_move(r, &x->file->head);
+        end_log(r, NULL);
+    }
+}
+
+/* --- all logs --- */
+
+/* The promotion has made the stream of the data the previous one. */
+static bool is_outdated(const struct move_replay *r, const struct move_log_head *head) {
+    return head->version > r->parts->guard->record.version ||
+           (!r->is_under_way && stream_epoch_of(slice_of(r->parts->repl->stream.previous_id)) > head->epoch);
+}
+
+static bool has_work(const struct move_replay *r) {
+    return r->holds && (r->reader ? !r->reader->is_job_out : r->next < r->count || r->is_under_way);
+}
+
+void move_replay_work(struct move_replay *r) {
+    struct budget budget = budget_of(r->parts, WORK_US);
+    while (has_work(r) && budget_allows(&budget)) {
+        if (r->reader) {
+            step_reader(r);
+        } else if (r->next == r->count) {
+            write_under_way(r, false);
+        } else if (is_outdated(r, &r->files[r->next].head)) {
+            end_log(r, "the shard has gone on without it");
+        } else {
+            write_under_way(r, true);
+            open_reader(r);
+        }
+    }
+}
+
+bool move_replay_is_needed(struct move_replay *r) {
+    while (r->next < r->count && !r->parts->persist->loading &&
+           move_log_is_included(&r->files[r->next].head, &r->parts->keyspace->move_mark))
+        end_log(r, NULL);
+    return r->next < r->count || r->is_under_way;
+}
+
+void move_replay_set_active(struct move_replay *r, bool active) {
+    if (active == r->holds) return;
+    r->holds = active;
+    close_reader(r);
+    if (active)
+        exec_add_hook(
+            r->parts->exec,
+            &(struct exec_hook){HOOK_MOVING_SLOTS, r, .admit = exec_hold_data_access, .holds_blocked = true});
+    else
+        exec_remove_hook(r->parts->exec, HOOK_MOVING_SLOTS);
+}
+
+void move_replay_find_logs(struct move_replay *r, const char *folder) {
+    const struct durable_state *state = &r->parts->guard->store.now;
+    if (state->member[0] == '\0') return;
+    r->files = move_log_files_find(r->parts->io, r->parts->log, folder, state->member, &r->count);
+    /* They share the fate of their snapshot (server/own_folder.c). */
+    bool are_outdated =
+        state->files == FILES_OUTDATED && (state->stopped || !guard_persists(r->parts->guard));
+    while (are_outdated && r->next < r->count)
+        end_log(r, "it is from before persistence was turned off");
+}
+
+void move_replay_deinit(struct move_replay *r) {
+    for (size_t i = 0; i < r->count; i++)
+        mem_free(r->files[i].path);
+    mem_free(r->files);
+}

@@ -1,0 +1,125 @@
+"""An automatic move costs no snapshot, and yet its keys survive crashes as they did before."""
+import os
+
+import pytest
+
+from lib import Deployment, wait_until
+from lib.moves import slot_of, wait_for_plan
+from lib.scaling import CLUSTER_MODE, group_of
+
+MOVING, STAYING = "b", "adehilmp"  # hash tags of "one" and of "two"
+
+
+def start(sandbox, members=1, last_program=None):
+    """The keys of MOVING are in the source's snapshots."""
+    deployment = Deployment(sandbox, {"one": members, "two": members}, sentinels=1, use_ctl=True, tolerant=True, automatic_moves=True,
+                            server_options=[*CLUSTER_MODE, "--save", "3600 1"])
+    if last_program:
+        deployment.servers[-1].program = last_program
+    deployment.start(replicate=False)
+    for db in 0, 3:
+        client = deployment.proxy.client(db=db)
+        client.rpush("{b}list", *[os.urandom(1000) for _ in range(700)])
+        client.zadd("{b}zset", {str(i): i for i in range(500)})
+        client.hset("{b}hash", "field", db)
+        client.set("{b}string", db, ex=10000)
+    for server in deployment.groups["one"]:
+        wait_until(lambda server=server: server.client(db=3).dbsize() == 4, "the member has the keys")
+        server.run("SAVE")
+    return deployment
+
+
+def move(deployment):
+    deployment.sentinels[0].run("SENTINEL", "CROSSINGS", "crossing " + ",".join(str(slot_of(tag)) for tag in MOVING + STAYING))
+    wait_for_plan(deployment)
+    assert group_of(deployment, MOVING) == "two"
+
+
+def values(deployment):
+    return [(client.lrange("{b}list", 0, -1), client.zrange("{b}zset", 0, -1), client.hgetall("{b}hash"), client.get("{b}string"),
+             client.execute_command("PEXPIRETIME", "{b}string")) for client in (deployment.proxy.retrying_client(db=db) for db in (0, 3))]
+
+
+def logs(server):
+    return list(server.folder.glob("torc-move-*.log"))
+
+
+def saves(deployment):
+    return [server.info("persistence")["rdb_saves"] for server in deployment.servers]
+
+
+def crash(deployment, servers, meanwhile=lambda: None):
+    epoch = deployment.epoch("two")
+    for server in servers:
+        server.kill()
+    meanwhile()
+    for server in servers:
+        server.start()
+    wait_until(lambda: deployment.epoch("two") > epoch, "the target has elected a primary")
+    deployment.wait_until_healthy()
+
+
+@pytest.mark.parametrize("latest", ["none", "primary", "replica"])
+def test_moved_keys_survive_crashes_whichever_member_has_the_latest_snapshot(sandbox, latest):
+    deployment = start(sandbox, members=2)
+    if latest != "none":
+        saver = deployment.groups["two"][latest == "replica"]
+        deployment.proxy.client(db=5).set("{a}own", 1)
+        wait_until(saver.client(db=5).dbsize, "the member has the key")
+        saver.run("SAVE")
+    before = values(deployment), saves(deployment)
+    move(deployment)
+    assert saves(deployment) == before[1] and all(map(logs, deployment.servers))
+    for _ in range(2):
+        crash(deployment, deployment.servers)
+        assert values(deployment) == before[0]
+        wait_until(lambda: not any(server.info("cluster")["cluster_kept_keys"] for server in deployment.servers), "no key is hidden")
+    assert deployment.proxy.client(db=5).exists("{a}own") == (latest != "none")
+    deployment.order("verify")
+
+
+def test_a_log_outlasts_an_earlier_snapshot_and_yields_to_a_later_one(sandbox):
+    deployment = start(sandbox)
+    source, target = deployment.servers
+    target.client().mset({"{a}%d" % i: i for i in range(100)})
+    target.run("CONFIG", "SET", "rdb-key-save-delay", 10 ** 6)
+    target.run("BGSAVE")
+    expected = values(deployment)
+    move(deployment)
+    target.run("CONFIG", "SET", "rdb-key-save-delay", 0)
+    wait_until(lambda: saves(deployment)[1], "the snapshot has ended")
+    crash(deployment, [target])
+    assert values(deployment) == expected
+
+    log, content = logs(target)[0], logs(target)[0].read_bytes()
+    deployment.proxy.client().delete("{b}list")
+    expected = values(deployment)
+    target.run("SAVE")
+    wait_until(lambda: not logs(target), "the log is deleted")
+    crash(deployment, [target], lambda: log.write_bytes(content))
+    assert values(deployment) == expected
+    source.stop()
+    assert not logs(source)
+
+
+def test_a_log_that_is_damaged_or_comes_too_late_is_set_aside(sandbox):
+    deployment = start(sandbox)
+    target = deployment.primary("two")
+    move(deployment)
+    log, content = logs(target)[0], logs(target)[0].read_bytes()
+    crash(deployment, [target], lambda: log.write_bytes(content[:5000] + content[5001:]))
+    assert "it is damaged" in target.log() and not target.client().keys("{b}*") and log.with_suffix(".log.old").exists()
+    target.run("SET", "{b}string", "newer")
+    target.run("SAVE")
+    crash(deployment, [target], lambda: log.write_bytes(content))
+    assert target.client().get("{b}string") == b"newer" and "has gone on without it" in target.log()
+
+
+def test_a_primary_saves_a_snapshot_if_a_replica_keeps_no_log(sandbox, released):
+    deployment = start(sandbox, members=2, last_program=released / "torc-server")
+    expected, before = values(deployment), saves(deployment)
+    move(deployment)
+    assert saves(deployment)[:3] == [*before[:2], before[2] + 1]
+    deployment.primary("two").program = released / "torc-server"
+    crash(deployment, deployment.groups["two"])
+    assert values(deployment) == expected
