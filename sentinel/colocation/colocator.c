@@ -1,12 +1,14 @@
 /*      reports ─► update: join sets, drop unused slots ─► a set is apart ─► measure ─► place ─► plan
  *                                    ▲                                                   │
  *                                    └──────────────────── obstacle ─────────────────────┘
+ *      INFO ─► a shard is filling ─► measure ─► choose slots ─► plan
  *
  * Every sentinel hears the reports and could take each step. They wait in the record's order, so usually the
  * first one does. A sentinel stores nothing of its own: after a restart, all slots count as just used. */
 #include "sentinel/colocation/colocator.h"
 #include "common/base/mem.h"
 #include "common/record/words.h"
+#include "sentinel/colocation/relief.h"
 #include "sentinel/record/colocation_changes.h"
 
 #define CHANGE_US       2000000
@@ -15,6 +17,9 @@
 #define PROBE_US        3000000
 #define PAUSE_US        30000000 /* a pause ends by itself, in case its tool has died */
 #define QUIET_US        2000000  /* after an operator's plan, so that its tool sees the end in the record */
+#define SHARDS_US       500000   /* between two looks at what monitoring knows */
+#define RELIEF_REST_US  10000000 /* after a relief that failed, or found nothing to move */
+#define CANCELLED_US    60000000
 
 struct slot_times {
     int64_t used_us;  /* when a proxy last reported it as used; 0: it is in no set */
@@ -43,9 +48,15 @@ static bool is_wanted(const struct colocation *colocation, const struct slot_lis
     return !colocation_has(colocation, slots) && colocation_can_join(colocation, slots);
 }
 
+/* A request that cannot cross shards waits for its set, so that must exist even if only to name its obstacle.
+ */
+static bool may_join(const struct colocator *c, const struct record *r, const struct colocation_set *set) {
+    return is_wanted(&r->colocation, &set->slots) &&
+           (set->reason == COLOCATION_TOO_LARGE || placement_allows_join(r, c->shards, &set->slots));
+}
+
 static void add_reported(struct colocator *c, const struct colocation_set *set) {
-    if (c->reported_count == COLOCATOR_REPORTED_MAX || !is_wanted(&record_of(c)->colocation, &set->slots))
-        return;
+    if (c->reported_count == COLOCATOR_REPORTED_MAX || !may_join(c, record_of(c), set)) return;
     c->reported = mem_realloc(c->reported, (c->reported_count + 1) * sizeof(*set));
     c->reported[c->reported_count++] = *set;
 }
@@ -59,7 +70,10 @@ static bool take_used(struct colocator *c, struct slice text) {
     return true;
 }
 
+static void follow_record(struct colocator *c, const struct record *r);
+
 bool colocator_report(struct colocator *c, struct slice text) {
+    follow_record(c, record_of(c));
     while (text.len) {
         struct slice word = next_word(&text), slots = next_word(&text);
         if (slice_is(word, "used")) {
@@ -98,9 +112,16 @@ static void follow_sets(struct colocator *c, const struct colocation *colocation
         else if (c->times[slot].used_us == 0)
             c->times[slot].used_us = now_of(c);
     }
+}
+
+/* Proxies repeat a report that is dropped here. */
+static void follow_shards(struct colocator *c, const struct record *r) {
+    c->shards = mem_realloc(c->shards, (r->group_count + 1) * sizeof(*c->shards));
+    c->shards_us = now_of(c);
+    measurement_read_monitoring(&c->measurement, c->shards);
     unsigned kept = 0;
     for (unsigned i = 0; i < c->reported_count; i++)
-        if (is_wanted(colocation, &c->reported[i].slots)) c->reported[kept++] = c->reported[i];
+        if (may_join(c, r, &c->reported[i])) c->reported[kept++] = c->reported[i];
     c->reported_count = kept;
 }
 
@@ -115,10 +136,12 @@ static void follow_plan(struct colocator *c, const struct record *r) {
                slot_list_parse(&slots, slice_of(p->steps[0].slots))) {
         const struct colocation_set *set = colocation_set_of(&r->colocation, slots.slots[0]);
         if (set) note_obstacle(c, &set->slots, OBSTACLE_FAILED);
+        c->relief_us = now_of(c) + (p->state == PLAN_CANCELLED ? CANCELLED_US : RELIEF_REST_US);
     }
 }
 
 static void follow_record(struct colocator *c, const struct record *r) {
+    if (r->version == c->version) return;
     c->version = r->version;
     c->due_us = 0;
     measurement_end(&c->measurement);
@@ -127,6 +150,7 @@ static void follow_record(struct colocator *c, const struct record *r) {
     c->pause_id = r->colocation.pause_id;
     if (colocation_is_on(&r->colocation)) {
         follow_sets(c, &r->colocation);
+        follow_shards(c, r);
         follow_plan(c, r);
     } else {
         mem_free(c->times);
@@ -166,22 +190,21 @@ static struct colocation_set *unmarked_set(const struct colocator *c, const stru
 }
 
 static bool needs_update(const struct colocator *c, const struct colocation *colocation) {
-    for (unsigned i = 0; i < c->reported_count; i++)
-        if (is_wanted(colocation, &c->reported[i].slots)) return true;
-    return unmarked_set(c, colocation) || lapsed_slot(c, colocation) < SLOTS_COUNT ||
+    return c->reported_count || unmarked_set(c, colocation) || lapsed_slot(c, colocation) < SLOTS_COUNT ||
            departures_are_due(colocation, wall_ms_of(c));
 }
 
 static bool update(void *arg, struct record *r, struct buf *why) {
     const struct colocator *c = arg;
     struct colocation *colocation = &r->colocation;
-    if (c->times == NULL || !needs_update(c, colocation)) return false;
+    if (c->times == NULL || r->version != c->version || !needs_update(c, colocation)) return false;
     struct colocation_set *unmarked = unmarked_set(c, colocation);
     if (unmarked) unmarked->obstacle = c->obstacle.what;
     for (unsigned slot; (slot = lapsed_slot(c, colocation)) < SLOTS_COUNT;)
         colocation_leave(colocation, slot);
     for (unsigned i = 0; i < c->reported_count; i++)
-        colocation_join(colocation, &c->reported[i].slots, c->reported[i].reason);
+        if (may_join(c, r, &c->reported[i]))
+            colocation_join(colocation, &c->reported[i].slots, c->reported[i].reason);
     departures_expire(colocation, wall_ms_of(c));
     r->version++;
     return true;
@@ -201,14 +224,17 @@ static int64_t moves_at_us(const struct colocator *c, const struct record *r,
     return at_us;
 }
 
+static bool may_start_plan(const struct colocator *c, const struct record *r) {
+    return r->owner && !r->releaser && !move_plan_is_active(&r->plan) && !move_is_active(&r->move) &&
+           !pin_change_is_active(&r->pin_change) && now_of(c) >= c->paused_until_us &&
+           now_of(c) >= c->quiet_until_us;
+}
+
 /* The set to move now, or NULL. New sets come first, in the order of their urgency. */
 static const struct colocation_set *next_set(const struct colocator *c, const struct record *r) {
     const struct colocation_set *next = NULL;
     int64_t next_us = now_of(c);
-    if (r->owner == NULL || r->releaser || move_plan_is_active(&r->plan) || move_is_active(&r->move) ||
-        pin_change_is_active(&r->pin_change) || now_of(c) < c->paused_until_us ||
-        now_of(c) < c->quiet_until_us)
-        return NULL;
+    if (!may_start_plan(c, r)) return NULL;
     COLOCATION_FOR(set, &r->colocation) {
         int64_t at_us = moves_at_us(c, r, set);
         if (at_us > next_us || (at_us == next_us && next && set->reason <= next->reason)) continue;
@@ -234,7 +260,10 @@ static bool start_plan(void *arg, struct record *r, struct buf *why) {
     m->is_refused = !controller_plan_start(controller_of(m->colocator), r, &m->request, why);
     if (m->is_refused) return false;
     departures_add(r, &m->slots, m->target, wall_ms_of(m->colocator));
-    colocation_set_of(&r->colocation, m->slots.slots[0])->obstacle = OBSTACLE_NONE;
+    SLOT_LIST_FOR(slot, &m->slots) {
+        struct colocation_set *set = colocation_set_of(&r->colocation, *slot);
+        if (set) set->obstacle = OBSTACLE_NONE;
+    }
     return true;
 }
 
@@ -242,17 +271,17 @@ static void on_started(void *arg, const char *why_not) {
     struct set_move *m = arg;
     struct colocator *c = m->colocator;
     if (why_not && m->is_refused && c->times) {
-        log_warning(c->monitored->watch.log, "Slots that are used together cannot move to one shard: %s",
-                    why_not);
+        log_warning(c->monitored->watch.log, "An automatic move of slots cannot start: %s", why_not);
         note_obstacle(c, &m->slots, OBSTACLE_FAILED);
+        c->relief_us = now_of(c) + RELIEF_REST_US;
     }
     on_changed(c, why_not);
     plan_request_deinit(&m->request);
     mem_free(m);
 }
 
-static void move_set(struct colocator *c, const struct record *r, const struct slot_list *slots,
-                     uint16_t target) {
+static void move_slots(struct colocator *c, const struct record *r, const struct slot_list *slots,
+                       uint16_t target) {
     struct set_move *m = mem_alloc(sizeof(*m));
     struct slot_list moving = {0};
     struct buf text = {0};
@@ -274,9 +303,38 @@ static void place_measured_set(struct colocator *c, const struct record *r) {
     enum colocation_obstacle obstacle = placement_choose(r, &slots, &c->measurement.facts, &target);
     measurement_end(&c->measurement);
     if (obstacle == OBSTACLE_NONE)
-        move_set(c, r, &slots, target);
+        move_slots(c, r, &slots, target);
     else
         note_obstacle(c, &slots, obstacle);
+}
+
+/* --- relieving a shard --- */
+
+/* The group to relieve now, or SLOT_MAP_NONE. */
+static uint16_t next_filling(const struct colocator *c, const struct record *r) {
+    if (!may_start_plan(c, r) || now_of(c) < c->relief_us) return SLOT_MAP_NONE;
+    for (unsigned i = 1; i <= r->group_count; i++) {
+        uint16_t group = (uint16_t)((c->relieved + i) % r->group_count);
+        if (relief_target(r, c->shards, group) != SLOT_MAP_NONE) return group;
+    }
+    return SLOT_MAP_NONE;
+}
+
+static void relieve_measured_shard(struct colocator *c, const struct record *r) {
+    const struct placement_facts *facts = &c->measurement.facts;
+    uint16_t source = c->relieved = c->measurement.filling, target = relief_target(r, facts->shards, source);
+    struct slot_list slots =
+        target == SLOT_MAP_NONE ? (struct slot_list){0} : relief_choose(r, facts, source, target);
+    if (slots.count)
+        log_notice(c->monitored->watch.log,
+                   "Shard '%s' uses %.0f %% of its maxmemory and '%s' only %.0f %%, so %u slots move there",
+                   r->groups[source].name, 100 * shard_fill(&facts->shards[source], 0),
+                   r->groups[target].name, 100 * shard_fill(&facts->shards[target], 0), slots.count);
+    measurement_end(&c->measurement);
+    if (slots.count)
+        move_slots(c, r, &slots, target);
+    else
+        c->relief_us = now_of(c) + (target == SLOT_MAP_NONE ? SHARDS_US : RELIEF_REST_US);
 }
 
 /* --- giving up a plan --- */
@@ -316,16 +374,18 @@ static int64_t stagger_us(const struct colocator *c, const struct record *r) {
 
 void colocator_tick(struct colocator *c) {
     const struct record *r = record_of(c);
-    if (r->version != c->version) follow_record(c, r);
+    follow_record(c, r);
     if (measurement_tick(&c->measurement) || c->times == NULL || c->changing) return;
     if (c->measurement.version) {
-        place_measured_set(c, r);
+        (c->measurement.filling == SLOT_MAP_NONE ? place_measured_set : relieve_measured_shard)(c, r);
         return;
     }
+    if (r->group_count > 1 && now_of(c) - c->shards_us >= SHARDS_US) follow_shards(c, r);
     if (unmarked_set(c, &r->colocation) == NULL) c->obstacle.what = OBSTACLE_NONE;
     bool cancels = reason_to_cancel(c, r) != NULL, updates = needs_update(c, &r->colocation);
     const struct colocation_set *set = next_set(c, r);
-    if (!cancels && !updates && set == NULL) {
+    uint16_t filling = next_filling(c, r);
+    if (!cancels && !updates && set == NULL && filling == SLOT_MAP_NONE) {
         c->due_us = 0;
         return;
     }
@@ -337,6 +397,8 @@ void colocator_tick(struct colocator *c) {
         submit(c, cancel_plan, on_changed, c);
     else if (updates)
         submit(c, update, on_changed, c);
+    else if (filling != SLOT_MAP_NONE)
+        measurement_begin_relief(&c->measurement, filling, relief_target(r, c->shards, filling));
     else
         measurement_begin(&c->measurement, &set->slots);
 }
@@ -358,5 +420,6 @@ bool colocator_drain(struct colocator *c) {
 void colocator_deinit(struct colocator *c) {
     measurement_deinit(&c->measurement);
     mem_free(c->reported);
+    mem_free(c->shards);
     mem_free(c->times);
 }

@@ -1,5 +1,6 @@
-/* Keeps slots that are used together on one shard (docs/internals/colocation.md). It acts as an operator
- * would: it changes the record through the controller, and its moves are ordinary plans. */
+/* Keeps slots that are used together on one shard, and relieves shards that fill up
+ * (docs/internals/colocation.md). It acts as an operator would: it changes the record through the controller,
+ * and its moves are ordinary plans. */
 #ifndef TORC_SENTINEL_COLOCATOR_H
 #define TORC_SENTINEL_COLOCATOR_H
 
@@ -12,7 +13,11 @@ struct colocator {
     struct measurement measurement;
     struct colocation_set *reported; /* owned; sets that proxies have reported, and the record lacks */
     unsigned reported_count;
-    struct slot_times *times; /* owned; for each slot; NULL while colocation is off */
+    struct slot_times *times;   /* owned; for each slot; NULL while colocation is off */
+    struct shard_facts *shards; /* owned; for each group of `version`; valid while colocation is on */
+    int64_t shards_us;          /* when they were read */
+    uint16_t relieved; /* the group that was last measured for relief; the others come first next time */
+    int64_t relief_us; /* no relief begins before this time */
     /* An obstacle that is to be recorded for the set with this slot. */
     struct {
         enum colocation_obstacle what;

@@ -11,7 +11,9 @@
 
 #define REPLY_US 2000000
 /* A server's fixed memory is spread over at least so many keys, so that it does not make a few look large. */
-#define KEYS_MIN 10000
+#define KEYS_MIN         10000
+#define FILLING_KEYS_MIN 100 /* most memory of a filling shard is data */
+#define FAST_INFO_US     5000000
 
 static const struct record *record_of(const struct measurement *m) {
     return controller_record(m->monitored->controller);
@@ -30,12 +32,13 @@ static bool has_operation(struct slice info) {
 
 static struct shard_facts facts_of(struct slice info) {
     double turns = (double)info_text_int(info, "instantaneous_eventloop_cycles_per_sec");
+    int64_t used = info_text_int(info, "used_memory") - info_text_int(info, "mem_not_counted_for_evict");
     return (struct shard_facts){
         .is_down = !info_text_is(info, "role", "master"),
         .hides_keys = info_text_int(info, "cluster_kept_keys") != 0,
         .has_operation = has_operation(info),
         .evicts = !info_text_is(info, "maxmemory_policy", "noeviction"),
-        .used_bytes = (uint64_t)info_text_int(info, "used_memory"),
+        .used_bytes = used > 0 ? (uint64_t)used : 0,
         .max_bytes = (uint64_t)info_text_int(info, "maxmemory"),
         .busy = turns * (double)info_text_int(info, "instantaneous_eventloop_duration_usec") / 1e6};
 }
@@ -61,8 +64,7 @@ static uint16_t take_reply(struct survey_link *l, struct slice reply) {
 }
 
 static void add_bytes(struct measurement *m, uint16_t group, int64_t slot, uint64_t bytes) {
-    for (unsigned i = 0; i < m->slots.count; i++)
-        if (m->slots.slots[i] == slot && record_of(m)->owner[slot] == group) m->facts.bytes[i] += bytes;
+    if (slot >= 0 && slot < SLOTS_COUNT && record_of(m)->owner[slot] == group) m->facts.bytes[slot] += bytes;
 }
 
 /* Each row is [slot, ["key-count", count]]. */
@@ -82,8 +84,8 @@ static void on_key_counts(void *owner, struct slice reply) {
 
 static void ask_for_key_counts(struct survey_link *l, const struct slot_list *slots) {
     char first[8], last[8];
-    snprintf(first, sizeof(first), "%u", slots->slots[0]);
-    snprintf(last, sizeof(last), "%u", slots->slots[slots->count - 1]);
+    snprintf(first, sizeof(first), "%d", slots->count ? slots->slots[0] : 0);
+    snprintf(last, sizeof(last), "%d", slots->count ? slots->slots[slots->count - 1] : SLOTS_COUNT - 1);
     const struct slice words[] = {SLICE("CLUSTER"), SLICE("SLOT-STATS"), SLICE("SLOTSRANGE"), slice_of(first),
                                   slice_of(last)};
     survey_link_send(l, words, 5, REPLY_US, on_key_counts);
@@ -112,18 +114,21 @@ static bool has_server_down(const struct measurement *m, const struct record_gro
     return controller_in_failover(m->monitored->controller, g->name);
 }
 
-static void take_info(struct measurement *m, unsigned group, struct slice info) {
-    struct shard_facts *s = &m->facts.shards[group];
-    *s = facts_of(info);
-    s->is_down |= has_server_down(m, &record_of(m)->groups[group]);
-    m->key_bytes[group] = s->used_bytes / (count_keys(info) + KEYS_MIN);
+static struct shard_facts facts_of_group(const struct measurement *m, unsigned group, struct slice info) {
+    struct shard_facts s = facts_of(info);
+    s.is_down |= has_server_down(m, &record_of(m)->groups[group]);
+    return s;
 }
 
 static void on_info(void *owner, struct slice reply) {
     struct survey_link *l = owner;
+    struct measurement *m = l->links->owner;
     uint16_t group = take_reply(l, reply);
     if (group == SLOT_MAP_NONE) return;
-    take_info(l->links->owner, group, reply);
+    m->facts.shards[group] = facts_of_group(m, group, reply);
+    if (m->filling != SLOT_MAP_NONE && group != m->filling) return;
+    m->key_bytes[group] = m->facts.shards[group].used_bytes /
+                          (count_keys(reply) + (group == m->filling ? FILLING_KEYS_MIN : KEYS_MIN));
     survey_link_send(l, (struct slice[]){SLICE("MEMORY"), SLICE("BIGKEYS"), SLICE("COUNT"), SLICE("1000")}, 4,
                      REPLY_US, on_big_keys);
 }
@@ -143,23 +148,47 @@ void measurement_deinit(struct measurement *m) {
     if (m->monitored) survey_links_deinit(&m->links);
 }
 
-void measurement_begin(struct measurement *m, const struct slot_list *slots) {
+void measurement_read_monitoring(const struct measurement *m, struct shard_facts *shards) {
+    const struct record *r = record_of(m);
+    int64_t until_us = watch_now_us(&m->monitored->watch) + FAST_INFO_US;
+    for (unsigned i = 0; i < r->group_count; i++) {
+        struct server *s = monitored_find(m->monitored, r->groups[i].primary);
+        shards[i] = facts_of_group(m, i, s ? buf_slice(&s->info.text) : SLICE(""));
+        if (s && shards[i].max_bytes && r->group_count > 1 && s->fast_info_until_us < until_us)
+            s->fast_info_until_us = until_us;
+    }
+}
+
+static void begin(struct measurement *m, const struct slot_list *slots, uint16_t filling) {
     const struct record *r = record_of(m);
     m->version = r->version;
     m->slots = *slots;
-    m->facts = (struct placement_facts){.shards = mem_zalloc(r->group_count * sizeof(*m->facts.shards))};
+    m->filling = filling;
+    m->facts.shards = mem_alloc(r->group_count * sizeof(*m->facts.shards));
+    m->facts.bytes = mem_zalloc(SLOTS_COUNT * sizeof(*m->facts.bytes));
     m->key_bytes = mem_zalloc(r->group_count * sizeof(*m->key_bytes));
-    for (unsigned i = 0; i < r->group_count; i++) {
-        const struct server *s = monitored_find(m->monitored, r->groups[i].primary);
-        take_info(m, i, s ? buf_slice(&s->info.text) : SLICE(""));
-    }
+    measurement_read_monitoring(m, m->facts.shards);
     survey_links_begin_round(&m->links);
+}
+
+static void ask_group(struct measurement *m, uint16_t group) {
+    const struct record_member *primary = record_primary(&record_of(m)->groups[group]);
+    const struct server *s = monitored_find(m->monitored, primary->id);
+    m->facts.shards[group].is_down = true; /* until it has answered */
+    if (s) survey_links_add(&m->links, primary->host, primary->port, &s->group->login);
+}
+
+void measurement_begin(struct measurement *m, const struct slot_list *slots) {
+    begin(m, slots, SLOT_MAP_NONE);
     SLOT_LIST_FOR(slot, slots) {
-        const struct record_member *primary = record_primary(&r->groups[r->owner[*slot]]);
-        const struct server *s = monitored_find(m->monitored, primary->id);
-        m->facts.shards[r->owner[*slot]].is_down = true; /* until it has answered */
-        if (s) survey_links_add(&m->links, primary->host, primary->port, &s->group->login);
+        ask_group(m, record_of(m)->owner[*slot]);
     }
+}
+
+void measurement_begin_relief(struct measurement *m, uint16_t source, uint16_t target) {
+    begin(m, &(struct slot_list){0}, source);
+    ask_group(m, source);
+    ask_group(m, target);
 }
 
 bool measurement_tick(struct measurement *m) {
@@ -171,6 +200,7 @@ void measurement_end(struct measurement *m) {
     survey_links_close(&m->links);
     mem_free(m->facts.shards);
     mem_free(m->key_bytes);
-    m->facts.shards = NULL;
+    mem_free(m->facts.bytes);
+    m->facts = (struct placement_facts){0};
     m->key_bytes = NULL;
 }

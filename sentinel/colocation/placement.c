@@ -8,7 +8,9 @@
 
 #define SLOT_COST_BYTES (1 << 20) /* moving a slot costs as much as moving this much of its data */
 #define MEMORY_FULL     0.9
-#define EVICTED_MAX     0.01 /* the part of a full cache that a move may displace */
+#define MEMORY_FILLING  0.7
+#define MEMORY_GAP      0.08 /* a smaller difference between two shards is not worth a move */
+#define MEMORY_SLIGHT   0.01
 #define OVERLOADED      0.7
 
 struct placing {
@@ -18,13 +20,12 @@ struct placing {
     unsigned *held; /* owned; for each group, its slots in other sets */
     unsigned shard_count;
     uint64_t total_cost;
-    double least_busy;
+    double least_busy, least_fill;
 };
 
 struct candidate {
     uint16_t group;
     uint64_t bytes, cost; /* of the slots that would move */
-    bool takes_back;      /* one of them has left it */
 };
 
 /* An operator has given a group so few slots to keep others away from them. */
@@ -39,18 +40,30 @@ static uint64_t cost_of(uint64_t bytes) {
 static struct candidate candidate_of(const struct placing *p, uint16_t group) {
     const struct record *r = p->record;
     struct candidate c = {.group = group};
-    for (unsigned i = 0; i < p->slots->count; i++) {
-        if (r->owner[p->slots->slots[i]] == group) continue;
-        c.bytes += p->facts->bytes[i];
-        c.cost += cost_of(p->facts->bytes[i]);
-        c.takes_back |= departures_has(&r->colocation, r->groups[group].name, p->slots->slots[i]);
+    SLOT_LIST_FOR(slot, p->slots) {
+        if (r->owner[*slot] == group) continue;
+        c.bytes += p->facts->bytes[*slot];
+        c.cost += cost_of(p->facts->bytes[*slot]);
     }
     return c;
 }
 
-static bool has_memory(const struct shard_facts *s, uint64_t bytes) {
-    return s->max_bytes == 0 || (double)(s->used_bytes + bytes) <= MEMORY_FULL * (double)s->max_bytes ||
-           (s->evicts && (double)bytes <= EVICTED_MAX * (double)s->max_bytes);
+double shard_fill(const struct shard_facts *s, uint64_t more_bytes) {
+    return s->max_bytes ? (double)(s->used_bytes + more_bytes) / (double)s->max_bytes : 0;
+}
+
+bool shard_is_filling(double fill, double other_fill) {
+    return fill >= MEMORY_FILLING && fill - other_fill >= MEMORY_GAP && 1 - other_fill >= 1.5 * (1 - fill);
+}
+
+/* Where all caches are full, empty slots may still move. A shard that would need relief takes only the small
+ * rest of a set. */
+static bool has_memory(const struct placing *p, const struct candidate *c) {
+    const struct shard_facts *s = &p->facts->shards[c->group];
+    double fill = shard_fill(s, c->bytes);
+    if (fill > MEMORY_FULL) return s->evicts && c->bytes == 0 && p->least_fill > MEMORY_FULL;
+    return !shard_is_filling(fill, p->least_fill) ||
+           (fill - shard_fill(s, 0) <= MEMORY_SLIGHT && 2 * c->cost < p->total_cost);
 }
 
 /* A shard that has most of the set has its load already, and crossing costs it more than local requests. */
@@ -60,8 +73,7 @@ static bool has_time(const struct placing *p, const struct candidate *c) {
 }
 
 static bool has_room(const struct placing *p, const struct candidate *c) {
-    return has_memory(&p->facts->shards[c->group], c->bytes) && has_time(p, c) &&
-           p->held[c->group] <= COLOCATION_SLOTS_MAX / p->shard_count;
+    return has_memory(p, c) && has_time(p, c) && p->held[c->group] <= COLOCATION_SLOTS_MAX / p->shard_count;
 }
 
 static bool is_better(const struct placing *p, const struct candidate *a, const struct candidate *b) {
@@ -70,14 +82,13 @@ static bool is_better(const struct placing *p, const struct candidate *a, const 
     return a->bytes < b->bytes;
 }
 
-static bool can_take(const struct placing *p, unsigned group) {
-    const struct shard_facts *s = &p->facts->shards[group];
-    return !is_reserved(&p->record->groups[group]) && !s->is_down && !s->hides_keys;
+bool placement_can_take(const struct record *r, const struct shard_facts *shards, unsigned group) {
+    return !is_reserved(&r->groups[group]) && !shards[group].is_down && !shards[group].hides_keys;
 }
 
-static bool suits_homes(const struct placing *p, unsigned group) {
-    SLOT_LIST_FOR(slot, p->slots) {
-        if (sites_slot_conflict(p->record, *slot, &p->record->groups[group])) return false;
+static bool suits_homes(const struct record *r, const struct slot_list *slots, unsigned group) {
+    SLOT_LIST_FOR(slot, slots) {
+        if (sites_slot_conflict(r, *slot, &r->groups[group])) return false;
     }
     return true;
 }
@@ -89,9 +100,11 @@ static void add_up(struct placing *p) {
         if (owner != SLOT_MAP_NONE) p->held[owner] += set->slots.count;
     }
     for (unsigned i = 0; i < p->slots->count; i++)
-        p->total_cost += cost_of(p->facts->bytes[i]);
+        p->total_cost += cost_of(p->facts->bytes[p->slots->slots[i]]);
     for (unsigned i = 0; i < r->group_count; i++) {
-        if (!can_take(p, i)) continue;
+        if (!placement_can_take(r, p->facts->shards, i)) continue;
+        double fill = shard_fill(&p->facts->shards[i], 0);
+        if (fill < p->least_fill) p->least_fill = fill;
         p->shard_count++;
         if (p->facts->shards[i].busy < p->least_busy) p->least_busy = p->facts->shards[i].busy;
     }
@@ -110,7 +123,7 @@ static enum colocation_obstacle check_owners(const struct placing *p) {
 
 enum colocation_obstacle placement_choose(const struct record *r, const struct slot_list *slots,
                                           const struct placement_facts *facts, uint16_t *target) {
-    struct placing p = {.record = r, .slots = slots, .facts = facts, .least_busy = 1};
+    struct placing p = {.record = r, .slots = slots, .facts = facts, .least_busy = 1, .least_fill = 1};
     enum colocation_obstacle obstacle = check_owners(&p);
     if (obstacle != OBSTACLE_NONE) return obstacle;
 
@@ -119,14 +132,60 @@ enum colocation_obstacle placement_choose(const struct record *r, const struct s
     struct candidate best = {.group = SLOT_MAP_NONE};
     obstacle = OBSTACLE_RESERVED;
     for (unsigned group = 0; group < r->group_count; group++) {
-        if (!can_take(&p, group) || !suits_homes(&p, group)) continue;
+        if (!placement_can_take(r, facts->shards, group) || !suits_homes(r, slots, group)) continue;
         if (obstacle == OBSTACLE_RESERVED) obstacle = OBSTACLE_RETURN;
         struct candidate c = candidate_of(&p, (uint16_t)group);
-        if (c.takes_back) continue;
+        if (departures_bar(r, c.group, slots)) continue;
         obstacle = OBSTACLE_NO_ROOM;
         if (has_room(&p, &c) && (best.group == SLOT_MAP_NONE || is_better(&p, &c, &best))) best = c;
     }
     mem_free(p.held);
     *target = best.group;
     return best.group == SLOT_MAP_NONE ? obstacle : OBSTACLE_NONE;
+}
+
+/* --- joining --- */
+
+static bool has_moved(const struct record *r, const struct slot_list *slots) {
+    for (unsigned group = 0; group < r->group_count; group++)
+        if (departures_bar(r, (uint16_t)group, slots)) return true;
+    return false;
+}
+
+static bool could_come_together(const struct record *r, const struct shard_facts *shards,
+                                const struct slot_list *slots) {
+    if (colocation_owner(slots, r->owner) != SLOT_MAP_NONE) return true;
+    SLOT_LIST_FOR(slot, slots) {
+        if (r->owner[*slot] == SLOT_MAP_NONE || is_reserved(&r->groups[r->owner[*slot]])) return false;
+    }
+    for (unsigned group = 0; group < r->group_count; group++)
+        if (!is_reserved(&r->groups[group]) &&
+            (shards[group].evicts || shard_fill(&shards[group], 0) <= MEMORY_FULL) &&
+            suits_homes(r, slots, group) && !departures_bar(r, (uint16_t)group, slots))
+            return true;
+    return false;
+}
+
+/* Unrelated keys share slots by chance, so a join must not keep any slot from its partners. A set that waits
+ * for its move takes in one placed set at most, whose shard it can then go to. */
+bool placement_allows_join(const struct record *r, const struct shard_facts *shards,
+                           const struct slot_list *slots) {
+    struct slot_list joined = *slots;
+    unsigned sets = 0, moved = 0, apart = 0;
+    COLOCATION_FOR(set, &r->colocation) {
+        bool overlaps = false;
+        SLOT_LIST_FOR(slot, slots) {
+            overlaps |= slot_list_has(&set->slots, *slot);
+        }
+        if (!overlaps) continue;
+        bool is_apart = colocation_owner(&set->slots, r->owner) == SLOT_MAP_NONE;
+        if (r->owner == NULL || (is_apart && set->obstacle)) return false;
+        SLOT_LIST_FOR(slot, &set->slots) {
+            slot_list_add(&joined, *slot);
+        }
+        sets++;
+        apart += is_apart;
+        moved += has_moved(r, &set->slots);
+    }
+    return sets == 0 || ((moved < 2 || apart == 0) && could_come_together(r, shards, &joined));
 }

@@ -14,9 +14,20 @@ struct shard_facts {
 };
 
 struct placement_facts {
-    struct shard_facts *shards;    /* for each group of the record */
-    uint64_t bytes[SLOT_LIST_MAX]; /* for each slot of the set, estimated */
+    struct shard_facts *shards; /* for each group of the record */
+    uint64_t *bytes;            /* for each slot; an estimate, and 0 unless it was measured */
 };
+
+/* The part of its limit that a shard would use with so many more bytes; 0 without a limit. */
+double shard_fill(const struct shard_facts *s, uint64_t more_bytes);
+/* Whether a shard that is so full should give memory to one that has `other_fill`. */
+bool shard_is_filling(double fill, double other_fill);
+/* Whether any automatic move may go to the group. */
+bool placement_can_take(const struct record *r, const struct shard_facts *shards, unsigned group);
+
+/* Whether reported slots should become one set with the sets that have any of them. */
+bool placement_allows_join(const struct record *r, const struct shard_facts *shards,
+                           const struct slot_list *slots);
 
 /* All the slots must have an owner. Sets *target to a group's index and returns OBSTACLE_NONE, or returns why
  * no group can take the set. */

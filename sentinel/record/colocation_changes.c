@@ -46,13 +46,26 @@ bool record_resume_colocation(struct record *r, uint64_t pause_id) {
 
 static struct colocation_departure *find(const struct colocation *c, const char *group, unsigned slot) {
     for (unsigned i = 0; i < c->departure_count; i++)
-        if (slot_list_has(&c->departures[i].slots, slot) && strcmp(c->departures[i].group, group) == 0)
+        if (strcmp(c->departures[i].group, group) == 0 && slot_list_has(&c->departures[i].slots, slot))
             return &c->departures[i];
     return NULL;
 }
 
-bool departures_has(const struct colocation *c, const char *group, unsigned slot) {
-    return find(c, group, slot) != NULL;
+bool departures_bar(const struct record *r, uint16_t group, const struct slot_list *slots) {
+    SLOT_LIST_FOR(slot, slots) {
+        if (r->owner[*slot] != group && find(&r->colocation, r->groups[group].name, *slot)) return true;
+    }
+    return false;
+}
+
+void departures_remove_returned(const struct colocation *c, const char *group, struct slot_set *slots) {
+    for (unsigned i = 0; i < c->departure_count; i++) {
+        SLOT_LIST_FOR(slot, &c->departures[i].slots) {
+            const struct colocation_departure *own =
+                slot_set_has(slots, *slot) ? find(c, group, *slot) : NULL;
+            if (own && own->at_ms < c->departures[i].at_ms) slot_set_remove(slots, *slot);
+        }
+    }
 }
 
 /* A slot that is noted already belongs to a move that did not succeed, so its line is only renewed. */

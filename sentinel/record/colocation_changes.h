@@ -5,7 +5,7 @@
 
 #include "common/record/record.h"
 
-/* For so long, no automatic move returns a slot to a group that it has left. */
+/* For so long, no set brings a slot back to a group that it has left. */
 #define DEPARTURE_MS (24ull * 3600 * 1000)
 /* The reason of an automatic plan that is cancelled through no fault of its own. */
 #define COLOCATION_YIELDED "an automatic move gives way to other operations"
@@ -22,7 +22,10 @@ bool record_cancel_automatic_plan(struct record *r, const char *reason, uint64_t
 
 /* --- parts of a change: the caller raises the version --- */
 
-bool departures_has(const struct colocation *c, const char *group, unsigned slot);
+/* Whether any of the slots has left the group, and is elsewhere now. */
+bool departures_bar(const struct record *r, uint16_t group, const struct slot_list *slots);
+/* Removes the slots that have left `group` and then another one, and so have come back once already. */
+void departures_remove_returned(const struct colocation *c, const char *group, struct slot_set *slots);
 /* Notes that the slots leave their owners for `target`. There must be room for one line per owner. */
 void departures_add(struct record *r, const struct slot_list *slots, uint16_t target, uint64_t wall_ms);
 bool departures_are_due(const struct colocation *c, uint64_t wall_ms);

@@ -9,6 +9,7 @@
 #include <stdio.h>
 
 #define REQUESTS_MAX  8
+#define HEADROOM_AT   0.9   /* of maxmemory */
 #define LONG_PAUSE_US 10000 /* after IDLE_ROUNDS replies without data */
 #define IDLE_ROUNDS   20
 #define CONNECT_US    5000000   /* for all attempts to connect */
@@ -39,8 +40,22 @@ static int64_t reclaimable_bytes(const struct import *im) {
     return compressor ? compressor->could_save(compressor->owner, im->surplus_bytes) : 0;
 }
 
+/* An automatic move must not take the memory that clients are about to use. */
+static bool leaves_headroom(struct import *im, uint64_t further_bytes) {
+    const struct keyspace *ks = im->parts->keyspace;
+    if (!may_refuse(im) || !move_plan_is_automatic(im->parts->guard->record.plan.id) ||
+        ks->conf.maxmemory == 0 ||
+        (double)evict_lasting_bytes(ks) + (double)further_bytes <= HEADROOM_AT * (double)ks->conf.maxmemory ||
+        (further_bytes == 0 && keyspace_count_slots(ks, &im->move.slots) == 0))
+        return true;
+    end_as(im, IMPORT_REFUSED, "an automatic move may not fill the target beyond %.0f %% of maxmemory",
+           100 * HEADROOM_AT);
+    return false;
+}
+
 static bool fits(struct import *im) {
     struct memory_shortage lack;
+    if (!leaves_headroom(im, im->bytes_total)) return false;
     if (puller_fits(im->parts, im->bytes_total, reclaimable_bytes(im), &lack) || !may_refuse(im)) return true;
     end_as(im, IMPORT_REFUSED,
            "not enough memory on the target: the slots need about %s, and %s is free %s. %s, or move fewer "
@@ -52,7 +67,7 @@ static bool fits(struct import *im) {
 
 /* The estimate may be too low, and the data may grow meanwhile. */
 static void check_memory(struct import *im) {
-    if (may_refuse(im) && puller_exceeds_memory(im->parts->keyspace))
+    if (leaves_headroom(im, 0) && may_refuse(im) && puller_exceeds_memory(im->parts->keyspace))
         end_as(im, IMPORT_REFUSED,
                "not enough memory on the target: it reached maxmemory during the copy. Raise maxmemory, or "
                "move fewer slots");

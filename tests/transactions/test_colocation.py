@@ -8,7 +8,7 @@ import pytest
 
 from lib import Deployment, wait_until
 from lib.events import Events
-from lib.moves import plan_status, slot_of, wait_for_plan
+from lib.moves import plan_status, slot_of, start_move, wait_for_plan
 from lib.resp import ReplyError
 from lib.scaling import CLUSTER_MODE, group_of, new_shard, start_cluster
 from lib.shards import transactions_across
@@ -119,6 +119,44 @@ def test_each_reason_forms_a_set(deployment):
     for pair in ((queue, reserved), (urgent, low), (declared, undeclared)):
         wait_until(lambda pair=pair: are_together(deployment, *pair), "the keys are on one shard")
     assert client.run("GET", declared) == client.run("GET", undeclared)
+
+
+@pytest.mark.parametrize("policy", ["noeviction", "allkeys-lru"])
+def test_a_growing_set_is_given_up_before_its_shard_is_full(sandbox, policy):
+    deployment = Deployment(sandbox, dict.fromkeys(GROUPS, 1), use_ctl=True, tolerant=True, automatic_moves=True,
+                            server_options=[*CLUSTER_MODE, "--maxmemory", "20mb", "--maxmemory-policy", policy]).start(replicate=False)
+    queues, client = ["queue:%d" % i for i in range(12)], deployment.proxy.connect()
+    bring_together(deployment, "queues", *queues)
+    for _ in range(32):
+        for queue in queues:
+            multi(client, ("SADD", "queues", queue), ("LPUSH", queue, *[os.urandom(20000)] * 4))
+        wait_until(lambda: all(server.info("memory")["used_memory"] < 17 << 20 for server in deployment.servers), "all shards have room")
+    assert [client.run("LLEN", queue) for queue in queues] == [128] * 12
+
+
+def test_a_filling_shard_is_relieved_without_any_set(sandbox):
+    deployment = Deployment(sandbox, dict.fromkeys(GROUPS[:2], 1), use_ctl=True, tolerant=True, automatic_moves=True,
+                            server_options=[*CLUSTER_MODE, "--maxmemory", "20mb"]).start(replicate=False)
+    keys = [key for key in map(str, range(3100)) if slot_of(key) < 8192]
+    client, value = deployment.proxy.client(), os.urandom(10000)
+    for key in keys:
+        client.set(key, value)
+    wait_until(lambda: deployment.primary("one").info("memory")["used_memory"] < 14.5 * 2 ** 20, "the shard is relieved")
+    assert client.exists(*keys) == len(keys)
+
+
+def test_the_source_coordinates_for_moved_slots_while_the_target_saves(sandbox):
+    deployment = start_cluster(sandbox, GROUPS[:2])
+    target, client = deployment.primary("one"), deployment.proxy.connect()
+    target.client().mset({"{b}%d" % i: i for i in range(100)})
+    target.run("CONFIG", "SET", "save", "3600 1", "rdb-key-save-delay", 10 ** 6)
+    start_move(deployment, "one", str(slot_of("a")))
+    wait_until(lambda: target.info("persistence")["rdb_bgsave_in_progress"], "the target saves")
+    assert multi(client, ("INCR", "a"), ("INCR", "d")) == [1, 1]
+    assert client.run("EVAL", "return redis.call('INCR', 'a')", 1, "d") == 2
+    assert client.run("COPY", "d", "a", "REPLACE") == 1 and client.run("GET", "a") == b"1"
+    target.run("CONFIG", "SET", "rdb-key-save-delay", 0)
+    wait_for_plan(deployment)
 
 
 def test_operators_move_a_set_as_a_whole(deployment):

@@ -1,6 +1,6 @@
 /* The record's sets of slots, and the choice of their shard. */
 #include "common/base/rng.h"
-#include "sentinel/colocation/placement.h"
+#include "sentinel/colocation/relief.h"
 #include "sentinel/record/changes.h"
 #include "sentinel/record/colocation_changes.h"
 #include "tests/unit/support/test.h"
@@ -11,7 +11,8 @@
 
 static struct record record;
 static struct shard_facts shards[SHARDS];
-static struct placement_facts facts;
+static uint64_t slot_bytes[SLOTS_COUNT];
+static struct placement_facts facts = {shards, slot_bytes};
 
 /* The groups a, b and c own the slots from 0, 5000 and 10000 on. */
 static int set_up(void **state) {
@@ -26,7 +27,7 @@ static int set_up(void **state) {
     }
     assert_true(record_set_colocation(&record, COLOCATION_LAPSE_S, NOW_MS));
     memset(shards, 0, sizeof(shards));
-    facts = (struct placement_facts){.shards = shards};
+    memset(slot_bytes, 0, sizeof(slot_bytes));
     return 0;
 }
 
@@ -101,7 +102,7 @@ static void test_invalid_lines(void **state) {
 
 static void test_the_lighter_slots_move(void **state) {
     assert_int_equal(choose("1,5000,5001"), 'b');
-    facts.bytes[0] = 70 * MB;
+    facts.bytes[1] = 70 * MB;
     assert_int_equal(choose("1,5000,5001"), 'a');
 }
 
@@ -114,7 +115,7 @@ static void test_the_target_has_room(void **state) {
     assert_int_equal(choose("1,2,5000"), OBSTACLE_NO_ROOM);
     shards[0].evicts = true;
     assert_int_equal(choose("1,2,5000"), 'a');
-    facts.bytes[2] = 2 * MB;
+    facts.bytes[5000] = 1;
     assert_int_equal(choose("1,2,5000"), OBSTACLE_NO_ROOM);
 }
 
@@ -153,6 +154,106 @@ static void test_a_slot_returns_only_after_a_day(void **state) {
     assert_int_equal(choose("1,2,5000,5001"), 'a');
 }
 
+static void move_to(const struct slot_list *slots, uint16_t target) {
+    static uint64_t wall_ms = NOW_MS;
+    departures_add(&record, slots, target, ++wall_ms);
+    SLOT_LIST_FOR(slot, slots) {
+        shards[record.owner[*slot]].used_bytes -= slot_bytes[*slot];
+        shards[target].used_bytes += slot_bytes[*slot];
+        record.owner[*slot] = target;
+    }
+}
+
+static void place(const char *text, uint16_t target, enum colocation_reason reason) {
+    struct slot_list slots = list_of(text);
+    assert_true(join(text, reason));
+    move_to(&slots, target);
+}
+
+static bool allows_join(const char *text) {
+    struct slot_list slots = list_of(text);
+    return placement_allows_join(&record, shards, &slots);
+}
+
+static void test_a_shared_slot_blocks_no_set(void **state) {
+    place("1,5001,10001", 0, COLOCATION_CROSSING);
+    place("2,5002,10002", 1, COLOCATION_CROSSING);
+    assert_true(join("3,5003,10003", COLOCATION_CROSSING));
+    assert_false(allows_join("1,2"));
+    assert_true(allows_join("1,3") && allows_join("2,3"));
+    shards[1] = (struct shard_facts){.used_bytes = 95 * MB, .max_bytes = 100 * MB};
+    assert_false(allows_join("2,3"));
+    shards[1].used_bytes = 0;
+    assert_true(join("1,3", COLOCATION_CROSSING));
+    assert_false(allows_join("2,3"));
+    assert_int_equal(choose("1,3,5001,5003,10001,10003"), 'a');
+}
+
+/* --- relief --- */
+
+static void grow(unsigned slot, uint64_t bytes) {
+    slot_bytes[slot] += bytes;
+    shards[record.owner[slot]].used_bytes += bytes;
+}
+
+/* Relieves shards of 100 MB until nothing moves. Returns the number of slots that did. */
+static unsigned relieve(void) {
+    unsigned moved = 0;
+    for (unsigned i = 0; i < SHARDS; i++)
+        shards[i].max_bytes = 100 * MB;
+    for (unsigned i = 0, idle = 0; idle++ < SHARDS; i++) {
+        uint16_t source = i % SHARDS, target = relief_target(&record, shards, source);
+        if (target == SLOT_MAP_NONE) continue;
+        struct slot_list slots = relief_choose(&record, &facts, source, target);
+        move_to(&slots, target);
+        assert_true(shard_fill(&shards[target], 0) <= 0.85);
+        moved += slots.count;
+        if (slots.count) idle = 0;
+    }
+    return moved;
+}
+
+static void test_a_growing_set_uses_all_shards(void **state) {
+    static const char queues[] = "1-8,5001-5008,10001-10008";
+    struct slot_list slots = list_of(queues);
+    place(queues, 0, COLOCATION_CROSSING);
+    for (unsigned mb = 0; mb < 250; mb++) {
+        grow(slots.slots[mb % slots.count], MB);
+        assert_true(relieve() == 0 || mb >= 69);
+        for (unsigned i = 0; i < SHARDS; i++)
+            assert_true(shard_fill(&shards[i], 0) < 1);
+    }
+    assert_int_equal(choose(queues), OBSTACLE_RETURN);
+}
+
+static void test_relief_moves_a_range_and_spares_light_sets(void **state) {
+    place("1,5001", 0, COLOCATION_CROSSING);
+    for (unsigned slot = 0; slot < 5000; slot++)
+        grow(slot, 16000 + slot * 7919 % 2000);
+    unsigned moved = relieve();
+    assert_true(shard_fill(&shards[0], 0) < 0.7);
+    for (unsigned slot = 0; slot < 5000; slot++)
+        assert_int_equal(record.owner[slot] != 0, slot <= moved && slot != 1);
+}
+
+static void test_no_relief_that_would_not_help(void **state) {
+    grow(10000, 95 * MB);
+    place("1,5001", 0, COLOCATION_TOO_LARGE);
+    grow(1, 40 * MB);
+    grow(5001, 40 * MB);
+    assert_int_equal(relieve(), 0);
+}
+
+static void test_relief_returns_a_slot_once(void **state) {
+    shards[2].is_down = true;
+    slot_bytes[1] = 10 * MB;
+    for (unsigned round = 0; round < 3; round++) {
+        shards[round % 2].used_bytes = 90 * MB;
+        shards[1 - round % 2].used_bytes = 0;
+        assert_int_equal(relieve(), round < 2);
+    }
+}
+
 /* --- whole workloads --- */
 
 static uint8_t visited[SLOTS_COUNT]; /* a bit for each group that has owned the slot */
@@ -167,7 +268,7 @@ static unsigned use_pair(unsigned a, unsigned b, struct rng *rng) {
     if (!colocation_join(&record.colocation, &slots, COLOCATION_CROSSING)) return 0;
     slots = colocation_set_of(&record.colocation, a)->slots;
     for (unsigned i = 0; rng && i < slots.count; i++)
-        facts.bytes[i] = rng_next(rng) % (5 * MB);
+        facts.bytes[slots.slots[i]] = rng_next(rng) % (5 * MB);
     if (colocation_owner(&slots, record.owner) != SLOT_MAP_NONE ||
         placement_choose(&record, &slots, &facts, &target) != OBSTACLE_NONE)
         return 0;
@@ -213,9 +314,10 @@ static void assert_spread(void) {
 
 static void test_many_pairs_spread(void **state) {
     memset(visited, 0, sizeof(visited));
-    facts.bytes[0] = 10 * MB; /* the first group is always the cheapest */
-    for (unsigned i = 0; i < 1000; i++)
+    for (unsigned i = 0; i < 1000; i++) {
+        facts.bytes[i] = 10 * MB; /* the first group is always the cheapest */
         use_pair(i, 5000 + 10 * i, NULL);
+    }
     assert_spread();
 }
 
@@ -235,6 +337,11 @@ int main(void) {
                                        TEST(test_the_target_has_room),
                                        TEST(test_an_overloaded_shard_gets_no_new_set),
                                        TEST(test_obstacles),
+                                       TEST(test_a_shared_slot_blocks_no_set),
+                                       TEST(test_a_growing_set_uses_all_shards),
+                                       TEST(test_relief_moves_a_range_and_spares_light_sets),
+                                       TEST(test_no_relief_that_would_not_help),
+                                       TEST(test_relief_returns_a_slot_once),
                                        TEST(test_a_slot_returns_only_after_a_day),
                                        TEST(test_no_workload_moves_a_slot_back),
                                        TEST(test_many_pairs_spread),
