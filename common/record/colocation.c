@@ -133,7 +133,7 @@ const char *colocation_obstacle_text(enum colocation_obstacle obstacle) {
         [OBSTACLE_NONE] = "",
         [OBSTACLE_OPERATION] =
             "a server is down or hides keys, or a backup, restore or import has not finished",
-        [OBSTACLE_NO_ROOM] = "no shard has room; add memory or a shard",
+        [OBSTACLE_NO_ROOM] = "no shard has room and keeps the keys as safe; add memory or a shard",
         [OBSTACLE_RETURN] = "a slot would return to a shard that it left within a day; use 'torc-ctl move'",
         [OBSTACLE_RESERVED] = "a shard is reserved for one of the slots; use 'torc-ctl move'",
         [OBSTACLE_BUDGET] = "there were too many automatic moves within a day; use 'torc-ctl move'",

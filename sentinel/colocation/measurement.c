@@ -30,6 +30,15 @@ static bool has_operation(struct slice info) {
     return info_text_int(info, "data_incomplete") != 0;
 }
 
+static enum shard_persistence persistence_of(struct slice info) {
+    const char *fsync = safeguard_specs[SAFEGUARD_APPENDFSYNC].field;
+    if (info_text_int(info, "aof_enabled") == 0)
+        return info_text_field(info, safeguard_specs[SAFEGUARD_SAVE].field).len ? SHARD_SNAPSHOTS
+                                                                                : SHARD_VOLATILE;
+    if (info_text_is(info, fsync, "no")) return SHARD_AOF;
+    return info_text_is(info, fsync, "always") ? SHARD_AOF_ALWAYS : SHARD_AOF_EVERYSEC;
+}
+
 static struct shard_facts facts_of(struct slice info) {
     double turns = (double)info_text_int(info, "instantaneous_eventloop_cycles_per_sec");
     int64_t used = info_text_int(info, "used_memory") - info_text_int(info, "mem_not_counted_for_evict");
@@ -37,7 +46,8 @@ static struct shard_facts facts_of(struct slice info) {
         .is_down = !info_text_is(info, "role", "master"),
         .hides_keys = info_text_int(info, "cluster_kept_keys") != 0,
         .has_operation = has_operation(info),
-        .evicts = !info_text_is(info, "maxmemory_policy", "noeviction"),
+        .evicts = info_text_int(info, "maxmemory") && !info_text_is(info, "maxmemory_policy", "noeviction"),
+        .persistence = persistence_of(info),
         .used_bytes = used > 0 ? (uint64_t)used : 0,
         .max_bytes = (uint64_t)info_text_int(info, "maxmemory"),
         .busy = turns * (double)info_text_int(info, "instantaneous_eventloop_duration_usec") / 1e6};

@@ -86,6 +86,28 @@ bool placement_can_take(const struct record *r, const struct shard_facts *shards
     return !is_reserved(&r->groups[group]) && !shards[group].is_down && !shards[group].hides_keys;
 }
 
+static bool has_replica(const struct record_group *g, bool at_standby) {
+    for (const struct record_member *m = g->members; m < g->members + g->member_count; m++)
+        if (!m->leaving && m->standby == at_standby && strcmp(m->id, g->primary) != 0) return true;
+    return false;
+}
+
+bool placement_is_as_safe(const struct record *r, const struct shard_facts *shards, unsigned source,
+                          unsigned target) {
+    const struct record_group *from = &r->groups[source], *to = &r->groups[target];
+    return shards[target].persistence >= shards[source].persistence &&
+           shards[target].evicts <= shards[source].evicts && record_acks(to) >= record_acks(from) &&
+           has_replica(to, false) >= has_replica(from, false) &&
+           has_replica(to, true) >= has_replica(from, true);
+}
+
+static bool is_safe_for_all(const struct placing *p, unsigned group) {
+    SLOT_LIST_FOR(slot, p->slots) {
+        if (!placement_is_as_safe(p->record, p->facts->shards, p->record->owner[*slot], group)) return false;
+    }
+    return true;
+}
+
 static bool suits_homes(const struct record *r, const struct slot_list *slots, unsigned group) {
     SLOT_LIST_FOR(slot, slots) {
         if (sites_slot_conflict(r, *slot, &r->groups[group])) return false;
@@ -137,6 +159,7 @@ enum colocation_obstacle placement_choose(const struct record *r, const struct s
         struct candidate c = candidate_of(&p, (uint16_t)group);
         if (departures_bar(r, c.group, slots)) continue;
         obstacle = OBSTACLE_NO_ROOM;
+        if (!is_safe_for_all(&p, group)) continue;
         if (has_room(&p, &c) && (best.group == SLOT_MAP_NONE || is_better(&p, &c, &best))) best = c;
     }
     mem_free(p.held);

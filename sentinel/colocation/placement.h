@@ -4,11 +4,15 @@
 
 #include "common/record/record.h"
 
+/* In rising order of safety. */
+enum shard_persistence { SHARD_VOLATILE, SHARD_SNAPSHOTS, SHARD_AOF, SHARD_AOF_EVERYSEC, SHARD_AOF_ALWAYS };
+
 struct shard_facts {
     bool is_down;       /* one of its servers is, or its primary has not answered */
     bool has_operation; /* one that excludes moves is running, or has left its data incomplete */
     bool hides_keys;    /* of slots that it does not own; a move to it would delete them */
     bool evicts;
+    enum shard_persistence persistence;
     uint64_t used_bytes, max_bytes; /* max_bytes 0: no limit */
     double busy;                    /* the part of the time for which its data thread works */
 };
@@ -24,6 +28,9 @@ double shard_fill(const struct shard_facts *s, uint64_t more_bytes);
 bool shard_is_filling(double fill, double other_fill);
 /* Whether any automatic move may go to the group. */
 bool placement_can_take(const struct record *r, const struct shard_facts *shards, unsigned group);
+/* Whether keys are as safe from crashes, failovers and eviction at `target` as they are at `source`. */
+bool placement_is_as_safe(const struct record *r, const struct shard_facts *shards, unsigned source,
+                          unsigned target);
 
 /* Whether reported slots should become one set with the sets that have any of them. */
 bool placement_allows_join(const struct record *r, const struct shard_facts *shards,

@@ -29,7 +29,9 @@ uint16_t relief_target(const struct record *r, const struct shard_facts *shards,
         r->groups[source].slots <= 2 * SLOT_LIST_MAX || !has_budget(&r->colocation))
         return SLOT_MAP_NONE;
     for (unsigned group = 0; group < r->group_count; group++) {
-        if (!can_take_part(r, shards, group) || shard_fill(&shards[group], 0) >= least) continue;
+        if (!can_take_part(r, shards, group) || shard_fill(&shards[group], 0) >= least ||
+            !placement_is_as_safe(r, shards, source, group))
+            continue;
         least = shard_fill(&shards[group], 0);
         target = (uint16_t)group;
     }

@@ -137,11 +137,17 @@ def test_a_growing_set_is_given_up_before_its_shard_is_full(sandbox, policy):
 def test_a_filling_shard_is_relieved_without_any_set(sandbox):
     deployment = Deployment(sandbox, dict.fromkeys(GROUPS[:2], 1), use_ctl=True, tolerant=True, automatic_moves=True,
                             server_options=[*CLUSTER_MODE, "--maxmemory", "20mb"]).start(replicate=False)
-    keys = [key for key in map(str, range(3100)) if slot_of(key) < 8192]
+    names, keys = (key for key in map(str, itertools.count()) if slot_of(key) < 8192), []
     client, value = deployment.proxy.client(), os.urandom(10000)
-    for key in keys:
-        client.set(key, value)
-    wait_until(lambda: deployment.primary("one").info("memory")["used_memory"] < 14.5 * 2 ** 20, "the shard is relieved")
+
+    def used_mb():
+        return deployment.primary("one").info("memory")["used_memory"] / 2 ** 20
+
+    while used_mb() < 16 and plan_status(deployment)["state"] == "none":
+        keys += itertools.islice(names, 50)
+        client.mset(dict.fromkeys(keys[-50:], value))
+    assert wait_for_plan(deployment)["slots-total"] > 0
+    wait_until(lambda: used_mb() < 14.5, "the shard is relieved")
     assert client.exists(*keys) == len(keys)
 
 
@@ -157,6 +163,15 @@ def test_the_source_coordinates_for_moved_slots_while_the_target_saves(sandbox):
     assert client.run("COPY", "d", "a", "REPLACE") == 1 and client.run("GET", "a") == b"1"
     target.run("CONFIG", "SET", "rdb-key-save-delay", 0)
     wait_for_plan(deployment)
+
+
+def test_a_set_goes_to_the_shard_that_keeps_it_safest(sandbox):
+    deployment = start_cluster(sandbox, GROUPS[:2], automatic_moves=True)
+    for safer, other, option, value in ("one", "two", "save", "3600 1"), ("two", "one", "appendonly", "yes"):
+        deployment.primary(safer).run("CONFIG", "SET", option, value)
+        keys = [key_on(deployment, group, option + str(i)) for i, group in enumerate((safer, other, other))]
+        bring_together(deployment, *keys)
+        assert group_of(deployment, keys[0]) == safer
 
 
 def test_operators_move_a_set_as_a_whole(deployment):

@@ -114,8 +114,10 @@ static void test_the_target_has_room(void **state) {
     shards[2] = shards[0];
     assert_int_equal(choose("1,2,5000"), OBSTACLE_NO_ROOM);
     shards[0].evicts = true;
+    assert_int_equal(choose("1,2,5000"), OBSTACLE_NO_ROOM);
+    shards[1].evicts = true;
     assert_int_equal(choose("1,2,5000"), 'a');
-    facts.bytes[5000] = 1;
+    facts.bytes[1] = facts.bytes[5000] = 1;
     assert_int_equal(choose("1,2,5000"), OBSTACLE_NO_ROOM);
 }
 
@@ -241,6 +243,9 @@ static void test_no_relief_that_would_not_help(void **state) {
     place("1,5001", 0, COLOCATION_TOO_LARGE);
     grow(1, 40 * MB);
     grow(5001, 40 * MB);
+    assert_int_equal(relieve(), 0);
+    grow(2, 10 * MB);
+    shards[0].persistence = SHARD_SNAPSHOTS;
     assert_int_equal(relieve(), 0);
 }
 
