@@ -1,9 +1,10 @@
 /* A transaction runs on one server. So besides commands with keys it may hold those that any server answers
  * alike, those whose reply the proxy replaces (amendments.h), and, if there is only one shard, those for the
- * whole data set. */
+ * whole data set. A coordinator of several shards can also search for keys. */
 #include "proxy/commands/enqueue.h"
 #include "commands/command_ids.h"
 #include "common/base/num.h"
+#include "common/commands/key_search.h"
 #include "proxy/clients/routing/scripts.h"
 #include "proxy/clients/transactions/transaction.h"
 #include "proxy/commands/search/route.h"
@@ -18,7 +19,7 @@ static bool is_routed_by_keys(const struct command_spec *spec) {
 }
 
 static bool runs_anywhere(unsigned id, const struct slice *argv) {
-    return id == CMD_PING || id == CMD_ECHO || id == CMD_TIME ||
+    return id == CMD_PING || id == CMD_ECHO || id == CMD_TIME || id == CMD_JSON_DEBUG_HELP ||
            (id == CMD_DEBUG && slice_is(argv[1], "sleep"));
 }
 
@@ -99,6 +100,9 @@ void enqueue(struct client *c, const struct command_spec *spec, const struct sli
         transaction_queue(c, spec, text, places);
     } else if (search_route_applies(spec)) {
         enqueue_search(c, spec, argv, argc, text);
+    } else if (command_searches_keys(spec) && c->servers->map->can_migrate &&
+               topology_shards(c->servers->map) > 1) {
+        transaction_queue(c, spec, text, (struct places){PLACE_CROSS, true});
     } else if (needs_only_shard(spec->id) || spec->route_kind == ROUTE_KIND_SERIES) {
         enqueue_for_only_shard(c, spec, argv, argc, text);
     } else {

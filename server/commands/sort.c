@@ -16,6 +16,7 @@
 #include "common/base/buf.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/commands/across.h"
 #include "common/slots/slots.h"
 #include "server/commands/support/journal.h"
 #include "server/keyspace/request/unit.h"
@@ -64,6 +65,7 @@ struct sorting {
 static bool pattern_is_on_shard(const struct call *call, struct slice start) {
     const struct keyspace *ks = call->keyspace;
     int slot = pins_slot_of_start(call->db->pins, call->db->number, start);
+    if (ks->borrowed) return true; /* the transaction fetches them */
     if (ks->conf.slotted)
         return slot >= 0 ? keyspace_serves_slot(ks, (unsigned)slot) : keyspace_serves_all_slots(ks);
     if (call->session->key_share == KEY_SHARE_ALL || !(call->flags & CALL_IN_SCRIPT)) return true;
@@ -350,7 +352,9 @@ static void store(struct sorting *s, const struct item *items, size_t count) {
 
     if (stored == 0) value_free(list);
     if (stored == 0) list = NULL;
-    if (s->by_chance) journal_list(call, name, list);
+    bool has_foreign_keys =
+        call->keyspace->borrowed && command_next_pattern(call->spec, call->argv, call->argc, 0);
+    if (s->by_chance || has_foreign_keys) journal_list(call, name, list);
     key_store_result(call, s->r->store, list, NOTIFY_LIST, "sortstore", stored);
     resp_int(call->reply, (int64_t)stored);
 }

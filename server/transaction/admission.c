@@ -60,6 +60,15 @@ bool admission_owns_keys(struct keyspace *ks, const struct key_list *list) {
     return true;
 }
 
+bool admission_may_search(const struct transaction_parts *parts, uint64_t map_epoch) {
+    const struct keyspace *ks = parts->keyspace;
+    uint16_t own_shard;
+    const struct slot_map *map = cluster_map(parts->cluster, &own_shard);
+    for (unsigned slot = 0; ks->slots_moving && slot < SLOTS_COUNT; slot++)
+        if (map->owner[slot] == own_shard && !keyspace_serves_slot(ks, slot)) return false;
+    return map->epoch == map_epoch && !ks->pins_changing;
+}
+
 bool admission_may_coordinate(const struct transaction_parts *parts, const struct record_group *group,
                               const struct txn_key *keys, size_t count, struct buf *error) {
     const struct confinement *c = &cluster_homes(parts->cluster)->confinement;

@@ -26,6 +26,9 @@ bool key_list_has_lock(const struct key_list *list, const struct keyspace *ks);
 
 #define ADMISSION_MOVING_ERROR "TRYAGAIN Slots of the transaction are being moved. Nothing was executed"
 bool admission_owns_keys(struct keyspace *ks, const struct key_list *list);
+/* Whether this server has the map of that epoch, and serves all its slots. If that holds for every shard, a
+ * search sees each key once. */
+bool admission_may_search(const struct transaction_parts *parts, uint64_t map_epoch);
 /* Whether the group may coordinate a transaction with these keys, none of which is confined to another site.
  * If not, the reply replaces the contents of `error`. */
 bool admission_may_coordinate(const struct transaction_parts *parts, const struct record_group *group,

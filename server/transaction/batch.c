@@ -141,6 +141,36 @@ void batch_take_replies(struct batch *b, size_t shard, struct slice body) {
     }
 }
 
+/* --- rounds of calls. Their request is alone in its batch. --- */
+
+bool batch_put_questions(const struct batch *b, size_t shard, struct buf *body) {
+    const struct txn_request *r = batch_request_after(b, NULL);
+    const struct work_part *part = part_at(r, shard);
+    if (part == NULL || part->questions.len == 0) return false;
+    fields_put_number(body, work_searches(r->work) ? r->map_epoch + 1 : 0);
+    buf_append_slice(body, buf_slice(&part->questions));
+    return true;
+}
+
+bool batch_take_answers(struct batch *b, size_t shard, struct slice body) {
+    const struct txn_request *r = batch_request_after(b, NULL);
+    int64_t used = b->parts->keyspace->account->used;
+    bool is_valid = work_add_answers(r->work, r->shards[shard].part, body);
+    exempt_growth(b, used);
+    return is_valid;
+}
+
+void batch_rewind(struct batch *b) {
+    int64_t used = b->parts->keyspace->account->used;
+    for (size_t i = 0; i < b->shard_count; i++) {
+        buf_deinit(&b->shards[i].writes);
+        buf_deinit(&b->shards[i].positions);
+    }
+    work_rewind(batch_request_after(b, NULL)->work);
+    b->loaded = false;
+    exempt_growth(b, used);
+}
+
 /* --- time and feature levels --- */
 
 static void note_times(struct batch *b, int64_t clock_ms, int64_t deadline_ms) {
@@ -163,6 +193,7 @@ void batch_take_conditions(struct batch *b, size_t shard, struct slice body) {
     note_times(b, clock_ms, (int64_t)fields_number(&in, INT64_MAX));
     b->shards[shard].bundles_clock = fields_number(&in, INT64_MAX);
     b->shards[shard].keeps_traces = fields_number(&in, 1);
+    b->shards[shard].answers_questions = fields_number(&in, 1);
 }
 
 /* `shard` is shard_count for the coordinator. */
@@ -180,6 +211,13 @@ bool batch_fits_levels(struct batch *b, struct buf *error) {
     struct replica_levels *own = &b->parts->repl->levels;
     for (size_t i = 0; i < b->shard_count; i++) {
         const struct batch_shard *shard = &b->shards[i];
+        if (!shard->answers_questions && work_searches(batch_request_after(b, NULL)->work)) {
+            buf_printf(error,
+                       "UPGRADE A search in a script or MULTI needs all shards, but '%s' runs an older "
+                       "release. Upgrade its servers. Nothing was executed",
+                       shard->link->group);
+            return false;
+        }
         work_limit_scripts(batch_request_after(b, NULL)->work, shard->level, shard->link->group);
         unsigned needed = feature_level_is_lower(shard->level) ? level_needed(b, i) : FEATURE_LEVEL_BASE;
         if (needed <= shard->level) continue;
@@ -216,8 +254,11 @@ static void exempt_writes(struct batch *b) {
     for (size_t i = 0; i < b->shard_count; i++) {
         bytes +=
             buf_memory(&b->shards[i].writes) + (b->read_only ? 0 : mem_good_size(b->shards[i].writes.len));
-        FOR_WORKS(r, b) bytes += part_at(r, i) ? buf_memory(&part_at(r, i)->writes) : 0;
+        FOR_WORKS(r, b)
+        bytes +=
+            part_at(r, i) ? buf_memory(&part_at(r, i)->writes) + buf_memory(&part_at(r, i)->questions) : 0;
     }
+    FOR_WORKS(r, b) bytes += work_kept_bytes(r->work);
     evict_exempt(b->parts->keyspace, &b->foreign, bytes);
 }
 

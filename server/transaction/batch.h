@@ -14,6 +14,7 @@ enum batch_stage {
     BATCH_FORMING,
     BATCH_PREPARING,  /* awaits the vote of shards[voted] */
     BATCH_QUEUED,     /* awaits the coordinator's own keys */
+    BATCH_ASKING,     /* awaits the answers to its calls, with its own keys locked */
     BATCH_LOADING,    /* loads borrowed values, with its own keys locked */
     BATCH_EXECUTING,  /* lasts beyond a turn only if a script yields */
     BATCH_SECURING,   /* waits until the commit record is safe */
@@ -31,6 +32,7 @@ struct batch_shard {
     struct buf positions;   /* for that part */
     struct buf replies;     /* the body of its APPLIED, if the batch has receipts */
     bool keeps_traces, confirmed;
+    bool answers_questions, is_asked;
 };
 
 struct batch {
@@ -39,6 +41,7 @@ struct batch {
     const struct transaction_parts *parts;
     enum batch_stage stage;
     int64_t since_us;  /* when it began, and later when it was executed */
+    int64_t asked_us;  /* when its latest questions were sent */
     int64_t locked_us; /* io_elapsed_us when the coordinator got its own keys */
     struct buf id;
     struct link requests; /* owned; none once they are answered, or if the batch was recovered */
@@ -93,6 +96,12 @@ void batch_put_prepare(const struct batch *b, size_t shard, struct buf *body);
 void batch_take_values(struct batch *b, size_t shard, struct slice body);
 void batch_take_replies(struct batch *b, size_t shard, struct slice body);
 
+/* Appends the body of QUESTIONS. Returns false if the participant gets none. */
+bool batch_put_questions(const struct batch *b, size_t shard, struct buf *body);
+/* Takes the body of ANSWERS. Returns false if it is damaged. */
+bool batch_take_answers(struct batch *b, size_t shard, struct slice body);
+/* Forgets an execution that was undone, so that the values can be loaded for the next. */
+void batch_rewind(struct batch *b);
 /* Takes the body of CONDITIONS. */
 void batch_take_conditions(struct batch *b, size_t shard, struct slice body);
 /* Takes the coordinator's own clock and watches. Returns false if a watched key expires by the batch's time.

@@ -5,6 +5,8 @@
  *                                                                                       ▼
  *      a successor, for each commit record ───────────► SECURING ─► COMMITTING ─► replies ─► FORGETTING
  *
+ * An execution that lacks answers from participants is undone, and comes back through ASKING and LOADING.
+ *
  * PREPARE is never sent twice: another attempt is another batch, with another id. COMMIT is sent again
  * whenever a link is lost. A read-only batch writes no record, so it can be aborted at any time, and it
  * counts only if every participant held its lock for as long as that was needed.
@@ -26,13 +28,16 @@
 #define LENDING_US         1000000 /* a request gets this much more time with each piece of its values */
 #define SMALL_LOAN_BYTES   65536   /* are borrowed whatever other batches hold */
 #define SURELY_LOCKED_US   (READ_LOCK_MS * 1000 * 2 / 3) /* the rest is for clocks that differ in speed */
+#define ANSWER_US          2000000                       /* for each round of calls */
 #define CONFIRM_US         5000000
 #define RELAY_US           100000
 
 #define TIMEOUT_ERROR "TRYAGAIN The transaction could not get its locks in time. Nothing was executed"
 #define BUDGET_ERROR                                                                                         \
     "TRYAGAIN Other transactions have borrowed too much (transaction-max-bytes). Nothing was executed"
+#define SILENT_ERROR  "TRYAGAIN A shard did not answer the transaction's calls in time. Nothing was executed"
 #define LOST_ERROR    "TRYAGAIN A shard gave up its lock before the keys were read"
+#define DAMAGED_ERROR "ERR A shard sent damaged answers for this transaction. Do all run the same release?"
 #define DEPOSED_ERROR "CLUSTERDOWN This server is no longer the primary. Nothing was executed"
 #define UNCONFIRMED_ERROR                                                                                    \
     "UNCONFIRMED Not all shards have confirmed the transaction. It may still take effect"
@@ -59,8 +64,10 @@ static void set_stage(struct batch *b, enum batch_stage stage) {
         [BATCH_FORMING] = 1 << BATCH_PREPARING | 1 << BATCH_SECURING, /* the second: from a commit record */
         [BATCH_PREPARING] = 1 << BATCH_QUEUED,
         [BATCH_QUEUED] = 1 << BATCH_LOADING | 1 << BATCH_EXECUTING,
+        [BATCH_ASKING] = 1 << BATCH_LOADING,
         [BATCH_LOADING] = 1 << BATCH_EXECUTING,
-        [BATCH_EXECUTING] = 1 << BATCH_SECURING | 1 << BATCH_QUEUED, /* the second: it was undone */
+        [BATCH_EXECUTING] =
+            1 << BATCH_SECURING | 1 << BATCH_QUEUED | 1 << BATCH_ASKING, /* or it was undone */
         [BATCH_SECURING] = 1 << BATCH_COMMITTING,
         [BATCH_COMMITTING] = 1 << BATCH_FORGETTING,
     };
@@ -89,10 +96,14 @@ static void set_slicing(struct batch *b, bool slicing) {
     b->slicing = slicing;
 }
 
+static void lock_own_keys(struct batch *b) {
+    txn_lock(b->parts->keyspace, buf_slice(&b->id), SLICE(""), b->own_keys.keys, b->own_keys.count, false);
+}
+
 /* The lock is in memory only, so dropping it needs no turn. */
 static void unlock_own_keys(struct batch *b) {
     struct keyspace *ks = b->parts->keyspace;
-    if (b->stage != BATCH_LOADING) return;
+    if (b->stage != BATCH_LOADING && b->stage != BATCH_ASKING) return;
     const struct txn_record *lock = txn_record_find(ks, TXN_LOCK, buf_slice(&b->id));
     if (lock) txn_record_drop(ks, lock);
 }
@@ -216,20 +227,20 @@ static bool lock_has_served(const struct batch *b, size_t shard) {
 }
 
 /* The next attempt would be as slow, so it asks for locks that last, and gets the time for them. */
-static void retry_read(struct batch *b, size_t shard) {
+static void retry_read(struct batch *b, size_t shard, struct slice error) {
     BATCH_FOR_REQUESTS(r, b) {
         if (r->keeps_locks || !has_outlasted_lock(b, shard)) continue;
         r->keeps_locks = r->alone = true;
         r->deadline_us = now_us(b->coordinator) + LENDING_US;
     }
-    abort_and_retry(b, SLICE(LOST_ERROR));
+    abort_and_retry(b, error);
 }
 
 /* Without its lock, a participant of a writing batch has applied it before. */
 static void take_confirmation(struct batch *b, size_t shard, bool held_lock) {
     b->shards[shard].confirmed = true;
     if (b->read_only && !held_lock && !lock_has_served(b, shard))
-        retry_read(b, shard);
+        retry_read(b, shard, SLICE(LOST_ERROR));
     else
         finish_if_confirmed(b);
 }
@@ -287,10 +298,28 @@ static void retry_undone(struct batch *b) {
     coordinator_add(c, r);
 }
 
+/* It holds all its locks, and questions wait for none. So rounds cannot deadlock. */
+static bool ask(struct batch *b) {
+    if (!work_takes_round(first_request(b)->work, now_us(b->coordinator) - b->since_us)) return false;
+    struct buf body = {0};
+    bundle_deinit(b->parts->pubsub, &b->bundle);
+    lock_own_keys(b);
+    set_stage(b, BATCH_ASKING);
+    b->asked_us = 0; /* the next tick sets it: after a slow script, this turn's time is old */
+    b->parts->stats->rounds++;
+    for (size_t i = 0; i < b->shard_count; i++) {
+        buf_clear(&body);
+        b->shards[i].is_asked = batch_put_questions(b, i, &body);
+        if (b->shards[i].is_asked) send_to(b, i, MESSAGE_QUESTIONS, buf_slice(&body));
+    }
+    buf_deinit(&body);
+    return true;
+}
+
 static void execute(void *batch) {
     batch_receipts_refuse_fenced(batch);
     if (!batch_execute(batch)) {
-        retry_undone(batch);
+        if (!ask(batch)) retry_undone(batch);
         return;
     }
     list_remove(&first_request(batch)->in_line);
@@ -316,7 +345,9 @@ static bool admit(struct batch *b) {
         abort_and_retry(b, SLICE(HANDOVER_ERROR));
     else if (watchers_saw_change(parts, buf_slice(&first_request(b)->watchers)))
         abort_because_watch_failed(b);
-    else if (parts->guard->group->slots == 0 || !admission_owns_keys(parts->keyspace, &b->own_keys))
+    else if (parts->guard->group->slots == 0 || !admission_owns_keys(parts->keyspace, &b->own_keys) ||
+             (work_searches(first_request(b)->work) &&
+              !admission_may_search(parts, first_request(b)->map_epoch)))
         abort_and_retry(b, SLICE(ADMISSION_MOVING_ERROR));
     else
         return true;
@@ -350,8 +381,7 @@ static bool load_at_once(struct batch *b) {
     struct budget budget = budget_for(b->parts->measured, TRANSACTION_WORK_US);
     enum work_progress progress = load(b, &budget);
     if (progress == WORK_AGAIN) {
-        txn_lock(b->parts->keyspace, buf_slice(&b->id), SLICE(""), b->own_keys.keys, b->own_keys.count,
-                 false);
+        lock_own_keys(b);
         set_stage(b, BATCH_LOADING);
     }
     return progress == WORK_DONE;
@@ -427,14 +457,17 @@ static bool is_over_budget(const struct batch *b) {
     return false;
 }
 
-/* Returns false if the batch has ended. */
+/* These two return false if the batch has ended. */
+static bool take_budget(struct batch *b, size_t bytes) {
+    b->borrowed_bytes += bytes;
+    b->coordinator->borrowed_bytes += bytes;
+    if (!is_over_budget(b)) return true;
+    abort_and_retry(b, SLICE(BUDGET_ERROR));
+    return false;
+}
+
 static bool take_values(struct batch *b, struct slice body) {
-    b->borrowed_bytes += body.len;
-    b->coordinator->borrowed_bytes += body.len;
-    if (is_over_budget(b)) {
-        abort_and_retry(b, SLICE(BUDGET_ERROR));
-        return false;
-    }
+    if (!take_budget(b, body.len)) return false;
     batch_take_values(b, b->voted, body);
     return true;
 }
@@ -532,6 +565,26 @@ static size_t find_unconfirmed(const struct batch *b, const struct shard_link *l
     return b->shard_count;
 }
 
+/* The same for answers to questions; with NULL, on any link. */
+static size_t find_asked(const struct batch *b, const struct shard_link *link) {
+    for (size_t i = 0; b->stage == BATCH_ASKING && i < b->shard_count; i++)
+        if (b->shards[i].is_asked && (link == NULL || b->shards[i].link == link)) return i;
+    return b->shard_count;
+}
+
+static void take_answers(struct batch *b, size_t shard, const struct message *m) {
+    b->shards[shard].is_asked = false;
+    if (m->type == MESSAGE_RETRY) {
+        retry_read(b, shard, m->body);
+    } else if (m->type != MESSAGE_ANSWERS || !batch_take_answers(b, shard, m->body)) {
+        abort_and_fail(b, m->type == MESSAGE_REFUSED ? m->body : SLICE(DAMAGED_ERROR));
+    } else if (take_budget(b, m->body.len) && find_asked(b, NULL) == b->shard_count) {
+        batch_rewind(b);
+        set_stage(b, BATCH_LOADING);
+        set_slicing(b, true);
+    }
+}
+
 static bool awaits_vote(const struct batch *b, const struct shard_link *link) {
     return b->stage == BATCH_PREPARING && b->shards[b->voted].link == link;
 }
@@ -542,6 +595,8 @@ void coordinator_take_answer(struct coordinator *c, const struct shard_link *lin
     size_t shard = find_unconfirmed(b, link);
     if (awaits_vote(b, link)) {
         take_vote(b, m);
+    } else if (find_asked(b, link) < b->shard_count) {
+        take_answers(b, find_asked(b, link), m);
     } else if (shard < b->shard_count && (m->type == MESSAGE_APPLIED || m->type == MESSAGE_UNKNOWN)) {
         batch_take_replies(b, shard, m->body);
         batch_receipts_take_replies(b, shard, m->body);
@@ -560,7 +615,7 @@ void coordinator_lost_link(struct coordinator *c, const struct shard_link *link)
             if (b->shards[i].link == link) b->shards[i].prepared_us = 0;
         if (awaits_vote(b, link) && link->rejected)
             abort_and_fail(b, slice_of(link->error));
-        else if (awaits_vote(b, link))
+        else if (awaits_vote(b, link) || find_asked(b, link) < b->shard_count)
             abort_and_retry(b, slice_of(link->error));
         else if (shard < b->shard_count && has_left)
             take_confirmation(b, shard, false);
@@ -595,6 +650,10 @@ static void check_time(struct coordinator *c, struct batch *b) {
         bool is_over = first->session == NULL || now_us(c) >= first->deadline_us;
         if (b->request_count == 1 ? is_over : age_us >= SPLIT_US)
             abort_and_fail(b, slice_of(*error ? error : TIMEOUT_ERROR));
+    } else if (b->stage == BATCH_ASKING) {
+        if (b->asked_us == 0) b->asked_us = now_us(c);
+        if (first->session == NULL || now_us(c) - b->asked_us >= ANSWER_US)
+            abort_and_fail(b, SLICE(SILENT_ERROR));
     } else if (b->stage >= BATCH_SECURING && age_us >= CONFIRM_US && b->read_only) {
         abort_and_retry(b, SLICE(TIMEOUT_ERROR));
     } else if (b->stage >= BATCH_SECURING && age_us >= CONFIRM_US) {

@@ -2,6 +2,7 @@
  *
  *      coordinator                     participant
  *      PREPARE ──────────────────────► VALUES … CONDITIONS VOTE, or RETRY, CHANGED, REFUSED
+ *      QUESTIONS ────────────────────► ANSWERS, or RETRY, REFUSED
  *      BUNDLE, COMMIT ───────────────► APPLIED, or UNKNOWN
  *      ABORT ────────────────────────►
  *      ABORT, or no answer ◄────────── INQUIRE
@@ -19,12 +20,17 @@ enum message_type {
     MESSAGE_VALUES = 'L', /* body: pairs of a request's number and a piece of the values for it */
     MESSAGE_VOTE = 'V',   /* epoch: the participant's; body: the last such pairs */
     /* Body: the highest feature level that the vote promises to apply, the highest among the lent values, the
-     * participant's clock, the earliest deadline of its watched keys, bundles_clock, and 1 because it keeps
-     * traces. Older servers neither send nor read it, and have the base level. */
+     * participant's clock, the earliest deadline of its watched keys, bundles_clock, 1 because it keeps
+     * traces, and 1 because it answers questions. Older servers neither send nor read it, and have the base
+     * level. */
     MESSAGE_CONDITIONS = 'F',
     MESSAGE_RETRY = 'R',   /* nothing is locked, and a later attempt may work; body: an error reply */
     MESSAGE_CHANGED = 'W', /* nothing is locked, because a watched key has changed */
     MESSAGE_REFUSED = 'E', /* nothing is locked; body: an error reply */
+    /* Between the vote and the decision (work_rounds.c). Epoch: the vote's; body: for a search the epoch
+     * of the slot map plus 1, and otherwise 0; then the questions. The lock stays, whatever the answer is. */
+    MESSAGE_QUESTIONS = 'K',
+    MESSAGE_ANSWERS = 'k',
     /* Just before a COMMIT, if bundles_clock was not 0 (server/pubsub/bundle.h). Epoch: the stamp; body: the
      * parts, and the position of each command and event in the writes. */
     MESSAGE_BUNDLE = 'B',

@@ -8,6 +8,7 @@
 #include "server/transaction/needs.h"
 #include "common/base/fields.h"
 #include "common/base/num.h"
+#include "common/commands/key_search.h"
 #include "server/value/value.h"
 
 #define ELEMENTS_MAX UINT32_MAX /* so that sums cannot overflow */
@@ -19,13 +20,8 @@ const char *needs_refusal(const struct command_words *c) {
         "ERR not allowed across shards: a transaction with keys on several shards cannot contain commands "
         "for all keys, for the server or for the connection. Send them separately";
     const struct command_spec *spec = c->spec;
-    if (spec->across->allowed) return NULL;
+    if (spec->across->allowed || command_searches_keys(spec)) return NULL;
     if (spec->across->refused) return not_allowed;
-    if (command_next_pattern(spec, c->argv, c->argc, 0))
-        return "ERR undeclared key: SORT with BY or GET patterns must stay on one shard. Give its key, "
-               "patterns "
-               "and STORE destination a common {tag} or pin, and do not send it in a transaction or script "
-               "across shards";
     if (spec->route_kind == ROUTE_KIND_SUBSCRIPTION || (spec->flags & COMMAND_INTERNAL)) return not_allowed;
     if (spec->key_spec_count) return NULL;
     bool is_refused =

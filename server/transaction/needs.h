@@ -9,6 +9,20 @@
 /* NULL, or the error for a command that cannot be part of a transaction across shards. */
 const char *needs_refusal(const struct command_words *command);
 
+static inline bool needs_keys_by_pattern(const struct command_words *c) {
+    return c->spec->across->has_patterns && command_next_pattern(c->spec, c->argv, c->argc, 0);
+}
+
+/* Whether it replaces its first key with a part of its second, by key_store_result, as ZRANGESTORE does. */
+static inline bool needs_only_selection(const struct command_spec *spec) {
+    return spec->key_spec_count == 2 && spec->first_key == 1 && spec->last_key == 2 &&
+           (spec->key_specs[0].flags & KEY_OW) && (spec->key_specs[1].flags & KEY_RO);
+}
+
+static inline bool needs_whole_value(const struct key_use *use) {
+    return use->need->kind == NEED_DEFAULT && !use->overwrites;
+}
+
 /* The sum of what several commands need of one value. Its type and deadline are always needed. */
 struct needs {
     bool whole;

@@ -1,11 +1,12 @@
 /* Each message of a coordinator starts a job, which ends with its answer:
  *
  *      PREPARE ─► QUEUED ─► lock ─► LENDING ─► VOTING (until safe) ─────────────────► VOTE
+ *      QUESTIONS ► ANSWERING (awaits a turn) ───────────────────────────────────────► ANSWERS
  *      COMMIT ──► BUILDING ─► APPLYING (awaits a turn) ─► CONFIRMING (until safe) ──► APPLIED
  *                    └ there is no lock ─────────────────► CONFIRMING ──────────────► UNKNOWN
  *      ABORT ───► UNLOCKING (awaits a turn)
  *
- * Between the vote and the decision there is no job, only the lock, which is part of the data. So a successor
+ * Between the vote and the decision it keeps only the lock, which is part of the data. So a successor
  * is in the same state as the primary that voted, and needs no recovery of its own. */
 #include "server/transaction/participant.h"
 #include "common/base/budget.h"
@@ -29,9 +30,24 @@
     "UPGRADE A value of this transaction is above the feature level of the shard that coordinates it. "      \
     "Upgrade "                                                                                               \
     "the servers of all its shards. Nothing was executed"
+#define UNLOCKED_ERROR "TRYAGAIN A shard gave up its lock, or has another primary. Nothing was executed"
+#define CONFINED_ERROR                                                                                       \
+    "ERR A search in a script or MULTI would take the names of confined keys out of their site. Nothing "    \
+    "was executed. Send it by itself"
 #define OUTDATED_ERROR "TRYAGAIN The shards have different records of the deployment. Nothing was executed"
 
-enum job_stage { NEW, QUEUED, LENDING, VOTING, BUILDING, APPLYING, CONFIRMING, UNLOCKING, DAMAGED };
+enum job_stage {
+    NEW,
+    QUEUED,
+    LENDING,
+    VOTING,
+    ANSWERING,
+    BUILDING,
+    APPLYING,
+    CONFIRMING,
+    UNLOCKING,
+    DAMAGED
+};
 
 struct job {
     struct link link;
@@ -77,7 +93,7 @@ static bool is_sliced(enum job_stage stage) {
 
 static void set_stage(struct job *job, enum job_stage stage) {
     static const unsigned successors[DAMAGED + 1] = {
-        [NEW] = 1 << QUEUED | 1 << BUILDING | 1 << CONFIRMING | 1 << UNLOCKING,
+        [NEW] = 1 << QUEUED | 1 << ANSWERING | 1 << BUILDING | 1 << CONFIRMING | 1 << UNLOCKING,
         [QUEUED] = 1 << LENDING,
         [LENDING] = 1 << VOTING | 1 << UNLOCKING,
         [VOTING] = 1 << UNLOCKING,
@@ -202,7 +218,14 @@ static void withdraw(struct job *job) {
         await_turn(job, UNLOCKING, on_unlock_turn);
 }
 
+/* They need no answer once the transaction is decided. */
+static void drop_questions(struct participant *p, struct slice id) {
+    struct job *job = map_get(&p->by_id, id);
+    if (job && job->stage == ANSWERING) job_destroy(job);
+}
+
 void participant_abort(struct participant *p, struct slice id) {
+    drop_questions(p, id);
     struct job *job = map_get(&p->by_id, id);
     if (job && is_preparing(job))
         withdraw(job);
@@ -228,6 +251,7 @@ static void tell_conditions(const struct job *job) {
     fields_put_number(&body, (uint64_t)job->watched_deadline_ms);
     fields_put_number(&body, bundles_clock(job->participant->parts->pubsub));
     fields_put_number(&body, 1); /* it keeps traces */
+    fields_put_number(&body, 1); /* it answers questions */
     tell(job, MESSAGE_CONDITIONS, buf_slice(&body));
     buf_deinit(&body);
 }
@@ -344,6 +368,47 @@ void participant_prepare(struct participant *p, struct shard_peer *peer, const s
         await_turn(job, QUEUED, on_prepare_turn);
 }
 
+/* --- QUESTIONS --- */
+
+static bool may_show_names(const struct job *job) {
+    const char *home = cluster_homes(job->participant->parts->cluster)->site;
+    const struct record_group *coordinator = coordinator_of(job->participant, job->id);
+    const char *site = coordinator ? confinement_site_of_group(coordinator) : NULL;
+    return home[0] == '\0' || (site && strcmp(site, home) == 0);
+}
+
+static void answer_questions(struct job *job) {
+    const struct transaction_parts *parts = job->participant->parts;
+    const char *error = work_answer(parts->work, job->body.rest, parts->measured, &job->answer_body);
+    tell(job, error ? MESSAGE_REFUSED : MESSAGE_ANSWERS,
+         error ? slice_of(error) : buf_slice(&job->answer_body));
+    job_destroy(job);
+}
+
+static void on_answer_turn(struct lock_request *request, enum lock_outcome outcome) {
+    struct job *job = LIST_OWNER(request, struct job, turn);
+    uint64_t searched_map = fields_number(&job->body, UINT64_MAX);
+    if (outcome != LOCK_GRANTED)
+        job_destroy(job);
+    else if (lock_of(job->participant, job->id) == NULL)
+        answer_now(job, MESSAGE_RETRY, UNLOCKED_ERROR);
+    else if (searched_map && !admission_may_search(job->participant->parts, searched_map - 1))
+        answer_now(job, MESSAGE_RETRY, ADMISSION_MOVING_ERROR);
+    else if (searched_map && !may_show_names(job))
+        answer_now(job, MESSAGE_REFUSED, CONFINED_ERROR);
+    else
+        answer_questions(job);
+}
+
+/* Only the primary that has voted answers, so that all values and answers are of the same data. */
+void participant_answer(struct participant *p, struct shard_peer *peer, const struct message *m) {
+    uint64_t epoch = p->parts->guard->epoch;
+    if (m->epoch != epoch || map_get(&p->by_id, m->id))
+        peer_send(peer, &(struct message){MESSAGE_RETRY, epoch, m->id, SLICE(UNLOCKED_ERROR)});
+    else
+        await_turn(job_create(p, peer, m->id, m->body), ANSWERING, on_answer_turn);
+}
+
 /* --- COMMIT --- */
 
 void participant_note_bundle(struct shard_peer *peer, const struct message *m) {
@@ -441,6 +506,7 @@ void participant_commit(struct participant *p, struct shard_peer *peer, const st
         peer_close(peer);
         return;
     }
+    drop_questions(p, m->id);
     struct job *job = map_get(&p->by_id, m->id);
     if (job && job->stage == UNLOCKING) { /* a read-only transaction's lock was about to be dropped */
         job_destroy(job);

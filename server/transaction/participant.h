@@ -19,6 +19,7 @@ void participant_init(struct participant *p, const struct transaction_parts *par
 void participant_deinit(struct participant *p);
 
 void participant_prepare(struct participant *p, struct shard_peer *peer, const struct message *m);
+void participant_answer(struct participant *p, struct shard_peer *peer, const struct message *m);
 void participant_note_bundle(struct shard_peer *peer, const struct message *m);
 void participant_commit(struct participant *p, struct shard_peer *peer, const struct message *m);
 void participant_abort(struct participant *p, struct slice id);

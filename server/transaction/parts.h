@@ -15,6 +15,7 @@ struct transaction_stats {
     uint64_t committed;   /* requests that this server coordinated and answered */
     uint64_t batches;     /* two-phase commits that it began for them */
     uint64_t retries;     /* further attempts of requests */
+    uint64_t rounds;      /* in which it sent calls to the shards of their values */
     uint64_t failed;      /* requests that got an error or nil, and had no effect */
     uint64_t unconfirmed; /* requests that were executed, but got UNCONFIRMED */
     uint64_t recovered;   /* commit records that it took over from an earlier primary */

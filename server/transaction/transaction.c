@@ -11,6 +11,7 @@
 #include "server/transaction/admission.h"
 #include "server/transaction/discovery.h"
 #include "server/transaction/lock_queue.h"
+#include "server/transaction/needs.h"
 #include "server/transaction/safe.h"
 
 #define TICK_US    5000
@@ -57,13 +58,19 @@ bool transactions_take_verb(struct transactions *t, enum verb verb, struct call 
     return true;
 }
 
+static bool may_use_unnamed_keys(const struct exec *x, const struct command_spec *spec,
+                                 const struct slice *argv, int argc) {
+    return exec_may_use_undeclared_keys(x, spec, argv) ||
+           needs_keys_by_pattern(&(struct command_words){spec, argv, argc, 0});
+}
+
 static bool may_miss_keys(const struct exec *x, const struct call *call) {
-    if (call->spec->id != CMD_EXEC) return exec_may_use_undeclared_keys(x, call->spec, call->argv);
+    if (call->spec->id != CMD_EXEC) return may_use_unnamed_keys(x, call->spec, call->argv, call->argc);
     for (size_t i = 0; i < session_multi_count(call->session); i++) {
         const struct slice *argv;
         int argc;
         const struct command_spec *spec = session_multi_at(call->session, i, &argv, &argc);
-        if (exec_may_use_undeclared_keys(x, spec, argv)) return true;
+        if (may_use_unnamed_keys(x, spec, argv, argc)) return true;
     }
     return false;
 }
@@ -127,6 +134,7 @@ static void on_peer_message(void *owner, struct shard_peer *peer, const struct m
     struct transactions *t = owner;
     switch (m->type) {
     case MESSAGE_PREPARE: participant_prepare(&t->participant, peer, m); break;
+    case MESSAGE_QUESTIONS: participant_answer(&t->participant, peer, m); break;
     case MESSAGE_BUNDLE: participant_note_bundle(peer, m); break;
     case MESSAGE_COMMIT: take_commit(t, peer, m); break;
     case MESSAGE_ABORT: take_abort(t, m->id); break;
@@ -310,6 +318,7 @@ static const struct info_field fields[] = {
     COUNTER("transactions_unconfirmed", unconfirmed), COUNTER("transaction_retries", retries),
     COUNTER("transaction_batches", batches),          COUNTER("transaction_batches_recovered", recovered),
     COUNTER("transaction_prepares", prepared),        COUNTER("transaction_inquiries", inquiries),
+    COUNTER("transaction_call_rounds", rounds),
 };
 
 static void write_info(struct buf *out, void *module) {

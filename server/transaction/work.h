@@ -5,6 +5,8 @@
  *      work_plan ─────────── part->request ──────────► work_lending_begin, _step …
  *      work_add_values ◄──────── values ───────────────┘
  *      work_step …
+ *      work_execute ────── part->questions ──────────► work_answer          (any number of rounds)
+ *      work_add_answers ◄────── answers ───────────────┘
  *      work_execute ──────── part->writes ───────────► work_writes_open, _step …, _apply
  *      work_add_replies ◄─────── replies ──────────────┘
  *      work_reply
@@ -13,6 +15,8 @@
  * and all scripts run at the coordinator, on borrowed copies of the participants' keys; their effects and
  * keyspace events become the writes. A read-only transaction takes the same path: its participants "apply"
  * when they release their locks, and only if they still hold them.
+ *
+ * A large value stays at its participant, which answers the calls on it (work_rounds.c).
  *
  * Each _step function takes a few dozen microseconds. Call it until it is done, over as many turns as the
  * turn's budget asks for. Small values need one call. Any of these objects may be destroyed between calls. */
@@ -61,6 +65,7 @@ struct work_part {
     uint64_t command_flags; /* of all commands with keys here: COMMAND_WRITE, COMMAND_DENYOOM … */
     bool may_need_memory;   /* for a script that has keys here, and whose flags are unknown */
     struct buf request;     /* for work_lending_begin; empty: nothing is borrowed */
+    struct buf questions;   /* for work_answer, after work_takes_round; may be empty */
     struct buf writes;      /* for work_writes_open, after work_execute; may be empty */
     struct buf positions;   /* of the commands and events in `writes`; see work_unit_track_position */
 };
@@ -129,6 +134,18 @@ const char *work_error(const struct work *w);
  */
 void work_execute(struct work *w, const struct session *client);
 
+/* After a work_execute that was undone: whether it has questions for its participants, and should be executed
+ * again under the same locks. `spent_us` is the time that this attempt has taken. */
+bool work_takes_round(struct work *w, int64_t spent_us);
+/* Takes a participant's answers (copied). Returns false if they are damaged. */
+bool work_add_answers(struct work *w, size_t part, struct slice answers);
+/* Once all have answered. work_step comes next. */
+void work_rewind(struct work *w);
+/* The memory that it holds between two rounds. */
+size_t work_kept_bytes(const struct work *w);
+/* Whether it searches for keys. Every shard then has a part, and the map must not change. */
+bool work_searches(const struct work *w);
+
 /* Whether work_execute has undone everything (server/exec/trials.h), and if so, whether only for lack of
  * keys. */
 bool work_was_undone(const struct work *w);
@@ -165,6 +182,11 @@ enum work_progress work_lending_step(struct work_lending *lending, struct buf *v
 /* The highest feature level among the values that it has begun to lend. */
 unsigned work_lending_level(const struct work_lending *lending);
 void work_lending_destroy(struct work_lending **lending);
+
+/* Appends the answers for work_add_answers, and changes nothing. Call it outside any unit, while the keys are
+ * locked and the server may write. Returns NULL, or the reply for the client (static). */
+const char *work_answer(struct work_context *context, struct slice questions, bool measured,
+                        struct buf *answers);
 
 struct work_writes;
 

@@ -39,14 +39,43 @@ const char *work_error(const struct work *w) {
 
 /* --- loading --- */
 
-static void begin_key(struct work *w, const struct work_key *key, struct fields *in) {
-    struct work_ahead *a = w->ahead;
-    a->reading = key->borrowed && fields_number(in, 1);
-    if (!a->reading) return;
+static void begin_value(struct work_ahead *a, const struct keyspace *ks, struct slice name,
+                        struct fields *in) {
     a->deadline_ms = (int64_t)fields_number(in, UINT64_MAX);
     a->access = (uint32_t)fields_number(in, UINT32_MAX);
     enum value_form form = (enum value_form)fields_number(in, FORM_DIGITS);
-    payload_read_begin(&a->reader, w->context->keyspace, key->id.name, in->rest, form);
+    payload_read_begin(&a->reader, ks, name, in->rest, form);
+}
+
+static struct entry *end_value(const struct work_ahead *a, struct entry *e) {
+    if (a->deadline_ms != ENTRY_NO_DEADLINE) e = entry_set_deadline(e, a->deadline_ms);
+    entry_set_access(e, a->access);
+    return e;
+}
+
+bool work_read_value(const struct keyspace *ks, struct slice name, struct slice bytes, struct entry **out) {
+    struct fields in = {.rest = bytes};
+    struct work_ahead a = {0};
+    enum rdb_status status;
+    *out = NULL;
+    if (fields_number(&in, LOAN_VALUE) == LOAN_ABSENT) return !in.damaged;
+    begin_value(&a, ks, name, &in);
+    while ((status = payload_read_step(&a.reader, out)) == RDB_AGAIN)
+        continue;
+    payload_reader_deinit(&a.reader);
+    if (status == RDB_DONE) *out = end_value(&a, *out);
+    return status == RDB_DONE;
+}
+
+static void begin_key(struct work *w, struct work_key *key, struct fields *in) {
+    enum loan loan =
+        key->borrowed ? fields_number(in, key->must_copy ? LOAN_VALUE : LOAN_STAYS) : LOAN_ABSENT;
+    key->stays = loan == LOAN_STAYS;
+    key->bytes = key->stays ? fields_number(in, INT64_MAX) : 0;
+    key->has_excerpts = key->stays && fields_number(in, 1);
+    if (key->stays) work_rounds_begin(w);
+    w->ahead->reading = loan == LOAN_VALUE;
+    if (w->ahead->reading) begin_value(w->ahead, w->context->keyspace, key->id.name, in);
 }
 
 /* Returns true when the key is loaded. */
@@ -57,8 +86,7 @@ static bool load_key(struct work *w, struct work_key *key) {
     enum rdb_status status = a->reading ? payload_read_step(&a->reader, &key->entry) : RDB_DONE;
     if (status == RDB_BAD || in->damaged) w->error = WORK_DAMAGED;
     if (status != RDB_DONE || !a->reading) return status == RDB_DONE;
-    if (a->deadline_ms != ENTRY_NO_DEADLINE) key->entry = entry_set_deadline(key->entry, a->deadline_ms);
-    entry_set_access(key->entry, a->access);
+    key->entry = end_value(a, key->entry);
     if (key->needs.whole) key->payload = (struct slice){in->rest.ptr, a->reader.at};
     fields_skip(in, a->reader.at);
     a->reading = false;
@@ -186,7 +214,7 @@ enum work_progress work_step(struct work *w) {
     return w->error ? WORK_FAILED : WORK_AGAIN;
 }
 
-void work_drop_values(struct work *w) {
+void work_unload(struct work *w) {
     struct reaper *reaper = w->context->keyspace->reaper;
     end(w);
     for (size_t i = 0; i < w->key_count; i++) {
@@ -204,6 +232,10 @@ void work_drop_values(struct work *w) {
         step->result = NULL;
         step->has_result = false;
     }
+}
+
+void work_drop_values(struct work *w) {
+    work_unload(w);
     for (size_t i = 0; i < w->shard_count; i++)
         buf_deinit(&w->shards[i].values);
 }

@@ -3,7 +3,7 @@
  * keys: it sees this shard's keys as they are, and those of other shards as absent. The next attempt has them
  * all.
  *
- * A discovered key counts as a key of the last script. So it is borrowed whole, and every earlier command
+ * A discovered key counts as a key of the last script. So every earlier command
  * that writes it runs at the coordinator, which makes it right for the earlier scripts too. */
 #include "server/keyspace/request/keys.h"
 #include "server/transaction/work_int.h"
@@ -40,7 +40,15 @@ void work_drop_stand_ins(struct work *w) {
 }
 
 bool work_missed_keys(const struct work *w) {
-    return w->missed.count != 0;
+    return w->missed.count != 0 || w->wants_more;
+}
+
+void work_forget_missed(struct work *w) {
+    map_deinit(&w->missed);
+    map_init(&w->missed, w->by_name.seed);
+    w->wants_more = w->wants_all_shards = false;
+    for (size_t i = 0; i < w->key_count; i++)
+        w->keys[i].is_wanted = false;
 }
 
 uint64_t work_script_group(const struct work *w) {
@@ -49,7 +57,8 @@ uint64_t work_script_group(const struct work *w) {
 }
 
 const char *work_add_missed_keys(struct work *w, const struct work_map *map) {
-    struct txn_key *keys = mem_alloc(w->missed.count * sizeof(*keys));
+    if (w->error) return w->error;
+    struct txn_key *keys = mem_alloc((w->missed.count + 1) * sizeof(*keys));
     size_t count = 0;
     struct slice id;
     void *unused;
@@ -59,9 +68,8 @@ const char *work_add_missed_keys(struct work *w, const struct work_map *map) {
         buf_append(&w->discovered_names, &name, sizeof(name));
         keys[count].name.ptr = name;
     }
-    map_deinit(&w->missed);
-    map_init(&w->missed, w->missed.seed);
     const char *error = work_plan_discovered(w, map, keys, count);
+    work_forget_missed(w);
     mem_free(keys);
     return error;
 }

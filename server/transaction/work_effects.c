@@ -17,33 +17,50 @@
 
 /* --- where keys are --- */
 
-static struct database *borrowed_database(struct work_context *context, int number) {
+struct database *work_borrowed_database(struct work_context *context, int number) {
     struct database **db = &context->borrowed[number];
     if (*db == NULL) *db = database_create_borrowed(context->keyspace, number);
     return *db;
 }
 
-static struct database *home_of(const struct work *w, const struct work_key *key) {
+struct database *work_home_of(const struct work *w, const struct work_key *key) {
     return key->part == OWN_PART ? keyspace_database(w->context->keyspace, key->id.db)
-                                 : borrowed_database(w->context, key->id.db);
+                                 : work_borrowed_database(w->context, key->id.db);
+}
+
+/* A key that the transaction names is not enough: the command that names it may run at its participant. */
+static bool is_declared(const struct work_effects *fx, const struct work_key *key) {
+    return key && (key->declared_by == fx->step || key->discovered);
 }
 
 static struct database *database_of(void *owner, struct database *db, struct slice name) {
-    const struct work *w = ((struct work_effects *)owner)->work;
-    const struct work_key *key = work_find_key(w, db->number, name);
-    if (key) return home_of(w, key);
+    struct work *w = ((struct work_effects *)owner)->work;
+    struct work_key *key = work_find_key(w, db->number, name);
+    if (w->reads_by_pattern && !is_declared(owner, key)) work_miss_key(w, db->number, name);
+    if (w->reads_by_pattern && key && key->is_remote) work_want_value(w, key);
+    if (key) return work_home_of(w, key);
     bool stands_in = work_missed_keys(w) &&
                      !keyspace_serves_slot(db->keyspace, pins_slot(&db->keyspace->pins, db->number, name));
-    return stands_in ? borrowed_database(w->context, db->number) : db;
+    return stands_in ? work_borrowed_database(w->context, db->number) : db;
 }
 
 const struct entry *work_value_of(const struct work *w, const struct work_key *key) {
-    return database_find(home_of(w, key), key->id.name,
+    return database_find(work_home_of(w, key), key->id.name,
                          hash_slice(&w->context->keyspace->secret, key->id.name))
         .entry;
 }
 
 /* --- events --- */
+
+void work_put_event(struct buf *writes, const struct change *change, bool changed) {
+    fields_put_number(writes, WRITE_EVENT);
+    fields_put_number(writes, (uint64_t)change->db->number);
+    fields_put_bytes(writes, change->key);
+    fields_put_number(writes, change->class);
+    fields_put_number(writes, changed);
+    fields_put_bytes(writes, (struct slice){change->event, change->event ? strlen(change->event) + 1 : 0});
+    fields_put_bytes(writes, change->subkeys);
+}
 
 static bool take_change(void *owner, const struct change *change, bool changed) {
     struct work_effects *fx = owner;
@@ -52,58 +69,63 @@ static bool take_change(void *owner, const struct change *change, bool changed) 
     key->changed |= changed;
     if (key->part == OWN_PART && fx->work->context->position == NULL) return false;
     if (key->part != OWN_PART && fx->step->rehearsed) return true;
-    struct buf *writes = &fx->work->shards[key->part].part.writes;
     work_put_position(fx->work, key->part);
-    fields_put_number(writes, WRITE_EVENT);
-    fields_put_number(writes, (uint64_t)key->id.db);
-    fields_put_bytes(writes, key->id.name);
-    fields_put_number(writes, change->class);
-    fields_put_number(writes, changed);
-    fields_put_bytes(writes, (struct slice){change->event, change->event ? strlen(change->event) + 1 : 0});
-    fields_put_bytes(writes, change->subkeys);
+    work_put_event(&fx->work->shards[key->part].part.writes, change, changed);
     return true;
 }
 
 /* --- the effect on one key --- */
 
 void work_put_command(struct buf *writes, const struct command_words *command) {
-    /* The vote vouches only for the databases of keys. */
-    fields_put_number(writes, command_has_slot_without_key(command->spec) ? 0 : (uint64_t)command->db);
+    /* The vote vouches only for the databases of keys, and a channel needs none. */
+    fields_put_number(writes, command->spec->flags & COMMAND_PUBSUB ? 0 : (uint64_t)command->db);
     fields_put_bytes(writes, slice_of(command->spec->name));
     fields_put_number(writes, (uint64_t)command->argc);
     for (int i = 0; i < command->argc; i++)
         fields_put_bytes(writes, command->argv[i]);
 }
 
-static void send_record(struct work *w, size_t part, const struct command_words *record) {
-    struct buf *writes = &w->shards[part].part.writes;
+static void put_replacement(struct buf *writes, struct txn_key key, const struct entry *e,
+                            struct slice payload) {
+    fields_put_number(writes, WRITE_PUT);
+    fields_put_number(writes, (uint64_t)key.db);
+    fields_put_bytes(writes, key.name);
+    fields_put_number(writes, (uint64_t)entry_deadline(e));
+    fields_put_number(writes, entry_access(e));
+    fields_put_number(writes, payload_form_of(e));
+    fields_put_bytes(writes, payload);
+}
+
+/* Some commands journal their result as a SET, which would give it another encoding. */
+void work_put_record(struct buf *writes, const struct command_words *record, struct txn_key key,
+                     const struct entry *e) {
+    if (e && record->spec->across->loses_encoding && payload_form_of(e) != FORM_USUAL) {
+        struct buf payload = {0};
+        dump_write(e, RDB_VERSION_SETS, false, &payload);
+        put_replacement(writes, key, e, buf_slice(&payload));
+        buf_deinit(&payload);
+        return;
+    }
     fields_put_number(writes, WRITE_REPLAY);
     work_put_command(writes, record);
 }
 
 static void put_record(struct work *w, const struct work_key *key, const struct slice *argv, int argc) {
     if (key->part == OWN_PART)
-        unit_journal_before(w->context->keyspace, home_of(w, key), argv, argc);
+        unit_journal_before(w->context->keyspace, work_home_of(w, key), argv, argc);
     else
-        send_record(
-            w, key->part,
-            &(struct command_words){command_lookup(argv[0].ptr, argv[0].len), argv, argc, key->id.db});
+        work_put_record(
+            &w->shards[key->part].part.writes,
+            &(struct command_words){command_lookup(argv[0].ptr, argv[0].len), argv, argc, key->id.db},
+            key->id, NULL);
 }
 
 static void put_payload(struct work *w, const struct work_key *key, const struct entry *e,
                         struct slice payload) {
-    if (key->part == OWN_PART) {
+    if (key->part == OWN_PART)
         work_journal_payload(w->context->keyspace, key->id, entry_deadline(e), payload);
-        return;
-    }
-    struct buf *writes = &w->shards[key->part].part.writes;
-    fields_put_number(writes, WRITE_PUT);
-    fields_put_number(writes, (uint64_t)key->id.db);
-    fields_put_bytes(writes, key->id.name);
-    fields_put_number(writes, (uint64_t)entry_deadline(e));
-    fields_put_number(writes, entry_access(e));
-    fields_put_number(writes, payload_form_of(e));
-    fields_put_bytes(writes, payload);
+    else
+        put_replacement(&w->shards[key->part].part.writes, key->id, e, payload);
 }
 
 struct own_key {
@@ -155,6 +177,7 @@ static struct work_key *key_of(const struct record *r, const struct key_use *use
 static void note_key(void *owner, const struct key_use *use) {
     struct record *r = owner;
     struct work_key *key = key_of(r, use);
+    r->spans |= key == NULL && work_missed_keys(r->effects->work);
     if (key == NULL) return;
     if (r->first == NULL)
         r->first = key;
@@ -187,8 +210,8 @@ static void forget_change(void *owner, const struct key_use *use) {
 static void take_split_record(void *owner, int db, const struct slice *argv, int argc) {
     struct work *w = ((struct record *)owner)->effects->work;
     const struct work_key *key = work_find_key(w, db, argv[1]);
-    must(key != NULL);
-    put_record(w, key, argv, argc);
+    must(key != NULL || work_missed_keys(w));
+    if (key) put_record(w, key, argv, argc);
 }
 
 static void take_split_value(void *owner, int db, struct slice name) {
@@ -209,20 +232,23 @@ static void split(struct record *r) {
     r->effects->splitting = false;
 }
 
-/* Some commands journal their result as a SET, which would give it another encoding. */
 static void forward(const struct record *r) {
     struct work *w = r->effects->work;
     const struct entry *e = r->words.spec->across->loses_encoding ? work_value_of(w, r->first) : NULL;
-    if (e && payload_form_of(e) != FORM_USUAL)
-        put_value(w, r->first);
-    else
-        send_record(w, r->first->part, &r->words);
+    work_put_record(&w->shards[r->first->part].part.writes, &r->words, r->first->id, e);
 }
 
+const struct command_spec *work_spec_of_record(const struct slice *argv, int argc) {
+    const struct command_spec *spec = command_lookup(argv[0].ptr, argv[0].len);
+    return spec && spec->sub_count && argc > 1 ? command_lookup_sub(spec, argv[1].ptr, argv[1].len) : spec;
+}
+
+/* The writes of a run that has failed matter only to its later questions. */
 static bool take_record(void *owner, int db_index, const struct slice *argv, int argc) {
     struct work_effects *fx = owner;
-    const struct command_spec *spec = command_lookup(argv[0].ptr, argv[0].len);
-    if (spec && spec->sub_count && argc > 1) spec = command_lookup_sub(spec, argv[1].ptr, argv[1].len);
+    const struct trial *trial = fx->work->context->keyspace->trial;
+    if (trial && trial->failed && fx->work->rounds == NULL) return true;
+    const struct command_spec *spec = work_spec_of_record(argv, argc);
     if (spec == NULL || fx->splitting) return false;
     struct record r = {.effects = fx, .words = {spec, argv, argc, db_index}};
     each_key(&r, note_key);
@@ -242,11 +268,6 @@ struct key_check {
     struct work_effects *effects;
     const struct call *call;
 };
-
-/* A key that the transaction names is not enough: the command that names it may run at its participant. */
-static bool is_declared(const struct work_effects *fx, const struct work_key *key) {
-    return key && (key->declared_by == fx->step || key->discovered);
-}
 
 /* Without a trial, the text of each script has proved that this cannot fail. */
 static void check_declared(void *owner, const struct key_use *use) {
@@ -294,24 +315,30 @@ static bool moves_data(void *owner, const struct call *call) {
     return r.spans && r.stores;
 }
 
+static void run(void *owner, struct exec_inner *inner, struct call *call) {
+    work_call(((struct work_effects *)owner)->work, inner, call);
+}
+
 /* --- begin and end --- */
 
 void work_effects_begin(struct work_effects *fx, struct work *w) {
     struct keyspace *ks = w->context->keyspace;
     *fx = (struct work_effects){.work = w,
+                                .seeds = w->draws,
                                 .hooks = {.owner = fx,
                                           .database_of = database_of,
                                           .take_record = take_record,
                                           .take_change = take_change,
                                           .refusal = refusal,
                                           .moves_data = moves_data,
+                                          .run = run,
                                           .owner_is_full = w->participant_is_full}};
-    if (!w->borrows && !w->scripts) return;
+    if (!w->borrows && !w->scripts && !w->needs_trial) return;
     for (size_t i = 0; i < w->key_count; i++) {
         struct work_key *key = &w->keys[i];
         if (key->entry)
-            keyspace_arrive(home_of(w, key), hash_slice(&ks->secret, key->id.name), ENTRY_ABSENT, key->entry,
-                            ARRIVAL_MOVED);
+            keyspace_arrive(work_home_of(w, key), hash_slice(&ks->secret, key->id.name), ENTRY_ABSENT,
+                            key->entry, ARRIVAL_MOVED);
         key->entry = NULL;
     }
     unit_set_borrowed(ks, &fx->hooks);
@@ -324,7 +351,7 @@ void work_effects_end(struct work_effects *fx) {
     unit_set_borrowed(ks, NULL);
     for (size_t i = 0; i < w->key_count; i++) {
         const struct work_key *key = &w->keys[i];
-        if (key->borrowed && work_value_of(w, key)) key_drop(ks, home_of(w, key), key->id.name);
+        if (key->part != OWN_PART && work_value_of(w, key)) key_drop(ks, work_home_of(w, key), key->id.name);
     }
     work_drop_stand_ins(w);
     buf_deinit(&fx->refusal);

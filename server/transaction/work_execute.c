@@ -9,7 +9,7 @@
 static void expire_borrowed_keys(struct work *w, const struct work_step *step) {
     for (size_t i = 0; i < step->use_count; i++) {
         const struct work_key *key = work_key_of(w, step, i);
-        if (!key->borrowed) continue;
+        if (!key->borrowed || key->is_remote) continue;
         struct call call;
         work_prepare_call(w->context, &call, &step->words);
         key_read_name(&call, keyspace_database(call.keyspace, key->id.db), key->id.name,
@@ -26,6 +26,7 @@ static void send_step(struct work *w, const struct work_step *step) {
     fields_put_number(writes, w->proto);
     fields_put_number(writes, w->no_touch);
     work_put_command(writes, &step->words);
+    if (w->rounds) work_note_sent(w, &step->words);
 }
 
 bool work_runs_commands_at(const struct work *w, size_t part) {
@@ -51,7 +52,11 @@ static void run_step(struct work_effects *fx, struct work_step *step) {
     work_prepare_call(w->context, &call, &step->words);
     if (!w->is_exec)
         call.command_flags |= COMMAND_SKIP_SLOWLOG; /* the request is logged when it is answered */
-    exec_inner_run(&w->context->inner, &call);
+    fx->hooks.seed = w->rounds ? rng_next(&fx->seeds) : 0;
+    if (work_is_script(call.spec))
+        exec_inner_run(&w->context->inner, &call);
+    else
+        work_call(w, &w->context->inner, &call);
     if (!fx->hooks.has_result) step->result = NULL; /* the handler has taken it */
     step->reply_at = replies->len;
     resp_writer_move(call.reply, replies);
@@ -108,7 +113,8 @@ static void execute_command(struct work_effects *fx, struct work_command *c) {
     for (size_t i = 0; i < c->step_count; i++) {
         fx->step = &steps[i];
         if (steps[i].skipped) continue;
-        if (steps[i].part == OWN_PART || steps[i].rehearsed) run_step(fx, &steps[i]);
+        bool rehearses = steps[i].rehearsed && !work_key_of(w, &steps[i], 0)->is_remote;
+        if (steps[i].part == OWN_PART || rehearses) run_step(fx, &steps[i]);
         if (steps[i].part != OWN_PART) send_step(w, &steps[i]);
     }
 }
@@ -137,19 +143,28 @@ void work_execute(struct work *w, const struct session *client) {
 
     work_effects_begin(&effects, w);
     struct rng rng = ks->rng;
-    if (w->needs_trial) {
+    if (w->searches) work_rounds_begin(w);
+    if (w->rounds) work_rounds_begin_run(w);
+    bool is_on_trial = w->needs_trial || w->rounds;
+    if (is_on_trial) {
         exec_trial_begin(w->context->exec);
         ks->rng = w->draws;
     }
     for (size_t i = 0; i < w->command_count && !(ks->trial && ks->trial->stopped); i++)
         execute_command(&effects, &w->commands[i]);
     work_effects_end(&effects);
-    if (w->needs_trial) ks->rng = rng;
-    w->undone = w->needs_trial && !exec_trial_end(w->context->exec);
+    if (is_on_trial) ks->rng = rng;
+    w->undone = is_on_trial && !exec_trial_end(w->context->exec);
     if (!w->undone) work_report_own_events(w);
 
     ks->now_ms = now_ms;
     s->user = NULL;
     work_hand_over_waits(s, w->read_only ? &w->waits : NULL); /* a commit waits until all is safe anyway */
+    if (w->undone) {
+        work_unload(w);
+        return;
+    }
+    must(!work_has_questions(w));
     work_drop_values(w);
+    work_rounds_end(w);
 }

@@ -2,6 +2,7 @@
 #ifndef TORC_TRANSACTION_WORK_INT_H
 #define TORC_TRANSACTION_WORK_INT_H
 
+#include "commands/command_ids.h"
 #include "common/base/fields.h"
 #include "server/commands/support/helpers.h"
 #include "server/exec/inner.h"
@@ -28,8 +29,7 @@ struct work_context {
 };
 
 /* A request is the limit in bytes, then for each key: database, name, and the fields of struct needs. The
- * values are, for each of these keys: 0 if it is absent, or 1, its deadline, entry_access, form and a payload
- * (payload.h).
+ * values are, for each of these keys, an enum loan with its fields.
  *
  * Writes are a sequence of these operations, each with the listed fields. Commit records store them, so the
  * numbers are fixed. */
@@ -41,6 +41,15 @@ enum write_op {
     WRITE_EVENT = 5,  /* database, key, class, changed, name with its terminator or nothing, subkeys */
 };
 
+enum loan {
+    LOAN_ABSENT,
+    LOAN_VALUE, /* its deadline, entry_access, form and a payload (payload.h) */
+    LOAN_STAYS, /* its size in memory, and whether its type has excerpts */
+};
+
+/* As needs.first of a whole value: its owner may keep it, and answer calls. Release 0.3.0 lends it. */
+#define NEEDS_ONLY_CALLS INT64_MAX
+
 #define OWN_PART 0
 
 struct work_key {
@@ -50,7 +59,18 @@ struct work_key {
     bool borrowed;    /* its owner lends it */
     bool used;        /* … for a command that runs at the coordinator */
     bool discovered;  /* a script has used it without declaring it */
+    bool must_copy;   /* a command needs the value itself at the coordinator */
     struct needs needs;
+
+    /* Of one attempt (work_rounds.c): */
+    bool stays, has_excerpts;
+    uint64_t bytes;
+
+    /* Of one run: */
+    bool is_remote; /* its calls go to its shard */
+    bool is_wanted; /* the next attempt must copy it */
+    uint64_t version, draws;
+    const struct work_answer *excerpt; /* the latest one; NULL: none */
     /* From loading to execution: */
     struct entry *entry;                 /* owned; NULL: absent */
     struct slice payload;                /* of its current value, if that is known; otherwise empty */
@@ -92,6 +112,9 @@ struct work_command {
 struct work_shard {
     struct work_part part;
     struct buf values, replies;
+    struct buf asked; /* the struct work_answer * of each question */
+    size_t writes_asked,
+        writes_noted;  /* so many of its writes are among the questions, and in the versions */
     size_t writes_max; /* of one attempt, for scripts; 0: no limit */
 };
 
@@ -110,16 +133,25 @@ struct work {
     struct work_key *keys;
     struct work_shard *shards;
     size_t command_count, step_count, use_count, key_count, shard_count;
-    struct map by_name;          /* to the index of a key, plus 1; filled only if there are many */
-    struct txn_key *lock_ids;    /* the keys of all parts */
-    struct rng draws;            /* the same for each attempt, so that SPOP leads to the same keys */
-    bool needs_trial;            /* a script may use undeclared keys */
-    bool has_unknown_script;     /* a script has not declared whether it needs memory */
-    uint64_t script_flags;       /* the command flags of all scripts */
-    struct map missed;           /* the keys that the last execution lacked, as fields */
-    struct buf discovered_names; /* pointers, owned */
+    struct map by_name;                /* to the index of a key, plus 1; filled only if there are many */
+    struct txn_key *lock_ids;          /* the keys of all parts */
+    struct rng draws;                  /* the same for each attempt, so that SPOP leads to the same keys */
+    bool needs_trial;                  /* a command may use keys that it does not name */
+    bool has_unknown_script;           /* a script has not declared whether it needs memory */
+    uint64_t script_flags;             /* the command flags of all scripts */
+    struct map missed;                 /* the keys that the last execution lacked, as fields */
+    struct buf discovered_names;       /* pointers, owned */
+    bool wants_more, wants_all_shards; /* it also lacked values, or the shards for a search */
+    bool has_wanted;                   /* an earlier attempt has lacked values */
+    bool reads_by_pattern;             /* the running command does */
+    bool searches;
+    struct work_map map; /* if it searches */
+    struct map found;    /* the struct work_answer of each search */
+    uint64_t runs;
+    unsigned attempts_with_rounds;
     /* Of one attempt: */
     bool undone;
+    struct work_rounds *rounds; /* owned; NULL: all values are here, and it does not search */
     uint64_t value_bytes;
     struct work_ahead *ahead; /* owned; NULL before the first work_step and after the last */
     bool ready;
@@ -144,15 +176,142 @@ static inline bool work_is_checked(const struct work_command *c) {
     return c->split != SPLIT_NONE && c->words.spec->across->checked_token;
 }
 
-/* Makes them keys of the last script, and plans again. The names are borrowed. Returns NULL, or an error. */
+static inline bool work_is_script(const struct command_spec *spec) {
+    return (spec->acl & ACL_SCRIPTING) && spec->key_spec_count;
+}
+/* Makes them keys of the last script or SORT, and plans again. The names are borrowed. Returns NULL, or an
+ * error. */
 const char *work_plan_discovered(struct work *w, const struct work_map *map, const struct txn_key *keys,
                                  size_t count);
+
+/* Appends a key to a request, which it begins if that is empty. */
+void work_request_key(struct buf *request, uint64_t bytes_max, struct txn_key key, const struct needs *needs);
+
+/* Where the words of each key are in a command that is split:
+ *
+ *      MSET  a 1  b 2              XREAD STREAMS  a b  0 0
+ *      stride 2, distance 1        stride 1, distance 2
+ *
+ * Each step has the words before `first`, `width` words of its key, and those from `end` on. */
+struct work_split {
+    int first, end, count;
+    int width, stride, distance;
+};
+
+/* For `count` keys from argument `first` on. Returns false if the command has no split, or its words do not
+ * fit. */
+bool work_find_split(const struct command_words *words, int first, int count, struct work_split *split);
+static inline int work_split_argc(const struct command_words *words, struct work_split split) {
+    return split.first + split.width + words->argc - split.end;
+}
+void work_split_words(const struct command_words *words, struct work_split split, int index,
+                      struct slice *argv);
+
+/* --- work_reply.c --- */
+
+/* Makes one reply of several. Zero-initialised is empty. */
+struct work_merge {
+    int64_t sum;
+    struct buf bodies; /* or the first error */
+    bool has_failed;
+};
+
+void work_merge_add(struct work_merge *merge, struct slice reply);
+/* Writes the reply, and frees the merge. */
+void work_merge_end(struct work_merge *merge, enum split_kind split, struct resp_writer *out);
+
+/* --- work_rounds.c, work_calls.c and work_search.c --- */
+
+/* Questions are the transaction's time and the limit of the answers in bytes, then pairs of a kind and a
+ * body. The answers are a field for each question, in order. The participant may leave out all but the first.
+ */
+enum question_kind {
+    QUESTION_WRITES = 1, /* enum write_op; it has no answer */
+    /* Body: a seed, RESP version, no-touch, whether a script calls it, the command. Answer: the reply, the
+     * number of events, and the effects as enum write_op. */
+    QUESTION_CALL = 2,
+    QUESTION_EXCERPT = 3, /* body: a request for one key; answer: an enum loan */
+    /* Body: as for a call, of a command that needs_only_selection. Answer: the reply, the class and the
+     * terminated name of its event, and the result as an enum loan. */
+    QUESTION_SELECTION = 4,
+};
+
+struct work_answer {
+    uint64_t version;  /* of the keys that its question has changed */
+    uint64_t asked_in; /* the latest run of the work that has asked for it */
+    struct buf bytes;  /* empty: it is not known yet */
+};
+
+struct work_rounds {
+    struct map answers; /* owned, by identity */
+    struct map guesses; /* the latest short answers of each command */
+    struct buf times;   /* the replies to TIME, as fields */
+    struct buf identity, question;
+    size_t bytes;
+    unsigned count, stalls;
+    uint64_t spent_bytes; /* copying so much would have cost as much as the rounds */
+    size_t most_known;
+    bool was_called[CMD_COUNT]; /* before any guess */
+
+    struct work_run {
+        size_t calls;
+        size_t known;           /* answers that it found before its first guess */
+        size_t guessed;         /* those that it lacked */
+        uint64_t awaited_bytes; /* the size of the value of the first one */
+        size_t times_at;
+        size_t scans;
+        uint64_t history; /* a hash of its write commands, if the work searches */
+    } run;
+};
+
+/* The entry for rounds->identity in one of the work's maps. It is added if it is missing. */
+struct work_answer *work_answer_of(struct work *w, struct map *answers);
+/* Returns whether the answer is known. If not, the run has failed, and rounds->question will go to the part.
+ * `key` is the one that it is about, or NULL. */
+bool work_ask(struct work *w, size_t part, enum question_kind kind, struct work_answer *answer,
+              const struct work_key *key);
+/* Sets rounds->question to the call, and rounds->identity to the same without the seed. */
+void work_put_call(struct work *w, const struct call *call, uint64_t seed);
+/* Ends a run that cannot go on without answers, and gives the call a reply. */
+void work_stop_run(struct work *w, struct call *call);
+/* The limit for the answers of an attempt. */
+uint64_t work_answers_max(const struct work *w);
+
+static inline struct slice work_answer_reply(const struct work_answer *answer) {
+    return fields_bytes(&(struct fields){.rest = buf_slice(&answer->bytes)});
+}
+
+/* Does nothing if the attempt has rounds already. */
+void work_rounds_begin(struct work *w);
+void work_rounds_begin_run(struct work *w);
+void work_rounds_end(struct work *w);
+void work_forget_answers(struct map *answers);
+bool work_has_questions(const struct work *w);
+/* Fails the trial, so that the next attempt borrows the value. */
+void work_want_value(struct work *w, struct work_key *key);
+/* Before the next attempt: decides which values it borrows, however large they are. */
+void work_plan_copies(struct work *w);
+/* Runs a command of the coordinator that is no script, wherever its values are. */
+void work_call(struct work *w, struct exec_inner *inner, struct call *call);
+/* In an attempt with rounds: the command has been added to its participant's writes. */
+void work_note_sent(struct work *w, const struct command_words *words);
+/* Returns false if the call is no search over all shards. */
+bool work_search(struct work *w, struct exec_inner *inner, struct call *call);
+void work_search_note_command(struct work *w, const struct command_words *words);
+
+/* --- work_lending.c --- */
+
+/* Appends an enum loan at once. `e` may be NULL. */
+void work_write_value(const struct entry *e, struct buf *values);
+/* Whether its commands may use other keys, as those of a series with rules do. */
+bool work_value_has_links(const struct entry *e);
 
 /* --- work_discovery.c --- */
 /* Fails the trial. */
 void work_miss_key(struct work *w, int db, struct slice name);
 /* Deletes what the scripts have written to the missed keys of other shards. */
 void work_drop_stand_ins(struct work *w);
+void work_forget_missed(struct work *w);
 void work_forget_discovered(struct work *w);
 
 /* --- work_context.c --- */
@@ -177,6 +336,7 @@ struct work_effects {
     const struct work_step *step; /* the one that is running */
     bool splitting;               /* the records that come are its own */
     struct buf refusal;
+    struct rng seeds; /* of its scripts */
 };
 
 /* Between these two, commands find the work's borrowed keys. `effects` must not move. */
@@ -186,10 +346,23 @@ void work_effects_end(struct work_effects *effects);
 /* The key's present value, due or not. NULL: absent, or borrowed and not in its database yet. */
 const struct entry *work_value_of(const struct work *w, const struct work_key *key);
 
+struct database *work_borrowed_database(struct work_context *context, int number);
+struct database *work_home_of(const struct work *w, const struct work_key *key);
+/* NULL: the command is unknown. */
+const struct command_spec *work_spec_of_record(const struct slice *argv, int argc);
+/* These append an operation. `e` is the new value of the record's first key, or NULL. */
+void work_put_record(struct buf *writes, const struct command_words *record, struct txn_key key,
+                     const struct entry *e);
+void work_put_event(struct buf *writes, const struct change *change, bool changed);
 /* Appends the fields that WRITE_RUN and WRITE_REPLAY have in common. */
 void work_put_command(struct buf *writes, const struct command_words *command);
 
 /* --- work_writes.c --- */
+/* Whether writes may hold it. */
+bool work_is_data_command(const struct command_words *c);
+/* Reads what work_put_command has written. Its argv is in `room`, and its spec may be NULL. */
+void work_read_command(const struct work_context *context, struct fields *in, struct buf *room,
+                       struct command_words *c);
 /* Reports the events that work_effects has collected in the coordinator's own writes, and empties these. */
 void work_report_own_events(struct work *w);
 
@@ -198,7 +371,11 @@ void work_report_own_events(struct work *w);
 bool work_has_room_for(const struct work *w, const struct command_words *words);
 
 /* --- work_ahead.c --- */
+/* Loads one small value at once. *out is the caller's, or NULL. Returns false if the bytes are damaged. */
+bool work_read_value(const struct keyspace *ks, struct slice name, struct slice bytes, struct entry **out);
 /* Frees what was loaded and computed. */
+void work_unload(struct work *w);
+/* … and the bytes that were lent. */
 void work_drop_values(struct work *w);
 
 #endif

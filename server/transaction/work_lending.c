@@ -5,6 +5,13 @@
 #include "server/transaction/payload.h"
 #include "server/transaction/work_int.h"
 
+/* A value that is only needed for calls stays if it is large, or if much has been lent already. Both limits
+ * shrink with a low transaction-max-bytes. */
+#define SMALL_BYTES 8192
+#define SMALL_SHARE 64
+#define LOAN_BYTES  ((uint64_t)1 << 20)
+#define LOAN_SHARE  16
+
 #define KEYS_PER_STEP       16
 #define MEMORY_SAMPLES      8
 #define MEMORY_PER_BYTE_MAX 16 /* no collection takes that much more memory than its payload has bytes */
@@ -55,6 +62,43 @@ static struct needs read_needs(struct fields *in) {
     return needs;
 }
 
+static void put_head(const struct entry *e, enum value_form form, struct buf *values) {
+    fields_put_number(values, LOAN_VALUE);
+    fields_put_number(values, (uint64_t)entry_deadline(e));
+    fields_put_number(values, entry_access(e));
+    fields_put_number(values, form);
+}
+
+void work_write_value(const struct entry *e, struct buf *values) {
+    struct payload_writer writer = {0};
+    if (e == NULL) {
+        fields_put_number(values, LOAN_ABSENT);
+        return;
+    }
+    put_head(e, payload_form_of(e), values);
+    while (!payload_write_step(&writer, e, values))
+        continue;
+}
+
+bool work_value_has_links(const struct entry *e) {
+    const struct link_ops *links = &type_of(e)->links;
+    struct slice destination;
+    return links->source && (links->source(e).ptr || links->destination(e, 0, &destination));
+}
+
+/* Returns true if the value stays. */
+static bool keep_value(struct work_lending *l, const struct entry *e, struct buf *values) {
+    uint64_t bytes = value_memory(e, MEMORY_SAMPLES);
+    if (type_of(e)->byte_length && type_of(e)->byte_length(e) > bytes) bytes = type_of(e)->byte_length(e);
+    bool is_small = bytes <= SMALL_BYTES && bytes <= l->bytes_max / SMALL_SHARE;
+    bool has_room = l->bytes <= LOAN_BYTES && l->bytes <= l->bytes_max / LOAN_SHARE;
+    if ((is_small && has_room) || work_value_has_links(e)) return false;
+    fields_put_number(values, LOAN_STAYS);
+    fields_put_number(values, bytes);
+    fields_put_number(values, type_of(e)->excerpt != NULL);
+    return true;
+}
+
 /* Returns NULL, or the error. */
 static const char *begin_key(struct work_lending *l, struct buf *values) {
     struct keyspace *ks = l->keyspace;
@@ -64,13 +108,14 @@ static const char *begin_key(struct work_lending *l, struct buf *values) {
     const struct entry *e = l->unread.damaged ? NULL : work_peek(ks, l->key);
     struct entry *excerpt = e ? needs_excerpt(ks, &needs, e) : NULL;
     buf_deinit(&needs.names);
-    fields_put_number(values, e != NULL);
-    if (e == NULL) return NULL;
+    if (e == NULL) {
+        fields_put_number(values, LOAN_ABSENT);
+        return NULL;
+    }
     if (type_of(e)->feature_level > l->level) l->level = type_of(e)->feature_level;
-    fields_put_number(values, (uint64_t)entry_deadline(e));
-    fields_put_number(values, entry_access(e));
+    if (needs.whole && needs.first == NEEDS_ONLY_CALLS && keep_value(l, e, values)) return NULL;
+    put_head(e, payload_form_of(excerpt ? excerpt : e), values);
     access_touch(ks, (struct entry *)e); /* or a key that is only read across shards would be evicted first */
-    fields_put_number(values, payload_form_of(excerpt ? excerpt : e));
     l->writer = (struct payload_writer){0};
     if (excerpt) {
         while (!payload_write_step(&l->writer, excerpt, values))

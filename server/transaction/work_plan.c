@@ -10,6 +10,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "common/commands/key_search.h"
 #include "server/exec/levels.h"
 #include "server/transaction/work_int.h"
 
@@ -74,8 +75,8 @@ static void add_use(void *owner, const struct key_use *use) {
 
 /* --- steps --- */
 
-static bool is_script(const struct command_spec *spec) {
-    return (spec->acl & ACL_SCRIPTING) && spec->key_spec_count;
+static bool may_discover(const struct work_step *step) {
+    return work_is_script(step->words.spec) || needs_keys_by_pattern(&step->words);
 }
 
 static const struct work_step *add_step(struct planner *p, const struct command_words *words) {
@@ -93,38 +94,29 @@ static const struct work_step *add_step(struct planner *p, const struct command_
     return &w->steps[w->step_count - 1];
 }
 
-/* Where the words of each key are in a command that is split:
- *
- *      MSET  a 1  b 2              XREAD STREAMS  a b  0 0
- *      stride 2, distance 1        stride 1, distance 2
- *
- * Each step has the words before `first`, `width` words of its key, and those from `end` on. */
-struct split {
-    int first, end, count;
-    int width, stride, distance;
-};
-
-/* Returns false if the command is not split, or its words do not fit. */
-static bool find_split(const struct work *w, const struct work_step *step, struct split *split) {
-    const struct command_spec *spec = step->words.spec;
-    if (!step->spans || spec->across->split == SPLIT_NONE) return false;
-    const struct command_key_spec *keys = &spec->key_specs[0];
-    int first = w->uses[step->first_use].use.arg, count = (int)step->use_count;
+bool work_find_split(const struct command_words *words, int first, int count, struct work_split *split) {
+    if (words->spec->across->split == SPLIT_NONE) return false;
+    const struct command_key_spec *keys = &words->spec->key_specs[0];
     int width = keys->limit > 1 ? keys->limit : keys->step;
-    *split =
-        (struct split){first, first + count * width, count, width, keys->step, keys->limit > 1 ? count : 1};
-    return split->end == step->words.argc + keys->last + 1;
+    *split = (struct work_split){first,      first + count * width,      count, width,
+                                 keys->step, keys->limit > 1 ? count : 1};
+    return split->end == words->argc + keys->last + 1;
 }
 
-static void add_split_steps(struct planner *p, struct work_command *c, struct split split) {
-    const struct slice *given = c->words.argv;
-    int tail = c->words.argc - split.end, argc = split.first + split.width + tail;
+void work_split_words(const struct command_words *words, struct work_split split, int index,
+                      struct slice *argv) {
+    memcpy(argv, words->argv, (size_t)split.first * sizeof(*argv));
+    for (int k = 0; k < split.width; k++)
+        argv[split.first + k] = words->argv[split.first + index * split.stride + k * split.distance];
+    memcpy(argv + split.first + split.width, words->argv + split.end,
+           (size_t)(words->argc - split.end) * sizeof(*argv));
+}
+
+static void add_split_steps(struct planner *p, struct work_command *c, struct work_split split) {
+    int argc = work_split_argc(&c->words, split);
     struct slice *argv = c->split_argv = mem_alloc((size_t)split.count * (size_t)argc * sizeof(*argv));
     for (int i = 0; i < split.count; i++, argv += argc) {
-        memcpy(argv, given, (size_t)split.first * sizeof(*argv));
-        for (int k = 0; k < split.width; k++)
-            argv[split.first + k] = given[split.first + i * split.stride + k * split.distance];
-        memcpy(argv + argc - tail, given + split.end, (size_t)tail * sizeof(*argv));
+        work_split_words(&c->words, split, i, argv);
         add_step(p, &(struct command_words){c->words.spec, argv, argc, c->words.db});
     }
     c->split = c->words.spec->across->split;
@@ -158,8 +150,10 @@ static void add_command(struct planner *p, const struct command_spec *spec, cons
     const char *refusal = needs_refusal(&c->words);
     if (refusal) p->error = refusal;
     if (spec->id == CMD_SELECT) follow_select(w, argv[1]);
-    struct split split;
-    if (find_split(w, add_step(p, &c->words), &split)) {
+    struct work_split split;
+    const struct work_step *step = add_step(p, &c->words);
+    if (step->spans &&
+        work_find_split(&c->words, w->uses[step->first_use].use.arg, (int)step->use_count, &split)) {
         w->use_count = w->steps[--w->step_count].first_use;
         add_split_steps(p, c, split);
     }
@@ -179,14 +173,18 @@ static bool writes_borrowed_key(const struct work *w, const struct work_step *st
 }
 
 static void place_step(struct work *w, struct work_step *step) {
-    if (!step->spans && !is_script(step->words.spec) && !writes_borrowed_key(w, step)) return;
+    if (!step->spans && !may_discover(step) && !writes_borrowed_key(w, step)) return;
+    bool carries_values = !work_is_script(step->words.spec) && !needs_only_selection(step->words.spec) &&
+                          (step->spans || may_discover(step));
     step->rehearsed = step->words.spec->across->reply_needs_value;
     if (!step->rehearsed) step->part = OWN_PART;
     for (size_t i = 0; i < step->use_count; i++) {
         struct work_key *key = work_key_of(w, step, i);
         if (key->part == OWN_PART) continue;
         key->borrowed = key->used = true;
-        needs_add(&key->needs, &step->words, &w->uses[step->first_use + i].use);
+        const struct key_use *use = &w->uses[step->first_use + i].use;
+        needs_add(&key->needs, &step->words, use);
+        key->must_copy |= carries_values && needs_whole_value(use);
     }
 }
 
@@ -198,7 +196,7 @@ static void borrow_checked_members(struct work *w, const struct work_command *c)
          step < &w->steps[c->first_step + c->step_count]; step++) {
         struct work_key *key = step->use_count ? work_key_of(w, step, 0) : NULL;
         if (key == NULL || key->part == OWN_PART) continue;
-        key->borrowed = true;
+        key->borrowed = key->must_copy = true;
         for (int i = 2; i < w->uses[step->first_use].use.arg; i++)
             if (slice_is(argv[i - 1], c->words.spec->across->checked_token))
                 fields_put_bytes(&key->needs.names, argv[i]);
@@ -219,13 +217,13 @@ static void place_commands(struct work *w) {
 /* A script is taken to write. Its flags are known only if it is the whole request and has declared them. */
 static bool has_unknown_flags(const struct work_step *step, const struct call *call) {
     const struct command_spec *spec = step->words.spec;
-    if (!is_script(spec) || (spec->flags & COMMAND_READONLY)) return false;
+    if (!work_is_script(spec) || (spec->flags & COMMAND_READONLY)) return false;
     return call->spec != spec || call->command_flags == spec->flags;
 }
 
 static uint64_t flags_of(const struct work_step *step, const struct call *call) {
     const struct command_spec *spec = step->words.spec;
-    if (!is_script(spec) || (spec->flags & COMMAND_READONLY)) return spec->flags;
+    if (!work_is_script(spec) || (spec->flags & COMMAND_READONLY)) return spec->flags;
     return spec->flags | COMMAND_WRITE | (has_unknown_flags(step, call) ? 0 : call->command_flags);
 }
 
@@ -244,7 +242,7 @@ static void collect_flags(struct work *w, const struct call *call) {
         const struct work_step *step = &w->steps[i];
         uint64_t flags = flags_of(step, call);
         all |= flags;
-        w->scripts |= is_script(step->words.spec);
+        w->scripts |= work_is_script(step->words.spec);
         if (step->use_count == 0) w->shards[step->part].part.command_flags |= flags;
         for (size_t k = 0; k < step->use_count; k++) {
             /* RENAME needs no memory on one server, but does on the shard that gets the value. */
@@ -253,7 +251,8 @@ static void collect_flags(struct work *w, const struct call *call) {
                 flags | (gets_data ? COMMAND_DENYOOM : 0);
         }
         if (has_unknown_flags(step, call)) mark_script_shards(w, step);
-        if (!is_script(step->words.spec)) continue;
+        w->needs_trial |= command_searches_keys(step->words.spec) || needs_keys_by_pattern(&step->words);
+        if (!work_is_script(step->words.spec)) continue;
         w->script_flags |= flags;
         w->has_unknown_script |= has_unknown_flags(step, call);
         w->needs_trial |= exec_may_use_undeclared_keys(w->context->exec, step->words.spec, step->words.argv);
@@ -261,15 +260,21 @@ static void collect_flags(struct work *w, const struct call *call) {
     w->read_only = !(all & (COMMAND_WRITE | COMMAND_MAY_REPLICATE));
 }
 
+void work_request_key(struct buf *request, uint64_t bytes_max, struct txn_key key,
+                      const struct needs *needs) {
+    if (request->len == 0) fields_put_number(request, bytes_max);
+    fields_put_number(request, (uint64_t)key.db);
+    fields_put_bytes(request, key.name);
+    fields_put_number(request, needs->whole);
+    fields_put_number(request, needs->first);
+    fields_put_number(request, needs->last);
+    fields_put_bytes(request, buf_slice(&needs->names));
+}
+
 static void request_key(struct work *w, const struct work_key *key) {
-    struct buf *request = &w->shards[key->part].part.request;
-    if (request->len == 0) fields_put_number(request, w->bytes_max);
-    fields_put_number(request, (uint64_t)key->id.db);
-    fields_put_bytes(request, key->id.name);
-    fields_put_number(request, key->needs.whole);
-    fields_put_number(request, key->needs.first);
-    fields_put_number(request, key->needs.last);
-    fields_put_bytes(request, buf_slice(&key->needs.names));
+    struct needs needs = key->needs;
+    if (needs.whole && !key->must_copy) needs.first = NEEDS_ONLY_CALLS;
+    work_request_key(&w->shards[key->part].part.request, w->bytes_max, key->id, &needs);
     w->borrows = true;
 }
 
@@ -300,6 +305,7 @@ struct work *work_plan(struct work_context *context, const struct call *call, co
                        .last_db = s->db_index};
     map_init(&w->by_name, rng_next(&context->keyspace->rng));
     map_init(&w->missed, w->by_name.seed);
+    map_init(&w->found, w->by_name.seed);
     rng_seed(&w->draws, w->by_name.seed);
     *APPEND(w->shards, w->shard_count) = (struct work_shard){.part.shard = map->own_shard};
     struct planner p = {.work = w, .map = map};
@@ -326,7 +332,7 @@ struct work *work_plan(struct work_context *context, const struct call *call, co
 /* The uses of a step lie together, so they move to the end of the array, where more can follow. */
 static struct work_step *reopen_last_script(struct work *w) {
     struct work_step *step = &w->steps[w->step_count - 1];
-    while (!is_script(step->words.spec))
+    while (!may_discover(step))
         step--;
     if (step->first_use + step->use_count == w->use_count) return step;
     size_t first = w->use_count;
@@ -338,19 +344,37 @@ static struct work_step *reopen_last_script(struct work *w) {
     return step;
 }
 
-const char *work_plan_discovered(struct work *w, const struct work_map *map, const struct txn_key *keys,
-                                 size_t count) {
+static void add_discovered(struct planner *p, const struct txn_key *keys, size_t count) {
     static const struct key_need whole = {.kind = NEED_DEFAULT};
-    struct planner p = {.work = w, .map = map};
+    struct work *w = p->work;
     struct work_step *script = reopen_last_script(w);
     for (size_t i = 0; i < count; i++, script->use_count++) {
-        size_t key = add_key(&p, keys[i].db, keys[i].name);
+        size_t key = add_key(p, keys[i].db, keys[i].name);
         struct key_use use = {.db = keys[i].db, .writes = !w->read_only, .need = &whole};
         *APPEND(w->uses, w->use_count) = (struct work_use){use, key};
         w->keys[key].discovered = true;
         w->shards[w->keys[key].part].part.command_flags |= w->script_flags;
     }
     if (w->has_unknown_script && !w->participant_is_full) mark_script_shards(w, script);
+}
+
+static void add_all_shards(struct planner *p) {
+    int previous = INT32_MIN;
+    for (unsigned slot = 0; slot < SLOTS_COUNT; slot++) {
+        int shard = p->map->shard_of(p->map->owner, slot);
+        if (shard != previous) part_of_slot(p, slot);
+        previous = shard;
+    }
+    p->work->searches = true;
+    p->work->map = *p->map;
+}
+
+const char *work_plan_discovered(struct work *w, const struct work_map *map, const struct txn_key *keys,
+                                 size_t count) {
+    struct planner p = {.work = w, .map = map};
+    work_plan_copies(w);
+    if (count) add_discovered(&p, keys, count);
+    if (w->wants_all_shards) add_all_shards(&p);
     for (struct work_key *key = w->keys; key < w->keys + w->key_count; key++) {
         buf_deinit(&key->needs.names);
         key->needs = (struct needs){0};
@@ -421,18 +445,25 @@ bool work_note_full_participant(struct work *w) {
     return helps;
 }
 
+void work_rewind(struct work *w) {
+    for (struct work_shard *shard = w->shards; shard < w->shards + w->shard_count; shard++) {
+        buf_deinit(&shard->part.questions);
+        buf_deinit(&shard->part.writes);
+        buf_deinit(&shard->part.positions);
+        buf_deinit(&shard->replies);
+        buf_deinit(&shard->asked);
+        shard->writes_max = shard->writes_asked = shard->writes_noted = 0;
+    }
+    w->ready = w->undone = false;
+}
+
 void work_restart(struct work *w) {
     work_drop_values(w);
-    for (size_t i = 0; i < w->shard_count; i++) {
-        buf_deinit(&w->shards[i].part.writes);
-        buf_deinit(&w->shards[i].part.positions);
-        buf_deinit(&w->shards[i].replies);
-        w->shards[i].writes_max = 0;
-    }
+    work_rounds_end(w);
+    work_rewind(w);
     work_hand_over_waits(&w->waits, NULL);
     w->value_bytes = 0;
     w->now_ms = 0;
-    w->ready = w->undone = false;
     w->error = NULL;
     w->lowest_shard = NULL;
 }
@@ -450,6 +481,7 @@ void work_destroy(struct work **work) {
         buf_deinit(&w->shards[i].part.request);
     map_deinit(&w->by_name);
     work_forget_discovered(w);
+    work_forget_answers(&w->found);
     mem_free(w->commands);
     mem_free(w->steps);
     mem_free(w->uses);

@@ -57,6 +57,20 @@ static void write_header(struct resp_writer *out, enum split_kind split, int64_t
     }
 }
 
+void work_merge_add(struct work_merge *merge, struct slice reply) {
+    if (merge->has_failed || reply.len == 0 || reply.ptr[reply.len - 1] != '\n') return;
+    merge->has_failed = reply.ptr[0] == '-';
+    if (merge->has_failed) buf_clear(&merge->bodies);
+    merge->sum += number_of(reply);
+    buf_append_slice(&merge->bodies, merge->has_failed ? reply : body_of(reply));
+}
+
+void work_merge_end(struct work_merge *merge, enum split_kind split, struct resp_writer *out) {
+    if (!merge->has_failed) write_header(out, split, merge->sum);
+    if (merge->bodies.len) resp_raw(out, merge->bodies.ptr, merge->bodies.len);
+    buf_deinit(&merge->bodies);
+}
+
 static void write_reply(const struct work *w, const struct work_command *c, struct resp_writer *out) {
     const struct work_step *steps = &w->steps[c->first_step];
     int64_t sum = 0;

@@ -17,8 +17,7 @@ struct work_writes {
     bool reading;
     struct entry **values; /* owned: one for each WRITE_PUT */
     size_t value_count, value_cap, values_applied;
-    struct slice *argv; /* owned: of the latest operation */
-    size_t argv_cap;
+    struct buf argv; /* of the latest operation */
 };
 
 /* One operation, with the fields that its kind has. */
@@ -47,40 +46,44 @@ void work_writes_destroy(struct work_writes **writes) {
     if (ws->reader) payload_reader_deinit(ws->reader);
     mem_free(ws->reader);
     mem_free(ws->values);
-    mem_free(ws->argv);
+    buf_deinit(&ws->argv);
     mem_free(ws);
     *writes = NULL;
 }
 
 /* --- reading --- */
 
-static int read_database(const struct work_writes *ws, struct fields *in) {
-    return (int)fields_number(in, (uint64_t)ws->context->keyspace->conf.databases - 1);
+static int read_database(const struct work_context *context, struct fields *in) {
+    return (int)fields_number(in, (uint64_t)context->keyspace->conf.databases - 1);
 }
 
-static bool is_data_command(const struct command_words *c) {
+bool work_is_data_command(const struct command_words *c) {
     return c->spec && command_arity_ok(c->spec, c->argc) && c->spec->key_spec_count &&
-           !(c->spec->acl & (ACL_SCRIPTING | ACL_TRANSACTION)) && needs_refusal(c) == NULL;
+           !(c->spec->acl & (ACL_SCRIPTING | ACL_TRANSACTION)) && needs_refusal(c) == NULL &&
+           !needs_keys_by_pattern(c);
+}
+
+void work_read_command(const struct work_context *context, struct fields *in, struct buf *room,
+                       struct command_words *c) {
+    c->db = read_database(context, in);
+    struct slice name = fields_bytes(in);
+    size_t argc = fields_number(in, in->rest.len < INT32_MAX ? in->rest.len : INT32_MAX);
+    buf_reserve(room, argc * sizeof(struct slice));
+    struct slice *argv = (void *)room->ptr;
+    for (size_t i = 0; i < argc; i++)
+        argv[i] = fields_bytes(in);
+    c->spec = command_lookup_full(name.ptr, name.len);
+    c->argv = argv;
+    c->argc = (int)argc;
 }
 
 static void read_command(struct work_writes *ws, struct fields *in, struct command_words *c) {
-    c->db = read_database(ws, in);
-    struct slice name = fields_bytes(in);
-    size_t argc = fields_number(in, in->rest.len < INT32_MAX ? in->rest.len : INT32_MAX);
-    if (argc > ws->argv_cap) {
-        ws->argv_cap = argc < 8 ? 8 : argc;
-        ws->argv = mem_realloc(ws->argv, ws->argv_cap * sizeof(*ws->argv));
-    }
-    for (size_t i = 0; i < argc; i++)
-        ws->argv[i] = fields_bytes(in);
-    c->spec = command_lookup_full(name.ptr, name.len);
-    c->argv = ws->argv;
-    c->argc = (int)argc;
-    if (!is_data_command(c)) fields_fail(in);
+    work_read_command(ws->context, in, &ws->argv, c);
+    if (!work_is_data_command(c)) fields_fail(in);
 }
 
 static void read_key(const struct work_writes *ws, struct fields *in, struct txn_key *key) {
-    key->db = read_database(ws, in);
+    key->db = read_database(ws->context, in);
     key->name = fields_bytes(in);
 }
 

@@ -1,8 +1,7 @@
 """The channel layer of Django Channels. Each layer stands for one web process, and has a key of its own.
-With the argument "reset" it ends with flush(), whose script calls KEYS."""
+It ends with flush(), whose script calls KEYS."""
 import asyncio
 import os
-import sys
 
 from channels_redis.core import RedisChannelLayer
 
@@ -17,8 +16,7 @@ async def main() -> None:
         await layers[0].group_send("chat", message)
         for layer, channel in members:
             assert await layer.receive(channel) == message
-    if "reset" in sys.argv:
-        await layers[0].flush()
+    await layers[0].flush()
     for layer in layers:
         await layer.close_pools()
 

@@ -1,6 +1,5 @@
-"""Flask-Limiter with each of its strategies. With the argument "reset" it also clears its counters, by a script that calls KEYS."""
+"""Flask-Limiter with each of its strategies. It also clears its counters, by a script that calls KEYS."""
 import os
-import sys
 
 import flask
 import flask_limiter
@@ -15,9 +14,8 @@ def main() -> None:
         client = app.test_client()
         for user in range(10):
             assert [client.get("/?user=%d" % user).status_code for _ in range(5)] == [200, 200, 200, 429, 429]
-        if "reset" in sys.argv:
-            limiter.reset()
-            assert all(client.get("/?user=%d" % user).status_code == 200 for user in range(10))
+        limiter.reset()
+        assert all(client.get("/?user=%d" % user).status_code == 200 for user in range(10))
 
 
 main()

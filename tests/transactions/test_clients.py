@@ -69,14 +69,13 @@ def test_large_and_unusual_requests(sandbox, deployment):
     many = ["key%d" % i for i in range(20_000)]
     commands = [("MSETNX", A, "x" * 2_000_000, C, "y" * 300_000), ("MULTI",), ("APPEND", A, "z" * 300_000), ("STRLEN", C), ("EXEC",),
                 ("WATCH", *many[:500]), ("MULTI",), ("DEL", *many, A, C), ("UNWATCH",), ("SPUBLISH", B, 1), ("EXEC",),
-                ("RPUSH", A, 2, 1), ("SORT", A, "STORE", C), ("SORT", A, "BY", A + b"*"), ("MSET", A, 1, C, 2, B),
+                ("RPUSH", A, 2, 1), ("SORT", A, "STORE", C), ("SORT", A, "BY", A + b"*"), ("SORT", A, "BY", "w*"), ("SORT", A, "BY", C + b"*"),
+                ("MSET", A, 1, C, 2, B),
                 ("MULTI",), ("PFMERGE", B), ("GET", LOW), ("EXEC",)]
     c = deployment.proxy.connect()
     assert replies(c, commands) == replies(sandbox.server().connect(), commands)
     c.socket.sendall(b"BLPOP %s %s 1\r\n" % (URGENT, C))
     assert c.read() == [C, b"1"]
-    for pattern in ("w*", C + b"*"):
-        assert replies(c, [("SORT", A, "BY", pattern)])[0].startswith("ERR")
 
 
 def test_evalsha_and_fcall(deployment):

@@ -16,7 +16,8 @@ from lib.transactions import key_on, multi
 from lib.view import add_view_port
 
 GROUPS = ("one", "two", "three")
-TAKE = "local job = redis.call('LPOP', KEYS[1]); redis.call('RPUSH', KEYS[2], job); return #job"
+# RENAMENX changes nothing here, but needs the whole queue.
+TAKE = "local job = redis.call('LPOP', KEYS[1]); redis.call('RPUSH', KEYS[2], job); redis.call('RENAMENX', KEYS[1], KEYS[2]); return #job"
 
 
 @pytest.fixture

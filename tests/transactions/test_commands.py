@@ -113,7 +113,7 @@ def test_scripts_rights_and_wake_ups(sandbox):
     connection.run("EVAL", "redis.call('incr', KEYS[1]) redis.call('get', 'other')", 2, x, z)
     assert client.get(x) == b"1"
     with pytest.raises(ReplyError, match="would cover only one of several shards"):
-        connection.run("EVAL", "return redis.call('keys', '*')", 2, x, z)
+        connection.run("EVAL", "return redis.call('pubsub', 'channels')", 2, x, z)
 
     waiter.run("SUBSCRIBE", "news")
     connection.run("EVAL", "redis.call('publish', 'news', redis.call('get', KEYS[1]))", 2, x, y)

@@ -75,7 +75,7 @@ class Shard:
 
     def undo(self, texts):
         with pytest.raises(ReplyError, match="several shards|across shards"):
-            self.run(RUN, [*texts, "KEYS *"])
+            self.run(RUN, [*texts, "FLUSHALL"])
 
     def state(self, kind):
         reads = [["PEXPIRETIME"], ["OBJECT", "ENCODING"], *([["DUMP"]] if kind not in UNORDERED else [])]

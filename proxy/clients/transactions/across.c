@@ -6,6 +6,7 @@
 #include "proxy/clients/transactions/across.h"
 #include "common/base/mem.h"
 #include "common/commands/across.h"
+#include "common/commands/key_search.h"
 #include "common/resp/resp_reply.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/clients/routing/recovery.h"
@@ -34,7 +35,7 @@ struct across {
     struct backend *backend; /* of the attempt in flight, or NULL */
     int64_t begun_us;
     unsigned tries, tracked_reads, owner_checks;
-    bool was_sent, has_searched_script, is_script;
+    bool was_sent, has_searched_script, is_script, searches_keys;
     bool has_home_slot; /* a server has found an undeclared key that is confined, */
     uint16_t home_slot; /* in this slot */
     /* Of the current attempt: */
@@ -66,6 +67,7 @@ struct visit {
 static void visit_command(void *owner, const struct command_words *command, size_t len) {
     const struct visit *v = owner;
     buf_append(&v->across->lengths, &len, sizeof(len));
+    v->across->searches_keys |= command_searches_keys(command->spec);
     walk_keys(command, v->key, v->across);
 }
 
@@ -354,9 +356,16 @@ static void on_first_multi(struct request *r) {
     send_commands_and_exec(a, r);
 }
 
+/* A server coordinates any EXEC that has a list of watches, even a blank one. So one of release 0.3.0 refuses
+ * a search, instead of answering for its own shard. */
+static void demand_coordination(struct across *a) {
+    backend_name_watches(a->backend, SLICE(" "));
+}
+
 /* Joined requests need not be transactions, so the server-user may lack the right to MULTI. */
 static void send_multi(struct across *a) {
     bool asks_first = a->request.may_have_run && !a->backend->allows_multi;
+    if (a->searches_keys) demand_coordination(a);
     if (a->request.watches) watches_announce(a->request.watches, a->backend);
     const struct request *multi =
         send_first(a, SLICE("*1\r\n$5\r\nMULTI\r\n"), asks_first ? on_first_multi : request_ignore);

@@ -7,6 +7,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "common/commands/key_search.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/clients/monitor.h"
 #include "proxy/clients/private.h"
@@ -36,7 +37,7 @@ struct transaction {
     bool moved;                     /* a queued command was answered with MOVED */
     bool parted;                    /* by the server's map, its keys are on several shards */
     char at[TOPOLOGY_TEXT_MAX + 1]; /* the owner that MOVED named; "": none did */
-    bool has_scripts, needs_only_shard;
+    bool has_scripts, reads_unnamed_keys, needs_only_shard;
     size_t later_bytes;    /* of the reads that run after EXEC */
     struct places places;  /* of the watched keys and the queued commands */
     int64_t channel_place; /* of its first PUBLISH that may run on any shard, or PLACE_NONE */
@@ -180,7 +181,7 @@ bool transaction_runs_alone(const struct client *c) {
 bool transaction_fits_batch(const struct client *c) {
     const struct transaction *t = c->transaction;
     if (t == NULL || t->watches || t->amendments || t->has_scripts || t->needs_only_shard) return false;
-    return batch_has_room(c, t->places.first, t->texts.len);
+    return !t->reads_unnamed_keys && batch_has_room(c, t->places.first, t->texts.len);
 }
 
 int64_t transaction_place(const struct client *c) {
@@ -193,6 +194,7 @@ bool transaction_writes(const struct client *c) {
 
 static void keep(struct transaction *t, const struct command_spec *spec, struct slice text) {
     t->has_scripts |= (spec->acl & ACL_SCRIPTING) != 0;
+    t->reads_unnamed_keys |= command_searches_keys(spec) || spec->across->has_patterns;
     t->selects += spec->id == CMD_SELECT;
     t->writes |= (spec->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE)) != 0;
     buf_append_slice(&t->texts, text);

@@ -1,7 +1,7 @@
 /* The cursor carries the whole state, so any proxy can go on with it. Both of its forms are below 2^53, which
  * JavaScript can hold.
  *
- *      by slot    │ 1 │ position (26 bits) │ fingerprint (12) │ slot (14) │
+ *      by slot    see common/commands/key_search.h
  *      by shard   │ 0 │ fallback (1) │ cursor of the server (37 bits) │ mark (4) │ shard (10) │
  *
  * Once slots have begun to move, the scan goes by slot, with CLUSTERSCAN. That is routed and redirected like
@@ -19,13 +19,12 @@
  * keys come twice then, and none is missed. A server's cursor below 2^28 carries 8 more bits of the mark:
  * │ 1 │ mark (8) │ cursor (28) │. An older proxy passes these on, and servers ignore a cursor's high bits. */
 #include "proxy/commands/fanout/scan.h"
-#include "common/base/hex.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/commands/key_search.h"
 #include "common/resp/resp_reply.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/commands/fanout/gather.h"
-#include <stdio.h>
 
 #define SHARD_BITS       10
 #define MARK_BITS        4
@@ -33,10 +32,6 @@
 #define FALLBACK         ((uint64_t)1 << (SHARD_BITS + MARK_BITS + CURSOR_BITS))
 #define SHORT_BITS       28
 #define SHORT_FLAG       ((uint64_t)1 << (CURSOR_BITS - SHORT_BITS - 1))
-#define SLOT_BITS        14
-#define FINGERPRINT_BITS 12
-#define POSITION_BITS    26
-#define BY_SLOT          ((uint64_t)1 << (SLOT_BITS + FINGERPRINT_BITS + POSITION_BITS))
 #define EMPTY_RANGES_MAX 32
 _Static_assert(TOPOLOGY_SHARDS_MAX <= 1 << SHARD_BITS, "a cursor names any shard");
 
@@ -127,28 +122,10 @@ static bool answered(struct gather *g) {
 static bool slot_answered(struct gather *g);
 
 static void ask_slot(struct request *whole, struct scan *scan, uint64_t cursor) {
-    char tag[SLOTS_TAG_CHARS + 1], text[64];
-    unsigned slot = cursor % SLOTS_COUNT, fingerprint = cursor >> SLOT_BITS & ((1 << FINGERPRINT_BITS) - 1);
-    snprintf(text, sizeof(text), "%03x-{%s}-%llu", fingerprint, slots_tag_for(slot, tag),
-             (unsigned long long)(cursor % BY_SLOT >> (SLOT_BITS + FINGERPRINT_BITS)));
+    char text[SLOT_CURSOR_CHARS_MAX];
     scan->words[0] = SLICE("CLUSTERSCAN");
-    scan->words[1] = slice_of(text);
-    gather_place_more(whole, slot, scan->words, scan->count, slot_answered, scan);
-}
-
-/* Converts "0" or "fingerprint-{tag}-position". */
-static bool read_slot_cursor(struct slice text, uint64_t *cursor) {
-    uint64_t position, fingerprint = 0;
-    *cursor = 0;
-    if (slice_eq(text, SLICE("0"))) return true;
-    const char *dash = text.len > FINGERPRINT_BITS / 4 ? memrchr(text.ptr, '-', text.len) : NULL;
-    if (dash == NULL || !num_parse_uint64(dash + 1, (size_t)(text.ptr + text.len - dash - 1), &position) ||
-        position >> POSITION_BITS)
-        return false;
-    if (position && !hex_parse_lower((struct slice){text.ptr, FINGERPRINT_BITS / 4}, &fingerprint))
-        return false;
-    *cursor = BY_SLOT | (position << FINGERPRINT_BITS | fingerprint) << SLOT_BITS | slots_of_key(text);
-    return true;
+    scan->words[1] = slot_cursor_print(cursor, text);
+    gather_place_more(whole, cursor % SLOTS_COUNT, scan->words, scan->count, slot_answered, scan);
 }
 
 static bool lacks_clusterscan(struct slice reply) {
@@ -173,12 +150,12 @@ static bool slot_answered(struct gather *g) {
     if (merge_is_error(reply)) {
         buf_append_slice(&whole->reply, buf_slice(reply));
     } else if (!resp_token_next(&at, end, &head) || head.type != '*' || head.count != 2 ||
-               !resp_token_next(&at, end, &text) || !read_slot_cursor(text.text, &cursor)) {
+               !resp_token_next(&at, end, &text) || !slot_cursor_parse(text.text, &cursor)) {
         buf_append_str(&whole->reply, "-ERR the shard's reply to CLUSTERSCAN is not valid\r\n");
     } else {
         struct slice keys = {at, (size_t)(end - at)};
         /* A range of slots had no keys, and the next one is at another shard. */
-        if (may_ask && cursor && cursor % BY_SLOT < SLOTS_COUNT && slice_eq(keys, SLICE("*0\r\n")) &&
+        if (may_ask && cursor && cursor % SLOT_CURSOR_FLAG < SLOTS_COUNT && slice_eq(keys, SLICE("*0\r\n")) &&
             servers_owner(s, cursor % SLOTS_COUNT) != servers_owner(s, (cursor - 1) % SLOTS_COUNT) &&
             ++scan->empty_ranges < EMPTY_RANGES_MAX) {
             ask_slot(whole, scan, cursor);
@@ -194,7 +171,7 @@ static bool slot_answered(struct gather *g) {
 static bool goes_by_slot(const struct topology *map, uint64_t cursor, const struct slice *argv, int argc) {
     for (int i = 2; i < argc; i += 2)
         if (slice_is(argv[i], "slot")) return false;
-    if (cursor / BY_SLOT == 1) return !map->is_pool;
+    if (slot_cursor_is(cursor)) return !map->is_pool;
     return map->can_migrate && map->has_migrated && cursor < FALLBACK;
 }
 
@@ -216,7 +193,7 @@ void scan_run(struct client *c, const struct command_spec *spec, const struct sl
         return;
     }
     if (goes_by_slot(s->map, cursor, argv, argc)) {
-        ask_slot(deferred_create(c, spec), scan_create(argv, argc), cursor & BY_SLOT ? cursor : 0);
+        ask_slot(deferred_create(c, spec), scan_create(argv, argc), slot_cursor_is(cursor) ? cursor : 0);
         return;
     }
     unsigned shard = cursor & ((1 << SHARD_BITS) - 1);

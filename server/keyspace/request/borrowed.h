@@ -8,6 +8,7 @@
 #include "server/keyspace/keyspace.h"
 
 struct entry;
+struct exec_inner;
 
 struct borrowed_keys {
     void *owner;
@@ -21,6 +22,9 @@ struct borrowed_keys {
     const char *(*refusal)(void *owner, const struct call *call);
     /* Whether a script's command takes data to another shard, although it needs no memory on one server. */
     bool (*moves_data)(void *owner, const struct call *call);
+    /* Runs a script's command, here or at the shard of its values. That may fail or stop the trial. */
+    void (*run)(void *owner, struct exec_inner *inner, struct call *call);
+    uint64_t seed;      /* for math.random, if the script's runs must draw the same numbers; otherwise 0 */
     bool owner_is_full; /* a shard that has lent keys is over its maxmemory */
     /* The running command's result was computed ahead. Its handler takes it, and clears `has_result`. */
     bool has_result;

@@ -350,10 +350,10 @@ static void propagate_deferred(void *keyspace, int64_t where, const struct slice
 /* A tap also gets the records of a trial at once, because it may need the values as they are now. */
 static void emit(struct keyspace *ks, int db_index, const struct slice *argv, int argc) {
     struct unit *u = &ks->unit;
-    if (unlikely(ks->trial != NULL) && ks->trial->failed) return;
     if (unlikely(ks->borrowed != NULL) &&
         ks->borrowed->take_record(ks->borrowed->owner, db_index, argv, argc))
         return;
+    if (unlikely(ks->trial != NULL) && ks->trial->failed) return;
     append_to(&u->sinks[SINK_TAP], NULL, db_index, argv, argc);
     if (unlikely(u->not_to_file && u->not_to_stream)) return;
     if (unlikely(ks->trial != NULL))

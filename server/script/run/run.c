@@ -342,20 +342,21 @@ static const char *rejection_of(struct runner *r, struct call *call) {
     const char *forbidden = exec_refused_right(r->parts.exec, call);
     if (forbidden) return forbidden;
     const struct borrowed_keys *borrowed = r->parts.keyspace->borrowed;
-    if (borrowed && !shard_rules_is_search(call) &&
-        (forbidden = borrowed->refusal(borrowed->owner, call)) != NULL)
-        return forbidden;
+    if (borrowed && (forbidden = borrowed->refusal(borrowed->owner, call)) != NULL) return forbidden;
     enum hook_rank gate = HOOK_NONE;
     const char *error = ask_gates(r, call, &gate);
     bool proxied = r->session.key_share != KEY_SHARE_UNKNOWN;
     if (error) return explain_gate(r, call, gate, error);
-    if (keyspace_has_locks(call->keyspace) && !call->keyspace->follows &&
-        (error = lock_needs_check_script(call)) != NULL)
+    /* A transaction locks the keys that a pattern turns out to name. */
+    if (keyspace_has_locks(call->keyspace) && !(borrowed && shard_rules_needs_coordinator(call)) &&
+        !call->keyspace->follows && (error = lock_needs_check_script(call)) != NULL)
         return stop_for_key(r, error);
     if (r->no_memory && !r->wrote && needs_memory(call) &&
         !(r->flags & (SCRIPT_ALLOW_OOM | SCRIPT_NO_WRITES)))
         return "OOM command not allowed when used memory > 'maxmemory'.";
-    return proxied ? stop_trial(r, shard_rules_check(&r->rules, call)) : check_slot(r, call);
+    if (!proxied) return check_slot(r, call);
+    error = shard_rules_check(&r->rules, call);
+    return error && shard_rules_needs_coordinator(call) ? stop_for_key(r, error) : stop_trial(r, error);
 }
 
 static void push_rejection(struct runner *r, lua_State *L, const struct call *call, const char *error) {
@@ -437,6 +438,12 @@ static bool trial_has_failed(const struct keyspace *ks) {
     return unlikely(ks->trial != NULL) && ks->trial->failed;
 }
 
+static void run_in_transaction(struct runner *r, lua_State *L, struct call *call) {
+    const struct borrowed_keys *borrowed = call->keyspace->borrowed;
+    borrowed->run(borrowed->owner, &r->inner, call);
+    if (trial_has_failed(call->keyspace)) follow_failed_trial(r, L);
+}
+
 int run_command(lua_State *L, bool raise) {
     struct runner *r = runner_of(L);
     int count = lua_gettop(L);
@@ -459,7 +466,10 @@ int run_command(lua_State *L, bool raise) {
     if (call.spec->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE)) r->has_effects = true;
     struct resp_writer *reply = &r->session.reply;
     reply->limit_mb = reply_limit_mb(r->vm);
-    exec_inner_run(&r->inner, &call);
+    if (unlikely(call.keyspace->borrowed != NULL))
+        run_in_transaction(r, L, &call);
+    else
+        exec_inner_run(&r->inner, &call);
     if (unlikely(r->digests.running != NULL) && call.spec->flags & COMMAND_WRITE)
         write_digests_add(&r->digests, &call);
     lua_settop(L, 0); /* the arguments may have left no stack space for the reply */
@@ -645,6 +655,9 @@ void run_script(struct runner *r, struct call *call, const struct script_request
     }
     struct session *s = &r->session;
     begin(r, q->vm, call);
+    const struct borrowed_keys *borrowed = call->keyspace->borrowed;
+    if (unlikely(borrowed != NULL) && borrowed->seed)
+        memcpy(q->vm->random, &borrowed->seed, sizeof(q->vm->random));
     r->request = q;
     r->name = q->name;
     r->flags = q->flags;

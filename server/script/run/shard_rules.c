@@ -6,12 +6,16 @@
  *      KEYS, SCAN              need their pattern's pin here   refused
  *      DBSIZE, PUBSUB, …       need all slots to be here       refused
  *
+ * KEYS, SCAN, DBSIZE and the patterns of SORT may need a coordinator, which runs them over all shards.
  * A server without cluster mode has no map, so it allows only what is right under every map. */
 #include "server/script/run/shard_rules.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
+#include "common/base/num.h"
+#include "common/base/split.h"
 #include "common/commands/across.h"
 #include "common/commands/databases.h"
+#include "common/commands/key_search.h"
 #include "common/commands/keys.h"
 #include "common/slots/pins.h"
 #include "server/exec/trials.h"
@@ -40,8 +44,8 @@ static bool covers_all_shards(const struct call *call) {
     }
 }
 
-bool shard_rules_is_search(const struct call *call) {
-    return call->spec->id == CMD_KEYS || call->spec->id == CMD_SCAN;
+bool shard_rules_needs_coordinator(const struct call *call) {
+    return command_searches_keys(call->spec) || call->spec->across->has_patterns;
 }
 
 /* What all keys begin with that a search can find. */
@@ -53,6 +57,30 @@ static struct slice searched_prefix(const struct call *call) {
     while (len < pattern.len && !strchr("*?[\\", pattern.ptr[len]))
         len++;
     return (struct slice){pattern.ptr, len};
+}
+
+static bool has_all_keys_with(const struct call *call, struct slice prefix) {
+    const struct keyspace *ks = call->keyspace;
+    int slot = pins_slot_of_start(&ks->pins, call->db->number, prefix);
+    return slot >= 0 ? keyspace_serves_slot(ks, (unsigned)slot) : keyspace_serves_all_slots(ks);
+}
+
+/* A scan that a coordinator has begun must go on at one. */
+bool shard_rules_search_is_local(const struct call *call) {
+    uint64_t cursor;
+    if (keyspace_serves_all_slots(call->keyspace)) return true;
+    if (call->spec->id == CMD_SCAN && num_parse_uint64(call->argv[1].ptr, call->argv[1].len, &cursor) &&
+        slot_cursor_is(cursor))
+        return false;
+    return has_all_keys_with(call, searched_prefix(call));
+}
+
+static bool patterns_are_local(const struct call *call) {
+    for (int at = 0; (at = command_next_pattern(call->spec, call->argv, call->argc, at)) != 0;) {
+        struct slice pattern = call->argv[at];
+        if (!has_all_keys_with(call, slice_take_until(&pattern, '*'))) return false;
+    }
+    return true;
 }
 
 /* --- errors --- */
@@ -76,7 +104,7 @@ static const char *check_search(struct shard_rules *r, const struct call *call) 
     const struct keyspace *ks = call->keyspace;
     struct slice prefix = searched_prefix(call);
     int slot = pins_slot_of_start(&ks->pins, call->db->number, prefix);
-    if (slot >= 0 && keyspace_serves_slot(ks, (unsigned)slot)) return NULL;
+    if (ks->borrowed || shard_rules_search_is_local(call)) return NULL;
     if (slot >= 0 && keyspace_slot_is_moving(ks, (size_t)slot))
         return "TRYAGAIN The script searches a slot that is being moved. Nothing was executed";
     all_shards_error(r, call);
@@ -87,15 +115,17 @@ static const char *check_search(struct shard_rules *r, const struct call *call) 
     struct pin pin = pin_suggest_for_prefix(call->db->number, prefix);
     buf_append_str(&r->refusal, ", or run: torc-ctl pin ");
     pin_print_argument(&pin, &r->refusal);
-    exec_note_wanted_pin(r->exec, &pin);
     return buf_cstr(&r->refusal);
 }
 
 static const char *check_on_shard(struct shard_rules *r, const struct call *call) {
     if (call->spec->id == CMD_MIGRATE && call->keyspace->trial)
         return "A script on one of several shards may not run MIGRATE, which cannot be undone";
+    if (unlikely(call->spec->across->has_patterns) && !call->keyspace->borrowed && !patterns_are_local(call))
+        return "A BY or GET option of SORT may name keys of another shard. Begin the pattern with the {tag} "
+               "of the sorted key";
     if (!covers_all_shards(call) || keyspace_serves_all_slots(call->keyspace)) return NULL;
-    return shard_rules_is_search(call) ? check_search(r, call) : all_shards_error(r, call);
+    return command_searches_keys(call->spec) ? check_search(r, call) : all_shards_error(r, call);
 }
 
 static const char *foreign_key_error(struct shard_rules *r, int db, struct slice key) {

@@ -15,8 +15,10 @@ struct shard_rules {
     struct buf refusal;   /* the last error */
 };
 
-/* KEYS and SCAN, which are allowed if their pattern stays within a pin or {tag} of this shard. */
-bool shard_rules_is_search(const struct call *call);
+/* Whether this shard has all keys that a KEYS, SCAN or DBSIZE can find. */
+bool shard_rules_search_is_local(const struct call *call);
+/* Whether a transaction across shards could run a command that shard_rules_check has refused. */
+bool shard_rules_needs_coordinator(const struct call *call);
 /* Returns why this command of the running script would give a wrong result on one shard, or NULL. The text is
  * valid until the next call. */
 const char *shard_rules_check(struct shard_rules *r, const struct call *call);

@@ -33,10 +33,10 @@ class ScriptClient(Client):
 
 
 class UndoneClient(Client):
-    """Writes by a script that ends with KEYS, which one of several shards refuses. So each write is undone."""
+    """Writes by a script that ends with FLUSHALL, which one of several shards refuses. So each write is undone."""
 
     def write(self, db: int, key: bytes, commands: Sequence[Command]) -> None:
-        words = [word for command in (*commands, ("KEYS", "*")) for word in (len(command), *command)]
+        words = [word for command in (*commands, ("FLUSHALL",)) for word in (len(command), *command)]
         reply = self.ask(db, [("EVAL", SCRIPT, 1, key, *words)])[0]
         if "would cover only one of several shards" not in str(reply):
             raise Fault("a script on %s is not undone: %s" % (key.decode(), reply))

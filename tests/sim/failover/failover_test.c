@@ -104,6 +104,7 @@ static void transfers(uint64_t seed, int safeguards, struct world_result *result
     struct world_config config = {(enum safeguards)safeguards, seed % 3 ? 2 : 3, true, true};
     struct world *w = world_create(seed, config);
     transfers_begin(w);
+    if (seed & 2) transfers_keep_values(w);
     faults_inject(w, FAULTS);
     world_recover(w);
     world_destroy(w, result->failure);
@@ -163,6 +164,11 @@ static void random_faults_while_slots_move(void **state) {
 
 static void random_faults_during_transfers(void **state) {
     seeds_run_costly(transfers, ACKS_AND_LEASES, SEEDS);
+}
+
+static void a_crash_at_each_step_of_calls(void **state) {
+    skip_if_sanitized();
+    seeds_run(scenario_crossed_scripts, ACKS_AND_LEASES, CROSSED_CASES, NULL);
 }
 
 static void random_faults_with_a_standby_site(void **state) {
@@ -315,6 +321,7 @@ int main(void) {
         cmocka_unit_test(random_faults_with_acks_only),
         cmocka_unit_test(random_faults_while_slots_move),
         cmocka_unit_test(random_faults_during_transfers),
+        cmocka_unit_test(a_crash_at_each_step_of_calls),
         cmocka_unit_test(random_faults_with_a_standby_site),
         cmocka_unit_test(a_standby_takes_over),
         cmocka_unit_test(half_transfers_are_named),

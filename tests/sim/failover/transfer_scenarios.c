@@ -1,5 +1,6 @@
 /* See transfer_scenarios.h. With two shards, the first is the participant and the second the coordinator. */
 #include "tests/sim/failover/transfer_scenarios.h"
+#include "server/exec/trials.h"
 #include "server/keyspace/state/txn_records.h"
 #include "tests/sim/failover/client.h"
 #include "tests/sim/failover/losses.h"
@@ -268,7 +269,9 @@ void scenario_inquiry_at_deposed_primary(uint64_t seed, int safeguards, struct w
 /* A client of the proxy that sends one command. */
 struct single_command {
     struct client client;
-    char text[80];
+    char text[400];
+    int64_t number;
+    bool may_have_run;
     char reply_type; /* 0: it has no reply yet; '_' for any null */
 };
 
@@ -281,25 +284,116 @@ static unsigned write_single_command(struct client *c) {
 }
 
 static void on_single_reply(struct client *c, const struct resp_token *reply) {
-    LIST_OWNER(c, struct single_command, client)->reply_type = reply->null ? '_' : reply->type;
+    struct single_command *command = LIST_OWNER(c, struct single_command, client);
+    command->reply_type = reply->null ? '_' : reply->type;
+    command->number = reply->count;
+    command->may_have_run = reply->type != '-' || client_outcome_is_unknown(reply->text);
 }
 
+static const struct client_ops single_ops = {client_target_proxy, write_single_command, on_single_reply,
+                                             NULL};
+
 void scenario_blocked_during_handover(uint64_t seed, int safeguards, struct world_result *result) {
-    static const struct client_ops ops = {client_target_proxy, write_single_command, on_single_reply, NULL};
     struct world *w = create_pair(seed, safeguards);
     const char *first = operator_hash_tag(w, PARTICIPANT), *second = operator_hash_tag(w, COORDINATOR);
     struct single_command pop = {0}, push = {0};
     snprintf(pop.text, sizeof(pop.text), "BLPOP %sjobs %sjobs 0", first, second);
     snprintf(push.text, sizeof(push.text), "RPUSH %sjobs job", first);
-    client_start(&pop.client, w, &ops, 1000);
+    client_start(&pop.client, w, &single_ops, 1000);
     world_run(w, 200000);
     int former = world_primary(w, PARTICIPANT);
     sim_sentinel_planned_failover(w->sentinels[0].process, world_group_name(PARTICIPANT));
     await_successor(w, former);
     world_run(w, 200000);
     if (pop.reply_type) world_fail(w, "a blocked client gets a reply while its lists are empty");
-    client_start(&push.client, w, &ops, 1000);
+    client_start(&push.client, w, &single_ops, 1000);
     world_run(w, 300000);
     if (pop.reply_type != '*') world_fail(w, "a blocked client does not get a new element");
     finish(w, result);
+}
+
+/* --- calls on other shards --- */
+
+/* The second call on each list depends on the first, and so takes another round. */
+#define APPEND_SCRIPT                                                                                        \
+    "for _, k in ipairs{KEYS[1], ARGV[1]} do redis.call('RPUSH', k, 100 * redis.call('RPUSH', k, ARGV[2])) " \
+    "end return 1"
+/* The sum of the scripts' numbers, or -1 if the lists differ. */
+#define COMPARE_SCRIPT                                                                                       \
+    "local a, b, sum = redis.call('LRANGE', KEYS[1], 1, -1), redis.call('LRANGE', KEYS[2], 1, -1), 0 "       \
+    "for _, n in ipairs(a) do sum = sum + n % 100 end return table.concat(a) == table.concat(b) and sum or " \
+    "-1"
+
+static void await_reply(struct world *w, const struct single_command *command) {
+    for (int64_t us = 0; us < 2 * FAILOVER_US && !command->reply_type; us += 10000)
+        world_run(w, 10000);
+    if (!command->reply_type) world_fail(w, "a script gets no reply");
+}
+
+static void run_on_both_lists(struct world *w, struct single_command *command, const char *script) {
+    snprintf(command->text, sizeof(command->text), "EVAL \"%s\" 2 %slist %slist", script,
+             operator_hash_tag(w, 0), operator_hash_tag(w, 1));
+    command->reply_type = 0;
+    await_reply(w, command);
+}
+
+/* It changes with each step of a transaction: a stage, a lock, a commit record, a run or an answer. */
+static uint64_t progress_of(const struct world *w) {
+    uint64_t hash = 0;
+    for (int shard = 0; shard < 2; shard++) {
+        const struct server *s = w->servers[world_primary(w, shard)].server;
+        hash = hash * 31 + exec_trial_stats(s->transactions.parts.exec).begun;
+        for (enum txn_record_kind kind = 0; kind < TXN_RECORD_KINDS; kind++)
+            hash = hash * 31 + txn_record_count(&s->keyspace, kind);
+        LIST_FOR(at, next, &s->transactions.coordinator.running) {
+            hash = hash * 31 + LIST_OWNER(at, struct batch, link)->stage;
+        }
+    }
+    return hash;
+}
+
+/* Returns false if both scripts are answered before that step. */
+static bool run_steps(struct world *w, const struct single_command scripts[2], uint64_t steps) {
+    for (int64_t us = 0; steps && us < FAILOVER_US; us += 50) {
+        if (scripts[0].reply_type && scripts[1].reply_type) return false;
+        uint64_t before = progress_of(w);
+        world_run(w, 50);
+        steps -= progress_of(w) != before;
+    }
+    return true;
+}
+
+void scenario_crossed_scripts(uint64_t seed, int safeguards, struct world_result *result) {
+    struct world *w = create(1 + (seed - 1) / CROSSED_CASES, safeguards, 2, false);
+    struct single_command scripts[2] = {0}, checker = {0};
+    uint64_t step = seed * 7 % CROSSED_CASES / 2 + 1; /* so that a few seeds reach far apart */
+    transfers_restrict(w, 0, ALL_ACCOUNTS);
+    transfers_keep_values(w);
+    client_start(&checker.client, w, &single_ops, 1000);
+    run_on_both_lists(w, &checker, "for i = 1, 2 do redis.call('RPUSH', KEYS[i], 'a-first-element') end");
+    for (int i = 0; i < 2; i++) {
+        snprintf(scripts[i].text, sizeof(scripts[i].text), "EVAL \"%s\" 1 %slist %slist %d", APPEND_SCRIPT,
+                 operator_hash_tag(w, i), operator_hash_tag(w, !i), i ? 10 : 1);
+        client_start(&scripts[i].client, w, &single_ops, 1000);
+    }
+    if (run_steps(w, scripts, step)) {
+        if (step == CROSSED_CASES / 2) world_fail(w, "the scripts take more steps than there are cases");
+        kill_primary(w, (int)(seed % 2));
+    } else if (scripts[0].reply_type != ':' || scripts[1].reply_type != ':' ||
+               w->servers[world_primary(w, 0)].server->transactions.stats.rounds < 2) {
+        world_fail(w, "without any fault, a script fails or sends no calls");
+    }
+    await_reply(w, &scripts[0]);
+    await_reply(w, &scripts[1]);
+    world_heal(w);
+    transfers_settle(w);
+    transfers_restrict(w, 0, ALL_ACCOUNTS);
+    run_on_both_lists(w, &checker, COMPARE_SCRIPT);
+    if (checker.reply_type != ':' || checker.number < 0) world_fail(w, "the lists differ");
+    for (int i = 0; i < 2; i++) {
+        int64_t runs = i ? checker.number / 10 : checker.number % 10;
+        if (runs < (scripts[i].reply_type == ':') || runs > scripts[i].may_have_run)
+            world_fail(w, "a script with the reply '%c' has run %d times", scripts[i].reply_type, (int)runs);
+    }
+    world_destroy(w, result->failure);
 }

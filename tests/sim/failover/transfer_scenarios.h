@@ -34,5 +34,10 @@ void scenario_inquiry_at_deposed_primary(uint64_t seed, int safeguards, struct w
 /* A client blocks on lists of two shards. The first shard hands over to a replica, and then gets an element.
  */
 void scenario_blocked_during_handover(uint64_t seed, int safeguards, struct world_result *result);
+/* Two scripts begin on different shards, and each calls the other's list. A seed kills one of the primaries
+ * at one step, and CROSSED_CASES seeds in a row cover both at every step. Further seeds have other timings.
+ */
+#define CROSSED_CASES 80
+void scenario_crossed_scripts(uint64_t seed, int safeguards, struct world_result *result);
 
 #endif

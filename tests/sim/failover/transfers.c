@@ -47,7 +47,7 @@ struct transfers {
     struct ledger ledger;
     struct customer customers[WRITERS + READERS];
     struct client opener;
-    bool is_open;
+    bool is_open, keeps_values;
     unsigned kinds, accounts; /* see transfers_restrict */
     unsigned served;          /* a bit for each kind that has succeeded since expect_service */
     bool shared_batch, shared_pops;
@@ -399,11 +399,17 @@ const struct batch *transfers_await(struct world *w, enum batch_stage stage, int
 static void poll(struct world *w) {
     for (int i = 0; i < w->server_count; i++) {
         if (!coordinates(w, i)) continue;
+        if (w->transfers->keeps_values) w->servers[i].server->transactions.bytes_max = 1024;
         FOR_RUNNING_BATCHES(b, w->servers[i].server) {
             if (b->request_count > 1 && !b->read_only)
                 *(b->pops ? &w->transfers->shared_pops : &w->transfers->shared_batch) = true;
         }
     }
+}
+
+void transfers_keep_values(struct world *w) {
+    w->transfers->keeps_values = true;
+    poll(w);
 }
 
 bool transfers_have_shared_batches(const struct world *w) {

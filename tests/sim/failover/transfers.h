@@ -32,6 +32,8 @@ void transfers_begin(struct world *w);
 /* From now on clients send only these kinds of requests, and write only to these accounts (a bit for each).
  * Without migrations, account n is on shard n % shards. */
 void transfers_restrict(struct world *w, unsigned kinds, unsigned accounts);
+/* From now on nearly every value counts as large, so that scripts send their calls to its shard. */
+void transfers_keep_values(struct world *w);
 /* Runs until a batch that writes has reached this stage, for a second at most. The batch is valid until the
  * world runs again; NULL: there was none. *coordinator is set to its server. */
 const struct batch *transfers_await(struct world *w, enum batch_stage stage, int *coordinator);

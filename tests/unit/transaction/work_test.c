@@ -10,10 +10,13 @@
 #include "tests/unit/support/test.h"
 #include <stdio.h>
 
-#define SHARDS     3
-#define WORDS_MAX  32
-#define KEY_NAMES  "abcdefgh" /* b and f are on shard 0, c and g on shard 1, the others on shard 2 */
-#define KEYS       8
+#define SHARDS    3
+#define WORDS_MAX 32
+#define KEY_NAMES "abcdefgh" /* b and f are on shard 0, c and g on shard 1, the others on shard 2 */
+#define KEYS      8
+#define STAYING_LIMIT                                                                                        \
+    2048 /* a transaction-max-bytes with which a value of a few elements counts as large                     \
+          */
 #define MEMBERS    3000
 #define STEP_BYTES (80 << 10)
 
@@ -33,6 +36,8 @@ struct fixture {
     struct buf reply, expected;
     struct rng rng;
     uint64_t bytes_max;
+    size_t rounds,
+        last_round; /* of calls, in all requests; the work is given up after that one, unless it is 0 */
     size_t lent_bytes, written_bytes, steps; /* of the last request */
 };
 
@@ -149,18 +154,45 @@ static void apply(struct fixture *f, struct work *w, size_t part) {
     work_writes_destroy(&writes);
 }
 
-static const char *commit(struct fixture *f, struct work *w, struct server *coordinator) {
+static const char given_up[] = "the work was given up";
+
+static void answer(struct fixture *f, struct work *w, size_t part) {
+    struct buf answers = {0};
+    if (work_part(w, part)->questions.len == 0) return;
+    assert_null(work_answer(server_of(f, w, part)->context, buf_slice(&work_part(w, part)->questions), false,
+                            &answers));
+    assert_true(work_add_answers(w, part, buf_slice(&answers)));
+    f->lent_bytes += answers.len;
+    buf_deinit(&answers);
+}
+
+static const char *attempt(struct fixture *f, struct work *w, struct server *coordinator) {
     const char *error = NULL;
     enum work_progress progress;
-    f->lent_bytes = f->written_bytes = f->steps = 0;
     for (size_t part = 1; part < work_part_count(w); part++)
         if ((error = borrow(f, w, part)) != NULL) return error;
-    while ((progress = work_step(w)) == WORK_AGAIN)
-        f->steps++;
-    if (progress == WORK_FAILED) return work_error(w);
-    work_unit_begin(coordinator->context);
-    work_execute(w, &coordinator->engine.session);
-    work_unit_end(coordinator->context);
+    for (;; work_rewind(w)) {
+        while ((progress = work_step(w)) == WORK_AGAIN)
+            f->steps++;
+        if (progress == WORK_FAILED) return work_error(w);
+        work_unit_begin(coordinator->context);
+        work_execute(w, &coordinator->engine.session);
+        work_unit_end(coordinator->context);
+        if (!work_takes_round(w, 0)) return NULL;
+        for (size_t part = 1; part < work_part_count(w); part++)
+            answer(f, w, part);
+        if (++f->rounds == f->last_round) return given_up;
+    }
+}
+
+static const char *commit(struct fixture *f, struct work *w, struct server *coordinator) {
+    const char *error;
+    f->lent_bytes = f->written_bytes = f->steps = 0;
+    for (; (error = attempt(f, w, coordinator)) == NULL && work_was_undone(w); work_restart(w)) {
+        assert_true(work_missed_keys(w));
+        assert_null(work_add_missed_keys(w, &(struct work_map){NULL, shard_of, work_part(w, 0)->shard}));
+    }
+    if (error) return error;
     for (size_t part = 1; part < work_part_count(w); part++)
         apply(f, w, part);
     assert_true(work_reply(w, &coordinator->engine.session));
@@ -273,8 +305,15 @@ static void blank_consumer_times(struct buf *reply) {
     }
 }
 
+/* A request with calls is first given up after each of its rounds, which must leave no trace. */
 static void check(struct fixture *f, int shard, const char *request) {
-    const char *reply = run_across(f, shard, request);
+    const char *reply = given_up;
+    for (size_t rounds = 1; reply == given_up; rounds++) {
+        f->last_round = f->rounds + rounds;
+        reply = run_across(f, shard, request);
+        if (reply == given_up) compare_keys(f, request);
+    }
+    f->last_round = 0;
     if (reply != f->reply.ptr) fail_msg("%s: %s", request, reply);
     engine_run(&f->one.engine, queue(&f->one.engine, request));
     blank_consumer_times(&f->reply);
@@ -453,6 +492,8 @@ static void random_requests_act_as_on_one_server(void **state) {
     struct buf request = {0};
     for (int round = 0; round < test_rounds(4500); round++) {
         const char *const *family = families[round / 300 % 5];
+        f->bytes_max =
+            family == lists || family == zsets ? (uint64_t)STAYING_LIMIT << round % 2 * 10 : 64 << 20;
         if (round % 100 == 0) check(f, 0, "DEL a b c d e f g h");
         uint8_t proto = (uint8_t)(2 + rng_below(&f->rng, 2));
         int shard = (int)rng_below(&f->rng, SHARDS);
@@ -465,6 +506,28 @@ static void random_requests_act_as_on_one_server(void **state) {
         check(f, shard, buf_cstr(&request));
         advance(f, (int64_t)rng_below(&f->rng, 4));
     }
+    buf_deinit(&request);
+}
+
+/* The last commands need each list at the coordinator, so all earlier writes are calls. */
+static void all_short_sequences_of_calls_act_as_on_one_server(void **state) {
+    static const char *const calls[] = {"LPUSH b x",     "LTRIM b 1 -1",  "RPOPLPUSH b c", "RPOPLPUSH c b",
+                                        "RPOPLPUSH b f", "RPOPLPUSH f a", "RENAME b f",    "RENAME f c",
+                                        "DEL b c",       "LREM f 0 x",    "DBSIZE"};
+    const size_t count = sizeof(calls) / sizeof(*calls), sequences = count * count * count;
+    struct fixture *f = *state;
+    struct buf request = {0};
+    f->bytes_max = STAYING_LIMIT;
+    for (size_t i = 0; i < sequences; i++) {
+        check(f, 2,
+              "DEL a b c f;RPUSH b first-element-of-b second-element-of-b;RPUSH c "
+              "the-only-element-of-the-list-c");
+        buf_clear(&request);
+        buf_printf(&request, "%s;%s;%s;LREM b 0 y;LREM c 0 y;LMPOP 4 f c b a LEFT", calls[i % count],
+                   calls[i / count % count], calls[i / count / count]);
+        check(f, 2, buf_cstr(&request));
+    }
+    assert_true(f->rounds > sequences);
     buf_deinit(&request);
 }
 
@@ -488,6 +551,7 @@ static void pops_and_moves_copy_no_large_value(void **state) {
                                            "LMPOP 2 c b LEFT COUNT 3",
                                            "LPUSH b x;RPOPLPUSH b c;LLEN b;LLEN c",
                                            "RPUSH b y;ZINCRBY f 1 m;SADD g m",
+                                           "LSET b 5 x;RPOPLPUSH b a;DEL a",
                                            "SMOVE g d m",
                                            "SREM g x;SMOVE d g m",
                                            "ZMPOP 2 a f MAX COUNT 2",
@@ -602,8 +666,6 @@ static void values_beyond_the_limit_are_refused(void **state) {
 static void commands_for_all_keys_are_refused(void **state) {
     struct fixture *f = *state;
     assert_non_null(strstr(run_across(f, 2, "SET a 1;SET b 1;FLUSHALL"), "ERR not allowed across shards"));
-    assert_non_null(strstr(run_across(f, 2, "SET a 1;SET b 1;KEYS *"), "ERR not allowed across shards"));
-    assert_non_null(strstr(run_across(f, 2, "SORT a BY w:* STORE b"), "ERR undeclared key"));
     compare_keys(f, "nothing");
 }
 
@@ -627,6 +689,7 @@ static void damaged_writes_are_noticed_before_anything_is_applied(void **state) 
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(random_requests_act_as_on_one_server, up, down),
+        cmocka_unit_test_setup_teardown(all_short_sequences_of_calls_act_as_on_one_server, up, down),
         cmocka_unit_test_setup_teardown(pops_and_moves_copy_no_large_value, up, down),
         cmocka_unit_test_setup_teardown(large_values_of_each_type_travel_in_steps, up, down),
         cmocka_unit_test_setup_teardown(values_keep_their_encoding, up, down),

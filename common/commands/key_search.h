@@ -1,0 +1,27 @@
+/* The commands that look for keys, and the cursor with which a proxy or a coordinator scans slot by slot. It
+ * is that of CLUSTERSCAN as a number below 2^53, which JavaScript and Lua can hold:
+ *
+ *      │ 1 │ position (26 bits) │ fingerprint (12) │ slot (14) │ */
+#ifndef TORC_COMMANDS_KEY_SEARCH_H
+#define TORC_COMMANDS_KEY_SEARCH_H
+
+#include "commands/command_ids.h"
+#include "common/commands/command.h"
+
+static inline bool command_searches_keys(const struct command_spec *spec) {
+    return spec->id == CMD_KEYS || spec->id == CMD_SCAN || spec->id == CMD_DBSIZE;
+}
+
+#define SLOT_CURSOR_FLAG      ((uint64_t)1 << 52)
+#define SLOT_CURSOR_CHARS_MAX 64
+
+static inline bool slot_cursor_is(uint64_t cursor) {
+    return cursor / SLOT_CURSOR_FLAG == 1;
+}
+
+/* The argument for CLUSTERSCAN, in `room`. The cursor 0 is the start of slot 0. */
+struct slice slot_cursor_print(uint64_t cursor, char room[SLOT_CURSOR_CHARS_MAX]);
+/* Converts the "0" or "fingerprint-{tag}-position" of its reply. */
+bool slot_cursor_parse(struct slice text, uint64_t *cursor);
+
+#endif

@@ -1,0 +1,149 @@
+/* KEYS, DBSIZE and SCAN over all shards. The first one makes every shard a participant of the next attempt.
+ * There a search is a question (work_rounds.c), so it sees the transaction's writes so far.
+ *
+ * Keys that are not locked may change between two runs. So the coordinator keeps its own shard's answers too,
+ * and each run sees the same. A search is never guessed, nor sent after a guess. */
+#include "common/base/num.h"
+#include "common/base/panic.h"
+#include "common/commands/key_search.h"
+#include "common/resp/resp_reply.h"
+#include "server/script/run/shard_rules.h"
+#include "server/transaction/work_int.h"
+
+#define RANGES_MAX    8 /* of slots, in one SCAN */
+#define DEFAULT_COUNT 10
+#define RAISED_MAX                                                                                           \
+    1000 /* each SCAN takes a round, so their COUNT grows to this; `unpack` takes that many                  \
+          */
+
+/* After a miss, a command does not have its real effect. */
+void work_search_note_command(struct work *w, const struct command_words *words) {
+    struct work_rounds *rounds = w->rounds;
+    if (!w->searches || !(words->spec->flags & COMMAND_WRITE)) return;
+    buf_clear(&rounds->identity);
+    fields_put_number(&rounds->identity, rounds->run.history);
+    fields_put_number(&rounds->identity, work_missed_keys(w));
+    work_put_command(&rounds->identity, words);
+    rounds->run.history = hash_slice(&w->context->keyspace->secret, buf_slice(&rounds->identity));
+}
+
+/* The part's reply. It is empty if that is not known yet. */
+static struct slice search_at(struct work *w, size_t part, struct exec_inner *inner, struct call *call) {
+    work_put_call(w, call, 0);
+    fields_put_number(&w->rounds->identity, part);
+    fields_put_number(&w->rounds->identity, w->rounds->run.history);
+    struct work_answer *answer = work_answer_of(w, &w->found);
+    if (part != OWN_PART) {
+        work_ask(w, part, QUESTION_CALL, answer, NULL);
+    } else if (answer->bytes.len == 0) {
+        exec_inner_run(inner, call);
+        if (resp_writer_overflowed(call->reply)) {
+            resp_writer_deinit(call->reply);
+            resp_error(call->reply, "ERR The command's reply exceeds the script's memory limit");
+        }
+        fields_put_number(&answer->bytes, resp_writer_bytes(call->reply));
+        resp_writer_move(call->reply, &answer->bytes);
+        w->rounds->bytes += answer->bytes.len;
+    }
+    return work_answer_reply(answer);
+}
+
+static void search_all(struct work *w, struct exec_inner *inner, struct call *call) {
+    struct work_merge merge = {0};
+    for (size_t part = 0; part < w->shard_count; part++)
+        work_merge_add(&merge, search_at(w, part, inner, call));
+    work_merge_end(&merge, call->spec->id == CMD_KEYS ? SPLIT_GATHER : SPLIT_SUM, call->reply);
+}
+
+/* --- SCAN --- */
+
+static size_t part_of_slot(const struct work *w, unsigned slot) {
+    int shard = w->map.shard_of(w->map.owner, slot);
+    size_t part = w->shard_count - 1;
+    while (part != OWN_PART && w->shards[part].part.shard != shard)
+        part--;
+    return part;
+}
+
+/* Returns 0 if the words are wrong. */
+static uint64_t count_of(const struct call *call) {
+    int64_t count = DEFAULT_COUNT;
+    if (call->argc % 2) return 0;
+    for (int i = 2; i < call->argc; i += 2) {
+        struct slice value = call->argv[i + 1];
+        if (slice_is(call->argv[i], "slot")) return 0;
+        if (slice_is(call->argv[i], "count") && (!num_parse_int64(value.ptr, value.len, &count) || count < 1))
+            return 0;
+    }
+    return (uint64_t)count;
+}
+
+/* Takes a reply of CLUSTERSCAN. Returns false if it is an error, or not known. */
+static bool take_page(struct slice reply, uint64_t *cursor, struct work_merge *keys) {
+    const char *at = reply.ptr, *end = at + reply.len;
+    struct resp_token head, text;
+    bool is_page = resp_token_next(&at, end, &head) && head.type == '*' && resp_token_next(&at, end, &text) &&
+                   slot_cursor_parse(text.text, cursor);
+    work_merge_add(keys, is_page ? (struct slice){at, (size_t)(end - at)} : reply);
+    return is_page;
+}
+
+/* It goes on at the next shard while it has few keys, so that one call finds all of a small database. */
+static void scan_ranges(struct work *w, struct exec_inner *inner, struct call *call, uint64_t cursor,
+                        uint64_t count) {
+    char position[SLOT_CURSOR_CHARS_MAX], digits[NUM_INT64_CHARS_MAX];
+    struct slice *argv = mem_alloc(((size_t)call->argc + 2) * sizeof(*argv));
+    struct work_merge keys = {0};
+    struct call step = *call;
+    memcpy(argv, call->argv, (size_t)call->argc * sizeof(*argv));
+    argv[0] = SLICE("CLUSTERSCAN");
+    argv[step.argc++] = SLICE("COUNT");
+    argv[step.argc++] = (struct slice){digits, num_format_uint64(digits, count)};
+    step.argv = argv;
+    step.spec = command_by_id(CMD_CLUSTERSCAN);
+    for (int i = 0; i < RANGES_MAX; i++) {
+        size_t part = part_of_slot(w, cursor % SLOTS_COUNT);
+        argv[1] = slot_cursor_print(cursor, position);
+        if (!take_page(search_at(w, part, inner, &step), &cursor, &keys)) break;
+        if (cursor == 0 || (uint64_t)keys.sum >= count || part_of_slot(w, cursor % SLOTS_COUNT) == part)
+            break;
+    }
+    if (!keys.has_failed) {
+        resp_array(call->reply, 2);
+        resp_bulk_int(call->reply, (int64_t)cursor);
+    }
+    work_merge_end(&keys, SPLIT_GATHER, call->reply);
+    mem_free(argv);
+}
+
+/* A cursor of another form begins the scan anew. */
+static void scan(struct work *w, struct exec_inner *inner, struct call *call) {
+    uint64_t cursor, count = count_of(call), scans = w->rounds->run.scans++;
+    uint64_t raised = call->flags & CALL_IN_SCRIPT ? DEFAULT_COUNT * scans * scans : 0;
+    if (raised > RAISED_MAX) raised = RAISED_MAX;
+    if (!num_parse_uint64(call->argv[1].ptr, call->argv[1].len, &cursor))
+        resp_error(call->reply, "ERR invalid cursor");
+    else if (count == 0)
+        exec_inner_run(inner, call); /* for its error */
+    else
+        scan_ranges(w, inner, call, slot_cursor_is(cursor) ? cursor : 0, count > raised ? count : raised);
+}
+
+bool work_search(struct work *w, struct exec_inner *inner, struct call *call) {
+    if (likely(!command_searches_keys(call->spec))) return false;
+    if ((call->flags & CALL_IN_SCRIPT) && shard_rules_search_is_local(call)) return false;
+    must(w->needs_trial);
+    /* After a miss, the next attempt may not search at all. */
+    if (!w->searches && !work_missed_keys(w)) w->wants_more = w->wants_all_shards = true;
+    if (!w->searches || work_has_questions(w)) {
+        work_stop_run(w, call);
+        return true;
+    }
+    (call->spec->id == CMD_SCAN ? scan : search_all)(w, inner, call);
+    if (work_has_questions(w)) exec_trial_stop(w->context->exec, "");
+    return true;
+}
+
+bool work_searches(const struct work *w) {
+    return w->searches;
+}
