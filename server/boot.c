@@ -11,6 +11,7 @@
 #include "server/fresh/position.h"
 #include "server/keyspace/lifecycle.h"
 #include "server/observe/feed_check.h"
+#include "server/pubsub/ordering.h"
 #include "server/server_int.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -202,6 +203,8 @@ static bool take_verb(void *owner, enum verb verb, struct call *call) {
     case VERB_POSITION: position_tell(&s->migration, call); return true;
     case VERB_WRITES: write_digests_tell(&s->scripts.runner.digests, call); return true;
     case VERB_RECEIPT: return receipts_take_inquiry(s->receipts, call, s->guard.state == GUARD_PRIMARY);
+    case VERB_ORDER: return ordering_add_publisher(s->pubsub, call);
+    case VERB_FEED: return ordering_add_feed(s->pubsub, call);
     default: return transactions_take_verb(&s->transactions, verb, call);
     }
 }

@@ -55,6 +55,7 @@
 #include "proxy/commands/local/config.h"
 #include "proxy/commands/local/local.h"
 #include "proxy/commands/places.h"
+#include "proxy/commands/publish_order.h"
 #include "proxy/commands/search/route.h"
 #include "proxy/commands/stats/heat.h"
 #include "proxy/regional/regional.h"
@@ -618,6 +619,9 @@ static bool must_wait(const struct way *way) {
     if (unlikely(c->subscriber != NULL) && subscriptions_pending(c) &&
         way->spec->route_kind != ROUTE_KIND_SUBSCRIPTION)
         return true; /* it may publish to itself */
+    if (unlikely(way->spec->acl & (ACL_PUBSUB | ACL_SCRIPTING)) &&
+        publish_order_waits(way->client, way->spec, way->argv, way->argc, way->places.first))
+        return true;
     if (way->spec->route == ROUTE_LOCAL || way->spec->route == ROUTE_REFUSED) return local_waits(way->spec);
     /* A command for all shards would arrive before an earlier one that is redirected or halted. */
     return way->spec->id == CMD_WATCH || needs_own(way) || way->spec->route == ROUTE_ALL_SHARDS;

@@ -54,6 +54,7 @@ struct proxy_options {
     struct conf_output_limits output_limits;
     bool protected_mode;
     bool require_script_checks; /* with several shards, scripts run only on servers that check them */
+    bool spread_publish;        /* PUBLISH goes to the slot of its channel, also in a deployment */
     bool atomic_multikey;       /* MGET, MSET, DEL and the like are never split */
     char *requirepass;          /* what clients say; NULL: nothing */
     char *requirepass_next;     /* accepted beside it while the password changes; may be NULL */

@@ -332,6 +332,8 @@ void backend_greet(struct backend *b) {
     if (b->upstream->primary) backend_send_own(b, &SLICE("READONLY"), 1, request_ignore);
     if (b->is_private) backend_send_own(b, (struct slice[]){SLICE("CLIENT"), SLICE("ID")}, 2, on_client_id);
     if (!sentinel && !b->is_private && !conns_are_side(b->conns_id) && !has_copies) offer(b, VERB_HALT);
+    if (!sentinel && !conf->spread_publish && topology_is_deployment(*b->upstream->traffic->map))
+        offer(b, VERB_ORDER);
     bool asks_for_checks = conf->require_script_checks && !sentinel;
     if (b->credentials || b->coordinates || asks_for_checks) tell_share(b);
     if (asks_for_checks) greet(b, GREETING_PAUSE, &SLICE("PING"), 1);

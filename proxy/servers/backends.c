@@ -88,10 +88,11 @@ struct backend *backend_coordinating(struct upstream *u, int db, uint8_t proto, 
     return backend_start(b);
 }
 
+/* A replica that has just restarted may be the next primary, so the caller decides how often to try it. */
 struct backend *backend_for_pushes(struct upstream *u,
                                    void (*pushed)(struct backend *b, struct slice message),
                                    void (*broken)(struct backend *b)) {
-    struct backend *b = upstream_is_down(u) ? NULL : create(u, 0, 3, NULL, NULL, broken);
+    struct backend *b = upstream_is_down(u) && !u->primary ? NULL : create(u, 0, 3, NULL, NULL, broken);
     if (b) b->pushed = pushed;
     return b;
 }
@@ -188,7 +189,8 @@ void backends_demote(struct upstream *u, bool has_stepped_down) {
     LIST_EACH(struct backend, b, &u->backends, all) {
         b->retired = b->is_private && b->first && (b->holder || b->coordinates) && b->state == BACKEND_UP &&
                      b->greetings == 0;
-        if (b->is_private && !b->retired) backend_close(b, "it is a replica now");
+        if (b->is_private && !b->retired && !b->understands[VERB_FEED])
+            backend_close(b, "it is a replica now");
     }
     u->identity.stepped_down = has_stepped_down;
     if (u->outstanding && u->identity.has_guard) ask_identity(u);

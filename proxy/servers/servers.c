@@ -212,12 +212,14 @@ static void empty_into(struct spares *spares, struct upstream *u) {
     put(spares, u);
 }
 
-/* A shard that has given up its last slot may still have messages on their way to the proxy. */
+/* A shard that has given up its last slot, or a former primary, may still have messages on their way to the
+ * proxy. */
 static void unmap(struct servers *s, struct upstream *u) {
     bool emptied = s->map->has_migrated && topology_shard_named(s->map, slice_of(u->shard)) == TOPOLOGY_NONE;
     u->primary = NULL;
     add_unmapped(s, u);
-    if (u->push_conn && !emptied) backend_close(u->push_conn, "its server left the map");
+    if (u->push_conn && !emptied && !u->push_conn->understands[VERB_FEED])
+        backend_close(u->push_conn, "its server left the map");
 }
 
 /* Marks ejected servers as out in the ring. */

@@ -67,6 +67,9 @@ struct topology {
 
     uint64_t revoked[TOPOLOGY_PASSWORDS]; /* see proxy/servers/map/revocations.h */
     struct confinement confinement;       /* from the record */
+    struct pins channel_homes;            /* from the record; see common/sites/channels.h */
+    uint64_t record_version;
+    uint64_t copy_id; /* of the move that is copying; 0: none is */
 };
 
 /* Return an empty map, or a copy that may be changed, with one reference. */

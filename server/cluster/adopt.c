@@ -14,6 +14,7 @@
 #include "common/conf/conf_file.h"
 #include "common/protocol/own_requests.h"
 #include "common/record/record.h"
+#include "common/sites/channels.h"
 #include "common/slots/slot_digest.h"
 #include "server/cluster/cluster_int.h"
 #include "server/keyspace/request/watch.h"
@@ -25,6 +26,7 @@ struct cluster *cluster_create(void) {
     c->self = CLUSTER_NOBODY;
     c->shard = SLOT_MAP_NONE;
     bus_init(&c->bus);
+    relay_init(&c->relay);
     return c;
 }
 
@@ -72,6 +74,10 @@ bool cluster_has_local_messages(const struct cluster *c) {
     return pubsub_count(c->parts.pubsub, PUBSUB_SHARD) || pubsub_notifies(c->parts.pubsub);
 }
 
+bool cluster_feeds_follow(const struct cluster *c, uint64_t move_id) {
+    return ordering_feeds_follow(c->parts.pubsub, move_id);
+}
+
 bool cluster_start(struct cluster *c, const struct cluster_parts *parts) {
     c->parts = *parts;
     if (!c->conf.enabled) return true;
@@ -85,17 +91,20 @@ bool cluster_start(struct cluster *c, const struct cluster_parts *parts) {
     c->bus.pool = parts->pool;
     c->bus.credentials = parts->credentials;
     c->bus.owner = parts->owner;
-    bundles_start(parts->pubsub, &(struct bundle_cluster){c, parts->io, deployment_map, forward, awaits});
+    bundles_start(parts->pubsub, &(struct bundle_cluster){c, parts->io, deployment_map, forward, awaits,
+                                                          &c->channel_homes, relay_is_needed, relay_add});
     return cluster_load(c);
 }
 
 static bool cluster_stop(void *self) {
     struct cluster *c = self;
+    if (c->started) relay_stop(c);
     return bus_stop(&c->bus);
 }
 
 void cluster_destroy(struct cluster **c) {
     mem_free((*c)->ids);
+    relay_deinit(&(*c)->relay);
     bus_deinit(&(*c)->bus);
     slot_map_deinit(&(*c)->map);
     mem_free_sized(*c, sizeof(**c));
@@ -321,10 +330,32 @@ const struct cluster_homes *cluster_homes(const struct cluster *c) {
     return &c->homes;
 }
 
+static void announce_role(struct cluster *c, uint64_t version, const struct record_group *group,
+                          const char *member) {
+    bool is_primary = strcmp(group->primary, member) == 0;
+    if (is_primary != c->is_named_primary)
+        ordering_announce(c->parts.pubsub, version, is_primary ? group->name : "");
+    c->is_named_primary = is_primary;
+}
+
+/* Call before `map` is adopted. */
+static void announce_slots(struct cluster *c, const struct slot_map *map, int self) {
+    bool is_announced[SLOT_MAP_SHARDS_MAX] = {false};
+    if (self == CLUSTER_NOBODY || !c->is_named_primary) return;
+    for (unsigned slot = 0; slot < SLOTS_COUNT; slot++) {
+        uint16_t former = c->map.owner[slot];
+        bool owns = map->owner[slot] == map->members[self].shard;
+        if (owns == cluster_serves(c, slot) || former == SLOT_MAP_NONE || is_announced[former]) continue;
+        is_announced[former] = true;
+        ordering_announce(c->parts.pubsub, map->epoch, owns ? c->map.shards[former].name : "");
+    }
+}
+
 void cluster_take_record(struct cluster *c, const struct record *r, const struct record_group *group,
                          const char *member) {
     struct slot_map map;
     struct buf error = {0};
+    announce_role(c, r->version, group, member);
     /* A record without slots leaves the server's own map alone, but it does replace that of an earlier
      * record. */
     if (!c->started || (r->owner == NULL && r->releaser == NULL && !c->recorded)) return;
@@ -336,7 +367,11 @@ void cluster_take_record(struct cluster *c, const struct record *r, const struct
         c->recorded = true;
         bool imports = r->move.state == MOVE_COPY && group && strcmp(r->move.target, group->name) == 0;
         c->incoming_slots = imports ? r->move.slots : (struct slot_set){.bits = {0}};
-        if (!same) cluster_adopt(c, &map, self);
+        if (!same) {
+            announce_slots(c, &map, self);
+            cluster_adopt(c, &map, self);
+        }
+        channels_read_homes(&c->channel_homes, r);
         take_ids(c, r);
         take_homes(&c->homes, r, group);
         bus_start_probing(&c->bus);
@@ -392,9 +427,10 @@ static bool is_enabled(void *self) {
     return cluster_enabled(self);
 }
 
-static void before_replies(void *self, struct loop *loop) {
-    const struct cluster *c = self;
+static void send_messages(void *self, struct loop *loop) {
+    struct cluster *c = self;
     if (c->started) bundles_end_turn(c->parts.pubsub);
+    if (!list_empty(&c->relay.queues)) relay_run(c);
 }
 
 const struct module cluster_module = {
@@ -402,7 +438,7 @@ const struct module cluster_module = {
     .bind = bind_commands,
     .info = cluster_register_info,
     .in_use = is_enabled,
-    .step = {[STAGE_BEFORE_REPLIES] = before_replies},
+    .step = {[STAGE_PREPARE] = send_messages, [STAGE_BEFORE_REPLIES] = send_messages},
     .stop = cluster_stop,
     .stop_phase = STOP_CONNECTIONS,
 };

@@ -6,6 +6,7 @@
 #include "server/cluster/bus.h"
 #include "server/cluster/cluster.h"
 #include "server/cluster/homes.h"
+#include "server/cluster/relay.h"
 
 #define CLUSTER_ID_CHARS 40
 #define CLUSTER_NOBODY   (-1)
@@ -37,6 +38,9 @@ struct cluster {
     uint64_t shown_digest;          /* of the slots that are not hidden (common/slots/slot_digest.h) */
     uint64_t pins_salt;
     struct bus bus;
+    struct relay relay;
+    struct pins channel_homes;          /* see common/sites/channels.h */
+    bool is_named_primary;              /* by the last record, also without cluster mode */
     bool crossing;                      /* see cluster_passed_crossing */
     char error[SLOT_MAP_HOST_MAX + 64]; /* the gate's last */
     struct cluster_homes homes;

@@ -6,6 +6,7 @@
 #include "common/acl/rights.h"
 #include "common/commands/describe.h"
 #include "server/cluster/cluster_int.h"
+#include "server/keyspace/request/unit.h"
 #include "server/pubsub/bundle.h"
 
 bool cluster_is_on(struct call *call) {
@@ -99,13 +100,47 @@ static bool may_deliver(const struct cluster *c, const struct session *s, struct
     return password.len && strcmp(s->user->name, members_user ? members_user : "default") == 0;
 }
 
+/* Subscribers at replicas get sharded messages with the replication stream. */
+static void replicate_entry(struct call *call, const struct relay_entry *e) {
+    if (e->kind != RELAY_FOREIGN || call->keyspace->paused) return;
+    unit_route(call->keyspace, false, true);
+    unit_journal_before(call->keyspace, call->db, (struct slice[]){SLICE("SPUBLISH"), e->channel, e->text},
+                        3);
+    unit_route(call->keyspace, true, true);
+}
+
+/* See relay.h. */
+static void take_batch(struct cluster *c, struct call *call) {
+    struct fields in = {.rest = call->argv[2]};
+    unsigned slot = (unsigned)fields_number(&in, SLOTS_COUNT - 1);
+    struct fields checked = in;
+    struct relay_entry e;
+    bool is_allowed = true, accepts = relay_accepts(c, slot);
+    while (relay_entry_next(&checked, &e))
+        is_allowed &= may_deliver(c, call->session, e.channel);
+    if (checked.damaged || in.rest.len == 0) {
+        call_error_arity(call); /* it is a channel without a message */
+        return;
+    }
+    if (!is_allowed) {
+        resp_error(call->reply, "NOPERM No permissions to access a channel");
+        return;
+    }
+    call->session->flags |= SESSION_PEER;
+    while (accepts && relay_entry_next(&in, &e)) {
+        bundle_take_entry(c->parts.pubsub, &e);
+        replicate_entry(call, &e);
+    }
+    resp_int(call->reply, accepts);
+}
+
 /* A message that was published at another server: for the subscribers of this one. Without one it only says
  * who is there. Further words belong to a bundle. A server that serves no clients replies -1. */
 static void cmd_cluster_deliver(struct call *call) {
     struct cluster *c = call->module;
     if (!cluster_is_on(call)) return;
     if (call->argc == 3) {
-        call_error_arity(call);
+        take_batch(c, call);
         return;
     }
     if (call->argc > 2 && !may_deliver(c, call->session, call->argv[2])) {

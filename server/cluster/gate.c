@@ -175,7 +175,8 @@ static const char *check_script(const struct cluster *c, const struct call *call
 static bool is_early_subscription(const struct cluster *c, const struct call *call, int slot) {
     if (!(call->session->flags & SESSION_PROXY)) return false;
     return call->spec->id == CMD_SUNSUBSCRIBE ||
-           (call->spec->id == CMD_SSUBSCRIBE && slot_set_has(&c->incoming_slots, (unsigned)slot));
+           (call->spec->id == CMD_SSUBSCRIBE && (slot_set_has(&c->incoming_slots, (unsigned)slot) ||
+                                                 pubsub_is_ordered_feed(c->parts.pubsub, call->session)));
 }
 
 /* --- transactions across shards --- */
@@ -219,6 +220,9 @@ __attribute__((noinline)) const char *cluster_check(void *owner, const struct ca
         return NULL;
     if (unlikely(call->flags & CALL_IN_SCRIPT) && call->keyspace->borrowed)
         return NULL; /* the transaction admits only its own keys */
+    if (unlikely(call->flags & CALL_IN_SCRIPT) && call->spec->id == CMD_SPUBLISH && slots.may_span &&
+        c->recorded && !c->replica)
+        return NULL; /* the relay takes it to its shard */
     if (unlikely(c->moving) && (call->flags & CALL_IN_SCRIPT) && (error = check_script(c, call)) != NULL)
         return error;
     if (likely(slots_are_known(call)))

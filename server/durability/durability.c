@@ -93,6 +93,13 @@ void durability_advance(struct durability *d, unsigned line, uint64_t position) 
     if (waited && d->opened) d->opened(d->owner);
 }
 
+void durability_advance_relay(struct durability *d, unsigned relay_line, uint64_t number) {
+    must(relay_line < RELAY_LINES);
+    if (number <= d->relayed[relay_line]) return;
+    d->relayed[relay_line] = number;
+    if (d->opened) d->opened(d->owner);
+}
+
 uint64_t durability_awaited(const struct durability *d, unsigned line) {
     const struct commit_gate *gate = &d->lines[line];
     return has_outstanding_writes(gate) ? gate->last : 0;
@@ -113,6 +120,8 @@ bool durability_reached(const struct durability *d, const struct durability_wait
     if (wait == NULL) return true;
     for (unsigned i = 0; i < PROMISE_LINES; i++)
         if (wait->positions[i] > d->lines[i].safe) return false;
+    for (unsigned i = 0; i < RELAY_LINES; i++)
+        if (wait->positions[PROMISE_LINES + i] > d->relayed[i]) return false;
     return true;
 }
 

@@ -17,14 +17,20 @@
 struct call;
 struct keyspace;
 
+/* A reply may also wait for its published messages (server/cluster/relay.h). Those lines come last. */
+#define RELAY_LINES 2
+#define WAIT_LINES  (PROMISE_LINES + RELAY_LINES)
+
 /* The positions that a session's replies wait for. Allocated only while there is one. */
 struct durability_wait {
-    uint64_t positions[PROMISE_LINES]; /* 0: no wait on this line */
+    uint64_t positions[WAIT_LINES]; /* 0: no wait on this line */
 };
 
 struct durability {
     struct keyspace *keyspace; /* borrowed */
     struct commit_gate lines[PROMISE_LINES];
+    uint64_t relayed[RELAY_LINES]; /* no reply waits for the messages up to this number */
+    bool awaits_relays;            /* some reply has waited for its messages */
     struct promise_index index;
     uint32_t all;    /* bit set of the lines that apply to every key */
     uint32_t active; /* bit set of the lines that apply to at least one key */
@@ -53,6 +59,7 @@ void durability_note_all(struct durability *d, struct session *s, bool wrote);
 
 /* Marks `line` as safe up to `position`, and releases the replies that waited for it. */
 void durability_advance(struct durability *d, unsigned line, uint64_t position);
+void durability_advance_relay(struct durability *d, unsigned relay_line, uint64_t number);
 /* The position that `line` must reach to cover all its writes; 0 if none is outstanding. */
 uint64_t durability_awaited(const struct durability *d, unsigned line);
 /* Turns every reply that waits for replicas into `error`. */

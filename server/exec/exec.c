@@ -467,7 +467,8 @@ void exec_run_request(struct exec *x, struct exec_request *r, const struct prepa
         s->flags |= SESSION_HELD;
         return;
     }
-    if (s->flags & SESSION_HALTS_WAITS && (x->gate.promised || x->durability.active) &&
+    if (s->flags & SESSION_HALTS_WAITS &&
+        (x->gate.promised || x->durability.active || x->durability.awaits_relays) &&
         x->durability.shared_request_begins)
         x->durability.shared_request_begins(s);
     r->done = true;

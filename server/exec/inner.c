@@ -104,7 +104,7 @@ void exec_transfer_waits(struct session *from, struct session *to) {
     if (from->gate_position > to->gate_position) to->gate_position = from->gate_position;
     if (from->durability_wait == NULL) return;
     if (to->durability_wait == NULL) to->durability_wait = mem_zalloc(sizeof(*to->durability_wait));
-    for (unsigned line = 0; line < PROMISE_LINES; line++)
+    for (unsigned line = 0; line < WAIT_LINES; line++)
         if (from->durability_wait->positions[line] > to->durability_wait->positions[line])
             to->durability_wait->positions[line] = from->durability_wait->positions[line];
     mem_free(from->durability_wait);

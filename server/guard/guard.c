@@ -35,6 +35,12 @@ static bool holds_commands(void *owner) {
     return guard_state_holds_commands(g->state);
 }
 
+/* An SPUBLISH would wait in the relay, and a later one that gets MOVED could overtake its postponed reply. */
+static struct exec_verdict hold_command(void *owner, struct call *call) {
+    if (call->spec->id == CMD_SPUBLISH && call->session->flags & SESSION_HALTS_WAITS) return EXEC_HOLD;
+    return exec_hold_data_access(owner, call);
+}
+
 static void on_dismissal(struct io_timer *timer) {
     struct guard *g = LIST_OWNER(timer, struct guard, dismissal);
     /* Cluster clients are redirected by MOVED instead. */
@@ -212,8 +218,8 @@ bool guard_start(struct guard *g, const struct guard_parts *parts) {
                    &(struct announcer_parts){&g->record, &g->heartbeat, &parts->repl->uplink.parts});
     exec_add_hook(parts->exec, &(struct exec_hook){HOOK_FENCED_REPLICA, g, is_fenced_replica,
                                                    .admit = reject_data_commands});
-    exec_add_hook(parts->exec, &(struct exec_hook){HOOK_UNCONFIRMED_PRIMARY, g, holds_commands,
-                                                   .admit = exec_hold_data_access});
+    exec_add_hook(parts->exec,
+                  &(struct exec_hook){HOOK_UNCONFIRMED_PRIMARY, g, holds_commands, .admit = hold_command});
     stale_data_start(g);
     readiness_add_gate(g);
     parts->repl->replicas.counts = replica_counts;

@@ -30,14 +30,17 @@
 #define WORK_US_MAX 1000 /* a slot is interrupted after this */
 #define QUEUE_BYTES ((size_t)2 << 20)
 #define SLOT_SLACK                                                                                           \
-    ((int64_t)64 << 10)      /* by which a slot may exceed the limits, so that a small one completes */
-#define BURST_US       50000 /* unused bandwidth accumulates for this long */
-#define CLOSE_BYTES    ((uint64_t)128 << 10) /* a lag that the target applies in a millisecond or two */
-#define CATCH_UP_US    3000000 /* if the lag has not shrunk for this long, the slots are frozen anyway */
-#define SLOT_US_MAX    1000000 /* for which one slot may keep a full sync from beginning */
-#define SUBSCRIBERS_US 200000  /* for proxies to subscribe at the target before it serves the slots */
-#define SAMPLES        512
-#define VALUE_SAMPLES  8
+    ((int64_t)64 << 10)   /* by which a slot may exceed the limits, so that a small one completes */
+#define BURST_US    50000 /* unused bandwidth accumulates for this long */
+#define CLOSE_BYTES ((uint64_t)128 << 10) /* a lag that the target applies in a millisecond or two */
+#define CATCH_UP_US 3000000 /* if the lag has not shrunk for this long, the slots are frozen anyway */
+#define SLOT_US_MAX 1000000 /* for which one slot may keep a full sync from beginning */
+#define SUBSCRIBERS_US                                                                                       \
+    200000                    /* for proxies of 0.3.0 to subscribe at the target before it serves the slots  \
+                               */
+#define FEEDS_US      5000000 /* the longest wait for later proxies, which confirm that */
+#define SAMPLES       512
+#define VALUE_SAMPLES 8
 
 struct export {
     const struct migration_parts *parts;
@@ -372,6 +375,9 @@ bool export_is_caught_up(const struct export *x) {
     if (x->error || x->session == NULL || x->least_lag_us == 0) return false;
     if (io_now_us(x->parts->io) - x->began_us < SUBSCRIBERS_US &&
         cluster_has_local_messages(x->parts->cluster))
+        return false;
+    if (io_now_us(x->parts->io) - x->began_us < FEEDS_US &&
+        !cluster_feeds_follow(x->parts->cluster, x->move.id))
         return false;
     return lag_of(x) <= CLOSE_BYTES || io_now_us(x->parts->io) - x->least_lag_us > CATCH_UP_US;
 }

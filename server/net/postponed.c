@@ -58,7 +58,7 @@ static void end_span(struct postponed *p, struct session *s) {
     p->span_start = span.end;
     if (s->durability_wait) span.needs.wait = *s->durability_wait;
     uint64_t any = span.needs.position;
-    for (unsigned i = 0; i < PROMISE_LINES; i++)
+    for (unsigned i = 0; i < WAIT_LINES; i++)
         any |= span.needs.wait.positions[i];
     if (!any) return;
     if (!(s->flags & SESSION_BLOCKED)) {
@@ -68,7 +68,7 @@ static void end_span(struct postponed *p, struct session *s) {
     if (span.start == span.end) return;
     buf_append(&p->spans, &span, sizeof(span));
     raise_to(&p->highest.position, span.needs.position);
-    for (unsigned i = 0; i < PROMISE_LINES; i++)
+    for (unsigned i = 0; i < WAIT_LINES; i++)
         raise_to(&p->highest.wait.positions[i], span.needs.wait.positions[i]);
 }
 

@@ -2,13 +2,18 @@
  * the greatest stamp that it has seen.
  *
  * A message of a bundle has three more words on the bus: the stamp, its position, and the parts if it is the
- * last message for the owner of its channel. Older servers ignore these words. */
+ * last message for the owner of its channel. Older servers ignore these words.
+ *
+ * A server of 0.3.0 has no relay, so its copy on the bus must reach the ordered feeds. Later servers mark
+ * their copies in ways that 0.3.0 accepts: by a third word, or by a position from FIRST_POSITION on. */
 #include "server/pubsub/bundle.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "common/base/split.h"
 #include "common/io/io.h"
+#include "common/protocol/own_requests.h"
 #include "common/protocol/verbs.h"
+#include "common/sites/channels.h"
 #include "server/keyspace/request/call.h"
 #include "server/pubsub/pubsub_int.h"
 #include <inttypes.h>
@@ -16,6 +21,8 @@
 #define SHARD_BITS 10
 _Static_assert(SLOT_MAP_SHARDS_MAX <= 1 << SHARD_BITS, "a stamp holds the number of any shard");
 #define STAMP_MAX ((uint64_t)1 << 62) /* of those that are received, so that the clock cannot overflow */
+
+#define FIRST_POSITION ((uint64_t)1 << 32)
 
 enum bus_word { WORD_CHANNEL, WORD_MESSAGE, WORD_STAMP, WORD_POSITION, WORD_PARTS, BUS_WORDS };
 
@@ -55,21 +62,30 @@ static uint16_t other_owner(struct shards s, struct slice channel) {
     return owner == s.own ? SLOT_MAP_NONE : owner;
 }
 
-/* --- feeds --- */
-
-static struct slice key_of(const struct session *s) {
-    return (struct slice){(const char *)&s->id, sizeof(s->id)};
+static unsigned ordering_slot(const struct pubsub *ps, struct slice channel, bool sharded) {
+    return sharded ? slots_of_key(channel) : channels_ordering_slot(ps->cluster.channel_homes, channel);
 }
+
+bool bundles_can_relay(const struct pubsub *ps) {
+    return shards_of(ps).map != NULL;
+}
+
+bool bundles_is_foreign(const struct pubsub *ps, struct slice channel, bool sharded) {
+    struct shards s = shards_of(ps);
+    return s.map && s.map->owner[ordering_slot(ps, channel, sharded)] != s.own;
+}
+
+/* --- feeds --- */
 
 bool bundles_add_feed(struct pubsub *ps, struct call *call) {
     if (call->reply->proto != 3 || ps->cluster.map == NULL) return false;
-    map_put(&ps->feeds, key_of(call->session), call->session);
+    map_put(&ps->feeds, pubsub_session_key(call->session), call->session);
     resp_simple(call->reply, VERB_UNDERSTOOD);
     return true;
 }
 
 void bundles_session_gone(struct pubsub *ps, const struct session *s) {
-    if (ps->feeds.count) map_remove(&ps->feeds, key_of(s));
+    if (ps->feeds.count) map_remove(&ps->feeds, pubsub_session_key(s));
 }
 
 static bool feeds_have(const struct pubsub *ps, enum pubsub_kind kind) {
@@ -91,26 +107,27 @@ static void begin_mark(struct pubsub *ps, const struct bundle *b, const char *na
 }
 
 const struct buf *bundle_mark_for(struct pubsub *ps, const struct session *s) {
-    if (!ps->bundle->has_part || map_get(&ps->feeds, key_of(s)) == NULL) return NULL;
+    if (!ps->bundle->has_part || map_get(&ps->feeds, pubsub_session_key(s)) == NULL) return NULL;
     begin_mark(ps, ps->bundle, "bundle-next", 4);
     buf_printf(&ps->mark, ":%" PRIu64 "\r\n", ps->bundle->position);
     return &ps->mark;
 }
 
-static void push_mark_to_feeds(struct pubsub *ps) {
+static void push_mark_to_feeds(struct pubsub *ps, enum receivers to) {
     const struct session *running = ps->exec ? exec_running_session(ps->exec) : NULL;
     struct slice key;
     void *feed;
     for (size_t cursor = 0; map_next(&ps->feeds, &cursor, &key, &feed);)
-        if (feed != running) pubsub_push(feed, running, &ps->mark);
+        if (feed != running && to & (pubsub_is_ordered_feed(ps, feed) ? TO_ORDERED_FEEDS : TO_OTHERS))
+            pubsub_push(feed, running, &ps->mark);
 }
 
-static void end_part(struct pubsub *ps, struct bundle *b, struct slice parts) {
+static void end_part(struct pubsub *ps, struct bundle *b, struct slice parts, enum receivers to) {
     begin_mark(ps, b, "bundle-end", 4);
     buf_printf(&ps->mark, "$%zu\r\n", parts.len);
     buf_append_slice(&ps->mark, parts);
     buf_append_str(&ps->mark, "\r\n");
-    push_mark_to_feeds(ps);
+    push_mark_to_feeds(ps, to);
     b->has_part = false;
 }
 
@@ -120,7 +137,7 @@ static void see_stamp(struct pubsub *ps, uint64_t stamp) {
     if (stamp > ps->clock && stamp < STAMP_MAX) ps->clock = stamp;
 }
 
-static uint64_t next_stamp(struct pubsub *ps) {
+uint64_t bundles_next_stamp(struct pubsub *ps) {
     uint64_t now_us = (uint64_t)io_wall_us(ps->cluster.io), next_us = (ps->clock >> SHARD_BITS) + 1;
     return ps->clock = (now_us > next_us ? now_us : next_us) << SHARD_BITS | shards_of(ps).own;
 }
@@ -134,16 +151,17 @@ static void make_current(struct pubsub *ps, struct bundle *b) {
 void bundle_begin(struct pubsub *ps, struct bundle *b, uint64_t clock) {
     make_current(ps, b);
     see_stamp(ps, clock);
-    b->stamp = next_stamp(ps);
+    b->stamp = bundles_next_stamp(ps);
     b->has_part = bundles_clock(ps) != 0;
+    b->position = FIRST_POSITION;
     b->holds = true;
 }
 
 void bundle_join(struct pubsub *ps, struct bundle *b, uint64_t stamp, struct slice parts) {
-    if (stamp == 0 && bundles_clock(ps) == 0) return;
     make_current(ps, b);
+    if (stamp == 0 && bundles_clock(ps) == 0) return;
     see_stamp(ps, stamp);
-    b->stamp = stamp ? stamp : next_stamp(ps);
+    b->stamp = stamp ? stamp : bundles_next_stamp(ps);
     b->has_part = true;
     if (parts.len) buf_append_slice(&b->parts, parts);
 }
@@ -173,42 +191,116 @@ static bool next_held(const struct bundle *b, size_t *at, struct message *m) {
     return true;
 }
 
+static struct durability_wait *wait_of_publisher(struct pubsub *ps) {
+    if (ps->bundle && ps->bundle != &ps->turn_bundle) return &ps->bundle->relay_wait;
+    const struct session *running = exec_running_session(ps->exec);
+    struct session *s = running ? map_get(&ps->ordered_publishers, pubsub_session_key(running)) : NULL;
+    if (s == NULL) return NULL;
+    exec_durability(ps->exec)->awaits_relays = true;
+    if (s->durability_wait == NULL) s->durability_wait = mem_zalloc(sizeof(*s->durability_wait));
+    return s->durability_wait;
+}
+
+static void relay(struct pubsub *ps, unsigned slot, struct relay_entry *e) {
+    struct bundle *b = bundle_holds(ps) || ps->bundle == &ps->turn_bundle ? ps->bundle : NULL;
+    if (b && (!b->has_ordered_part || b->ordered_slot == slot)) {
+        b->has_ordered_part = true;
+        b->ordered_slot = (uint16_t)slot;
+        e->stamp = b->stamp;
+        e->position = b->position + !b->holds;
+        b->position += 2;
+    }
+    ps->cluster.relay(ps->cluster.owner, slot, e, wait_of_publisher(ps));
+}
+
+/* For a message that reaches every primary, and no relay. */
+static enum receivers receivers_of_broadcast(const struct pubsub *ps, struct slice channel) {
+    return bundles_is_foreign(ps, channel, false) ? TO_OTHERS : TO_ALL;
+}
+
+/* A replica gets sharded messages from its primary. */
+static bool needs_relay(const struct pubsub *ps, struct slice channel, bool sharded) {
+    return bundles_can_relay(ps) && !(sharded && ps->keyspace->follows) &&
+           ps->cluster.needs_relay(ps->cluster.owner, ordering_slot(ps, channel, sharded));
+}
+
+/* Reaches this server's subscribers, and the ordered feeds wherever they are. */
+static size_t publish_or_relay(struct pubsub *ps, struct slice channel, struct slice message, bool sharded) {
+    if (likely(!needs_relay(ps, channel, sharded))) return pubsub_publish(ps, channel, message, sharded);
+    if (!sharded && slice_eq(channel, SLICE(HELLO_CHANNEL)))
+        return pubsub_publish_to(ps, channel, message, false, receivers_of_broadcast(ps, channel));
+    struct relay_entry e = {.kind = RELAY_PLAIN, .channel = channel, .text = message};
+    if (sharded) e.kind = bundles_is_foreign(ps, channel, true) ? RELAY_FOREIGN : RELAY_SHARDED;
+    size_t receivers =
+        e.kind == RELAY_FOREIGN ? 0 : pubsub_publish_to(ps, channel, message, sharded, TO_OTHERS);
+    relay(ps, ordering_slot(ps, channel, sharded), &e);
+    return receivers;
+}
+
 size_t bundle_publish(struct pubsub *ps, struct slice channel, struct slice message, bool sharded,
                       bool in_transaction) {
+    if (ps->cluster.forward == NULL) return pubsub_publish(ps, channel, message, sharded);
     if (bundle_holds(ps)) {
         hold(ps->bundle, channel, message, sharded);
         return pubsub_count_receivers(ps, channel, sharded);
     }
-    size_t receivers = pubsub_publish(ps, channel, message, sharded);
-    if (sharded || ps->cluster.forward == NULL) return receivers;
-    if (in_transaction && ps->bundle == NULL && other_owner(shards_of(ps), channel) != SLOT_MAP_NONE) {
+    /* In a bundle, a pipelined command could overtake the one before it, which is still being relayed. */
+    if (!in_transaction && ps->bundle && needs_relay(ps, channel, sharded)) bundles_end_turn(ps);
+    if (in_transaction && ps->bundle == NULL &&
+        (other_owner(shards_of(ps), channel) != SLOT_MAP_NONE || needs_relay(ps, channel, sharded))) {
         ps->bundle = &ps->turn_bundle;
-        ps->bundle->stamp = next_stamp(ps);
+        ps->bundle->stamp = bundles_next_stamp(ps);
+        ps->bundle->position = FIRST_POSITION;
         ps->bundle->has_part = feeds_subscribe(ps);
     }
+    size_t receivers = publish_or_relay(ps, channel, message, sharded);
+    if (sharded) return receivers;
     if (ps->bundle == &ps->turn_bundle)
         hold(ps->bundle, channel, message, false);
     else
-        ps->cluster.forward(ps->cluster.owner, (struct slice[]){channel, message}, 2);
+        ps->cluster.forward(ps->cluster.owner, (struct slice[]){channel, message, SLICE("")},
+                            bundles_can_relay(ps) ? WORD_POSITION : WORD_STAMP);
+    return receivers;
+}
+
+/* --- receiving --- */
+
+/* `part` is NULL for a message outside a bundle. */
+static size_t publish_in(struct pubsub *ps, struct bundle *part, const struct message *m, enum receivers to) {
+    bundles_end_turn(ps);
+    struct bundle *outer = ps->bundle;
+    if (part) see_stamp(ps, part->stamp);
+    ps->bundle = part;
+    size_t receivers = pubsub_publish_to(ps, m->channel, m->text, m->sharded, to);
+    ps->bundle = outer;
     return receivers;
 }
 
 size_t bundle_deliver(struct pubsub *ps, const struct slice *words, int count) {
-    struct bundle relayed = {.has_part = true, .is_relayed = true};
-    if (count != BUS_WORDS || ps->feeds.count == 0 ||
-        other_owner(shards_of(ps), words[WORD_CHANNEL]) != SLOT_MAP_NONE ||
-        !num_parse_uint64(words[WORD_STAMP].ptr, words[WORD_STAMP].len, &relayed.stamp) ||
-        !num_parse_uint64(words[WORD_POSITION].ptr, words[WORD_POSITION].len, &relayed.position) ||
-        relayed.stamp >= STAMP_MAX || relayed.position > INT64_MAX)
-        return pubsub_publish(ps, words[WORD_CHANNEL], words[WORD_MESSAGE], false);
-    bundles_end_turn(ps);
-    see_stamp(ps, relayed.stamp);
-    struct bundle *outer = ps->bundle;
-    ps->bundle = &relayed;
-    size_t receivers = pubsub_publish(ps, words[WORD_CHANNEL], words[WORD_MESSAGE], false);
-    ps->bundle = outer;
-    if (words[WORD_PARTS].len) end_part(ps, &relayed, words[WORD_PARTS]);
+    struct bundle part = {.has_part = true, .is_relayed = true};
+    struct message m = {.channel = words[WORD_CHANNEL], .text = words[WORD_MESSAGE]};
+    bool is_part = count == BUS_WORDS &&
+                   num_parse_uint64(words[WORD_STAMP].ptr, words[WORD_STAMP].len, &part.stamp) &&
+                   num_parse_uint64(words[WORD_POSITION].ptr, words[WORD_POSITION].len, &part.position) &&
+                   part.stamp < STAMP_MAX && part.position <= INT64_MAX;
+    bool sender_relays = count == WORD_POSITION || part.position >= FIRST_POSITION;
+    enum receivers to = sender_relays ? TO_OTHERS : receivers_of_broadcast(ps, m.channel);
+    if (!is_part || ps->feeds.count == 0 || other_owner(shards_of(ps), m.channel) != SLOT_MAP_NONE)
+        return pubsub_publish_to(ps, m.channel, m.text, false, to);
+    if (to == TO_ALL) publish_in(ps, NULL, &m, TO_ORDERED_FEEDS);
+    size_t receivers = publish_in(ps, &part, &m, TO_OTHERS);
+    if (words[WORD_PARTS].len) end_part(ps, &part, words[WORD_PARTS], TO_OTHERS);
     return receivers;
+}
+
+void bundle_take_entry(struct pubsub *ps, const struct relay_entry *e) {
+    struct bundle part = {.stamp = e->stamp, .position = e->position, .has_part = true, .is_relayed = true};
+    struct message m = {.channel = e->channel, .text = e->text, .sharded = e->kind != RELAY_PLAIN};
+    if (e->kind == RELAY_END)
+        end_part(ps, &part, e->text, TO_ORDERED_FEEDS);
+    else
+        publish_in(ps, e->stamp ? &part : NULL, &m, TO_ORDERED_FEEDS);
+    if (e->kind == RELAY_FOREIGN) publish_in(ps, NULL, &m, TO_OTHERS);
 }
 
 /* --- ending --- */
@@ -243,38 +335,52 @@ static void forward(struct pubsub *ps, struct bundle *b, const struct message *m
                                            {stamp, num_format_uint64(stamp, b->stamp)},
                                            {position, num_format_uint64(position, m->position)},
                                            is_last ? buf_slice(&b->parts) : SLICE("")};
-    b->forwarded = ps->cluster.forward(ps->cluster.owner, words, is_part ? BUS_WORDS : WORD_STAMP);
+    b->forwarded = ps->cluster.forward(ps->cluster.owner, words, is_part ? BUS_WORDS : WORD_POSITION);
 }
 
-static void publish_held(struct pubsub *ps, struct bundle *b, struct shards s) {
+static void publish_held(struct pubsub *ps, struct bundle *b) {
+    struct bundle *outer = ps->bundle;
+    struct message m;
+    ps->bundle = b;
+    for (size_t at = 0; next_held(b, &at, &m);) {
+        b->position = m.position;
+        publish_or_relay(ps, m.channel, m.text, m.sharded);
+    }
+    ps->bundle = outer;
+}
+
+static void forward_held(struct pubsub *ps, struct bundle *b, struct shards s) {
     size_t left[SLOT_MAP_SHARDS_MAX];
     struct message m;
     memset(left, 0, (s.map ? s.map->shard_count : 0) * sizeof(*left));
     add_relayed_parts(b, s, left);
     bool merges = has_several_parts(b);
-    struct bundle *outer = ps->bundle;
-    ps->bundle = b;
     for (size_t at = 0; next_held(b, &at, &m);) {
         uint16_t shard = relaying_shard(s, &m);
         bool is_part = merges && shard != SLOT_MAP_NONE;
-        b->position = m.position;
-        if (b->holds) pubsub_publish(ps, m.channel, m.text, m.sharded);
         if (!m.sharded) forward(ps, b, &m, is_part, is_part && --left[shard] == 0);
     }
-    ps->bundle = outer;
     buf_deinit(&b->held);
 }
 
 /* Only the server that began the bundle knows all its parts. */
 void bundle_end(struct pubsub *ps, struct bundle *b) {
-    if (likely(!b->has_part && b->held.len == 0)) return;
+    if (likely(!b->has_part && b->held.len == 0 && !b->has_ordered_part)) return;
     bundles_end_turn(ps);
     struct shards s = shards_of(ps);
     if (b->holds) b->has_part |= feeds_subscribe(ps);
     if (b->has_part && s.map && (b->holds || b == &ps->turn_bundle))
         bundle_add_participant(b, s.map->shards[s.own].name);
-    if (b->held.len) publish_held(ps, b, s);
-    if (b->has_part) end_part(ps, b, b->parts.len ? buf_slice(&b->parts) : SLICE(""));
+    if (b->holds) publish_held(ps, b);
+    if (b->has_ordered_part && s.map && s.map->owner[b->ordered_slot] != SLOT_MAP_NONE)
+        buf_printf(&b->parts, "#%s ", s.map->shards[s.map->owner[b->ordered_slot]].name);
+    if (b->held.len) forward_held(ps, b, s);
+    struct slice parts = b->parts.len ? buf_slice(&b->parts) : SLICE("");
+    if (b->has_ordered_part)
+        ps->cluster.relay(ps->cluster.owner, b->ordered_slot,
+                          &(struct relay_entry){RELAY_END, b->stamp, 0, SLICE(""), parts}, NULL);
+    b->has_ordered_part = false;
+    if (b->has_part) end_part(ps, b, parts, TO_ALL);
 }
 
 void bundles_end_turn(struct pubsub *ps) {
@@ -297,11 +403,15 @@ bool bundle_is_in_transit(const struct pubsub *ps, const struct bundle *b) {
     return false;
 }
 
+bool bundle_awaits_relay(const struct pubsub *ps, const struct bundle *b) {
+    return !durability_reached(exec_durability(ps->exec), &b->relay_wait);
+}
+
 void bundle_deinit(struct pubsub *ps, struct bundle *b) {
     if (ps->bundle == b) ps->bundle = NULL;
     if (b->has_part) {
         begin_mark(ps, b, "bundle-cancel", 3);
-        push_mark_to_feeds(ps);
+        push_mark_to_feeds(ps, TO_ALL);
     }
     buf_deinit(&b->held);
     buf_deinit(&b->parts);

@@ -12,7 +12,8 @@
  *      bundle-cancel  stamp  0                   its messages are void
  *
  * `parts` names all parts, each followed by a space: a shard, or "@" and a shard for the relayed part, which
- * is what that shard gets over the bus for its channels. A stamp identifies the bundle. Stamps come from a
+ * is what that shard gets over the bus for its channels. Ordered feeds (ordering.h) have one relayed part
+ * instead, "#" and the shard that is expected to get it. A stamp identifies the bundle. Stamps come from a
  * logical clock, so of two transactions with a common key the later one has the greater stamp.
  *
  * A MULTI or script on one shard becomes a bundle when it publishes to a channel of another. That bundle also
@@ -21,20 +22,24 @@
 #define TORC_PUBSUB_BUNDLE_H
 
 #include "common/slots/slot_map.h"
-#include "server/pubsub/pubsub.h"
+#include "server/pubsub/ordering.h"
 
 struct io;
+struct pins;
 
 /* This server's share of a bundle. Embed it, zero-initialised. */
 struct bundle {
-    uint64_t stamp;     /* 0: it has not begun */
-    uint64_t position;  /* of the messages that come now */
-    bool has_part;      /* this server marks its messages, and owes the end of its part */
-    bool is_relayed;    /* that part came over the bus */
-    bool holds;         /* PUBLISH and SPUBLISH reach no subscriber before bundle_end */
-    struct buf held;    /* published messages that wait for bundle_end */
-    struct buf parts;   /* as in bundle-end */
-    uint64_t forwarded; /* the bus's number for the last of those messages */
+    uint64_t stamp;        /* 0: it has not begun */
+    uint64_t position;     /* of the messages that come now */
+    bool has_part;         /* this server marks its messages, and owes the end of its part */
+    bool is_relayed;       /* that part came over the bus */
+    bool holds;            /* PUBLISH and SPUBLISH reach no subscriber before bundle_end */
+    struct buf held;       /* published messages that wait for bundle_end */
+    struct buf parts;      /* as in bundle-end */
+    uint64_t forwarded;    /* the bus's number for the last of those messages */
+    bool has_ordered_part; /* it has relayed a message for ordered feeds, */
+    uint16_t ordered_slot; /* and the messages of this ordering slot are that part */
+    struct durability_wait relay_wait;
 };
 
 /* What bundles need of the cluster. All is borrowed. */
@@ -47,11 +52,17 @@ struct bundle_cluster {
     uint64_t (*forward)(void *owner, const struct slice *words, int count);
     /* Whether the member is still expected to confirm that message. */
     bool (*awaits)(void *owner, const struct slot_map_member *member, uint64_t number);
+    const struct pins *channel_homes;
+    /* Whether a message of this ordering slot must go through `relay`, which raises `wait` unless it is NULL.
+     */
+    bool (*needs_relay)(void *owner, unsigned slot);
+    void (*relay)(void *owner, unsigned slot, const struct relay_entry *e, struct durability_wait *wait);
 };
 void bundles_start(struct pubsub *ps, const struct bundle_cluster *cluster);
 /* Publishes what another server has forwarded: at least a channel and a message. Returns the receivers. */
 size_t bundle_deliver(struct pubsub *ps, const struct slice *words, int count);
-void bundles_end_turn(struct pubsub *ps);                    /* before replies leave */
+void bundle_take_entry(struct pubsub *ps, const struct relay_entry *e); /* at the end of the relay */
+void bundles_end_turn(struct pubsub *ps);                               /* before replies leave */
 bool bundles_add_feed(struct pubsub *ps, struct call *call); /* answers VERB_BUNDLES, or returns false */
 
 /* The logical clock, or 0 if no proxy can receive a keyspace event or a sharded message from this server. */
@@ -69,6 +80,8 @@ void bundle_add_participant(struct bundle *b, const char *shard);
 void bundle_end(struct pubsub *ps, struct bundle *b);
 /* After bundle_end: whether a message is still on its way to the owner of its channel. */
 bool bundle_is_in_transit(const struct pubsub *ps, const struct bundle *b);
+/* The same for the owner of its ordering slot. The relay limits this wait. */
+bool bundle_awaits_relay(const struct pubsub *ps, const struct bundle *b);
 /* Cancels a part that has not ended. */
 void bundle_deinit(struct pubsub *ps, struct bundle *b);
 

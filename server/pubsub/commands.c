@@ -5,6 +5,7 @@
 #include "commands/command_ids.h"
 #include "common/kernels/glob.h"
 #include "common/protocol/own_requests.h"
+#include "common/sites/channels.h"
 #include "server/commands/support/help.h"
 #include "server/keyspace/request/call.h"
 #include "server/keyspace/request/trial.h"
@@ -112,7 +113,18 @@ static size_t deliver_or_defer(const struct call *call, bool sharded) {
     return pubsub_count_receivers(call->module, call->argv[1], sharded);
 }
 
+/* Without cluster mode there is no relay, so the proxy takes the message to the next primary. */
+static bool refuse_unless_primary(struct call *call) {
+    const struct pubsub *ps = call->module;
+    if (likely(!call->keyspace->follows && !call->keyspace->frozen) || bundles_can_relay(ps) ||
+        call->flags & CALL_IN_EXEC || !map_get(&ps->ordered_publishers, pubsub_session_key(call->session)))
+        return false;
+    resp_error(call->reply, "READONLY this server is not the primary");
+    return true;
+}
+
 static void cmd_publish(struct call *call) {
+    if (refuse_unless_primary(call)) return;
     call->keyspace->stats.own_requests += slice_eq(call->argv[1], SLICE(HELLO_CHANNEL));
     size_t receivers = deliver_or_defer(call, false);
     if (!call->keyspace->conf.slotted) tell_replicas(call); /* a cluster's servers tell each other */
@@ -120,8 +132,9 @@ static void cmd_publish(struct call *call) {
 }
 
 static void cmd_spublish(struct call *call) {
+    if (refuse_unless_primary(call)) return;
     size_t receivers = deliver_or_defer(call, true);
-    tell_replicas(call);
+    if (!bundles_is_foreign(call->module, call->argv[1], true)) tell_replicas(call);
     resp_int(call->reply, (int64_t)receivers);
 }
 
@@ -145,11 +158,25 @@ static void reply_names(struct call *call, enum pubsub_kind kind) {
     resp_deferred_fill(call->reply, header, RESP_ARRAY, count);
 }
 
+/* A proxy subscribes at several shards and adds up their counts, so it counts only where it gets messages. */
+static size_t count_subscribers(const struct pubsub *ps, enum pubsub_kind kind, struct slice name) {
+    size_t count = pubsub_subscribers(ps, kind, name);
+    bool sharded = kind == PUBSUB_SHARD;
+    if (count == 0 || ps->ordered_feeds.count == 0 || !bundles_is_foreign(ps, name, sharded) ||
+        (!sharded && channels_is_event(name)))
+        return count;
+    const struct channel *ch = map_get(&ps->kinds[kind].names, name);
+    LIST_FOR(it, tmp, &ch->subscriptions) {
+        count -= LIST_OWNER(it, struct subscription, in_channel)->is_ordered;
+    }
+    return count;
+}
+
 static void reply_numsub(struct call *call, enum pubsub_kind kind) {
     resp_array(call->reply, (size_t)(call->argc - 2) * 2);
     for (int i = 2; i < call->argc; i++) {
         resp_bulk_slice(call->reply, call->argv[i]);
-        resp_int(call->reply, (int64_t)pubsub_subscribers(call->module, kind, call->argv[i]));
+        resp_int(call->reply, (int64_t)count_subscribers(call->module, kind, call->argv[i]));
     }
 }
 

@@ -20,6 +20,7 @@ struct subscription {
     struct link in_channel, in_member;
     struct channel *channel; /* borrowed */
     struct session *session; /* borrowed */
+    bool is_ordered;         /* the session is an ordered feed */
 };
 
 struct pubsub_member {
@@ -46,7 +47,20 @@ struct pubsub {
     struct bundle turn_bundle;     /* for transactions on this shard alone */
     uint64_t clock;
     struct buf mark; /* the one being encoded */
+
+    struct map ordered_feeds;      /* id → struct ordered_feed, owned */
+    struct map ordered_publishers; /* id → session, of those whose replies wait for the relay */
+    uint64_t role_version;         /* of the last ordering_announce */
 };
+
+static inline struct slice pubsub_session_key(const struct session *s) {
+    return (struct slice){(const char *)&s->id, sizeof(s->id)};
+}
+
+enum receivers { TO_ORDERED_FEEDS = 1, TO_OTHERS = 2, TO_ALL = TO_ORDERED_FEEDS | TO_OTHERS };
+/* Like pubsub_publish, and also counts the subscribers that it leaves out. */
+size_t pubsub_publish_to(struct pubsub *ps, struct slice channel, struct slice message, bool sharded,
+                         enum receivers to);
 
 static inline struct slice channel_name(const struct channel *ch) {
     return (struct slice){ch->name, ch->name_len};
@@ -72,6 +86,10 @@ static inline bool bundle_holds(const struct pubsub *ps) {
 /* Does PUBLISH or SPUBLISH, here and at the other servers. Returns the number of receivers here. */
 size_t bundle_publish(struct pubsub *ps, struct slice channel, struct slice message, bool sharded,
                       bool in_transaction);
+/* Whether another shard of the deployment owns the channel's ordering slot. */
+bool bundles_is_foreign(const struct pubsub *ps, struct slice channel, bool sharded);
+uint64_t bundles_next_stamp(struct pubsub *ps); /* in cluster mode */
+bool bundles_can_relay(const struct pubsub *ps);
 /* While there is a bundle: the push that must precede a message to this session, or NULL. */
 const struct buf *bundle_mark_for(struct pubsub *ps, const struct session *s);
 void bundles_session_gone(struct pubsub *ps, const struct session *s);

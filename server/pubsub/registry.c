@@ -31,6 +31,8 @@ void pubsub_start(struct pubsub *ps, struct keyspace *ks, struct exec *exec) {
     for (int k = 0; k < PUBSUB_KINDS; k++)
         map_init(&ps->kinds[k].names, rng_next(&ks->rng));
     map_init(&ps->feeds, 0);
+    map_init(&ps->ordered_feeds, 0);
+    map_init(&ps->ordered_publishers, 0);
     notify_start(ps);
 }
 
@@ -40,6 +42,8 @@ void pubsub_destroy(struct pubsub **ps) {
         map_deinit(&(*ps)->kinds[k].names);
     }
     bundles_deinit(*ps);
+    map_deinit(&(*ps)->ordered_feeds);
+    map_deinit(&(*ps)->ordered_publishers);
     buf_deinit(&(*ps)->message);
     mem_free_sized(*ps, sizeof(**ps));
     *ps = NULL;
@@ -100,6 +104,7 @@ bool pubsub_subscribe(struct pubsub *ps, struct session *s, enum pubsub_kind kin
     struct subscription *sub = mem_alloc(sizeof(*sub));
     sub->channel = channel_of(ps, kind, name);
     sub->session = s;
+    sub->is_ordered = pubsub_is_ordered_feed(ps, s);
     sub->channel->count++;
     list_append(&sub->channel->subscriptions, &sub->in_channel);
     list_append(&m->order[kind], &sub->in_member);
@@ -133,6 +138,8 @@ bool pubsub_unsubscribe(struct pubsub *ps, struct session *s, enum pubsub_kind k
 void pubsub_session_gone(struct pubsub *ps, struct session *s) {
     struct pubsub_member *m = s->pubsub;
     bundles_session_gone(ps, s);
+    if (ps->ordered_feeds.count) mem_free(map_remove(&ps->ordered_feeds, pubsub_session_key(s)));
+    if (ps->ordered_publishers.count) map_remove(&ps->ordered_publishers, pubsub_session_key(s));
     if (m == NULL) return;
     for (int k = 0; k < PUBSUB_KINDS; k++)
         while (!list_empty(&m->order[k]))
@@ -140,6 +147,10 @@ void pubsub_session_gone(struct pubsub *ps, struct session *s) {
     resp_writer_deinit(&m->waiting);
     s->flags &= ~(uint64_t)SESSION_PUSHES_WAIT;
     member_release(s);
+}
+
+bool pubsub_is_ordered_feed(const struct pubsub *ps, const struct session *s) {
+    return ps->ordered_feeds.count && map_get(&ps->ordered_feeds, pubsub_session_key(s));
 }
 
 /* --- counts --- */
@@ -210,10 +221,12 @@ void pubsub_push(struct session *s, const struct session *running, const struct 
     if (likely(s != running)) session_output_pending(s);
 }
 
-static size_t push_all(struct pubsub *ps, struct channel *ch) {
+static size_t push_all(struct pubsub *ps, struct channel *ch, enum receivers to) {
     const struct session *running = ps->exec ? exec_running_session(ps->exec) : NULL;
     LIST_FOR(it, tmp, &ch->subscriptions) {
-        struct session *s = LIST_OWNER(it, struct subscription, in_channel)->session;
+        const struct subscription *sub = LIST_OWNER(it, struct subscription, in_channel);
+        struct session *s = sub->session;
+        if (sub->is_ordered ? !(to & TO_ORDERED_FEEDS) || ps->keyspace->follows : !(to & TO_OTHERS)) continue;
         const struct buf *mark = unlikely(ps->bundle != NULL) ? bundle_mark_for(ps, s) : NULL;
         if (mark) pubsub_push(s, running, mark);
         pubsub_push(s, running, &ps->message);
@@ -221,21 +234,22 @@ static size_t push_all(struct pubsub *ps, struct channel *ch) {
     return ch->count;
 }
 
-static size_t publish(struct pubsub *ps, struct slice channel, struct slice message, bool sharded) {
+static size_t publish(struct pubsub *ps, struct slice channel, struct slice message, bool sharded,
+                      enum receivers to) {
     enum pubsub_kind kind = sharded ? PUBSUB_SHARD : PUBSUB_CHANNEL;
     size_t receivers = 0;
     struct channel *ch = ps->kinds[kind].names.count ? map_get(&ps->kinds[kind].names, channel) : NULL;
     if (ch) {
         encode(ps, sharded ? "*3\r\n$8\r\nsmessage\r\n" : "*3\r\n$7\r\nmessage\r\n", (struct slice){0},
                channel, message);
-        receivers += push_all(ps, ch);
+        receivers += push_all(ps, ch, to);
     }
     if (sharded) return receivers;
     LIST_FOR(it, tmp, &ps->kinds[PUBSUB_PATTERN].all) {
         struct channel *pattern = LIST_OWNER(it, struct channel, link);
         if (!glob_match(pattern->name, pattern->name_len, channel.ptr, channel.len, false)) continue;
         encode(ps, "*4\r\n$8\r\npmessage\r\n", channel_name(pattern), channel, message);
-        receivers += push_all(ps, pattern);
+        receivers += push_all(ps, pattern, to);
     }
     return receivers;
 }
@@ -254,7 +268,12 @@ size_t pubsub_count_receivers(const struct pubsub *ps, struct slice channel, boo
 }
 
 size_t pubsub_publish(struct pubsub *ps, struct slice channel, struct slice message, bool sharded) {
-    size_t receivers = publish(ps, channel, message, sharded);
+    return pubsub_publish_to(ps, channel, message, sharded, TO_ALL);
+}
+
+size_t pubsub_publish_to(struct pubsub *ps, struct slice channel, struct slice message, bool sharded,
+                         enum receivers to) {
+    size_t receivers = publish(ps, channel, message, sharded, to);
     buf_recycle(&ps->message);
     return receivers;
 }
@@ -274,10 +293,12 @@ size_t pubsub_drop_sharded(struct pubsub *ps, bool (*lost)(void *owner, struct s
         struct channel *ch = LIST_OWNER(at, struct channel, link);
         if (!lost(owner, channel_name(ch))) continue;
         dropped++;
-        for (bool last = false; !last;) { /* the channel goes with its last subscription */
-            struct subscription *sub = LIST_OWNER(ch->subscriptions.next, struct subscription, in_channel);
+        struct link *it = ch->subscriptions.next;
+        for (size_t left = ch->count; left; left--) { /* the channel goes with its last subscription */
+            struct subscription *sub = LIST_OWNER(it, struct subscription, in_channel);
             struct session *s = sub->session;
-            last = ch->count == 1;
+            it = it->next;
+            if (sub->is_ordered) continue;
             push_unsubscribed(ps, s, channel_name(ch), s->pubsub->names[PUBSUB_SHARD].count - 1);
             drop(ps, PUBSUB_SHARD, sub);
             member_release(s);

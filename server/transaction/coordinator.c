@@ -185,10 +185,11 @@ static void on_forget_turn(struct lock_request *request, enum lock_outcome outco
     end(b);
 }
 
-/* Otherwise a client's next message to the same channel could overtake that of its transaction. */
+/* Otherwise a client's next message could overtake that of its transaction. */
 static bool waits_for_relay(struct batch *b) {
     int64_t until_us = b->relay_until_us ? b->relay_until_us : now_us(b->coordinator) + RELAY_US;
     bool waits = bundle_is_in_transit(b->parts->pubsub, &b->bundle) && now_us(b->coordinator) < until_us;
+    waits |= bundle_awaits_relay(b->parts->pubsub, &b->bundle);
     set_relay_wait(b, waits ? until_us : 0);
     return waits;
 }

@@ -175,6 +175,7 @@ static void answer_when_safe(struct job *job, enum message_type type) {
     if (type == MESSAGE_UNKNOWN)
         buf_append_slice(&job->answer_body, receipts_part(job->participant->parts->receipts, job->id));
     job->safe.done = on_safe;
+    job->safe.messages = &job->bundle.relay_wait; /* no lock keeps a sharded channel's slot here */
     safe_wait_begin(job->participant->parts->safe_waits, &job->safe, job->keys.keys, job->keys.count);
 }
 

@@ -45,7 +45,9 @@ static bool is_in_epoch(const struct safe_waits *waits, const struct safe_wait *
 }
 
 static bool is_over(const struct safe_waits *waits, const struct safe_wait *wait) {
-    return !is_in_epoch(waits, wait) || safety_is_reached(waits->guard, point_of(wait), SAFE_AS_PROMISED);
+    if (!is_in_epoch(waits, wait)) return true;
+    return safety_is_reached(waits->guard, point_of(wait), SAFE_AS_PROMISED) &&
+           durability_reached(exec_durability(waits->guard->parts.exec), wait->messages);
 }
 
 bool safe_waits_have_work(const struct safe_waits *waits) {

@@ -4,6 +4,7 @@
 
 #include "server/keyspace/state/txn_records.h"
 
+struct durability_wait;
 struct safe_waits; /* `struct server` has it; the server starts, updates and stops it */
 
 /* Embed it, zero-initialised, and set `done`. It may be used again once `done` has been called. */
@@ -11,6 +12,7 @@ struct safe_wait {
     /* Called once, between two commands and outside any unit. It may free the wait. `safe` is false if the
      * server is no longer the primary of the epoch in which the wait began: then nothing may be sent. */
     void (*done)(struct safe_wait *wait, bool safe);
+    const struct durability_wait *messages; /* borrowed; those that it also waits for, or NULL */
 
     /* safe.c's: */
     bool waiting;

@@ -292,9 +292,6 @@ static const char *refusal(void *owner, const struct call *call) {
     struct command_words words = {call->spec, call->argv, call->argc, call->db->number};
     const char *error = needs_refusal(&words);
     if (error) return stop_trial(fx->work, error);
-    if (command_has_slot_without_key(call->spec) && !keyspace_serves_slot(ks, slots_of_key(call->argv[1])))
-        return stop_trial(
-            fx->work, "ERR not allowed across shards: a script cannot SPUBLISH to another shard's channel");
     if (!work_has_room_for(fx->work, &words))
         return stop_trial(fx->work, "UPGRADE The writes of this script may be too large for a shard that "
                                     "runs an older release. Upgrade its servers");

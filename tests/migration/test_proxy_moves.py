@@ -80,9 +80,9 @@ def test_the_first_shard_is_replaced_at_full_speed(shards):
         deployment.proxy.connect().run("EVALSHA", "0" * 40, 1, "k")
 
 
-def test_messages_arrive_once_in_short_moves(shards):
+def test_spread_messages_arrive_once_in_short_moves(shards):
     """There are no keys to copy, so the proxy has little time to subscribe at the target."""
-    deployment = shards()
+    deployment = shards(proxy_options=("--spread-publish", "yes"))
     add_group(deployment, "three")
     connect = deployment.proxy.connect
     kinds = {"SUBSCRIBE": "PUBLISH", "PSUBSCRIBE": "PUBLISH", "SSUBSCRIBE": "SPUBLISH"}
@@ -94,8 +94,8 @@ def test_messages_arrive_once_in_short_moves(shards):
 
 
 def test_sharded_messages_arrive_if_the_target_learns_of_the_move_late(shards):
-    """Until then it refuses the proxy's early subscription."""
-    deployment = shards()
+    """Until then it refuses the early subscription of a proxy without ordered feeds."""
+    deployment = shards(proxy_options=("--spread-publish", "yes"))
     source, target, listener = deployment.primary("one"), deployment.primary("two"), deployment.proxy.connect()
     listener.run("SSUBSCRIBE", key("news"))
     target.run("ACL", "SETUSER", "default", "-guard|adopt")
@@ -115,8 +115,8 @@ def test_sharded_messages_arrive_if_the_target_learns_of_the_move_late(shards):
     assert receivers == 1 and listener.read()[-1] == b"first"
 
 
-def test_messages_outlast_a_stall_of_the_old_owner(shards):
-    deployment = shards()
+def test_spread_messages_outlast_a_stall_of_the_old_owner(shards):
+    deployment = shards(proxy_options=("--spread-publish", "yes"))
     add_ballast(deployment)
     publisher, listener, channel = deployment.proxy.connect(), deployment.proxy.connect(), key("news", 4)
     listener.run("PSUBSCRIBE", "*news")

@@ -65,6 +65,10 @@ def test_deliver_obeys_channel_rules(sandbox):
     assert connection.run("CLUSTER", "DELIVER", "app:1", "own") == 0
     with pytest.raises(ReplyError, match="NOPERM"):
         connection.run("CLUSTER", "DELIVER", "orders", "forged")
+    batch = b"\0\0\0\0\6orders\6forged"  # as in server/cluster/relay.h
+    for words, error in ((batch, "NOPERM"), (batch[:-1], "wrong number"), ("orders", "wrong number")):
+        with pytest.raises(ReplyError, match=error):
+            connection.run("CLUSTER", "DELIVER", words)
     connection.run("AUTH", "member", "secret")
     assert connection.run("CLUSTER", "DELIVER", "orders", "forwarded") == 1
     assert subscriber.read()[2] == b"forwarded"

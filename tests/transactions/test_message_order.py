@@ -207,4 +207,4 @@ def test_beside_the_second_release_all_is_heard_once(sandbox, second_release, ol
         got = heard(listener, len(expected))
         assert sorted(got) == sorted(expected)
         if old == "a":
-            assert [message for message in got if tags[0] not in message[0]] == expected[2:]
+            assert [message for message in got if message in expected[2::2]] == expected[2::2], "the events of the other shards"

@@ -21,6 +21,7 @@ struct merge_feed {
     struct part *marked; /* the next message belongs to it; NULL: that is a plain one */
     int64_t position;    /* of that message */
     bool is_late;
+    bool is_ordered, is_replica;
 };
 
 struct part {
@@ -43,6 +44,7 @@ struct bundle {
     int64_t stamp;
     uint64_t since_tick;
     bool knows_parts, is_overdue, is_delivered;
+    bool is_takeover; /* see merge_take_over */
 };
 
 #define FOR_PARTS(p, bundle)                                                                                 \
@@ -198,12 +200,16 @@ static struct bundle *first_before(struct bundle *b) {
     return NULL;
 }
 
-/* A bundle with a smaller stamp that is before this one on a feed, or NULL. */
-static struct bundle *older_before(const struct bundle *b) {
+/* A bundle with a smaller stamp that is before `b` on a feed, or before a takeover that is. NULL: none. */
+static struct bundle *older_before(const struct bundle *b, int64_t stamp) {
     FOR_PARTS(p, b) {
         if (!list_linked(&p->in_queue)) continue;
-        for (struct link *at = p->feed->queue.next; at != &p->in_queue; at = at->next)
-            if (queued_at(at)->bundle->stamp < b->stamp) return queued_at(at)->bundle;
+        for (struct link *at = p->feed->queue.next; at != &p->in_queue; at = at->next) {
+            struct bundle *before = queued_at(at)->bundle;
+            if (before->stamp < stamp) return before;
+            bool leads_on = before->is_takeover && (!b->is_takeover || before->stamp < b->stamp);
+            if (leads_on && (before = older_before(before, stamp)) != NULL) return before;
+        }
     }
     return NULL;
 }
@@ -217,7 +223,7 @@ static struct bundle *find_deliverable(const struct merge *m, struct bundle *b) 
         if (first == NULL) return b;
         b = first;
     }
-    for (struct bundle *older; (older = older_before(b)) != NULL;)
+    for (struct bundle *older; (older = older_before(b, b->stamp)) != NULL;)
         b = older;
     return is_complete(b) ? b : NULL;
 }
@@ -294,10 +300,35 @@ const char *merge_tick(struct merge *m) {
 
 /* --- what feeds push --- */
 
+/* After a failover or a slot move, a part comes on another ordered feed than the expected one. */
+static struct part *find_equivalent(struct bundle *b, const struct merge_feed *feed, bool is_relayed) {
+    FOR_PARTS(p, b) {
+        if (!feed->is_ordered || p->feed == NULL || !p->feed->is_ordered || p->is_relayed != is_relayed)
+            continue;
+        if (is_relayed || (p->feed->shard && strcmp(p->feed->shard, feed->shard) == 0)) return p;
+    }
+    return NULL;
+}
+
 static struct part *arrive(struct merge *m, struct merge_feed *feed, int64_t stamp, bool is_relayed) {
-    struct part *p = part_of(bundle_of(m, stamp), feed, is_relayed);
+    struct bundle *b = bundle_of(m, stamp);
+    struct part *p = find_equivalent(b, feed, is_relayed);
+    if (p && !p->has_ended && !list_linked(&p->in_queue) && p->messages.len == 0 && p->feed->marked != p)
+        p->feed = feed;
+    p = part_of(b, feed, is_relayed);
     if (!p->bundle->is_delivered && !list_linked(&p->in_queue)) list_append(&feed->queue, &p->in_queue);
     return p;
+}
+
+/* Prefers the primary's. */
+static struct merge_feed *find_feed(struct merge *m, struct slice shard) {
+    struct merge_feed *found = NULL;
+    LIST_FOR(at, next, &m->feeds) {
+        struct merge_feed *feed = feed_at(at);
+        if (feed->shard && slice_eq(shard, slice_of(feed->shard)) && (found == NULL || !feed->is_replica))
+            found = feed;
+    }
+    return found;
 }
 
 static void expect_parts(struct merge *m, struct bundle *b, struct slice names) {
@@ -305,12 +336,12 @@ static void expect_parts(struct merge *m, struct bundle *b, struct slice names) 
     b->knows_parts = true;
     while (names.len) {
         struct slice name = slice_take_until(&names, ' ');
-        bool is_relayed = name.len && name.ptr[0] == '@';
+        bool is_ordered = name.len && name.ptr[0] == '#';
+        bool is_relayed = is_ordered || (name.len && name.ptr[0] == '@');
         if (is_relayed) name = (struct slice){name.ptr + 1, name.len - 1};
-        LIST_FOR(at, next, &m->feeds) {
-            struct merge_feed *feed = feed_at(at);
-            if (feed->shard && slice_eq(name, slice_of(feed->shard))) part_of(b, feed, is_relayed);
-        }
+        struct merge_feed *feed = find_feed(m, name);
+        if (feed == NULL || (is_relayed && feed->is_ordered != is_ordered)) continue;
+        if (find_equivalent(b, feed, is_relayed) == NULL) part_of(b, feed, is_relayed);
     }
 }
 
@@ -359,6 +390,23 @@ bool merge_take_message(struct merge *m, struct merge_feed *feed, struct slice m
     return true;
 }
 
+static void add_ended_part(struct merge *m, struct merge_feed *feed, int64_t stamp) {
+    struct part *p = part_of(bundle_of(m, stamp), feed, false);
+    p->has_ended = p->bundle->is_takeover = true;
+    if (!p->bundle->is_delivered && !list_linked(&p->in_queue)) list_append(&feed->queue, &p->in_queue);
+}
+
+/* The takeover is an empty bundle. In a circle, an older bundle may pass it, because that began before any
+ * message of the new owner. It may pass a younger one, behind which the former owner has no such message. */
+void merge_take_over(struct merge *m, struct merge_feed *feed, const char *shard, int64_t stamp) {
+    LIST_EACH(struct merge_feed, other, &m->feeds, link) {
+        if (other == feed || list_empty(&other->queue) || (other->shard && strcmp(other->shard, shard) != 0))
+            continue;
+        add_ended_part(m, other, stamp);
+        add_ended_part(m, feed, stamp);
+    }
+}
+
 /* --- feeds --- */
 
 struct merge_feed *merge_add_feed(struct merge *m, const char *shard) {
@@ -368,6 +416,11 @@ struct merge_feed *merge_add_feed(struct merge *m, const char *shard) {
     list_append(&m->feeds, &feed->link);
     m->feed_count++;
     return feed;
+}
+
+void merge_set_role(struct merge_feed *feed, bool is_primary) {
+    feed->is_ordered = true;
+    feed->is_replica = !is_primary;
 }
 
 static void end_parts_of(struct merge *m, const struct link *bundles, const struct merge_feed *feed) {

@@ -39,7 +39,13 @@ void merge_deinit(struct merge *m);
 /* For a connection whose server marks bundles. `shard` is borrowed until merge_remove_feed, which delivers
  * nothing itself. */
 struct merge_feed *merge_add_feed(struct merge *m, const char *shard);
+/* Makes it an ordered feed (server/pubsub/ordering.h), of which a shard may have several. */
+void merge_set_role(struct merge_feed *feed, bool is_primary);
 void merge_remove_feed(struct merge *m, struct merge_feed *feed);
+
+/* The feed's server took over slots from that shard at the time of `stamp`. Its further messages follow those
+ * that wait on the shard's feeds. */
+void merge_take_over(struct merge *m, struct merge_feed *feed, const char *shard, int64_t stamp);
 
 /* Call with each push that is no message for a client. */
 void merge_take_other(struct merge *m, struct merge_feed *feed, struct slice push);

@@ -121,12 +121,6 @@ size_t subscriber_counts_names(const struct subscriber_counts *a, char mark) {
     return mark == 'p' ? a->patterns.count : mark == 's' ? a->sharded : a->channels.count - a->sharded;
 }
 
-bool subscriber_counts_is_event(struct slice channel) {
-    return channel.len > 8 &&
-           (memcmp(channel.ptr, "__keyspa", 8) == 0 || memcmp(channel.ptr, "__keyeve", 8) == 0 ||
-            memcmp(channel.ptr, "__subkey", 8) == 0);
-}
-
 struct subscriber_sum subscriber_counts_get(struct subscriber_counts *a, char mark, struct slice name) {
     buf_clear(&a->key);
     buf_append_char(&a->key, mark);

@@ -32,7 +32,4 @@ int64_t subscriber_counts_hidden(struct subscriber_counts *a, bool sharded, stru
 /* Returns how many names with this mark have subscribers on this proxy. */
 size_t subscriber_counts_names(const struct subscriber_counts *a, char mark);
 
-/* True for keyspace notification channels, whose messages come from every server. */
-bool subscriber_counts_is_event(struct slice channel);
-
 #endif

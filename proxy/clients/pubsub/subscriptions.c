@@ -1,10 +1,10 @@
 /* A feed is one RESP3 connection to a server; what is subscribed on it, it pushes.
  *
- *      client, client ──► channel "news" ──► feed of the owner of the channel's slot
+ *      client, client ──► channel "news" ──► feed of the owner of the channel's place
  *      client         ──► pattern "n*"   ──► feeds of all servers
  *      client         ──► "__keyevent@0__:del" ──► feeds of all: a key's events come from the key's owner
  *
- * PUBLISH goes to the owner of the channel's slot (its routing word says so), hence each message comes over
+ * PUBLISH goes to the owner of the channel's place, hence each message comes over
  * one feed only; where servers pass messages on to each other, the owner's counts. A client is told that it
  * is subscribed when the servers have confirmed it: behind SUBSCRIBE the feed sends PING, whose reply comes
  * after the confirmation. Feeds that broke, and channels whose slot has a new owner, are put right by
@@ -15,7 +15,11 @@
  *
  * Around a slot move a channel is on a second feed too: a sharded one at the target before the move, and an
  * ordinary one at the source after it (channel_moves.h). In a pool with copies, events come over several
- * feeds (copy_events.h). In a deployment, the messages of a transaction are put into order (merge.h). */
+ * feeds (copy_events.h). In a deployment, the messages of a transaction are put into order (merge.h).
+ *
+ * A deployment's feeds are *ordered*, unless the server is of 0.3.0 (feeds.h). Only one server pushes each
+ * message on those, so a channel is subscribed in advance wherever it may go next: at the replicas, and at
+ * the target of a move. */
 #include "proxy/clients/pubsub/subscriptions.h"
 #include "commands/command_ids.h"
 #include "common/base/map.h"
@@ -23,10 +27,11 @@
 #include "common/base/panic.h"
 #include "common/metrics/info_text.h"
 #include "common/resp/resp_reply.h"
+#include "common/sites/channels.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/clients/pubsub/channel_moves.h"
 #include "proxy/clients/pubsub/copy_events.h"
-#include "proxy/clients/pubsub/merge.h"
+#include "proxy/clients/pubsub/feeds.h"
 #include "proxy/clients/pubsub/subscriber_counts.h"
 #include "proxy/clients/routing/redirect.h"
 #include "proxy/servers/backend.h"
@@ -35,6 +40,7 @@
 #define ASK_AGAIN_US 1000000 /* for what was refused */
 #define ROUND_US     50000   /* what one round of PINGs adds to the clock of moves */
 #define STALL_MAX_US 2000000 /* how long that clock waits for a feed */
+#define REPLICAS_US  100000  /* between attempts to open the feeds of replicas */
 
 enum kind { KIND_CHANNEL, KIND_PATTERN, KIND_SHARDED, KINDS };
 
@@ -50,9 +56,13 @@ struct channel {
     struct link members;
     struct upstream *owner;        /* NULL: everywhere, or nobody owns the slot */
     const struct upstream *second; /* the other side of a move, a substitute, or NULL; only compared */
-    uint64_t epoch;                /* servers.epoch at which it was subscribed */
-    const struct upstream *sender; /* of a sharded one: where its last message came from; only compared */
-    struct buf waiting;            /* messages from another server, which must not overtake those */
+    /* Scripts and older proxies publish at the slot of the channel's name, and count its subscribers there.
+     */
+    uint32_t place, counted_place;
+    const struct upstream *counted; /* the owner of `counted_place`; only compared */
+    uint64_t epoch;                 /* servers.epoch at which it was subscribed */
+    const struct upstream *sender;  /* of a sharded one: where its last message came from; only compared */
+    struct buf waiting;             /* messages from another server, which must not overtake those */
     bool everywhere;
     bool confirmed; /* of a sharded one: its owner has it */
     struct buf key; /* mark and name */
@@ -85,10 +95,12 @@ struct subscriptions {
     int64_t pinged_us;
     unsigned pings; /* that are unanswered */
     struct copy_events copy_events;
-    struct merge merge; /* a feed that takes part has its merge_feed as backend.owner */
-    bool broken;        /* a feed was lost */
-    bool moved;         /* a sharded channel was refused because its slot is somewhere else */
-    bool refused;       /* or for another reason */
+    struct feeds feeds; /* each is its backend's `owner` */
+    int64_t replicas_tried_us;
+    uint64_t searched_version; /* feeds.version at the last search for owners */
+    bool broken;               /* a feed was lost */
+    bool moved;                /* a sharded channel was refused because its slot is somewhere else */
+    bool refused;              /* or for another reason */
     int64_t asked_again_us;
     int64_t waiting_us; /* when a channel last began to have waiting messages; 0: none has any */
     struct buf key;     /* room */
@@ -108,7 +120,7 @@ struct subscriptions *subscriptions_create(struct clients *clients) {
     servers_listen(s->servers, &s->listener);
     map_init(&s->channels, (uint64_t)io_wall_us(t->io) * (t->index + 1u));
     copy_events_init(&s->copy_events, s->servers, s->channels.seed);
-    merge_init(&s->merge, s->channels.seed, deliver_withheld, s);
+    feeds_init(&s->feeds, s->servers, s->channels.seed, deliver_withheld, s);
     return s;
 }
 
@@ -118,7 +130,7 @@ void subscriptions_destroy(struct subscriptions **subscriptions) {
     map_deinit(&s->channels);
     channel_moves_deinit(&s->moves);
     copy_events_deinit(&s->copy_events);
-    merge_deinit(&s->merge);
+    feeds_deinit(&s->feeds);
     buf_deinit(&s->key);
     list_remove(&s->listener.link);
     mem_free_sized(s, sizeof(*s));
@@ -145,11 +157,11 @@ static struct subscriptions *subscriptions_of(const struct backend *b) {
 }
 
 static void feed_lost(struct backend *b) {
-    if (b->owner) merge_remove_feed(&subscriptions_of(b)->merge, b->owner);
+    if (b->owner) feeds_remove(b->owner);
     b->owner = NULL;
     if (b->upstream->push_conn != b) return;
     b->upstream->push_conn = NULL;
-    subscriptions_of(b)->broken = true;
+    subscriptions_of(b)->broken |= b->upstream->primary == NULL;
     channel_moves_hurry(&subscriptions_of(b)->moves, b->upstream);
 }
 
@@ -198,46 +210,98 @@ static void ask_for_gossip(struct upstream *u) {
                        (struct slice[]){SLICE("CLUSTER"), SLICE("INFO")}, 2);
 }
 
-static void on_bundles_answered(struct request *r) {
-    struct backend *b = r->owner;
-    if (verb_is_answered(VERB_BUNDLES, buf_slice(&r->reply)) && b->upstream->push_conn == b)
-        b->owner = merge_add_feed(&subscriptions_of(b)->merge, b->upstream->shard);
+static bool has_unordered_feed(const struct upstream *u) {
+    return u->push_conn && !u->push_conn->understands[VERB_FEED];
 }
 
-static void ask_for_bundles(struct backend *feed) {
-    backend_send_words(feed, request_new(feed->upstream->thread, NULL, on_bundles_answered, feed),
-                       VERB_ARGV(VERB_BUNDLES, SLICE("")), VERB_ARGC);
+static const struct upstream *primary_of(const struct upstream *u) {
+    return u->primary ? u->primary : u;
 }
 
+static bool names_server(const struct channel *ch, const struct upstream *u) {
+    return ch->owner == u || ch->second == u || ch->counted == u;
+}
+
+/* A channel belongs on all feeds of a shard. Just after a failover, it still names the former primary. */
 static bool belongs(const struct channel *ch, const struct upstream *u) {
-    return ch->everywhere || ch->owner == u || ch->second == u;
+    u = primary_of(u);
+    for (unsigned i = 0; i < u->replica_count; i++)
+        if (names_server(ch, u->replicas[i])) return true;
+    return ch->everywhere || names_server(ch, u);
 }
 
-/* The server's feed, opened with all that belongs there. NULL: the server is down; tend tries again. */
-static struct backend *feed_of(struct subscriptions *s, struct upstream *u) {
-    if (u->push_conn) return u->push_conn;
-    u->push_conn = backend_for_pushes(u, feed_pushed, feed_lost);
-    if (u->push_conn == NULL) {
-        s->broken = true;
-        return NULL;
-    }
-    ask_for_gossip(u);
-    if (topology_is_deployment(s->servers->map)) ask_for_bundles(u->push_conn);
-    copy_events_forget(&s->copy_events, u);
-    size_t cursor = 0;
+/* Subscribes to all that belongs on the server's feed. An unordered feed of a replica would repeat messages.
+ */
+static void complete_feed(struct subscriptions *s, struct upstream *u) {
+    struct feed *feed = u->push_conn ? u->push_conn->owner : NULL;
     struct slice key;
     void *value;
-    while (map_next(&s->channels, &cursor, &key, &value)) {
+    if (feed == NULL || feed->is_complete || (u->primary && has_unordered_feed(u))) return;
+    feed->is_complete = true;
+    for (size_t cursor = 0; map_next(&s->channels, &cursor, &key, &value);)
         if (belongs(value, u)) feed_say(s, u->push_conn, value, true);
+}
+
+/* A server that has left the map misses new channels, and may return. */
+static void complete_feeds(struct subscriptions *s) {
+    LIST_EACH(struct feed, feed, &s->feeds.open, link) {
+        if (feed->backend->upstream->left_us)
+            feed->is_complete = false;
+        else
+            complete_feed(s, feed->backend->upstream);
     }
-    return u->push_conn;
+}
+
+static void on_replica_answered(struct request *r) {
+    struct backend *b = r->owner;
+    if (b->owner) complete_feed(subscriptions_of(b), b->upstream);
+}
+
+static bool open_feed(struct subscriptions *s, struct upstream *u) {
+    struct backend *b = backend_for_pushes(u, feed_pushed, feed_lost);
+    if (b == NULL || b->state == BACKEND_CLOSING) return false;
+    u->push_conn = b;
+    b->owner = feeds_add(&s->feeds, b, subscriptions_are_ordered(s->servers));
+    ask_for_gossip(u);
+    return true;
+}
+
+static void open_replica_feeds(struct subscriptions *s, const struct upstream *primary) {
+    for (unsigned i = 0; subscriptions_are_ordered(s->servers) && i < primary->replica_count; i++) {
+        struct upstream *u = primary->replicas[i];
+        if (u->push_conn == NULL && !u->closing && open_feed(s, u))
+            backend_send_words(u->push_conn, request_new(s->thread, NULL, on_replica_answered, u->push_conn),
+                               &SLICE("PING"), 1);
+    }
+}
+
+static void open_all_replica_feeds(struct subscriptions *s) {
+    s->replicas_tried_us = io_now_us(s->thread->io);
+    for (unsigned i = 0; i < s->servers->count; i++)
+        if (s->servers->of[i] && s->servers->of[i]->push_conn) open_replica_feeds(s, s->servers->of[i]);
+}
+
+/* Opens a primary's feed with all that belongs there. If the server is down, tend tries again. */
+static void ensure_feed(struct subscriptions *s, struct upstream *u) {
+    if (u->push_conn) return;
+    if (!open_feed(s, u)) {
+        s->broken = true;
+        return;
+    }
+    copy_events_forget(&s->copy_events, u);
+    complete_feed(s, u);
+    open_replica_feeds(s, u);
 }
 
 static void tell(struct subscriptions *s, struct upstream *u, struct channel *ch, bool joins) {
+    for (unsigned i = 0; i < u->replica_count; i++) {
+        struct backend *b = u->replicas[i]->push_conn;
+        if (b && b->understands[VERB_FEED]) feed_say(s, b, ch, joins);
+    }
     if (u->push_conn)
         feed_say(s, u->push_conn, ch, joins);
     else if (joins)
-        feed_of(s, u); /* a fresh one is told all its channels */
+        ensure_feed(s, u); /* a fresh one is told all its channels */
 }
 
 /* Tells the servers of `of` about `ch`, except those of `unchanged`, which may be NULL. A
@@ -258,20 +322,34 @@ static void each_upstream(struct subscriptions *s, struct channel *ch, bool join
     tell_servers(s, ch, joins, ch, NULL);
 }
 
-static struct upstream *owner_of_name(struct subscriptions *s, struct slice name) {
-    return servers_owner(s->servers, router_place(&s->servers->router, name));
+static uint32_t place_of(const struct servers *s, enum kind kind, struct slice name) {
+    if (kind == KIND_SHARDED || !subscriptions_are_ordered(s)) return router_place(&s->router, name);
+    return channels_ordering_slot(&s->map->channel_homes, name);
+}
+
+/* Servers without cluster mode pass no message on, and older proxies listen only at the name's slot. */
+uint32_t subscriptions_publish_place(struct servers *s, struct slice channel) {
+    uint32_t place = place_of(s, KIND_CHANNEL, channel);
+    const struct upstream *u =
+        subscriptions_are_ordered(s) && s->map->shard_count > 1 ? servers_owner(s, place) : NULL;
+    return u && u->identity.answered && !u->identity.in_cluster ? router_place(&s->router, channel) : place;
 }
 
 static void choose_servers(struct subscriptions *s, struct channel *ch) {
     const struct topology *map = s->servers->map;
     if (ch->everywhere) return;
-    ch->owner = owner_of_name(s, name_of(ch));
+    bool is_ordered = subscriptions_are_ordered(s->servers);
+    uint32_t place = place_of(s->servers, ch->kind, name_of(ch));
+    /* If its home has changed, some servers still use the former place. */
+    if (place != ch->place && ch->place < SLOTS_COUNT) ch->counted_place = ch->place;
+    ch->place = place;
+    ch->owner = servers_owner(s->servers, place);
+    ch->counted =
+        is_ordered && ch->kind == KIND_CHANNEL ? servers_owner(s->servers, ch->counted_place) : NULL;
     ch->second = s->servers->router.copies > 1 ? copy_events_substitute(&s->copy_events, name_of(ch)) : NULL;
     if (!map->has_migrated) return;
-    unsigned slot = slots_of_key(name_of(ch));
-    if (ch->kind == KIND_CHANNEL)
-        ch->second = channel_moves_source(&s->moves, slot, ch->epoch);
-    else if (slot_set_has(&map->copied, slot))
+    if (ch->kind == KIND_CHANNEL) ch->second = channel_moves_source(&s->moves, place, ch->epoch);
+    if (ch->second == NULL && (is_ordered || ch->kind == KIND_SHARDED) && slot_set_has(&map->copied, place))
         ch->second = servers_upstream(s->servers, map->copy_target);
 }
 
@@ -282,7 +360,7 @@ static void relocate_channels(struct subscriptions *s) {
     while (map_next(&s->channels, &cursor, &key, &value)) {
         struct channel *ch = value, was = *ch;
         choose_servers(s, ch);
-        if (ch->owner == was.owner && ch->second == was.second) continue;
+        if (ch->owner == was.owner && ch->second == was.second && ch->counted == was.counted) continue;
         tell_servers(s, ch, false, &was, ch);
         /* The target may have refused the early subscription, so it is asked again. */
         tell_servers(s, ch, true, ch, ch->kind == KIND_SHARDED ? NULL : &was);
@@ -297,7 +375,7 @@ static void open_feeds(struct subscriptions *s) {
     while (map_next(&s->channels, &cursor, &key, &value))
         TOPOLOGY_FOR(i, s->servers->map) {
             struct upstream *u = servers_upstream(s->servers, i);
-            if (belongs(value, u)) feed_of(s, u);
+            if (belongs(value, u)) ensure_feed(s, u);
         }
 }
 
@@ -311,7 +389,7 @@ static void note_moved_slots(struct subscriptions *s, const struct topology *old
             shard = old->owner[slot];
             from = servers_at(s->servers, old->shards[shard].primary.at);
         }
-        if (from && from->push_conn)
+        if (from && has_unordered_feed(from))
             channel_moves_begin(&s->moves, slot, from, s->servers->epoch, s->moves_clock_us);
     }
 }
@@ -319,11 +397,13 @@ static void note_moved_slots(struct subscriptions *s, const struct topology *old
 /* Owners by another map. What is in both keeps its feed; one that left has lost it already. */
 static void map_changed(struct map_listener *l, const struct topology *old, const struct topology *now) {
     struct subscriptions *s = LIST_OWNER(l, struct subscriptions, listener);
-    if (s->channels.count == 0) return;
-    if (now->has_migrated && !old->is_pool) note_moved_slots(s, old, now);
+    if (s->channels.count && now->has_migrated && !old->is_pool) note_moved_slots(s, old, now);
     s->asked_again_us = 0;
     relocate_channels(s);
     open_feeds(s); /* patterns and keyspace events need a new shard's feed at once */
+    complete_feeds(s);
+    if (s->channels.count) open_all_replica_feeds(s);
+    feeds_confirm_move(&s->feeds, !s->broken);
 }
 
 /* MOVED comes from a former owner, or from a target that has yet to learn of its move. That target is asked
@@ -339,6 +419,24 @@ static void follow_moved(struct subscriptions *s) {
         if (ch->kind != KIND_SHARDED) continue;
         if (!ch->confirmed) redirect_find_owner(s->clients, name_of(ch));
         if (ch->second) tell_servers(s, ch, true, ch, &(struct channel){.owner = ch->owner});
+    }
+}
+
+/* A server has a newer role than the map shows, as when the proxy cannot reach its sentinels. */
+static void follow_roles(struct subscriptions *s) {
+    if (s->feeds.version <= s->servers->map->record_version || s->feeds.version == s->searched_version)
+        return;
+    struct slot_set asked = {0};
+    char tag[SLOTS_TAG_CHARS + 1];
+    struct slice key;
+    void *value;
+    s->searched_version = s->feeds.version;
+    for (size_t cursor = 0; map_next(&s->channels, &cursor, &key, &value);) {
+        const struct channel *ch = value;
+        uint32_t slot = ch->everywhere ? CHANNELS_COMMON_SLOT : ch->place;
+        if (s->servers->map->is_pool || slot_set_has(&asked, slot) || ch->second) continue;
+        slot_set_add(&asked, slot);
+        redirect_find_owner(s->clients, slice_of(slots_tag_for(slot, tag)));
     }
 }
 
@@ -382,7 +480,7 @@ static void advance_moves_clock(struct subscriptions *s) {
 static void deliver_waiting(struct subscriptions *s);
 
 void subscriptions_tend(struct subscriptions *s) {
-    const char *late = merge_tick(&s->merge);
+    const char *late = feeds_tick(&s->feeds);
     if (late)
         log_notice(
             s->thread->log,
@@ -393,9 +491,12 @@ void subscriptions_tend(struct subscriptions *s) {
     if (copy_events_tend(&s->copy_events)) relocate_channels(s);
     if (s->channels.count == 0) return;
     deliver_waiting(s);
+    follow_roles(s);
     follow_moved(s);
     ask_again(s);
     if (s->broken) open_feeds(s);
+    if (io_now_us(s->thread->io) - s->replicas_tried_us >= REPLICAS_US) open_all_replica_feeds(s);
+    feeds_confirm_move(&s->feeds, !s->broken);
 }
 
 /* --- messages --- */
@@ -443,12 +544,17 @@ static bool is_echo(struct subscriptions *s, const struct upstream *u, const str
     bool migrates = s->servers->map->has_migrated;
     if (unlikely(s->servers->router.copies > 1))
         return copy_events_is_surplus(&s->copy_events, u, channel, message);
-    if (ch->kind == KIND_SHARDED || !(migrates || (ch->kind == KIND_PATTERN && u->gossips))) return false;
-    if (subscriber_counts_is_event(channel)) return false;
-    bool is_owner = u == (ch->everywhere ? owner_of_name(s, channel) : ch->owner);
+    if (ch->kind == KIND_SHARDED || channels_is_event(channel)) return false;
+    if (!migrates && !(u->gossips && (ch->kind == KIND_PATTERN || ch->counted))) return false;
+    uint32_t place = ch->everywhere ? place_of(s->servers, KIND_CHANNEL, channel) : ch->place;
+    const struct upstream *owner = servers_owner(s->servers, place);
+    bool is_owner = primary_of(u) == owner;
+    /* An ordered feed has the only copy, unless the owner is of 0.3.0 and pushes all. */
+    if (!has_unordered_feed(u) &&
+        !(owner && owner->push_conn && ((struct feed *)owner->push_conn->owner)->has_declined))
+        is_owner = true;
     if (likely(s->moves.slots == NULL)) return !is_owner;
-    return !channel_moves_admit(&s->moves, slots_of_key(channel), ch->epoch, u, is_owner, message,
-                                s->moves_clock_us);
+    return !channel_moves_admit(&s->moves, place, ch->epoch, u, is_owner, message, s->moves_clock_us);
 }
 
 /* Returns the subscription that a push is a message for, or NULL. `*channel` is where it was published. */
@@ -482,7 +588,7 @@ static void deliver_withheld(void *owner, struct slice message) {
 static bool waits_for_last_sender(struct subscriptions *s, struct channel *ch, const struct upstream *u,
                                   struct slice message) {
     if (ch->kind != KIND_SHARDED || !s->servers->map->has_migrated) return false;
-    if (ch->sender == u) return false;
+    if (ch->sender == u || (!has_unordered_feed(u) && ch->waiting.len == 0)) return false;
     if (ch->waiting.len == 0) s->waiting_us = io_now_us(s->thread->io);
     buf_append_slice(&ch->waiting, message);
     return true;
@@ -521,12 +627,13 @@ static void feed_pushed(struct backend *b, struct slice message) {
     struct subscriptions *s = subscriptions_of(b);
     struct slice channel;
     struct channel *ch = subscription_of(s, message, &channel);
+    if (b->owner == NULL) return;
     if (ch && !is_echo(s, b->upstream, ch, channel, message) &&
         !waits_for_last_sender(s, ch, b->upstream, message)) {
-        if (b->owner == NULL || !merge_take_message(&s->merge, b->owner, message)) deliver(ch, message);
+        if (!feeds_take_message(b->owner, message)) deliver(ch, message);
         return;
     }
-    if (b->owner) merge_take_other(&s->merge, b->owner, message);
+    feeds_take_other(b->owner, message);
     if (ch) return;
     const char *at = message.ptr, *end = message.ptr + message.len;
     struct resp_token head, what, name;
@@ -542,10 +649,12 @@ static void feed_pushed(struct backend *b, struct slice message) {
 static struct channel *channel_new(struct subscriptions *s, enum kind kind, struct slice name) {
     struct channel *ch = mem_zalloc(sizeof(*ch));
     ch->kind = kind;
-    ch->everywhere = kind == KIND_PATTERN || (kind == KIND_CHANNEL && subscriber_counts_is_event(name));
+    ch->everywhere = kind == KIND_PATTERN || (kind == KIND_CHANNEL && channels_is_event(name));
     list_init(&ch->members);
     buf_append_slice(&ch->key, key_of(s, kind, name));
     ch->epoch = s->servers->epoch;
+    ch->place = place_of(s->servers, kind, name);
+    ch->counted_place = pins_slot(&s->servers->map->channel_homes, PIN_NO_DB, name);
     choose_servers(s, ch);
     ch->sender = ch->owner;
     map_put(&s->channels, buf_slice(&ch->key), ch);

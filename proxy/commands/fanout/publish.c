@@ -6,8 +6,11 @@
 #include "common/base/map.h"
 #include "common/base/num.h"
 #include "common/resp/resp_reply.h"
+#include "common/sites/channels.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/clients/pubsub/subscriber_counts.h"
+#include "proxy/clients/pubsub/subscriptions.h"
+#include "proxy/servers/backend.h"
 
 static bool read_int(const struct buf *reply, int64_t *out) {
     return reply->len > 3 && reply->ptr[0] == ':' && num_parse_int64(reply->ptr + 1, reply->len - 3, out);
@@ -67,6 +70,18 @@ static void merge_patterns(const struct gather *g, struct buf *out) {
     buf_printf(out, ":%lld\r\n", (long long)most);
 }
 
+/* A channel is also subscribed at the slot of its name. Only a server with a relay leaves that out. */
+static bool is_counted_twice(struct servers *s, struct slice channel) {
+    if (!subscriptions_are_ordered(s)) return false;
+    struct upstream *u = servers_owner(s, pins_slot(&s->map->channel_homes, PIN_NO_DB, channel));
+    if (u == NULL || u == servers_owner(s, channels_ordering_slot(&s->map->channel_homes, channel)))
+        return false;
+    LIST_FOR(at, next, &u->backends) {
+        if (LIST_OWNER(at, struct backend, all)->understands[VERB_ORDER]) return !u->identity.in_cluster;
+    }
+    return true;
+}
+
 static void merge_counts(const struct gather *g, bool sharded, struct buf *out) {
     struct buf sums = {0};
     gather_merge(g, &sums);
@@ -82,8 +97,11 @@ static void merge_counts(const struct gather *g, bool sharded, struct buf *out) 
         if (!ok) break;
         struct subscriber_sum ours =
             subscriber_counts_get(g->clients->subscriber_counts, sharded ? 's' : 'c', name.text);
-        bool everywhere = !sharded && subscriber_counts_is_event(name.text);
-        int64_t others = count.count - ours.threads * (everywhere ? g->part_count : 1);
+        bool everywhere = !sharded && channels_is_event(name.text);
+        int64_t others =
+            count.count -
+            ours.threads * (everywhere ? g->part_count
+                                       : 1u + (!sharded && is_counted_twice(g->clients->servers, name.text)));
         buf_printf(out, ":%lld\r\n", (long long)((others > 0 ? others : 0) + ours.clients));
     }
     if (!ok) {

@@ -5,6 +5,7 @@
 #include "common/base/mem.h"
 #include "common/record/record.h"
 #include "common/resp/resp_reply.h"
+#include "common/sites/channels.h"
 #include "common/sites/sites.h"
 #include "common/sites/standby.h"
 #include "proxy/servers/backend.h"
@@ -100,6 +101,8 @@ static struct topology *map_of(const struct record *r, struct conf_error *err) {
     map->deployment = r->deployment;
     map->pins = r->pins;
     confinement_read(&map->confinement, r);
+    channels_read_homes(&map->channel_homes, r);
+    map->record_version = r->version;
     map->has_standby = r->standby[0] != '\0';
     map->round_trip_us = sites_longest_round_trip_us(r);
     topology_set_colocation(map, &r->colocation);
@@ -124,7 +127,9 @@ static void set_move(struct topology *map, const struct record *r) {
     map->can_migrate = r->owner && topology_slots_owned(map) == SLOTS_COUNT;
     map->has_migrated = r->move.state != MOVE_NONE;
     map->copy_target = topology_shard_named(map, slice_of(r->move.target));
-    if (r->move.state == MOVE_COPY && map->copy_target != TOPOLOGY_NONE) map->copied = r->move.slots;
+    if (r->move.state != MOVE_COPY || map->copy_target == TOPOLOGY_NONE) return;
+    map->copied = r->move.slots;
+    map->copy_id = r->move.id;
 }
 
 static bool apply(struct proposal *p, struct topology **next) {

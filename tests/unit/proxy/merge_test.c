@@ -155,13 +155,49 @@ static void test_a_part_that_never_comes_is_forgotten(void **state) {
     tick(r, 1000);
 }
 
+/* Bundle 1 keeps a message of the former owner waiting. Bundle 6 was relayed to the new owner. */
+static void test_a_new_owner_follows_the_former_one(void **state) {
+    struct rig *r = *state;
+    for (int feed = A; feed < FEEDS; feed++)
+        merge_set_role(r->feeds[feed], true);
+    end(r, A, 1, "a c ");
+    plain(r, A, 'p');
+    end(r, A, 6, "a #a ");
+    merge_take_over(&r->merge, r->feeds[B], "a", 5);
+    plain(r, B, 'q');
+    mark(r, B, "next", 6, true, ':', "1");
+    plain(r, B, 'r');
+    mark(r, B, "end", 6, true, '+', "a #a ");
+    assert_heard(r, "");
+    end(r, C, 1, "a c ");
+    assert_heard(r, "pqr");
+}
+
+/* Bundles 1 and 2 wait in a circle, which goes through the takeover. */
+static void test_a_circle_does_not_skip_the_former_owner(void **state) {
+    struct rig *r = *state;
+    end(r, A, 1, "a c ");
+    plain(r, A, 'p');
+    merge_take_over(&r->merge, r->feeds[B], "a", 5);
+    next(r, B, 2, "1", 'q');
+    end(r, B, 2, "b c ");
+    end(r, C, 2, "b c ");
+    end(r, C, 1, "a c ");
+    assert_heard(r, "pq");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, up, down)
 
 int main(void) {
     const struct CMUnitTest tests[] = {
-        TEST(test_parts_are_merged_by_position),   TEST(test_a_feed_keeps_its_order_whatever_the_stamps),
-        TEST(test_stamps_decide_a_circle),         TEST(test_a_part_without_an_end_is_never_delivered),
-        TEST(test_a_late_feed_is_waited_for_once), TEST(test_a_part_that_never_comes_is_forgotten),
+        TEST(test_parts_are_merged_by_position),
+        TEST(test_a_feed_keeps_its_order_whatever_the_stamps),
+        TEST(test_stamps_decide_a_circle),
+        TEST(test_a_part_without_an_end_is_never_delivered),
+        TEST(test_a_late_feed_is_waited_for_once),
+        TEST(test_a_part_that_never_comes_is_forgotten),
+        TEST(test_a_new_owner_follows_the_former_one),
+        TEST(test_a_circle_does_not_skip_the_former_owner),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

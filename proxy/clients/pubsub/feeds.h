@@ -1,0 +1,64 @@
+/* The feeds of a thread, and the order between them when a server takes over slots from another
+ * (docs/internals/messages.md).
+ *
+ *      former owner   1  2  3 ·········· PONG
+ *      new owner         role  4  5 ······│ 6      ─► merge.h ─►  1 2 3 4 5 6
+ *                          └─ PING ─►     └ 4 and 5 have waited
+ *
+ * The former owner has stopped before the new one begins, so its PONG follows its last message. If there were
+ * several takeovers meanwhile, the versions of their records give the order. */
+#ifndef TORC_PROXY_FEEDS_H
+#define TORC_PROXY_FEEDS_H
+
+#include "proxy/clients/pubsub/merge.h"
+#include "proxy/servers/backend.h"
+#include "proxy/servers/servers.h"
+
+struct feed {
+    struct link link;
+    struct feeds *feeds;
+    struct backend *backend;   /* NULL: it is lost */
+    char *shard;               /* owned */
+    struct merge_feed *merged; /* NULL: it takes no part in bundles */
+    struct takeover *takeover; /* that holds its pushes now, or NULL */
+    uint64_t confirmed_move;
+    bool marks_bundles;
+    bool is_primary;   /* as its server last said */
+    bool has_declined; /* its server has no ordered feeds */
+    bool is_replaced;  /* it has declined, and its successor pushes the same messages */
+    bool must_reopen;  /* its server was too busy to take the verbs */
+    bool is_complete;  /* it has been given all subscriptions of its shard */
+};
+
+struct feeds {
+    struct servers *servers;
+    struct link open, lost; /* the lost ones still have pushes in a takeover */
+    struct merge merge;
+    uint64_t version;      /* the greatest in a `role` push */
+    struct link takeovers; /* by version */
+    size_t held_bytes;
+    uint32_t round; /* grows whenever the takeovers end */
+    unsigned pings; /* of this round, unanswered */
+    unsigned ticks;
+    uint64_t pinged_move, followed_move; /* whose target has been sent our subscriptions, and has them */
+    bool awaits_target;
+};
+
+/* `deliver` gets the messages that have waited. */
+void feeds_init(struct feeds *fs, struct servers *servers, uint64_t seed,
+                void (*deliver)(void *owner, struct slice message), void *owner);
+void feeds_deinit(struct feeds *fs);
+
+/* Sends the verbs of a new feed, so call it before any subscription. */
+struct feed *feeds_add(struct feeds *fs, struct backend *b, bool is_ordered);
+void feeds_remove(struct feed *f); /* delivers nothing */
+
+/* These three are like their counterparts in merge.h. */
+bool feeds_take_message(struct feed *f, struct slice message);
+void feeds_take_other(struct feed *f, struct slice push);
+const char *feeds_tick(struct feeds *fs);
+
+/* Call once the subscriptions follow the map. Lets the source of a move go on when the target has them. */
+void feeds_confirm_move(struct feeds *fs, bool are_all_open);
+
+#endif

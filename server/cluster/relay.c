@@ -1,0 +1,304 @@
+/* See relay.h. Replies do not wait for a queue that is *late*: its owner cannot be reached, or has taken
+ * nothing for LATE_US. So the failure of one shard does not stop the scripts of the others. */
+#include "server/cluster/relay.h"
+#include "common/base/panic.h"
+#include "common/sites/channels.h"
+#include "server/cluster/cluster_int.h"
+#include "server/pubsub/bundle.h"
+
+#define RETRY_US      2000
+#define SLOW_RETRY_US 50000
+#define LATE_US       2000000
+#define STEP_MAX_US   100000   /* a longer pause is this server's own, and does not make a queue late */
+#define EXPIRED_US    30000000 /* without progress, after which entries are dropped */
+#define IDLE_US       60000000 /* after which a link is no longer trusted */
+#define BYTES_MAX     ((size_t)64 << 20)
+
+struct relay_link {
+    struct link link;
+    struct resp_client *client; /* owned */
+    struct slot_map_member to;
+    int64_t used_us, failed_us;
+    bool takes_no_batches; /* as a server of 0.3.0, whose feeds get the copies from the bus */
+};
+
+struct batch {
+    struct buf bytes;
+    uint64_t first_number, count;
+};
+
+struct queue {
+    struct link link;
+    struct cluster *cluster;
+    unsigned slot;
+    struct batch current, next; /* new entries join `next` */
+    struct relay_link *sent_on; /* NULL unless `current` is in flight */
+    int64_t age_us;             /* since the last batch ended */
+    int64_t checked_us, retry_us;
+    bool is_late;
+};
+
+static int64_t now_us(const struct cluster *c) {
+    return io_now_us(c->parts.io);
+}
+
+/* --- links --- */
+
+static void on_link_up(void *owner) {
+    ((struct relay_link *)owner)->failed_us = 0;
+}
+
+static void on_link_down(void *owner, const char *why, int error) {
+    struct relay_link *l = owner;
+    l->failed_us = io_now_us(l->client->io);
+}
+
+static void link_destroy(struct cluster *c, struct relay_link *l) {
+    resp_client_close(l->client); /* ends the batches in flight */
+    resp_client_destroy(&l->client, &c->bus.closing);
+    list_remove(&l->link);
+    mem_free_sized(l, sizeof(*l));
+}
+
+static bool leads_to(const struct relay_link *l, const struct slot_map_member *m) {
+    return m && l->to.port == m->port && strcmp(l->to.host, m->host) == 0;
+}
+
+static bool is_outdated(const struct cluster *c, const struct relay_link *l) {
+    if (l->failed_us) return now_us(c) - l->failed_us >= SLOW_RETRY_US;
+    if (!resp_client_is_up(l->client)) return now_us(c) - l->client->began_us > LATE_US;
+    return l->client->count == 0 &&
+           (now_us(c) - l->used_us > IDLE_US || (l->client->tls != NULL) != c->parts.tls->conf.cluster);
+}
+
+static struct relay_link *link_to(struct cluster *c, const struct slot_map_member *m) {
+    static const struct resp_client_ops ops = {.up = on_link_up, .down = on_link_down};
+    LIST_EACH(struct relay_link, l, &c->relay.links, link) {
+        if (is_outdated(c, l))
+            link_destroy(c, l);
+        else if (leads_to(l, m))
+            return l;
+    }
+    struct relay_link *l = mem_alloc(sizeof(*l));
+    *l = (struct relay_link){.to = *m, .used_us = now_us(c)};
+    list_append(&c->relay.links, &l->link);
+    l->client = resp_client_create(c->parts.io, c->parts.pool, &ops, l);
+    resp_client_open(l->client, m->host, m->port, true, NULL, tls_to_cluster(c->parts.tls));
+    if (!l->failed_us) resp_client_log_in_with(l->client, c->parts.credentials, c->parts.owner);
+    return l;
+}
+
+/* --- queues --- */
+
+static struct slice key_of(const unsigned *slot) {
+    return (struct slice){(const char *)slot, sizeof(*slot)};
+}
+
+/* The common slot may be in another site. Messages that have a home do not wait for it. */
+static unsigned line_of(const struct queue *q) {
+    return q->slot != CHANNELS_COMMON_SLOT;
+}
+
+static void batch_clear(struct relay *r, struct batch *b) {
+    r->bytes -= b->bytes.len;
+    buf_deinit(&b->bytes);
+    *b = (struct batch){0};
+}
+
+static void queue_destroy(struct relay *r, struct queue *q) {
+    must(q->sent_on == NULL);
+    batch_clear(r, &q->current);
+    batch_clear(r, &q->next);
+    map_remove(&r->by_slot, key_of(&q->slot));
+    list_remove(&q->link);
+    mem_free_sized(q, sizeof(*q));
+}
+
+bool relay_accepts(const struct cluster *c, unsigned slot) {
+    const struct keyspace *ks = c->parts.keyspace;
+    return cluster_serves(c, slot) && !c->replica && !ks->follows && !ks->frozen &&
+           !(c->moving && slot_set_has(&c->moving_slots, slot));
+}
+
+bool relay_is_needed(void *cluster, unsigned slot) {
+    const struct cluster *c = cluster;
+    return !relay_accepts(c, slot) || (c->relay.by_slot.count && map_get(&c->relay.by_slot, key_of(&slot)));
+}
+
+void relay_add(void *cluster, unsigned slot, const struct relay_entry *e, struct durability_wait *wait) {
+    struct cluster *c = cluster;
+    struct relay *r = &c->relay;
+    struct queue *q = map_get(&r->by_slot, key_of(&slot));
+    if (r->is_stopped || (q && r->bytes > BYTES_MAX && q->next.bytes.len > BYTES_MAX / r->by_slot.count)) {
+        c->bus.dropped++;
+        return;
+    }
+    if (q == NULL) {
+        q = mem_alloc(sizeof(*q));
+        *q = (struct queue){.cluster = c, .slot = slot, .checked_us = now_us(c)};
+        list_append(&r->queues, &q->link);
+        map_put(&r->by_slot, key_of(&slot), q);
+        io_timer_set(c->parts.io, &r->timer, now_us(c));
+    }
+    r->last_number++;
+    r->bytes -= q->next.bytes.len;
+    if (q->next.count++ == 0) {
+        q->next.first_number = r->last_number;
+        fields_put_number(&q->next.bytes, slot);
+    }
+    relay_entry_put(&q->next.bytes, e);
+    r->bytes += q->next.bytes.len;
+    if (wait && !q->is_late) wait->positions[PROMISE_LINES + line_of(q)] = r->last_number;
+}
+
+/* --- sending --- */
+
+static void finish_batch(struct queue *q, bool is_delivered) {
+    if (is_delivered)
+        q->is_late = false;
+    else
+        q->cluster->bus.dropped += q->current.count;
+    q->age_us = 0;
+    batch_clear(&q->cluster->relay, &q->current);
+}
+
+static struct fields entries_of(const struct queue *q) {
+    struct fields in = {.rest = buf_slice(&q->current.bytes)};
+    fields_number(&in, SLOTS_COUNT);
+    return in;
+}
+
+/* On a feed that has two parts of a bundle, the second would overtake the messages between them. So these
+ * messages leave their bundles. */
+static void deliver_here(struct queue *q) {
+    struct relay_entry e;
+    for (struct fields in = entries_of(q); relay_entry_next(&in, &e);) {
+        if (e.kind != RELAY_END) e.stamp = 0;
+        bundle_take_entry(q->cluster->parts.pubsub, &e);
+    }
+    finish_batch(q, true);
+}
+
+static void send_as_commands(struct queue *q, struct relay_link *l) {
+    struct relay_entry e;
+    for (struct fields in = entries_of(q); relay_entry_next(&in, &e);)
+        if (e.kind == RELAY_FOREIGN)
+            resp_client_send_argv(l->client, (struct slice[]){SLICE("SPUBLISH"), e.channel, e.text}, 3, NULL,
+                                  NULL);
+    finish_batch(q, true);
+}
+
+static void on_reply(void *owner, struct slice reply) {
+    struct queue *q = owner;
+    struct relay_link *l = q->sent_on;
+    q->sent_on = NULL;
+    if (reply.ptr == NULL || slice_eq(reply, SLICE(":1\r\n")))
+        finish_batch(q, reply.ptr != NULL);
+    else if (resp_is_error(reply, ERROR_NOAUTH) || resp_is_error(reply, ERROR_NOPERM))
+        l->failed_us = now_us(q->cluster); /* the bus logs it; the next link logs in anew */
+    else if (reply.ptr[0] == ':' || resp_is_error(reply, ERROR_BUSY) || resp_is_error(reply, ERROR_LOADING))
+        q->retry_us = now_us(q->cluster) + (q->is_late ? SLOW_RETRY_US : RETRY_US);
+    else
+        l->takes_no_batches = true;
+}
+
+static const struct slot_map_member *owner_of(const struct cluster *c, unsigned slot) {
+    uint16_t shard = c->map.owner[slot];
+    return shard == SLOT_MAP_NONE ? NULL : &c->map.members[c->map.shards[shard].primary];
+}
+
+static void send_batch(struct cluster *c, struct queue *q) {
+    const struct slot_map_member *owner = owner_of(c, q->slot);
+    if (now_us(c) < q->retry_us || (cluster_serves(c, q->slot) && !c->replica)) return;
+    struct relay_link *l = owner ? link_to(c, owner) : NULL;
+    if (l == NULL || l->failed_us) {
+        /* A primary that hands over and stops may be gone before the new map is here. */
+        q->is_late |= q->age_us > LATE_US / 4;
+        return;
+    }
+    if (!resp_client_is_up(l->client)) return;
+    l->used_us = now_us(c);
+    if (l->takes_no_batches) {
+        send_as_commands(q, l);
+        return;
+    }
+    q->sent_on = l;
+    resp_client_send_argv(l->client,
+                          (struct slice[]){SLICE("CLUSTER"), SLICE("DELIVER"), buf_slice(&q->current.bytes)},
+                          3, on_reply, q);
+}
+
+static void check_age(struct cluster *c, struct queue *q) {
+    int64_t step_us = now_us(c) - q->checked_us;
+    q->checked_us = now_us(c);
+    q->age_us += step_us < STEP_MAX_US ? step_us : STEP_MAX_US;
+    if (q->age_us < LATE_US) return;
+    q->is_late = true;
+    if (q->sent_on && (q->age_us > EXPIRED_US || !leads_to(q->sent_on, owner_of(c, q->slot))))
+        link_destroy(c, q->sent_on);
+    else if (q->age_us > EXPIRED_US)
+        finish_batch(q, false);
+}
+
+/* Returns false if the queue is empty. */
+static bool advance(struct cluster *c, struct queue *q) {
+    if (q->current.count) check_age(c, q);
+    while (q->sent_on == NULL) {
+        if (q->current.count == 0) {
+            if (q->next.count == 0) return false;
+            q->current = q->next;
+            q->next = (struct batch){0};
+        }
+        if (relay_accepts(c, q->slot))
+            deliver_here(q);
+        else
+            send_batch(c, q);
+        if (q->current.count) break;
+    }
+    return true;
+}
+
+void relay_run(struct cluster *c) {
+    struct relay *r = &c->relay;
+    uint64_t done[RELAY_LINES] = {r->last_number, r->last_number};
+    int64_t pause_us = SLOW_RETRY_US;
+    LIST_EACH(struct queue, q, &r->queues, link) {
+        if (!advance(c, q)) {
+            queue_destroy(r, q);
+        } else if (!q->is_late) {
+            if (q->current.first_number <= done[line_of(q)]) done[line_of(q)] = q->current.first_number - 1;
+            if (q->sent_on == NULL) pause_us = RETRY_US;
+        }
+    }
+    io_timer_set(c->parts.io, &r->timer, now_us(c) + pause_us);
+    for (unsigned line = 0; line < RELAY_LINES; line++)
+        durability_advance_relay(exec_durability(c->parts.exec), line, done[line]);
+}
+
+/* --- life --- */
+
+/* It only wakes the loop, whose turn calls relay_run. */
+static void on_timer(struct io_timer *timer) {}
+
+void relay_init(struct relay *r) {
+    list_init(&r->queues);
+    list_init(&r->links);
+    map_init(&r->by_slot, 1);
+    io_timer_init(&r->timer, on_timer);
+}
+
+void relay_stop(struct cluster *c) {
+    struct relay *r = &c->relay;
+    r->is_stopped = true;
+    io_timer_cancel(c->parts.io, &r->timer);
+    LIST_EACH(struct relay_link, each, &r->links, link) {
+        link_destroy(c, each);
+    }
+    LIST_EACH(struct queue, each, &r->queues, link) {
+        queue_destroy(r, each);
+    }
+}
+
+void relay_deinit(struct relay *r) {
+    map_deinit(&r->by_slot);
+}

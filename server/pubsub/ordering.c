@@ -1,0 +1,85 @@
+/* See ordering.h. */
+#include "server/pubsub/ordering.h"
+#include "common/base/num.h"
+#include "common/protocol/verbs.h"
+#include "server/keyspace/request/call.h"
+#include "server/pubsub/pubsub_int.h"
+#include <inttypes.h>
+
+struct ordered_feed {
+    struct session *session;
+    uint64_t move_id; /* the last move at whose target its proxy has subscribed */
+};
+
+/* --- entries --- */
+
+void relay_entry_put(struct buf *batch, const struct relay_entry *e) {
+    fields_put_number(batch, e->kind);
+    fields_put_number(batch, e->stamp);
+    fields_put_number(batch, e->position);
+    fields_put_bytes(batch, e->channel);
+    fields_put_bytes(batch, e->text);
+}
+
+bool relay_entry_next(struct fields *batch, struct relay_entry *e) {
+    if (batch->rest.len == 0) return false;
+    e->kind = (enum relay_kind)fields_number(batch, RELAY_END);
+    e->stamp = fields_number(batch, INT64_MAX);
+    e->position = fields_number(batch, INT64_MAX);
+    e->channel = fields_bytes(batch);
+    e->text = fields_bytes(batch);
+    return !batch->damaged;
+}
+
+/* --- sessions --- */
+
+bool ordering_add_publisher(struct pubsub *ps, struct call *call) {
+    map_put(&ps->ordered_publishers, pubsub_session_key(call->session), call->session);
+    resp_simple(call->reply, VERB_UNDERSTOOD);
+    return true;
+}
+
+static void encode_role(struct pubsub *ps, const char *predecessor) {
+    buf_clear(&ps->mark);
+    buf_printf(&ps->mark, ">5\r\n+role\r\n:%" PRIu64 "\r\n:%d\r\n$%zu\r\n%s\r\n", ps->role_version,
+               !ps->keyspace->follows, strlen(predecessor), predecessor);
+    buf_printf(&ps->mark, ":%" PRIu64 "\r\n", ps->cluster.io ? bundles_next_stamp(ps) : 0);
+}
+
+bool ordering_add_feed(struct pubsub *ps, struct call *call) {
+    struct ordered_feed *feed = map_get(&ps->ordered_feeds, pubsub_session_key(call->session));
+    uint64_t move_id;
+    if (call->reply->proto != 3 || !num_parse_uint64(call->argv[3].ptr, call->argv[3].len, &move_id))
+        return false;
+    if (feed == NULL) {
+        feed = mem_alloc(sizeof(*feed));
+        map_put(&ps->ordered_feeds, pubsub_session_key(call->session), feed);
+        encode_role(ps, "");
+        resp_raw(call->reply, ps->mark.ptr, ps->mark.len);
+    }
+    *feed = (struct ordered_feed){call->session, move_id};
+    resp_simple(call->reply, VERB_UNDERSTOOD);
+    return true;
+}
+
+void ordering_announce(struct pubsub *ps, uint64_t version, const char *predecessor) {
+    const struct session *running = exec_running_session(ps->exec);
+    struct slice key;
+    void *value;
+    ps->role_version = version;
+    encode_role(ps, predecessor);
+    for (size_t cursor = 0; map_next(&ps->ordered_feeds, &cursor, &key, &value);) {
+        const struct ordered_feed *feed = value;
+        if (feed->session != running) pubsub_push(feed->session, running, &ps->mark);
+    }
+}
+
+bool ordering_feeds_follow(const struct pubsub *ps, uint64_t move_id) {
+    struct slice key;
+    void *value;
+    for (size_t cursor = 0; map_next(&ps->ordered_feeds, &cursor, &key, &value);) {
+        const struct ordered_feed *feed = value;
+        if (feed->move_id != move_id && feed->session->flags & SESSION_SUBSCRIBED) return false;
+    }
+    return true;
+}
