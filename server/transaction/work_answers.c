@@ -5,6 +5,7 @@
 #include "common/commands/key_search.h"
 #include "server/keyspace/request/keys.h"
 #include "server/transaction/work_int.h"
+#include "server/value/value.h"
 
 /* After its first answer, it goes on for a time that follows the size of the questions. The others may come
  * from wrong guesses, and be slow for that reason. */
@@ -84,6 +85,18 @@ static void put_selection(struct answering *a, int db_number) {
     a->destination.ptr = NULL;
 }
 
+/* A read only hides a locked key that is due. The replay of a command such as SUNIONSTORE would find it. */
+static void delete_if_due(void *running, const struct key_use *use) {
+    const struct call *call = running;
+    struct keyspace *ks = call->keyspace;
+    struct slice name = call->argv[use->arg];
+    const struct entry *e = work_peek(ks, (struct txn_key){use->db, name});
+    if (e == NULL || !value_has_expired(e, ks->now_ms)) return;
+    struct key_ref ref;
+    key_open_at(ks, keyspace_database(ks, use->db), name, hash_slice(&ks->secret, name), &ref);
+    unit_end(ks, NULL);
+}
+
 static const char *run_call(struct answering *a, struct fields in, bool selects) {
     struct session *s = &a->context->session;
     struct command_words words;
@@ -104,6 +117,8 @@ static const char *run_call(struct answering *a, struct fields in, bool selects)
     a->stored_event = "";
     a->records = !selects && !is_search(&words);
     if (selects) a->destination = words.argv[1];
+    if (a->records && (words.spec->flags & COMMAND_WRITE))
+        command_each_key(&words, call.keyspace->conf.databases, delete_if_due, &call);
     exec_inner_run(&a->context->inner, &call);
     a->records = false;
 

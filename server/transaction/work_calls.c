@@ -281,7 +281,9 @@ static void run_there(const struct site *s) {
     }
     drop_remote_values(s);
     work_put_call(s->work, s->call, next_seed(s));
-    struct work_answer *answer = identify(s, largest->part, may_draw(s->words.spec));
+    /* A write also deletes the keys that it reads, if they are due. */
+    bool changes_all = may_draw(s->words.spec) || (s->words.spec->flags & COMMAND_WRITE);
+    struct work_answer *answer = identify(s, largest->part, changes_all);
     if (work_ask(s->work, largest->part, QUESTION_CALL, answer, largest))
         take_answer(s, largest->part, answer);
     else
@@ -402,7 +404,7 @@ static void place(const struct site *s) {
         run_on_excerpts(s);
     else if (!s->spans && may_become_remote(s))
         run_there(s);
-    else if (may_select_there(s))
+    else if (s->spans && may_select_there(s))
         select_there(s);
     else
         want_values(s, false);

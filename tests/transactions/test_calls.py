@@ -70,6 +70,17 @@ def test_a_value_is_copied_if_rounds_cost_more_or_lead_nowhere(sandbox):
     assert 0 < total(deployment, "transaction_call_rounds") < 60
 
 
+def test_a_call_stores_nothing_of_an_expired_value(sandbox):
+    deployment, (a, _, c) = start(sandbox)
+    deployment.primary("a").run("DEBUG", "SET-ACTIVE-EXPIRE", 0)
+    client = deployment.proxy.client()
+    client.pipeline().sadd(a, "kept").sadd(a + "due", *range(10000)).pexpire(a + "due", 1).execute()
+    client.set(a + "later", 1, px=2)
+    wait_until(lambda: not client.exists(a + "later"), "the set is due")
+    assert client.eval("return redis.call('sunionstore', KEYS[1], KEYS[1], KEYS[2])", 3, a, a + "due", c) == client.scard(a) == 1
+    assert total(deployment, "transaction_call_rounds") == 1
+
+
 def test_random_scripts_act_as_on_one_server(sandbox, rng):
     options = ["--notify-keyspace-events", "KAn", "--stream-node-max-entries", "10", "--hash-max-listpack-entries", "128",
                "--cluster-databases", "16", "--list-max-listpack-size", "4", "--transaction-max-bytes", "128kb"]
