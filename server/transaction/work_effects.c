@@ -316,6 +316,17 @@ static void run(void *owner, struct exec_inner *inner, struct call *call) {
     work_call(((struct work_effects *)owner)->work, inner, call);
 }
 
+static bool want_all_values(void *owner) {
+    struct work *w = ((struct work_effects *)owner)->work;
+    bool lacks_values = false;
+    for (struct work_key *key = w->keys; key < w->keys + w->key_count; key++) {
+        if (key->stays) work_want_value(w, key);
+        lacks_values |= key->stays;
+    }
+    if (lacks_values) exec_trial_stop(w->context->exec, "");
+    return lacks_values;
+}
+
 /* --- begin and end --- */
 
 void work_effects_begin(struct work_effects *fx, struct work *w) {
@@ -329,6 +340,7 @@ void work_effects_begin(struct work_effects *fx, struct work *w) {
                                           .refusal = refusal,
                                           .moves_data = moves_data,
                                           .run = run,
+                                          .want_all_values = want_all_values,
                                           .owner_is_full = w->participant_is_full}};
     if (!w->borrows && !w->scripts && !w->needs_trial) return;
     for (size_t i = 0; i < w->key_count; i++) {

@@ -81,6 +81,21 @@ def test_a_call_stores_nothing_of_an_expired_value(sandbox):
     assert total(deployment, "transaction_call_rounds") == 1
 
 
+def test_a_library_keeps_no_guessed_reply(sandbox):
+    deployment, (a, _, c) = start(sandbox)
+    run = deployment.proxy.connect().run
+    run("RPUSH", a, *range(10000))
+    run("FUNCTION", "LOAD", """#!lua name=lengths
+        local first, calls = nil, 0
+        local function length(keys) return keys[1] and redis.call('llen', keys[1]) or length({'default'}) end
+        local function cached(keys) calls = calls + 1 first = first or length(keys) return {first, calls} end
+        redis.register_function('cached', function(keys) return cached(keys) end)
+        redis.register_function('plain', function(keys) return length(keys) end)""")
+    assert run("FCALL", "cached", 2, a, c) == [10000, 1]
+    assert run("FCALL", "plain", 2, a, c) == 10000
+    assert total(deployment, "transaction_call_rounds") == 1
+
+
 def test_random_scripts_act_as_on_one_server(sandbox, rng):
     options = ["--notify-keyspace-events", "KAn", "--stream-node-max-entries", "10", "--hash-max-listpack-entries", "128",
                "--cluster-databases", "16", "--list-max-listpack-size", "4", "--transaction-max-bytes", "128kb"]

@@ -24,6 +24,9 @@ struct borrowed_keys {
     bool (*moves_data)(void *owner, const struct call *call);
     /* Runs a script's command, here or at the shard of its values. That may fail or stop the trial. */
     void (*run)(void *owner, struct exec_inner *inner, struct call *call);
+    /* If values have stayed at their shards, it stops the trial and returns true. The next attempt has them.
+     */
+    bool (*want_all_values)(void *owner);
     uint64_t seed;      /* for math.random, if the script's runs must draw the same numbers; otherwise 0 */
     bool owner_is_full; /* a shard that has lent keys is over its maxmemory */
     /* The running command's result was computed ahead. Its handler takes it, and clears `has_result`. */

@@ -19,6 +19,7 @@
 #include "server/keyspace/request/unit.h"
 #include "server/script/lib/libraries.h"
 #include "server/script/lua/failure.h"
+#include "server/script/lua/upvalues.h"
 #include "server/script/run/convert.h"
 #include <stdio.h>
 #include <unistd.h>
@@ -647,17 +648,26 @@ static bool is_out_of_memory(struct runner *r, const struct call *call) {
     return exec_ask_hook(r->parts.exec, &probe, HOOK_MAXMEMORY) != NULL;
 }
 
+/* Returns false if the trial has stopped, because a library's variables could keep a guessed reply. */
+static bool prepare_for_rounds(const struct borrowed_keys *borrowed, const struct script_request *q) {
+    if (borrowed->seed == 0) return true;
+    memcpy(q->vm->random, &borrowed->seed, sizeof(q->vm->random));
+    return q->eval || !upvalues_hold_data(q->vm->L, q->function) ||
+           !borrowed->want_all_values(borrowed->owner);
+}
+
 void run_script(struct runner *r, struct call *call, const struct script_request *q) {
     const char *error = cannot_begin(r, call, q);
     if (error) {
         resp_error(call->reply, error);
         return;
     }
+    if (unlikely(call->keyspace->borrowed != NULL) && !prepare_for_rounds(call->keyspace->borrowed, q)) {
+        resp_null(call->reply);
+        return;
+    }
     struct session *s = &r->session;
     begin(r, q->vm, call);
-    const struct borrowed_keys *borrowed = call->keyspace->borrowed;
-    if (unlikely(borrowed != NULL) && borrowed->seed)
-        memcpy(q->vm->random, &borrowed->seed, sizeof(q->vm->random));
     r->request = q;
     r->name = q->name;
     r->flags = q->flags;
