@@ -33,10 +33,18 @@ static bool is_declared(const struct work_effects *fx, const struct work_key *ke
     return key && (key->declared_by == fx->step || key->discovered);
 }
 
+/* A pattern of SORT may name its destination, of which only an excerpt is borrowed. Patterns read no lists.
+ */
+static bool lacks_content(const struct work *w, const struct work_key *key) {
+    const struct entry *e = key->borrowed && !key->needs.whole ? work_value_of(w, key) : NULL;
+    return e && entry_type(e) != VALUE_LIST;
+}
+
 static struct database *database_of(void *owner, struct database *db, struct slice name) {
     struct work *w = ((struct work_effects *)owner)->work;
     struct work_key *key = work_find_key(w, db->number, name);
-    if (w->reads_by_pattern && !is_declared(owner, key)) work_miss_key(w, db->number, name);
+    if (w->reads_by_pattern && (!is_declared(owner, key) || lacks_content(w, key)))
+        work_miss_key(w, db->number, name);
     if (w->reads_by_pattern && key && key->is_remote) work_want_value(w, key);
     if (key) return work_home_of(w, key);
     bool stands_in = work_missed_keys(w) &&

@@ -186,6 +186,7 @@ def test_searches_and_patterns_see_all_shards(sandbox):
                 connection.run("EVAL", "return {redis.pcall('scan', 'x').err, redis.pcall('scan', 0, 'count', 0).err, redis.pcall('scan', 0, 'a', 1).err}", 0),
                 connection.run(*sort), multi(connection, ["MSET", "weight:1", -1, "weight:2", -2], [*sort, "STORE", a], ["LRANGE", a, 0, -1]),
                 connection.run("EVAL", "redis.call('del', 'weight:9') return redis.call(unpack(ARGV))", 1, c, *sort),
+                connection.run("SET", a + "7", "old"), connection.run("SORT", b, "GET", a + "*", "STORE", a + "7"), connection.run("LINDEX", a + "7", 7),
                 connection.run("EVAL", clear, 1, b, "weight:1*"), connection.run("EVAL", clear, 0, "name:*")]
 
     for got, expected in zip(*map(program, nodes)):
