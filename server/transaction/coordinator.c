@@ -301,7 +301,7 @@ static void retry_undone(struct batch *b) {
 
 /* It holds all its locks, and questions wait for none. So rounds cannot deadlock. */
 static bool ask(struct batch *b) {
-    if (!work_takes_round(first_request(b)->work, now_us(b->coordinator) - b->since_us)) return false;
+    if (!work_takes_round(first_request(b)->work, now_us(b->coordinator))) return false;
     struct buf body = {0};
     bundle_deinit(b->parts->pubsub, &b->bundle);
     lock_own_keys(b);

@@ -135,8 +135,8 @@ const char *work_error(const struct work *w);
 void work_execute(struct work *w, const struct session *client);
 
 /* After a work_execute that was undone: whether it has questions for its participants, and should be executed
- * again under the same locks. `spent_us` is the time that this attempt has taken. */
-bool work_takes_round(struct work *w, int64_t spent_us);
+ * again under the same locks. */
+bool work_takes_round(struct work *w, int64_t now_us);
 /* Takes a participant's answers (copied). Returns false if they are damaged. */
 bool work_add_answers(struct work *w, size_t part, struct slice answers);
 /* Once all have answered. work_step comes next. */

@@ -249,6 +249,7 @@ struct work_rounds {
     struct buf identity, question;
     size_t bytes;
     unsigned count, stalls;
+    int64_t began_us;
     uint64_t spent_bytes; /* copying so much would have cost as much as the rounds */
     size_t most_known;
     bool was_called[CMD_COUNT]; /* before any guess */

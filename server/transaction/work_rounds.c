@@ -157,7 +157,7 @@ void work_plan_copies(struct work *w) {
 
 static bool copy_is_cheaper(struct work *w, int64_t spent_us) {
     const struct work_rounds *rounds = w->rounds;
-    if (rounds->count < FREE_ROUNDS) return false;
+    if (rounds->count < FREE_ROUNDS && spent_us < HURRY_US) return false;
     uint64_t bytes = find_similar_values(w, rounds->run.awaited_bytes, false);
     return bytes && w->value_bytes + bytes <= w->bytes_max &&
            (bytes <= rounds->spent_bytes || spent_us >= HURRY_US);
@@ -186,11 +186,12 @@ bool work_has_questions(const struct work *w) {
     return w->rounds && w->rounds->run.guessed;
 }
 
-bool work_takes_round(struct work *w, int64_t spent_us) {
+bool work_takes_round(struct work *w, int64_t now_us) {
     struct work_rounds *rounds = w->rounds;
     if (!work_has_questions(w)) return false;
     work_forget_missed(w); /* they may come from guesses */
-    rounds->count++;
+    if (rounds->count++ == 0) rounds->began_us = now_us;
+    int64_t spent_us = now_us - rounds->began_us;
     rounds->spent_bytes += ROUND_BYTES + rounds->run.calls * CALL_BYTES + w->value_bytes;
     rounds->stalls = rounds->run.known > rounds->most_known ? 0 : rounds->stalls + 1;
     if (rounds->stalls == 0) rounds->most_known = rounds->run.known;

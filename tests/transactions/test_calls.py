@@ -68,6 +68,9 @@ def test_a_value_is_copied_if_rounds_cost_more_or_lead_nowhere(sandbox):
     assert client.eval(chain, 2, a, c) == b"3000"
     assert client.eval("return redis.call('hset', KEYS[1], 'info', redis.call('info', 'stats'))", 2, a, c) == 1
     assert 0 < total(deployment, "transaction_call_rounds") < 60
+    before = total(deployment, "transaction_call_rounds")
+    assert client.eval("local stop = os.clock() + 0.2 repeat until os.clock() > stop " + chain, 2, a, c) == b"3000"
+    assert total(deployment, "transaction_call_rounds") - before < 8
 
 
 def test_a_call_stores_nothing_of_an_expired_value(sandbox):
