@@ -8,6 +8,7 @@
 #include <fnmatch.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #define NAME_PREFIX "torc-move-%.12s-"
 
@@ -25,9 +26,10 @@ bool move_log_head_parse(struct move_log_head *head, struct slice text) {
            slot_set_parse(&head->slots, text);
 }
 
-bool move_log_is_included(const struct move_log_head *head, const struct move_mark *mark) {
+bool move_log_is_included(const struct move_log_file *file, const struct move_mark *mark) {
+    const struct move_log_head *head = &file->head;
     if (mark->record_version != head->version) return mark->record_version > head->version;
-    return (head->arrived ? mark->live_id : mark->dropped_id) == head->move_id;
+    return file->is_damaged || (head->arrived ? mark->live_id : mark->dropped_id) == head->move_id;
 }
 
 void move_log_file_name(const char *member, uint64_t version, struct buf *out) {
@@ -38,9 +40,8 @@ void move_log_file_set_aside(struct io *io, struct logger *log, const char *path
     struct buf aside = {0};
     buf_printf(&aside, "%s.old", path);
     bool is_renamed = io_disk_rename(io, path, buf_cstr(&aside)) == 0;
-    log_warning(
-        log, "The log of a slot move cannot be applied, so the moved keys may be lost: %s. It is kept as %s",
-        reason, is_renamed ? buf_cstr(&aside) : path);
+    log_warning(log, "The log of a slot move is not applied: %s. It is kept as %s", reason,
+                is_renamed ? buf_cstr(&aside) : path);
     buf_deinit(&aside);
 }
 
@@ -65,6 +66,14 @@ static bool check_file(struct io *io, struct move_log_file *file) {
     mem_free(block);
     io_disk_close(io, fd);
     return ok && crc == stored;
+}
+
+/* The name still tells the version. Without a head that agrees with it, keys are taken to have arrived. */
+static void mark_damaged(struct move_log_file *file) {
+    uint64_t version = strtoull(strrchr(file->path, '-') + 1, NULL, 10);
+    if (file->head.version != version)
+        file->head = (struct move_log_head){.arrived = true, .version = version};
+    file->is_damaged = true;
 }
 
 struct listing {
@@ -106,14 +115,11 @@ struct move_log_file *move_log_files_find(struct io *io, struct logger *log, con
                                           const char *member, size_t *count) {
     delete_files(io, list_files(io, folder, "temp-*-", member), NULL);
     struct listing l = list_files(io, folder, "", member);
-    *count = 0;
+    *count = l.count;
     for (size_t i = 0; i < l.count; i++) {
-        if (check_file(io, &l.files[i])) {
-            l.files[(*count)++] = l.files[i];
-            continue;
-        }
-        move_log_file_set_aside(io, log, l.files[i].path, "it is damaged or unreadable");
-        mem_free(l.files[i].path);
+        if (check_file(io, &l.files[i])) continue;
+        log_warning(log, "%s is damaged or unreadable", l.files[i].path);
+        mark_damaged(&l.files[i]);
     }
     return l.files;
 }

@@ -23,18 +23,18 @@ struct move_log_head {
 
 void move_log_head_print(const struct move_log_head *head, struct buf *out);
 bool move_log_head_parse(struct move_log_head *head, struct slice text);
-/* Whether data with this mark has the move, or is from a later time. */
-bool move_log_is_included(const struct move_log_head *head, const struct move_mark *mark);
 
 struct move_log_file {
     struct move_log_head head;
     char *path;         /* owned */
     int64_t begin, end; /* of the commands */
+    bool is_damaged;    /* then only the head's version is certain, and it may have no slots */
 };
 
+/* Whether data with this mark has the move, or is from a later time. */
+bool move_log_is_included(const struct move_log_file *file, const struct move_mark *mark);
 void move_log_file_name(const char *member, uint64_t version, struct buf *out);
-/* Returns a member's logs, oldest first; the caller frees them. Sets damaged ones aside, and deletes
- * unfinished ones. */
+/* Returns a member's logs, oldest first; the caller frees them. Deletes unfinished ones. */
 struct move_log_file *move_log_files_find(struct io *io, struct logger *log, const char *folder,
                                           const char *member, size_t *count);
 /* Deletes a member's logs up to this version. */

@@ -114,6 +114,31 @@ static void end_log(struct move_replay *r, const char *failure) {
     close_reader(r);
 }
 
+/* The finding is part of the data, and a snapshot makes it outlast another crash. */
+static void report_loss(const struct migration_parts *parts, const struct move_log_head *head,
+                        const char *failure) {
+    struct buf subject = {0}, text = {0};
+    buf_printf(&subject, "move log %" PRIu64, head->version);
+    buf_append_str(&text, slot_set_count(&head->slots) ? "the slots " : "some slots");
+    if (slot_set_count(&head->slots)) slot_set_print(&head->slots, ',', &text);
+    buf_printf(&text,
+               " may have lost their keys, also old ones. The log of their move to %s was not applied: %s",
+               parts->guard->group->name, failure);
+    parts->report_finding(parts->owner, buf_cstr(&subject), buf_cstr(&text));
+    unit_end(parts->keyspace, NULL);
+    persist_save_soon(parts->persist);
+    buf_deinit(&subject);
+    buf_deinit(&text);
+}
+
+static void give_up_log(struct move_replay *r, const char *failure) {
+    const struct move_log_head *head = &r->files[r->next].head;
+    const struct move *move = &r->parts->guard->record.move;
+    bool source_has_keys = move->id == head->move_id && move->state == MOVE_MOVED;
+    if (head->arrived && !source_has_keys) report_loss(r->parts, head, failure);
+    end_log(r, failure);
+}
+
 static void write_move(struct move_replay *r, const struct move_log_head *head) {
     struct keyspace *ks = r->parts->keyspace;
     struct move_mark mark = ks->move_mark;
@@ -135,7 +160,7 @@ static void step_reader(struct move_replay *r) {
     if (!x->is_emptied) {
         x->is_emptied = !slot_drop_step(&x->drop, r->parts->keyspace, &x->file->head.slots);
     } else if (x->has_failed || x->decoder.error[0]) {
-        end_log(r, x->has_failed ? "a part of it is unreadable" : x->decoder.error);
+        give_up_log(r, x->has_failed ? "a part of it is unreadable" : x->decoder.error);
     } else if (!x->decoder.starved) {
         decoder_step(&x->decoder);
     } else if (x->at < x->file->end) {
@@ -167,8 +192,10 @@ void move_replay_work(struct move_replay *r) {
             step_reader(r);
         } else if (r->next == r->count) {
             write_under_way(r, false);
+        } else if (r->files[r->next].is_damaged) {
+            give_up_log(r, "it is damaged or unreadable");
         } else if (is_outdated(r, &r->files[r->next].head)) {
-            end_log(r, "the shard has gone on without it");
+            give_up_log(r, "the shard has gone on without it");
         } else {
             write_under_way(r, true);
             open_reader(r);
@@ -178,7 +205,7 @@ void move_replay_work(struct move_replay *r) {
 
 bool move_replay_is_needed(struct move_replay *r) {
     while (r->next < r->count && !r->parts->persist->loading &&
-           move_log_is_included(&r->files[r->next].head, &r->parts->keyspace->move_mark))
+           move_log_is_included(&r->files[r->next], &r->parts->keyspace->move_mark))
         end_log(r, NULL);
     return r->next < r->count || r->is_under_way;
 }

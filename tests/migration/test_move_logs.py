@@ -96,23 +96,28 @@ def test_a_log_outlasts_an_earlier_snapshot_and_yields_to_a_later_one(sandbox):
     expected = values(deployment)
     target.run("SAVE")
     wait_until(lambda: not logs(target), "the log is deleted")
-    crash(deployment, [target], lambda: log.write_bytes(content))
-    assert values(deployment) == expected
+    for leftover in content, b"damaged":
+        crash(deployment, [target], lambda leftover=leftover: log.write_bytes(leftover))
+        assert values(deployment) == expected and not target.info("cluster")["transaction_findings"]
     source.stop()
     assert not logs(source)
 
 
-def test_a_log_that_is_damaged_or_comes_too_late_is_set_aside(sandbox):
+@pytest.mark.parametrize("at, slots", [(0, "some slots"), (5000, "the slots %d" % slot_of(MOVING))], ids=["head", "commands"])
+def test_a_log_that_is_damaged_or_comes_too_late_is_reported(sandbox, at, slots):
     deployment = start(sandbox)
     target = deployment.primary("two")
     move(deployment)
     log, content = logs(target)[0], logs(target)[0].read_bytes()
-    crash(deployment, [target], lambda: log.write_bytes(content[:5000] + content[5001:]))
+    crash(deployment, [target], lambda: log.write_bytes(content[:at] + content[at + 1:]))
     assert "it is damaged" in target.log() and not target.client().keys("{b}*") and log.with_suffix(".log.old").exists()
+    wait_until(lambda: "two has found transactions or slot moves of which a part was lost" in deployment.ctl("check").output, "the shard is named")
+    assert "On two, %s may have lost their keys" % slots in deployment.ctl("transactions").output
+    wait_until(lambda: saves(deployment)[1], "the report is saved")
     target.run("SET", "{b}string", "newer")
     target.run("SAVE")
     crash(deployment, [target], lambda: log.write_bytes(content))
-    assert target.client().get("{b}string") == b"newer" and "has gone on without it" in target.log()
+    assert target.client().get("{b}string") == b"newer" and "has gone on without it" in deployment.ctl("transactions").output
 
 
 def test_a_primary_saves_a_snapshot_if_a_replica_keeps_no_log(sandbox, released):
