@@ -123,14 +123,20 @@ static uint64_t on_record(void *writer, int db_index, const struct slice *argv, 
     return 0;
 }
 
+/* A start could not tell a snapshot without an origin, such as one of Redis, from a replaced one. */
+static bool can_continue_files(const struct migration_parts *parts) {
+    const struct persist *p = parts->persist;
+    return parts->aof->state == AOF_OFF && p->conf.save.count > 0 &&
+           (p->known.number == 0 || p->origin_is_loaded || p->saved);
+}
+
 static void begin_writer(void *move_log, struct slice text, bool from_primary) {
     struct move_log *log = move_log;
     const struct migration_parts *parts = log->parts;
     struct move_log_head head;
     struct buf name = {0};
     if (!from_primary || log->writer || !parts->keyspace->conf.slotted || parts->guard->group == NULL ||
-        parts->aof->state != AOF_OFF || parts->persist->conf.save.count == 0 ||
-        !move_log_head_parse(&head, text))
+        !can_continue_files(parts) || !move_log_head_parse(&head, text))
         return;
     struct move_log_writer *w = log->writer = mem_alloc(sizeof(*w));
     *w = (struct move_log_writer){.log = log, .head = head, .tap = {w, on_record}};

@@ -176,9 +176,19 @@ static void step_reader(struct move_replay *r) {
 /* --- all logs --- */
 
 /* The promotion has made the stream of the data the previous one. */
+static uint64_t data_epoch(const struct move_replay *r) {
+    return stream_epoch_of(slice_of(r->parts->repl->stream.previous_id));
+}
+
+/* Whether an operator has put another file in place of the snapshot that the logs continue. */
+static bool has_other_data(const struct move_replay *r) {
+    return !r->is_under_way && data_epoch(r) == 0 && keyspace_count(r->parts->keyspace) && r->origin[0] &&
+           strcmp(r->origin, r->parts->persist->origin.id) != 0;
+}
+
 static bool is_outdated(const struct move_replay *r, const struct move_log_head *head) {
     return head->version > r->parts->guard->record.version ||
-           (!r->is_under_way && stream_epoch_of(slice_of(r->parts->repl->stream.previous_id)) > head->epoch);
+           (!r->is_under_way && data_epoch(r) > head->epoch);
 }
 
 static bool has_work(const struct move_replay *r) {
@@ -194,6 +204,8 @@ void move_replay_work(struct move_replay *r) {
             write_under_way(r, false);
         } else if (r->files[r->next].is_damaged) {
             give_up_log(r, "it is damaged or unreadable");
+        } else if (has_other_data(r)) {
+            give_up_log(r, "the snapshot was replaced by one from elsewhere");
         } else if (is_outdated(r, &r->files[r->next].head)) {
             give_up_log(r, "the shard has gone on without it");
         } else {
@@ -225,6 +237,7 @@ void move_replay_set_active(struct move_replay *r, bool active) {
 void move_replay_find_logs(struct move_replay *r, const char *folder) {
     const struct durable_state *state = &r->parts->guard->store.now;
     if (state->member[0] == '\0') return;
+    memcpy(r->origin, state->origin, sizeof(r->origin));
     r->files = move_log_files_find(r->parts->io, r->parts->log, folder, state->member, &r->count);
     /* They share the fate of their snapshot (server/own_folder.c). */
     bool are_outdated =

@@ -17,7 +17,8 @@ struct move_replay {
     struct held_slots *held;
     struct move_log_file *files; /* owned; oldest first; those from `next` on may be needed */
     size_t next, count;
-    struct move_log_reader *reader; /* owned; of files[next]; or NULL */
+    struct move_log_reader *reader;   /* owned; of files[next]; or NULL */
+    char origin[ORIGIN_ID_CHARS + 1]; /* of the member's files before this start; "": unknown */
     unsigned jobs;
     bool holds; /* it has the hook HOOK_MOVING_SLOTS */
     /* Part of the data: a primary has begun to replay, and no client has been served since. */

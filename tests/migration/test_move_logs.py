@@ -1,5 +1,6 @@
 """An automatic move costs no snapshot, and yet its keys survive crashes as they did before."""
 import os
+import shutil
 
 import pytest
 
@@ -118,6 +119,16 @@ def test_a_log_that_is_damaged_or_comes_too_late_is_reported(sandbox, at, slots)
     target.run("SAVE")
     crash(deployment, [target], lambda: log.write_bytes(content))
     assert target.client().get("{b}string") == b"newer" and "has gone on without it" in deployment.ctl("transactions").output
+
+
+def test_a_log_does_not_overwrite_a_snapshot_from_elsewhere(sandbox):
+    deployment, other = start(sandbox), sandbox.server()
+    target = deployment.primary("two")
+    move(deployment)
+    other.run("SET", "{b}restored", 1)
+    other.run("SAVE")
+    crash(deployment, [target], lambda: shutil.copy(other.folder / "dump.rdb", target.folder))
+    assert target.client().keys("{b}*") == [b"{b}restored"]
 
 
 def test_a_primary_saves_a_snapshot_if_a_replica_keeps_no_log(sandbox, released):
