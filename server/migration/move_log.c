@@ -1,6 +1,7 @@
 /* A writer taps the journal, so it needs no walk, and works beside a snapshot and on replicas. It has one job
  * out at a time, which owns the file and `writing`. */
 #include "server/migration/move_log.h"
+#include "common/base/crc.h"
 #include "common/failover/stream_epoch.h"
 #include "common/io/io_job.h"
 #include "server/keyspace/request/unit.h"
@@ -224,7 +225,16 @@ static void on_deleted(struct io_job *job) {
     mem_free(d);
 }
 
+static uint64_t members_digest(const struct move_log *log) {
+    const struct record_group *g = log->parts->guard->group;
+    uint64_t digest = 0;
+    for (unsigned i = 0; g && i < g->member_count; i++)
+        digest ^= crc64(0, g->members[i].id, RECORD_ID_LEN);
+    return digest;
+}
+
 void move_log_keep(struct move_log *log, uint64_t version) {
+    if (log->kept_version == 0) log->kept_members = members_digest(log);
     if (version > log->kept_version) log->kept_version = version;
     log->kept_until = safety_present_point(log->parts->guard);
 }
@@ -236,7 +246,12 @@ static bool are_superseded(const struct move_log *log) {
 }
 
 void move_log_delete_unneeded(struct move_log *log) {
-    if (likely(log->kept_version == 0) || log->writer || log->is_deleting || !are_superseded(log)) return;
+    if (likely(log->kept_version == 0) || log->writer || log->is_deleting) return;
+    if (!are_superseded(log)) {
+        if (log->kept_members != members_digest(log))
+            (void)safety_ask(log->parts->guard, log->kept_until, SAFE_FROM_RESTART);
+        return;
+    }
     struct deletion *d = mem_alloc(sizeof(*d));
     *d = (struct deletion){
         .log = log, .folder = mem_strdup(*log->parts->persist->folder), .version = log->kept_version};

@@ -24,6 +24,7 @@ struct move_log {
     int64_t written_us;                  /* and when it did */
     uint64_t kept_version;               /* of the newest log on the disk; 0: there is none */
     struct write_point kept_until;       /* the logs are needed until the data's files reach this point */
+    uint64_t kept_members;               /* a digest of the members at the time of the oldest log */
     bool is_deleting;
 };
 
@@ -41,7 +42,8 @@ enum move_log_status move_log_status(const struct move_log *log, uint64_t move_i
 
 /* Keeps the logs up to this version until the data's files have the present data. */
 void move_log_keep(struct move_log *log, uint64_t version);
-/* Deletes them once that is so. */
+/* Deletes them once that is so. Asks for a snapshot if the members have changed: a new one has no logs, and
+ * could be elected after a crash. */
 void move_log_delete_unneeded(struct move_log *log);
 /* Returns false while a helper thread is at work. */
 bool move_log_stop(struct move_log *log);

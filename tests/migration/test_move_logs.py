@@ -131,6 +131,19 @@ def test_a_log_does_not_overwrite_a_snapshot_from_elsewhere(sandbox):
     assert target.client().keys("{b}*") == [b"{b}restored"]
 
 
+def test_a_snapshot_replaces_the_logs_that_a_new_member_lacks(sandbox):
+    deployment = start(sandbox)
+    target, expected = deployment.primary("two"), values(deployment)
+    move(deployment)
+    newcomer = sandbox.server(*CLUSTER_MODE, "--save", "3600 1", "--replica-priority", 1)
+    deployment.groups["two"].append(newcomer)
+    deployment.order("add", "two", newcomer.address)
+    deployment.hand_over("two")
+    wait_until(lambda: not logs(target), "a snapshot has the move")
+    crash(deployment, deployment.groups["two"])
+    assert values(deployment) == expected
+
+
 def test_a_primary_saves_a_snapshot_if_a_replica_keeps_no_log(sandbox, released):
     deployment = start(sandbox, members=2, last_program=released / "torc-server")
     expected, before = values(deployment), saves(deployment)
