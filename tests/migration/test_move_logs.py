@@ -152,3 +152,25 @@ def test_a_primary_saves_a_snapshot_if_a_replica_keeps_no_log(sandbox, released)
     deployment.primary("two").program = released / "torc-server"
     crash(deployment, deployment.groups["two"])
     assert values(deployment) == expected
+
+
+def test_a_log_does_not_undo_a_flush(sandbox):
+    deployment = start(sandbox)
+    target = deployment.primary("two")
+    move(deployment)
+    log, content = logs(target)[0], logs(target)[0].read_bytes()
+    deployment.proxy.client().flushall()
+    crash(deployment, deployment.servers, lambda: log.write_bytes(content))
+    assert deployment.proxy.retrying_client().keys() == []
+
+
+def test_an_orderly_rollback_keeps_the_moved_keys(sandbox, released):
+    deployment = start(sandbox)
+    target, expected = deployment.primary("two"), values(deployment)
+    move(deployment)
+    crash(deployment, [target])
+    assert values(deployment) == expected
+    target.stop()
+    target.program = released / "torc-server"
+    target.start()
+    assert values(deployment) == expected
