@@ -2,6 +2,7 @@
  * declaration can find. */
 #include "proxy/commands/places.h"
 #include "proxy/clients/pubsub/subscriptions.h"
+#include "proxy/clients/transactions/transaction.h"
 #include "proxy/commands/core/commands.h"
 
 /* The keys that a pattern stands for lie where its pin or {tag} says, or anywhere (PLACE_NONE). */
@@ -43,7 +44,8 @@ struct places places_of(struct client *c, const struct command_spec *spec, const
     struct key_refs *keys = &commands_of(c)->keys;
     struct places p = {PLACE_NONE, false};
     if (spec->id == CMD_PUBLISH)
-        return (struct places){subscriptions_publish_place(c->servers, argv[1]), false};
+        return (struct places){subscriptions_publish_place(c->servers, argv[1], transaction_queues(c)),
+                               false};
     if (command_keys_options(spec, argv, argc, KEYS_WITH_NOT_KEYS, keys) != KEYS_OK || keys->count == 0) {
         /* PFMERGE of a destination alone has keys that no rule finds: the first one is a key all the same. */
         int first = spec->route_kind == ROUTE_KIND_CHANNEL ? 1 : spec->first_key;

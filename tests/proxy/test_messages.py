@@ -258,3 +258,12 @@ def test_a_proxy_without_sentinels_follows_a_move(sandbox):
     listener.run("SUBSCRIBE", STAYING[0])
     wait_until(lambda: deployment.groups["two"][0].run("PUBLISH", STAYING[0], "heard"), "the proxy has subscribed at the new owner")
     assert listener.read()[-1] == b"heard"
+
+
+@pytest.mark.parametrize("options", [CLUSTER_MODE, ()], ids=["cluster-mode", "no-cluster-mode"])
+def test_a_proxy_that_never_reached_the_common_shard_runs_transactions(sandbox, options):
+    deployment = start(sandbox, {"one": 1, "two": 1}, options)
+    deployment.primary("one").kill()
+    client, tag = add_proxy(deployment).connect(), STAYING[1]
+    assert pipeline(client, SOURCES["multi"](tag, "PUBLISH", tag, "counted"))[-1] == [1, 0]
+    assert options or client.run("PUBLISH", tag, "plain") == 0

@@ -327,12 +327,17 @@ static uint32_t place_of(const struct servers *s, enum kind kind, struct slice n
     return channels_ordering_slot(&s->map->channel_homes, name);
 }
 
-/* Servers without cluster mode pass no message on, and older proxies listen only at the name's slot. */
-uint32_t subscriptions_publish_place(struct servers *s, struct slice channel) {
+/* Servers without cluster mode pass no message on, and older proxies listen only at the name's slot. An
+ * ordering shard that has never answered may be down, so it must not become a part of a transaction. */
+uint32_t subscriptions_publish_place(struct servers *s, struct slice channel, bool is_queued) {
     uint32_t place = place_of(s, KIND_CHANNEL, channel);
-    const struct upstream *u =
-        subscriptions_are_ordered(s) && s->map->shard_count > 1 ? servers_owner(s, place) : NULL;
-    return u && u->identity.answered && !u->identity.in_cluster ? router_place(&s->router, channel) : place;
+    if (!subscriptions_are_ordered(s) || s->map->shard_count == 1) return place;
+    const struct upstream *u = servers_owner(s, place);
+    if (likely(u && u->identity.in_cluster)) return place;
+    uint32_t named = router_place(&s->router, channel);
+    if (u == NULL || u->identity.answered || is_queued) return named;
+    u = servers_owner(s, named);
+    return u && u->identity.answered && !u->identity.in_cluster ? named : place;
 }
 
 static void choose_servers(struct subscriptions *s, struct channel *ch) {

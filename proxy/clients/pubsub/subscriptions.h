@@ -13,7 +13,7 @@ static inline bool subscriptions_are_ordered(const struct servers *s) {
     return topology_is_deployment(s->map) && !s->thread->conf->spread_publish;
 }
 /* The place whose owner gets a PUBLISH to this channel. */
-uint32_t subscriptions_publish_place(struct servers *s, struct slice channel);
+uint32_t subscriptions_publish_place(struct servers *s, struct slice channel, bool is_queued);
 
 /* SUBSCRIBE, PSUBSCRIBE, SSUBSCRIBE and their opposites. */
 void subscriptions_run(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc);
