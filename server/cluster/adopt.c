@@ -19,6 +19,7 @@
 #include "server/cluster/cluster_int.h"
 #include "server/keyspace/request/watch.h"
 #include "server/pubsub/bundle.h"
+#include "server/pubsub/ordering.h"
 
 struct cluster *cluster_create(void) {
     struct cluster *c = mem_zalloc(sizeof(*c));
@@ -49,6 +50,21 @@ static uint64_t forward(void *cluster, const struct slice *words, int count) {
 
 static bool awaits(void *cluster, const struct slot_map_member *member, uint64_t number) {
     return bus_awaits(&((struct cluster *)cluster)->bus, member, number);
+}
+
+bool cluster_orders_slot(const void *cluster, unsigned slot) {
+    const struct cluster *c = cluster;
+    const struct keyspace *ks = c->parts.keyspace;
+    return cluster_serves(c, slot) && !c->replica && !ks->follows && !ks->frozen &&
+           !(c->moving && slot_set_has(&c->moving_slots, slot));
+}
+
+static bool needs_relay(void *cluster, unsigned slot) {
+    return relay_is_needed(&((struct cluster *)cluster)->relay, slot);
+}
+
+static void relay(void *cluster, unsigned slot, const struct relay_entry *e, struct durability_wait *wait) {
+    relay_add(&((struct cluster *)cluster)->relay, slot, e, wait);
 }
 
 static void hide_others(struct cluster *c) {
@@ -91,14 +107,16 @@ bool cluster_start(struct cluster *c, const struct cluster_parts *parts) {
     c->bus.pool = parts->pool;
     c->bus.credentials = parts->credentials;
     c->bus.owner = parts->owner;
+    c->relay.parts =
+        (struct relay_parts){&c->bus, parts->pubsub, parts->exec, &c->map, &c->self, cluster_orders_slot, c};
     bundles_start(parts->pubsub, &(struct bundle_cluster){c, parts->io, deployment_map, forward, awaits,
-                                                          &c->channel_homes, relay_is_needed, relay_add});
+                                                          &c->channel_homes, needs_relay, relay});
     return cluster_load(c);
 }
 
 static bool cluster_stop(void *self) {
     struct cluster *c = self;
-    if (c->started) relay_stop(c);
+    if (c->started) relay_stop(&c->relay);
     return bus_stop(&c->bus);
 }
 
@@ -430,7 +448,7 @@ static bool is_enabled(void *self) {
 static void send_messages(void *self, struct loop *loop) {
     struct cluster *c = self;
     if (c->started) bundles_end_turn(c->parts.pubsub);
-    if (!list_empty(&c->relay.queues)) relay_run(c);
+    if (!list_empty(&c->relay.queues)) relay_run(&c->relay);
 }
 
 const struct module cluster_module = {

@@ -123,4 +123,7 @@ void cmd_trimslots(struct call *call);
 /* False when slots are off: the error was replied. */
 bool cluster_is_on(struct call *call);
 
+/* Whether this server puts the slot's messages into order now. At most one server does. */
+bool cluster_orders_slot(const void *cluster, unsigned slot);
+
 #endif

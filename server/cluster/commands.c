@@ -115,7 +115,7 @@ static void take_batch(struct cluster *c, struct call *call) {
     unsigned slot = (unsigned)fields_number(&in, SLOTS_COUNT - 1);
     struct fields checked = in;
     struct relay_entry e;
-    bool is_allowed = true, accepts = relay_accepts(c, slot);
+    bool is_allowed = true, accepts = cluster_orders_slot(c, slot);
     while (relay_entry_next(&checked, &e))
         is_allowed &= may_deliver(c, call->session, e.channel);
     if (checked.damaged || in.rest.len == 0) {

@@ -1,10 +1,11 @@
 /* See relay.h. Replies do not wait for a queue that is *late*: its owner cannot be reached, or has taken
  * nothing for LATE_US. So the failure of one shard does not stop the scripts of the others. */
 #include "server/cluster/relay.h"
+#include "common/base/mem.h"
 #include "common/base/panic.h"
+#include "common/net/tls.h"
+#include "common/resp/resp_reply.h"
 #include "common/sites/channels.h"
-#include "server/cluster/cluster_int.h"
-#include "server/pubsub/bundle.h"
 
 #define RETRY_US      2000
 #define SLOW_RETRY_US 50000
@@ -29,7 +30,7 @@ struct batch {
 
 struct queue {
     struct link link;
-    struct cluster *cluster;
+    struct relay *relay;
     unsigned slot;
     struct batch current, next; /* new entries join `next` */
     struct relay_link *sent_on; /* NULL unless `current` is in flight */
@@ -38,8 +39,8 @@ struct queue {
     bool is_late;
 };
 
-static int64_t now_us(const struct cluster *c) {
-    return io_now_us(c->parts.io);
+static int64_t now_us(const struct relay *r) {
+    return io_now_us(r->parts.bus->io);
 }
 
 /* --- links --- */
@@ -53,9 +54,9 @@ static void on_link_down(void *owner, const char *why, int error) {
     l->failed_us = io_now_us(l->client->io);
 }
 
-static void link_destroy(struct cluster *c, struct relay_link *l) {
+static void link_destroy(struct relay *r, struct relay_link *l) {
     resp_client_close(l->client); /* ends the batches in flight */
-    resp_client_destroy(&l->client, &c->bus.closing);
+    resp_client_destroy(&l->client, &r->parts.bus->closing);
     list_remove(&l->link);
     mem_free_sized(l, sizeof(*l));
 }
@@ -64,27 +65,27 @@ static bool leads_to(const struct relay_link *l, const struct slot_map_member *m
     return m && l->to.port == m->port && strcmp(l->to.host, m->host) == 0;
 }
 
-static bool is_outdated(const struct cluster *c, const struct relay_link *l) {
-    if (l->failed_us) return now_us(c) - l->failed_us >= SLOW_RETRY_US;
-    if (!resp_client_is_up(l->client)) return now_us(c) - l->client->began_us > LATE_US;
+static bool is_outdated(const struct relay *r, const struct relay_link *l) {
+    if (l->failed_us) return now_us(r) - l->failed_us >= SLOW_RETRY_US;
+    if (!resp_client_is_up(l->client)) return now_us(r) - l->client->began_us > LATE_US;
     return l->client->count == 0 &&
-           (now_us(c) - l->used_us > IDLE_US || (l->client->tls != NULL) != c->parts.tls->conf.cluster);
+           (now_us(r) - l->used_us > IDLE_US || (l->client->tls != NULL) != r->parts.bus->tls->conf.cluster);
 }
 
-static struct relay_link *link_to(struct cluster *c, const struct slot_map_member *m) {
+static struct relay_link *link_to(struct relay *r, const struct slot_map_member *m) {
     static const struct resp_client_ops ops = {.up = on_link_up, .down = on_link_down};
-    LIST_EACH(struct relay_link, l, &c->relay.links, link) {
-        if (is_outdated(c, l))
-            link_destroy(c, l);
+    LIST_EACH(struct relay_link, l, &r->links, link) {
+        if (is_outdated(r, l))
+            link_destroy(r, l);
         else if (leads_to(l, m))
             return l;
     }
     struct relay_link *l = mem_alloc(sizeof(*l));
-    *l = (struct relay_link){.to = *m, .used_us = now_us(c)};
-    list_append(&c->relay.links, &l->link);
-    l->client = resp_client_create(c->parts.io, c->parts.pool, &ops, l);
-    resp_client_open(l->client, m->host, m->port, true, NULL, tls_to_cluster(c->parts.tls));
-    if (!l->failed_us) resp_client_log_in_with(l->client, c->parts.credentials, c->parts.owner);
+    *l = (struct relay_link){.to = *m, .used_us = now_us(r)};
+    list_append(&r->links, &l->link);
+    l->client = resp_client_create(r->parts.bus->io, r->parts.bus->pool, &ops, l);
+    resp_client_open(l->client, m->host, m->port, true, NULL, tls_to_cluster(r->parts.bus->tls));
+    if (!l->failed_us) resp_client_log_in_with(l->client, r->parts.bus->credentials, r->parts.bus->owner);
     return l;
 }
 
@@ -114,31 +115,26 @@ static void queue_destroy(struct relay *r, struct queue *q) {
     mem_free_sized(q, sizeof(*q));
 }
 
-bool relay_accepts(const struct cluster *c, unsigned slot) {
-    const struct keyspace *ks = c->parts.keyspace;
-    return cluster_serves(c, slot) && !c->replica && !ks->follows && !ks->frozen &&
-           !(c->moving && slot_set_has(&c->moving_slots, slot));
+static bool is_ordered_here(const struct relay *r, unsigned slot) {
+    return r->parts.orders_slot(r->parts.owner, slot);
 }
 
-bool relay_is_needed(void *cluster, unsigned slot) {
-    const struct cluster *c = cluster;
-    return !relay_accepts(c, slot) || (c->relay.by_slot.count && map_get(&c->relay.by_slot, key_of(&slot)));
+bool relay_is_needed(const struct relay *r, unsigned slot) {
+    return !is_ordered_here(r, slot) || (r->by_slot.count && map_get(&r->by_slot, key_of(&slot)));
 }
 
-void relay_add(void *cluster, unsigned slot, const struct relay_entry *e, struct durability_wait *wait) {
-    struct cluster *c = cluster;
-    struct relay *r = &c->relay;
+void relay_add(struct relay *r, unsigned slot, const struct relay_entry *e, struct durability_wait *wait) {
     struct queue *q = map_get(&r->by_slot, key_of(&slot));
     if (r->is_stopped || (q && r->bytes > BYTES_MAX && q->next.bytes.len > BYTES_MAX / r->by_slot.count)) {
-        c->bus.dropped++;
+        r->parts.bus->dropped++;
         return;
     }
     if (q == NULL) {
         q = mem_alloc(sizeof(*q));
-        *q = (struct queue){.cluster = c, .slot = slot, .checked_us = now_us(c)};
+        *q = (struct queue){.relay = r, .slot = slot, .checked_us = now_us(r)};
         list_append(&r->queues, &q->link);
         map_put(&r->by_slot, key_of(&slot), q);
-        io_timer_set(c->parts.io, &r->timer, now_us(c));
+        io_timer_set(r->parts.bus->io, &r->timer, now_us(r));
     }
     r->last_number++;
     r->bytes -= q->next.bytes.len;
@@ -157,9 +153,9 @@ static void finish_batch(struct queue *q, bool is_delivered) {
     if (is_delivered)
         q->is_late = false;
     else
-        q->cluster->bus.dropped += q->current.count;
+        q->relay->parts.bus->dropped += q->current.count;
     q->age_us = 0;
-    batch_clear(&q->cluster->relay, &q->current);
+    batch_clear(q->relay, &q->current);
 }
 
 static struct fields entries_of(const struct queue *q) {
@@ -174,7 +170,7 @@ static void deliver_here(struct queue *q) {
     struct relay_entry e;
     for (struct fields in = entries_of(q); relay_entry_next(&in, &e);) {
         if (e.kind != RELAY_END) e.stamp = 0;
-        bundle_take_entry(q->cluster->parts.pubsub, &e);
+        bundle_take_entry(q->relay->parts.pubsub, &e);
     }
     finish_batch(q, true);
 }
@@ -195,29 +191,29 @@ static void on_reply(void *owner, struct slice reply) {
     if (reply.ptr == NULL || slice_eq(reply, SLICE(":1\r\n")))
         finish_batch(q, reply.ptr != NULL);
     else if (resp_is_error(reply, ERROR_NOAUTH) || resp_is_error(reply, ERROR_NOPERM))
-        l->failed_us = now_us(q->cluster); /* the bus logs it; the next link logs in anew */
+        l->failed_us = now_us(q->relay); /* the bus logs it; the next link logs in anew */
     else if (reply.ptr[0] == ':' || resp_is_error(reply, ERROR_BUSY) || resp_is_error(reply, ERROR_LOADING))
-        q->retry_us = now_us(q->cluster) + (q->is_late ? SLOW_RETRY_US : RETRY_US);
+        q->retry_us = now_us(q->relay) + (q->is_late ? SLOW_RETRY_US : RETRY_US);
     else
         l->takes_no_batches = true;
 }
 
-static const struct slot_map_member *owner_of(const struct cluster *c, unsigned slot) {
-    uint16_t shard = c->map.owner[slot];
-    return shard == SLOT_MAP_NONE ? NULL : &c->map.members[c->map.shards[shard].primary];
+static const struct slot_map_member *owner_of(const struct relay *r, unsigned slot) {
+    uint16_t shard = r->parts.map->owner[slot];
+    return shard == SLOT_MAP_NONE ? NULL : &r->parts.map->members[r->parts.map->shards[shard].primary];
 }
 
-static void send_batch(struct cluster *c, struct queue *q) {
-    const struct slot_map_member *owner = owner_of(c, q->slot);
-    if (now_us(c) < q->retry_us || (cluster_serves(c, q->slot) && !c->replica)) return;
-    struct relay_link *l = owner ? link_to(c, owner) : NULL;
+static void send_batch(struct relay *r, struct queue *q) {
+    const struct slot_map_member *owner = owner_of(r, q->slot);
+    if (now_us(r) < q->retry_us || (owner && owner - r->parts.map->members == *r->parts.self)) return;
+    struct relay_link *l = owner ? link_to(r, owner) : NULL;
     if (l == NULL || l->failed_us) {
         /* A primary that hands over and stops may be gone before the new map is here. */
         q->is_late |= q->age_us > LATE_US / 4;
         return;
     }
     if (!resp_client_is_up(l->client)) return;
-    l->used_us = now_us(c);
+    l->used_us = now_us(r);
     if (l->takes_no_batches) {
         send_as_commands(q, l);
         return;
@@ -228,51 +224,50 @@ static void send_batch(struct cluster *c, struct queue *q) {
                           3, on_reply, q);
 }
 
-static void check_age(struct cluster *c, struct queue *q) {
-    int64_t step_us = now_us(c) - q->checked_us;
-    q->checked_us = now_us(c);
+static void check_age(struct relay *r, struct queue *q) {
+    int64_t step_us = now_us(r) - q->checked_us;
+    q->checked_us = now_us(r);
     q->age_us += step_us < STEP_MAX_US ? step_us : STEP_MAX_US;
     if (q->age_us < LATE_US) return;
     q->is_late = true;
-    if (q->sent_on && (q->age_us > EXPIRED_US || !leads_to(q->sent_on, owner_of(c, q->slot))))
-        link_destroy(c, q->sent_on);
+    if (q->sent_on && (q->age_us > EXPIRED_US || !leads_to(q->sent_on, owner_of(r, q->slot))))
+        link_destroy(r, q->sent_on);
     else if (q->age_us > EXPIRED_US)
         finish_batch(q, false);
 }
 
 /* Returns false if the queue is empty. */
-static bool advance(struct cluster *c, struct queue *q) {
-    if (q->current.count) check_age(c, q);
+static bool advance(struct relay *r, struct queue *q) {
+    if (q->current.count) check_age(r, q);
     while (q->sent_on == NULL) {
         if (q->current.count == 0) {
             if (q->next.count == 0) return false;
             q->current = q->next;
             q->next = (struct batch){0};
         }
-        if (relay_accepts(c, q->slot))
+        if (is_ordered_here(r, q->slot))
             deliver_here(q);
         else
-            send_batch(c, q);
+            send_batch(r, q);
         if (q->current.count) break;
     }
     return true;
 }
 
-void relay_run(struct cluster *c) {
-    struct relay *r = &c->relay;
+void relay_run(struct relay *r) {
     uint64_t done[RELAY_LINES] = {r->last_number, r->last_number};
     int64_t pause_us = SLOW_RETRY_US;
     LIST_EACH(struct queue, q, &r->queues, link) {
-        if (!advance(c, q)) {
+        if (!advance(r, q)) {
             queue_destroy(r, q);
         } else if (!q->is_late) {
             if (q->current.first_number <= done[line_of(q)]) done[line_of(q)] = q->current.first_number - 1;
             if (q->sent_on == NULL) pause_us = RETRY_US;
         }
     }
-    io_timer_set(c->parts.io, &r->timer, now_us(c) + pause_us);
+    io_timer_set(r->parts.bus->io, &r->timer, now_us(r) + pause_us);
     for (unsigned line = 0; line < RELAY_LINES; line++)
-        durability_advance_relay(exec_durability(c->parts.exec), line, done[line]);
+        durability_advance_relay(exec_durability(r->parts.exec), line, done[line]);
 }
 
 /* --- life --- */
@@ -287,12 +282,11 @@ void relay_init(struct relay *r) {
     io_timer_init(&r->timer, on_timer);
 }
 
-void relay_stop(struct cluster *c) {
-    struct relay *r = &c->relay;
+void relay_stop(struct relay *r) {
     r->is_stopped = true;
-    io_timer_cancel(c->parts.io, &r->timer);
+    io_timer_cancel(r->parts.bus->io, &r->timer);
     LIST_EACH(struct relay_link, each, &r->links, link) {
-        link_destroy(c, each);
+        link_destroy(r, each);
     }
     LIST_EACH(struct queue, each, &r->queues, link) {
         queue_destroy(r, each);

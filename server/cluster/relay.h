@@ -5,18 +5,29 @@
  *             ▲                                           └─ 0: it does not serve the slot now
  *             └──────────────── again, by the current map ───┘
  *
- * A batch is the slot and its entries (server/pubsub/ordering.h). A queue has one batch in flight, which is
- * taken or refused whole, so a retry reorders nothing. A batch whose reply is lost is not sent again. */
+ * A batch is the slot and its entries (server/pubsub/relay_entry.h). A queue has one batch in flight, which
+ * is taken or refused whole, so a retry reorders nothing. A batch whose reply is lost is not sent again. */
 #ifndef TORC_CLUSTER_RELAY_H
 #define TORC_CLUSTER_RELAY_H
 
 #include "common/base/map.h"
 #include "common/io/io.h"
-#include "server/pubsub/ordering.h"
+#include "server/cluster/bus.h"
+#include "server/pubsub/bundle.h"
 
-struct cluster;
+/* All is borrowed. */
+struct relay_parts {
+    struct bus *bus; /* links use its settings, and drain with its links */
+    struct pubsub *pubsub;
+    struct exec *exec;
+    const struct slot_map *map;
+    const int *self; /* this server's index among the map's members */
+    bool (*orders_slot)(const void *owner, unsigned slot);
+    const void *owner;
+};
 
 struct relay {
+    struct relay_parts parts; /* set when the cluster starts */
     struct link queues, links;
     struct map by_slot;    /* the queues; each exists only while it has entries */
     struct io_timer timer; /* set while there are queues */
@@ -26,15 +37,13 @@ struct relay {
 };
 
 void relay_init(struct relay *r);
-void relay_stop(struct cluster *c); /* its links drain with those of the bus */
+void relay_stop(struct relay *r);
 void relay_deinit(struct relay *r);
 
-/* Whether this server puts the slot's messages into order now. At most one server does. */
-bool relay_accepts(const struct cluster *c, unsigned slot);
-/* These two are callbacks of struct bundle_cluster. */
-bool relay_is_needed(void *cluster, unsigned slot);
-void relay_add(void *cluster, unsigned slot, const struct relay_entry *e, struct durability_wait *wait);
+/* See `needs_relay` and `relay` of struct bundle_cluster. */
+bool relay_is_needed(const struct relay *r, unsigned slot);
+void relay_add(struct relay *r, unsigned slot, const struct relay_entry *e, struct durability_wait *wait);
 /* Sends batches, and releases the replies that have waited. */
-void relay_run(struct cluster *c);
+void relay_run(struct relay *r);
 
 #endif

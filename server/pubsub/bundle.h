@@ -22,7 +22,8 @@
 #define TORC_PUBSUB_BUNDLE_H
 
 #include "common/slots/slot_map.h"
-#include "server/pubsub/ordering.h"
+#include "server/pubsub/pubsub.h"
+#include "server/pubsub/relay_entry.h"
 
 struct io;
 struct pins;

@@ -11,28 +11,6 @@ struct ordered_feed {
     uint64_t move_id; /* the last move at whose target its proxy has subscribed */
 };
 
-/* --- entries --- */
-
-void relay_entry_put(struct buf *batch, const struct relay_entry *e) {
-    fields_put_number(batch, e->kind);
-    fields_put_number(batch, e->stamp);
-    fields_put_number(batch, e->position);
-    fields_put_bytes(batch, e->channel);
-    fields_put_bytes(batch, e->text);
-}
-
-bool relay_entry_next(struct fields *batch, struct relay_entry *e) {
-    if (batch->rest.len == 0) return false;
-    e->kind = (enum relay_kind)fields_number(batch, RELAY_END);
-    e->stamp = fields_number(batch, INT64_MAX);
-    e->position = fields_number(batch, INT64_MAX);
-    e->channel = fields_bytes(batch);
-    e->text = fields_bytes(batch);
-    return !batch->damaged;
-}
-
-/* --- sessions --- */
-
 bool ordering_add_publisher(struct pubsub *ps, struct call *call) {
     map_put(&ps->ordered_publishers, pubsub_session_key(call->session), call->session);
     resp_simple(call->reply, VERB_UNDERSTOOD);

@@ -1,0 +1,22 @@
+/* The form in which a message travels to the primary that orders it (server/cluster/relay.h). */
+#ifndef TORC_PUBSUB_RELAY_ENTRY_H
+#define TORC_PUBSUB_RELAY_ENTRY_H
+
+#include "common/base/fields.h"
+
+struct relay_entry {
+    enum relay_kind {
+        RELAY_PLAIN,   /* PUBLISH, for ordered feeds */
+        RELAY_SHARDED, /* SPUBLISH, for ordered feeds */
+        RELAY_FOREIGN, /* SPUBLISH at another shard than the channel's, for all subscribers */
+        RELAY_END,     /* ends the relayed part of a bundle; `text` names the parts */
+    } kind;
+    uint64_t stamp, position; /* as in bundle.h; the stamp is 0 outside a bundle */
+    struct slice channel, text;
+};
+
+void relay_entry_put(struct buf *batch, const struct relay_entry *e);
+/* Returns false at the end of the batch, or if it is damaged. The entry borrows from it. */
+bool relay_entry_next(struct fields *batch, struct relay_entry *e);
+
+#endif
