@@ -26,6 +26,7 @@ struct relay_link {
 struct batch {
     struct buf bytes;
     uint64_t first_number, count;
+    uint64_t journal_position; /* of the writes that its messages may announce; UINT64_MAX: not noted yet */
 };
 
 struct queue {
@@ -143,6 +144,7 @@ void relay_add(struct relay *r, unsigned slot, const struct relay_entry *e, stru
         fields_put_number(&q->next.bytes, slot);
     }
     relay_entry_put(&q->next.bytes, e);
+    q->next.journal_position = UINT64_MAX; /* the running script may still write */
     r->bytes += q->next.bytes.len;
     if (wait && !q->is_late) wait->positions[PROMISE_LINES + line_of(q)] = r->last_number;
 }
@@ -236,8 +238,11 @@ static void check_age(struct relay *r, struct queue *q) {
         finish_batch(q, false);
 }
 
-/* Returns false if the queue is empty. */
+/* Returns false if the queue is empty. A batch waits for the commit gate, as a message to a subscriber does.
+ */
 static bool advance(struct relay *r, struct queue *q) {
+    const struct commit_gate *gate = exec_commit_gate(r->parts.exec);
+    if (q->next.journal_position == UINT64_MAX) q->next.journal_position = gate->last;
     if (q->current.count) check_age(r, q);
     while (q->sent_on == NULL) {
         if (q->current.count == 0) {
@@ -247,7 +252,7 @@ static bool advance(struct relay *r, struct queue *q) {
         }
         if (is_ordered_here(r, q->slot))
             deliver_here(q);
-        else
+        else if (!gate->promised || gate->suspended || q->current.journal_position <= gate->safe)
             send_batch(r, q);
         if (q->current.count) break;
     }

@@ -267,3 +267,13 @@ def test_a_proxy_that_never_reached_the_common_shard_runs_transactions(sandbox, 
     client, tag = add_proxy(deployment).connect(), STAYING[1]
     assert pipeline(client, SOURCES["multi"](tag, "PUBLISH", tag, "counted"))[-1] == [1, 0]
     assert options or client.run("PUBLISH", tag, "plain") == 0
+
+
+def test_a_relayed_message_waits_for_the_disk(sandbox):
+    deployment = start(sandbox, {"one": 1, "two": 1}, [*CLUSTER_MODE, "--appendonly", "yes", "--appendfsync", "always"])
+    listener, publisher, server = deployment.proxy.connect(), deployment.proxy.connect(), deployment.primary("two")
+    listener.run("SUBSCRIBE", STAYING[1])
+    server.run("DEBUG", "AOF-FLUSH-SLEEP", 1000000)
+    began = time.monotonic()
+    publisher.send("EVAL", BODY % "PUBLISH", 1, STAYING[1], STAYING[1], "written")
+    assert listener.read()[-1] == b"written" and time.monotonic() - began >= 1
