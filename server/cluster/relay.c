@@ -194,10 +194,10 @@ static void on_reply(void *owner, struct slice reply) {
         finish_batch(q, reply.ptr != NULL);
     else if (resp_is_error(reply, ERROR_NOAUTH) || resp_is_error(reply, ERROR_NOPERM))
         l->failed_us = now_us(q->relay); /* the bus logs it; the next link logs in anew */
-    else if (reply.ptr[0] == ':' || resp_is_error(reply, ERROR_BUSY) || resp_is_error(reply, ERROR_LOADING))
-        q->retry_us = now_us(q->relay) + (q->is_late ? SLOW_RETRY_US : RETRY_US);
-    else
+    else if (resp_is_error(reply, ERROR_ERR))
         l->takes_no_batches = true;
+    else
+        q->retry_us = now_us(q->relay) + (q->is_late ? SLOW_RETRY_US : RETRY_US);
 }
 
 static const struct slot_map_member *owner_of(const struct relay *r, unsigned slot) {
