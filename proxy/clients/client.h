@@ -143,7 +143,7 @@ struct clients {
     bool is_open;                           /* new clients are the default user and need no password */
     void *above;                            /* the thread's struct commands, for the hooks */
     int64_t watched_scripts_cross_until_us; /* transaction.c's */
-    struct map script_proofs;               /* script_barrier.c: digest -> const bool */
+    struct map script_proofs;               /* the cache of routing/script_traits.h */
     struct hot_keys across_prefixes;        /* key prefixes of the requests across shards (across.c) */
 };
 

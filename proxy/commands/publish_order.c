@@ -1,86 +1,28 @@
-/* See publish_order.h. Each thread fetches the text of a script once, and that of all functions once in each
- * second in which it is needed. Until a text has come, it is taken to publish. */
+/* See publish_order.h. */
 #include "proxy/commands/publish_order.h"
-#include "common/base/mem.h"
-#include "common/base/sha1.h"
+#include "commands/command_ids.h"
 #include "proxy/clients/pubsub/subscriptions.h"
+#include "proxy/clients/routing/script_traits.h"
 #include "proxy/clients/routing/scripts.h"
 #include "proxy/clients/transactions/transaction.h"
-#include "proxy/commands/core/commands.h"
-#include <strings.h>
 
 #define SEARCHED_MAX 32 /* requests of a queue; a longer one is taken to have all kinds */
-#define VERDICTS_MAX 4096
 
 enum request_kind { KIND_MESSAGE = 1, KIND_PROGRAM = 2, KIND_WRITE = 4 };
-enum script_verdict { SCRIPT_UNKNOWN, SCRIPT_MAY_PUBLISH, SCRIPT_IS_SILENT };
-
-/* --- scripts --- */
-
-static bool names_publish(struct slice text) {
-    for (size_t i = 0; i + 7 <= text.len; i++)
-        if ((text.ptr[i] | 0x20) == 'p' && (text.ptr[i + 1] | 0x20) == 'u' &&
-            strncasecmp(text.ptr + i, "publish", 7) == 0)
-            return true;
-    return false;
-}
-
-struct question {
-    struct map *verdicts;
-    struct buf name;
-};
-
-static void on_text(struct request *r) {
-    struct question *q = r->owner;
-    struct slice reply = buf_slice(&r->reply);
-    if (reply.len && reply.ptr[0] != '-' && !names_publish(reply))
-        map_put(q->verdicts, buf_slice(&q->name), (void *)(uintptr_t)SCRIPT_IS_SILENT);
-    else if (r->flags & REQUEST_FAILED || resp_is_error(reply, ERROR_NOSCRIPT) ||
-             resp_is_error(reply, ERROR_BUSY))
-        map_remove(q->verdicts, buf_slice(&q->name));
-    buf_deinit(&q->name);
-    mem_free_sized(q, sizeof(*q));
-}
-
-/* `command` fetches the text, whose verdict is kept under `name`. */
-static bool stored_text_may_publish(struct client *c, struct slice name, const struct slice command[3],
-                                    int64_t place) {
-    struct map *verdicts = &commands_of(c)->script_verdicts;
-    uintptr_t verdict = (uintptr_t)map_get(verdicts, name);
-    if (verdict != SCRIPT_UNKNOWN) return verdict == SCRIPT_MAY_PUBLISH;
-    struct upstream *u = servers_owner(c->servers, place < 0 ? 0 : (uint32_t)place);
-    struct backend *b = u ? backend_shared(u, 0, 2) : NULL;
-    if (b == NULL) return true;
-    if (verdicts->count >= VERDICTS_MAX) {
-        uint64_t seed = verdicts->seed;
-        map_deinit(verdicts);
-        map_init(verdicts, seed);
-    }
-    map_put(verdicts, name, (void *)(uintptr_t)SCRIPT_MAY_PUBLISH);
-    struct question *q = mem_zalloc(sizeof(*q));
-    q->verdicts = verdicts;
-    buf_append_slice(&q->name, name);
-    u->own_requests++;
-    backend_send_words(b, request_new(c->thread, NULL, on_text, q), command, 3);
-    return true;
-}
 
 static bool script_may_publish(struct client *c, const struct command_spec *spec, const struct slice *argv,
                                int argc, int64_t place) {
     for (int i = 3; i < argc; i++)
         if (slice_is(argv[i], "publish") || slice_is(argv[i], "spublish")) return true;
-    if (spec->id == CMD_EVAL) return names_publish(argv[1]);
-    if (spec->id == CMD_EVALSHA)
-        return argv[1].len == SHA1_HEX_CHARS &&
-               stored_text_may_publish(c, argv[1], (struct slice[]){SLICE("SCRIPT"), SLICE("SHOW"), argv[1]},
-                                       place);
-    int64_t second = io_now_us(c->thread->io) / 1000000;
-    return stored_text_may_publish(c, (struct slice){(const char *)&second, sizeof(second)},
-                                   (struct slice[]){SLICE("FUNCTION"), SLICE("LIST"), SLICE("WITHCODE")},
-                                   place);
+    unsigned traits = 0;
+    if (spec->id == CMD_EVAL)
+        traits = script_traits_of_text(c->clients, argv[1]);
+    else if (spec->id == CMD_FCALL)
+        traits = script_traits_of_functions(c->clients, place);
+    else if (argv[1].len == SHA1_HEX_CHARS)
+        traits = script_traits_of_digest(c->clients, argv[1].ptr, place);
+    return !(traits & SCRIPT_NAMES_NO_PUBLISH);
 }
-
-/* --- the queue --- */
 
 static unsigned kind_of(const struct command_spec *spec) {
     if (spec->id == CMD_PUBLISH || spec->id == CMD_SPUBLISH) return KIND_MESSAGE;

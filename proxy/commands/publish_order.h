@@ -1,10 +1,10 @@
 /* Keeps the order of messages within a client's pipeline, whose requests run on several shards at once. A
  * message has its place by the time of its request's reply, so it is enough to wait for earlier replies:
  *
- *      this request                     waits for these
- *      PUBLISH                          scripts and transactions; writes on other shards, which it may
- * announce SPUBLISH                         scripts and transactions a script that names PUBLISH messages,
- * scripts and transactions of other slots
+ *      this request                  waits for scripts and transactions, and for
+ *      PUBLISH                       writes on other shards, which it may announce
+ *      SPUBLISH                      nothing else
+ *      a script that names PUBLISH   messages; but for no request of its own slot
  *
  * One shard is not enough, because a move or failover keeps only the order of each slot. A function counts as
  * a script whose text is that of all libraries. */

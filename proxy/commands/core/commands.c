@@ -12,14 +12,12 @@ void commands_init(struct commands *c, struct clients *clients, struct config_co
                            .until_sample = HOT_KEYS_EVERY,
                            .config_ctx = config_ctx};
     key_refs_init(&c->keys);
-    map_init(&c->script_verdicts, (uint64_t)io_wall_us(clients->thread->io));
     clients->above = c;
     clients->thread->members[CREW_COMMANDS] = c;
 }
 
 void commands_deinit(struct commands *c) {
     key_refs_deinit(&c->keys);
-    map_deinit(&c->script_verdicts);
     hot_keys_deinit(&c->hot_keys);
 }
 

@@ -18,7 +18,6 @@ struct commands {
     struct late_write *late_writes; /* see copy_request.c */
     struct repair *repair;          /* borrowed; first thread of a pool only */
     bool has_fenced_clients;        /* see copies_hold */
-    struct map script_verdicts;     /* see publish_order.c */
     struct hot_keys hot_keys;
     unsigned until_sample; /* commands until the next hot-key sample (heat.h) */
     struct {
