@@ -206,3 +206,4 @@ def test_redirects_full_shards_and_missing_shards(sandbox):
     for missing, server in enumerate((first, second), 1):
         server.kill()
         assert proxy.info("memory")["proxy_shards_missing"] == missing
+    assert proxy.info("memory")["used_memory"] == 0

@@ -47,6 +47,7 @@ struct shard_info {
     struct value *values;   /* owned; one for each of shard_fields */
     struct index *indexes;  /* owned */
     unsigned source_count, index_count, missing;
+    bool has_answer;
     double fullest; /* the highest used_memory / maxmemory */
     int databases;
     struct database db[];
@@ -176,6 +177,7 @@ static void add_reply(struct shard_info *info, struct source *source, struct sli
     for (const struct source *other = info->sources; other < source; other++)
         is_new_host &= !other->counts || other->host != source->host;
     info->missing--;
+    info->has_answer = true;
     add_fields(info, token.text, is_new_host);
     add_databases(info, token.text);
     add_indexes(info, token.text);
@@ -200,6 +202,21 @@ static uint64_t host_of(const char *address) {
     return upstream_hash((struct slice){address, colon ? (size_t)(colon - address) : 0});
 }
 
+/* Outside a deployment a server may be a Redis before 7.0, which takes at most one section. */
+static void put_request(struct buf *text, const struct topology *map, const struct slice *sections,
+                        int count) {
+    if (!topology_is_deployment(map)) {
+        bool needs_all = false;
+        for (int i = 0; i < count; i++)
+            needs_all |= slice_is(sections[i], "search");
+        buf_append_str(text, needs_all ? "*2\r\n$4\r\nINFO\r\n$3\r\nall\r\n" : "*1\r\n$4\r\nINFO\r\n");
+        return;
+    }
+    buf_printf(text, "*%d\r\n$4\r\nINFO\r\n$7\r\ncluster\r\n", count + 2);
+    for (int i = 0; i < count; i++)
+        buf_printf(text, "$%zu\r\n%.*s\r\n", sections[i].len, (int)sections[i].len, sections[i].ptr);
+}
+
 void shard_info_collect(struct request *whole, const struct slice *sections, int count,
                         void (*ready)(void *owner, struct shard_info *info), void *owner) {
     struct servers *s = whole->client->servers;
@@ -222,9 +239,7 @@ void shard_info_collect(struct request *whole, const struct slice *sections, int
         return;
     }
     struct buf text = {0};
-    buf_printf(&text, "*%d\r\n$4\r\nINFO\r\n$7\r\ncluster\r\n", count + 2);
-    for (int i = 0; i < count; i++)
-        buf_printf(&text, "$%zu\r\n%.*s\r\n", sections[i].len, (int)sections[i].len, sections[i].ptr);
+    put_request(&text, s->map, sections, count);
     gather_all_more(whole, buf_slice(&text), on_answered, info);
     buf_deinit(&text);
 }
@@ -292,9 +307,17 @@ static void write_indexes(const struct shard_info *info, struct buf *out) {
     }
 }
 
+/* Programs expect the figures of memory even if no shard has answered. A maxmemory of 0 would mean no limit.
+ */
+static bool is_shown(const struct shard_info *info, unsigned at) {
+    const struct shard_field *f = &shard_fields[at];
+    return info->values[at].is_known || (!info->has_answer && strcmp(f->section, "memory") == 0 &&
+                                         f->rule != FIELD_WORD && f->rule != FIELD_LIMIT);
+}
+
 void shard_info_write(const struct shard_info *info, const char *section, struct buf *out) {
     for (unsigned i = 0; i < shard_field_count; i++)
-        if (info->values[i].is_known && strcmp(shard_fields[i].section, section) == 0)
+        if (strcmp(shard_fields[i].section, section) == 0 && is_shown(info, i))
             write_field(info, i, shard_fields[i].name, out);
     if (strcmp(section, "keyspace") == 0) write_databases(info, out);
     if (strcmp(section, "search") == 0) write_indexes(info, out);

@@ -76,6 +76,19 @@ def auth_uses_the_form_that_the_server_knows(world):
 
 
 @test
+def info_uses_the_form_that_the_server_knows(world):
+    """Before Redis 7, INFO took at most one section."""
+    def answer(words):
+        if words[0].upper() != b"INFO":
+            return b"+PONG\r\n" if words[0].upper() == b"PING" else b"+OK\r\n"
+        return b"-ERR syntax error\r\n" if len(words) > 2 else b"$15\r\nused_memory:7\r\n\r\n"
+
+    with answering(answer) as port, proxy_of(world, "--pool", "a", "127.0.0.1:%d" % port) as proxy:
+        for section in "memory", "default", "everything":
+            equal(proxy.client().info(section)["used_memory"], 7)
+
+
+@test
 def an_error_is_a_sign_of_life(world):
     def says(error, seen):
         def answer(words):
