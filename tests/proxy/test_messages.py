@@ -277,3 +277,12 @@ def test_a_relayed_message_waits_for_the_disk(sandbox):
     began = time.monotonic()
     publisher.send("EVAL", BODY % "PUBLISH", 1, STAYING[1], STAYING[1], "written")
     assert listener.read()[-1] == b"written" and time.monotonic() - began >= 1
+
+
+def test_messages_arrive_once_at_a_proxy_with_few_rights(sandbox):
+    """Its feeds are not ordered, so it gets a copy from each of the two shards at which it subscribes."""
+    deployment = start(sandbox, {"one": 1, "two": 1}, [*CLUSTER_MODE, "--user", *"few on >pw ~* &* +@all -client|capa -cluster|info".split()])
+    proxy = add_proxy(deployment, "--server-user", "few", "--server-password", "pw")
+    stream = Stream("few", "PUBLISH", [SOURCES["command"]], proxy, [proxy])
+    for _ in itertools.islice(stream.rounds(), 3):
+        stream.check("none")

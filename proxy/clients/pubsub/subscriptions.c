@@ -550,7 +550,8 @@ static bool is_echo(struct subscriptions *s, const struct upstream *u, const str
     if (unlikely(s->servers->router.copies > 1))
         return copy_events_is_surplus(&s->copy_events, u, channel, message);
     if (ch->kind == KIND_SHARDED || channels_is_event(channel)) return false;
-    if (!migrates && !(u->gossips && (ch->kind == KIND_PATTERN || ch->counted))) return false;
+    bool forwards = u->gossips || u->identity.in_cluster;
+    if (!migrates && !(forwards && (ch->kind == KIND_PATTERN || ch->counted))) return false;
     uint32_t place = ch->everywhere ? place_of(s->servers, KIND_CHANNEL, channel) : ch->place;
     const struct upstream *owner = servers_owner(s->servers, place);
     bool is_owner = primary_of(u) == owner;
