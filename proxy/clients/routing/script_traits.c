@@ -1,5 +1,6 @@
 /* See script_traits.h. Libraries have no digest, so their name in the cache is the current second. */
 #include "proxy/clients/routing/script_traits.h"
+#include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "common/commands/declared_keys.h"
 #include "proxy/servers/backend.h"
@@ -79,11 +80,15 @@ static struct slice lower_case(const char *digest, char out[SHA1_HEX_CHARS]) {
     return (struct slice){out, SHA1_HEX_CHARS};
 }
 
+/* A text is also cached under a hash that costs far less than its digest. */
 unsigned script_traits_of_text(struct clients *clients, struct slice text) {
+    XXH128_hash_t hash = XXH3_128bits(text.ptr, text.len);
+    struct slice name = {(const char *)&hash, sizeof(hash)};
+    unsigned traits = find(clients, name);
+    if (traits) return traits;
     char digest[SHA1_HEX_CHARS + 1];
     sha1_hex(text, digest);
-    unsigned traits = find(clients, slice_of(digest));
-    return traits & SCRIPT_IS_ANALYSED ? traits : store(clients, slice_of(digest), analyse(text, true));
+    return store(clients, name, store(clients, slice_of(digest), analyse(text, true)));
 }
 
 unsigned script_traits_cached(const struct clients *clients, const char *digest) {
