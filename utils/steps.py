@@ -169,7 +169,7 @@ TEST = [
     computes("lint", "make -s --no-print-directory BUILD=debug lint-added", SIMS, cores=2, writes="debug"),
 ]
 
-# All the other tests. The aim is 30 minutes on two cores. Processor time is the limit here too, and builds take a third of it.
+# All the other tests. The aim is 30 minutes on two cores, without the first builds. Processor time is the limit here too.
 # The builds stand in the order in which other steps need them, and the longest steps of each kind stand first.
 TEST_FULL = [
     BUILD_PROGRAMS,
