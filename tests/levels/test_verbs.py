@@ -8,6 +8,8 @@ from lib.scaling import CLUSTER_MODE
 
 TABLE = (ROOT / "common/protocol/verbs.h").read_text().replace("VERB_UNDERSTOOD", '"UNDERSTOOD"')
 VERBS = re.findall(r'X\(\w+, "(.*?)", (\d+), (\w+), "(.*?)"\)', TABLE)
+ARGUMENTS = {"torc-name": "sender 1", "torc-receipt": "sender 1", "torc-feed": "0"}
+NEWER_THAN_RELEASED = ("torc-order", "torc-feed")  # 0.3.0 has their level, and must decline them
 
 
 @pytest.mark.parametrize("release", [None, "released"])
@@ -20,7 +22,9 @@ def test_each_verb_gets_its_declared_answer(sandbox, request, release):
     known = [verb for verb in VERBS if int(verb[1]) <= server.info("everything")["feature_level"]]
     assert len(known) >= 13
     for word, _, works_in_exec, answer in known:
-        words = ["CLIENT", "CAPA", word, "sender 1" if word in ("torc-name", "torc-receipt") else ""]
+        words = ["CLIENT", "CAPA", word, ARGUMENTS.get(word, "")]
+        if release and word in NEWER_THAN_RELEASED:
+            answer = "OK"
         connection = server.connect()
         connection.run("HELLO", 3)
         connection.run("MULTI")
