@@ -16,7 +16,8 @@ NEWER_THAN_RELEASED = ("torc-order", "torc-feed")  # 0.3.0 has their level, and 
 def test_each_verb_gets_its_declared_answer(sandbox, request, release):
     if release:
         sandbox.build = request.getfixturevalue(release)
-    deployment = Deployment(sandbox, {"a": 2}, use_ctl=True, tolerant=True, server_options=CLUSTER_MODE).start(replicate=False)
+    deployment = Deployment(sandbox, {"a": 2}, use_ctl=True, tolerant=True, server_options=CLUSTER_MODE,
+                            server_program=sandbox.program("torc-server")).start(replicate=False)
     deployment.set_acks(1, "a")
     server = deployment.primary("a")
     known = [verb for verb in VERBS if int(verb[1]) <= server.info("everything")["feature_level"]]
