@@ -172,9 +172,10 @@ bool children_have_parent(const struct machine *m) {
 
 struct child {
     struct local_process process;
-    pid_t pid;              /* 0: it does not run */
-    unsigned ticks;         /* since it has started or ended */
-    unsigned restart_ticks; /* to wait before the next start */
+    pid_t pid;                 /* 0: it does not run */
+    unsigned ticks;            /* since it has started or ended */
+    unsigned restart_ticks;    /* to wait before the next start */
+    struct timespec wanted_at; /* the time of its file in wanted/, at the last look */
 };
 
 struct parent {
@@ -294,16 +295,28 @@ static void add_wanted(struct parent *parent) {
     if (wanted) closedir(wanted);
 }
 
+/* A stop and a start can both fall between two looks. */
+static bool is_wanted_anew(const struct parent *parent, struct child *child) {
+    char path[PATH_MAX];
+    struct stat file;
+    struct timespec before = child->wanted_at;
+    if (stat(wanted_path(parent->m, child->process.name, path), &file) == 0) child->wanted_at = file.st_mtim;
+    return child->wanted_at.tv_sec != before.tv_sec || child->wanted_at.tv_nsec != before.tv_nsec;
+}
+
 static void keep_alive(struct parent *parent, struct child *child, bool is_tick) {
     bool was_running = child->pid != 0;
     observe(parent, child);
     child->ticks += is_tick;
-    if (!is_wanted(parent, child)) {
+    bool wanted = is_wanted(parent, child), anew = is_wanted_anew(parent, child);
+    if (!wanted) {
         child->restart_ticks = 0;
     } else if (child->pid) {
         if (child->ticks >= EARLY_TICKS) child->restart_ticks = RESTART_TICKS;
     } else if (is_halted(parent, child)) {
         if (was_running) send_signal(0, &child->process, SIGTERM);
+        child->restart_ticks = 0;
+    } else if (was_running && anew) {
         child->restart_ticks = 0;
     } else if (was_running) {
         fprintf(stderr, "torc-ctl: %s has ended, and will be started again\n", child->process.name);
