@@ -54,7 +54,8 @@ static int import_files(struct import *im, int count, char **paths) {
     bool ok = true;
     for (int i = 0; ok && i < count; i++) {
         files[i] = data_file_at(paths[i]);
-        if (aof_input_is_at(paths[i])) ok = aof_input_convert(&im->target.shards, &files[i]);
+        ok = aof_input_is_at(paths[i]) ? aof_input_convert(&im->target.shards, &files[i])
+                                       : aof_input_check_snapshot(im->ctl, paths[i]);
     }
     int code = ok ? load_files(im, &(struct data_set){.files = files, .count = (unsigned)count}, summary) : 1;
     for (int i = 0; i < count; i++)

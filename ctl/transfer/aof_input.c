@@ -45,20 +45,33 @@ static bool is_folder(const char *path) {
     return stat(path, &file) == 0 && S_ISDIR(file.st_mode);
 }
 
-/* Whether it is the base of an append-only file that has later writes. */
-static bool has_increments(const char *path) {
+/* Whether its folder has a file that matches `pattern` and is not empty. */
+static bool has_beside(const char *path, const char *pattern) {
     const char *slash = strrchr(path, '/');
     char parent[PATH_MAX];
     struct stat file;
     bool found = false;
-    if (fnmatch("*.base.rdb", path, 0) != 0) return false;
     snprintf(parent, sizeof(parent), "%.*s.", slash ? (int)(slash + 1 - path) : 0, path);
     DIR *folder = opendir(parent);
     for (const struct dirent *entry; folder && (entry = readdir(folder));)
-        found |= fnmatch("*.incr.aof", entry->d_name, 0) == 0 &&
+        found |= fnmatch(pattern, entry->d_name, 0) == 0 &&
                  fstatat(dirfd(folder), entry->d_name, &file, 0) == 0 && file.st_size > 0;
     if (folder) closedir(folder);
     return found;
+}
+
+/* Whether it is the base of an append-only file that has later writes. */
+static bool has_increments(const char *path) {
+    return fnmatch("*.base.rdb", path, 0) == 0 && has_beside(path, "*.incr.aof");
+}
+
+bool aof_input_check_snapshot(struct ctl *c, const char *path) {
+    if (strstr(path, "discarded-") || !has_beside(path, "torc-move-*.keys")) return true;
+    return ctl_error(
+        c,
+        "%s lacks the slot moves in the torc-move files beside it. Run SAVE on its server first. "
+        "To import it as it is, copy it to another folder",
+        path);
 }
 
 bool aof_input_is_at(const char *path) {
