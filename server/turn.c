@@ -145,6 +145,10 @@ static void end_turn_beside_script(struct server *s) {
 
 void server_on_loaded(void *owner) {
     struct server *s = owner;
+    if (!move_replay_check_logs(&s->migration.replay)) {
+        s->failed = true;
+        return;
+    }
     s->ready = true;
     guard_check_files(&s->guard);
     repl_ready(&s->repl);

@@ -18,6 +18,7 @@
  *      #current <number>     enum current_files
  *      #origin <id>
  *      #stream <id>
+ *      move-logs "<text>"    not a comment, because an older release would start without their keys
  *      founding "<text>"     the bootstrap record
  *      record "<text>"
  *      #backup <digest> "<text>"
@@ -36,21 +37,27 @@
 #define HEAD                                                                                                 \
     "# What this server has agreed with its sentinels. It keeps this file by itself. To use it without\n"    \
     "# sentinels, take it out of their hands (torc-ctl remove), or stop it and remove this file.\n"
+#define MOVE_LOGS_NOTE                                                                                       \
+    "# Some keys are only in the torc-move files, so keep this file. Before a rollback to 0.3.0, start "     \
+    "the\n"                                                                                                  \
+    "# deployment with the newer release, wait until it is ready, and stop it in order.\n"
 
 void durable_state_deinit(struct durable_state *k) {
     buf_deinit(&k->record);
     buf_deinit(&k->bootstrap);
     buf_deinit(&k->backup);
+    buf_deinit(&k->move_logs);
     *k = (struct durable_state){0};
 }
 
 void durable_state_copy(struct durable_state *to, const struct durable_state *from) {
     durable_state_deinit(to);
     *to = *from;
-    to->record = to->bootstrap = to->backup = (struct buf){0};
+    to->record = to->bootstrap = to->backup = to->move_logs = (struct buf){0};
     buf_append_slice(&to->record, buf_slice(&from->record));
     buf_append_slice(&to->bootstrap, buf_slice(&from->bootstrap));
     buf_append_slice(&to->backup, buf_slice(&from->backup));
+    buf_append_slice(&to->move_logs, buf_slice(&from->move_logs));
 }
 
 struct generation durable_state_promised(const struct durable_state *k) {
@@ -115,6 +122,8 @@ void durable_state_print(const struct durable_state *k, struct buf *out) {
     if (k->files) buf_printf(out, "#current %d\n", (int)k->files);
     if (k->origin[0]) buf_printf(out, "#origin %s\n", k->origin);
     if (k->stream[0]) buf_printf(out, "#stream %s\n", k->stream);
+    if (k->move_logs.len) buf_append_str(out, MOVE_LOGS_NOTE);
+    put_text(out, "move-logs", &k->move_logs);
     put_text(out, "founding", &k->bootstrap);
     struct buf promising = {0};
     if (k->promise.counter) embed_promise(k, &promising);
@@ -159,9 +168,10 @@ static bool parse_line(struct durable_state *k, const struct conf_line *line) {
     if (slice_is(name, "origin")) return parse_id(value, k->origin, ORIGIN_ID_CHARS);
     if (slice_is(name, "stream")) return parse_id(value, k->stream, STREAM_ID_LEN);
     if (slice_is(name, "member")) return parse_id(value, k->member, RECORD_ID_LEN);
-    struct buf *text = slice_is(name, "record")     ? &k->record
-                       : slice_is(name, "founding") ? &k->bootstrap
-                                                    : NULL;
+    struct buf *text = slice_is(name, "record")      ? &k->record
+                       : slice_is(name, "founding")  ? &k->bootstrap
+                       : slice_is(name, "move-logs") ? &k->move_logs
+                                                     : NULL;
     if (text) buf_append_slice(text, value);
     return text != NULL && (text != &k->record || extract_promise(k));
 }

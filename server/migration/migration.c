@@ -73,7 +73,7 @@ static void note_unlogged_changes(struct migration *m, bool pins_busy) {
         m->needs_snapshot |= m->unlogged_id && m->unlogged_id != move_of(m)->id;
         m->unlogged_id = move_of(m)->id;
     }
-    if (m->unlogged_id == m->log.written_id) m->unlogged_id = 0;
+    if (m->unlogged_id == m->log.committed_id) m->unlogged_id = 0;
 }
 
 /* A move without a log waits only for the snapshots of the primaries. This brings those of the replicas up to
@@ -81,7 +81,7 @@ static void note_unlogged_changes(struct migration *m, bool pins_busy) {
 static void on_save_due(struct io_timer *timer) {
     struct migration *m = LIST_OWNER(timer, struct migration, save);
     if (m->busy) return; /* the timer is set again afterwards */
-    bool is_needed = m->needs_snapshot || (m->unlogged_id && m->unlogged_id != m->log.written_id);
+    bool is_needed = m->needs_snapshot || (m->unlogged_id && m->unlogged_id != m->log.committed_id);
     if (is_needed && m->parts.aof->state == AOF_OFF && m->parts.keyspace->dirty)
         persist_save_soon(m->parts.persist);
     m->needs_snapshot = false;
@@ -90,7 +90,9 @@ static void on_save_due(struct io_timer *timer) {
 
 static void delete_unneeded_logs(void *self, struct loop *loop) {
     struct migration *m = self;
+    if (!m->parts.keyspace->conf.slotted) return;
     if (!move_replay_is_needed(&m->replay)) move_log_delete_unneeded(&m->log);
+    move_log_store_list(&m->log);
 }
 
 /* --- holding commands --- */
@@ -496,6 +498,7 @@ void migration_update(struct migration *m) {
     m->seen_version = g->record.version;
     m->seen_state = g->state;
     must(ks->conf.slotted);
+    move_log_confirm(&m->log);
     if (update_replay(m)) return;
     if (held_slots_are_outdated(&m->held) && may_write(m)) compare_held_slots(m);
     bool pins_busy = pinning_update(&m->pinning, is_primary(m));
@@ -668,6 +671,7 @@ void migration_deinit(struct migration *m) {
         io_turn(m->parts.io, -1);
     import_deinit(&m->import);
     move_replay_deinit(&m->replay);
+    buf_deinit(&m->log.listed);
     buf_deinit(&m->held.text);
 }
 

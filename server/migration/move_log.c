@@ -34,6 +34,37 @@ static uint64_t stream_epoch(const struct migration_parts *parts) {
     return stream_epoch_of(slice_of(parts->repl->stream.id));
 }
 
+/* --- the list in torc.guard --- */
+
+/* Without persistence, no snapshot would ever end the list. */
+static struct slice wanted_list(const struct move_log *log) {
+    const struct guard *g = log->parts->guard;
+    return g->group && guard_persists(g) ? buf_slice(&log->listed) : SLICE("");
+}
+
+void move_log_list(struct move_log *log, uint64_t version) {
+    buf_printf(&log->listed, "%" PRIu64 ",", version);
+}
+
+void move_log_store_list(struct move_log *log) {
+    struct guard *g = log->parts->guard;
+    struct buf *stored = &g->store.next.move_logs;
+    if (guard_state_is_loading(g->state) || slice_eq(buf_slice(stored), wanted_list(log))) return;
+    buf_clear(stored);
+    buf_append_slice(stored, wanted_list(log));
+    if (!g->server_stopping) guard_store_write(&g->store); /* a stop ends with a write of its own */
+}
+
+void move_log_confirm(struct move_log *log) {
+    const struct migration_parts *parts = log->parts;
+    if (log->written_id == log->committed_id ||
+        !slice_eq(buf_slice(&parts->guard->store.now.move_logs), wanted_list(log)))
+        return;
+    log->written_id = parts->repl->membership.logged_move = log->committed_id;
+    log->written_us = io_now_us(parts->io);
+    uplink_record_stored(&parts->repl->uplink);
+}
+
 /* --- writing --- */
 
 static void write_file(struct io_job *job) {
@@ -51,9 +82,9 @@ static void end_writer(struct move_log_writer *w) {
                     "Slot move %" PRIu64 " needs a snapshot, because its log cannot be written: %s",
                     w->head.move_id, w->file.error);
     } else if (w->job_goal == GOAL_COMMIT) {
-        log->written_id = parts->repl->membership.logged_move = w->head.move_id;
-        log->written_us = io_now_us(parts->io);
-        uplink_record_stored(&parts->repl->uplink);
+        log->committed_id = w->head.move_id;
+        if (w->head.arrived) move_log_list(log, w->head.version);
+        move_log_store_list(log);
     }
     unit_attach(parts->keyspace, SINK_TAP, &w->tap, false);
     evict_exempt(parts->keyspace, &log->buffers, 0);
@@ -195,7 +226,7 @@ static bool has_confirmed(const struct move_log *log, const struct record_member
 enum move_log_status move_log_status(const struct move_log *log, uint64_t move_id) {
     const struct record_group *g = log->parts->guard->group;
     if (log->writer && log->writer->head.move_id == move_id) return MOVE_LOG_PENDING;
-    if (log->written_id != move_id) return MOVE_LOG_MISSING;
+    if (log->written_id != move_id) return log->committed_id == move_id ? MOVE_LOG_PENDING : MOVE_LOG_MISSING;
     for (const struct record_member *m = g->members; m < g->members + g->member_count; m++)
         if (!m->leaving && !m->standby && strcmp(m->id, g->primary) != 0 && !has_confirmed(log, m))
             return io_now_us(log->parts->io) - log->written_us < REPLICAS_US ? MOVE_LOG_PENDING
@@ -257,6 +288,7 @@ void move_log_delete_unneeded(struct move_log *log) {
         .log = log, .folder = mem_strdup(*log->parts->persist->folder), .version = log->kept_version};
     memcpy(d->member, log->parts->guard->store.now.member, sizeof(d->member));
     log->kept_version = 0;
+    buf_clear(&log->listed);
     log->is_deleting = true;
     io_job_submit(log->parts->io, &d->job, IO_LANE_DISK, delete_files, on_deleted);
 }

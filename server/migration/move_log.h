@@ -7,7 +7,8 @@
  *      primary ◄── REPLCONF ACK … MOVELOG <move id> ── replicas
  *
  * Any member may have the latest snapshot and be elected after a crash, so all need the log. If one lacks it,
- * the primary saves a snapshot, which is then the latest. */
+ * the primary saves a snapshot, which is then the latest. A log with keys counts once torc.guard lists it, so
+ * that no release starts without it. */
 #ifndef TORC_MIGRATION_MOVE_LOG_H
 #define TORC_MIGRATION_MOVE_LOG_H
 
@@ -20,6 +21,8 @@ struct move_log {
     const struct migration_parts *parts; /* borrowed */
     struct move_log_writer *writer;      /* owned; NULL: no log is being written */
     struct evict_exemption buffers;      /* they last only as long as the move */
+    struct buf listed;                   /* what torc.guard should list: durable_state.move_logs */
+    uint64_t committed_id;               /* the move of the last log that is on the disk */
     uint64_t written_id;                 /* the move of the last log that became durable, */
     int64_t written_us;                  /* and when it did */
     uint64_t kept_version;               /* of the newest log on the disk; 0: there is none */
@@ -39,6 +42,13 @@ bool move_log_lags(const struct move_log *log);
 enum move_log_status { MOVE_LOG_MISSING, MOVE_LOG_PENDING, MOVE_LOG_DURABLE };
 /* For a primary: whether all members outside the standby site have logged this move. */
 enum move_log_status move_log_status(const struct move_log *log, uint64_t move_id);
+
+/* Adds a log with keys to those that torc.guard should list. */
+void move_log_list(struct move_log *log, uint64_t version);
+/* Writes that list if it has changed, or if the last write has failed. */
+void move_log_store_list(struct move_log *log);
+/* Makes the last log count once the list is on the disk. */
+void move_log_confirm(struct move_log *log);
 
 /* Keeps the logs up to this version until the data's files have the present data. */
 void move_log_keep(struct move_log *log, uint64_t version);

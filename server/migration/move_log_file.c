@@ -11,6 +11,7 @@
 #include <stdlib.h>
 
 #define NAME_PREFIX "torc-move-%.12s-"
+#define NAME_SUFFIX ".keys" /* files that end in .log get rotated and deleted */
 
 void move_log_head_print(const struct move_log_head *head, struct buf *out) {
     buf_printf(out, "%s %" PRIu64 " %" PRIu64 " %" PRIu64 " ", head->arrived ? "arrived" : "left",
@@ -33,7 +34,7 @@ bool move_log_is_included(const struct move_log_file *file, const struct move_ma
 }
 
 void move_log_file_name(const char *member, uint64_t version, struct buf *out) {
-    buf_printf(out, NAME_PREFIX "%020" PRIu64 ".log", member, version);
+    buf_printf(out, NAME_PREFIX "%020" PRIu64 NAME_SUFFIX, member, version);
 }
 
 void move_log_file_set_aside(struct io *io, struct logger *log, const char *path, const char *reason) {
@@ -52,6 +53,7 @@ static bool check_file(struct io *io, struct move_log_file *file) {
     if (fd < 0) return false;
     char *block = mem_alloc(MOVE_LOG_BLOCK_BYTES);
     file->end = io_disk_size(io, fd) - (int64_t)sizeof(stored);
+    file->is_empty = file->end == -(int64_t)sizeof(stored);
     bool ok = file->end > 0 && io_disk_read(io, fd, &stored, sizeof(stored), file->end) == sizeof(stored);
     for (int64_t at = 0; ok && at < file->end; at += (int64_t)MOVE_LOG_BLOCK_BYTES) {
         size_t left = (size_t)(file->end - at),
@@ -95,7 +97,7 @@ static void add_name(void *listing, const char *name) {
 
 static struct listing list_files(struct io *io, const char *folder, const char *prefix, const char *member) {
     struct listing l = {.folder = folder};
-    snprintf(l.pattern, sizeof(l.pattern), "%s" NAME_PREFIX "*.log", prefix, member);
+    snprintf(l.pattern, sizeof(l.pattern), "%s" NAME_PREFIX "*" NAME_SUFFIX, prefix, member);
     io_disk_list(io, folder, add_name, &l);
     return l;
 }
@@ -111,16 +113,30 @@ static void delete_files(struct io *io, struct listing l, const char *last_name)
     mem_free(l.files);
 }
 
-struct move_log_file *move_log_files_find(struct io *io, struct logger *log, const char *folder,
-                                          const char *member, size_t *count) {
+static void add_if_missing(struct listing *l, const char *member, uint64_t version) {
+    struct buf name = {0};
+    bool is_found = false;
+    move_log_file_name(member, version, &name);
+    for (size_t i = 0; i < l->count; i++)
+        is_found |= strcmp(l->files[i].path + strlen(l->folder) + 1, buf_cstr(&name)) == 0;
+    if (!is_found) add_name(l, buf_cstr(&name));
+    buf_deinit(&name);
+}
+
+static int compare_paths(const void *a, const void *b) {
+    return strcmp(((const struct move_log_file *)a)->path, ((const struct move_log_file *)b)->path);
+}
+
+struct move_log_file *move_log_files_find(struct io *io, const char *folder, const char *member,
+                                          struct slice listed, size_t *count) {
     delete_files(io, list_files(io, folder, "temp-*-", member), NULL);
     struct listing l = list_files(io, folder, "", member);
+    for (uint64_t version; slice_take_number(&listed, ',', &version);)
+        add_if_missing(&l, member, version);
+    if (l.count) qsort(l.files, l.count, sizeof(*l.files), compare_paths);
     *count = l.count;
-    for (size_t i = 0; i < l.count; i++) {
-        if (check_file(io, &l.files[i])) continue;
-        log_warning(log, "%s is damaged or unreadable", l.files[i].path);
-        mark_damaged(&l.files[i]);
-    }
+    for (size_t i = 0; i < l.count; i++)
+        if (!check_file(io, &l.files[i])) mark_damaged(&l.files[i]);
     return l.files;
 }
 

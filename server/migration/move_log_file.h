@@ -1,6 +1,6 @@
 /* The files of move logs (move_log.h). All functions with an `io` block.
  *
- *      torc-move-<member>-<version>.log:    <head> "\n" <commands in RESP> <CRC-64 of all that>
+ *      torc-move-<member>-<version>.keys:   <head> "\n" <commands in RESP> <CRC-64 of all that>
  *      head:                                arrived|left <version> <epoch> <move id> <slots> */
 #ifndef TORC_MIGRATION_MOVE_LOG_FILE_H
 #define TORC_MIGRATION_MOVE_LOG_FILE_H
@@ -29,14 +29,16 @@ struct move_log_file {
     char *path;         /* owned */
     int64_t begin, end; /* of the commands */
     bool is_damaged;    /* then only the head's version is certain, and it may have no slots */
+    bool is_empty;      /* an operator has accepted its loss */
 };
 
 /* Whether data with this mark has the move, or is from a later time. */
 bool move_log_is_included(const struct move_log_file *file, const struct move_mark *mark);
 void move_log_file_name(const char *member, uint64_t version, struct buf *out);
-/* Returns a member's logs, oldest first; the caller frees them. Deletes unfinished ones. */
-struct move_log_file *move_log_files_find(struct io *io, struct logger *log, const char *folder,
-                                          const char *member, size_t *count);
+/* Returns a member's logs, oldest first; the caller frees them. One that is `listed`
+ * (durable_state.move_logs) but missing counts as damaged. Deletes unfinished ones. */
+struct move_log_file *move_log_files_find(struct io *io, const char *folder, const char *member,
+                                          struct slice listed, size_t *count);
 /* Deletes a member's logs up to this version. */
 void move_log_files_delete(struct io *io, const char *folder, const char *member, uint64_t version);
 /* Renames a log so that it is neither applied nor deleted, and logs the reason. */

@@ -203,7 +203,7 @@ void move_replay_work(struct move_replay *r) {
         } else if (r->next == r->count) {
             write_under_way(r, false);
         } else if (r->files[r->next].is_damaged) {
-            give_up_log(r, "it is damaged or unreadable");
+            give_up_log(r, "it is empty or damaged");
         } else if (has_other_data(r)) {
             give_up_log(r, "the snapshot was replaced by one from elsewhere");
         } else if (is_outdated(r, &r->files[r->next].head)) {
@@ -238,12 +238,34 @@ void move_replay_find_logs(struct move_replay *r, const char *folder) {
     const struct durable_state *state = &r->parts->guard->store.now;
     if (state->member[0] == '\0') return;
     memcpy(r->origin, state->origin, sizeof(r->origin));
-    r->files = move_log_files_find(r->parts->io, r->parts->log, folder, state->member, &r->count);
+    r->files =
+        move_log_files_find(r->parts->io, folder, state->member, buf_slice(&state->move_logs), &r->count);
     /* They share the fate of their snapshot (server/own_folder.c). */
     bool are_outdated =
         state->files == FILES_OUTDATED && (state->stopped || !guard_persists(r->parts->guard));
     while (are_outdated && r->next < r->count)
         end_log(r, "it is from before persistence was turned off");
+    for (size_t i = r->next; i < r->count; i++)
+        if (r->files[i].head.arrived && !r->files[i].is_empty)
+            move_log_list(r->log, r->files[i].head.version);
+}
+
+bool move_replay_check_logs(const struct move_replay *r) {
+    bool ok = true;
+    for (size_t i = r->next; i < r->count; i++) {
+        const struct move_log_file *file = &r->files[i];
+        if (!file->is_damaged || file->is_empty || !file->head.arrived ||
+            move_log_is_included(file, &r->parts->keyspace->move_mark))
+            continue;
+        log_warning(
+            r->parts->log,
+            "Fatal error: %s is missing or damaged, and has keys that the snapshot lacks. Put it back. To "
+            "start without it, put an empty file in its place: its keys are then lost, unless another "
+            "server of the shard has become the primary",
+            file->path);
+        ok = false;
+    }
+    return ok;
 }
 
 void move_replay_deinit(struct move_replay *r) {

@@ -30,6 +30,8 @@ extern const struct state_kind move_replay_state;
 
 /* At boot, before the data is loaded. Blocks. */
 void move_replay_find_logs(struct move_replay *r, const char *folder);
+/* After loading. Returns false, and logs why, if the data lacks the keys of a log that cannot be read. */
+bool move_replay_check_logs(const struct move_replay *r);
 /* Forgets the logs whose moves the data has. Returns whether a primary has anything left to do. */
 bool move_replay_is_needed(struct move_replay *r);
 /* Holds all commands, or releases them and interrupts the replay. */

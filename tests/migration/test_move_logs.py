@@ -6,6 +6,7 @@ import pytest
 
 from lib import Deployment, wait_until
 from lib.moves import slot_of, wait_for_plan
+from lib.process import Process
 from lib.scaling import CLUSTER_MODE, group_of
 
 MOVING, STAYING = "b", "adehilmp"  # hash tags of "one" and of "two"
@@ -42,7 +43,7 @@ def values(deployment):
 
 
 def logs(server):
-    return list(server.folder.glob("torc-move-*.log"))
+    return list(server.folder.glob("torc-move-*.keys"))
 
 
 def saves(deployment):
@@ -104,16 +105,53 @@ def test_a_log_outlasts_an_earlier_snapshot_and_yields_to_a_later_one(sandbox):
     assert not logs(source)
 
 
-@pytest.mark.parametrize("at, slots", [(0, "some slots"), (5000, "the slots %d" % slot_of(MOVING))], ids=["head", "commands"])
-def test_a_log_that_is_damaged_or_comes_too_late_is_reported(sandbox, at, slots):
+def refusal(server):
+    """What the server says when it refuses to start."""
+    earlier = len(server.log())
+    assert Process.start(server).wait() == 1
+    return server.log()[earlier:]
+
+
+@pytest.mark.parametrize("fault", ["missing", "damaged head", "damaged commands", "older release"])
+def test_no_server_starts_without_the_keys_of_a_log(sandbox, released, fault):
+    deployment = start(sandbox)
+    target, expected = deployment.primary("two"), values(deployment)
+    move(deployment)
+    log, content, program = logs(target)[0], logs(target)[0].read_bytes(), target.program
+
+    def try_to_start():
+        if fault == "older release":
+            target.program = released / "torc-server"
+        elif fault == "missing":
+            log.unlink()
+        else:
+            log.write_bytes(content[1:] if fault == "damaged head" else content[:5000] + content[5001:])
+        for _ in range(2):
+            assert ("torc.guard, cannot be read" if fault == "older release" else log.name + " is missing or damaged") in refusal(target)
+        target.program = program
+        log.write_bytes(content)
+
+    crash(deployment, [target], try_to_start)
+    assert values(deployment) == expected
+
+
+def test_an_import_refuses_a_snapshot_that_a_log_continues(sandbox):
+    deployment = start(sandbox)
+    target = deployment.primary("two")
+    target.run("SAVE")
+    move(deployment)
+    assert "lacks the slot moves" in deployment.ctl("import", target.folder / "dump.rdb").output
+
+
+def test_a_log_that_is_given_up_or_comes_too_late_is_reported(sandbox):
     deployment = start(sandbox)
     target = deployment.primary("two")
     move(deployment)
     log, content = logs(target)[0], logs(target)[0].read_bytes()
-    crash(deployment, [target], lambda: log.write_bytes(content[:at] + content[at + 1:]))
-    assert "it is damaged" in target.log() and not target.client().keys("{b}*") and log.with_suffix(".log.old").exists()
+    crash(deployment, [target], lambda: log.write_bytes(b""))
+    assert not target.client().keys("{b}*")
     wait_until(lambda: "two has found transactions or slot moves of which a part was lost" in deployment.ctl("check").output, "the shard is named")
-    assert "On two, %s may have lost their keys" % slots in deployment.ctl("transactions").output
+    assert "On two, some slots may have lost their keys" in deployment.ctl("transactions").output
     wait_until(lambda: saves(deployment)[1], "the report is saved")
     target.run("SET", "{b}string", "newer")
     target.run("SAVE")
