@@ -80,7 +80,7 @@ def test_all_tools_name_what_writes_would_lack(sites, need):
 def test_a_deployment_of_the_last_release(sites, released):
     """Its sentinels make no forecast."""
     build, sites.sandbox.build = sites.sandbox.build, released
-    pair = TwoSites(sites, ("shop",))
+    pair = TwoSites(sites, ("shop",), server_program=released / "torc-server")
     deployment, copy = pair.deployment, pair.copies["shop"]
     deployment.ctl_program = str(build / "torc-ctl")
     assert "could take over" in deployment.order("drill")
