@@ -53,7 +53,7 @@ static bool check_file(struct io *io, struct move_log_file *file) {
     if (fd < 0) return false;
     char *block = mem_alloc(MOVE_LOG_BLOCK_BYTES);
     file->end = io_disk_size(io, fd) - (int64_t)sizeof(stored);
-    file->is_empty = file->end == -(int64_t)sizeof(stored);
+    if (file->end == -(int64_t)sizeof(stored)) file->is_required = false;
     bool ok = file->end > 0 && io_disk_read(io, fd, &stored, sizeof(stored), file->end) == sizeof(stored);
     for (int64_t at = 0; ok && at < file->end; at += (int64_t)MOVE_LOG_BLOCK_BYTES) {
         size_t left = (size_t)(file->end - at),
@@ -113,13 +113,14 @@ static void delete_files(struct io *io, struct listing l, const char *last_name)
     mem_free(l.files);
 }
 
-static void add_if_missing(struct listing *l, const char *member, uint64_t version) {
+static void add_required(struct listing *l, const char *member, uint64_t version) {
     struct buf name = {0};
-    bool is_found = false;
+    size_t i = 0;
     move_log_file_name(member, version, &name);
-    for (size_t i = 0; i < l->count; i++)
-        is_found |= strcmp(l->files[i].path + strlen(l->folder) + 1, buf_cstr(&name)) == 0;
-    if (!is_found) add_name(l, buf_cstr(&name));
+    while (i < l->count && strcmp(l->files[i].path + strlen(l->folder) + 1, buf_cstr(&name)) != 0)
+        i++;
+    if (i == l->count) add_name(l, buf_cstr(&name));
+    if (i < l->count) l->files[i].is_required = true;
     buf_deinit(&name);
 }
 
@@ -132,7 +133,7 @@ struct move_log_file *move_log_files_find(struct io *io, const char *folder, con
     delete_files(io, list_files(io, folder, "temp-*-", member), NULL);
     struct listing l = list_files(io, folder, "", member);
     for (uint64_t version; slice_take_number(&listed, ',', &version);)
-        add_if_missing(&l, member, version);
+        add_required(&l, member, version);
     if (l.count) qsort(l.files, l.count, sizeof(*l.files), compare_paths);
     *count = l.count;
     for (size_t i = 0; i < l.count; i++)

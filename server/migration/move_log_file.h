@@ -29,7 +29,7 @@ struct move_log_file {
     char *path;         /* owned */
     int64_t begin, end; /* of the commands */
     bool is_damaged;    /* then only the head's version is certain, and it may have no slots */
-    bool is_empty;      /* an operator has accepted its loss */
+    bool is_required;   /* torc.guard lists it, and no operator has emptied it to accept its loss */
 };
 
 /* Whether data with this mark has the move, or is from a later time. */

@@ -246,7 +246,7 @@ void move_replay_find_logs(struct move_replay *r, const char *folder) {
     while (are_outdated && r->next < r->count)
         end_log(r, "it is from before persistence was turned off");
     for (size_t i = r->next; i < r->count; i++)
-        if (r->files[i].head.arrived && !r->files[i].is_empty)
+        if (r->files[i].is_damaged ? r->files[i].is_required : r->files[i].head.arrived)
             move_log_list(r->log, r->files[i].head.version);
 }
 
@@ -254,7 +254,7 @@ bool move_replay_check_logs(const struct move_replay *r) {
     bool ok = true;
     for (size_t i = r->next; i < r->count; i++) {
         const struct move_log_file *file = &r->files[i];
-        if (!file->is_damaged || file->is_empty || !file->head.arrived ||
+        if (!file->is_damaged || !file->is_required ||
             move_log_is_included(file, &r->parts->keyspace->move_mark))
             continue;
         log_warning(

@@ -135,6 +135,14 @@ def test_no_server_starts_without_the_keys_of_a_log(sandbox, released, fault):
     assert values(deployment) == expected
 
 
+def test_a_source_starts_without_its_log(sandbox):
+    deployment = start(sandbox)
+    source, expected = deployment.primary("one"), values(deployment)
+    move(deployment)
+    crash(deployment, deployment.servers, lambda: logs(source)[0].write_bytes(b"damaged"))
+    assert values(deployment) == expected
+
+
 def test_an_import_refuses_a_snapshot_that_a_log_continues(sandbox):
     deployment = start(sandbox)
     target = deployment.primary("two")
