@@ -66,7 +66,9 @@ static bool has_increments(const char *path) {
 }
 
 bool aof_input_check_snapshot(struct ctl *c, const char *path) {
-    if (strstr(path, "discarded-") || !has_beside(path, "torc-move-*.keys")) return true;
+    const char *slash = strrchr(path, '/');
+    bool is_discarded = fnmatch("discarded-*.rdb", slash ? slash + 1 : path, 0) == 0;
+    if (is_discarded || !has_beside(path, "torc-move-*.keys")) return true;
     return ctl_error(
         c,
         "%s lacks the slot moves in the torc-move files beside it. Run SAVE on its server first. "

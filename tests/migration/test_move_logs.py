@@ -148,7 +148,10 @@ def test_an_import_refuses_a_snapshot_that_a_log_continues(sandbox):
     target = deployment.primary("two")
     target.run("SAVE")
     move(deployment)
-    assert "lacks the slot moves" in deployment.ctl("import", target.folder / "dump.rdb").output
+    link = sandbox.folder / "discarded-host"
+    link.symlink_to(target.folder)
+    for folder in target.folder, link:
+        assert "lacks the slot moves" in deployment.ctl("import", folder / "dump.rdb").output
 
 
 def test_a_log_that_is_given_up_or_comes_too_late_is_reported(sandbox):
