@@ -10,6 +10,7 @@
 #include "ctl/commands/commands.h"
 #include "ctl/commands/member_links.h"
 #include "ctl/core/progress.h"
+#include "ctl/transfer/aof_input.h"
 #include "ctl/transfer/settings.h"
 #include "ctl/transfer/target.h"
 #include <limits.h>
@@ -62,10 +63,13 @@ static void list_data_files(struct restore *r) {
     buf_deinit(&path);
 }
 
-static void list_rdb_files(struct restore *r, int count, char **paths) {
+static bool list_rdb_files(struct restore *r, int count, char **paths) {
     r->data.files = r->files = mem_zalloc((size_t)count * sizeof(*r->files));
-    for (int i = 0; i < count; i++)
+    for (int i = 0; i < count; i++) {
+        if (!aof_input_check_snapshot(r->ctl, paths[i])) return false;
         r->files[r->data.count++] = data_file_at(paths[i]);
+    }
+    return true;
 }
 
 static bool verify_files(struct restore *r, struct buf *error) {
@@ -241,7 +245,7 @@ static int run(struct restore *r, int count, char **paths) {
     if (!target_open(t, r->ctl, r->is_part ? OPERATION_RESTORE_PART : OPERATION_RESTORE) ||
         (r->folder && !verify(r)))
         return 1;
-    if (r->folder == NULL) list_rdb_files(r, count, paths);
+    if (r->folder == NULL && !list_rdb_files(r, count, paths)) return 1;
     t->homes.ignores_saved = r->ignores_saved_homes;
     for (int i = 0; i < count; i++)
         describe_path(t, NULL, paths[i]);

@@ -72,7 +72,7 @@ bool aof_input_check_snapshot(struct ctl *c, const char *path) {
     return ctl_error(
         c,
         "%s lacks the slot moves in the torc-move files beside it. Run SAVE on its server first. "
-        "To import it as it is, copy it to another folder",
+        "To use it as it is, copy it to another folder",
         path);
 }
 

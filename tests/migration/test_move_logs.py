@@ -152,6 +152,7 @@ def test_an_import_refuses_a_snapshot_that_a_log_continues(sandbox):
     link.symlink_to(target.folder)
     for folder in target.folder, link:
         assert "lacks the slot moves" in deployment.ctl("import", folder / "dump.rdb").output
+    assert "lacks the slot moves" in deployment.ctl("restore", target.folder / "dump.rdb", "--match", "*").output
 
 
 def test_a_log_that_is_given_up_or_comes_too_late_is_reported(sandbox):
