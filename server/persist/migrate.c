@@ -396,7 +396,7 @@ static bool delete_taken(struct job *j) {
             continue;
         }
         if (!k->deleting && changed && has_changed(j, k)) {
-            again |= !j->was_held || look_up(j, k) != NULL;
+            again = true;
             continue;
         }
         if (!k->deleting) delete_key(j, k);
@@ -410,7 +410,7 @@ static void settle(struct job *j) {
     bool again = !j->copy && delete_taken(j);
     if (again && j->was_held && !j->error[0])
         snprintf(j->error, sizeof(j->error),
-                 "IOERR a key changed after it was copied: it is on both sides now");
+                 "IOERR a key changed after it was copied: the target keeps the earlier copy");
     if (again && j->link == NULL && !j->error[0]) lost(j, "reading");
     if (again && !j->error[0] && ++j->rounds < ROUNDS_MAX) {
         send_round(j);

@@ -52,7 +52,8 @@ def test_a_held_migrate_keeps_later_writes_at_the_target(sandbox, change):
     wait_until(lambda: "waiting_for_hold" in source.info("clients"), "the change waits")
     source.run("CLIENT", "UNPAUSE")
     reply = read_or_error(client)
-    assert reply == b"OK" or "on both sides" in reply
+    came_first = writer.read() not in (0, len("more"))
+    assert "keeps the earlier copy" in reply if came_first else reply == b"OK"
     assert target.connect().run("GET", "k") == b"new"
 
 
