@@ -508,7 +508,7 @@ static bool start_persistence(struct server *s) {
     p->port = net_port(s->net);
     s->compat.dir_changed = dir_changed;
     s->compat.dir_owner = s;
-    if (s->keyspace.conf.slotted) move_replay_find_logs(&s->migration.replay, s->compat.dir);
+    move_replay_find_logs(&s->migration.replay, s->compat.dir);
     if (!persist_start(p, s->exec) || !aof_start(&s->aof)) return false;
     s->load_more = aof_is_loading(&s->aof);
     if (!s->load_more) persist_load(p);

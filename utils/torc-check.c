@@ -11,6 +11,7 @@
 #include "common/base/version.h"
 #include "common/io/io_file.h"
 #include "server/exec/replay_error.h"
+#include "server/migration/move_log_file.h"
 #include "server/persist/aof/aof_files.h"
 #include "server/persist/aof/aof_rdb.h"
 #include "server/persist/aof/aof_reader.h"
@@ -460,6 +461,16 @@ static int run(struct check *c, const char *path) {
     return ok ? 0 : 1;
 }
 
+static int check_move_log(struct check *c, const char *path) {
+    struct move_log_file file = {.path = mem_strdup(path)};
+    bool ok = move_log_file_check(c->io, &file);
+    printf("The move log %s is %s\n", path,
+           ok ? "valid" : "damaged or unreadable. Use the copy of another server of its shard");
+    if (c->until_s) puts("A move log cannot be truncated");
+    mem_free(file.path);
+    return ok && !c->until_s ? 0 : 1;
+}
+
 static void usage(FILE *out, const char *program) {
     const char *slash = strrchr(program, '/');
     fprintf(out,
@@ -553,7 +564,8 @@ int main(int argc, char **argv) {
         puts("A backup can only be verified. To repair one of its RDB files, name a copy of that file.");
         return 1;
     }
-    if (!c.until_s && is_snapshot(argv[0], path)) {
+    bool is_move_log = ends_in(path, ".keys") || ends_in(path, ".keys.old");
+    if (!c.until_s && !is_move_log && is_snapshot(argv[0], path)) {
         const struct check_rdb rdb = {.describe = c.describe, .fix = c.fix, .confirmed = confirmed};
         return check_rdb_file(&rdb, path) ? 0 : 1;
     }
@@ -563,7 +575,7 @@ int main(int argc, char **argv) {
         printf("%s\n", error);
         return 1;
     }
-    int status = run(&c, path);
+    int status = is_move_log ? check_move_log(&c, path) : run(&c, path);
     io_destroy(&c.io);
     return status;
 }

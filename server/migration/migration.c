@@ -447,6 +447,7 @@ static void update_primary(struct migration *m) {
     const struct guard *g = m->parts.guard;
     if (m->epoch != g->epoch + 1) m->marked = safety_present_point(m->parts.guard);
     m->epoch = g->epoch + 1;
+    if (may_write(m)) move_replay_check_last_move(&m->replay);
     /* A higher version comes from the files of another deployment. */
     if (m->parts.keyspace->move_mark.record_version > g->record.version && may_write(m))
         write_record_version(m);

@@ -155,10 +155,14 @@ static uint64_t on_record(void *writer, int db_index, const struct slice *argv, 
     return 0;
 }
 
-/* A start could not tell a snapshot without an origin, such as one of Redis, from a replaced one. */
+/* A start could not tell a snapshot without an origin, such as one of Redis, from a replaced one.
+ * In a shared folder, the logs belong to the server that has torc.guard. */
 static bool can_continue_files(const struct migration_parts *parts) {
     const struct persist *p = parts->persist;
-    return parts->aof->state == AOF_OFF && p->conf.save.count > 0 &&
+    const struct guard_store *store = &parts->guard->store;
+    bool has_manual_snapshot = p->known.number && store->next.files != FILES_OUTDATED;
+    return parts->aof->state == AOF_OFF && (p->conf.save.count > 0 || has_manual_snapshot) &&
+           store->chosen[0] == GUARD_FILE_PLAIN && store->chosen[1] != GUARD_FILE_NUMBERED &&
            (p->known.number == 0 || p->origin_is_loaded || p->saved);
 }
 
@@ -172,7 +176,7 @@ static void begin_writer(void *move_log, struct slice text, bool from_primary) {
         return;
     struct move_log_writer *w = log->writer = mem_alloc(sizeof(*w));
     *w = (struct move_log_writer){.log = log, .head = head, .tap = {w, on_record}};
-    move_log_file_name(parts->guard->store.now.member, head.version, &name);
+    move_log_file_name(head.version, &name);
     snapshot_file_init(&w->file, parts->io, *parts->persist->folder, buf_cstr(&name));
     buf_deinit(&name);
     w->file.checksum = w->file.sync_early = true;
@@ -197,12 +201,18 @@ const struct state_kind move_log_state = {
 
 /* --- the primary --- */
 
+uint64_t move_log_shard(const struct guard *g) {
+    return crc64(g->record.deployment, g->group->name, strlen(g->group->name));
+}
+
 void move_log_announce(struct move_log *log, bool arrives) {
     const struct record *r = &log->parts->guard->record;
     struct buf text = {0};
-    move_log_head_print(
-        &(struct move_log_head){arrives, r->version, stream_epoch(log->parts), r->move.id, r->move.slots},
-        &text);
+    move_log_head_print(&(struct move_log_head){arrives, r->version, stream_epoch(log->parts), r->move.id,
+                                                move_log_shard(log->parts->guard),
+                                                (uint64_t)log->parts->keyspace->conf.databases,
+                                                r->move.slots},
+                        &text);
     state_journal(log->parts->keyspace, &move_log_state, buf_slice(&text));
     unit_end(log->parts->keyspace, NULL);
     begin_writer(log, buf_slice(&text), true);
@@ -240,13 +250,12 @@ struct deletion {
     struct io_job job;
     struct move_log *log;
     char *folder; /* owned */
-    char member[RECORD_ID_LEN + 1];
     uint64_t version;
 };
 
 static void delete_files(struct io_job *job) {
     const struct deletion *d = LIST_OWNER(job, struct deletion, job);
-    move_log_files_delete(job->io, d->folder, d->member, d->version);
+    move_log_files_delete(job->io, d->folder, d->version);
 }
 
 static void on_deleted(struct io_job *job) {
@@ -286,7 +295,6 @@ void move_log_delete_unneeded(struct move_log *log) {
     struct deletion *d = mem_alloc(sizeof(*d));
     *d = (struct deletion){
         .log = log, .folder = mem_strdup(*log->parts->persist->folder), .version = log->kept_version};
-    memcpy(d->member, log->parts->guard->store.now.member, sizeof(d->member));
     log->kept_version = 0;
     buf_clear(&log->listed);
     log->is_deleting = true;

@@ -1,4 +1,4 @@
-/* Move logs make an automatic move durable without a snapshot, on members with save points and no append-only
+/* Move logs make an automatic move durable without a snapshot, on members with snapshots and no append-only
  * file. A log holds what the move has changed, and lasts until the next snapshot. move_replay.h applies it
  * after a crash.
  *
@@ -33,6 +33,8 @@ struct move_log {
 
 extern const struct state_kind move_log_state; /* it has no items; its owner is the struct move_log */
 
+/* A digest of the deployment's id and the group's name. */
+uint64_t move_log_shard(const struct guard *g);
 /* Makes all members log the record's move. The target's primary calls it when the mark has the new copy, and
  * the source's when the mark has the drop. */
 void move_log_announce(struct move_log *log, bool arrives);

@@ -10,12 +10,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define NAME_PREFIX "torc-move-%.12s-"
+#define NAME_PREFIX "torc-move-"
 #define NAME_SUFFIX ".keys" /* files that end in .log get rotated and deleted */
 
 void move_log_head_print(const struct move_log_head *head, struct buf *out) {
     buf_printf(out, "%s %" PRIu64 " %" PRIu64 " %" PRIu64 " ", head->arrived ? "arrived" : "left",
                head->version, head->epoch, head->move_id);
+    buf_printf(out, "%" PRIu64 " %" PRIu64 " ", head->shard, head->databases);
     slot_set_print(&head->slots, ',', out);
 }
 
@@ -24,6 +25,7 @@ bool move_log_head_parse(struct move_log_head *head, struct slice text) {
     head->arrived = slice_is(kind, "arrived");
     return (head->arrived || slice_is(kind, "left")) && slice_take_number(&text, ' ', &head->version) &&
            slice_take_number(&text, ' ', &head->epoch) && slice_take_number(&text, ' ', &head->move_id) &&
+           slice_take_number(&text, ' ', &head->shard) && slice_take_number(&text, ' ', &head->databases) &&
            slot_set_parse(&head->slots, text);
 }
 
@@ -33,8 +35,8 @@ bool move_log_is_included(const struct move_log_file *file, const struct move_ma
     return file->is_damaged || (head->arrived ? mark->live_id : mark->dropped_id) == head->move_id;
 }
 
-void move_log_file_name(const char *member, uint64_t version, struct buf *out) {
-    buf_printf(out, NAME_PREFIX "%020" PRIu64 NAME_SUFFIX, member, version);
+void move_log_file_name(uint64_t version, struct buf *out) {
+    buf_printf(out, NAME_PREFIX "%020" PRIu64 NAME_SUFFIX, version);
 }
 
 void move_log_file_set_aside(struct io *io, struct logger *log, const char *path, const char *reason) {
@@ -46,8 +48,7 @@ void move_log_file_set_aside(struct io *io, struct logger *log, const char *path
     buf_deinit(&aside);
 }
 
-/* Reads the head, and verifies the checksum. */
-static bool check_file(struct io *io, struct move_log_file *file) {
+bool move_log_file_check(struct io *io, struct move_log_file *file) {
     uint64_t crc = 0, stored;
     int fd = io_disk_open(io, file->path, O_RDONLY | O_CLOEXEC, 0);
     if (fd < 0) return false;
@@ -95,9 +96,9 @@ static void add_name(void *listing, const char *name) {
     buf_deinit(&path);
 }
 
-static struct listing list_files(struct io *io, const char *folder, const char *prefix, const char *member) {
+static struct listing list_files(struct io *io, const char *folder, const char *prefix) {
     struct listing l = {.folder = folder};
-    snprintf(l.pattern, sizeof(l.pattern), "%s" NAME_PREFIX "*" NAME_SUFFIX, prefix, member);
+    snprintf(l.pattern, sizeof(l.pattern), "%s" NAME_PREFIX "*" NAME_SUFFIX, prefix);
     io_disk_list(io, folder, add_name, &l);
     return l;
 }
@@ -113,10 +114,10 @@ static void delete_files(struct io *io, struct listing l, const char *last_name)
     mem_free(l.files);
 }
 
-static void add_required(struct listing *l, const char *member, uint64_t version) {
+static void add_required(struct listing *l, uint64_t version) {
     struct buf name = {0};
     size_t i = 0;
-    move_log_file_name(member, version, &name);
+    move_log_file_name(version, &name);
     while (i < l->count && strcmp(l->files[i].path + strlen(l->folder) + 1, buf_cstr(&name)) != 0)
         i++;
     if (i == l->count) add_name(l, buf_cstr(&name));
@@ -128,22 +129,22 @@ static int compare_paths(const void *a, const void *b) {
     return strcmp(((const struct move_log_file *)a)->path, ((const struct move_log_file *)b)->path);
 }
 
-struct move_log_file *move_log_files_find(struct io *io, const char *folder, const char *member,
-                                          struct slice listed, size_t *count) {
-    delete_files(io, list_files(io, folder, "temp-*-", member), NULL);
-    struct listing l = list_files(io, folder, "", member);
+struct move_log_file *move_log_files_find(struct io *io, const char *folder, struct slice listed,
+                                          size_t *count) {
+    delete_files(io, list_files(io, folder, "temp-*-"), NULL);
+    struct listing l = list_files(io, folder, "");
     for (uint64_t version; slice_take_number(&listed, ',', &version);)
-        add_required(&l, member, version);
+        add_required(&l, version);
     if (l.count) qsort(l.files, l.count, sizeof(*l.files), compare_paths);
     *count = l.count;
     for (size_t i = 0; i < l.count; i++)
-        if (!check_file(io, &l.files[i])) mark_damaged(&l.files[i]);
+        if (!move_log_file_check(io, &l.files[i])) mark_damaged(&l.files[i]);
     return l.files;
 }
 
-void move_log_files_delete(struct io *io, const char *folder, const char *member, uint64_t version) {
+void move_log_files_delete(struct io *io, const char *folder, uint64_t version) {
     struct buf name = {0};
-    move_log_file_name(member, version, &name);
-    delete_files(io, list_files(io, folder, "", member), buf_cstr(&name));
+    move_log_file_name(version, &name);
+    delete_files(io, list_files(io, folder, ""), buf_cstr(&name));
     buf_deinit(&name);
 }

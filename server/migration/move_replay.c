@@ -3,6 +3,7 @@
 #include "server/migration/move_replay.h"
 #include "common/failover/stream_epoch.h"
 #include "common/io/io_file.h"
+#include "common/moves/move.h"
 #include "server/keyspace/databases.h"
 #include "server/keyspace/request/unit.h"
 #include "server/keyspace/state/move_mark.h"
@@ -215,7 +216,39 @@ void move_replay_work(struct move_replay *r) {
     }
 }
 
+static void list_logs(struct move_replay *r) {
+    for (size_t i = r->next; i < r->count; i++)
+        if (r->files[i].is_damaged ? r->files[i].is_required : r->files[i].head.arrived)
+            move_log_list(r->log, r->files[i].head.version);
+}
+
+/* A primary keeps the data that the logs continue, whereas a replica of another shard replaces it. */
+static void join_group(struct move_replay *r) {
+    const struct guard *g = r->parts->guard;
+    r->awaits_group = false;
+    while (r->next < r->count && !guard_is_primary(g) && !r->files[r->next].is_damaged &&
+           r->files[r->next].head.shard != move_log_shard(g))
+        end_log(r, "this server has joined another shard");
+    list_logs(r);
+}
+
+void move_replay_check_last_move(struct move_replay *r) {
+    const struct migration_parts *parts = r->parts;
+    const struct record *record = &parts->guard->record;
+    struct move_mark mark = parts->keyspace->move_mark;
+    /* With a standby site, held_slots.h reports it. */
+    if (record->move.state != MOVE_DONE || mark.live_id == record->move.id ||
+        !parts->persist->origin_is_loaded || record->standby[0] || !move_plan_is_automatic(record->plan.id) ||
+        strcmp(record->move.target, parts->guard->group->name) != 0)
+        return;
+    mark.live_id = record->move.id;
+    move_mark_write(parts->keyspace, &mark);
+    report_loss(parts, &(struct move_log_head){.version = record->version, .slots = record->move.slots},
+                "the shard's files are from before the move");
+}
+
 bool move_replay_is_needed(struct move_replay *r) {
+    if (r->awaits_group && r->parts->guard->group) join_group(r);
     while (r->next < r->count && !r->parts->persist->loading &&
            move_log_is_included(&r->files[r->next], &r->parts->keyspace->move_mark))
         end_log(r, NULL);
@@ -235,36 +268,51 @@ void move_replay_set_active(struct move_replay *r, bool active) {
 }
 
 void move_replay_find_logs(struct move_replay *r, const char *folder) {
-    const struct durable_state *state = &r->parts->guard->store.now;
-    if (state->member[0] == '\0') return;
+    const struct guard_store *store = &r->parts->guard->store;
+    const struct durable_state *state = &store->now;
+    if (store->chosen[0] == GUARD_FILE_UNCHOSEN ? state_file_will_be_numbered(&store->server, folder)
+                                                : store->chosen[0] == GUARD_FILE_NUMBERED)
+        return;
+    r->awaits_group = r->parts->guard->group == NULL;
     memcpy(r->origin, state->origin, sizeof(r->origin));
-    r->files =
-        move_log_files_find(r->parts->io, folder, state->member, buf_slice(&state->move_logs), &r->count);
+    r->files = move_log_files_find(r->parts->io, folder, buf_slice(&state->move_logs), &r->count);
     /* They share the fate of their snapshot (server/own_folder.c). */
     bool are_outdated =
         state->files == FILES_OUTDATED && (state->stopped || !guard_persists(r->parts->guard));
     while (are_outdated && r->next < r->count)
         end_log(r, "it is from before persistence was turned off");
-    for (size_t i = r->next; i < r->count; i++)
-        if (r->files[i].is_damaged ? r->files[i].is_required : r->files[i].head.arrived)
-            move_log_list(r->log, r->files[i].head.version);
+    if (!r->awaits_group) list_logs(r);
 }
 
-bool move_replay_check_logs(const struct move_replay *r) {
-    bool ok = true;
-    for (size_t i = r->next; i < r->count; i++) {
-        const struct move_log_file *file = &r->files[i];
-        if (!file->is_damaged || !file->is_required ||
-            move_log_is_included(file, &r->parts->keyspace->move_mark))
-            continue;
+static bool check_log(const struct move_replay *r, const struct move_log_file *file) {
+    if (file->is_damaged && file->is_required) {
         log_warning(
             r->parts->log,
             "Fatal error: %s is missing or damaged, and has keys that the snapshot lacks. Put it back. To "
             "start without it, put an empty file in its place: its keys are then lost, unless another "
             "server of the shard has become the primary",
             file->path);
-        ok = false;
+    } else if (!file->is_damaged && file->head.databases > (uint64_t)r->parts->keyspace->conf.databases) {
+        log_warning(r->parts->log,
+                    "Fatal error: %s has keys that the snapshot lacks, and needs %" PRIu64
+                    " databases. Start once with that many, then lower the number",
+                    file->path, file->head.databases);
+    } else {
+        if (r->awaits_group)
+            log_warning(r->parts->log,
+                        "%s has keys that the snapshot lacks. They are loaded only if sentinels make this "
+                        "server the primary of their shard",
+                        file->path);
+        return true;
     }
+    return false;
+}
+
+bool move_replay_check_logs(const struct move_replay *r) {
+    bool ok = true;
+    for (size_t i = r->next; i < r->count; i++)
+        if (r->files[i].head.arrived && !move_log_is_included(&r->files[i], &r->parts->keyspace->move_mark))
+            ok &= check_log(r, &r->files[i]);
     return ok;
 }
 

@@ -20,7 +20,8 @@ struct move_replay {
     struct move_log_reader *reader;   /* owned; of files[next]; or NULL */
     char origin[ORIGIN_ID_CHARS + 1]; /* of the member's files before this start; "": unknown */
     unsigned jobs;
-    bool holds; /* it has the hook HOOK_MOVING_SLOTS */
+    bool awaits_group; /* the logs were found without torc.guard, so they may be another shard's */
+    bool holds;        /* it has the hook HOOK_MOVING_SLOTS */
     /* Part of the data: a primary has begun to replay, and no client has been served since. */
     bool is_under_way;
 };
@@ -30,10 +31,12 @@ extern const struct state_kind move_replay_state;
 
 /* At boot, before the data is loaded. Blocks. */
 void move_replay_find_logs(struct move_replay *r, const char *folder);
-/* After loading. Returns false, and logs why, if the data lacks the keys of a log that cannot be read. */
+/* After loading. Returns false, and logs why, if the data lacks the keys of a log that cannot be applied. */
 bool move_replay_check_logs(const struct move_replay *r);
 /* Forgets the logs whose moves the data has. Returns whether a primary has anything left to do. */
 bool move_replay_is_needed(struct move_replay *r);
+/* For a primary that may write. Reports if its files were from before the last automatic move to it. */
+void move_replay_check_last_move(struct move_replay *r);
 /* Holds all commands, or releases them and interrupts the replay. */
 void move_replay_set_active(struct move_replay *r, bool active);
 /* Works for about a millisecond, between units. */

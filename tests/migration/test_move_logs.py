@@ -5,6 +5,7 @@ import shutil
 import pytest
 
 from lib import Deployment, wait_until
+from lib.datasets import run_tool
 from lib.moves import slot_of, wait_for_plan
 from lib.process import Process
 from lib.scaling import CLUSTER_MODE, group_of
@@ -12,10 +13,10 @@ from lib.scaling import CLUSTER_MODE, group_of
 MOVING, STAYING = "b", "adehilmp"  # hash tags of "one" and of "two"
 
 
-def start(sandbox, members=1, last_program=None):
+def start(sandbox, members=1, last_program=None, save="3600 1"):
     """The keys of MOVING are in the source's snapshots."""
     deployment = Deployment(sandbox, {"one": members, "two": members}, sentinels=1, use_ctl=True, tolerant=True, automatic_moves=True,
-                            server_options=[*CLUSTER_MODE, "--save", "3600 1"])
+                            server_options=[*CLUSTER_MODE, "--save", save])
     if last_program:
         deployment.servers[-1].program = last_program
     deployment.start(replicate=False)
@@ -141,6 +142,36 @@ def test_a_source_starts_without_its_log(sandbox):
     move(deployment)
     crash(deployment, deployment.servers, lambda: logs(source)[0].write_bytes(b"damaged"))
     assert values(deployment) == expected
+
+
+@pytest.mark.parametrize("step", ["delete torc.guard", "torc-check --fix", "lower databases", "save by hand"])
+def test_moved_keys_survive_an_operators_step_after_a_crash(sandbox, step):
+    deployment = start(sandbox, save="" if step == "save by hand" else "3600 1")
+    target, expected = deployment.primary("two"), values(deployment)
+    target.run("SET", "{a}own", 1)
+    target.run("SAVE")
+    move(deployment)
+
+    def take_step():
+        if step == "delete torc.guard":
+            (target.folder / "torc.guard").unlink()
+        elif step == "torc-check --fix":
+            assert "is valid" in run_tool(sandbox, "torc-check", "--fix", logs(target)[0], answer="y\n").output
+        elif step == "lower databases":
+            assert "needs 16 databases" in run_tool(sandbox, "torc-server", *target.command()[1:], "--cluster-databases", 2).output
+
+    crash(deployment, [target], take_step)
+    assert values(deployment) == expected
+
+
+def test_files_from_before_the_move_are_reported(sandbox):
+    deployment = start(sandbox)
+    target = deployment.primary("two")
+    target.run("SET", "{a}own", 1)
+    target.run("SAVE")
+    move(deployment)
+    crash(deployment, [target], lambda: [path.unlink() for path in (*logs(target), target.folder / "torc.guard")])
+    wait_until(lambda: "the slots %d may have lost" % slot_of(MOVING) in deployment.ctl("transactions").output, "the loss is reported")
 
 
 def test_an_import_refuses_a_snapshot_that_a_log_continues(sandbox):
