@@ -4,7 +4,9 @@ A case names the alerts that must fire, with the labels of a plain host and of K
 harmless, and no critical alert may fire. The cases of one test share their Prometheus."""
 import contextlib
 import json
+import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -204,7 +206,7 @@ def one_forgotten_client_has_an_old_password(sandbox, _):
 def a_certificate_has_two_days_left(sandbox, _):
     server = sandbox.server(tls=Certificates(sandbox.folder / "valid", "ec"), start=False)
     yield [server]
-    yield lambda: can_write(server)
+    yield server.client().ping
 
 
 @case(WITHOUT_SENTINELS, "TorcCertificateExpired")
@@ -248,20 +250,29 @@ def test_processes_without_sentinels(sandbox, shortens):
     prometheus.start(shortens)
     prometheus.wait_for('absent(ALERTS{severity="critical"})')
     since_s, requests = time.time(), {function: next(step) for function, step in steps.items()}
-    caused_s, wrong = time.time(), {}
+    caused_s, wrong = time.time(), dict.fromkeys(requests)
+
+    def repeat(function):
+        """An alert on a rate needs steady requests, however slow those of the other cases are."""
+        while function in wrong and not has_ended.wait(0.2):
+            served[function] = bool(requests[function]())
 
     def is_as_expected():
-        wrong.clear()
-        for function, request in requests.items():
-            missing = prometheus.missing(function.alerts, since_s, 'deployment="%s"' % function.__name__)
-            if request and (missing or not function.pages) and bool(request()) == function.pages:
-                missing.append("its client is served" if function.pages else "its client is not served")
-            if missing:
-                wrong[function.__name__] = missing
-        return not wrong and prometheus.has_evaluated_since(caused_s)
+        is_late = prometheus.has_evaluated_since(caused_s)
+        for function in list(wrong):
+            wrong[function] = prometheus.missing(function.alerts, since_s, 'deployment="%s"' % function.__name__)
+            if requests[function] and served.get(function, function.pages) == function.pages:
+                wrong[function].append("its client is served" if function.pages else "its client is not served")
+            if is_late and not wrong[function]:
+                del wrong[function]
+        return not wrong
 
-    with contextlib.suppress(AssertionError):
+    served, has_ended = {}, threading.Event()
+    with ThreadPoolExecutor(len(requests)) as pool, contextlib.ExitStack() as stack, contextlib.suppress(AssertionError):
+        stack.callback(has_ended.set)
+        clients = pool.map(repeat, filter(requests.get, requests))
         wait_until(is_as_expected, "all alerts fire", TIMEOUT_S if shortens else 1200, 0.2 if shortens else 2)
+    list(clients)  # raises their errors
     assert wrong == {}
     for function, request in requests.items():
         if not function.pages:
