@@ -15,7 +15,7 @@ void plan_clear(struct apply *a) {
     texts_clear(&a->users);
     texts_clear(&a->fixed_names);
     texts_clear(&a->downtime);
-    a->has_keys = a->has_silent_member = false;
+    a->has_keys = a->has_lost_keys = a->has_silent_member = false;
     texts_clear(&a->machines_without_up);
 }
 

@@ -80,6 +80,7 @@ struct apply {
     unsigned step_count;
     bool adds_shards;
     bool has_keys;                      /* a server has some */
+    bool has_lost_keys;                 /* a shard reports a lost slot move */
     bool has_silent_member;             /* a process that stays does not answer */
     bool is_open[PROCESS_KINDS];        /* a process of this kind is to get its first password */
     bool loses_password[PROCESS_KINDS]; /* or to lose its last one */

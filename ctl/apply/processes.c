@@ -187,6 +187,18 @@ static bool has_keys(struct apply *a) {
     return info_text_next_database(&info, &db, &counts);
 }
 
+/* The sentinels learn of it a moment later. With a standby site, the takeover reports what it has lost. */
+static void note_lost_keys(struct apply *a, const struct layout_process *p) {
+    if (a->view.record.standby[0] || a->has_lost_keys) return;
+    struct slice info = ctl_reply_bytes(ctl_command(&a->link, "INFO", "cluster", NULL));
+    a->has_lost_keys = info_text_int(info, "transaction_findings") > 0;
+    if (a->has_lost_keys)
+        plan_note(&a->notices,
+                  "%s may have lost keys. Repair those that 'torc-ctl transactions' names, then run "
+                  "'torc-ctl transactions forget'.",
+                  a->layout.groups[p->group].name);
+}
+
 /* Every server of Torc or Redis tells its port, unless the command is renamed or forbidden. */
 static bool has_config_command(struct apply *a, const struct layout_process *p) {
     const struct buf *reply = ctl_command(&a->link, "CONFIG", "GET", "port", NULL);
@@ -254,6 +266,7 @@ void processes_survey(struct apply *a) {
             a->has_keys = true;
             if (!is_recorded) check_newcomer(a, p, id != 0);
         }
+        if (p->kind == PROCESS_SERVER && is_recorded) note_lost_keys(a, p);
         if (p->kind != PROCESS_SENTINEL && p->state != LAYOUT_LEAVES) o->answers = has_config_command(a, p);
         o->is_uncompared = !o->answers;
     }

@@ -1,4 +1,5 @@
-/* "Ready" means that the comparison of `apply` finds nothing to do, and has seen every process. */
+/* "Ready" means that the comparison of `apply` finds nothing to do, has seen every process, and no shard
+ * reports lost keys. */
 #include "ctl/commands/up_report.h"
 #include "ctl/apply/apply.h"
 #include "ctl/apply/users.h"
@@ -111,6 +112,7 @@ bool up_report(const struct up_report *r) {
         else
             say_due(c, "The deployment cannot be compared with its file: ", "obstacle", c->error);
     }
+    is_ready &= !a.has_lost_keys;
     c->error[0] = '\0';
     apply_close(&a);
     if (waits) return false;
