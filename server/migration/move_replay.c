@@ -236,9 +236,10 @@ void move_replay_check_last_move(struct move_replay *r) {
     const struct migration_parts *parts = r->parts;
     const struct record *record = &parts->guard->record;
     struct move_mark mark = parts->keyspace->move_mark;
-    /* With a standby site, held_slots.h reports it. */
+    /* A copy first goes live or is discarded. With a standby site, held_slots.h reports it. */
     if (record->move.state != MOVE_DONE || mark.live_id == record->move.id ||
-        !parts->persist->origin_is_loaded || record->standby[0] || !move_plan_is_automatic(record->plan.id) ||
+        mark.copy_id == record->move.id || !parts->persist->origin_is_loaded || record->standby[0] ||
+        !move_plan_is_automatic(record->plan.id) ||
         strcmp(record->move.target, parts->guard->group->name) != 0)
         return;
     mark.live_id = record->move.id;
