@@ -3,8 +3,8 @@
 #include "common/base/panic.h"
 #include "common/resp/resp_reply.h"
 #include "common/search/cursors.h"
+#include "common/search/index_info.h"
 #include "common/search/shard_state.h"
-#include "proxy/commands/search/index_info.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -126,6 +126,13 @@ static void repeat_or_fail(struct search_job *job, struct slice error) {
         search_job_reply(job, error);
 }
 
+struct slice *search_job_replies(const struct search_job *job) {
+    struct slice *replies = mem_alloc(job->part_count * sizeof(*replies));
+    for (unsigned i = 0; i < job->part_count; i++)
+        replies[i] = buf_slice(&job->parts[i].reply);
+    return replies;
+}
+
 struct slice search_job_error(const struct search_job *job) {
     for (unsigned i = 0; i < job->part_count; i++)
         if (merge_is_error(&job->parts[i].reply)) return buf_slice(&job->parts[i].reply);

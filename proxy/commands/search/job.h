@@ -14,8 +14,6 @@
 #include "proxy/commands/fanout/gather.h"
 #include "proxy/core/retry.h"
 
-#define SEARCH_JOB_MISFIT "ERR the replies of the shards do not fit together"
-
 struct search_job;
 typedef void search_job_step(struct search_job *job);
 
@@ -72,6 +70,8 @@ void search_job_yield(struct search_job *job, search_job_step *next);
 /* In the step after search_job_ask_all: the site in which keys of the part may have to stay, or NULL. */
 const char *search_job_confining_site(const struct search_job *job, unsigned part);
 
+/* The replies of the parts, in an array that the caller frees. */
+struct slice *search_job_replies(const struct search_job *job);
 /* The first error among the parts, or an empty slice. */
 struct slice search_job_error(const struct search_job *job);
 /* Whether an error says that the request has not run, and may succeed later; or that it got no reply. */

@@ -4,66 +4,18 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/resp/resp_reply.h"
-#include "common/search/spelling.h"
-#include "proxy/commands/search/index_info.h"
-
-/* Removes the first token. */
-static void advance(struct slice *rest) {
-    const char *end = rest->ptr + rest->len;
-    struct resp_token token;
-    rest->len = resp_token_next(&rest->ptr, end, &token) ? (size_t)(end - rest->ptr) : 0;
-}
-
-/* Each reply is sorted. */
-static void merge_tags(struct resp_writer *out, struct slice *replies, size_t count) {
-    struct resp_deferred head = resp_deferred(out);
-    struct slice last = {0};
-    size_t tags = 0;
-    for (size_t i = 0; i < count; i++)
-        advance(&replies[i]);
-    for (;;) {
-        struct slice *from = NULL, least = {0};
-        for (size_t i = 0; i < count; i++) {
-            struct slice tag = resp_first_token(replies[i]).text;
-            if (replies[i].len == 0 || (from && slice_cmp(tag, least) >= 0)) continue;
-            from = &replies[i];
-            least = tag;
-        }
-        if (from == NULL) break;
-        advance(from);
-        if (tags && slice_eq(least, last)) continue;
-        resp_bulk_slice(out, least);
-        last = least;
-        tags++;
-    }
-    resp_deferred_fill(out, head, RESP_SET, tags);
-}
-
-static void merge_spelling(struct resp_writer *out, struct slice *replies, size_t count) {
-    for (size_t i = 0; i < count; i++)
-        replies[i] = resp_first_token(replies[i]).text;
-    if (!search_spelling_reply(out, replies, count)) resp_error(out, SEARCH_JOB_MISFIT);
-}
+#include "common/search/merge.h"
 
 static void on_replies(struct search_job *job) {
     if (search_job_handle_error(job)) return;
-    struct resp_writer *out = search_job_writer(job);
-    struct slice *replies = mem_alloc(job->part_count * sizeof(*replies));
-    for (unsigned i = 0; i < job->part_count; i++)
-        replies[i] = buf_slice(&job->parts[i].reply);
-    switch (job->spec->id) {
-    case CMD_FT_INFO: search_index_info_merge(out, replies, job->part_count); break;
-    case CMD_FT_TAGVALS: merge_tags(out, replies, job->part_count); break;
-    case CMD_FT_SPELLCHECK: merge_spelling(out, replies, job->part_count); break;
-    default: resp_raw(out, replies[0].ptr, replies[0].len);
-    }
+    struct slice *replies = search_job_replies(job);
+    search_report_merge(job->spec, replies, job->part_count, search_job_writer(job));
     mem_free(replies);
     search_job_finish(job);
 }
 
 static void begin(struct search_job *job) {
-    struct search_message message = {.carries = true};
-    if (job->spec->id == CMD_FT_SPELLCHECK) message.suffix = "FULLSCOREINFO";
+    struct search_message message = {.carries = true, .suffix = search_report_suffix(job->spec)};
     search_job_ask_all(job, message, on_replies);
 }
 
@@ -82,8 +34,7 @@ void search_reports_start(struct search_job *job) {
         search_job_ask(job, TOPOLOGY_NONE, (struct search_message){.carries = true}, on_cursor_replies);
         return;
     }
-    if (id != CMD_FT__LIST && id != CMD_FT_DICTDUMP && job->spec->parent != CMD_FT_CONFIG)
-        job->index = job->argv[1];
+    if (search_names_index(job->spec)) job->index = job->argv[1];
     job->may_block = id == CMD_FT_TAGVALS || id == CMD_FT_SPELLCHECK;
     job->begin = begin;
     begin(job);

@@ -1,6 +1,7 @@
 /* Starts the job of a search command. */
 #include "proxy/commands/search/route.h"
 #include "commands/command_ids.h"
+#include "common/search/merge.h"
 #include "common/search/option_names.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/commands/local/config.h"
@@ -9,14 +10,13 @@
 #include "proxy/commands/search/reports.h"
 
 static void start(struct search_job *job) {
-    unsigned id = job->spec->id;
     if (job->whole->client->servers->router.copies > 1)
         search_job_fail(
             job,
             "ERR search is not possible in a pool with copies, where it would find each key several times");
     else if (job->spec->flags & COMMAND_WRITE)
         search_change_start(job);
-    else if (id == CMD_FT_SEARCH || id == CMD_FT_AGGREGATE || id == CMD_FT_HYBRID || id == CMD_FT_PROFILE)
+    else if (search_is_query(job->spec))
         search_queries_start(job);
     else
         search_reports_start(job);

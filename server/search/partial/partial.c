@@ -1,6 +1,7 @@
 /* See partial.h. A shard keeps nothing between two of these commands, except for cursors. */
 #include "server/search/partial/partial.h"
 #include "commands/command_ids.h"
+#include "common/search/merge.h"
 #include "common/search/shard_state.h"
 #include "server/cluster/cluster.h"
 #include "server/cluster/homes.h"
@@ -15,13 +16,9 @@ static bool concerns_all_shards(const struct command_spec *spec) {
     return spec->route == ROUTE_ALL_SHARDS && spec->acl & ACL_SEARCH;
 }
 
-static bool is_query(unsigned id) {
-    return id == CMD_FT_SEARCH || id == CMD_FT_AGGREGATE || id == CMD_FT_HYBRID || id == CMD_FT_PROFILE;
-}
-
 static bool is_gated(const struct command_spec *spec) {
     unsigned id = spec->id;
-    return (concerns_all_shards(spec) && spec->flags & COMMAND_WRITE) || is_query(id) ||
+    return (concerns_all_shards(spec) && spec->flags & COMMAND_WRITE) || search_is_query(spec) ||
            id == CMD_FT_TAGVALS || id == CMD_FT_SPELLCHECK || id == CMD_FT_INFO;
 }
 
@@ -52,8 +49,9 @@ static bool unwrap(const struct call *call, int first, struct call *carried) {
     struct search_partial *p = call->module;
     const struct command_spec *spec =
         first < call->argc ? exec_find_command(p->exec, call->argv[first]) : NULL;
-    bool fits = spec && concerns_all_shards(spec) && command_arity_ok(spec, call->argc - first) &&
-                (call->spec->id == CMD__FT_CHANGE ? (spec->flags & COMMAND_WRITE) != 0 : is_query(spec->id));
+    bool fits =
+        spec && concerns_all_shards(spec) && command_arity_ok(spec, call->argc - first) &&
+        (call->spec->id == CMD__FT_CHANGE ? (spec->flags & COMMAND_WRITE) != 0 : search_is_query(spec));
     if (!fits) return call_fail(call, ERR_SYNTAX);
     *carried = *call;
     carried->spec = spec;

@@ -1,6 +1,6 @@
 /* Merges the shards' replies to FT.INFO. */
-#ifndef TORC_PROXY_SEARCH_INDEX_INFO_H
-#define TORC_PROXY_SEARCH_INDEX_INFO_H
+#ifndef TORC_SEARCH_INDEX_INFO_H
+#define TORC_SEARCH_INDEX_INFO_H
 
 #include "common/resp/resp_writer.h"
 

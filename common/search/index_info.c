@@ -1,5 +1,5 @@
 /* The result has the fields of the first reply. A field without a rule is the same on all shards. */
-#include "proxy/commands/search/index_info.h"
+#include "common/search/index_info.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/kernels/glob.h"
