@@ -310,6 +310,7 @@ static void start_transactions(struct server *s) {
                                       .owner = s,
                                       .net = s->net,
                                       .session_by_id = net_session_by_id,
+                                      .acl = s->acl,
                                       .lift_limits = net_session_lift_limits,
                                       .session_memory = net_session_memory,
                                       .measured = s->loop.measured};

@@ -8,8 +8,16 @@
 #include "commands/command_ids.h"
 #include "common/commands/command.h"
 
+/* The reads of search indexes and of the labels of time series. FT.CURSOR reads only a stored result. */
+static inline bool command_queries_index(const struct command_spec *spec) {
+    if (spec->route != ROUTE_ALL_SHARDS || !(spec->flags & COMMAND_READONLY)) return false;
+    return spec->acl & ACL_SEARCH ? spec->parent != CMD_FT_CURSOR : spec->route_kind == ROUTE_KIND_SERIES;
+}
+
 static inline bool command_searches_keys(const struct command_spec *spec) {
-    return spec->id == CMD_KEYS || spec->id == CMD_SCAN || spec->id == CMD_DBSIZE;
+    if (spec->route != ROUTE_ALL_SHARDS) return false;
+    return spec->id == CMD_KEYS || spec->id == CMD_SCAN || spec->id == CMD_DBSIZE ||
+           spec->id == CMD_RANDOMKEY || command_queries_index(spec);
 }
 
 #define SLOT_CURSOR_FLAG      ((uint64_t)1 << 52)

@@ -350,11 +350,11 @@ static void route_all(const struct way *way) {
         return;
     }
     if (way->spec->route_kind == ROUTE_KIND_SERIES) {
-        series_run(way->client, way->spec, way->argv, way->argc);
+        series_run(NULL, deferred_create(way->client, way->spec), way->argv, way->argc);
         return;
     }
     if (all_slots_applies(way->client, way->spec)) {
-        all_slots_run(way->client, way->spec, multibulk(way, &room), NULL);
+        all_slots_run(deferred_create(way->client, way->spec), NULL, multibulk(way, &room), NULL);
         buf_deinit(&room);
         return;
     }

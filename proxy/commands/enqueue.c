@@ -1,14 +1,18 @@
 /* A transaction runs on one server. So besides commands with keys it may hold those that any server answers
  * alike, those whose reply the proxy replaces (amendments.h), and, if there is only one shard, those for the
- * whole data set. A coordinator of several shards can also search for keys. */
+ * whole data set. A coordinator of several shards can also search for keys and run queries. Changes of
+ * indexes and functions run before or after the transaction (phases.h). */
 #include "proxy/commands/enqueue.h"
 #include "commands/command_ids.h"
 #include "common/base/num.h"
 #include "common/commands/key_search.h"
 #include "proxy/clients/routing/scripts.h"
 #include "proxy/clients/transactions/transaction.h"
+#include "proxy/commands/fanout/gather.h"
+#include "proxy/commands/fanout/series.h"
 #include "proxy/commands/search/route.h"
 #include "proxy/commands/stats/info.h"
+#include "proxy/servers/backend.h"
 
 #define SELECTS_MAX 1000 /* each takes some stack when the reply is built */
 
@@ -72,20 +76,43 @@ static void enqueue_for_only_shard(struct client *c, const struct command_spec *
         refuse(c, spec, " more than 1000 times");
     } else {
         transaction_need_only_shard(c);
-        if (selects) transaction_amend_next(c, select_in_exec, argv, argc);
-        transaction_queue(c, spec, text, (struct places){PLACE_NONE, false});
+        if (selects)
+            transaction_queue_amended(c, spec, text, QUEUED_ORDINARY, select_in_exec);
+        else
+            transaction_queue(c, spec, text, (struct places){PLACE_NONE, false});
     }
 }
 
-static void enqueue_search(struct client *c, const struct command_spec *spec, const struct slice *argv,
-                           int argc, struct slice text) {
-    if (spec->flags & COMMAND_ADMIN) {
-        refuse(c, spec, "");
-    } else if (spec->flags & COMMAND_WRITE || topology_shards(c->servers->map) == 1) {
-        enqueue_for_only_shard(c, spec, argv, argc, text);
-    } else {
-        transaction_queue_later(c, search_route_in_exec, argv, argc, text);
-    }
+static bool on_function_replies(struct gather *g) {
+    struct merge merge = {.spec = amendments_spec(g->owner), .parts = g->parts, .part_count = g->part_count};
+    merge_replies(&merge, &g->whole->reply);
+    amendments_continue(g->owner);
+    return false;
+}
+
+static void function_in_exec(struct amendments *a, struct request *whole, const struct slice *argv,
+                             int argc) {
+    struct buf text = {0};
+    backend_append_words(&text, argv, argc);
+    gather_all_as(whole, amendments_spec(a), buf_slice(&text), on_function_replies, a);
+    buf_deinit(&text);
+}
+
+/* How the proxy runs a command for all shards beside a transaction. NULL: it does not. */
+static amendment_handler *handler_of(const struct command_spec *spec) {
+    if (spec->route != ROUTE_ALL_SHARDS || spec->flags & COMMAND_ADMIN) return NULL;
+    if (search_route_applies(spec)) return search_route_in_exec;
+    if (spec->route_kind == ROUTE_KIND_SERIES) return series_run;
+    return spec->parent == CMD_FUNCTION ? function_in_exec : NULL;
+}
+
+static enum queued_kind kind_of(const struct client *c, const struct command_spec *spec,
+                                const struct slice *argv, int argc) {
+    if (command_queries_index(spec)) return c->servers->map->can_migrate ? QUEUED_QUERY : QUEUED_PROXY_QUERY;
+    bool has_option = argc > 2 && argv[2].len; /* DD or KEEPDOCS */
+    if (spec->id == CMD_FT_DROPINDEX) return has_option ? QUEUED_DELETION : QUEUED_DROP;
+    if (spec->id == CMD_FT_DROP) return has_option ? QUEUED_DEFINITION : QUEUED_DELETION;
+    return QUEUED_DEFINITION;
 }
 
 void enqueue(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc,
@@ -93,17 +120,16 @@ void enqueue(struct client *c, const struct command_spec *spec, const struct sli
     if (likely(is_routed_by_keys(spec)) || runs_anywhere(spec->id, argv)) {
         transaction_queue(c, spec, text, places);
     } else if (spec->id == CMD_INFO && !(argc > 1 && slice_is(argv[1], "shard"))) {
-        transaction_amend_next(c, proxy_info_in_exec, argv, argc);
-        transaction_queue(c, spec, text, places);
+        transaction_queue_amended(c, spec, text, QUEUED_ORDINARY, proxy_info_in_exec);
     } else if ((spec->id == CMD_SCRIPT_LOAD || spec->id == CMD_SCRIPT_EXISTS) &&
                scripts_are_shared(c->servers)) {
         transaction_queue(c, spec, text, places);
-    } else if (search_route_applies(spec)) {
-        enqueue_search(c, spec, argv, argc, text);
+    } else if (handler_of(spec) && topology_shards(c->servers->map) > 1) {
+        transaction_queue_amended(c, spec, text, kind_of(c, spec, argv, argc), handler_of(spec));
     } else if (command_searches_keys(spec) && c->servers->map->can_migrate &&
                topology_shards(c->servers->map) > 1) {
         transaction_queue(c, spec, text, (struct places){PLACE_CROSS, true});
-    } else if (needs_only_shard(spec->id) || spec->route_kind == ROUTE_KIND_SERIES) {
+    } else if (needs_only_shard(spec->id) || handler_of(spec)) {
         enqueue_for_only_shard(c, spec, argv, argc, text);
     } else {
         refuse(c, spec, "");

@@ -6,6 +6,7 @@
 #include "server/keyspace/background/evict.h"
 #include "server/receipts/receipts.h"
 
+struct acl;
 struct net;
 struct pubsub;
 
@@ -37,6 +38,7 @@ struct transaction_parts {
     struct logger *log;
     struct keyspace *keyspace;
     struct exec *exec;
+    const struct acl *acl;
     struct repl *repl;
     struct cluster *cluster;
     struct pubsub *pubsub;

@@ -273,7 +273,7 @@ void transactions_start(struct transactions *t, const struct transaction_parts *
     list_init(&t->peers.all);
     t->enabled = parts->keyspace->conf.slotted;
     if (!t->enabled) return;
-    t->parts.work = work_context_create(parts->keyspace, parts->exec, parts->pool);
+    t->parts.work = work_context_create(parts->keyspace, parts->exec, parts->acl, parts->pool);
     t->links = (struct links){&t->parts, .on_message = on_link_message, .on_loss = on_link_loss, .owner = t};
     list_init(&t->links.all);
     coordinator_init(&t->coordinator, &t->parts, &t->links);

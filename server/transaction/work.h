@@ -28,10 +28,12 @@
 
 /* --- the server's side of all work --- */
 
+struct acl;
 struct work_context;
 
 /* All are borrowed. */
-struct work_context *work_context_create(struct keyspace *ks, struct exec *x, struct resp_pool *pool);
+struct work_context *work_context_create(struct keyspace *ks, struct exec *x, const struct acl *acl,
+                                         struct resp_pool *pool);
 void work_context_destroy(struct work_context **context);
 
 /* Use these in place of unit_exec_begin and unit_exec_end, around any number of work_execute or

@@ -71,7 +71,8 @@ static const char *apply_writes(struct answering *a, struct slice bytes) {
 
 static bool is_search(const struct command_words *c) {
     return c->spec && command_arity_ok(c->spec, c->argc) &&
-           (command_searches_keys(c->spec) || c->spec->id == CMD_CLUSTERSCAN);
+           (command_searches_keys(c->spec) || c->spec->id == CMD_CLUSTERSCAN ||
+            c->spec->id == CMD__FT_PARTIAL);
 }
 
 static void put_selection(struct answering *a, int db_number) {
@@ -108,6 +109,8 @@ static const char *run_call(struct answering *a, struct fields in, bool selects)
     work_read_command(a->context, &in, &a->argv, &words);
     if (in.damaged || !(work_is_data_command(&words) || is_search(&words))) return INVALID_ERROR;
     if (selects && !needs_only_selection(words.spec)) return INVALID_ERROR;
+    const char *error = is_search(&words) ? work_search_take_user(a->context, in) : NULL;
+    if (error) return error;
 
     work_prepare_call(a->context, &call, &words);
     if (is_of_script) call.flags |= CALL_IN_SCRIPT;
@@ -121,6 +124,8 @@ static const char *run_call(struct answering *a, struct fields in, bool selects)
         command_each_key(&words, call.keyspace->conf.databases, delete_if_due, &call);
     exec_inner_run(&a->context->inner, &call);
     a->records = false;
+    s->user = NULL;
+    s->flags &= ~(uint64_t)SESSION_RESTRICTED;
 
     bool fits = !resp_writer_overflowed(&s->reply);
     if (fits) {

@@ -6,10 +6,12 @@
 #include "server/keyspace/request/unit.h"
 #include "server/transaction/work_int.h"
 
-struct work_context *work_context_create(struct keyspace *ks, struct exec *x, struct resp_pool *pool) {
+struct work_context *work_context_create(struct keyspace *ks, struct exec *x, const struct acl *acl,
+                                         struct resp_pool *pool) {
     struct work_context *context = mem_zalloc(sizeof(*context));
     context->keyspace = ks;
     context->exec = x;
+    context->acl = acl;
     context->borrowed = mem_zalloc((size_t)ks->conf.databases * sizeof(*context->borrowed));
     session_init(&context->session, 0, keyspace_database(ks, 0), pool, NULL, SESSION_INTERNAL);
     context->session.key_share = KEY_SHARE_BY_TAG;

@@ -20,6 +20,7 @@
 struct work_context {
     struct keyspace *keyspace;
     struct exec *exec;
+    const struct acl *acl;
     struct session session; /* runs the commands of all works, one after the other */
     struct call outer;
     struct exec_inner inner; /* between work_unit_begin and _end */
@@ -228,7 +229,7 @@ void work_merge_end(struct work_merge *merge, enum split_kind split, struct resp
 enum question_kind {
     QUESTION_WRITES = 1, /* enum write_op; it has no answer */
     /* Body: a seed, RESP version, no-touch, whether a script calls it, the command. Answer: the reply, the
-     * number of events, and the effects as enum write_op. */
+     * number of events, and the effects as enum write_op. The name of a restricted user follows a search. */
     QUESTION_CALL = 2,
     QUESTION_EXCERPT = 3, /* body: a request for one key; answer: an enum loan */
     /* Body: as for a call, of a command that needs_only_selection. Answer: the reply, the class and the
@@ -261,7 +262,9 @@ struct work_rounds {
         uint64_t awaited_bytes; /* the size of the value of the first one */
         size_t times_at;
         size_t scans;
-        uint64_t history; /* a hash of its write commands, if the work searches */
+        size_t draws;         /* searches whose repetition gives another reply, such as RANDOMKEY */
+        size_t open_searches; /* among the answers that it lacked */
+        uint64_t history;     /* a hash of its write commands, if the work searches */
     } run;
 };
 
@@ -299,6 +302,15 @@ void work_note_sent(struct work *w, const struct command_words *words);
 /* Returns false if the call is no search over all shards. */
 bool work_search(struct work *w, struct exec_inner *inner, struct call *call);
 void work_search_note_command(struct work *w, const struct command_words *words);
+/* The part's reply to a search. It is empty if that is not known yet. */
+struct slice work_search_at(struct work *w, size_t part, struct exec_inner *inner, struct call *call);
+/* At a participant: gives the context's session the user that `rest` names, if any. Returns NULL, or an
+ * error. */
+const char *work_search_take_user(struct work_context *context, struct fields rest);
+
+/* --- work_query.c --- */
+/* For command_queries_index. Its reply is null while answers are missing. */
+void work_query(struct work *w, struct exec_inner *inner, struct call *call);
 
 /* --- work_lending.c --- */
 

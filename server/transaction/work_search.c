@@ -1,12 +1,15 @@
-/* KEYS, DBSIZE and SCAN over all shards. The first one makes every shard a participant of the next attempt.
- * There a search is a question (work_rounds.c), so it sees the transaction's writes so far.
+/* KEYS, DBSIZE, SCAN, RANDOMKEY and queries (work_query.c) over all shards. The first one makes every shard a
+ * participant of the next attempt. There a search is a question (work_rounds.c), so it sees the transaction's
+ * writes so far.
  *
  * Keys that are not locked may change between two runs. So the coordinator keeps its own shard's answers too,
- * and each run sees the same. A search is never guessed, nor sent after a guess. */
+ * and each run sees the same. A search is never guessed, nor sent after a guess. Without scripts, no command
+ * depends on its reply, so the run goes on and many searches share a round. */
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "common/commands/key_search.h"
 #include "common/resp/resp_reply.h"
+#include "server/acl/acl.h"
 #include "server/script/run/shard_rules.h"
 #include "server/transaction/work_int.h"
 
@@ -27,15 +30,33 @@ void work_search_note_command(struct work *w, const struct command_words *words)
     rounds->run.history = hash_slice(&w->context->keyspace->secret, buf_slice(&rounds->identity));
 }
 
-/* The part's reply. It is empty if that is not known yet. */
-static struct slice search_at(struct work *w, size_t part, struct exec_inner *inner, struct call *call) {
-    work_put_call(w, call, 0);
+const char *work_search_take_user(struct work_context *context, struct fields rest) {
+    if (rest.rest.len == 0) return NULL;
+    context->session.user = acl_find(context->acl, fields_bytes(&rest));
+    if (context->session.user == NULL)
+        return "NOPERM A shard does not have the user of this request. Nothing was executed. Create the user "
+               "through the proxy";
+    context->session.flags |= SESSION_RESTRICTED;
+    return NULL;
+}
+
+/* Each draw has its own seed, which is the same in all runs. */
+static uint64_t seed_of(const struct work *w) {
+    return w->by_name.seed + w->rounds->run.draws;
+}
+
+struct slice work_search_at(struct work *w, size_t part, struct exec_inner *inner, struct call *call) {
+    work_put_call(w, call, seed_of(w));
+    if (call->session->flags & SESSION_RESTRICTED)
+        fields_put_bytes(&w->rounds->question, slice_of(acl_name_of(call->session)));
+    fields_put_number(&w->rounds->identity, seed_of(w));
     fields_put_number(&w->rounds->identity, part);
     fields_put_number(&w->rounds->identity, w->rounds->run.history);
     struct work_answer *answer = work_answer_of(w, &w->found);
     if (part != OWN_PART) {
-        work_ask(w, part, QUESTION_CALL, answer, NULL);
+        w->rounds->run.open_searches += !work_ask(w, part, QUESTION_CALL, answer, NULL);
     } else if (answer->bytes.len == 0) {
+        rng_seed(&call->keyspace->rng, seed_of(w));
         exec_inner_run(inner, call);
         if (resp_writer_overflowed(call->reply)) {
             resp_writer_deinit(call->reply);
@@ -51,8 +72,24 @@ static struct slice search_at(struct work *w, size_t part, struct exec_inner *in
 static void search_all(struct work *w, struct exec_inner *inner, struct call *call) {
     struct work_merge merge = {0};
     for (size_t part = 0; part < w->shard_count; part++)
-        work_merge_add(&merge, search_at(w, part, inner, call));
+        work_merge_add(&merge, work_search_at(w, part, inner, call));
     work_merge_end(&merge, call->spec->id == CMD_KEYS ? SPLIT_GATHER : SPLIT_SUM, call->reply);
+}
+
+/* Asks the shards in turn, from a random one on, until one has a key. */
+static void random_key(struct work *w, struct exec_inner *inner, struct call *call) {
+    struct rng rng;
+    w->rounds->run.draws++;
+    rng_seed(&rng, ~seed_of(w));
+    size_t first = rng_next(&rng) % w->shard_count;
+    for (size_t i = 0; i < w->shard_count; i++) {
+        struct slice reply = work_search_at(w, (first + i) % w->shard_count, inner, call);
+        if (reply.len == 0) break;
+        if (resp_first_token(reply).null) continue;
+        resp_raw(call->reply, reply.ptr, reply.len);
+        return;
+    }
+    resp_null(call->reply);
 }
 
 /* --- SCAN --- */
@@ -104,7 +141,7 @@ static void scan_ranges(struct work *w, struct exec_inner *inner, struct call *c
     for (int i = 0; i < RANGES_MAX; i++) {
         size_t part = part_of_slot(w, cursor % SLOTS_COUNT);
         argv[1] = slot_cursor_print(cursor, position);
-        if (!take_page(search_at(w, part, inner, &step), &cursor, &keys)) break;
+        if (!take_page(work_search_at(w, part, inner, &step), &cursor, &keys)) break;
         if (cursor == 0 || (uint64_t)keys.sum >= count || part_of_slot(w, cursor % SLOTS_COUNT) == part)
             break;
     }
@@ -135,12 +172,18 @@ bool work_search(struct work *w, struct exec_inner *inner, struct call *call) {
     must(w->needs_trial);
     /* After a miss, the next attempt may not search at all. */
     if (!w->searches && !work_missed_keys(w)) w->wants_more = w->wants_all_shards = true;
-    if (!w->searches || work_has_questions(w)) {
+    if (!w->searches || w->rounds->run.guessed > w->rounds->run.open_searches) {
         work_stop_run(w, call);
         return true;
     }
-    (call->spec->id == CMD_SCAN ? scan : search_all)(w, inner, call);
-    if (work_has_questions(w)) exec_trial_stop(w->context->exec, "");
+    switch (call->spec->id) {
+    case CMD_KEYS:
+    case CMD_DBSIZE: search_all(w, inner, call); break;
+    case CMD_SCAN: scan(w, inner, call); break;
+    case CMD_RANDOMKEY: random_key(w, inner, call); break;
+    default: work_query(w, inner, call);
+    }
+    if (w->scripts && work_has_questions(w)) exec_trial_stop(w->context->exec, "");
     return true;
 }
 

@@ -23,7 +23,7 @@ COMMANDS = [
     ("EVAL", "#!lua\nreturn {redis.call('scard', KEYS[1]), redis.call('scard', KEYS[2])}", 2, A, C),
 ]
 SEARCHES = ["'keys', '*'", "'scan', 0", "'dbsize'"]
-FOR_ALL_KEYS = ["'randomkey'", "'flushdb'", "'flushall'", "'swapdb', 0, 1"]
+FOR_ALL_KEYS = ["'flushdb'", "'flushall'", "'swapdb', 0, 1"]
 
 
 def error_of(connection, *command):
@@ -102,7 +102,7 @@ def test_servers_without_cluster_mode(sandbox):
     assert "subscribers may be on another shard" in error_of(c, "EVAL", publish, 1, A, THERE[0])
     assert c.run("EVAL", publish, 1, A, "news:{%s}" % A) == 0
     assert "another shard" in error_of(c, "EVAL", "return redis.call('sort', KEYS[1], 'by', 'w*')", 1, "ids")
-    for words in SEARCHES + FOR_ALL_KEYS:
+    for words in [*SEARCHES, "'randomkey'", *FOR_ALL_KEYS]:
         assert "only one of several shards" in error_of(c, "EVAL", "return redis.call(%s)" % words, 0)
     assert replies(c, [("MULTI",), ("SET", A, 1), ("PUBLISH", THERE[0], 1), ("EXEC",)])[2].startswith("CROSSSLOT")
 

@@ -294,10 +294,10 @@ def test_a_long_query_leaves_the_shared_connections(sandbox, servers):
 def test_transactions_and_scripts_never_get_one_shards_answer(proxy):
     c = fill(proxy.connect())
     assert replies(c, [("MULTI",), ("DEL", "doc:0"), COUNT, ("EXISTS", "doc:0"), COUNT, ("EXEC",)])[-1] == [1, [29], 0, [29]]
-    for commands, error in (([COUNT, ("DEL", "doc:1")], "cannot follow a search"), ([COUNT, ("EVAL", "return 1", 0)], "cannot follow"),
-                            ([("FT.DROPINDEX", "index")], "with several shards")):
-        *_, last, outcome = replies(c, [("MULTI",), *commands, ("EXEC",)])
-        assert error in last and outcome.startswith("EXECABORT")
+    for write in (("DEL", "doc:1"), ("EVAL", "return 1", 0)):
+        assert "cannot run between" in replies(c, [("MULTI",), write, COUNT, write, ("EXEC",)])[-1]
+    commands = [("FT.ALIASADD", "alias", "index"), COUNT, ("HSET", "doc:1", "n", 0), ("FT.ALIASDEL", "alias")]
+    assert replies(c, [("MULTI",), *commands, ("EXEC",)])[-1] == [b"OK", [29], 0, b"OK"]
     for command in (COUNT, ("FT.INFO", "index"), ("FT.DROPINDEX", "index")):
         refused(c, "one of several shards", "EVAL", "return redis.call(unpack(ARGV))", 0, *command)
     assert c.run(*COUNT) == [29]
@@ -306,15 +306,16 @@ def test_transactions_and_scripts_never_get_one_shards_answer(proxy):
 def test_a_pipeline_of_redis_py_may_search_unless_it_watches(proxy):
     c = fill(proxy.connect())
     assert proxy.client().pipeline().delete("doc:0").execute_command(*COUNT).execute() == [1, [29]]
-    *_, error, outcome = replies(c, [("WATCH", "doc:1"), ("MULTI",), ("DEL", "doc:1"), COUNT, ("EXEC",)])
-    assert "WATCH cannot protect" in error and outcome.startswith("EXECABORT") and c.run(*COUNT) == [29]
+    *_, outcome = replies(c, [("WATCH", "doc:1"), ("MULTI",), ("DEL", "doc:1"), COUNT, ("EXEC",)])
+    assert "after WATCH" in outcome and outcome.startswith("EXECABORT") and c.run(*COUNT) == [29]
 
 
 def test_clients_leave_at_any_step(proxy, rng):
     c = fill(proxy.connect())
     search = ("FT.SEARCH", "index", "oak")
     programs = [[search], [("FT.CREATE", "other", *SCHEMA), ("FT.DROPINDEX", "other")], [("MULTI",), search, search, ("EXEC",)],
-                [("FT.AGGREGATE", "index", "oak", "WITHCURSOR")], [("FT.SPELLCHECK", "index", "oax")]]
+                [("FT.AGGREGATE", "index", "oak", "WITHCURSOR")], [("FT.SPELLCHECK", "index", "oax")],
+                [("MULTI",), ("FT.DICTADD", "d", "a"), search, ("SET", "a", 1), ("TS.QUERYINDEX", "a=b"), ("FUNCTION", "LIST"), ("EXEC",)]]
     for _ in range(200):
         leaving = proxy.connect()
         number = leaving.run("CLIENT", "ID")
@@ -340,7 +341,9 @@ def test_a_cluster_never_gives_one_shards_answer(sandbox):
     c, direct = fill(deployment.proxy.connect()), deployment.primary("one").connect()
     for command in (COUNT, ("FT.AGGREGATE", "index", "*"), ("FT.CREATE", "other", *SCHEMA), ("FT.DROPINDEX", "index", "DD")):
         refused(direct, "one of several shards", *command)
-        refused(c, "one of several shards", "EVAL", "return redis.call(unpack(ARGV))", 0, *command)
+    refused(direct, "one of several shards", "EVAL", "return redis.call(unpack(ARGV))", 0, *COUNT)
+    refused(c, "one of several shards", "EVAL", "return redis.call('FT.DROPINDEX', 'index', 'DD')", 0)
+    assert c.run("EVAL", "return redis.call(unpack(ARGV))", 0, *COUNT) == [DOCUMENTS]
     assert replies(c, [("MULTI",), *[("DEL", "doc:%d" % i) for i in range(10)], COUNT, ("EXEC",)])[-1] == [1] * 10 + [[20]]
     c.run("CONFIG", "SET", "request-timeout", 500)
     deployment.primary("two").kill()

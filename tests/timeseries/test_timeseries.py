@@ -81,7 +81,6 @@ def test_rule_between_slots_is_refused_with_the_pin_that_helps(sandbox):
     for time in (1, 11, 21):
         proxy.run("EVAL", script, 1, "cpu:raw", time)
     assert proxy.run("TS.RANGE", "cpu:max", "-", "+") == [[0, b"1"], [10, b"2"]]
-    assert "only one of several shards" in answer(proxy, ("EVAL", "return redis.call('TS.QUERYINDEX', 'a=b')", 0))
 
 
 def test_change_of_pins_that_would_part_a_rule_is_refused(sandbox):

@@ -111,7 +111,7 @@ def test_what_others_see_of_a_script_that_is_undone(sandbox):
     deployment, (a, b, c) = start(sandbox)
     connection, watcher = deployment.proxy.connect(), deployment.proxy.connect()
     watcher.run("WATCH", a)
-    for call in ("redis.pcall('flushall')", "pcall(redis.call, 'swapdb', 0, 1)", "coroutine.resume(coroutine.create(redis.call), 'randomkey')",
+    for call in ("redis.pcall('flushall')", "pcall(redis.call, 'swapdb', 0, 1)", "coroutine.resume(coroutine.create(redis.call), 'flushdb')",
                  "redis.call('get', ARGV[1]) redis.pcall('pubsub', 'channels')"):
         with pytest.raises(ReplyError, match="^ERR Script attempted to run .* several shards"):
             connection.run("EVAL", "redis.call('set', KEYS[1], 1) %s return 'caught'" % call, 1, a, c)

@@ -11,7 +11,9 @@ struct amendment {
     amendment_handler *handler;
     struct slice *argv; /* owned, with their bytes */
     int argc;
-    bool is_inserted;
+    const struct command_spec *spec;
+    enum exec_phase phase;
+    struct buf reply; /* for EXEC_BEFORE */
 };
 
 struct amendments {
@@ -22,31 +24,34 @@ struct amendments {
     struct buf reply; /* the server's */
     const char *at;   /* its element number `index` */
     unsigned index, count, inserted;
+    struct amendment *running;
+    bool is_in_handler;
+    void (*before_done)(void *owner); /* not NULL during EXEC_BEFORE */
+    void *owner;
 };
 
-void amendments_add(struct amendments **a, unsigned index, amendment_handler *handler,
-                    const struct slice *argv, int argc) {
+void amendments_add(struct amendments **a, unsigned index, enum exec_phase phase, amendment_handler *handler,
+                    const struct command_words *words) {
     if (*a == NULL) {
         *a = mem_zalloc(sizeof(**a));
         list_init(&(*a)->all);
     }
     struct amendment *one = mem_alloc(sizeof(*one));
-    *one =
-        (struct amendment){.index = index, .handler = handler, .argv = slices_copy(argv, argc), .argc = argc};
+    *one = (struct amendment){.index = index,
+                              .handler = handler,
+                              .argv = slices_copy(words->argv, words->argc),
+                              .argc = words->argc,
+                              .spec = words->spec,
+                              .phase = phase};
     list_init(&one->link);
     list_append(&(*a)->all, &one->link);
-}
-
-void amendments_insert(struct amendments **a, unsigned index, amendment_handler *handler,
-                       const struct slice *argv, int argc) {
-    amendments_add(a, index, handler, argv, argc);
-    LIST_OWNER((*a)->all.prev, struct amendment, link)->is_inserted = true;
-    (*a)->inserted++;
+    (*a)->inserted += phase != EXEC_INSIDE;
 }
 
 void amendments_destroy(struct amendments **a) {
     if (*a == NULL) return;
     LIST_EACH(struct amendment, one, &(*a)->all, link) {
+        buf_deinit(&one->reply);
         mem_free(one->argv);
         mem_free(one);
     }
@@ -56,20 +61,43 @@ void amendments_destroy(struct amendments **a) {
 }
 
 /* Returns the amendment of this element, if it has one. */
-static const struct amendment *take(struct amendments *a, unsigned index) {
-    const struct amendment *one = a->next == &a->all ? NULL : LIST_OWNER(a->next, struct amendment, link);
+static struct amendment *take(struct amendments *a, unsigned index) {
+    struct amendment *one = a->next == &a->all ? NULL : LIST_OWNER(a->next, struct amendment, link);
     if (one == NULL || one->index != index) return NULL;
     a->next = a->next->next;
     return one;
 }
 
-void amendments_continue(struct amendments *a) {
+/* Returns whether the handler has ended at once. The caller then goes on, so that the stack does not grow. */
+static bool run(struct amendments *a, struct amendment *one) {
+    a->running = one;
+    a->is_in_handler = true;
+    one->handler(a, a->whole, one->argv, one->argc);
+    a->is_in_handler = false;
+    return a->running == NULL;
+}
+
+static void continue_before(struct amendments *a) {
+    while (a->next != &a->all && a->whole->client && !a->thread->closing) {
+        struct amendment *one = LIST_OWNER(a->next, struct amendment, link);
+        a->next = a->next->next;
+        if (one->phase == EXEC_BEFORE && !run(a, one)) return;
+    }
+    void (*done)(void *owner) = a->before_done;
+    a->before_done = NULL;
+    done(a->owner);
+}
+
+static void continue_reply(struct amendments *a) {
     const char *end = a->reply.ptr + a->reply.len;
     while (a->whole->client && !a->thread->closing) {
-        const struct amendment *one = take(a, a->index);
-        if (one && one->is_inserted) {
-            one->handler(a, a->whole, one->argv, one->argc);
-            return;
+        struct amendment *one = take(a, a->index);
+        if (one && one->phase != EXEC_INSIDE) {
+            if (one->phase == EXEC_BEFORE)
+                buf_append_slice(&a->whole->reply, buf_slice(&one->reply));
+            else if (!run(a, one))
+                return;
+            continue;
         }
         if (a->index++ == a->count) break;
         const char *element = a->at;
@@ -78,14 +106,43 @@ void amendments_continue(struct amendments *a) {
             buf_append_str(&a->whole->reply, "-ERR the server's reply to EXEC has too few elements\r\n");
             break;
         }
-        if (one && element[0] != '-') {
-            one->handler(a, a->whole, one->argv, one->argc);
+        if (one == NULL || element[0] == '-')
+            buf_append(&a->whole->reply, element, (size_t)(a->at - element));
+        else if (!run(a, one))
             return;
-        }
-        buf_append(&a->whole->reply, element, (size_t)(a->at - element));
     }
     deferred_finish(a->thread, a->whole);
     amendments_destroy(&a);
+}
+
+void amendments_continue(struct amendments *a) {
+    if (a->before_done) {
+        buf_append_slice(&a->running->reply, buf_slice(&a->whole->reply));
+        buf_clear(&a->whole->reply);
+    }
+    a->running = NULL;
+    if (!a->is_in_handler) (a->before_done ? continue_before : continue_reply)(a);
+}
+
+void amendments_finish(struct amendments *a, struct thread *t, struct request *whole) {
+    if (a)
+        amendments_continue(a);
+    else
+        deferred_finish(t, whole);
+}
+
+const struct command_spec *amendments_spec(const struct amendments *a) {
+    return a->running->spec;
+}
+
+void amendments_run_before(struct amendments *a, struct request *whole, void (*done)(void *owner),
+                           void *owner) {
+    a->thread = whole->client->thread;
+    a->whole = whole;
+    a->next = a->all.next;
+    a->before_done = done;
+    a->owner = owner;
+    continue_before(a);
 }
 
 void amendments_apply(struct amendments **from, struct thread *t, struct request *whole, struct slice reply,
@@ -101,5 +158,5 @@ void amendments_apply(struct amendments **from, struct thread *t, struct request
     a->at = a->reply.ptr;
     resp_token_next(&a->at, a->reply.ptr + a->reply.len, &head);
     buf_printf(&whole->reply, "*%u\r\n", count + a->inserted);
-    amendments_continue(a);
+    continue_reply(a);
 }

@@ -26,11 +26,6 @@
 #define CROSSING_US 60000000 /* see scripts_may_cross */
 #define TRIES_MAX   3        /* of a transaction whose slot keeps moving, without a pause between them */
 
-struct queued {
-    const struct command_spec *spec;
-    size_t len; /* of its bytes */
-};
-
 struct transaction {
     struct clients *clients;
     bool queues, spoiled, watches, writes;
@@ -38,12 +33,12 @@ struct transaction {
     bool parted;                    /* by the server's map, its keys are on several shards */
     char at[TOPOLOGY_TEXT_MAX + 1]; /* the owner that MOVED named; "": none did */
     bool has_scripts, reads_unnamed_keys, needs_only_shard;
-    size_t later_bytes;    /* of the reads that run after EXEC */
-    struct places places;  /* of the watched keys and the queued commands */
+    bool has_handlers, runs_before, changes_before; /* said of its queued commands (phases.h) */
+    struct places places;                           /* of the watched keys and the queued commands */
     int64_t channel_place; /* of its first PUBLISH that may run on any shard, or PLACE_NONE */
     struct buf crossslot;  /* the reply to EXEC if the server has refused a queued command for its slots */
     struct buf refusal;    /* the server's first error for a queued command */
-    struct amendments *amendments; /* owned; NULL: none */
+    struct amendments *amendments; /* owned, from EXEC on; NULL: none */
     struct watches *other_watches; /* owned; those that are not on client.own; NULL: none */
     unsigned selects;
     int db;
@@ -147,12 +142,6 @@ static bool publishes_anywhere(struct client *c, const struct command_spec *spec
     return u && u->identity.in_cluster;
 }
 
-void transaction_amend_next(struct client *c, amendment_handler *handler, const struct slice *argv,
-                            int argc) {
-    struct transaction *t = c->transaction;
-    if (!t->spoiled) amendments_add(&t->amendments, t->count, handler, argv, argc);
-}
-
 void transaction_need_only_shard(struct client *c) {
     c->transaction->needs_only_shard = true;
 }
@@ -172,7 +161,7 @@ static bool scripts_may_cross(const struct client *c, const struct transaction *
 bool transaction_runs_alone(const struct client *c) {
     const struct transaction *t = c->transaction;
     if (t == NULL) return false;
-    if (t->other_watches || t->amendments || t->needs_only_shard || t->channel_place >= 0) return true;
+    if (t->other_watches || t->has_handlers || t->needs_only_shard || t->channel_place >= 0) return true;
     if (scripts_may_cross(c, t)) return true;
     const struct credentials *as = c->flags & CLIENT_RESTRICTED ? c->credentials : NULL;
     return t->places.spans && (t->watches || !detour_is_possible(c, t->places.first, as));
@@ -180,7 +169,7 @@ bool transaction_runs_alone(const struct client *c) {
 
 bool transaction_fits_batch(const struct client *c) {
     const struct transaction *t = c->transaction;
-    if (t == NULL || t->watches || t->amendments || t->has_scripts || t->needs_only_shard) return false;
+    if (t == NULL || t->watches || t->has_handlers || t->has_scripts || t->needs_only_shard) return false;
     return !t->reads_unnamed_keys && batch_has_room(c, t->places.first, t->texts.len);
 }
 
@@ -198,14 +187,14 @@ static void keep(struct transaction *t, const struct command_spec *spec, struct 
     t->selects += spec->id == CMD_SELECT;
     t->writes |= (spec->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE)) != 0;
     buf_append_slice(&t->texts, text);
-    buf_append(&t->queued, &(struct queued){spec, text.len}, sizeof(struct queued));
+    buf_append(&t->queued, &(struct queued){.spec = spec, .len = text.len}, sizeof(struct queued));
     t->count++;
 }
 
 /* Replies to a command that is being queued, and returns whether it will run. */
 static bool accept_command(struct client *c, struct slice text) {
     struct transaction *t = c->transaction;
-    if (t->texts.len + t->later_bytes + text.len > c->thread->conf->query_limit) {
+    if (t->texts.len + text.len > c->thread->conf->query_limit) {
         t->spoiled = true;
         reply_error(c, "ERR the transaction is larger than client-query-buffer-limit");
         return false;
@@ -218,13 +207,6 @@ static bool accept_command(struct client *c, struct slice text) {
 void transaction_queue(struct client *c, const struct command_spec *spec, struct slice text,
                        struct places places) {
     struct transaction *t = transaction_of(c);
-    if (unlikely(t->later_bytes != 0) &&
-        (spec->flags & COMMAND_WRITE || (scripts_runs(spec) && !(spec->flags & COMMAND_READONLY)))) {
-        t->spoiled = true;
-        reply_error(c, "ERR with several shards, a write cannot follow a search inside MULTI. Put the search "
-                       "last, or send it outside the transaction");
-        return;
-    }
     if (publishes_anywhere(c, spec, places.first)) {
         if (t->channel_place < 0) t->channel_place = places.first;
     } else if (!add_places(c, &t->places, places)) {
@@ -234,27 +216,23 @@ void transaction_queue(struct client *c, const struct command_spec *spec, struct
     if (accept_command(c, text)) keep(t, spec, text);
 }
 
-void transaction_queue_later(struct client *c, amendment_handler *handler, const struct slice *argv, int argc,
-                             struct slice text) {
+static struct queued *queued_of(const struct transaction *t) {
+    return (struct queued *)(void *)t->queued.ptr;
+}
+
+void transaction_queue_amended(struct client *c, const struct command_spec *spec, struct slice text,
+                               enum queued_kind kind, amendment_handler *handler) {
     struct transaction *t = c->transaction;
-    if (t->watches) {
-        t->spoiled = true;
-        reply_error(c, "ERR with several shards, WATCH cannot protect a search inside MULTI. Send the search "
-                       "before MULTI");
-        return;
-    }
     if (!accept_command(c, text)) return;
-    t->later_bytes += text.len;
-    amendments_insert(&t->amendments, t->count, handler, argv, argc);
+    keep(t, spec, text);
+    queued_of(t)[t->count - 1].kind = kind;
+    queued_of(t)[t->count - 1].handler = handler;
+    t->has_handlers = true;
 }
 
 /* --- EXEC --- */
 
 static void send_all(struct transaction *t, struct backend *b);
-
-static const struct queued *queued_of(const struct transaction *t) {
-    return (const struct queued *)(const void *)t->queued.ptr;
-}
 
 /* Commands without keys go where those of the first slot go. */
 static uint32_t goes_to(const struct transaction *t) {
@@ -276,6 +254,11 @@ static void finish(struct transaction *t, struct slice reply) {
         amendments_apply(&t->amendments, t->clients->thread, t->whole, reply, t->count);
     } else {
         buf_append_slice(&t->whole->reply, reply);
+        if (unlikely(t->changes_before) && reply.ptr[0] == '-') {
+            t->whole->reply.len -= 2;
+            buf_append_str(&t->whole->reply,
+                           " (but changes of indexes or functions have run before the transaction)\r\n");
+        }
         deferred_finish(t->clients->thread, t->whole);
     }
     probe_end(t->clients, goes_to(t), t->retry.serial, reply.ptr[0] == '*');
@@ -529,7 +512,7 @@ const struct command_words *transaction_commands(const struct client *c, struct 
 }
 
 bool transaction_is_plain(const struct client *c) {
-    return !c->transaction->spoiled && !c->transaction->watches && !c->transaction->amendments;
+    return !c->transaction->spoiled && !c->transaction->watches && !c->transaction->has_handlers;
 }
 
 /* Shows the queued commands as they run to who watches them, or remembers what they read. */
@@ -548,6 +531,62 @@ static void show_queued(const struct client *c, const struct transaction *t,
  * acknowledgement there would make it reconnect, and drop the reply to its next pop. */
 static bool records_job(const struct transaction *t) {
     return t->count == 2 && queued_of(t)[0].spec->id == CMD_ZADD && queued_of(t)[1].spec->id == CMD_HSET;
+}
+
+/* Returns false, after replying, if the commands cannot run in their order. */
+static bool plan_phases(struct client *c, struct transaction *t) {
+    const struct queued *misfit = phases_assign(queued_of(t), t->count, t->watches);
+    if (misfit) {
+        resp_errorf(client_reply_begin(c),
+                    "EXECABORT Transaction discarded because of: with several shards, '%s' cannot run %s. "
+                    "Send it outside the transaction",
+                    misfit->spec->name, t->watches ? "here after WATCH" : "between these commands");
+        client_reply_end(c);
+        return false;
+    }
+    for (const struct queued *q = queued_of(t); q < queued_of(t) + t->count; q++) {
+        if (q->kind == QUEUED_QUERY && q->phase == EXEC_INSIDE)
+            t->places = (struct places){PLACE_CROSS, true};
+        t->runs_before |= q->phase == EXEC_BEFORE;
+        t->changes_before |= q->phase == EXEC_BEFORE && q->spec->flags & COMMAND_WRITE;
+    }
+    return true;
+}
+
+/* Leaves only the commands that the server gets. */
+static void make_amendments(struct transaction *t) {
+    struct buf room = {0}, texts = {0};
+    size_t count;
+    const struct command_words *commands = parse_queued(t, &room, &count);
+    const char *text = t->texts.ptr;
+    struct queued *queued = queued_of(t);
+    must(count == t->count);
+    t->count = 0;
+    for (size_t i = 0; i < count; text += queued[i++].len) {
+        if (queued[i].handler)
+            amendments_add(&t->amendments, t->count, queued[i].phase, queued[i].handler, &commands[i]);
+        if (queued[i].phase != EXEC_INSIDE) {
+            t->clients->calls->of[queued[i].spec->id].calls++;
+            continue;
+        }
+        buf_append(&texts, text, queued[i].len);
+        queued[t->count++] = queued[i];
+    }
+    buf_deinit(&room);
+    buf_deinit(&t->texts);
+    t->texts = texts;
+}
+
+static void on_ran_before(void *transaction) {
+    struct transaction *t = transaction;
+    struct thread *thread = t->clients->thread;
+    t->begun_us = io_now_us(thread->io);
+    if (t->whole->client == NULL || thread->closing)
+        finish(t, SLICE("-ERR the connection is closing\r\n"));
+    else if (t->places.first == PLACE_CROSS)
+        send_across(t);
+    else
+        send_again(thread, &t->retry);
 }
 
 /* Hands the transaction from the client to the request that answers EXEC. */
@@ -570,6 +609,7 @@ static void begin_exec(struct client *c, const struct command_spec *spec) {
     if (unlikely(c->flags & CLIENT_WORKER) && !t->has_scripts) recovery_protect(t->whole);
     if (unlikely(monitor_watched(c->clients->monitor))) show_queued(c, t, monitor_show);
     if (unlikely(c->tracker != NULL)) show_queued(c, t, tracking_read);
+    if (unlikely(t->has_handlers)) make_amendments(t);
 }
 
 static void run_exec(struct client *c, const struct command_spec *spec) {
@@ -580,7 +620,7 @@ static void run_exec(struct client *c, const struct command_spec *spec) {
     }
     t->spoiled |= t->needs_only_shard && topology_shards(c->servers->map) != 1;
     if (t->places.first == PLACE_NONE) t->places.first = t->channel_place;
-    if (t->spoiled || is_lost(c) || (t->count == 0 && !t->watches && !t->amendments)) {
+    if (t->spoiled || is_lost(c) || (t->count == 0 && !t->watches)) {
         struct resp_writer *reply = client_reply_begin(c);
         if (t->spoiled)
             resp_error(reply, "EXECABORT Transaction discarded because of previous errors.");
@@ -590,6 +630,15 @@ static void run_exec(struct client *c, const struct command_spec *spec) {
             resp_array(reply, 0);
         client_reply_end(c);
         transaction_drop(c);
+        return;
+    }
+    if (unlikely(t->has_handlers) && !plan_phases(c, t)) {
+        transaction_drop(c);
+        return;
+    }
+    if (unlikely(t->runs_before)) {
+        begin_exec(c, spec);
+        amendments_run_before(t->amendments, t->whole, on_ran_before, t);
         return;
     }
     if (unlikely(c->batch != NULL) ||

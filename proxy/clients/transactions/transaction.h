@@ -11,7 +11,7 @@
 
 #include "common/commands/across.h"
 #include "proxy/clients/client.h"
-#include "proxy/clients/transactions/amendments.h"
+#include "proxy/clients/transactions/phases.h"
 
 /* True: between MULTI and EXEC, so commands are queued. */
 bool transaction_queues(const struct client *c);
@@ -26,13 +26,11 @@ int transaction_length(const struct client *c);
 /* Queues a command (its bytes are copied). Outside a deployment, its keys must be on the same shard. */
 void transaction_queue(struct client *c, const struct command_spec *spec, struct slice text,
                        struct places places);
-/* The reply of the command that is queued next will come from `handler`. */
-void transaction_amend_next(struct client *c, amendment_handler *handler, const struct slice *argv, int argc);
+/* Queues a command without keys, whose reply may come from `handler`. */
+void transaction_queue_amended(struct client *c, const struct command_spec *spec, struct slice text,
+                               enum queued_kind kind, amendment_handler *handler);
 /* EXEC will abort if there are several shards by then. */
 void transaction_need_only_shard(struct client *c);
-/* Queues a read that `handler` runs after EXEC. Further writes are refused, because it would see them. */
-void transaction_queue_later(struct client *c, amendment_handler *handler, const struct slice *argv, int argc,
-                             struct slice text);
 unsigned transaction_selects(const struct client *c); /* how many SELECT are queued */
 /* Whether EXEC must wait for the client's earlier requests, and its later ones for EXEC. */
 bool transaction_runs_alone(const struct client *c);

@@ -11,13 +11,13 @@
 #include "common/base/num.h"
 #include "common/metrics/info_text.h"
 #include "common/slots/slot_digest.h"
-#include "proxy/clients/deferred.h"
 #include "proxy/commands/fanout/gather.h"
 #include "proxy/core/retry.h"
 
 struct attempt {
     struct retry retry;
     struct request *whole;
+    struct amendments *exec;
     struct buf text;
     int64_t begun_us;
     unsigned tries;
@@ -75,8 +75,9 @@ static void repeat(struct thread *t, struct retry *retry) {
     buf_append_str(&whole->reply,
                    "-TRYAGAIN the servers and the proxy disagree about the owners of some slots, "
                    "so the command did not reach all keys\r\n");
+    struct amendments *exec = a->exec;
     end_attempt(a);
-    deferred_finish(t, whole);
+    amendments_finish(exec, t, whole);
 }
 
 static bool answered(struct gather *g) {
@@ -88,17 +89,20 @@ static bool answered(struct gather *g) {
         return false;
     }
     bool (*merge)(struct gather * g) = a->merge;
+    g->owner = a->exec;
     end_attempt(a);
     if (merge) return merge(g);
     if (g->whole->client) gather_merge(g, &g->whole->reply);
     return true;
 }
 
-void all_slots_run(struct client *c, const struct command_spec *spec, struct slice text,
+void all_slots_run(struct request *whole, struct amendments *exec, struct slice text,
                    bool (*merge)(struct gather *g)) {
+    struct client *c = whole->client;
     struct attempt *a = mem_zalloc(sizeof(*a));
     a->merge = merge;
-    a->whole = deferred_create(c, spec);
+    a->whole = whole;
+    a->exec = exec;
     buf_append_slice(&a->text, text);
     c->flags |= CLIENT_RUNS_ALONE;
     c->thread->stats.everywhere++;

@@ -4,14 +4,15 @@
 #ifndef TORC_PROXY_ALL_SLOTS_H
 #define TORC_PROXY_ALL_SLOTS_H
 
-#include "proxy/clients/client.h"
+#include "proxy/clients/transactions/amendments.h"
 #include "proxy/commands/fanout/gather.h"
 
 bool all_slots_applies(const struct client *c, const struct command_spec *spec);
 /* The client must have nothing in flight. Its next command waits for the reply, because this one may be
  * repeated. */
-/* `merge` is like a gather's `finished`; NULL: the parts are merged by their kind. */
-void all_slots_run(struct client *c, const struct command_spec *spec, struct slice text,
+/* `merge` is like a gather's `finished`, with `exec` as the owner; NULL: the parts are merged by their kind.
+ * `whole` is deferred, and `exec` is NULL outside a transaction. */
+void all_slots_run(struct request *whole, struct amendments *exec, struct slice text,
                    bool (*merge)(struct gather *g));
 
 #endif

@@ -251,6 +251,11 @@ void gather_all_more(struct request *whole, struct slice text, bool (*finished)(
     ask_all(whole->client, whole->spec, whole, text, finished, owner);
 }
 
+void gather_all_as(struct request *whole, const struct command_spec *spec, struct slice text,
+                   bool (*finished)(struct gather *g), void *owner) {
+    ask_all(whole->client, spec, whole, text, finished, owner);
+}
+
 static struct backend *backend_of_round(struct client *c, const struct gather_round *round,
                                         struct upstream *u) {
     struct credentials *as = round->as_proxy ? NULL : client_credentials(c);

@@ -57,6 +57,9 @@ void gather_place_more(struct request *whole, uint32_t place, const struct slice
                        bool (*finished)(struct gather *g), void *owner);
 void gather_all_more(struct request *whole, struct slice text, bool (*finished)(struct gather *g),
                      void *owner);
+/* The same for a command other than that of `whole`. */
+void gather_all_as(struct request *whole, const struct command_spec *spec, struct slice text,
+                   bool (*finished)(struct gather *g), void *owner);
 
 /* One step of a request that takes several: a command for each shard that can have keys. */
 struct gather_round {

@@ -3,7 +3,6 @@
 #include "common/base/mem.h"
 #include "common/resp/resp_reply.h"
 #include "common/timeseries/results.h"
-#include "proxy/clients/deferred.h"
 #include "proxy/commands/fanout/all_slots.h"
 #include "proxy/core/retry.h"
 #include "proxy/servers/backend.h"
@@ -14,6 +13,7 @@
 struct merging {
     struct retry retry;
     struct request *whole;
+    struct amendments *exec;
     int proto;
     struct ts_results results;
     unsigned part_count;
@@ -22,11 +22,12 @@ struct merging {
 
 static void finish(struct thread *t, struct merging *m) {
     struct request *whole = m->whole;
+    struct amendments *exec = m->exec;
     ts_results_deinit(&m->results);
     for (unsigned i = 0; i < m->part_count; i++)
         buf_deinit(&m->parts[i]);
     mem_free(m);
-    deferred_finish(t, whole);
+    amendments_finish(exec, t, whole);
 }
 
 static void write_slice(struct thread *t, struct retry *retry) {
@@ -52,9 +53,13 @@ static bool add_part(struct ts_results *results, const struct buf *reply) {
 }
 
 static bool merge_series(struct gather *g) {
-    if (g->whole->client == NULL) return true;
+    if (g->whole->client == NULL) {
+        amendments_finish(g->owner, g->clients->thread, g->whole);
+        return false;
+    }
     struct merging *m = mem_zalloc(sizeof(*m) + g->part_count * sizeof(*m->parts));
     m->whole = g->whole;
+    m->exec = g->owner;
     m->proto = g->whole->client->out.writer.proto;
     for (; m->part_count < g->part_count; m->part_count++) {
         struct buf *reply = &g->parts[m->part_count].reply;
@@ -73,14 +78,15 @@ static bool merge_series(struct gather *g) {
     return false;
 }
 
-void series_run(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc) {
-    bool merges = c->servers->map->can_migrate || topology_shards(c->servers->map) > 1;
+void series_run(struct amendments *a, struct request *whole, const struct slice *argv, int argc) {
+    const struct client *c = whole->client;
+    bool merges = a || c->servers->map->can_migrate || topology_shards(c->servers->map) > 1;
     struct slice *words = mem_alloc(((size_t)argc + 1) * sizeof(*words));
     struct buf text = {0};
     memcpy(words, argv, (size_t)argc * sizeof(*words));
     words[argc] = SLICE(TS_PARTIAL);
     backend_append_words(&text, words, argc + merges);
-    all_slots_run(c, spec, buf_slice(&text), merges ? merge_series : NULL);
+    all_slots_run(whole, a, buf_slice(&text), merges ? merge_series : NULL);
     buf_deinit(&text);
     mem_free(words);
 }

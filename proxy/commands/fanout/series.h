@@ -2,8 +2,9 @@
 #ifndef TORC_PROXY_SERIES_H
 #define TORC_PROXY_SERIES_H
 
-#include "proxy/commands/fanout/gather.h"
+#include "proxy/clients/transactions/amendments.h"
 
-void series_run(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc);
+/* Outside a transaction, the amendments are NULL and the request is a deferred one. */
+amendment_handler series_run;
 
 #endif

@@ -35,26 +35,13 @@ static void free_parts(struct search_job *job) {
     mem_free(job->parts);
 }
 
-static void destroy(struct thread *t, struct retry *retry) {
-    struct search_job *job = LIST_OWNER(retry, struct search_job, retry);
+static void end(struct search_job *job) {
     if (job->whole->client) job->whole->client->flags &= ~(uint32_t)CLIENT_RUNS_ALONE;
     if (job->release) job->release(job);
     free_parts(job);
-    if (job->exec)
-        amendments_continue(job->exec);
-    else
-        deferred_finish(t, job->whole);
+    amendments_finish(job->exec, job->thread, job->whole);
     mem_free(job->argv);
     mem_free_sized(job, sizeof(*job));
-}
-
-/* A transaction's next job starts from the end of this one, so jobs that fail at once would recurse. */
-static void end(struct search_job *job) {
-    struct thread *t = job->thread;
-    if (job->exec && !t->closing && job->begun_us == io_now_us(t->io))
-        retry_after(t, &job->retry, 0, destroy);
-    else
-        destroy(t, &job->retry);
 }
 
 void search_job_reply(struct search_job *job, struct slice reply) {

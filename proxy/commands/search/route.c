@@ -34,7 +34,5 @@ void search_route(struct client *c, const struct command_spec *spec, const struc
 }
 
 void search_route_in_exec(struct amendments *a, struct request *whole, const struct slice *argv, int argc) {
-    const struct command_spec *spec = command_lookup(argv[0].ptr, argv[0].len);
-    if (spec->sub_count) spec = command_lookup_sub(spec, argv[1].ptr, argv[1].len);
-    start(search_job_create(whole, a, spec, argv, argc));
+    start(search_job_create(whole, a, amendments_spec(a), argv, argc));
 }

@@ -10,7 +10,7 @@ static inline bool search_route_applies(const struct command_spec *spec) {
 
 /* The client must have nothing in flight. Its next command waits for the reply. */
 void search_route(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc);
-/* Runs a read of a transaction after its EXEC. */
+/* Runs a command before or after its transaction. */
 amendment_handler search_route_in_exec;
 
 #endif

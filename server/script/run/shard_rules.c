@@ -6,7 +6,7 @@
  *      KEYS, SCAN              need their pattern's pin here   refused
  *      DBSIZE, PUBSUB, …       need all slots to be here       refused
  *
- * KEYS, SCAN, DBSIZE and the patterns of SORT may need a coordinator, which runs them over all shards.
+ * Searches, queries and the patterns of SORT may need a coordinator, which runs them over all shards.
  * A server without cluster mode has no map, so it allows only what is right under every map. */
 #include "server/script/run/shard_rules.h"
 #include "commands/command_ids.h"
@@ -51,7 +51,7 @@ bool shard_rules_needs_coordinator(const struct call *call) {
 /* What all keys begin with that a search can find. */
 static struct slice searched_prefix(const struct call *call) {
     struct slice pattern = call->spec->id == CMD_KEYS ? call->argv[1] : SLICE("");
-    for (int i = 2; i + 1 < call->argc; i += 2)
+    for (int i = 2; call->spec->id == CMD_SCAN && i + 1 < call->argc; i += 2)
         if (slice_is(call->argv[i], "match")) pattern = call->argv[i + 1];
     size_t len = 0;
     while (len < pattern.len && !strchr("*?[\\", pattern.ptr[len]))

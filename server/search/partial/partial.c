@@ -28,6 +28,9 @@ static struct exec_verdict admit(void *owner, struct call *call) {
     const struct session *s = call->session;
     bool is_plain = !(call->flags & (CALL_IN_EXEC | CALL_IN_SCRIPT)) && !(s->flags & SESSION_MULTI);
     if (is_plain && (s->key_share != KEY_SHARE_UNKNOWN || call->spec->id == CMD_FT_INFO)) return EXEC_PASS;
+    bool reaches_coordinator = call->flags & CALL_IN_SCRIPT ? s->key_share != KEY_SHARE_UNKNOWN
+                                                            : (s->flags & SESSION_COORDINATES) != 0;
+    if (reaches_coordinator && !(call->spec->flags & COMMAND_WRITE)) return EXEC_PASS;
     if (keyspace_serves_all_slots(call->keyspace)) return EXEC_PASS;
     if (!is_plain)
         return exec_refusal("ERR this search command would cover only one of several shards. Send it outside "

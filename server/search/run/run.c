@@ -277,10 +277,11 @@ static void reply_result(struct search_run *run, struct call *call) {
 /* --- a slice --- */
 
 /* A transaction across shards is acknowledged before all of them have applied it. Only a lock from before the
- * query can belong to one that the client knows of. */
+ * query can belong to one that the client knows of. A query that is part of such a transaction holds locks
+ * itself, and so waits for none. */
 static bool meets_lock(struct search_run *run, const struct search_definition *definition) {
     const struct keyspace *ks = run->catalog->ks;
-    if (run->has_passed_locks || ks->follows) return false;
+    if (run->has_passed_locks || ks->follows || ks->borrowed) return false;
     TXN_RECORDS_FOR(lock, ks, TXN_LOCK) {
         for (size_t i = 0; i < lock->key_count && lock->since_ms <= run->began_ms; i++)
             if ((lock->keys[i].db == definition->db || lock->keys[i].db == TXN_ANY_DB) &&

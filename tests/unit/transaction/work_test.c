@@ -69,7 +69,7 @@ static uint64_t replicate(void *owner, int db_index, const struct slice *argv, i
 static void start(struct server *s, struct buf *events) {
     engine_init(&s->engine);
     exec_bind(s->engine.exec, dump_bindings, &s->persist);
-    s->context = work_context_create(&s->engine.keyspace, s->engine.exec, &s->engine.pool);
+    s->context = work_context_create(&s->engine.keyspace, s->engine.exec, NULL, &s->engine.pool);
     s->events = events;
     s->observer = (struct unit_observer){
         s, NOTIFY_ALL | NOTIFY_NEW | NOTIFY_OVERWRITTEN | NOTIFY_TYPE_CHANGED | NOTIFY_SUBKEYS,
