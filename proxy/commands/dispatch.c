@@ -268,12 +268,20 @@ static void split(const struct way *way, struct split_keys keys) {
         same = same && same_group(way, places[i], places[0]);
     }
     bool odd = !keys.counted && ((unsigned)way->argc - keys.first) % keys.step;
-    if (unlikely(odd)) /* a server would complain about the slots first */
-        reply_error(way->client, "ERR wrong number of arguments for 'mset' command");
-    else if (same)
+    if (unlikely(odd)) { /* a server would complain about the slots first */
+        char text[96];
+        snprintf(text, sizeof(text), "ERR wrong number of arguments for '%s' command", way->spec->name);
+        reply_error(way->client, text);
+    } else if (same) {
         send_unsplit(way, places[0], count);
-    else
-        gather_split(way->client, way->spec, way->argv, way->argc, places, keys, way->text.len);
+    } else {
+        struct slice *timed = NULL;
+        if (series_needs_one_time(way->spec, way->argv, way->argc))
+            timed = series_set_time(way->argv, way->argc, io_wall_us(way->client->thread->io) / 1000);
+        gather_split(way->client, way->spec, timed ? timed : way->argv, way->argc, places, keys,
+                     way->text.len);
+        mem_free(timed);
+    }
     if (places != few) mem_free(places);
 }
 
@@ -623,6 +631,7 @@ static bool must_wait(const struct way *way) {
         publish_order_waits(way->client, way->spec, way->argv, way->argc, way->places.first))
         return true;
     if (way->spec->route == ROUTE_LOCAL || way->spec->route == ROUTE_REFUSED) return local_waits(way->spec);
+    if (unlikely(way->spec->id == CMD_TS_MADD)) return series_needs_one_time(way->spec, way->argv, way->argc);
     /* A command for all shards would arrive before an earlier one that is redirected or halted. */
     return way->spec->id == CMD_WATCH || needs_own(way) || way->spec->route == ROUTE_ALL_SHARDS;
 }

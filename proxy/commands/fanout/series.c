@@ -1,6 +1,8 @@
 /* See series.h. The only shard of a fixed map gets the command as it is, so it may be a Redis. */
 #include "proxy/commands/fanout/series.h"
+#include "commands/command_ids.h"
 #include "common/base/mem.h"
+#include "common/base/num.h"
 #include "common/resp/resp_reply.h"
 #include "common/timeseries/results.h"
 #include "proxy/commands/fanout/all_slots.h"
@@ -89,4 +91,22 @@ void series_run(struct amendments *a, struct request *whole, const struct slice 
     all_slots_run(whole, a, buf_slice(&text), merges ? merge_series : NULL);
     buf_deinit(&text);
     mem_free(words);
+}
+
+/* --- TS.MADD --- */
+
+bool series_needs_one_time(const struct command_spec *spec, const struct slice *argv, int argc) {
+    int count = 0;
+    for (int i = 2; spec->id == CMD_TS_MADD && i < argc && count < 2; i += 3)
+        count += slice_eq(argv[i], SLICE("*"));
+    return count == 2;
+}
+
+struct slice *series_set_time(const struct slice *argv, int argc, int64_t now_ms) {
+    struct slice *words = mem_alloc((size_t)argc * sizeof(*words) + NUM_INT64_CHARS_MAX);
+    char *digits = (char *)(words + argc);
+    struct slice now = {digits, num_format_int64(digits, now_ms)};
+    for (int i = 0; i < argc; i++)
+        words[i] = i % 3 == 2 && slice_eq(argv[i], SLICE("*")) ? now : argv[i];
+    return words;
 }
