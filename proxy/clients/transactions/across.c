@@ -6,6 +6,7 @@
 #include "proxy/clients/transactions/across.h"
 #include "common/base/mem.h"
 #include "common/commands/across.h"
+#include "common/commands/feature_level.h"
 #include "common/commands/key_search.h"
 #include "common/resp/resp_reply.h"
 #include "proxy/clients/deferred.h"
@@ -36,8 +37,9 @@ struct across {
     int64_t begun_us;
     unsigned tries, tracked_reads, owner_checks;
     bool was_sent, has_searched_script, is_script, searches_keys;
-    bool has_home_slot; /* a server has found an undeclared key that is confined, */
-    uint16_t home_slot; /* in this slot */
+    bool has_newer_command; /* one that is above the base feature level */
+    bool has_home_slot;     /* a server has found an undeclared key that is confined, */
+    uint16_t home_slot;     /* in this slot */
     /* Of the current attempt: */
     const char *home; /* the site of its confined keys, or NULL; borrowed from the map while it is routed */
     uint16_t coordinator;
@@ -68,6 +70,7 @@ static void visit_command(void *owner, const struct command_words *command, size
     const struct visit *v = owner;
     buf_append(&v->across->lengths, &len, sizeof(len));
     v->across->searches_keys |= command_searches_keys(command->spec);
+    v->across->has_newer_command |= command->spec->feature_level != FEATURE_LEVEL_BASE;
     walk_keys(command, v->key, v->across);
 }
 
@@ -246,9 +249,20 @@ static void end_joined(struct across *a, const struct request *r) {
     end_early(a);
 }
 
+/* The coordinator must know all commands of a request, also those for the keys of other shards. */
+static void explain_unknown_command(const struct across *a, struct buf *reply) {
+    if (!a->has_newer_command || !a->backend || !exec_errors_has(reply, ERROR_UNKNOWN_COMMAND)) return;
+    buf_clear(reply);
+    buf_printf(reply,
+               "-UPGRADE Shard '%s' coordinates this request, but lacks one of its commands. Upgrade its "
+               "servers. Nothing was executed\r\n",
+               a->backend->upstream->shard);
+}
+
 static void on_reply(struct request *r) {
     struct across *a = r->owner;
     exec_errors_name_cause(&r->reply, &a->error);
+    explain_unknown_command(a, &r->reply);
     struct backend *b = a->backend;
     a->backend = NULL;
     if (b) b->pushed = NULL;

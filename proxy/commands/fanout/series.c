@@ -54,6 +54,21 @@ static bool add_part(struct ts_results *results, const struct buf *reply) {
            ts_results_add(results, bulk.text);
 }
 
+static void write_error(const struct gather *g, const struct merge_part *part) {
+    const struct topology *map = g->clients->servers->map;
+    const char *shard = part->first < map->shard_count ? map->shards[part->first].name : NULL;
+    struct buf *out = &g->whole->reply;
+    if (shard && resp_is_error(buf_slice(&part->reply), ERROR_UNKNOWN_COMMAND))
+        buf_printf(
+            out,
+            "-UPGRADE A query by label needs all shards, but '%s' lacks the command. Upgrade its servers\r\n",
+            shard);
+    else if (merge_is_error(&part->reply))
+        buf_append_slice(out, buf_slice(&part->reply));
+    else
+        buf_append_str(out, "-ERR a shard has sent results that this proxy cannot read\r\n");
+}
+
 static bool merge_series(struct gather *g) {
     if (g->whole->client == NULL) {
         amendments_finish(g->owner, g->clients->thread, g->whole);
@@ -66,10 +81,7 @@ static bool merge_series(struct gather *g) {
     for (; m->part_count < g->part_count; m->part_count++) {
         struct buf *reply = &g->parts[m->part_count].reply;
         if (!add_part(&m->results, reply)) {
-            buf_append_slice(&m->whole->reply,
-                             merge_is_error(reply)
-                                 ? buf_slice(reply)
-                                 : SLICE("-ERR a shard has sent results that this proxy cannot read\r\n"));
+            write_error(g, &g->parts[m->part_count]);
             finish(g->clients->thread, m);
             return false;
         }
