@@ -325,6 +325,21 @@ def test_clients_leave_at_any_step(proxy, rng):
         leaving.close()
 
 
+@pytest.mark.parametrize("changes", [1, 2])
+def test_a_transaction_ends_if_its_client_leaves_during_a_change(proxy, servers, changes):
+    c, leaving = fill(proxy.connect()), proxy.connect()
+    number = leaving.run("CLIENT", "ID")
+    replies(leaving, [("MULTI",), *[("FT.DICTADD", "words", "a")] * changes, ("DEL", "doc:1")])
+    with servers[0].paused():
+        leaving.send("EXEC")
+        wait_until(lambda: b"cmd=exec" in c.run("CLIENT", "LIST", "ID", number), "the proxy runs EXEC")
+        c.run("CLIENT", "KILL", "ID", number)
+    assert c.run("FT.DICTDUMP", "words") == [] and c.run("DBSIZE") == DOCUMENTS
+    # The connections of the change are closed, and no others were opened for the client that has left.
+    direct = servers[0].connect()
+    wait_until(lambda: b"cmd=_ft.partial" not in direct.run("CLIENT", "LIST"), "no connection of a change is left")
+
+
 def test_a_long_transaction_of_searches(proxy):
     answers = replies(fill(proxy.connect()), [("MULTI",), *[COUNT] * 500, ("EXEC",)])
     assert answers[-1] == [[DOCUMENTS]] * 500

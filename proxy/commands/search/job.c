@@ -65,12 +65,16 @@ void search_job_fail(struct search_job *job, const char *error) {
 
 /* --- pauses and errors --- */
 
+/* While a client is being closed, its requests still point to it. The job ends only after that, or the rest
+ * of its transaction would start for that client. */
 static void run_step(struct search_job *job, search_job_step *step) {
     const struct client *c = job->whole->client;
-    if (c && !(c->flags & CLIENT_CLOSED) && !job->thread->closing)
-        step(job);
-    else
+    if (c == NULL || job->thread->closing)
         search_job_fail(job, "ERR the connection is closing");
+    else if (c->flags & CLIENT_CLOSED)
+        search_job_yield(job, step);
+    else
+        step(job);
 }
 
 static void resume(struct thread *t, struct retry *retry) {
