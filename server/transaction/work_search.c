@@ -14,6 +14,7 @@
 #include "server/transaction/work_int.h"
 
 #define RANGES_MAX    8 /* of slots, in one SCAN */
+#define REPEATS_MAX   8 /* of one search in a run that has missed keys */
 #define DEFAULT_COUNT 10
 #define RAISED_MAX                                                                                           \
     1000 /* each SCAN takes a round, so their COUNT grows to this; `unpack` takes that many                  \
@@ -166,13 +167,24 @@ static void scan(struct work *w, struct exec_inner *inner, struct call *call) {
         scan_ranges(w, inner, call, slot_cursor_is(cursor) ? cursor : 0, count > raised ? count : raised);
 }
 
+/* A search does not see the writes to missed keys. So a script that deletes what it finds, until it finds
+ * nothing, can only get further in the next attempt. An answer without bytes counts the repetitions. */
+static bool repeats_in_vain(struct work *w, const struct call *call) {
+    if (!work_missed_keys(w) || w->rounds->run.history == 0) return false;
+    work_put_call(w, call, 0);
+    struct work_answer *counter = work_answer_of(w, &w->rounds->answers);
+    if (counter->asked_in != w->runs) counter->version = 0;
+    counter->asked_in = w->runs;
+    return ++counter->version > REPEATS_MAX;
+}
+
 bool work_search(struct work *w, struct exec_inner *inner, struct call *call) {
     if (likely(!command_searches_keys(call->spec))) return false;
     if ((call->flags & CALL_IN_SCRIPT) && shard_rules_search_is_local(call)) return false;
     must(w->needs_trial);
     /* After a miss, the next attempt may not search at all. */
     if (!w->searches && !work_missed_keys(w)) w->wants_more = w->wants_all_shards = true;
-    if (!w->searches || w->rounds->run.guessed > w->rounds->run.open_searches) {
+    if (!w->searches || w->rounds->run.guessed > w->rounds->run.open_searches || repeats_in_vain(w, call)) {
         work_stop_run(w, call);
         return true;
     }

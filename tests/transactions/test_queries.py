@@ -112,6 +112,14 @@ def test_cursors_random_keys_and_shared_rounds(deployment):
     assert sum(count(server, "transaction_call_rounds") for server in deployment.servers) < 150
 
 
+def test_a_script_deletes_until_it_finds_nothing(deployment):
+    script = "local n = 0 while true do local keys = %s if not keys[1] then return n end n = n + redis.call('DEL', unpack(keys)) end"
+    for search in ("{unpack(redis.call('FT.SEARCH', 'i', '*', 'NOCONTENT', 'LIMIT', 0, 5), 2)}", "redis.call('KEYS', 'doc:*')"):
+        c = load(deployment.proxy.connect())
+        assert c.run("EVAL", script % search, 0) == 12 == c.run("DBSIZE")
+    assert c.run("EVAL", script % "{redis.call('RANDOMKEY')}", 0) == 12 and c.run("DBSIZE") == 0
+
+
 def test_a_shard_without_the_index_gives_no_short_answer(deployment):
     c = load(deployment.proxy.connect())
     deployment.servers[1].connect().run("_FT.SYNC", "RESET")
