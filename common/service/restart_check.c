@@ -4,16 +4,19 @@
  *                user <name> <its line of ACL LIST, or "" if it was deleted>
  *                fixed <name> <value>, for an option that only a restart changes
  *                fact <name> <value>, about the data
+ *                need <feature> "", without which the data is not safe
  *      output    anything, then these lines if all could be loaded (0.3.0 prints the first two):
  *                checked:<the options and users that differ>
  *                changes:<the fixed options that differ>
  *                verified:<those of them that concern the data, and keep it>
  *                risks:<the options that would end persistence, or leave less memory than is used>
+ *                meets:<the need, if it has that feature>
  *                label:<the label of the configuration>
  */
 #include "common/service/restart_check.h"
 #include "common/base/crc.h"
 #include "common/base/mem.h"
+#include "common/base/panic.h"
 #include "common/base/version.h"
 #include "common/conf/conf_changes.h"
 #include "common/conf/conf_posix.h"
@@ -35,13 +38,17 @@
 #define CHANGES_MARK  "\nchanges:"
 #define VERIFIED_MARK "\nverified:"
 #define RISKS_MARK    "\nrisks:"
+#define MEETS_MARK    "\nmeets:"
 #define LABEL_MARK    "\nlabel:"
 #define SILENCE_MS    4000 /* less than torc-ctl waits for a reply */
 #define OUTPUT_MAX    (1 << 20)
 #define PROBLEM_MAX   400
 
-static const char *const kind_names[] = {
-    [SETTING_OPTION] = "option", [SETTING_USER] = "user", [SETTING_FIXED] = "fixed", [SETTING_FACT] = "fact"};
+static const char *const kind_names[] = {[SETTING_OPTION] = "option",
+                                         [SETTING_USER] = "user",
+                                         [SETTING_FIXED] = "fixed",
+                                         [SETTING_FACT] = "fact",
+                                         [SETTING_NEED] = "need"};
 
 const char *const restart_check_data_options[] = {
     "dir", "dbfilename", "appenddirname", "appendfilename", "databases", "cluster-databases", NULL};
@@ -52,6 +59,7 @@ struct restart_check {
     void *owner;
     uint64_t client;
     struct buf input, problem, unsaved, changes, verified, risks, label, next_label, renames;
+    struct buf unmet_problem, met_need;
     struct texts protected_options;
     char program[PATH_MAX], installed[VERSION_RELEASE_MAX];
     bool is_replaced;
@@ -135,6 +143,12 @@ void restart_check_add_changes(struct restart_check *check, struct conf *conf,
 
 void restart_check_protect(struct restart_check *check, const char *name) {
     texts_add(&check->protected_options, slice_of(name), 0);
+}
+
+void restart_check_add_need(struct restart_check *check, const char *feature, const char *problem) {
+    must(check->unmet_problem.len == 0);
+    add_line(check, SETTING_NEED, slice_of(feature), SLICE(""));
+    buf_append_str(&check->unmet_problem, problem);
 }
 
 void restart_check_add_fixed(struct restart_check *check, struct conf *conf, const char *name) {
@@ -245,6 +259,9 @@ static void work(struct io_job *job) {
         append_result(&check->verified, changes, VERIFIED_MARK);
         append_result(&check->risks, changes, RISKS_MARK);
         append_result(&check->next_label, changes, LABEL_MARK);
+        append_result(&check->met_need, changes, MEETS_MARK);
+        if (check->unmet_problem.len && check->met_need.len == 0)
+            buf_append_slice(&check->problem, buf_slice(&check->unmet_problem));
         require_verified(check);
     }
     buf_deinit(&output);
@@ -292,6 +309,8 @@ void restart_check_finish(struct restart_check *check, struct resp_writer *reply
     buf_deinit(&check->label);
     buf_deinit(&check->next_label);
     buf_deinit(&check->renames);
+    buf_deinit(&check->unmet_problem);
+    buf_deinit(&check->met_need);
     texts_clear(&check->protected_options);
     mem_free(check);
 }
@@ -334,10 +353,15 @@ struct answer {
     const struct acl_registry *users;
     restart_check_judge *judge; /* may be NULL */
     void *owner;
-    struct buf unsaved, changes, verified, risks, problem;
+    struct buf unsaved, changes, verified, risks, met_need, problem;
 };
 
 static void compare(struct answer *a, enum setting_kind kind, struct slice name, struct slice running) {
+    if (kind == SETTING_NEED) {
+        if (a->judge && a->judge(a->owner, kind, name.ptr, running.ptr, &a->problem))
+            append_name(&a->met_need, kind, name);
+        return;
+    }
     if (kind != SETTING_FACT) {
         struct buf value = {0};
         print_setting(a->conf, a->users, kind, name, &value);
@@ -375,15 +399,17 @@ int restart_check_answer_with(struct conf *conf, struct acl_registry *users, str
     }
     fputs(buf_cstr(&a.problem), stdout);
     if (ok)
-        printf(RESULT_MARK "%s" CHANGES_MARK "%s" VERIFIED_MARK "%s" RISKS_MARK "%s" LABEL_MARK "%s\n",
+        printf(RESULT_MARK "%s" CHANGES_MARK "%s" VERIFIED_MARK "%s" RISKS_MARK "%s" MEETS_MARK
+                           "%s" LABEL_MARK "%s\n",
                buf_cstr(&a.unsaved), buf_cstr(&a.changes), buf_cstr(&a.verified), buf_cstr(&a.risks),
-               conf_label(conf));
+               buf_cstr(&a.met_need), conf_label(conf));
     fflush(stdout);
     buf_deinit(&input);
     buf_deinit(&a.unsaved);
     buf_deinit(&a.changes);
     buf_deinit(&a.verified);
     buf_deinit(&a.risks);
+    buf_deinit(&a.met_need);
     buf_deinit(&a.problem);
     return !ok;
 }

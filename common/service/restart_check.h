@@ -28,7 +28,7 @@ void restart_check_print_renames(struct slice lines, struct buf *out);
 
 struct restart_check;
 
-enum setting_kind { SETTING_OPTION, SETTING_USER, SETTING_FIXED, SETTING_FACT };
+enum setting_kind { SETTING_OPTION, SETTING_USER, SETTING_FIXED, SETTING_FACT, SETTING_NEED };
 /* Tells whether a start takes this setting from somewhere else than the configuration. */
 typedef bool restart_check_filter(void *owner, enum setting_kind kind, struct slice name);
 
@@ -42,6 +42,9 @@ void restart_check_add_changes(struct restart_check *check, struct conf *conf,
 void restart_check_add_fact(struct restart_check *check, const char *name, const char *value);
 /* Makes it a problem if a restart changes this option, and the installed program does not verify that. */
 void restart_check_protect(struct restart_check *check, const char *name);
+/* Fails the check with `problem` unless the installed program's judge has this feature. A check has at most
+ * one need. */
+void restart_check_add_need(struct restart_check *check, const char *feature, const char *problem);
 /* Has an option that CONFIG SET can change compared like a fixed one. */
 void restart_check_add_fixed(struct restart_check *check, struct conf *conf, const char *name);
 /* Adds a setting that is known to be lost. */
@@ -63,8 +66,8 @@ bool restart_check_take_arguments(int argc, char **argv);
 int restart_check_answer(struct conf *conf, struct acl_registry *users, struct tls_options *tls);
 
 /* Decides whether the data survives. It gets each fact, and then each fixed option that would change, with
- * the running process's value. Returns true for an option whose change it has verified, and for a fact that
- * shows a risk. A reason in *problem fails the check. */
+ * the running process's value. Returns true for an option whose change it has verified, for a fact that
+ * shows a risk, and for a need that it meets. A reason in *problem fails the check. */
 typedef bool restart_check_judge(void *owner, enum setting_kind kind, const char *name, const char *value,
                                  struct buf *problem);
 /* Like restart_check_answer, for a program that has data. */
