@@ -10,6 +10,7 @@
 #include "server/exec/options.h"
 #include "server/fresh/position.h"
 #include "server/keyspace/lifecycle.h"
+#include "server/lending/lending.h"
 #include "server/observe/feed_check.h"
 #include "server/pubsub/ordering.h"
 #include "server/server_int.h"
@@ -620,6 +621,7 @@ bool server_start(struct server *s, const struct server_setup *setup) {
     s->receipts = receipts_create(s->exec, &s->keyspace, s->io);
     start_transactions(s);
     s->search_partial = (struct search_partial){s->exec, s->cluster, &s->search.catalog, &s->search.runner};
+    if (setup->world == NULL) own_folder_detect(s);
     server_register_modules(s);
     return start_guard(s) && start_promises(s) &&
            (setup->world || (follow_file_names(s) && own_folder_start(s))) && start_persistence(s);
@@ -686,6 +688,7 @@ void server_destroy(struct server **server) {
     modules_deinit(&s->modules);
     if (s->started) resp_pool_deinit(&s->pool);
     if (s->io) io_destroy(&s->io);
+    lending_destroy(&s->lending);
     if (s->account.slabs) slab_pool_destroy(&s->account.slabs);
     mem_account_enter(s->account_outside);
     mem_free_sized(s, sizeof(*s));

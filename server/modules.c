@@ -7,6 +7,7 @@
 #include "server/keyspace/state/move_mark.h"
 #include "server/keyspace/state/pin_mark.h"
 #include "server/keyspace/state/txn_records.h"
+#include "server/lending/lending.h"
 #include "server/receipts/receipts.h"
 #include "server/search/catalog/state.h"
 #include "server/search/run/cursor_commands.h"
@@ -54,6 +55,7 @@ static void list_modules(struct server *s) {
         {&title_module, &s->title},
         {&ahead_module, &s->ahead},
         {&keyspace_module, &s->keyspace},
+        {&lending_module, s->lending}, /* before migration, which asks what fits */
         {&migration_module,
          &s->migration}, /* before persist, which may begin a snapshot of what it changed */
         {&compression_module, &s->compression},

@@ -9,6 +9,7 @@
 #include "common/base/split.h"
 #include "common/conf/conf_managed.h"
 #include "common/conf/conf_posix.h"
+#include "server/lending/lending.h"
 #include "server/server_int.h"
 #include <errno.h>
 #include <limits.h>
@@ -127,10 +128,16 @@ static bool set_aside_outdated_files(struct server *s) {
            set_aside(s, names.aof_folder);
 }
 
-bool own_folder_start(struct server *s) {
+void own_folder_detect(struct server *s) {
     struct buf text = {0};
     bool is_own = s->guard.option_managed && read_configuration(s, &text);
     buf_deinit(&text);
-    if (is_own) s->system.prepare_stop = prepare_stop;
-    return !is_own || set_aside_outdated_files(s);
+    if (is_own) s->lending = lending_create(conf_file(s->conf));
+}
+
+bool own_folder_start(struct server *s) {
+    if (s->lending == NULL) return true;
+    s->system.prepare_stop = prepare_stop;
+    lending_start(s->lending, &s->guard);
+    return set_aside_outdated_files(s);
 }

@@ -96,6 +96,7 @@ struct server {
     struct guard guard;
     struct migration migration;
     struct receipts *receipts;
+    struct lending *lending; /* NULL unless `torc-ctl up` runs this server */
     struct settlement settlement;
     struct transactions transactions;
     struct lock_queue *lock_queue; /* these two are NULL without cluster mode */

@@ -28,6 +28,8 @@ int64_t server_wall_ahead_ms(const struct server *s);
 
 /* --- own_folder.c --- */
 
+/* Finds out whether `torc-ctl up` runs this server. Call it before the modules are registered. */
+void own_folder_detect(struct server *s);
 /* Call it before the data's files are looked for. After false, which is logged, the server must not start. */
 bool own_folder_start(struct server *s);
 

@@ -5,6 +5,9 @@
 
 #define CONF_MANAGED_HEAD  "# 'torc-ctl up' replaces this file. Make changes in the deployment file.\n"
 #define CONF_PASSWORD_MARK "# Passwords were changed at run time.\n"
+/* A line that begins so makes a server's maxmemory a share of its machine (server/lending). It is a comment,
+ * because older releases must start with the file. */
+#define CONF_LENDING_MARK "#lend-memory"
 
 /* With `include`, a process adds this name to its label, with a checksum of the included lines. */
 #define CONF_LABEL_INCLUDED    "included-files"

@@ -1,5 +1,6 @@
 /* A field that INFO lacks, as that of Redis or of an older release does, gives no finding. */
 #include "common/health/refusals.h"
+#include "common/metrics/info_memory.h"
 #include "common/metrics/info_text.h"
 
 #define SHORT_PAUSE_MS 5000 /* a switchover's pause is shorter, and clients do best to wait for its end */
@@ -13,7 +14,7 @@ static bool can_evict(struct slice info) {
 }
 
 static bool is_full(struct slice info) {
-    int64_t limit = info_text_int(info, "maxmemory");
+    int64_t limit = info_memory_limit(info);
     return limit && !can_evict(info) &&
            info_text_int(info, "used_memory") - info_text_int(info, "mem_not_counted_for_evict") > limit;
 }

@@ -6,6 +6,7 @@
 #include "common/base/mem.h"
 #include "common/base/printable.h"
 #include "common/health/refusals.h"
+#include "common/metrics/info_memory.h"
 #include "common/metrics/info_text.h"
 #include "common/sites/standby.h"
 #include <math.h>
@@ -109,7 +110,7 @@ static struct overview_server describe_server(struct overview *o, const struct c
     out.requests = traffic_requests(&s->traffic.rates);
     out.p99_us = traffic_p99_us(&s->traffic.rates);
     out.memory_bytes = (double)info_text_int(info, "used_memory");
-    if (info_text_int(info, "maxmemory")) out.maxmemory_bytes = (double)info_text_int(info, "maxmemory");
+    if (info_memory_limit(info)) out.maxmemory_bytes = (double)info_memory_limit(info);
     out.keys = count_keys(info);
     out.clients = (double)info_text_int(info, "connected_clients");
     return out;

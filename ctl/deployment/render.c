@@ -102,6 +102,7 @@ static void add_server_options(const struct rendering *r, uint64_t maxmemory) {
     add_if(r, "masterauth", deployment_password(d, PROCESS_SERVER));
     add_if(r, "sentinel-password", deployment_password(d, PROCESS_SENTINEL));
     if (maxmemory) add(r, "maxmemory", "%llu", (unsigned long long)maxmemory);
+    if (maxmemory) add(r, CONF_LENDING_MARK, "yes");
     if (d->tls.cert_file == NULL) return;
     add(r, "tls-replication", "yes");
     add(r, "tls-cluster", "yes");

@@ -2,6 +2,8 @@
  * server accepts a restore's commands up to 1/8 and 8 MB above it (server/exec/memory_gate.c). An older
  * release has no such reserve, so there the keys must leave some room. */
 #include "ctl/transfer/room.h"
+#include "common/metrics/info_memory.h"
+#include "ctl/core/address.h"
 #include "ctl/core/progress.h"
 
 #define TOLERANCE_SHARE 32
@@ -57,11 +59,31 @@ static uint64_t needed(const struct room *r, const struct footprint *keys, unsig
     return used_when_empty(sh) + bytes;
 }
 
+static bool share_memory(struct shard *a, struct shard *b) {
+    struct address one, other;
+    return shard_number(a, "machine_maxmemory") && shard_number(b, "machine_maxmemory") &&
+           address_parse(&one, a->place->address) && address_parse(&other, b->place->address) &&
+           strcmp(one.host, other.host) == 0;
+}
+
+/* The shard's maxmemory, and what it can borrow once all shards have their keys. */
+static uint64_t future_limit(const struct room *r, const struct footprint *keys, unsigned shard) {
+    struct shard *sh = &r->shards->all[shard];
+    uint64_t share = shard_number(sh, "maxmemory"), total = shard_number(sh, "machine_maxmemory"), others = 0;
+    for (unsigned i = 0; total && i < r->shards->count; i++)
+        if (i != shard && share_memory(sh, &r->shards->all[i])) others += needed(r, keys, i);
+    return total > share + others ? total - others : share;
+}
+
+static uint64_t present_limit(const struct shard *sh) {
+    return (uint64_t)info_memory_limit(buf_slice(&sh->info));
+}
+
 bool room_needs_compression(const struct room *r, const struct footprint *keys) {
     bool too_large = false;
     for (unsigned i = 0; i < r->shards->count; i++) {
         struct shard *sh = &r->shards->all[i];
-        uint64_t own = shard_number(sh, "maxmemory"), limit = own ? own : r->limits->maxmemory;
+        uint64_t own = future_limit(r, keys, i), limit = own ? own : r->limits->maxmemory;
         if (!r->limits->has_reserve || !compresses(r, sh)) return false;
         if (limit && used_when_empty(sh) + HEADROOM_BYTES > limit) return false;
         too_large |= limit && needed(r, keys, i) > limit;
@@ -82,7 +104,7 @@ bool room_check(const struct room *r, const struct footprint *keys, uint64_t *mo
     for (unsigned i = 0; i < r->shards->count; i++) {
         struct shard *sh = &r->shards->all[i];
         char amount[PROGRESS_TEXT_MAX], allowed[PROGRESS_TEXT_MAX];
-        uint64_t limit = shard_number(sh, "maxmemory"), bytes = needed(r, keys, i);
+        uint64_t limit = future_limit(r, keys, i), bytes = needed(r, keys, i);
         bool is_strict = r->is_part || !r->limits->has_reserve;
         if (bytes > *most) *most = bytes;
         resources_set_need(r->resources, i, bytes);
@@ -106,7 +128,7 @@ bool room_check(const struct room *r, const struct footprint *keys, uint64_t *mo
 static uint64_t compressible_excess(struct shards *s) {
     uint64_t excess = 0;
     for (struct shard *sh = s->all; sh < s->all + s->count; sh++) {
-        uint64_t limit = shard_number(sh, "maxmemory"), used = shard_number(sh, "used_memory");
+        uint64_t limit = present_limit(sh), used = shard_number(sh, "used_memory");
         if (limit && used > limit &&
             shard_number(sh, "compression_dictionaries") + is_in_state(sh, "training"))
             excess += used - limit;
@@ -132,7 +154,7 @@ bool room_await_compression(struct shards *s) {
 bool room_check_result(struct shards *s) {
     for (struct shard *sh = s->all; sh < s->all + s->count; sh++) {
         char amount[PROGRESS_TEXT_MAX], allowed[PROGRESS_TEXT_MAX];
-        uint64_t limit = shard_number(sh, "maxmemory"), used = room_used(sh);
+        uint64_t limit = present_limit(sh), used = room_used(sh);
         uint64_t margin = shard_number(sh, "compression_margin_bytes");
         if (limit == 0 || used + margin <= limit) continue;
         progress_amount(PROGRESS_BYTES, used + margin, amount);

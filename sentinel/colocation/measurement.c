@@ -42,6 +42,8 @@ static enum shard_persistence persistence_of(struct slice info) {
 static struct shard_facts facts_of(struct slice info) {
     double turns = (double)info_text_int(info, "instantaneous_eventloop_cycles_per_sec");
     int64_t used = info_text_int(info, "used_memory") - info_text_int(info, "mem_not_counted_for_evict");
+    int64_t others = info_text_int(info, "machine_used_memory") - used;
+    bool lends = info_text_has(info, "machine_maxmemory");
     return (struct shard_facts){
         .is_down = !info_text_is(info, "role", "master"),
         .hides_keys = info_text_int(info, "cluster_kept_keys") != 0,
@@ -49,7 +51,9 @@ static struct shard_facts facts_of(struct slice info) {
         .evicts = info_text_int(info, "maxmemory") && !info_text_is(info, "maxmemory_policy", "noeviction"),
         .persistence = persistence_of(info),
         .used_bytes = used > 0 ? (uint64_t)used : 0,
-        .max_bytes = (uint64_t)info_text_int(info, "maxmemory"),
+        .max_bytes = (uint64_t)info_text_int(info, lends ? "machine_maxmemory" : "maxmemory"),
+        .lends = lends,
+        .other_bytes = lends && others > 0 ? (uint64_t)others : 0,
         .busy = turns * (double)info_text_int(info, "instantaneous_eventloop_duration_usec") / 1e6};
 }
 

@@ -49,7 +49,7 @@ static struct candidate candidate_of(const struct placing *p, uint16_t group) {
 }
 
 double shard_fill(const struct shard_facts *s, uint64_t more_bytes) {
-    return s->max_bytes ? (double)(s->used_bytes + more_bytes) / (double)s->max_bytes : 0;
+    return s->max_bytes ? (double)(s->used_bytes + s->other_bytes + more_bytes) / (double)s->max_bytes : 0;
 }
 
 bool shard_is_filling(double fill, double other_fill) {

@@ -14,6 +14,8 @@ struct shard_facts {
     bool evicts;
     enum shard_persistence persistence;
     uint64_t used_bytes, max_bytes; /* max_bytes 0: no limit */
+    bool lends;                     /* memory, so max_bytes is for all such shards of its machine, */
+    uint64_t other_bytes;           /* and the others use this much of it */
     double busy;                    /* the part of the time for which its data thread works */
 };
 

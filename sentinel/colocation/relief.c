@@ -22,6 +22,11 @@ static bool has_budget(const struct colocation *c) {
     return slots < RELIEF_SLOTS_MAX && c->departure_count < COLOCATION_DEPARTURES_MAX;
 }
 
+static bool share_memory(const struct record *r, const struct shard_facts *shards, unsigned a, unsigned b) {
+    return shards[a].lends && shards[b].lends &&
+           strcmp(record_primary(&r->groups[a])->host, record_primary(&r->groups[b])->host) == 0;
+}
+
 uint16_t relief_target(const struct record *r, const struct shard_facts *shards, uint16_t source) {
     uint16_t target = SLOT_MAP_NONE;
     double fill = shard_fill(&shards[source], 0), least = TARGET_FULL;
@@ -30,7 +35,7 @@ uint16_t relief_target(const struct record *r, const struct shard_facts *shards,
         return SLOT_MAP_NONE;
     for (unsigned group = 0; group < r->group_count; group++) {
         if (!can_take_part(r, shards, group) || shard_fill(&shards[group], 0) >= least ||
-            !placement_is_as_safe(r, shards, source, group))
+            share_memory(r, shards, source, group) || !placement_is_as_safe(r, shards, source, group))
             continue;
         least = shard_fill(&shards[group], 0);
         target = (uint16_t)group;

@@ -25,6 +25,7 @@
 #include "common/base/slab.h"
 #include "server/acl/acl.h"
 #include "server/compression/rounds.h"
+#include "server/keyspace/background/evict.h"
 #include "server/keyspace/background/shadow.h"
 #include "server/value/compressed.h"
 
@@ -189,7 +190,7 @@ static bool writes_wait(const struct compression *c) {
     const struct keyspace *ks = c->parts.keyspace;
     if (c->urgent.pending)
         return !c->urgent.loaded && !c->urgent.limit_changed && round_is_worth_waiting_for(c);
-    return has_debt(c) && (uint64_t)c->urgent.due_bytes < ks->conf.maxmemory + ks->compression_margin;
+    return has_debt(c) && (uint64_t)c->urgent.due_bytes < evict_limit(ks) + ks->compression_margin;
 }
 
 /* A replica may be over the limit for good, so it waits only for the memory that it had before the round. */
@@ -296,7 +297,7 @@ void fitting_update(struct compression *c) {
 /* The grace leaves room for the clients that connect and write before the rounds have ended. */
 static void note_loaded(struct compression *c) {
     const struct keyspace *ks = c->parts.keyspace;
-    uint64_t limit = ks->conf.maxmemory, wanted = (uint64_t)ks->account->used + limit / LOAD_GROWTH_SHARE;
+    uint64_t limit = evict_limit(ks), wanted = (uint64_t)ks->account->used + limit / LOAD_GROWTH_SHARE;
     c->urgent.pending = c->urgent.loaded = c->margin.open = true;
     c->urgent.tried = false;
     c->urgent.grace_bytes =

@@ -18,6 +18,7 @@
 #include "server/compression/rounds.h"
 #include "common/base/log.h"
 #include "server/acl/acl.h"
+#include "server/keyspace/background/evict.h"
 
 #define LIFETIME_PERIODS    8640 /* of a dictionary: a day */
 #define RENEWAL_TRIES       4    /* for one that is no worse; the last try is taken anyway */
@@ -45,7 +46,7 @@ int64_t rounds_percent_of_limit(const struct compression *c, unsigned percent) {
     const struct keyspace *ks = c->parts.keyspace;
     uint64_t limit = c->parts.machine_bytes;
     must(percent <= 100);
-    if (ks->conf.maxmemory && ks->conf.maxmemory < limit) limit = ks->conf.maxmemory;
+    if (ks->conf.maxmemory && evict_limit(ks) < limit) limit = evict_limit(ks);
     return (int64_t)(limit / 100 * percent);
 }
 

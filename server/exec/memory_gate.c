@@ -67,7 +67,7 @@ static bool is_in_import_reserve(const struct call *call) {
     const struct keyspace *ks = call->keyspace;
     return ks->has_importer && (call->session->flags & SESSION_IMPORTS) &&
            (call->spec->id == CMD_FUNCTION_RESTORE ||
-            evict_excess(ks) <= ks->conf.maxmemory / IMPORT_RESERVE_SHARE + IMPORT_RESERVE_BYTES);
+            evict_excess(ks) <= evict_limit(ks) / IMPORT_RESERVE_SHARE + IMPORT_RESERVE_BYTES);
 }
 
 static struct exec_verdict check(void *owner, struct call *call) {

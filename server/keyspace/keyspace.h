@@ -184,6 +184,7 @@ struct keyspace {
     void *flushed_owner;
     bool active_expire;      /* off by DEBUG SET-ACTIVE-EXPIRE 0, and on replicas */
     uint64_t machine_bytes;  /* the memory of the machine or container; 0 in a simulation */
+    struct lent_limit *lent; /* borrowed: replaces maxmemory (evict.h); NULL: the limit is fixed */
     size_t exempt_bytes;     /* the sum of the modules' exemptions from maxmemory: see evict_exempt */
     bool evicting;           /* memory is being made: evict_step has work */
     uint64_t least_excess;   /* bytes over maxmemory, since eviction fell behind */

@@ -45,7 +45,7 @@ static bool leaves_headroom(struct import *im, uint64_t further_bytes) {
     const struct keyspace *ks = im->parts->keyspace;
     if (!may_refuse(im) || !move_plan_is_automatic(im->parts->guard->record.plan.id) ||
         ks->conf.maxmemory == 0 ||
-        (double)evict_lasting_bytes(ks) + (double)further_bytes <= HEADROOM_AT * (double)ks->conf.maxmemory ||
+        (double)evict_lasting_bytes(ks) + (double)further_bytes <= HEADROOM_AT * (double)evict_limit(ks) ||
         (further_bytes == 0 && keyspace_count_slots(ks, &im->move.slots) == 0))
         return true;
     end_as(im, IMPORT_REFUSED, "an automatic move may not fill the target beyond %.0f %% of maxmemory",

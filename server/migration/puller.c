@@ -113,8 +113,8 @@ bool puller_fits(const struct migration_parts *parts, uint64_t bytes, int64_t re
                  struct memory_shortage *shortage) {
     const struct keyspace *ks = parts->keyspace;
     uint64_t machine = limits_memory_bytes(parts->io), limit = machine - machine / 16;
-    shortage->by_option = ks->conf.maxmemory && ks->conf.maxmemory < limit;
-    if (shortage->by_option) limit = ks->conf.maxmemory;
+    shortage->by_option = ks->conf.maxmemory && evict_limit(ks) < limit;
+    if (shortage->by_option) limit = evict_limit(ks);
     int64_t used = ks->account->used - (int64_t)evict_uncounted_bytes(ks) - reclaimable;
     uint64_t available = used < 0 ? limit : (uint64_t)used < limit ? limit - (uint64_t)used : 0;
     num_format_memory_human(shortage->needed, bytes);

@@ -195,6 +195,11 @@ tests:
     input_series:
       - {series: 'redis_memory_used_bytes{job="torc-server",instance="a"}', values: 95x30}
       - {series: 'redis_memory_max_bytes{job="torc-server",instance="a"}', values: 200x30}
+      - {series: 'redis_memory_used_bytes{job="torc-server",instance="borrower"}', values: 150x30}
+      - {series: 'redis_memory_max_bytes{job="torc-server",instance="borrower"}', values: 100x30}
+      - {series: 'torc_machine_used_memory{job="torc-server",instance="borrower"}', values: 160x30}
+      - {series: 'torc_machine_maxmemory{job="torc-server",instance="borrower"}', values: 300x30}
+      - {series: 'redis_instance_info{job="torc-server",instance="borrower",maxmemory_policy="noeviction"}', values: 1x30}
       - {series: 'redis_instance_info{job="torc-server",instance="a",maxmemory_policy="noeviction"}', values: 1x30}
     alert_rule_test: [{eval_time: 30m, alertname: TorcMemoryNearLimit, exp_alerts: []}]
 

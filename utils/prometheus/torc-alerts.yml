@@ -206,7 +206,7 @@ groups:
 
       - alert: TorcMemoryNearLimit
         expr: >-
-          redis_memory_used_bytes / (redis_memory_max_bytes > 0) > 0.9
+          (torc_machine_used_memory / torc_machine_maxmemory or redis_memory_used_bytes / (redis_memory_max_bytes > 0)) > 0.9
           and on (job, instance) redis_instance_info{maxmemory_policy="noeviction"}
         for: 5m
         labels: {severity: warning}

@@ -9,6 +9,7 @@
 #include "proxy/commands/stats/shard_info.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/metrics/info_memory.h"
 #include "common/metrics/info_text.h"
 #include "proxy/commands/fanout/gather.h"
 #include "proxy/commands/stats/shard_fields.h"
@@ -182,7 +183,7 @@ static void add_reply(struct shard_info *info, struct source *source, struct sli
     add_databases(info, token.text);
     add_indexes(info, token.text);
     double used = (double)info_text_int(token.text, "used_memory"),
-           limit = (double)info_text_int(token.text, "maxmemory");
+           limit = (double)info_memory_limit(token.text);
     if (limit > 0 && used / limit > info->fullest) info->fullest = used / limit;
 }
 

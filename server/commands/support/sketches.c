@@ -31,7 +31,7 @@ static bool fits(const void *owner, uint64_t bytes) {
     if (ks->machine_bytes == 0) return bytes <= SIMULATED_BYTES_MAX;
     /* What another server has accepted is not refused, as with all other writes. */
     if (call->flags & CALL_REPLAYED) return true;
-    uint64_t used = (uint64_t)num_clamp(evict_lasting_bytes(ks), 0, INT64_MAX), limit = ks->conf.maxmemory;
+    uint64_t used = (uint64_t)num_clamp(evict_lasting_bytes(ks), 0, INT64_MAX), limit = evict_limit(ks);
     if (limit == 0 || limit > ks->machine_bytes || (call->session->flags & SESSION_IMPORTS))
         return used + bytes <= ks->machine_bytes;
     bool evicts_any_key =

@@ -43,9 +43,14 @@ int64_t evict_lasting_bytes(const struct keyspace *ks) {
 
 static uint64_t excess_beyond(const struct keyspace *ks, size_t margin) {
     if (ks->conf.maxmemory == 0) return 0;
-    int64_t used = evict_lasting_bytes(ks) - (int64_t)margin;
-    if (used < 0 || (uint64_t)used <= ks->conf.maxmemory) return 0;
-    return (uint64_t)used - ks->conf.maxmemory;
+    int64_t used = evict_lasting_bytes(ks);
+    if (ks->lent) {
+        if (likely(used <= (int64_t)ks->lent->claim_bytes)) return 0;
+        ks->lent->extend(ks->lent); /* which may end the lending */
+    }
+    uint64_t limit = ks->lent ? ks->lent->claim_bytes : ks->conf.maxmemory;
+    used -= (int64_t)margin;
+    return used < 0 || (uint64_t)used <= limit ? 0 : (uint64_t)used - limit;
 }
 
 static uint64_t present_excess(const struct keyspace *ks) {

@@ -4,6 +4,17 @@
 
 #include "server/keyspace/keyspace.h"
 
+/* The limit of a server that lends and borrows memory (server/lending). */
+struct lent_limit {
+    uint64_t claim_bytes;     /* it may use this much without asking */
+    uint64_t reachable_bytes; /* and could get this much, if the other servers stay as they are */
+    void (*extend)(struct lent_limit *limit); /* raises the claim above what is used, if there is room */
+};
+/* What the data must fit into: maxmemory, unless memory is lent. 0: there is no limit. */
+static inline uint64_t evict_limit(const struct keyspace *ks) {
+    return ks->lent ? ks->lent->reachable_bytes : ks->conf.maxmemory;
+}
+
 /* Some of used_memory must not count towards maxmemory:
  * - Memory that eviction itself makes grow. Each evicted key adds a DEL to the journal and the replication
  *   stream, and perhaps a message for clients. If that counted, each eviction would cause the next one, until

@@ -31,7 +31,7 @@ static struct wait *oldest_of_kind(struct wait *oldest) {
 bool task_step(struct keyspace *ks) {
     struct wait *w = wait_rotate(&ks->tasks);
     if (w == NULL) return false;
-    if (ks->conf.maxmemory && evict_lasting_bytes(ks) > (int64_t)(ks->conf.maxmemory / 4 * 3))
+    if (ks->conf.maxmemory && evict_lasting_bytes(ks) > (int64_t)(evict_limit(ks) / 4 * 3))
         w = oldest_of_kind(w);
     struct task *task = w->owner;
     struct resp_mark before = resp_mark(&w->session->reply);

@@ -9,6 +9,7 @@
 #include "common/base/log.h"
 #include "common/service/limits.h"
 #include "common/service/process.h"
+#include "server/keyspace/background/evict.h"
 #include "server/keyspace/keyspace.h"
 
 #define MIB              ((uint64_t)1 << 20)
@@ -84,7 +85,7 @@ static void submit(struct memory_watch *w, uint64_t purge_bytes) {
 }
 
 static bool exceeds_maxmemory(const struct memory_watch *w) {
-    uint64_t limit = w->keyspace->conf.maxmemory, used = (uint64_t)w->keyspace->account->used;
+    uint64_t limit = evict_limit(w->keyspace), used = (uint64_t)w->keyspace->account->used;
     if (limit == 0) return false;
     if (used > limit) limit = used;
     return process_resident_bytes() > w->empty_rss_bytes + limit + limit / PURGE_OVER_SHARE;

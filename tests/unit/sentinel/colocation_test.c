@@ -228,6 +228,17 @@ static void test_a_growing_set_uses_all_shards(void **state) {
     assert_int_equal(choose(queues), OBSTACLE_RETURN);
 }
 
+static void test_relief_leaves_a_machine_that_shares_its_memory(void **state) {
+    for (unsigned i = 0; i < SHARDS; i++)
+        shards[i] = (struct shard_facts){.max_bytes = 100 * MB, .lends = true};
+    shards[0].used_bytes = shards[0].other_bytes = 40 * MB;
+    assert_int_equal(relief_target(&record, shards, 0), SLOT_MAP_NONE);
+    record_primary(&record.groups[2])->host[strlen("127.0.0.")] = '2';
+    assert_int_equal(relief_target(&record, shards, 0), 2);
+    shards[2].other_bytes = 80 * MB;
+    assert_int_equal(relief_target(&record, shards, 0), SLOT_MAP_NONE);
+}
+
 static void test_relief_moves_a_range_and_spares_light_sets(void **state) {
     place("1,5001", 0, COLOCATION_CROSSING);
     for (unsigned slot = 0; slot < 5000; slot++)
@@ -345,6 +356,7 @@ int main(void) {
                                        TEST(test_a_shared_slot_blocks_no_set),
                                        TEST(test_a_growing_set_uses_all_shards),
                                        TEST(test_relief_moves_a_range_and_spares_light_sets),
+                                       TEST(test_relief_leaves_a_machine_that_shares_its_memory),
                                        TEST(test_no_relief_that_would_not_help),
                                        TEST(test_relief_returns_a_slot_once),
                                        TEST(test_a_slot_returns_only_after_a_day),

@@ -1,0 +1,16 @@
+/* What a change of the file means for a server that can borrow memory (server/lending). */
+#ifndef TORC_CTL_APPLY_LOANS_H
+#define TORC_CTL_APPLY_LOANS_H
+
+#include "ctl/apply/plan.h"
+
+enum loan_verdict {
+    LOAN_IRRELEVANT, /* the server's own maxmemory decides */
+    LOAN_COVERED,    /* its machine's data fits into the new shares */
+    LOAN_STRANDED,   /* it has a loan, and its group gets a server on another machine, which cannot borrow */
+};
+
+/* a->link is connected to the server `p`, whose maxmemory is to be `share_bytes`. */
+enum loan_verdict loans_judge(struct apply *a, const struct layout_process *p, int64_t share_bytes);
+
+#endif
