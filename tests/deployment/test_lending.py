@@ -3,6 +3,7 @@ import concurrent.futures
 import itertools
 import os
 import re
+import shutil
 import signal
 
 import pytest
@@ -193,3 +194,15 @@ def test_colocated_queues_fill_the_machine(sandbox):
     for _ in range(int(0.7 * TOTAL) // (3 * VALUE_BYTES)):
         push(os.urandom(VALUE_BYTES))
     assert count_keys() == 4
+
+
+def test_a_new_deployment_takes_a_backup_whose_keys_are_on_one_shard(sandbox):
+    _, machine = deploy(sandbox)
+    fill(machine, "b", as_keys=True)
+    count = machine.client().dbsize()
+    machine.ctl("backup", sandbox.folder / "backup")
+    machine.ctl("down")
+    shutil.rmtree(machine.folder)
+    machine.ctl("up", "--new", "--detach")
+    machine.ctl("--yes", "restore", sandbox.folder / "backup")
+    assert machine.client().dbsize() == count > 0.7 * TOTAL / VALUE_BYTES
