@@ -286,10 +286,10 @@ static void commit_when_safe(struct batch *b) {
 
 /* --- execution --- */
 
-static void retry_undone(struct batch *b) {
+static void retry_undone(struct batch *b, int64_t run_us) {
     struct coordinator *c = b->coordinator;
     struct txn_request *r = first_request(b);
-    bool goes_on = discovery_prepare_retry(&c->line, r, c->links);
+    bool goes_on = discovery_prepare_retry(&c->line, r, c->links, run_us);
     if (goes_on) list_remove(&r->link);
     set_stage(b, BATCH_QUEUED);
     abort_batch(b);
@@ -318,9 +318,11 @@ static bool ask(struct batch *b) {
 }
 
 static void execute(void *batch) {
+    const struct coordinator *c = ((struct batch *)batch)->coordinator;
+    int64_t began_us = elapsed_us(c);
     batch_receipts_refuse_fenced(batch);
     if (!batch_execute(batch)) {
-        if (!ask(batch)) retry_undone(batch);
+        if (!ask(batch)) retry_undone(batch, elapsed_us(c) - began_us);
         return;
     }
     list_remove(&first_request(batch)->in_line);

@@ -5,10 +5,12 @@
 
 #define ATTEMPTS_MAX 64
 #define ATTEMPT_US   1000000 /* at least so much is left for each attempt */
+#define RUN_FACTOR   4       /* and this multiple of the last run, to lock the keys that it has found */
 #define WAITING_US   3000000 /* then a request no longer waits for its turn */
 
-static void extend_deadline(struct txn_request *r) {
-    int64_t earliest_us = io_now_us(r->parts->io) + ATTEMPT_US;
+/* The turn's time is from before the run. */
+static void extend_deadline(struct txn_request *r, int64_t run_us) {
+    int64_t earliest_us = io_now_us(r->parts->io) + run_us + ATTEMPT_US + RUN_FACTOR * run_us;
     if (r->deadline_us < earliest_us) r->deadline_us = earliest_us;
 }
 
@@ -26,7 +28,7 @@ static void fail_without_end(struct txn_request *r) {
     buf_deinit(&error);
 }
 
-bool discovery_prepare_retry(struct link *line, struct txn_request *r, struct links *links) {
+bool discovery_prepare_retry(struct link *line, struct txn_request *r, struct links *links, int64_t run_us) {
     const char *error = NULL;
     if (r->session == NULL) return false;
     if (!work_missed_keys(r->work))
@@ -37,7 +39,7 @@ bool discovery_prepare_retry(struct link *line, struct txn_request *r, struct li
         fail_without_end(r);
     if (r->session == NULL) return false;
     if (!list_linked(&r->in_line)) list_append(line, &r->in_line);
-    extend_deadline(r);
+    extend_deadline(r, run_us);
     return true;
 }
 
@@ -47,7 +49,7 @@ bool discovery_waits(struct link *line, struct txn_request *r) {
     for (struct link *at = line->next; at != line && at != &r->in_line; at = at->next) {
         if (work_script_group(LIST_OWNER(at, struct txn_request, in_line)->work) != group) continue;
         if (!list_linked(&r->in_line)) list_append(line, &r->in_line);
-        extend_deadline(r);
+        extend_deadline(r, 0);
         return true;
     }
     return false;

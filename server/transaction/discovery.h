@@ -12,8 +12,9 @@
 
 /* `line` is the coordinator's list of the requests that take turns. */
 
-/* After an attempt that was undone. Prepares the next one, or answers the request and returns false. */
-bool discovery_prepare_retry(struct link *line, struct txn_request *r, struct links *links);
+/* After an attempt whose run took `run_us` and was undone. Prepares the next one, or answers the request and
+ * returns false. */
+bool discovery_prepare_retry(struct link *line, struct txn_request *r, struct links *links, int64_t run_us);
 /* Whether an earlier request has the turn. */
 bool discovery_waits(struct link *line, struct txn_request *r);
 

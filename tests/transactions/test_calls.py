@@ -1,6 +1,7 @@
 """Calls that go to the shard of a large value, and searches over all shards. The shard c coordinates a request that names its key."""
 import concurrent.futures
 import json
+import time
 
 import pytest
 from lib import Deployment, ReplyError, wait_until
@@ -71,6 +72,17 @@ def test_a_value_is_copied_if_rounds_cost_more_or_lead_nowhere(sandbox):
     before = total(deployment, "transaction_call_rounds")
     assert client.eval("local stop = os.clock() + 0.2 repeat until os.clock() > stop " + chain, 2, a, c) == b"3000"
     assert total(deployment, "transaction_call_rounds") - before < 8
+
+
+def test_a_slow_script_gets_more_time_to_find_keys_and_to_lock_them(sandbox):
+    """In the first attempt the undeclared key seems absent, so the loop takes all the time that the script gets for finding keys."""
+    deployment, (a, b, c) = start(sandbox)
+    client = deployment.proxy.client()
+    client.set(a, "found")
+    script = "local stop = os.clock() + 0.3 repeat until os.clock() > stop local value = redis.call('get', ARGV[1]) repeat until value return value"
+    begun = time.monotonic()
+    assert client.eval(script, 2, b, c, a) == b"found"
+    assert time.monotonic() - begun > 2
 
 
 def test_a_call_stores_nothing_of_an_expired_value(sandbox):

@@ -24,11 +24,13 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#define LIBRARY_US       500000             /* time limit for loading a library */
-#define VM_BYTES_MIN     ((size_t)16 << 20) /* allowance beyond maxmemory, so a script can still free data */
-#define LOOK_AHEAD_US    100000 /* time that a script gets to find more keys after its trial has failed */
-#define SLICE_US         2000   /* time that a slow script gets in each turn */
-#define KEPT_REPLY_BYTES 1024
+#define LIBRARY_US        500000             /* time limit for loading a library */
+#define VM_BYTES_MIN      ((size_t)16 << 20) /* allowance beyond maxmemory, so a script can still free data */
+#define LOOK_AHEAD_US     100000 /* time that a script gets to find more keys after its trial has failed */
+#define LOOK_AHEAD_TIMES  8 /* or this multiple of its time so far, so that many keys take few attempts, */
+#define LOOK_AHEAD_US_MAX 2000000 /* up to this limit */
+#define SLICE_US          2000    /* time that a slow script gets in each turn */
+#define KEPT_REPLY_BYTES  1024
 
 /* --- init and deinit --- */
 
@@ -125,6 +127,11 @@ static void on_alarm(void *owner) {
 static void interrupt_after(struct runner *r, uint64_t now, int64_t us) {
     r->due = now + cycles_of_us(us);
     if (r->alarm.made && !(r->alarm_set && r->rings_at <= r->due)) set_alarm(r, us);
+}
+
+static int64_t look_ahead_us(const struct runner *r) {
+    int64_t us = LOOK_AHEAD_TIMES * (int64_t)((double)(clock_cycles() - r->began) / clock_cycles_per_us());
+    return us < LOOK_AHEAD_US ? LOOK_AHEAD_US : us < LOOK_AHEAD_US_MAX ? us : LOOK_AHEAD_US_MAX;
 }
 
 static int64_t busy_threshold_us(const struct runner *r) {
@@ -431,7 +438,7 @@ static void follow_failed_trial(struct runner *r, lua_State *L) {
         vm_clear_interrupt(r->vm, L, 1);
         vm_error(L, "The script is being undone");
     }
-    if (!r->looks_ahead) interrupt_after(r, clock_cycles(), LOOK_AHEAD_US);
+    if (!r->looks_ahead) interrupt_after(r, clock_cycles(), look_ahead_us(r));
     r->looks_ahead = true;
 }
 
