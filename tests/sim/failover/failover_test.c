@@ -171,6 +171,11 @@ static void a_crash_at_each_step_of_calls(void **state) {
     seeds_run(scenario_crossed_scripts, ACKS_AND_LEASES, CROSSED_CASES, NULL);
 }
 
+static void scripts_that_want_each_others_keys(void **state) {
+    skip_if_sanitized();
+    seeds_run_scenario(scenario_staggered_scripts, ACKS_AND_LEASES);
+}
+
 static void random_faults_with_a_standby_site(void **state) {
     skip_if_sanitized();
     seeds_run_scenario(any_two_sites, 0); /* twice the processes, and long waits */
@@ -322,6 +327,7 @@ int main(void) {
         cmocka_unit_test(random_faults_while_slots_move),
         cmocka_unit_test(random_faults_during_transfers),
         cmocka_unit_test(a_crash_at_each_step_of_calls),
+        cmocka_unit_test(scripts_that_want_each_others_keys),
         cmocka_unit_test(random_faults_with_a_standby_site),
         cmocka_unit_test(a_standby_takes_over),
         cmocka_unit_test(half_transfers_are_named),

@@ -363,22 +363,62 @@ static bool run_steps(struct world *w, const struct single_command scripts[2], u
     return true;
 }
 
-void scenario_crossed_scripts(uint64_t seed, int safeguards, struct world_result *result) {
-    struct world *w = create(1 + (seed - 1) / CROSSED_CASES, safeguards, 2, false);
-    struct single_command scripts[2] = {0}, checker = {0};
-    uint64_t step = seed * 7 % CROSSED_CASES / 2 + 1; /* so that a few seeds reach far apart */
+static struct world *create_with_lists(uint64_t seed, int safeguards, struct single_command *checker,
+                                       struct single_command scripts[2]) {
+    struct world *w = create(seed, safeguards, 2, false);
     transfers_restrict(w, 0, ALL_ACCOUNTS);
     transfers_keep_values(w);
-    client_start(&checker.client, w, &single_ops, 1000);
-    run_on_both_lists(w, &checker, "for i = 1, 2 do redis.call('RPUSH', KEYS[i], 'a-first-element') end");
-    for (int i = 0; i < 2; i++) {
-        snprintf(scripts[i].text, sizeof(scripts[i].text), "EVAL \"%s\" 1 %slist %slist %d", APPEND_SCRIPT,
-                 operator_hash_tag(w, i), operator_hash_tag(w, !i), i ? 10 : 1);
+    client_start(&checker->client, w, &single_ops, 1000);
+    run_on_both_lists(w, checker, "for i = 1, 2 do redis.call('RPUSH', KEYS[i], 'a-first-element') end");
+    for (int i = 0; i < 2; i++)
         client_start(&scripts[i].client, w, &single_ops, 1000);
+    return w;
+}
+
+/* The script declares the list of `shard`, and reaches for the other one. */
+static void send_script(struct world *w, struct single_command scripts[2], int shard) {
+    snprintf(scripts[shard].text, sizeof(scripts[shard].text), "EVAL \"%s\" 1 %slist %slist %d",
+             APPEND_SCRIPT, operator_hash_tag(w, shard), operator_hash_tag(w, !shard), shard ? 10 : 1);
+    scripts[shard].reply_type = 0;
+}
+
+void scenario_staggered_scripts(uint64_t seed, int safeguards, struct world_result *result) {
+    struct single_command scripts[2] = {0}, checker = {0};
+    struct world *w = create_with_lists(seed, safeguards, &checker, scripts);
+    for (int first = 0; first < 2; first++) {
+        bool overlaps = true;
+        for (uint64_t steps = 0; overlaps && w->failure[0] == 0; steps++) {
+            send_script(w, scripts, first);
+            overlaps = run_steps(w, scripts, steps); /* the other one still has its last reply */
+            send_script(w, scripts, !first);
+            await_reply(w, &scripts[0]);
+            await_reply(w, &scripts[1]);
+            run_on_both_lists(w, &checker, COMPARE_SCRIPT);
+            if (scripts[0].reply_type != ':' || scripts[1].reply_type != ':' || checker.number != 10 + 1)
+                world_fail(w, "scripts that begin %d steps apart do not both run once", (int)steps);
+            if (!overlaps && steps < 8) world_fail(w, "a script takes too few steps to have sent calls");
+            run_on_both_lists(w, &checker, "for i = 1, 2 do redis.call('LTRIM', KEYS[i], 0, 0) end");
+        }
     }
+    world_destroy(w, result->failure);
+}
+
+static void restart_primary(struct world *w, int shard) {
+    int primary = world_primary(w, shard);
+    world_stop_server(w, primary, END_POWER);
+    world_start_server(w, primary);
+}
+
+void scenario_crossed_scripts(uint64_t seed, int safeguards, struct world_result *result) {
+    struct single_command scripts[2] = {0}, checker = {0};
+    uint64_t pass = (seed - 1) / CROSSED_CASES;
+    struct world *w = create_with_lists(1 + pass / 2, safeguards, &checker, scripts);
+    uint64_t step = seed * 7 % CROSSED_CASES / 2 + 1; /* so that a few seeds reach far apart */
+    send_script(w, scripts, 0);
+    send_script(w, scripts, 1);
     if (run_steps(w, scripts, step)) {
         if (step == CROSSED_CASES / 2) world_fail(w, "the scripts take more steps than there are cases");
-        kill_primary(w, (int)(seed % 2));
+        (pass % 2 ? restart_primary : kill_primary)(w, (int)(seed % 2));
     } else if (scripts[0].reply_type != ':' || scripts[1].reply_type != ':' ||
                w->servers[world_primary(w, 0)].server->transactions.stats.rounds < 2) {
         world_fail(w, "without any fault, a script fails or sends no calls");

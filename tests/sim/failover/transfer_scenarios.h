@@ -35,9 +35,11 @@ void scenario_inquiry_at_deposed_primary(uint64_t seed, int safeguards, struct w
  */
 void scenario_blocked_during_handover(uint64_t seed, int safeguards, struct world_result *result);
 /* Two scripts begin on different shards, and each calls the other's list. A seed kills one of the primaries
- * at one step, and CROSSED_CASES seeds in a row cover both at every step. Further seeds have other timings.
- */
+ * at one step, and CROSSED_CASES seeds in a row cover both at every step. In the next such pass it loses
+ * power and restarts at once. Further passes have other timings. */
 #define CROSSED_CASES 80
 void scenario_crossed_scripts(uint64_t seed, int safeguards, struct world_result *result);
+/* The same scripts without a fault. Either begins at each step of the other, and both must succeed. */
+void scenario_staggered_scripts(uint64_t seed, int safeguards, struct world_result *result);
 
 #endif
