@@ -1,10 +1,12 @@
 """Real applications in their default configuration, which are told nothing but the address of a deployment's proxy."""
+import os
 import pathlib
 import sys
 
 import pytest
 
 from lib import ROOT, javascript, wait_until
+from lib.scaling import start_cluster
 from lib.shards import assert_shards_were_crossed, start_shards
 
 HERE = pathlib.Path(__file__).parent
@@ -22,7 +24,7 @@ def start(deployment, kind, *command):
     return deployment.sandbox.spawn(kind, *command, env=env, cwd=deployment.sandbox.folder)
 
 
-def assert_succeeds(deployment, client, worker=None):
+def assert_succeeds(deployment, client, worker=None, timeout_s=120):
     """The client checks the results itself. A worker may retry for ever after an error, so its log is watched too."""
     def refusals():
         return [line for process in (client, worker) if process for line in process.log().splitlines() if "CROSSSLOT" in line][:3]
@@ -31,7 +33,7 @@ def assert_succeeds(deployment, client, worker=None):
         assert not worker or worker.is_running(), "the worker has exited"
         return not client.is_running() or refusals()
 
-    wait_until(has_ended, client.name + " has finished", timeout_s=120)
+    wait_until(has_ended, client.name + " has finished", timeout_s)
     status = None if client.is_running() else client.wait()
     assert not refusals()
     assert status == 0, client.log()
@@ -56,6 +58,12 @@ def test_rq(deployment):
     """Two queues, a job that depends on another, and a failed job that is queued again."""
     worker = start(deployment, "worker", sys.executable, "-c", "import rq_app; rq_app.work()")
     assert_succeeds(deployment, start(deployment, "client", sys.executable, "-c", "import rq_app; rq_app.main()"), worker)
+    assert_shards_were_crossed(deployment)
+
+
+@pytest.mark.skipif("DRAMATIQ_PYTHON" not in os.environ, reason="Debian has no Dramatiq: set DRAMATIQ_PYTHON to a Python that has it")
+def test_dramatiq_with_a_killed_worker(deployment):
+    assert_succeeds(deployment, start(deployment, "client", os.environ["DRAMATIQ_PYTHON"], HERE / "dramatiq_app.py"))
     assert_shards_were_crossed(deployment)
 
 
@@ -85,9 +93,9 @@ def test_laravel(deployment, part):
     assert_shards_were_crossed(deployment)
 
 
-def run_script(deployment, path, **env):
+def run_script(deployment, path, timeout_s=120, **env):
     script = javascript.start_script(deployment.sandbox, path, {"TORC_PORT": str(deployment.proxy.port), "TORC_PROXIED": "1", **env})
-    assert_succeeds(deployment, script)
+    assert_succeeds(deployment, script, timeout_s=timeout_s)
 
 
 @pytest.mark.usefixtures("npm_packages")
@@ -108,3 +116,15 @@ def test_scripts_that_make_up_keys(deployment, path):
 def test_bullmq_with_one_pin(deployment):
     pin_prefix(deployment, "bull:")
     run_script(deployment, SCRIPTS / "bullmq.js", TORC_UNTAGGED="1")
+
+
+@pytest.mark.usefixtures("npm_packages")
+def test_bullmq_with_100000_waiting_jobs(sandbox, shards):
+    deployment = start_cluster(sandbox, ["shard%d" % i for i in range(shards)], automatic_moves=True)
+    run_script(deployment, HERE / "bullmq_backlog.js", timeout_s=400)
+    assert_shards_were_crossed(deployment)
+
+
+@pytest.mark.usefixtures("npm_packages")
+def test_aedes_with_two_brokers(deployment):
+    run_script(deployment, HERE / "aedes_app.js")
