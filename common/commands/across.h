@@ -60,7 +60,7 @@ struct effect_command {
 /* The keys that a command may use although no argument names them. */
 enum unnamed_keys {
     UNNAMED_NONE,
-    UNNAMED_LINKED,    /* those that its keys' values name, in the same slots */
+    UNNAMED_LINKED,    /* those that its keys' values name */
     UNNAMED_BACKLINKS, /* the same, of which it changes only their links to its key */
     UNNAMED_SCRIPT,    /* those of a script's commands */
     UNNAMED_SEARCH,    /* any key or index of any shard */
@@ -145,5 +145,9 @@ struct effect_sink {
  * Call it right after the command has run. `element` is what its handler has noted, or NULL. */
 void command_split_effect(const struct command_words *record, int databases, const struct slice *element,
                           const struct effect_sink *sink);
+
+static inline bool command_follows_links(const struct command_spec *spec) {
+    return spec->across->unnamed == UNNAMED_LINKED || spec->across->unnamed == UNNAMED_BACKLINKS;
+}
 
 #endif

@@ -53,6 +53,7 @@ static bool is_key_alias(const struct item *first, struct slice name) {
 /* How many arguments are keys, from the first on: INT32_MAX for all, or -1 if the command needs a trial. */
 static int count_keys(const struct command_spec *spec) {
     if (spec == NULL || spec->sub_count || spec->across->has_patterns || spec->across->database_at) return -1;
+    if (command_follows_links(spec)) return -1;
     if (spec->id == CMD_TIME || spec->id == CMD_PUBLISH) return 0;
     if (spec->first_key != 1 || spec->key_step != 1 || spec->last_key < -1 || spec->across->refused ||
         (spec->flags & COMMAND_MOVABLEKEYS) || command_has_slot_without_key(spec))

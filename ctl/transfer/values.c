@@ -29,14 +29,14 @@ uint64_t values_digest(const struct entry *e) {
     return value_digest_end(&digest, 0, SLICE(""), entry_type(e), ENTRY_NO_DEADLINE);
 }
 
-/* Refuses to part a key from one that it writes to, and names the pin that helps. */
+/* Without cluster mode, it refuses to part a key from one that it writes to, and names the pin that helps. */
 static bool check_links(const struct shards *to, const struct rdb_key *key) {
     const struct link_ops *links = &type_of(key->entry)->links;
     struct slice name = entry_key(key->entry), other;
     for (size_t i = 0; links->destination && links->destination(key->entry, i, &other); i++) {
         unsigned slot = pins_slot(&to->pins, key->db_index, name),
                  its = pins_slot(&to->pins, key->db_index, other);
-        if (to->all->cluster_mode ? slot == its : to->owner[slot] == to->owner[its]) continue;
+        if (to->all->cluster_mode || to->owner[slot] == to->owner[its]) continue;
         struct buf pin = {0};
         pin_print_for_both(key->db_index, name, other, &pin);
         ctl_error(to->ctl,

@@ -180,7 +180,9 @@ struct client {
         int64_t place;
         bool is_set, is_queued;              /* the script is in flight; it is in the open MULTI */
         char unknown_digest[SHA1_HEX_CHARS]; /* begins with 0: none */
-    } barrier;                               /* routing/script_barrier.h */
+        uint8_t series_kinds; /* of the time-series commands in flight, unless a script is too */
+        uint64_t series_key;  /* the hash of the latest one's key */
+    } barrier;                /* routing/script_barrier.h */
     struct outlet out;
     struct resp_parser parser;
     struct large_arg *large_arg; /* held; large arguments of the current command, newest first */

@@ -96,7 +96,7 @@ static struct request *request_for(const struct way *way, uint32_t place) {
         r->spans = true;
         r->flags |= REQUEST_NEEDS_SHARE | (may_pipeline_span(way) ? 0 : REQUEST_RUNS_ALONE);
     }
-    if (unlikely(way->spec->acl & ACL_SCRIPTING)) {
+    if (unlikely(way->spec->acl & (ACL_SCRIPTING | ACL_TIMESERIES))) {
         r->flags |= REQUEST_NEEDS_SHARE | (scripts_runs(way->spec) ? REQUEST_RUNS_SCRIPT : 0);
         if (scripts_applies(way->spec)) r->ops = &scripts_ops;
     }
@@ -605,7 +605,7 @@ static bool must_wait(const struct way *way) {
         scripts_wait(way->client, way->spec, way->argv, transaction_queues(c)))
         return true;
     if (unlikely(c->barrier.is_set) && !is_queued(way) && way->spec->id != CMD_MULTI &&
-        script_barrier_holds(way->client, destination(way)))
+        script_barrier_holds(way->client, way->spec, way->argv, way->argc, destination(way)))
         return true;
     if (unlikely(c->tracker != NULL) && tracking_waits(way->client)) return true;
     if ((fresh_reads_apply(c) || unlikely(c->fresh != NULL)) &&
@@ -781,8 +781,8 @@ bool dispatch(struct client *c, const struct resp_command *command, struct slice
         heat_sample(commands_of(c), c->db, way.spec, way.argv, way.argc);
     if (unlikely(c->clients->hot_cache_is_on)) hot_cache_observe(c, way.spec, way.argv, way.argc);
     if (way.spec->acl & (ACL_LIST | ACL_SORTEDSET)) recovery_note_command(c, way.spec);
-    if (unlikely(way.spec->acl & ACL_SCRIPTING || c->barrier.is_queued))
-        script_barrier_note(c, way.spec, way.argv, destination(&way),
+    if (unlikely(way.spec->acl & (ACL_SCRIPTING | ACL_TIMESERIES) || c->barrier.is_queued))
+        script_barrier_note(c, way.spec, way.argv, way.argc, destination(&way),
                             transaction_queues(c) && way.spec->id != CMD_EXEC);
     if (unlikely(!c->is_admitted)) {
         route_queued(&way);

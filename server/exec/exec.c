@@ -12,6 +12,7 @@
 #include "common/metrics/hot_keys.h"
 #include "server/exec/exec_int.h"
 #include "server/exec/halt.h"
+#include "server/exec/linked_keys.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/request/unit.h"
 #include "server/keyspace/request/waiting.h"
@@ -42,6 +43,7 @@ struct exec *exec_create(struct keyspace *ks, const struct exec_conf *conf) {
     commit_gate_init(&x->gate);
     durability_init(&x->durability, ks);
     ks->unit.report_unnamed = note_unnamed;
+    ks->unit.reach = linked_keys_reach;
     ks->unit.report_owner = x;
     yield_init(&x->yield);
     members_init(x);
@@ -57,6 +59,7 @@ void exec_destroy(struct exec **x) {
     yield_deinit(&(*x)->yield);
     stats_deinit(*x);
     (*x)->keyspace->unit.report_unnamed = NULL;
+    (*x)->keyspace->unit.reach = NULL;
     trials_deinit(&(*x)->trials);
     mem_free((*x)->gone_listeners);
     buf_deinit(&(*x)->command_replies[0]);

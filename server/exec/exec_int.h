@@ -70,6 +70,8 @@ struct trials {
     int64_t wanted_until_ms;
     bool (*test)(void *owner, const struct command_spec *spec, const struct slice *argv);
     void *test_owner;
+    bool (*coordinate)(void *owner, struct call *call);
+    void *coordinator;
 };
 void trials_deinit(struct trials *t);
 
@@ -260,5 +262,10 @@ uint64_t multi_exec_flags(const struct session *s, uint64_t exec_flags);
 
 /* --- stats.c --- */
 void stats_deinit(struct exec *x);
+
+/* Without cluster mode: whether the session's proxy, if any, sends both keys to one server under every map.
+ */
+bool exec_proxy_keeps_together(const struct exec *x, const struct session *s, int db, struct slice a,
+                               struct slice b);
 
 #endif

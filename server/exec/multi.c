@@ -8,6 +8,7 @@
 #include "common/base/num.h"
 #include "common/commands/across.h"
 #include "server/exec/exec_int.h"
+#include "server/exec/linked_keys.h"
 #include "server/exec/trials.h"
 #include "server/keyspace/request/keys.h"
 #include "server/keyspace/request/watch.h"
@@ -24,7 +25,8 @@ struct multi_state {
     uint64_t command_flags; /* of all of them */
     uint64_t lacking_flags; /* that one of them has not */
     bool scripts;           /* some may run a script */
-    int db_index;           /* the database that is selected after the last of them */
+    bool follows_links;
+    int db_index; /* the database that is selected after the last of them */
 };
 
 static void note_select(struct multi_state *m, const struct call *call) {
@@ -56,6 +58,7 @@ void multi_queue(struct call *call) {
     m->command_flags |= call->command_flags;
     m->lacking_flags |= ~call->command_flags;
     m->scripts |= (call->spec->acl & ACL_SCRIPTING) != 0;
+    m->follows_links |= command_follows_links(call->spec);
 }
 
 /* What one command needs or does, all of them do; what allows it to run in a state of the server, all must
@@ -160,14 +163,15 @@ static void refuse_queued(struct exec *x, struct call *call, const char *error) 
 
 /* The proxy queues commands for all keys or for the server only while there is one shard. They cannot be
  * undone, so an EXEC with them is refused if its scripts need a trial after all. */
-static bool begin_trial(struct exec *x, const struct call *call, const struct multi_state *m) {
+static bool begin_trial(struct exec *x, const struct call *call, const struct multi_state *m,
+                        bool has_links) {
     bool is_needed = false, can_undo = true;
     if (!exec_wants_trial(call)) return false;
     for (const struct queued *q = m->commands; q < m->commands + m->count; q++) {
         is_needed = is_needed || exec_may_use_undeclared_keys(x, q->spec, q->argv);
         can_undo &= !q->spec->across->writes_all_keys && q->spec->id != CMD_SELECT;
     }
-    if (!is_needed) return false;
+    if (!is_needed && !(has_links && can_undo)) return false;
     exec_trial_begin(x);
     if (!can_undo)
         exec_trial_stop(x,
@@ -193,6 +197,8 @@ static void cmd_exec(struct call *call) {
         return;
     }
     struct multi_state *m = s->multi;
+    bool has_links =
+        unlikely(m->follows_links) && exec_wants_trial(call) && linked_keys_request_may_leave_slot(call);
     s->multi = NULL;
     multi_discard(call->keyspace,
                   s); /* watches end before the commands run: they must not spoil themselves */
@@ -202,7 +208,7 @@ static void cmd_exec(struct call *call) {
     uint64_t journal_before = unit->journal_position, stream_before = unit->stream_position,
              began = x->cycles;
     unit_exec_begin(call->keyspace);
-    bool on_trial = unlikely(m->scripts) && begin_trial(x, call, m);
+    bool on_trial = unlikely(m->scripts || has_links) && begin_trial(x, call, m, has_links);
     for (size_t i = 0; i < m->count && !(on_trial && call->keyspace->trial->stopped); i++) {
         struct call queued = queued_call(call, &m->commands[i]);
         /* DEBUG LOADAOF replies later, which fits only at the end of the array. */

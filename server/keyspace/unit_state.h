@@ -5,7 +5,9 @@
 #include "common/base/buf.h"
 #include "server/value/events.h"
 
+struct call;
 struct database;
+struct key_link;
 
 /* One change, in the order in which they happened. `key` is valid during the call-back. */
 struct change {
@@ -78,7 +80,8 @@ struct unit {
     /* Keys that were opened by key_open_unnamed. Each is reported once the unit's records have their
      * positions. */
     struct buf unnamed;
-    void (*report_unnamed)(void *owner, struct slice key); /* may be NULL */
+    void (*report_unnamed)(void *owner, struct slice key);                      /* may be NULL */
+    bool (*reach)(void *owner, struct call *call, const struct key_link *link); /* see request/linked.h */
     void *report_owner;
 };
 

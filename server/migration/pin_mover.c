@@ -145,13 +145,6 @@ static void end_failed_import(struct pin_mover *m) {
 static bool fetch(struct pin_mover *m) {
     bool awaits_abort = m->failure[0] && m->change.stage == PIN_STAGE_COPY;
     if (awaits_abort || !survey(m, SURVEY_CLEAR) || io_now_us(m->parts->io) < m->retry_us) return false;
-    if (m->survey->parted.len && m->change.stage == PIN_STAGE_COPY) {
-        snprintf(m->failure, sizeof(m->failure),
-                 "has a compaction rule %s, whose keys would get different slots. Keep both under one pin, "
-                 "or delete the rule",
-                 buf_cstr(&m->survey->parted));
-        return false;
-    }
     if (m->import == NULL) m->import = pin_import_create(m->survey, &m->closing);
     if (pin_import_failure(m->import)) end_failed_import(m);
     if (m->import == NULL || !pin_import_is_complete(m->import)) return false;

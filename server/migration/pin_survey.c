@@ -5,37 +5,10 @@
 
 #define WORK_US       1000
 #define VALUE_SAMPLES 8
-#define SHOWN_MAX     60 /* bytes of a key in a reason */
 
 bool pin_survey_owns(const struct pin_survey *s, unsigned slot) {
     const struct guard *g = s->parts->guard;
     return g->group && g->record.owner && g->record.owner[slot] == g->group - g->record.groups;
-}
-
-static bool share_slot(const struct pins *pins, int db, struct slice a, struct slice b) {
-    return pins_slot(pins, db, a) == pins_slot(pins, db, b);
-}
-
-/* `e` may be NULL. */
-static void check_destinations(struct pin_survey *s, int db, const struct entry *e) {
-    if (e == NULL || !value_has_links(e)) return;
-    struct slice name = entry_key(e), other;
-    for (size_t i = 0; s->parted.len == 0 && type_of(e)->links.destination(e, i, &other); i++) {
-        if (!share_slot(&s->before, db, name, other) || share_slot(&s->after, db, name, other)) continue;
-        buf_append_str(&s->parted, "from ");
-        buf_append_quoted(&s->parted, name.ptr, name.len < SHOWN_MAX ? name.len : SHOWN_MAX);
-        buf_append_str(&s->parted, " to ");
-        buf_append_quoted(&s->parted, other.ptr, other.len < SHOWN_MAX ? other.len : SHOWN_MAX);
-    }
-}
-
-/* The search does not visit a source that keeps its slot. */
-static void check_links(struct pin_survey *s, const struct database *db, const struct entry *e) {
-    struct slice source = type_of(e)->links.source(e);
-    check_destinations(s, db->number, e);
-    if (source.ptr && !share_slot(&s->after, db->number, source, entry_key(e)))
-        check_destinations(s, db->number,
-                           database_find(db, source, hash_slice(&db->keyspace->secret, source)).entry);
 }
 
 static void take_key(void *survey, struct database *db, unsigned slot, struct entry *e) {
@@ -46,7 +19,6 @@ static void take_key(void *survey, struct database *db, unsigned slot, struct en
         return;
     }
     if (s->kind == SURVEY_CLEAN) return;
-    if (value_has_links(e)) check_links(s, db, e);
     key_names_add(&s->listed, db->number, name);
     s->listed_hidden += database_hides(db, slot);
     unsigned from = pins_slot(&s->before, db->number, name), to = pins_slot(&s->after, db->number, name);
@@ -98,7 +70,6 @@ void pin_survey_destroy(struct pin_survey **s) {
     if (*s == NULL) return;
     buf_deinit(&(*s)->hidden);
     buf_deinit(&(*s)->listed);
-    buf_deinit(&(*s)->parted);
     mem_free_sized(*s, sizeof(**s));
     *s = NULL;
 }

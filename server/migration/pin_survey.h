@@ -24,7 +24,6 @@ struct pin_survey {
 
     struct buf listed; /* a key list */
     uint64_t listed_hidden;
-    struct buf parted; /* "from a to b": the first rule whose keys would lose their common slot */
     /* The listed keys that this shard gives to others. */
     uint64_t leaving_keys;
     struct slot_set old_slots, new_slots;

@@ -52,6 +52,15 @@ bool key_list_has_lock(const struct key_list *list, const struct keyspace *ks) {
     return false;
 }
 
+enum link_span key_list_link_span(const struct key_list *list, struct keyspace *ks) {
+    enum link_span widest = LINKS_NONE;
+    for (size_t i = 0; i < list->count; i++) {
+        enum link_span span = linked_keys_span(ks, list->keys[i].db, list->keys[i].name);
+        if (span > widest) widest = span;
+    }
+    return widest;
+}
+
 bool admission_owns_keys(struct keyspace *ks, const struct key_list *list) {
     for (size_t i = 0; i < list->count; i++) {
         const struct txn_key *key = &list->keys[i];

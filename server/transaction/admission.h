@@ -6,6 +6,7 @@
 #ifndef TORC_TRANSACTION_ADMISSION_H
 #define TORC_TRANSACTION_ADMISSION_H
 
+#include "server/exec/linked_keys.h"
 #include "server/keyspace/state/txn_records.h"
 #include "server/transaction/parts.h"
 
@@ -21,6 +22,7 @@ void key_fields_put(struct buf *fields, const struct txn_key *keys, size_t count
  */
 bool key_list_index(struct key_list *list, const struct keyspace *ks);
 void key_list_deinit(struct key_list *list);
+enum link_span key_list_link_span(const struct key_list *list, struct keyspace *ks);
 /* Whether any of the keys is locked. */
 bool key_list_has_lock(const struct key_list *list, const struct keyspace *ks);
 

@@ -194,6 +194,8 @@ void batch_take_conditions(struct batch *b, size_t shard, struct slice body) {
     b->shards[shard].bundles_clock = fields_number(&in, INT64_MAX);
     b->shards[shard].keeps_traces = fields_number(&in, 1);
     b->shards[shard].answers_questions = fields_number(&in, 1);
+    enum link_span span = (enum link_span)fields_number(&in, LINKS_ANYWHERE);
+    if (span > b->link_span) b->link_span = span;
 }
 
 /* `shard` is shard_count for the coordinator. */

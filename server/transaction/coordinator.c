@@ -367,6 +367,21 @@ static bool admit_writes(struct batch *b) {
     return false;
 }
 
+/* Returns false if the batch has ended, because a request had been planned for values without links. */
+static bool admit_links(struct batch *b) {
+    enum link_span span = key_list_link_span(&b->own_keys, b->parts->keyspace);
+    bool fits = true;
+    if (b->link_span > span) span = b->link_span;
+    if (likely(span == LINKS_NONE)) return true;
+    BATCH_FOR_REQUESTS(r, b) {
+        if (!work_plan_links(r->work, span)) continue;
+        r->alone = true;
+        fits = false;
+    }
+    if (!fits) abort_and_retry(b, SLICE(TIMEOUT_ERROR));
+    return fits;
+}
+
 static enum work_progress load(struct batch *b, struct budget *budget) {
     struct work *work = first_request(b)->work;
     enum work_progress progress;
@@ -394,7 +409,7 @@ static void on_execute_turn(struct lock_request *request, enum lock_outcome outc
     struct batch *b = LIST_OWNER(request, struct batch, turn);
     must(b->stage == (b->loaded ? BATCH_LOADING : BATCH_QUEUED));
     if (outcome == LOCK_STUCK) abort_and_fail(b, SLICE(LOCK_STUCK_ERROR));
-    if (outcome != LOCK_GRANTED || !admit(b)) return;
+    if (outcome != LOCK_GRANTED || !admit(b) || (!b->loaded && !admit_links(b))) return;
     if (b->read_only && !b->loaded) b->locked_us = elapsed_us(b->coordinator);
     if (!b->loaded && !batch_fix_time(b)) {
         abort_because_watch_failed(b);

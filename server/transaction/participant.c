@@ -253,6 +253,7 @@ static void tell_conditions(const struct job *job) {
     fields_put_number(&body, bundles_clock(job->participant->parts->pubsub));
     fields_put_number(&body, 1); /* it keeps traces */
     fields_put_number(&body, 1); /* it answers questions */
+    fields_put_number(&body, key_list_link_span(&job->keys, job->participant->parts->keyspace));
     tell(job, MESSAGE_CONDITIONS, buf_slice(&body));
     buf_deinit(&body);
 }

@@ -42,6 +42,7 @@ static void resume_session(struct txn_request *r, struct resp_mark before, bool 
 static void push_crossing(const struct txn_request *r) {
     struct slot_list slots = {0};
     struct buf text = {0}, push = {0};
+    if (!(r->session->flags & SESSION_COORDINATES)) return;
     if (!colocation_is_on(&r->parts->guard->record.colocation) || r->is_pop ||
         (!work_borrows(r->work) && !work_runs_scripts(r->work)))
         return;

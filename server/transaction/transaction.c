@@ -65,6 +65,7 @@ static bool may_use_unnamed_keys(const struct exec *x, const struct command_spec
 }
 
 static bool may_miss_keys(const struct exec *x, const struct call *call) {
+    if (linked_keys_request_may_leave_slot(call)) return true;
     if (call->spec->id != CMD_EXEC) return may_use_unnamed_keys(x, call->spec, call->argv, call->argc);
     for (size_t i = 0; i < session_multi_count(call->session); i++) {
         const struct slice *argv;
@@ -97,6 +98,14 @@ static struct exec_verdict take_over(void *owner, struct call *call) {
     struct txn_request *r = request_create(&t->parts, &t->links, call, watchers, t->bytes_max);
     if (r) coordinator_add(&t->coordinator, r);
     return EXEC_TAKE;
+}
+
+static bool coordinate(void *owner, struct call *call) {
+    struct transactions *t = owner;
+    if (!t->enabled || !t->leads) return false;
+    struct txn_request *r = request_create(&t->parts, &t->links, call, SLICE(""), t->bytes_max);
+    if (r) coordinator_add(&t->coordinator, r);
+    return true;
 }
 
 static void session_gone(void *owner, struct session *s) {
@@ -281,6 +290,7 @@ void transactions_start(struct transactions *t, const struct transaction_parts *
     handover_start(&t->handover, &t->parts);
     map_init(&t->connections, 0);
     io_timer_init(&t->tick, on_tick);
+    exec_set_coordinator(parts->exec, coordinate, t);
     exec_add_hook(parts->exec, &(struct exec_hook){HOOK_COORDINATOR, t, .admit = take_over,
                                                    .sessions = SESSION_COORDINATES});
 }

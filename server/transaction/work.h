@@ -24,6 +24,7 @@
 #define TORC_TRANSACTION_WORK_H
 
 #include "server/exec/exec.h"
+#include "server/exec/linked_keys.h"
 #include "server/keyspace/state/txn_records.h"
 
 /* --- the server's side of all work --- */
@@ -77,6 +78,8 @@ struct work_part {
  * Returns NULL and sets *error (a whole error reply, static) if the request cannot run across shards. */
 struct work *work_plan(struct work_context *context, const struct call *call, const struct work_map *map,
                        uint64_t bytes_max, const char **error);
+/* Plans again, and returns true, if keys with such links need their commands at the coordinator. */
+bool work_plan_links(struct work *w, enum link_span span);
 void work_destroy(struct work **w);
 
 /* Part 0 is the coordinator's own, even without keys. The others are in no particular order. */

@@ -19,6 +19,7 @@ struct answering {
     uint64_t bytes_max;
     bool records; /* the effects of the running command are wanted */
     uint64_t event_count;
+    enum link_need link_need; /* of the running command */
     struct slice
         destination; /* of the running selection, which is another shard's key; else its ptr is NULL */
     uint32_t stored_class;
@@ -33,6 +34,12 @@ static struct database *database_of(void *answering, struct database *db, struct
     return a->destination.ptr && slice_eq(name, a->destination)
                ? work_borrowed_database(a->context, db->number)
                : db;
+}
+
+/* An answer may depend only on the keys that its call names. */
+static bool reach(void *answering, int db, const struct key_link *link) {
+    ((struct answering *)answering)->link_need = link->need;
+    return false;
 }
 
 static bool take_record(void *answering, int db, const struct slice *argv, int argc) {
@@ -117,6 +124,7 @@ static const char *run_call(struct answering *a, struct fields in, bool selects)
     s->reply.limit_mb = (uint16_t)((a->bytes_max >> 20) + 1);
     buf_clear(&a->effects);
     a->event_count = 0;
+    a->link_need = LINK_NONE;
     a->stored_event = "";
     a->records = !selects && !is_search(&words);
     if (selects) a->destination = words.argv[1];
@@ -135,6 +143,7 @@ static const char *run_call(struct answering *a, struct fields in, bool selects)
     if (selects) {
         put_selection(a, words.db);
     } else {
+        fields_put_number(&a->answer, a->link_need);
         fields_put_number(&a->answer, a->event_count);
         if (a->effects.len) buf_append_slice(&a->answer, buf_slice(&a->effects));
     }
@@ -185,7 +194,7 @@ const char *work_answer(struct work_context *context, struct slice questions, bo
     struct fields in = {.rest = questions};
     int64_t now_ms = ks->now_ms, time_ms = (int64_t)fields_number(&in, INT64_MAX);
     struct answering a = {context, .bytes_max = fields_number(&in, INT32_MAX)};
-    struct borrowed_keys hooks = {&a, .database_of = database_of, .take_record = take_record,
+    struct borrowed_keys hooks = {&a, .database_of = database_of, .reach = reach, .take_record = take_record,
                                   .take_change = take_change};
     work_unit_begin(context);
     exec_trial_begin(context->exec);

@@ -8,6 +8,8 @@
  *      it stores a part of a value       there, and the result is stored here
  *      otherwise                         the next attempt borrows the values
  *
+ * A shard does not run a call that needs a linked key. It then runs here, on excerpts if those will do.
+ *
  * A call whose answer is not known (work_rounds.c) gets a guess, so that one run finds many calls. */
 #include "common/base/panic.h"
 #include "server/keyspace/request/keys.h"
@@ -144,9 +146,11 @@ static void drop_remote_values(const struct site *s) {
     }
 }
 
-static void run_here(const struct site *s) {
+static void run_here(struct site *s) {
     if (s->uses.len) rng_seed(&s->call->keyspace->rng, next_seed(s));
+    s->work->site = s;
     exec_inner_run(s->inner, s->call);
+    s->work->site = NULL;
     drop_remote_values(s);
     note_writes(s);
 }
@@ -189,7 +193,7 @@ static void borrow_excerpt(const struct site *s, struct work_key *key) {
     if (key->excerpt) load_excerpt(w, key);
 }
 
-static void run_on_excerpts(const struct site *s) {
+static void run_on_excerpts(struct site *s) {
     FOR_USES(u, s) {
         if (key_of(s, u)->is_remote && work_value_of(s->work, key_of(s, u)) == NULL)
             borrow_excerpt(s, key_of(s, u));
@@ -198,13 +202,35 @@ static void run_on_excerpts(const struct site *s) {
 }
 
 /* The run goes on with absent keys, to find what else the next attempt needs. */
-static void want_values(const struct site *s, bool all) {
+static void want_values(struct site *s, bool all) {
     FOR_USES(u, s) {
         struct work_key *key = key_of(s, u);
         if (key->is_remote && (all || needs_whole_value(&u->use) || !key->has_excerpts))
             work_want_value(s->work, key);
     }
     run_here(s);
+}
+
+/* --- linked keys --- */
+
+static const struct key_need only_excerpt = {.kind = NEED_NOTHING};
+
+void work_call_reach(struct work *w, struct work_key *key, enum link_need need) {
+    struct work_use use = {{.db = key->id.db, .need = &only_excerpt}, (size_t)(key - w->keys)};
+    buf_append(&w->site->uses, &use, sizeof(use));
+    if (key->is_remote && need >= LINK_VALUES)
+        work_want_value(w, key);
+    else if (key->is_remote && work_value_of(w, key) == NULL)
+        borrow_excerpt(w->site, key);
+}
+
+static void run_with_links(struct site *s, enum link_need need) {
+    if (need != LINK_EXCERPTS || s->count != 1) {
+        want_values(s, true);
+        return;
+    }
+    ((struct work_use *)(void *)s->uses.ptr)->use.need = &only_excerpt;
+    run_on_excerpts(s);
 }
 
 /* --- at the value's shard --- */
@@ -245,14 +271,19 @@ static void refuse_damaged(const struct site *s) {
     resp_error(s->call->reply, WORK_DAMAGED);
 }
 
-static void take_answer(const struct site *s, size_t part, struct work_answer *answer) {
+static void take_answer(struct site *s, size_t part, struct work_answer *answer) {
     struct work *w = s->work;
     struct work_shard *shard = &w->shards[part];
     struct fields in = {.rest = buf_slice(&answer->bytes)};
     struct slice reply = fields_bytes(&in);
+    enum link_need need = (enum link_need)fields_number(&in, LINK_NEW);
     uint64_t events = fields_number(&in, in.rest.len);
     if (in.damaged || reply.len == 0) {
         refuse_damaged(s);
+        return;
+    }
+    if (need != LINK_NONE) {
+        run_with_links(s, need);
         return;
     }
     resp_raw(s->call->reply, reply.ptr, reply.len);
@@ -266,7 +297,7 @@ static void take_answer(const struct site *s, size_t part, struct work_answer *a
 }
 
 /* A borrowed key can become remote at any time, because its shard gets the writes so far. */
-static void run_there(const struct site *s) {
+static void run_there(struct site *s) {
     struct work_key *largest = first_key(s);
     FOR_USES(u, s) {
         if (key_of(s, u)->bytes > largest->bytes) largest = key_of(s, u);
@@ -336,8 +367,7 @@ static void select_there(const struct site *s) {
 
 static bool may_become_remote(const struct site *s) {
     FOR_USES(u, s) {
-        const struct entry *e = work_value_of(s->work, key_of(s, u));
-        if (key_of(s, u)->must_copy || (e && work_value_has_links(e))) return false;
+        if (key_of(s, u)->must_copy) return false;
     }
     return true;
 }
@@ -381,13 +411,7 @@ static bool may_look_ahead(const struct site *s) {
     return true;
 }
 
-/* Versions cover only the keys that a command names. So values that reach others are always borrowed. */
-static bool reaches_other_keys(const struct site *s) {
-    return needs_keys_by_pattern(&s->words) ||
-           (s->count > 1 && s->words.spec->across->unnamed == UNNAMED_LINKED);
-}
-
-static void place(const struct site *s) {
+static void place(struct site *s) {
     struct work_split split;
     if (s->words.spec->id == CMD_TIME)
         run_time(s);
@@ -398,7 +422,7 @@ static void place(const struct site *s) {
     else if (s->count > 1 && !s->words.spec->across->checked_token &&
              work_find_split(&s->words, s->first_arg, (int)s->count, &split))
         run_split(s, split);
-    else if (reaches_other_keys(s))
+    else if (needs_keys_by_pattern(&s->words)) /* versions do not cover the keys that it finds */
         want_values(s, true);
     else if (excerpts_will_do(s) && (s->spans || s->remote_count < s->count))
         run_on_excerpts(s);

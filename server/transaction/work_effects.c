@@ -52,6 +52,16 @@ static struct database *database_of(void *owner, struct database *db, struct sli
     return stands_in ? work_borrowed_database(w->context, db->number) : db;
 }
 
+/* The command goes on after a miss, so that one attempt finds all its linked keys. */
+static bool reach(void *owner, int db, const struct key_link *link) {
+    struct work *w = ((struct work_effects *)owner)->work;
+    struct work_key *key = work_find_key(w, db, link->to);
+    if (!w->follows_links || !w->needs_trial || (w->rounds && w->site == NULL)) return false;
+    if (!is_declared(owner, key)) work_miss_key(w, db, link->to);
+    if (key && w->rounds) work_call_reach(w, key, link->need);
+    return true;
+}
+
 const struct entry *work_value_of(const struct work *w, const struct work_key *key) {
     return database_find(work_home_of(w, key), key->id.name,
                          hash_slice(&w->context->keyspace->secret, key->id.name))
@@ -343,6 +353,7 @@ void work_effects_begin(struct work_effects *fx, struct work *w) {
                                 .seeds = w->draws,
                                 .hooks = {.owner = fx,
                                           .database_of = database_of,
+                                          .reach = reach,
                                           .take_record = take_record,
                                           .take_change = take_change,
                                           .refusal = refusal,

@@ -145,6 +145,8 @@ struct work {
     bool wants_more, wants_all_shards; /* it also lacked values, or the shards for a search */
     bool has_wanted;                   /* an earlier attempt has lacked values */
     bool reads_by_pattern;             /* the running command does */
+    bool follows_links;                /* commands that may use linked keys run at the coordinator */
+    struct site *site;                 /* of the command that runs here in a round; else NULL */
     bool searches;
     struct work_map map; /* if it searches */
     struct map found;    /* the struct work_answer of each search */
@@ -180,8 +182,8 @@ static inline bool work_is_checked(const struct work_command *c) {
 static inline bool work_is_script(const struct command_spec *spec) {
     return (spec->acl & ACL_SCRIPTING) && spec->key_spec_count;
 }
-/* Makes them keys of the last script or SORT, and plans again. The names are borrowed. Returns NULL, or an
- * error. */
+/* Makes them keys of the last command that may find keys, and plans again. The names are borrowed. Returns
+ * NULL, or an error. */
 const char *work_plan_discovered(struct work *w, const struct work_map *map, const struct txn_key *keys,
                                  size_t count);
 
@@ -229,7 +231,8 @@ void work_merge_end(struct work_merge *merge, enum split_kind split, struct resp
 enum question_kind {
     QUESTION_WRITES = 1, /* enum write_op; it has no answer */
     /* Body: a seed, RESP version, no-touch, whether a script calls it, the command. Answer: the reply, the
-     * number of events, and the effects as enum write_op. The name of a restricted user follows a search. */
+     * enum link_need that has kept it from running, the number of events, and the effects as enum write_op.
+     * The name of a restricted user follows a search. */
     QUESTION_CALL = 2,
     QUESTION_EXCERPT = 3, /* body: a request for one key; answer: an enum loan */
     /* Body: as for a call, of a command that needs_only_selection. Answer: the reply, the class and the
@@ -297,6 +300,8 @@ void work_want_value(struct work *w, struct work_key *key);
 void work_plan_copies(struct work *w);
 /* Runs a command of the coordinator that is no script, wherever its values are. */
 void work_call(struct work *w, struct exec_inner *inner, struct call *call);
+/* In an attempt with rounds: makes it a key of the running command. */
+void work_call_reach(struct work *w, struct work_key *key, enum link_need need);
 /* In an attempt with rounds: the command has been added to its participant's writes. */
 void work_note_sent(struct work *w, const struct command_words *words);
 /* Returns false if the call is no search over all shards. */
@@ -316,8 +321,6 @@ void work_query(struct work *w, struct exec_inner *inner, struct call *call);
 
 /* Appends an enum loan at once. `e` may be NULL. */
 void work_write_value(const struct entry *e, struct buf *values);
-/* Whether its commands may use other keys, as those of a series with rules do. */
-bool work_value_has_links(const struct entry *e);
 
 /* --- work_discovery.c --- */
 /* Fails the trial. */

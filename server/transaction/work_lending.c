@@ -80,19 +80,13 @@ void work_write_value(const struct entry *e, struct buf *values) {
         continue;
 }
 
-bool work_value_has_links(const struct entry *e) {
-    const struct link_ops *links = &type_of(e)->links;
-    struct slice destination;
-    return links->source && (links->source(e).ptr || links->destination(e, 0, &destination));
-}
-
 /* Returns true if the value stays. */
 static bool keep_value(struct work_lending *l, const struct entry *e, struct buf *values) {
     uint64_t bytes = value_memory(e, MEMORY_SAMPLES);
     if (type_of(e)->byte_length && type_of(e)->byte_length(e) > bytes) bytes = type_of(e)->byte_length(e);
     bool is_small = bytes <= SMALL_BYTES && bytes <= l->bytes_max / SMALL_SHARE;
     bool has_room = l->bytes <= LOAN_BYTES && l->bytes <= l->bytes_max / LOAN_SHARE;
-    if ((is_small && has_room) || work_value_has_links(e)) return false;
+    if (is_small && has_room) return false;
     fields_put_number(values, LOAN_STAYS);
     fields_put_number(values, bytes);
     fields_put_number(values, type_of(e)->excerpt != NULL);

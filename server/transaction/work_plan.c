@@ -75,8 +75,12 @@ static void add_use(void *owner, const struct key_use *use) {
 
 /* --- steps --- */
 
-static bool may_discover(const struct work_step *step) {
-    return work_is_script(step->words.spec) || needs_keys_by_pattern(&step->words);
+static bool follows_links(const struct work *w, const struct work_step *step) {
+    return w->follows_links && command_follows_links(step->words.spec);
+}
+
+static bool may_discover(const struct work *w, const struct work_step *step) {
+    return follows_links(w, step) || work_is_script(step->words.spec) || needs_keys_by_pattern(&step->words);
 }
 
 static const struct work_step *add_step(struct planner *p, const struct command_words *words) {
@@ -149,6 +153,7 @@ static void add_command(struct planner *p, const struct command_spec *spec, cons
                                .first_step = w->step_count};
     const char *refusal = needs_refusal(&c->words);
     if (refusal) p->error = refusal;
+    w->follows_links |= work_is_script(spec); /* it may make links */
     if (spec->id == CMD_SELECT) follow_select(w, argv[1]);
     struct work_split split;
     const struct work_step *step = add_step(p, &c->words);
@@ -173,9 +178,9 @@ static bool writes_borrowed_key(const struct work *w, const struct work_step *st
 }
 
 static void place_step(struct work *w, struct work_step *step) {
-    if (!step->spans && !may_discover(step) && !writes_borrowed_key(w, step)) return;
+    if (!step->spans && !may_discover(w, step) && !writes_borrowed_key(w, step)) return;
     bool carries_values = !work_is_script(step->words.spec) && !needs_only_selection(step->words.spec) &&
-                          (step->spans || may_discover(step));
+                          (step->spans || needs_keys_by_pattern(&step->words));
     step->rehearsed = step->words.spec->across->reply_needs_value;
     if (!step->rehearsed) step->part = OWN_PART;
     for (size_t i = 0; i < step->use_count; i++) {
@@ -252,6 +257,8 @@ static void collect_flags(struct work *w, const struct call *call) {
         }
         if (has_unknown_flags(step, call)) mark_script_shards(w, step);
         w->needs_trial |= command_searches_keys(step->words.spec) || needs_keys_by_pattern(&step->words);
+        w->needs_trial |= follows_links(w, step);
+        if (command_follows_links(step->words.spec)) w->script_flags |= flags;
         if (!work_is_script(step->words.spec)) continue;
         w->script_flags |= flags;
         w->has_unknown_script |= has_unknown_flags(step, call);
@@ -300,6 +307,7 @@ struct work *work_plan(struct work_context *context, const struct call *call, co
     *w = (struct work){.context = context,
                        .bytes_max = bytes_max,
                        .is_exec = call->spec->id == CMD_EXEC,
+                       .follows_links = linked_keys_request_may_leave_slot(call),
                        .no_touch = s->flags & SESSION_NO_TOUCH,
                        .proto = s->reply.proto,
                        .last_db = s->db_index};
@@ -332,7 +340,7 @@ struct work *work_plan(struct work_context *context, const struct call *call, co
 /* The uses of a step lie together, so they move to the end of the array, where more can follow. */
 static struct work_step *reopen_last_script(struct work *w) {
     struct work_step *step = &w->steps[w->step_count - 1];
-    while (!may_discover(step))
+    while (!may_discover(w, step))
         step--;
     if (step->first_use + step->use_count == w->use_count) return step;
     size_t first = w->use_count;
@@ -369,12 +377,7 @@ static void add_all_shards(struct planner *p) {
     p->work->map = *p->map;
 }
 
-const char *work_plan_discovered(struct work *w, const struct work_map *map, const struct txn_key *keys,
-                                 size_t count) {
-    struct planner p = {.work = w, .map = map};
-    work_plan_copies(w);
-    if (count) add_discovered(&p, keys, count);
-    if (w->wants_all_shards) add_all_shards(&p);
+static void place_again(struct work *w) {
     for (struct work_key *key = w->keys; key < w->keys + w->key_count; key++) {
         buf_deinit(&key->needs.names);
         key->needs = (struct needs){0};
@@ -385,6 +388,27 @@ const char *work_plan_discovered(struct work *w, const struct work_map *map, con
     mem_free(w->lock_ids);
     place_commands(w);
     list_keys(w);
+}
+
+/* Links within a slot need no plan while each command runs at the shard of its keys. */
+bool work_plan_links(struct work *w, enum link_span span) {
+    if (w->follows_links) return false;
+    if (w->borrows || w->needs_trial) span = LINKS_ANYWHERE;
+    for (size_t i = 0; i < w->step_count; i++)
+        w->follows_links |= linked_keys_may_leave_slot(w->steps[i].words.spec, span);
+    if (!w->follows_links) return false;
+    w->needs_trial = true;
+    place_again(w);
+    return true;
+}
+
+const char *work_plan_discovered(struct work *w, const struct work_map *map, const struct txn_key *keys,
+                                 size_t count) {
+    struct planner p = {.work = w, .map = map};
+    work_plan_copies(w);
+    if (count) add_discovered(&p, keys, count);
+    if (w->wants_all_shards) add_all_shards(&p);
+    place_again(w);
     return p.error;
 }
 

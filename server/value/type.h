@@ -249,8 +249,10 @@ struct sort_ops {
 struct link_ops {
     /* The key that may have it as a destination; its pointer is NULL if there is none. */
     struct slice (*source)(const struct entry *e);
-    /* The keys that its writes also change, and that therefore need its slot. False behind the last one. */
+    /* The keys that its writes also change. False behind the last one. */
     bool (*destination)(const struct entry *e, size_t index, struct slice *key);
+    /* Whether the type's options make commands give links to the values that they create. */
+    bool (*are_default)(const void *options);
 };
 
 struct type_table {

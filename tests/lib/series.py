@@ -26,9 +26,9 @@ class Workload:
     """`as_redis` avoids the declared differences: series with rules get only new numbers, twa meets no NaN, filter or
     BUCKETTIMESTAMP, and ranges have no LATEST."""
 
-    def __init__(self, rng: random.Random, as_redis: bool = False) -> None:
+    def __init__(self, rng: random.Random, as_redis: bool = False, tags: bool = True) -> None:
         self.rng, self.as_redis, self.now = rng, as_redis, 100
-        self.plain, self.sources = [f"plain:{n}" for n in range(6)], [f"{{source{n}}}" for n in range(4)]
+        self.plain, self.sources = [f"plain:{n}" for n in range(6)], [f"{{source{n}}}" if tags else f"source{n}" for n in range(4)]
         self.destinations = {f"{self.sources[n % 4]}:{kind}": kind for n, kind in enumerate(AGGREGATORS)}
 
     def setup(self) -> list[Command]:

@@ -67,37 +67,6 @@ def test_shards_answer_as_one_server_while_slots_move(sandbox, rng):
     assert contents(other.proxy) == contents(single)
 
 
-def test_rule_between_slots_is_refused_with_the_pin_that_helps(sandbox):
-    deployment = start_shards(sandbox, 3)
-    proxy, rule = deployment.proxy.connect(), ("TS.CREATERULE", "cpu:raw", "cpu:max", "AGGREGATION", "max", 10)
-    for key in rule[1:3]:
-        proxy.run("TS.CREATE", key)
-    assert "torc-ctl pin 'cpu:*'" in answer(proxy, rule)
-    deployment.order("pin", "cpu:*")
-    proxy.run(*rule)
-    for name in "abc":
-        assert "in one slot" in answer(proxy, ("RENAME", "cpu:max", name))
-    script = "redis.call('TS.INCRBY', KEYS[1], 1, 'TIMESTAMP', ARGV[1]) return redis.call('MSET', 'a', 1, 'b', 1, 'c', 1)"
-    for time in (1, 11, 21):
-        proxy.run("EVAL", script, 1, "cpu:raw", time)
-    assert proxy.run("TS.RANGE", "cpu:max", "-", "+") == [[0, b"1"], [10, b"2"]]
-
-
-def test_change_of_pins_that_would_part_a_rule_is_refused(sandbox):
-    deployment = start_shards(sandbox, 2)
-    deployment.order("pin", "cpu:*")
-    proxy = deployment.proxy.connect()
-    for action, pin, source, destination in [("pin", "avg:*", "{x}raw", "avg:{x}"), ("pin", "raw:*", "raw:{y}", "{y}avg"),
-                                             ("unpin", "cpu:*", "cpu:raw", "cpu:avg")]:
-        replies(proxy, [("TS.CREATE", source), ("TS.CREATE", destination), ("TS.CREATERULE", source, destination, "AGGREGATION", "avg", 10)])
-        status, output = deployment.ctl("--yes", action, pin)
-        assert status != 0 and f'rule from "{source}" to "{destination}"' in output
-        assert replies(proxy, [("TS.MADD", source, 1, 7, source, 11, 1), ("TS.GET", destination)]) == [[1, 11], [0, b"7"]]
-    assert answer(proxy, ("RENAME", "avg:{x}", "{a}avg")).endswith("pin --db 0")
-    proxy.run("TS.DELETERULE", "{x}raw", "avg:{x}")
-    deployment.order("pin", "avg:*")
-
-
 @pytest.mark.parametrize("count", [0, 2], ids=["server", "shards"])
 def test_user_finds_only_readable_series(sandbox, count):
     connection = (start_shards(sandbox, count).proxy if count else sandbox.server()).connect()
@@ -144,24 +113,22 @@ def start_with_rule(sandbox):
     return server
 
 
-def test_restore_keeps_a_rule_or_names_the_pin(sandbox):
+def test_restore_keeps_a_rule(sandbox):
     source, deployment = start_with_rule(sandbox), start_shards(sandbox, 2)
     source.run("EVAL", "for i = 1, 25000 do redis.call('TS.ADD', 'cpu:raw', i, math.random()) end", 0)  # too large for one RESTORE
     assert run_tool(sandbox, "torc-ctl", "--server", source.address, "backup", sandbox.folder / "backup").status == 0
     restore, run = ("restore", sandbox.folder / "backup"), deployment.proxy.connect().run
-    assert "torc-ctl pin 'cpu:*'" in deployment.ctl("--yes", *restore).output and run("DBSIZE") == 0
-    deployment.order("pin", "cpu:*")
     for options in [(), ("--match", "cpu:*")]:
         deployment.order(*restore, *options)
         run("TS.MADD", "cpu:raw", 30000, 7, "cpu:raw", 30010, 1)
         assert run("TS.GET", "cpu:max") == [30000, b"7"]
         run("FLUSHALL")
+    deployment.order(*restore, "--match", "cpu:*", "--prefix", "old:")
+    assert run("EXISTS", "old:cpu:raw", "old:cpu:max") == 2
 
 
 def test_import_keeps_a_rule_or_stops(sandbox):
     source, deployment = start_with_rule(sandbox), start_shards(sandbox, 2)
-    assert "torc-ctl pin 'cpu:*'" in deployment.ctl("--yes", "import", source.address).output
-    deployment.order("pin", "cpu:*")
     process = start_import(sandbox, "-s", deployment.sentinel_addresses(), source.address)
     source.run("TS.MADD", "cpu:raw", 1, 7, "a", 1, 1, "cpu:raw", 11, 1)
     type_line(process, "compare")

@@ -1,6 +1,7 @@
 /* client.detoured holds the waits in the order of the client's queue. A wait depends only on older requests,
  * as does one for a probe, so there is no deadlock. */
 #include "proxy/clients/routing/detour.h"
+#include "common/commands/across.h"
 #include "common/commands/keys.h"
 #include "proxy/servers/backend.h"
 
@@ -70,10 +71,11 @@ static bool is_next(struct client *c, const struct request *whole) {
     return !list_empty(&c->detoured) && wait_at(c->detoured.next)->serial == whole->serial;
 }
 
-/* A script may turn out to need other slots, and another part of a split command may be under way. Keys of
- * one slot may have been parted by a pin that this proxy does not know yet. */
+/* A script or a compaction rule may turn out to need other slots, and another part of a split command may be
+ * under way. Keys of one slot may have been parted by a pin that this proxy does not know yet. */
 static bool needs_to_be_alone(const struct request *whole) {
     const struct command_spec *spec = whole->spec;
+    if (spec && command_follows_links(spec)) return true;
     return whole->spans || whole->flags & (REQUEST_RUNS_SCRIPT | REQUEST_PARTS) ||
            (spec && (spec->key_spec_count || spec->extractor) && command_key_single(spec) <= 0);
 }

@@ -6,6 +6,7 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/commands/across.h"
 #include "proxy/clients/private.h"
 #include "proxy/clients/routing/blocked.h"
 #include "proxy/clients/routing/detour.h"
@@ -217,11 +218,18 @@ static bool wait_for_probe(struct backend *b, struct request *r, uint16_t slot, 
 
 /* --- requests whose keys were parted by a move or a pin --- */
 
+/* A primary coordinates a command whose linked key is elsewhere, but tries only briefly. A replica cannot. */
+static bool lacks_linked_key(const struct request *r) {
+    if (r->spec == NULL || !command_follows_links(r->spec)) return false;
+    return request_has_error(r, ERROR_NOTLOCAL) ||
+           (request_whole(r)->flags & REQUEST_RUNS_ALONE && request_has_error(r, ERROR_CLUSTERDOWN));
+}
+
 /* If the proxy saw one slot and the server sees several, the server has other pins. */
 static bool has_parted(const struct request *r) {
     const struct client *c = request_whole(r)->client;
     return c && topology_is_deployment(c->servers->map) &&
-           (request_has_error(r, ERROR_SEVERAL_SHARDS) ||
+           (request_has_error(r, ERROR_SEVERAL_SHARDS) || lacks_linked_key(r) ||
             (!r->spans && r->place != REQUEST_NO_PLACE && request_has_error(r, ERROR_SEVERAL_SLOTS)));
 }
 

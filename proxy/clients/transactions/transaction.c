@@ -32,7 +32,7 @@ struct transaction {
     bool moved;                     /* a queued command was answered with MOVED */
     bool parted;                    /* by the server's map, its keys are on several shards */
     char at[TOPOLOGY_TEXT_MAX + 1]; /* the owner that MOVED named; "": none did */
-    bool has_scripts, reads_unnamed_keys, needs_only_shard;
+    bool has_scripts, follows_links, reads_unnamed_keys, needs_only_shard;
     bool has_handlers, runs_before, changes_before; /* said of its queued commands (phases.h) */
     struct places places;                           /* of the watched keys and the queued commands */
     int64_t channel_place; /* of its first PUBLISH that may run on any shard, or PLACE_NONE */
@@ -153,7 +153,7 @@ unsigned transaction_selects(const struct client *c) {
 /* An EXEC whose script was undone has lost its watches, and returns null. Its next attempt must not meet the
  * same fate, so for a while all transactions with watches and scripts go to a coordinator at once. */
 static bool scripts_may_cross(const struct client *c, const struct transaction *t) {
-    return t->watches && t->has_scripts &&
+    return t->watches && (t->has_scripts || t->follows_links) &&
            io_now_us(c->thread->io) < c->clients->watched_scripts_cross_until_us && !t->needs_only_shard &&
            across_is_possible(c);
 }
@@ -184,6 +184,7 @@ bool transaction_writes(const struct client *c) {
 static void keep(struct transaction *t, const struct command_spec *spec, struct slice text) {
     t->has_scripts |= (spec->acl & ACL_SCRIPTING) != 0;
     t->reads_unnamed_keys |= command_searches_keys(spec) || spec->across->has_patterns;
+    t->follows_links |= command_follows_links(spec);
     t->selects += spec->id == CMD_SELECT;
     t->writes |= (spec->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE)) != 0;
     buf_append_slice(&t->texts, text);
@@ -469,7 +470,7 @@ static void send_all(struct transaction *t, struct backend *b) {
     if (t->writes && t->whole->client) t->whole->client->wrote |= b->upstream->bit;
     struct request *first = part_new(t, request_ignore);
     /* Where pins can change, the keys of one slot may have parted when they arrive. */
-    if (t->places.spans || t->has_scripts || t->clients->servers->map->can_migrate)
+    if (t->places.spans || t->has_scripts || t->follows_links || t->clients->servers->map->can_migrate)
         first->flags |= REQUEST_NEEDS_SHARE;
     request_protect_like(first, t->whole);
     backend_send(b, first, multi, sizeof(multi) - 1);

@@ -85,7 +85,7 @@ static const struct request_ops part_ops = {redirect_refused, redirect_lost, par
 static struct request *part_new(struct gather *g, unsigned index, uint32_t place) {
     struct request *r = request_new(g->clients->thread, g->whole->spec, part_done, g);
     r->ops = &part_ops;
-    if (unlikely(r->spec->acl & ACL_SCRIPTING) && place != REQUEST_NO_PLACE)
+    if (unlikely(r->spec->acl & (ACL_SCRIPTING | ACL_TIMESERIES)) && place != REQUEST_NO_PLACE)
         r->flags |= REQUEST_NEEDS_SHARE | (scripts_runs(r->spec) ? REQUEST_RUNS_SCRIPT : 0);
     r->whole = g->whole;
     if (unlikely(r->spec->id == CMD_SCRIPT_EXISTS) && topology_is_deployment(g->clients->servers->map))

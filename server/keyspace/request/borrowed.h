@@ -14,6 +14,8 @@ struct borrowed_keys {
     void *owner;
     /* The database that has this key of `db`: one from database_create_borrowed, or `db` itself. */
     struct database *(*database_of)(void *owner, struct database *db, struct slice key);
+    /* Whether the running command may go on to use a linked key (linked.h). That may fail the trial. */
+    bool (*reach)(void *owner, int db, const struct key_link *link);
     /* These see every record and every event. True: it is not for this server's journal or observers.
      * `changed` is false for an event that WATCH does not notice. */
     bool (*take_record)(void *owner, int db_index, const struct slice *argv, int argc);

@@ -10,6 +10,7 @@
 #include "common/base/clock.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/commands/across.h"
 #include "common/commands/keys.h"
 #include "common/io/io.h"
 #include "server/exec/lock_needs.h"
@@ -355,8 +356,9 @@ static const char *rejection_of(struct runner *r, struct call *call) {
     const char *error = ask_gates(r, call, &gate);
     bool proxied = r->session.key_share != KEY_SHARE_UNKNOWN;
     if (error) return explain_gate(r, call, gate, error);
-    /* A transaction locks the keys that a pattern turns out to name. */
-    if (keyspace_has_locks(call->keyspace) && !(borrowed && shard_rules_needs_coordinator(call)) &&
+    /* A transaction locks the keys that a pattern or a link turns out to name. */
+    if (keyspace_has_locks(call->keyspace) &&
+        !(borrowed && (shard_rules_needs_coordinator(call) || command_follows_links(call->spec))) &&
         !call->keyspace->follows && (error = lock_needs_check_script(call)) != NULL)
         return stop_for_key(r, error);
     if (r->no_memory && !r->wrote && needs_memory(call) &&

@@ -23,6 +23,7 @@ struct series {
     struct ts_sample last; /* zero while it is empty */
     struct ts_settings settings;
     struct series_walk *walk; /* borrowed; NULL: none is under way */
+    bool replays_alone;       /* between two records of one unit: see commands/rules.h */
     struct ts_rule *rules;
     struct slice labels;
     struct slice source; /* of the rule that writes to it; its pointer is NULL if there is none */

@@ -136,6 +136,19 @@ static bool destination(const struct entry *e, size_t index, struct slice *key) 
     return true;
 }
 
+static bool has_compaction_policy(const void *options) {
+    const char *policy = ((const struct ts_options *)options)->compaction_policy;
+    return policy && policy[0];
+}
+
+/* The head and the last sample are enough to append a sample, and for the other series of a rule. */
+static struct entry *excerpt(const struct entry *e, const struct excerpt_needs *needs,
+                             const struct value_rules *rules) {
+    struct entry *head = series_copy_head(e, entry_key(e));
+    if (series_of(e)->chunk_count) series_put(series_of(head), series_of(e)->last, TS_DUPLICATES_LAST);
+    return head;
+}
+
 const struct type_table timeseries_type = {
     .name = "TSDB-TYPE",
     .feature_level = FEATURE_LEVEL_MODULES,
@@ -150,5 +163,6 @@ const struct type_table timeseries_type = {
                  .restore_in_files = true,
                  .examples = COMMAND_EXAMPLES("TS._APPEND KEY 1 0 1 0")},
     .digest = {.piece = digest_piece},
-    .links = {source, destination},
+    .links = {source, destination, has_compaction_policy},
+    .excerpt = excerpt,
 };

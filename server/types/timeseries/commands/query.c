@@ -212,6 +212,10 @@ static void read_candidate(struct query *q, const struct database *db, struct sl
     }
     const struct series *s = series_of(e);
     struct ts_sample last = s->last;
+    if (q->range.latest && s->source.ptr && database_hides(db, database_slot(db, s->source)))
+        q->error =
+            "ERR TSDB: LATEST in a query by label needs each compacted series on the shard of its source. "
+            "Use TS.GET or TS.RANGE, or keep both together with torc-ctl pin";
     bool is_open = q->range.latest && rules_open_sample(db, e, &last);
     buf_clear(&q->rows);
     if (form == TS_FORM_LATEST && (is_open || s->chunk_count)) buf_append(&q->rows, &last, sizeof(last));

@@ -12,6 +12,9 @@ static void cmd_ts_get(struct call *call) {
         ts_fail(call, "wrong 3rd argument");
         return;
     }
+    if (call->argc == 3 &&
+        !rules_reach_source(call, (struct ts_key){call->argv[1], series_of(e)}, LINK_EXCERPTS))
+        return;
     struct ts_sample sample = series_of(e)->last;
     bool exists = (call->argc == 3 && rules_open_sample(call->db, e, &sample)) || series_of(e)->chunk_count;
     ts_reply_row(call->reply, (struct slice){(const char *)&sample, exists ? sizeof(sample) : 0});
@@ -23,6 +26,11 @@ static void cmd_ts_range(struct call *call) {
     struct ts_sample open;
     struct buf rows = {0};
     if (!ts_check_key(call, e) || !ts_parse_range(call, 2, &range)) return;
+    if (range.latest &&
+        !rules_reach_source(call, (struct ts_key){call->argv[1], series_of(e)}, LINK_EXCERPT)) {
+        buf_deinit(&range.times);
+        return;
+    }
     if (series_range(series_of(e), &range,
                      range.latest && rules_open_sample(call->db, e, &open) ? &open : NULL, &rows,
                      &(size_t){0}))
@@ -89,6 +97,9 @@ static void cmd_ts_info(struct call *call) {
     const struct entry *e = key_read(call, 1, KEY_TOUCH);
     if (!(call->argc <= 3 || call_fail_arity(call)) || !ts_check_key(call, e)) return;
     struct series *s = series_of(e);
+    struct ts_key key = {call->argv[1], s};
+    if (!rules_reach_source(call, key, LINK_EXCERPT) || !rules_reach_destinations(call, key, LINK_EXCERPT))
+        return;
     struct resp_writer *w = call->reply;
     struct ts_sample first = {0};
     bool with_chunks = ts_find_word(call, 2, "debug");
@@ -110,7 +121,7 @@ static void cmd_ts_info(struct call *call) {
         resp_null(w);
     resp_simple(w, "labels");
     ts_reply_labels(w, s->labels);
-    reply_links(call, (struct ts_key){call->argv[1], s});
+    reply_links(call, key);
     reply_number(w, "ignoreMaxTimeDiff", s->settings.ignore_ms);
     resp_simple(w, "ignoreMaxValDiff");
     resp_double(w, s->settings.ignore_difference);

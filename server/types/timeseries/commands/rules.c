@@ -1,13 +1,11 @@
-/* The rules themselves (see rules.h), TS.CREATERULE and TS.DELETERULE.
- *
- * The coordinator of a transaction across shards may have a copy of only one series of a rule. The rule then
- * does nothing there, and runs when the owner of both replays the write. */
+/* The rules themselves (see rules.h), TS.CREATERULE and TS.DELETERULE. */
 #include "server/types/timeseries/commands/rules.h"
 #include "commands/command_ids.h"
 #include "server/keyspace/request/borrowed.h"
+#include "server/rdb/rdb_format.h"
+#include "server/value/rdb_dump.h"
+#include "server/value/value_commands.h"
 #include <math.h>
-
-#define SHOWN_MAX 128 /* bytes of a key in an error */
 
 /* --- links --- */
 
@@ -23,6 +21,10 @@ static const struct entry *stored(const struct database *db, struct slice name) 
 
 static struct series *as_series(const struct entry *e) {
     return e && entry_type(e) == VALUE_TIMESERIES ? series_of(e) : NULL;
+}
+
+struct series *rules_peek(const struct database *db, struct slice name) {
+    return as_series(stored(db, name));
 }
 
 /* For reads. Writes must open the key instead, so that a replica agrees on whether it has expired. */
@@ -91,65 +93,157 @@ void rules_link(struct ts_key source, struct ts_key destination, enum ts_aggrega
     series_set_text(&destination.series->source, source.name);
 }
 
-/* --- slots --- */
+/* --- series on other shards --- */
 
-bool rules_check_slots(struct call *call, struct slice source, struct slice destination) {
-    if (!call->keyspace->conf.slotted || (call->flags & CALL_REPLAYED) ||
-        database_slot(call->db, source) == database_slot(call->db, destination))
-        return true;
-    struct buf text = {0};
-    buf_append_str(&text, "ERR TSDB: a compaction rule needs ");
-    buf_append_quoted(&text, source.ptr, source.len < SHOWN_MAX ? source.len : SHOWN_MAX);
-    buf_append_str(&text, " and ");
-    buf_append_quoted(&text, destination.ptr, destination.len < SHOWN_MAX ? destination.len : SHOWN_MAX);
-    buf_append_str(&text, " in one slot. Give both the same {tag}, or run: torc-ctl pin ");
-    pin_print_for_both(call->db->number, source, destination, &text);
-    resp_error_slice(call->reply, buf_slice(&text));
-    buf_deinit(&text);
-    return false;
+bool rules_reach_source(struct call *call, struct ts_key key, enum link_need need) {
+    return key.series->source.ptr == NULL || key_reach(call, key.name, key.series->source, need);
 }
 
-bool rules_check_all_slots(struct call *call, struct ts_key source) {
-    for (size_t i = 0; i < source.series->rule_count; i++)
-        if (!rules_check_slots(call, source.name, source.series->rules[i].destination)) return false;
+bool rules_reach_destinations(struct call *call, struct ts_key key, enum link_need need) {
+    for (size_t i = 0; i < key.series->rule_count; i++)
+        if (!key_reach(call, key.name, key.series->rules[i].destination, need)) return false;
     return true;
+}
+
+static bool reach_all(struct call *call, struct ts_key key, enum link_need need) {
+    return rules_reach_source(call, key, need) && rules_reach_destinations(call, key, need);
+}
+
+static bool is_open(const struct ts_rule *rule, int64_t time) {
+    return time >= rule->open.first && time <= rule->open.last;
+}
+
+bool rules_reach_for_sample(struct call *call, struct ts_key source, int64_t time) {
+    enum link_need need = time > source.series->last.time ? LINK_EXCERPTS : LINK_EXCERPT;
+    for (size_t i = 0; i < source.series->rule_count; i++) {
+        const struct ts_rule *rule = &source.series->rules[i];
+        if (!is_open(rule, time) && !key_reach(call, source.name, rule->destination, need)) return false;
+    }
+    return true;
+}
+
+/* --- records of their own --- */
+
+bool rules_are_apart(const struct call *call, struct slice a, struct slice b) {
+    return call->keyspace->conf.slotted && !(call->flags & CALL_REPLAYED) &&
+           (call->keyspace->borrowed || database_slot(call->db, a) != database_slot(call->db, b));
+}
+
+static bool has_link_apart(const struct call *call, struct ts_key key) {
+    for (size_t i = 0; i < key.series->rule_count; i++)
+        if (rules_are_apart(call, key.name, key.series->rules[i].destination)) return true;
+    return key.series->source.ptr && rules_are_apart(call, key.name, key.series->source);
+}
+
+/* The payload holds the key's name, and keeps its links only under that name. */
+static void journal_value_as(struct call *call, const struct entry *e, struct slice name) {
+    if (!call->keyspace->unit.journaled) return;
+    struct series *s = series_of(e);
+    struct entry *named =
+        entry_create(VALUE_TIMESERIES, ENC_TREE, name, ENTRY_NO_DEADLINE, &s, sizeof(void *));
+    struct buf payload = {0};
+    char digits[NUM_INT64_CHARS_MAX];
+    struct slice deadline = command_number(digits, entry_expires(e) ? entry_deadline(e) : 0);
+    dump_write(named, RDB_VERSION_SETS, false, &payload);
+    unit_journal(call,
+                 (struct slice[]){SLICE("RESTORE"), name, deadline, buf_slice(&payload), SLICE("REPLACE"),
+                                  SLICE("ABSTTL")},
+                 6);
+    buf_deinit(&payload);
+    entry_free_shell(named);
+}
+
+void rules_journal_value(struct call *call, struct slice name) {
+    journal_value_as(call, stored(call->db, name), name);
 }
 
 /* --- following the source --- */
 
-static void write_bucket(struct call *call, struct slice source, const struct ts_rule *rule, int64_t time,
-                         const struct ts_aggregate *a, const char *event) {
-    struct key_ref ref;
-    struct series *destination = a->count ? open_destination(call, source, rule, &ref) : NULL;
-    if (destination == NULL || time < series_oldest_time(destination)) return;
-    series_put(destination, (struct ts_sample){time, ts_aggregate_value(a)}, TS_DUPLICATES_LAST);
-    key_changed(call, &ref, event ? NOTIFY_MODULE : 0, event);
+/* The rules of one write. */
+struct pass {
+    struct call *call;
+    struct ts_key source;
+    bool has_begun, is_apart; /* known from the first destination on */
+};
+
+/* Returns NULL if the rule is not to write. */
+static struct series *visit_destination(struct pass *p, const struct ts_rule *rule, struct key_ref *ref) {
+    if (p->source.series->replays_alone) return NULL;
+    if (!p->has_begun) p->is_apart = has_link_apart(p->call, p->source);
+    p->has_begun = true;
+    return open_destination(p->call, p->source.name, rule, ref);
 }
 
-static void begin_bucket(struct call *call, struct ts_key source, struct ts_rule *rule) {
+/* The record of the source's write comes next. */
+static void end_pass(const struct pass *p) {
+    if (p->is_apart)
+        unit_journal(p->call, (struct slice[]){SLICE("TS.ALTER"), p->source.name, SLICE(TS_ALONE)}, 3);
+}
+
+/* An excerpt does not show whether there are such buckets. */
+static void delete_buckets(struct pass *p, const struct ts_rule *rule, int64_t from, int64_t to) {
+    struct key_ref ref;
+    char digits[2][NUM_INT64_CHARS_MAX];
+    struct series *destination = visit_destination(p, rule, &ref);
+    if (destination == NULL || (series_delete(destination, from, to) == 0 && database_is_served(ref.db)))
+        return;
+    key_changed(p->call, &ref, 0, NULL);
+    if (p->is_apart)
+        unit_journal(p->call,
+                     (struct slice[]){SLICE("TS.DEL"), ref.name, command_number(digits[0], from),
+                                      command_number(digits[1], to)},
+                     4);
+}
+
+/* The destination's IGNORE must not drop the record. It applies only to LAST, from the last sample on. */
+static void write_bucket(struct pass *p, const struct ts_rule *rule, int64_t time,
+                         const struct ts_aggregate *a, const char *event) {
+    struct key_ref ref;
+    struct series *destination = a->count ? visit_destination(p, rule, &ref) : NULL;
+    if (destination == NULL || time < series_oldest_time(destination)) return;
+    if (p->is_apart && time == destination->last.time && destination->settings.ignore_difference > 0)
+        delete_buckets(p, rule, time, time);
+    bool appends = destination->chunk_count == 0 || time > destination->last.time;
+    double value = ts_aggregate_value(a);
+    series_put(destination, (struct ts_sample){time, value}, TS_DUPLICATES_LAST);
+    key_changed(p->call, &ref, event ? NOTIFY_MODULE : 0, event);
+    if (!p->is_apart) return;
+    char digits[2][NUM_DOUBLE_CHARS_MAX];
+    struct slice text = {digits[1], num_format_double(digits[1], value)};
+    unit_journal(p->call,
+                 (struct slice[]){SLICE("TS.ADD"), ref.name, command_number(digits[0], time), text,
+                                  SLICE("ON_DUPLICATE"), slice_of(appends ? "FIRST" : "LAST")},
+                 6);
+}
+
+static void begin_bucket(struct pass *p, struct ts_rule *rule) {
+    struct ts_key source = p->source;
     struct ts_aggregate *a = &rule->state;
     struct ts_sample previous = a->count ? a->previous : (struct ts_sample){0, NAN};
     ts_aggregate_leave(a, source.series->last, rule->open.last + 1);
-    write_bucket(call, source.name, rule, rule->open.first, a, "ts.add:dest");
+    write_bucket(p, rule, rule->open.first, a, "ts.add:dest");
     rule->open = ts_bucket_of(rule->grid, source.series->last.time);
     *a = (struct ts_aggregate){.kind = a->kind};
     ts_aggregate_enter(a, previous, rule->open.first);
 }
 
 void rules_appended(struct call *call, struct ts_key source) {
+    struct pass p = {call, .source = source};
     for (size_t i = 0; i < source.series->rule_count; i++) {
         struct ts_rule *rule = &source.series->rules[i];
-        if (source.series->last.time > rule->open.last) begin_bucket(call, source, rule);
+        if (source.series->last.time > rule->open.last) begin_bucket(&p, rule);
         ts_aggregate_add(&rule->state, source.series->last);
     }
+    end_pass(&p);
 }
 
-static void compute_again(struct call *call, struct ts_key source, struct ts_rule *rule, int64_t time) {
+static void compute_again(struct pass *p, struct ts_rule *rule, int64_t time) {
+    struct ts_key source = p->source;
     struct ts_bucket bucket = ts_bucket_of(rule->grid, time);
     if (bucket.first > source.series->last.time) return;
     struct ts_aggregate a = series_aggregate(source.series, rule->state.kind, bucket);
     if (bucket.last < source.series->last.time) {
-        write_bucket(call, source.name, rule, bucket.first, &a, NULL);
+        write_bucket(p, rule, bucket.first, &a, NULL);
         return;
     }
     rule->open = source.series->chunk_count ? bucket : TS_NO_BUCKET;
@@ -157,39 +251,47 @@ static void compute_again(struct call *call, struct ts_key source, struct ts_rul
 }
 
 void rules_replaced(struct call *call, struct ts_key source, int64_t time) {
+    struct pass p = {call, .source = source};
     for (size_t i = 0; i < source.series->rule_count; i++)
-        compute_again(call, source, &source.series->rules[i], time);
+        compute_again(&p, &source.series->rules[i], time);
+    end_pass(&p);
 }
 
 /* If the last samples are gone, the bucket of the new last one is open again, and leaves the destination. */
 void rules_deleted(struct call *call, struct ts_key source, struct ts_bucket deleted, int64_t last_before) {
+    struct pass p = {call, .source = source};
     if (deleted.last > last_before) deleted.last = last_before;
     if (deleted.first > deleted.last) return;
     if (deleted.last == last_before && source.series->chunk_count) deleted.first = source.series->last.time;
     for (size_t i = 0; i < source.series->rule_count; i++) {
-        struct key_ref ref;
         struct ts_rule *rule = &source.series->rules[i];
-        struct series *destination = open_destination(call, source.name, rule, &ref);
-        if (destination &&
-            series_delete(destination, ts_bucket_of(rule->grid, deleted.first).first, deleted.last))
-            key_changed(call, &ref, 0, NULL);
-        compute_again(call, source, rule, source.series->chunk_count ? deleted.first : 0);
-        compute_again(call, source, rule, deleted.last);
+        delete_buckets(&p, rule, ts_bucket_of(rule->grid, deleted.first).first, deleted.last);
+        compute_again(&p, rule, source.series->chunk_count ? deleted.first : 0);
+        compute_again(&p, rule, deleted.last);
     }
+    end_pass(&p);
 }
 
 /* --- commands --- */
+
+static void journal_rename(struct call *call, const struct entry *e, struct slice name) {
+    const struct series *s = series_of(e);
+    unit_journal(call, (struct slice[]){SLICE("UNLINK"), entry_key(e)}, 2);
+    journal_value_as(call, e, name);
+    for (size_t i = 0; i < s->rule_count; i++)
+        rules_journal_value(call, s->rules[i].destination);
+    if (s->source.ptr && !slice_eq(s->source, name)) rules_journal_value(call, s->source);
+}
 
 bool rules_before_rename(struct call *call, struct entry *e, struct slice name) {
     struct series *s = series_of(e);
     struct ts_key key = {call->argv[1], s};
     struct key_ref ref;
-    bool is_copy = !database_is_served(home_of(call->db, key.name));
-    if ((is_copy ? s->source.ptr != NULL : open_source_rule(call, key) != NULL) &&
-        !rules_check_slots(call, s->source, name))
+    if (!reach_all(call, key, LINK_VALUES)) return false;
+    if (!call->keyspace->conf.slotted && (open_source_rule(call, key) || count_live_rules(call, key)) &&
+        !key_reach(call, key.name, name, LINK_NEW))
         return false;
-    if ((is_copy || count_live_rules(call, key)) && !rules_check_all_slots(call, (struct ts_key){name, s}))
-        return false;
+    bool is_apart = has_link_apart(call, key) || has_link_apart(call, (struct ts_key){name, s});
 
     struct ts_rule *rule = series_find_rule(s, name); /* its destination is about to be overwritten */
     if (rule) series_remove_rule(s, rule);
@@ -202,6 +304,7 @@ bool rules_before_rename(struct call *call, struct entry *e, struct slice name) 
         series_set_text(&series_find_rule(source, key.name)->destination, name);
     }
     s->index_id = 0;
+    if (is_apart) journal_rename(call, e, name);
     return true;
 }
 
@@ -220,15 +323,17 @@ static bool parse_rule(struct call *call, struct ts_range *rule) {
         return ts_fail(call, "CREATERULE requires exactly one aggregation type");
     if (slice_eq(call->argv[1], call->argv[2]))
         return ts_fail(call, "the source key and destination key should be different");
-    return rules_check_slots(call, call->argv[1], call->argv[2]);
+    return call->keyspace->conf.slotted || key_reach(call, call->argv[1], call->argv[2], LINK_NEW);
 }
 
 static bool may_be_source(struct call *call, struct ts_key key) {
+    if (!reach_all(call, key, LINK_EXCERPT)) return false;
     if (open_source_rule(call, key)) return ts_fail(call, "the source key already has a source rule");
     return count_live_rules(call, key) < TS_RULES_MAX || ts_fail(call, "a series has at most 1024 rules");
 }
 
 static bool may_be_destination(struct call *call, struct ts_key key) {
+    if (!reach_all(call, key, LINK_EXCERPT)) return false;
     if (count_live_rules(call, key)) return ts_fail(call, "the destination key already has a dst rule");
     return !open_source_rule(call, key) || ts_fail(call, "the destination key already has a src rule");
 }
@@ -241,20 +346,27 @@ static void cmd_ts_createrule(struct call *call) {
         !open_named(call, 2, &to, &destination) || !may_be_destination(call, destination))
         return;
 
+    bool is_apart = rules_are_apart(call, source.name, destination.name) || has_link_apart(call, source) ||
+                    has_link_apart(call, destination);
     forget_dead_links(call, source);
     forget_dead_links(call, destination);
     rules_link(source, destination, rule.shape.columns[0], rule.grid);
+    if (is_apart) {
+        rules_journal_value(call, source.name);
+        rules_journal_value(call, destination.name);
+    }
     unit_changed(call->keyspace, from.db, from.name, NOTIFY_MODULE, "ts.createrule:src");
     unit_changed_too(call->keyspace, to.db, to.name, NOTIFY_MODULE, "ts.createrule:dest");
     resp_ok(call->reply);
 }
 
-/* It also removes a rule whose destination is in another slot, and so may be on another shard. */
+/* In a cluster it also removes a rule whose destination is gone, for which each bucket asks another shard. */
 static void cmd_ts_deleterule(struct call *call) {
     struct key_ref from, to;
     struct ts_key source;
     if (!open_named(call, 1, &from, &source)) return;
     struct ts_rule *rule = series_find_rule(source.series, call->argv[2]);
+    if (rule && !key_reach(call, source.name, rule->destination, LINK_VALUES)) return;
     struct series *destination = rule ? open_destination(call, source.name, rule, &to) : NULL;
     if (rule == NULL ||
         (destination == NULL && !call->keyspace->conf.slotted && !(call->flags & CALL_REPLAYED))) {
@@ -267,6 +379,10 @@ static void cmd_ts_deleterule(struct call *call) {
     if (destination) {
         series_set_text(&destination->source, (struct slice){0});
         unit_changed_too(call->keyspace, to.db, call->argv[2], NOTIFY_MODULE, "ts.deleterule:dest");
+    }
+    if (rules_are_apart(call, source.name, call->argv[2])) {
+        rules_journal_value(call, source.name);
+        if (destination) rules_journal_value(call, call->argv[2]);
     }
     resp_ok(call->reply);
 }

@@ -61,7 +61,7 @@ static struct slice default_destination(struct buf *name, struct slice source,
 
 /* As in Redis, a key that exists already is left alone. */
 static void add_default_rule(struct call *call, struct ts_key source, struct slice name,
-                             const struct ts_default_rule *rule) {
+                             const struct ts_default_rule *rule, bool is_apart) {
     struct key_ref ref;
     key_open_unnamed(call, name, &ref);
     if (key_entry(&ref)) return;
@@ -85,7 +85,10 @@ static void add_default_rule(struct call *call, struct ts_key source, struct sli
         ts_texts_put(&labels, more_labels[i]);
     rules_link(source, store_new(call, &ref, &settings, buf_slice(&labels)), rule->aggregator, rule->grid);
     key_changed(call, &ref, 0, NULL);
-    unit_journal(call, words, 7);
+    if (is_apart)
+        rules_journal_value(call, name);
+    else
+        unit_journal(call, words, 7);
     buf_deinit(&labels);
 }
 
@@ -95,15 +98,16 @@ static bool create_for_sample(struct call *call, struct key_ref *ref, int first)
     struct ts_settings settings = options->settings;
     struct ts_default_rule rule;
     struct buf labels = {0}, name = {0};
-    bool ok = ts_parse_settings(call, first, &settings, &labels);
-    for (const char *rest = options->compaction_policy; ok && ts_policy_next(&rest, &rule);)
-        ok = rules_check_slots(call, ref->name, default_destination(&name, ref->name, &rule)) &&
-             (database_is_served(ref->db) || ts_fail(call, "ts-compaction-policy cannot create keys from "
-                                                           "another shard. Add the first sample by itself"));
+    bool ok = ts_parse_settings(call, first, &settings, &labels), is_apart = false;
+    for (const char *rest = options->compaction_policy; ok && ts_policy_next(&rest, &rule);) {
+        ok = key_reach(call, ref->name, default_destination(&name, ref->name, &rule), LINK_NEW);
+        is_apart |= rules_are_apart(call, ref->name, buf_slice(&name));
+    }
     if (ok) {
         struct ts_key key = store_new(call, ref, &settings, buf_slice(&labels));
         for (const char *rest = options->compaction_policy; ts_policy_next(&rest, &rule);)
-            add_default_rule(call, key, default_destination(&name, key.name, &rule), &rule);
+            add_default_rule(call, key, default_destination(&name, key.name, &rule), &rule, is_apart);
+        if (is_apart) rules_journal_value(call, key.name);
         key_open(call, 1, ref);
     }
     buf_deinit(&labels);
@@ -132,6 +136,12 @@ static void cmd_ts_alter(struct call *call) {
     struct series *s = key_entry(&ref) && entry_type(key_entry(&ref)) == VALUE_TIMESERIES
                            ? series_of(key_entry(&ref))
                            : NULL;
+    if (s && call->argc == 3 && call_is_copied(call) && slice_eq(call->argv[2], SLICE(TS_ALONE))) {
+        s->replays_alone = true;
+        key_changed(call, &ref, 0, NULL);
+        resp_ok(call->reply);
+        return;
+    }
     struct ts_settings settings = s ? s->settings : (struct ts_settings){0};
     if (ts_parse_settings(call, 2, &settings, &labels) && ts_check_key(call, key_entry(&ref)) && s) {
         settings.uncompressed = s->settings.uncompressed;
@@ -165,7 +175,7 @@ static bool is_plain_decimal(struct slice text) {
 
 static bool parse_value(struct call *call, struct slice text, double *value) {
     if ((is_plain_decimal(text) || call_is_copied(call)) && num_parse_double(text.ptr, text.len, value) &&
-        isfinite(*value))
+        (isfinite(*value) || call_is_copied(call)))
         return true;
     *value = NAN;
     return slice_is(text, "nan") || slice_is(text, "-nan") || slice_is(text, "+nan") ||
@@ -179,17 +189,17 @@ static bool is_ignored(const struct series *s, struct ts_sample sample, int poli
 }
 
 /* It replies, and returns whether the series has changed. */
-static bool add_sample(struct call *call, struct key_ref *ref, struct ts_sample sample, int policy,
+static bool put_sample(struct call *call, struct key_ref *ref, struct ts_sample sample, int policy,
                        uint32_t class, const char *event) {
     struct series *s = series_of(key_entry(ref));
     struct ts_key key = {ref->name, s};
     bool is_latest = sample.time > s->last.time || s->chunk_count == 0;
     if (sample.time < series_oldest_time(s)) return ts_fail(call, "Timestamp is older than retention");
-    if (!rules_check_all_slots(call, key)) return false;
     if (is_ignored(s, sample, policy)) {
         resp_int(call->reply, s->last.time);
         return false;
     }
+    if (s->rule_count && !s->replays_alone && !rules_reach_for_sample(call, key, sample.time)) return false;
     if (!series_put(s, sample, policy))
         return ts_fail(call,
                        "Error at upsert, update is not supported when DUPLICATE_POLICY is set to BLOCK mode, "
@@ -202,6 +212,14 @@ static bool add_sample(struct call *call, struct key_ref *ref, struct ts_sample 
     key_changed(call, ref, class, event);
     resp_int(call->reply, sample.time);
     return true;
+}
+
+static bool add_sample(struct call *call, struct key_ref *ref, struct ts_sample sample, int policy,
+                       uint32_t class, const char *event) {
+    struct series *s = series_of(key_entry(ref));
+    bool has_changed = put_sample(call, ref, sample, policy, class, event);
+    s->replays_alone = false;
+    return has_changed;
 }
 
 /* The key, time and value from argv[at] on. Only TS.ADD has options, and creates a series. */
@@ -236,11 +254,24 @@ static void cmd_ts_add(struct call *call) {
     add_triple(call, 1, true);
 }
 
+/* A rule's bucket stays open until a sample lies outside it, so earlier samples hide no destination. */
+static bool reach_for_all_samples(struct call *call) {
+    for (int at = 1; at < call->argc; at += 3) {
+        struct ts_key key = {call->argv[at], rules_peek(call->db, call->argv[at])};
+        int64_t time;
+        if (key.series == NULL || key.series->rule_count == 0) continue;
+        if (!ts_parse_natural(call, at + 1, &time)) time = call->now_ms;
+        if (!rules_reach_for_sample(call, key, time)) return false;
+    }
+    return true;
+}
+
 static void cmd_ts_madd(struct call *call) {
     if (call->argc % 3 != 1) {
         call_error_arity(call);
         return;
     }
+    if (call->keyspace->conf.slotted && !reach_for_all_samples(call)) return;
     resp_array(call->reply, (size_t)call->argc / 3);
     for (int at = 1; at < call->argc; at += 3)
         add_triple(call, at, false);
@@ -282,12 +313,14 @@ static void cmd_ts_incrby(struct call *call) {
 
 /* A bucket can be computed again only if all its samples are retained. */
 static bool may_delete_from(struct call *call, struct ts_key key, int64_t time) {
+    if (key.series->replays_alone) return true;
+    if (!rules_reach_destinations(call, key, LINK_EXCERPT)) return false;
     for (size_t i = 0; i < key.series->rule_count && !(call->flags & CALL_REPLAYED); i++)
         if (ts_bucket_of(key.series->rules[i].grid, time).first < series_oldest_time(key.series) &&
-            (call->keyspace->borrowed || rules_is_live(call->db, key.name, &key.series->rules[i])))
+            rules_is_live(call->db, key.name, &key.series->rules[i]))
             return ts_fail(call, "When a series has compactions, deleting samples or compaction buckets "
                                  "beyond the series retention period is not possible");
-    return rules_check_all_slots(call, key);
+    return true;
 }
 
 static void cmd_ts_del(struct call *call) {
@@ -298,11 +331,14 @@ static void cmd_ts_del(struct call *call) {
     struct ts_key key = {ref.name, series_of(key_entry(&ref))};
     if (!may_delete_from(call, key, range.from)) return;
 
+    if (key.series->rule_count) key_open(call, 1, &ref);
     int64_t last_before = key.series->last.time;
     uint64_t count = series_delete(key.series, range.from, range.to);
     resp_int(call->reply, (int64_t)count);
     key_changed(call, &ref, NOTIFY_MODULE, "ts.del");
     if (count) rules_deleted(call, key, (struct ts_bucket){range.from, range.to}, last_before);
+    key.series->replays_alone = false;
+    unit_journal(call, (struct slice[]){SLICE("TS.DEL"), key.name, call->argv[2], call->argv[3]}, 4);
 }
 
 static void cmd_ts_append(struct call *call) {

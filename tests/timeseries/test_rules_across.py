@@ -1,0 +1,160 @@
+"""Compaction rules whose series are on different shards."""
+import concurrent.futures
+
+import pytest
+
+from lib.random_scripts import start
+from lib.resp import replies
+from lib.scaling import new_shard
+from lib.series import Workload, answer
+from lib.shards import start_shards
+from lib.transactions import count, key_on, multi, wait_until_settled
+
+CALL_ALL = """local out, at = {}, 1
+while ARGV[at] do
+  out[#out + 1] = redis.pcall(unpack(ARGV, at + 1, at + ARGV[at]))
+  at = at + ARGV[at] + 1
+end
+return out"""
+INFO = "local info = redis.pcall('TS.INFO', KEYS[1]) return {info[2], info[22], info[24]}"
+
+
+def rule(source, destination):
+    return [("TS.CREATE", source), ("TS.CREATE", destination), ("TS.CREATERULE", source, destination, "AGGREGATION", "sum", 10)]
+
+
+def compare(connections, commands):
+    for command in commands:
+        got, expected = (answer(connection, command) for connection in connections)
+        assert got == expected, commands
+
+
+def change_of_links(workload):
+    rng, (key, kind) = workload.rng, workload.rng.choice(list(workload.destinations.items()))
+    source, aside = key.split(":")[0], f"aside{rng.randrange(9)}"
+    either, link = rng.choice([source, key]), ("TS.CREATERULE", source, key, "AGGREGATION", kind, 150, 7)
+    return rng.choice([[("RENAME", either, aside), workload.write(), ("RENAME", aside, either)], [("TS.DELETERULE", source, key), link],
+                       [("DEL", key), workload.write(), ("TS.CREATE", key, "DUPLICATE_POLICY", "last", "IGNORE", 999, 999), link],
+                       [("TS.CREATERULE", workload.plain[0], *link[2:])]])
+
+
+def request(workload):
+    """Some commands: by themselves, in MULTI, or in a script that declares none of their keys."""
+    rng, key = workload.rng, workload.rng.choice(list(workload.destinations))
+    commands = [workload.write() for _ in range(rng.choice([1, 5]))]
+    commands += rng.choice([[], [], [("TS.GET", key, "LATEST")], [("TS.RANGE", key, "-", "+", "LATEST")], change_of_links(workload)])
+    script = ("EVAL", CALL_ALL, 1, rng.choice("abc"), *(word for command in commands for word in (len(command), *command)))
+    return rng.choice([commands, [("MULTI",), *commands, ("EXEC",)], [script]])
+
+
+def reads_of_all(workload):
+    keys = [*workload.sources, *workload.destinations]
+    return [command for key in keys for command in (("TS.RANGE", key, "-", "+", "LATEST"), ("EVAL", INFO, 1, key))]
+
+
+@pytest.mark.parametrize("limit", ["64mb", "32kb"], ids=["copies", "calls"])
+def test_shards_their_replicas_and_files_equal_one_server(sandbox, rng, limit):
+    deployment, _ = start(sandbox, 2, ["--transaction-max-bytes", limit, "--appendonly", "yes"])
+    connections, workload = [deployment.proxy.connect(), sandbox.server().connect()], Workload(rng, tags=False)
+    compare(connections, workload.setup())
+    for _ in range(120):
+        compare(connections, request(workload))
+    compare(connections, reads_of_all(workload))
+    wait_until_settled(deployment)
+    for group, members in deployment.groups.items():
+        primary = deployment.primary(group)
+        digest = primary.run("DEBUG", "DIGEST")
+        assert replies(primary.connect(), [("PUBLISH", "mark", 1), ("WAIT", 1, 0)])[1] == 1
+        primary.run("DEBUG", "LOADAOF")
+        assert {member.run("DEBUG", "DIGEST") for member in members} == {digest}
+
+
+def test_the_last_release_replays_the_journal(sandbox, rng, released):
+    deployment, workload = start_shards(sandbox, 2, ["--appendonly", "yes", "--enable-debug-command", "local"]), Workload(rng, tags=False)
+    connections = [deployment.proxy.connect(), sandbox.server().connect()]
+    compare(connections, workload.setup() + [command for _ in range(60) for command in request(workload)])
+    wait_until_settled(deployment)
+    for server in deployment.servers:
+        digest = server.run("DEBUG", "DIGEST")
+        server.program = str(released / "torc-server")
+        server.restart()
+        assert server.run("DEBUG", "DIGEST") == digest
+
+
+def test_rules_survive_moves_and_pins(sandbox, rng):
+    deployment, workload = start_shards(sandbox, 1), Workload(rng, tags=False)
+    connections = [deployment.proxy.connect(), sandbox.server().connect()]
+    compare(connections, workload.setup())
+    for order in ("add-shard", new_shard(deployment, "added")), ("pin", "source1:*"), ("unpin", "source1:*"), ("remove-shard", "shard0"):
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            moving = pool.submit(deployment.order, *order)
+            while not moving.done():
+                compare(connections, request(workload))
+        moving.result()
+        compare(connections, reads_of_all(workload))
+
+
+def test_only_a_closing_bucket_crosses_and_copies_no_series(sandbox):
+    deployment = start_shards(sandbox, 3, ["--transaction-max-bytes", "32kb"])
+    source, destination, third = (key_on(deployment, group) for group in deployment.groups)
+    client, owner = deployment.proxy.connect(), deployment.primary("shard0")
+    replies(client, rule(source, destination))
+    client.run("EVAL", "for i = 1, 9000 do redis.call('TS.ADD', KEYS[1], i, math.random()) end", 1, destination)
+    client.run("TS.ADD", source, 10000, 1)
+    client.run("TS.ALTER", source, "LABELS", "large", "x" * 2000)
+    before = count(owner, "transactions_committed")
+    replies(client, [("TS.ADD", source, time, 1) for time in range(10001, 10025)])
+    assert count(owner, "transactions_committed") - before == 2
+    assert multi(client, ("INCR", third), ("TS.ADD", source, 10030, 7), ("TS.GET", destination), ("TS.GET", destination, "LATEST")) == [
+        1, 10030, [10020, b"5"], [10030, b"7"]]
+
+
+def test_clients_see_what_a_rule_has_written(sandbox):
+    deployment = start_shards(sandbox, 2)
+    source, destination = (key_on(deployment, group) for group in deployment.groups)
+    client, other, direct = deployment.proxy.connect(), deployment.proxy.connect(), deployment.primary("shard0").connect()
+    replies(client, [*rule(source, destination), ("TS.ADD", source, 0, 1)])
+    assert replies(client, [("TS.ADD", source, 10, 2), ("TS.GET", destination), ("TS.GET", destination, "LATEST"), ("TS.ADD", source, 11, 1)]) == [
+        10, [0, b"1"], [10, b"2"], 11]
+
+    other.run("WATCH", destination)
+    assert direct.run("TS.ADD", source, 20, 4) == 20
+    assert multi(other, ("TS.GET", destination)) is None
+    assert "on another shard" in answer(direct, ("EVAL", "return redis.call('TS.ADD', KEYS[1], 30, 1)", 1, source))
+    assert any(other.run("WATCH", source) and multi(other, ("TS.ADD", source, 30, 5)) for _ in range(2))
+
+    other = deployment.proxy.connect()
+    replies(other, [("HELLO", 3), ("CLIENT", "TRACKING", "ON"), ("TS.GET", destination)])
+    client.run("TS.ADD", source, 40, 6)
+    assert destination in repr(other.next_push())
+    assert client.run("TS.RANGE", destination, 10, "+") == [[10, b"3"], [20, b"4"], [30, b"5"]]
+
+    client.run("TS.ALTER", destination, "LABELS", "a", "b")
+    assert "on the shard of its source" in answer(client, ("TS.MGET", "LATEST", "FILTER", "a=b"))
+    client.run("PEXPIREAT", destination, 1)
+    assert replies(client, [("TS.ADD", source, 50, 1), ("EXISTS", destination)]) == [50, 0]
+
+
+def test_concurrent_writers_fill_the_series_of_a_compaction_policy(sandbox):
+    proxy = start_shards(sandbox, 3, ["--ts-compaction-policy", "sum:10m:0;count:20m:0"]).proxy
+    keys = [f"door{n}" for n in range(6)]
+
+    def write(first):
+        client = proxy.connect()
+        assert multi(client, *(("TS.ADD", key, first, 1) for key in keys)) == [first] * 6
+        for time in range(first + 4, 104, 4):
+            assert client.run("TS.MADD", *(word for key in keys for word in (key, time, 1))) == [time] * 6
+            client.run("TS.GET", "door0_SUM_10", "LATEST")
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        list(pool.map(write, range(4)))
+    for key in keys:
+        assert proxy.connect().run("TS.RANGE", key + "_SUM_10", "-", "+") == [[time, b"10"] for time in range(0, 100, 10)]
+
+
+@pytest.mark.parametrize("share, tag", [(("torc-shard-by-tag", ""), "{a}"), (("torc-shard-by-name", "[]"), "[a]")])
+def test_a_new_rule_needs_a_tag_without_cluster_mode(sandbox, share, tag):
+    client = sandbox.server("--ts-compaction-policy", "sum:10m:0").connect()
+    replies(client, [("CLIENT", "CAPA", *share), *rule(tag + "raw", tag + "sum"), ("TS.ADD", tag, 1, 1), ("RENAME", tag, tag + "new")])
+    for command in rule("raw", "sum")[2], ("TS.ADD", "door", 1, 1), ("RENAME", tag + "sum", "sum"):
+        assert "to stay on one server" in answer(client, command)
