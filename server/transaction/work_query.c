@@ -3,6 +3,7 @@
 #include "common/resp/resp_reply.h"
 #include "common/search/merge.h"
 #include "common/search/shard_state.h"
+#include "common/timeseries/latest.h"
 #include "common/timeseries/results.h"
 #include "server/transaction/work_int.h"
 
@@ -70,11 +71,25 @@ static bool gather(struct query *q) {
 
 /* --- time series --- */
 
+static bool gather_series(struct query *q) {
+    struct ts_latest latest = {0};
+    struct slice more[2];
+    bool has_all;
+    do {
+        set_plain_question(q, TS_PARTIAL);
+        if (latest.round) add_words(q, more, 2);
+        has_all = gather(q);
+        for (size_t part = 0; has_all && part < q->work->shard_count; part++)
+            ts_latest_add(&latest, q->replies[part]);
+    } while (has_all && ts_latest_next(&latest, more));
+    ts_latest_deinit(&latest);
+    return has_all;
+}
+
 static void query_labels(struct query *q) {
     struct ts_results results = {0};
     bool is_valid = true;
-    set_plain_question(q, TS_PARTIAL);
-    if (!gather(q)) return;
+    if (!gather_series(q)) return;
     for (size_t part = 0; part < q->work->shard_count && is_valid; part++)
         is_valid = ts_results_add(&results, resp_first_token(q->replies[part]).text);
     if (is_valid)

@@ -42,7 +42,8 @@ def request(workload):
     """Some commands: by themselves, in MULTI, or in a script that declares none of their keys."""
     rng, key = workload.rng, workload.rng.choice(list(workload.destinations))
     commands = [workload.write() for _ in range(rng.choice([1, 5]))]
-    commands += rng.choice([[], [], [("TS.GET", key, "LATEST")], [("TS.RANGE", key, "-", "+", "LATEST")], change_of_links(workload)])
+    commands += rng.choice([[], [("TS.MRANGE", "-", "+", "LATEST", "FILTER", "all=yes")], [("TS.GET", key, "LATEST")],
+                            [("TS.RANGE", key, "-", "+", "LATEST")], change_of_links(workload)])
     script = ("EVAL", CALL_ALL, 1, rng.choice("abc"), *(word for command in commands for word in (len(command), *command)))
     return rng.choice([commands, [("MULTI",), *commands, ("EXEC",)], [script]])
 
@@ -130,7 +131,9 @@ def test_clients_see_what_a_rule_has_written(sandbox):
     assert client.run("TS.RANGE", destination, 10, "+") == [[10, b"3"], [20, b"4"], [30, b"5"]]
 
     client.run("TS.ALTER", destination, "LABELS", "a", "b")
-    assert "on the shard of its source" in answer(client, ("TS.MGET", "LATEST", "FILTER", "a=b"))
+    query = "TS.MGET", "LATEST", "FILTER", "a=b"
+    assert client.run(*query) == multi(client, query)[0] == [[destination.encode(), [], [40, b"6"]]]
+    assert "through the proxy" in answer(deployment.primary("shard1").connect(), query)
     client.run("PEXPIREAT", destination, 1)
     assert replies(client, [("TS.ADD", source, 50, 1), ("EXISTS", destination)]) == [50, 0]
 

@@ -10,7 +10,9 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/metrics/info_text.h"
+#include "common/resp/resp_reply.h"
 #include "common/slots/slot_digest.h"
+#include "common/timeseries/latest.h"
 #include "proxy/commands/fanout/gather.h"
 #include "proxy/core/retry.h"
 
@@ -19,6 +21,8 @@ struct attempt {
     struct request *whole;
     struct amendments *exec;
     struct buf text;
+    struct ts_latest latest;
+    struct buf query; /* the first text, if a query by label takes further rounds */
     int64_t begun_us;
     unsigned tries;
     bool (*merge)(struct gather *g);
@@ -53,6 +57,8 @@ static bool must_repeat(const struct gather *g) {
 static void end_attempt(struct attempt *a) {
     if (a->whole->client) a->whole->client->flags &= ~(uint32_t)CLIENT_RUNS_ALONE;
     buf_deinit(&a->text);
+    buf_deinit(&a->query);
+    ts_latest_deinit(&a->latest);
     mem_free_sized(a, sizeof(*a));
 }
 
@@ -80,12 +86,39 @@ static void repeat(struct thread *t, struct retry *retry) {
     amendments_finish(exec, t, whole);
 }
 
+/* Returns true if a query by label has a new text. */
+static bool asks_for_open_buckets(struct attempt *a, const struct gather *g) {
+    struct slice more[2];
+    struct resp_token head;
+    if ((a->exec ? amendments_spec(a->exec) : a->whole->spec)->route_kind != ROUTE_KIND_SERIES) return false;
+    for (unsigned i = 0; i < g->part_count; i++)
+        ts_latest_add(&a->latest, buf_slice(&g->parts[i].reply));
+    if (!ts_latest_next(&a->latest, more)) return false;
+    if (a->query.len == 0) buf_append_slice(&a->query, buf_slice(&a->text));
+    const char *at = a->query.ptr, *end = at + a->query.len;
+    if (!resp_token_next(&at, end, &head)) return false;
+    buf_clear(&a->text);
+    buf_printf(&a->text, "*%d\r\n", (int)head.count + 2);
+    buf_append(&a->text, at, (size_t)(end - at));
+    for (size_t i = 0; i < 2; i++) {
+        buf_printf(&a->text, "$%zu\r\n", more[i].len);
+        buf_append_slice(&a->text, more[i]);
+        buf_append_str(&a->text, "\r\n");
+    }
+    return true;
+}
+
 static bool answered(struct gather *g) {
     struct attempt *a = g->owner;
     struct thread *t = g->clients->thread;
     if (a->whole->client && !t->closing && g->check_count && must_repeat(g)) {
         if (a->tries == 0) a->begun_us = io_now_us(t->io);
         retry_after(t, &a->retry, a->tries++, repeat);
+        return false;
+    }
+    if (a->whole->client && g->check_count && asks_for_open_buckets(a, g)) {
+        a->begun_us = io_now_us(t->io);
+        retry_after(t, &a->retry, 0, repeat);
         return false;
     }
     bool (*merge)(struct gather * g) = a->merge;

@@ -81,7 +81,10 @@ static bool merge_series(struct gather *g) {
     for (; m->part_count < g->part_count; m->part_count++) {
         struct buf *reply = &g->parts[m->part_count].reply;
         if (!add_part(&m->results, reply)) {
-            write_error(g, &g->parts[m->part_count]);
+            unsigned failed = m->part_count;
+            while (failed + 1 < g->part_count && !merge_is_error(&g->parts[failed].reply))
+                failed++;
+            write_error(g, &g->parts[failed]);
             finish(g->clients->thread, m);
             return false;
         }

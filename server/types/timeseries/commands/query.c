@@ -5,7 +5,9 @@
  * A query that needs more than one slice becomes a task. Each series is read at one moment. */
 #include "commands/command_ids.h"
 #include "common/acl/rights.h"
+#include "common/base/map.h"
 #include "common/base/mem.h"
+#include "common/timeseries/latest.h"
 #include "server/keyspace/request/task.h"
 #include "server/types/timeseries/commands/label_index.h"
 #include "server/types/timeseries/commands/rules.h"
@@ -32,6 +34,11 @@ struct query {
     struct buf found;        /* in the form of results.h */
     size_t head_bytes;       /* of `found`, before its first series */
     const char *error;
+
+    /* Of sources on other shards (latest.h): */
+    struct buf given, lacking;
+    struct map given_by_key; /* to the key's second text in `given` */
+    bool is_all_given;
 
     bool has_all;
     struct ts_results results;
@@ -137,8 +144,24 @@ static bool parse_latest(struct call *call, struct query *q, struct buf *selecte
            parse_matchers(call, filter + 1, call->argc, q);
 }
 
+static bool ends_with_list(const struct call *call, const char *word) {
+    return call->argc > 4 && slice_is(call->argv[call->argc - 1], word) &&
+           slice_is(call->argv[call->argc - 3], TS_PARTIAL);
+}
+
+static void parse_given(struct call *call, struct query *q) {
+    q->is_all_given = ends_with_list(call, TS_ALL_GIVEN);
+    if (!q->is_all_given && !ends_with_list(call, TS_GIVEN)) return;
+    call->argc -= 2;
+    buf_append_slice(&q->given, call->argv[call->argc]);
+    TS_LABELS_FOR(key, sample, buf_slice(&q->given)) {
+        map_put(&q->given_by_key, key, (void *)(key.ptr + key.len));
+    }
+}
+
 static bool parse(struct call call, struct query *q) {
     struct buf selected = {0};
+    parse_given(&call, q);
     q->is_partial = slice_is(call.argv[call.argc - 1], TS_PARTIAL);
     call.argc -= q->is_partial;
     bool ok = call.spec->id == CMD_TS_QUERYINDEX ? parse_matchers(&call, 1, call.argc, q)
@@ -195,6 +218,29 @@ static void begin_search(struct query *q, const struct label_index *index) {
     buf_clear(&q->cursor);
 }
 
+/* A given bucket may have closed since it was read. */
+static bool find_open_sample(struct query *q, const struct database *db, const struct entry *e,
+                             struct ts_sample *out) {
+    const struct series *s = series_of(e);
+    if (s->source.ptr == NULL || !database_hides(db, database_slot(db, s->source)))
+        return rules_open_sample(db, e, out);
+    if (!q->is_partial)
+        q->error = "ERR TSDB: LATEST needs the source of a rule, which is on another shard. Send the query "
+                   "through the proxy";
+    const char *at = map_get(&q->given_by_key, entry_key(e));
+    if (at == NULL && !q->is_all_given) {
+        ts_texts_put(&q->lacking, entry_key(e));
+        ts_texts_put(&q->lacking, s->source);
+    }
+    struct slice bytes, rest = {at, at ? (size_t)(q->given.ptr + q->given.len - at) : 0};
+    struct ts_sample open;
+    if (!ts_texts_next(&rest, &bytes) || bytes.len != sizeof(open)) return false;
+    memcpy(&open, bytes.ptr, sizeof(open));
+    if (open.time < 0 || (s->chunk_count && open.time <= s->last.time)) return false;
+    *out = open;
+    return true;
+}
+
 /* A key that the user may not read is an error, as in Redis, but is left out of a list of names. */
 static void read_candidate(struct query *q, const struct database *db, struct slice key, size_t *work) {
     const struct keytable *table = database_table(db, key);
@@ -212,11 +258,8 @@ static void read_candidate(struct query *q, const struct database *db, struct sl
     }
     const struct series *s = series_of(e);
     struct ts_sample last = s->last;
-    if (q->range.latest && s->source.ptr && database_hides(db, database_slot(db, s->source)))
-        q->error =
-            "ERR TSDB: LATEST in a query by label needs each compacted series on the shard of its source. "
-            "Use TS.GET or TS.RANGE, or keep both together with torc-ctl pin";
-    bool is_open = q->range.latest && rules_open_sample(db, e, &last);
+    bool is_open = q->range.latest && find_open_sample(q, db, e, &last);
+    if (q->lacking.len) return; /* the query will come again */
     buf_clear(&q->rows);
     if (form == TS_FORM_LATEST && (is_open || s->chunk_count)) buf_append(&q->rows, &last, sizeof(last));
     if (form == TS_FORM_RANGES && !series_range(s, &q->range, is_open ? &last : NULL, &q->rows, work))
@@ -254,9 +297,11 @@ static bool search(struct query *q, struct database *db) {
 
 static void destroy(struct task *task, struct keyspace *ks) {
     struct query *q = LIST_OWNER(task, struct query, task);
-    struct buf *buffers[] = {&q->range.times, &q->matchers, &q->cursor, &q->keys, &q->rows, &q->found};
+    struct buf *buffers[] = {&q->range.times, &q->matchers, &q->cursor, &q->keys,
+                             &q->rows,        &q->found,    &q->given,  &q->lacking};
     for (size_t i = 0; i < sizeof(buffers) / sizeof(void *); i++)
         buf_deinit(buffers[i]);
+    map_deinit(&q->given_by_key);
     ts_results_deinit(&q->results);
     resp_writer_deinit(&q->reply);
     mem_free_sized(q, sizeof(*q));
@@ -269,10 +314,11 @@ static bool run_slice(struct query *q, struct keyspace *ks, struct resp_writer *
         q->has_all = true;
         if (!q->is_partial) ts_results_add(&q->results, buf_slice(&q->found));
     }
+    if (q->lacking.len && !q->error) resp_array(out, 1);
     if (q->error)
         resp_error(out, q->error);
     else if (q->is_partial)
-        resp_bulk_slice(out, buf_slice(&q->found));
+        resp_bulk_slice(out, buf_slice(q->lacking.len ? &q->lacking : &q->found));
     else if (ts_results_reply(&q->results, &q->reply, SLICE_ROWS))
         resp_writer_splice(out, &q->reply);
     else
@@ -285,10 +331,31 @@ static bool step(struct task *task, struct keyspace *ks) {
     return run_slice(LIST_OWNER(task, struct query, task), ks, &task->session->reply);
 }
 
+static void reply_open_samples(struct call *call, struct slice pairs) {
+    const struct session *s = call->session;
+    struct buf found = {0};
+    TS_LABELS_FOR(destination, source, pairs) {
+        struct ts_sample open;
+        if (database_hides(call->db, database_slot(call->db, source))) continue;
+        bool may_read =
+            !(s->flags & SESSION_RESTRICTED) || rights_read_key_in(s->user, call->db->number, destination);
+        bool is_open = may_read && rules_open_sample_between(call->db, source, destination, &open);
+        ts_texts_put(&found, destination);
+        ts_texts_put(&found, is_open ? (struct slice){(const char *)&open, sizeof(open)} : SLICE(""));
+    }
+    resp_bulk_slice(call->reply, found.len ? buf_slice(&found) : SLICE(""));
+    buf_deinit(&found);
+}
+
 static void cmd_query(struct call *call) {
+    if (ends_with_list(call, TS_OPEN)) {
+        reply_open_samples(call, call->argv[call->argc - 2]);
+        return;
+    }
     struct query *q = mem_zalloc(sizeof(*q));
     q->task = (struct task){.session = call->session, .step = step, .cancel = destroy};
     q->db = call->db->number;
+    map_init(&q->given_by_key, rng_next(&call->keyspace->rng));
     resp_writer_init(&q->reply, call->reply->pool);
     q->reply.proto = call->reply->proto;
     if (!parse(*call, q)) {

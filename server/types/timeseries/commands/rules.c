@@ -48,7 +48,13 @@ const struct ts_rule *rules_writing_to(const struct database *db, struct ts_key 
 }
 
 bool rules_open_sample(const struct database *db, const struct entry *e, struct ts_sample *out) {
-    const struct ts_rule *rule = rules_writing_to(db, (struct ts_key){entry_key(e), series_of(e)});
+    return series_of(e)->source.ptr && rules_open_sample_between(db, series_of(e)->source, entry_key(e), out);
+}
+
+bool rules_open_sample_between(const struct database *db, struct slice source, struct slice destination,
+                               struct ts_sample *out) {
+    const struct series *s = read_series(db, source);
+    const struct ts_rule *rule = s ? series_find_rule(s, destination) : NULL;
     if (rule == NULL || rule->open.first < 0) return false;
     *out = (struct ts_sample){rule->open.first, ts_aggregate_value(&rule->state)};
     return true;

@@ -41,6 +41,8 @@ bool rules_is_live(const struct database *db, struct slice source, const struct 
 const struct ts_rule *rules_writing_to(const struct database *db, struct ts_key destination);
 /* For LATEST: the value so far of that rule's open bucket. False if there is none. */
 bool rules_open_sample(const struct database *db, const struct entry *e, struct ts_sample *out);
+bool rules_open_sample_between(const struct database *db, struct slice source, struct slice destination,
+                               struct ts_sample *out);
 
 /* Each of these follows a change of the source. */
 void rules_appended(struct call *call, struct ts_key source);
