@@ -95,6 +95,34 @@ def test_rules_survive_moves_and_pins(sandbox, rng):
         compare(connections, reads_of_all(workload))
 
 
+def test_planned_failovers_of_either_series_lose_no_bucket(sandbox):
+    deployment, (source, destination, _) = start(sandbox, 2)
+    client, end = deployment.proxy.connect(), 0
+    replies(client, rule(source, destination))
+    for group in "ab":
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            failover = pool.submit(deployment.order, "failover", group)
+            while not failover.done():
+                replies(client, [("TS.ADD", source, time, 1) for time in range(end, end + 30, 5)])
+                end += 30
+        failover.result()
+    assert client.run("TS.RANGE", destination, "-", "+", "LATEST") == [[time, b"2"] for time in range(0, end, 10)]
+
+
+def test_tagged_rules_work_beside_a_shard_of_the_last_release(sandbox, rng, released):
+    deployment, workload = start_shards(sandbox, 3), Workload(rng)
+    old = deployment.primary("shard0")
+    old.program = str(released / "torc-server")
+    old.restart()
+    deployment.wait_for_writes()
+    connections = [deployment.proxy.connect(), sandbox.server().connect()]
+    compare(connections, workload.setup())
+    for _ in range(40):
+        call = workload.write()
+        compare(connections, [("EVAL", CALL_ALL, 1, "a", len(call), *call), ("MULTI",), workload.write(), workload.write(), ("EXEC",)])
+    compare(connections, reads_of_all(workload))
+
+
 def test_only_a_closing_bucket_crosses_and_copies_no_series(sandbox):
     deployment = start_shards(sandbox, 3, ["--transaction-max-bytes", "32kb"])
     source, destination, third = (key_on(deployment, group) for group in deployment.groups)

@@ -226,7 +226,8 @@ static const char *queue(struct engine *e, const char *request) {
 static struct work *plan(struct fixture *f, int shard, const char *request, const char **error) {
     struct engine *e = &f->shards[shard].engine;
     struct slice argv[WORDS_MAX];
-    struct call call = {.argv = argv, .session = &e->session};
+    struct call call = {
+        .argv = argv, .session = &e->session, .db = e->session.db, .keyspace = e->session.db->keyspace};
     call.argc = split(slice_of(queue(e, request)), argv);
     call.spec = command_lookup(argv[0].ptr, argv[0].len);
     call.command_flags = call.spec->flags;
