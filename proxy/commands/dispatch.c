@@ -549,6 +549,15 @@ static bool may_pipeline_span(const struct way *way) {
     return detour_is_possible(c, way->places.first, as_itself ? c->credentials : NULL);
 }
 
+/* Only a TS.MADD that is split gets its time here. */
+static bool takes_proxy_time(const struct way *way) {
+    if (!series_needs_one_time(way->spec, way->argv, way->argc)) return false;
+    uint32_t first = place_of_key(way, way->argv[1]);
+    for (int i = 4; i < way->argc; i += 3)
+        if (!same_group(way, first, place_of_key(way, way->argv[i]))) return true;
+    return false;
+}
+
 static bool runs_alone(const struct way *way) {
     if (unlikely(way->spec->id == CMD_EXEC)) return transaction_runs_alone(way->client);
     return unlikely(way->places.spans) && !is_queued(way) && !may_pipeline_span(way);
@@ -631,7 +640,7 @@ static bool must_wait(const struct way *way) {
         publish_order_waits(way->client, way->spec, way->argv, way->argc, way->places.first))
         return true;
     if (way->spec->route == ROUTE_LOCAL || way->spec->route == ROUTE_REFUSED) return local_waits(way->spec);
-    if (unlikely(way->spec->id == CMD_TS_MADD)) return series_needs_one_time(way->spec, way->argv, way->argc);
+    if (unlikely(way->spec->id == CMD_TS_MADD)) return takes_proxy_time(way);
     /* A command for all shards would arrive before an earlier one that is redirected or halted. */
     return way->spec->id == CMD_WATCH || needs_own(way) || way->spec->route == ROUTE_ALL_SHARDS;
 }
