@@ -26,10 +26,11 @@
 
 #define FILE_NAME        "torc.memory"
 #define MARK_SECONDS     5
-#define RETRY_US_PER_ROW 1000    /* a full machine must not make each request read the ledger */
-#define REPAY_AFTER_US   5000000 /* donors and late starters have had their time by then */
-#define LARGE_KEY_PARTS  8       /* of the share */
-#define SIZE_ERROR_PARTS 8       /* a large key may exceed its estimate by this part */
+#define RETRY_US_PER_ROW 1000     /* a full machine must not make each request read the ledger */
+#define REPAY_AFTER_US   5000000  /* donors and late starters have had their time by then */
+#define SETTLE_US        60000000 /* servers join, or change their address, one at a time */
+#define LARGE_KEY_PARTS  8        /* of the share */
+#define SIZE_ERROR_PARTS 8        /* a large key may exceed its estimate by this part */
 
 struct lending {
     const struct guard *guard; /* borrowed */
@@ -50,6 +51,7 @@ struct lending {
     bool is_starting;    /* the files are still being loaded */
     int64_t retry_us;    /* until then, a request does not ask again for what was refused */
     int64_t balanced_us; /* when the machine was last within its total, or had a reason not to be */
+    int64_t settled_us;  /* until then, the record may lack some servers of this machine */
 
     /* While the job is out, these belong to the helper. */
     struct io_job job;
@@ -65,6 +67,10 @@ struct lending {
 
 static int64_t share_of(const struct keyspace *ks) {
     return ks->conf.maxmemory <= IO_BOARD_VALUE_MAX ? (int64_t)ks->conf.maxmemory : 0;
+}
+
+static int64_t cap_bytes(const struct lending *l) {
+    return num_clamp((int64_t)limits_largest_maxmemory(l->keyspace->machine_bytes), l->share, INT64_MAX);
 }
 
 /* An estimate. Very large keys are left out: evicting one would free far more than another shard needs. */
@@ -124,17 +130,18 @@ static int64_t read_limit(struct lending *l, int64_t wanted, bool is_lowered) {
     int64_t now_us = io_now_us(l->io), claim = (int64_t)l->limit.claim_bytes, held = held_bytes(l, claim);
     bool is_moving = move_is_active(&l->guard->record.move); /* so some keys are on two shards */
     l->totals = ledger_read(&l->ledger, now_us);
-    if (held <= l->totals.room || is_moving || l->is_starting) l->balanced_us = now_us;
+    if (is_lowered) l->settled_us = 0;
+    bool may_lack_shares = l->totals.has_unseen || now_us < l->settled_us;
+    if (held <= l->totals.room || is_moving || l->is_starting || may_lack_shares) l->balanced_us = now_us;
     if (is_lowered && !may_borrow(l)) return l->share;
-    struct claim_facts facts = {
-        .share = l->share,
-        .claim = claim,
-        .held = held,
-        .entitled = entitled_bytes(l, wanted),
-        .cap = num_clamp((int64_t)limits_largest_maxmemory(l->keyspace->machine_bytes), l->share, INT64_MAX),
-        .may_borrow = may_borrow(l),
-        .may_donate = !is_moving,
-        .must_repay = is_lowered || now_us - l->balanced_us > REPAY_AFTER_US};
+    struct claim_facts facts = {.share = l->share,
+                                .claim = claim,
+                                .held = held,
+                                .entitled = entitled_bytes(l, wanted),
+                                .cap = cap_bytes(l),
+                                .may_borrow = may_borrow(l),
+                                .may_donate = !is_moving,
+                                .must_repay = is_lowered || now_us - l->balanced_us > REPAY_AFTER_US};
     return claim_limit(&facts, &l->totals);
 }
 
@@ -145,7 +152,7 @@ static int64_t used_bytes(const struct lending *l) {
                      is_syncing ? l->totals.primary_claim : IO_BOARD_VALUE_MAX);
 }
 
-static void update(struct lending *l) {
+static void update_in_group(struct lending *l) {
     struct keyspace *ks = l->keyspace;
     bool is_lowered = share_of(ks) < l->share;
     l->share = l->ledger.own->share = share_of(ks);
@@ -174,9 +181,32 @@ static void update(struct lending *l) {
     ks->lent = l->share && (may_borrow(l) || claim > l->share) ? &l->limit : NULL;
 }
 
+/* A server that has left its group, or starts without torc.guard, has no ledger. It keeps what it holds until
+ * it joins a group or gets another maxmemory. */
+static void update_outside_group(struct lending *l) {
+    if (share_of(l->keyspace) != l->share) l->limit.claim_bytes = 0;
+    l->share = share_of(l->keyspace);
+    l->totals = (struct ledger_totals){0};
+    l->used = used_bytes(l);
+    if (l->is_starting) {
+        l->limit.claim_bytes = (uint64_t)num_clamp(l->used + claim_step(l->share), 0, cap_bytes(l));
+        l->is_starting = guard_state_is_loading(l->guard->state);
+    }
+    bool has_loan = !l->is_starting && (int64_t)l->limit.claim_bytes > l->share;
+    l->limit.reachable_bytes = has_loan ? l->limit.claim_bytes : (uint64_t)l->share;
+    l->keyspace->lent = l->share && (has_loan || l->is_starting) ? &l->limit : NULL;
+}
+
+static void update(struct lending *l) {
+    if (l->ledger.own)
+        update_in_group(l);
+    else
+        update_outside_group(l);
+}
+
 static void extend_claim(struct lent_limit *limit) {
     struct lending *l = LIST_OWNER(limit, struct lending, limit);
-    if (l->ledger.own && (io_now_us(l->io) >= l->retry_us || share_of(l->keyspace) != l->share)) update(l);
+    if (io_now_us(l->io) >= l->retry_us || share_of(l->keyspace) != l->share) update(l);
 }
 
 static void follow_record(struct lending *l) {
@@ -187,21 +217,10 @@ static void follow_record(struct lending *l) {
                          io_now_us(l->io));
 }
 
-/* A server that has left its group keeps its loan until it gets another maxmemory. */
-static void update_outside_group(struct lending *l) {
-    l->totals = (struct ledger_totals){0};
-    l->limit.reachable_bytes = l->limit.claim_bytes;
-    if ((int64_t)l->limit.claim_bytes <= l->share || share_of(l->keyspace) != l->share)
-        l->keyspace->lent = NULL;
-}
-
 static void on_tick(void *self, struct loop *loop) {
     struct lending *l = self;
     uint64_t former = l->limit.claim_bytes;
-    if (l->ledger.own)
-        update(l);
-    else
-        update_outside_group(l);
+    update(l);
     if (l->limit.claim_bytes < former && guard_is_primary(l->guard)) evict_ask(l->keyspace);
 }
 
@@ -209,7 +228,9 @@ static void follow_changes(void *self, struct loop *loop) {
     struct lending *l = self;
     if (l->ledger.board < 0) return;
     bool has_new_record = l->record_version != l->guard->record.version;
+    unsigned rows = l->ledger.count;
     if (has_new_record) follow_record(l);
+    if (l->ledger.count != rows) l->settled_us = io_now_us(l->io) + SETTLE_US;
     if (has_new_record || l->is_starting || share_of(l->keyspace) != l->share ||
         (l->share && llabs(used_bytes(l) - l->used) > claim_step(l->share)))
         on_tick(l, loop);
@@ -299,9 +320,9 @@ void lending_start(struct lending *l, const struct guard *guard) {
     ledger_parse(&l->ledger, buf_slice(&stored));
     buf_deinit(&stored);
     const struct ledger_row *own = l->ledger.own;
-    if (own == NULL) return;
+    if (own == NULL && (!l->is_enabled || l->has_open_failed)) return;
     /* Without the mark, only a loan outlasts the restart, and not a former, higher maxmemory. */
-    if (l->is_enabled || own->claim > own->share) l->former_claim = own->claim;
+    if (own && (l->is_enabled || own->claim > own->share)) l->former_claim = own->claim;
     l->is_starting = true;
     update(l);
 }

@@ -206,3 +206,17 @@ def test_a_new_deployment_takes_a_backup_whose_keys_are_on_one_shard(sandbox):
     machine.ctl("up", "--new", "--detach")
     machine.ctl("--yes", "restore", sandbox.folder / "backup")
     assert machine.client().dbsize() == count > 0.7 * TOTAL / VALUE_BYTES
+
+
+def test_a_borrower_that_starts_without_its_guard_file_keeps_its_keys(sandbox):
+    _, machine = deploy(sandbox, "allkeys-lru")
+    fill(machine, "b", 0.6)
+    members, port = machine.client().zcard("b"), infos(machine)[0]["tcp_port"]
+    machine.ctl("down")
+    (machine.folder / ("server-%d" % port) / "torc.guard").unlink()
+    machine.ctl("up", "--detach", "--timeout", 1, check=False)
+    wait_until(lambda: "failover shard-1 --force" in machine.ctl("check", check=False).stdout, "the sentinel asks for a decision")
+    machine.ctl("--yes", "failover", "shard-1", "--force")
+    machine.up()
+    assert machine.client().zcard("b") == members
+    assert fill(machine, "b", 0.1) >= 0.1 and machine.client().info("stats")["evicted_keys"] == 0
