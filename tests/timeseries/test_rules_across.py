@@ -74,6 +74,8 @@ def test_the_last_release_replays_the_journal(sandbox, rng, released):
     deployment, workload = start_shards(sandbox, 2, ["--appendonly", "yes", "--enable-debug-command", "local"]), Workload(rng, tags=False)
     connections = [deployment.proxy.connect(), sandbox.server().connect()]
     compare(connections, workload.setup() + [command for _ in range(60) for command in request(workload)])
+    source, destination = (key_on(deployment, group) for group in deployment.groups)
+    compare(connections, [*rule(source, destination), *(("TS.ADD", source, time, "-1e308") for time in (1, 2, 11)), ("TS.GET", destination)])
     wait_until_settled(deployment)
     for server in deployment.servers:
         digest = server.run("DEBUG", "DIGEST")

@@ -201,6 +201,16 @@ static void delete_buckets(struct pass *p, const struct ts_rule *rule, int64_t f
                      4);
 }
 
+static void journal_sample(struct call *call, struct slice name, struct ts_sample sample,
+                           const char *policy) {
+    char digits[2][NUM_DOUBLE_CHARS_MAX];
+    struct slice text = {digits[1], num_format_double(digits[1], sample.value)};
+    unit_journal(call,
+                 (struct slice[]){SLICE("TS.ADD"), name, command_number(digits[0], sample.time), text,
+                                  SLICE("ON_DUPLICATE"), slice_of(policy)},
+                 6);
+}
+
 /* The destination's IGNORE must not drop the record. It applies only to LAST, from the last sample on. */
 static void write_bucket(struct pass *p, const struct ts_rule *rule, int64_t time,
                          const struct ts_aggregate *a, const char *event) {
@@ -214,12 +224,10 @@ static void write_bucket(struct pass *p, const struct ts_rule *rule, int64_t tim
     series_put(destination, (struct ts_sample){time, value}, TS_DUPLICATES_LAST);
     key_changed(p->call, &ref, event ? NOTIFY_MODULE : 0, event);
     if (!p->is_apart) return;
-    char digits[2][NUM_DOUBLE_CHARS_MAX];
-    struct slice text = {digits[1], num_format_double(digits[1], value)};
-    unit_journal(p->call,
-                 (struct slice[]){SLICE("TS.ADD"), ref.name, command_number(digits[0], time), text,
-                                  SLICE("ON_DUPLICATE"), slice_of(appends ? "FIRST" : "LAST")},
-                 6);
+    /* TS.ADD takes no infinity, so the journal has a sum that overflows. */
+    struct ts_sample sample = {time, isinf(value) ? copysign(1e308, value) : value};
+    journal_sample(p->call, ref.name, sample, appends ? "FIRST" : "LAST");
+    if (isinf(value)) journal_sample(p->call, ref.name, sample, "SUM");
 }
 
 static void begin_bucket(struct pass *p, struct ts_rule *rule) {

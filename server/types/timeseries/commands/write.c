@@ -175,7 +175,7 @@ static bool is_plain_decimal(struct slice text) {
 
 static bool parse_value(struct call *call, struct slice text, double *value) {
     if ((is_plain_decimal(text) || call_is_copied(call)) && num_parse_double(text.ptr, text.len, value) &&
-        (isfinite(*value) || call_is_copied(call)))
+        isfinite(*value))
         return true;
     *value = NAN;
     return slice_is(text, "nan") || slice_is(text, "-nan") || slice_is(text, "+nan") ||
