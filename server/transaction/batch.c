@@ -211,8 +211,10 @@ static unsigned level_needed(const struct batch *b, size_t shard) {
 
 bool batch_fits_levels(struct batch *b, struct buf *error) {
     struct replica_levels *own = &b->parts->repl->levels;
+    const char *older_shard = NULL;
     for (size_t i = 0; i < b->shard_count; i++) {
         const struct batch_shard *shard = &b->shards[i];
+        if (!shard->answers_questions) older_shard = shard->link->group;
         if (!shard->answers_questions && work_searches(batch_request_after(b, NULL)->work)) {
             buf_printf(error,
                        "UPGRADE A search in a script or MULTI needs all shards, but '%s' runs an older "
@@ -226,6 +228,9 @@ bool batch_fits_levels(struct batch *b, struct buf *error) {
         buf_printf(error, WORK_LEVEL_ERROR ". Nothing was executed", needed, shard->link->group,
                    shard->level);
         return false;
+    }
+    FOR_WORKS(r, b) {
+        work_limit_links(r->work, older_shard);
     }
     if (b->read_only || replica_levels_usable(own) == FEATURE_LEVEL_CURRENT) return true;
     const char *refusal = replica_levels_refusal(own, level_needed(b, b->shard_count));

@@ -52,11 +52,30 @@ static struct database *database_of(void *owner, struct database *db, struct sli
     return stands_in ? work_borrowed_database(w->context, db->number) : db;
 }
 
+void work_limit_links(struct work *w, const char *older_shard) {
+    w->older_shard = older_shard;
+}
+
+static bool may_make_link(const struct work *w, int db, const struct key_link *link) {
+    const struct pins *pins = &w->context->keyspace->pins;
+    if (w->older_shard == NULL || pins_slot(pins, db, link->from) == pins_slot(pins, db, link->to))
+        return true;
+    struct buf error = {0};
+    buf_printf(&error,
+               "UPGRADE Shard '%s' runs an older release, in which a compaction rule needs one slot. Upgrade "
+               "its servers. Nothing was executed",
+               w->older_shard);
+    exec_trial_stop(w->context->exec, buf_cstr(&error));
+    buf_deinit(&error);
+    return false;
+}
+
 /* The command goes on after a miss, so that one attempt finds all its linked keys. */
 static bool reach(void *owner, int db, const struct key_link *link) {
     struct work *w = ((struct work_effects *)owner)->work;
     struct work_key *key = work_find_key(w, db, link->to);
     if (!w->follows_links || !w->needs_trial || (w->rounds && w->site == NULL)) return false;
+    if (link->need == LINK_NEW && !may_make_link(w, db, link)) return false;
     if (!is_declared(owner, key)) work_miss_key(w, db, link->to);
     if (key && w->rounds) work_call_reach(w, key, link->need);
     return true;

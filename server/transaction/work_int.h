@@ -146,6 +146,7 @@ struct work {
     bool has_wanted;                   /* an earlier attempt has lacked values */
     bool reads_by_pattern;             /* the running command does */
     bool follows_links;                /* commands that may use linked keys run at the coordinator */
+    const char *older_shard;           /* see work_limit_links */
     struct site *site;                 /* of the command that runs here in a round; else NULL */
     bool searches;
     struct work_map map; /* if it searches */

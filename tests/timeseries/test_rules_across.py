@@ -124,6 +124,14 @@ def test_tagged_rules_work_beside_a_shard_of_the_last_release(sandbox, rng, rele
         compare(connections, [("EVAL", CALL_ALL, 1, "a", len(call), *call), ("MULTI",), workload.write(), workload.write(), ("EXEC",)])
     compare(connections, reads_of_all(workload))
 
+    client, source, destination = connections[0], key_on(deployment, "shard0"), key_on(deployment, "shard2")
+    *creations, link = rule(source, destination)
+    tagged = "{%s}sum" % source
+    replies(client, [*creations, *rule(source, tagged)[1:]])
+    for command in link, ("EVAL", CALL_ALL, 1, destination, 3, "RENAME", tagged, destination):
+        assert "'shard0' runs an older release" in answer(client, command)
+    assert client.run("TS.ADD", source, 1, 1) == 1
+
 
 def test_only_a_closing_bucket_crosses_and_copies_no_series(sandbox):
     deployment = start_shards(sandbox, 3, ["--transaction-max-bytes", "32kb"])

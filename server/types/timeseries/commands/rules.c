@@ -288,6 +288,12 @@ void rules_deleted(struct call *call, struct ts_key source, struct ts_bucket del
 
 /* --- commands --- */
 
+/* Every release follows a link within a slot. */
+static bool may_link(struct call *call, struct slice a, struct slice b) {
+    return (call->keyspace->conf.slotted && database_slot(call->db, a) == database_slot(call->db, b)) ||
+           key_reach(call, a, b, LINK_NEW);
+}
+
 static void journal_rename(struct call *call, const struct entry *e, struct slice name) {
     const struct series *s = series_of(e);
     unit_journal(call, (struct slice[]){SLICE("UNLINK"), entry_key(e)}, 2);
@@ -302,8 +308,7 @@ bool rules_before_rename(struct call *call, struct entry *e, struct slice name) 
     struct ts_key key = {call->argv[1], s};
     struct key_ref ref;
     if (!reach_all(call, key, LINK_VALUES)) return false;
-    if (!call->keyspace->conf.slotted && (open_source_rule(call, key) || count_live_rules(call, key)) &&
-        !key_reach(call, key.name, name, LINK_NEW))
+    if ((open_source_rule(call, key) || count_live_rules(call, key)) && !may_link(call, key.name, name))
         return false;
     bool is_apart = has_link_apart(call, key) || has_link_apart(call, (struct ts_key){name, s});
 
@@ -337,7 +342,7 @@ static bool parse_rule(struct call *call, struct ts_range *rule) {
         return ts_fail(call, "CREATERULE requires exactly one aggregation type");
     if (slice_eq(call->argv[1], call->argv[2]))
         return ts_fail(call, "the source key and destination key should be different");
-    return call->keyspace->conf.slotted || key_reach(call, call->argv[1], call->argv[2], LINK_NEW);
+    return may_link(call, call->argv[1], call->argv[2]);
 }
 
 static bool may_be_source(struct call *call, struct ts_key key) {
