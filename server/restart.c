@@ -6,6 +6,7 @@
 #include "server/acl/shared_users.h"
 #include "server/keyspace/background/evict.h"
 #include "server/keyspace/database.h"
+#include "server/restart_links.h"
 #include "server/server_int.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -14,6 +15,7 @@
 #define FACT_DATABASE  "highest-database" /* that the files may name */
 #define FACT_MEMORY    "used-memory"
 #define NEED_LENDING   "memory-lending"
+#define NEED_LINKS     "links-across-slots"
 #define LOAN_MARGIN_MB 8 /* for the buffers of a start */
 
 /* The options that say from which files a start loads the data, and their values at this start. */
@@ -114,16 +116,14 @@ static void add_options_at_risk(struct server *s, struct restart_check *check) {
 }
 
 static void protect_loan(const struct keyspace *ks, struct restart_check *check) {
-    struct buf problem = {0};
+    struct buf *problem = restart_check_unmet(check, NEED_LENDING);
     int64_t used = evict_lasting_bytes(ks);
-    if (ks->lent == NULL || used <= (int64_t)ks->conf.maxmemory) return;
+    if (problem == NULL || ks->lent == NULL || used <= (int64_t)ks->conf.maxmemory) return;
     buf_printf(
-        &problem,
+        problem,
         "it has borrowed memory, which the installed program cannot do. In the deployment file, replace "
         "'memory' by a maxmemory of %lldmb or more, and run 'torc-ctl apply'",
         (long long)(used >> 20) + LOAN_MARGIN_MB);
-    restart_check_add_need(check, NEED_LENDING, buf_cstr(&problem));
-    buf_deinit(&problem);
 }
 
 static void on_checked(struct restart_check *check, void *owner, uint64_t client) {
@@ -131,6 +131,13 @@ static void on_checked(struct restart_check *check, void *owner, uint64_t client
     struct session *session = s->closing ? NULL : net_session_by_id(s->net, client);
     if (session == NULL) {
         restart_check_finish(check, NULL);
+        return;
+    }
+    protect_loan(&s->keyspace, check);
+    struct buf *problem = restart_check_unmet(check, NEED_LINKS);
+    if (problem && s->keyspace.conf.slotted) {
+        wait_cancel(session->wait);
+        restart_links_search(s, session, check, problem);
         return;
     }
     struct resp_mark before = resp_mark(&session->reply);
@@ -145,7 +152,8 @@ static void check_restart(void *owner, struct session *session) {
     add_facts(s, check);
     add_options_at_risk(s, check);
     protect_data(s, check);
-    protect_loan(&s->keyspace, check);
+    restart_check_add_need(check, NEED_LENDING);
+    restart_check_add_need(check, NEED_LINKS);
     restart_check_add_changes(check, s->conf, acl_registry_of(s->acl), is_stored_elsewhere, s);
     wait_begin(&s->keyspace, session, (struct wait){.kind = WAIT_FOR_SHUTDOWN});
     restart_check_start(check, s->io, on_checked, s, session->id);
@@ -205,7 +213,7 @@ static bool is_risk(const struct judgement *j, const char *name, const char *run
 static bool judge(void *owner, enum setting_kind kind, const char *name, const char *value,
                   struct buf *problem) {
     struct judgement *j = owner;
-    if (kind == SETTING_NEED) return strcmp(name, NEED_LENDING) == 0;
+    if (kind == SETTING_NEED) return strcmp(name, NEED_LENDING) == 0 || strcmp(name, NEED_LINKS) == 0;
     DATA_OPTIONS_FOR(o) {
         o->is_passed_on |= strcmp(name, FACT_PASSED_ON) == 0 && strcmp(value, o->name) == 0;
         if (o->is_passed_on && strcmp(name, o->name) == 0) return true;

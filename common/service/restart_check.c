@@ -4,19 +4,18 @@
  *                user <name> <its line of ACL LIST, or "" if it was deleted>
  *                fixed <name> <value>, for an option that only a restart changes
  *                fact <name> <value>, about the data
- *                need <feature> "", without which the data is not safe
+ *                need <feature> "", on which the data may depend
  *      output    anything, then these lines if all could be loaded (0.3.0 prints the first two):
  *                checked:<the options and users that differ>
  *                changes:<the fixed options that differ>
  *                verified:<those of them that concern the data, and keep it>
  *                risks:<the options that would end persistence, or leave less memory than is used>
- *                meets:<the need, if it has that feature>
+ *                meets:<the features among the needs that it has>
  *                label:<the label of the configuration>
  */
 #include "common/service/restart_check.h"
 #include "common/base/crc.h"
 #include "common/base/mem.h"
-#include "common/base/panic.h"
 #include "common/base/version.h"
 #include "common/conf/conf_changes.h"
 #include "common/conf/conf_posix.h"
@@ -59,7 +58,7 @@ struct restart_check {
     void *owner;
     uint64_t client;
     struct buf input, problem, unsaved, changes, verified, risks, label, next_label, renames;
-    struct buf unmet_problem, met_need;
+    struct buf met_needs;
     struct texts protected_options;
     char program[PATH_MAX], installed[VERSION_RELEASE_MAX];
     bool is_replaced;
@@ -145,10 +144,13 @@ void restart_check_protect(struct restart_check *check, const char *name) {
     texts_add(&check->protected_options, slice_of(name), 0);
 }
 
-void restart_check_add_need(struct restart_check *check, const char *feature, const char *problem) {
-    must(check->unmet_problem.len == 0);
+void restart_check_add_need(struct restart_check *check, const char *feature) {
     add_line(check, SETTING_NEED, slice_of(feature), SLICE(""));
-    buf_append_str(&check->unmet_problem, problem);
+}
+
+struct buf *restart_check_unmet(struct restart_check *check, const char *feature) {
+    return check->problem.len || restart_check_lists(buf_cstr(&check->met_needs), feature) ? NULL
+                                                                                           : &check->problem;
 }
 
 void restart_check_add_fixed(struct restart_check *check, struct conf *conf, const char *name) {
@@ -259,9 +261,7 @@ static void work(struct io_job *job) {
         append_result(&check->verified, changes, VERIFIED_MARK);
         append_result(&check->risks, changes, RISKS_MARK);
         append_result(&check->next_label, changes, LABEL_MARK);
-        append_result(&check->met_need, changes, MEETS_MARK);
-        if (check->unmet_problem.len && check->met_need.len == 0)
-            buf_append_slice(&check->problem, buf_slice(&check->unmet_problem));
+        append_result(&check->met_needs, changes, MEETS_MARK);
         require_verified(check);
     }
     buf_deinit(&output);
@@ -309,8 +309,7 @@ void restart_check_finish(struct restart_check *check, struct resp_writer *reply
     buf_deinit(&check->label);
     buf_deinit(&check->next_label);
     buf_deinit(&check->renames);
-    buf_deinit(&check->unmet_problem);
-    buf_deinit(&check->met_need);
+    buf_deinit(&check->met_needs);
     texts_clear(&check->protected_options);
     mem_free(check);
 }
@@ -353,13 +352,13 @@ struct answer {
     const struct acl_registry *users;
     restart_check_judge *judge; /* may be NULL */
     void *owner;
-    struct buf unsaved, changes, verified, risks, met_need, problem;
+    struct buf unsaved, changes, verified, risks, met_needs, problem;
 };
 
 static void compare(struct answer *a, enum setting_kind kind, struct slice name, struct slice running) {
     if (kind == SETTING_NEED) {
         if (a->judge && a->judge(a->owner, kind, name.ptr, running.ptr, &a->problem))
-            append_name(&a->met_need, kind, name);
+            append_name(&a->met_needs, kind, name);
         return;
     }
     if (kind != SETTING_FACT) {
@@ -402,14 +401,14 @@ int restart_check_answer_with(struct conf *conf, struct acl_registry *users, str
         printf(RESULT_MARK "%s" CHANGES_MARK "%s" VERIFIED_MARK "%s" RISKS_MARK "%s" MEETS_MARK
                            "%s" LABEL_MARK "%s\n",
                buf_cstr(&a.unsaved), buf_cstr(&a.changes), buf_cstr(&a.verified), buf_cstr(&a.risks),
-               buf_cstr(&a.met_need), conf_label(conf));
+               buf_cstr(&a.met_needs), conf_label(conf));
     fflush(stdout);
     buf_deinit(&input);
     buf_deinit(&a.unsaved);
     buf_deinit(&a.changes);
     buf_deinit(&a.verified);
     buf_deinit(&a.risks);
-    buf_deinit(&a.met_need);
+    buf_deinit(&a.met_needs);
     buf_deinit(&a.problem);
     return !ok;
 }

@@ -42,9 +42,11 @@ void restart_check_add_changes(struct restart_check *check, struct conf *conf,
 void restart_check_add_fact(struct restart_check *check, const char *name, const char *value);
 /* Makes it a problem if a restart changes this option, and the installed program does not verify that. */
 void restart_check_protect(struct restart_check *check, const char *name);
-/* Fails the check with `problem` unless the installed program's judge has this feature. A check has at most
- * one need. */
-void restart_check_add_need(struct restart_check *check, const char *feature, const char *problem);
+/* Asks the installed program's judge whether it has this feature. */
+void restart_check_add_need(struct restart_check *check, const char *feature);
+/* Once the check is done: NULL if it has that feature, or there is a problem already. Otherwise a reason that
+ * is appended to the result fails the check. */
+struct buf *restart_check_unmet(struct restart_check *check, const char *feature);
 /* Has an option that CONFIG SET can change compared like a fixed one. */
 void restart_check_add_fixed(struct restart_check *check, struct conf *conf, const char *name);
 /* Adds a setting that is known to be lost. */

@@ -178,6 +178,20 @@ def test_a_rollback_waits_until_no_memory_is_borrowed(sandbox, released):
     wait_until(lambda: all("machine_maxmemory" in info for info in infos(machine)), "they lend again, without a restart")
 
 
+def test_a_rollback_waits_until_no_rule_crosses_slots(sandbox, released):
+    install(sandbox, sandbox.build)
+    _, machine = deploy(sandbox)
+    for command in "TS.CREATE cpu:raw", "TS.CREATE cpu:max", "TS.CREATERULE cpu:raw cpu:max AGGREGATION max 10", "TS.ADD cpu:raw 1 7":
+        machine.client().execute_command(*command.split())
+    install(sandbox, released)
+    said = machine.ctl("--yes", "upgrade", "--force", check=False).stdout
+    assert "nothing was restarted" in said and "torc-ctl pin 'cpu:*'" in said, said
+    machine.ctl("--yes", "pin", "cpu:*")
+    machine.ctl("--yes", "upgrade", "--force")
+    machine.client().execute_command("TS.ADD", "cpu:raw", 11, 1)
+    assert float(machine.client().execute_command("TS.GET", "cpu:max")[1]) == 7
+
+
 def test_colocated_queues_fill_the_machine(sandbox):
     _, machine = deploy(sandbox)
     client = machine.client()
