@@ -92,7 +92,7 @@ static void tell_share(struct backend *b) {
                                                                          : VERB_SHARD_BY_NAME;
     struct buf pins = {0};
     pins_print(&map->pins, &pins);
-    if (share == VERB_SHARD_BY_NAME && tag) buf_append_str(&pins, tag);
+    if (share == VERB_SHARD_BY_NAME) buf_append_str(&pins, tag && tag[0] ? tag : "-");
     const struct slice *words = VERB_ARGV(share, slice_of(buf_cstr(&pins)));
     uint64_t hash = (upstream_hash(words[2]) + 31 * upstream_hash(words[3])) | 1;
     if (b->share_hash == 0) offer(b, VERB_SCRIPT_ERRORS);

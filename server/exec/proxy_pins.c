@@ -8,6 +8,7 @@
 struct placement {
     struct pins pins;
     char pool_tag[2];
+    bool has_pool_tag;
 };
 
 static struct slice key_of(const struct session *s) {
@@ -19,9 +20,10 @@ void exec_set_proxy_pins(struct exec *x, const struct session *s, struct slice t
     if (text.len == 0) return;
     struct placement *p = mem_zalloc(sizeof(*p));
     struct buf why = {0};
-    bool is_tag = s->key_share == KEY_SHARE_BY_NAME && text.len == sizeof(p->pool_tag);
-    if (is_tag) memcpy(p->pool_tag, text.ptr, text.len);
-    if (is_tag || pins_parse(&p->pins, text, &why))
+    bool is_pool = s->key_share == KEY_SHARE_BY_NAME;
+    p->has_pool_tag = is_pool && text.len == sizeof(p->pool_tag);
+    if (p->has_pool_tag) memcpy(p->pool_tag, text.ptr, text.len);
+    if (is_pool || pins_parse(&p->pins, text, &why))
         map_put(&x->proxy_pins, key_of(s), p);
     else
         mem_free(p);
@@ -43,8 +45,9 @@ bool exec_proxy_keeps_together(const struct exec *x, const struct session *s, in
                                struct slice b) {
     if (s->key_share == KEY_SHARE_UNKNOWN || s->key_share == KEY_SHARE_ALL) return true;
     const struct placement *p = map_get(&x->proxy_pins, key_of(s));
-    if (s->key_share == KEY_SHARE_BY_NAME)
-        return p && slice_eq(hashed_part(a, p->pool_tag), hashed_part(b, p->pool_tag));
+    if (s->key_share == KEY_SHARE_BY_NAME) /* a proxy of 0.3.0 does not announce its tag */
+        return p == NULL ||
+               (p->has_pool_tag && slice_eq(hashed_part(a, p->pool_tag), hashed_part(b, p->pool_tag)));
     return p ? pins_slot(&p->pins, db, a) == pins_slot(&p->pins, db, b)
              : slice_eq(slots_tag(a), slots_tag(b));
 }

@@ -199,3 +199,10 @@ def test_a_new_rule_needs_a_tag_without_cluster_mode(sandbox, share, tag):
     replies(client, [("CLIENT", "CAPA", *share), *rule(tag + "raw", tag + "sum"), ("TS.ADD", tag, 1, 1), ("RENAME", tag, tag + "new")])
     for command in rule("raw", "sum")[2], ("TS.ADD", "door", 1, 1), ("RENAME", tag + "sum", "sum"):
         assert "to stay on one server" in answer(client, command)
+
+
+@pytest.mark.parametrize("tag, is_refused", [("-", True), ("", False)], ids=["no tag", "not announced"])
+def test_a_pool_refuses_rules_only_if_its_tag_is_known(sandbox, tag, is_refused):
+    client, (*creations, link) = sandbox.server().connect(), rule("[a]raw", "[a]sum")
+    replies(client, [("CLIENT", "CAPA", "torc-shard-by-name", tag), *creations])
+    assert ("to stay on one server" in str(answer(client, link))) == is_refused
