@@ -57,7 +57,14 @@ struct ts_rule *series_find_rule(const struct series *s, struct slice destinatio
     return NULL;
 }
 
+static bool rules_are_used; /* atomic */
+
+bool series_rules_are_used(void) {
+    return __atomic_load_n(&rules_are_used, __ATOMIC_RELAXED);
+}
+
 void series_add_rule(struct series *s, struct ts_rule rule) {
+    __atomic_store_n(&rules_are_used, true, __ATOMIC_RELAXED);
     struct slice name = {0};
     series_set_text(&name, rule.destination);
     rule.destination = name;

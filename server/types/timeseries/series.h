@@ -68,6 +68,8 @@ struct entry *series_copy_head(const struct entry *e, struct slice key);
 /* Replaces the labels or a name by a copy of `text`, whose pointer may be NULL. */
 void series_set_text(struct slice *field, struct slice text);
 
+/* Whether any series of this process has had a rule. */
+bool series_rules_are_used(void);
 struct ts_rule *series_find_rule(const struct series *s, struct slice destination);
 void series_add_rule(struct series *s, struct ts_rule rule); /* copies the name */
 void series_remove_rule(struct series *s, struct ts_rule *rule);

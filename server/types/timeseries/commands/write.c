@@ -271,7 +271,7 @@ static void cmd_ts_madd(struct call *call) {
         call_error_arity(call);
         return;
     }
-    if (call->keyspace->conf.slotted && !reach_for_all_samples(call)) return;
+    if (call->keyspace->conf.slotted && series_rules_are_used() && !reach_for_all_samples(call)) return;
     resp_array(call->reply, (size_t)call->argc / 3);
     for (int at = 1; at < call->argc; at += 3)
         add_triple(call, at, false);
