@@ -556,6 +556,7 @@ bench-proxy: ## what the proxy costs, beside nutcracker and with transactions (B
 .PHONY: bench-queues
 bench-queues: ## what job queues cost through the proxy, beside the same work with a hash tag (ARGS for tests/bench/queues)
 	@deps/install build test
+	@-deps/peers redis8
 	@$(SUBMAKE) -s -j2 BUILD=release programs
 	@tests/bench/queues $(ARGS)
 
