@@ -51,6 +51,7 @@ struct backend {
     int db;
     struct credentials *credentials;  /* held; the user that it is logged in as. NULL: the proxy's */
     int64_t used_us;                  /* last use */
+    int64_t extra_us;                 /* that a coordinator has asked for, beyond request-timeout */
     uint64_t conns_id;                /* its set of tracking connections; 0: a common connection */
     uint64_t share_epoch, share_hash; /* the map of the last tell_share, and what that has said */
     uint64_t restarts;                /* upstream.restarts when it was opened */

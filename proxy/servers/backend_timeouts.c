@@ -109,7 +109,7 @@ static void expire(struct backend *b, int64_t now_us, int64_t timeout_us) {
         return;
     }
     if (b->is_private) { /* its requests belong together and fail together */
-        if (is_blocking(b->first) || now_us - b->first->sent_us <= timeout_us) return;
+        if (is_blocking(b->first) || now_us - b->first->sent_us <= timeout_us + b->extra_us) return;
         t->stats.timeouts++;
         u->timeouts++;
         backend_close(b, "it did not reply in time");

@@ -232,7 +232,7 @@ static void retry_read(struct batch *b, size_t shard, struct slice error) {
     BATCH_FOR_REQUESTS(r, b) {
         if (r->keeps_locks || !has_outlasted_lock(b, shard)) continue;
         r->keeps_locks = r->alone = true;
-        r->deadline_us = now_us(b->coordinator) + LENDING_US;
+        r->deadline_us = now_us(b->coordinator) + LENDING_US + work_extra_us(r->work);
     }
     abort_and_retry(b, error);
 }
@@ -325,7 +325,7 @@ static void execute(void *batch) {
         if (!ask(batch)) retry_undone(batch, elapsed_us(c) - began_us);
         return;
     }
-    list_remove(&first_request(batch)->in_line);
+    discovery_note_executed(first_request(batch));
     return_budget(batch);
     commit_when_safe(batch);
 }
@@ -659,7 +659,8 @@ static void retry(struct coordinator *c, struct txn_request *r) {
 static void check_time(struct coordinator *c, struct batch *b) {
     const struct txn_request *first = first_request(b);
     if (b->since_us == 0) b->since_us = now_us(c);
-    int64_t age_us = now_us(c) - b->since_us;
+    int64_t extra_us = first ? work_extra_us(first->work) : 0;
+    int64_t age_us = now_us(c) - b->since_us - extra_us;
     if (b->stage == BATCH_QUEUED && first->is_out_of_order &&
         key_list_has_lock(&b->own_keys, c->parts->keyspace)) {
         abort_and_retry(b, SLICE(TIMEOUT_ERROR)); /* the holder may be waiting for one of its locks */
@@ -670,7 +671,7 @@ static void check_time(struct coordinator *c, struct batch *b) {
             abort_and_fail(b, slice_of(*error ? error : TIMEOUT_ERROR));
     } else if (b->stage == BATCH_ASKING) {
         if (b->asked_us == 0) b->asked_us = now_us(c);
-        if (first->session == NULL || now_us(c) - b->asked_us >= ANSWER_US)
+        if (first->session == NULL || now_us(c) - b->asked_us >= ANSWER_US + extra_us)
             abort_and_fail(b, SLICE(SILENT_ERROR));
     } else if (b->stage >= BATCH_SECURING && age_us >= CONFIRM_US && b->read_only) {
         abort_and_retry(b, SLICE(TIMEOUT_ERROR));

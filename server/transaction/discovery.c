@@ -5,12 +5,12 @@
 
 #define ATTEMPTS_MAX 64
 #define ATTEMPT_US   1000000 /* at least so much is left for each attempt */
-#define RUN_FACTOR   4       /* and this multiple of the last run, to lock the keys that it has found */
+#define STAGES       5       /* a whole request gets this multiple of work_extra_us */
 #define WAITING_US   3000000 /* then a request no longer waits for its turn */
 
 /* The turn's time is from before the run. */
 static void extend_deadline(struct txn_request *r, int64_t run_us) {
-    int64_t earliest_us = io_now_us(r->parts->io) + run_us + ATTEMPT_US + RUN_FACTOR * run_us;
+    int64_t earliest_us = io_now_us(r->parts->io) + run_us + ATTEMPT_US + work_extra_us(r->work);
     if (r->deadline_us < earliest_us) r->deadline_us = earliest_us;
 }
 
@@ -40,19 +40,30 @@ bool discovery_prepare_retry(struct link *line, struct txn_request *r, struct li
     if (r->session == NULL) return false;
     if (!list_linked(&r->in_line)) list_append(line, &r->in_line);
     extend_deadline(r, run_us);
+    request_extend_timeout(r, STAGES * work_extra_us(r->work));
     return true;
 }
 
 bool discovery_waits(struct link *line, struct txn_request *r) {
     uint64_t group = list_empty(line) ? 0 : work_script_group(r->work);
-    if (group == 0 || io_now_us(r->parts->io) - r->begun_us > WAITING_US) return false;
+    if (group == 0) return false;
     for (struct link *at = line->next; at != line && at != &r->in_line; at = at->next) {
-        if (work_script_group(LIST_OWNER(at, struct txn_request, in_line)->work) != group) continue;
-        if (!list_linked(&r->in_line)) list_append(line, &r->in_line);
+        const struct txn_request *earlier = LIST_OWNER(at, struct txn_request, in_line);
+        if (work_script_group(earlier->work) != group) continue;
+        request_extend_timeout(r, STAGES * work_extra_us(earlier->work));
+        if (io_now_us(r->parts->io) - r->begun_us > WAITING_US + r->extra_us) return false;
         extend_deadline(r, 0);
+        if (!list_linked(&r->in_line)) list_append(line, &r->in_line);
         return true;
     }
+    if (io_now_us(r->parts->io) - r->begun_us < r->extra_us)
+        extend_deadline(r, 0); /* the last turn may have been long */
     return false;
+}
+
+/* The locks of a long request are so old that the next one would take them for stuck. */
+void discovery_note_executed(struct txn_request *r) {
+    if (work_extra_us(r->work) == 0) list_remove(&r->in_line);
 }
 
 void discovery_write_info(struct buf *out, const struct exec *x) {

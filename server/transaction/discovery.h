@@ -17,6 +17,8 @@
 bool discovery_prepare_retry(struct link *line, struct txn_request *r, struct links *links, int64_t run_us);
 /* Whether an earlier request has the turn. */
 bool discovery_waits(struct link *line, struct txn_request *r);
+/* Ends its turn, now or with the request. */
+void discovery_note_executed(struct txn_request *r);
 
 void discovery_write_info(struct buf *out, const struct exec *x);
 

@@ -18,9 +18,10 @@
 #include "server/keyspace/request/waiting.h"
 #include <inttypes.h>
 
-#define CLAIM_BITS      16384
-#define RECHECK_US      50000 /* locks grow old without an event */
-#define WOKEN_TURNS_MAX 4     /* a client that does not read its replies may never run its input */
+#define CLAIM_BITS       16384
+#define LOCKED_KEY_BYTES 160   /* in its lock and the index, with a short name */
+#define RECHECK_US       50000 /* locks grow old without an event */
+#define WOKEN_TURNS_MAX  4     /* a client that does not read its replies may never run its input */
 
 struct lock_waiter {
     struct link link;
@@ -55,6 +56,7 @@ struct lock_queue {
     struct claims claims;
     struct lock_needs needs; /* of the command that is being dispatched */
     struct io_timer recheck;
+    struct evict_exemption locks; /* they last only as long as their transactions */
     struct lock_queue_stats stats;
 };
 
@@ -242,11 +244,16 @@ static void visit_session(struct lock_queue *q, struct lock_waiter *w) {
     claim(q, &w->needs);
 }
 
+static void exempt_locks(struct lock_queue *q) {
+    evict_exempt(q->keyspace, &q->locks, q->keyspace->txn.locked_keys.count * LOCKED_KEY_BYTES);
+}
+
 static void give_turn(struct lock_queue *q, struct lock_waiter *w, enum lock_outcome outcome) {
     struct lock_request *r = w->request;
     must(!q->keyspace->unit.in_exec);
     remove_waiter(q, w);
     r->turn(r, outcome);
+    exempt_locks(q);
 }
 
 static void visit_request(struct lock_queue *q, struct lock_waiter *w) {
@@ -312,6 +319,7 @@ static void drop_memory_locks(struct lock_queue *q) {
 
 void lock_queue_turn_begin(struct lock_queue *q) {
     q->turn++;
+    exempt_locks(q);
     q->scan_wanted |= q->polls;
     if (q->epoch == primary_epoch(q)) return;
     q->epoch = primary_epoch(q);

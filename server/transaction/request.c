@@ -61,6 +61,18 @@ static void push_crossing(const struct txn_request *r) {
     buf_deinit(&push);
 }
 
+/* Older proxies ignore this push too. */
+void request_extend_timeout(struct txn_request *r, int64_t extra_us) {
+    if (extra_us <= r->extra_us) return;
+    r->extra_us = extra_us;
+    if (r->session == NULL || !(r->session->flags & SESSION_COORDINATES)) return;
+    struct buf push = {0};
+    buf_printf(&push, ">2\r\n+extra-ms\r\n:%lld\r\n", (long long)(extra_us / 1000));
+    resp_raw(&r->session->reply, push.ptr, push.len);
+    session_output_pending(r->session);
+    buf_deinit(&push);
+}
+
 static void answer_error(struct txn_request *r, struct slice error, uint64_t *counter) {
     if (r->session == NULL) return;
     if (counter == &r->parts->stats->failed) push_crossing(r);

@@ -25,6 +25,7 @@ struct txn_request {
     struct buf watchers; /* tokens (admission.h) */
     int64_t begun_us;
     int64_t deadline_us;          /* for its execution */
+    int64_t extra_us;             /* that its proxy was asked to wait beyond request-timeout */
     struct buf error;             /* why the last attempt failed */
     struct request_shard *shards; /* the participants, in their order */
     size_t shard_count;
@@ -43,6 +44,9 @@ void request_destroy(struct txn_request *r);
 
 /* See work_add_missed_keys. */
 const char *request_add_missed_keys(struct txn_request *r, struct links *links);
+
+/* Raises r->extra_us, and tells the proxy. */
+void request_extend_timeout(struct txn_request *r, int64_t extra_us);
 
 /* Whether each key still belongs to the shard that the plan has for it. */
 bool request_plan_holds(const struct txn_request *r);

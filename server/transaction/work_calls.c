@@ -17,7 +17,7 @@
 #include "server/transaction/work_int.h"
 
 #define GUESSES_MIN       64 /* in a run, */
-#define GUESSES_PER_KNOWN 4  /* and so many more for each answer that it had */
+#define GUESSES_PER_KNOWN 4  /* and so many more for each known answer and each remote value */
 #define GUESS_BYTES_MAX   16384
 #define TIMES_BYTES_MAX   ((size_t)16 << 20)
 
@@ -401,7 +401,8 @@ static bool may_look_ahead(const struct site *s) {
     struct work_rounds *rounds = s->work->rounds;
     const struct command_spec *spec = s->words.spec;
     if (rounds->run.guessed == 0) return rounds->was_called[spec->id] = true;
-    if (rounds->run.guessed > GUESSES_MIN + GUESSES_PER_KNOWN * rounds->run.known) return false;
+    if (rounds->run.guessed > GUESSES_MIN + GUESSES_PER_KNOWN * (rounds->run.known + rounds->run.staying))
+        return false;
     if (rounds->was_called[spec->id] || (spec->flags & COMMAND_FAST)) return true;
     FOR_USES(u, s) {
         const struct entry *e = work_value_of(s->work, key_of(s, u));

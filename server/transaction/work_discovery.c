@@ -1,5 +1,5 @@
 /* Keys that scripts use without declaring them. Such a script runs on trial, and fails it at the first key
- * that the transaction has not locked for it. It then goes on for a moment, so that one attempt finds many
+ * that the transaction has not locked for it. It then looks ahead, so that one attempt finds many
  * keys: it sees this shard's keys as they are, and those of other shards as absent. The next attempt has them
  * all.
  *
@@ -7,6 +7,15 @@
  * that writes it runs at the coordinator, which makes it right for the earlier scripts too. */
 #include "server/keyspace/request/keys.h"
 #include "server/transaction/work_int.h"
+
+#define PERIODS_MAX 20 /* of looking ahead in one run, during which the shard serves no client */
+#define KEYS_GROWTH 8
+#define KEY_US      20 /* several times what any stage of an attempt spends on a key */
+#define KEY_BYTES   32 /* count towards the limit, besides its name */
+
+#define TOO_MANY_KEYS_ERROR                                                                                  \
+    "ERR The request uses too many undeclared keys across shards. Nothing was executed. Raise "              \
+    "transaction-max-bytes, or keep the keys on one shard with torc-ctl pin"
 
 static struct slice id_of(struct buf *room, int db, struct slice name) {
     buf_clear(room);
@@ -24,7 +33,21 @@ static struct txn_key key_of(struct slice id) {
 void work_miss_key(struct work *w, int db, struct slice name) {
     struct trial *t = w->context->keyspace->trial;
     t->failed = true;
-    map_put(&w->missed, id_of(&t->scratch, db, name), w);
+    struct slice id = id_of(&t->scratch, db, name);
+    if (map_get(&w->missed, id) == NULL) map_put(&w->missed, id, (void *)(uintptr_t)(w->missed.count + 1));
+}
+
+/* Keys that seem absent can make a loop endless. So a run must reach further keys, but no more than a reply
+ * can have listed, or than a multiple of the known ones. */
+bool work_extend_look_ahead(const struct work *w, struct look_ahead *ahead) {
+    size_t before = ahead->found;
+    ahead->found = ahead->named + w->missed.count + (w->rounds ? w->rounds->run.guessed : 0);
+    return ahead->found > before && ++ahead->periods < PERIODS_MAX &&
+           w->missed.count < ahead->longest_reply + KEYS_GROWTH * w->key_count;
+}
+
+int64_t work_extra_us(const struct work *w) {
+    return w->discovered_count < MANY_KEYS ? 0 : (int64_t)w->discovered_count * KEY_US;
 }
 
 void work_drop_stand_ins(struct work *w) {
@@ -56,19 +79,32 @@ uint64_t work_script_group(const struct work *w) {
     return w->key_count ? hash_slice(&w->context->keyspace->secret, w->keys[0].id.name) | 1 : 1;
 }
 
+/* The next run uses them in the same order, so it reads their memory in sequence. */
+static void list_missed_keys(struct work *w, struct txn_key *keys) {
+    struct slice id;
+    void *order;
+    for (size_t cursor = 0; map_next(&w->missed, &cursor, &id, &order);)
+        keys[(uintptr_t)order - 1] = key_of(id);
+    for (struct txn_key *key = keys; key < keys + w->missed.count; key++) {
+        key->name.ptr = mem_strndup(key->name.ptr, key->name.len);
+        buf_append(&w->discovered_names, &key->name.ptr, sizeof(key->name.ptr));
+        w->discovered_bytes += key->name.len + KEY_BYTES;
+    }
+    w->discovered_count += w->missed.count;
+}
+
 const char *work_add_missed_keys(struct work *w, const struct work_map *map) {
     if (w->error) return w->error;
+    struct keyspace *ks = w->context->keyspace;
     struct txn_key *keys = mem_alloc((w->missed.count + 1) * sizeof(*keys));
-    size_t count = 0;
-    struct slice id;
-    void *unused;
-    for (size_t cursor = 0; map_next(&w->missed, &cursor, &id, &unused); count++) {
-        keys[count] = key_of(id);
-        const char *name = mem_strndup(keys[count].name.ptr, keys[count].name.len);
-        buf_append(&w->discovered_names, &name, sizeof(name));
-        keys[count].name.ptr = name;
-    }
-    const char *error = work_plan_discovered(w, map, keys, count);
+    int64_t used = ks->account->used;
+    list_missed_keys(w, keys);
+    const char *error = w->discovered_bytes > work_answers_max(w)
+                            ? TOO_MANY_KEYS_ERROR
+                            : work_plan_discovered(w, map, keys, w->missed.count);
+    if (ks->account->used > used)
+        evict_exempt(ks, &w->discovered_memory,
+                     w->discovered_memory.bytes + (size_t)(ks->account->used - used));
     work_forget_missed(w);
     mem_free(keys);
     return error;
@@ -79,5 +115,6 @@ void work_forget_discovered(struct work *w) {
     for (size_t i = 0; i < w->discovered_names.len / sizeof(*names); i++)
         mem_free(names[i]);
     buf_deinit(&w->discovered_names);
+    evict_exempt(w->context->keyspace, &w->discovered_memory, 0);
     map_deinit(&w->missed);
 }

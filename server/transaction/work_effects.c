@@ -311,7 +311,12 @@ static void check_declared(void *owner, const struct key_use *use) {
     const struct key_check *check = owner;
     struct work *w = check->effects->work;
     struct slice name = check->call->argv[use->arg];
-    if (is_declared(check->effects, work_find_key(w, use->db, name))) return;
+    struct work_key *key = work_find_key(w, use->db, name);
+    if (is_declared(check->effects, key)) {
+        check->effects->look_ahead.named += !key->was_named;
+        key->was_named = true;
+        return;
+    }
     if (w->needs_trial)
         work_miss_key(w, use->db, name);
     else if (check->effects->refusal.len == 0)
@@ -350,7 +355,15 @@ static bool moves_data(void *owner, const struct call *call) {
 }
 
 static void run(void *owner, struct exec_inner *inner, struct call *call) {
-    work_call(((struct work_effects *)owner)->work, inner, call);
+    struct work_effects *fx = owner;
+    work_call(fx->work, inner, call);
+    size_t bytes = resp_writer_bytes(call->reply);
+    if (bytes > fx->look_ahead.longest_reply) fx->look_ahead.longest_reply = bytes;
+}
+
+static bool extend_look_ahead(void *owner) {
+    struct work_effects *fx = owner;
+    return work_extend_look_ahead(fx->work, &fx->look_ahead);
 }
 
 static bool want_all_values(void *owner) {
@@ -379,6 +392,7 @@ void work_effects_begin(struct work_effects *fx, struct work *w) {
                                           .moves_data = moves_data,
                                           .run = run,
                                           .want_all_values = want_all_values,
+                                          .extend_look_ahead = extend_look_ahead,
                                           .owner_is_full = w->participant_is_full}};
     if (!w->borrows && !w->scripts && !w->needs_trial) return;
     for (size_t i = 0; i < w->key_count; i++) {
@@ -387,6 +401,7 @@ void work_effects_begin(struct work_effects *fx, struct work *w) {
             keyspace_arrive(work_home_of(w, key), hash_slice(&ks->secret, key->id.name), ENTRY_ABSENT,
                             key->entry, ARRIVAL_MOVED);
         key->entry = NULL;
+        key->was_named = false;
     }
     unit_set_borrowed(ks, &fx->hooks);
 }

@@ -7,6 +7,7 @@
 #include "server/commands/support/helpers.h"
 #include "server/exec/inner.h"
 #include "server/exec/trials.h"
+#include "server/keyspace/background/evict.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/request/borrowed.h"
 #include "server/transaction/needs.h"
@@ -48,10 +49,12 @@ enum loan {
     LOAN_STAYS, /* its size in memory, and whether its type has excerpts */
 };
 
-/* As needs.first of a whole value: its owner may keep it, and answer calls. Release 0.3.0 lends it. */
+/* As needs.first of a whole value: its owner may keep it, and answer calls. Release 0.3.0 lends it.
+ * needs.last is then the size up to which the whole loan may grow before any value is kept. */
 #define NEEDS_ONLY_CALLS INT64_MAX
 
-#define OWN_PART 0
+#define OWN_PART  0
+#define MANY_KEYS 1024 /* with so many discovered keys, a run costs far more than a round trip */
 
 struct work_key {
     struct txn_key id;
@@ -70,6 +73,7 @@ struct work_key {
     /* Of one run: */
     bool is_remote; /* its calls go to its shard */
     bool is_wanted; /* the next attempt must copy it */
+    bool was_named; /* by a call of a script */
     uint64_t version, draws;
     const struct work_answer *excerpt; /* the latest one; NULL: none */
     /* From loading to execution: */
@@ -134,20 +138,23 @@ struct work {
     struct work_key *keys;
     struct work_shard *shards;
     size_t command_count, step_count, use_count, key_count, shard_count;
-    struct map by_name;                /* to the index of a key, plus 1; filled only if there are many */
-    struct txn_key *lock_ids;          /* the keys of all parts */
-    struct rng draws;                  /* the same for each attempt, so that SPOP leads to the same keys */
-    bool needs_trial;                  /* a command may use keys that it does not name */
-    bool has_unknown_script;           /* a script has not declared whether it needs memory */
-    uint64_t script_flags;             /* the command flags of all scripts */
-    struct map missed;                 /* the keys that the last execution lacked, as fields */
-    struct buf discovered_names;       /* pointers, owned */
-    bool wants_more, wants_all_shards; /* it also lacked values, or the shards for a search */
-    bool has_wanted;                   /* an earlier attempt has lacked values */
-    bool reads_by_pattern;             /* the running command does */
-    bool follows_links;                /* commands that may use linked keys run at the coordinator */
-    const char *older_shard;           /* see work_limit_links */
-    struct site *site;                 /* of the command that runs here in a round; else NULL */
+    struct map by_name;       /* to the index of a key, plus 1; filled only if there are many */
+    struct txn_key *lock_ids; /* the keys of all parts */
+    struct rng draws;         /* the same for each attempt, so that SPOP leads to the same keys */
+    bool needs_trial;         /* a command may use keys that it does not name */
+    bool has_unknown_script;  /* a script has not declared whether it needs memory */
+    uint64_t script_flags;    /* the command flags of all scripts */
+    struct map missed;        /* the keys that the last execution lacked, as fields, to their order from 1 */
+    struct buf discovered_names; /* pointers, owned */
+    size_t discovered_count;
+    uint64_t discovered_bytes;                /* as they count towards the limit */
+    struct evict_exemption discovered_memory; /* it lasts only as long as the request */
+    bool wants_more, wants_all_shards;        /* it also lacked values, or the shards for a search */
+    bool has_wanted;                          /* an earlier attempt has lacked values */
+    bool reads_by_pattern;                    /* the running command does */
+    bool follows_links;                       /* commands that may use linked keys run at the coordinator */
+    const char *older_shard;                  /* see work_limit_links */
+    struct site *site;                        /* of the command that runs here in a round; else NULL */
     bool searches;
     struct work_map map; /* if it searches */
     struct map found;    /* the struct work_answer of each search */
@@ -264,6 +271,8 @@ struct work_rounds {
         size_t known;           /* answers that it found before its first guess */
         size_t guessed;         /* those that it lacked */
         uint64_t awaited_bytes; /* the size of the value of the first one */
+        size_t surely_missed;   /* keys that it missed before the first one */
+        size_t staying;         /* values that are at their shards */
         size_t times_at;
         size_t scans;
         size_t draws;         /* searches whose repetition gives another reply, such as RANDOMKEY */
@@ -324,6 +333,16 @@ void work_query(struct work *w, struct exec_inner *inner, struct call *call);
 void work_write_value(const struct entry *e, struct buf *values);
 
 /* --- work_discovery.c --- */
+
+/* The progress of one run. */
+struct look_ahead {
+    size_t named; /* distinct keys of the work that its scripts have named */
+    size_t found; /* those, the missed keys and the guesses, at the end of the last period */
+    size_t longest_reply;
+    unsigned periods;
+};
+
+bool work_extend_look_ahead(const struct work *w, struct look_ahead *ahead);
 /* Fails the trial. */
 void work_miss_key(struct work *w, int db, struct slice name);
 /* Deletes what the scripts have written to the missed keys of other shards. */
@@ -354,6 +373,7 @@ struct work_effects {
     bool splitting;               /* the records that come are its own */
     struct buf refusal;
     struct rng seeds; /* of its scripts */
+    struct look_ahead look_ahead;
 };
 
 /* Between these two, commands find the work's borrowed keys. `effects` must not move. */

@@ -81,12 +81,13 @@ void work_write_value(const struct entry *e, struct buf *values) {
 }
 
 /* Returns true if the value stays. */
-static bool keep_value(struct work_lending *l, const struct entry *e, struct buf *values) {
+static bool keep_value(struct work_lending *l, const struct entry *e, uint64_t loan_bytes,
+                       struct buf *values) {
     uint64_t bytes = value_memory(e, MEMORY_SAMPLES);
     if (type_of(e)->byte_length && type_of(e)->byte_length(e) > bytes) bytes = type_of(e)->byte_length(e);
     bool is_small = bytes <= SMALL_BYTES && bytes <= l->bytes_max / SMALL_SHARE;
     bool has_room = l->bytes <= LOAN_BYTES && l->bytes <= l->bytes_max / LOAN_SHARE;
-    if (is_small && has_room) return false;
+    if ((is_small && has_room) || l->bytes + bytes < loan_bytes) return false;
     fields_put_number(values, LOAN_STAYS);
     fields_put_number(values, bytes);
     fields_put_number(values, type_of(e)->excerpt != NULL);
@@ -107,7 +108,7 @@ static const char *begin_key(struct work_lending *l, struct buf *values) {
         return NULL;
     }
     if (type_of(e)->feature_level > l->level) l->level = type_of(e)->feature_level;
-    if (needs.whole && needs.first == NEEDS_ONLY_CALLS && keep_value(l, e, values)) return NULL;
+    if (needs.whole && needs.first == NEEDS_ONLY_CALLS && keep_value(l, e, needs.last, values)) return NULL;
     put_head(e, payload_form_of(excerpt ? excerpt : e), values);
     access_touch(ks, (struct entry *)e); /* or a key that is only read across shards would be evicted first */
     l->writer = (struct payload_writer){0};
@@ -134,8 +135,11 @@ static const char *continue_key(struct work_lending *l, struct buf *values) {
 enum work_progress work_lending_step(struct work_lending *l, struct buf *values, const char **error) {
     size_t before = values->len;
     const char *failure = l->writing ? continue_key(l, values) : NULL;
-    for (int i = 0; i < KEYS_PER_STEP && !failure && !l->writing && l->unread.rest.len; i++)
+    for (int i = 0; i < KEYS_PER_STEP && !failure && !l->writing && l->unread.rest.len; i++) {
+        l->bytes += values->len - before;
+        before = values->len;
         failure = begin_key(l, values);
+    }
     l->bytes += values->len - before;
     if (l->bytes > l->bytes_max) failure = WORK_TOO_LARGE;
     if (l->unread.damaged)

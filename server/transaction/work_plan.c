@@ -14,7 +14,8 @@
 #include "server/exec/levels.h"
 #include "server/transaction/work_int.h"
 
-#define SEARCHED_KEYS_MAX 8 /* more are put into a map */
+#define SEARCHED_KEYS_MAX 8   /* more are put into a map */
+#define RUN_BYTES_PER_KEY 256 /* can be copied in the time that a run spends on a key */
 
 /* Makes room for one more element. The capacity is the count rounded up to a power of two, at least 4. */
 static void *grow(void *array, size_t count, size_t size) {
@@ -278,14 +279,28 @@ void work_request_key(struct buf *request, uint64_t bytes_max, struct txn_key ke
     fields_put_bytes(request, buf_slice(&needs->names));
 }
 
-static void request_key(struct work *w, const struct work_key *key) {
+/* What each participant should lend rather than keep. With many keys, that costs less than the run that a
+ * round repeats. The limit is left to the values that must be copied, if there are any. */
+static uint64_t cheap_loan_bytes(const struct work *w) {
+    if (w->discovered_count < MANY_KEYS) return 0;
+    for (size_t i = 0; i < w->key_count; i++)
+        if (w->keys[i].must_copy) return 0;
+    uint64_t bytes = (uint64_t)w->discovered_count * RUN_BYTES_PER_KEY;
+    return (bytes < w->bytes_max / 2 ? bytes : w->bytes_max / 2) / w->shard_count;
+}
+
+static void request_key(struct work *w, const struct work_key *key, uint64_t loan_bytes) {
     struct needs needs = key->needs;
-    if (needs.whole && !key->must_copy) needs.first = NEEDS_ONLY_CALLS;
+    if (needs.whole && !key->must_copy) {
+        needs.first = NEEDS_ONLY_CALLS;
+        needs.last = loan_bytes;
+    }
     work_request_key(&w->shards[key->part].part.request, w->bytes_max, key->id, &needs);
     w->borrows = true;
 }
 
 static void list_keys(struct work *w) {
+    uint64_t loan_bytes = cheap_loan_bytes(w);
     struct txn_key *next = w->lock_ids = mem_alloc((w->key_count + 1) * sizeof(*next));
     for (size_t i = 0; i < w->shard_count; i++) {
         struct work_part *part = &w->shards[i].part;
@@ -296,7 +311,7 @@ static void list_keys(struct work *w) {
     for (size_t i = 0; i < w->key_count; i++) {
         struct work_part *part = &w->shards[w->keys[i].part].part;
         w->lock_ids[(size_t)(part->keys - w->lock_ids) + part->key_count++] = w->keys[i].id;
-        if (w->keys[i].borrowed) request_key(w, &w->keys[i]);
+        if (w->keys[i].borrowed) request_key(w, &w->keys[i], loan_bytes);
     }
 }
 
@@ -450,7 +465,7 @@ void work_repeat(struct work *w, size_t times) {
     for (size_t i = 0; i < w->shard_count; i++)
         buf_clear(&w->shards[i].part.request);
     for (size_t i = 0; i < w->key_count; i++)
-        if (w->keys[i].borrowed) request_key(w, &w->keys[i]);
+        if (w->keys[i].borrowed) request_key(w, &w->keys[i], 0);
 }
 
 void work_cancel_repetition(struct work *w, size_t repetition) {

@@ -109,7 +109,10 @@ bool work_ask(struct work *w, size_t part, enum question_kind kind, struct work_
         run->known += run->guessed == 0;
         return true;
     }
-    if (run->guessed++ == 0) run->awaited_bytes = key ? key->bytes : 0;
+    if (run->guessed++ == 0) {
+        run->awaited_bytes = key ? key->bytes : 0;
+        run->surely_missed = w->missed.count;
+    }
     w->context->keyspace->trial->failed = true;
     if (answer->asked_in == w->runs) return false;
     answer->asked_in = w->runs;
@@ -177,6 +180,7 @@ void work_rounds_begin_run(struct work *w) {
     w->rounds->run = (struct work_run){0};
     for (struct work_key *key = w->keys; key < w->keys + w->key_count; key++) {
         key->is_remote = key->stays;
+        w->rounds->run.staying += key->stays;
         key->version = key->draws = 0;
         key->excerpt = NULL;
     }
@@ -189,9 +193,11 @@ bool work_has_questions(const struct work *w) {
 bool work_takes_round(struct work *w, int64_t now_us) {
     struct work_rounds *rounds = w->rounds;
     if (!work_has_questions(w)) return false;
+    /* Another attempt is certain, and a round would repeat a long run. The keys double, so this is rare. */
+    if (rounds->run.surely_missed >= MANY_KEYS + w->key_count) return false;
     work_forget_missed(w); /* they may come from guesses */
     if (rounds->count++ == 0) rounds->began_us = now_us;
-    int64_t spent_us = now_us - rounds->began_us;
+    int64_t spent_us = now_us - rounds->began_us - work_extra_us(w);
     rounds->spent_bytes += ROUND_BYTES + rounds->run.calls * CALL_BYTES + w->value_bytes;
     rounds->stalls = rounds->run.known > rounds->most_known ? 0 : rounds->stalls + 1;
     if (rounds->stalls == 0) rounds->most_known = rounds->run.known;

@@ -22,8 +22,9 @@
 #include "proxy/servers/tracking/tracking_conns.h"
 
 #define TRYAGAIN_US                                                                                          \
-    1500000                 /* a coordinator's earlier TRYAGAIN is not about a lock that it has waited for   \
-                             */
+    1500000 /* a coordinator's earlier TRYAGAIN is not about a lock that it has waited for                   \
+             */
+#define EXTRA_MS_MAX     3600000
 #define OWNER_CHECKS_MAX 64 /* keys whose owner is looked for after a server has disagreed with the map */
 
 struct across {
@@ -35,6 +36,7 @@ struct across {
     struct retry retry;
     struct backend *backend; /* of the attempt in flight, or NULL */
     int64_t begun_us;
+    int64_t extra_us; /* the latest backend.extra_us */
     unsigned tries, tracked_reads, owner_checks;
     bool was_sent, has_searched_script, is_script, searches_keys;
     bool has_newer_command; /* one that is above the base feature level */
@@ -171,7 +173,8 @@ static void attempt(struct across *a);
 
 static void on_retry_due(struct thread *t, struct retry *retry) {
     struct across *a = LIST_OWNER(retry, struct across, retry);
-    if (retry_is_over(t, a->begun_us) || client_of(a) == NULL || !across_is_possible(client_of(a))) {
+    if (retry_is_over(t, a->begun_us + a->extra_us) || client_of(a) == NULL ||
+        !across_is_possible(client_of(a))) {
         finish(a, &a->error);
         return;
     }
@@ -300,11 +303,13 @@ static void on_reply(struct request *r) {
 /* --- sending --- */
 
 /* The coordinator names the slots that the request turned out to use, and the bytes that it borrowed. The
- * slots of a batch belong to different requests. */
+ * slots of a batch belong to different requests. It asks for more time if it has found many keys. */
 static void on_pushed(struct backend *b, struct slice message) {
     struct across *a = b->owner;
     struct servers *s = a->clients->servers;
     struct slot_list slots;
+    int64_t extra_ms = resp_field(message, "extra-ms").count;
+    if (extra_ms > 0 && extra_ms <= EXTRA_MS_MAX) a->extra_us = b->extra_us = extra_ms * 1000;
     if (a->request.may_have_run || !slot_list_parse(&slots, resp_field(message, "slots").text)) return;
     if (slots.count > a->slots.count) {
         a->slots = slots;
@@ -411,6 +416,7 @@ static void send_to_coordinator(struct across *a) {
         return;
     }
     a->backend->owner = a;
+    a->backend->extra_us = 0;
     a->backend->pushed = on_pushed;
     c->wrote |= a->written;
     if (!a->was_sent && !a->request.is_repeat) tally_request(c, buf_slice(&a->text));

@@ -29,6 +29,8 @@ struct borrowed_keys {
     /* If values have stayed at their shards, it stops the trial and returns true. The next attempt has them.
      */
     bool (*want_all_values)(void *owner);
+    /* Whether a script whose trial has failed gets another period to find keys. */
+    bool (*extend_look_ahead)(void *owner);
     uint64_t seed;      /* for math.random, if the script's runs must draw the same numbers; otherwise 0 */
     bool owner_is_full; /* a shard that has lent keys is over its maxmemory */
     /* The running command's result was computed ahead. Its handler takes it, and clears `has_result`. */

@@ -25,13 +25,12 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#define LIBRARY_US        500000             /* time limit for loading a library */
-#define VM_BYTES_MIN      ((size_t)16 << 20) /* allowance beyond maxmemory, so a script can still free data */
-#define LOOK_AHEAD_US     100000 /* time that a script gets to find more keys after its trial has failed */
-#define LOOK_AHEAD_TIMES  8 /* or this multiple of its time so far, so that many keys take few attempts, */
-#define LOOK_AHEAD_US_MAX 2000000 /* up to this limit */
-#define SLICE_US          2000    /* time that a slow script gets in each turn */
-#define KEPT_REPLY_BYTES  1024
+#define LIBRARY_US   500000             /* time limit for loading a library */
+#define VM_BYTES_MIN ((size_t)16 << 20) /* allowance beyond maxmemory, so a script can still free data */
+#define LOOK_AHEAD_US                                                                                        \
+    100000 /* after its trial has failed, a script must find more keys in each such period */
+#define SLICE_US         2000 /* time that a slow script gets in each turn */
+#define KEPT_REPLY_BYTES 1024
 
 /* --- init and deinit --- */
 
@@ -130,11 +129,6 @@ static void interrupt_after(struct runner *r, uint64_t now, int64_t us) {
     if (r->alarm.made && !(r->alarm_set && r->rings_at <= r->due)) set_alarm(r, us);
 }
 
-static int64_t look_ahead_us(const struct runner *r) {
-    int64_t us = LOOK_AHEAD_TIMES * (int64_t)((double)(clock_cycles() - r->began) / clock_cycles_per_us());
-    return us < LOOK_AHEAD_US ? LOOK_AHEAD_US : us < LOOK_AHEAD_US_MAX ? us : LOOK_AHEAD_US_MAX;
-}
-
 static int64_t busy_threshold_us(const struct runner *r) {
     int64_t ms = *r->parts.threshold_ms;
     return ms > 0 && ms < INT64_MAX / 1000 ? ms * 1000 : 0;
@@ -158,6 +152,12 @@ static void on_interrupt(void *owner, lua_State *L) {
     if (r->loading) {
         vm_clear_interrupt(r->vm, L, 1);
         vm_error(L, "FUNCTION LOAD timeout");
+    }
+    const struct borrowed_keys *borrowed = r->parts.keyspace->borrowed;
+    if (r->looks_ahead && !r->killed && borrowed && borrowed->extend_look_ahead(borrowed->owner)) {
+        vm_clear_interrupt(r->vm, L, 0);
+        interrupt_after(r, clock_cycles(), LOOK_AHEAD_US);
+        return;
     }
     if (r->looks_ahead) r->killed = r->parts.keyspace->trial->stopped = true;
     if (!r->killed) {
@@ -440,7 +440,7 @@ static void follow_failed_trial(struct runner *r, lua_State *L) {
         vm_clear_interrupt(r->vm, L, 1);
         vm_error(L, "The script is being undone");
     }
-    if (!r->looks_ahead) interrupt_after(r, clock_cycles(), look_ahead_us(r));
+    if (!r->looks_ahead) interrupt_after(r, clock_cycles(), LOOK_AHEAD_US);
     r->looks_ahead = true;
 }
 
