@@ -656,6 +656,16 @@ static void retry(struct coordinator *c, struct txn_request *r) {
     coordinator_add(c, r);
 }
 
+/* The holder of its own keys may be waiting for one of its locks. At the last shard it could wait, and would
+ * not starve. */
+static void avoid_deadlock(struct batch *b) {
+    struct txn_request *r = first_request(b);
+    if (r->conflicts_left && --r->conflicts_left == 0)
+        abort_and_fail(b, SLICE(CLUSTER_PARTED_ERROR));
+    else
+        abort_and_retry(b, SLICE(TIMEOUT_ERROR));
+}
+
 static void check_time(struct coordinator *c, struct batch *b) {
     const struct txn_request *first = first_request(b);
     if (b->since_us == 0) b->since_us = now_us(c);
@@ -663,7 +673,7 @@ static void check_time(struct coordinator *c, struct batch *b) {
     int64_t age_us = now_us(c) - b->since_us - extra_us;
     if (b->stage == BATCH_QUEUED && first->is_out_of_order &&
         key_list_has_lock(&b->own_keys, c->parts->keyspace)) {
-        abort_and_retry(b, SLICE(TIMEOUT_ERROR)); /* the holder may be waiting for one of its locks */
+        avoid_deadlock(b);
     } else if (b->stage == BATCH_PREPARING || b->stage == BATCH_QUEUED) {
         const char *error = b->stage == BATCH_PREPARING ? b->shards[b->voted].link->error : "";
         bool is_over = first->session == NULL || now_us(c) >= first->deadline_us;

@@ -1,6 +1,7 @@
 /* Shards are ordered by the names of their groups, and the last one of a request coordinates it. Every
  * transaction thus waits for its locks in the same order, and none can deadlock. A request with confined keys
- * is coordinated at their home instead, which then does not wait for its own locks. */
+ * is coordinated at their home instead, which then does not wait for its own locks. Nor does the shard with
+ * most of a script's keys, which the proxy tries first. */
 #include "server/transaction/request.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
@@ -10,7 +11,8 @@
 #include "server/keyspace/database.h"
 #include "server/transaction/admission.h"
 
-#define EXECUTE_US 2000000
+#define EXECUTE_US    2000000
+#define CONFLICTS_MAX 4
 /* A longer transaction, as a proxy makes of a pipeline, shares no batch: a batch is executed in one turn. */
 #define SHARING_COMMANDS_MAX 64
 
@@ -224,7 +226,10 @@ static const char *plan(struct txn_request *r, struct links *links, const struct
     r->alone |= work_script_group(r->work) != 0;
     r->alone |= session_multi_count(call->session) > SHARING_COMMANDS_MAX;
     r->is_out_of_order = !comes_last(r, g->group->name);
-    if (r->is_out_of_order && cluster_homes(r->parts->cluster)->site[0] == '\0') return CLUSTER_PARTED_ERROR;
+    if (r->is_out_of_order && cluster_homes(r->parts->cluster)->site[0] == '\0') {
+        if (r->is_exec || !work_runs_scripts(r->work)) return CLUSTER_PARTED_ERROR;
+        r->conflicts_left = CONFLICTS_MAX;
+    }
     return check_homes(r);
 }
 

@@ -25,6 +25,7 @@
     1500000 /* a coordinator's earlier TRYAGAIN is not about a lock that it has waited for                   \
              */
 #define EXTRA_MS_MAX     3600000
+#define MAJORITY_LEAD    4  /* keys that a shard must have more than all others together */
 #define OWNER_CHECKS_MAX 64 /* keys whose owner is looked for after a server has disagreed with the map */
 
 struct across {
@@ -45,7 +46,12 @@ struct across {
     /* Of the current attempt: */
     const char *home; /* the site of its confined keys, or NULL; borrowed from the map while it is routed */
     uint16_t coordinator;
-    uint32_t place;         /* of a key at the coordinator */
+    uint32_t place; /* of a key at the coordinator */
+    struct {
+        uint32_t place; /* of a key at the shard that leads in a Boyer-Moore vote */
+        int lead;
+        bool is_chosen; /* instead of the last shard */
+    } majority;
     uint64_t written;       /* upstream.bit of the shards that it may write to */
     struct slot_list slots; /* of its keys; empty while colocation is off */
     bool is_apart;          /* those slots are on several shards */
@@ -104,6 +110,38 @@ static void add_key(void *across, const struct command_spec *spec, struct slice 
     if (crossings_are_counted(s)) slot_list_add(&a->slots, place);
 }
 
+static void count_vote(void *across, const struct command_spec *spec, struct slice key) {
+    struct across *a = across;
+    struct router *router = &a->clients->servers->router;
+    a->majority.lead +=
+        router_owner(router, place_of(a, spec, key)) == router_owner(router, a->majority.place) ? 1 : -1;
+}
+
+static void take_vote(void *across, const struct command_spec *spec, struct slice key) {
+    struct across *a = across;
+    if (a->majority.lead == 0) a->majority.place = place_of(a, spec, key);
+    count_vote(a, spec, key);
+}
+
+/* A queue's script should run at the queue, and not at one job's key. That shard may refuse, so only the
+ * first attempt goes there. */
+static void prefer_majority(struct across *a) {
+    a->majority.is_chosen = false;
+    a->majority.lead = 0;
+    if (!a->is_script || a->tries) return;
+    each_key(a, take_vote);
+    uint16_t shard = a->majority.lead < MAJORITY_LEAD
+                         ? TOPOLOGY_NONE
+                         : router_owner(&a->clients->servers->router, a->majority.place);
+    if (shard == TOPOLOGY_NONE || shard == a->coordinator) return;
+    a->majority.lead = 0;
+    each_key(a, count_vote);
+    if (a->majority.lead < MAJORITY_LEAD) return;
+    a->majority.is_chosen = true;
+    a->coordinator = shard;
+    a->place = a->majority.place;
+}
+
 static void add_confined_key(void *across, const struct command_spec *spec, struct slice key) {
     struct across *a = across;
     const struct topology *map = a->clients->servers->map;
@@ -140,6 +178,7 @@ static struct upstream *choose_coordinator(struct across *a) {
     a->is_apart = colocation_owner(&a->slots, s->map->owner) == SLOT_MAP_NONE;
     for (unsigned i = 0; w && i < watches_count(w); i++)
         add_shard(a, watches_shard(w, i, s->map));
+    prefer_majority(a);
     prefer_home(a);
     if (a->coordinator == TOPOLOGY_NONE) a->coordinator = topology_next(s->map, 0);
     return a->coordinator < s->map->shard_count ? servers_upstream(s, a->coordinator) : NULL;
@@ -209,7 +248,7 @@ static void retry_because_moved(struct across *a) {
     set_error(a, SLICE("-TRYAGAIN the proxy and the servers disagree about the shards of these keys. Nothing "
                        "was executed\r\n"));
     a->owner_checks = 0;
-    each_key(a, check_owner);
+    if (!a->majority.is_chosen) each_key(a, check_owner);
     retry_later(a);
 }
 
