@@ -5,12 +5,17 @@
 
 #define ATTEMPTS_MAX 64
 #define ATTEMPT_US   1000000 /* at least so much is left for each attempt */
-#define STAGES       5       /* a whole request gets this multiple of work_extra_us */
+#define RUN_FACTOR   4       /* and this multiple of the last run, to lock the keys that it has found */
+#define STAGES       4       /* a request with many keys gets so many times as long as its locking */
 #define WAITING_US   3000000 /* then a request no longer waits for its turn */
+
+static int64_t locking_us(const struct txn_request *r, int64_t run_us) {
+    return ATTEMPT_US + RUN_FACTOR * run_us + work_extra_us(r->work);
+}
 
 /* The turn's time is from before the run. */
 static void extend_deadline(struct txn_request *r, int64_t run_us) {
-    int64_t earliest_us = io_now_us(r->parts->io) + run_us + ATTEMPT_US + work_extra_us(r->work);
+    int64_t earliest_us = io_now_us(r->parts->io) + run_us + locking_us(r, run_us);
     if (r->deadline_us < earliest_us) r->deadline_us = earliest_us;
 }
 
@@ -40,7 +45,7 @@ bool discovery_prepare_retry(struct link *line, struct txn_request *r, struct li
     if (r->session == NULL) return false;
     if (!list_linked(&r->in_line)) list_append(line, &r->in_line);
     extend_deadline(r, run_us);
-    request_extend_timeout(r, STAGES * work_extra_us(r->work));
+    if (work_extra_us(r->work)) request_extend_timeout(r, STAGES * locking_us(r, run_us));
     return true;
 }
 
@@ -50,7 +55,7 @@ bool discovery_waits(struct link *line, struct txn_request *r) {
     for (struct link *at = line->next; at != line && at != &r->in_line; at = at->next) {
         const struct txn_request *earlier = LIST_OWNER(at, struct txn_request, in_line);
         if (work_script_group(earlier->work) != group) continue;
-        request_extend_timeout(r, STAGES * work_extra_us(earlier->work));
+        if (work_extra_us(earlier->work)) request_extend_timeout(r, earlier->extra_us);
         if (io_now_us(r->parts->io) - r->begun_us > WAITING_US + r->extra_us) return false;
         extend_deadline(r, 0);
         if (!list_linked(&r->in_line)) list_append(line, &r->in_line);

@@ -72,7 +72,7 @@ static void lose_by_error(struct shard_link *link, struct slice reply) {
 
 static void send_command(struct shard_link *link, const struct slice *words, unsigned count) {
     resp_client_send_argv(&link->client, words, count, NULL, NULL);
-    if (link->unanswered++ == 0) link->asked_us = now_us(link);
+    if (link->unanswered++ == 0) link->asked_us = 0;
 }
 
 static void send_messages(struct shard_link *link, struct slice messages) {
@@ -192,6 +192,7 @@ static void check_connection(struct shard_link *link) {
     const struct resp_client *c = &link->client;
     const struct record_group *group = group_of(link);
     bool is_open = !resp_client_is_idle(c) && c->state != RESP_CLIENT_CLOSING;
+    if (link->asked_us == 0) link->asked_us = now_us(link); /* the sending turn may have run a slow script */
     int64_t quiet_since_us = c->heard_us > link->asked_us ? c->heard_us : link->asked_us;
     if (group == NULL && (is_open || (link->outbox.len && now_us(link) >= link->retry_us)))
         lose(link, SLICE("it has no slots"));

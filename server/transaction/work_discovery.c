@@ -8,10 +8,11 @@
 #include "server/keyspace/request/keys.h"
 #include "server/transaction/work_int.h"
 
-#define PERIODS_MAX 20 /* of looking ahead in one run, during which the shard serves no client */
-#define KEYS_GROWTH 8
-#define KEY_US      20 /* several times what any stage of an attempt spends on a key */
-#define KEY_BYTES   32 /* count towards the limit, besides its name */
+#define PERIODS         20   /* of looking ahead in one run, during which the shard serves no client */
+#define KEYS_PER_PERIOD 5000 /* earn another one, once the proxy has been asked to wait */
+#define KEYS_GROWTH     8
+#define BYTES_PER_US    2  /* of keys; any stage of an attempt is several times faster */
+#define KEY_BYTES       32 /* count towards the limit, besides its name */
 
 #define TOO_MANY_KEYS_ERROR                                                                                  \
     "ERR The request uses too many undeclared keys across shards. Nothing was executed. Raise "              \
@@ -34,7 +35,9 @@ void work_miss_key(struct work *w, int db, struct slice name) {
     struct trial *t = w->context->keyspace->trial;
     t->failed = true;
     struct slice id = id_of(&t->scratch, db, name);
-    if (map_get(&w->missed, id) == NULL) map_put(&w->missed, id, (void *)(uintptr_t)(w->missed.count + 1));
+    if (map_get(&w->missed, id)) return;
+    map_put(&w->missed, id, (void *)(uintptr_t)(w->missed.count + 1));
+    w->missed_bytes += name.len + KEY_BYTES;
 }
 
 /* Keys that seem absent can make a loop endless. So a run must reach further keys, but no more than a reply
@@ -42,12 +45,14 @@ void work_miss_key(struct work *w, int db, struct slice name) {
 bool work_extend_look_ahead(const struct work *w, struct look_ahead *ahead) {
     size_t before = ahead->found;
     ahead->found = ahead->named + w->missed.count + (w->rounds ? w->rounds->run.guessed : 0);
-    return ahead->found > before && ++ahead->periods < PERIODS_MAX &&
-           w->missed.count < ahead->longest_reply + KEYS_GROWTH * w->key_count;
+    size_t periods = PERIODS + (work_extra_us(w) ? ahead->found / KEYS_PER_PERIOD : 0);
+    return ahead->found > before && ++ahead->periods < periods &&
+           w->missed.count < ahead->longest_reply + KEYS_GROWTH * w->key_count &&
+           w->discovered_bytes + w->missed_bytes <= work_answers_max(w);
 }
 
 int64_t work_extra_us(const struct work *w) {
-    return w->discovered_count < MANY_KEYS ? 0 : (int64_t)w->discovered_count * KEY_US;
+    return w->discovered_count < MANY_KEYS ? 0 : (int64_t)w->discovered_bytes / BYTES_PER_US;
 }
 
 void work_drop_stand_ins(struct work *w) {
@@ -69,6 +74,7 @@ bool work_missed_keys(const struct work *w) {
 void work_forget_missed(struct work *w) {
     map_deinit(&w->missed);
     map_init(&w->missed, w->by_name.seed);
+    w->missed_bytes = 0;
     w->wants_more = w->wants_all_shards = false;
     for (size_t i = 0; i < w->key_count; i++)
         w->keys[i].is_wanted = false;
@@ -88,20 +94,19 @@ static void list_missed_keys(struct work *w, struct txn_key *keys) {
     for (struct txn_key *key = keys; key < keys + w->missed.count; key++) {
         key->name.ptr = mem_strndup(key->name.ptr, key->name.len);
         buf_append(&w->discovered_names, &key->name.ptr, sizeof(key->name.ptr));
-        w->discovered_bytes += key->name.len + KEY_BYTES;
     }
     w->discovered_count += w->missed.count;
+    w->discovered_bytes += w->missed_bytes;
 }
 
 const char *work_add_missed_keys(struct work *w, const struct work_map *map) {
     if (w->error) return w->error;
+    if (w->discovered_bytes + w->missed_bytes > work_answers_max(w)) return TOO_MANY_KEYS_ERROR;
     struct keyspace *ks = w->context->keyspace;
     struct txn_key *keys = mem_alloc((w->missed.count + 1) * sizeof(*keys));
     int64_t used = ks->account->used;
     list_missed_keys(w, keys);
-    const char *error = w->discovered_bytes > work_answers_max(w)
-                            ? TOO_MANY_KEYS_ERROR
-                            : work_plan_discovered(w, map, keys, w->missed.count);
+    const char *error = work_plan_discovered(w, map, keys, w->missed.count);
     if (ks->account->used > used)
         evict_exempt(ks, &w->discovered_memory,
                      w->discovered_memory.bytes + (size_t)(ks->account->used - used));

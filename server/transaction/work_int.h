@@ -147,7 +147,7 @@ struct work {
     struct map missed;        /* the keys that the last execution lacked, as fields, to their order from 1 */
     struct buf discovered_names; /* pointers, owned */
     size_t discovered_count;
-    uint64_t discovered_bytes;                /* as they count towards the limit */
+    uint64_t missed_bytes, discovered_bytes;  /* as they count towards the limit */
     struct evict_exemption discovered_memory; /* it lasts only as long as the request */
     bool wants_more, wants_all_shards;        /* it also lacked values, or the shards for a search */
     bool has_wanted;                          /* an earlier attempt has lacked values */

@@ -45,16 +45,16 @@ test("a worker does the oldest jobs in order, while new ones arrive", async () =
   assert.ok((await queue.getCompleted()).every((job) => job.returnvalue === 2 * job.data.number));
 }, TIMEOUT_MS);
 
-test("obliterate() deletes the queue with all its jobs", async () => {
-  await queue.obliterate();
-  assert.deepEqual(await (await queue.client).keys("bull:*"), []);
+test("drain() deletes all waiting jobs in one script", async () => {
+  await queue.drain();
+  assert.deepEqual(await counts(), { wait: 0, active: 0, completed: TAKEN, failed: 0 });
+  assert.equal((await (await queue.client).keys("bull:mail:[0-9]*")).length, TAKEN);
 }, TIMEOUT_MS);
 
-test("drain() deletes the jobs of a shorter queue in one script", async () => {
+test("obliterate() deletes the queue with all its jobs", async () => {
   await addBulk(0);
-  await queue.drain();
-  assert.deepEqual(await counts(), { wait: 0, active: 0, completed: 0, failed: 0 });
-  assert.deepEqual(await (await queue.client).keys("bull:mail:[0-9]*"), []);
+  await queue.obliterate();
+  assert.deepEqual(await (await queue.client).keys("bull:*"), []);
 }, TIMEOUT_MS);
 
 run(() => queue.close());

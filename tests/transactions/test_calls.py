@@ -1,7 +1,6 @@
 """Calls that go to the shard of a large value, and searches over all shards. The shard c coordinates a request that names its key."""
 import concurrent.futures
 import json
-import time
 
 import pytest
 from lib import Deployment, ReplyError, wait_until
@@ -74,15 +73,29 @@ def test_a_value_is_copied_if_rounds_cost_more_or_lead_nowhere(sandbox):
     assert total(deployment, "transaction_call_rounds") - before < 8
 
 
-def test_a_slow_script_gets_more_time_to_find_keys_and_to_lock_them(sandbox):
-    """In the first attempt the undeclared key seems absent, so the loop takes all the time that the script gets for finding keys."""
+def test_a_slow_script_gets_time_to_lock_the_keys_that_it_finds(sandbox):
+    """In the first attempt the undeclared key seems absent, so the second loop is endless."""
     deployment, (a, b, c) = start(sandbox)
     client = deployment.proxy.client()
     client.set(a, "found")
-    script = "local stop = os.clock() + 0.3 repeat until os.clock() > stop local value = redis.call('get', ARGV[1]) repeat until value return value"
-    begun = time.monotonic()
+    script = "local stop = os.clock() + 2.1 repeat until os.clock() > stop local value = redis.call('get', ARGV[1]) repeat until value return value"
     assert client.eval(script, 2, b, c, a) == b"found"
-    assert time.monotonic() - begun > 2
+
+
+def test_the_shard_with_most_keys_coordinates_a_script(sandbox):
+    """The two scripts lock in opposite orders."""
+    deployment, (a, _, c) = start(sandbox)
+
+    def run(most, other, times):
+        client = deployment.proxy.client()
+        for _ in range(times):
+            assert client.eval("return redis.call('incr', KEYS[1]) - redis.call('incr', KEYS[2])", 6, other, *(most + "x" * i for i in range(5))) == 0
+
+    run(a, c, 1)
+    assert count(deployment.primary("a"), "transactions_committed") == 1
+    with concurrent.futures.ThreadPoolExecutor(8) as pool:
+        list(pool.map(run, 4 * [a, c], 4 * [c, a], 8 * [40]))
+    assert deployment.proxy.client().mget(a, c) == [b"321", b"321"]
 
 
 def test_a_call_stores_nothing_of_an_expired_value(sandbox):
