@@ -248,3 +248,5 @@ def test_a_shard_of_the_last_release(sandbox, released, old):
     with pytest.raises(ReplyError, match="^UPGRADE" if old == "a" else "not allowed across shards"):
         multi(connection, ["DEL", b], ["DBSIZE"])
     assert connection.run("LLEN", b) == 1
+    mostly_at_a = [b, a, *("{%s}%d" % (a, i) for i in range(4))]
+    assert connection.run("EVAL", "return redis.call('llen', KEYS[1]) + redis.call('llen', KEYS[2])", 6, *mostly_at_a) == 10000
