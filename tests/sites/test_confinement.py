@@ -130,3 +130,15 @@ def test_mixed_transactions_end_under_contention_and_leave_no_name_at_a_standby(
         list(pool.map(count, [2, 3, 2, 3]))
     assert client.run("MGET", *keys) == ["400", "400", "200"]
     assert [has_secret(server) for server in deployment.servers] == [True, False, False]
+
+
+def test_a_script_without_confined_keys_is_coordinated_where_it_can_wait_for_locks(sandbox):
+    deployment, client = start(sandbox, {"a-europe": "eu", "b-world": "us"}, "eu", ["a-europe"])
+    first, last = (key_on(deployment, group, "plain") for group in deployment.groups)
+
+    def last_shard_coordinates():
+        before = deployment.primary("b-world").client().info("everything")["transactions_committed"]
+        client.run("EVAL", "return redis.call('del', unpack(KEYS))", 6, last, *5 * [first])
+        return deployment.primary("b-world").client().info("everything")["transactions_committed"] > before
+
+    wait_until(last_shard_coordinates, "the last shard coordinates the script")

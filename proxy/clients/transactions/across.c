@@ -21,9 +21,7 @@
 #include "proxy/servers/map/crossings.h"
 #include "proxy/servers/tracking/tracking_conns.h"
 
-#define TRYAGAIN_US                                                                                          \
-    1500000 /* a coordinator's earlier TRYAGAIN is not about a lock that it has waited for                   \
-             */
+#define TRYAGAIN_US      1500000 /* an earlier TRYAGAIN is not about a lock that was waited for */
 #define EXTRA_MS_MAX     3600000
 #define MAJORITY_LEAD    4  /* keys that a shard must have more than all others together */
 #define OWNER_CHECKS_MAX 64 /* keys whose owner is looked for after a server has disagreed with the map */
@@ -124,11 +122,11 @@ static void take_vote(void *across, const struct command_spec *spec, struct slic
 }
 
 /* A queue's script should run at the queue, and not at one job's key. That shard may refuse, so only the
- * first attempt goes there. */
+ * first attempt goes there. The home of confined keys never refuses, so the script could starve there. */
 static void prefer_majority(struct across *a) {
     a->majority.is_chosen = false;
     a->majority.lead = 0;
-    if (!a->is_script || a->tries) return;
+    if (!a->is_script || a->tries || confinement_is_used(&a->clients->servers->map->confinement)) return;
     each_key(a, take_vote);
     uint16_t shard = a->majority.lead < MAJORITY_LEAD
                          ? TOPOLOGY_NONE
