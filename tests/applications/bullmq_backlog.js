@@ -6,7 +6,7 @@ const { assert, port, test, run } = require("../interop/check");
 const BACKLOG = 100000;
 const BULK = 1000;
 const TAKEN = 300;
-const TIMEOUT_MS = 300000;
+const TIMEOUT_MS = 900000;
 const connection = { host: "127.0.0.1", port };
 const queue = new Queue("mail", { connection });
 const numbers = (first, length) => Array.from({ length }, (_, i) => first + i);

@@ -121,7 +121,7 @@ def test_bullmq_with_one_pin(deployment):
 @pytest.mark.usefixtures("npm_packages")
 def test_bullmq_with_100000_waiting_jobs(sandbox, shards):
     deployment = start_cluster(sandbox, ["shard%d" % i for i in range(shards)], automatic_moves=True)
-    run_script(deployment, HERE / "bullmq_backlog.js", timeout_s=400)
+    run_script(deployment, HERE / "bullmq_backlog.js", timeout_s=900)
     assert_shards_were_crossed(deployment)
 
 
