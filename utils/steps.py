@@ -207,7 +207,8 @@ TEST_FULL = [
     tcl("asan", "epoll", "--seed 2"),
     simulation("sim-sentinel", "TORC_SIM_SEEDS=3 " + NO_PLANTS, "build/debug/tests/sim/sentinel", SIMS),
     simulation("sim-failover", "TORC_SIM_SEEDS=3 TORC_SIM_FIRST=2 " + NO_PLANTS, "build/debug/tests/sim/failover", SIMS),
-    simulation("sim-calls", "TORC_TEST_ONLY=a_crash_at_each_step_of_calls", "--only failover_test build/debug/tests/sim", SIMS),
+    simulation("sim-calls", "TORC_TEST_ONLY=a_crash_at_each_step_of_calls",
+               "--only failover_test build/debug/tests/sim/failover", SIMS),
     simulation("sim-replication", "TORC_SIM_SEEDS=5 TORC_SIM_FIRST=2 " + NO_PLANTS, "build/debug/tests/sim/replication", SIMS),
     simulation("sim-proxy", NO_PLANTS, "build/debug/tests/sim/proxy", SIMS),
 ]
