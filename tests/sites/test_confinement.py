@@ -14,7 +14,7 @@ from lib.transactions import key_on
 
 # The first names have the homes, so the usual coordinator of a request is outside them.
 GROUPS = {"a-europe": "eu", "b-asia": "asia", "c-world": "us", "d-world": "us"}
-SECRET = "secret"  # in each name and value that must stay in eu
+SECRET = "secluded"  # in each name and value that must stay in eu
 PAGE = mmap.PAGESIZE
 CURSOR = ("*", "LOAD", 1, "@name", "WITHCURSOR", "COUNT", 1)
 
