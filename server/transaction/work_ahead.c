@@ -11,7 +11,7 @@
 #include "server/commands/families.h"
 #include "server/keyspace/reaper.h"
 #include "server/transaction/payload.h"
-#include "server/transaction/work_rounds.h"
+#include "server/transaction/work_int.h"
 
 #define ITEMS_PER_STEP 16 /* small values that are loaded, or steps that are looked at */
 

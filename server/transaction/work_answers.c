@@ -4,7 +4,7 @@
 #include "common/base/budget.h"
 #include "common/commands/key_search.h"
 #include "server/keyspace/request/keys.h"
-#include "server/transaction/work_rounds.h"
+#include "server/transaction/work_int.h"
 #include "server/value/value.h"
 
 /* After its first answer, it goes on for a time that follows the size of the questions. The others may come

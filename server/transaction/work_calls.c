@@ -14,7 +14,7 @@
 #include "common/base/panic.h"
 #include "server/keyspace/request/keys.h"
 #include "server/transaction/payload.h"
-#include "server/transaction/work_rounds.h"
+#include "server/transaction/work_int.h"
 
 #define GUESSES_MIN       64 /* in a run, */
 #define GUESSES_PER_KNOWN 4  /* and so many more for each known answer and each remote value */

@@ -6,7 +6,7 @@
  * A discovered key counts as a key of the last script. So every earlier command
  * that writes it runs at the coordinator, which makes it right for the earlier scripts too. */
 #include "server/keyspace/request/keys.h"
-#include "server/transaction/work_rounds.h"
+#include "server/transaction/work_int.h"
 
 #define PERIODS         20   /* of looking ahead in one run, during which the shard serves no client */
 #define KEYS_PER_PERIOD 5000 /* earn another one, once the proxy has been asked to wait */

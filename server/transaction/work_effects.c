@@ -10,7 +10,7 @@
 #include "server/keyspace/request/keys.h"
 #include "server/rdb/rdb_format.h"
 #include "server/transaction/payload.h"
-#include "server/transaction/work_rounds.h"
+#include "server/transaction/work_int.h"
 #include "server/value/rdb_dump.h"
 #include "server/value/type.h"
 #include "server/value/value_commands.h"

@@ -3,7 +3,7 @@
 #include "common/base/panic.h"
 #include "server/commands/families.h"
 #include "server/keyspace/request/keys.h"
-#include "server/transaction/work_rounds.h"
+#include "server/transaction/work_int.h"
 
 /* A borrowed key that is due must expire once: here, before a command at its participant meets it. */
 static void expire_borrowed_keys(struct work *w, const struct work_step *step) {

@@ -11,6 +11,7 @@
 #include "server/keyspace/database.h"
 #include "server/keyspace/request/borrowed.h"
 #include "server/transaction/needs.h"
+#include "server/transaction/questions.h"
 #include "server/transaction/work.h"
 
 #define WORK_TOO_LARGE                                                                                       \
@@ -230,6 +231,54 @@ struct work_merge {
 void work_merge_add(struct work_merge *merge, struct slice reply);
 /* Writes the reply, and frees the merge. */
 void work_merge_end(struct work_merge *merge, enum split_kind split, struct resp_writer *out);
+
+/* --- work_rounds.c, work_calls.c and work_search.c --- */
+
+/* The entry for rounds->identity in one of the work's maps. It is added if it is missing. */
+struct work_answer *work_answer_of(struct work *w, struct map *answers);
+/* Returns whether the answer is known. If not, the run has failed, and rounds->question will go to the part.
+ * `key` is the one that it is about, or NULL. */
+bool work_ask(struct work *w, size_t part, enum question_kind kind, struct work_answer *answer,
+              const struct work_key *key);
+/* Sets rounds->question to the call, and rounds->identity to the same without the seed. */
+void work_put_call(struct work *w, const struct call *call, uint64_t seed);
+/* Ends a run that cannot go on without answers, and gives the call a reply. */
+void work_stop_run(struct work *w, struct call *call);
+/* The limit for the answers of an attempt. */
+uint64_t work_answers_max(const struct work *w);
+
+static inline struct slice work_answer_reply(const struct work_answer *answer) {
+    return fields_bytes(&(struct fields){.rest = buf_slice(&answer->bytes)});
+}
+
+/* Does nothing if the attempt has rounds already. */
+void work_rounds_begin(struct work *w);
+void work_rounds_begin_run(struct work *w);
+void work_rounds_end(struct work *w);
+void work_forget_answers(struct map *answers);
+bool work_has_questions(const struct work *w);
+/* Fails the trial, so that the next attempt borrows the value. */
+void work_want_value(struct work *w, struct work_key *key);
+/* Before the next attempt: decides which values it borrows, however large they are. */
+void work_plan_copies(struct work *w);
+/* Runs a command of the coordinator that is no script, wherever its values are. */
+void work_call(struct work *w, struct exec_inner *inner, struct call *call);
+/* In an attempt with rounds: makes it a key of the running command. */
+void work_call_reach(struct work *w, struct work_key *key, enum link_need need);
+/* In an attempt with rounds: the command has been added to its participant's writes. */
+void work_note_sent(struct work *w, const struct command_words *words);
+/* Returns false if the call is no search over all shards. */
+bool work_search(struct work *w, struct exec_inner *inner, struct call *call);
+void work_search_note_command(struct work *w, const struct command_words *words);
+/* The part's reply to a search. It is empty if that is not known yet. */
+struct slice work_search_at(struct work *w, size_t part, struct exec_inner *inner, struct call *call);
+/* At a participant: gives the context's session the user that `rest` names, if any. Returns NULL, or an
+ * error. */
+const char *work_search_take_user(struct work_context *context, struct fields rest);
+
+/* --- work_query.c --- */
+/* For command_queries_index. Its reply is null while answers are missing. */
+void work_query(struct work *w, struct exec_inner *inner, struct call *call);
 
 /* --- work_lending.c --- */
 

@@ -12,7 +12,7 @@
 #include "common/base/panic.h"
 #include "common/commands/key_search.h"
 #include "server/exec/levels.h"
-#include "server/transaction/work_rounds.h"
+#include "server/transaction/work_int.h"
 
 #define SEARCHED_KEYS_MAX 8   /* more are put into a map */
 #define RUN_BYTES_PER_KEY 256 /* can be copied in the time that a run spends on a key */

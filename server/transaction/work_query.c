@@ -5,7 +5,7 @@
 #include "common/search/shard_state.h"
 #include "common/timeseries/latest.h"
 #include "common/timeseries/results.h"
-#include "server/transaction/work_rounds.h"
+#include "server/transaction/work_int.h"
 
 #define DEFINITIONS_ERROR                                                                                    \
     "TRYAGAIN The shards do not have the same search definitions yet. Nothing was executed. If this lasts, " \

@@ -11,8 +11,8 @@
  * Each round repeats the calls before it, so a long chain of calls that depend on each
  * other takes quadratic time. Once the rounds have cost as much as a copy of the value, the next attempt
  * borrows it. */
-#include "server/transaction/work_rounds.h"
 #include "common/base/panic.h"
+#include "server/transaction/work_int.h"
 
 #define ANSWERS_BYTES_MIN ((uint64_t)64 << 20) /* may be kept, however low transaction-max-bytes is */
 #define FREE_ROUNDS       16                   /* cost less than another attempt */

@@ -11,7 +11,7 @@
 #include "common/resp/resp_reply.h"
 #include "server/acl/acl.h"
 #include "server/script/run/shard_rules.h"
-#include "server/transaction/work_rounds.h"
+#include "server/transaction/work_int.h"
 
 #define RANGES_MAX    8 /* of slots, in one SCAN */
 #define REPEATS_MAX   8 /* of one search in a run that has missed keys */
