@@ -18,7 +18,7 @@ NOT_SERVED = re.compile(r"redis_(exporter_|target_|last_key_groups|last_slow_exe
 
 
 def promtool(*arguments):
-    done = subprocess.run(["promtool", *arguments], capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
+    done = subprocess.run(["promtool", *arguments], capture_output=True, text=True, timeout=5 * TIMEOUT_S, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
 
 

@@ -156,7 +156,7 @@ def test_a_waiting_request_delays_only_its_own_client(sandbox, layout):
             assert replies(bystander, [("GET", key) for key in c.others]) == [None] * len(c.others)
             wait_until(is_listed, "%s still waits, perhaps on another connection" % commands)
         assert [read_or_error(client) for _ in commands][-1] == expected, commands
-        assert not is_listed(), commands
+        wait_until(lambda: not is_listed(), "%s is no longer listed" % commands)  # the deployment's own requests wait too
         if c.deployment:
             wait_until_settled(c.deployment)
 
