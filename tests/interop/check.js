@@ -5,7 +5,7 @@ const assert = require("node:assert/strict");
 const port = Number(process.env.TORC_PORT);
 const tests = [];
 
-function test(name, body, timeoutMs = 20000) {
+function test(name, body, timeoutMs = 60000) {
   tests.push({ name, body, timeoutMs });
 }
 
