@@ -156,9 +156,17 @@ def test_a_main_site_that_returns_empty_does_not_hide_the_standby(sandbox):
     main.ctl("down")
     shutil.rmtree(main.folder)
     assert main.ctl("up", "--detach", "--timeout", 3, check=False).returncode
-    wait_until(lambda: "torc-ctl takeover" in main.ctl("check", check=False).stdout, "check names the way out")
-    assert "us (standby)" in standby.ctl("-s", "%s:%d" % (standby.host, deployment.settings["ports"]["sentinel"]), "status").stdout
-    standby.ctl("takeover", "us", "--yes")
+    sentinel = "%s:%d" % (standby.host, deployment.settings["ports"]["sentinel"])
+    wait_until(lambda: "us (standby)" in standby.ctl("-s", sentinel, "status", check=False).stdout, "the standby knows its role")
+
+    def follows_advice():
+        """The new sentinels may have found the standby's record by themselves."""
+        advice = main.ctl("check", check=False).stdout
+        if "to continue with the standby's copy" in advice:
+            return main.ctl("failover", "shard-1", "--force", "--yes", check=False).returncode == 0
+        return "torc-ctl takeover" in advice and standby.ctl("takeover", "us", "--yes", check=False).returncode == 0
+
+    wait_until(follows_advice, "the advice of check has worked")
     deployment.up()
     assert main.client().get("key") == b"kept"
 
