@@ -177,7 +177,10 @@ class Deployment:
                 all(records[0].groups[name].run_id or not servers[0].is_torc for name, servers in self.groups.items()))
 
     def accepts_writes(self):
-        return succeeds(self.proxy.client().set, "probe", 1)
+        client = self.proxy.client()
+        accepts = succeeds(client.set, "probe", 1)
+        client.connection_pool.disconnect()  # after an error, only the garbage collector would close it
+        return accepts
 
     # --- waiting ---
 
