@@ -1,4 +1,6 @@
 """Clients of the proxy notice nothing when slots move, whichever process learns of the move last."""
+import ctypes
+import itertools
 import time
 
 import pytest
@@ -272,6 +274,29 @@ def test_scan_after_a_move(shards):
 
     deployment.primary("two").run("ACL", "SETUSER", "default", "-clusterscan")
     assert scan(c) == {*keys, b"set"}
+
+
+def test_scans_whose_cursors_are_cut_to_32_bits(shards):
+    """Two scans share a connection, before and after the first move."""
+    deployment = shards()
+    c = deployment.proxy.connect()
+    c.run("FLUSHALL")
+    keys = sorted(name.encode() for i in range(1500) for name in (key(str(i)), "plain%d" % i))
+    c.run("MSET", *(word for k in keys for word in (k, 1)))
+
+    def scan_with(cut, count):
+        cursor, found = None, []
+        while cursor != 0 and len(found) < 2 * len(keys):
+            text, page = c.run("SCAN", cursor or 0, "COUNT", count)
+            cursor, found = cut(int(text)).value, found + page
+            yield
+        assert cursor == 0 and sorted(set(found)) == keys
+
+    for target in (None, "two"):
+        if target:
+            move(deployment, target)
+        list(itertools.zip_longest(scan_with(ctypes.c_int32, 400), scan_with(ctypes.c_uint32, 400)))
+        list(scan_with(ctypes.c_int32, 10))
 
 
 def test_reads_from_replicas_get_no_error(shards):

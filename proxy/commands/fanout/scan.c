@@ -33,6 +33,7 @@
 #define SHORT_BITS       28
 #define SHORT_FLAG       ((uint64_t)1 << (CURSOR_BITS - SHORT_BITS - 1))
 #define EMPTY_RANGES_MAX 32
+#define REMEMBERED       32
 _Static_assert(TOPOLOGY_SHARDS_MAX <= 1 << SHARD_BITS, "a cursor names any shard");
 
 struct scan {
@@ -47,12 +48,46 @@ static void scan_free(struct scan *scan) {
     mem_free_sized(scan, sizeof(*scan));
 }
 
+/* --- cursors that a client has cut --- */
+
+/* Some clients keep a cursor in 32 bits, which is enough for Redis's. So a connection remembers its latest
+ * cursors, and completes one that comes back cut. */
+static void remember(struct client *c, uint64_t cursor) {
+    if (c->scan_cursors == NULL) c->scan_cursors = mem_zalloc(REMEMBERED * sizeof(cursor));
+    memmove(c->scan_cursors + 1, c->scan_cursors, (REMEMBERED - 1) * sizeof(cursor));
+    c->scan_cursors[0] = cursor;
+}
+
+/* Returns false if it could belong to two scans. A guess might skip keys. */
+static bool complete(uint64_t remembered[REMEMBERED], uint64_t *cursor) {
+    uint64_t given = *cursor;
+    for (int i = 0; i < REMEMBERED; i++) {
+        if ((uint32_t)remembered[i] != given || remembered[i] == *cursor) continue;
+        bool is_second = *cursor != given;
+        *cursor = remembered[i];
+        remembered[i] = 0;
+        if (is_second) return false;
+    }
+    return true;
+}
+
+static bool parse_cursor(struct client *c, struct slice text, uint64_t *cursor) {
+    int64_t negative;
+    if (!num_parse_uint64(text.ptr, text.len, cursor)) {
+        if (!num_parse_int64(text.ptr, text.len, &negative) || negative < INT32_MIN) return false;
+        *cursor = (uint32_t)negative;
+    }
+    bool starts_shard = *cursor >> SHARD_BITS == 0;
+    return starts_shard || c->scan_cursors == NULL || complete(c->scan_cursors, cursor);
+}
+
 /* `keys` is the rest of a server's reply. */
-static void write_reply(struct buf *out, uint64_t cursor, struct slice keys) {
+static void write_reply(struct request *whole, uint64_t cursor, struct slice keys) {
     char text[NUM_INT64_CHARS_MAX];
     size_t len = num_format_uint64(text, cursor);
-    buf_printf(out, "*2\r\n$%zu\r\n%.*s\r\n", len, (int)len, text);
-    buf_append_slice(out, keys);
+    buf_printf(&whole->reply, "*2\r\n$%zu\r\n%.*s\r\n", len, (int)len, text);
+    buf_append_slice(&whole->reply, keys);
+    if (whole->client && cursor > UINT32_MAX) remember(whole->client, cursor);
 }
 
 /* --- by shard --- */
@@ -81,7 +116,8 @@ static bool is_barren(const struct buf *reply) {
 }
 
 /* The shard's reply with our cursor in it. False: it is no reply to SCAN. */
-static bool translate(struct servers *s, const struct merge_part *part, bool is_fallback, struct buf *out) {
+static bool translate(struct servers *s, const struct merge_part *part, bool is_fallback,
+                      struct request *whole) {
     const char *at = part->reply.ptr, *end = at + part->reply.len;
     struct resp_token head, cursor;
     uint64_t position, shard = part->first;
@@ -95,7 +131,7 @@ static bool translate(struct servers *s, const struct merge_part *part, bool is_
         if (position >> SHORT_BITS == 0) position |= high_mark_of(s, (uint16_t)shard) << SHORT_BITS;
         next = position << (MARK_BITS + SHARD_BITS) | mark_of(s, (uint16_t)shard) << SHARD_BITS | shard;
     }
-    write_reply(out, next && is_fallback ? next | FALLBACK : next, (struct slice){at, (size_t)(end - at)});
+    write_reply(whole, next && is_fallback ? next | FALLBACK : next, (struct slice){at, (size_t)(end - at)});
     return true;
 }
 
@@ -111,7 +147,7 @@ static bool answered(struct gather *g) {
     }
     if (merge_is_error(&part->reply))
         buf_append_slice(&whole->reply, buf_slice(&part->reply));
-    else if (!translate(s, part, scan->is_fallback, &whole->reply))
+    else if (!translate(s, part, scan->is_fallback, whole))
         buf_append_str(&whole->reply, "-ERR the shard's reply is none to SCAN\r\n");
     scan_free(scan);
     return true;
@@ -154,14 +190,16 @@ static bool slot_answered(struct gather *g) {
         buf_append_str(&whole->reply, "-ERR the shard's reply to CLUSTERSCAN is not valid\r\n");
     } else {
         struct slice keys = {at, (size_t)(end - at)};
+        bool starts_slot = cursor && cursor % SLOT_CURSOR_FLAG < SLOTS_COUNT;
         /* A range of slots had no keys, and the next one is at another shard. */
-        if (may_ask && cursor && cursor % SLOT_CURSOR_FLAG < SLOTS_COUNT && slice_eq(keys, SLICE("*0\r\n")) &&
+        if (may_ask && starts_slot && slice_eq(keys, SLICE("*0\r\n")) &&
             servers_owner(s, cursor % SLOTS_COUNT) != servers_owner(s, (cursor - 1) % SLOTS_COUNT) &&
             ++scan->empty_ranges < EMPTY_RANGES_MAX) {
             ask_slot(whole, scan, cursor);
             return false;
         }
-        write_reply(&whole->reply, cursor, keys);
+        /* Any fingerprint serves at a slot's start. With 1, the cut cursor differs from a shard's start. */
+        write_reply(whole, starts_slot ? cursor + SLOTS_COUNT : cursor, keys);
     }
     scan_free(scan);
     return true;
@@ -187,7 +225,7 @@ static struct scan *scan_create(const struct slice *argv, int argc) {
 void scan_run(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc) {
     struct servers *s = c->servers;
     uint64_t cursor;
-    if (!num_parse_uint64(argv[1].ptr, argv[1].len, &cursor)) {
+    if (!parse_cursor(c, argv[1], &cursor)) {
         resp_error(client_reply_begin(c), "ERR invalid cursor");
         client_reply_end(c);
         return;
