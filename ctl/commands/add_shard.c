@@ -105,6 +105,8 @@ static bool plan(struct new_shard *s, const char *key) {
     struct reshard *r = &s->reshard;
     if (!reshard_open(r, s->name) || !reshard_find(r, s->name, &s->index)) return false;
     choose_settings(s);
+    const char *rest = s->members;
+    ctl_next_item(&rest, r->new_primary, sizeof(r->new_primary));
     if (key) {
         r->owner[pins_slot(&r->view.record.pins, 0, slice_of(key))] = (uint16_t)s->index;
         return reshard_measure(r) && check_servers(s);

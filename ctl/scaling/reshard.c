@@ -3,11 +3,13 @@
 #include "ctl/scaling/reshard.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
-#include "common/metrics/info_text.h"
+#include "common/metrics/info_memory.h"
 #include "ctl/core/colocation_pause.h"
+#include "ctl/core/progress.h"
 #include "ctl/scaling/follow.h"
 #include "ctl/scaling/whole_sets.h"
 #include "ctl/transfer/operation.h"
+#include <math.h>
 #include <stdio.h>
 
 #define SAMPLE_DEFAULT_S 3
@@ -18,6 +20,9 @@
 /* The figures are estimates, and differences below these are not worth a move. */
 #define MEMORY_TOLERANCE 0.05
 #define LOAD_TOLERANCE   0.10
+
+#define LARGE_PARTS 16   /* a slot above this part of its shard's maxmemory is large */
+#define USABLE_ROOM 0.75 /* of a target's free memory, because the sizes are estimates */
 
 /* --- options --- */
 
@@ -221,6 +226,79 @@ static bool keep_pins_at_home(struct reshard *r) {
     return true;
 }
 
+struct shard_memory {
+    double room_bytes;
+    double large_bytes; /* a larger slot may stay on this shard */
+};
+
+/* A server that does not answer is reported by a later step. */
+static struct shard_memory ask_memory(const struct reshard *r, struct ctl_link *l, unsigned shard) {
+    const struct record *record = &r->view.record;
+    struct shard_memory m = {INFINITY, INFINITY};
+    if (!r->measured[shard] ||
+        !ctl_link_reach(l,
+                        shard < record->group_count ? ADDRESS_OF(record_primary(&record->groups[shard])).text
+                                                    : r->new_primary,
+                        CTL_GIVE_UP_MS))
+        return m;
+    struct slice info = ctl_reply_bytes(ctl_command(l, "INFO", "memory", NULL));
+    double share = (double)info_text_int(info, "maxmemory");
+    if (share == 0) return m;
+    m.room_bytes = fmax(share, (double)info_memory_limit(info)) - (double)info_text_int(info, "used_memory");
+    if (info_text_has(info, "maxmemory_reachable") && r->roles[shard].weight > 0)
+        m.large_bytes = share / LARGE_PARTS;
+    return m;
+}
+
+/* The slot, and those that the planner moves with it. */
+static struct slot_list unit_of(const struct record *record, unsigned slot) {
+    const struct colocation_set *set = colocation_set_of(&record->colocation, slot);
+    if (set && colocation_owner(&set->slots, record->owner) != SLOT_MAP_NONE) return set->slots;
+    return (struct slot_list){.count = 1, .slots = {(uint16_t)slot}};
+}
+
+/* Returns whether it has changed the plan. */
+static bool keep_largest(struct reshard *r, const struct shard_memory *memory, unsigned target) {
+    const struct record *record = &r->view.record;
+    struct slot_list largest = {0};
+    double total_bytes = 0, largest_bytes = 0;
+    char amount[PROGRESS_TEXT_MAX];
+    for (unsigned slot = 0; slot < SLOTS_COUNT; slot++) {
+        if (r->owner[slot] != target || record->owner[slot] == target) continue;
+        struct slot_list unit = unit_of(record, slot);
+        double bytes = 0;
+        SLOT_LIST_FOR(each, &unit) {
+            bytes += r->usage->bytes[*each];
+        }
+        total_bytes += r->usage->bytes[slot];
+        if (bytes <= fmax(largest_bytes, memory[record->owner[slot]].large_bytes)) continue;
+        largest = unit;
+        largest_bytes = bytes;
+    }
+    if (largest.count == 0 || total_bytes <= USABLE_ROOM * memory[target].room_bytes) return false;
+    SLOT_LIST_FOR(slot, &largest) {
+        r->owner[*slot] = record->owner[*slot];
+    }
+    ctl_say(r->ctl, "Slot %u stays on %s%s, because %s may have no room for its %s.\n", largest.slots[0],
+            reshard_name(r, record->owner[largest.slots[0]]), largest.count > 1 ? " with its set" : "",
+            reshard_name(r, target), progress_amount(PROGRESS_BYTES, (uint64_t)largest_bytes, amount));
+    return true;
+}
+
+/* A shard that borrows memory can have a slot for which no other shard has room, because a move needs the
+ * memory twice. While a target is to get too much, the largest of those slots stays. */
+static void keep_large_slots(struct reshard *r) {
+    struct shard_memory *memory = mem_zalloc(r->count * sizeof(*memory));
+    struct ctl_link l;
+    ctl_server_link_init(r->ctl, &l);
+    for (unsigned i = 0; i < r->count; i++)
+        memory[i] = ask_memory(r, &l, i);
+    for (unsigned target = 0; target < r->count;)
+        if (!keep_largest(r, memory, target)) target++;
+    ctl_link_deinit(&l);
+    mem_free(memory);
+}
+
 bool reshard_balance(struct reshard *r) {
     const double *const costs[] = {NULL, r->usage->bytes, r->usage->requests};
     const struct balance_request request = {.shards = r->roles,
@@ -235,6 +313,7 @@ bool reshard_balance(struct reshard *r) {
     if (!apply_weights(r) || !read_usage(r)) return false;
     if (!whole_sets_balance(&r->view.record.colocation, &request, r->owner))
         return ctl_error(r->ctl, "no shard is left to take the slots");
+    keep_large_slots(r);
     return keep_pins_at_home(r);
 }
 

@@ -36,6 +36,7 @@ struct reshard {
     /* The shards are the record's groups, and after them the new group if there is one. */
     unsigned count;
     const char *new_group, *remove; /* borrowed, or NULL */
+    char new_primary[ADDRESS_MAX];  /* of the new group */
     struct balance_shard *roles;    /* owned; at first each has weight 1, and neither gives nor takes */
     bool *measured;                 /* owned */
     struct slot_usage *usage;       /* owned */
