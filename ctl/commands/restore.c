@@ -3,13 +3,16 @@
  *      verify checksums ─► read all keys ─► show the plan, ask ─► empty the target ─► options that decide sizes
  *                                        ─► send the keys ─► users and other options ─► replicas and disks
  *
- * A part leaves out the emptying, the users and the options. */
+ * A part leaves out the emptying, the users and the options. If the keys fit an empty target only with the
+ * slots that the backup's shards had, those move after the question, and the keys are read again. */
 #include "common/backup/manifest.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/member_links.h"
+#include "ctl/core/colocation_pause.h"
 #include "ctl/core/progress.h"
+#include "ctl/scaling/newcomers.h"
 #include "ctl/transfer/aof_input.h"
 #include "ctl/transfer/settings.h"
 #include "ctl/transfer/target.h"
@@ -33,6 +36,7 @@ struct restore {
     struct buf users, options;
     struct progress progress;
     struct target target;
+    uint16_t saved_owner[SLOTS_COUNT]; /* for target.other_owner */
     struct settings_plan plan;
     struct member_links members; /* open only if sentinels are to share settings */
 };
@@ -155,6 +159,50 @@ static int restore_part(struct restore *r) {
     return 0;
 }
 
+/* --- the backup's slots --- */
+
+/* Gives each shard the slots of one file, but leaves sets of slots and pins with a home where they are.
+ * Returns whether slots can move, and any would. */
+static bool find_saved_owners(struct restore *r) {
+    struct shards *s = &r->target.shards;
+    if (r->target.has_moved_slots || s->record.owner == NULL || s->count != r->data.count ||
+        shards_key_count(s))
+        return false;
+    memcpy(r->saved_owner, s->owner, sizeof(s->owner));
+    for (unsigned i = 0; i < s->count; i++)
+        SLOT_SET_FOR(slot, r->files[i].slots) {
+            if (colocation_set_of(&s->record.colocation, slot) == NULL) r->saved_owner[slot] = (uint16_t)i;
+        }
+    for (unsigned i = 0; i < s->record.pin_home_count; i++) {
+        unsigned slot = s->record.pin_homes[i].pin.slot;
+        r->saved_owner[slot] = s->owner[slot];
+    }
+    return memcmp(r->saved_owner, s->owner, sizeof(s->owner)) != 0;
+}
+
+/* Closes the target, whose claims keep moves away. Returns the exit code, and has printed any error. */
+static int move_slots(struct restore *r) {
+    struct ctl *c = r->ctl;
+    struct reshard move = {0};
+    int64_t timeout_ms = c->link.timeout_ms;
+    ctl_pause_colocation(c);
+    bool ok = reshard_read_options(&move, c) && shards_are_unchanged(&r->target.shards) &&
+              reshard_open(&move, NULL);
+    for (unsigned slot = 0, group = 0; ok && slot < SLOTS_COUNT; slot++) {
+        ok = reshard_find(&move, r->target.shards.all[r->saved_owner[slot]].place->name, &group);
+        move.owner[slot] = (uint16_t)group;
+    }
+    target_close(&r->target, "restore");
+    r->target = (struct target){.ctl = c};
+    c->error[0] = '\0';
+    int code =
+        reshard_close(&move, "restore",
+                      ok && reshard_measure(&move) && newcomers_are_equal(&move) ? reshard_run(&move) : 1);
+    c->error[0] = '\0';
+    c->link.timeout_ms = timeout_ms;
+    return code;
+}
+
 /* --- everything --- */
 
 /* Waits until the sentinels have carried the lines to all members. Returns the number of failures. */
@@ -182,6 +230,7 @@ static int restore_all(struct restore *r) {
     bool has_fewer_shards = t->shards.count < r->data.count;
     must(r->folder != NULL);
     t->functions_from = r->functions_from;
+    t->other_owner = find_saved_owners(r) ? r->saved_owner : NULL;
     if (!r->data_only) settings_foresee(t, buf_slice(&r->options), has_fewer_shards);
     if (!target_survey(t, &r->data, NULL, &counts)) return 1;
     show_backup(r, &counts);
@@ -189,7 +238,13 @@ static int restore_all(struct restore *r) {
         !settings_plan(plan, &t->shards, buf_slice(&r->users), buf_slice(&r->options),
                        (struct settings_fit){has_fewer_shards, t->limits.has_reserve, t->memory_expected}))
         return 1;
-    if (!target_confirm(t)) return ctl_declined(r->ctl);
+    if (t->needs_other_owner)
+        ctl_say(
+            r->ctl,
+            "The keys fit only if the shards have the same slots as in the backup, so slots will move.\n");
+    t->is_confirmed = t->has_moved_slots && shards_key_count(&t->shards) == 0;
+    if (!t->is_confirmed && !target_confirm(t)) return ctl_declined(r->ctl);
+    if (t->needs_other_owner) return 0;
     bool has_settings = plan->first_options.count || plan->options.count || plan->users.count;
     if (has_settings && r->ctl->server == NULL && !member_links_open(&r->members, r->ctl))
         return !ctl_error(r->ctl, "the sentinels do not name the members");
@@ -239,12 +294,12 @@ static void describe_path(struct target *t, const char *option, const char *path
     target_describe(t, option, path && realpath(path, absolute) ? absolute : path);
 }
 
-static int run(struct restore *r, int count, char **paths) {
+static int run(struct restore *r, int count, char **paths, bool has_moved_slots) {
     struct target *t = &r->target;
     const struct key_choice *choice = &r->part.choice;
-    if (!target_open(t, r->ctl, r->is_part ? OPERATION_RESTORE_PART : OPERATION_RESTORE) ||
-        (r->folder && !verify(r)))
-        return 1;
+    bool is_open = target_open(t, r->ctl, r->is_part ? OPERATION_RESTORE_PART : OPERATION_RESTORE);
+    t->has_moved_slots = has_moved_slots;
+    if (!is_open || (r->folder && !has_moved_slots && !verify(r))) return 1;
     if (r->folder == NULL && !list_rdb_files(r, count, paths)) return 1;
     t->homes.ignores_saved = r->ignores_saved_homes;
     for (int i = 0; i < count; i++)
@@ -262,7 +317,12 @@ static int run(struct restore *r, int count, char **paths) {
 
 int ctl_restore(struct ctl *c, int count, char **words) {
     struct restore r = {.ctl = c};
-    int code = take_options(&r, &count, words) ? run(&r, count, words) : CTL_USAGE;
+    int code = take_options(&r, &count, words) ? run(&r, count, words, false) : CTL_USAGE;
+    if (r.target.needs_other_owner && r.target.is_confirmed) {
+        settings_plan_deinit(&r.plan);
+        r.plan = (struct settings_plan){0};
+        code = move_slots(&r) || run(&r, count, words, true);
+    }
     key_choice_close(&r.part.choice);
     if (code == CTL_USAGE) return code;
     if (r.members.all) member_links_close(&r.members);

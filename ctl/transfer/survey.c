@@ -242,6 +242,28 @@ static bool check_memory(struct survey *s, const struct data_set *data) {
     return ok;
 }
 
+/* Counts all keys anew for t->other_owner. If they do not fit that way either, the first refusal stands. */
+static bool check_other_owner(struct survey *s, const struct data_set *data) {
+    struct target *t = s->target;
+    struct pass p = {.target = t, .next = {.owner = s, .key = count_key}};
+    uint16_t owner[SLOTS_COUNT];
+    char refusal[sizeof(t->ctl->error)];
+    if (t->other_owner == NULL) return false;
+    must(t->part == NULL); /* so counting sends nothing to the shards */
+    memcpy(refusal, t->ctl->error, sizeof(refusal));
+    t->ctl->error[0] = '\0';
+    memcpy(owner, t->shards.owner, sizeof(owner));
+    memcpy(t->shards.owner, t->other_owner, sizeof(owner));
+    footprint_destroy(&s->memory);
+    s->memory = footprint_create(&t->shards);
+    t->memory_expected = 0;
+    t->needs_other_owner =
+        read_data(&p, "Trying the backup's slots", data, &(struct key_counts){0}) && check_memory(s, data);
+    memcpy(t->shards.owner, owner, sizeof(owner));
+    if (!t->needs_other_owner) memcpy(t->ctl->error, refusal, sizeof(refusal));
+    return t->needs_other_owner;
+}
+
 /* --- functions, duplicates and pins --- */
 
 static bool check_libraries(struct target *t, bool of_files) {
@@ -322,7 +344,8 @@ bool target_survey(struct target *t, const struct data_set *data, struct summary
     s->memory = footprint_create(&t->shards);
     if (summary) p.next = summary_sink(summary);
     bool ok = read_data(&p, "Checking", data, counts) && (t->part || target_has_database(t, s->db_max)) &&
-              check_memory(s, data) && (t->part || check_libraries(t, data->files != NULL)) &&
+              (check_memory(s, data) || check_other_owner(s, data)) &&
+              (t->part || check_libraries(t, data->files != NULL)) &&
               check_duplicates(t, data, &s->shared_slots) && rehearsal_check(&t->rehearsal);
     if (ok && data->files) target_say_missing_pins(t, &counts->pins);
     t->is_surveyed = ok;

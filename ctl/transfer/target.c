@@ -75,7 +75,9 @@ int target_close(struct target *t, const char *command) {
         [TARGET_SAVED] = "The primaries have all the data.\n"};
     struct ctl *c = t->ctl;
     int code = c->error[0] ? ctl_fail(command, c->error) : 0;
-    if (code) fputs(states[t->state], stderr);
+    bool has_only_moved = t->has_moved_slots && t->state == TARGET_UNCHANGED;
+    if (code)
+        fputs(has_only_moved ? "Slots have moved, but no key was changed.\n" : states[t->state], stderr);
     buf_deinit(&t->description);
     library_survey_deinit(&t->libraries);
     rehearsal_deinit(&t->rehearsal);
@@ -148,7 +150,7 @@ bool target_recheck(struct target *t) {
 }
 
 bool target_begin(struct target *t) {
-    must(t->is_confirmed && !t->ctl->dry_run);
+    must(t->is_confirmed && !t->needs_other_owner && !t->ctl->dry_run);
     must((t->part == NULL) == operation_kinds[t->operation].replaces_all);
     if (!shards_are_unchanged(&t->shards) ||
         !operation_may_begin(&t->shards, t->operation, buf_cstr(&t->description)))

@@ -31,8 +31,12 @@ struct target {
     char *functions_from; /* the only file whose libraries count, or NULL */
     struct part *part;    /* borrowed; NULL: all data is replaced */
     struct home_rules homes;
+    const uint16_t
+        *other_owner;     /* borrowed, or NULL: what shards.owner could become, if the keys need that */
+    bool has_moved_slots; /* this command did that before target_open */
     /* The survey finds these. */
     bool is_surveyed;
+    bool needs_other_owner; /* then move the slots, and begin again with target_open */
     struct rehearsal rehearsal;
     struct library_survey libraries;
     uint64_t *keys_expected;  /* owned; for each shard, and only of files */
