@@ -10,6 +10,7 @@
 #include "ctl/apply/apply.h"
 #include "common/base/json.h"
 #include "common/base/mem.h"
+#include "ctl/apply/loans.h"
 #include "ctl/apply/options.h"
 #include "ctl/deployment/access.h"
 #include "ctl/deployment/digests.h"
@@ -366,7 +367,9 @@ static int run(struct apply *a) {
     if (!finish_here(a) || !note_file(a, true)) return 1;
     if (a->machine.index >= 0) digests_save(c->link.io, a->machine.folder);
     name_leftovers(a);
-    if (!is_serving(a) || (differs && !still_matches(a))) return 1;
+    if (!is_serving(a)) return 1;
+    loans_await(a, 0);
+    if (differs && !still_matches(a)) return 1;
     return ctl_done(c,
                     differs ? "Done. The deployment matches the file." : "The deployment matches the file.");
 }

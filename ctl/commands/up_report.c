@@ -2,6 +2,7 @@
  * reports lost keys. */
 #include "ctl/commands/up_report.h"
 #include "ctl/apply/apply.h"
+#include "ctl/apply/loans.h"
 #include "ctl/apply/users.h"
 #include "ctl/deployment/all_cores.h"
 #include "ctl/deployment/digests.h"
@@ -103,6 +104,7 @@ bool up_report(const struct up_report *r) {
     bool is_ready = is_compared && !has_differences(&a) && a.obstacles.count == 0;
     bool waits = !is_ready && r->may_wait && !is_late && (!is_compared || may_pass(&a));
     bool is_empty = is_compared && a.obstacles.count == 0 && !a.has_keys;
+    if (is_ready) loans_await(&a, r->deadline_us);
     if (!waits) {
         if (is_compared) passwords_note(&a);
         if (is_compared) file_users_note(&a, is_ready);
