@@ -9,7 +9,7 @@ import signal
 import pytest
 import redis
 
-from deployment.test_ready import edit, install, start
+from deployment.test_ready import edit, install, is_ready, start
 from lib import succeeds, wait_until
 
 MB = 1 << 20
@@ -155,6 +155,17 @@ def test_apply_keeps_a_loan_or_asks(sandbox):
     assert machine.client().zcard("b") == members
 
 
+def test_a_new_shard_leaves_a_slot_that_cannot_exist_twice(sandbox):
+    d, machine = deploy(sandbox)
+    fill(machine, "a", 0.7)  # its slot is near the end of its shard's range
+    members = machine.client().zcard("a")
+    edit(d, shards=4)
+    assert "Slot 15495 stays on shard-3" in machine.ctl("--yes", "apply").stdout
+    assert [info["maxmemory"] for info in infos(machine)] == [TOTAL // 4] * 4
+    machine.ctl("--yes", "rebalance")
+    assert machine.client().zcard("a") == members
+
+
 def test_a_rollback_waits_until_no_memory_is_borrowed(sandbox, released):
     current = sandbox.build
     install(sandbox, current)
@@ -175,7 +186,18 @@ def test_a_rollback_waits_until_no_memory_is_borrowed(sandbox, released):
     del d.settings["options"]["maxmemory"]
     edit(d, memory=3 * TOTAL)
     machine.ctl("--yes", "apply")
-    wait_until(lambda: all("machine_maxmemory" in info for info in infos(machine)), "they lend again, without a restart")
+    assert all("machine_maxmemory" in info for info in infos(machine))
+
+
+def test_ready_after_an_upgrade_means_that_memory_is_lent(sandbox, released):
+    current = sandbox.build
+    install(sandbox, released)
+    _, machine = start(sandbox, shards=3, memory=TOTAL)
+    install(sandbox, current)
+    machine.ctl("--yes", "upgrade", "--force")
+    assert is_ready(machine.up())
+    assert all("machine_maxmemory" in info for info in infos(machine))
+    assert fill(machine, "b", 0.6) >= 0.6
 
 
 def test_a_rollback_waits_until_no_rule_crosses_slots(sandbox, released):
@@ -220,6 +242,24 @@ def test_a_new_deployment_takes_a_backup_whose_keys_are_on_one_shard(sandbox):
     machine.ctl("up", "--new", "--detach")
     machine.ctl("--yes", "restore", sandbox.folder / "backup")
     assert machine.client().dbsize() == count > 0.7 * TOTAL / VALUE_BYTES
+
+
+def test_a_new_deployment_with_fixed_limits_gets_the_slots_of_its_backup(sandbox):
+    _, machine = start(sandbox, shards=3, options={"maxmemory": TOTAL // 3})
+    machine.ctl("--yes", "move", "shard-2", "--slot-of", "f")  # away from "b"
+    for tag in "b", "f":
+        assert fill(machine, tag, 0.17, as_keys=True) >= 0.17
+    count, backup = machine.client().dbsize(), sandbox.folder / "backup"
+    machine.ctl("backup", backup)
+    machine.ctl("down")
+    shutil.rmtree(machine.folder)
+    machine.ctl("up", "--new", "--detach")
+    machine.client().config_set("maxmemory", 10 * MB)
+    assert "Nothing was changed" in machine.ctl("--yes", "restore", backup, check=False).stdout
+    machine.client().config_set("maxmemory", TOTAL // 3)
+    for option in "--dry-run", "--yes":
+        assert "slots will move" in machine.ctl(option, "restore", backup).stdout
+    assert machine.client().dbsize() == count
 
 
 def test_a_borrower_that_starts_without_its_guard_file_keeps_its_keys(sandbox):
