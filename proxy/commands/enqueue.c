@@ -14,8 +14,6 @@
 #include "proxy/commands/stats/info.h"
 #include "proxy/servers/backend.h"
 
-#define SELECTS_MAX 1000 /* each takes some stack when the reply is built */
-
 static bool is_routed_by_keys(const struct command_spec *spec) {
     return spec->route == ROUTE_ONE_SLOT || spec->route == ROUTE_SPLIT ||
            (spec->route == ROUTE_PRIVATE && spec->route_kind != ROUTE_KIND_SUBSCRIPTION &&
@@ -72,8 +70,6 @@ static void enqueue_for_only_shard(struct client *c, const struct command_spec *
         refuse(c, spec, " while there are pins. Send it before the transaction");
     } else if (selects && !is_valid_database(c, argv[1])) {
         refuse(c, spec, " with an index that is out of range");
-    } else if (selects && transaction_selects(c) == SELECTS_MAX) {
-        refuse(c, spec, " more than 1000 times");
     } else {
         transaction_need_only_shard(c);
         if (selects)

@@ -90,6 +90,11 @@ def test_an_abort_tells_of_the_definitions_that_have_changed(deployment):
     assert "OOM" in error and "have run before" in error and c.run("FT._LIST") == []
 
 
+def test_many_replies_of_the_proxy_take_no_stack(sandbox):
+    c = sandbox.proxy("--shard", "one", sandbox.server().address, "0-16383").connect()
+    assert execute(c, [("SELECT", 1)] * 20000) == [b"OK"] * 20000
+
+
 def test_a_user_finds_only_its_keys(deployment):
     c = load(deployment.proxy.connect())
     c.run("ACL", "SETUSER", "ann", "on", ">secret", "+@all", "~doc:[1-4]", "~s:[1-4]")

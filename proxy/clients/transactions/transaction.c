@@ -28,7 +28,7 @@
 
 struct transaction {
     struct clients *clients;
-    bool queues, spoiled, watches, writes;
+    bool queues, spoiled, watches, writes, selects;
     bool moved;                     /* a queued command was answered with MOVED */
     bool parted;                    /* by the server's map, its keys are on several shards */
     char at[TOPOLOGY_TEXT_MAX + 1]; /* the owner that MOVED named; "": none did */
@@ -40,7 +40,6 @@ struct transaction {
     struct buf refusal;    /* the server's first error for a queued command */
     struct amendments *amendments; /* owned, from EXEC on; NULL: none */
     struct watches *other_watches; /* owned; those that are not on client.own; NULL: none */
-    unsigned selects;
     int db;
     uint8_t proto;
     uint64_t conns_id;
@@ -146,10 +145,6 @@ void transaction_need_only_shard(struct client *c) {
     c->transaction->needs_only_shard = true;
 }
 
-unsigned transaction_selects(const struct client *c) {
-    return c->transaction->selects;
-}
-
 /* An EXEC whose script was undone has lost its watches, and returns null. Its next attempt must not meet the
  * same fate, so for a while all transactions with watches and scripts go to a coordinator at once. */
 static bool scripts_may_cross(const struct client *c, const struct transaction *t) {
@@ -185,7 +180,7 @@ static void keep(struct transaction *t, const struct command_spec *spec, struct 
     t->has_scripts |= (spec->acl & ACL_SCRIPTING) != 0;
     t->reads_unnamed_keys |= command_searches_keys(spec) || spec->across->has_patterns;
     t->follows_links |= command_follows_links(spec);
-    t->selects += spec->id == CMD_SELECT;
+    t->selects |= spec->id == CMD_SELECT;
     t->writes |= (spec->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE)) != 0;
     buf_append_slice(&t->texts, text);
     buf_append(&t->queued, &(struct queued){.spec = spec, .len = text.len}, sizeof(struct queued));

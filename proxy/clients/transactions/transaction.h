@@ -31,7 +31,6 @@ void transaction_queue_amended(struct client *c, const struct command_spec *spec
                                enum queued_kind kind, amendment_handler *handler);
 /* EXEC will abort if there are several shards by then. */
 void transaction_need_only_shard(struct client *c);
-unsigned transaction_selects(const struct client *c); /* how many SELECT are queued */
 /* Whether EXEC must wait for the client's earlier requests, and its later ones for EXEC. */
 bool transaction_runs_alone(const struct client *c);
 /* Whether EXEC can begin the client's batch, or be added to it (batch.h). */
