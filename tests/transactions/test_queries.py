@@ -90,6 +90,16 @@ def test_an_abort_tells_of_the_definitions_that_have_changed(deployment):
     assert "OOM" in error and "have run before" in error and c.run("FT._LIST") == []
 
 
+def test_nothing_is_written_if_a_shard_cannot_change_a_definition(sandbox):
+    one, two = sandbox.server(), sandbox.server()
+    c = sandbox.proxy("--shard", "one", one.address, "0-8191", "--shard", "two", two.address, "8192-16383").connect()
+    assert c.run("SET", "b", 1) and one.connect().run("EXISTS", "b")
+    two.stop()
+    for change in CREATE.split(), LOAD:
+        error = execute(c, [change, ("INCR", "b")])
+        assert "'two'" in error and "have run before" not in error and c.run("GET", "b") == b"1"
+
+
 def test_many_replies_of_the_proxy_take_no_stack(sandbox):
     c = sandbox.proxy("--shard", "one", sandbox.server().address, "0-16383").connect()
     assert execute(c, [("SELECT", 1)] * 20000) == [b"OK"] * 20000

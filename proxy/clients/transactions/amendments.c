@@ -25,8 +25,9 @@ struct amendments {
     const char *at;   /* its element number `index` */
     unsigned index, count, inserted;
     struct amendment *running;
-    bool is_in_handler;
-    void (*before_done)(void *owner); /* not NULL during EXEC_BEFORE */
+    bool is_in_handler, has_changed;
+    struct slice refusal;                                   /* the reply that has ended EXEC_BEFORE early */
+    void (*before_done)(void *owner, struct slice refusal); /* not NULL during EXEC_BEFORE */
     void *owner;
 };
 
@@ -78,14 +79,14 @@ static bool run(struct amendments *a, struct amendment *one) {
 }
 
 static void continue_before(struct amendments *a) {
-    while (a->next != &a->all && a->whole->client && !a->thread->closing) {
+    while (a->next != &a->all && a->refusal.len == 0 && a->whole->client && !a->thread->closing) {
         struct amendment *one = LIST_OWNER(a->next, struct amendment, link);
         a->next = a->next->next;
         if (one->phase == EXEC_BEFORE && !run(a, one)) return;
     }
-    void (*done)(void *owner) = a->before_done;
+    void (*done)(void *owner, struct slice refusal) = a->before_done;
     a->before_done = NULL;
-    done(a->owner);
+    done(a->owner, a->refusal);
 }
 
 static void continue_reply(struct amendments *a) {
@@ -115,11 +116,30 @@ static void continue_reply(struct amendments *a) {
     amendments_destroy(&a);
 }
 
+/* These errors are about a shard's state, in which one server would run none of the transaction. */
+static bool is_refusal(struct slice reply) {
+    static const enum error_code codes[] = {
+        ERROR_BUSY, ERROR_CLUSTERDOWN, ERROR_DEMOTED,    ERROR_LOADING,  ERROR_MASTERDOWN, ERROR_MISCONF,
+        ERROR_OOM,  ERROR_READONLY,    ERROR_REPLY_LOST, ERROR_TRYAGAIN, ERROR_UPGRADE};
+    for (size_t i = 0; i < sizeof(codes) / sizeof(*codes); i++)
+        if (resp_is_error(reply, codes[i])) return true;
+    return false;
+}
+
+static void keep_reply(struct amendments *a, struct amendment *one) {
+    buf_append_slice(&one->reply, buf_slice(&a->whole->reply));
+    buf_clear(&a->whole->reply);
+    struct slice reply = buf_slice(&one->reply);
+    if (is_refusal(reply)) a->refusal = reply;
+    a->has_changed |= one->spec->flags & COMMAND_WRITE && reply.len && reply.ptr[0] != '-';
+}
+
+bool amendments_have_changed(const struct amendments *a) {
+    return a->has_changed;
+}
+
 void amendments_continue(struct amendments *a) {
-    if (a->before_done) {
-        buf_append_slice(&a->running->reply, buf_slice(&a->whole->reply));
-        buf_clear(&a->whole->reply);
-    }
+    if (a->before_done) keep_reply(a, a->running);
     a->running = NULL;
     if (!a->is_in_handler) (a->before_done ? continue_before : continue_reply)(a);
 }
@@ -135,8 +155,8 @@ const struct command_spec *amendments_spec(const struct amendments *a) {
     return a->running->spec;
 }
 
-void amendments_run_before(struct amendments *a, struct request *whole, void (*done)(void *owner),
-                           void *owner) {
+void amendments_run_before(struct amendments *a, struct request *whole,
+                           void (*done)(void *owner, struct slice refusal), void *owner) {
     a->thread = whole->client->thread;
     a->whole = whole;
     a->next = a->all.next;

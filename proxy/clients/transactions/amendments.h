@@ -22,9 +22,11 @@ void amendments_add(struct amendments **a, unsigned index, enum exec_phase phase
 void amendments_destroy(struct amendments **a);
 
 /* Runs the commands of EXEC_BEFORE and keeps their replies, as long as `whole` has its client. Then it calls
- * `done`. */
-void amendments_run_before(struct amendments *a, struct request *whole, void (*done)(void *owner),
-                           void *owner);
+ * `done`. If a shard could not serve one, the rest do not run, and `refusal` is its reply. */
+void amendments_run_before(struct amendments *a, struct request *whole,
+                           void (*done)(void *owner, struct slice refusal), void *owner);
+/* Whether one of these commands has changed a definition. */
+bool amendments_have_changed(const struct amendments *a);
 
 /* Answers `whole` with the first `count` elements of `reply`, an array, which is copied. Takes over *a. An
  * element that is an error is not replaced. */

@@ -33,11 +33,11 @@ struct transaction {
     bool parted;                    /* by the server's map, its keys are on several shards */
     char at[TOPOLOGY_TEXT_MAX + 1]; /* the owner that MOVED named; "": none did */
     bool has_scripts, follows_links, reads_unnamed_keys, needs_only_shard;
-    bool has_handlers, runs_before, changes_before; /* said of its queued commands (phases.h) */
-    struct places places;                           /* of the watched keys and the queued commands */
-    int64_t channel_place; /* of its first PUBLISH that may run on any shard, or PLACE_NONE */
-    struct buf crossslot;  /* the reply to EXEC if the server has refused a queued command for its slots */
-    struct buf refusal;    /* the server's first error for a queued command */
+    bool has_handlers, runs_before; /* said of its queued commands (phases.h) */
+    struct places places;           /* of the watched keys and the queued commands */
+    int64_t channel_place;          /* of its first PUBLISH that may run on any shard, or PLACE_NONE */
+    struct buf crossslot; /* the reply to EXEC if the server has refused a queued command for its slots */
+    struct buf refusal;   /* the server's first error for a queued command */
     struct amendments *amendments; /* owned, from EXEC on; NULL: none */
     struct watches *other_watches; /* owned; those that are not on client.own; NULL: none */
     int db;
@@ -250,7 +250,7 @@ static void finish(struct transaction *t, struct slice reply) {
         amendments_apply(&t->amendments, t->clients->thread, t->whole, reply, t->count);
     } else {
         buf_append_slice(&t->whole->reply, reply);
-        if (unlikely(t->changes_before) && reply.ptr[0] == '-') {
+        if (unlikely(t->runs_before) && reply.ptr[0] == '-' && amendments_have_changed(t->amendments)) {
             t->whole->reply.len -= 2;
             buf_append_str(&t->whole->reply,
                            " (but changes of indexes or functions have run before the transaction)\r\n");
@@ -544,7 +544,6 @@ static bool plan_phases(struct client *c, struct transaction *t) {
         if (q->kind == QUEUED_QUERY && q->phase == EXEC_INSIDE)
             t->places = (struct places){PLACE_CROSS, true};
         t->runs_before |= q->phase == EXEC_BEFORE;
-        t->changes_before |= q->phase == EXEC_BEFORE && q->spec->flags & COMMAND_WRITE;
     }
     return true;
 }
@@ -573,12 +572,14 @@ static void make_amendments(struct transaction *t) {
     t->texts = texts;
 }
 
-static void on_ran_before(void *transaction) {
+static void on_ran_before(void *transaction, struct slice refusal) {
     struct transaction *t = transaction;
     struct thread *thread = t->clients->thread;
     t->begun_us = io_now_us(thread->io);
     if (t->whole->client == NULL || thread->closing)
         finish(t, SLICE("-ERR the connection is closing\r\n"));
+    else if (refusal.len)
+        finish(t, refusal);
     else if (t->places.first == PLACE_CROSS)
         send_across(t);
     else
