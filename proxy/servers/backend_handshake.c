@@ -7,6 +7,7 @@
  * The share (tell_share) is told before the first request that depends on it, and again when it changes. */
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "common/protocol/pool_copies.h"
 #include "proxy/servers/backend_int.h"
 #include "proxy/servers/hints.h"
 #include "proxy/servers/identity.h"
@@ -91,6 +92,7 @@ static void tell_share(struct backend *b) {
                       : !map->is_pool || (tag && strcmp(tag, "{}") == 0) ? VERB_SHARD_BY_TAG
                                                                          : VERB_SHARD_BY_NAME;
     struct buf pins = {0};
+    if (map->is_pool && u->thread->conf->pool_copies > 1) buf_append_str(&pins, POOL_COPIES_MARK);
     pins_print(&map->pins, &pins);
     if (share == VERB_SHARD_BY_NAME) buf_append_str(&pins, tag && tag[0] ? tag : "-");
     const struct slice *words = VERB_ARGV(share, slice_of(buf_cstr(&pins)));

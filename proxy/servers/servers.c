@@ -314,6 +314,16 @@ void servers_listen(struct servers *s, struct map_listener *l) {
     list_append(&s->listeners, &l->link);
 }
 
+/* What a connection tells its server about a pool also depends on options. */
+static void outdate_shares(const struct servers *s) {
+    for (unsigned i = 0; i < s->count; i++) {
+        if (s->of[i] == NULL) continue;
+        LIST_EACH(struct backend, b, &s->of[i]->backends, all) {
+            b->share_epoch = 0;
+        }
+    }
+}
+
 void servers_set(struct servers *s) {
     struct ring_shape fresh = proxy_options_shape(s->thread->conf);
     const struct ring_shape *was = &s->router.ring.shape;
@@ -322,6 +332,7 @@ void servers_set(struct servers *s) {
     /* Under the former options, replies may not have raised them. */
     watermarks_lose_shared(&s->thread->crew->watermarks);
     if (!s->map->is_pool) return;
+    outdate_shares(s);
     if (fresh.placement == was->placement && fresh.hash == was->hash && fresh.points == was->points &&
         fresh.copies == was->copies && fresh.opens == was->opens && fresh.closes == was->closes)
         settle_ring(s);

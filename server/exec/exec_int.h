@@ -267,5 +267,6 @@ void stats_deinit(struct exec *x);
  */
 bool exec_proxy_keeps_together(const struct exec *x, const struct session *s, int db, struct slice a,
                                struct slice b);
+bool exec_proxy_has_copies(const struct exec *x, const struct session *s);
 
 #endif

@@ -84,9 +84,12 @@ static void put_keys(struct buf *text, const struct key_link *link) {
     buf_append_quoted(text, link->to.ptr, link->to.len < SHOWN_MAX ? link->to.len : SHOWN_MAX);
 }
 
-/* Servers without cluster mode have no transactions between them, so a new link must hold under every map. */
+/* Servers without cluster mode have no transactions between them. If the command names both keys, the
+ * proxy has found both here, and only a pool with copies moves them. Other links must hold under every map.
+ */
 static bool may_link_without_cluster(const struct exec *x, struct call *call, const struct key_link *link) {
     const struct session *client = x->running ? x->running : call->session;
+    if (call->spec->key_spec_count > 1 && !exec_proxy_has_copies(x, client)) return true;
     if (exec_proxy_keeps_together(x, client, call->db->number, link->from, link->to)) return true;
     struct buf text = {0};
     buf_append_str(&text, "ERR TSDB: without cluster mode, a compaction rule needs ");

@@ -193,15 +193,31 @@ def test_concurrent_writers_fill_the_series_of_a_compaction_policy(sandbox):
         assert proxy.connect().run("TS.RANGE", key + "_SUM_10", "-", "+") == [[time, b"10"] for time in range(0, 100, 10)]
 
 
-@pytest.mark.parametrize("share, tag", [(("torc-shard-by-tag", ""), "{a}"), (("torc-shard-by-name", "[]"), "[a]")])
-def test_a_new_rule_needs_a_tag_without_cluster_mode(sandbox, share, tag):
+@pytest.mark.parametrize("share, tag", [(("torc-shard-by-tag", "copies "), "{a}"), (("torc-shard-by-name", "copies []"), "[a]")])
+def test_a_new_rule_needs_a_tag_in_a_pool_with_copies(sandbox, share, tag):
     client = sandbox.server("--ts-compaction-policy", "sum:10m:0").connect()
     replies(client, [("CLIENT", "CAPA", *share), *rule(tag + "raw", tag + "sum"), ("TS.ADD", tag, 1, 1), ("RENAME", tag, tag + "new")])
     for command in rule("raw", "sum")[2], ("TS.ADD", "door", 1, 1), ("RENAME", tag + "sum", "sum"):
         assert "to stay on one server" in answer(client, command)
 
 
-@pytest.mark.parametrize("tag, is_refused", [("-", True), ("", False)], ids=["no tag", "not announced"])
+@pytest.mark.parametrize("kind", ["--shard", "--pool"])
+def test_a_rule_on_one_server_needs_no_tag_without_copies(sandbox, kind):
+    one, two = (sandbox.server("--ts-compaction-policy", "sum:10m:0") for _ in range(2))
+    shares = ("0-8191", "8192-16383") if kind == "--shard" else (1, 1)
+    client = sandbox.proxy(kind, "one", one.address, shares[0], kind, "two", two.address, shares[1]).connect()
+    replies(client, [("TS.CREATE", "s%d" % i) for i in range(30)])
+    source, destination, renamed, *others = one.connect().run("KEYS", "*")
+    for command in rule(source, destination)[2], ("RENAME", destination, renamed), ("TS.MADD", source, 1, 5, source, 11, 5):
+        client.run(*command)
+    assert client.run("TS.RANGE", renamed, "-", "+") == [[0, b"5"]]
+    assert "to stay on one server" in answer(client, ("TS.ADD", "door", 1, 1))
+    if kind == "--pool":
+        client.run("CONFIG", "SET", "pool-copies", 2)
+        assert "to stay on one server" in answer(client, rule(*others[:2])[2])
+
+
+@pytest.mark.parametrize("tag, is_refused", [("copies -", True), ("", False)], ids=["no tag", "not announced"])
 def test_a_pool_refuses_rules_only_if_its_tag_is_known(sandbox, tag, is_refused):
     client, (*creations, link) = sandbox.server().connect(), rule("[a]raw", "[a]sum")
     replies(client, [("CLIENT", "CAPA", "torc-shard-by-name", tag), *creations])
