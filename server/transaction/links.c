@@ -7,10 +7,11 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#define RETRY_US    20000
-#define CONNECT_US  1000000
-#define SILENCE_US  5000000
-#define FRAME_BYTES 1024 /* at most, around the messages of a command */
+#define RETRY_US     20000
+#define CONNECT_US   1000000
+#define SILENCE_US   5000000
+#define BYTES_PER_US 4    /* of a large message, whose keys the other server may lock before it replies */
+#define FRAME_BYTES  1024 /* at most, around the messages of a command */
 
 static int64_t now_us(const struct shard_link *link) {
     return io_now_us(link->links->parts->io);
@@ -72,7 +73,7 @@ static void lose_by_error(struct shard_link *link, struct slice reply) {
 
 static void send_command(struct shard_link *link, const struct slice *words, unsigned count) {
     resp_client_send_argv(&link->client, words, count, NULL, NULL);
-    if (link->unanswered++ == 0) link->asked_us = 0;
+    if (link->unanswered++ == 0) link->asked_us = link->extra_us = 0;
 }
 
 static void send_messages(struct shard_link *link, struct slice messages) {
@@ -200,7 +201,7 @@ static void check_connection(struct shard_link *link) {
         lose(link, SLICE("it has failed over"));
     else if (is_open && !resp_client_is_up(c) && now_us(link) - c->began_us > CONNECT_US)
         lose(link, SLICE("connecting takes too long"));
-    else if (link->unanswered && now_us(link) - quiet_since_us > SILENCE_US)
+    else if (link->unanswered && now_us(link) - quiet_since_us > SILENCE_US + link->extra_us)
         lose(link, SLICE("it does not reply"));
 }
 
@@ -235,6 +236,8 @@ static void send_pieces(struct shard_link *link, struct slice message) {
         send_messages(link, buf_slice(&piece));
     }
     buf_deinit(&piece);
+    int64_t extra_us = (int64_t)(message.len / BYTES_PER_US);
+    if (link->extra_us < extra_us) link->extra_us = extra_us;
 }
 
 /* Sending it would end the connection, and with it the other transactions. The owner gets a refusal as if

@@ -45,6 +45,7 @@ struct shard_link {
     bool logging_in;     /* the next reply is that of AUTH */
     unsigned unanswered; /* commands without their +OK */
     int64_t asked_us;    /* since when there have been some */
+    int64_t extra_us;    /* it may be silent for so much longer */
     int64_t retry_us;    /* no connection is opened before this time */
     bool lost;           /* the owner has not been told yet */
     bool rejected;       /* the last loss was a refusal that trying again will not change */
