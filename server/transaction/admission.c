@@ -40,6 +40,10 @@ bool key_list_index(struct key_list *list, const struct keyspace *ks) {
     return !r.damaged;
 }
 
+size_t key_list_memory(const struct key_list *list) {
+    return buf_memory(&list->fields) + (list->keys ? mem_usable(list->keys) : 0);
+}
+
 void key_list_deinit(struct key_list *list) {
     buf_deinit(&list->fields);
     mem_free(list->keys);

@@ -21,6 +21,7 @@ void key_fields_put(struct buf *fields, const struct txn_key *keys, size_t count
 /* Fills `keys` from `fields`. Returns false if these are malformed, or name a database that does not exist.
  */
 bool key_list_index(struct key_list *list, const struct keyspace *ks);
+size_t key_list_memory(const struct key_list *list);
 void key_list_deinit(struct key_list *list);
 enum link_span key_list_link_span(const struct key_list *list, struct keyspace *ks);
 /* Whether any of the keys is locked. */

@@ -257,7 +257,7 @@ bool batch_fits_links(struct batch *b, struct buf *error) {
 
 /* They are in the works, in the batch, and in its commit record. */
 static void exempt_writes(struct batch *b) {
-    size_t bytes = 0;
+    size_t bytes = key_list_memory(&b->own_keys);
     for (size_t i = 0; i < b->shard_count; i++) {
         bytes +=
             buf_memory(&b->shards[i].writes) + (b->read_only ? 0 : mem_good_size(b->shards[i].writes.len));
@@ -382,6 +382,7 @@ void batch_put_bundle(const struct batch *b, size_t shard, struct buf *body) {
 /* --- execution --- */
 
 void batch_collect_own_keys(struct batch *b) {
+    int64_t used = b->parts->keyspace->account->used;
     FOR_WORKS(r, b) {
         const struct work_part *part = work_part(r->work, 0);
         key_fields_put(&b->own_keys.fields, part->keys, part->key_count);
@@ -389,6 +390,7 @@ void batch_collect_own_keys(struct batch *b) {
     }
     bool valid = key_list_index(&b->own_keys, b->parts->keyspace);
     must(valid);
+    exempt_growth(b, used);
 }
 
 enum work_progress batch_load_step(struct batch *b) {

@@ -107,7 +107,7 @@ static void set_stage(struct job *job, enum job_stage stage) {
 
 static void exempt_buffers(struct job *job) {
     evict_exempt(job->participant->parts->keyspace, &job->buffers,
-                 buf_memory(&job->message) + buf_memory(&job->answer_body));
+                 buf_memory(&job->message) + buf_memory(&job->answer_body) + key_list_memory(&job->keys));
 }
 
 static struct job *job_create(struct participant *p, struct shard_peer *peer, struct slice id,
@@ -187,6 +187,7 @@ static void await_turn(struct job *job, enum job_stage stage,
         job->turn.purpose = LOCK_TO_PREPARE;
         job->turn.keys = job->keys.keys;
         job->turn.key_count = job->keys.count;
+        exempt_buffers(job);
     }
     lock_queue_enter(job->participant->parts->lock_queue, &job->turn);
 }
