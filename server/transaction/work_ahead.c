@@ -30,7 +30,7 @@ struct work_ahead {
 
 void work_add_values(struct work *w, size_t part, struct slice values) {
     w->value_bytes += values.len;
-    if (w->value_bytes <= w->bytes_max && values.len) buf_append_slice(&w->shards[part].values, values);
+    if (w->value_bytes <= work_loan_max(w) && values.len) buf_append_slice(&w->shards[part].values, values);
 }
 
 const char *work_error(const struct work *w) {
@@ -195,7 +195,7 @@ static void end(struct work *w) {
 
 enum work_progress work_step(struct work *w) {
     if (w->ready || !w->borrows) return WORK_DONE;
-    if (w->value_bytes > w->bytes_max) w->error = WORK_TOO_LARGE;
+    if (w->value_bytes > work_loan_max(w)) w->error = WORK_TOO_LARGE;
     if (w->ahead == NULL) begin(w);
     struct work_ahead *a = w->ahead;
     for (int i = 0; i < ITEMS_PER_STEP && w->error == NULL; i++) {

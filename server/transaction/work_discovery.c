@@ -8,15 +8,20 @@
 #include "server/keyspace/request/keys.h"
 #include "server/transaction/work_int.h"
 
-#define PERIODS         20   /* of looking ahead in one run, during which the shard serves no client */
+#define PERIODS         20   /* of looking ahead in one run */
 #define KEYS_PER_PERIOD 5000 /* earn another one, once the proxy has been asked to wait */
 #define KEYS_GROWTH     8
-#define BYTES_PER_US    2  /* of keys; any stage of an attempt is several times faster */
-#define KEY_BYTES       32 /* count towards the limit, besides its name */
+#define BYTES_PER_US    2   /* of keys; any stage of an attempt is several times faster */
+#define KEY_BYTES       32  /* count towards the limit, besides its name */
+#define LISTED_FACTOR   128 /* a byte of a reply may lead to so many bytes of keys */
+#define KEY_MEMORY      512 /* a key takes about so much memory, */
+#define NAME_COPIES     8   /* and this multiple of its bytes */
+#define SPARE_SHARE     4   /* participants and replicas may need the same machine's memory */
+#define MARK_BYTES      8   /* of a loan, to say that a key is absent or stays */
 
 #define TOO_MANY_KEYS_ERROR                                                                                  \
-    "ERR The request uses too many undeclared keys across shards. Nothing was executed. Raise "              \
-    "transaction-max-bytes, or keep the keys on one shard with torc-ctl pin"
+    "ERR The request uses too many undeclared keys across shards. Nothing was executed. Use fewer "          \
+    "in each request, or keep them on one shard with torc-ctl pin"
 
 static struct slice id_of(struct buf *room, int db, struct slice name) {
     buf_clear(room);
@@ -40,6 +45,20 @@ void work_miss_key(struct work *w, int db, struct slice name) {
     w->missed_bytes += name.len + KEY_BYTES;
 }
 
+/* Beyond a fixed amount, the keys must be in proportion to a reply that can have listed them, and fit into
+ * memory. So a long queue passes, and an endless loop does not. */
+static bool has_room_for_keys(const struct work *w) {
+    uint64_t bytes = w->discovered_bytes + w->missed_bytes;
+    uint64_t memory = (w->discovered_count + w->missed.count) * KEY_MEMORY + bytes * NAME_COPIES;
+    if (bytes <= work_answers_max(w)) return true;
+    return bytes <= work_answers_max(w) + LISTED_FACTOR * w->longest_reply &&
+           (int64_t)memory <= w->spare_bytes / SPARE_SHARE;
+}
+
+uint64_t work_loan_max(const struct work *w) {
+    return w->bytes_max + MARK_BYTES * w->discovered_count;
+}
+
 /* Keys that seem absent can make a loop endless. So a run must reach further keys, but no more than a reply
  * can have listed, or than a multiple of the known ones. */
 bool work_extend_look_ahead(const struct work *w, struct look_ahead *ahead) {
@@ -47,8 +66,7 @@ bool work_extend_look_ahead(const struct work *w, struct look_ahead *ahead) {
     ahead->found = ahead->named + w->missed.count + (w->rounds ? w->rounds->run.guessed : 0);
     size_t periods = PERIODS + (work_extra_us(w) ? ahead->found / KEYS_PER_PERIOD : 0);
     return ahead->found > before && ++ahead->periods < periods &&
-           w->missed.count < ahead->longest_reply + KEYS_GROWTH * w->key_count &&
-           w->discovered_bytes + w->missed_bytes <= work_answers_max(w);
+           w->missed.count < ahead->longest_reply + KEYS_GROWTH * w->key_count && has_room_for_keys(w);
 }
 
 int64_t work_extra_us(const struct work *w) {
@@ -101,7 +119,7 @@ static void list_missed_keys(struct work *w, struct txn_key *keys) {
 
 const char *work_add_missed_keys(struct work *w, const struct work_map *map) {
     if (w->error) return w->error;
-    if (w->discovered_bytes + w->missed_bytes > work_answers_max(w)) return TOO_MANY_KEYS_ERROR;
+    if (w->missed.count && !has_room_for_keys(w)) return TOO_MANY_KEYS_ERROR;
     struct keyspace *ks = w->context->keyspace;
     struct txn_key *keys = mem_alloc((w->missed.count + 1) * sizeof(*keys));
     int64_t used = ks->account->used;

@@ -359,11 +359,20 @@ static void run(void *owner, struct exec_inner *inner, struct call *call) {
     work_call(fx->work, inner, call);
     size_t bytes = resp_writer_bytes(call->reply);
     if (bytes > fx->look_ahead.longest_reply) fx->look_ahead.longest_reply = bytes;
+    if (bytes > fx->work->longest_reply) fx->work->longest_reply = bytes;
 }
 
 static bool extend_look_ahead(void *owner) {
     struct work_effects *fx = owner;
     return work_extend_look_ahead(fx->work, &fx->look_ahead);
+}
+
+static void give_up(void *owner, const char *error) {
+    struct work *w = ((struct work_effects *)owner)->work;
+    must(w->context->keyspace->trial->failed);
+    exec_trial_stop(w->context->exec, "");
+    w->error = error;
+    w->wants_more = true; /* so work_add_missed_keys reports it */
 }
 
 static bool want_all_values(void *owner) {
@@ -393,8 +402,10 @@ void work_effects_begin(struct work_effects *fx, struct work *w) {
                                           .run = run,
                                           .want_all_values = want_all_values,
                                           .extend_look_ahead = extend_look_ahead,
+                                          .give_up = give_up,
                                           .owner_is_full = w->participant_is_full}};
     if (!w->borrows && !w->scripts && !w->needs_trial) return;
+    w->spare_bytes = (int64_t)ks->machine_bytes - ks->account->used;
     for (size_t i = 0; i < w->key_count; i++) {
         struct work_key *key = &w->keys[i];
         if (key->entry)

@@ -149,6 +149,8 @@ struct work {
     struct buf discovered_names; /* pointers, owned */
     size_t discovered_count;
     uint64_t missed_bytes, discovered_bytes;  /* as they count towards the limit */
+    size_t longest_reply;                     /* to a script's call, in any run */
+    int64_t spare_bytes;                      /* of the machine's memory, before the latest run */
     struct evict_exemption discovered_memory; /* it lasts only as long as the request */
     bool wants_more, wants_all_shards;        /* it also lacked values, or the shards for a search */
     bool has_wanted;                          /* an earlier attempt has lacked values */
@@ -296,6 +298,8 @@ struct look_ahead {
 };
 
 bool work_extend_look_ahead(const struct work *w, struct look_ahead *ahead);
+/* The limit for what the participants lend. */
+uint64_t work_loan_max(const struct work *w);
 /* Fails the trial. */
 void work_miss_key(struct work *w, int db, struct slice name);
 /* Deletes what the scripts have written to the missed keys of other shards. */

@@ -295,7 +295,7 @@ static void request_key(struct work *w, const struct work_key *key, uint64_t loa
         needs.first = NEEDS_ONLY_CALLS;
         needs.last = loan_bytes;
     }
-    work_request_key(&w->shards[key->part].part.request, w->bytes_max, key->id, &needs);
+    work_request_key(&w->shards[key->part].part.request, work_loan_max(w), key->id, &needs);
     w->borrows = true;
 }
 

@@ -15,6 +15,8 @@
 #include "server/transaction/work_int.h"
 
 #define ANSWERS_BYTES_MIN ((uint64_t)64 << 20) /* may be kept, however low transaction-max-bytes is */
+#define ANSWERS_PER_NAME  4                    /* more bytes for each byte of the discovered keys */
+#define ANSWER_OVERHEAD   160                  /* bytes of memory, in the map and by rounding */
 #define FREE_ROUNDS       16                   /* cost less than another attempt */
 #define STALLS_MAX        16                   /* rounds in a row after which a run gets no further */
 #define ROUND_BYTES       16384                /* can be copied in the time of a round, */
@@ -35,7 +37,11 @@ uint64_t work_answers_max(const struct work *w) {
 }
 
 size_t work_kept_bytes(const struct work *w) {
-    return w->rounds ? w->value_bytes + w->rounds->bytes : 0;
+    if (w->rounds == NULL) return 0;
+    size_t bytes = w->rounds->bytes + w->rounds->answers.count * ANSWER_OVERHEAD;
+    for (size_t i = 0; i < w->shard_count; i++)
+        bytes += buf_memory(&w->shards[i].values);
+    return bytes;
 }
 
 struct work_answer *work_answer_of(struct work *w, struct map *answers) {
@@ -192,7 +198,7 @@ bool work_has_questions(const struct work *w) {
 
 bool work_takes_round(struct work *w, int64_t now_us) {
     struct work_rounds *rounds = w->rounds;
-    if (!work_has_questions(w)) return false;
+    if (!work_has_questions(w) || w->error) return false;
     /* Another attempt is certain, and a round would repeat a long run. The keys double, so this is rare. */
     if (rounds->run.surely_missed >= MANY_KEYS + w->key_count) return false;
     work_forget_missed(w); /* they may come from guesses */
@@ -201,7 +207,8 @@ bool work_takes_round(struct work *w, int64_t now_us) {
     rounds->spent_bytes += ROUND_BYTES + rounds->run.calls * CALL_BYTES + w->value_bytes;
     rounds->stalls = rounds->run.known > rounds->most_known ? 0 : rounds->stalls + 1;
     if (rounds->stalls == 0) rounds->most_known = rounds->run.known;
-    bool gives_up = rounds->stalls > STALLS_MAX || rounds->bytes > work_answers_max(w) ||
+    bool gives_up = rounds->stalls > STALLS_MAX ||
+                    rounds->bytes > work_answers_max(w) + ANSWERS_PER_NAME * w->discovered_bytes ||
                     (spent_us >= GIVE_UP_US && rounds->count >= FREE_ROUNDS);
     if (!gives_up && !copy_is_cheaper(w, spent_us)) return true;
     if (find_similar_values(w, rounds->run.awaited_bytes, true) == 0) w->error = SEARCH_ERROR;

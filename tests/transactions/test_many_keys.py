@@ -77,6 +77,45 @@ def test_a_drain_ends_although_jobs_keep_coming(sandbox):
     assert JOBS + added - drained.result() == client.llen(a) == len(client.keys("job:*"))
 
 
+def test_the_limit_of_keys_grows_with_the_queue(sandbox):
+    """The names take 70 MB. Saying that the keys are absent takes more than transaction-max-bytes."""
+    deployment, (a, _, c) = start(sandbox, options=["--transaction-max-bytes", "1kb"])
+    client = deployment.proxy.client()
+    ids = ["%s%0100d" % (c, i) for i in range(2000)]
+    suffix = "x" * 35000
+    client.rpush(a, *ids)
+    client.set(ids[-1] + suffix, 1)
+    script = """local keys = redis.call('lrange', KEYS[1], 0, -1)
+    for i, id in ipairs(keys) do keys[i] = id .. ARGV[1] end
+    return redis.call('del', KEYS[1], unpack(keys))"""
+    assert client.eval(script, 1, a, suffix) == 2
+    assert client.dbsize() == 0
+
+
+@pytest.mark.parametrize("value_bytes", [1, 100000], ids=["missed", "guessed"])
+def test_a_script_that_looks_ahead_can_be_killed(sandbox, value_bytes):
+    """Each run begins with a new key, so it looks ahead all the time."""
+    deployment, (a, _, c) = start(sandbox, options=["--busy-reply-threshold", "10"])
+    client, coordinator = deployment.proxy.client(), deployment.primary("c").client()
+    client.set(a, "v" * value_bytes)
+    script = "redis.call('strlen', KEYS[1]) redis.call('get', KEYS[1] .. os.clock()) while true do end"
+
+    def kills():
+        try:
+            return coordinator.script_kill()
+        except redis.ResponseError as error:
+            assert "No scripts in execution" in str(error)
+            return False
+
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        reply = pool.submit(client.eval, script, 2, a, c)
+        wait_until(kills, "the script is killed")
+        with pytest.raises(redis.ResponseError, match="killed by user"):
+            reply.result()
+    wait_until_settled(deployment)
+    assert client.delete(a, c) == 1
+
+
 def test_endless_keys_end_with_an_error(sandbox):
     deployment, (a, _, _) = start(sandbox)
     client = deployment.proxy.client()

@@ -31,6 +31,8 @@ struct borrowed_keys {
     bool (*want_all_values)(void *owner);
     /* Whether a script whose trial has failed gets another period to find keys. */
     bool (*extend_look_ahead)(void *owner);
+    /* After a failed trial: the request ends with this static error, instead of running again. */
+    void (*give_up)(void *owner, const char *error);
     uint64_t seed;      /* for math.random, if the script's runs must draw the same numbers; otherwise 0 */
     bool owner_is_full; /* a shard that has lent keys is over its maxmemory */
     /* The running command's result was computed ahead. Its handler takes it, and clears `has_result`. */

@@ -32,6 +32,10 @@
 #define SLICE_US         2000 /* time that a slow script gets in each turn */
 #define KEPT_REPLY_BYTES 1024
 
+#define KILLED_EVAL     "Script killed by user with SCRIPT KILL."
+#define KILLED_FUNCTION "Script killed by user with FUNCTION KILL."
+#define SHUTDOWN_ERROR  "ERR The server is shutting down"
+
 /* --- init and deinit --- */
 
 static void on_alarm(void *owner);
@@ -143,6 +147,44 @@ static void mark_slow(struct runner *r) {
         (long long)us_since(r->began) / 1000, r->eval ? "SCRIPT KILL" : "FUNCTION KILL", r->name);
 }
 
+static int64_t us_until_slow(const struct runner *r) {
+    if (r->slow) return 0;
+    return busy_threshold_us(r) ? busy_threshold_us(r) - us_since(r->began) : INT64_MAX;
+}
+
+/* For a script that is slow, or looks ahead. */
+static void interrupt_again(struct runner *r) {
+    interrupt_after(r, clock_cycles(), num_clamp(us_until_slow(r), SLICE_US, LOOK_AHEAD_US));
+}
+
+static void begin_look_ahead(struct runner *r) {
+    r->looks_ahead = true;
+    r->period_began = clock_cycles();
+    interrupt_again(r);
+}
+
+static void end_period(struct runner *r) {
+    const struct borrowed_keys *borrowed = r->parts.keyspace->borrowed;
+    if (borrowed && borrowed->extend_look_ahead(borrowed->owner))
+        r->period_began = clock_cycles();
+    else
+        r->killed = r->parts.keyspace->trial->stopped = true;
+}
+
+static void serve_others(struct runner *r) {
+    const struct borrowed_keys *borrowed = r->parts.keyspace->borrowed;
+    if (!r->slow) mark_slow(r);
+    if (!exec_may_yield(r->parts.exec)) return;
+    uint64_t yielded = clock_cycles();
+    r->due = UINT64_MAX;
+    exec_yield(r->parts.exec);
+    r->period_began += clock_cycles() - yielded;
+    if (r->killed && r->looks_ahead && borrowed)
+        borrowed->give_up(borrowed->owner, r->abandoned ? SHUTDOWN_ERROR
+                                           : r->eval    ? "ERR " KILLED_EVAL
+                                                        : "ERR " KILLED_FUNCTION);
+}
+
 static void on_interrupt(void *owner, lua_State *L) {
     struct runner *r = owner;
     if (!r->active) {
@@ -153,27 +195,16 @@ static void on_interrupt(void *owner, lua_State *L) {
         vm_clear_interrupt(r->vm, L, 1);
         vm_error(L, "FUNCTION LOAD timeout");
     }
-    const struct borrowed_keys *borrowed = r->parts.keyspace->borrowed;
-    if (r->looks_ahead && !r->killed && borrowed && borrowed->extend_look_ahead(borrowed->owner)) {
-        vm_clear_interrupt(r->vm, L, 0);
-        interrupt_after(r, clock_cycles(), LOOK_AHEAD_US);
-        return;
-    }
-    if (r->looks_ahead) r->killed = r->parts.keyspace->trial->stopped = true;
+    if (r->looks_ahead && !r->killed && us_since(r->period_began) >= LOOK_AHEAD_US) end_period(r);
     if (!r->killed) {
         vm_clear_interrupt(r->vm, L, 0);
-        if (!r->slow) mark_slow(r);
-        if (exec_may_yield(r->parts.exec)) {
-            r->due = UINT64_MAX;
-            exec_yield(r->parts.exec);
-        }
-        interrupt_after(r, clock_cycles(), SLICE_US);
+        if (!r->looks_ahead || us_until_slow(r) <= 0) serve_others(r);
+        interrupt_again(r);
     }
     if (!r->killed) return;
     /* Interrupt every instruction, so that no pcall can swallow the kill. */
     vm_clear_interrupt(r->vm, L, 1);
-    vm_error(L, r->eval ? "Script killed by user with SCRIPT KILL."
-                        : "Script killed by user with FUNCTION KILL.");
+    vm_error(L, r->eval ? KILLED_EVAL : KILLED_FUNCTION);
 }
 
 int64_t runner_ms(const struct runner *r) {
@@ -214,7 +245,7 @@ void runner_kill(struct runner *r, struct call *call, bool eval) {
 
 void runner_abandon(struct runner *r) {
     unit_detach_all(r->parts.keyspace);
-    if (r->parts.keyspace->trial) exec_trial_stop(r->parts.exec, "ERR The server is shutting down");
+    if (r->parts.keyspace->trial) exec_trial_stop(r->parts.exec, SHUTDOWN_ERROR);
     r->killed = r->abandoned = true;
     exec_stop_listening(r->parts.exec);
 }
@@ -440,8 +471,7 @@ static void follow_failed_trial(struct runner *r, lua_State *L) {
         vm_clear_interrupt(r->vm, L, 1);
         vm_error(L, "The script is being undone");
     }
-    if (!r->looks_ahead) interrupt_after(r, clock_cycles(), LOOK_AHEAD_US);
-    r->looks_ahead = true;
+    if (!r->looks_ahead) begin_look_ahead(r);
 }
 
 static bool trial_has_failed(const struct keyspace *ks) {
@@ -704,8 +734,7 @@ void run_script(struct runner *r, struct call *call, const struct script_request
     if (timeout_us) interrupt_after(r, r->began, timeout_us);
     bool owns_trial = !q->declares_keys && !(call->flags & CALL_IN_EXEC) && exec_wants_trial(call);
     if (owns_trial) exec_trial_begin(r->parts.exec);
-    r->looks_ahead = trial_has_failed(call->keyspace);
-    if (r->looks_ahead) interrupt_after(r, r->began, LOOK_AHEAD_US);
+    if (trial_has_failed(call->keyspace)) begin_look_ahead(r);
 
     lua_State *L = r->vm->L;
     r->mark = resp_mark(call->reply);

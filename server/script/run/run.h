@@ -62,6 +62,7 @@ struct runner {
     bool allows_all;       /* set by DEBUG: lifts the ban on some noscript commands */
     uint64_t began;        /* in cycles */
     volatile uint64_t due; /* when to interrupt the script, in cycles */
+    uint64_t period_began; /* of looking ahead, in cycles */
 
     struct exec_inner inner;
     struct call *call;                    /* the command that runs the script */
