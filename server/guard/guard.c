@@ -86,10 +86,10 @@ void guard_on_election_timeout(struct wait *w) {
 
 static void on_stored(void *owner, const char *error) {
     struct guard *g = owner;
-    if (error)
+    if (error && !g->has_store_failed)
         log_warning(g->parts.log, "What sentinels ask for cannot be kept on the disk: %s", error);
-    else
-        guard_apply_record(g);
+    g->has_store_failed = error != NULL;
+    if (error == NULL) guard_apply_record(g);
     /* The promise and the fence hold even while the record is deferred. */
     if (g->store.now.promise.counter) guard_update_voters(g);
     g->parts.repl->membership.epoch = guard_min_epoch(g);

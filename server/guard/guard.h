@@ -128,6 +128,7 @@ struct guard {
     int64_t last_write_us;    /* last write on its own initiative; limits retries on a failing disk */
     int64_t holding_since_us; /* since when commands have been held; 0: they are not */
     bool unavailable;         /* it serves no clients, and not just for the moment of a failover */
+    bool has_store_failed;    /* at the last write, so the log has the warning */
     struct io_timer dismissal;
     struct heartbeat heartbeat;
     struct announcer announcer;
