@@ -16,6 +16,7 @@
 #define FACT_MEMORY    "used-memory"
 #define NEED_LENDING   "memory-lending"
 #define NEED_LINKS     "links-across-slots"
+#define NEED_MOVE_LOGS "move-logs"
 #define LOAN_MARGIN_MB 8 /* for the buffers of a start */
 
 /* The options that say from which files a start loads the data, and their values at this start. */
@@ -126,6 +127,14 @@ static void protect_loan(const struct keyspace *ks, struct restart_check *check)
         (long long)(used >> 20) + LOAN_MARGIN_MB);
 }
 
+/* With persistence, the stop itself ends the logs. */
+static void protect_move_logs(const struct guard *g, struct restart_check *check) {
+    struct buf *problem = restart_check_unmet(check, NEED_MOVE_LOGS);
+    if (problem == NULL || guard_persists(g) || g->store.next.move_logs.len == 0) return;
+    buf_append_str(problem, "its snapshot lacks keys that have moved to it, and the installed program cannot "
+                            "read their logs. Run SAVE on each server");
+}
+
 static void on_checked(struct restart_check *check, void *owner, uint64_t client) {
     struct server *s = owner;
     struct session *session = s->closing ? NULL : net_session_by_id(s->net, client);
@@ -134,6 +143,7 @@ static void on_checked(struct restart_check *check, void *owner, uint64_t client
         return;
     }
     protect_loan(&s->keyspace, check);
+    protect_move_logs(&s->guard, check);
     struct buf *problem = restart_check_unmet(check, NEED_LINKS);
     if (problem && s->keyspace.conf.slotted) {
         wait_cancel(session->wait);
@@ -154,6 +164,7 @@ static void check_restart(void *owner, struct session *session) {
     protect_data(s, check);
     restart_check_add_need(check, NEED_LENDING);
     restart_check_add_need(check, NEED_LINKS);
+    restart_check_add_need(check, NEED_MOVE_LOGS);
     restart_check_add_changes(check, s->conf, acl_registry_of(s->acl), is_stored_elsewhere, s);
     wait_begin(&s->keyspace, session, (struct wait){.kind = WAIT_FOR_SHUTDOWN});
     restart_check_start(check, s->io, on_checked, s, session->id);
@@ -213,7 +224,9 @@ static bool is_risk(const struct judgement *j, const char *name, const char *run
 static bool judge(void *owner, enum setting_kind kind, const char *name, const char *value,
                   struct buf *problem) {
     struct judgement *j = owner;
-    if (kind == SETTING_NEED) return strcmp(name, NEED_LENDING) == 0 || strcmp(name, NEED_LINKS) == 0;
+    if (kind == SETTING_NEED)
+        return strcmp(name, NEED_LENDING) == 0 || strcmp(name, NEED_LINKS) == 0 ||
+               strcmp(name, NEED_MOVE_LOGS) == 0;
     DATA_OPTIONS_FOR(o) {
         o->is_passed_on |= strcmp(name, FACT_PASSED_ON) == 0 && strcmp(value, o->name) == 0;
         if (o->is_passed_on && strcmp(name, o->name) == 0) return true;

@@ -40,7 +40,8 @@
 #define MOVE_LOGS_NOTE                                                                                       \
     "# Some keys are only in the torc-move files, so keep this file. Before a rollback to 0.3.0, start "     \
     "the\n"                                                                                                  \
-    "# deployment with the newer release, wait until it is ready, and stop it in order.\n"
+    "# deployment with the newer release, wait until it is ready, and stop it in order.\n"                   \
+    "# Without save points, run SAVE on each server before that stop.\n"
 
 void durable_state_deinit(struct durable_state *k) {
     buf_deinit(&k->record);

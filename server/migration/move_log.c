@@ -2,6 +2,7 @@
  * out at a time, which owns the file and `writing`. */
 #include "server/migration/move_log.h"
 #include "common/base/crc.h"
+#include "common/base/split_number.h"
 #include "common/failover/stream_epoch.h"
 #include "common/io/io_job.h"
 #include "server/keyspace/request/unit.h"
@@ -36,14 +37,24 @@ static uint64_t stream_epoch(const struct migration_parts *parts) {
 
 /* --- the list in torc.guard --- */
 
-/* Without persistence, no snapshot would ever end the list. */
+/* No start loads outdated files, and no snapshot would end their list. */
 static struct slice wanted_list(const struct move_log *log) {
     const struct guard *g = log->parts->guard;
-    return g->group && guard_persists(g) ? buf_slice(&log->listed) : SLICE("");
+    bool are_files_used = guard_persists(g) || g->store.next.files != FILES_OUTDATED;
+    return g->group && are_files_used ? buf_slice(&log->listed) : SLICE("");
 }
 
 void move_log_list(struct move_log *log, uint64_t version) {
     buf_printf(&log->listed, "%" PRIu64 ",", version);
+}
+
+void move_log_unlist(struct move_log *log, uint64_t version) {
+    struct buf former = log->listed;
+    struct slice rest = buf_slice(&former);
+    log->listed = (struct buf){0};
+    for (uint64_t listed; slice_take_number(&rest, ',', &listed);)
+        if (listed != version) move_log_list(log, listed);
+    buf_deinit(&former);
 }
 
 void move_log_store_list(struct move_log *log) {

@@ -47,6 +47,7 @@ enum move_log_status move_log_status(const struct move_log *log, uint64_t move_i
 
 /* Adds a log with keys to those that torc.guard should list. */
 void move_log_list(struct move_log *log, uint64_t version);
+void move_log_unlist(struct move_log *log, uint64_t version);
 /* Writes that list if it has changed, or if the last write has failed. */
 void move_log_store_list(struct move_log *log);
 /* Makes the last log count once the list is on the disk. */

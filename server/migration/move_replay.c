@@ -137,6 +137,7 @@ static void give_up_log(struct move_replay *r, const char *failure) {
     const struct move *move = &r->parts->guard->record.move;
     bool source_has_keys = move->id == head->move_id && move->state == MOVE_MOVED;
     if (head->arrived && !source_has_keys) report_loss(r->parts, head, failure);
+    if (!guard_persists(r->parts->guard)) move_log_unlist(r->log, head->version); /* no snapshot follows */
     end_log(r, failure);
 }
 

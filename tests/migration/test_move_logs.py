@@ -1,6 +1,7 @@
 """An automatic move costs no snapshot, and yet its keys survive crashes as they did before."""
 import os
 import shutil
+import subprocess
 
 import pytest
 
@@ -255,3 +256,68 @@ def test_an_orderly_rollback_keeps_the_moved_keys(sandbox, released):
     target.program = released / "torc-server"
     target.start()
     assert values(deployment) == expected
+
+
+def start_with_manual_snapshots(sandbox, program=None):
+    deployment = start(sandbox, save="", last_program=program)
+    target = deployment.primary("two")
+    target.run("SET", "{a}own", 1)
+    target.run("SAVE")
+    move(deployment)
+    return deployment, target
+
+
+def lists_logs(server):
+    return "move-logs" in (server.folder / "torc.guard").read_text()
+
+
+def test_a_rollback_without_save_points_needs_a_snapshot(sandbox, released):
+    program, current = sandbox.folder / "torc-server", sandbox.build / "torc-server"
+
+    def install(source):
+        program.unlink(missing_ok=True)
+        shutil.copy(source, program)
+
+    def objects():
+        return "Run SAVE" in str(target.run("SHUTDOWN RESTART", "CHECK"))
+
+    install(current)
+    deployment, target = start_with_manual_snapshots(sandbox, program)
+    expected = values(deployment)
+    assert not objects()
+    install(released / "torc-server")
+    assert objects()
+    target.stop()
+    assert "torc.guard, cannot be read" in refusal(target)
+
+    install(current)
+    target.start()
+    assert values(deployment) == expected
+    install(released / "torc-server")
+    target.run("SAVE")
+    wait_until(lambda: not objects(), "the snapshot has ended the logs")
+    target.stop()
+    target.start()
+    assert values(deployment) == expected
+
+
+def test_a_log_that_is_set_aside_is_not_needed_without_save_points(sandbox):
+    (deployment, target), other = start_with_manual_snapshots(sandbox), sandbox.server()
+    other.run("SET", "{b}restored", 1)
+    other.run("SAVE")
+    crash(deployment, [target], lambda: shutil.copy(other.folder / "dump.rdb", target.folder))
+    wait_until(lambda: not logs(target) and not lists_logs(target), "the log is given up")
+    crash(deployment, [target])
+    assert target.client().keys("{b}*") == [b"{b}restored"]
+
+
+def test_a_list_that_cannot_be_written_causes_one_warning(sandbox):
+    _, target = start_with_manual_snapshots(sandbox)
+    state, warning = target.folder / "torc.guard", "cannot be kept on the disk"
+    wait_until(lambda: state.unlink() or subprocess.call(["mkdir", state]) == 0, "a folder is in the file's place")
+    target.run("SAVE")
+    wait_until(lambda: warning in target.log(), "a write has failed")
+    assert target.client().blpop("{a}absent", 0.4) is None  # each tick tries again
+    state.rmdir()
+    wait_until(lambda: state.exists() and not lists_logs(target), "the list is written")
+    assert target.log().count(warning) == 1
