@@ -565,7 +565,7 @@ static void on_closed(struct io_stream *s) {
     client_names_deinit(&c->names);
     credentials_return(&c->credentials);
     buf_deinit(&c->pushes);
-    mem_free(c->scan_cursors);
+    mem_free(c->cut_cursors);
     c->magic = 0;
     mem_free_sized(c, sizeof(*c));
 }

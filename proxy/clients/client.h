@@ -67,6 +67,7 @@ struct acl_poller;
 struct client;
 struct clients;
 struct credentials;
+struct cut_cursors;
 struct departure;
 struct fresh_client;
 struct user_entry;
@@ -210,7 +211,7 @@ struct client {
     struct departure *departure;       /* owned by departure.c; NULL unless it has left while it may block */
     struct fresh_client *fresh;        /* owned by fresh_reads.c; NULL under other read policies */
     struct regional_client *regional;  /* owned by regional/admission.c; NULL until it uses such a key */
-    uint64_t *scan_cursors;            /* owned; the latest ones first (fanout/scan.c); NULL until it scans */
+    struct cut_cursors *cut_cursors;   /* owned; NULL until it scans */
     /* A bit for each script text that it has in flight, and in its MULTI (routing/scripts.h). */
     uint32_t scripts_sent, scripts_queued;
     bool names_digests; /* it has called a script by its digest */

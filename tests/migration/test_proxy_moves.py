@@ -277,7 +277,7 @@ def test_scan_after_a_move(shards):
 
 
 def test_scans_whose_cursors_are_cut_to_32_bits(shards):
-    """Two scans share a connection, before and after the first move."""
+    """Two scans share a connection and send each cursor twice, before and after the first move."""
     deployment = shards()
     c = deployment.proxy.connect()
     c.run("FLUSHALL")
@@ -287,7 +287,7 @@ def test_scans_whose_cursors_are_cut_to_32_bits(shards):
     def scan_with(cut, count):
         cursor, found = None, []
         while cursor != 0 and len(found) < 2 * len(keys):
-            text, page = c.run("SCAN", cursor or 0, "COUNT", count)
+            _, (text, page) = pipeline(c, [("SCAN", cursor or 0, "COUNT", count)] * 2)
             cursor, found = cut(int(text)).value, found + page
             yield
         assert cursor == 0 and sorted(set(found)) == keys
@@ -295,8 +295,7 @@ def test_scans_whose_cursors_are_cut_to_32_bits(shards):
     for target in (None, "two"):
         if target:
             move(deployment, target)
-        list(itertools.zip_longest(scan_with(ctypes.c_int32, 400), scan_with(ctypes.c_uint32, 400)))
-        list(scan_with(ctypes.c_int32, 10))
+        list(itertools.zip_longest(scan_with(ctypes.c_int32, 10), scan_with(ctypes.c_uint32, 20)))
 
 
 def test_reads_from_replicas_get_no_error(shards):

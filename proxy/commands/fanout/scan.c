@@ -24,6 +24,7 @@
 #include "common/commands/key_search.h"
 #include "common/resp/resp_reply.h"
 #include "proxy/clients/deferred.h"
+#include "proxy/commands/fanout/cut_cursors.h"
 #include "proxy/commands/fanout/gather.h"
 
 #define SHARD_BITS       10
@@ -33,7 +34,6 @@
 #define SHORT_BITS       28
 #define SHORT_FLAG       ((uint64_t)1 << (CURSOR_BITS - SHORT_BITS - 1))
 #define EMPTY_RANGES_MAX 32
-#define REMEMBERED       32
 _Static_assert(TOPOLOGY_SHARDS_MAX <= 1 << SHARD_BITS, "a cursor names any shard");
 
 struct scan {
@@ -48,46 +48,15 @@ static void scan_free(struct scan *scan) {
     mem_free_sized(scan, sizeof(*scan));
 }
 
-/* --- cursors that a client has cut --- */
-
-/* Some clients keep a cursor in 32 bits, which is enough for Redis's. So a connection remembers its latest
- * cursors, and completes one that comes back cut. */
-static void remember(struct client *c, uint64_t cursor) {
-    if (c->scan_cursors == NULL) c->scan_cursors = mem_zalloc(REMEMBERED * sizeof(cursor));
-    memmove(c->scan_cursors + 1, c->scan_cursors, (REMEMBERED - 1) * sizeof(cursor));
-    c->scan_cursors[0] = cursor;
-}
-
-/* Returns false if it could belong to two scans. A guess might skip keys. */
-static bool complete(uint64_t remembered[REMEMBERED], uint64_t *cursor) {
-    uint64_t given = *cursor;
-    for (int i = 0; i < REMEMBERED; i++) {
-        if ((uint32_t)remembered[i] != given || remembered[i] == *cursor) continue;
-        bool is_second = *cursor != given;
-        *cursor = remembered[i];
-        remembered[i] = 0;
-        if (is_second) return false;
-    }
-    return true;
-}
-
-static bool parse_cursor(struct client *c, struct slice text, uint64_t *cursor) {
-    int64_t negative;
-    if (!num_parse_uint64(text.ptr, text.len, cursor)) {
-        if (!num_parse_int64(text.ptr, text.len, &negative) || negative < INT32_MIN) return false;
-        *cursor = (uint32_t)negative;
-    }
-    bool starts_shard = *cursor >> SHARD_BITS == 0;
-    return starts_shard || c->scan_cursors == NULL || complete(c->scan_cursors, cursor);
-}
-
 /* `keys` is the rest of a server's reply. */
 static void write_reply(struct request *whole, uint64_t cursor, struct slice keys) {
     char text[NUM_INT64_CHARS_MAX];
+    uint64_t position_end =
+        slot_cursor_is(cursor) ? SLOT_CURSOR_FLAG : (uint64_t)1 << (SHARD_BITS + MARK_BITS + SHORT_BITS);
+    if (whole->client) cursor = cut_cursors_give(whole->client, cursor, position_end - 1);
     size_t len = num_format_uint64(text, cursor);
     buf_printf(&whole->reply, "*2\r\n$%zu\r\n%.*s\r\n", len, (int)len, text);
     buf_append_slice(&whole->reply, keys);
-    if (whole->client && cursor > UINT32_MAX) remember(whole->client, cursor);
 }
 
 /* --- by shard --- */
@@ -225,7 +194,7 @@ static struct scan *scan_create(const struct slice *argv, int argc) {
 void scan_run(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc) {
     struct servers *s = c->servers;
     uint64_t cursor;
-    if (!parse_cursor(c, argv[1], &cursor)) {
+    if (!cut_cursors_parse(c, argv[1], &cursor)) {
         resp_error(client_reply_begin(c), "ERR invalid cursor");
         client_reply_end(c);
         return;
