@@ -94,6 +94,8 @@ def test_nothing_is_written_if_a_shard_cannot_change_a_definition(sandbox):
     one, two = sandbox.server(), sandbox.server()
     c = sandbox.proxy("--shard", "one", one.address, "0-8191", "--shard", "two", two.address, "8192-16383").connect()
     assert c.run("SET", "b", 1) and one.connect().run("EXISTS", "b")
+    two.run("CONFIG", "SET", "min-replicas-to-write", 1)
+    assert "NOREPLICAS" in execute(c, [CREATE.split(), ("INCR", "b")]) and c.run("GET", "b") == b"1"
     two.stop()
     for change in CREATE.split(), LOAD:
         error = execute(c, [change, ("INCR", "b")])
