@@ -78,7 +78,7 @@ def test_a_drain_ends_although_jobs_keep_coming(sandbox):
 
 
 def test_the_limit_of_keys_grows_with_the_queue(sandbox):
-    """The names take 70 MB. Saying that the keys are absent takes more than transaction-max-bytes."""
+    """The names take 70 MB, so the machine needs 3 GB. Saying that the keys are absent takes more than transaction-max-bytes."""
     deployment, (a, _, c) = start(sandbox, options=["--transaction-max-bytes", "1kb"])
     client = deployment.proxy.client()
     ids = ["%s%0100d" % (c, i) for i in range(2000)]
@@ -98,7 +98,7 @@ def test_a_script_that_looks_ahead_can_be_killed(sandbox, value_bytes):
     deployment, (a, _, c) = start(sandbox, options=["--busy-reply-threshold", "10"])
     client, coordinator = deployment.proxy.client(), deployment.primary("c").client()
     client.set(a, "v" * value_bytes)
-    script = "redis.call('strlen', KEYS[1]) redis.call('get', KEYS[1] .. os.clock()) while true do end"
+    script = "redis.call('strlen', KEYS[1]) redis.call('get', KEYS[1] .. os.clock()) redis.call('incr', KEYS[2]) while true do end"
 
     def kills():
         try:

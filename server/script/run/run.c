@@ -229,7 +229,7 @@ void runner_kill(struct runner *r, struct call *call, bool eval) {
         resp_error(call->reply,
                    "UNKILLABLE The busy script was sent by a master instance in the context of replication "
                    "and cannot be killed.");
-    else if (r->wrote)
+    else if (r->wrote && !r->looks_ahead) /* a run that looks ahead is undone anyway */
         resp_error(call->reply,
                    "UNKILLABLE Sorry the script already executed write commands against the dataset. You can "
                    "either wait the script termination or kill the server in a hard way using the SHUTDOWN "
