@@ -85,7 +85,8 @@ static void put_keys(struct buf *text, const struct key_link *link) {
 }
 
 /* Servers without cluster mode have no transactions between them. If the command names both keys, the
- * proxy has found both here, and only a pool with copies moves them. Other links must hold under every map.
+ * proxy has found both here, which is enough unless a pool copies them. Other links must hold under every
+ * map.
  */
 static bool may_link_without_cluster(const struct exec *x, struct call *call, const struct key_link *link) {
     const struct session *client = x->running ? x->running : call->session;
