@@ -111,13 +111,13 @@ bool room_check(const struct room *r, const struct footprint *keys, uint64_t *mo
         if (limit == 0) continue;
         progress_amount(PROGRESS_BYTES, limit, allowed);
         if (is_strict ? bytes > limit : !room_is_enough(limit, bytes))
-            return ctl_error(r->shards->ctl, "%s would need about %s, but its maxmemory is %s. %s",
+            return ctl_error(r->shards->ctl, "%s would need about %s, but its limit is %s. %s",
                              sh->place->address, progress_amount(PROGRESS_BYTES, bytes, amount), allowed,
                              remedy(r, sh));
         if (r->is_part && evicts_any_key(sh)) bytes = room_used(sh) + footprint_of(keys, i);
         if (bytes > limit)
             ctl_say(r->shards->ctl,
-                    "Note: %s will be full. It needs about %s, and its maxmemory is %s, so it may %s.\n",
+                    "Note: %s will be full. It needs about %s, and its limit is %s, so it may %s.\n",
                     sh->place->address, progress_amount(PROGRESS_BYTES, bytes, amount), allowed,
                     evicts(sh) ? "evict some keys" : "refuse writes");
     }
@@ -160,9 +160,9 @@ bool room_check_result(struct shards *s) {
         progress_amount(PROGRESS_BYTES, used + margin, amount);
         progress_amount(PROGRESS_BYTES, limit, allowed);
         if (used > limit && (margin || evicts(sh) || !room_is_enough(limit, used)))
-            return ctl_error(s->ctl, "%s uses %s, but its maxmemory is %s, so it will %s", sh->place->address,
+            return ctl_error(s->ctl, "%s uses %s, but its limit is %s, so it will %s", sh->place->address,
                              amount, allowed, evicts(sh) ? "evict keys" : "refuse writes");
-        ctl_say(s->ctl, "Note: %s has all its keys, and is full: it uses %s, and its maxmemory is %s.\n",
+        ctl_say(s->ctl, "Note: %s has all its keys, and is full: it uses %s, and its limit is %s.\n",
                 sh->place->address, amount, allowed);
     }
     return true;
