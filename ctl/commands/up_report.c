@@ -1,6 +1,8 @@
-/* "Ready" means that the comparison of `apply` finds nothing to do, has seen every process, and no shard
- * reports lost keys. */
+/* "Ready" means that the comparison of `apply` finds nothing to do, has seen every process, and that the data
+ * is whole and fits. */
 #include "ctl/commands/up_report.h"
+#include "common/health/operations.h"
+#include "common/metrics/info_text.h"
 #include "ctl/apply/apply.h"
 #include "ctl/apply/loans.h"
 #include "ctl/apply/users.h"
@@ -48,6 +50,31 @@ static void say_warnings(const struct up_report *r, const struct history *histor
 static void say_due(const struct ctl *c, const char *prefix, const char *event, const char *text) {
     ctl_say(c, "%s%s\n", prefix, text);
     if (c->json) ctl_print_event(event, text);
+}
+
+/* Asks the primaries, because the sentinels and a borrower's limit follow only some seconds after a start. */
+static bool check_data(struct apply *a) {
+    int64_t used_bytes = 0, machine_bytes = INT64_MAX;
+    LAYOUT_FOR(p, &a->layout) {
+        if (!p->is_primary || !apply_reach(a, p)) continue;
+        struct slice info = ctl_reply_bytes(ctl_command(&a->link, "INFO", NULL));
+        struct operation_mark mark;
+        if (operation_mark_read(info, &mark) && !(operations_running(info) >> mark.what & 1)) {
+            plan_note(
+                &a->notices,
+                "The data is incomplete, because %s was interrupted. 'torc-ctl status' says how to go on.",
+                operation_kinds[mark.what].noun);
+            return false;
+        }
+        if (p->machine != a->machine.index || !info_text_has(info, "machine_maxmemory")) continue;
+        used_bytes += info_text_int(info, "used_memory") - info_text_int(info, "mem_not_counted_for_evict");
+        if (info_text_is(info, "maxmemory_policy", "noeviction"))
+            machine_bytes = info_text_int(info, "machine_maxmemory");
+    }
+    if (used_bytes > machine_bytes)
+        plan_note(&a->notices, "This machine's servers use more than its 'memory', so they will refuse "
+                               "writes. Raise it in the file, or delete keys.");
+    return used_bytes <= machine_bytes;
 }
 
 static void say_differences(const struct apply *a) {
@@ -105,6 +132,7 @@ bool up_report(const struct up_report *r) {
     bool waits = !is_ready && r->may_wait && !is_late && (!is_compared || may_pass(&a));
     bool is_empty = is_compared && a.obstacles.count == 0 && !a.has_keys;
     if (is_ready) loans_await(&a, r->deadline_us);
+    bool is_data_sound = is_ready && check_data(&a) && !a.has_lost_keys;
     if (!waits) {
         if (is_compared) passwords_note(&a);
         if (is_compared) file_users_note(&a, is_ready);
@@ -114,7 +142,7 @@ bool up_report(const struct up_report *r) {
         else
             say_due(c, "The deployment cannot be compared with its file: ", "obstacle", c->error);
     }
-    is_ready &= !a.has_lost_keys;
+    is_ready &= is_data_sound;
     c->error[0] = '\0';
     apply_close(&a);
     if (waits) return false;
