@@ -24,7 +24,6 @@
 #include "server/lending/claim.h"
 #include <stdlib.h>
 
-#define FILE_NAME        "torc.memory"
 #define MARK_SECONDS     5
 #define RETRY_US_PER_ROW 1000     /* a full machine must not make each request read the ledger */
 #define REPAY_AFTER_US   5000000  /* donors and late starters have had their time by then */
@@ -269,14 +268,14 @@ static void read_mark(struct lending *l) {
 static void job_work(struct io_job *job) {
     struct lending *l = LIST_OWNER(job, struct lending, job);
     l->store_error =
-        l->text.len ? io_private_file_replace(l->io, l->folder, FILE_NAME, buf_slice(&l->text)) : 0;
+        l->text.len ? io_private_file_replace(l->io, l->folder, CONF_LEDGER_NAME, buf_slice(&l->text)) : 0;
     read_mark(l);
 }
 
 static void job_done(struct io_job *job) {
     struct lending *l = LIST_OWNER(job, struct lending, job);
     if (l->store_error && !l->has_store_failed)
-        log_warning(l->guard->parts.log, "Cannot write " FILE_NAME ", and will try again: %s",
+        log_warning(l->guard->parts.log, "Cannot write " CONF_LEDGER_NAME ", and will try again: %s",
                     strerror(l->store_error));
     l->has_store_failed = l->store_error != 0;
     l->is_enabled = l->has_mark;
@@ -316,7 +315,8 @@ void lending_start(struct lending *l, const struct guard *guard) {
     l->empty_bytes = l->keyspace->account->used;
     read_mark(l);
     l->is_enabled = l->has_mark;
-    if (io_private_file_read(l->io, l->folder, FILE_NAME, &stored) == 0 || l->is_enabled) open_board(l);
+    if (io_private_file_read(l->io, l->folder, CONF_LEDGER_NAME, &stored) == 0 || l->is_enabled)
+        open_board(l);
     ledger_parse(&l->ledger, buf_slice(&stored));
     buf_deinit(&stored);
     const struct ledger_row *own = l->ledger.own;

@@ -120,6 +120,12 @@ static void add_entry(struct shared *sh, const struct call *change, enum shared_
 /* Returns false if the change has failed. Its reply is written either way. */
 static bool run_change(struct shared *sh, struct call *change) {
     uint16_t id = change->spec->id;
+    if (id == CMD_CONFIG_SET && change->argc == 4 && shared_is_withdrawal(change->argv[2], change->argv[3])) {
+        shared_value_change(&sh->value, SHARED_OPTION, change->argv[2], change->argv[3], stamp_clock_ms(sh),
+                            rng_next(&change->keyspace->rng));
+        resp_ok(change->reply);
+        return true;
+    }
     if (id == CMD_CONFIG_SET && check_options(sh, change))
         conf_set(sh->parts.conf, change->argv + 2, change->argc - 2,
                  (struct conf_caller){.loading = *sh->parts.loading}, change->reply);

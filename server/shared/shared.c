@@ -1,6 +1,8 @@
 /* Applies the shared value to the server's users and options, and keeps it on the disk (see shared.h). */
 #include "common/acl/registry.h"
 #include "common/base/crc.h"
+#include "common/base/num.h"
+#include "common/conf/conf_managed.h"
 #include "common/metrics/info.h"
 #include "server/acl/shared_users.h"
 #include "server/shared/options.h"
@@ -16,8 +18,13 @@ static bool is_shared_option(const struct shared *sh, const struct shared_entry 
     return option && option_scope_of(option) == OPTION_SHARED;
 }
 
+bool shared_is_withdrawal(struct slice name, struct slice text) {
+    return slice_eq(name, SLICE("maxmemory")) && slice_eq(text, SLICE(CONF_NOT_SHARED));
+}
+
 static bool set_option(struct shared *sh, const struct shared_entry *e) {
     struct resp_writer reply;
+    if (shared_is_withdrawal(e->name, e->text)) return true;
     if (!is_shared_option(sh, e)) return false;
     resp_writer_init(&reply, sh->parts.pool);
     conf_set(sh->parts.conf, (struct slice[]){e->name, e->text}, 2,
@@ -46,6 +53,7 @@ const struct shared_entry *shared_differing_option(const struct shared *sh) {
     struct buf now = {0};
     for (size_t i = 0; !found && i < sh->value.count && sh->value.entries[i]->kind == SHARED_OPTION; i++) {
         const struct shared_entry *e = sh->value.entries[i];
+        if (shared_is_withdrawal(e->name, e->text)) continue;
         buf_clear(&now);
         if (!is_shared_option(sh, e) || !conf_print(sh->parts.conf, e->name.ptr, &now) ||
             !slice_eq(buf_slice(&now), e->text))
@@ -117,7 +125,7 @@ static void assign_options(struct shared *sh) {
     for (size_t i = 0; i < sh->value.count; i++) {
         struct shared_entry *e = sh->value.entries[i];
         struct conf_error err = {"this release does not share it"};
-        if (e->kind != SHARED_OPTION) continue;
+        if (e->kind != SHARED_OPTION || shared_is_withdrawal(e->name, e->text)) continue;
         e->applied = is_shared_option(sh, e) && conf_assign(sh->parts.conf, e->name.ptr, e->text.ptr, &err);
         if (!e->applied)
             log_warning(sh->parts.log, "The shared option '%s' cannot be set: %s", e->name.ptr, err.text);
@@ -215,6 +223,12 @@ static void write_info(struct buf *out, void *module) {
                sh->store.busy || sh->unwritten ? "writing"
                : sh->store.error               ? "err"
                                                : "ok");
+    for (size_t i = 0; i < sh->value.count && sh->value.entries[i]->kind == SHARED_OPTION; i++) {
+        const struct shared_entry *e = sh->value.entries[i];
+        uint64_t bytes;
+        if (slice_eq(e->name, SLICE("maxmemory")) && num_parse_uint64(e->text.ptr, e->text.len, &bytes))
+            buf_printf(out, "shared_maxmemory:%llu\r\n", (unsigned long long)bytes);
+    }
 }
 
 static void register_info(void *self, struct info_registry *registry) {
