@@ -251,6 +251,7 @@ static bool is_serving(struct apply *a) {
 static bool finish_here(struct apply *a) {
     struct layout now;
     struct machine *m = &a->machine;
+    m->may_end_loans = true;
     bool ok = compute_layout(a, &now) &&
               (!layout_has_changes(&now) ||
                ctl_error(a->c, "the deployment's members have changed meanwhile; repeat this command"));

@@ -1,8 +1,11 @@
 /* A group borrows only while all its servers are on one machine. */
 #include "ctl/apply/loans.h"
+#include "common/conf/conf_managed.h"
 #include "common/metrics/info_text.h"
 
-#define BEGIN_MS 15000 /* well above MARK_SECONDS of server/lending */
+#define BEGIN_MS      15000     /* well above MARK_SECONDS of server/lending */
+#define TABLE_BYTES   (1 << 20) /* a server needs for its slots and connections, once it has keys */
+#define RESERVE_PARTS 32        /* of a machine, which a cache keeps free by evicting */
 
 /* Whether the group has a server in this state on another machine than this one. */
 static bool is_elsewhere(const struct layout *l, unsigned group, int machine, enum layout_state state) {
@@ -18,20 +21,59 @@ static bool will_lend(const struct layout *l, unsigned group, int machine) {
            !is_elsewhere(l, group, machine, LAYOUT_JOINS);
 }
 
+static bool has_machine_limit(const struct apply *a) {
+    return a->d->memory_bytes || a->d->memory_percent;
+}
+
+/* The figures are those of one server for each group, as in INFO. */
+static enum loan_verdict judge_machine(const struct apply *a, int machine, struct slice info,
+                                       int64_t share_bytes) {
+    const struct layout *l = &a->layout;
+    int64_t backlog = a->d->replicas ? info_text_int(info, "repl_backlog_size") : 0, total = 0, added = 0;
+    for (unsigned group = 0; group < l->group_count; group++) {
+        if (!will_lend(l, group, machine)) continue;
+        total += share_bytes;
+        if (l->groups[group].state == LAYOUT_JOINS)
+            added += info_text_int(info, "used_memory_startup") + TABLE_BYTES + backlog;
+        else if (!info_text_int(info, "repl_backlog_active"))
+            added += backlog;
+    }
+    int64_t reserve = info_text_is(info, "maxmemory_policy", "noeviction") ? 0 : total / RESERVE_PARTS;
+    bool gains = total - added >= info_text_int(info, "machine_maxmemory");
+    return gains || info_text_int(info, "machine_used_memory") + added + reserve <= total ? LOAN_COVERED
+                                                                                          : LOAN_EXCEEDED;
+}
+
 enum loan_verdict loans_judge(struct apply *a, const struct layout_process *p, int64_t share_bytes) {
     const struct layout *l = &a->layout;
-    struct slice info = ctl_reply_bytes(ctl_command(&a->link, "INFO", "memory", NULL));
+    struct slice info = ctl_reply_bytes(ctl_command(&a->link, "INFO", "memory", "replication", NULL));
     int64_t used = info_text_int(info, "used_memory") - info_text_int(info, "mem_not_counted_for_evict");
     if (!info_text_has(info, "machine_used_memory") || share_bytes == 0) return LOAN_IRRELEVANT;
     if (used > share_bytes && used > info_text_int(info, "maxmemory") &&
-        is_elsewhere(l, p->group, p->machine, LAYOUT_JOINS))
+        (is_elsewhere(l, p->group, p->machine, LAYOUT_JOINS) || (a->has_new_file && !has_machine_limit(a))))
         return LOAN_STRANDED;
-    if (!(a->d->memory_bytes || a->d->memory_percent) || !will_lend(l, p->group, p->machine))
-        return LOAN_IRRELEVANT;
-    int64_t total = 0;
-    for (unsigned group = 0; group < l->group_count; group++)
-        if (will_lend(l, group, p->machine)) total += share_bytes;
-    return info_text_int(info, "machine_used_memory") <= total ? LOAN_COVERED : LOAN_IRRELEVANT;
+    if (!has_machine_limit(a) || !will_lend(l, p->group, p->machine)) return LOAN_IRRELEVANT;
+    return judge_machine(a, p->machine, info, share_bytes);
+}
+
+static bool withdraw(struct apply *a, const struct step *step) {
+    return (apply_reach(a, step->process) &&
+            ctl_is_ok(&a->link, ctl_command_despite(&a->link, ERROR_TRYAGAIN, &step->words))) ||
+           process_fail(a, step->process, "cannot change the shared options");
+}
+
+void loans_plan_withdrawal(struct apply *a, const struct layout_process *p, int64_t share_bytes) {
+    if (!has_machine_limit(a) || p->state != LAYOUT_STAYS) return;
+    for (unsigned i = 0; i < a->step_count; i++)
+        if (a->steps[i].run == withdraw) return;
+    struct slice info = ctl_reply_bytes(ctl_command(&a->link, "INFO", "persistence", NULL));
+    if (!info_text_has(info, "shared_maxmemory") || info_text_int(info, "shared_maxmemory") == share_bytes)
+        return;
+    struct step *step =
+        plan_add(a, STAGE_SHARED_OPTIONS, withdraw,
+                 "Withdraw the maxmemory that was set for all servers, because it overrides 'memory'.");
+    step->process = p;
+    words_add(&step->words, "GUARD", "SHARE", "CONFIG", "SET", "maxmemory", CONF_NOT_SHARED, NULL);
 }
 
 /* Whether all servers of the group can lend on this machine. Sets *is_late if one does not yet. */
@@ -62,7 +104,7 @@ static bool is_lending_due(struct apply *a) {
 void loans_await(struct apply *a, int64_t deadline_us) {
     static const char notice[] = "This machine's servers do not lend each other memory yet, so each is "
                                  "limited to its maxmemory. If that lasts, see their logs.";
-    if (!(a->d->memory_bytes || a->d->memory_percent) || a->machine.index < 0 || a->options.no_local) return;
+    if (!has_machine_limit(a) || a->machine.index < 0 || a->options.no_local) return;
     CTL_WAIT(w, &a->link, BEGIN_MS) {
         if (!is_lending_due(a)) return;
         if (deadline_us && io_now_us(a->link.io) >= deadline_us) break;

@@ -7,11 +7,15 @@
 enum loan_verdict {
     LOAN_IRRELEVANT, /* the server's own maxmemory decides */
     LOAN_COVERED,    /* its machine's data fits into the new shares */
-    LOAN_STRANDED,   /* it has a loan, and its group gets a server on another machine, which cannot borrow */
+    LOAN_EXCEEDED,   /* its machine gets less memory or more servers, and the data then does not fit */
+    LOAN_STRANDED,   /* it needs its loan, but its group will no longer borrow */
 };
 
 /* a->link is connected to the server `p`, whose maxmemory is to be `share_bytes`. */
 enum loan_verdict loans_judge(struct apply *a, const struct layout_process *p, int64_t share_bytes);
+/* A shared maxmemory would replace that share at the next start. Plans to withdraw it, if the server has one.
+ */
+void loans_plan_withdrawal(struct apply *a, const struct layout_process *p, int64_t share_bytes);
 /* Waits until this machine's servers lend, as far as the file lets them: they notice a new configuration only
  * after some seconds. Prints a notice if they do not. `deadline_us` may be 0. */
 void loans_await(struct apply *a, int64_t deadline_us);

@@ -303,17 +303,17 @@ static void compare_ports(struct apply *a, const struct restart_verdict *v, cons
     plan_note(&a->machines_without_up, "%s", host);
 }
 
-/* Returns whether the server can borrow what it uses beyond this maxmemory. */
-static bool check_loan(struct apply *a, const struct layout_process *p, const char *maxmemory) {
+static enum loan_verdict check_loan(struct apply *a, const struct layout_process *p, const char *maxmemory) {
     enum loan_verdict verdict = loans_judge(a, p, strtoll(maxmemory, NULL, 10));
+    loans_plan_withdrawal(a, p, strtoll(maxmemory, NULL, 10));
     if (verdict == LOAN_STRANDED)
         plan_note(
-            accepts_risks(a) ? &a->notices : &a->obstacles,
-            "%s has borrowed memory, which its server on another machine cannot do. After a failover it "
+            a->options.shrink || a->options.revert ? &a->notices : &a->obstacles,
+            "%s has borrowed memory, which needs 'memory' in the file and all its servers on one machine. It "
             "would evict keys or refuse writes. Raise the limit in the file, or accept that with "
             "'torc-ctl apply --shrink'.",
             a->layout.groups[p->group].name);
-    return verdict == LOAN_COVERED;
+    return verdict;
 }
 
 static void compare_process(struct apply *a, struct comparison *found, const struct layout_process *p) {
@@ -325,8 +325,9 @@ static void compare_process(struct apply *a, struct comparison *found, const str
     for (size_t i = 0; i < w->names.count; i++) {
         const char *name = w->names.items[i].bytes, *value = w->values.items[i].bytes;
         enum scope scope = scope_of(a, &w->names.items[i]);
-        bool is_covered =
-            p->kind == PROCESS_SERVER && strcmp(name, "maxmemory") == 0 && check_loan(a, p, value);
+        enum loan_verdict loan = p->kind == PROCESS_SERVER && strcmp(name, "maxmemory") == 0
+                                     ? check_loan(a, p, value)
+                                     : LOAN_IRRELEVANT;
         if (!process_get_option(a, p, name, &actual)) {
             if (a->link.up)
                 plan_note(&a->obstacles, "The %s %s does not tell its option '%s'. Upgrade it first.", kind,
@@ -339,11 +340,17 @@ static void compare_process(struct apply *a, struct comparison *found, const str
             enum data_risk risk = scope == SCOPE_SHARED
                                       ? risk_of_sharing(a, p, name, value)
                                       : data_risk_of(&a->link, name, value, buf_cstr(&actual));
-            bool shrinks = risk == DATA_RISK_LOSS && !is_covered, is_late = risk != DATA_RISK_NONE;
+            bool shrinks = loan == LOAN_EXCEEDED || (risk == DATA_RISK_LOSS && loan != LOAN_COVERED);
+            bool is_late = risk != DATA_RISK_NONE;
             struct changes *changes = scope == SCOPE_SHARED ? &found->shared[is_late] : &own[is_late];
             changes_add(changes, name, value, shown_value(a, p->kind, name, value), buf_cstr(&actual));
             changes->shrinks |= shrinks;
-            if (shrinks && strcmp(name, "maxmemory") == 0)
+            if (loan == LOAN_EXCEEDED)
+                plan_note(&a->notices,
+                          "The servers on %s would need more than 'memory', so keys are evicted, or writes "
+                          "are refused.",
+                          p->host);
+            else if (shrinks && strcmp(name, "maxmemory") == 0)
                 plan_note(&a->notices, "A server uses more than the new maxmemory. What does not move to new "
                                        "shards is evicted, or writes are refused.");
         }

@@ -62,6 +62,7 @@ struct machine {
     uid_t owner; /* of the folders and files that are written; -1: the caller */
     gid_t group;
     bool has_silent_former_host; /* so that it costs only one timeout */
+    bool may_end_loans;          /* `apply` has checked what the servers have borrowed */
     bool refuses_risks;          /* machine_try_options also fails if a server reports a risk to its data */
     bool shares_output;          /* the processes write to the output of this torc-ctl */
 };

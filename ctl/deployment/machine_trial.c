@@ -2,6 +2,8 @@
  * against the data before it replaces the old one. */
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/base/split.h"
+#include "common/conf/conf_managed.h"
 #include "common/io/io_private_file.h"
 #include "common/service/restart_check.h"
 #include "ctl/core/data_risk.h"
@@ -93,6 +95,27 @@ static void keep_memory_limit(const struct machine *m, const struct local_proces
         options->all[i].value = mem_strdup(former.len ? buf_cstr(&former) : "0");
     }
     buf_deinit(&former);
+}
+
+/* Likewise, only `apply` ends lending while a server of the machine has borrowed beyond the new limit. */
+static void keep_lending(const struct machine *m, const struct local_process *local, struct buf *old,
+                         struct deployment_options *options) {
+    const char *limit = deployment_options_find(options, "maxmemory");
+    if (m->may_end_loans || limit == NULL || deployment_options_find(options, CONF_LENDING_MARK) ||
+        strstr(buf_cstr(old), "\n" CONF_LENDING_MARK " ") == NULL || is_file_applied(m))
+        return;
+    struct buf ledger = {0};
+    bool is_needed = false;
+    io_private_file_read(m->ctl->link.io, local->folder, CONF_LEDGER_NAME, &ledger);
+    for (struct slice rest = buf_slice(&ledger); rest.len;) {
+        struct slice claim = slice_take_until(&rest, '\n');
+        int64_t bytes;
+        while (memchr(claim.ptr, ' ', claim.len))
+            slice_take_until(&claim, ' ');
+        is_needed |= num_parse_int64(claim.ptr, claim.len, &bytes) && bytes > limit_bytes(limit);
+    }
+    if (is_needed) deployment_options_add(options, CONF_LENDING_MARK, "yes", 0);
+    buf_deinit(&ledger);
 }
 
 /* --- the trial --- */
@@ -190,6 +213,7 @@ bool machine_try_options(struct machine *m, const struct layout_process *p,
     if (io_private_file_read(t.link.io, t.local.folder, MACHINE_CONF_NAME, &t.old) == 0) {
         if (p->kind == PROCESS_SERVER && p->state != LAYOUT_JOINS)
             keep_memory_limit(m, &t.local, &t.old, options);
+        keep_lending(m, &t.local, &t.old, options);
         render_text(options, &t.text);
         if (!slice_eq(buf_slice(&t.old), buf_slice(&t.text)) && m->runner->is_running(m, &t.local)) {
             ok = !log_in(&t, p) || passes_trial(&t);
