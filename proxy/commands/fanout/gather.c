@@ -116,10 +116,24 @@ static void part_hold(const struct client *c, struct request *part, const struct
     buf_deinit(&text);
 }
 
+static bool kills(const struct command_spec *spec) {
+    return spec->id == CMD_SCRIPT_KILL || spec->id == CMD_FUNCTION_KILL;
+}
+
+/* A slow script blocks its connection, and may have its server ejected. So a kill has a side connection of
+ * its own, in database 0, because a busy server refuses SELECT. */
+static struct backend *backend_for_kill(const struct client *c, struct upstream *u) {
+    return backend_find_or_open_anyway(u, 0, 2, (uint64_t)(CONNS_SIDES + 1) << CONNS_SIDE_SHIFT,
+                                       client_credentials(c));
+}
+
 /* The server of the part; NULL: it is down, and the part was answered with that. */
 static struct backend *part_backend(const struct client *c, struct request *part, struct upstream *u) {
-    struct backend *b =
-        u ? backend_for_client(u, c->db, c->out.writer.proto, c->conns_id, client_credentials(c)) : NULL;
+    struct backend *b = NULL;
+    if (u)
+        b = kills(part->spec)
+                ? backend_for_kill(c, u)
+                : backend_for_client(u, c->db, c->out.writer.proto, c->conns_id, client_credentials(c));
     if (b == NULL) part_refuse(c->thread, part, u);
     return b;
 }
@@ -217,7 +231,8 @@ static void ask_all(struct client *c, const struct command_spec *spec, struct re
                     struct slice text, bool (*finished)(struct gather *g), void *owner) {
     struct thread *t = c->thread;
     struct servers *s = c->servers;
-    bool all = spec->flags & COMMAND_WRITE; /* what was not flushed, say, comes back with its server */
+    /* What was not flushed, say, comes back with its server. */
+    bool all = spec->flags & COMMAND_WRITE || kills(spec);
     unsigned count = 0, part = 0;
     TOPOLOGY_FOR(shard, s->map) count += all || !servers_left_out(s, shard);
     if (count == 0) { /* each says why it is left out */

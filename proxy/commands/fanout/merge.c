@@ -204,7 +204,7 @@ static void merge_pairs(const struct merge *m, struct buf *out) {
 
 /* --- one of them --- */
 
-/* The first good one, from `begin` on. */
+/* The first good one, from `begin` on. Otherwise NOTBUSY is true only if all shards say it. */
 static void take_one(const struct merge *m, unsigned begin, bool (*good)(const struct buf *reply),
                      struct buf *out) {
     for (unsigned i = 0; i < m->part_count; i++) {
@@ -213,7 +213,10 @@ static void take_one(const struct merge *m, unsigned begin, bool (*good)(const s
         buf_append_slice(out, buf_slice(reply));
         return;
     }
-    buf_append_slice(out, buf_slice(&m->parts[0].reply));
+    unsigned at = 0;
+    while (at + 1 < m->part_count && resp_is_error(buf_slice(&m->parts[at].reply), ERROR_NOTBUSY))
+        at++;
+    buf_append_slice(out, buf_slice(&m->parts[at].reply));
 }
 
 static bool is_value(const struct buf *reply) {
