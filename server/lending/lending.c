@@ -24,12 +24,14 @@
 #include "server/lending/claim.h"
 #include <stdlib.h>
 
-#define MARK_SECONDS     5
-#define RETRY_US_PER_ROW 1000     /* a full machine must not make each request read the ledger */
-#define REPAY_AFTER_US   5000000  /* donors and late starters have had their time by then */
-#define SETTLE_US        60000000 /* servers join, or change their address, one at a time */
-#define LARGE_KEY_PARTS  8        /* of the share */
-#define SIZE_ERROR_PARTS 8        /* a large key may exceed its estimate by this part */
+#define MARK_SECONDS      5
+#define RETRY_US_PER_ROW  1000     /* a full machine must not make each request read the ledger */
+#define REPAY_AFTER_US    5000000  /* donors and late starters have had their time by then */
+#define FREE_US           5000000  /* a source frees moved keys in the background */
+#define SETTLE_US         60000000 /* servers join, or change their address, one at a time */
+#define MOVE_GROWTH_PARTS 4        /* of the share */
+#define LARGE_KEY_PARTS   8        /* of the share */
+#define SIZE_ERROR_PARTS  8        /* a large key may exceed its estimate by this part */
 
 struct lending {
     const struct guard *guard; /* borrowed */
@@ -50,7 +52,9 @@ struct lending {
     bool is_starting;    /* the files are still being loaded */
     int64_t retry_us;    /* until then, a request does not ask again for what was refused */
     int64_t balanced_us; /* when the machine was last within its total, or had a reason not to be */
-    int64_t settled_us;  /* until then, the record may lack some servers of this machine */
+    int64_t freed_us;    /* until then, the source of a move may still hold the memory of its keys */
+    int64_t limit_before_move;
+    int64_t settled_us; /* until then, the record may lack some servers of this machine */
 
     /* While the job is out, these belong to the helper. */
     struct io_job job;
@@ -115,7 +119,9 @@ static int64_t entitled_bytes(const struct lending *l, int64_t wanted) {
     /* Otherwise a full machine could not be resharded, although the source frees as much afterwards. */
     bool receives_slots = move_is_active(&r->move) && !move_plan_is_automatic(r->plan.id) &&
                           l->guard->group && strcmp(r->move.target, l->guard->group->name) == 0;
-    return receives_slots ? l->share : 0;
+    /* Nor may the second copy of those keys take the memory that the other servers need meanwhile. */
+    bool is_resharded = io_now_us(l->io) < l->freed_us && !move_plan_is_automatic(r->plan.id);
+    return num_clamp(is_resharded ? l->limit_before_move : 0, receives_slots ? l->share : 0, INT64_MAX);
 }
 
 static bool may_borrow(const struct lending *l) {
@@ -127,9 +133,10 @@ static bool may_borrow(const struct lending *l) {
 /* Reads the ledger, and returns the most that the server may claim. */
 static int64_t read_limit(struct lending *l, int64_t wanted, bool is_lowered) {
     int64_t now_us = io_now_us(l->io), claim = (int64_t)l->limit.claim_bytes, held = held_bytes(l, claim);
-    bool is_moving = move_is_active(&l->guard->record.move); /* so some keys are on two shards */
+    if (move_is_active(&l->guard->record.move)) l->freed_us = now_us + FREE_US;
+    bool is_moving = now_us < l->freed_us; /* so some keys are on two shards */
     l->totals = ledger_read(&l->ledger, now_us);
-    if (is_lowered) l->settled_us = 0;
+    if (is_lowered) l->settled_us = l->limit_before_move = 0;
     bool may_lack_shares = l->totals.has_unseen || now_us < l->settled_us;
     if (held <= l->totals.room || is_moving || l->is_starting || may_lack_shares) l->balanced_us = now_us;
     if (is_lowered && !may_borrow(l)) return l->share;
@@ -175,6 +182,8 @@ static void update_in_group(struct lending *l) {
     }
     /* A loader compresses to fit this limit, and must leave the other loaders their memory. */
     if (l->former_claim) limit = num_clamp(l->former_claim, l->share, INT64_MAX);
+    if (!move_is_active(&l->guard->record.move))
+        l->limit_before_move = num_clamp(claim + l->share / MOVE_GROWTH_PARTS, 0, limit);
     l->limit.claim_bytes = (uint64_t)claim;
     l->limit.reachable_bytes = (uint64_t)num_clamp(limit, 1, INT64_MAX);
     ks->lent = l->share && (may_borrow(l) || claim > l->share) ? &l->limit : NULL;

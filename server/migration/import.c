@@ -53,6 +53,10 @@ static bool leaves_headroom(struct import *im, uint64_t further_bytes) {
     return false;
 }
 
+static const char *limit_advice(const struct import *im) {
+    return im->parts->keyspace->lent ? "Raise 'memory' in the file" : "Raise maxmemory";
+}
+
 static bool fits(struct import *im) {
     struct memory_shortage lack;
     if (!leaves_headroom(im, im->bytes_total)) return false;
@@ -61,7 +65,7 @@ static bool fits(struct import *im) {
            "not enough memory on the target: the slots need about %s, and %s is free %s. %s, or move fewer "
            "slots",
            lack.needed, lack.available, lack.by_option ? "below maxmemory" : "on its machine",
-           lack.by_option ? "Raise maxmemory" : "Add memory");
+           lack.by_option ? limit_advice(im) : "Add memory");
     return false;
 }
 
@@ -69,8 +73,9 @@ static bool fits(struct import *im) {
 static void check_memory(struct import *im) {
     if (leaves_headroom(im, 0) && may_refuse(im) && puller_exceeds_memory(im->parts->keyspace))
         end_as(im, IMPORT_REFUSED,
-               "not enough memory on the target: it reached maxmemory during the copy. Raise maxmemory, or "
-               "move fewer slots");
+               "not enough memory on the target: it reached maxmemory during the copy. %s, or "
+               "move fewer slots",
+               limit_advice(im));
 }
 
 /* --- replies --- */
