@@ -286,8 +286,10 @@ static bool keep_largest(struct reshard *r, const struct shard_memory *memory, u
 }
 
 /* A shard that borrows memory can have a slot for which no other shard has room, because a move needs the
- * memory twice. While a target is to get too much, the largest of those slots stays. */
-static void keep_large_slots(struct reshard *r) {
+ * memory twice. While a target is to get too much, the largest of those slots stays. Returns whether
+ * all targets then have room. */
+static bool fit_plan(struct reshard *r) {
+    bool fits = true;
     struct shard_memory *memory = mem_zalloc(r->count * sizeof(*memory));
     struct ctl_link l;
     ctl_server_link_init(r->ctl, &l);
@@ -295,25 +297,39 @@ static void keep_large_slots(struct reshard *r) {
         memory[i] = ask_memory(r, &l, i);
     for (unsigned target = 0; target < r->count;)
         if (!keep_largest(r, memory, target)) target++;
+    for (unsigned slot = 0; slot < SLOTS_COUNT; slot++) {
+        if (r->owner[slot] == r->view.record.owner[slot] || r->usage->bytes[slot] == 0) continue;
+        memory[r->owner[slot]].room_bytes -= r->usage->bytes[slot] / USABLE_ROOM;
+        fits &= memory[r->owner[slot]].room_bytes >= 0;
+    }
     ctl_link_deinit(&l);
     mem_free(memory);
+    return fits;
 }
 
-bool reshard_balance(struct reshard *r) {
+static bool balance(struct reshard *r) {
     const double *const costs[] = {NULL, r->usage->bytes, r->usage->requests};
     const struct balance_request request = {.shards = r->roles,
                                             .shard_count = r->count,
                                             .cost = costs[r->measure],
                                             .tolerance = r->measure == RESHARD_BY_LOAD ? LOAD_TOLERANCE
                                                                                        : MEMORY_TOLERANCE};
+    return whole_sets_balance(&r->view.record.colocation, &request, r->owner) ||
+           ctl_error(r->ctl, "no shard is left to take the slots");
+}
+
+bool reshard_balance(struct reshard *r) {
     for (unsigned i = 0; i < r->count; i++) {
         r->measured[i] = r->roles[i].gives || r->roles[i].takes;
         if (!r->measured[i]) say_left_out(r, i);
     }
-    if (!apply_weights(r) || !read_usage(r)) return false;
-    if (!whole_sets_balance(&r->view.record.colocation, &request, r->owner))
-        return ctl_error(r->ctl, "no shard is left to take the slots");
-    keep_large_slots(r);
+    if (!apply_weights(r) || !read_usage(r) || !balance(r)) return false;
+    if (!fit_plan(r) && r->remove && r->options.by == NULL) {
+        ctl_say(r->ctl, "Equal numbers of slots might overfill a shard, so the plan goes by memory.\n");
+        r->measure = RESHARD_BY_MEMORY;
+        memcpy(r->owner, r->view.record.owner, sizeof(r->owner));
+        if (!balance(r)) return false;
+    }
     return keep_pins_at_home(r);
 }
 

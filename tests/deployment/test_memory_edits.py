@@ -1,8 +1,10 @@
 """Without --shrink, no edit of a machine's memory evicts a key, at once or after a restart."""
+import os
+
 import pytest
 
 from deployment.test_lending import MB, TOTAL, deploy, fill, infos
-from deployment.test_ready import edit, is_ready
+from deployment.test_ready import edit, is_ready, start
 from lib import wait_until
 
 TOO_SMALL = {"more shards": {"shards": 6}, "replicas": {"replicas": 1}, "less memory": {"memory": 45 * MB},
@@ -41,3 +43,29 @@ def test_a_shared_maxmemory_does_not_come_back(sandbox):
     machine.ctl("down")
     assert is_ready(machine.up())
     assert [info["maxmemory"] for info in infos(machine)] == [TOTAL // 2] * 4
+
+
+def spread(machine, count):
+    for first in range(0, count, 50):
+        machine.client().mset({"key:%d" % i: os.urandom(4000) for i in range(first, first + 50)})
+
+
+def test_removing_shards_evicts_nothing(sandbox):
+    """While the large slot exists twice, the machine is full."""
+    d, machine = deploy(sandbox, "allkeys-lru")
+    fill(machine, "a", 0.5)
+    spread(machine, 1500)
+    for shards in 4, 2:
+        edit(d, shards=shards)
+        machine.ctl("--yes", "apply", "--shrink")
+        assert machine.client().dbsize() == 1501
+
+
+def test_a_removal_spares_a_shard_that_is_nearly_full(sandbox):
+    d, machine = start(sandbox, shards=3, options={"maxmemory": TOTAL // 3})
+    machine.ctl("colocate", "off")
+    spread(machine, 3000)
+    fill(machine, "b", 0.17)
+    edit(d, shards=2)
+    assert "goes by memory" in machine.ctl("--yes", "apply", "--shrink").stdout
+    assert machine.client().dbsize() == 3001
