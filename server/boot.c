@@ -266,6 +266,10 @@ static void report_finding(void *owner, const char *subject, const char *finding
     resolutions_report(&s->transactions.stuck.resolutions, subject, finding);
 }
 
+static bool has_many_keys(void *owner) {
+    return transactions_have_many_keys(&((struct server *)owner)->transactions);
+}
+
 static void start_migration(struct server *s) {
     struct migration_parts parts = {.io = s->io,
                                     .log = &s->log,
@@ -283,6 +287,7 @@ static void start_migration(struct server *s) {
                                     .obstacle = operation_obstacle,
                                     .unfinished = unfinished_operation,
                                     .report_finding = report_finding,
+                                    .has_many_keys = has_many_keys,
                                     .owner = s,
                                     .measured = s->loop.measured};
     migration_start(&s->migration, &parts);

@@ -4,6 +4,8 @@
 #include "server/keyspace/state/txn_records.h"
 #include <stdio.h>
 
+#define GIVE_WAY_US 15000000 /* at most, because the move may be what keeps a shard from filling up */
+
 static bool moves_last_slots(const struct migration_parts *parts) {
     const struct guard *g = parts->guard;
     return g->group->slots <= slot_set_count(&g->record.move.slots);
@@ -41,6 +43,12 @@ static bool journal_keeps_up(struct closing *c, const struct migration_parts *pa
     return false;
 }
 
+/* The move would come between two attempts of such a request, which would lose all keys that it has found. */
+static bool gives_way(const struct closing *c, const struct migration_parts *parts) {
+    return move_plan_is_automatic(parts->guard->record.plan.id) &&
+           io_now_us(parts->io) - c->caught_up_us < GIVE_WAY_US && parts->has_many_keys(parts->owner);
+}
+
 /* The slots stay closed if the lag grows again. Behind a stuck transaction they are opened, so that it does
  * not stop all others. */
 bool closing_update(struct closing *c, const struct migration_parts *parts, bool sending, bool caught_up) {
@@ -51,6 +59,10 @@ bool closing_update(struct closing *c, const struct migration_parts *parts, bool
     if (!wanted || !journal_keeps_up(c, parts)) return false;
     if (parts->keyspace->paused && parts->senders->origin) { /* the freeze would be journaled */
         c->obstacle = "the source's writes are paused";
+        return false;
+    }
+    if (gives_way(c, parts)) {
+        c->obstacle = "the source waits for a script with many undeclared keys";
         return false;
     }
     const struct txn_record *record = record_in_the_way(parts);

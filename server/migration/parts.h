@@ -29,6 +29,7 @@ struct migration_parts {
     const char *(*unfinished)(void *owner);
     /* Journals a sentence for `torc-ctl transactions`. The caller ends the unit. */
     void (*report_finding)(void *owner, const char *subject, const char *finding);
+    bool (*has_many_keys)(void *owner); /* see transactions_have_many_keys */
     void *owner;
     bool measured; /* false in a simulation, where no time passes within a turn */
 };

@@ -352,6 +352,14 @@ static void transactions_reset_stats(void *transactions) {
 
 /* --- the module --- */
 
+bool transactions_have_many_keys(struct transactions *t) {
+    if (!t->enabled) return false;
+    LIST_EACH(const struct txn_request, r, &t->coordinator.line, in_line) {
+        if (work_extra_us(r->work)) return true;
+    }
+    return work_has_lent_many_keys(t->parts.work);
+}
+
 static void bind_commands(void *self, struct exec *exec) {
     exec_bind(exec, transaction_bindings, self);
 }

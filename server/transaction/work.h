@@ -164,6 +164,8 @@ uint64_t work_script_group(const struct work *w);
 /* The time that locking, a round or applying may take beyond the usual limit. It is 0 unless many keys were
  * discovered. */
 int64_t work_extra_us(const struct work *w);
+/* Whether such a request has borrowed from this server so recently that another attempt may follow. */
+bool work_has_lent_many_keys(const struct work_context *context);
 /* A pin for the key that was added last. */
 struct pin work_suggest_pin(const struct work *w);
 

@@ -29,6 +29,7 @@ struct work_context {
     uint64_t *position;      /* of work_unit_track_position; NULL: it is not needed */
     struct fields positions;
     struct database **borrowed; /* owned, by number, made on first use; empty between executions */
+    int64_t many_keys_ms;       /* of the last loan to a request with MANY_KEYS; 0: none */
 };
 
 /* A request is the limit in bytes, then for each key: database, name, and the fields of struct needs. The

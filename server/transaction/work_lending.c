@@ -12,12 +12,13 @@
 #define LOAN_BYTES  ((uint64_t)1 << 20)
 #define LOAN_SHARE  16
 
+#define NEXT_ATTEMPT_MS     5000
 #define KEYS_PER_STEP       16
 #define MEMORY_SAMPLES      8
 #define MEMORY_PER_BYTE_MAX 16 /* no collection takes that much more memory than its payload has bytes */
 
 struct work_lending {
-    struct keyspace *keyspace;
+    struct work_context *context;
     struct buf request;
     struct fields unread;
     uint64_t bytes_max, bytes;
@@ -30,7 +31,7 @@ struct work_lending {
 
 struct work_lending *work_lending_begin(struct work_context *context, struct slice request) {
     struct work_lending *l = mem_zalloc(sizeof(*l));
-    l->keyspace = context->keyspace;
+    l->context = context;
     if (request.len == 0) return l;
     buf_append_slice(&l->request, request);
     l->unread.rest = buf_slice(&l->request);
@@ -40,6 +41,11 @@ struct work_lending *work_lending_begin(struct work_context *context, struct sli
 
 unsigned work_lending_level(const struct work_lending *l) {
     return l->level;
+}
+
+bool work_has_lent_many_keys(const struct work_context *context) {
+    int64_t age_ms = context->keyspace->now_ms - context->many_keys_ms;
+    return context->many_keys_ms && age_ms >= 0 && age_ms < NEXT_ATTEMPT_MS;
 }
 
 void work_lending_destroy(struct work_lending **lending) {
@@ -96,10 +102,12 @@ static bool keep_value(struct work_lending *l, const struct entry *e, uint64_t l
 
 /* Returns NULL, or the error. */
 static const char *begin_key(struct work_lending *l, struct buf *values) {
-    struct keyspace *ks = l->keyspace;
+    struct keyspace *ks = l->context->keyspace;
     l->key.db = (int)fields_number(&l->unread, (uint64_t)ks->conf.databases - 1);
     l->key.name = fields_bytes(&l->unread);
     struct needs needs = read_needs(&l->unread);
+    bool may_stay = needs.whole && needs.first == NEEDS_ONLY_CALLS;
+    if (may_stay && needs.last) l->context->many_keys_ms = ks->now_ms; /* see cheap_loan_bytes */
     const struct entry *e = l->unread.damaged ? NULL : work_peek(ks, l->key);
     struct entry *excerpt = e ? needs_excerpt(ks, &needs, e) : NULL;
     buf_deinit(&needs.names);
@@ -108,7 +116,7 @@ static const char *begin_key(struct work_lending *l, struct buf *values) {
         return NULL;
     }
     if (type_of(e)->feature_level > l->level) l->level = type_of(e)->feature_level;
-    if (needs.whole && needs.first == NEEDS_ONLY_CALLS && keep_value(l, e, needs.last, values)) return NULL;
+    if (may_stay && keep_value(l, e, needs.last, values)) return NULL;
     put_head(e, payload_form_of(excerpt ? excerpt : e), values);
     access_touch(ks, (struct entry *)e); /* or a key that is only read across shards would be evicted first */
     l->writer = (struct payload_writer){0};
@@ -125,7 +133,7 @@ static const char *begin_key(struct work_lending *l, struct buf *values) {
 }
 
 static const char *continue_key(struct work_lending *l, struct buf *values) {
-    const struct entry *e = work_peek(l->keyspace, l->key);
+    const struct entry *e = work_peek(l->context->keyspace, l->key);
     if (e == NULL || entry_type(e) != l->type)
         return "TRYAGAIN A shard's data was replaced. Nothing was executed";
     l->writing = !payload_write_step(&l->writer, e, values);

@@ -3,8 +3,10 @@ import concurrent.futures
 
 import pytest
 import redis
-from lib import wait_until
+from lib import Deployment, wait_until
+from lib.moves import slot_of, wait_for_plan
 from lib.random_scripts import start, total
+from lib.scaling import CLUSTER_MODE
 from lib.transactions import count, wait_until_settled
 
 JOBS = 8000
@@ -75,6 +77,22 @@ def test_a_drain_ends_although_jobs_keep_coming(sandbox):
                 assert str(error).startswith(("TRYAGAIN", "BUSY"))
     assert drained.result() >= JOBS
     assert JOBS + added - drained.result() == client.llen(a) == len(client.keys("job:*"))
+
+
+def test_an_automatic_move_gives_way_to_a_script_with_many_keys(sandbox):
+    """The slot of "b" leaves "one", which lends to the script."""
+    deployment = Deployment(sandbox, {"one": 1, "two": 1}, sentinels=1, use_ctl=True, tolerant=True, automatic_moves=True,
+                            server_options=CLUSTER_MODE).start(replicate=False)
+    client, source = deployment.proxy.retrying_client(), deployment.primary("one")
+
+    def waits_after_script():
+        client.eval("local keys = {} for i = 1, 3000 do keys[i] = 'job:' .. i end redis.call('del', unpack(keys))", 1, "a")
+        return "many undeclared keys" in source.info("cluster").get("migration_reason", "")
+
+    assert not waits_after_script()
+    deployment.sentinels[0].run("SENTINEL", "CROSSINGS", "crossing " + ",".join(str(slot_of(tag)) for tag in "badehilmp"))
+    wait_until(waits_after_script, "the move gives way")
+    wait_for_plan(deployment)
 
 
 def test_the_limit_of_keys_grows_with_the_queue(sandbox):
