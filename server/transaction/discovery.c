@@ -44,6 +44,7 @@ bool discovery_prepare_retry(struct link *line, struct txn_request *r, struct li
         fail_without_end(r);
     if (r->session == NULL) return false;
     if (!list_linked(&r->in_line)) list_append(line, &r->in_line);
+    buf_clear(&r->error);
     extend_deadline(r, run_us);
     if (work_extra_us(r->work)) request_extend_timeout(r, STAGES * locking_us(r, run_us));
     return true;
@@ -64,6 +65,21 @@ bool discovery_waits(struct link *line, struct txn_request *r) {
     if (io_now_us(r->parts->io) - r->begun_us < r->extra_us)
         extend_deadline(r, 0); /* the last turn may have been long */
     return false;
+}
+
+/* A request that was sent back itself reserves nothing, so two cannot keep each other out. */
+bool discovery_reserves(struct link *line, const struct txn_key *keys, size_t count) {
+    LIST_EACH(const struct txn_request, r, line, in_line) {
+        if (work_extra_us(r->work) == 0 || r->error.len) continue;
+        for (size_t i = 0; i < count; i++)
+            if (work_declares_key(r->work, keys[i])) return true;
+    }
+    return false;
+}
+
+void discovery_note_reserved(struct txn_request *r) {
+    int64_t earliest_us = r->begun_us + WAITING_US + ATTEMPT_US;
+    if (r->deadline_us < earliest_us) r->deadline_us = earliest_us;
 }
 
 /* The locks of a long request are so old that the next one would take them for stuck. */

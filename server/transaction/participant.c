@@ -17,6 +17,7 @@
 #include "server/pubsub/bundle.h"
 #include "server/transaction/admission.h"
 #include "server/transaction/batch_receipts.h"
+#include "server/transaction/discovery.h"
 #include "server/transaction/lock_queue.h"
 #include "server/transaction/safe.h"
 #include "server/transaction/traces.h"
@@ -326,6 +327,9 @@ static void on_prepare_turn(struct lock_request *request, enum lock_outcome outc
         answer_now(job, MESSAGE_RETRY, HANDOVER_ERROR);
     else if (watchers_saw_change(parts, job->watchers))
         answer_now(job, MESSAGE_CHANGED, "");
+    else if ((job->flags & PREPARE_WRITES) &&
+             discovery_reserves(job->participant->line, job->keys.keys, job->keys.count))
+        answer_now(job, MESSAGE_RETRY, DISCOVERY_RESERVED_ERROR);
     else if (!admission_owns_keys(parts->keyspace, &job->keys))
         answer_now(job, MESSAGE_RETRY, ADMISSION_MOVING_ERROR);
     else
@@ -594,8 +598,9 @@ void participant_abandon(struct participant *p) {
     }
 }
 
-void participant_init(struct participant *p, const struct transaction_parts *parts, struct links *links) {
-    *p = (struct participant){.parts = parts, .links = links};
+void participant_init(struct participant *p, const struct transaction_parts *parts, struct links *links,
+                      struct link *line) {
+    *p = (struct participant){.parts = parts, .links = links, .line = line};
     list_init(&p->jobs);
     map_init(&p->by_id, 0);
 }

@@ -9,13 +9,15 @@
 struct participant {
     const struct transaction_parts *parts;
     struct links *links;
+    struct link *line;   /* borrowed from this server's coordinator (discovery.h) */
     struct link jobs;    /* messages that are being handled; at most one for each transaction */
     struct map by_id;    /* the same */
     unsigned slicing;    /* how many of them lend or build values over several turns */
     int64_t inquired_us; /* when it last looked for old locks */
 };
 
-void participant_init(struct participant *p, const struct transaction_parts *parts, struct links *links);
+void participant_init(struct participant *p, const struct transaction_parts *parts, struct links *links,
+                      struct link *line);
 void participant_deinit(struct participant *p);
 
 void participant_prepare(struct participant *p, struct shard_peer *peer, const struct message *m);

@@ -188,10 +188,22 @@ static const char *check_homes(struct txn_request *r) {
     return NULL;
 }
 
+/* Many changes of the record give the map a new epoch, but leave the request's keys and shards as they are.
+ */
+static bool plan_fits_map(const struct txn_request *r, const struct slot_map *map, uint16_t own_shard) {
+    if (map->epoch == r->map_epoch) return true;
+    for (const struct request_shard *s = r->shards; s < r->shards + r->shard_count; s++) {
+        if (s->part == 0) continue;
+        unsigned shard = (unsigned)work_part(r->work, s->part)->shard;
+        if (shard >= map->shard_count || strcmp(map->shards[shard].name, s->link->group) != 0) return false;
+    }
+    return work_part(r->work, 0)->shard == own_shard && request_plan_holds(r);
+}
+
 const char *request_add_missed_keys(struct txn_request *r, struct links *links) {
     uint16_t own_shard;
     const struct slot_map *map = cluster_map(r->parts->cluster, &own_shard);
-    if (map->epoch != r->map_epoch) return CLUSTER_PARTED_ERROR;
+    if (!plan_fits_map(r, map, own_shard)) return CLUSTER_PARTED_ERROR;
     const char *error = work_add_missed_keys(r->work, &(struct work_map){map, shard_of_slot, own_shard});
     if (error) return error;
     add_parts(r, links, map);

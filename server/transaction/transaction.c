@@ -286,7 +286,7 @@ void transactions_start(struct transactions *t, const struct transaction_parts *
     t->links = (struct links){&t->parts, .on_message = on_link_message, .on_loss = on_link_loss, .owner = t};
     list_init(&t->links.all);
     coordinator_init(&t->coordinator, &t->parts, &t->links);
-    participant_init(&t->participant, &t->parts, &t->links);
+    participant_init(&t->participant, &t->parts, &t->links, &t->coordinator.line);
     handover_start(&t->handover, &t->parts);
     map_init(&t->connections, 0);
     io_timer_init(&t->tick, on_tick);

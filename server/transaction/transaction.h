@@ -40,7 +40,7 @@ struct transactions {
 void transactions_start(struct transactions *t, const struct transaction_parts *parts);
 void transactions_deinit(struct transactions *t);
 
-/* Whether a request with many discovered keys is under way here. A new slot map would make it start again. */
+/* Whether a request with many discovered keys is under way here. A move would make it start again. */
 bool transactions_have_many_keys(struct transactions *t);
 
 /* Answers VERB_COORDINATE, VERB_WATCHER and VERB_BUNDLES, or returns false. */

@@ -103,6 +103,11 @@ uint64_t work_script_group(const struct work *w) {
     return w->key_count ? hash_slice(&w->context->keyspace->secret, w->keys[0].id.name) | 1 : 1;
 }
 
+bool work_declares_key(const struct work *w, struct txn_key key) {
+    const struct work_key *known = work_find_key(w, key.db, key.name);
+    return known && !known->discovered;
+}
+
 /* The next run uses them in the same order, so it reads their memory in sequence. */
 static void list_missed_keys(struct work *w, struct txn_key *keys) {
     struct slice id;

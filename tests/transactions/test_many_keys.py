@@ -1,5 +1,6 @@
 """Scripts that use tens of thousands of undeclared keys, as when a job queue is drained."""
 import concurrent.futures
+import itertools
 
 import pytest
 import redis
@@ -77,6 +78,29 @@ def test_a_drain_ends_although_jobs_keep_coming(sandbox):
                 assert str(error).startswith(("TRYAGAIN", "BUSY"))
     assert drained.result() >= JOBS
     assert JOBS + added - drained.result() == client.llen(a) == len(client.keys("job:*"))
+
+
+def test_jobs_from_another_coordinator_do_not_starve_a_drain(sandbox):
+    deployment, (a, _, c) = start(sandbox)
+    client, ids = deployment.proxy.client(), itertools.count(JOBS)
+
+    def add_until(drained):
+        while not drained.done():
+            try:
+                client.pipeline().lpush(a, next(ids)).incr(c).execute()
+            except redis.ResponseError as error:
+                assert "TRYAGAIN" in str(error) or "BUSY" in str(error)
+
+    def takes_few_runs():
+        fill(client, a)
+        before = count(deployment.primary("a"), "transaction_retries")
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            drained = pool.submit(deployment.proxy.client().eval, DRAIN + "return deleted", 1, a)
+            add_until(drained)
+        assert drained.result() == JOBS
+        return count(deployment.primary("a"), "transaction_retries") - before <= 6
+
+    assert any(takes_few_runs() for _ in range(5))
 
 
 def test_an_automatic_move_gives_way_to_a_script_with_many_keys(sandbox):
