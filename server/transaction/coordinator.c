@@ -459,13 +459,13 @@ static void prepare_next(struct batch *b) {
     buf_deinit(&body);
 }
 
-static void take_retry(struct batch *b, struct slice error) {
+static void take_retry(struct batch *b, const struct message *m) {
     BATCH_FOR_REQUESTS(r, b) {
-        if (!slice_eq(error, SLICE(DISCOVERY_RESERVED_ERROR))) break;
+        if (m->epoch != MESSAGE_EPOCH_RESERVED) break;
         r->alone = true; /* the others may not use that key */
         discovery_note_reserved(r);
     }
-    abort_and_retry(b, error);
+    abort_and_retry(b, m->body);
 }
 
 static void take_refusal(struct batch *b, struct slice error) {
@@ -512,7 +512,7 @@ static void take_vote(struct batch *b, const struct message *m) {
         prepare_next(b);
         break;
     case MESSAGE_CONDITIONS: batch_take_conditions(b, b->voted, m->body); break;
-    case MESSAGE_RETRY: take_retry(b, m->body); break;
+    case MESSAGE_RETRY: take_retry(b, m); break;
     case MESSAGE_CHANGED: abort_because_watch_failed(b); break;
     case MESSAGE_REFUSED: take_refusal(b, m->body); break;
     default: break;

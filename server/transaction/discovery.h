@@ -10,9 +10,6 @@
 
 #include "server/transaction/request.h"
 
-#define DISCOVERY_RESERVED_ERROR                                                                             \
-    "TRYAGAIN A key is reserved for a script with many keys. Nothing was executed"
-
 /* `line` is the coordinator's list of the requests that take turns. */
 
 /* After an attempt whose run took `run_us` and was undone. Prepares the next one, or answers the request and
@@ -23,7 +20,7 @@ bool discovery_waits(struct link *line, struct txn_request *r);
 /* Whether a request with many keys has declared one of these. Other coordinators' requests are not in the
  * line, so they must not write it meanwhile: each new job would cost another attempt. */
 bool discovery_reserves(struct link *line, const struct txn_key *keys, size_t count);
-/* Gives a request that got DISCOVERY_RESERVED_ERROR as much time as one in the line has. */
+/* Gives a request that has met a reserved key as much time as one in the line has. */
 void discovery_note_reserved(struct txn_request *r);
 /* Ends its turn, now or with the request. */
 void discovery_note_executed(struct txn_request *r);

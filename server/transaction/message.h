@@ -51,6 +51,9 @@ enum message_type {
     MESSAGE_PIECE = 'S',
 };
 
+/* The epoch of a RETRY whose cause is a reserved key (discovery.h). Older servers ignore it. */
+#define MESSAGE_EPOCH_RESERVED UINT32_MAX
+
 #define MESSAGE_PIECE_BYTES ((size_t)256 << 10) /* well below the least proto-max-bulk-len */
 /* The reply to a command without messages, from a server that takes pieces. Older ones reply OK. */
 #define MESSAGE_GREETING "PIECES"

@@ -161,6 +161,14 @@ static void answer_now(struct job *job, enum message_type type, const char *erro
     job_destroy(job);
 }
 
+static void answer_reserved(struct job *job) {
+    struct slice error =
+        SLICE("TRYAGAIN A key is reserved for a script with many keys. Nothing was executed");
+    if (job->peer)
+        peer_send(job->peer, &(struct message){MESSAGE_RETRY, MESSAGE_EPOCH_RESERVED, job->id, error});
+    job_destroy(job);
+}
+
 static void on_safe(struct safe_wait *wait, bool safe) {
     struct job *job = LIST_OWNER(wait, struct job, safe);
     if (safe) bundle_end(job->participant->parts->pubsub, &job->bundle);
@@ -329,7 +337,7 @@ static void on_prepare_turn(struct lock_request *request, enum lock_outcome outc
         answer_now(job, MESSAGE_CHANGED, "");
     else if ((job->flags & PREPARE_WRITES) &&
              discovery_reserves(job->participant->line, job->keys.keys, job->keys.count))
-        answer_now(job, MESSAGE_RETRY, DISCOVERY_RESERVED_ERROR);
+        answer_reserved(job);
     else if (!admission_owns_keys(parts->keyspace, &job->keys))
         answer_now(job, MESSAGE_RETRY, ADMISSION_MOVING_ERROR);
     else
