@@ -20,9 +20,9 @@ def test_a_runaway_script_is_killed(sandbox, kind):
     runner, operator, server = deployment.proxy.connect(), deployment.proxy.connect(), deployment.primary("c").connect()
     runner.run("FUNCTION", "LOAD", "#!lua name=l\nredis.register_function('loop', function() %s end)" % LOOP)
     operator.run("CONFIG", "SET", "health-check-timeout", 200)
-    assert "NOTBUSY" in reply(operator, kind, "KILL")
     runner.socket.sendall(encode(["EVAL", LOOP, 1, key] if kind == "SCRIPT" else ["FCALL", "loop", 1, key]))
     wait_until(lambda: "BUSY" in reply(server, "PING") and "is left out" in deployment.proxy.log(), "the proxy gives the shard up")
     assert reply(operator, "FUNCTION" if kind == "SCRIPT" else "SCRIPT", "KILL").startswith("BUSY")
     assert reply(operator, kind, "KILL") == "OK"
     wait_until(lambda: reply(operator, "SET", key, 1) == "OK", "the shard serves again")
+    assert "NOTBUSY" in reply(operator, kind, "KILL")
