@@ -61,7 +61,8 @@ struct file_names server_file_names(const struct server *s) {
 bool server_has_shared(const struct server *s, enum shared_kind kind, struct slice name) {
     const struct shared_value *shared = &s->shared.value;
     for (size_t i = 0; i < shared->count; i++)
-        if (shared->entries[i]->kind == kind && slice_eq(shared->entries[i]->name, name)) return true;
+        if (shared->entries[i]->kind == kind && slice_eq(shared->entries[i]->name, name))
+            return !shared_is_withdrawal(shared->entries[i]);
     return false;
 }
 

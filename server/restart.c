@@ -60,7 +60,7 @@ static void add_overridden(struct server *s, struct restart_check *check) {
             acl_describe_user(s->acl, e->name, &now);
         else
             conf_print(s->conf, e->name.ptr, &now);
-        if (e->applied && !slice_eq(buf_slice(&now), e->text))
+        if (e->applied && !shared_is_withdrawal(e) && !slice_eq(buf_slice(&now), e->text))
             restart_check_add_loss(check, kind_of(e), e->name);
     }
     buf_deinit(&now);

@@ -1,6 +1,5 @@
 /* A group borrows only while all its servers are on one machine. */
 #include "ctl/apply/loans.h"
-#include "common/conf/conf_managed.h"
 #include "common/metrics/info_text.h"
 
 #define BEGIN_MS      15000     /* well above MARK_SECONDS of server/lending */
@@ -29,14 +28,12 @@ static bool has_machine_limit(const struct apply *a) {
 static enum loan_verdict judge_machine(const struct apply *a, int machine, struct slice info,
                                        int64_t share_bytes) {
     const struct layout *l = &a->layout;
-    int64_t backlog = a->d->replicas ? info_text_int(info, "repl_backlog_size") : 0, total = 0, added = 0;
+    int64_t backlog = info_text_int(info, "repl_backlog_size"), total = 0, added = 0;
     for (unsigned group = 0; group < l->group_count; group++) {
         if (!will_lend(l, group, machine)) continue;
         total += share_bytes;
         if (l->groups[group].state == LAYOUT_JOINS)
             added += info_text_int(info, "used_memory_startup") + TABLE_BYTES + backlog;
-        else if (!info_text_int(info, "repl_backlog_active"))
-            added += backlog;
     }
     int64_t reserve = info_text_is(info, "maxmemory_policy", "noeviction") ? 0 : total / RESERVE_PARTS;
     bool gains = total - added >= info_text_int(info, "machine_maxmemory");
@@ -73,7 +70,7 @@ void loans_plan_withdrawal(struct apply *a, const struct layout_process *p, int6
         plan_add(a, STAGE_SHARED_OPTIONS, withdraw,
                  "Withdraw the maxmemory that was set for all servers, because it overrides 'memory'.");
     step->process = p;
-    words_add(&step->words, "GUARD", "SHARE", "CONFIG", "SET", "maxmemory", CONF_NOT_SHARED, NULL);
+    words_add(&step->words, "GUARD", "SHARE", "CONFIG", "UNSET", "maxmemory", NULL);
 }
 
 /* Whether all servers of the group can lend on this machine. Sets *is_late if one does not yet. */

@@ -1,6 +1,6 @@
 /* GUARD SHARE and GUARD SYNC.
  *
- *      GUARD SHARE ACL SETUSER … | ACL DELUSER … | CONFIG SET …
+ *      GUARD SHARE ACL SETUSER … | ACL DELUSER … | CONFIG SET … | CONFIG UNSET maxmemory
  *          Runs the command and shares its result. The reply is the command's own, or one of these errors:
  *          NOTSHARED   this deployment or these options are not shared; send the plain command instead
  *          LOGIN       the option holds a clear-text password, which is never shared
@@ -14,6 +14,7 @@
  * Neither gives a user more than it has: each needs the rights for the plain commands that it stands for. */
 #include "commands/command_ids.h"
 #include "common/base/num.h"
+#include "common/conf/conf_managed.h"
 #include "server/acl/shared_users.h"
 #include "server/shared/options.h"
 #include "server/shared/shared_int.h"
@@ -120,9 +121,9 @@ static void add_entry(struct shared *sh, const struct call *change, enum shared_
 /* Returns false if the change has failed. Its reply is written either way. */
 static bool run_change(struct shared *sh, struct call *change) {
     uint16_t id = change->spec->id;
-    if (id == CMD_CONFIG_SET && change->argc == 4 && shared_is_withdrawal(change->argv[2], change->argv[3])) {
-        shared_value_change(&sh->value, SHARED_OPTION, change->argv[2], change->argv[3], stamp_clock_ms(sh),
-                            rng_next(&change->keyspace->rng));
+    if (slice_is(change->argv[1], "unset")) {
+        shared_value_change(&sh->value, SHARED_OPTION, SLICE("maxmemory"), SLICE(CONF_NOT_SHARED),
+                            stamp_clock_ms(sh), rng_next(&change->keyspace->rng));
         resp_ok(change->reply);
         return true;
     }
@@ -142,7 +143,10 @@ static const struct command_spec *carried_command(const struct call *call) {
     const struct slice *words = call->argv + 2;
     if (slice_is(words[0], "acl") && slice_is(words[1], "setuser")) return command_by_id(CMD_ACL_SETUSER);
     if (slice_is(words[0], "acl") && slice_is(words[1], "deluser")) return command_by_id(CMD_ACL_DELUSER);
-    return slice_is(words[0], "config") && slice_is(words[1], "set") ? command_by_id(CMD_CONFIG_SET) : NULL;
+    bool unsets = call->argc == 5 && slice_is(words[1], "unset") && slice_is(words[2], "maxmemory");
+    return slice_is(words[0], "config") && (slice_is(words[1], "set") || unsets)
+               ? command_by_id(CMD_CONFIG_SET)
+               : NULL;
 }
 
 static void cmd_guard_share(struct call *call) {

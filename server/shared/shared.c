@@ -18,13 +18,13 @@ static bool is_shared_option(const struct shared *sh, const struct shared_entry 
     return option && option_scope_of(option) == OPTION_SHARED;
 }
 
-bool shared_is_withdrawal(struct slice name, struct slice text) {
-    return slice_eq(name, SLICE("maxmemory")) && slice_eq(text, SLICE(CONF_NOT_SHARED));
+bool shared_is_withdrawal(const struct shared_entry *e) {
+    return slice_eq(e->name, SLICE("maxmemory")) && slice_eq(e->text, SLICE(CONF_NOT_SHARED));
 }
 
 static bool set_option(struct shared *sh, const struct shared_entry *e) {
     struct resp_writer reply;
-    if (shared_is_withdrawal(e->name, e->text)) return true;
+    if (shared_is_withdrawal(e)) return true;
     if (!is_shared_option(sh, e)) return false;
     resp_writer_init(&reply, sh->parts.pool);
     conf_set(sh->parts.conf, (struct slice[]){e->name, e->text}, 2,
@@ -53,7 +53,7 @@ const struct shared_entry *shared_differing_option(const struct shared *sh) {
     struct buf now = {0};
     for (size_t i = 0; !found && i < sh->value.count && sh->value.entries[i]->kind == SHARED_OPTION; i++) {
         const struct shared_entry *e = sh->value.entries[i];
-        if (shared_is_withdrawal(e->name, e->text)) continue;
+        if (shared_is_withdrawal(e)) continue;
         buf_clear(&now);
         if (!is_shared_option(sh, e) || !conf_print(sh->parts.conf, e->name.ptr, &now) ||
             !slice_eq(buf_slice(&now), e->text))
@@ -125,7 +125,7 @@ static void assign_options(struct shared *sh) {
     for (size_t i = 0; i < sh->value.count; i++) {
         struct shared_entry *e = sh->value.entries[i];
         struct conf_error err = {"this release does not share it"};
-        if (e->kind != SHARED_OPTION || shared_is_withdrawal(e->name, e->text)) continue;
+        if (e->kind != SHARED_OPTION || shared_is_withdrawal(e)) continue;
         e->applied = is_shared_option(sh, e) && conf_assign(sh->parts.conf, e->name.ptr, e->text.ptr, &err);
         if (!e->applied)
             log_warning(sh->parts.log, "The shared option '%s' cannot be set: %s", e->name.ptr, err.text);

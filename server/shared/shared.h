@@ -54,6 +54,8 @@ void shared_start(struct shared *sh, struct exec *exec);
 /* Writes the file to the new folder after CONFIG SET dir. */
 void shared_follow_dir(struct shared *sh);
 void shared_deinit(struct shared *sh);
+/* Whether the entry says that its option is no longer shared. */
+bool shared_is_withdrawal(const struct shared_entry *e);
 
 /* GUARD SHARE and GUARD SYNC. Their module is the struct shared. */
 extern const struct command_binding shared_bindings[];

@@ -16,7 +16,5 @@ const struct shared_entry *shared_differing_option(const struct shared *sh);
 /* Blocks the session. It gets `reply` (taken) once the change has reached the other members. */
 void shared_waiters_add(struct shared *sh, struct call *call, struct buf *reply);
 void shared_waiters_answer(struct shared *sh);
-/* Whether this entry of an option says that it is no longer shared. */
-bool shared_is_withdrawal(struct slice name, struct slice text);
 
 #endif

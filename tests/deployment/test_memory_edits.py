@@ -43,6 +43,8 @@ def test_a_shared_maxmemory_does_not_come_back(sandbox):
     machine.ctl("down")
     assert is_ready(machine.up())
     assert [info["maxmemory"] for info in infos(machine)] == [TOTAL // 2] * 4
+    edit(d, options={**d.settings["options"], "databases": 20})
+    machine.ctl("--yes", "apply", "--force")
 
 
 def spread(machine, count):
