@@ -7,6 +7,7 @@
 
 #define LOOKUP_US  1000000  /* after this long, a slow DNS lookup falls back to the last address */
 #define DEMOTED_US 300000   /* how long a replaced primary may take to reply */
+#define HELD_US    1000000  /* and at least so long after the request: a handover has not proved it silent */
 #define UNUSED_US  60000000 /* a connection logged in as a user is closed when idle this long */
 #define SPARE_US   10000000 /* and so is a coordinating or side connection */
 #define STALLED_US 500000   /* fresh reads leave a replica that is silent for this long */
@@ -27,7 +28,8 @@ static bool is_given_up(const struct upstream *u, const struct request *r, int64
         DEMOTED_US + 2 * u->round_trip_us; /* a new connection shows whether it has stepped down */
     if (!u->demoted_us || r->sent_us > u->demoted_us || now_us - u->demoted_us <= allowed_us) return false;
     int64_t waited_us = now_us - (is_blocking(r) ? u->demoted_us : r->sent_us);
-    return !u->identity.stepped_down || waited_us > (int64_t)u->thread->conf->request_timeout_ms * 1000;
+    if (!u->identity.stepped_down) return now_us - r->sent_us > HELD_US;
+    return waited_us > (int64_t)u->thread->conf->request_timeout_ms * 1000;
 }
 
 /* The primary can answer a fresh read in time. */
