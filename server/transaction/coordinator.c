@@ -20,6 +20,7 @@
 #include "server/keyspace/request/unit.h"
 #include "server/transaction/batch_receipts.h"
 #include "server/transaction/discovery.h"
+#include "server/transaction/reservation.h"
 
 #define BATCH_REQUESTS_MAX 128
 #define SEARCHED_MAX       256     /* of the latest batches, for one with the same participants */
@@ -162,6 +163,14 @@ static void abort_and_fail(struct batch *b, struct slice error) {
     }
     BATCH_FOR_REQUESTS(r, b) r->alone = true;
     abort_and_retry(b, error);
+}
+
+static void abort_for_reserved_key(struct batch *b) {
+    BATCH_FOR_REQUESTS(r, b) {
+        r->alone = true; /* the others may not use that key */
+        discovery_note_reserved(r);
+    }
+    abort_and_retry(b, SLICE(RESERVED_ERROR));
 }
 
 /* A request with watches is alone in its batch. */
@@ -348,6 +357,8 @@ static bool admit(struct batch *b) {
         abort_and_retry(b, SLICE(HANDOVER_ERROR));
     else if (watchers_saw_change(parts, buf_slice(&first_request(b)->watchers)))
         abort_because_watch_failed(b);
+    else if (!b->read_only && reservation_covers(parts->reservation, &b->own_keys, now_us(b->coordinator)))
+        abort_for_reserved_key(b);
     else if (parts->guard->group->slots == 0 || !admission_owns_keys(parts->keyspace, &b->own_keys) ||
              (work_searches(first_request(b)->work) &&
               !admission_may_search(parts, first_request(b)->map_epoch)))
@@ -460,12 +471,10 @@ static void prepare_next(struct batch *b) {
 }
 
 static void take_retry(struct batch *b, const struct message *m) {
-    BATCH_FOR_REQUESTS(r, b) {
-        if (m->epoch != MESSAGE_EPOCH_RESERVED) break;
-        r->alone = true; /* the others may not use that key */
-        discovery_note_reserved(r);
-    }
-    abort_and_retry(b, m->body);
+    if (m->epoch == MESSAGE_EPOCH_RESERVED)
+        abort_for_reserved_key(b);
+    else
+        abort_and_retry(b, m->body);
 }
 
 static void take_refusal(struct batch *b, struct slice error) {

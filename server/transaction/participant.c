@@ -162,8 +162,7 @@ static void answer_now(struct job *job, enum message_type type, const char *erro
 }
 
 static void answer_reserved(struct job *job) {
-    struct slice error =
-        SLICE("TRYAGAIN A key is reserved for a script with many keys. Nothing was executed");
+    struct slice error = SLICE(RESERVED_ERROR);
     if (job->peer)
         peer_send(job->peer, &(struct message){MESSAGE_RETRY, MESSAGE_EPOCH_RESERVED, job->id, error});
     job_destroy(job);
@@ -236,6 +235,7 @@ static void drop_questions(struct participant *p, struct slice id) {
 }
 
 void participant_abort(struct participant *p, struct slice id) {
+    reservation_note_abort(&p->reservation, id, io_now_us(p->parts->io));
     drop_questions(p, id);
     struct job *job = map_get(&p->by_id, id);
     if (job && is_preparing(job))
@@ -314,10 +314,18 @@ static void lock_and_lend(struct job *job) {
              job->keys.keys, job->keys.count, job->flags & PREPARE_WRITES);
     unit_end(parts->keyspace, NULL);
     parts->stats->prepared++;
+    if (job->flags & PREPARE_RESERVES) reservation_note_lock(parts->reservation, job->id, &job->keys);
     job->watched_deadline_ms = watched_deadline_ms(parts, job->watchers);
     set_stage(job, LENDING);
     struct budget budget = budget_for(parts->measured, TRANSACTION_WORK_US);
     lend(job, &budget);
+}
+
+static bool needs_reserved_key(const struct job *job) {
+    const struct participant *p = job->participant;
+    return discovery_reserves(p->line, job->keys.keys, job->keys.count) ||
+           (!(job->flags & PREPARE_RESERVES) &&
+            reservation_covers(&p->reservation, &job->keys, io_now_us(p->parts->io)));
 }
 
 /* Watches are checked after the gates, which may evict a watched key. */
@@ -335,8 +343,7 @@ static void on_prepare_turn(struct lock_request *request, enum lock_outcome outc
         answer_now(job, MESSAGE_RETRY, HANDOVER_ERROR);
     else if (watchers_saw_change(parts, job->watchers))
         answer_now(job, MESSAGE_CHANGED, "");
-    else if ((job->flags & PREPARE_WRITES) &&
-             discovery_reserves(job->participant->line, job->keys.keys, job->keys.count))
+    else if ((job->flags & PREPARE_WRITES) && needs_reserved_key(job))
         answer_reserved(job);
     else if (!admission_owns_keys(parts->keyspace, &job->keys))
         answer_now(job, MESSAGE_RETRY, ADMISSION_MOVING_ERROR);
@@ -616,4 +623,5 @@ void participant_init(struct participant *p, const struct transaction_parts *par
 void participant_deinit(struct participant *p) {
     participant_abandon(p);
     map_deinit(&p->by_id);
+    reservation_deinit(&p->reservation);
 }

@@ -5,11 +5,13 @@
 #include "common/base/map.h"
 #include "server/transaction/links.h"
 #include "server/transaction/peers.h"
+#include "server/transaction/reservation.h"
 
 struct participant {
     const struct transaction_parts *parts;
     struct links *links;
-    struct link *line;   /* borrowed from this server's coordinator (discovery.h) */
+    struct link *line; /* borrowed from this server's coordinator (discovery.h) */
+    struct reservation reservation;
     struct link jobs;    /* messages that are being handled; at most one for each transaction */
     struct map by_id;    /* the same */
     unsigned slicing;    /* how many of them lend or build values over several turns */

@@ -61,6 +61,7 @@ struct transaction_parts {
     struct work_context *work;
     struct transaction_stats *stats;
     struct traces *traces;
+    struct reservation *reservation;
     const uint64_t *bytes_max; /* transaction-max-bytes */
     enum transaction_service service;
 };

@@ -287,6 +287,7 @@ void transactions_start(struct transactions *t, const struct transaction_parts *
     list_init(&t->links.all);
     coordinator_init(&t->coordinator, &t->parts, &t->links);
     participant_init(&t->participant, &t->parts, &t->links, &t->coordinator.line);
+    t->parts.reservation = &t->participant.reservation;
     handover_start(&t->handover, &t->parts);
     map_init(&t->connections, 0);
     io_timer_init(&t->tick, on_tick);

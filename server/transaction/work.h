@@ -161,6 +161,8 @@ bool work_missed_keys(const struct work *w);
 const char *work_add_missed_keys(struct work *w, const struct work_map *map);
 /* The same for all works with one first key whose scripts may miss keys; 0 for other works. */
 uint64_t work_script_group(const struct work *w);
+/* Whether many keys were discovered, and this part begins with the first declared one. */
+bool work_reserves_at(const struct work *w, const struct work_part *part);
 bool work_declares_key(const struct work *w, struct txn_key key);
 /* The time that locking, a round or applying may take beyond the usual limit. It is 0 unless many keys were
  * discovered. */

@@ -103,6 +103,10 @@ uint64_t work_script_group(const struct work *w) {
     return w->key_count ? hash_slice(&w->context->keyspace->secret, w->keys[0].id.name) | 1 : 1;
 }
 
+bool work_reserves_at(const struct work *w, const struct work_part *part) {
+    return work_extra_us(w) && !w->keys[0].discovered && part == &w->shards[w->keys[0].part].part;
+}
+
 bool work_declares_key(const struct work *w, struct txn_key key) {
     const struct work_key *known = work_find_key(w, key.db, key.name);
     return known && !known->discovered;

@@ -80,25 +80,28 @@ def test_a_drain_ends_although_jobs_keep_coming(sandbox):
     assert JOBS + added - drained.result() == client.llen(a) == len(client.keys("job:*"))
 
 
-def test_jobs_from_another_coordinator_do_not_starve_a_drain(sandbox):
-    deployment, (a, _, c) = start(sandbox)
+@pytest.mark.parametrize("queue, producer, drainer", ["aca", "abc", "bac"])
+def test_jobs_from_another_coordinator_do_not_starve_a_drain(sandbox, queue, producer, drainer):
+    """Each request uses the queue's shard and one of its own. The last of the two coordinates it."""
+    deployment, keys = start(sandbox)
+    a, b, c = (keys["abc".index(shard)] for shard in (queue, producer, drainer))
     client, ids = deployment.proxy.client(), itertools.count(JOBS)
 
     def add_until(drained):
         while not drained.done():
             try:
-                client.pipeline().lpush(a, next(ids)).incr(c).execute()
+                client.pipeline().lpush(a, next(ids)).incr(b).execute()
             except redis.ResponseError as error:
                 assert "TRYAGAIN" in str(error) or "BUSY" in str(error)
 
     def takes_few_runs():
         fill(client, a)
-        before = count(deployment.primary("a"), "transaction_retries")
+        before = count(deployment.primary(drainer), "transaction_retries")
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
-            drained = pool.submit(deployment.proxy.client().eval, DRAIN + "return deleted", 1, a)
+            drained = pool.submit(deployment.proxy.client().eval, DRAIN + "return deleted", 2, a, c)
             add_until(drained)
         assert drained.result() == JOBS
-        return count(deployment.primary("a"), "transaction_retries") - before <= 6
+        return count(deployment.primary(drainer), "transaction_retries") - before <= 6
 
     assert any(takes_few_runs() for _ in range(5))
 
