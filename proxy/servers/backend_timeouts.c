@@ -28,8 +28,9 @@ static bool is_given_up(const struct upstream *u, const struct request *r, int64
         DEMOTED_US + 2 * u->round_trip_us; /* a new connection shows whether it has stepped down */
     if (!u->demoted_us || r->sent_us > u->demoted_us || now_us - u->demoted_us <= allowed_us) return false;
     int64_t waited_us = now_us - (is_blocking(r) ? u->demoted_us : r->sent_us);
-    if (!u->identity.stepped_down) return now_us - r->sent_us > HELD_US;
-    return waited_us > (int64_t)u->thread->conf->request_timeout_ms * 1000;
+    int64_t timeout_us = (int64_t)u->thread->conf->request_timeout_ms * 1000;
+    if (u->identity.stepped_down) return waited_us > timeout_us;
+    return now_us - r->sent_us > (timeout_us / 2 < HELD_US ? timeout_us / 2 : HELD_US);
 }
 
 /* The primary can answer a fresh read in time. */
