@@ -100,7 +100,7 @@ void batch_put_prepare(const struct batch *b, size_t shard, struct buf *body) {
     FOR_WORKS(r, b) {
         const struct work_part *part = part_at(r, shard);
         if (part == NULL) continue;
-        if (keys.len == 0 && work_reserves_at(r->work, part)) flags |= PREPARE_RESERVES;
+        if (work_reserves_at(r->work, part)) flags |= PREPARE_RESERVES;
         key_fields_put(&keys, part->keys, part->key_count);
         if ((part->command_flags & COMMAND_DENYOOM) || part->may_need_memory) flags |= PREPARE_NEEDS_MEMORY;
     }

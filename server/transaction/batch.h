@@ -47,6 +47,7 @@ struct batch {
     struct link requests; /* owned; none once they are answered, or if the batch was recovered */
     size_t request_count;
     bool read_only, open;     /* open: further requests may join while it is forming */
+    bool is_repeated;         /* at once after its abort, with more keys */
     bool pops;                /* its requests are equal pops, and the work of the first one stands for all */
     bool slicing, loaded;     /* work_step is under way, or done, for its only work */
     enum link_span link_span; /* the widest in the votes */

@@ -138,7 +138,7 @@ static void end(struct batch *b) {
 static void abort_batch(struct batch *b) {
     must(may_abort(b) && !has_commit_record(b));
     for (size_t i = 0; b->stage != BATCH_FORMING && i < b->shard_count && i <= b->voted; i++)
-        if (!b->shards[i].confirmed) send_to(b, i, MESSAGE_ABORT, SLICE(""));
+        if (!b->shards[i].confirmed) send_to(b, i, MESSAGE_ABORT, slice_of(b->is_repeated ? "1" : ""));
     end(b);
 }
 
@@ -300,6 +300,7 @@ static void retry_undone(struct batch *b, int64_t run_us) {
     struct txn_request *r = first_request(b);
     bool goes_on = discovery_prepare_retry(&c->line, r, c->links, run_us);
     if (goes_on) list_remove(&r->link);
+    b->is_repeated = goes_on;
     set_stage(b, BATCH_QUEUED);
     abort_batch(b);
     if (!goes_on) return;
@@ -346,6 +347,12 @@ static bool needs_own_memory(const struct batch *b) {
     return false;
 }
 
+static bool needs_reserved_key(const struct batch *b) {
+    return reservation_covers(b->parts->reservation, &b->own_keys, now_us(b->coordinator)) ||
+           (!list_linked(&first_request(b)->in_line) &&
+            discovery_reserves(&b->coordinator->line, b->own_keys.keys, b->own_keys.count));
+}
+
 /* Returns false if the batch has ended. A group without slots is missing from the records of the others, so
  * their inquiries could not reach it. */
 static bool admit(struct batch *b) {
@@ -357,7 +364,7 @@ static bool admit(struct batch *b) {
         abort_and_retry(b, SLICE(HANDOVER_ERROR));
     else if (watchers_saw_change(parts, buf_slice(&first_request(b)->watchers)))
         abort_because_watch_failed(b);
-    else if (!b->read_only && reservation_covers(parts->reservation, &b->own_keys, now_us(b->coordinator)))
+    else if (!b->read_only && !b->loaded && needs_reserved_key(b))
         abort_for_reserved_key(b);
     else if (parts->guard->group->slots == 0 || !admission_owns_keys(parts->keyspace, &b->own_keys) ||
              (work_searches(first_request(b)->work) &&

@@ -17,8 +17,8 @@
 bool discovery_prepare_retry(struct link *line, struct txn_request *r, struct links *links, int64_t run_us);
 /* Whether an earlier request has the turn. */
 bool discovery_waits(struct link *line, struct txn_request *r);
-/* Whether a request with many keys has declared one of these. Other coordinators' requests are not in the
- * line, so they must not write it meanwhile: each new job would cost another attempt. */
+/* Whether a request with many keys has declared one of these. Requests that are not in the
+ * line must not write it meanwhile: each new job would cost another attempt. */
 bool discovery_reserves(struct link *line, const struct txn_key *keys, size_t count);
 /* Gives a request that has met a reserved key as much time as one in the line has. */
 void discovery_note_reserved(struct txn_request *r);

@@ -37,7 +37,7 @@ enum message_type {
     MESSAGE_COMMIT = 'C',  /* epoch: the vote's; body: the writes of each request, then any trace */
     MESSAGE_APPLIED = 'D', /* body: the replies for each request */
     MESSAGE_UNKNOWN = 'U', /* it has no lock, or no longer; body: as for APPLIED, if it kept that */
-    MESSAGE_ABORT = 'A',
+    MESSAGE_ABORT = 'A',   /* body: not empty if an attempt with more keys follows; older servers ignore it */
     MESSAGE_INQUIRE = 'Q',
     MESSAGE_AUDIT = 'a', /* belongs to no transaction (audit.h), and is answered by the next */
     MESSAGE_TALLIES =

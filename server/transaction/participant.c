@@ -235,7 +235,6 @@ static void drop_questions(struct participant *p, struct slice id) {
 }
 
 void participant_abort(struct participant *p, struct slice id) {
-    reservation_note_abort(&p->reservation, id, io_now_us(p->parts->io));
     drop_questions(p, id);
     struct job *job = map_get(&p->by_id, id);
     if (job && is_preparing(job))
@@ -314,7 +313,8 @@ static void lock_and_lend(struct job *job) {
              job->keys.keys, job->keys.count, job->flags & PREPARE_WRITES);
     unit_end(parts->keyspace, NULL);
     parts->stats->prepared++;
-    if (job->flags & PREPARE_RESERVES) reservation_note_lock(parts->reservation, job->id, &job->keys);
+    if (job->flags & PREPARE_RESERVES)
+        reservation_note_lock(&job->participant->reservation, job->id, &job->keys);
     job->watched_deadline_ms = watched_deadline_ms(parts, job->watchers);
     set_stage(job, LENDING);
     struct budget budget = budget_for(parts->measured, TRANSACTION_WORK_US);

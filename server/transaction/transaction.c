@@ -146,7 +146,10 @@ static void on_peer_message(void *owner, struct shard_peer *peer, const struct m
     case MESSAGE_QUESTIONS: participant_answer(&t->participant, peer, m); break;
     case MESSAGE_BUNDLE: participant_note_bundle(peer, m); break;
     case MESSAGE_COMMIT: take_commit(t, peer, m); break;
-    case MESSAGE_ABORT: take_abort(t, m->id); break;
+    case MESSAGE_ABORT:
+        if (m->body.len) reservation_note_abort(t->parts.reservation, m->id, io_now_us(t->parts.io));
+        take_abort(t, m->id);
+        break;
     case MESSAGE_INQUIRE: coordinator_take_inquiry(&t->coordinator, peer, m->id); break;
     case MESSAGE_AUDIT: audit_take_question(&t->audit, peer); break;
     case MESSAGE_FIND_SCRIPTS: script_search_answer(&t->script_search, peer, m); break;

@@ -80,7 +80,7 @@ def test_a_drain_ends_although_jobs_keep_coming(sandbox):
     assert JOBS + added - drained.result() == client.llen(a) == len(client.keys("job:*"))
 
 
-@pytest.mark.parametrize("queue, producer, drainer", ["aca", "abc", "bac"])
+@pytest.mark.parametrize("queue, producer, drainer", ["aca", "abc", "bac", "cac"])
 def test_jobs_from_another_coordinator_do_not_starve_a_drain(sandbox, queue, producer, drainer):
     """Each request uses the queue's shard and one of its own. The last of the two coordinates it."""
     deployment, keys = start(sandbox)
@@ -96,12 +96,12 @@ def test_jobs_from_another_coordinator_do_not_starve_a_drain(sandbox, queue, pro
 
     def takes_few_runs():
         fill(client, a)
-        before = count(deployment.primary(drainer), "transaction_retries")
+        deployment.primary(drainer).run("CONFIG", "RESETSTAT")
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
-            drained = pool.submit(deployment.proxy.client().eval, DRAIN + "return deleted", 2, a, c)
+            drained = pool.submit(deployment.proxy.client().eval, "redis.call('echo', 'a run') " + DRAIN + "return deleted", 2, a, c)
             add_until(drained)
         assert drained.result() == JOBS
-        return count(deployment.primary(drainer), "transaction_retries") - before <= 6
+        return deployment.primary(drainer).client().info("commandstats")["cmdstat_echo"]["calls"] <= 12
 
     assert any(takes_few_runs() for _ in range(5))
 
