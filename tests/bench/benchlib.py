@@ -272,7 +272,7 @@ def load(server, commands, core=None, **options):
         commands = [commands]
     arguments = [LOAD_BINARY]
     if server is not None:
-        arguments += ["--port", str(server.port), "--pid", str(server.pid)]
+        arguments += ["--port", str(server.port), *("--pid=%d" % pid for pid in getattr(server, "pids", None) or [server.pid])]
     for command in commands:
         arguments += ["--command", command]
     for name, value in options.items():

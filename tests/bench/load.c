@@ -35,7 +35,7 @@
 #include <sys/time.h>
 #include <unistd.h>
 
-enum { COMMANDS_MAX = 64, DELIVERIES_AHEAD_MAX = 200000 };
+enum { COMMANDS_MAX = 64, PIDS_MAX = 256, DELIVERIES_AHEAD_MAX = 200000 };
 
 struct options {
     const char *host, *name, *channel, *login;
@@ -46,7 +46,8 @@ struct options {
     enum net_engine engine;
     bool pairs, sends, tls, hold, scheduled, at_rest;
     uint16_t port;
-    pid_t pid;
+    pid_t pids[PIDS_MAX];
+    unsigned pids_len;
 };
 
 /* A publishing or requesting connection. */
@@ -214,11 +215,14 @@ static void turn(struct load *l) {
 }
 
 static void mark_take(struct load *l, struct mark *m) {
-    if (l->o.at_rest) stat_wait_for_rest(l->o.pid);
+    for (unsigned i = 0; l->o.at_rest && i < l->o.pids_len; i++)
+        stat_wait_for_rest(l->o.pids[i]);
     m->at_ns = stat_now_ns();
     m->own_cpu_ns = stat_own_cpu_ns();
-    if (l->o.pid && !stat_cpu_read(l->o.pid, &m->cpu)) {
-        fprintf(stderr, "load: cannot read the CPU time of process %d\n", (int)l->o.pid);
+    m->cpu = (struct stat_cpu){0};
+    for (unsigned i = 0; i < l->o.pids_len; i++) {
+        if (stat_cpu_add(l->o.pids[i], &m->cpu)) continue;
+        fprintf(stderr, "load: cannot read the CPU time of process %d\n", (int)l->o.pids[i]);
         exit(2);
     }
     m->completed = l->completed;
@@ -343,7 +347,7 @@ static void report(const struct load *l, const struct mark *from, const struct m
            l->o.connections, l->o.pipeline, net_engine_name(l->net), s, n, s > 0 ? (double)n / s : 0);
     json_latency(&l->latency);
     printf(",\"load_cpu_ns_per_request\":%.1f", per(own, n));
-    if (l->o.pid)
+    if (l->o.pids_len)
         printf(",\"server_cpu_ns\":%" PRIu64
                ",\"server_cpu_ns_per_request\":%.1f,\"server_main_ns_per_request\":%.1f,"
                "\"server_threads_ns\":%" PRIu64 ",\"server_threads\":%u,\"server_busy\":%.3f",
@@ -433,7 +437,7 @@ static void usage(FILE *out) {
         "  --host H --port N   the server (127.0.0.1)\n"
         "  --tls 1             through TLS\n"
         "  --login LINE        what each connection sends first, such as 'AUTH user password'\n"
-        "  --pid N             the server's process: its CPU time is reported\n"
+        "  --pid N             the server's process: its CPU time is reported. If repeated, their sum\n"
         "  --connections N     (50)      --pipeline N   requests under way on each (1)\n"
         "  --requests N        at most; --seconds S  at most; --warmup S  before it counts\n"
         "  --primer N          so many requests before the --requests that count\n"
@@ -523,7 +527,13 @@ static void options_parse(struct options *o, int argc, char **argv) {
             break;
         case 'H': o->host = optarg; break;
         case 'p': o->port = (uint16_t)number_arg(name, optarg, 1, 65535); break;
-        case 'P': o->pid = (pid_t)number_arg(name, optarg, 1, 1 << 30); break;
+        case 'P':
+            if (o->pids_len == PIDS_MAX) {
+                fprintf(stderr, "load: --pid can be given %d times\n", PIDS_MAX);
+                exit(2);
+            }
+            o->pids[o->pids_len++] = (pid_t)number_arg(name, optarg, 1, 1 << 30);
+            break;
         case 'n': o->connections = (unsigned)number_arg(name, optarg, 1, 30000); break;
         case 'd': o->pipeline = (unsigned)number_arg(name, optarg, 1, 100000); break;
         case 'r': o->requests = (uint64_t)number_arg(name, optarg, 1, 1e15); break;
@@ -559,7 +569,7 @@ static void options_parse(struct options *o, int argc, char **argv) {
         exit(2);
     }
     if (optind != argc || !o->port || !o->commands_len || (!o->requests && o->seconds <= 0) ||
-        (o->scheduled && o->rate <= 0) || (o->at_rest && !o->pid) || (o->primer && o->seconds > 0)) {
+        (o->scheduled && o->rate <= 0) || (o->at_rest && !o->pids_len) || (o->primer && o->seconds > 0)) {
         usage(stderr);
         exit(2);
     }

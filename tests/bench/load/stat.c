@@ -73,13 +73,12 @@ static bool schedstat_read(pid_t pid, pid_t tid, uint64_t *ns) {
     return ok;
 }
 
-bool stat_cpu_read(pid_t pid, struct stat_cpu *out) {
+bool stat_cpu_add(pid_t pid, struct stat_cpu *out) {
     clockid_t clock;
     struct timespec t;
     char path[64];
-    *out = (struct stat_cpu){0};
     if (clock_getcpuclockid(pid, &clock) != 0 || clock_gettime(clock, &t) != 0) return false;
-    out->process_ns = timespec_ns(t);
+    out->process_ns += timespec_ns(t);
     snprintf(path, sizeof path, "/proc/%d/task", (int)pid);
     DIR *dir = opendir(path);
     if (!dir) return false;
@@ -89,7 +88,7 @@ bool stat_cpu_read(pid_t pid, struct stat_cpu *out) {
         if (tid <= 0 || !schedstat_read(pid, tid, &ns)) continue; /* a thread may end meanwhile */
         out->threads_ns += ns;
         out->threads_running++;
-        if (tid == pid) out->main_ns = ns;
+        if (tid == pid) out->main_ns += ns;
     }
     closedir(dir);
     return true;

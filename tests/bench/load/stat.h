@@ -34,8 +34,8 @@ void stat_add(struct stat_histogram *h, uint64_t value_ns, uint64_t times);
 /* The smallest value that at least `fraction` (0..1) of the values do not exceed; 0 when empty. */
 uint64_t stat_quantile_ns(const struct stat_histogram *h, double fraction);
 
-/* Reads the CPU time of process `pid`; false when it is not there or not readable. */
-bool stat_cpu_read(pid_t pid, struct stat_cpu *out);
+/* Adds the CPU time of process `pid` to `out`; false when it is not there or not readable. */
+bool stat_cpu_add(pid_t pid, struct stat_cpu *out);
 
 /* Waits until no thread of process `pid` runs, for two seconds at most. The CPU time of a thread that runs
  * on another core is up to a tick old. */
