@@ -267,26 +267,45 @@ bool hash_shared_set(struct entry **e, const struct slice *pairs, size_t count, 
     return true;
 }
 
+static uint64_t signature_of(const struct view *v) {
+    if (v->count == v->template->count) return v->template->signature;
+    uint64_t signature = 0;
+    for (unsigned i = 0; i < v->count; i++)
+        signature += template_name_hash(name_at(v, i));
+    return signature;
+}
+
 struct entry *hash_shared_delete(struct entry *e, const struct slice *fields, size_t count, size_t *deleted) {
     struct view v = view_of(e);
     bool is_gone[TEMPLATE_FIELDS_MAX] = {false};
     unsigned gone = 0;
+    uint64_t gone_signature = 0;
     for (size_t i = 0; i < count; i++) {
         int position = position_of(&v, fields[i]);
         if (position < 0 || is_gone[position]) continue;
         is_gone[position] = true;
         gone++;
+        gone_signature += template_name_hash(fields[i]);
     }
     if (gone == 0) return e;
 
     struct draft d;
     draft_init(&d, NULL);
-    for (uint32_t i = 0, at = 0, bytes; at < v.bytes; i++, at += bytes) {
-        bytes = listpack_run_skip(v.values + at, 1);
-        if (is_gone[i]) continue;
-        field_list_add(&d.fields, name_at(&v, i));
-        draft_add_elements(&d, v.values + at, bytes);
+    d.fields.signature = signature_of(&v) - gone_signature;
+    const char *rest = v.values;
+    unsigned kept = 0; /* values at the start of `rest` */
+    for (unsigned i = 0; i < v.count; i++) {
+        if (!is_gone[i]) {
+            d.fields.names[d.fields.count++] = name_at(&v, i);
+            kept++;
+            continue;
+        }
+        uint32_t bytes = listpack_run_skip(rest, kept);
+        draft_add_elements(&d, rest, bytes);
+        rest += bytes + listpack_run_skip(rest + bytes, 1);
+        kept = 0;
     }
+    draft_add_elements(&d, rest, (size_t)(v.values + v.bytes - rest));
     bool is_stored = draft_store(&d, v.template->registry, v.template, &e);
     must(is_stored);
     *deleted += gone;
