@@ -7,6 +7,7 @@ import textwrap
 import time
 import urllib.parse
 from collections.abc import Iterable, Sequence
+from pathlib import Path
 
 import yaml
 
@@ -101,12 +102,24 @@ class Prometheus:
     def pages(self, since_s: float, selector: str = "") -> set[str]:
         return set().union(*(self.fired(since_s, namespace, 'severity="critical",' + selector) for namespace in NAMESPACES.values()))
 
+    def pages_while_scraped(self, since_s: float, deployment: str) -> set[str]:
+        """Leaves out the moments at which a running node has missed a scrape: on a busy machine a second can be too short for that."""
+        running = "|".join(address for node, (address, _) in self.targets.items() if node.is_running() and not is_paused(node))
+        firing = 'ALERTS{alertstate="firing",severity="critical",deployment="%s"}' % deployment
+        missed = 'min_over_time(up{instance=~"%s"}[%ds]) == 0' % (running, FOR_S)
+        return {series["metric"]["alertname"] for series in self.query(
+            "last_over_time((%s unless on (namespace, deployment) %s)[%dms:500ms])" % (firing, missed, 1 + 1000 * (time.time() - since_s)))}
+
     def has_evaluated_since(self, moment_s: float) -> bool:
         """Whether a state that has lasted since that moment has had the time to make any rule fire."""
         return bool(self.query("min(timestamp(up)) > %f" % (moment_s + FOR_S + 1.5)))
 
     def assert_rules_are_healthy(self) -> None:
         assert [rule for rule in self.get("rules")["groups"][0]["rules"] if rule["health"] != "ok"] == []
+
+
+def is_paused(node: Node) -> bool:
+    return "State:\tT" in Path("/proc/%d/status" % node.pid).read_text()
 
 
 def kind_of(node: Node) -> str:

@@ -277,9 +277,10 @@ def test_processes_without_sentinels(sandbox, shortens):
     assert wrong == {}
     for function, request in requests.items():
         if not function.pages:
-            assert prometheus.pages(since_s, 'deployment="%s"' % function.__name__) == set(), function.__name__
+            assert prometheus.pages_while_scraped(since_s, function.__name__) == set(), function.__name__
         elif request:
             assert not request(), function.__name__
+    wait_until(lambda: prometheus.pages_while_scraped(since_s, "a_server_is_full"), "that query finds a page", pause_s=0.2)
     prometheus.wait_for('count(redis_up{deployment="one_of_two_unrelated_servers_hangs"} == 0) == 2')
     prometheus.assert_rules_are_healthy()
 
