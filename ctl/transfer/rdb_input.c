@@ -12,6 +12,7 @@
 #include "server/rdb/rdb_format.h"
 #include "server/rdb/rdb_version.h"
 #include "server/search/schema/redis_format.h"
+#include "server/types/hash/hash_template.h"
 #include "server/value/value.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -79,6 +80,7 @@ static void on_aux(void *owner, struct slice name, struct slice value) {
         r->counts.index_bytes = 0;
     if (r->conf.homes && slice_is(name, BACKUP_HOME_AUX)) (void)home_rules_add_saved(r->conf.homes, value);
     if (sink->search && slice_is(name, SEARCH_AUX)) (void)sink->search(sink->owner, value);
+    if (sink->template && slice_is(name, TEMPLATE_AUX)) (void)sink->template(sink->owner, value);
 }
 
 static bool on_function(void *owner, struct slice library, struct rdb_in *in) {

@@ -16,8 +16,9 @@ struct key_sink {
     bool (*key)(void *owner, const struct rdb_key *key);
     bool (*function)(void *owner, struct slice library);
     bool (*script)(void *owner, struct slice text);
-    bool (*bytes)(void *owner, struct slice bytes); /* the file itself */
-    bool (*search)(void *owner, struct slice dump); /* valid definitions (server/search/schema/items.h) */
+    bool (*bytes)(void *owner, struct slice bytes);   /* the file itself */
+    bool (*search)(void *owner, struct slice dump);   /* valid definitions (server/search/schema/items.h) */
+    bool (*template)(void *owner, struct slice text); /* see hash_template.h */
 };
 
 struct key_counts {

@@ -4,7 +4,6 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/base/printable.h"
-#include "common/commands/feature_level.h"
 #include "ctl/core/progress.h"
 #include "ctl/transfer/name_savings.h"
 #include "ctl/transfer/room.h"
@@ -81,6 +80,12 @@ static bool count_key(void *survey, const struct rdb_key *key) {
     return true;
 }
 
+static bool count_template(void *survey, struct slice text) {
+    struct survey *s = survey;
+    if (s->target->part == NULL) name_savings_adopt(&s->names, text);
+    return true;
+}
+
 static bool survey_key(const struct pass *p, const struct rdb_key *key) {
     struct survey *s = p->survey;
     unsigned slot = pins_slot(&p->target->shards.pins, key->db_index, entry_key(key->entry));
@@ -151,6 +156,12 @@ static bool pass_search(void *owner, struct slice dump) {
     return p->next.search == NULL || p->next.search(p->next.owner, dump);
 }
 
+static bool pass_template(void *owner, struct slice text) {
+    const struct pass *p = owner;
+    return (p->survey == NULL || count_template(p->survey, text)) &&
+           (p->next.template == NULL || p->next.template(p->next.owner, text));
+}
+
 static bool pass_bytes(void *owner, struct slice bytes) {
     struct pass *p = owner;
     struct io *io = p->target->ctl->link.io;
@@ -163,7 +174,7 @@ static bool pass_bytes(void *owner, struct slice bytes) {
 static bool read_data(struct pass *p, const char *label, const struct data_set *data,
                       struct key_counts *counts) {
     struct ctl *c = p->target->ctl;
-    struct key_sink sink = {p, pass_key, pass_function, pass_script, NULL, pass_search};
+    struct key_sink sink = {p, pass_key, pass_function, pass_script, NULL, pass_search, pass_template};
     const struct data_file *files = data->files;
     if (files == NULL) return data->read_servers(data->owner, label, &sink, counts);
     uint64_t total = 0;
@@ -204,12 +215,6 @@ bool target_has_database(struct target *t, int db) {
 
 /* --- memory --- */
 
-static bool shares_names(const struct shards *shards) {
-    for (unsigned i = 0; i < shards->count; i++)
-        if (shard_number(&shards->all[i], "feature_level_usable") < FEATURE_LEVEL_EXTENDED) return false;
-    return true;
-}
-
 static void forget_counts(struct survey *s) {
     footprint_destroy(&s->memory);
     s->memory = footprint_create(&s->target->shards);
@@ -242,6 +247,7 @@ static bool count_compressed(struct survey *s, const struct data_set *data) {
         count_indexes(s);
         t->keys_existing = 0;
         p.next.key = count_key;
+        p.next.template = count_template;
         ok = read_data(&p, "Measuring compression", data, &(struct key_counts){0});
     }
     savings_destroy(&s->savings);
@@ -261,7 +267,7 @@ static bool check_memory(struct survey *s, const struct data_set *data) {
 /* Counts all keys anew for t->other_owner. If they do not fit that way either, the first refusal stands. */
 static bool check_other_owner(struct survey *s, const struct data_set *data) {
     struct target *t = s->target;
-    struct pass p = {.target = t, .next = {.owner = s, .key = count_key}};
+    struct pass p = {.target = t, .next = {.owner = s, .key = count_key, .template = count_template}};
     uint16_t owner[SLOTS_COUNT];
     char refusal[sizeof(t->ctl->error)];
     if (t->other_owner == NULL) return false;
@@ -356,7 +362,7 @@ bool target_survey(struct target *t, const struct data_set *data, struct summary
     struct pass p = {.target = t, .survey = s};
     s->target = t;
     s->counts = counts;
-    s->shares_names = shares_names(&t->shards);
+    s->shares_names = name_savings_apply(&t->shards);
     s->memory = footprint_create(&t->shards);
     if (summary) p.next = summary_sink(summary);
     bool ok = read_data(&p, "Checking", data, counts) && (t->part || target_has_database(t, s->db_max)) &&

@@ -3,6 +3,7 @@
 #include "ctl/transfer/values.h"
 #include "common/base/panic.h"
 #include "common/base/printable.h"
+#include "ctl/transfer/name_savings.h"
 #include "server/search/schema/items.h"
 #include "server/value/rdb_dump.h"
 #include "server/value/value_commands.h"
@@ -146,7 +147,18 @@ static bool send_search(void *writer, struct slice dump) {
     return writer_drain(writer);
 }
 
+static bool send_template(void *owner, struct slice text) {
+    struct writer *w = owner;
+    return !name_savings_apply(w->to) ||
+           writer_send_to_all(w, WRITER_ANY_DB,
+                              WORDS(SLICE("TRANSFER"), SLICE("IMPORT"), SLICE("TEMPLATE"), text));
+}
+
 struct key_sink values_sink(struct writer *w) {
-    return (struct key_sink){
-        .owner = w, .key = send_key, .function = send_function, .script = send_script, .search = send_search};
+    return (struct key_sink){.owner = w,
+                             .key = send_key,
+                             .function = send_function,
+                             .script = send_script,
+                             .search = send_search,
+                             .template = send_template};
 }

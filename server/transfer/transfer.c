@@ -16,6 +16,10 @@
  * TRANSFER IMPORT CHECK <level>, TRANSFER IMPORT RESOURCES
  *      See import_check.h. They do not turn import mode on.
  *
+ * TRANSFER IMPORT TEMPLATE <names>
+ *      From the importing connection: field names that the hashes to come have shared, as a snapshot has
+ * them.
+ *
  * TRANSFER OPTIONS <name> …
  *      Replies with those of the names that are options of a whole deployment.
  *
@@ -33,6 +37,7 @@
 #include "common/record/record.h"
 #include "server/commands/support/help.h"
 #include "server/keyspace/background/evict.h"
+#include "server/keyspace/state/templates.h"
 #include "server/keyspace/state/txn_records.h"
 #include "server/persist/persist.h"
 #include "server/repl/primary/replicas.h"
@@ -89,10 +94,21 @@ static void cmd_transfer_hold(struct call *call) {
 
 /* --- IMPORT --- */
 
-static void check_import(struct data_transfer *t, struct call *call) {
+static void import_template(struct data_transfer *t, struct call *call) {
+    if (t->importer != call->session || call->keyspace->follows) {
+        resp_error(call->reply, "ERR Send TRANSFER IMPORT to a primary first");
+        return;
+    }
+    templates_state.replay(call->keyspace, call->argv[3], false);
+    resp_ok(call->reply);
+}
+
+static void import_step(struct data_transfer *t, struct call *call) {
     int64_t level;
     if (call->argc == 3 && slice_is(call->argv[2], "resources"))
         import_check_resources(&t->check, call, *t->parts.persist->folder);
+    else if (call->argc == 4 && slice_is(call->argv[2], "template"))
+        import_template(t, call);
     else if (call->argc != 4 || !slice_is(call->argv[2], "check"))
         resp_error(call->reply, ERR_SYNTAX);
     else if (call_int64_range(call, 3, 0, FEATURE_LEVEL_CURRENT, &level, NULL))
@@ -102,7 +118,7 @@ static void check_import(struct data_transfer *t, struct call *call) {
 static void cmd_transfer_import(struct call *call) {
     struct data_transfer *t = call->module;
     if (call->argc > 2) {
-        check_import(t, call);
+        import_step(t, call);
         return;
     }
     if (t->importer && t->importer != call->session) {

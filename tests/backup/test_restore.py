@@ -63,6 +63,17 @@ def test_a_full_server_takes_its_own_backup(sandbox, rng, shape, policy, cluster
     assert server.run("DBSIZE") == int(saved.split()[1])
 
 
+def test_restored_hashes_still_share_their_names(sandbox, rng):
+    """Each has lost other fields, so the names cannot be learned from the keys. With their own names they would not fit."""
+    names = ["settings.notifications.by_email.weekly_digest.topic_%d" % i for i in range(100)]
+    source, target = sandbox.server(), sandbox.server("--maxmemory", "8mb", "--repl-backlog-size", "100kb", "--repl-diskless-sync-delay", 0)
+    replica = sandbox.server("--replicaof", target.host, target.port)
+    wait_until(lambda: replica.info("replication")["master_link_status"] == "up", "the replica follows")
+    commands = [("HSET", n, *(word for name in names for word in (name, 1))) for n in range(10)] + [("COPY", 9, n) for n in range(10, 2000)]
+    succeed(sandbox, target, "restore", backup_of(sandbox, source, commands + [("HDEL", n, *rng.sample(names, 5)) for n in range(2000)]))
+    assert [server.info("stats")["hash_template_keys"] for server in (target, replica)] == [2000, 2000]
+
+
 def test_a_new_server_gets_the_limit_and_the_encodings_before_the_keys(sandbox, rng):
     """Without either, the keys would take several times the memory, and the limit would be left out. They fit only
     compressed, which a restricted user does not prevent."""

@@ -358,6 +358,9 @@ TRANSFER IMPORT -2
         check token CHECK
         level integer
       resources token RESOURCES
+      template block
+        template token TEMPLATE
+        names string
   reply       simple "OK" | bulk
 
 TRANSFER CLAIM 3

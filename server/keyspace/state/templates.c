@@ -33,7 +33,7 @@ static bool is_dispensable(void *keyspace) {
 }
 
 const struct state_kind templates_state = {
-    .name = "torc-template",
+    .name = TEMPLATE_AUX,
     .feature_level = FEATURE_LEVEL_EXTENDED,
     .is_dispensable = is_dispensable,
     .each = each,

@@ -10,6 +10,7 @@
 #include "common/base/hash.h"
 #include "common/base/num.h"
 
+#define TEMPLATE_AUX        "torc-template"
 #define TEMPLATE_FIELDS_MAX 128
 #define TEMPLATE_NAME_MAX   63 /* so that its head in a listpack is one byte */
 /* Names get a template when so many hashes have had them. Builds for tests share as much as they can. */
