@@ -1,8 +1,8 @@
 /* In the terms of wire.c:
  *
  *     batch          counts: BATCH_TAG, digest, total, most rows; for each row: position, length of its key,
- *                    fields; an empty string, unless the shard has more rows; the bytes of calm and sums
- *     continuation   counts: digest, offset, limit, end of the calm; strings: position, statistics, each
+ *                    fields; an empty string, unless the shard has more rows; the bytes of the sums
+ *     continuation   counts: digest, offset, limit; strings: position, statistics, each
  *                    argument; the sums */
 #include "common/search/stream.h"
 #include "common/base/fields.h"
@@ -10,8 +10,7 @@
 #include "common/search/steps.h"
 #include <sys/param.h>
 
-#define BATCH_TAG     0    /* where a part has its version */
-#define CLOCK_SKEW_MS 1000 /* that is allowed for between servers */
+#define BATCH_TAG 0 /* where a part has its version */
 
 /* --- sums --- */
 
@@ -31,27 +30,15 @@ void search_sums_pass(struct search_sums *sums, struct slice position, size_t ke
     sums->passed += hash;
 }
 
-static void take_last(struct fields *in, void *bytes, size_t len) {
-    if (in->rest.len < len) {
+/* Adds them to `sums`. */
+static void take_sums(struct fields *in, struct search_sums *sums) {
+    struct search_sums more;
+    if (in->rest.len < sizeof(more)) {
         fields_fail(in);
         return;
     }
-    in->rest.len -= len;
-    memcpy(bytes, in->rest.ptr + in->rest.len, len);
-}
-
-/* Narrows `calm` to what it shares with that of a batch. */
-static void take_calm(struct fields *in, struct search_calm *calm) {
-    struct search_calm other = {0};
-    take_last(in, &other, sizeof(other));
-    calm->since_ms = MAX(calm->since_ms, other.since_ms);
-    calm->until_ms = MAX(MIN(calm->until_ms, other.until_ms), 0);
-}
-
-/* Adds them to `sums`. */
-static void take_sums(struct fields *in, struct search_sums *sums) {
-    struct search_sums more = {0};
-    take_last(in, &more, sizeof(more));
+    in->rest.len -= sizeof(more);
+    memcpy(&more, in->rest.ptr + in->rest.len, sizeof(more));
     sums->positions += more.positions;
     sums->passed += more.passed;
     sums->ahead += more.ahead;
@@ -63,6 +50,7 @@ void search_batch_request_write(const struct search_batch_request *request, stru
     fields_put_number(out, (uint64_t)request->cursor);
     fields_put_number(out, request->bytes);
     fields_put_bytes(out, request->after);
+    fields_put_number(out, request->has_order);
 }
 
 bool search_batch_request_read(struct search_batch_request *request, struct slice bytes) {
@@ -71,6 +59,7 @@ bool search_batch_request_read(struct search_batch_request *request, struct slic
     size_t asked = fields_number(&in, SIZE_MAX);
     request->bytes = MAX(MIN(asked, SEARCH_BATCH_BYTES), SEARCH_BATCH_BYTES_MIN);
     request->after = fields_bytes(&in);
+    request->has_order = fields_number(&in, 1);
     return !in.damaged;
 }
 
@@ -88,9 +77,8 @@ void search_batch_add(struct buf *batch, struct slice position, size_t key_len, 
     fields_put_bytes(batch, fields);
 }
 
-void search_batch_end(struct buf *batch, bool is_last, struct search_sums sums, struct search_calm calm) {
+void search_batch_end(struct buf *batch, bool is_last, struct search_sums sums) {
     if (is_last) fields_put_bytes(batch, SLICE(""));
-    buf_append(batch, &calm, sizeof(calm));
     buf_append(batch, &sums, sizeof(sums));
 }
 
@@ -138,7 +126,6 @@ void search_stream_pack(const struct search_stream *stream, struct buf *parcel) 
         fields_put_number(&continuation, stream->digest);
         fields_put_number(&continuation, stream->offset);
         fields_put_number(&continuation, stream->limit);
-        fields_put_number(&continuation, (uint64_t)stream->calm_until_ms);
         fields_put_bytes(&continuation, buf_slice(&stream->position));
         fields_put_bytes(&continuation, buf_slice(&stream->statistics));
         buf_append_slice(&continuation, buf_slice(&stream->arguments));
@@ -156,7 +143,6 @@ struct search_stream *search_stream_unpack(struct slice parcel) {
     stream->digest = fields_number(&in, UINT64_MAX);
     stream->offset = fields_number(&in, UINT64_MAX);
     stream->limit = fields_number(&in, UINT64_MAX);
-    stream->calm_until_ms = (int64_t)fields_number(&in, INT64_MAX);
     buf_append_slice(&stream->position, fields_bytes(&in));
     buf_append_slice(&stream->statistics, fields_bytes(&in));
     take_sums(&in, &stream->sums);
@@ -237,7 +223,6 @@ bool search_stream_add_batches(struct search_stream *stream, const struct slice 
     struct reader *readers = mem_zalloc(count * sizeof(*readers));
     bool is_first = !stream->digest, has_changed = false, is_damaged = false;
     struct search_sums sums = {0};
-    struct search_calm calm = {0, INT64_MAX};
     for (size_t i = 0; i < count; i++) {
         struct fields *in = &readers[i].in;
         in->rest = batches[i];
@@ -245,7 +230,6 @@ bool search_stream_add_batches(struct search_stream *stream, const struct slice 
         uint64_t digest = fields_number(in, UINT64_MAX), total = fields_number(in, UINT32_MAX);
         uint64_t rows_max = fields_number(in, UINT64_MAX);
         take_sums(in, &sums);
-        take_calm(in, &calm);
         if (is_first) {
             stream->digest = digest;
             stream->head.total = MIN(stream->head.total + total, rows_max);
@@ -254,9 +238,7 @@ bool search_stream_add_batches(struct search_stream *stream, const struct slice 
         has_changed |= digest != stream->digest;
         readers[i].position = fields_bytes(in);
     }
-    bool is_calm = is_first || calm.since_ms < stream->calm_until_ms - CLOCK_SKEW_MS;
-    if (is_calm) stream->calm_until_ms = calm.until_ms;
-    bool may_have_crossed = !is_calm && sums.positions != stream->sums.positions &&
+    bool may_have_crossed = !is_first && sums.positions != stream->sums.positions &&
                             sums.passed != stream->sums.passed && sums.ahead != stream->sums.ahead;
     stream->sums = sums;
     merge_rows(stream, readers, count);

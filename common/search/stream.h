@@ -25,6 +25,7 @@ struct search_batch_request {
     int64_t cursor;
     size_t bytes;       /* the batch ends with the row that passes this */
     struct slice after; /* empty: from the start */
+    bool has_order;     /* earlier batches had sort keys */
 };
 void search_batch_request_write(const struct search_batch_request *request, struct buf *out);
 bool search_batch_request_read(struct search_batch_request *request, struct slice bytes);
@@ -40,17 +41,11 @@ struct search_sums {
 void search_sums_add(struct search_sums *sums, struct slice position, size_t key_len);
 void search_sums_pass(struct search_sums *sums, struct slice position, size_t key_len);
 
-/* Additions and deletions change the sums too. So a shard also tells between which Unix times no document of
- * it got other sort keys. */
-struct search_calm {
-    int64_t since_ms, until_ms;
-};
-
 /* `digest` is that of the index's schema. Only the first `rows_max` rows of all shards count. */
 void search_batch_begin(struct buf *batch, uint64_t digest, uint64_t total, uint64_t rows_max);
 void search_batch_add(struct buf *batch, struct slice position, size_t key_len, struct slice fields);
 /* `sums` are those at the position that was asked for. */
-void search_batch_end(struct buf *batch, bool is_last, struct search_sums sums, struct search_calm calm);
+void search_batch_end(struct buf *batch, bool is_last, struct search_sums sums);
 /* A shard sends a pipeline's part instead if the query cannot stream. */
 bool search_is_batch(struct slice bytes);
 
@@ -62,7 +57,6 @@ struct search_stream {
     struct buf position;   /* of the last row that was taken from a batch */
     struct buf statistics; /* for scores: those of the first read */
     struct search_sums sums;
-    int64_t calm_until_ms;  /* no sort key has changed from the first read until then */
     uint64_t digest;        /* 0 before the first batches */
     uint64_t offset, limit; /* what is left of LIMIT */
     bool is_over;           /* no batch follows */

@@ -40,7 +40,7 @@ def exported_keys(c, *steps, meanwhile=()):
     """One action follows each page."""
     keys, actions = [], iter(meanwhile)
     for page in pages(c, *EXPORT, *steps, count=150):
-        keys += [row[1] for row in page]
+        keys += [row[row.index(b"__key") + 1] for row in page]
         next(actions, lambda: None)()
     return keys
 
@@ -95,19 +95,17 @@ def test_a_new_order_never_loses_rows_silently(sandbox):
         (_, *rows), cursor = c.run(*EXPORT, "SORTBY", 1, "@n", "WITHCURSOR", "COUNT", 400)
         replies(c, [change.split() for change in changes])
         for server in servers:
-            server.run("_FT.PARTIAL", "FORGET", cursor)  # as after a failover
+            server.run("_FT.PARTIAL", "FORGET", cursor)  # as after a crash
         while cursor:
             (_, *page), cursor = c.run("FT.CURSOR", "READ", "i", cursor)
             rows += page
         return sorted(row[1] for row in rows)
 
-    # Both sides of the position gain and lose a document, but no sort key changes.
-    kept = {*KEYS, b"doc:late"} - {b"doc:47"}
-    assert export_with("DEL doc:3 doc:47", "HSET doc:early text oak n -50", "HSET doc:late text oak n 50", "HSET doc:4 tag u n -5") == sorted(kept)
-    for changes in ("MULTI", "DEL doc:5", "HSET doc:5 text oak n 99", "EXEC"), ("HSET doc:1 n 99",), ("HSET doc:48 n -99",):
+    replaced = "MULTI", "DEL doc:47", *(f"DEL doc:{i}" for i in range(1000, COUNT)), "HSET doc:47 text oak n -99", "EXEC"
+    assert export_with("HSET doc:46 n 99", "DEL doc:2") == KEYS
+    for changes in ("HSET doc:1 n 99",), ("HSET doc:48 n -99",), replaced:
         with pytest.raises(ReplyError, match="missed or repeated"):
             export_with(*changes)
-    assert export_with("HSET doc:46 n 99", "DEL doc:2") == sorted(kept - {b"doc:3"} | {b"doc:early"})
 
 
 def test_an_export_under_writes(node, servers):
@@ -197,10 +195,17 @@ def test_an_export_goes_on_across_handovers_and_slot_moves(sandbox, shards):
         actions += [lambda: start_move(deployment, "two", "0-3000"), lambda: wait_for_plan(deployment)]
     c = fill(deployment.proxy.connect())
     assert exported_keys(c, meanwhile=actions) == KEYS
-    if "two" not in shards:
-        writes = [("DEL", "doc:3", "doc:47"), ("HSET", "doc:early", "text", "oak", "n", -50), write(b"doc:4")]
-        keys = exported_keys(c, "SORTBY", 1, "@n", meanwhile=[lambda: replies(c, writes), *actions])
-        assert sorted([*keys, b"doc:47"]) == KEYS
+
+    def hand_over():
+        former = deployment.primary("one").connect()
+        deployment.hand_over("one")
+        wait_until(lambda: replies(former, [LEAVING]) == [0], "the listings have moved")
+
+    # Long sort keys need several parcels.
+    steps = "ADDSCORES SORTBY 3 @n @__score @body MAX 9999".split()
+    expected = [row[row.index(b"__key") + 1] for row in c.run(*EXPORT, *steps)[1:]]
+    writes = [("DEL", expected[0], expected.pop()), ("HSET", expected[1], "n", 99), ("HSET", expected[-1], "n", -99)]
+    assert exported_keys(c, *steps, meanwhile=[lambda: replies(c, writes), hand_over, hand_over]) == expected
 
 
 def test_idle_cursors_leave_a_server_that_may_be_stopped(sandbox):

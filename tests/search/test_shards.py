@@ -392,6 +392,7 @@ def test_a_user_needs_only_the_public_commands_and_finds_only_readable_keys(prox
     cursor = admin.run("FT.AGGREGATE", "index", "*", "WITHCURSOR", "COUNT", 1)[1]
     refused(c, "Cursor not found", "FT.CURSOR", "READ", "index", cursor)
     for command in (("_FT.PARTIAL", "SHORT", "", "FT.AGGREGATE", "index", "*"), ("_FT.CHANGE", "RUN", 0, "FT.DROPINDEX", "index"),
+                    ("_FT.PARTIAL", "LISTING", "", "LAST"),
                     ("_FT.PARTIAL", "CATALOG"), ("_FT.PARTIAL", "ADOPT", "", "LAST", "default", "index", 0), ("_FT.PURGE", "index")):
         refused(direct, "NOPERM", *command)
     refused(direct, "syntax", "_FT.CHANGE", "RUN", 0, "FLUSHALL")

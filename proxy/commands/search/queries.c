@@ -101,6 +101,7 @@ static void ask(struct search_job *job) {
         struct search_batch_request request = {q->cursor_id, SEARCH_BATCH_BYTES / shards,
                                                .after =
                                                    q->stream ? buf_slice(&q->stream->position) : SLICE("")};
+        request.has_order = q->stream && q->stream->sums.positions;
         search_batch_request_write(&request, &batch);
     }
     int count = search_merge_question(

@@ -10,11 +10,9 @@
 #include "server/search/index/shape_column.h"
 #include "server/search/shapes/relation.h"
 #include "server/vector/vector_index.h"
-#include <math.h>
 #include <sys/param.h>
 
 #define FREES_PER_STEP 64
-#define EXACT_BELOW    0x1p53 /* longer integers may differ although their doubles are equal */
 
 /* Memory is attributed to a part by the difference of two readings. */
 static int64_t read_meter(const struct search_contents *c) {
@@ -206,42 +204,6 @@ void search_contents_set_absent(struct search_contents *c, uint32_t document) {
     set_deadline(c, document, INT64_MAX);
 }
 
-/* --- for search_index_rewritten_ms --- */
-
-static bool keeps_number(union search_cell cell, struct search_field_values values) {
-    if (values.effect == JSON_EFFECT_NONE) return true;
-    if (values.count == 0) return cell.bits == 0;
-    double number = values.items[0].number;
-    return values.count == 1 && fabs(number) < EXACT_BELOW && cell.bits == search_number_key(number);
-}
-
-static void note_update(struct search_contents *c, uint32_t document) {
-    /* A transaction across shards writes with the time of its start. */
-    c->rewritten_ms = MAX(c->rewritten_ms, c->db->keyspace->now_ms);
-    for (uint32_t i = 0; i < c->schema->field_count; i++)
-        if (c->schema->fields[i].type == SEARCH_FIELD_NUMERIC &&
-            !keeps_number(search_document_cell(&c->documents, document, i), c->extractor.fields[i]))
-            c->fields[i].rewritten_ms = c->rewritten_ms;
-}
-
-/* It holds for one millisecond, and so for a transaction that replaces a key by DEL and HSET. */
-static uint64_t removal_mark(const struct search_contents *c, struct slice key) {
-    return hash_slice(c->documents.secret, key) + (uint64_t)c->db->keyspace->now_ms;
-}
-
-static void note_removal(struct search_contents *c, struct slice key) {
-    uint64_t mark = removal_mark(c, key);
-    c->removals[mark % SEARCH_REMOVALS] = mark;
-}
-
-/* A key in a hidden slot has had a past on another shard. */
-static void note_addition(struct search_contents *c, uint32_t document) {
-    uint64_t mark = removal_mark(c, search_document_key(&c->documents, document));
-    if (c->removals[mark % SEARCH_REMOVALS] == mark ||
-        database_hides(c->db, search_document(&c->documents, document)->record->slot))
-        c->unknown_ms = MAX(c->unknown_ms, c->db->keyspace->now_ms);
-}
-
 /* --- whole documents --- */
 
 static uint32_t add_document(struct search_contents *c, struct slice key, uint64_t version) {
@@ -256,7 +218,6 @@ static uint32_t add_document(struct search_contents *c, struct slice key, uint64
 }
 
 void search_contents_remove(struct search_contents *c, uint32_t document) {
-    note_removal(c, search_document_key(&c->documents, document));
     set_fields(c, document, NULL);
     set_deadline(c, document, INT64_MAX);
     int64_t before = read_meter(c);
@@ -303,8 +264,7 @@ bool search_contents_update(struct search_contents *c, struct slice key, const s
         return result != SEARCH_EXTRACTION_FAILED;
     }
 
-    bool is_new = number == SEARCH_NO_DOCUMENT;
-    if (is_new) number = add_document(c, key, version);
+    if (number == SEARCH_NO_DOCUMENT) number = add_document(c, key, version);
     int64_t deadline_ms =
         x->valid_until_ms == INT64_MAX ? search_hash_exists_until(e, now_ms) : x->valid_until_ms;
     if (entry_expires(e)) deadline_ms = MIN(deadline_ms, entry_deadline(e));
@@ -314,10 +274,6 @@ bool search_contents_update(struct search_contents *c, struct slice key, const s
     document->record->slot = c->db->slots ? database_slot(c->db, key) : 0;
     document->record->is_absent = is_rejected || deadline_ms < now_ms;
     search_contents_update_visibility(c, number);
-    if (is_new)
-        note_addition(c, number);
-    else if (!is_rejected)
-        note_update(c, number);
     set_fields(c, number, is_rejected ? NULL : x);
     set_deadline(c, number, deadline_ms < now_ms ? INT64_MAX : deadline_ms);
     if (result == SEARCH_POSTPONED) {

@@ -7,13 +7,10 @@
 #include "server/keyspace/database.h"
 #include "server/search/index/term_store.h"
 
-#define SEARCH_REMOVALS 32
-
 struct search_field_contents {
     struct search_contents *contents;
     struct search_pairs order;    /* of NUMERIC, GEO and GEOSHAPE */
     struct vector_index *vectors; /* of VECTOR */
-    int64_t rewritten_ms;         /* of NUMERIC */
 };
 
 /* What the cell of a SORTABLE text or tag field points to. */
@@ -33,11 +30,8 @@ struct search_contents {
     struct search_pairs deadlines; /* after which a document must be read again */
     int64_t document_bytes, term_bytes, number_bytes, sortable_bytes; /* without documents.column_bytes */
     int64_t shape_bytes;
-    int64_t rewritten_ms;               /* of any existing document */
-    int64_t unknown_ms;                 /* when a document with unknown former values last came */
-    uint64_t removals[SEARCH_REMOVALS]; /* marks of the latest ones */
-    bool needs_chinese;                 /* its dictionary is loaded before any other work */
-    bool has_skipped;                   /* skips.h */
+    bool needs_chinese; /* its dictionary is loaded before any other work */
+    bool has_skipped;   /* skips.h */
     uint32_t freed_documents;
     size_t compact_at, compact_block; /* cursors within the part that is being compacted */
     struct link link;                 /* while it is being freed */

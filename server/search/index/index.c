@@ -111,8 +111,6 @@ static void update(struct search_index *index, struct slice key, const struct en
                    const struct json_delta *delta) {
     struct search_extractor *x = &index->contents->extractor;
     uint64_t start_cycles = clock_cycles();
-    if (search_index_is_building(index) || *index->indexer->loading)
-        index->contents->unknown_ms = index->keyspace->now_ms;
     if (!search_contents_update(index->contents, key, e, delta, ++index->version)) {
         note_failure(&index->failures, key, buf_slice(&x->error));
         note_failure(&index->field_failures[x->failed_field], key, buf_slice(&x->error));
@@ -544,12 +542,6 @@ struct vector_index *search_index_vectors(const struct search_index *index, uint
 
 const struct search_pairs *search_index_shape_order(const struct search_index *index, uint32_t field) {
     return &index->contents->fields[field].order;
-}
-
-int64_t search_index_rewritten_ms(const struct search_index *index, const struct search_field *field) {
-    const struct search_contents *c = index->contents;
-    bool is_compared = field && field->type == SEARCH_FIELD_NUMERIC;
-    return MAX(c->unknown_ms, is_compared ? c->fields[field->number].rewritten_ms : c->rewritten_ms);
 }
 
 bool search_index_sort_text(const struct search_index *index, uint32_t field, uint32_t document,

@@ -84,11 +84,6 @@ const struct search_pairs *search_index_shape_order(const struct search_index *i
 bool search_index_sort_text(const struct search_index *index, uint32_t field, uint32_t document,
                             struct slice *text);
 
-/* The Unix time at which an existing document may last have got another value; 0: never. Only numbers are
- * compared. For other fields, and for NULL, each write counts that is no addition or deletion. */
-struct search_field;
-int64_t search_index_rewritten_ms(const struct search_index *index, const struct search_field *field);
-
 struct search_index_stats {
     uint64_t terms, records, positions, position_bytes, blocks;
     uint64_t unlinked_vectors, restored_vectors; /* not yet in their graph; linked from a saved one */

@@ -6,6 +6,8 @@
 #include "common/search/stream.h"
 #include "server/cluster/homes.h"
 #include "server/migration/parts.h"
+#include "server/search/catalog/catalog.h"
+#include "server/search/partial/listing_transfer.h"
 #include <sys/param.h>
 
 #define REPLY_US     5000000
@@ -14,18 +16,45 @@
 #define HOPELESS_US  500000 /* neither reads nor a shutdown wait for so long a pause */
 #define LINGER_US    300000 /* for reads that were sent here before the cursor left */
 
+static bool has_work(const struct search_handover *h) {
+    return h->cursors->proxied_count || h->runner->listings.movable_count;
+}
+
+static void drop_listing(struct search_handover *h) {
+    search_listing_destroy(&h->runner->listings, &h->listing);
+}
+
 /* Without a reply to its last parcel, a cursor may have arrived, and so cannot stay. */
 static void end_round(struct search_handover *h) {
     if (h->id) search_cursors_end_leaving(h->cursors, h->id, h->is_complete);
     h->id = 0;
+    drop_listing(h);
     resp_client_destroy(&h->link, &h->closing);
-    h->pause_us = h->cursors->proxied_count ? MIN(2 * h->pause_us, PAUSE_US_MAX) : PAUSE_US_MIN;
+    h->pause_us = has_work(h) ? MIN(2 * h->pause_us, PAUSE_US_MAX) : PAUSE_US_MIN;
     io_timer_set(h->parts->io, &h->timer, io_now_us(h->parts->io) + h->pause_us);
 }
 
 static void on_reply(void *owner, struct slice reply);
 
+/* False: no listing is left. */
+static bool send_listing(struct search_handover *h) {
+    struct buf parcel = {0};
+    while (!h->listing || !search_listing_ship(h->runner, h->parts->cluster, h->listing, &parcel)) {
+        drop_listing(h);
+        h->listing = search_listings_take_movable(&h->runner->listings);
+        if (!h->listing) return false;
+    }
+    h->is_complete = search_listing_is_empty(h->listing);
+    const struct slice words[] = {SLICE("_FT.PARTIAL"), SLICE("LISTING"), buf_slice(&parcel),
+                                  slice_of(h->is_complete ? "LAST" : "MORE")};
+    resp_client_send_argv(h->link, words, sizeof(words) / sizeof(*words), on_reply, h);
+    buf_deinit(&parcel);
+    return true;
+}
+
 static void send_parcel(struct search_handover *h) {
+    io_timer_set(h->parts->io, &h->timer, io_now_us(h->parts->io) + REPLY_US);
+    if (!h->id && send_listing(h)) return;
     struct search_cursor_shipment s = {.id = h->id};
     char idle[NUM_INT64_CHARS_MAX];
     if (!search_cursors_ship(h->cursors, h->round, SEARCH_BATCH_BYTES, &s)) {
@@ -41,7 +70,6 @@ static void send_parcel(struct search_handover *h) {
                                   s.user,
                                   s.index,
                                   {idle, num_format_int64(idle, s.idle_ms)}};
-    io_timer_set(h->parts->io, &h->timer, io_now_us(h->parts->io) + REPLY_US);
     resp_client_send_argv(h->link, words, sizeof(words) / sizeof(*words), on_reply, h);
     buf_deinit(&s.parcel);
 }
@@ -51,7 +79,8 @@ static void on_reply(void *owner, struct slice reply) {
     if (reply.ptr == NULL) return; /* on_down follows */
     bool is_refused = reply.ptr[0] == '-';
     if (is_refused || h->is_complete) {
-        search_cursors_end_leaving(h->cursors, h->id, !is_refused);
+        drop_listing(h);
+        if (h->id) search_cursors_end_leaving(h->cursors, h->id, !is_refused);
         h->id = 0;
     }
     if (!is_refused) h->lingers_until_us = io_now_us(h->parts->io) + LINGER_US;
@@ -92,7 +121,9 @@ static const struct record_member *choose_receiver(const struct search_handover 
 static void begin_round(void *self, struct loop *loop) {
     static const struct resp_client_ops ops = {.up = on_up, .down = on_down};
     struct search_handover *h = self;
-    if (likely(!h->cursors->proxied_count) || io_timer_is_set(&h->timer)) return;
+    const struct keyspace *ks = h->runner->catalog->ks;
+    if (ks->follows) h->runner->listings.expected_ms = ks->now_ms;
+    if (likely(!has_work(h)) || io_timer_is_set(&h->timer)) return;
     const struct migration_parts *parts = h->parts;
     const struct record_member *receiver = choose_receiver(h);
     if (receiver == NULL) return;
@@ -104,7 +135,7 @@ static void begin_round(void *self, struct loop *loop) {
 }
 
 bool search_handover_is_running(const struct search_handover *h) {
-    return h->link || (h->cursors->proxied_count && h->pause_us < HOPELESS_US && choose_receiver(h));
+    return h->link || (has_work(h) && h->pause_us < HOPELESS_US && choose_receiver(h));
 }
 
 bool search_handover_delays_shutdown(const void *self) {
@@ -121,8 +152,8 @@ static bool stop(void *self) {
 }
 
 void search_handover_init(struct search_handover *h, const struct migration_parts *parts,
-                          struct search_cursors *cursors) {
-    *h = (struct search_handover){parts, cursors, .pause_us = PAUSE_US_MIN};
+                          struct search_runner *runner) {
+    *h = (struct search_handover){parts, runner, &runner->catalog->cursors, .pause_us = PAUSE_US_MIN};
     list_init(&h->closing);
     io_timer_init(&h->timer, on_timer);
 }

@@ -1,5 +1,5 @@
 /* Moves the cursors of proxies off a server that may soon be stopped: a former primary, or a shard that has
- * given away its last slot. */
+ * given away its last slot. The listings of sorted cursors go first. */
 #ifndef TORC_SEARCH_PARTIAL_HANDOVER_H
 #define TORC_SEARCH_PARTIAL_HANDOVER_H
 
@@ -7,9 +7,11 @@
 #include "server/module/module.h"
 
 struct search_handover {
-    const struct migration_parts *parts; /* borrowed, as are the cursors */
+    const struct migration_parts *parts; /* borrowed, as are the next two */
+    struct search_runner *runner;
     struct search_cursors *cursors;
-    struct resp_client *link; /* owned; NULL between two rounds */
+    struct search_listing *listing; /* owned: its parcel awaits the reply */
+    struct resp_client *link;       /* owned; NULL between two rounds */
     struct link closing;
     struct io_timer timer; /* with a link, its timeout; without one, the pause before the next round */
     int64_t pause_us, lingers_until_us;
@@ -19,7 +21,7 @@ struct search_handover {
 };
 
 void search_handover_init(struct search_handover *h, const struct migration_parts *parts,
-                          struct search_cursors *cursors);
+                          struct search_runner *runner);
 bool search_handover_is_running(const struct search_handover *h);
 /* A proxy takes a cursor for lost if no server that answers has it. */
 bool search_handover_delays_shutdown(const void *self);

@@ -9,6 +9,7 @@
 #include "server/keyspace/database.h"
 #include "server/search/catalog/catalog.h"
 #include "server/search/partial/handover.h"
+#include "server/search/partial/listing_transfer.h"
 #include "server/search/run/cursor_client.h"
 #include "server/search/run/runner.h"
 #include "server/search/schema/levels.h"
@@ -234,15 +235,27 @@ static void take_cursor(struct search_partial *p, struct call *call) {
     buf_deinit(&parcel);
 }
 
-/* Only another server may name the user, so this needs a right that every masteruser has. */
+/* Only another server may act for other users, so this needs a right that every masteruser has. */
+static bool may_hand_over(struct search_partial *p, const struct call *call) {
+    struct call sync = *call;
+    sync.spec = command_by_id(CMD_PSYNC);
+    return is_allowed(p, &sync);
+}
+
+static void adopt_listing(struct search_partial *p, struct call *call) {
+    if (!may_hand_over(p, call)) return;
+    if (search_listing_receive(p->runner, p->cluster, call->argv[2], slice_is(call->argv[3], "last")))
+        resp_ok(call->reply);
+    else
+        resp_error(call->reply, "ERR this server cannot use the listing");
+}
+
 static void adopt_cursor(struct search_partial *p, struct call *call) {
     struct search_cursor_client client = search_cursor_client_of(p->catalog, call);
     struct search_request request = {.index = call->argv[5]};
-    struct call sync = *call;
-    sync.spec = command_by_id(CMD_PSYNC);
     client.sends_more = slice_is(call->argv[3], "more");
     client.user = call->argv[4];
-    if (is_allowed(p, &sync) && call_int64(call, 6, &request.cursor.idle_ms) &&
+    if (may_hand_over(p, call) && call_int64(call, 6, &request.cursor.idle_ms) &&
         search_cursors_put(&client, &request, call->argv[2], call->reply))
         resp_ok(call->reply);
 }
@@ -272,6 +285,8 @@ static void cmd_partial(struct call *call) {
         take_cursor(p, call);
     else if (slice_is(word, "adopt") && call->argc == 7)
         adopt_cursor(p, call);
+    else if (slice_is(word, "listing") && call->argc == 4)
+        adopt_listing(p, call);
     else if (slice_is(word, "leaving") && call->argc == 2)
         resp_int(call->reply, search_handover_is_running(p->handover));
     else if (slice_is(word, "forget") && call->argc == 3)

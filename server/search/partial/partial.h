@@ -9,6 +9,7 @@
  *      _FT.PARTIAL PUT parcel command...               stores a cursor
  *      _FT.PARTIAL TAKE id index                       removes the user's cursor, and replies with its parcel
  *      _FT.PARTIAL ADOPT parcel MORE|LAST user index idle-ms      stores a cursor of another server
+ *      _FT.PARTIAL LISTING parcel MORE|LAST            stores a listing of the former primary
  *      _FT.PARTIAL LEAVING                             1 while cursors are being handed over, else 0
  *      _FT.PARTIAL FORGET id                           frees the listing of the user's cursor
  *      _FT.PARTIAL CURSOR rows command...              opens a cursor over a merged result

@@ -1,10 +1,7 @@
 /* See batch.h. A listing's memory is the query's while it grows, and has its own share afterwards. */
 #include "server/search/run/batch.h"
 #include "common/base/mem.h"
-#include "common/search/steps.h"
-#include "server/keyspace/keyspace.h"
 #include "server/search/catalog/catalog.h"
-#include <sys/param.h>
 
 static void take_row(struct search_sink *sink, struct slice order, struct slice key, struct slice fields) {
     struct search_batch *batch = (struct search_batch *)sink;
@@ -39,9 +36,8 @@ void search_batch_destroy(struct search_batch **batch, int64_t now_ms, int64_t i
 bool search_batch_find_listing(struct search_batch *batch, uint64_t name,
                                struct search_batch_request request) {
     const struct search_query *query = &batch->scan->query;
-    batch->began_ms = query->index->keyspace->now_ms;
     struct search_listing *l = batch->listing = search_listings_take(batch->listings, name);
-    batch->sink.wants_fields = l && l->definition_id == query->definition->id &&
+    batch->sink.wants_fields = l && !l->parcels && l->definition_id == query->definition->id &&
                                l->generation == query->index->generation &&
                                slice_cmp(request.after, buf_slice(&l->start)) >= 0;
     if (batch->sink.wants_fields) return true;
@@ -69,41 +65,6 @@ void search_batch_start(struct search_batch *batch, struct search_batch_request 
     batch->sink.bytes = batch->bytes.cap;
 }
 
-static bool is_alias(const struct search_request *request, struct slice name) {
-    for (size_t i = 0; i < request->step_count; i++) {
-        const struct search_step *step = &request->steps[i];
-        if (step->kind == SEARCH_STEP_APPLY && slice_eq(step->alias, name)) return true;
-        for (size_t f = 0; step->kind == SEARCH_STEP_LOAD && f < step->field_count; f++)
-            if (slice_eq(step->fields[f].name, name) && !slice_eq(step->fields[f].path, name)) return true;
-    }
-    return false;
-}
-
-static int64_t sort_key_changed_ms(const struct search_scan *scan, struct slice name) {
-    const struct search_query *query = &scan->query;
-    bool is_plain = !is_alias(query->request, name);
-    if (is_plain && slice_eq(name, SLICE("__key"))) return 0;
-    const struct search_field *field = is_plain ? search_schema_field(query->index->schema, name) : NULL;
-    /* Scores and matched terms also change with synonyms, and with the expansions of patterns. */
-    if (!field && (query->request->needs_scores || search_pipeline_reads_terms(scan->pipeline)))
-        return INT64_MAX;
-    return search_index_rewritten_ms(query->index, field);
-}
-
-static int64_t order_changed_ms(const struct search_scan *scan) {
-    const struct search_request *request = scan->query.request;
-    int64_t latest_ms = 0;
-    if (scan->query.knn) return search_index_rewritten_ms(scan->query.index, NULL);
-    for (size_t i = 0; i < request->step_count; i++) {
-        const struct search_step *step = &request->steps[i];
-        for (size_t f = 0; step->kind == SEARCH_STEP_ARRANGE && f < step->field_count; f++) {
-            int64_t changed_ms = sort_key_changed_ms(scan, step->fields[f].name);
-            latest_ms = MAX(latest_ms, changed_ms);
-        }
-    }
-    return latest_ms;
-}
-
 static bool add_rows(struct search_batch *batch, struct budget *budget) {
     struct search_listing *l = batch->listing;
     struct search_scan *scan = batch->scan;
@@ -117,8 +78,7 @@ static bool add_rows(struct search_batch *batch, struct budget *budget) {
         search_listing_pass(l, index, batch->bytes.len != len_before);
         if (!budget_allows(budget)) return false;
     }
-    search_batch_end(&batch->bytes, search_listing_is_empty(l), l->sums,
-                     (struct search_calm){order_changed_ms(scan), batch->began_ms});
+    search_batch_end(&batch->bytes, search_listing_is_empty(l), l->sums);
     return true;
 }
 

@@ -15,7 +15,6 @@ struct search_batch {
     struct search_scan *scan;
     struct search_listing *listing; /* owned */
     struct slice position;          /* of the document that is being pushed */
-    int64_t began_ms;
     size_t bytes_max;
     struct buf bytes;
 };

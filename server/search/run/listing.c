@@ -3,6 +3,7 @@
  *
  *      an entry of a run   the hash of the key in 8 bytes; any score in 8; any sort keys as a byte string
  *      a position          a zero byte, so that it is never empty; the sort keys; the key
+ *      a parcel            byte strings: sort keys, key and any score of each document; an empty one; sums
  *
  * Unlike a document's number, the hash also finds a key that was replaced by DEL and HSET. */
 #include "server/search/run/listing.h"
@@ -11,6 +12,8 @@
 
 #define RUN_ENTRIES_MAX    1024
 #define UNSORTED_BYTES_MAX ((size_t)256 << 10)
+#define PARCEL_ENTRIES_MAX 4096
+#define AWAITED_MS         2000
 #define LISTINGS_MAX       ((size_t)4 * SEARCH_CURSORS_MAX)
 
 struct unsorted_document {
@@ -163,11 +166,15 @@ void search_listing_add(struct search_listing *l, const struct search_index *ind
 
 /* --- reading it --- */
 
+static void restore_passed(struct search_listing *l, const struct search_index *index) {
+    l->bytes -= l->passed.cap;
+    add_run(l, index, &l->passed);
+}
+
 void search_listing_seek(struct search_listing *l, const struct search_index *index, struct slice start) {
     must(slice_cmp(start, buf_slice(&l->start)) >= 0);
     sort_into_run(l, index);
-    l->bytes -= l->passed.cap;
-    add_run(l, index, &l->passed);
+    restore_passed(l, index);
     buf_clear(&l->start);
     buf_append_slice(&l->start, start);
 }
@@ -193,7 +200,50 @@ void search_listing_pass(struct search_listing *l, const struct search_index *in
     if (l->runs.count) search_heap_replace_greatest(&l->runs, run, least_first);
 }
 
+/* --- handing it over --- */
+
+void search_listing_pack(struct search_listing *l, const struct search_index *index, struct buf *parcel) {
+    restore_passed(l, index);
+    for (int i = 0; i < PARCEL_ENTRIES_MAX && l->runs.count && parcel->len < SEARCH_BATCH_BYTES; i++) {
+        const struct run *run = l->runs.items[0];
+        struct slice order = {run->position.ptr + 1, run->position.len - 1 - run->key_len};
+        fields_put_bytes(parcel, order);
+        fields_put_bytes(parcel, (struct slice){order.ptr + order.len, run->key_len});
+        if (l->has_scores)
+            fields_put_bytes(parcel, (struct slice){run->entry.ptr + sizeof(run->hash), sizeof(double)});
+        search_listing_pass(l, index, false);
+    }
+    fields_put_bytes(parcel, SLICE(""));
+    fields_put_bytes(parcel, (struct slice){(const char *)&l->sums, sizeof(l->sums)});
+}
+
+static void take_exactly(struct fields *in, void *out, size_t len) {
+    struct slice bytes = fields_bytes(in);
+    if (bytes.len == len)
+        memcpy(out, bytes.ptr, len);
+    else
+        fields_fail(in);
+}
+
+bool search_listing_unpack(struct search_listing *l, const struct search_index *index, struct slice parcel) {
+    struct fields in = {.rest = parcel};
+    for (struct slice order; (order = fields_bytes(&in)).len;) {
+        struct slice key = fields_bytes(&in);
+        double score = 0;
+        if (l->has_scores) take_exactly(&in, &score, sizeof(score));
+        if (!in.damaged) search_listing_add(l, index, order, key, score);
+    }
+    sort_into_run(l, index);
+    take_exactly(&in, &l->sums, sizeof(l->sums));
+    return !in.damaged;
+}
+
 /* --- idle listings --- */
+
+/* An empty one may belong to a sorted cursor too. */
+static bool is_movable(const struct search_listing *l) {
+    return l->is_proxied && (l->has_order || !l->total);
+}
 
 void search_listings_init(struct search_listings *listings, struct working_memory *memory) {
     *listings = (struct search_listings){.memory = memory};
@@ -201,9 +251,11 @@ void search_listings_init(struct search_listings *listings, struct working_memor
 }
 
 static struct search_listing *remove_at(struct search_listings *listings, struct link *at) {
+    struct search_listing *l = LIST_OWNER(at, struct search_listing, link);
     list_remove(at);
     listings->count--;
-    return LIST_OWNER(at, struct search_listing, link);
+    listings->movable_count -= is_movable(l);
+    return l;
 }
 
 static void destroy_at(struct search_listings *listings, struct link *at) {
@@ -211,10 +263,29 @@ static void destroy_at(struct search_listings *listings, struct link *at) {
     search_listing_destroy(listings, &l);
 }
 
-struct search_listing *search_listings_take(struct search_listings *listings, uint64_t name) {
-    for (struct link *at = listings->all.prev; at != &listings->all; at = at->prev)
-        if (LIST_OWNER(at, struct search_listing, link)->name == name) return remove_at(listings, at);
+static struct search_listing *find(const struct search_listings *listings, uint64_t name) {
+    for (struct link *at = listings->all.prev; at != &listings->all; at = at->prev) {
+        struct search_listing *l = LIST_OWNER(at, struct search_listing, link);
+        if (l->name == name) return l;
+    }
     return NULL;
+}
+
+struct search_listing *search_listings_take(struct search_listings *listings, uint64_t name) {
+    struct search_listing *l = find(listings, name);
+    return l ? remove_at(listings, &l->link) : NULL;
+}
+
+struct search_listing *search_listings_take_movable(struct search_listings *listings) {
+    for (struct link *at = listings->all.prev; at != &listings->all; at = at->prev)
+        if (is_movable(LIST_OWNER(at, struct search_listing, link))) return remove_at(listings, at);
+    return NULL;
+}
+
+bool search_listings_await(const struct search_listings *listings, uint64_t name, int64_t now_ms) {
+    if (llabs(now_ms - listings->expected_ms) > AWAITED_MS) return false;
+    const struct search_listing *l = find(listings, name);
+    return l == NULL || l->parcels;
 }
 
 void search_listings_forget(struct search_listings *listings, uint64_t name) {
@@ -228,6 +299,7 @@ void search_listings_keep(struct search_listings *listings, struct search_listin
     if (listings->count == LISTINGS_MAX) destroy_at(listings, listings->all.next);
     list_append(&listings->all, &(*listing)->link);
     listings->count++;
+    listings->movable_count += is_movable(*listing);
     *listing = NULL;
 }
 

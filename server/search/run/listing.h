@@ -1,6 +1,7 @@
 /* The documents that a cursor has yet to read from this server, in the order of their positions
  * (common/search/stream.h). It takes 8 bytes, the sort keys and any score for each. Any
- * server can make it anew from the cursor's request and position. */
+ * server can make it anew from the cursor's request and position, but only with the present sort keys. So a
+ * former primary hands its sorted listings to the new one. */
 #ifndef TORC_SEARCH_RUN_LISTING_H
 #define TORC_SEARCH_RUN_LISTING_H
 
@@ -14,7 +15,8 @@ struct search_listing {
     uint64_t name;                               /* search_listing_name */
     uint64_t definition_id, generation, version; /* of the index when the listing began */
     int64_t idle_ms;
-    bool has_scores;
+    bool has_scores, is_proxied;
+    uint64_t parcels; /* sent or received so far; 0 unless it is being handed over */
     struct working_share share;
 
     uint64_t total;          /* of the documents that were added */
@@ -36,7 +38,8 @@ struct search_listing {
 struct search_listings {
     struct working_memory *memory;
     struct link all;
-    size_t count;
+    size_t count, movable_count;
+    int64_t expected_ms; /* when this server was last a replica, or got a parcel */
 };
 
 uint64_t search_listing_name(struct slice user, int64_t cursor);
@@ -58,11 +61,20 @@ uint32_t search_listing_first(const struct search_listing *l, const struct searc
 /* Goes on to the next document. A seek can return to this one only if it `was_sent`. */
 void search_listing_pass(struct search_listing *l, const struct search_index *index, bool was_sent);
 
+/* Moves the first documents into a parcel. */
+void search_listing_pack(struct search_listing *l, const struct search_index *index, struct buf *parcel);
+/* Adds those of a parcel. False: it is malformed. */
+bool search_listing_unpack(struct search_listing *l, const struct search_index *index, struct slice parcel);
+
 void search_listings_init(struct search_listings *listings, struct working_memory *memory);
 /* Takes the listing, and sets `*listing` to NULL. */
 void search_listings_keep(struct search_listings *listings, struct search_listing **listing, int64_t now_ms);
 /* NULL if there is none. */
 struct search_listing *search_listings_take(struct search_listings *listings, uint64_t name);
+/* One that should follow its shard's primary, or NULL. */
+struct search_listing *search_listings_take_movable(struct search_listings *listings);
+/* Whether the listing may be on its way from the former primary. */
+bool search_listings_await(const struct search_listings *listings, uint64_t name, int64_t now_ms);
 void search_listings_forget(struct search_listings *listings, uint64_t name);
 /* INT64_MAX frees all. */
 void search_listings_expire(struct search_listings *listings, int64_t now_ms);

@@ -212,7 +212,7 @@ static enum search_run_phase plan(struct search_attempt *a) {
 static struct search_batch_request next_batch(const struct search_run *run) {
     if (!run->stream) return run->batch;
     return (struct search_batch_request){run->stream->head.id, SEARCH_BATCH_BYTES,
-                                         buf_slice(&run->stream->position)};
+                                         .after = buf_slice(&run->stream->position)};
 }
 
 /* Never 0. Synonyms are left out: like a write, they change which documents match, but no position. */
@@ -227,6 +227,7 @@ static enum search_run_phase start_batch(struct search_run *run, struct search_d
         search_cursors_ahead_bytes(&run->catalog->cursors, keyspace_assured_working_room(run->catalog->ks));
     request.bytes = MIN(request.bytes, MAX(ahead_bytes, SEARCH_BATCH_BYTES_MIN));
     search_batch_start(run->attempt.batch, request, schema_digest(definition->schema));
+    run->attempt.batch->listing->is_proxied = run->is_partial;
     run->claim.is_bounded = true;
     return RUN_BATCH;
 }

@@ -11,7 +11,7 @@
 #include "server/search/run/run.h"
 #include "server/search/run/vocabulary.h"
 
-#define POLL_US 1000 /* while every query waits for a lock, for memory, or for the end of a pause */
+#define POLL_US 1000 /* while every query waits for a lock, memory, a listing, or the end of a pause */
 
 struct job {
     bool is_ready; /* its last slice made progress */
@@ -49,12 +49,19 @@ static void reply_unblocked(void *job, struct session *s) {
     resp_error(&s->reply, "Timeout limit was reached");
 }
 
+/* The run has not begun, so this wait does not count towards its time limit. */
+static bool awaits_listing(const struct search_run *run, const struct call *call) {
+    if (!run->batch.has_order || run->slices || call->keyspace->follows) return false;
+    uint64_t name = search_listing_name(search_cursor_client_of(run->catalog, call).user, run->batch.cursor);
+    return search_listings_await(run->listings, name, call->keyspace->now_ms);
+}
+
 /* Returns whether the call is blocked. Otherwise it has replied. */
 static bool run_job(struct search_runner *runner, struct job *job, struct call *call, bool may_block) {
     bool is_atomic = call->flags & (CALL_IN_EXEC | CALL_REPLAYED);
     enum search_run_status status;
     do {
-        status = search_run_step(&job->run, call);
+        status = awaits_listing(&job->run, call) ? SEARCH_RUN_WAITS : search_run_step(&job->run, call);
     } while (status == SEARCH_RUN_AGAIN && is_atomic);
     if (status == SEARCH_RUN_REPLIED) return false;
     if (is_atomic || !may_block)
