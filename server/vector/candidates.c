@@ -75,3 +75,10 @@ void number_set_reserve(struct number_set *set, size_t limit) {
     memset(set->words + set->word_count, 0, (count - set->word_count) * sizeof(uint64_t));
     set->word_count = count;
 }
+
+uint32_t number_set_next(const struct number_set *set, uint32_t from) {
+    uint64_t mask = UINT64_MAX << (from % 64);
+    for (uint32_t i = from / 64; i < set->word_count; i++, mask = UINT64_MAX)
+        if (set->words[i] & mask) return i * 64 + (uint32_t)__builtin_ctzll(set->words[i] & mask);
+    return UINT32_MAX;
+}

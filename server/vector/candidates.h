@@ -53,4 +53,11 @@ static inline bool number_set_add(struct number_set *set, uint32_t number) {
     return !(word & bit);
 }
 
+static inline void number_set_remove(struct number_set *set, uint32_t number) {
+    if (number / 64 < set->word_count) set->words[number / 64] &= ~((uint64_t)1 << (number % 64));
+}
+
+/* The least number that is not below `from`, or UINT32_MAX. */
+uint32_t number_set_next(const struct number_set *set, uint32_t from);
+
 #endif

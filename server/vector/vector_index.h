@@ -15,9 +15,12 @@ struct vector_index *vector_index_create(const struct vector_index_conf *conf);
  * `read` is not called, and open searches find nothing more. */
 bool vector_index_destroy(struct vector_index **index, struct budget *budget);
 
-/* Replaces the label's vectors by these `count` adjacent ones (copied). It is cheap if they equal those that
- * it replaces, or those of the label that was removed last. */
+/* Replaces the label's vectors by these `count` adjacent ones (copied). It is cheap if they are among those
+ * that it replaces, or those of the label that was removed last. */
 void vector_index_set(struct vector_index *index, uint32_t label, const void *vectors, size_t count);
+/* The same for `removed` of its vectors from `start` on. `read` must already use the new positions. */
+void vector_index_splice(struct vector_index *index, uint32_t label, uint32_t start, uint32_t removed,
+                         const void *vectors, size_t count);
 /* The label may be absent. */
 void vector_index_remove(struct vector_index *index, uint32_t label);
 bool vector_index_has(const struct vector_index *index, uint32_t label);

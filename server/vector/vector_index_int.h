@@ -21,6 +21,7 @@ struct vector_index {
     size_t count;              /* of nodes that have a label */
     uint32_t removed;          /* the first node of the label that was removed last, or GRAPH_NONE */
     uint32_t abandoned;        /* the first node that waits for a step to remove it, or GRAPH_NONE */
+    struct number_set zeros;   /* the nodes of zero vectors that have a label */
     struct link readers;
     bool is_deferring;
     uint32_t link_cursor;      /* where to look for a node that is not linked */

@@ -22,7 +22,7 @@
 #define SCAN_WIDTH_EXTRA 128 /* for candidates that only their exact distances rule out */
 #define WIDENING         4
 
-enum phase { PHASE_BEGIN, PHASE_WALK, PHASE_SCAN, PHASE_BOUND, PHASE_RANK, PHASE_END };
+enum phase { PHASE_BEGIN, PHASE_WALK, PHASE_ZEROS, PHASE_SCAN, PHASE_BOUND, PHASE_RANK, PHASE_END };
 
 struct vector_search {
     struct index_reader reader;
@@ -137,11 +137,11 @@ static enum phase begin_round(struct vector_search *search) {
     graph_search_deinit(walk);
     search->reader.ranked.count = 0;
     search->horizon = INFINITY;
+    search->scan_cursor = 0;
     search->scans |= search->query.exact || graph->linked_count < graph->count ||
                      graph->count <= SCANNED_ALWAYS + walk->width * VISITS_PER_WIDTH;
     search->is_partial = !search->scans;
     if (search->scans) {
-        search->scan_cursor = 0;
         walk->width = search->query.is_range ? UINT32_MAX : WIDENING * walk->width + SCAN_WIDTH_EXTRA;
         return PHASE_SCAN;
     }
@@ -162,6 +162,11 @@ static enum phase walk_some(struct vector_search *search) {
         search->scans = true;
         return PHASE_BEGIN;
     }
+    return PHASE_ZEROS;
+}
+
+static enum phase end_walk(struct vector_search *search) {
+    const struct graph_search *walk = &search->walk;
     if (!search->query.is_range) return PHASE_BOUND;
 
     /* Recall is low at the edge of a beam, so half of it must lie beyond the radius. */
@@ -170,6 +175,20 @@ static enum phase walk_some(struct vector_search *search) {
     for (size_t i = 0; i < walk->beam.count; i++)
         inside += walk->beam.items[i].distance <= reach;
     return inside > walk->width / 2 ? widen(search) : PHASE_BOUND;
+}
+
+/* A zero vector is about as near to each vector as to its few neighbours, so no walk is led to it. */
+static enum phase add_zero(struct vector_search *search) {
+    struct graph_search *walk = &search->walk;
+    uint32_t id = number_set_next(&search->reader.index->zeros, search->scan_cursor);
+    if (id == UINT32_MAX) return end_walk(search);
+    search->scan_cursor = id + 1;
+    float estimate;
+    graph_measure(walk->graph, search->stored, &id, 1, &estimate);
+    if (!beam_admits(&walk->beam, walk->width, estimate)) return end_walk(search);
+    if (!number_set_has(&walk->visited, id) && accepts_node(search, id))
+        beam_push(&walk->beam, walk->width, (struct candidate){.distance = estimate, .id = id});
+    return PHASE_ZEROS;
 }
 
 static enum phase scan_some(struct vector_search *search) {
@@ -246,6 +265,7 @@ enum vector_search_status vector_search_next(struct vector_search *search, struc
         switch (search->phase) {
         case PHASE_BEGIN: search->phase = begin_round(search); break;
         case PHASE_WALK: search->phase = walk_some(search); break;
+        case PHASE_ZEROS: search->phase = add_zero(search); break;
         case PHASE_SCAN: search->phase = scan_some(search); break;
         case PHASE_BOUND: search->phase = bound_some(search); break;
         case PHASE_RANK:

@@ -264,6 +264,36 @@ static void zero_vectors_hide_no_others(void **state) {
     end();
 }
 
+static void a_lone_zero_vector_is_found(void **state) {
+    begin(VECTOR_FLOAT32, VECTOR_L2, true);
+    for (uint32_t label = 0; label < LABELS; label++) {
+        documents[label].count = 1;
+        for (size_t i = 0; label < LABELS - 1 && i < DIMENSIONS; i++)
+            vector_put(VECTOR_FLOAT32, documents[label].vectors, i, rng_below(&rng, 2) ? 1 : -1);
+        store(label);
+    }
+    for (uint32_t label = 0; label < 20; label++) {
+        struct vector_search *search = vector_search_create(
+            tested, &(struct vector_query){
+                        .vector = documents[label].vectors, .is_range = true, .radius = DIMENSIONS});
+        for (struct vector_hit hit = {0}; hit.label != LABELS - 1;)
+            assert_int_equal(vector_search_next(search, NULL, &hit), VECTOR_SEARCH_HIT);
+        vector_search_destroy(&search);
+    }
+    end();
+}
+
+static void moved_vectors_keep_their_nodes(void **state) {
+    begin(VECTOR_FLOAT32, VECTOR_L2, true);
+    set_random(0, 2);
+    uint32_t second = stored_at(&tested->store, vector_index_first_node(tested, 0))->next;
+    memcpy(documents[0].vectors, read_vector(NULL, 0, 1, NULL), vector_bytes(&conf.space));
+    documents[0].count = 1;
+    store(0);
+    assert_int_equal(vector_index_first_node(tested, 0), second);
+    end();
+}
+
 static void vectors_that_quantize_alike_are_told_apart(void **state) {
     begin(VECTOR_FLOAT32, VECTOR_L2, true);
     offset = 1e5;
@@ -366,6 +396,8 @@ int main(void) {
         cmocka_unit_test(deletion_keeps_recall),
         cmocka_unit_test(equal_vectors_hide_no_others),
         cmocka_unit_test(zero_vectors_hide_no_others),
+        cmocka_unit_test(a_lone_zero_vector_is_found),
+        cmocka_unit_test(moved_vectors_keep_their_nodes),
         cmocka_unit_test(vectors_that_quantize_alike_are_told_apart),
         cmocka_unit_test(search_goes_on_through_changes),
         cmocka_unit_test(saved_graph_is_restored),
