@@ -2,6 +2,7 @@
 import itertools
 import json
 import random
+import struct
 
 import pytest
 
@@ -100,6 +101,7 @@ def test_edits_of_long_arrays_give_the_same_index_as_a_new_build(client, options
             ("ARRINSERT", "$.m", at, message()), ("ARRPOP", "$.m", at), ("DEL", f"$.g[{at}]"), ("SET", f"$.m[{at}].u", word()),
             ("DEL", f"$.m[{at}].n"), ("SET", f"$.m[{at}]", message()), ("SET", f"$.g[{at}]", word()), ("STRAPPEND", f"$.m[{at}].t", " y y"),
             ("ARRTRIM", "$.m", 2, -1), ("ARRTRIM", "$.m", 0, -2), ("MERGE", f"$.m[{at}]", {"t": None, "n": 8}), ("NUMINCRBY", "$..n", 0),
+            ("DEL", "$.m[3,7,3]"), ("SET", "$.m[2:5].t", word()), ("NUMINCRBY", "$.m[?(@.n<9)].n", 2), ("DEL", "$.m[1,2].u"), ("DEL", "$..[5]"),
             ("SET", "$.s", word()), ("SET", "$.c", 1), ("NUMINCRBY", "$.c", 1), ("DEL", "$.c"), ("SET", "$.l", "german"), ("DEL", "$.l")])
         client.run("JSON." + name, "k", path, *map(json.dumps, values))
         client.run("FT.CREATE", "new", *definition)
@@ -107,6 +109,35 @@ def test_edits_of_long_arrays_give_the_same_index_as_a_new_build(client, options
         client.run("FT.DROPINDEX", "new")
     client.run("JSON.ARRAPPEND", "k", "$.m", '{"n": "bad"}')
     assert contents("i")[0][:3] == [0, 0, 0]
+
+
+def test_edits_of_arrays_of_vectors(client):
+    numbers, paths = itertools.count(1), {"a": "$.a", "b": "$.a[*]", "c": "$.c[*].v", "d": "$.c[?(@.n>0)].v"}
+    create(client, "ON JSON SCHEMA " + " ".join(f"{path} AS {name} VECTOR HNSW 6 TYPE FLOAT32 DIM 64 DISTANCE_METRIC L2" for name, path in paths.items()))
+
+    def vector():
+        return [next(numbers), *[0] * 63]
+
+    def chunk():
+        return {"n": 1, "v": vector()}
+
+    def numbers_in(value):
+        return {n for part in value for n in numbers_in(part)} if isinstance(value, list) else {value} - {0, None}
+
+    client.run("JSON.SET", "k", "$", json.dumps({"a": [vector() for _ in range(34)], "c": [chunk() for _ in range(34)]}))
+    edits = [[("ARRAPPEND", "$.a", vector(), None, vector()), ("ARRINSERT", "$.a", 0, vector()), ("SET", "$.a[9][0]", next(numbers)),
+              ("DEL", "$.a[2,5]"), ("SET", "$.a[-3]", vector()), ("ARRTRIM", "$.a", 9, -1)],
+             [("ARRAPPEND", "$.c", chunk(), {}), ("SET", "$.c[1].v", [vector(), vector()]), ("SET", "$.c[20]", chunk()), ("SET", "$.c[3:6].n", 0),
+              ("DEL", "$.c[?(@.n==0)]"), ("DEL", "$.c[7,9].v"), ("ARRPOP", "$.c", 1), ("NUMINCRBY", "$.c[4,5].n", -1)]]
+    used = range(1, next(numbers))
+    for fields, writes in zip(("ab", "cd"), edits):
+        replies(client, [("JSON." + name, "k", path, *map(json.dumps, values)) for name, path, *values in writes])
+        for field in fields:
+            query = "FT.SEARCH", "i", f"@{field}:[VECTOR_RANGE 0.1 $v]", *"NOCONTENT TIMEOUT 0 DIALECT 2 PARAMS 2 v".split()
+            hits = replies(client, [(*query, struct.pack("f252x", n)) for n in used])
+            assert {n for n, hit in zip(used, hits) if hit[0]} == numbers_in(json.loads(client.run("JSON.GET", "k", paths[field]))), field
+    client.run("JSON.ARRAPPEND", "k", "$.a", "[1]")
+    assert found(client, "*") == []
 
 
 def test_filter_language_and_score_come_from_the_document(client):

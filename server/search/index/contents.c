@@ -159,9 +159,11 @@ static void set_field(struct search_contents *c, uint32_t document, const struct
         c->shape_bytes += read_meter(c) - before;
         break;
     case SEARCH_FIELD_VECTOR:
-        if (values.count)
-            vector_index_set(own->vectors, document, values.items[0].bytes,
-                             values.items[0].len / vector_bytes(&field->space));
+        if (values.splice)
+            vector_index_splice(own->vectors, document, values.splice->start, values.splice->removed_count,
+                                values.count ? values.items[0].bytes : NULL, values.count);
+        else if (values.count)
+            vector_index_set(own->vectors, document, values.items[0].bytes, values.count);
         else
             vector_index_remove(own->vectors, document);
         break;

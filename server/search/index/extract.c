@@ -236,31 +236,37 @@ static bool refuse_kind(struct search_extractor *x, enum json_kind kind) {
     return search_refuse(&x->error, "Invalid JSON type: %s", reasons[kind]);
 }
 
-static bool add_json_vectors(struct reading *r, const struct search_field *field) {
+/* Each match is one vector. */
+static bool add_vectors(const struct reading *r, const struct search_field *field) {
     struct search_extractor *x = r->x;
-    struct reading vectors = {.x = x};
-    for (uint32_t i = 0; i < r->match_count; i++)
-        visit_vectors(&(struct vector_walk){collect_match, &vectors}, r->matches[i]);
-    for (uint32_t i = 0; i < vectors.match_count; i++) {
-        enum json_kind kind = json_kind_of(vectors.matches[i]);
+    for (uint32_t i = 0; i < r->match_count; i++) {
+        enum json_kind kind = json_kind_of(r->matches[i]);
         if (kind != JSON_ARRAY) return refuse_kind(x, kind);
-        size_t count = json_count(vectors.matches[i]);
+        size_t count = json_count(r->matches[i]);
         if (count == 0) return search_refuse(&x->error, "Empty array for vector field on JSON document");
         if (count != field->space.dimensions)
             return search_refuse(&x->error, "Invalid vector length. Expected %u, got %zu",
                                  field->space.dimensions, count);
     }
-    size_t size = vector_bytes(&field->space), total = size * vectors.match_count;
+    size_t size = vector_bytes(&field->space), total = size * r->match_count;
     if (total > UINT32_MAX) return search_refuse(&x->error, "The vectors of a field exceed 4 GiB");
     if (total == 0) return true;
     x->fields[field->number].is_long = total >= LONG_VECTOR_BYTES;
     char *bytes = search_arena_alloc(&x->arena, total);
-    for (uint32_t i = 0; i < vectors.match_count; i++) {
-        size_t count = convert_vector(&field->space, vectors.matches[i], bytes + i * size);
+    for (uint32_t i = 0; i < r->match_count; i++) {
+        size_t count = convert_vector(&field->space, r->matches[i], bytes + i * size);
         if (count < field->space.dimensions)
             return search_refuse(&x->error, "Invalid vector element at index %zu", count);
+        add_value(x, field, search_value_string((struct slice){bytes + i * size, size}));
     }
-    return add_value(x, field, search_value_string((struct slice){bytes, total}));
+    return true;
+}
+
+static bool add_json_vectors(struct reading *r, const struct search_field *field) {
+    struct reading vectors = {.x = r->x};
+    for (uint32_t i = 0; i < r->match_count; i++)
+        visit_vectors(&(struct vector_walk){collect_match, &vectors}, r->matches[i]);
+    return add_vectors(&vectors, field);
 }
 
 static bool add_json_value(struct search_extractor *x, const struct search_field *field,
@@ -313,6 +319,14 @@ struct splicing {
     bool has_failed;
 };
 
+/* Visits the values of an element, and perhaps nulls. */
+static bool visit_element(const struct splicing *s, struct json_value element, json_match_visit *visit,
+                          void *arg) {
+    if (s->field->type != SEARCH_FIELD_VECTOR) return json_elements_visit(&s->elements, element, visit, arg);
+    if (s->elements.step == 0) return json_kind_of(element) == JSON_NULL || visit(arg, element);
+    return json_elements_visit(&s->elements, element, visit_vectors, &(struct vector_walk){visit, arg});
+}
+
 static bool add_match(void *splicing, struct json_value match) {
     struct splicing *s = splicing;
     s->has_failed |= !add_json_value(s->x, s->field, match, false);
@@ -352,7 +366,7 @@ static uint32_t count_values_before(const struct splicing *s, const struct json_
     uint32_t count = 0;
     for (struct json_iterator it = json_iterate_from(s->elements.array, counts_later ? behind : 0);
          json_next(&it) && (counts_later || it.index < splice->start);)
-        json_elements_visit(&s->elements, it.value, count_match, &count);
+        visit_element(s, it.value, count_match, &count);
     return counts_later ? others - count : count;
 }
 
@@ -379,6 +393,36 @@ static bool read_splice(struct splicing *s, const struct json_splice *elements, 
     return true;
 }
 
+static bool read_vector_splice(struct splicing *s, const struct json_splice *elements,
+                               uint32_t count_before) {
+    struct search_extractor *x = s->x;
+    struct json_iterator it = json_iterate(s->elements.array);
+    if (s->elements.step)
+        s->elements.have_single_matches = false; /* a match may have several vectors */
+    else if (count_before < 2 || !json_next(&it) || json_kind_of(it.value) != JSON_ARRAY)
+        return false; /* the array may itself be a vector, or have been one */
+
+    struct search_splice *splice = search_arena_zalloc(&x->arena, sizeof(*splice));
+    for (size_t at = 0; at < elements->removed.len; at += json_size(json_bytes(&elements->removed) + at))
+        s->has_failed |= !visit_element(s, (struct json_value){json_bytes(&elements->removed) + at},
+                                        count_match, &splice->removed_count);
+    struct reading added = {.x = x};
+    for (it = json_iterate_from(s->elements.array, elements->start);
+         json_next(&it) && it.index < elements->start + elements->added_count;)
+        s->has_failed |= !visit_element(s, it.value, collect_match, &added);
+    must(splice->removed_count <= count_before);
+    if (s->has_failed || splice->removed_count == count_before || !add_vectors(&added, s->field)) {
+        buf_clear(&x->error);
+        return false;
+    }
+    splice->start = count_values_before(s, elements, count_before - splice->removed_count);
+    struct search_field_values *own = &x->fields[s->field->number];
+    own->is_present = own->is_long = true;
+    own->effect = JSON_EFFECT_SPLICED;
+    own->splice = splice;
+    return true;
+}
+
 static bool read_json_change(struct reading *r, const struct search_field *field,
                              const struct search_field_outline *before, const struct json_delta *delta) {
     struct search_extractor *x = r->x;
@@ -389,8 +433,10 @@ static bool read_json_change(struct reading *r, const struct search_field *field
             .is_present = before->is_present, .is_long = before->is_long, .effect = effect};
         return true;
     }
-    bool can_splice = effect == JSON_EFFECT_SPLICED && before->is_long && field->type != SEARCH_FIELD_VECTOR;
-    return (can_splice && read_splice(&s, delta->splice, before->count)) || read_json_field(r, field);
+    bool is_spliced = effect == JSON_EFFECT_SPLICED && before->is_long &&
+                      (field->type == SEARCH_FIELD_VECTOR ? read_vector_splice
+                                                          : read_splice)(&s, delta->splice, before->count);
+    return is_spliced || read_json_field(r, field);
 }
 
 bool search_extract_whole(struct search_extractor *x, const struct search_field *field) {

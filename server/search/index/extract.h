@@ -11,12 +11,12 @@
 struct search_splice {
     uint32_t start; /* among the field's values; 0 for tags, whose order does not matter */
     uint32_t removed_count;
-    struct search_value *removed;
-    struct search_value *first; /* of a SORTABLE field, its first value now */
+    struct search_value *removed; /* not of VECTOR */
+    struct search_value *first;   /* of a SORTABLE field, its first value now */
 };
 
-/* Strings for TEXT and TAG, numbers for NUMERIC, codes of points as numbers for GEO. VECTOR has one string
- * with all of its vectors. */
+/* Strings for TEXT and TAG, numbers for NUMERIC, codes of points as numbers for GEO. The strings of VECTOR
+ * are adjacent. */
 struct search_field_values {
     struct search_value *items;
     uint32_t count;

@@ -35,6 +35,21 @@ static bool is_unaffected(const struct json_delta *delta, const struct json_path
            !slice_eq(step->name, delta->member);
 }
 
+/* Whether the paths name different members at one level. Only `read` must have no filter up to there, whose
+ * result the write could change. */
+static bool are_apart(const struct json_path *read, const struct json_path *written) {
+    for (uint32_t i = read->first, k = written->first; i && k;) {
+        const struct json_part *a = json_part(read, i), *b = json_part(written, k);
+        if (a->kind > PART_WILDCARD || b->kind == PART_DESCENDANTS) return false;
+        if (a->kind == PART_NAME && b->kind == PART_NAME && names_one_child(a) && names_one_child(b) &&
+            !slice_eq(a->name, b->name))
+            return true;
+        i = a->next;
+        k = b->next;
+    }
+    return false;
+}
+
 /* It borrows the parts. */
 static struct json_path path_within(const struct json_elements *elements) {
     struct json_path rest = *elements->path;
@@ -47,7 +62,7 @@ static struct json_path path_within(const struct json_elements *elements) {
 enum json_effect json_delta_effect(const struct json_delta *delta, const struct json_path *path,
                                    struct json_value root, struct json_elements *out) {
     if (has_root_operand(path)) return JSON_EFFECT_ANY;
-    if (is_unaffected(delta, path, root)) return JSON_EFFECT_NONE;
+    if (are_apart(path, delta->path) || is_unaffected(delta, path, root)) return JSON_EFFECT_NONE;
     if (delta->splice == NULL) return JSON_EFFECT_ANY;
     *out = (struct json_elements){root, .path = path, .step = path->first};
     for (size_t level = 0; level < delta->splice->depth; level++) {

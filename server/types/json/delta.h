@@ -19,6 +19,7 @@ struct json_delta {
     size_t depth;
     struct slice member; /* if its pointer is set: the object has only gained or lost this member */
     const struct json_splice *splice; /* the same change as a splice, or NULL */
+    const struct json_path *path;     /* of the write, which has changed, added or removed only its matches */
 };
 
 enum json_effect { JSON_EFFECT_ANY, JSON_EFFECT_NONE, JSON_EFFECT_SPLICED };

@@ -143,25 +143,48 @@ void json_write_note_splice(struct json_write *w, struct json_value array, size_
     w->splice_state = SPLICE_NOTED;
 }
 
+/* Of the innermost value that holds all changes. */
+static size_t common_depth(const struct json_write *w, const struct json_operation *op,
+                           const struct json_target *first, const struct json_target *last) {
+    size_t depth = 0;
+    while (depth < first->depth - op->on_parent && depth < last->depth - op->on_parent &&
+           indexes_of(w, first)[depth] == indexes_of(w, last)[depth])
+        depth++;
+    return depth;
+}
+
 /* A change within an element of a long array counts as the replacement of that element. A huge element is
- * passed over, because a change would copy parts of it while it is held. */
-static void prepare_delta(struct json_write *w, const struct json_operation *op, const struct json_target *t,
-                          struct json_value value) {
+ * passed over, because a change would copy parts of it while it is held. Changes of several elements replace
+ * all from the first to the last. */
+static struct json_delta prepare_delta(struct json_write *w, const struct json_operation *op,
+                                       struct json_target *const *sorted, size_t count,
+                                       struct json_value value) {
+    struct json_delta delta = {indexes_of(w, sorted[0]), common_depth(w, op, sorted[0], sorted[count - 1]),
+                               .path = &w->path};
+    if (op->has_name && count == 1) delta.member = w->name;
     w->splice_state = SPLICE_WANTED;
-    for (w->splice.depth = 0; w->splice.depth < t->depth - op->on_parent; w->splice.depth++) {
-        size_t index = indexes_of(w, t)[w->splice.depth];
+    for (w->splice.depth = 0; w->splice.depth < delta.depth; w->splice.depth++) {
+        size_t index = delta.indexes[w->splice.depth];
         struct json_value child = json_child(value, index);
         if (json_count(value) >= JSON_LONG_ELEMENTS && json_memory(child.at) <= REMOVED_BYTES_MAX)
             json_write_note_splice(w, value, index, 1, 1);
-        if (w->splice_state == SPLICE_NOTED) return;
+        if (w->splice_state == SPLICE_NOTED) return delta;
         value = child;
     }
+    if (count == 1) return delta; /* the operation may note a splice */
+    if (sorted[0]->depth > delta.depth) {
+        size_t start = delta.indexes[delta.depth],
+               span = indexes_of(w, sorted[count - 1])[delta.depth] + 1 - start, deleted = 0;
+        for (size_t i = 0; op->on_parent && i < count; i++)
+            deleted += sorted[i]->depth == delta.depth + 1;
+        json_write_note_splice(w, value, start, span, span - deleted);
+    }
+    if (w->splice_state == SPLICE_WANTED) w->splice_state = SPLICE_UNWANTED;
+    return delta;
 }
 
-static void report_delta(struct json_write *w, const struct json_operation *op, const struct json_target *t) {
-    struct json_delta delta = {indexes_of(w, t), t->depth - op->on_parent,
-                               .splice = w->splice_state == SPLICE_NOTED ? &w->splice : NULL};
-    if (op->has_name) delta.member = w->name;
+static void report_delta(struct json_write *w, struct json_delta delta) {
+    if (w->splice_state == SPLICE_NOTED) delta.splice = &w->splice;
     /* The caller may go on to delete a document that is empty. */
     if (w->error == NULL && !w->emptied) feed_close_with_delta(w->ref.db, w->ref.name, &delta);
     json_discard(&w->arguments.context, &w->splice.removed);
@@ -207,8 +230,8 @@ bool json_write_apply(struct json_write *w, const struct json_operation *op) {
     struct buf root = {0};
     buf_reserve(&root, json_size(old.at) + w->arguments.values.len + JSON_HEADER_MAX);
     buf_append(&root, old.at, json_size(old.at));
-    bool has_delta = count == 1 && feed_is_on(w->call->keyspace);
-    if (has_delta) prepare_delta(w, op, sorted[0], old);
+    bool has_delta = feed_is_on(w->call->keyspace);
+    struct json_delta delta = has_delta ? prepare_delta(w, op, sorted, count, old) : (struct json_delta){0};
     if (count > 1) json_hold(old.at);
     for (size_t i = count; i-- > 0 && w->error == NULL;)
         change_target(w, op, &root, sorted[i]);
@@ -221,7 +244,7 @@ bool json_write_apply(struct json_write *w, const struct json_operation *op) {
     if (value_is_tree(e) || (w->changes && w->error == NULL))
         key_moved(&w->ref, json_document_assign(e, json_value_in(&root)));
     buf_deinit(&root);
-    if (has_delta) report_delta(w, op, sorted[0]);
+    if (has_delta) report_delta(w, delta);
     if (sorted != &only) mem_free(sorted);
     return w->error == NULL || call_fail(w->call, w->error);
 }

@@ -48,7 +48,7 @@ struct json_operation {
      * nothing. */
     bool (*apply)(struct json_write *w, struct buf *value);
     bool outermost; /* leaves out matches that repeat another or lie inside it */
-    bool on_parent; /* gets the container of the match, with the match's index in `start` */
+    bool on_parent; /* deletes the match: it gets the container, and the match's index in `start` */
     bool has_name;  /* changes only the member `name`, if that is set */
 };
 
