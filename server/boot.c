@@ -654,6 +654,7 @@ bool server_start(struct server *s, const struct server_setup *setup) {
     start_transactions(s);
     s->search_partial = (struct search_partial){s->exec, s->cluster, &s->search.catalog, &s->search.runner,
                                                 &s->search_handover};
+    s->search.catalog.comparisons.io = s->io;
     search_handover_init(&s->search_handover, &s->migration.parts, &s->search.runner);
     s->system.drain.cursors_are_leaving = search_handover_delays_shutdown;
     s->system.drain.cursors_owner = &s->search_handover;

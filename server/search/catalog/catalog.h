@@ -9,6 +9,7 @@
 #include "common/search/shard_state.h"
 #include "server/search/schema/items.h"
 #include "server/search/schema/schema.h"
+#include "server/search/shapes/comparer.h"
 
 struct keyspace;
 
@@ -46,6 +47,7 @@ struct search_catalog {
     struct keyspace *ks;
     struct search_options options;
     struct search_cursors cursors;
+    struct search_comparisons comparisons;
     struct search_definition **definitions; /* ordered by database and name */
     size_t count;
     uint64_t version; /* see common/search/shard_state.h */

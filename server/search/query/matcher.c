@@ -266,13 +266,23 @@ static uint32_t next_candidate(struct search_query *query, const struct search_n
     return document + (is_known && !(node->bitmap.bits[document / 64] >> document % 64 & 1));
 }
 
+static bool matches_shape(struct search_query *query, struct search_shape_clause *clause,
+                          const struct search_shape *shape) {
+    enum search_shape_verdict result = search_shape_compare_quickly(clause, shape, &query->work);
+    if (result == SEARCH_SHAPE_SLOW) result = search_comparer_verdict(clause->comparer, shape);
+    if (result == SEARCH_SHAPE_SLOW && !query->defers_shapes) result = search_shape_compare(clause, shape);
+    if (result == SEARCH_SHAPE_SLOW && !query->awaited) query->awaited = search_comparer_ask(clause, shape);
+    if (result == SEARCH_SHAPE_FAILED)
+        search_refuse(query->error, "Error querying geoshape index: GEOS cannot compare two shapes");
+    return result == SEARCH_SHAPE_YES;
+}
+
 static uint64_t advance_shape(struct search_query *query, struct search_node *node, uint32_t document) {
     uint32_t candidate = next_candidate(query, node, document);
     if (candidate != document) return search_state_before(candidate);
     const struct search_shape *shape =
         search_shape_of(query->index->documents, node->field->number, document);
-    return verdict(document,
-                   shape && search_shape_matches(&node->set.shape, shape, &query->work, query->error));
+    return verdict(document, shape && matches_shape(query, &node->set.shape, shape));
 }
 
 static uint64_t advance_vector_range(struct search_query *query, const struct search_node *node,

@@ -5,8 +5,10 @@ void search_query_deinit(struct search_query *query) {
     if (query->knn) vector_search_destroy(&query->knn->search);
     for (size_t i = 0; i < query->range_count; i++)
         vector_search_destroy(&query->ranges[i]->search);
-    for (size_t i = 0; i < query->shapes.count; i++)
+    for (size_t i = 0; i < query->shapes.count; i++) {
+        search_comparer_destroy(&query->shapes.items[i]->set.shape.comparer);
         search_shape_clause_deinit(&query->shapes.items[i]->set.shape);
+    }
     search_expansion_deinit(&query->expansion);
     search_arena_deinit(&query->arena);
 }

@@ -7,7 +7,7 @@
 #include "server/search/index/numbers.h"
 #include "server/search/index/terms.h"
 #include "server/search/schema/schema.h"
-#include "server/search/shapes/relation.h"
+#include "server/search/shapes/comparer.h"
 #include "server/vector/vector_search.h"
 
 #define SEARCH_QUERY_BYTES_MAX   (1 << 20) /* with the values of its parameters, except vectors */
@@ -138,6 +138,8 @@ struct search_query {
     struct search_nodes shapes;
     size_t shape_points;
     uint64_t shape_edge_pairs;
+    bool defers_shapes;              /* a test may set `awaited`, and is then to be repeated */
+    struct search_comparer *awaited; /* of one of the shapes, or NULL */
 
     struct search_nodes patterns; /* that are still to be expanded */
     struct search_expansion expansion;

@@ -110,6 +110,7 @@ static bool add_scan(struct search_run *run, const struct search_definition *def
     struct search_scan *scan = &a->scans[a->scan_count];
     scan->leg = (enum search_leg)a->scan_count++;
     scan->source = &a->source;
+    scan->may_wait = run->claim.may_wait && run->catalog->comparisons.io;
     scan->query = (struct search_query){request, definition, &run->catalog->options, definition->index,
                                         .error = &run->error};
     bool shows_scores = run->request->command != SEARCH_COMMAND_SEARCH || request->with_scores;
@@ -423,6 +424,15 @@ static bool meets_lock(struct search_run *run, const struct search_definition *d
     return false;
 }
 
+static bool awaits_comparison(struct search_run *run) {
+    for (size_t i = 0; run->attempt.phase == RUN_SCAN && i < run->attempt.scan_count; i++) {
+        struct search_query *query = &run->attempt.scans[i].query;
+        if (query->awaited && !search_comparer_poll(query->awaited, &run->catalog->comparisons)) return true;
+        query->awaited = NULL;
+    }
+    return false;
+}
+
 /* Goes on with the matches so far, if search-on-timeout asks for that. A cursor must not lose rows. */
 static bool cut_short(struct search_run *run) {
     struct search_attempt *a = &run->attempt;
@@ -493,16 +503,17 @@ enum search_run_status search_run_step(struct search_run *run, struct call *call
         struct budget budget = budget_for(run->catalog->measured, SLICE_US);
         if (run->claim.waits) interrupt_wait(run);
         search_index_expect_language(definition->index, run->request->language);
-        bool is_locked = meets_lock(run, definition);
+        bool is_locked = meets_lock(run, definition), compares = awaits_comparison(run);
         bool is_ready = !is_locked && search_index_prepare(definition->index, &budget);
         if (!is_ready)
             working_park(run->claim.memory, &run->share);
-        else if (!run->claim.waits || search_claim_resume(&run->claim))
+        else if (!compares && (!run->claim.waits || search_claim_resume(&run->claim)))
             run_phases(run, call, definition, &budget);
         if (run->attempt.phase != RUN_DONE || run->claim.waits) {
             settle_memory(run);
             check_time(run, definition->index, is_locked);
-            if (!run->error.len) return is_locked || run->claim.waits ? SEARCH_RUN_WAITS : SEARCH_RUN_AGAIN;
+            if (!run->error.len)
+                return is_locked || compares || run->claim.waits ? SEARCH_RUN_WAITS : SEARCH_RUN_AGAIN;
         }
     }
     if (run->error.len)

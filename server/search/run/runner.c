@@ -11,7 +11,7 @@
 #include "server/search/run/run.h"
 #include "server/search/run/vocabulary.h"
 
-#define POLL_US 1000 /* while every query waits for a lock, memory, a listing, or the end of a pause */
+#define POLL_US 1000 /* while every query waits, as for a lock or for memory */
 
 struct job {
     bool is_ready; /* its last slice made progress */

@@ -31,6 +31,8 @@ size_t search_scan_memory(const struct search_scan *scan) {
     const struct search_query *query = &scan->query;
     size_t bytes = query->arena.bytes + scan->candidates.cap + scan->scores.cap;
     bytes += query->shape_points * SEARCH_GEOS_POINT_BYTES;
+    for (size_t i = 0; i < query->shapes.count; i++)
+        bytes += search_comparer_memory(query->shapes.items[i]->set.shape.comparer);
     if (query->knn) bytes += vector_search_memory(query->knn->search);
     for (size_t i = 0; i < query->range_count; i++)
         bytes += vector_search_memory(query->ranges[i]->search);
@@ -218,7 +220,14 @@ static bool walk_documents(struct search_scan *scan, struct budget *budget) {
             scan->phase = scan->candidates.len ? SCAN_OFFERS : SCAN_DONE;
             break;
         }
+        query->defers_shapes = scan->may_wait;
         scan->next_document = search_matcher_test(query, document);
+        query->defers_shapes = false;
+        if (query->awaited) {
+            scan->next_document = document;
+            search_matcher_rewind(query);
+            return false;
+        }
         if (scan->next_document != document) continue;
         scan->next_document++;
         if (!is_allowed(scan, document)) continue;

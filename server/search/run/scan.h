@@ -13,6 +13,7 @@ struct search_scan {
     struct search_pipeline *pipeline;
     const struct query_rights *user; /* for this slice; NULL: may read all keys */
     enum search_leg leg;
+    bool may_wait; /* the caller polls and clears the query's `awaited` before the next step */
 
     enum { SCAN_RANGES, SCAN_DOCUMENTS, SCAN_OFFERS, SCAN_NEIGHBOURS, SCAN_DONE } phase;
     uint64_t planned_version, seen_version; /* of the index */

@@ -3,7 +3,6 @@
 #define GEOS_USE_ONLY_R_API
 #include "server/search/shapes/relation.h"
 #include "common/base/mem.h"
-#include "common/search/value.h"
 #include "server/search/library/library.h"
 #include "server/search/shapes/sphere.h"
 #include <geos_c.h>
@@ -11,13 +10,15 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define EDGE_PAIRS_MAX 4000000 /* that a check may have to compare: it cannot yield */
-#define FEW_POINTS     128
-#define CALL_WORK      64
-#define GEOS_FAILED    2
+#define EDGE_PAIRS_MAX        4000000 /* that a check may have to compare: it cannot yield */
+#define FEW_POINTS            128
+#define CALL_WORK             64
+#define QUICK_POINTS          8192 /* of a document */
+#define QUICK_TOUCHING_POINTS 1024 /* of two polygons whose borders meet */
 
 #define FUNCTIONS(X)                                                                                         \
     X(GEOS_init_r)                                                                                           \
+    X(GEOS_finish_r)                                                                                         \
     X(GEOSFree_r)                                                                                            \
     X(GEOSCoordSeq_create_r)                                                                                 \
     X(GEOSCoordSeq_setXY_r)                                                                                  \
@@ -30,13 +31,14 @@
     X(GEOSPrepare_r)                                                                                         \
     X(GEOSPreparedGeom_destroy_r)                                                                            \
     X(GEOSPreparedContains_r)                                                                                \
+    X(GEOSPreparedContainsProperly_r)                                                                        \
     X(GEOSPreparedIntersects_r)
 
 static struct { FUNCTIONS(SEARCH_LIBRARY_POINTER) } api;
 static const struct search_symbol symbols[] = {FUNCTIONS(SEARCH_LIBRARY_SYMBOL){0}};
 static struct search_library library = {"GEOSHAPE", "libgeos_c.so.1", "libgeos-c1v5 or libgeos-c1t64",
                                         .symbols = symbols};
-static GEOSContextHandle_t geos;
+static _Thread_local GEOSContextHandle_t geos;
 
 const char *search_geometry_error(void) {
     const char *error = search_library_load(&library);
@@ -152,36 +154,66 @@ static bool boxes_allow(struct search_box outer, struct search_box inner, double
            outer.max.y >= high.y;
 }
 
-/* Whether `outer` contains or intersects `inner`, as the clause asks; or GEOS_FAILED. */
+_Static_assert(SEARCH_SHAPE_YES == 1 && SEARCH_SHAPE_FAILED == 2, "the results of GEOS are verdicts");
+
+/* Where the borders meet, GEOS may build a graph of all edges. */
+static char contains_quickly(GEOSContextHandle_t context, const GEOSPreparedGeometry *outer,
+                             const GEOSGeometry *inner) {
+    char result = api.GEOSPreparedContainsProperly_r(context, outer, inner);
+    if (result != SEARCH_SHAPE_NO) return result;
+    return api.GEOSPreparedIntersects_r(context, outer, inner) ? SEARCH_SHAPE_SLOW : SEARCH_SHAPE_NO;
+}
+
+/* The verdict on whether `outer` contains or intersects `inner`, as the clause asks. */
 static int compare(const struct search_shape_clause *clause, struct search_prepared_shape *prepared,
-                   const struct search_shape *outer, const struct search_shape *inner, uint64_t *work) {
+                   const struct search_shape *outer, const struct search_shape *inner, bool is_quick,
+                   uint64_t *work) {
     bool contains = clause->relation == SEARCH_CONTAINS || clause->relation == SEARCH_WITHIN;
     if (contains && outer->ring_count == 0) return false; /* as in RediSearch, not even an equal point */
     struct search_box box = outer->box;
     bool encircles = contains && clause->is_spherical && box.max.x - box.min.x >= SEARCH_TURN;
     box.min.x -= encircles * SEARCH_TURN;
     box.max.x += encircles * SEARCH_TURN;
+    const struct search_shape *document = clause->relation == SEARCH_CONTAINS ? outer : inner;
+    bool is_cautious =
+        is_quick && inner->ring_count && outer->point_count + inner->point_count > QUICK_TOUCHING_POINTS;
     int turns = clause->is_spherical ? SEARCH_TURNS_MAX : 0, result = false;
     for (int turn = -turns; turn <= turns && !result; turn++) {
         if (!boxes_allow(box, inner->box, turn * SEARCH_TURN, contains)) continue;
-        if (!prepare(prepared, outer, encircles)) return GEOS_FAILED;
-        GEOSGeometry *other = create_geometry(inner, turn * SEARCH_TURN);
-        result = (uint8_t)(contains ? api.GEOSPreparedContains_r
-                                    : api.GEOSPreparedIntersects_r)(geos, prepared->prepared, other);
-        api.GEOSGeom_destroy_r(geos, other);
         *work += CALL_WORK + outer->point_count + inner->point_count;
+        if (is_quick && document->point_count > QUICK_POINTS) return SEARCH_SHAPE_SLOW;
+        if (!prepare(prepared, outer, encircles)) return SEARCH_SHAPE_FAILED;
+        GEOSGeometry *other = create_geometry(inner, turn * SEARCH_TURN);
+        result = (uint8_t)(!contains     ? api.GEOSPreparedIntersects_r
+                           : is_cautious ? contains_quickly
+                                         : api.GEOSPreparedContains_r)(geos, prepared->prepared, other);
+        api.GEOSGeom_destroy_r(geos, other);
     }
     return result;
 }
 
-bool search_shape_matches(struct search_shape_clause *clause, const struct search_shape *shape,
-                          uint64_t *work, struct buf *error) {
+static enum search_shape_verdict judge(struct search_shape_clause *clause, const struct search_shape *shape,
+                                       bool is_quick, uint64_t *work) {
     struct search_prepared_shape document = {0};
     int result = clause->relation == SEARCH_CONTAINS
-                     ? compare(clause, &document, shape, clause->shape, work)
-                     : compare(clause, &clause->own, clause->shape, shape, work);
+                     ? compare(clause, &document, shape, clause->shape, is_quick, work)
+                     : compare(clause, &clause->own, clause->shape, shape, is_quick, work);
     release(&document);
-    if (result == GEOS_FAILED)
-        return search_refuse(error, "Error querying geoshape index: GEOS cannot compare two shapes");
-    return result != (clause->relation == SEARCH_DISJOINT);
+    if (clause->relation == SEARCH_DISJOINT && result <= SEARCH_SHAPE_YES) result = !result;
+    return (enum search_shape_verdict)result;
+}
+
+enum search_shape_verdict search_shape_compare_quickly(struct search_shape_clause *clause,
+                                                       const struct search_shape *shape, uint64_t *work) {
+    return judge(clause, shape, true, work);
+}
+
+enum search_shape_verdict search_shape_compare(struct search_shape_clause *clause,
+                                               const struct search_shape *shape) {
+    GEOSContextHandle_t lasting = geos; /* a helper thread has none */
+    geos = api.GEOS_init_r();
+    enum search_shape_verdict verdict = judge(clause, shape, false, &(uint64_t){0});
+    api.GEOS_finish_r(geos);
+    geos = lasting;
+    return verdict;
 }

@@ -26,10 +26,17 @@ struct search_shape_clause {
     bool is_spherical;
     const struct search_shape *shape; /* borrowed, and valid */
     struct search_prepared_shape own; /* made at its first use */
+    struct search_comparer *comparer; /* see comparer.h; NULL until it is needed */
 };
 void search_shape_clause_deinit(struct search_shape_clause *clause);
-/* Adds its effort to `*work`, in about ten nanoseconds. If GEOS fails, it says so in `error`. */
-bool search_shape_matches(struct search_shape_clause *clause, const struct search_shape *shape,
-                          uint64_t *work, struct buf *error);
+
+enum search_shape_verdict { SEARCH_SHAPE_NO, SEARCH_SHAPE_YES, SEARCH_SHAPE_FAILED, SEARCH_SHAPE_SLOW };
+
+/* Adds its effort to `*work`, in about ten nanoseconds. Rather than take many milliseconds, it says SLOW. */
+enum search_shape_verdict search_shape_compare_quickly(struct search_shape_clause *clause,
+                                                       const struct search_shape *shape, uint64_t *work);
+/* On any thread. */
+enum search_shape_verdict search_shape_compare(struct search_shape_clause *clause,
+                                               const struct search_shape *shape);
 
 #endif
