@@ -55,6 +55,7 @@ static void pass_on(struct request *r, const char *bytes, size_t len) {
     struct client *c = r->client;
     if (unlikely(c->first != r)) {
         buf_append(&r->reply, bytes, len);
+        if (r->reply.len > UNSENT_MAX / QUEUED_MAX) client_touch_output(c); /* for check_unread */
         return;
     }
     if (r->reply.len) {
@@ -160,7 +161,6 @@ void client_push(struct client *c, const char *bytes, size_t len) {
         return;
     }
     resp_raw(&c->out.writer, bytes, len);
-    c->flags |= CLIENT_GOT_PUSHES;
     client_touch_output(c);
 }
 
@@ -409,8 +409,7 @@ static uint64_t waiting_in_line(const struct client *c) {
     return bytes;
 }
 
-/* client-output-buffer-limit. What it asked for is bounded by what it may have under way; messages are not.
- */
+/* client-output-buffer-limit. It is checked in each turn in which replies or messages arrive. */
 static void check_unread(struct client *c, int64_t now_us) {
     struct thread *t = c->thread;
     bool hears = c->listens || c->flags & CLIENT_MONITORS;
@@ -461,7 +460,7 @@ void client_flush(struct client *c) {
     }
     outlet_flush(&c->out, &c->stream, !closing && !(c->flags & CLIENT_FULL));
     c->active_us = io_now_us(c->thread->io);
-    if (unlikely(c->flags & CLIENT_GOT_PUSHES)) check_unread(c, c->active_us);
+    check_unread(c, c->active_us);
 }
 
 static bool drops_input_at_close(const struct client *c) {

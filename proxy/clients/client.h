@@ -41,7 +41,6 @@ enum client_flags {
     CLIENT_NO_TOUCH = 1 << 14,        /* its reads do not count as uses */
     CLIENT_READWRITE = 1 << 15,       /* is served by primaries only */
     CLIENT_WAITS = 1 << 16,           /* waits in WAIT, WAITAOF, as a waiter, or for a shared change */
-    CLIENT_GOT_PUSHES = 1 << 17,      /* has been sent pushes, which the in-flight limits do not bound */
     CLIENT_LOST = 1 << 18,            /* the connection on which it watched keys has broken */
     CLIENT_READS_LARGE_ARG = 1 << 19, /* the newest large argument is still being received */
     CLIENT_TARGET = 1 << 20,          /* is the target of another client's TRACKING REDIRECT */

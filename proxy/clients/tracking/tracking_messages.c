@@ -39,7 +39,6 @@ static void push(struct client *c, struct slice keys, bool behind) {
     r->reply = text;
     client_queue(c, r, text.len);
     r->flags &= (uint16_t)~REQUEST_MUTE; /* CLIENT REPLY OFF does not suppress pushes */
-    c->flags |= CLIENT_GOT_PUSHES;
 }
 
 /* --- to a REDIRECT target --- */
