@@ -166,10 +166,10 @@ static void compose(struct buf *text, size_t start) {
         unicode_append(text, (uint32_t)characters[i]);
 }
 
-/* The soft hyphen, the word joiner and the marks of direction. */
+/* The soft hyphen, the word joiner, the marks of direction and the variation selectors of emoji. */
 static bool is_invisible(uint32_t c) {
     return c == 0xad || c == 0x2060 || c == 0x61c || c == 0x200e || c == 0x200f ||
-           (c >= 0x202a && c <= 0x202e) || (c >= 0x2066 && c <= 0x2069);
+           (c >= 0x202a && c <= 0x202e) || (c >= 0x2066 && c <= 0x2069) || c == 0xfe0e || c == 0xfe0f;
 }
 
 static void drop_invisible(struct buf *text, size_t start) {
@@ -177,7 +177,8 @@ static void drop_invisible(struct buf *text, size_t start) {
     for (size_t at = start; at < text->len;) {
         uint8_t byte = (uint8_t)text->ptr[at];
         struct slice rest = {text->ptr + at, text->len - at};
-        if ((byte == 0xc2 || byte == 0xd8 || byte == 0xe2) && is_invisible(unicode_next(&rest)))
+        if ((byte == 0xc2 || byte == 0xd8 || byte == 0xe2 || byte == 0xef) &&
+            is_invisible(unicode_next(&rest)))
             at = text->len - rest.len;
         else
             text->ptr[len++] = text->ptr[at++];

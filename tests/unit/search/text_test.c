@@ -24,7 +24,7 @@ static void words_are_split_and_folded(void **state) {
     check_words("one\ntwo \n three", "[one][two][three]");
     check_words("“a”\u00a0b’c\u3000«d»\\\ne\u2028€ \xe2\x80", "[a][b][c][d][e][€][\xe2\x80]");
     check_words("x\u00ady \u200e \u2068z\u2069", "[xy][z]");
-    check_words("a👍👍b ❤\ufe0fc F♯", "[a][👍👍][b][❤\ufe0f][c][f♯]");
+    check_words("a👍👍b ❤\ufe0fc F♯ d™\ufe0fe", "[a][👍👍][b][❤][c][f♯][d][e]");
     check_words("ΟΔΟΣ οδος ẞ ﬁn İz", "[οδοσ][οδοσ][ss][fin][iz]");
 }
 
