@@ -93,7 +93,8 @@ def test_a_new_order_never_loses_rows_silently(sandbox):
 
     def export_with(*changes):
         (_, *rows), cursor = c.run(*EXPORT, "SORTBY", 1, "@n", "WITHCURSOR", "COUNT", 400)
-        replies(c, [change.split() for change in changes])
+        for change in changes:
+            c.run(*change.split())
         for server in servers:
             server.run("_FT.PARTIAL", "FORGET", cursor)  # as after a crash
         while cursor:
@@ -101,9 +102,8 @@ def test_a_new_order_never_loses_rows_silently(sandbox):
             rows += page
         return sorted(row[1] for row in rows)
 
-    replaced = "MULTI", "DEL doc:47", *(f"DEL doc:{i}" for i in range(1000, COUNT)), "HSET doc:47 text oak n -99", "EXEC"
     assert export_with("HSET doc:46 n 99", "DEL doc:2") == KEYS
-    for changes in ("HSET doc:1 n 99",), ("HSET doc:48 n -99",), replaced:
+    for changes in ("HSET doc:1 n 99",), ("HSET doc:48 n -99",), ("DEL doc:47", "HSET doc:47 text oak n -99"):
         with pytest.raises(ReplyError, match="missed or repeated"):
             export_with(*changes)
 
