@@ -10,7 +10,7 @@
 #include "common/base/clock.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
-#include "common/io/io_int.h"
+#include "common/io/io_shm_int.h"
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -143,6 +143,7 @@ void io_destroy(struct io **io_pointer) {
     must(io->stats.streams == 0 && io->jobs_pending == 0);
     io_signals_restore(io);
     io->ops->deinit(io);
+    io_shm_deinit(io);
     if (io->wake_fd >= 0) close(io->wake_fd);
     if (io->signal_fd >= 0) close(io->signal_fd);
     mem_free(io->timers);
@@ -167,6 +168,7 @@ void io_replace_engine(struct io *io, const struct io_engine_ops *ops, const cha
     snprintf(io->reason, sizeof io->reason, "%s", why);
     ops->source_start(io, &io->wake_source);
     if (io->signal_fd >= 0) ops->source_start(io, &io->signal_source);
+    if (io->shm) ops->source_start(io, &io->shm->events);
     LIST_FOR(it, tmp, &io->listeners) {
         struct io_listener *l = LIST_OWNER(it, struct io_listener, all);
         l->state &= ~(uint32_t)L_ARMED;
@@ -205,6 +207,7 @@ int io_turn(struct io *io, int64_t timeout_us) {
         if (timeout_us < 0 || until_us < timeout_us) timeout_us = until_us;
     }
     if (io_streams_busy(io) || io->callbacks) timeout_us = 0;
+    if (io->shm) timeout_us = io_shm_before_wait(io, timeout_us);
     if (timeout_us != 0) {
         /* Before the look at the stack: who fires after it sees that the loop sleeps. */
         __atomic_store_n(&io->asleep, 1, __ATOMIC_SEQ_CST);
@@ -212,8 +215,10 @@ int io_turn(struct io *io, int64_t timeout_us) {
     }
     io->ops->wait(io, timeout_us);
     __atomic_store_n(&io->asleep, 0, __ATOMIC_RELAXED);
+    if (io->shm) io_shm_after_wait(io);
     io->ops->clocks(io);
     io->ops->deliver(io);
+    if (io->shm) io_shm_deliver(io);
     if (io->ops->id != IO_ENGINE_SIM && __atomic_load_n(&io->fired, __ATOMIC_RELAXED)) io_wakers_deliver(io);
     run_timers(io);
     io_streams_after(io);

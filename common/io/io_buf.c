@@ -10,7 +10,7 @@
  * received and has still to be decrypted needs another place. */
 #include "common/base/mem.h"
 #include "common/base/panic.h"
-#include "common/io/io_int.h"
+#include "common/io/io_shm_int.h"
 #include <string.h>
 
 void io_bufs_init(struct io_bufs *bufs, uint32_t bytes, uint32_t min, uint32_t max) {
@@ -96,5 +96,8 @@ void io_bufs_tighten(struct io_bufs *bufs, uint32_t turn) {
 }
 
 void io_buf_return(struct io *io, struct io_buf buf) {
-    io_bufs_release(&io->bufs, buf.id);
+    if (buf.id & SHM_BUF_ID)
+        io_shm_return(io, buf.id & ~SHM_BUF_ID);
+    else
+        io_bufs_release(&io->bufs, buf.id);
 }

@@ -313,11 +313,13 @@ static void listener_close(struct io_listener *l) {
 }
 
 static void source_start(struct io *io, struct io_source *source) {
-    if (!add(io, source->fd, EPOLLIN, source, KIND_SOURCE)) panic("epoll_ctl: %s", strerror(errno));
+    uint32_t events = source->on_read ? EPOLLIN : EPOLLIN | EPOLLET;
+    if (!add(io, source->fd, events, source, KIND_SOURCE)) panic("epoll_ctl: %s", strerror(errno));
 }
 
 static void source_event(struct io *io, struct io_source *source) {
     must(source->magic == IO_SOURCE_MAGIC);
+    if (source->on_read == NULL) return;
     ssize_t n = read(source->fd, source->bytes, source->room);
     if (n > 0) source->on_read(io, source, n);
 }

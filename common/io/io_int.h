@@ -42,6 +42,10 @@ enum {
     S_SHORT = 1 << 18,    /* see io_stream_recv_short */
     S_LAZY = 1 << 15,     /* nobody is in a hurry for the on_sent of the send under way */
 
+    S_SHM_LINKED = 1 << 19, /* it has a struct shm_link, whose slot is in the top eight bits */
+    S_SHM = 1 << 20,        /* and has switched: the socket is no longer read or written */
+    S_SHM_SEND = 1 << 21,   /* the send under way goes into the ring */
+
     E_RECV = 1 << 8,         /* a receive is with the engine */
     E_RECV_INTO = 1 << 9,    /* and it is one into the user's bytes */
     E_RECV_CANCEL = 1 << 10, /* and it was asked to end */
@@ -54,7 +58,8 @@ enum {
 /* io_listener.state */
 enum { L_OPEN = 1 << 0, L_ARMED = 1 << 1, L_CLOSING = 1 << 2, L_BACKOFF = 1 << 3 };
 
-/* A descriptor that the loop reads for itself: wake-ups, signals. */
+/* A descriptor that the loop reads for itself: wake-ups, signals. One without `on_read` is never read, and
+ * each write to it only ends the wait. */
 struct io_source {
     uint32_t magic;
     int fd;
@@ -196,7 +201,8 @@ struct io_signal {
 
 struct io {
     const struct io_engine_ops *ops;
-    void *engine; /* the engine's own */
+    void *engine;       /* the engine's own */
+    struct io_shm *shm; /* NULL until a stream is to use shared memory */
     int64_t now_us, wall_us;
     uint32_t turn; /* number of this turn, wraps */
     int callbacks; /* in this turn */
@@ -250,8 +256,9 @@ extern const struct io_disk_ops io_disk_real;
 void io_stream_got(struct io_stream *s, struct io_buf buf);
 /* Bytes came into s->into. */
 void io_stream_got_into(struct io_stream *s, size_t len);
-/* No more will come; error 0 is the FIN. */
+/* No more will come from the socket; error 0 is the FIN. */
 void io_stream_ended(struct io_stream *s, int error);
+void io_stream_report_eof(struct io_stream *s, int error); /* nor from a ring */
 /* `len` bytes of the send went; true when nothing is left. */
 bool io_stream_sent_some(struct io_stream *s, size_t len);
 /* The send is over: on_sent. */
@@ -264,8 +271,8 @@ void io_stream_starve(struct io_stream *s);
 /* To be asked whenever an operation ends: a closing stream without operations goes to its end. */
 void io_stream_check_quiet(struct io_stream *s);
 static inline bool io_stream_wants_recv(const struct io_stream *s) {
-    return !(s->state &
-             (S_CONNECTING | S_PAUSED | S_EOF | S_CLOSING | S_RELEASED | S_YIELDED | S_BROKEN | E_RECV));
+    return !(s->state & (S_CONNECTING | S_PAUSED | S_EOF | S_CLOSING | S_RELEASED | S_YIELDED | S_BROKEN |
+                         S_SHM | E_RECV));
 }
 void io_streams_before_wait(struct io *io); /* arms what wants a receive, wakes yielded and starved streams */
 void io_streams_after(struct io *io);       /* last callbacks of closed streams and listeners */

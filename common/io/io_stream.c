@@ -14,6 +14,7 @@
  * the engine. */
 #include "common/base/mem.h"
 #include "common/base/panic.h"
+#include "common/io/io_shm_int.h"
 #include "common/io/io_tls_int.h"
 #include <errno.h>
 #include <string.h>
@@ -151,6 +152,10 @@ void io_stream_got(struct io_stream *s, struct io_buf buf) {
 }
 
 void io_stream_ended(struct io_stream *s, int error) {
+    if (!(s->state & S_SHM)) io_stream_report_eof(s, error);
+}
+
+void io_stream_report_eof(struct io_stream *s, int error) {
     check(s);
     if (s->state & (S_CLOSING | S_EOF)) return;
     s->state |= S_EOF;
@@ -182,6 +187,8 @@ void io_stream_recv_resume(struct io_stream *s) {
     s->state &= ~S_PAUSED;
     if (unlikely(s->state & S_TLS))
         io_tls_resume(s);
+    else if (s->state & S_SHM)
+        io_shm_resume(s);
     else if (io_stream_wants_recv(s))
         move_to(s, &s->io->arm);
 }
@@ -230,10 +237,14 @@ static inline void send_with(struct io_stream *s, const struct iovec *parts, uns
     s->iov_count = count;
     s->sent_bytes = 0;
     s->state |= S_SENDING | bits;
-    if (unlikely(s->state & S_TLS))
-        io_tls_send(s);
-    else
+    if (likely(!(s->state & (S_TLS | S_SHM)))) {
         s->io->ops->send_start(s);
+    } else if (s->state & S_SHM) {
+        s->state |= S_SHM_SEND;
+        list_append(&s->io->shm->unsent, &s->sends);
+    } else {
+        io_tls_send(s);
+    }
 }
 
 void io_stream_send(struct io_stream *s, const struct iovec *parts, unsigned count) {
@@ -269,7 +280,7 @@ void io_stream_send_over(struct io_stream *s, int error) {
     if (unlikely(s->iov != &s->one)) mem_free(s->one.iov_base);
     s->iov = NULL;
     s->iov_count = 0;
-    s->state &= ~(S_SENDING | S_LAZY | E_SEND_WAIT);
+    s->state &= ~(S_SENDING | S_LAZY | S_SHM_SEND | E_SEND_WAIT);
     if (likely(!(s->state & S_TLS))) {
         list_remove(&s->sends);
         s->io->stats.send_ops++;
@@ -286,7 +297,7 @@ void io_stream_send_over(struct io_stream *s, int error) {
 
 void io_stream_shutdown(struct io_stream *s) {
     check(s);
-    must(!(s->state & S_SENDING));
+    must(!(s->state & (S_SENDING | S_SHM_LINKED)));
     if (s->state & (S_CLOSING | S_CONNECTING | S_BROKEN)) return;
     if (unlikely(s->state & S_TLS))
         io_tls_shutdown(s);
@@ -298,7 +309,7 @@ void io_stream_shutdown(struct io_stream *s) {
 
 void io_stream_check_quiet(struct io_stream *s) {
     if (!(s->state & (S_CLOSING | S_RELEASED))) return;
-    if (s->state & (E_RECV | S_SENDING | E_CONNECT | S_LIMBO)) return;
+    if (s->state & (E_RECV | S_SENDING | E_CONNECT | S_SHM | S_LIMBO)) return;
     s->state |= S_LIMBO;
     move_to(s, &s->io->quiet);
 }
@@ -313,6 +324,7 @@ void io_stream_close(struct io_stream *s) {
     }
     if (s->state & S_LIMBO) return; /* it was being released, and is quiet already */
     list_remove(&s->work);
+    if (unlikely(s->state & S_SHM_LINKED)) io_shm_close(s);
     s->io->ops->close_start(s);
     io_stream_check_quiet(s);
 }
@@ -323,6 +335,10 @@ void io_stream_release(struct io_stream *s) {
     if (s->state & (S_CLOSING | S_RELEASED)) return;
     if (unlikely(s->state & S_TLS)) {
         io_tls_release(s);
+        return;
+    }
+    if (unlikely(s->state & S_SHM_LINKED)) {
+        io_stream_close(s);
         return;
     }
     s->state |= S_RELEASED;

@@ -27,6 +27,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <liburing.h>
+#include <poll.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -313,6 +314,12 @@ static void listener_close(struct io_listener *l) {
 }
 
 static void source_start(struct io *io, struct io_source *source) {
+    if (source->on_read == NULL) {
+        struct io_uring_sqe *watch = sqe_take(io, IORING_OP_POLL_ADD, source->fd, source, KIND_SOURCE);
+        watch->poll_events = POLLIN;
+        watch->len = IORING_POLL_ADD_MULTI;
+        return;
+    }
     struct io_uring_sqe *sqe = sqe_take(io, IORING_OP_READ, source->fd, source, KIND_SOURCE);
     sqe->addr = (uintptr_t)source->bytes;
     sqe->len = source->room;
@@ -448,10 +455,11 @@ static void on_accept(struct io *io, struct io_listener *l, const struct io_urin
     if (ended) io_listener_failed(l, cqe->res < 0 ? -cqe->res : 0);
 }
 
-static void on_source(struct io *io, struct io_source *source, int res) {
+static void on_source(struct io *io, struct io_source *source, const struct io_uring_cqe *cqe) {
     must(source->magic == IO_SOURCE_MAGIC);
-    if (res > 0) source->on_read(io, source, res);
-    if (res != -ECANCELED) source_start(io, source);
+    if (cqe->flags & IORING_CQE_F_MORE) return;
+    if (cqe->res > 0 && source->on_read) source->on_read(io, source, cqe->res);
+    if (cqe->res != -ECANCELED || source->on_read == NULL) source_start(io, source);
 }
 
 static void complete(struct io *io, const struct io_uring_cqe *cqe) {
@@ -461,7 +469,7 @@ static void complete(struct io *io, const struct io_uring_cqe *cqe) {
     case KIND_SEND: on_send(io, object, cqe->res); break;
     case KIND_CONNECT: io_stream_connected(object, cqe->res < 0 ? -cqe->res : 0); break;
     case KIND_ACCEPT: on_accept(io, object, cqe); break;
-    case KIND_SOURCE: on_source(io, object, cqe->res); break;
+    case KIND_SOURCE: on_source(io, object, cqe); break;
     case KIND_PROBE:
         uring_of(io)->probe_res = cqe->res;
         uring_of(io)->probe_flags = cqe->flags;
@@ -621,10 +629,10 @@ static bool does_all(struct uring *u, char *error) {
     static const struct {
         int op;
         const char *name;
-    } needed[] = {{IORING_OP_RECV, "recv"},       {IORING_OP_SEND, "send"},
-                  {IORING_OP_SENDMSG, "sendmsg"}, {IORING_OP_CONNECT, "connect"},
-                  {IORING_OP_ACCEPT, "accept"},   {IORING_OP_READ, "read"},
-                  {IORING_OP_CLOSE, "close"},     {IORING_OP_ASYNC_CANCEL, "cancel"}};
+    } needed[] = {
+        {IORING_OP_RECV, "recv"},       {IORING_OP_SEND, "send"},           {IORING_OP_SENDMSG, "sendmsg"},
+        {IORING_OP_CONNECT, "connect"}, {IORING_OP_ACCEPT, "accept"},       {IORING_OP_READ, "read"},
+        {IORING_OP_CLOSE, "close"},     {IORING_OP_ASYNC_CANCEL, "cancel"}, {IORING_OP_POLL_ADD, "poll"}};
     struct io_uring_probe *answer = io_uring_get_probe_ring(&u->ring);
     bool all = true;
     for (unsigned i = 0; answer && all && i < sizeof needed / sizeof *needed; i++) {

@@ -1,7 +1,7 @@
 /* Streams and listeners on each engine: both ends of every connection live in one loop. */
 #include "common/base/buf.h"
 #include "common/base/mem.h"
-#include "common/io/io_int.h"
+#include "common/io/io_shm_int.h"
 #include "tests/unit/io/io_fixture.h"
 #include <errno.h>
 #include <stdio.h>
@@ -883,6 +883,118 @@ static void closing_ends_a_release(void **state) {
     finish(io);
 }
 
+/* --- shared memory --- */
+
+static struct end *meet_in_memory(struct io *io, struct end *client) {
+    struct end *server = meet(io, client);
+    assert_false(io_shm_accept(&server->stream));
+    io_shm_offer(&client->stream);
+    assert_true(io_shm_accept(&server->stream));
+    io_shm_confirm(&client->stream, true);
+    TURN_UNTIL(io, io_shm_is_ready(&client->stream));
+    io_shm_switch(&client->stream);
+    say(client, "x");
+    TURN_UNTIL(io, server->got.len == 1 && client->sent);
+    assert_int_equal(io_shm_streams(io), 2);
+    buf_clear(&server->got);
+    return server;
+}
+
+static char three_rings[3 * SHM_RING_BYTES];
+
+static void a_ring_wraps_fills_and_is_read_to_its_end(void **state) {
+    struct io *io = start(state, NULL);
+    struct end client, *server = meet_in_memory(io, &client);
+    struct shm_link *link = io_shm_link_of(&server->stream);
+    link->in->written = link->in->released = link->delivered = UINT32_MAX - 1000;
+    for (size_t i = 0; i < sizeof three_rings; i++)
+        three_rings[i] = (char)(i % 251);
+    server->keep = true;
+    io_stream_send(&client.stream, &(struct iovec){three_rings, 100}, 1);
+    TURN_UNTIL(io, server->holds);
+    io_stream_recv_pause(&server->stream);
+    io_stream_send_lazily(&client.stream, &(struct iovec){three_rings + 100, sizeof three_rings - 100}, 1);
+    TURN_UNTIL(io, link->in->wants_space);
+    assert_memory_equal(server->kept.bytes, three_rings, 100);
+    server->keep = server->holds = false;
+    io_buf_return(io, server->kept);
+    io_stream_recv_resume(&server->stream);
+    while (client.sent < 3)
+        io_turn(io, -1); /* would hang after a lost notification */
+
+    io_stream_recv_pause(&server->stream);
+    say(&client, "end");
+    TURN_UNTIL(io, client.sent == 4);
+    end_close(io, &client);
+    TURN_UNTIL(io, link->peer_is_gone);
+    server->keep = true;
+    io_stream_recv_resume(&server->stream);
+    TURN_UNTIL(io, server->eof == 1);
+    assert_int_equal(server->got.len, sizeof three_rings + 3);
+    assert_memory_equal(server->got.ptr, three_rings, sizeof three_rings);
+    io_stream_close(&server->stream);
+    TURN_UNTIL(io, server->closed);
+    assert_memory_equal(server->kept.bytes, "end", 3); /* a buffer outlives its stream */
+    finish(io);
+}
+
+static void closing_ends_the_sends_into_full_rings(void **state) {
+    struct io *io = start(state, NULL);
+    struct end client, *server = meet_in_memory(io, &client), *both[] = {&client, server};
+    for (int i = 0; i < 2; i++) {
+        io_stream_recv_pause(&both[i]->stream);
+        io_stream_send(&both[i]->stream, &(struct iovec){three_rings, sizeof three_rings}, 1);
+    }
+    io_turn(io, 0);
+    end_close(io, &client);
+    TURN_UNTIL(io, server->sent_error == EPIPE);
+    finish(io);
+}
+
+static void *notify_when_asleep(void *argument) {
+    const struct shm_link *link = argument;
+    while (__atomic_load_n(&link->peer->sleep, __ATOMIC_SEQ_CST) == 0)
+        sched_yield();
+    __atomic_fetch_add(&link->out->written, 1, __ATOMIC_SEQ_CST);
+    io_shm_notify(link);
+    return NULL;
+}
+
+static void the_doorbell_wakes_a_loop_each_time(void **state) {
+    struct io *io = start(state, NULL);
+    struct end client, *server = meet_in_memory(io, &client);
+    for (size_t len = 1; len <= 5; len++) {
+        pthread_t thread;
+        assert_int_equal(pthread_create(&thread, NULL, notify_when_asleep, io_shm_link_of(&client.stream)),
+                         0);
+        while (server->got.len < len)
+            io_turn(io, -1);
+        pthread_join(thread, NULL);
+    }
+    end_close(io, &client);
+    finish(io);
+}
+
+/* First the server meets another user's offer, and then the client meets another user's answer. */
+static void memory_is_not_shared_with_another_user(void **state) {
+    if (seteuid(12345) || seteuid(0)) skip();
+    struct io *io = start(state, NULL);
+    for (int accepts = 0; accepts < 2; accepts++) {
+        struct end client, *server = meet(io, &client);
+        assert_int_equal(seteuid(12345), 0);
+        io_shm_offer(&client.stream);
+        if (!accepts) assert_int_equal(seteuid(0), 0);
+        assert_int_equal(io_shm_accept(&server->stream), accepts);
+        assert_int_equal(seteuid(0), 0);
+        io_shm_confirm(&client.stream, true);
+        assert_false(client.stream.state & S_SHM_LINKED);
+        say(&client, "over TCP");
+        TURN_UNTIL(io, server->got.len == 8);
+        end_close(io, &client);
+    }
+    finish(io);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         FOR_ENGINES_AND_TLS(bytes_go_both_ways),
@@ -910,6 +1022,10 @@ int main(void) {
         FOR_ENGINES_AND_TLS(a_released_socket_goes_on_in_another_loop),
         FOR_ENGINES_AND_TLS(closing_ends_a_release),
         FOR_ENGINES_AND_TLS(random_traffic),
+        FOR_ENGINES(a_ring_wraps_fills_and_is_read_to_its_end),
+        FOR_ENGINES(closing_ends_the_sends_into_full_rings),
+        FOR_ENGINES(the_doorbell_wakes_a_loop_each_time),
+        FOR_ENGINES(memory_is_not_shared_with_another_user),
     };
     int failed = cmocka_run_group_tests_name("io streams", tests, NULL, NULL);
     fixture_tls_end();
