@@ -81,6 +81,7 @@ ASAN, RELEASE = ("build-asan",), ("build-release",)
 NPM, RELEASED = ("build-npm",), ("build-released",)
 PEERS = ("build-peers",)
 REDIS = "redis-server"
+OVER_TCP = "env TORC_TEST_TRANSPORT=tcp pytest-3 -m 'not soak' "  # as between machines; the default is shared memory
 NO_PLANTS = "TORC_TEST_SKIP=*planted*"  # planted bugs test the checkers, so the soak searches for them
 
 # The build step behind each fixture of tests/conftest.py that needs one.
@@ -201,6 +202,9 @@ TEST_FULL = [
     waits("exchange-peers", "pytest-3 tests/interop/exchange --ignore tests/interop/exchange/test_replication.py",
           RELEASE + PEERS),
     busy("differential", "env TORC_DIFFERENTIAL=build/release/differential tests/differential/run", RELEASE),
+    busy("tcp-laws", OVER_TCP + "tests/laws/test_proxy.py -k 'one_server or late'", RELEASE),
+    busy("tcp-differential", OVER_TCP + "tests/differential/test_proxy.py", RELEASE + PEERS),
+    waits("tcp-transactions", OVER_TCP + "tests/transactions/test_faults.py -k die", RELEASE),
     busy("proxy-tcl-shards", "tests/proxy/tcl --shards 3", RELEASE),
     busy("crash", "tests/crash/run --rounds 10", RELEASE),
     busy("proxy-asan", "tests/proxy/run --build build/asan --engine epoll", ASAN, tool=REDIS),

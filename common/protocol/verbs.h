@@ -11,6 +11,8 @@
 /* The argument of VERB_HALT from a proxy that resends a whole pipeline in order, and accepts postponed
  * replies. 0.3.0 keeps only the order of each slot. */
 #define VERB_HALT_WAITS "waits"
+/* The reply to that from a server that has also accepted the connection's offer of shared memory. */
+#define VERB_SHARES_MEMORY VERB_UNDERSTOOD " shared-memory"
 
 /* What a server pushes on a connection that has sent VERB_HALT, in RESP2 too. */
 #define PUSH_HALT      ">1\r\n+halt\r\n"

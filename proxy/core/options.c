@@ -199,6 +199,7 @@ static const struct conf_option table[] = {
                     .flags = CONF_IMMUTABLE | CONF_KEEP_EMPTY),
     CONF_OPT_STRING("sentinel-user", FIELD, sentinel_user, NULL),
     CONF_OPT_STRING("sentinel-password", FIELD, sentinel_password, NULL, .flags = CONF_SENSITIVE),
+    CONF_OPT_BOOL("shared-memory", FIELD, shared_memory, "yes", IMMUTABLE),
     CONF_OPT_ENUM("io-engine", FIELD, io_engine, conf_io_engines, "auto", IMMUTABLE),
     CONF_OPT_REDIS_VERSION(FIELD, redis_version),
     CONF_OPT_ENUM("loglevel", FIELD, loglevel, conf_log_levels, "notice"),

@@ -63,6 +63,7 @@ struct proxy_options {
     char *server_user, *server_password; /* what the proxy says to servers */
     struct tls_options tls;              /* of it threads use the context alone, which is held */
     bool server_tls, sentinel_tls;       /* what the proxy says to them is encrypted */
+    bool shared_memory;                  /* with servers of this machine */
     char *sentinels;                     /* "host:port,host:port"; NULL: none */
     char *sentinel_user, *sentinel_password;
     char *sentinels_map; /* file with what they told last; "": none */

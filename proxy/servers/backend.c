@@ -11,6 +11,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "common/io/io_shm.h"
 #include "proxy/core/large_arg.h"
 #include "proxy/servers/backend_int.h"
 #include "proxy/servers/cursors.h"
@@ -31,13 +32,20 @@ void backend_touch(struct backend *b) {
     if (!list_linked(&b->dirty)) list_append(&b->upstream->traffic->dirty, &b->dirty);
 }
 
+/* No bytes are on their way, and the server owes no reply. */
+static bool is_at_rest(const struct backend *b) {
+    return b->out.done == b->out.given && b->first_postponed == NULL && !backend_is_mid_reply(b);
+}
+
 void backend_flush(struct backend *b) {
     must(b->magic == MAGIC);
     if (unlikely(b->owes_question)) {
         positions_ask(b, false);
         list_remove(&b->dirty);
     }
-    if (b->state == BACKEND_UP) outlet_flush(&b->out, &b->stream, true);
+    if (b->state != BACKEND_UP) return;
+    if (unlikely(io_shm_is_ready(&b->stream)) && is_at_rest(b)) io_shm_switch(&b->stream);
+    outlet_flush(&b->out, &b->stream, true);
 }
 
 bool backend_gathers(const struct backend *b) {
@@ -402,6 +410,7 @@ static void on_connected(struct io_stream *s, int error) {
     }
     io_stream_keepalive(s,
                         (unsigned)u->thread->conf->tcp_keepalive_s); /* clients may block on it for hours */
+    backend_offer_memory(b);
     if (!b->identifies) upstream_note_up(u);
     b->state = BACKEND_UP;
     backend_touch(b);

@@ -7,6 +7,7 @@
  * The share (tell_share) is told before the first request that depends on it, and again when it changes. */
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "common/io/io_shm.h"
 #include "common/protocol/pool_copies.h"
 #include "proxy/servers/backend_int.h"
 #include "proxy/servers/hints.h"
@@ -32,6 +33,24 @@ static void on_offer_answered(struct request *r) {
         b->upstream->errors--; /* a refusal, as from Redis, is no fault */
     if (r->part == VERB_WATCHER && b->understands[VERB_WATCHER])
         buf_append(&b->watch_token, r->reply.ptr + 1, r->reply.len - 3);
+    if (r->part == VERB_HALT && b->state == BACKEND_UP)
+        io_shm_confirm(&b->stream, slice_eq(buf_slice(&r->reply), SLICE("+" VERB_SHARES_MEMORY "\r\n")));
+}
+
+static bool has_copies(const struct upstream *u) {
+    return u->in_pool && u->thread->conf->pool_copies > 1;
+}
+
+static bool offers_halt(const struct backend *b) {
+    return !b->upstream->is_sentinel && !b->is_private && !conns_are_side(b->conns_id) &&
+           !has_copies(b->upstream);
+}
+
+/* The server looks for this offer at VERB_HALT, so it needs no request of its own. A tracking connection can
+ * get a push at any time, and so has no safe moment to switch. */
+void backend_offer_memory(struct backend *b) {
+    if (b->upstream->thread->conf->shared_memory && offers_halt(b) && b->conns_id == 0)
+        io_shm_offer(&b->stream);
 }
 
 static void offer(struct backend *b, enum verb verb) {
@@ -321,8 +340,7 @@ void backend_greet(struct backend *b) {
         greet(b, GREETING_AUTH, (struct slice[]){SLICE("AUTH"), slice_of(password)}, 2);
     b->identifies = identity_is_checked(*b->upstream->traffic->map, b->upstream);
     if (b->identifies) greet(b, GREETING_IDENTITY, (struct slice[]){SLICE("GUARD"), SLICE("STATUS")}, 2);
-    bool has_copies = b->upstream->in_pool && conf->pool_copies > 1;
-    if (has_copies) {
+    if (has_copies(b->upstream)) {
         b->restarts = b->upstream->restarts;
         greet(b, GREETING_RUN_ID, (struct slice[]){SLICE("INFO"), SLICE("server")}, 2);
     }
@@ -334,7 +352,7 @@ void backend_greet(struct backend *b) {
             request_ignore);
     if (b->upstream->primary) backend_send_own(b, &SLICE("READONLY"), 1, request_ignore);
     if (b->is_private) backend_send_own(b, (struct slice[]){SLICE("CLIENT"), SLICE("ID")}, 2, on_client_id);
-    if (!sentinel && !b->is_private && !conns_are_side(b->conns_id) && !has_copies) offer(b, VERB_HALT);
+    if (offers_halt(b)) offer(b, VERB_HALT);
     if (!sentinel && !conf->spread_publish && topology_is_deployment(*b->upstream->traffic->map))
         offer(b, VERB_ORDER);
     bool asks_for_checks = conf->require_script_checks && !sentinel;

@@ -1,6 +1,7 @@
 /* INFO clients, the connection part of INFO stats, and what happens ten times a second: rates, idle clients,
  * soft limits. */
 #include "common/base/num.h"
+#include "common/io/io_shm.h"
 #include "server/keyspace/request/watch.h"
 #include "server/net/net_int.h"
 
@@ -113,6 +114,7 @@ static void write_clients(struct buf *out, void *module) {
     buf_printf(out, "clients_in_timeout_table:%u\r\n", waiting->timeout_count);
     buf_printf(out, "total_blocking_keys:%zu\r\n", waiting->key_count);
     buf_printf(out, "total_blocking_keys_on_nokey:%zu\r\n", waiting->when_gone_count);
+    buf_printf(out, "shared_memory_connections:%u\r\n", io_shm_streams(net->io));
     if (net->conf.tls_port) buf_printf(out, "plaintext_connections:%zu\r\n", plaintext);
     for (int kind = 0; kind < WAIT_KINDS; kind++)
         if (waits[kind])

@@ -324,6 +324,8 @@ static inline void client_memory_changed(struct client *c) {
 /* --- options.c --- */
 void net_register_options(void *self, struct conf *conf);
 bool net_raise_descriptor_limit(struct net *net);
+/* Whether one more client can use shared memory without taking descriptors that maxclients needs. */
+bool net_reserve_shm_descriptors(const struct net *net);
 
 /* --- info.c --- */
 void net_tick(void *self, struct loop *loop);

@@ -1,4 +1,5 @@
 /* The options of net, and what changing them does. */
+#include "common/io/io_shm.h"
 #include "server/net/net_int.h"
 #include <errno.h>
 #include <limits.h>
@@ -8,9 +9,9 @@
 
 /* --- descriptors --- */
 
-/* The limit of descriptors that maxclients needs. */
-static rlim_t needed(int64_t clients) {
-    return (rlim_t)clients + NET_FDS_RESERVED;
+/* The descriptors beside one for each client. */
+static rlim_t reserved(const struct net *net, unsigned more_shm_streams) {
+    return NET_FDS_RESERVED + io_shm_descriptors(net->io, more_shm_streams);
 }
 
 /* Asks for `want`, and when that is refused for all that the hard limit gives; returns what is in force. */
@@ -26,7 +27,7 @@ static rlim_t raise_towards(rlim_t want, const struct rlimit *had, int *error) {
 
 bool net_raise_descriptor_limit(struct net *net) {
     struct rlimit limit;
-    rlim_t want = needed(net->conf.maxclients);
+    rlim_t want = (rlim_t)net->conf.maxclients + reserved(net, 0);
     if (getrlimit(RLIMIT_NOFILE, &limit) < 0) {
         log_warning(
             net->log,
@@ -45,7 +46,7 @@ bool net_raise_descriptor_limit(struct net *net) {
                    (unsigned long long)now, (unsigned long long)had);
         return true;
     }
-    if (now <= NET_FDS_RESERVED) {
+    if (now <= reserved(net, 0)) {
         log_warning(net->log,
                     "Your current 'ulimit -n' of %llu is not enough for the server to start. Please increase "
                     "your open file limit to at least %llu. Exiting.",
@@ -56,13 +57,21 @@ bool net_raise_descriptor_limit(struct net *net) {
                 (long long)net->conf.maxclients, (unsigned long long)want);
     log_warning(net->log, "Server can't set maximum open files to %llu because of OS error: %s.",
                 (unsigned long long)want, strerror(error));
-    net->conf.maxclients = (int64_t)now - NET_FDS_RESERVED;
+    net->conf.maxclients = (int64_t)(now - reserved(net, 0));
     log_warning(
         net->log,
         "Current maximum open files is %llu. maxclients has been reduced to %lld to compensate for low "
         "ulimit. If you need higher maxclients increase 'ulimit -n'.",
         (unsigned long long)now, (long long)net->conf.maxclients);
     return true;
+}
+
+bool net_reserve_shm_descriptors(const struct net *net) {
+    struct rlimit limit;
+    rlim_t want = (rlim_t)net->conf.maxclients + reserved(net, 1);
+    int error;
+    if (getrlimit(RLIMIT_NOFILE, &limit) < 0) return false;
+    return limit.rlim_cur >= want || raise_towards(want, &limit, &error) >= want;
 }
 
 static bool apply_maxclients(void *owner, struct conf_error *err) {

@@ -12,6 +12,8 @@ from .process import Process
 from .resp import Connection
 from .wait import TIMEOUT_S, wait_until
 
+TRANSPORT_OPTIONS = {"shm": [], "tcp": ["--shared-memory", "no"]}[os.environ.get("TORC_TEST_TRANSPORT", "shm")]
+
 
 class Node(Process):
     """A node is created stopped. Its command line is built at each start, so a test can change `options`, `port` or `host`
@@ -27,7 +29,7 @@ class Node(Process):
         self.program, self.options, self.engine = str(program), list(options), sandbox.engine
         self.port, self.local_host = port or sandbox.port(), host
         self.password, self.tls, self.machine = password, tls, machine
-        self.folder = sandbox.folder / name
+        self.folder, self.build = sandbox.folder / name, str(sandbox.build)
         self.folder.mkdir()
 
     @property
@@ -161,4 +163,5 @@ class Proxy(Node):
     """torc-proxy."""
 
     def leading_arguments(self):
-        return ["--server-tls", "yes", "--sentinel-tls", "yes"] if self.tls else []
+        transport = TRANSPORT_OPTIONS if os.path.dirname(self.program) == self.build else []  # earlier releases lack the option
+        return transport + (["--server-tls", "yes", "--sentinel-tls", "yes"] if self.tls else [])

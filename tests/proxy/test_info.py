@@ -79,6 +79,7 @@ def server_only(s, name):
 TABLE = [
     ("proxy_* servers_used_memory* torc_role threads monitor_clients protocol_errors #shards #transactions #hotcache #regional #reads #heat",
      proxy_only),
+    ("shared_memory_connections", same_form),
     ("container_memory_limit*", server_only),
     ("*_human", with_unit),
     ("process_id run_id tcp_port server_time_usec uptime_in_seconds executable config_file master_replid master_repl_offset repl_backlog_size",

@@ -2,6 +2,7 @@
 #include "proxy/commands/stats/metrics.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
+#include "common/io/io_shm.h"
 #include "proxy/clients/blocking/waiters.h"
 #include "proxy/clients/transactions/transaction.h"
 #include <stdio.h>
@@ -124,6 +125,7 @@ static bool visit(void *member, struct crew_call *call) {
     t->working_bytes += c->thread->working.bytes;
     t->working_peak_bytes += c->thread->working.peak_bytes;
     t->working_refusals += c->thread->working.refusals;
+    t->shared_memory_connections += io_shm_streams(c->thread->io);
     add_pace(c, &t->pace);
     add_clients(c->clients, t);
     add_servers(c->servers, t);

@@ -38,6 +38,7 @@ struct metrics_totals {
     struct pace pace;
     size_t clients, blocked, subscribers, monitors, client_bytes;
     size_t working_bytes, working_peak_bytes, working_refusals;
+    size_t shared_memory_connections;
     size_t watchers, input_bytes_max, output_bytes_max;
     size_t timed_waiters, awaited_keys; /* of clients that block in the proxy (waiters.h) */
     struct call_stats *calls;           /* owned */

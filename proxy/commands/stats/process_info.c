@@ -37,6 +37,7 @@ void process_info_server(const struct thread *t, const struct metrics_totals *to
 void process_info_clients(const struct thread *t, const struct metrics_totals *totals, struct buf *out) {
     put(out, "connected_clients", totals->clients);
     put(out, "cluster_connections", 0);
+    put(out, "shared_memory_connections", totals->shared_memory_connections);
     put(out, "maxclients", (uint64_t)t->conf->maxclients);
     put(out, "blocked_clients", totals->blocked);
     put(out, "tracking_clients", totals->tracking.clients);

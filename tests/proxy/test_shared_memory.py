@@ -1,0 +1,72 @@
+"""When a proxy reaches a server through shared memory, and that the connection behaves as over TCP."""
+import pathlib
+import resource
+
+import pytest
+from lib import Certificates, ReplyError, wait_until
+from lib.relay import Relays
+from lib.resp import replies
+
+
+def start_proxy(sandbox, address, *options, **settings):
+    return sandbox.proxy("--shard", "one", address, "0-16383", "--threads", 1, "--request-timeout", 60000, "--health-check-timeout", 60000,
+                         "--shared-memory", "yes", *options, **settings)
+
+
+def links(node):
+    return node.info("clients")["shared_memory_connections"]
+
+
+def wait_for_switch(proxy, server):
+    wait_until(lambda: proxy.run("INCR", "n") and links(proxy) and links(server), "the connection uses shared memory")
+
+
+def mappings(node):
+    return pathlib.Path("/proc/%d/maps" % node.pid).read_text("ascii").count("memfd:torc")
+
+
+@pytest.mark.parametrize("engines", [pytest.param(("auto", "epoll"), marks=pytest.mark.quick), ("epoll", "auto")], ids="-".join)
+def test_the_life_of_a_connection(sandbox, rng, engines):
+    server = sandbox.server("--io-engine", engines[0], "--maxclients", 100, password="secret")
+    proxy = start_proxy(sandbox, server.address, "--io-engine", engines[1], "--server-password", "secret")
+    wait_for_switch(proxy, server)
+    client, values = proxy.connect(), [rng.randbytes(size) for size in (1, 30000, 700000, 0, 3000000, 100)]
+    assert replies(client, [command for value in values for command in (("SET", "k", value), ("GET", "k"))])[1::2] == values
+
+    operator = server.client()
+    for entry in operator.client_list():
+        assert entry["laddr"] == server.address
+        operator.client_kill_filter(addr=entry["addr"], skipme=True)
+    wait_until(lambda: "it closed the connection" in proxy.log(), "the proxy notices CLIENT KILL")
+    wait_for_switch(proxy, server)
+
+    server.pause()
+    client.send("SET", "k", values[4])  # more than a ring holds
+    server.kill()
+    with pytest.raises(ReplyError, match="did not reply:|is down"):
+        client.read()
+    wait_until(lambda: mappings(proxy) == 1, "the proxy keeps only its doorbell")
+    wait_for_switch(proxy, server.start())
+    proxy.kill()
+    wait_until(lambda: mappings(server) == 1, "the server keeps only its doorbell")
+
+
+@pytest.mark.parametrize("case", ["option", "tls", "relay", "redis", "released", "descriptors", "file-size"])
+def test_it_stays_on_tcp(sandbox, request, case):
+    tls = Certificates(sandbox.folder) if case == "tls" else None
+    server = sandbox.server("--maxclients", 100, tls=tls, start=False)
+    if case == "redis":
+        server.program = request.getfixturevalue("redis_server")
+    elif case == "released":
+        server.program = request.getfixturevalue("released") / "torc-server"
+    elif case == "descriptors":
+        server.options += ["--maxclients", 2**31 - 1]  # which is reduced to what the limit allows
+    server.start()
+    if case == "file-size":
+        resource.prlimit(server.pid, resource.RLIMIT_FSIZE, (100000, 100000))
+    address = Relays(sandbox, {server: "server"}).address(server) if case == "relay" else server.address
+    proxy = start_proxy(sandbox, address, "--shared-memory", "no" if case == "option" else "yes", tls=tls)
+    assert [proxy.run("INCR", "n") for _ in range(5)] == [1, 2, 3, 4, 5]
+    if case == "descriptors" and resource.prlimit(server.pid, resource.RLIMIT_NOFILE)[1] > resource.getrlimit(resource.RLIMIT_NOFILE)[1]:
+        pytest.skip("this user may raise the hard limit")
+    assert links(proxy) == 0 and mappings(proxy) <= 1 and mappings(server) <= 1
