@@ -1,8 +1,10 @@
-/* Variances come from sums of squares, because files hold an open bucket in that form. The order of the
- * operations gives the same last digits as Redis. */
+/* A variance is computed twice. Plain sums of values and squares are what files hold of an open bucket, and
+ * give the same last digits as Redis. Where they have cancelled, the spread gives the result. */
 #include "common/timeseries/aggregate.h"
 #include <math.h>
 #include <stdlib.h>
+
+#define PLAIN_ERROR_MAX 1e-8 /* as a share of the variance */
 
 static const char *const names[TS_AGGREGATORS][2] = {
     {"", ""},           {"min", "MIN"},     {"max", "MAX"},           {"sum", "SUM"},
@@ -40,6 +42,7 @@ static void begin_area(struct ts_aggregate *a, struct ts_sample first) {
 }
 
 void ts_aggregate_enter(struct ts_aggregate *a, struct ts_sample outside, int64_t edge) {
+    if (a->kind != TS_TWA) return;
     a->has_previous = !isnan(outside.value);
     a->previous = outside;
     a->begin = edge;
@@ -83,15 +86,36 @@ void ts_aggregate_add(struct ts_aggregate *a, struct ts_sample sample) {
         if (is_first) begin_area(a, sample);
         extend_area(a, sample);
         break;
-    default: a->value += value; a->second += value * value;
+    case TS_STD_P ... TS_VAR_S:
+        if (is_first) a->spread = (struct ts_spread){.origin = value};
+        a->value += value;
+        a->second += value * value;
+        value -= a->spread.origin;
+        a->spread.sum += value;
+        a->spread.squares += value * value;
+        break;
+    default: a->value += value;
     }
 }
 
 /* Rounding can make the difference negative. */
+static double variance_of_sums(double sum, double squares, double count) {
+    double mean = sum / count, of_all = (squares - 2 * sum * sum / count + mean * mean * count) / count;
+    return count == 1 || of_all < 0 ? 0 : of_all;
+}
+
+void ts_aggregate_estimate_spread(struct ts_aggregate *a) {
+    double count = (double)a->count;
+    if (ts_is_variance(a->kind) && a->count)
+        a->spread =
+            (struct ts_spread){a->value / count, 0, variance_of_sums(a->value, a->second, count) * count};
+}
+
 static double variance(const struct ts_aggregate *a) {
-    double count = (double)a->count, mean = a->value / count;
-    double of_all = (a->second - 2 * a->value * a->value / count + mean * mean * count) / count;
-    if (a->count == 1 || of_all < 0) return 0;
+    if (a->count == 1) return 0;
+    double count = (double)a->count, plain = variance_of_sums(a->value, a->second, count);
+    double of_all = variance_of_sums(a->spread.sum, a->spread.squares, count);
+    if (fabs(plain - of_all) <= of_all * PLAIN_ERROR_MAX) of_all = plain;
     return a->kind == TS_STD_P || a->kind == TS_VAR_P ? of_all : of_all * count / (count - 1);
 }
 

@@ -35,18 +35,34 @@ enum ts_aggregator {
 enum ts_aggregator ts_aggregator_named(struct slice name);
 const char *ts_aggregator_name(enum ts_aggregator kind, bool in_capitals);
 
+/* Sums of the distances from a value near the samples, which do not cancel as those of large values do. */
+struct ts_spread {
+    double origin, sum, squares;
+};
+
 /* It starts as zero, apart from its kind. */
 struct ts_aggregate {
     uint8_t kind;
-    bool is_mean;              /* avg: the sum would have overflowed, so `value` is the mean */
-    bool has_previous;         /* twa */
-    uint64_t count;            /* of the samples that count for this kind */
-    double value;              /* a sum, an area, the maximum, or a sample's value */
-    double second;             /* the minimum, or the sum of squares */
-    int64_t begin;             /* twa: where the area begins */
-    struct ts_sample previous; /* twa: where it ends so far */
+    bool is_mean;      /* avg: the sum would have overflowed, so `value` is the mean */
+    bool has_previous; /* twa */
+    uint64_t count;    /* of the samples that count for this kind */
+    double value;      /* a sum, an area, the maximum, or a sample's value */
+    double second;     /* the minimum, or the sum of squares */
+    union {
+        struct {
+            int64_t begin;             /* twa: where the area begins */
+            struct ts_sample previous; /* twa: where it ends so far */
+        };
+        struct ts_spread spread; /* variances; files do not hold it */
+    };
 };
 
+static inline bool ts_is_variance(enum ts_aggregator kind) {
+    return kind >= TS_STD_P && kind <= TS_VAR_S;
+}
+
+/* Sets the spread of a variance from its plain sums, with their loss of digits. Other kinds ignore it. */
+void ts_aggregate_estimate_spread(struct ts_aggregate *a);
 void ts_aggregate_add(struct ts_aggregate *a, struct ts_sample sample);
 /* Of an empty bucket it is 0 for counts and sums, and otherwise NaN. */
 double ts_aggregate_value(const struct ts_aggregate *a);

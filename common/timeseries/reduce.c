@@ -2,7 +2,7 @@
 #include "common/timeseries/reduce.h"
 #include <math.h>
 
-_Static_assert(sizeof(struct ts_cell) == 64, "its layout is part of the protocol");
+_Static_assert(sizeof(struct ts_cell) == 90, "its layout is part of the protocol");
 
 /* --- sums --- */
 
@@ -40,13 +40,28 @@ static void add_to_sum(struct ts_sum *s, double value) {
         s->digits[i] += sign * (uint32_t)(digits >> 2 * DIGIT_BITS);
 }
 
-/* It divides before it scales, so a mean does not overflow. */
-static double quotient(const struct ts_sum *s, uint32_t divisor) {
+static __int128_t total_of(const struct ts_sum *s) {
     __uint128_t total = 0;
-    if (s->infinities) return s->infinities == 1 ? INFINITY : s->infinities == 2 ? -INFINITY : NAN;
     for (int i = 0; i < 3; i++)
         total = (total << DIGIT_BITS) + (__uint128_t)(int64_t)s->digits[i];
-    return ldexp((double)(__int128_t)total / divisor, (s->place - 2) * DIGIT_BITS + LEAST_EXPONENT);
+    return (__int128_t)total;
+}
+
+static int exponent_of(const struct ts_sum *s) {
+    return (s->place - 2) * DIGIT_BITS + LEAST_EXPONENT;
+}
+
+/* It divides before it scales, so a mean does not overflow. */
+static double quotient(const struct ts_sum *s, uint32_t divisor) {
+    if (s->infinities) return s->infinities == 1 ? INFINITY : s->infinities == 2 ? -INFINITY : NAN;
+    return ldexp((double)total_of(s) / divisor, exponent_of(s));
+}
+
+/* As a multiple of 2^unit, modulo 2^128. */
+static __uint128_t in_units(const struct ts_sum *s, int unit) {
+    int shift = exponent_of(s) - unit;
+    if (shift <= -128 || shift >= 128) return 0;
+    return shift < 0 ? (__uint128_t)(total_of(s) >> -shift) : (__uint128_t)total_of(s) << shift;
 }
 
 /* --- cells --- */
@@ -55,17 +70,13 @@ static bool needs_extremes(enum ts_aggregator reducer) {
     return reducer == TS_MIN || reducer == TS_MAX || reducer == TS_RANGE;
 }
 
-static bool needs_squares(enum ts_aggregator reducer) {
-    return reducer >= TS_STD_P && reducer <= TS_VAR_S;
-}
-
 static bool needs_sum(enum ts_aggregator reducer) {
-    return reducer == TS_SUM || reducer == TS_AVG || needs_squares(reducer);
+    return reducer == TS_SUM || reducer == TS_AVG || ts_is_variance(reducer);
 }
 
 size_t ts_cell_bytes(enum ts_aggregator reducer) {
     if (needs_extremes(reducer)) return offsetof(struct ts_cell, max) + sizeof(double);
-    if (needs_squares(reducer)) return sizeof(struct ts_cell);
+    if (ts_is_variance(reducer)) return sizeof(struct ts_cell);
     return needs_sum(reducer) ? offsetof(struct ts_cell, squares) : offsetof(struct ts_cell, sum);
 }
 
@@ -79,7 +90,11 @@ void ts_cell_add(struct ts_cell *c, enum ts_aggregator reducer, double value) {
     if (isnan(value) ? reducer < TS_COUNT_NAN : reducer == TS_COUNT_NAN) return;
     if (needs_extremes(reducer)) widen(c, value, value);
     if (needs_sum(reducer)) add_to_sum(&c->sum, value);
-    if (needs_squares(reducer)) add_to_sum(&c->squares, value * value);
+    if (ts_is_variance(reducer)) {
+        double square = value * value;
+        add_to_sum(&c->squares, square);
+        if (isfinite(square)) add_to_sum(&c->remainders, fma(value, value, -square));
+    }
     c->count++;
 }
 
@@ -87,8 +102,26 @@ void ts_cell_merge(struct ts_cell *c, enum ts_aggregator reducer, const struct t
     if (other->count == 0) return;
     if (needs_extremes(reducer)) widen(c, other->min, other->max);
     if (needs_sum(reducer)) merge_sums(&c->sum, &other->sum);
-    if (needs_squares(reducer)) merge_sums(&c->squares, &other->squares);
+    if (ts_is_variance(reducer)) {
+        merge_sums(&c->squares, &other->squares);
+        merge_sums(&c->remainders, &other->remainders);
+    }
     c->count += other->count;
+}
+
+/* Values close to their mean are multiples of half its last bit. In that unit the sums of their distances fit
+ * in 128 bits, so the higher bits, which cancel, need not be computed. */
+static void set_spread(struct ts_aggregate *a, const struct ts_cell *c) {
+    a->second = quotient(&c->squares, 1);
+    ts_aggregate_estimate_spread(a);
+    bool is_close = a->spread.squares < a->second * 0x1p-16;
+    if (!is_close || a->second < 0x1p-900 || a->second > 0x1p900) return;
+    int unit = ilogb(a->spread.origin) - FRACTION_BITS - 1;
+    __uint128_t mean = (__uint128_t)llrint(ldexp(a->spread.origin, -unit)), sum = in_units(&c->sum, unit);
+    __uint128_t distances = sum - mean * c->count;
+    __uint128_t squares = in_units(&c->squares, 2 * unit) + in_units(&c->remainders, 2 * unit);
+    a->spread.sum = ldexp((double)(__int128_t)distances, unit);
+    a->spread.squares = ldexp((double)(__int128_t)(squares - mean * (sum + distances)), 2 * unit);
 }
 
 double ts_cell_value(const struct ts_cell *c, enum ts_aggregator reducer) {
@@ -99,7 +132,7 @@ double ts_cell_value(const struct ts_cell *c, enum ts_aggregator reducer) {
     } else if (needs_sum(reducer)) {
         if (c->count == 0) return NAN;
         a.value = quotient(&c->sum, a.is_mean ? c->count : 1);
-        if (needs_squares(reducer)) a.second = quotient(&c->squares, 1);
+        if (ts_is_variance(reducer)) set_spread(&a, c);
     }
     return ts_aggregate_value(&a);
 }

@@ -21,6 +21,7 @@ struct __attribute__((packed, may_alias)) ts_cell {
     union __attribute__((packed)) {
         struct {
             struct ts_sum sum, squares;
+            struct ts_sum remainders; /* what rounding took from each square */
         };
         struct __attribute__((packed)) {
             double min, max;

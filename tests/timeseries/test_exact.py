@@ -104,6 +104,23 @@ def test_groups_equal_the_model(sandbox, rng):
     assert len(set(connection.run("TS.MADD", *(word for key in range(80) for word in (key, "*", 1))))) == 1
 
 
+def test_variances_of_large_values(sandbox):
+    """The rule begins within its bucket, and is loaded from a payload halfway."""
+    run = sandbox.server().connect().run
+    for base, step in (0, 1), (1e7, 0.1), (-1e9, 1), (2**40 - 4, 1), (1.7e15, 1), (1.7e18, 256), (1e-9, 1e-20), (1e9 + 0.1, 0):
+        values = [base + step * n for n in range(10)]
+        for command in "FLUSHALL", "TS.ADD raw 0 5", "TS.CREATE out", "TS.CREATERULE raw out AGGREGATION var.s 100":
+            run(*command.split())
+        for time, value in enumerate(values, 1):
+            run("TS.ADD", "raw", time, value)
+            run("TS.ADD", time, 1, value, "LABELS", "a", "b")
+            if time == 5:
+                run("RESTORE", "raw", 0, run("DUMP", "raw"), "REPLACE")
+        rows = [run("TS.GET", "out", "LATEST"), run(*"TS.RANGE raw 1 + AGGREGATION var.s 100".split())[0],
+                run(*"TS.MRANGE - + FILTER a=b GROUPBY a REDUCE var.s".split())[0][2][0]]
+        assert [float(value) for _, value in rows] == pytest.approx([statistics.variance(values)] * 3, rel=1e-7, abs=0), base
+
+
 # The words behind LABELS, and the options that they also are.
 LABELS = {"cause encoding a b": "", "retention 30": "", "action IGNORE 1 2": "", "RETENTION 30d": "", "form uncompressed": "",
           "timestamp 5": "", "on_duplicate x": "", "a b IGNORE 5 6 ON_DUPLICATE last": "IGNORE 5 6",

@@ -163,6 +163,35 @@ void series_aggregate(const struct series *s, int64_t from, int64_t to, struct t
     series_visit(s, from, to, false, add_run, a);
 }
 
+struct latest_numbers {
+    uint64_t missing;
+    int64_t since;
+};
+
+static bool count_back(void *arg, struct ts_sample *samples, size_t count) {
+    struct latest_numbers *n = arg;
+    for (size_t i = 0; i < count && n->missing; i++) {
+        n->missing -= !isnan(samples[i].value);
+        n->since = samples[i].time;
+    }
+    return n->missing != 0;
+}
+
+/* A new rule has seen only the latest samples of its bucket. */
+void series_restore_spread(const struct series *s, struct ts_rule *rule) {
+    struct ts_aggregate *a = &rule->state, again = {.kind = a->kind};
+    if (!ts_is_variance(a->kind) || a->count == 0) return;
+    struct series uncut = *s;
+    uncut.settings.retention_ms = 0;
+    struct latest_numbers numbers = {.missing = a->count};
+    series_visit(&uncut, rule->open.first, rule->open.last, true, count_back, &numbers);
+    if (numbers.missing == 0) series_aggregate(&uncut, numbers.since, rule->open.last, &again);
+    if (again.count == a->count && again.value == a->value)
+        a->spread = again.spread;
+    else
+        ts_aggregate_estimate_spread(a);
+}
+
 struct reading {
     struct view view;
     const struct ts_range *range;

@@ -12,6 +12,8 @@
 
 /* Adds the retained samples between two times to `a`. */
 void series_aggregate(const struct series *s, int64_t from, int64_t to, struct ts_aggregate *a);
+/* After loading: computes the spread of a variance from the samples, or estimates it if some are gone. */
+void series_restore_spread(const struct series *s, struct ts_rule *rule);
 /* The nearest sample before or after `time` that is a number. Its value is NaN if there is none. */
 struct ts_sample series_neighbour(const struct series *s, int64_t time, bool before);
 

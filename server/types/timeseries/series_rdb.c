@@ -10,7 +10,7 @@
 #include "server/ds/budget.h"
 #include "server/rdb/rdb_format.h"
 #include "server/rdb/rdb_module.h"
-#include "server/types/timeseries/series.h"
+#include "server/types/timeseries/range.h"
 #include "server/value/rdb_read.h"
 #include <float.h>
 
@@ -306,7 +306,11 @@ static enum rdb_status read_step(struct rdb_value *v, struct rdb_in *in, size_t 
     if (!r.ok) return rdb_in_rewind(in, start);
     if (v->left) return RDB_AGAIN;
     start = in->at;
-    return rdb_expect_module_item(in, RDB_ITEM_END) ? RDB_DONE : rdb_in_rewind(in, start);
+    if (!rdb_expect_module_item(in, RDB_ITEM_END)) return rdb_in_rewind(in, start);
+    struct series *s = series_of(v->entry);
+    for (size_t i = 0; i < s->rule_count; i++)
+        series_restore_spread(s, &s->rules[i]);
+    return RDB_DONE;
 }
 
 const struct rdb_ops series_rdb = {

@@ -104,9 +104,11 @@ static void digest_head(struct value_digest *d, const struct series *s) {
                              (uint64_t)set->chunk_bytes, (uint64_t)set->uncompressed);
     for (size_t i = 0; i < s->rule_count; i++) {
         const struct ts_rule *rule = &s->rules[i];
+        struct ts_aggregate stored = rule->state;
+        ts_aggregate_estimate_spread(&stored);
         d->sum += DIGEST_NUMBERS(d, digest_bytes(d, rule->destination), (uint64_t)rule->grid.duration,
                                  (uint64_t)rule->grid.alignment, rule->state.kind,
-                                 digest_double(d, ts_aggregate_value(&rule->state)));
+                                 digest_double(d, ts_aggregate_value(&stored)));
     }
 }
 
