@@ -301,22 +301,24 @@ static int by_value(const void *left, const void *right) {
     return order || json_kind_of(a) != JSON_STRING ? order : slice_cmp(json_as_string(a), json_as_string(b));
 }
 
-static void sort_literal(const struct json_call *c) {
+static void sort_list(const struct json_call *c) {
     struct buf *sorted = &c->lookup->sorted;
-    struct json_term array = c->arguments[1];
-    for (struct items it = items_of(array); next_item(c, &it);)
+    size_t count = 0, bytes = 0;
+    for (struct items it = items_of(c->arguments[1]); next_item(c, &it); count++) {
         json_terms_collect(c->terms, sorted, it.value);
+        bytes += json_memory(it.value.at);
+    }
     c->terms->bytes += sorted->cap;
-    size_t count = json_count(array.value);
-    if (json_terms_spend(c->terms,
-                         SORTING_WORK * (count + json_memory(array.value.at) / COMPARED_BYTES_PER_WORK)))
+    if (json_terms_spend(c->terms, SORTING_WORK * (count + bytes / COMPARED_BYTES_PER_WORK)))
         qsort(sorted->ptr, count, sizeof(struct json_value), by_value);
 }
 
-/* The elements of a literal from the first that is not below `v`. Nothing while it is not sorted. */
+/* The items of the second argument from the first that is not below `v`. Nothing while it is not sorted. */
 static struct json_term sorted_from(const struct json_call *c, struct json_value v) {
-    if (c->lookup == NULL || json_count(c->arguments[1].value) <= UNSORTED_MAX) return NOTHING;
-    if (c->lookup->searches++ == UNSORTED_MAX) sort_literal(c);
+    struct json_term list = c->arguments[1];
+    if (c->lookup == NULL || (list.kind == TERM_VALUE ? json_count(list.value) : list.count) <= UNSORTED_MAX)
+        return NOTHING;
+    if (c->lookup->searches++ == UNSORTED_MAX) sort_list(c);
     const struct json_value *values = (void *)c->lookup->sorted.ptr;
     size_t count = c->lookup->sorted.len / sizeof(v), low = 0;
     for (size_t high = count; low < high;) {
@@ -378,7 +380,14 @@ static struct json_term apply_in(const struct json_call *c) {
 }
 
 static struct json_term apply_overlap(const struct json_call *c) {
-    return relate(c, has_members);
+    if (c->lookup) return relate(c, has_members);
+    struct json_lookup lookup = {0};
+    struct json_call with_lookup = *c;
+    with_lookup.lookup = &lookup;
+    struct json_term result = relate(&with_lookup, has_members);
+    c->terms->bytes -= lookup.sorted.cap;
+    buf_deinit(&lookup.sorted);
+    return result;
 }
 
 static struct json_term apply_size(const struct json_call *c) {

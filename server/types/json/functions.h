@@ -46,7 +46,7 @@ struct json_term json_terms_list(struct json_terms *t, struct buf *values);
 /* Frees all terms that were made since `blocks` had this length. */
 void json_terms_release(struct json_terms *t, size_t length);
 
-/* Kept for a literal array, which is sorted once it has been searched often. */
+/* Kept for a list, which is sorted once it has been searched often. */
 struct json_lookup {
     size_t searches;
     struct buf sorted; /* of struct json_value; the owner frees it */

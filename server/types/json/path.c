@@ -106,6 +106,14 @@ static struct json_term compute_matches(struct evaluation *e, const struct json_
     return matches;
 }
 
+static struct json_term compute_once(struct evaluation *e, uint32_t operand, struct constant *c) {
+    if (!c->is_known) {
+        *c = (struct constant){true, .term = compute(e, operand, e->root)};
+        e->kept_blocks = e->terms.blocks.len;
+    }
+    return c->term;
+}
+
 static struct json_term compute_call(struct evaluation *e, const struct json_part *part,
                                      struct json_value current) {
     if (part->constant && e->constants[part->constant - 1].is_known)
@@ -117,7 +125,9 @@ static struct json_term compute_call(struct evaluation *e, const struct json_par
     struct json_call call = {&e->terms, part->function, .arguments = arguments};
     if (part->lookup) call.lookup = &e->constants[part->lookup - 1].lookup;
     for (uint32_t i = part->left; i; i = json_part(e->path, i)->next)
-        arguments[call.count++] = compute(e, i, current);
+        arguments[call.count++] = part->lookup && i != part->left
+                                      ? compute_once(e, i, &e->constants[part->lookup - 1])
+                                      : compute(e, i, current);
     result = part->function->apply(&call);
     if (arguments != few) mem_free(arguments);
     if (part->constant) {

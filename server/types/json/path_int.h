@@ -56,7 +56,7 @@ struct json_part {
             const struct json_function *function; /* NULL: it is unknown, and gives nothing */
             uint32_t argument_count;
             uint32_t constant; /* its number from 1, if no argument depends on @ */
-            uint32_t lookup;   /* of a relation to a literal: its number among the constants */
+            uint32_t lookup;   /* likewise, of the right side of a relation */
         };
     };
 };

@@ -384,9 +384,9 @@ static uint32_t parse_comparison(struct parser *p) {
     }
     p->path->is_extended = true;
     relation.left = require_operand(p, left);
+    unsigned currents = p->currents;
     linked(p, left, require_operand(p, parse_operand(p)));
-    if (!p->error && json_part(p->path, json_part(p->path, left)->next)->kind == PART_LITERAL)
-        relation.lookup = ++p->path->constant_count;
+    if (currents == p->currents) relation.lookup = ++p->path->constant_count;
     return add(p, relation);
 }
 

@@ -45,6 +45,13 @@ start_server {tags {json}} {
         assert_equal "\[$members\]" [r json.get d $path]
     }
 
+    test {a long list of the document is not scanned for each element} {
+        r json.set d $ [format {{"o":{"a":[%s2],"ids":[%s2]}}} [string repeat 0, 9000] [string repeat 7, 9000]]
+        foreach path {{$.o.a[?@ in $.o.ids]} {$.o.a[?@ in $.o.ids[*]]} {$[?@.a anyof @.ids].a[-1]}} {
+            assert_equal {[2]} [r json.get d $path]
+        }
+    }
+
     test {operators and functions in paths} {
         r json.set d $ {{"n":[3,1,2],"a":[{"s":"ab","t":[1]},{"s":"b","t":[]}],"o":{"x":7},"p":{"y":1},"p~":5}}
         foreach {path result} {
