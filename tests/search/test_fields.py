@@ -74,6 +74,8 @@ def test_shapes_on_the_sphere(sandbox):
             ("CONTAINS", "POINT(-179 0)", "fiji"), ("CONTAINS", "POINT(-174.1 0.1)", ""), ("INTERSECTS", "POINT(180 5)", "fiji spot"),
             ("CONTAINS", box(-9, 86, 9, 87), "arctic"), ("WITHIN", "POLYGON((50 70, -50 70, -140 70, 140 70))", "arctic"),
             ("CONTAINS", "POINT(180 -89)", "wedge"), ("DISJOINT", box(179, -85, -179, 0), "arctic band spot"),
+            ("INTERSECTS", "POLYGON((0 -30, 20 25, 120 25, -120 25, -20 25))", "arctic band"),
+            ("INTERSECTS", "POLYGON((0 30, -20 -25, -120 -25, 120 -25, 20 -25))", "wedge"),
             ("WITHIN", box(-180, -90, 180, 90), "arctic band fiji spot wedge")]:
         assert related(server, relation, shape) == expected, (relation, shape)
 

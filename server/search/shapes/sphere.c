@@ -51,10 +51,29 @@ static void put_arc(struct buf *out, struct search_point a, struct search_point 
     put_arc(out, middle, b, tolerance, halvings + 1);
 }
 
+/* The latitude of the pole on the smaller side of a ring that separates the poles, or else 0. It follows from
+ * the signed area between the ring and the equator. */
+static double enclosed_pole(const struct search_point *ring, size_t count) {
+    double winding = 0, area = 0;
+    for (size_t i = 0; i < count; i++) {
+        if (is_pole(ring[i])) return 0;
+        winding += remainder(ring[(i + 1) % count].x - ring[i].x, SEARCH_TURN);
+    }
+    for (size_t i = 0; winding != 0 && i < count; i++) {
+        struct search_point from = ring[i], to = ring[(i + 1) % count];
+        double a = tan(from.y * RADIANS / 2), b = tan(to.y * RADIANS / 2);
+        area += atan2(tan((to.x - from.x) * RADIANS / 2) * (a + b), 1 + a * b);
+    }
+    return fabs(area) < 1 / GRID ? 0 : copysign(POLE, area * winding);
+}
+
 const char *search_sphere_unroll(const struct search_point *ring, size_t count, struct buf *out) {
+    double pole = enclosed_pole(ring, count);
     size_t first = 0; /* the nearest to a pole, from which the way there is free */
     for (size_t i = 1; i < count; i++)
-        if (fabs(ring[i].y) > fabs(ring[first].y)) first = i;
+        if (pole != 0 ? ring[i].y * pole > ring[first].y * pole : fabs(ring[i].y) > fabs(ring[first].y))
+            first = i;
+    if (pole == 0) pole = copysign(POLE, ring[first].y);
     struct search_point from = ring[first];
     for (size_t i = first; i < first + count; i++) {
         struct search_point to = ring[(i + 1) % count];
@@ -74,8 +93,8 @@ const char *search_sphere_unroll(const struct search_point *ring, size_t count, 
     }
     if (from.x != ring[first].x && !is_pole(from)) {
         put(out, from.x, from.y);
-        put(out, from.x, copysign(POLE, from.y));
-        put(out, ring[first].x, copysign(POLE, from.y));
+        put(out, from.x, pole);
+        put(out, ring[first].x, pole);
     }
     return NULL;
 }
