@@ -139,6 +139,10 @@ size_t search_pipeline_memory(const struct search_pipeline *pipeline) {
     return search_flow_memory(&pipeline->flow);
 }
 
+bool search_pipeline_has_room(struct search_pipeline *pipeline, size_t bytes) {
+    return search_flow_has_room(&pipeline->flow, bytes);
+}
+
 struct slice search_pipeline_error(const struct search_pipeline *pipeline) {
     return buf_slice(&pipeline->flow.error);
 }

@@ -58,6 +58,8 @@ void search_pipeline_destroy(struct search_pipeline **pipeline);
 /* Tells it how much memory the caller holds for the query, which it then claims with its own. */
 void search_pipeline_set_other_bytes(struct search_pipeline *pipeline, size_t bytes);
 size_t search_pipeline_memory(const struct search_pipeline *pipeline); /* including those */
+/* Whether its source may allocate so much during a read. If not, the pipeline has failed. */
+bool search_pipeline_has_room(struct search_pipeline *pipeline, size_t bytes);
 /* Empty unless it has failed. */
 struct slice search_pipeline_error(const struct search_pipeline *pipeline);
 /* Whether a row shows the terms that its match was found by. */

@@ -2,6 +2,7 @@
  */
 #include "server/search/run/highlights.h"
 #include "common/base/map.h"
+#include "common/base/mem.h"
 #include "server/search/text/highlight.h"
 #include "server/search/text/language.h"
 #include "server/search/text/phonetic.h"
@@ -18,6 +19,7 @@ struct search_highlights {
     bool has_terms;
     struct map words, stems, sounds;  /* of marked_term */
     const struct search_field *field; /* the current one */
+    struct search_pipeline *pipeline;
     struct buf text;
 };
 
@@ -99,17 +101,24 @@ static int classify(void *arg, struct slice word) {
                      search_stem(search_indexer_stemmers(index->indexer), h->query->language, word));
 }
 
+static bool has_room(void *arg, size_t bytes) {
+    return search_pipeline_has_room(((struct search_highlights *)arg)->pipeline, bytes);
+}
+
 struct search_value search_highlights_apply(struct search_highlights *h, const struct search_field *field,
-                                            struct search_value value, struct search_arena *scratch) {
+                                            struct search_value value, struct search_arena *scratch,
+                                            struct search_pipeline *pipeline) {
     if (!field || field->type != SEARCH_FIELD_TEXT || value.kind != SEARCH_VALUE_STRING) return value;
     bool is_marked = h->is_marked[field->number];
     if (!is_marked && !h->is_summarized[field->number]) return value;
     if (!h->has_terms) search_node_each_scored(h->query->root, add_term, h);
     h->has_terms = true;
     h->field = field;
+    h->pipeline = pipeline;
 
     const struct search_request *request = h->query->request;
     struct search_highlighter highlighter = {.classify = classify,
+                                             .has_room = has_room,
                                              .arg = h,
                                              .is_chinese = h->query->language == SEARCH_LANGUAGE_CHINESE,
                                              .open_tag = is_marked ? request->highlight.open : SLICE(""),
@@ -119,8 +128,16 @@ struct search_value search_highlights_apply(struct search_highlights *h, const s
                                              .fragment_words = request->summarize.length,
                                              .separator = request->summarize.separator};
     buf_clear(&h->text);
-    if (!search_highlight(&highlighter, search_value_slice(value), &h->text))
+    bool is_whole = search_highlight(&highlighter, search_value_slice(value), &h->text);
+    bool is_large = h->text.cap > SEARCH_CLAIM_STEP_BYTES;
+    if (is_large)
+        h->text = (struct buf){
+            .ptr = mem_realloc(h->text.ptr, h->text.len + 1), .len = h->text.len, .cap = h->text.len};
+    if (is_whole && has_room(h, h->text.cap + h->text.len))
+        value = search_value_string(search_arena_copy(scratch, buf_slice(&h->text)));
+    else if (!search_pipeline_error(pipeline).len)
         search_refuse(h->query->error, "HIGHLIGHT or SUMMARIZE would add more than 16 MiB to `%.*s`",
                       SEARCH_QUOTED(field->name));
-    return search_value_string(search_arena_copy(scratch, buf_slice(&h->text)));
+    if (is_large) buf_deinit(&h->text);
+    return value;
 }

@@ -183,6 +183,7 @@ static void parse(struct search_run *run, const struct call *call, struct search
                                               NULL};
     if (request->cursor.enabled) options.sink = open_sink(run, call);
     a->pipeline = search_pipeline_create(request, &a->source.source, &options, &run->error);
+    a->source.pipeline = a->pipeline;
 }
 
 /* --- the phases; each returns the next one, or itself when the budget is spent --- */

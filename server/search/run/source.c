@@ -1,6 +1,7 @@
 /* See source.h. The pipeline asks only for what a step or the final page needs, and a path is compiled when
  * it is first read. */
 #include "server/search/run/source.h"
+#include "common/base/num.h"
 #include "common/search/pipeline.h"
 #include "server/ds/listpack.h"
 #include "server/keyspace/keyspace.h"
@@ -98,6 +99,15 @@ static struct search_value json_text(struct reading *r, struct json_value value,
     return copied(r, buf_slice(text));
 }
 
+/* In the form of other numbers, unless that loses digits. */
+static struct search_value float_text(struct reading *r, struct json_value value) {
+    char digits[SEARCH_NUMBER_CHARS_MAX];
+    double number = json_as_double(value), shown;
+    struct slice text = search_format_number(digits, search_value_number(number));
+    return num_parse_double(text.ptr, text.len, &shown) && shown == number ? copied(r, text)
+                                                                           : json_text(r, value, false);
+}
+
 static bool take_first_match(void *arg, struct json_value match) {
     struct reading *r = arg;
     __int128 integer;
@@ -109,7 +119,7 @@ static bool take_first_match(void *arg, struct json_value match) {
         if (search_json_integer(match, &integer))
             r->value = r->is_reply ? json_text(r, match, false) : search_value_integer(integer);
         else
-            r->value = search_value_number(json_as_double(match));
+            r->value = r->is_reply ? float_text(r, match) : search_value_number(json_as_double(match));
         break;
     case JSON_STRING: r->value = search_value_string(json_as_string(match)); break;
     case JSON_ARRAY:
@@ -172,7 +182,8 @@ static void append_hash_field(void *arg, struct slice name, struct slice text) {
     for (uint32_t i = 0; r->s->highlights && i < schema->field_count; i++) {
         if (schema->fields[i].type != SEARCH_FIELD_TEXT || !slice_eq_short(schema->fields[i].path, name))
             continue;
-        value = search_highlights_apply(r->s->highlights, &schema->fields[i], value, r->scratch);
+        value =
+            search_highlights_apply(r->s->highlights, &schema->fields[i], value, r->scratch, r->s->pipeline);
         break;
     }
     append_item(r, hash_text(r, name));
@@ -219,7 +230,7 @@ static struct search_value read_property(struct reading *r, uint32_t document, e
 
     struct search_value value = read_stored(r, document, property);
     return r->is_reply && r->s->highlights && !shows_all_matches(r)
-               ? search_highlights_apply(r->s->highlights, field, value, r->scratch)
+               ? search_highlights_apply(r->s->highlights, field, value, r->scratch, r->s->pipeline)
                : value;
 }
 

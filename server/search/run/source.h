@@ -9,9 +9,10 @@
 
 struct search_index_source {
     struct search_source source;
-    struct search_query *query;   /* borrowed; of FT.HYBRID, the text query */
-    struct search_scorer *scorer; /* borrowed: that of the query which is pushing */
-    uint64_t first_version;       /* of the index */
+    struct search_query *query;       /* borrowed; of FT.HYBRID, the text query */
+    struct search_scorer *scorer;     /* borrowed: that of the query which is pushing */
+    struct search_pipeline *pipeline; /* borrowed: the one that reads, and grants memory */
+    uint64_t first_version;           /* of the index */
     struct search_source_property *properties;
     uint32_t property_count, payload;
     struct buf text;

@@ -9,14 +9,16 @@
 #include <sys/param.h>
 
 #define WORD_BYTES       6
-#define MATCH_GAP_MAX    8 /* positions within one fragment */
+#define MATCH_GAP_MAX    8   /* positions within one fragment */
+#define SPARE_FRAGMENTS  256 /* that are collected before the worst are dropped */
 #define GROWTH_BYTES_MAX (16 << 20)
 
 struct writer {
     const struct search_highlighter *h;
     struct slice text;
-    struct buf *out, scratch;
+    struct buf *out, scratch, fragments;
     size_t len_max; /* of `out` */
+    bool has_failed;
 };
 
 struct fragment {
@@ -25,10 +27,24 @@ struct fragment {
     uint64_t terms; /* a bit for each, modulo 64 */
 };
 
+/* A buffer doubles as it grows. */
+static bool reserve(struct writer *w, struct buf *b, size_t more) {
+    if (w->has_failed || b->len + more <= b->cap) return !w->has_failed;
+    size_t bytes = w->out->cap + w->scratch.cap + w->fragments.cap + MAX(2 * b->cap, b->len + more) - b->cap;
+    w->has_failed = w->h->has_room && !w->h->has_room(w->h->arg, bytes);
+    if (!w->has_failed) buf_reserve(b, more);
+    return !w->has_failed;
+}
+
+static void append(struct writer *w, struct slice bytes) {
+    w->has_failed |= w->out->len + bytes.len > w->len_max;
+    if (reserve(w, w->out, bytes.len)) buf_append(w->out, bytes.ptr, bytes.len);
+}
+
 static void put(struct writer *w, size_t start, size_t end) {
     size_t at = w->out->len;
-    buf_append(w->out, w->text.ptr + start, end - start);
-    if (!w->h->summarizes) return;
+    append(w, (struct slice){w->text.ptr + start, end - start});
+    if (w->has_failed || !w->h->summarizes) return;
     bool after_space = false; /* a summary has one space for each run of white space */
     for (size_t i = start; i < end; i++) {
         bool is_space = isspace((uint8_t)w->text.ptr[i]);
@@ -44,38 +60,15 @@ static bool next_word(struct writer *w, struct slice *rest, struct search_word *
 
 static void put_tagged(struct writer *w, size_t start, size_t end) {
     struct slice rest = {w->text.ptr + start, end - start};
-    for (struct search_word word; w->out->len <= w->len_max && next_word(w, &rest, &word);) {
+    for (struct search_word word; !w->has_failed && next_word(w, &rest, &word);) {
         if (w->h->classify(w->h->arg, word.folded) < 0) continue;
         put(w, start, (size_t)(word.raw.ptr - w->text.ptr));
-        buf_append_slice(w->out, w->h->open_tag);
-        buf_append_slice(w->out, word.raw);
-        buf_append_slice(w->out, w->h->close_tag);
+        append(w, w->h->open_tag);
+        append(w, word.raw);
+        append(w, w->h->close_tag);
         start = end - rest.len;
     }
     put(w, start, end);
-}
-
-static struct buf find_fragments(struct writer *w) {
-    struct buf all = {0};
-    struct fragment open = {0};
-    struct slice rest = w->text;
-    size_t gap = 0;
-    for (struct search_word word; next_word(w, &rest, &word);) {
-        int term = w->h->classify(w->h->arg, word.folded);
-        gap += term == SEARCH_WORD_OTHER;
-        if (term < 0) continue;
-        if (open.terms && gap < MATCH_GAP_MAX) {
-            open.other_words += gap;
-        } else {
-            if (open.terms) buf_append(&all, &open, sizeof(open));
-            open = (struct fragment){.start = (size_t)(word.raw.ptr - w->text.ptr)};
-        }
-        open.end = w->text.len - rest.len;
-        open.terms |= (uint64_t)1 << (term % 64);
-        gap = 0;
-    }
-    if (open.terms) buf_append(&all, &open, sizeof(open));
-    return all;
 }
 
 static int by_position(const void *left, const void *right) {
@@ -87,6 +80,41 @@ static int by_terms(const void *left, const void *right) {
     const struct fragment *a = left, *b = right;
     int order = __builtin_popcountll(b->terms) - __builtin_popcountll(a->terms);
     return order ? order : by_position(a, b);
+}
+
+static size_t keep_best_fragments(struct writer *w) {
+    size_t count = w->fragments.len / sizeof(struct fragment);
+    qsort(w->fragments.ptr, count, sizeof(struct fragment), by_terms);
+    count = MIN(count, w->h->fragment_count);
+    w->fragments.len = count * sizeof(struct fragment);
+    return count;
+}
+
+static void add_fragment(struct writer *w, struct fragment f) {
+    if (w->fragments.len / sizeof(f) > 2 * (size_t)w->h->fragment_count + SPARE_FRAGMENTS)
+        keep_best_fragments(w);
+    if (f.terms && reserve(w, &w->fragments, sizeof(f))) buf_append(&w->fragments, &f, sizeof(f));
+}
+
+static void find_fragments(struct writer *w) {
+    struct fragment open = {0};
+    struct slice rest = w->text;
+    size_t gap = 0;
+    for (struct search_word word; !w->has_failed && next_word(w, &rest, &word);) {
+        int term = w->h->classify(w->h->arg, word.folded);
+        gap += term == SEARCH_WORD_OTHER;
+        if (term < 0) continue;
+        if (open.terms && gap < MATCH_GAP_MAX) {
+            open.other_words += gap;
+        } else {
+            add_fragment(w, open);
+            open = (struct fragment){.start = (size_t)(word.raw.ptr - w->text.ptr)};
+        }
+        open.end = w->text.len - rest.len;
+        open.terms |= (uint64_t)1 << (term % 64);
+        gap = 0;
+    }
+    add_fragment(w, open);
 }
 
 /* Chinese may be cut before any character. */
@@ -124,7 +152,7 @@ static void put_fragment(struct writer *w, const struct fragment *f, size_t firs
     put(w, start, f->start);
     put_tagged(w, f->start, f->end);
     put(w, f->end, end);
-    buf_append_slice(w->out, w->h->separator);
+    append(w, w->h->separator);
 }
 
 /* The summary of a text without a match. */
@@ -140,19 +168,16 @@ static void put_beginning(struct writer *w) {
 }
 
 static void put_summary(struct writer *w) {
-    struct buf found = find_fragments(w);
-    struct fragment *all = (void *)found.ptr;
-    size_t count = found.len / sizeof(*all);
+    find_fragments(w);
+    struct fragment *all = (void *)w->fragments.ptr;
     if (all == NULL) {
         put_beginning(w);
         return;
     }
-    qsort(all, count, sizeof(*all), by_terms);
-    count = MIN(count, w->h->fragment_count);
+    size_t count = keep_best_fragments(w);
     qsort(all, count, sizeof(*all), by_position);
-    for (size_t i = 0; i < count && w->out->len <= w->len_max; i++)
+    for (size_t i = 0; i < count && !w->has_failed; i++)
         put_fragment(w, &all[i], i ? all[i - 1].end : 0, i + 1 < count ? all[i + 1].start : w->text.len - 1);
-    buf_deinit(&found);
 }
 
 bool search_highlight(const struct search_highlighter *h, struct slice text, struct buf *out) {
@@ -160,8 +185,9 @@ bool search_highlight(const struct search_highlighter *h, struct slice text, str
     if (text.len == 0) return true;
     if (h->summarizes)
         put_summary(&w);
-    else
+    else if (reserve(&w, out, text.len + text.len / 8))
         put_tagged(&w, 0, text.len);
     buf_deinit(&w.scratch);
-    return out->len <= w.len_max;
+    buf_deinit(&w.fragments);
+    return !w.has_failed;
 }

@@ -16,9 +16,11 @@ struct search_highlighter {
     uint32_t fragment_count, fragment_words; /* FRAGS and LEN */
     struct slice separator;
     bool is_chinese;
+    bool (*has_room)(void *arg, size_t bytes); /* for all its buffers together; may be NULL */
 };
 
-/* Appends the result. False: it would be more than 16 MiB longer than the text, and `out` has only a part. */
+/* Appends the result. False: it would be more than 16 MiB longer than the text or has no room, and `out` has
+ * only a part. */
 bool search_highlight(const struct search_highlighter *h, struct slice text, struct buf *out);
 
 #endif
