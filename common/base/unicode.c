@@ -3,6 +3,7 @@
 #include <utf8proc.h>
 
 #define FOLDED_MAX 3 /* characters for one, by Unicode's stability policy */
+#define DOT_ABOVE  0x307
 
 uint32_t unicode_next(struct slice *text) {
     uint8_t first = (uint8_t)text->ptr[0];
@@ -50,10 +51,13 @@ void unicode_append_lower(struct buf *out, struct slice text) {
         unicode_append(out, lower(unicode_next(&text)));
 }
 
+/* The lower case of İ is i here, but i with a combining dot in most languages' libraries. Both fold to i. */
 void unicode_append_folded(struct buf *out, struct slice text) {
+    size_t start = out->len;
     buf_reserve(out, text.len);
     while (text.len) {
         utf8proc_int32_t folded[FOLDED_MAX] = {(int32_t)lower(unicode_next(&text))};
+        if (folded[0] == DOT_ABOVE && out->len > start && out->ptr[out->len - 1] == 'i') continue;
         utf8proc_ssize_t count = 1;
         if (folded[0] >= 0x80 && folded[0] < UNICODE_INVALID)
             count = utf8proc_decompose_char(folded[0], folded, FOLDED_MAX, UTF8PROC_CASEFOLD, NULL);

@@ -102,3 +102,37 @@ def test_a_document_can_be_read_while_the_dictionary_loads(sandbox):
     for command in "FT.CREATE i LANGUAGE_FIELD l SCHEMA t TEXT", "MULTI", "HSET k l chinese t x", "FT.GET i k":
         c.run(*command.split())
     assert c.run("EXEC") == [2, [b"t", b"x"]]
+
+
+def test_a_text_finds_itself(sandbox):
+    server = sandbox.server("--save", "")
+    run = TextConnection(server.host, server.port, 2).run
+    run(*"FT.CREATE i SCHEMA t TEXT g TAG".split())
+    texts = "Python 3.12", "10.0.0.1", "-5", "1.5e-7", "2024-01-15", "v1.2.3rc1", "covid-19", "2.5kg", ".75", "node.js", "c++"
+    for text, query in [*zip(texts, texts), ("İzmir", "İzmir".lower()), ("İzmir", "izmir")]:
+        run("HSET", "k", "t", text, "g", text)
+        for form in query, f"@g:{{{query}}}":
+            assert find(run, form) == run("FT.SEARCH", "i", form, "NOCONTENT")[1:] == ["k"], form
+    for key, text in dict(plain="3.14", escaped=r"3\.14", apart="14 or 3").items():
+        run("HSET", key, "t", text)
+    assert find(run, "3.14") == find(run, "$p", "3.14") == ["escaped", "plain"]
+    assert find(run, r"3\.14") == ["escaped"] and {"escaped", "plain"} <= set(find(run, "3.14*"))
+
+
+def test_return_keeps_the_digits_of_json_numbers(sandbox):
+    run = sandbox.server("--save", "").connect().run
+    run(*"FT.CREATE i ON JSON SCHEMA $.n AS n NUMERIC SORTABLE".split())
+    for number, shown in (1700000000.123456, b"1700000000.123456"), (2.0, b"2"), (1e-7, b"1e-07"):
+        run("JSON.SET", "k", "$", '{"n": %r}' % number)
+        assert run(*"FT.SEARCH i * SORTBY n RETURN 2 n $.n".split())[2][1::2] == [shown] * 2
+
+
+def test_highlights_ask_for_memory_as_they_grow(sandbox):
+    server = sandbox.server("--save", "")
+    run = TextConnection(server.host, server.port, 2).run
+    run(*"FT.CREATE i SCHEMA t TEXT".split())
+    run("HSET", "k", "t", ("fox " + "x " * 9) * 300 + "fox dog " + ("x " * 9 + "fox ") * 300)
+    run("CONFIG", "SET", "maxmemory", 1, "working-memory", "1mb")
+    for option in "HIGHLIGHT TAGS <", "SUMMARIZE FRAGS 999 SEPARATOR":
+        assert "working memory" in str(run("FT.SEARCH", "i", "fox", *option.split(), ">" * 40_000))
+    assert "fox dog" in run(*"FT.SEARCH i fox|dog SUMMARIZE FRAGS 1".split())[2][1]

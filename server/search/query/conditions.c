@@ -7,6 +7,7 @@
 #include "server/search/query/conditions.h"
 #include "common/base/num.h"
 #include "server/search/shapes/wkt.h"
+#include <ctype.h>
 #include <math.h>
 
 #define BAD_MIN    "Bad lower range"
@@ -25,24 +26,41 @@ static struct search_node *field_node(struct search_parser *p, enum search_node_
 
 /* --- tags --- */
 
-/* Several words are one tag, with single spaces. */
-static struct search_node *parse_tag(struct search_parser *p, const struct search_field *field) {
-    enum search_pattern kind = p->lexer.token.pattern;
-    if (syntax_kind(p) == TOKEN_PATTERN) return syntax_pattern(p, field, kind, syntax_take_text(p));
-    buf_clear(&p->scratch);
-    buf_append_slice(&p->scratch, syntax_take_value(p));
-    while (syntax_has_value(p)) {
-        buf_append_char(&p->scratch, ' ');
-        buf_append_slice(&p->scratch, syntax_take_value(p));
+static void add_tag(struct search_parser *p, struct search_node *list, struct search_node *tag) {
+    if (list->field) search_node_add(p->query, list, tag);
+}
+
+/* Several tokens are one tag, with single spaces. They also stand for the tag as it is written, such
+ * as 1.0.0. */
+static void parse_tag(struct search_parser *p, struct search_node *list) {
+    struct search_token first = p->lexer.token;
+    if (syntax_kind(p) == TOKEN_PATTERN) {
+        add_tag(p, list, syntax_pattern(p, list->field, first.pattern, syntax_take_text(p)));
+        return;
     }
-    return syntax_term(p, field, search_arena_copy(&p->query->arena, buf_slice(&p->scratch)));
+    bool is_bare = true;
+    buf_clear(&p->scratch);
+    do {
+        is_bare &= syntax_kind(p) == TOKEN_WORD || syntax_kind(p) == TOKEN_NUMBER;
+        buf_append_slice(&p->scratch, syntax_take_value(p));
+        if (syntax_has_value(p)) buf_append_char(&p->scratch, ' ');
+    } while (syntax_has_value(p));
+    struct slice spaced = search_arena_copy(&p->query->arena, buf_slice(&p->scratch));
+    add_tag(p, list, syntax_term(p, list->field, spaced));
+    if (!is_bare || (syntax_kind(p) != '|' && syntax_kind(p) != '}')) return;
+    const char *start = first.text.ptr, *end = p->lexer.query.ptr + p->lexer.token.offset;
+    while (ispunct((uint8_t)start[-1]) && start[-1] != '{' && start[-1] != '|')
+        start--;
+    while (isspace((uint8_t)end[-1]) && end[-2] != '\\')
+        end--;
+    struct slice written = {start, (size_t)(end - start)};
+    if (!slice_eq(written, spaced)) add_tag(p, list, syntax_term(p, list->field, written));
 }
 
 struct search_node *search_parse_tags(struct search_parser *p, const struct search_token *name) {
     struct search_node *node = field_node(p, SEARCH_NODE_OR, syntax_field(p, name, SEARCH_FIELD_TAG));
     do {
-        struct search_node *tag = parse_tag(p, node->field);
-        if (node->field) search_node_add(p->query, node, tag);
+        parse_tag(p, node);
     } while (syntax_take(p, '|'));
     syntax_expect(p, '}');
     return node;

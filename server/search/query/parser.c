@@ -15,6 +15,7 @@
 #include "server/search/text/chinese.h"
 #include "server/search/text/language.h"
 #include "server/search/text/tokenizer.h"
+#include <ctype.h>
 #include <math.h>
 
 #define FUZZY_DISTANCE_MAX 3
@@ -104,11 +105,14 @@ static bool is_chinese(const struct search_parser *p) {
     return p->query->language == SEARCH_LANGUAGE_CHINESE;
 }
 
+static bool next_word(struct search_parser *p, struct slice *text, struct search_word *word) {
+    return (is_chinese(p) ? search_next_chinese_word : search_next_word)(text, &p->scratch, word);
+}
+
 /* Takes the next word off a text, which is split as a document's is. NULL: only stop words are left. */
 static struct search_node *take_word(struct search_parser *p, struct slice *text) {
     struct search_word word;
-    while (!search_query_has_failed(p->query) &&
-           (is_chinese(p) ? search_next_chinese_word : search_next_word)(text, &p->scratch, &word)) {
+    while (!search_query_has_failed(p->query) && next_word(p, text, &word)) {
         if (is_stop_word(p, word.folded)) continue;
         struct search_node *term = syntax_node(p, SEARCH_NODE_TERM);
         term->text = search_arena_copy(&p->query->arena, word.folded);
@@ -148,28 +152,43 @@ static struct search_node *word_node(struct search_parser *p, struct slice text)
     return words;
 }
 
-static struct search_node *simplified(struct search_node *node) {
-    search_chinese_simplify((char *)node->text.ptr, node->text.len); /* a copy */
+static struct search_node *simplified(const struct search_parser *p, struct search_node *node) {
+    if (is_chinese(p)) search_chinese_simplify((char *)node->text.ptr, node->text.len); /* a copy */
     return node;
 }
 
+/* Such as 3.14, -5 or 2024-01-15. In a document it is one word only if its punctuation is escaped. */
+static bool is_punctuated_number(struct slice text) {
+    bool has_digit = false, has_punctuation = false;
+    for (size_t i = 0; i < text.len; i++) {
+        char c = text.ptr[i];
+        if (c == '\\')
+            i++;
+        else if (isdigit((uint8_t)c))
+            has_digit = true;
+        else
+            has_punctuation |= c != '_' && ispunct((uint8_t)c);
+    }
+    return has_digit && has_punctuation;
+}
+
 /* The text is a part of one word, or it is several words. Then a star belongs to the word beside it. */
-static struct search_node *chinese_affix_node(struct search_parser *p, struct search_node *whole,
-                                              struct slice text) {
+static struct search_node *split_affix_node(struct search_parser *p, struct search_node *whole,
+                                            struct slice text) {
     struct search_node *words = NULL;
     struct search_word word;
-    for (bool is_first = true;
-         !search_query_has_failed(p->query) && search_next_chinese_word(&text, &p->scratch, &word);
+    size_t len = text.len;
+    for (bool is_first = true; !search_query_has_failed(p->query) && next_word(p, &text, &word);
          is_first = false) {
-        if (is_first && !text.len) break;
-        enum search_pattern affix = is_first ? SEARCH_PATTERN_SUFFIX : SEARCH_PATTERN_PREFIX;
+        if (word.raw.len == len) break;
+        enum search_pattern affix = text.len ? SEARCH_PATTERN_SUFFIX : SEARCH_PATTERN_PREFIX;
         bool has_star = (is_first || !text.len) &&
                         (whole->group.pattern == affix || whole->group.pattern == SEARCH_PATTERN_INFIX);
         bool expands = has_star && (int64_t)word.folded.len >= p->query->options->prefix_length_min;
         if (!expands && is_stop_word(p, word.folded)) continue;
-        words = join(
-            p, SEARCH_NODE_AND, words,
-            simplified(expands ? syntax_pattern(p, NULL, affix, word.raw) : syntax_term(p, NULL, word.raw)));
+        words = join(p, SEARCH_NODE_AND, words,
+                     simplified(p, expands ? syntax_pattern(p, NULL, affix, word.raw)
+                                           : syntax_term(p, NULL, word.raw)));
     }
     return join(p, SEARCH_NODE_OR, words, whole);
 }
@@ -196,8 +215,9 @@ static struct search_node *pattern_node(struct search_parser *p, enum search_pat
             node = syntax_pattern(p, NULL, is_affix ? affix : kind, piece);
             node->group.distance = distance;
             if (search_is_compound(piece)) node->dictionary = SEARCH_COMPOUNDS;
-            if (is_chinese(p)) node = simplified(node);
-            if (is_chinese(p) && is_affix) node = chinese_affix_node(p, node, piece);
+            node = simplified(p, node);
+            if (is_affix && (is_chinese(p) || is_punctuated_number(piece)))
+                node = split_affix_node(p, node, piece);
         }
         pieces = join(p, SEARCH_NODE_AND, pieces, node);
     }
@@ -207,17 +227,6 @@ static struct search_node *pattern_node(struct search_parser *p, enum search_pat
 static struct search_node *parse_pattern(struct search_parser *p) {
     enum search_pattern kind = p->lexer.token.pattern;
     return pattern_node(p, kind, 0, syntax_take_text(p));
-}
-
-/* In dialect 1, a run of words is one operand. A stop word ends it, and so does a number unless it comes
- * second. */
-static struct search_node *parse_words(struct search_parser *p) {
-    struct search_node *words = word_node(p, syntax_take_value(p));
-    while (words && p->query->dialect == 1 &&
-           (syntax_kind(p) == TOKEN_WORD || (syntax_kind(p) == TOKEN_NUMBER && !words->child_count)) &&
-           !is_stop_word(p, syntax_fold(p, NULL, p->lexer.token.text)))
-        words = join(p, SEARCH_NODE_AND, words, word_node(p, syntax_take_value(p)));
-    return words;
 }
 
 static void extend_phrase(struct search_parser *p, struct search_node *phrase, struct slice text) {
@@ -237,6 +246,36 @@ static struct search_node *phrase_node(struct search_parser *p, struct slice tex
         if (!is_stop_word(p, word.folded)) extend_phrase(p, phrase, word.raw);
     if (!phrase->child_count) phrase->kind = SEARCH_NODE_NONE;
     return phrase;
+}
+
+static bool is_at_bare_text(const struct search_parser *p) {
+    return syntax_kind(p) == TOKEN_WORD || syntax_kind(p) == TOKEN_NUMBER;
+}
+
+/* The lexer cuts v1.2.3rc into v1 .2 .3 rc. Such a text stands for these tokens, or for the phrase of the
+ * words that a document has for it. */
+static struct search_node *parse_word(struct search_parser *p) {
+    bool is_bare = is_at_bare_text(p);
+    struct slice text = syntax_take_value(p);
+    struct search_node *tokens = word_node(p, text);
+    while (is_bare && is_at_bare_text(p) && p->lexer.token.text.ptr == text.ptr + text.len) {
+        text.len += p->lexer.token.text.len;
+        tokens = join(p, SEARCH_NODE_AND, tokens, word_node(p, syntax_take_value(p)));
+    }
+    return tokens && is_punctuated_number(text) ? join(p, SEARCH_NODE_OR, tokens, phrase_node(p, text))
+                                                : tokens;
+}
+
+/* In dialect 1, a run of words is one operand. A stop word ends it, and so does a number unless it comes
+ * second. */
+static struct search_node *parse_words(struct search_parser *p) {
+    struct search_node *words = parse_word(p);
+    while (words && p->query->dialect == 1 &&
+           (syntax_kind(p) == TOKEN_WORD ||
+            (syntax_kind(p) == TOKEN_NUMBER && words->kind != SEARCH_NODE_AND)) &&
+           !is_stop_word(p, syntax_fold(p, NULL, p->lexer.token.text)))
+        words = join(p, SEARCH_NODE_AND, words, parse_word(p));
+    return words;
 }
 
 /* In dialect 1 a quotation mark is a token. */
