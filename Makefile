@@ -97,7 +97,7 @@ LIBS_FILE := $(OUT)/libs
 # It also has this option, if the linker and the C library support it. Plain relocations take 700 kB of resident memory.
 # Other builds use mold, and Debian 12's packs them in a form that the loader rejects.
 PACK_RELOCATIONS := $(if $(filter release,$(BUILD)),-z pack-relative-relocs)
-LIBS := -Wl,--as-needed @$(LIBS_FILE) -llzf -lssl -lcrypto -lm -lpthread -ldl
+LIBS := -Wl,--as-needed @$(LIBS_FILE) -lssl -lcrypto -lm -lpthread -ldl
 
 # Debian 12 has llhttp as source only. Without that source, the system's library is linked.
 LLHTTP_SRC := $(wildcard /usr/share/llhttp/*.c)
@@ -285,7 +285,7 @@ $(SENTINEL_UNIT_TESTS): $(OUT)/%: $(OUT)/obj/%.o $(call obj,$(BASIC_UNIT_HELPERS
 # It links few files, so that building it for another architecture takes seconds.
 $(KERNEL_UNIT_TEST): $(OUT)/%: $(OUT)/obj/%.o $(call obj,$(BASIC_UNIT_HELPERS) $(wildcard common/kernels/*.c) \
 	$(addprefix common/base/,clock.c log.c panic.c rng.c))
-	$(call link,-lcmocka)
+	$(call link,-lcmocka -llzf)
 # mold links the many test programs several times faster. It is not for torc-ctl, which has two libraries with names in common.
 ifeq ($(filter release arm64,$(BUILD)),)
 $(OUT)/tests/%_test: LDFLAGS_ALL += $(if $(MOLD),-fuse-ld=mold)

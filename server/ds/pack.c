@@ -15,7 +15,7 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/base/slab.h"
-#include <liblzf/lzf.h>
+#include "common/kernels/lzf.h"
 
 #define ROOM_MIN     64
 #define ROOM_STEADY  512 /* what has less room does not shrink while it loses elements */
@@ -140,7 +140,7 @@ struct pack *pack_squeeze(struct pack *p) {
     uint32_t bytes = pack_bytes(p);
     if (bytes < SQUEEZE_MIN) return pack_fit(p);
     char *room = mem_alloc(bytes);
-    unsigned len = lzf_compress(pack_listpack(p), bytes, room, bytes - SQUEEZE_GAIN);
+    size_t len = lzf_encode(pack_listpack(p), bytes, room, bytes - SQUEEZE_GAIN);
     if (len) {
         struct pack *small = allocate(len, PACK_SQUEEZED);
         memcpy(small->bytes, room, len);
@@ -156,8 +156,8 @@ struct pack *pack_squeeze(struct pack *p) {
 }
 
 static void unsqueeze(const struct pack *p, void *out) {
-    unsigned len = lzf_decompress(p->bytes, (unsigned)p->room, out, p->start);
-    must(len == p->start);
+    bool decoded = lzf_decode(p->bytes, p->room, out, p->start);
+    must(decoded);
 }
 
 struct pack *pack_open(struct pack *p) {

@@ -3,8 +3,8 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
+#include "common/kernels/lzf.h"
 #include "server/rdb/rdb_format.h"
-#include <liblzf/lzf.h>
 #include <math.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -182,7 +182,7 @@ static bool lzf_head(struct rdb_in *in, struct rdb_text_head *out) {
 static bool text_of_lzf(struct rdb_in *in, struct rdb_text *text) {
     struct rdb_text_head head;
     if (!lzf_head(in, &head) || !rdb_need(in, head.bytes) || !make_room(in, text, head.len)) return false;
-    if (lzf_decompress(in->at, (unsigned)head.bytes, text->room, (unsigned)head.len) != head.len)
+    if (!lzf_decode(in->at, head.bytes, text->room, head.len))
         return rdb_fail(in, "a compressed string is damaged");
     in->at += head.bytes;
     text->s = (struct slice){text->room, head.len};

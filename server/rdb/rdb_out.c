@@ -8,10 +8,11 @@
 #include "server/rdb/rdb_out.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "common/kernels/lzf.h"
 #include "server/rdb/rdb_format.h"
-#include <liblzf/lzf.h>
 
 #define LENGTH_BYTES_MAX 9
+#define LZF_HEAD_MAX     (1 + 2 * LENGTH_BYTES_MAX)
 
 void rdb_out_deinit(struct rdb_out *out) {
     buf_deinit(&out->bytes);
@@ -130,11 +131,11 @@ void rdb_put_double(struct rdb_out *out, double value) {
 /* Appends the compressed form of a string, unless it is not the shorter one. */
 static bool append_compressed(struct buf *to, struct slice s) {
     if (s.len > UINT32_MAX) return false;
-    char head[1 + 2 * LENGTH_BYTES_MAX];
+    char head[LZF_HEAD_MAX];
     size_t head_max = sizeof(head), start = to->len;
     buf_reserve(to, head_max + s.len);
     char *room = to->ptr + start + head_max;
-    unsigned packed = lzf_compress(s.ptr, (unsigned)s.len, room, (unsigned)s.len - 4);
+    size_t packed = lzf_encode(s.ptr, s.len, room, s.len - 4);
     if (packed == 0) return false;
     unsigned len = 1;
     head[0] = (char)(RDB_LENGTH_ENCODED | RDB_LZF);
@@ -160,7 +161,7 @@ void rdb_pack(const struct rdb_out *out, struct buf *packed) {
     const char *bytes = out->bytes.ptr;
     size_t done = 0;
     int luck = LUCK_MAX;
-    buf_reserve(packed, out->bytes.len);
+    buf_reserve(packed, out->bytes.len + LZF_HEAD_MAX);
     for (size_t i = 0; i < out->mark_count; i++) {
         const struct rdb_mark *m = &out->marks[i];
         if (!is_worth_trying(m, luck, i)) continue;

@@ -3,8 +3,10 @@
  * Buffers have random lengths and alignments, and half of them touch an unmapped page, so that an access
  * outside of a range crashes. The tests of the kernels' users compare the results with models. */
 #include "common/kernels/kernels.h"
+#include "common/kernels/lzf.h"
 #include "common/kernels/match.h"
 #include "tests/unit/support/test.h"
+#include <liblzf/lzf.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -246,6 +248,48 @@ static void compare_versions(void **state) {
     }
 }
 
+/* Bytes that repeat earlier ones, from near by and from beyond the window of LZF. */
+static uint8_t *draw_repetitive(struct rng *rng, size_t len) {
+    uint8_t *bytes = draw_bytes(rng, 1, len);
+    for (size_t at = 1; at < len; at += rng_below(rng, 40)) {
+        size_t distance = 1 + draw_len(rng) % at;
+        for (size_t n = draw_len(rng) / 4; n > 0 && at < len; n--, at++)
+            bytes[at] = bytes[at - distance];
+    }
+    return bytes;
+}
+
+/* liblzf, which Redis uses, reads what we write, and agrees with our decoder on sound and damaged input. */
+static void lzf_agrees_with_its_library(void **state) {
+    struct rng rng = test_rng();
+    for (int round = test_rounds(2000); round > 0; round--) {
+        uint8_t packed[2 * LEN_MAX], expected[LEN_MAX];
+        unsigned len = 1 + (unsigned)draw_len(&rng);
+        const uint8_t *bytes = draw_repetitive(&rng, len);
+        unsigned size = (unsigned)lzf_encode(bytes, len, packed, sizeof(packed));
+        assert_int_equal(lzf_decompress(packed, size, expected, len), len);
+        assert_int_equal(memcmp(expected, bytes, len), 0);
+        uint8_t *out = draw_output(&rng, size);
+        size_t lacking = 1 + draw_len(&rng) % size;
+        assert_int_equal(lzf_encode(bytes, len, out + lacking, size - lacking), 0);
+        assert_int_equal(lzf_encode(bytes, len, out, size), size);
+        assert_output(out, packed, size);
+
+        if (len > 3 && rng_below(&rng, 2)) size = lzf_compress(bytes, len, packed, sizeof(packed));
+        if (rng_below(&rng, 3) == 0) packed[rng_below(&rng, size)] = (uint8_t)rng_next(&rng);
+        if (rng_below(&rng, 8) == 0) size -= (unsigned)rng_below(&rng, size);
+        const uint8_t *in = memcpy(draw_bytes(&rng, 2, size), packed, size), *at = in;
+        bool sound = lzf_decompress(packed, size, expected, len) == len;
+        assert_int_equal(lzf_decode(in, size, draw_output(&rng, len), len), sound);
+        if (!sound) continue;
+        size_t filled = 0;
+        out = draw_output(&rng, len);
+        assert_true(lzf_decode_part(&at, in + rng_below(&rng, size), out, len, &filled));
+        assert_true(lzf_decode_part(&at, in + size, out, len, &filled));
+        assert_output(out, expected, len);
+    }
+}
+
 static void the_best_versions_are_in_use(void **state) {
     struct kernels best = kernels_for(kernels_cpu_features());
     assert_ptr_equal(kernels.count_bits, best.count_bits);
@@ -290,6 +334,7 @@ int main(void) {
         COMPARISON(hamming),
         COMPARISON(crc64),
         COMPARISON(match_eight),
+        cmocka_unit_test(lzf_agrees_with_its_library),
     };
     return cmocka_run_group_tests(tests, set_up, NULL);
 }
