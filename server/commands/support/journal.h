@@ -18,7 +18,7 @@ struct journal_elements {
     struct call *call;
     struct slice name, key; /* borrowed */
     struct buf bytes;       /* of the elements that are in no record yet */
-    size_t ends[JOURNAL_ELEMENTS_MAX], count;
+    struct buf words;       /* the slices of that record, which get their addresses last */
 };
 void journal_element(struct journal_elements *j, struct slice element); /* copied */
 void journal_elements_end(struct journal_elements *j);
