@@ -236,17 +236,16 @@ __attribute__((noinline)) static void *take_shared(unsigned size_class) {
     return object;
 }
 
-__attribute__((noinline)) static void free_remotely(struct slab *slab, void *object) {
-    if (slab->pool_id == SHARED_POOL_ID) {
-        free_locally(lock_shared(), slab, object);
-        unlock_shared();
-        return;
-    }
-    uint64_t position = position_of(slab, object);
+/* Puts `front` before `rest`, which may be empty. Both are chains in the form of `remote`. */
+static inline uint64_t join_chains(uint64_t front, void *last_of_front, uint64_t rest) {
+    set_next(last_of_front, (uint16_t)rest);
+    return rest ? (rest & ~(uint64_t)UINT16_MAX) + (front & ~((uint64_t)UINT16_MAX << 16)) : front;
+}
+
+static void hand_over(struct slab *slab, uint64_t chain) {
     uint64_t before = __atomic_load_n(&slab->remote, __ATOMIC_RELAXED), after;
     do {
-        set_next(object, (uint16_t)before);
-        after = ((before ? before & ~(uint64_t)UINT16_MAX : position << 16) | position) + ((uint64_t)1 << 32);
+        after = join_chains(chain, object_at(slab_start(slab), (uint16_t)(chain >> 16)), before);
     } while (!__atomic_compare_exchange_n(&slab->remote, &before, after, true, __ATOMIC_ACQ_REL,
                                           __ATOMIC_RELAXED));
     if (before) return; /* the slab is on the stack already */
@@ -255,6 +254,43 @@ __attribute__((noinline)) static void free_remotely(struct slab *slab, void *obj
     while (!__atomic_compare_exchange_n(&pool->remote, &slab->next_remote, slab, true, __ATOMIC_RELEASE,
                                         __ATOMIC_RELAXED)) {
     }
+}
+
+#define BATCH_CHAINS 512
+
+struct batched_chain {
+    struct slab *slab; /* NULL: none */
+    uint64_t objects;
+};
+static _Thread_local struct batched_chain *batch; /* inside slab_batch_frees, by a hash of the slab */
+
+__attribute__((noinline)) static void free_remotely(struct slab *slab, void *object) {
+    if (slab->pool_id == SHARED_POOL_ID) {
+        free_locally(lock_shared(), slab, object);
+        unlock_shared();
+        return;
+    }
+    uint64_t position = position_of(slab, object), chain = (uint64_t)1 << 32 | position << 16 | position;
+    if (batch == NULL) {
+        hand_over(slab, chain);
+        return;
+    }
+    struct batched_chain *b = &batch[(uintptr_t)slab / 16 % BATCH_CHAINS];
+    if (b->slab == slab)
+        chain = join_chains(chain, object, b->objects);
+    else if (b->slab)
+        hand_over(b->slab, b->objects);
+    *b = (struct batched_chain){slab, chain};
+}
+
+void slab_batch_frees(void (*work)(void *arg), void *arg) {
+    struct batched_chain chains[BATCH_CHAINS] = {0};
+    must(batch == NULL);
+    batch = chains;
+    work(arg);
+    batch = NULL;
+    for (size_t i = 0; i < BATCH_CHAINS; i++)
+        if (chains[i].slab) hand_over(chains[i].slab, chains[i].objects);
 }
 
 /* --- objects --- */

@@ -63,4 +63,8 @@ bool slab_pool_plan_step(struct slab_pool *pool);
  * plan. */
 bool slab_pool_end_step(struct slab_pool *pool);
 
+/* Runs `work` on a helper thread. The objects that it frees go back to their pool slab by slab, by the time
+ * this returns, which saves an atomic operation for each. */
+void slab_batch_frees(void (*work)(void *arg), void *arg);
+
 #endif

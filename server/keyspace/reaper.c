@@ -9,6 +9,7 @@
 #include "common/base/list.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
+#include "common/base/slab_pool.h"
 #include "common/io/io_job.h"
 #include "server/keyspace/database.h"
 #include "server/value/value.h"
@@ -81,10 +82,14 @@ static void bury(struct reaper *reaper, struct dead *dead) {
     mem_free_sized(dead, sizeof(*dead));
 }
 
-static void job_work(struct io_job *job) {
-    struct reaper *reaper = LIST_OWNER(job, struct reaper, job);
+static void eat_head(void *arg) {
+    struct reaper *reaper = arg;
     size_t budget = JOB_BUDGET;
     reaper->finished = eat(reaper->eaten, &budget);
+}
+
+static void job_work(struct io_job *job) {
+    slab_batch_frees(eat_head, LIST_OWNER(job, struct reaper, job));
 }
 
 static void job_done(struct io_job *job) {

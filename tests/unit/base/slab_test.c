@@ -270,13 +270,22 @@ struct helper {
     bool done;
 };
 
-static void *free_each_third(void *arg) {
+static void free_share(void *arg) {
     struct helper *h = arg;
-    mem_account_enter(&h->account);
     for (size_t i = h->first; i < h->count; i += 3) {
         slab_free(h->all[i].ptr, h->all[i].size);
         h->all[i].ptr = NULL;
     }
+}
+
+/* One helper frees in a batch, the other one by one. */
+static void *free_each_third(void *arg) {
+    struct helper *h = arg;
+    mem_account_enter(&h->account);
+    if (h->first == 0)
+        slab_batch_frees(free_share, h);
+    else
+        free_share(h);
     __atomic_store_n(&h->done, true, __ATOMIC_RELEASE);
     return NULL;
 }
