@@ -122,6 +122,7 @@ static bool cluster_stop(void *self) {
 
 void cluster_destroy(struct cluster **c) {
     mem_free((*c)->ids);
+    mem_free((*c)->ranges);
     relay_deinit(&(*c)->relay);
     bus_deinit(&(*c)->bus);
     slot_map_deinit(&(*c)->map);
@@ -169,6 +170,27 @@ void cluster_pins_changed(struct cluster *c, const struct pins *before) {
     lose_keys(c, &(struct loss){.cluster = c, .former_pins = before});
 }
 
+static void find_ranges(struct cluster *c) {
+    struct buf ranges = {0};
+    for (unsigned from = 0, first, last; from < SLOTS_COUNT;) {
+        uint16_t shard = c->map.owner[from];
+        slot_map_next_range(&c->map, shard, &from, &first, &last);
+        struct cluster_range range = {(uint16_t)first, (uint16_t)last, shard};
+        if (shard != SLOT_MAP_NONE) buf_append(&ranges, &range, sizeof(range));
+    }
+    mem_free(c->ranges);
+    c->ranges = (void *)ranges.ptr;
+    c->range_count = ranges.len / sizeof(*c->ranges);
+}
+
+/* A record has its own ids: see take_ids. */
+static void derive_ids(struct cluster *c) {
+    mem_free(c->ids);
+    c->ids = mem_zalloc((c->map.member_count + 1) * sizeof(*c->ids));
+    for (unsigned i = 0; i < c->map.member_count && !c->recorded; i++)
+        cluster_node_id(c->map.members[i].host, c->map.members[i].port, c->ids[i]);
+}
+
 void cluster_adopt(struct cluster *c, struct slot_map *map, int self) {
     struct loss loss = {.cluster = c};
     for (unsigned slot = 0; slot < SLOTS_COUNT; slot++)
@@ -179,6 +201,8 @@ void cluster_adopt(struct cluster *c, struct slot_map *map, int self) {
     c->map = *map;
     slot_map_init(map);
     slot_map_deinit(&old);
+    find_ranges(c);
+    derive_ids(c);
     c->self = self;
     c->shard = self == CLUSTER_NOBODY ? SLOT_MAP_NONE : c->map.members[self].shard;
     c->replica = self != CLUSTER_NOBODY && c->map.members[self].replica;
@@ -320,8 +344,6 @@ static int find_member(const struct slot_map *map, const struct record_member *m
 
 /* Of the members of the map that it has, which came from this record and has its groups in the same order. */
 static void take_ids(struct cluster *c, const struct record *r) {
-    mem_free(c->ids);
-    c->ids = mem_zalloc((c->map.member_count + 1) * sizeof(*c->ids));
     const struct record_group *g = r->groups;
     for (unsigned i = 0; i < c->map.member_count; i++) {
         const struct slot_map_member *at = &c->map.members[i];

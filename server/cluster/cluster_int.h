@@ -20,12 +20,17 @@ struct cluster_conf {
     int client_port, client_tls_port;
 };
 
+/* Adjacent slots of one owner. */
+struct cluster_range {
+    uint16_t first, last, shard;
+};
+
 struct cluster {
     struct cluster_conf conf;
     struct cluster_parts parts;
     bool started;
-    bool recorded;                     /* the map follows from a record of sentinels … */
-    char (*ids)[CLUSTER_ID_CHARS + 1]; /* … which names its members: owned, one for each; NULL: no record */
+    bool recorded;                     /* the map follows from a record of sentinels */
+    char (*ids)[CLUSTER_ID_CHARS + 1]; /* owned; one for each member of the map */
     struct slot_map map;               /* epoch 0: none yet */
     int self;                          /* index of the member that this server is, or CLUSTER_NOBODY */
     uint16_t shard;                    /* its shard, or SLOT_MAP_NONE */
@@ -44,6 +49,8 @@ struct cluster {
     bool crossing;                      /* see cluster_passed_crossing */
     char error[SLOT_MAP_HOST_MAX + 64]; /* the gate's last */
     struct cluster_homes homes;
+    struct cluster_range *ranges; /* owned; the map's assigned slots, in order */
+    size_t range_count;
 };
 
 /* --- options.c --- */

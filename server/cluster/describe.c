@@ -116,9 +116,10 @@ size_t cluster_links_bytes(const struct cluster *c) {
 /* --- CLUSTER NODES, REPLICAS --- */
 
 static void put_slots(const struct cluster *c, uint16_t shard, struct buf *out) {
-    unsigned from = 0, first, last;
-    while (slot_map_next_range(&c->map, shard, &from, &first, &last))
-        buf_printf(out, first == last ? " %u" : " %u-%u", first, last);
+    for (size_t n = 0; n < c->range_count; n++) {
+        const struct cluster_range *r = &c->ranges[n];
+        if (r->shard == shard) buf_printf(out, r->first == r->last ? " %d" : " %d-%d", r->first, r->last);
+    }
 }
 
 /* Without the line's end. */
@@ -205,39 +206,24 @@ static void reply_slots_member(struct call *call, unsigned index) {
     resp_map(call->reply, 0); /* other ways to name it: none */
 }
 
-/* The next run of slots of one owner. */
-static bool next_run(const struct slot_map *m, unsigned *from, unsigned *first, unsigned *last) {
-    unsigned slot = *from;
-    while (slot < SLOTS_COUNT && m->owner[slot] == SLOT_MAP_NONE)
-        slot++;
-    if (slot == SLOTS_COUNT) return false;
-    *from = slot;
-    return slot_map_next_range(m, m->owner[slot], from, first, last);
-}
-
 void cmd_cluster_slots(struct call *call) {
     const struct cluster *c = call->module;
     if (!cluster_is_on(call)) return;
-    unsigned from = 0, first, last;
-    size_t count = 0;
-    struct resp_deferred header = resp_deferred(call->reply);
     uint16_t next[SLOT_MAP_MEMBERS_MAX];
     chain_members(&c->map, next);
-    while (next_run(&c->map, &from, &first, &last)) {
-        uint16_t shard = c->map.owner[first];
-        struct resp_deferred run = resp_deferred(call->reply);
-        size_t parts = 3;
-        resp_int(call->reply, first);
-        resp_int(call->reply, last);
-        reply_slots_member(call, c->map.shards[shard].primary);
-        for (unsigned i = next[c->map.shards[shard].primary]; i; i = next[i]) {
+    resp_array(call->reply, c->range_count);
+    for (size_t n = 0; n < c->range_count; n++) {
+        const struct cluster_range *r = &c->ranges[n];
+        unsigned primary = c->map.shards[r->shard].primary, replicas = 0;
+        for (unsigned i = next[primary]; i; i = next[i])
+            replicas++;
+        resp_array(call->reply, 3 + replicas);
+        resp_int(call->reply, r->first);
+        resp_int(call->reply, r->last);
+        reply_slots_member(call, primary);
+        for (unsigned i = next[primary]; i; i = next[i])
             reply_slots_member(call, i);
-            parts++;
-        }
-        resp_deferred_fill(call->reply, run, RESP_ARRAY, parts);
-        count++;
     }
-    resp_deferred_fill(call->reply, header, RESP_ARRAY, count);
 }
 
 /* --- CLUSTER SHARDS --- */
@@ -259,13 +245,14 @@ static void reply_node(struct resp_writer *w, const char *id, const char *host, 
     resp_pair_cstr(w, "health", health_names[health]);
 }
 
-static void reply_shard_slots(struct resp_writer *w, const struct slot_map *m, uint16_t shard) {
-    unsigned from = 0, first, last;
+static void reply_shard_slots(struct resp_writer *w, const struct cluster *c, uint16_t shard) {
     size_t count = 0;
     struct resp_deferred header = resp_deferred(w);
-    while (slot_map_next_range(m, shard, &from, &first, &last)) {
-        resp_int(w, first);
-        resp_int(w, last);
+    for (size_t n = 0; n < c->range_count; n++) {
+        const struct cluster_range *r = &c->ranges[n];
+        if (r->shard != shard) continue;
+        resp_int(w, r->first);
+        resp_int(w, r->last);
         count += 2;
     }
     resp_deferred_fill(w, header, RESP_ARRAY, count);
@@ -277,7 +264,7 @@ static void reply_shard(struct call *call, uint16_t shard, const uint16_t *next)
     size_t count = 0;
     resp_map(call->reply, 2);
     resp_bulk_cstr(call->reply, "slots");
-    reply_shard_slots(call->reply, &c->map, shard);
+    reply_shard_slots(call->reply, c, shard);
     resp_bulk_cstr(call->reply, "nodes");
     struct resp_deferred header = resp_deferred(call->reply);
     for (unsigned i = c->map.shards[shard].primary; i || count == 0; i = next[i]) {

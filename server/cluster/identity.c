@@ -102,8 +102,7 @@ char *cluster_shard_id(const char *name, char *out) {
 }
 
 char *cluster_member_id(const struct cluster *c, unsigned member, char *out) {
-    if (c->ids) return memcpy(out, c->ids[member], sizeof(*c->ids));
-    return cluster_node_id(c->map.members[member].host, c->map.members[member].port, out);
+    return memcpy(out, c->ids[member], sizeof(*c->ids));
 }
 
 char *cluster_own_id(const struct cluster *c, char *out) {
