@@ -21,6 +21,7 @@ struct stream {
     struct id_tree nodes;            /* by the id of their first entry; each value is the listpack, owned */
     size_t node_bytes;               /* that the nodes take */
     uint32_t tail_room;       /* bytes of the last node's allocation; of all others it fits the listpack */
+    uint32_t radix_nodes;     /* see stream_radix.h; 0: not kept */
     struct name_index groups; /* struct stream_group, owned */
     struct stream_walk *walk; /* the walk under way (stream_walk.h), or NULL; borrowed */
     struct stream_idmp *idmp; /* owned; NULL until idempotent XADD or XCFGSET is used */

@@ -117,6 +117,22 @@ start_server {tags {stream}} {
         assert_equal [list {*}$expected 2 1] $counted
     }
 
+    test "the kept number of radix nodes is that of a fresh copy" {
+        set limit [lindex [r config get stream-node-max-entries] 1]
+        r config set stream-node-max-entries 1
+        set parts {1 2 256 257 65536 72057594037927936}
+        set changes {}
+        foreach ms $parts {foreach seq $parts {lappend changes [list xadd radix{t} $ms-$seq f v]}}
+        for {set i 0} {$i < 36} {incr i} {lappend changes [list xdel radix{t} [lindex $changes [expr {$i * 11 % 36}] 2]]}
+        foreach change $changes {
+            r {*}$change
+            r copy radix{t} fresh{t} replace
+            assert_equal [r xinfo stream fresh{t}] [r xinfo stream radix{t}]
+        }
+        r del radix{t} fresh{t}
+        r config set stream-node-max-entries $limit
+    }
+
     test "a large stream with a large group is copied, and goes" {
         set left {}
         foreach round {1 2 3} { ;# the first one leaves buffers of replies behind

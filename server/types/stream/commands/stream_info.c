@@ -11,6 +11,7 @@
 #include "server/commands/support/help.h"
 #include "server/types/stream/commands/stream_common.h"
 #include "server/types/stream/commands/stream_idempotent.h"
+#include "server/types/stream/stream_radix.h"
 
 #define FULL_COUNT 10
 
@@ -104,42 +105,6 @@ static void answer_first_or_last(struct resp_writer *w, const char *name, const 
         resp_null(w);
 }
 
-/* How many nodes Redis's radix tree has for these ids. Its keys are the 16 bytes of an id, and a node is
- * where they part, where one ends, or all that lies between two such places:
- *
- *      0000018f a1b2c3d4 0000000000000000       "0000018f a1b2c3" ─┬─ (d4) ── "0000000000000000" ── end
- *      0000018f a1b2c3e0 0000000000000000                          └─ (e0) ── "0000000000000000" ── end
- *
- * The ids come in order, so one path is enough: a bit for each byte before which it parts from others. */
-static unsigned common_bytes(struct stream_id a, struct stream_id b) {
-    if (a.ms != b.ms) return (unsigned)__builtin_clzll(a.ms ^ b.ms) / 8;
-    return 8 + (unsigned)__builtin_clzll(a.seq ^ b.seq) / 8;
-}
-
-/* The nodes between the partings of a path, from byte `at` to its end. */
-static int64_t runs_behind(uint32_t partings, unsigned at) {
-    int64_t runs = 0;
-    for (unsigned next = at; next <= 16; next++) {
-        if (next < 16 && !(partings >> next & 1)) continue;
-        runs += next > at;
-        at = next + 1;
-    }
-    return runs;
-}
-
-static int64_t radix_nodes(const struct id_tree *ids) {
-    struct id_cursor c;
-    if (!id_cursor_seek(&c, ids, STREAM_ID_MIN)) return 1;
-    int64_t nodes = 1;
-    uint32_t partings = 0;
-    for (struct stream_id before = c.id; id_cursor_next(&c); before = c.id) {
-        unsigned same = common_bytes(before, c.id);
-        nodes += 1 + !(partings >> same & 1) + runs_behind(partings, same + 1);
-        partings = (partings & ((1u << same) - 1)) | 1u << same;
-    }
-    return nodes + runs_behind(partings, 0);
-}
-
 static void answer_idmp(struct call *call, const struct stream *s) {
     struct resp_writer *w = call->reply;
     const struct stream_idmp unused = {.summary.settings = idempotent_settings(call, s)};
@@ -159,7 +124,7 @@ static void answer_common(struct call *call, const struct stream *s, size_t more
     resp_map(w, 7 + (shows_idmp ? 6 : 0) + more);
     resp_pair_int(w, "length", (int64_t)s->length);
     resp_pair_int(w, "radix-tree-keys", (int64_t)s->nodes.count);
-    resp_pair_int(w, "radix-tree-nodes", radix_nodes(&s->nodes));
+    resp_pair_int(w, "radix-tree-nodes", stream_radix_nodes(s));
     answer_field_id(w, "last-generated-id", s->last_id);
     answer_field_id(w, "max-deleted-entry-id", s->max_deleted_id);
     resp_pair_int(w, "entries-added", (int64_t)s->entries_added);
