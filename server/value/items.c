@@ -8,6 +8,7 @@
 #include "common/base/mem.h"
 #include "common/base/prefetch.h"
 #include "common/base/slab.h"
+#include <stdlib.h>
 
 #define BUCKETS_PER_EFFORT 8 /* walked over in the time of freeing one allocation */
 
@@ -165,6 +166,24 @@ void items_draw(const struct items *items, struct rng *rng, size_t count, table_
         count--;
     }
     mem_free_sized(slots, cap * sizeof(*slots));
+}
+
+static int cmp_ranks(const void *a, const void *b) {
+    size_t left = *(const size_t *)a, right = *(const size_t *)b;
+    return left < right ? -1 : left > right;
+}
+
+/* Draws what is missing, sorts, and drops what is there twice, until nothing is missing. */
+void items_draw_ranks(struct rng *rng, size_t n, size_t *ranks, size_t count) {
+    size_t have = 0;
+    while (have < count) {
+        for (size_t i = have; i < count; i++)
+            ranks[i] = rng_below(rng, n);
+        qsort(ranks, count, sizeof(*ranks), cmp_ranks);
+        have = 0;
+        for (size_t i = 0; i < count; i++)
+            if (have == 0 || ranks[i] != ranks[have - 1]) ranks[have++] = ranks[i];
+    }
 }
 
 /* --- the walk --- */

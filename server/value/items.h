@@ -76,6 +76,8 @@ uint64_t items_scan(const struct items *items, uint64_t cursor, size_t count, ta
 /* Visits `count` different items, drawn one by one until they differ: for counts well below the number of
  * items. */
 void items_draw(const struct items *items, struct rng *rng, size_t count, table_visit_fn visit, void *arg);
+/* Fills `ranks` with `count` different numbers below `n`, ascending: for counts well below `n`. */
+void items_draw_ranks(struct rng *rng, size_t n, size_t *ranks, size_t count);
 
 /* Choosing by walking over all: each of the `left` that come is taken with the probability that still makes
  * the count come out, so that every choice of `wanted` is equally likely and the order is kept. */

@@ -1,7 +1,7 @@
 /* Going over a set's members, all or some, and drawing from them.
  *
  * Drawing: members of a small set have numbers. Distinct ones are chosen by walking over all (items.h's
- * sieve); in a large set so only when an eighth or more is wanted: below, draws are repeated until they
+ * sieve), but only when an eighth or more is wanted: below, draws are repeated until they
  * differ. What SPOP takes out is drawn one by one, from what is left each time. */
 #include "common/base/mem.h"
 #include "common/base/num.h"
@@ -156,6 +156,25 @@ static void visit_chosen(void *arg, struct slice member) {
     if (sieve_takes(&c->sieve)) c->to.visit(c->to.arg, member);
 }
 
+static void few_of_small(const struct entry *e, struct rng *rng, size_t count, set_visit *visit, void *arg) {
+    const void *small = set_small(e);
+    char digits[LISTPACK_INT_CHARS];
+    size_t *ranks = mem_alloc(count * sizeof(*ranks));
+    items_draw_ranks(rng, set_count(e), ranks, count);
+    if (set_is_intset(e)) {
+        for (size_t i = 0; i < count; i++)
+            visit(arg, intset_member(small, (uint32_t)ranks[i], digits));
+    } else {
+        uint32_t at = listpack_first(small);
+        for (size_t i = 0, rank = 0; i < count; i++) {
+            for (; rank < ranks[i]; rank++)
+                at = listpack_lean_next(small, at);
+            visit(arg, listpack_get(small, at, digits));
+        }
+    }
+    mem_free_sized(ranks, count * sizeof(*ranks));
+}
+
 void set_random_unique(const struct entry *e, struct rng *rng, size_t count, set_visit *visit, void *arg) {
     size_t n = set_count(e);
     if (count >= n) {
@@ -163,6 +182,8 @@ void set_random_unique(const struct entry *e, struct rng *rng, size_t count, set
     } else if (set_is_large(e) && count < n / 8) {
         struct visitor v = {visit, arg};
         items_draw(set_large(e), rng, count, visit_item, &v);
+    } else if (count > 0 && count < n / 8) {
+        few_of_small(e, rng, count, visit, arg);
     } else if (set_is_intset(e)) { /* only those that are taken become text */
         struct sieve sieve = {rng, count, n};
         char digits[LISTPACK_INT_CHARS];

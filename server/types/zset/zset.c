@@ -317,25 +317,6 @@ void zset_random(const struct entry *e, struct rng *rng, size_t count, zset_visi
         zset_range(e, rng_below(rng, n), 1, false, visit, arg);
 }
 
-static int cmp_ranks(const void *a, const void *b) {
-    size_t left = *(const size_t *)a, right = *(const size_t *)b;
-    return left < right ? -1 : left > right;
-}
-
-/* Fills `ranks` with `count` different numbers below `n`, ascending: draws what is missing, sorts, drops what
- * is there twice, until nothing is missing. */
-static void draw_ranks(struct rng *rng, size_t n, size_t *ranks, size_t count) {
-    size_t have = 0;
-    while (have < count) {
-        for (size_t i = have; i < count; i++)
-            ranks[i] = rng_below(rng, n);
-        qsort(ranks, count, sizeof(*ranks), cmp_ranks);
-        have = 0;
-        for (size_t i = 0; i < count; i++)
-            if (have == 0 || ranks[i] != ranks[have - 1]) ranks[have++] = ranks[i];
-    }
-}
-
 struct choice {
     struct sieve sieve;
     struct visitor visitor;
@@ -355,7 +336,7 @@ void zset_random_unique(const struct entry *e, struct rng *rng, size_t count, zs
         zset_range(e, 0, n, false, visit_chosen, &c);
     } else {
         size_t *ranks = mem_alloc(count * sizeof(*ranks));
-        draw_ranks(rng, n, ranks, count);
+        items_draw_ranks(rng, n, ranks, count);
         for (size_t i = 0; i < count; i++)
             zset_range(e, ranks[i], 1, false, visit, arg);
         mem_free_sized(ranks, count * sizeof(*ranks));
