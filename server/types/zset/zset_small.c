@@ -8,6 +8,8 @@
 #include "server/ds/listpack.h"
 #include "server/types/zset/zset_int.h"
 
+#define STRIDE 8 /* pairs that a search passes over for each one that it compares */
+
 static struct slice score_text(char *digits, double score) {
     return (struct slice){digits, num_format_double(digits, score + 0.0)}; /* as in Redis, -0 becomes 0 */
 }
@@ -74,16 +76,23 @@ size_t zset_small_count_before(const void *lp, struct slice member, bool includi
     return count;
 }
 
+/* Whether the pair at `at` comes after this member with this score. */
+static bool is_after(const void *lp, uint32_t at, struct slice member, double score) {
+    double here = zset_small_score(lp, at);
+    return here > score || (here == score && cmp_member(lp, at, member) > 0);
+}
+
 /* The first pair that a new one goes before; 0: none. */
 static uint32_t place_for(const void *lp, struct slice member, double score) {
     uint32_t at = listpack_first(lp);
-    if (at && score > score_at(lp, listpack_last(lp))) return 0; /* as with times for scores */
-    while (at) {
-        uint32_t score_place = listpack_next(lp, at);
-        double here = score_at(lp, score_place);
-        if (here > score || (here == score && cmp_member(lp, at, member) > 0)) break;
-        at = listpack_next(lp, score_place);
+    if (at == 0 || score > score_at(lp, listpack_last(lp))) return 0; /* as with times for scores */
+    for (size_t left = listpack_count(lp) / 2; left > STRIDE; left -= STRIDE) {
+        uint32_t ahead = listpack_skip(lp, at, 2 * STRIDE);
+        if (is_after(lp, ahead, member, score)) break;
+        at = ahead;
     }
+    while (at && !is_after(lp, at, member, score))
+        at = listpack_next(lp, listpack_next(lp, at));
     return at;
 }
 
@@ -141,18 +150,30 @@ void zset_small_append(void *lp, struct slice member, double score) {
 }
 
 struct entry *zset_small_insert(struct entry *e, struct slice member, double score) {
-    size_t bytes = listpack_bytes(entry_payload(e)) + zset_small_pair_bytes(member, score);
-    e = entry_reshape(e, ENC_LISTPACK, bytes);
-    void *lp = entry_payload(e);
-    uint32_t place = place_for(lp, member, score);
-    if (place == 0) {
-        zset_small_append(lp, member, score);
-        return e;
-    }
     char digits[NUM_DOUBLE_CHARS_MAX];
-    uint32_t at = listpack_insert(lp, place, member);
-    listpack_insert(lp, listpack_next(lp, at), score_text(digits, score));
+    struct slice text = score_text(digits, score);
+    size_t bytes = (size_t)listpack_element_bytes(member) + listpack_element_bytes(text);
+    e = entry_reshape(e, ENC_LISTPACK, listpack_bytes(entry_payload(e)) + bytes);
+    void *lp = entry_payload(e);
+    uint32_t at = listpack_insert(lp, place_for(lp, member, score), member);
+    listpack_insert(lp, listpack_next(lp, at), text);
     return e;
+}
+
+static bool keeps_place(const void *lp, uint32_t member_at, struct slice member, double score) {
+    uint32_t before = listpack_prev(lp, member_at), next = listpack_next(lp, listpack_next(lp, member_at));
+    return (next == 0 || is_after(lp, next, member, score)) &&
+           (before == 0 || !is_after(lp, listpack_prev(lp, before), member, score));
+}
+
+static struct entry *replace_score(struct entry *e, uint32_t at, double score) {
+    char digits[NUM_DOUBLE_CHARS_MAX];
+    struct slice text = score_text(digits, score);
+    size_t before = listpack_bytes(entry_payload(e));
+    size_t after = before - listpack_size_at(entry_payload(e), at) + listpack_element_bytes(text);
+    if (after > before) e = entry_reshape(e, ENC_LISTPACK, after);
+    listpack_replace(entry_payload(e), at, text);
+    return after < before ? entry_shrunk(e, before) : e;
 }
 
 struct entry *zset_small_rescore(struct entry *e, uint32_t member_at, double score) {
@@ -160,6 +181,8 @@ struct entry *zset_small_rescore(struct entry *e, uint32_t member_at, double sco
     size_t before = listpack_bytes(lp);
     char digits[LISTPACK_INT_CHARS];
     struct slice member = listpack_get(lp, member_at, digits);
+    if (keeps_place(lp, member_at, member, score))
+        return replace_score(e, listpack_next(lp, member_at), score);
     struct slice copy = {mem_alloc(member.len), member.len};
     if (member.len) memcpy((char *)copy.ptr, member.ptr, member.len);
     listpack_erase_n(lp, member_at, 2);
