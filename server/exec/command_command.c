@@ -7,6 +7,8 @@ static const struct command_names *names_of(const struct call *call) {
     return ((const struct exec *)call->module)->names;
 }
 
+static void keep_reply(void *owner) {}
+
 /* Cluster clients ask for it whenever they start, and the table does not change while the server runs. */
 static void cmd_command(struct call *call) {
     struct exec *x = call->module;
@@ -19,7 +21,8 @@ static void cmd_command(struct call *call) {
         resp_writer_move(&w, reply);
         resp_writer_deinit(&w);
     }
-    resp_raw(call->reply, reply->ptr, reply->len);
+    static const struct resp_lender lender = {keep_reply, keep_reply};
+    resp_lend(call->reply, reply->ptr, reply->len, &lender, reply);
 }
 
 static void cmd_command_count(struct call *call) {
