@@ -48,6 +48,10 @@ void buf_append_char(struct buf *b, char c) {
 static const char *append_conversion(struct buf *b, const char *at, va_list *args) {
     _Static_assert(sizeof(long) == sizeof(long long) && sizeof(long) == sizeof(size_t),
                    "one type of wide integers");
+    if (*at == '%') {
+        buf_append_char(b, '%');
+        return at + 1;
+    }
     if (*at == 's') {
         const char *text = va_arg(*args, const char *);
         if (text == NULL) return NULL;
@@ -72,10 +76,17 @@ static const char *append_conversion(struct buf *b, const char *at, va_list *arg
 /* INFO and CLIENT LIST are hundreds of plain conversions, for which libc is several times slower. */
 static bool append_plain_format(struct buf *b, const char *fmt, va_list *args) {
     while (fmt) {
-        const char *percent = strchrnul(fmt, '%');
-        buf_append(b, fmt, (size_t)(percent - fmt));
-        if (*percent == '\0') return true;
-        fmt = append_conversion(b, percent + 1, args);
+        if (*fmt == '\0') return true;
+        if (*fmt == '%') {
+            fmt = append_conversion(b, fmt + 1, args);
+        } else if (fmt[1] == '\0' || fmt[1] == '%' ||
+                   fmt[2] == '\0') { /* a separator, or the end of a line */
+            buf_append_char(b, *fmt++);
+        } else {
+            const char *percent = strchrnul(fmt, '%');
+            buf_append(b, fmt, (size_t)(percent - fmt));
+            fmt = percent;
+        }
     }
     return false;
 }

@@ -8,11 +8,11 @@
 #include "common/metrics/info.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
-#include <inttypes.h>
 
 struct info_entry {
     const struct info_section *section; /* borrowed */
     void *module;                       /* borrowed */
+    size_t id;                          /* the same for all entries of a section */
     bool is_first;                      /* of the entries of its section */
 };
 
@@ -33,10 +33,12 @@ void info_register(struct info_registry *registry, const struct info_section *se
     size_t at = registry->count++;
     for (; at > 0 && registry->entries[at - 1].section->rank > section->rank; at--)
         registry->entries[at] = registry->entries[at - 1];
-    registry->entries[at] = (struct info_entry){section, module, true};
-    for (size_t i = 0; i < registry->count; i++)
-        if (i != at && strcmp(registry->entries[i].section->name, section->name) == 0)
-            registry->entries[i > at ? i : at].is_first = false;
+    registry->entries[at] = (struct info_entry){section, module, registry->count, true};
+    for (size_t i = 0; i < registry->count; i++) {
+        if (i == at || strcmp(registry->entries[i].section->name, section->name) != 0) continue;
+        registry->entries[at].id = registry->entries[i].id;
+        registry->entries[i > at ? i : at].is_first = false;
+    }
 }
 
 static bool is_wanted(const struct info_section *section, const struct slice *names, size_t count) {
@@ -59,21 +61,31 @@ void info_write(const struct info_registry *registry, const struct slice *names,
         buf_printf(out, "%s# %s\r\n", any ? "\r\n" : "", section->title);
         any = true;
         for (size_t j = i; j < registry->count; j++)
-            if (strcmp(registry->entries[j].section->name, section->name) == 0)
+            if (registry->entries[j].id == registry->entries[i].id)
                 registry->entries[j].section->write(out, registry->entries[j].module);
     }
 }
 
 /* --- fields --- */
 
+static void write_unsigned(struct buf *out, uint64_t value) {
+    buf_reserve(out, NUM_INT64_CHARS_MAX);
+    out->len += num_format_uint64(out->ptr + out->len, value);
+}
+
+static void write_signed(struct buf *out, int64_t value) {
+    buf_reserve(out, NUM_INT64_CHARS_MAX);
+    out->len += num_format_int64(out->ptr + out->len, value);
+}
+
 static void write_value(struct buf *out, const struct info_field *field, const void *base) {
     const void *at = (const char *)base + field->offset;
     switch (field->kind) {
     case INFO_U64:
-    case INFO_BYTES: buf_printf(out, "%" PRIu64, *(const uint64_t *)at); return;
-    case INFO_I64: buf_printf(out, "%" PRId64, *(const int64_t *)at); return;
-    case INFO_U32: buf_printf(out, "%" PRIu32, *(const uint32_t *)at); return;
-    case INFO_INT: buf_printf(out, "%d", *(const int *)at); return;
+    case INFO_BYTES: write_unsigned(out, *(const uint64_t *)at); return;
+    case INFO_I64: write_signed(out, *(const int64_t *)at); return;
+    case INFO_U32: write_unsigned(out, *(const uint32_t *)at); return;
+    case INFO_INT: write_signed(out, *(const int *)at); return;
     case INFO_BOOL: buf_append_char(out, *(const bool *)at ? '1' : '0'); return;
     case INFO_DOUBLE: buf_printf(out, "%.2f", *(const double *)at); return;
     case INFO_STRING: {

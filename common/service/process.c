@@ -121,12 +121,15 @@ void process_write_info(struct buf *out, const struct process_facts *f) {
     buf_printf(out, "config_file:%s\r\n", f->config_file ? f->config_file : "");
 }
 
+static double seconds_of(struct timeval t) {
+    return (double)t.tv_sec + (double)t.tv_usec / 1e6;
+}
+
 static void write_usage(struct buf *out, const char *suffix, int scope) {
     struct rusage use = {0};
     getrusage(scope, &use);
-    buf_printf(out, "used_cpu_sys%s:%ld.%06ld\r\nused_cpu_user%s:%ld.%06ld\r\n", suffix,
-               (long)use.ru_stime.tv_sec, (long)use.ru_stime.tv_usec, suffix, (long)use.ru_utime.tv_sec,
-               (long)use.ru_utime.tv_usec);
+    buf_printf(out, "used_cpu_sys%s:%.6f\r\nused_cpu_user%s:%.6f\r\n", suffix, seconds_of(use.ru_stime),
+               suffix, seconds_of(use.ru_utime));
 }
 
 void process_write_cpu(struct buf *out, bool is_main_thread) {
