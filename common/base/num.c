@@ -10,6 +10,7 @@
 #include "common/base/num.h"
 #include "common/base/mem.h"
 #include <ctype.h>
+#include <endian.h>
 #include <errno.h>
 #include <float.h>
 #include <math.h>
@@ -23,12 +24,30 @@ static const double powers_of_ten[] = {1e0,  1e1,  1e2,  1e3,  1e4,  1e5,  1e6, 
 
 /* --- integers from text --- */
 
+/* Joins neighbours three times: digits to pairs, pairs to fours, and those to the number. */
+static inline bool parse_eight_digits(const char *text, uint64_t *out) {
+    const uint64_t ones = UINT64_MAX / 255;
+    uint64_t word;
+    memcpy(&word, text, sizeof(word));
+    word = le64toh(word) ^ ones * '0';
+    if ((word | (word + ones * 6)) & ones * 0xf0) return false;
+    word = (word * 10 + (word >> 8)) & 0x00ff00ff00ff00ff;
+    word = (word * 100 + (word >> 16)) & 0x0000ffff0000ffff;
+    *out = (uint32_t)(word * 10000 + (word >> 32));
+    return true;
+}
+
 bool num_parse_uint64(const char *text, size_t len, uint64_t *out) {
     if (len == 0 || len > 20) return false;
     if (text[0] == '0' && len > 1) return false;
     size_t safe = len < 19 ? len : 19; /* nineteen digits cannot overflow */
     uint64_t value = 0;
-    for (size_t i = 0; i < safe; i++) {
+    size_t i = 0;
+    for (uint64_t eight; i + 8 <= safe; i += 8) {
+        if (!parse_eight_digits(text + i, &eight)) return false;
+        value = value * 100000000 + eight;
+    }
+    for (; i < safe; i++) {
         unsigned digit = (unsigned char)text[i] - (unsigned)'0';
         if (digit > 9) return false;
         value = value * 10 + digit;

@@ -125,21 +125,26 @@ static void inner_append(struct id_inner *to, const struct id_inner *from, size_
 
 /* --- finding --- */
 
-/* How many of the ascending ids are below `id` (or equal to it, with `including`). */
-static size_t count_below(const struct stream_id *ids, size_t n, struct stream_id id, bool including) {
-    unsigned __int128 order = stream_id_order(id);
-    size_t low = 0;
-    while (n > 0) {
-        size_t half = n / 2;
-        unsigned __int128 there = stream_id_order(ids[low + half]);
-        if (there < order || (including && there == order)) {
-            low += half + 1;
-            n -= half + 1;
-        } else {
-            n = half;
-        }
+static inline size_t is_below(struct stream_id a, struct stream_id b, bool including) {
+    return including ? stream_id_order(a) <= stream_id_order(b) : stream_id_order(a) < stream_id_order(b);
+}
+
+/* How many of the ascending ids are below `id` (or equal to it, with `including`). A step reads three ids, so
+ * that their cache misses overlap, and has no branch that could only be guessed. */
+static inline __attribute__((always_inline)) size_t count_below(const struct stream_id *ids, size_t n,
+                                                                struct stream_id id, bool including) {
+    const struct stream_id *at = ids;
+    while (n >= 4) {
+        size_t quarter = (n + 1) / 4;
+        at += quarter *
+              (is_below(at[quarter - 1], id, including) + is_below(at[2 * quarter - 1], id, including) +
+               is_below(at[3 * quarter - 1], id, including));
+        n -= 3 * quarter;
     }
-    return low;
+    size_t count = (size_t)(at - ids);
+    for (size_t i = 0; i < n; i++)
+        count += is_below(at[i], id, including);
+    return count;
 }
 
 static size_t child_for(const struct id_inner *inner, struct stream_id id) {

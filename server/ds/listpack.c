@@ -72,11 +72,17 @@ static bool is_int(uint8_t first) {
     return first < 0x80 || (first & 0xe0) == 0xc0 || first > 0xf0;
 }
 
+/* The commonest kind. A walk waits for each size before it can read the next, so this one takes one addition.
+ */
+static inline bool is_short_string(uint8_t first) {
+    return (first & 0xc0) == 0x80;
+}
+
 /* Bytes of the encoding, without the back length. */
-static inline size_t encoded_size(const uint8_t *p) {
+static inline __attribute__((always_inline)) size_t encoded_size(const uint8_t *p) {
     uint8_t first = *p;
+    if (likely(is_short_string(first))) return (size_t)first - 0x80 + 1;
     if (first < 0x80) return 1;
-    if (first < 0xc0) return 1 + (first & 0x3f);
     if (first < 0xe0) return 2;
     if (first < 0xf0) return 2 + ((first & 0x0fu) << 8 | p[1]);
     switch (first) {
@@ -96,6 +102,7 @@ static inline size_t back_size(size_t encoded) {
 }
 
 static inline size_t size_at(const uint8_t *p) {
+    if (likely(is_short_string(*p))) return (size_t)*p - 0x80 + 2;
     size_t encoded = encoded_size(p);
     return encoded + back_size(encoded);
 }
@@ -231,6 +238,7 @@ uint32_t listpack_next(const void *lp, uint32_t at) {
 /* The offset of the element that ends before `end`. */
 static uint32_t element_before(const void *lp, uint32_t end) {
     const uint8_t *p = (const uint8_t *)lp + end;
+    if (likely(p[-1] < 0x80)) return end - 1 - p[-1];
     size_t encoded = 0;
     unsigned shift = 0, n = 0;
     do {

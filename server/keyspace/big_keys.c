@@ -106,14 +106,15 @@ static __attribute__((noinline)) void look_closely(struct big_keys *big, int db_
                                                    uint64_t hash, const struct entry *e) {
     enum value_type type = e ? entry_type(e) : VALUE_TYPES;
     bool known = big_keys_may_know(big, hash);
-    if (known) forget_others(big, db_index, name, hash, type);
+    struct big_key *k = known && e ? find(&big->top[type], db_index, name, hash) : NULL;
+    if (known && k == NULL) forget_others(big, db_index, name, hash, type);
     if (e == NULL) return;
     struct big_keys_top *top = &big->top[type];
     size_t bytes = value_memory(e, BIG_KEY_SAMPLES);
-    struct big_key *k = known ? find(top, db_index, name, hash) : NULL;
     if (k && bytes >= BIG_KEY_BYTES_MIN) {
+        bool moves_floor = bytes < top->floor || (k->bytes <= top->floor && bytes != k->bytes);
         k->bytes = bytes;
-        set_floor(top);
+        if (moves_floor) set_floor(top);
     } else if (k) {
         forget(big, top, k);
     } else if (bytes >= BIG_KEY_BYTES_MIN && bytes > top->floor && name.len <= BIG_KEY_NAME_MAX) {

@@ -38,24 +38,22 @@ static bool any_twice_compared(const void *lp, unsigned step) {
     return false;
 }
 
-/* Each distinct element takes the first free slot from where its hash points; at most half of them are used.
- */
-static bool any_twice_hashed(const void *lp, uint32_t count, unsigned step,
-                             const struct hash_secret *secret) {
+/* Each distinct element takes the first free slot from where its hash points. At most a quarter of them are
+ * used, because a collision costs a mispredicted branch and a comparison. */
+static __attribute__((flatten)) bool any_twice_hashed(const void *lp, uint32_t count, unsigned step,
+                                                      const struct hash_secret *secret) {
     size_t slots = 1;
-    while (slots < 2 * (size_t)count)
+    while (slots < 4 * (size_t)count)
         slots *= 2;
     uint32_t *table = mem_zalloc(slots * sizeof(*table));
     char digits[LISTPACK_INT_CHARS];
     bool twice = false;
-    for (uint32_t at = listpack_first(lp); at && !twice;) {
+    for (uint32_t at = listpack_first(lp); count > 0 && !twice; count--, at = listpack_skip(lp, at, step)) {
         struct slice s = listpack_get(lp, at, digits);
         size_t slot = hash_slice(secret, s) & (slots - 1);
         for (; table[slot] && !twice; slot = (slot + 1) & (slots - 1))
             twice = listpack_equals(lp, table[slot], s);
         table[slot] = at;
-        for (unsigned i = 0; i < step; i++)
-            at = listpack_next(lp, at);
     }
     mem_free_sized(table, slots * sizeof(*table));
     return twice;
@@ -71,26 +69,27 @@ static bool score_of(struct slice text, double *score) {
     return num_parse_double(text.ptr, text.len, score) && !isnan(*score);
 }
 
+static bool members_ascend(const void *lp, uint32_t first, uint32_t second) {
+    char digits[2][LISTPACK_INT_CHARS];
+    return slice_cmp(listpack_get(lp, first, digits[0]), listpack_get(lp, second, digits[1])) < 0;
+}
+
 /* Whether pairs of member and score are in the order of a sorted set. */
 static bool in_order(const void *lp) {
-    char digits[2][LISTPACK_INT_CHARS], score_digits[LISTPACK_INT_CHARS];
-    struct slice last = {NULL, 0};
-    double last_score = -INFINITY;
-    unsigned turn = 0;
-    for (uint32_t at = listpack_first(lp); at; turn ^= 1) {
-        struct slice member = listpack_get(lp, at, digits[turn]);
-        double score;
-        at = listpack_next(lp, at);
+    char digits[LISTPACK_INT_CHARS];
+    double score, last_score = -INFINITY;
+    for (uint32_t member = listpack_first(lp), last = 0; member;) {
+        uint32_t at = listpack_next(lp, member);
         int64_t whole;
         if (listpack_get_int(lp, at, &whole))
             score = (double)whole;
-        else if (!score_of(listpack_get(lp, at, score_digits), &score))
+        else if (!score_of(listpack_get(lp, at, digits), &score))
             return false;
-        at = listpack_next(lp, at);
-        if (score < last_score) return false;
-        if (last.ptr && score == last_score && slice_cmp(last, member) >= 0) return false;
+        if (score < last_score || (last && score == last_score && !members_ascend(lp, last, member)))
+            return false;
         last = member;
         last_score = score;
+        member = listpack_next(lp, at);
     }
     return true;
 }

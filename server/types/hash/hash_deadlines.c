@@ -19,11 +19,15 @@
 
 /* --- small --- */
 
-int64_t hash_small_deadline(const void *lp, uint32_t value_at) {
+static int64_t stored_deadline(const void *lp, uint32_t at) {
     int64_t when = 0;
-    bool number = listpack_get_int(lp, listpack_lean_next(lp, value_at), &when);
+    bool number = listpack_get_int(lp, at, &when);
     must(number);
     return when ? when : ENTRY_NO_DEADLINE;
+}
+
+int64_t hash_small_deadline(const void *lp, uint32_t value_at) {
+    return stored_deadline(lp, listpack_lean_next(lp, value_at));
 }
 
 static uint32_t next_triple(const void *lp, uint32_t at) {
@@ -35,9 +39,16 @@ static uint32_t place_of(const void *lp, uint32_t at) {
     uint32_t end = listpack_bytes(lp) - 1;
     int64_t when = hash_small_deadline(lp, listpack_lean_next(lp, at));
     if (when == ENTRY_NO_DEADLINE) return end;
-    for (uint32_t other = listpack_first(lp); other; other = next_triple(lp, other)) {
-        int64_t its = hash_small_deadline(lp, listpack_lean_next(lp, other));
+    if (listpack_count(lp) > LISTPACK_LEAN_MAX &&
+        next_triple(lp, at)) { /* a refreshed TTL is mostly the latest */
+        int64_t latest = stored_deadline(lp, listpack_last(lp));
+        if (latest != ENTRY_NO_DEADLINE && latest <= when) return end;
+    }
+    for (uint32_t other = listpack_first(lp); other;) {
+        uint32_t deadline_at = listpack_lean_next(lp, listpack_lean_next(lp, other));
+        int64_t its = stored_deadline(lp, deadline_at);
         if (other != at && (its == ENTRY_NO_DEADLINE || its > when)) return other;
+        other = listpack_lean_next(lp, deadline_at);
     }
     return end;
 }

@@ -72,6 +72,10 @@ static void limits_of_integers(void **state) {
     assert_false(num_parse_uint64("18446744073709551616", 20, &large));
     assert_false(num_parse_uint64("99999999999999999999", 20, &large));
     assert_false(num_parse_uint64("-1", 2, &large));
+    for (unsigned i = 0; i < 17 * 256; i++) { /* each byte at each place but the first */
+        char text[] = "190909090909090909", byte = text[1 + i / 256] = (char)i;
+        assert_int_equal(num_parse_uint64(text, 18, &large), byte >= '0' && byte <= '9');
+    }
 }
 
 static void texts_of_doubles(void **state) {
