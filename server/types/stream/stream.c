@@ -144,7 +144,7 @@ static void drop_node(struct stream *s, struct stream_id master, void *value) {
     if (likely(s->walk == NULL) || !stream_walk_keeps_node(s->walk, master, (uint32_t)room))
         slab_free(lp, room);
     id_tree_remove(&s->nodes, master);
-    stream_radix_update(s, master, -1);
+    stream_radix_update(&s->nodes, &s->radix_nodes, master, -1);
     if (!tail) return;
     void *last = id_tree_last(&s->nodes, NULL);
     s->tail_room = last ? listpack_bytes(node_of(last)) : 0;
@@ -166,7 +166,7 @@ static struct entry *restore_node(struct entry *e, const struct undo_part *p,
         s->tail_room = (uint32_t)p->bytes.len;
     }
     void *copy = memcpy(slab_alloc(p->bytes.len), p->bytes.ptr, p->bytes.len);
-    stream_radix_update(s, master, 1);
+    stream_radix_update(&s->nodes, &s->radix_nodes, master, 1);
     memcpy(id_tree_insert(&s->nodes, master), &copy, sizeof(copy));
     s->node_bytes += slab_good_size(p->bytes.len);
     return e;
@@ -214,7 +214,7 @@ static void *begin_node(struct stream *s, struct stream_id id, const struct slic
     void *lp = slab_alloc(room);
     save_node(s, id, NULL);
     stream_node_init(lp, pairs, count);
-    stream_radix_update(s, id, 1);
+    stream_radix_update(&s->nodes, &s->radix_nodes, id, 1);
     memcpy(id_tree_insert(&s->nodes, id), &lp, sizeof(lp));
     s->node_bytes += slab_good_size(room);
     s->tail_room = (uint32_t)room;

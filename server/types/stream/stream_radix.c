@@ -61,16 +61,16 @@ static int nodes_added_by(const struct id_tree *ids, struct stream_id id) {
            (same < 15 && !parts_at(ids, nearest, same + 1));
 }
 
-static void keep(struct stream *s, int64_t nodes) {
-    s->radix_nodes = nodes <= UINT32_MAX ? (uint32_t)nodes : 0;
+static void keep(uint32_t *kept, int64_t nodes) {
+    *kept = nodes <= UINT32_MAX ? (uint32_t)nodes : 0;
 }
 
-int64_t stream_radix_nodes(const struct stream *s) {
-    int64_t nodes = s->radix_nodes ? s->radix_nodes : count_nodes(&s->nodes);
-    keep((struct stream *)s, nodes); /* it is no part of the value */
+int64_t stream_radix_nodes(const struct id_tree *ids, uint32_t *kept) {
+    int64_t nodes = *kept ? *kept : count_nodes(ids);
+    keep(kept, nodes);
     return nodes;
 }
 
-void stream_radix_update(struct stream *s, struct stream_id id, int sign) {
-    if (s->radix_nodes) keep(s, s->radix_nodes + (int64_t)sign * nodes_added_by(&s->nodes, id));
+void stream_radix_update(const struct id_tree *ids, uint32_t *kept, struct stream_id id, int sign) {
+    if (*kept) keep(kept, *kept + (int64_t)sign * nodes_added_by(ids, id));
 }

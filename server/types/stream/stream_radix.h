@@ -2,11 +2,11 @@
 #ifndef TORC_TYPES_STREAM_RADIX_H
 #define TORC_TYPES_STREAM_RADIX_H
 
-#include "server/types/stream/stream.h"
+#include "server/ds/id_tree.h"
 
-/* The first call for a stream visits all its nodes. From then on the stream keeps the number. */
-int64_t stream_radix_nodes(const struct stream *s);
+/* While *kept is 0, this visits all ids. From then on *kept has the number. */
+int64_t stream_radix_nodes(const struct id_tree *ids, uint32_t *kept);
 /* To be called before the node `id` is inserted (`sign` 1), and after it was removed (-1). */
-void stream_radix_update(struct stream *s, struct stream_id id, int sign);
+void stream_radix_update(const struct id_tree *ids, uint32_t *kept, struct stream_id id, int sign);
 
 #endif

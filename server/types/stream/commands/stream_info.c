@@ -124,7 +124,8 @@ static void answer_common(struct call *call, const struct stream *s, size_t more
     resp_map(w, 7 + (shows_idmp ? 6 : 0) + more);
     resp_pair_int(w, "length", (int64_t)s->length);
     resp_pair_int(w, "radix-tree-keys", (int64_t)s->nodes.count);
-    resp_pair_int(w, "radix-tree-nodes", stream_radix_nodes(s));
+    uint32_t *kept = (uint32_t *)&s->radix_nodes; /* no part of the value */
+    resp_pair_int(w, "radix-tree-nodes", stream_radix_nodes(&s->nodes, kept));
     answer_field_id(w, "last-generated-id", s->last_id);
     answer_field_id(w, "max-deleted-entry-id", s->max_deleted_id);
     resp_pair_int(w, "entries-added", (int64_t)s->entries_added);
