@@ -363,9 +363,6 @@ void backend_end(struct backend *b, const char *why, const char *refusal) {
     if (b->first_postponed) prepend(b, b->first_postponed, b->last_postponed);
     b->first_postponed = b->last_postponed = NULL;
     if (b->state == BACKEND_UP && b->first && !b->is_private && !refusal) u->requests_failed++;
-    must(u->idle_count >= b->idle);
-    u->idle_count -= b->idle;
-    b->idle = false;
     u->spare_count -= list_linked(&b->spare);
     list_remove(&b->spare);
     if (b->broken) b->broken(b);

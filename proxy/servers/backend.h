@@ -35,7 +35,6 @@ struct backend {
     uint32_t magic;
     uint8_t proto, state; /* 2 or 3; enum backend_state */
     bool is_private, coordinates;
-    bool idle;         /* private, without a holder or requests, and free for the next client */
     bool retired;      /* private, and its server was demoted: it closes once its requests are answered */
     bool runs_query;   /* private, with a read that may take as long as its server is alive */
     bool unasked;      /* the value being scanned is a push */
@@ -69,7 +68,7 @@ struct backend {
     void (*broken)(struct backend *b); /* called when a private connection closes; may be NULL */
     void (*left)(struct backend *b);   /* called when a tracking connection closes; may be NULL */
     void *owner;                       /* context for the three callbacks */
-    struct link spare;                 /* in upstream.spare_coordinating */
+    struct link spare;                 /* in upstream.spares */
     struct buf watch_token;            /* names a private connection to other servers; empty: it has none */
 
     /* Requests that have left the queue because their replies wait for durability (server/net/postponed.c).

@@ -10,7 +10,9 @@
 #define HELD_US    1000000  /* and at least so long after the request: a handover has not proved it silent */
 #define UNUSED_US  60000000 /* a connection logged in as a user is closed when idle this long */
 #define SPARE_US   10000000 /* and so is a coordinating or side connection */
-#define STALLED_US 500000   /* fresh reads leave a replica that is silent for this long */
+#define SURPLUS_US 2000000  /* and any other spare, while there are more than FEW_SPARES */
+#define FEW_SPARES 16
+#define STALLED_US 500000 /* fresh reads leave a replica that is silent for this long */
 
 /* Blocking commands have their own timeout, so request-timeout does not apply. */
 static bool is_blocking(const struct request *r) {
@@ -94,18 +96,23 @@ static void expire_from(struct backend *b, struct request *oldest, int64_t now_u
     }
 }
 
+static bool is_needless(const struct backend *b, int64_t unused_us) {
+    if (!list_linked(&b->spare)) /* closing a tracking connection would empty its clients' caches */
+        return conns_are_side(b->conns_id) && b->left == NULL && unused_us > SPARE_US;
+    if (b->coordinates) return unused_us > SPARE_US;
+    return b->upstream->spare_count > FEW_SPARES && unused_us > SURPLUS_US;
+}
+
 static void expire(struct backend *b, int64_t now_us, int64_t timeout_us) {
     struct upstream *u = b->upstream;
     struct thread *t = u->thread;
     expire_from(b, b->first_postponed, now_us, timeout_us);
     if (b->first == NULL) {
         if (b->first_postponed) return;
-        bool is_held = b->is_private && !b->idle;
-        /* Closing a tracking connection would empty its clients' caches. */
-        bool is_spare = list_linked(&b->spare) || (conns_are_side(b->conns_id) && b->left == NULL);
+        bool is_held = b->is_private && !list_linked(&b->spare);
         if (unlikely(b->credentials != NULL) && !is_held && now_us - b->used_us > UNUSED_US)
             backend_close(b, "its user's connection was idle for too long");
-        else if (is_spare && now_us - b->used_us > SPARE_US)
+        else if (is_needless(b, now_us - b->used_us))
             backend_close(b, "it is not needed any more");
         return;
     }

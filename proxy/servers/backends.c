@@ -1,13 +1,12 @@
 /* The connections of one server: which of them a request gets, and what is done to all of them at once.
  *
  * A connection is opened only if none fits in database, protocol and user. A private connection that is given
- * back stays open for the next client, up to a limit: it is marked `idle`, or, if it coordinates, it joins
- * the list of spares, most recently used first. */
+ * back becomes a spare. The most recently used spare is taken first, so that surplus ones age and are closed.
+ */
 #include "common/base/panic.h"
 #include "proxy/servers/backend_int.h"
 
-#define IDLE_MAX  16  /* idle private connections kept per server */
-#define SPARE_MAX 256 /* the same for coordinating connections, which each transaction takes anew */
+#define SPARE_MAX 256 /* per server; each busy worker leaves one */
 
 /* --- finding or opening one --- */
 
@@ -59,31 +58,33 @@ struct backend *backend_find_or_open(struct upstream *u, int db, uint8_t proto, 
     return u->ejected ? NULL : backend_find_or_open_anyway(u, db, proto, conns_id, as);
 }
 
-struct backend *backend_private(struct upstream *u, int db, uint8_t proto, struct credentials *as,
-                                struct client *holder, void (*broken)(struct backend *b)) {
-    LIST_EACH(struct backend, b, &u->backends, all) {
-        if (!b->idle || b->db != db || b->proto != proto || !credentials_same(b->credentials, as)) continue;
+static struct backend *take_spare(struct upstream *u, bool coordinates, int db, uint8_t proto,
+                                  const struct credentials *as, void (*broken)(struct backend *b)) {
+    LIST_EACH(struct backend, b, &u->spares, spare) {
+        if (b->coordinates != coordinates || b->db != db || b->proto != proto ||
+            !credentials_same(b->credentials, as))
+            continue;
         must(b->first == NULL && b->holder == NULL); /* or the client would get another's reply */
-        b->holder = holder;
-        b->broken = broken;
-        b->idle = false;
-        u->idle_count--;
-        return b;
-    }
-    return upstream_is_down(u) ? NULL : create(u, db, proto, as, holder, broken);
-}
-
-struct backend *backend_coordinating(struct upstream *u, int db, uint8_t proto, struct credentials *as,
-                                     void (*broken)(struct backend *b)) {
-    LIST_EACH(struct backend, b, &u->spare_coordinating, spare) {
-        if (b->db != db || b->proto != proto || !credentials_same(b->credentials, as)) continue;
         list_remove(&b->spare);
         u->spare_count--;
         b->broken = broken;
         return b;
     }
-    if (upstream_is_down(u)) return NULL;
-    struct backend *b = backend_allocate(u, db, proto, as, broken);
+    return NULL;
+}
+
+struct backend *backend_private(struct upstream *u, int db, uint8_t proto, struct credentials *as,
+                                struct client *holder, void (*broken)(struct backend *b)) {
+    struct backend *b = take_spare(u, false, db, proto, as, broken);
+    if (b) b->holder = holder;
+    return b || upstream_is_down(u) ? b : create(u, db, proto, as, holder, broken);
+}
+
+struct backend *backend_coordinating(struct upstream *u, int db, uint8_t proto, struct credentials *as,
+                                     void (*broken)(struct backend *b)) {
+    struct backend *b = take_spare(u, true, db, proto, as, broken);
+    if (b || upstream_is_down(u)) return b;
+    b = backend_allocate(u, db, proto, as, broken);
     b->coordinates = true;
     return backend_start(b);
 }
@@ -99,41 +100,23 @@ struct backend *backend_for_pushes(struct upstream *u,
 
 /* --- giving one back --- */
 
-/* Closes an idle connection of another user, so that one user cannot fill the idle pool. */
-static void evict_idle(const struct backend *b) {
-    LIST_EACH(struct backend, other, &b->upstream->backends, all) {
-        if (!other->idle || credentials_same(other->credentials, b->credentials)) continue;
-        backend_close(other, "it is not needed any more");
-        return;
-    }
-}
-
 static void keep_spare(struct backend *b) {
     struct upstream *u = b->upstream;
     b->used_us = io_now_us(u->thread->io);
-    list_prepend(&u->spare_coordinating, &b->spare);
+    list_prepend(&u->spares, &b->spare);
     if (++u->spare_count > SPARE_MAX)
-        backend_close(LIST_OWNER(u->spare_coordinating.prev, struct backend, spare),
-                      "it is not needed any more");
+        backend_close(LIST_OWNER(u->spares.prev, struct backend, spare), "it is not needed any more");
 }
 
 void backend_give_back(struct backend *b) {
-    must(b->is_private && !b->idle && !list_linked(&b->spare));
+    must(b->is_private && !list_linked(&b->spare));
     b->holder = NULL;
     b->broken = NULL;
     b->runs_query = false;
-    bool is_usable = b->state == BACKEND_UP && b->first == NULL && !b->upstream->closing;
-    if (is_usable && b->coordinates) {
+    if (b->state == BACKEND_UP && b->first == NULL && !b->upstream->closing)
         keep_spare(b);
-        return;
-    }
-    if (is_usable && b->upstream->idle_count == IDLE_MAX) evict_idle(b);
-    if (!is_usable || b->upstream->idle_count == IDLE_MAX) {
+    else
         backend_close(b, "it is not needed any more");
-        return;
-    }
-    b->idle = true;
-    b->upstream->idle_count++;
 }
 
 /* --- all connections of a server --- */

@@ -92,14 +92,13 @@ struct upstream {
     bool gossips;              /* it forwards published messages to other servers (subscriptions.c) */
     bool share_warned;         /* the log has said that it does not check scripts */
     bool closing;              /* its connections are closing, and it is freed after them */
-    unsigned idle_count;       /* number of its backends that have `idle` set */
     int64_t down_until_us;     /* 0: not known to be down */
     unsigned failures;         /* consecutive failed connection attempts */
     char down_why[160];
     int64_t role_awaited_us; /* since when it is down only for lack of its new role; 0: it is not */
 
-    /* Coordinating connections (backend.h). */
-    struct link spare_coordinating; /* the idle ones, last used first */
+    /* Private and coordinating connections (backend.h). */
+    struct link spares; /* the idle ones, last used first */
     unsigned spare_count;
     int64_t
         uncoordinated_until_us; /* it has refused to coordinate, and is not asked again before this time */
