@@ -388,3 +388,28 @@ def test_a_pipeline_runs_after_its_client_has_left_unless_it_blocks(deployment, 
         c.run("FLUSHALL")
         send_and_leave(deployment.proxy, [*commands, ("SET", "last", 1)], how)
         assert (c.run("EXISTS", "last"), c.run("TYPE", B) == b"list") == (runs, False), commands
+
+
+def test_workers_and_watchers_reuse_their_connections(sandbox):
+    deployment = start_shards(sandbox, 1, proxy_options=("--threads", 1))
+    server, workers = deployment.servers[0].client(), [deployment.proxy.connect() for _ in range(40)]
+
+    def ids(command):
+        return {client["id"] for client in server.client_list() if client["cmd"] == command}
+
+    used = set()
+    for _ in range(5):
+        for c in workers:
+            c.send("BRPOP", LOW, 0)
+        wait_until(lambda: server.info("clients")["blocked_clients"] == len(workers), "all workers wait")
+        used |= ids("brpop")
+        server.rpush(LOW, *["job"] * len(workers))
+        assert [c.read() for c in workers] == [[LOW, b"job"]] * len(workers)
+    for ending in [["UNWATCH"], ["MULTI", "DISCARD"]]:
+        workers[0].run("WATCH", A)
+        watcher = ids("watch")
+        assert {workers[0].run(command) for command in ending} == {b"OK"}
+        wait_until(lambda watcher=watcher: watcher & ids("unwatch"), "the connection is kept")
+        server.incr(A)
+        assert [workers[1].run(*words) for words in (["WATCH", B], ["MULTI"], ["EXEC"])] == [b"OK", b"OK", []]
+    assert len(used) <= 3 * len(workers)  # an unused one is closed after two seconds

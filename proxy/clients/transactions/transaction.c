@@ -85,6 +85,13 @@ void transaction_drop(struct client *c) {
     transaction_free(t);
 }
 
+/* For a client that stays. The connection on which it has watched is used again. */
+static void discard(struct client *c) {
+    if (transaction_watches(c) && c->own && c->first == NULL)
+        watches_take_own(&c->transaction->other_watches, c);
+    transaction_drop(c);
+}
+
 bool transaction_queues(const struct client *c) {
     return c->transaction && c->transaction->queues;
 }
@@ -621,10 +628,19 @@ static void on_ran_before(void *transaction, struct slice refusal) {
         send_again(thread, &t->retry);
 }
 
+/* Most clients send a whole transaction at once. Its OK and QUEUEDs then leave with the reply to EXEC, which
+ * saves a send and a wake-up of the client. */
+static void delay_acknowledgements(struct client *c, const struct transaction *t) {
+    if (c->first || c->flags & CLIENT_GOT_PUSHES) return;
+    if (outlet_position(&c->out) - c->out.given == strlen("+OK\r\n") + t->count * strlen("+QUEUED\r\n"))
+        list_remove(&c->dirty);
+}
+
 /* Hands the transaction from the client to the request that answers EXEC. */
 static void begin_exec(struct client *c, const struct command_spec *spec) {
     struct transaction *t = c->transaction;
     bool alone = transaction_runs_alone(c);
+    delay_acknowledgements(c, t);
     c->transaction = NULL;
     t->db = c->db;
     t->proto = c->out.writer.proto;
@@ -747,7 +763,7 @@ static void run_watch(struct client *c, const struct command_spec *spec, const s
 }
 
 static void run_unwatch(struct client *c) {
-    transaction_drop(c);
+    discard(c);
     reply_ok(c);
 }
 
@@ -767,7 +783,7 @@ void transaction_run(struct client *c, const struct command_spec *spec, const st
             reply_error(c, "ERR DISCARD without MULTI");
             return;
         }
-        transaction_drop(c);
+        discard(c);
         reply_ok(c);
         break;
     case CMD_EXEC: run_exec(c, spec); break;

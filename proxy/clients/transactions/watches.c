@@ -52,10 +52,10 @@ void watches_take_own(struct watches **w, struct client *c) {
     c->own = NULL;
 }
 
-/* A connection without a token is not reused, so that the next one asks its server again. */
+/* In a deployment, a connection without a token is not reused, so that the next one asks its server again. */
 static void on_unwatched(struct request *r) {
     struct backend *b = r->owner;
-    if (r->reply.ptr[0] == '+' && b->watch_token.len)
+    if (r->reply.ptr[0] == '+' && (b->watch_token.len || !topology_is_deployment(*b->upstream->traffic->map)))
         backend_give_back(b);
     else
         backend_close(b, "it is not needed any more");

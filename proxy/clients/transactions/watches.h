@@ -16,7 +16,7 @@ struct watches;
 /* Sends each key of WATCH to its owner, and queues the reply. *w is NULL before the first call. */
 void watches_add(struct watches **w, struct client *c, const struct command_spec *spec,
                  const struct slice *argv, int argc);
-/* Takes over the client's own connection, at EXEC. */
+/* Takes over the client's own connection, at EXEC, DISCARD or UNWATCH. */
 void watches_take_own(struct watches **w, struct client *c);
 /* Ends the watches and releases their connections. */
 void watches_destroy(struct watches **w);
