@@ -561,6 +561,14 @@ bench-proxy: ## what the proxy costs, beside nutcracker and with transactions (B
 	@tests/bench/proxy $(ARGS)
 	@$(if $(ARGS),,tests/bench/transactions $(if $(BASELINE),--baseline $(BASELINE)))
 
+.PHONY: bench-applications
+bench-applications: ## four job queues and a session store, beside Redis 8.8 (ARGS for tests/bench/applications)
+	@deps/install build test applications
+	@deps/peers redis8
+	@$(SUBMAKE) -s -j2 BUILD=release programs
+	@tests/bench/applications $(ARGS)
+	@$(if $(ARGS),,tests/bench/publish)
+
 .PHONY: bench-queues
 bench-queues: ## what job queues cost through the proxy, beside the same work with a hash tag (ARGS for tests/bench/queues)
 	@deps/install build test

@@ -1,46 +1,33 @@
 """Real workers drain a backlog through three shards with `acks 1`, while the queue's primary is killed and a shard is added.
 
-Each job appends its number to a file. `pytest-3 tests/applications/test_drain.py -m soak -s` prints the rates beside one Redis 8.8.
+Each job appends its number to a file. `pytest-3 tests/applications/test_drain.py -m soak -s` prints the rates.
 DRAIN_JOBS sets the number of jobs."""
 import collections
 import concurrent.futures
 import os
-import pathlib
-import sys
 import time
 
 import pytest
 
 from lib import wait_until
+from lib.jobs import Jobs
 from lib.scaling import group_of, new_shard, slot_counts, start_cluster
 
-HERE = pathlib.Path(__file__).parent / "drain"
 JOBS = int(os.environ.get("DRAIN_JOBS", "100000"))
-WORKERS = 2
 QUIET_S = 15  # without a finished job: longer than Laravel reserves one
-
-Framework = collections.namedtuple("Framework", "program worker queue")
-FRAMEWORKS = {
-    "sidekiq": Framework(["ruby", HERE / "sidekiq_drain.rb"], ["sidekiq", "-r", HERE / "sidekiq_drain.rb", "-c", 4, "-q", "high", "-q", "low"],
-                         "queue:high"),
-    "celery": Framework([sys.executable, HERE / "celery_drain.py"], None, "high"),
-    "rq": Framework([sys.executable, HERE / "rq_drain.py"], None, "rq:queue:high"),
-    "laravel": Framework(["php", HERE / "laravel_drain.php"], None, "laravel_database_queues:default"),
-}
+QUEUES = {"sidekiq": "queue:high", "celery": "high", "rq": "rq:queue:high", "laravel": "laravel_database_queues:default"}
 
 
 class Drain:
     """Enqueues the jobs, and starts the workers. A worker that exits is started again, as a service manager would."""
 
-    def __init__(self, sandbox, framework, node, jobs):
+    def __init__(self, sandbox, name, node, jobs):
         self.jobs, self.restarts, self.folder = jobs, 0, sandbox.folder
-        self.file = node.folder / "done"
-        self.file.touch(exist_ok=False)
-        env = {"REDIS_URL": "redis://%s/0" % node.address, "DONE": str(self.file), "PYTHONDONTWRITEBYTECODE": "1"}
-        client = sandbox.spawn("client", *framework.program, jobs, env=env, cwd=self.folder)
-        assert client.wait(60 + jobs / 100) == 0, client.log()
-        self.workers = [sandbox.spawn("worker", *(framework.worker or [*framework.program, "work"]), env=env, cwd=self.folder)
-                        for _ in range(WORKERS)]
+        application = Jobs(sandbox, name, node.address)
+        application.add(jobs)
+        application.producer.popen.stdin.close()
+        assert application.producer.wait(60 + jobs / 100) == 0, application.producer.log()
+        self.file, self.workers = application.file, application.start_workers()
         wait_until(self.file.read_bytes, "the first job is done")
         self.begun = self.progressed = time.monotonic()
         self.read_bytes, self.runs = 0, collections.Counter()
@@ -73,12 +60,12 @@ class Drain:
         return len(self.runs) / (self.progressed - self.begun)
 
 
-def drain_under_faults(sandbox, framework, jobs):
+def drain_under_faults(sandbox, name, jobs):
     deployment = start_cluster(sandbox, members=3, automatic_moves=True)
     for group in deployment.groups:
         deployment.set_acks(1, group)
     newcomer = new_shard(deployment, "four", members=3)
-    drain = Drain(sandbox, framework, deployment.proxy, jobs)
+    drain = Drain(sandbox, name, deployment.proxy, jobs)
     drain.work_until(0.1)
     with concurrent.futures.ThreadPoolExecutor() as executor:
         adding = executor.submit(deployment.order, "add-shard", newcomer)
@@ -88,7 +75,7 @@ def drain_under_faults(sandbox, framework, jobs):
         adding.result()
     assert slot_counts(deployment)["four"] > 0
     drain.work_until(0.4)
-    deployment.primary(group_of(deployment, framework.queue)).kill()
+    deployment.primary(group_of(deployment, QUEUES[name])).kill()
     drain.poll()
     assert len(drain.runs) < jobs, "the workers had finished before the primary was killed"
     rate = drain.finish()
@@ -97,14 +84,12 @@ def drain_under_faults(sandbox, framework, jobs):
 
 
 def test_a_short_drain(sandbox):
-    drain_under_faults(sandbox, FRAMEWORKS["sidekiq"], 20000)
+    drain_under_faults(sandbox, "sidekiq", 20000)
 
 
 @pytest.mark.soak
-@pytest.mark.parametrize("name", FRAMEWORKS)
-def test_no_job_is_lost(sandbox, redis8, name):
-    drain, rate, stats = drain_under_faults(sandbox, FRAMEWORKS[name], JOBS)
+@pytest.mark.parametrize("name", QUEUES)
+def test_no_job_is_lost(sandbox, name):
+    drain, rate, stats = drain_under_faults(sandbox, name, JOBS)
     print("\n%s: %.0f jobs a second, none lost, %d run twice, %d restarts of workers; %d replies recovered, %d writes resent"
           % (name, rate, drain.runs.total() - JOBS, drain.restarts, stats["proxy_replies_recovered"], stats["proxy_writes_resent"]))
-    alone = Drain(sandbox, FRAMEWORKS[name], sandbox.server(program=redis8.server), JOBS // 5).finish()
-    print("%s: %.0f jobs a second on one Redis 8.8; ratio %.2f" % (name, alone, rate / alone))

@@ -1,4 +1,4 @@
-"""Celery's part in test_drain.py."""
+"""Celery's producer and worker; see tests/lib/jobs.py."""
 import os
 import sys
 
@@ -14,14 +14,15 @@ def record(number: int) -> None:
         done.write("%d\n" % number)
 
 
-def enqueue(count: int) -> None:
+def enqueue(numbers: range) -> None:
     with app.producer_or_acquire() as producer:
-        for number in range(count):
+        for number in numbers:
             record.apply_async([number], queue="high" if number % 2 else "low", producer=producer)
 
 
-if sys.argv[1] == "work":
+if sys.argv[1:] == ["work"]:
     app.worker_main(["worker", "--pool", "solo", "--queues", "high,low", "--hostname", "worker%d" % os.getpid(), "--without-gossip",
                      "--without-mingle", "--without-heartbeat", "--loglevel", "WARNING"])
 else:
-    enqueue(int(sys.argv[1]))
+    for line in sys.stdin:
+        enqueue(range(*map(int, line.split())))

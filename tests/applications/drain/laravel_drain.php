@@ -1,5 +1,5 @@
 <?php
-// Laravel's part in test_drain.py.
+// Laravel's producer and worker; see tests/lib/jobs.py.
 require "Illuminate/autoload.php";
 
 use Illuminate\Container\Container;
@@ -24,14 +24,16 @@ $manager = new Manager($app);
 $manager->addConnection(["driver" => "redis", "connection" => "default", "queue" => "default", "retry_after" => 5]);
 $queue = $manager->getConnection();
 
-while ($argv[1] === "work") {
+while ($argc > 1) {
     $job = $queue->pop();
     $job ? $job->fire() : usleep(20000);
 }
-foreach (array_chunk(range(0, (int) $argv[1] - 1), 100) as $numbers) {
-    $queue->getConnection()->pipeline(function () use ($queue, $numbers) {
-        foreach ($numbers as $number) {
-            $queue->push("Record", $number);
-        }
-    });
+while (fscanf(STDIN, "%d %d", $first, $limit) === 2) {
+    foreach (array_chunk(range($first, $limit - 1), 100) as $numbers) {
+        $queue->getConnection()->pipeline(function () use ($queue, $numbers) {
+            foreach ($numbers as $number) {
+                $queue->push("Record", $number);
+            }
+        });
+    }
 }

@@ -1,4 +1,5 @@
-"""RQ's part in test_drain.py."""
+"""RQ's producer and worker; see tests/lib/jobs.py."""
+import itertools
 import os
 import sys
 
@@ -7,6 +8,7 @@ from rq import Queue, SimpleWorker
 
 connection = redis.Redis.from_url(os.environ["REDIS_URL"])
 queues = [Queue(name, connection=connection) for name in ("high", "low")]
+turns = itertools.cycle(queues)
 
 
 def record(number: int) -> None:
@@ -14,13 +16,13 @@ def record(number: int) -> None:
         done.write("%d\n" % number)
 
 
-def enqueue(count: int) -> None:
-    for first in range(0, count, 100):
-        numbers = range(first, min(first + 100, count))
-        queues[first // 100 % 2].enqueue_many([Queue.prepare_data("__main__.record", [number], result_ttl=0) for number in numbers])
+def enqueue(numbers: range) -> None:
+    for first in range(0, len(numbers), 100):
+        next(turns).enqueue_many([Queue.prepare_data("__main__.record", [number], result_ttl=0) for number in numbers[first:first + 100]])
 
 
-if sys.argv[1] == "work":
+if sys.argv[1:] == ["work"]:
     SimpleWorker(queues, connection=connection, log_job_description=False).work(logging_level="WARNING")
 else:
-    enqueue(int(sys.argv[1]))
+    for line in sys.stdin:
+        enqueue(range(*map(int, line.split())))

@@ -1,4 +1,4 @@
-# Sidekiq's part in test_drain.py. Run as a program, it enqueues the jobs.
+# Sidekiq's job and, run as a program, its producer; see tests/lib/jobs.py.
 require "sidekiq"
 
 Sidekiq.logger.level = Logger::WARN
@@ -13,7 +13,10 @@ class Record
 end
 
 if $PROGRAM_NAME == __FILE__
-  (0...Integer(ARGV[0])).each_slice(100).with_index do |numbers, index|
-    Sidekiq::Client.push_bulk("class" => Record, "queue" => index.odd? ? "high" : "low", "args" => numbers.map { |n| [n] })
+  $stdin.each_line do |line|
+    first, limit = line.split.map(&:to_i)
+    (first...limit).each_slice(100).with_index do |numbers, index|
+      Sidekiq::Client.push_bulk("class" => Record, "queue" => index.odd? ? "high" : "low", "args" => numbers.map { |n| [n] })
+    end
   end
 end
