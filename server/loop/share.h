@@ -10,7 +10,7 @@
 
 #include <stdint.h>
 
-#define SHARE_PIECE_US 20
+#define SHARE_PIECE_US 10
 
 struct share_rate {
     int percent;      /* of the time; 1 to 99 */
