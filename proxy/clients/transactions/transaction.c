@@ -631,7 +631,7 @@ static void on_ran_before(void *transaction, struct slice refusal) {
 /* Most clients send a whole transaction at once. Its OK and QUEUEDs then leave with the reply to EXEC, which
  * saves a send and a wake-up of the client. */
 static void delay_acknowledgements(struct client *c, const struct transaction *t) {
-    if (c->first || c->flags & CLIENT_GOT_PUSHES) return;
+    if (c->first) return;
     if (outlet_position(&c->out) - c->out.given == strlen("+OK\r\n") + t->count * strlen("+QUEUED\r\n"))
         list_remove(&c->dirty);
 }
