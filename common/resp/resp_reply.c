@@ -85,6 +85,29 @@ static bool is_payload_ok(const char *at, uint64_t here, uint64_t left) {
     return left != here || at[here - 1] == '\n';
 }
 
+/* Reads a count of up to nine digits and its line end. Returns what follows, or NULL for anything else. */
+static inline const char *read_count(const char *at, const char *end, size_t *count) {
+    const char *first = at;
+    size_t n = 0;
+    for (; at < end && (unsigned char)(*at - '0') <= 9; at++)
+        n = n * 10 + (size_t)(*at - '0');
+    if (at == first || at - first > 9 || (*first == '0' && at - first > 1)) return NULL;
+    *count = n;
+    return end - at >= 2 && memcmp(at, "\r\n", 2) == 0 ? at + 2 : NULL;
+}
+
+/* Skips a value of the commonest kinds, if it is valid and complete. Otherwise returns NULL. */
+static inline const char *skip_common(const char *at, const char *end) {
+    size_t n;
+    if (end - at < 4) return NULL;
+    if (*at == ':') return read_count(at + 1, end, &n);
+    const char *payload = *at == '$' ? read_count(at + 1, end, &n) : NULL;
+    if (payload)
+        return (size_t)(end - payload) >= n + 2 && memcmp(payload + n, "\r\n", 2) == 0 ? payload + n + 2
+                                                                                       : NULL;
+    return end - at >= 5 && (memcmp(at, "+OK\r\n", 5) == 0 || memcmp(at, "$-1\r\n", 5) == 0) ? at + 5 : NULL;
+}
+
 enum resp_result resp_scan(struct resp_scan *s, const char *bytes, size_t len, size_t *consumed) {
     const char *at = bytes, *end = bytes + len;
     bool begun = s->values_left || s->payload_left || s->line_len || s->is_text;
@@ -94,7 +117,11 @@ enum resp_result resp_scan(struct resp_scan *s, const char *bytes, size_t len, s
             s->values_left = 1;
             s->type = *at;
         }
-        if (s->payload_left) {
+        const char *behind = s->payload_left || s->line_len || s->is_text ? NULL : skip_common(at, end);
+        if (behind) {
+            at = behind;
+            s->values_left--;
+        } else if (s->payload_left) {
             uint64_t here = (uint64_t)(end - at) < s->payload_left ? (uint64_t)(end - at) : s->payload_left;
             if (!is_payload_ok(at, here, s->payload_left)) {
                 *consumed = (size_t)(at - bytes);
@@ -200,8 +227,9 @@ bool resp_token_next(const char **at, const char *end, struct resp_token *out) {
 
 bool resp_value_skip(const char **at, const char *end) {
     struct resp_token token;
-    uint64_t left = 1;
-    while (left) {
+    const char *behind = skip_common(*at, end);
+    if (behind) *at = behind;
+    for (uint64_t left = behind == NULL; left;) {
         if (!resp_token_next(at, end, &token)) return false;
         bool aggregate = token.type != ':' && token.type != '#' && token.count > 0;
         if (aggregate) left += (uint64_t)token.count;
