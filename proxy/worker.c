@@ -2,7 +2,7 @@
  *
  *      io_turn: replies and requests come in, and are passed on into outlets
  *      go on:   clients that were held back parse on, which may complete others
- *      flush:   each server and each client that has something to get gets one send */
+ *      flush:   each server and each client that has something to get gets one send (servers/waves.h) */
 #include "proxy/worker.h"
 #include "common/io/io_job.h"
 #include "proxy/cache/hot_cache.h"
@@ -39,6 +39,7 @@
 #include "proxy/servers/pool/pool.h"
 #include "proxy/servers/pool/repair.h"
 #include "proxy/servers/tracking/tracking_conns.h"
+#include "proxy/servers/waves.h"
 #include "proxy/users/access.h"
 #include "proxy/users/acl_poller.h"
 
@@ -280,12 +281,16 @@ bool worker_turn(struct worker *w) {
     if (unlikely(w->settling) || (unlikely(w->retiring) && !t->closing && is_deserted(w))) worker_close(w);
     if (t->closing && drained(w)) return false;
     bool frees = t->pool.dying || (!t->closing && tracking_has_work(w->clients.tracking));
-    io_turn(t->io, frees || w->servers.gathers ? 0 : -1);
+    struct traffic *traffic = &w->servers.traffic;
+    int64_t timeout_us =
+        t->closing ? -1 : waves_timeout_us(traffic, io_now_us(t->io), !list_empty(&w->clients.dirty));
+    io_turn(t->io, frees ? 0 : timeout_us);
     if (!t->closing) {
         clients_go_on(&w->clients);
         monitor_flush(w->clients.monitor);
-        servers_flush(&w->servers, !list_empty(&w->clients.dirty));
-        clients_flush(&w->clients);
+        bool holds = waves_hold(traffic, io_now_us(t->io));
+        waves_send(traffic, io_now_us(t->io), !list_empty(&w->clients.dirty));
+        (holds ? clients_flush_answered : clients_flush)(&w->clients);
         tracking_turn_end(w->clients.tracking);
     }
     resp_arena_reset(&t->arena);

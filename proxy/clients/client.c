@@ -5,6 +5,7 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/connection/fieldsets.h"
+#include "common/io/io_send_now.h"
 #include "proxy/core/credentials.h"
 #include "proxy/core/large_arg.h"
 #include <stdio.h>
@@ -13,7 +14,8 @@
 #define QUEUED_MAX       1024          /* requests of one client under way */
 #define QUEUED_BYTES_MAX (1024 * 1024) /* and their size */
 #define UNSENT_MAX       (1024 * 1024) /* replies that it did not take yet */
-#define LARGE_ARG_MIN    (256 * 1024)  /* an argument that is not copied */
+#define LARGE_ARG_MIN    (64 * 1024)   /* an argument that is not copied */
+#define LARGE_PIECE_MIN  (16 * 1024)   /* the same for a piece of a reply */
 #define TAIL_KEPT        (64 * 1024)   /* an empty tail larger than that is given back */
 #define AHEAD_MAX        (64 * 1024)   /* what a client that blocks may send ahead */
 #define STALLED_US       200000        /* see CLIENT_SENDS_AHEAD */
@@ -50,6 +52,19 @@ static void answered(struct request *r) {
     client_advance(c);
 }
 
+static bool needs_replied_hook(const struct client *c) {
+    return unlikely(c->thread->conf->read_policy == READ_FRESH || c->regional);
+}
+
+/* Returns how many bytes went from the receive buffer straight to the socket. They cannot be lent instead: a
+ * client that does not read would keep the buffer, which other clients' replies need. */
+static size_t send_in_place(struct client *c, const char *bytes, size_t len) {
+    if (outlet_waiting(&c->out) || needs_replied_hook(c)) return 0;
+    size_t sent = io_send_now(&c->stream, bytes, len);
+    c->thread->stats.bytes_out += sent;
+    return sent;
+}
+
 /* Only the next reply may go out; others wait in their requests. */
 static void pass_on(struct request *r, const char *bytes, size_t len) {
     struct client *c = r->client;
@@ -62,7 +77,8 @@ static void pass_on(struct request *r, const char *bytes, size_t len) {
         resp_raw(&c->out.writer, r->reply.ptr, r->reply.len);
         buf_clear(&r->reply);
     }
-    resp_raw(&c->out.writer, bytes, len);
+    size_t sent = unlikely(len >= LARGE_PIECE_MIN) ? send_in_place(c, bytes, len) : 0;
+    resp_raw(&c->out.writer, bytes + sent, len - sent);
     r->flags |= REQUEST_PASSING;
     c->flags |= CLIENT_MID_REPLY;
     client_touch_output(c);
@@ -132,8 +148,7 @@ void client_advance(struct client *c) {
         c->queued--;
         c->queued_bytes -= r->cost;
         note(c->clients, r);
-        if (unlikely(c->thread->conf->read_policy == READ_FRESH || c->regional))
-            c->clients->hooks->replied(c, r);
+        if (needs_replied_hook(c)) c->clients->hooks->replied(c, r);
         if (r->reply.len && likely(!(r->flags & REQUEST_MUTE)))
             resp_raw(&c->out.writer, r->reply.ptr, r->reply.len);
         if (unlikely(r->flags & (REQUEST_TELLS | REQUEST_MARKS))) c->clients->hooks->told(c, r);
@@ -244,6 +259,7 @@ static void await_large_arg(struct client *c) {
     resp_parser_detach(&c->parser, large_arg->bytes);
     c->flags |= CLIENT_READS_LARGE_ARG;
     io_stream_recv_into(&c->stream, large_arg->bytes + have, len - have);
+    io_stream_recv_short(&c->stream);
 }
 
 /* Its bytes are not in one piece: `text` has their number alone. One that must wait is cut once more, as it
@@ -265,11 +281,10 @@ static bool run_with_large_args(struct client *c, const struct resp_command *com
 
 /* CLIENT REPLY SKIP means the command behind it, also when that has to wait. */
 static bool run_command(struct client *c, const struct resp_command *command, struct slice text) {
-    bool skips = c->flags & CLIENT_SKIPS;
-    if (unlikely(c->large_arg != NULL)) return run_with_large_args(c, command, text);
-    if (likely(!skips)) return c->clients->hooks->run(c, command, text);
+    __auto_type begin = unlikely(c->large_arg != NULL) ? run_with_large_args : c->clients->hooks->run;
+    if (likely(!(c->flags & CLIENT_SKIPS))) return begin(c, command, text);
     c->flags = (c->flags & ~(uint32_t)CLIENT_SKIPS) | CLIENT_SKIPPING;
-    bool begun = c->clients->hooks->run(c, command, text);
+    bool begun = begin(c, command, text);
     c->flags &= ~(uint32_t)CLIENT_SKIPPING;
     if (!begun) c->flags |= CLIENT_SKIPS;
     return begun;
@@ -290,6 +305,10 @@ static size_t run(struct client *c, const char *bytes, size_t len) {
         if (result != RESP_OK) break;
         if (!run_command(c, &command, (struct slice){bytes + at, consumed})) return at;
         at += consumed;
+        /* Another large value is likely to follow, and can then be received in place. */
+        if (unlikely(command.argv[command.argc - 1].len >= LARGE_ARG_MIN || consumed >= LARGE_ARG_MIN) &&
+            at == len)
+            io_stream_recv_short(&c->stream);
     }
     if (result != RESP_ERR) return at + (result == RESP_MORE ? consumed : 0);
     t->stats.protocol_errors++;

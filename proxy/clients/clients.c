@@ -4,7 +4,8 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 
-#define TEND_US 1000000
+#define TEND_US        1000000
+#define HELD_BYTES_MAX 4096
 
 static struct client *client_at(struct link *at) {
     return LIST_OWNER(at, struct client, all);
@@ -55,6 +56,28 @@ void clients_flush(struct clients *c) {
         list_remove(&one->dirty);
         client_flush(one);
     }
+}
+
+static bool awaits_more_replies(const struct client *c) {
+    uint32_t urgent =
+        CLIENT_CLOSE_WHEN_SENT | CLIENT_EOF | CLIENT_HELD | CLIENT_FULL | CLIENT_WAITS | CLIENT_MONITORS;
+    if (c->flags & urgent || c->own || c->listens || c->tracker) return false;
+    return c->first && outlet_waiting(&c->out) < HELD_BYTES_MAX;
+}
+
+void clients_flush_answered(struct clients *c) {
+    struct link held;
+    list_init(&held);
+    while (!list_empty(&c->dirty)) {
+        struct client *one = LIST_OWNER(c->dirty.next, struct client, dirty);
+        list_remove(&one->dirty);
+        if (awaits_more_replies(one))
+            list_append(&held, &one->dirty);
+        else
+            client_flush(one);
+    }
+    list_insert_after(&held, &c->dirty);
+    list_remove(&held);
 }
 
 /* --- lifecycle --- */

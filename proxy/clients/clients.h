@@ -19,6 +19,8 @@ void clients_tend(struct clients *c, int64_t now_us); /* called from the thread'
  * of others, then all output is flushed. */
 void clients_go_on(struct clients *c);
 void clients_flush(struct clients *c);
+/* The same, but the first few replies to a pipeline wait for the others, and their client stays dirty. */
+void clients_flush_answered(struct clients *c);
 
 void clients_close(struct clients *c);
 

@@ -16,17 +16,18 @@ struct request *request_new(struct thread *t, const struct command_spec *spec,
         t->spare_requests = r->next;
         t->spare_count--;
         reply = r->reply;
+        t->spare_replies -= reply.cap != 0;
+        request_prefetch(r->next);
     } else {
         r = mem_alloc(sizeof(*r));
     }
     *r = (struct request){.magic = MAGIC,
                           .serial = ++t->requests_made,
                           .spec = spec,
-                          .reply = reply,
+                          .reply = {reply.ptr, 0, reply.cap},
                           .done = done,
                           .owner = owner,
                           .place = REQUEST_NO_PLACE};
-    buf_clear(&r->reply);
     return r;
 }
 
@@ -36,15 +37,17 @@ void request_free(struct thread *t, struct request *r) {
     r->magic = 0;
     if (unlikely(r->position_wait != NULL)) mem_free(r->position_wait);
     if (unlikely(r->postponement != NULL)) mem_free(r->postponement);
-    if (r->reply.cap && (r->reply.cap > REPLY_KEPT_BYTES || t->spare_count >= REPLIES_KEPT))
+    if (r->reply.cap && (r->reply.cap > REPLY_KEPT_BYTES || t->spare_replies >= REPLIES_KEPT))
         buf_deinit(&r->reply);
     if (unlikely(t->spare_count == SPARES_MAX)) {
+        buf_deinit(&r->reply);
         mem_free_sized(r, sizeof(*r));
         return;
     }
     r->next = t->spare_requests;
     t->spare_requests = r;
     t->spare_count++;
+    t->spare_replies += r->reply.cap != 0;
 }
 
 void requests_deinit(struct thread *t) {
@@ -54,7 +57,7 @@ void requests_deinit(struct thread *t) {
         buf_deinit(&r->reply);
         mem_free_sized(r, sizeof(*r));
     }
-    t->spare_count = 0;
+    t->spare_count = t->spare_replies = 0;
 }
 
 void request_answer(struct thread *t, struct request *r) {

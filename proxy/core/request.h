@@ -13,6 +13,7 @@
 #define TORC_PROXY_REQUEST_H
 
 #include "common/base/buf.h"
+#include "common/base/prefetch.h"
 #include "common/commands/command.h"
 #include "common/resp/resp_reply.h"
 #include "proxy/core/thread.h"
@@ -66,6 +67,7 @@ struct request {
     bool spans : 1;         /* its keys are in several slots */
     bool may_have_run : 1;  /* its error may be a script's own (servers/script_errors.h), so it is final */
     bool fails_at_halt : 1; /* its owner resends it (clients/routing/halts.h) */
+    bool skips_heat : 1;    /* its owner counts the traffic of its slots */
     struct request *next;   /* next in its client's queue */
     struct request *behind; /* next in its backend's queue */
     struct client *client;  /* used by client modules only; NULL: none, or it has left */
@@ -101,6 +103,12 @@ static inline void request_release(struct thread *t, struct request *r) {
     if (r->client == NULL || r->flags & REQUEST_ANSWERED) request_free(t, r);
 }
 void requests_deinit(struct thread *t); /* frees the spare requests */
+
+/* Hundreds are in flight, so the next one of a list is seldom in the cache. `r` may be NULL. */
+static inline void request_prefetch(const struct request *r) {
+    for (size_t at = 0; r && at < sizeof(*r); at += 64)
+        prefetch((const char *)r + at);
+}
 
 /* The request that stands for `r` in a client's queue, if any does. */
 static inline const struct request *request_whole(const struct request *r) {

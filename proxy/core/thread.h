@@ -104,10 +104,10 @@ struct thread {
 
     struct resp_pool pool;
     struct resp_arena arena;
-    struct large_arg *large_arg;    /* large arguments of the command being dispatched, or NULL */
-    struct resp_writer own_reply;   /* scratch writer for a local reply that must be queued */
-    struct request *spare_requests; /* request.c */
-    unsigned spare_count;
+    struct large_arg *large_arg;         /* large arguments of the command being dispatched, or NULL */
+    struct resp_writer own_reply;        /* scratch writer for a local reply that must be queued */
+    struct request *spare_requests;      /* request.c */
+    unsigned spare_count, spare_replies; /* all of them, and those with a reply buffer */
     uint64_t requests_made;
     uint64_t last_name;  /* the number in the latest name of a request */
     struct link retries; /* retry.c */

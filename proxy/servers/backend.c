@@ -18,8 +18,7 @@
 #include "proxy/servers/positions.h"
 #include "proxy/servers/script_errors.h"
 
-#define MAGIC        0xbac4e4d1u
-#define GATHERED_MAX 1024 /* fewer request bytes than this may wait for the next turn */
+#define MAGIC 0xbac4e4d1u
 
 struct postponement {
     int64_t number;
@@ -46,10 +45,6 @@ void backend_flush(struct backend *b) {
     if (b->state != BACKEND_UP) return;
     if (unlikely(io_shm_is_ready(&b->stream)) && is_at_rest(b)) io_shm_switch(&b->stream);
     outlet_flush(&b->out, &b->stream, true);
-}
-
-bool backend_gathers(const struct backend *b) {
-    return b->state == BACKEND_UP && !b->is_private && outlet_position(&b->out) - b->out.given < GATHERED_MAX;
 }
 
 void backend_write_words(struct backend *b, const struct slice *words, int count) {
@@ -189,8 +184,11 @@ static void complete(struct backend *b) {
     struct thread *t = b->upstream->thread;
     struct slot_heat *heat = &b->upstream->traffic->heat;
     struct request *r = pop(b);
-    slot_heat_count(heat, r->place, r->text_len, b->reply_bytes);
-    if (b->first) slot_heat_prefetch(heat, b->first->place);
+    if (!r->skips_heat) slot_heat_count(heat, r->place, r->text_len, b->reply_bytes);
+    if (b->first && b->first->behind) {
+        slot_heat_prefetch(heat, b->first->behind->place);
+        request_prefetch(b->first->behind->behind);
+    }
     b->reply_bytes = 0;
     uint64_t text_end = unlikely(r->postponement != NULL) ? b->out.done : r->text_at + r->text_len;
     bool is_error = r->reply.len && r->reply.ptr[0] == '-';
@@ -205,7 +203,7 @@ static void complete(struct backend *b) {
             is_wanted(r) && !r->may_have_run && !backend_is_fresh_read(r) && r->ops && r->ops->refused(b, r);
     }
     if (unlikely(is_error) && b->pushed == NULL) buf_clear(&b->message);
-    if (unlikely(r->position_wait != NULL) && !again && is_wanted(r) && !b->is_private) {
+    if (!again && unlikely(r->position_wait != NULL) && is_wanted(r) && !b->is_private) {
         positions_on_reply(b, r);
         again = true;
     }
@@ -334,6 +332,12 @@ static struct backend *backend_of(struct io_stream *s) {
 
 static void on_recv(struct io_stream *s, struct io_buf buf) {
     struct backend *b = backend_of(s);
+    struct wave *wave = &b->upstream->traffic->wave;
+    if (b->wave && b->wave == wave->number) {
+        wave->awaited--;
+        wave->active_us = io_now_us(s->io);
+    }
+    b->wave = 0;
     b->received = true;
     b->upstream->replies_bytes += buf.len;
     b->upstream->requests_failed = 0;
@@ -410,6 +414,7 @@ static void on_connected(struct io_stream *s, int error) {
     backend_offer_memory(b);
     if (!b->identifies) upstream_note_up(u);
     b->state = BACKEND_UP;
+    b->is_local = io_addr_is_loopback(&u->addr);
     backend_touch(b);
 }
 

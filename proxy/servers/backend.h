@@ -76,6 +76,10 @@ struct backend {
     struct request *first_postponed, *last_postponed;
     int64_t postponements;
 
+    /* waves.c */
+    bool is_local;
+    uint64_t wave; /* the wave since which it has received nothing, or 0 */
+
     /* positions.c */
     bool owes_question;                     /* a request of the next batch waits for the position */
     uint64_t question_end;                  /* of the latest question, in `out` */
@@ -137,8 +141,6 @@ void backend_close(struct backend *b, const char *why);
 /* Whether `r` is a blocking command, such as BLPOP, on its own connection `b`. */
 bool backend_blocks(const struct backend *b, const struct request *r);
 void backend_flush(struct backend *b); /* called at the end of a turn */
-/* True if the pending output is small enough to wait for more. */
-bool backend_gathers(const struct backend *b);
 
 /* --- all connections of a server and its replicas --- */
 

@@ -407,24 +407,7 @@ void servers_tend(struct servers *s, int64_t now_us) {
     slot_heat_tick(&s->traffic.heat, now_us);
 }
 
-/* In a turn that sends replies, more requests usually follow at once. Small batches for a server therefore
- * wait one turn: two sends become one, and the server wakes up less often. */
-void servers_flush(struct servers *s, bool replies) {
-    bool may_gather = !s->gathers && replies;
-    s->gathers = false;
-    LIST_FOR(at, next, &s->traffic.dirty) {
-        struct backend *b = LIST_OWNER(at, struct backend, dirty);
-        if (may_gather && backend_gathers(b)) {
-            s->gathers = true;
-            continue;
-        }
-        list_remove(at);
-        backend_flush(b);
-    }
-}
-
 void servers_close(struct servers *s) {
-    s->gathers = false;
     for (unsigned i = 0; i < s->count; i++)
         if (s->of[i]) backends_close(s->of[i]);
     for (unsigned i = 0; i < s->unmapped_count; i++)

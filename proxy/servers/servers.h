@@ -40,7 +40,6 @@ struct servers {
     int64_t shard_left_us;         /* when the map last lost a shard; 0: never */
     int64_t unserved_since_us;     /* since when no shard has passed its health checks; 0: one does */
     bool unavailable;              /* that has lasted longer than a failover */
-    bool gathers;                  /* some backends hold their output until the next turn */
     struct crossings *crossings;   /* owned by map/crossings.c; may be NULL */
     struct slot_set used_together; /* since the last report of crossings */
     bool has_slots[TOPOLOGY_SHARDS_MAX], knows_has_slots; /* the cache of servers_has_slots */
@@ -81,9 +80,6 @@ bool servers_left_out(const struct servers *s, uint16_t shard);
 uint16_t servers_next(const struct servers *s, unsigned shard);
 
 void servers_tend(struct servers *s, int64_t now_us); /* handles timeouts and unmapped servers */
-/* Sends pending requests at the end of a turn. `replies` is true if this turn also sends replies to
- * clients. */
-void servers_flush(struct servers *s, bool replies);
 void servers_close(struct servers *s);
 bool servers_drained(const struct servers *s);
 

@@ -43,6 +43,12 @@ struct traffic {
     struct link dirty;                 /* backends that have something to send */
     struct slot_heat heat;             /* traffic per slot */
     const struct topology *const *map; /* borrowed; the thread's current map */
+    struct wave {                      /* the latest one (waves.h) */
+        uint64_t number;
+        unsigned awaited;  /* backends that have this number */
+        int64_t active_us; /* when it was sent, or last got an answer */
+        bool has_gathered; /* small batches have waited for a turn */
+    } wave;
     /* The server has halted `b`, and run none of the requests that were in its queue. They are linked by
      * `behind`, keep REQUEST_SENT, and their bytes can be read back during the call. */
     void (*halted)(struct backend *b, struct request *skipped);

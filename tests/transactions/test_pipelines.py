@@ -1,6 +1,7 @@
 """Requests over several slots of one shard share a connection with all others. Their order holds when the slots part or the primary
 changes, and a request that meets an old lock delays no other client."""
 import itertools
+import os
 
 import pytest
 
@@ -74,6 +75,28 @@ def test_a_pipeline_reaches_the_server_in_few_reads(sandbox):
     assert (c.run("LLEN", y), transactions_across(deployment), detours(deployment)) == (1000, 0, 0)
 
 
+def test_mget_is_one_request_for_each_shard_and_a_stalled_shard_delays_no_other(sandbox):
+    deployment = start_shards(sandbox, 3, proxy_options=ONE_THREAD)
+    c, stalled = deployment.proxy.connect(), deployment.proxy.connect()
+    keys = [b"key%d" % i for i in range(300)]
+    assert run(c, [("SET", key, key) for key in keys]) == [b"OK"] * len(keys)
+    for length in (20, 255):
+        assert c.run("MGET", "none", *keys[:length]) == [None, *keys[:length]]
+    assert [server.info("commandstats")["cmdstat_mget"]["calls"] for server in deployment.servers] == [2, 2, 2]
+    with deployment.primary("shard2").paused():
+        stalled.send("MGET", *keys)
+        assert [c.run("INCR", X) for _ in range(3)] == [1, 2, 3]
+    assert stalled.read() == keys
+
+    # Large values are passed on in place. The replies are more than the socket takes.
+    values = [os.urandom(size) for size in (20000, 65536, 300000)]
+    for key, value in zip(keys, values):
+        send(stalled, [("CLIENT", "REPLY", "SKIP"), ("SET", key, value)])
+    send(stalled, [("GET", key) for key in keys[:3]] * 20)
+    assert c.run("INCR", X) == 4
+    assert [stalled.read() for _ in range(60)] == values * 20
+
+
 def test_a_pipelined_script_is_fetched_from_another_shard(sandbox):
     deployment = start_shards(sandbox, 2)
     x, y = "{%s}n" % X, "{%s}n" % Y
@@ -140,7 +163,8 @@ def test_a_frozen_slot_delays_only_its_clients_and_their_order_holds(sandbox, wh
     add_ballast(deployment)
     c, other = deployment.proxy.connect(), deployment.proxy.connect()
     moves, stays = moving_key("n"), "{%s}n" % Y
-    commands = [("INCR", moves), ("MULTI",), ("INCR", stays), ("INCR", moves), ("EXEC",), ("INCR", stays)] * 100
+    commands = [("INCR", moves), ("MULTI",), ("INCR", stays), ("INCR", moves), ("EXEC",),
+                ("MGET", stays, moves, stays), ("INCR", stays)] * 100
 
     def send_in_freeze():
         send(c, commands)
@@ -150,7 +174,8 @@ def test_a_frozen_slot_delays_only_its_clients_and_their_order_holds(sandbox, wh
     with late(deployment, which, "shard0", "shard1", send_in_freeze):
         pass
     assert [c.read() for _ in commands] == [reply for n in range(1, 200, 2)
-                                            for reply in (n, b"OK", b"QUEUED", b"QUEUED", [n, n + 1], n + 1)]
+                                            for reply in (n, b"OK", b"QUEUED", b"QUEUED", [n, n + 1],
+                                                          [b"%d" % n, b"%d" % (n + 1), b"%d" % n], n + 1)]
 
 
 def start_with_replica(sandbox, *proxy_options):

@@ -1,21 +1,18 @@
 /* A part is a request without a client whose `done` puts its reply into the gather; the last one merges. When
  * the client goes meanwhile, the whole stays until its parts are in. */
-#include "proxy/commands/fanout/gather.h"
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/clients/private.h"
-#include "proxy/clients/routing/fresh_reads.h"
-#include "proxy/clients/routing/reads.h"
 #include "proxy/clients/routing/redirect.h"
 #include "proxy/clients/routing/scripts.h"
 #include "proxy/commands/fanout/copy_request.h"
+#include "proxy/commands/fanout/gather_int.h"
 #include "proxy/servers/tracking/tracking_conns.h"
-#include <stdlib.h>
 
-static struct gather *gather_for(struct clients *clients, struct request *whole, unsigned part_count) {
+struct gather *gather_for(struct clients *clients, struct request *whole, unsigned part_count) {
     struct gather *g = mem_zalloc(sizeof(*g) + part_count * sizeof(*g->parts));
     g->clients = clients;
     g->left = g->part_count = part_count;
@@ -23,8 +20,8 @@ static struct gather *gather_for(struct clients *clients, struct request *whole,
     return g;
 }
 
-static struct gather *gather_new(struct client *c, const struct command_spec *spec, unsigned part_count,
-                                 size_t cost) {
+struct gather *gather_new(struct client *c, const struct command_spec *spec, unsigned part_count,
+                          size_t cost) {
     struct request *whole = client_request(c, spec);
     whole->flags |= REQUEST_PARTS;
     client_queue(c, whole, cost);
@@ -87,7 +84,7 @@ static void part_writes(struct request *r, uint64_t bit) {
 static const struct request_ops part_ops = {redirect_refused, redirect_lost, part_writes,
                                             redirect_probe_done};
 
-static struct request *part_new(struct gather *g, unsigned index, uint32_t place) {
+struct request *gather_part(struct gather *g, unsigned index, uint32_t place) {
     struct request *r = request_new(g->clients->thread, g->whole->spec, part_done, g);
     r->ops = &part_ops;
     if (unlikely(r->spec->acl & (ACL_SCRIPTING | ACL_TIMESERIES)) && place != REQUEST_NO_PLACE)
@@ -119,6 +116,16 @@ static void part_hold(const struct client *c, struct request *part, const struct
     backend_append_words(&text, words, count);
     redirect_hold(c, part, buf_slice(&text));
     buf_deinit(&text);
+}
+
+void gather_send_part(const struct client *c, struct request *part, struct backend *b,
+                      const struct upstream *u, const struct slice *words, int count) {
+    if (b)
+        backend_send_words(b, part, words, count);
+    else if (u && redirect_may_wait(c->servers, part->place))
+        part_hold(c, part, words, count);
+    else
+        part_refuse(c->thread, part, u);
 }
 
 static bool kills(const struct command_spec *spec) {
@@ -157,76 +164,7 @@ void gather_copies(struct client *c, const struct command_spec *spec, const stru
         cost += words[i].len;
     struct gather *g = gather_new(c, spec, 1, cost);
     g->finished = copies_done;
-    copy_request_run(c, part_new(g, 0, place), words, count);
-}
-
-/* --- by group --- */
-
-static int compare(const void *a, const void *b) {
-    uint64_t left = *(const uint64_t *)a, right = *(const uint64_t *)b;
-    return (left > right) - (left < right);
-}
-
-/* Whether the key at `at` begins a part. Each pinned key has its own, because a part cannot be split again if
- * the pin is removed meanwhile. */
-static bool begins_part(const struct router *router, const uint64_t *order, const uint32_t *places,
-                        unsigned at) {
-    return at == 0 || order[at] >> 32 != order[at - 1] >> 32 ||
-           router_may_part(router, places[(uint32_t)order[at]]);
-}
-
-void gather_split(struct client *c, const struct command_spec *spec, const struct slice *argv, int argc,
-                  const uint32_t *places, struct split_keys keys, size_t cost) {
-    struct thread *t = c->thread;
-    const struct router *router = &c->servers->router;
-    unsigned key_count = keys.count, step = keys.step, part_count = 0;
-    uint64_t *order =
-        mem_alloc(key_count * sizeof(*order)); /* group and index: parts side by side, keys in order */
-    for (unsigned i = 0; i < key_count; i++)
-        order[i] = (uint64_t)router_group(router, places[i]) << 32 | i;
-    qsort(order, key_count, sizeof(*order), compare);
-    for (unsigned i = 0; i < key_count; i++)
-        part_count += begins_part(router, order, places, i);
-
-    struct gather *g = gather_new(c, spec, part_count, cost);
-    if (fresh_reads_apply(c)) fresh_reads_split(g->whole);
-    g->positions = mem_alloc(key_count * sizeof(*g->positions));
-    struct slice *words = mem_alloc((size_t)argc * sizeof(*words));
-    memcpy(words, argv, keys.first * sizeof(*words));
-    for (unsigned at = 0, part = 0; at < key_count; part++) {
-        uint32_t place = places[(uint32_t)order[at]];
-        int count = (int)keys.first;
-        g->parts[part].first = at;
-        for (; at < key_count && (at == g->parts[part].first || !begins_part(router, order, places, at));
-             at++) {
-            unsigned key = (uint32_t)order[at];
-            g->positions[at] = key;
-            for (unsigned i = 0; i < step; i++)
-                words[count++] = argv[keys.first + key * step + i];
-        }
-        g->parts[part].count = at - g->parts[part].first;
-        char digits[NUM_INT64_CHARS_MAX];
-        if (keys.counted) words[1] = (struct slice){digits, num_format_uint64(digits, g->parts[part].count)};
-        for (unsigned i = keys.first + key_count * step; i < (unsigned)argc; i++)
-            words[count++] = argv[i];
-        if (unlikely(router->copies > 1) && copy_request_is_needed(c, spec, place)) {
-            copy_request_run(c, part_new(g, part, place), words, count);
-            continue;
-        }
-        struct request *r = part_new(g, part, place);
-        struct upstream *u;
-        struct backend *b =
-            fresh_reads_apply(c) ? fresh_reads_route(g->whole, r, &u) : reads_backend(c, spec, place, &u);
-        if (b)
-            backend_send_words(b, r, words, count);
-        else if (u && redirect_may_wait(c->servers, place))
-            part_hold(c, r, words, count);
-        else
-            part_refuse(t, r, u);
-    }
-    mem_free(words);
-    mem_free(order);
-    t->stats.split++;
+    copy_request_run(c, gather_part(g, 0, place), words, count);
 }
 
 /* --- to all --- */
@@ -251,10 +189,10 @@ static void ask_all(struct client *c, const struct command_spec *spec, struct re
     g->owner = owner;
     /* After a halt, nothing else would keep the later requests of a closed client behind it. */
     if (spec->flags & COMMAND_WRITE) g->whole->flags |= REQUEST_RUNS_ALONE;
-    if (count == 0) part_refuse(t, part_new(g, 0, REQUEST_NO_PLACE), NULL);
+    if (count == 0) part_refuse(t, gather_part(g, 0, REQUEST_NO_PLACE), NULL);
     TOPOLOGY_FOR(shard, s->map) {
         if (!all && servers_left_out(s, shard)) continue;
-        struct request *r = part_new(g, part++, REQUEST_NO_PLACE);
+        struct request *r = gather_part(g, part++, REQUEST_NO_PLACE);
         struct backend *b = part_backend(c, r, servers_upstream(s, shard));
         if (b) backend_send(b, r, text.ptr, text.len);
     }
@@ -359,7 +297,7 @@ static void send_next_apart(struct request *r);
 static void send_in_round(struct gather *g, unsigned index, struct upstream *u, struct backend *b,
                           const struct gather_round *round) {
     struct slice text = index < g->part_count ? round->text : round->check;
-    struct request *r = part_new(g, index, REQUEST_NO_PLACE);
+    struct request *r = gather_part(g, index, REQUEST_NO_PLACE);
     if (round->tells_share) r->flags |= REQUEST_NEEDS_SHARE;
     if (round->budget && index < g->part_count) r->piece = take_first_piece;
     if (round->budget || round->is_long || round->to_every_server)
@@ -462,7 +400,7 @@ void gather_first_shard(struct request *whole, struct slice text, bool (*finishe
                         void *owner) {
     struct client *c = whole->client;
     struct gather *g = gather_for(c->clients, whole, 1);
-    struct request *r = part_new(g, 0, REQUEST_NO_PLACE);
+    struct request *r = gather_part(g, 0, REQUEST_NO_PLACE);
     struct upstream *u = NULL;
     g->finished = finished;
     g->owner = owner;
@@ -498,7 +436,7 @@ static bool waited(struct gather *g) {
  * refused command marks nothing.) */
 static void ask_alone(struct gather *g, struct client *c, unsigned part, uint16_t shard, struct slice text) {
     struct upstream *u = servers_upstream(c->servers, shard);
-    struct request *r = part_new(g, part, REQUEST_NO_PLACE);
+    struct request *r = gather_part(g, part, REQUEST_NO_PLACE);
     struct backend *b = private_open(c, u);
     if (b == NULL) {
         part_refuse(c->thread, r, u);
@@ -534,7 +472,7 @@ void gather_one_more(struct request *whole, uint16_t shard, const struct slice *
     g->parts[0].first = shard;
     g->finished = finished;
     g->owner = owner;
-    struct request *r = part_new(g, 0, REQUEST_NO_PLACE);
+    struct request *r = gather_part(g, 0, REQUEST_NO_PLACE);
     struct backend *b = part_backend(c, r, servers_upstream(c->servers, shard));
     if (b) backend_send_words(b, r, words, count);
 }
@@ -545,16 +483,11 @@ void gather_place_more(struct request *whole, uint32_t place, const struct slice
     struct gather *g = gather_for(c->clients, whole, 1);
     g->finished = finished;
     g->owner = owner;
-    struct request *r = part_new(g, 0, place);
+    struct request *r = gather_part(g, 0, place);
     struct upstream *u = servers_owner(c->servers, place);
     struct backend *b =
         u ? backend_for_client(u, c->db, c->out.writer.proto, c->conns_id, client_credentials(c)) : NULL;
-    if (b)
-        backend_send_words(b, r, words, count);
-    else if (u && redirect_may_wait(c->servers, place))
-        part_hold(c, r, words, count);
-    else
-        part_refuse(c->thread, r, u);
+    gather_send_part(c, r, b, u, words, count);
 }
 
 void gather_one_shard(struct client *c, const struct command_spec *spec, uint16_t shard,

@@ -3,7 +3,7 @@
  *      MGET a b c d ─► slot 1: MGET a c ─┐
  *                   └► slot 7: MGET b d ─┴─► merge: [a, b, c, d]
  *
- * What the parts are is told by the command's declaration: split by group (router.h), or the same bytes for
+ * What the parts are is told by the command's declaration: split by its keys (split.c), or the same bytes for
  * every shard; how replies become one, by its routing kind. */
 #ifndef TORC_PROXY_GATHER_H
 #define TORC_PROXY_GATHER_H

@@ -42,7 +42,8 @@ static void write_error(const struct merge *m, const struct buf *error, unsigned
 }
 
 static void write_header(struct buf *out, char type, uint64_t count) {
-    buf_printf(out, "%c%llu\r\n", type, (unsigned long long)count);
+    buf_append_char(out, type);
+    buf_printf(out, "%llu\r\n", (unsigned long long)count);
 }
 
 /* Reads a part's first token; the rest follows at *at. */
@@ -113,12 +114,14 @@ static void merge_positions(const struct merge *m, struct buf *out) {
     const struct merge_part *last = &m->parts[m->part_count - 1];
     size_t total = last->first + last->count;
     struct slice *elements = mem_zalloc(total * sizeof(*elements));
+    size_t bytes = 0;
     bool ok = true;
     for (unsigned i = 0; ok && i < m->part_count; i++) {
         const struct merge_part *part = &m->parts[i];
         const char *at, *end;
         struct resp_token head;
         ok = open_part(part, &at, &end, &head) && head.type == '*' && head.count == part->count;
+        bytes += part->reply.len;
         for (unsigned k = 0; ok && k < part->count; k++) {
             const char *start = at;
             ok = resp_value_skip(&at, end);
@@ -126,6 +129,7 @@ static void merge_positions(const struct merge *m, struct buf *out) {
         }
     }
     if (ok) {
+        buf_reserve(out, bytes);
         write_header(out, '*', total);
         for (size_t i = 0; i < total; i++)
             buf_append_slice(out, elements[i]);
