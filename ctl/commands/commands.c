@@ -3,7 +3,7 @@
 
 const struct ctl_command ctl_commands[] = {
     {"up", ctl_up, 0, -1, CTL_OPENS_FILE | CTL_HAS_DRY_RUN,
-     "up\tstart this machine's part of the deployment file; without one, a shard for each core\n"
+     "up\tstart this machine's part of the deployment file; without one, a shard per two cores\n"
      "  [--foreground | --detach]\trun the processes as children, even under systemd; or in the background\n"
      "  [--timeout seconds]\tfail unless clients are served within this time\n"
      "  [--new]\tcreate it although it has existed, after all its data was lost\n"

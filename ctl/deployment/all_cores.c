@@ -17,10 +17,20 @@
 #define PROXY_THREADS_MAX  64
 #define PORT_STEP          100
 
+static unsigned fitting_count(struct io *io, uint64_t wanted, unsigned max) {
+    uint64_t fitting = limits_memory_bytes(io) / SHARD_BYTES_MIN;
+    if (wanted > fitting) wanted = fitting;
+    return wanted < 1 ? 1 : wanted > max ? max : (unsigned)wanted;
+}
+
+/* The proxy needs about as much CPU as the servers, so each gets half of the cores. More shards or threads
+ * would only cut the batches between them smaller (tests/bench/address). */
 unsigned all_cores_shards(struct io *io) {
-    uint64_t shards = limits_cores(io), fitting = limits_memory_bytes(io) / SHARD_BYTES_MIN;
-    if (shards > fitting) shards = fitting;
-    return shards < 1 ? 1 : shards > DEPLOYMENT_SHARDS_MAX ? DEPLOYMENT_SHARDS_MAX : (unsigned)shards;
+    return fitting_count(io, limits_cores(io) / 2, DEPLOYMENT_SHARDS_MAX);
+}
+
+static unsigned proxy_threads(struct io *io) {
+    return fitting_count(io, (limits_cores(io) + 1) / 2, PROXY_THREADS_MAX);
 }
 
 /* The servers share the machine, so each one's maxmemory must fit into its part. */
@@ -68,7 +78,7 @@ static void print_new_file(struct io *io, const struct all_cores_options *option
                "  threads: %u\n",
                shards, memory_percent(limits_memory_bytes(io), servers),
                free_ports(7001, servers < DEPLOYMENT_SHARDS_MAX ? servers : DEPLOYMENT_SHARDS_MAX, port),
-               free_ports(26379, 3, port), shards < PROXY_THREADS_MAX ? shards : PROXY_THREADS_MAX);
+               free_ports(26379, 3, port), proxy_threads(io));
 }
 
 /* Replaces the line that begins with `key`, or appends one. The first line is a comment. */

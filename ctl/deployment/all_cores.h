@@ -1,4 +1,4 @@
-/* `torc-ctl up` without a file: it writes one for this machine, with a shard for each core. */
+/* `torc-ctl up` without a file: it writes one for this machine, with a shard per two cores. */
 #ifndef TORC_CTL_DEPLOYMENT_ALL_CORES_H
 #define TORC_CTL_DEPLOYMENT_ALL_CORES_H
 

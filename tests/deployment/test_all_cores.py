@@ -48,11 +48,11 @@ def children_of(pid):
     return {int(child) for child in pathlib.Path("/proc/%d/task/%d/children" % (pid, pid)).read_text().split()}
 
 
-def test_a_shard_for_each_core_and_the_data_survives_other_cores(place, network):
+def test_a_shard_for_two_cores_and_the_data_survives_other_cores(place, network):
     cores = sorted(os.sched_getaffinity(0))[:2]
-    parent = place.up(prefix=["taskset", "-c", ",".join(map(str, cores))])
-    assert "Ready: %d shard" % len(cores) in parent.log_path.read_text()
-    memory = [redis.Redis(port=7001 + i).info("memory") for i in range(len(cores))]
+    parent = place.up("--shards", "2", prefix=["taskset", "-c", ",".join(map(str, cores))])
+    assert "suit 1 shard" in parent.log() and "threads: 1\n" in (place.folder / "deployment.yaml").read_text()
+    memory = [redis.Redis(port=7001 + i).info("memory") for i in range(2)]
     limit = memory[0]["container_memory_limit"] or memory[0]["total_system_memory"]
     assert sum(server["maxmemory"] for server in memory) == pytest.approx(0.75 * limit, rel=0.01)
     redis.Redis().mset(KEYS)
@@ -69,7 +69,7 @@ def test_a_shard_for_each_core_and_the_data_survives_other_cores(place, network)
 
     (place.cwd / "password").write_text("secret\n")
     parent = place.up("--password-file", "password", prefix=["taskset", "-c", str(cores[0])])
-    assert len(cores) == 1 or "suit 1 shard" in parent.log_path.read_text()
+    assert "Ready: 2 shards" in parent.log()
     assert redis.Redis(password="secret").mget(list(KEYS)) == list(KEYS.values())
     assert subprocess.check_output([*client, "-a", "secret", "--no-auth-warning", "get", "key:1"]) == b"1\n"
     place.ctl("down")
