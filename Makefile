@@ -451,7 +451,7 @@ bench-programs: $(BENCH_PROGRAMS)
 # --- measuring -----------------------------------------------------------------------------------------------------
 
 .PHONY: bench
-bench: ## every performance target beside Redis 8.8 and Valkey 9.1, in 10 min; writes tests/bench/results and the manual's figures (with ARGS: tests/bench/run instead)
+bench: ## every performance target beside Redis 8.8 and Valkey 9.1, in 15 min; writes tests/bench/results and the manual's figures (with ARGS: tests/bench/run instead)
 	@deps/install build test
 	@-deps/peers redis8 valkey
 	@$(SUBMAKE) -s -j2 BUILD=release programs bench-programs
