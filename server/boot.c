@@ -8,6 +8,7 @@
 #include "common/conf/conf_posix.h"
 #include "common/io/sim.h"
 #include "server/exec/options.h"
+#include "server/exec/slices.h"
 #include "server/fresh/position.h"
 #include "server/keyspace/lifecycle.h"
 #include "server/lending/lending.h"
@@ -679,6 +680,7 @@ void server_stop(struct server *s) {
 void server_destroy(struct server **server) {
     struct server *s = *server;
     mem_account_enter(&s->account);
+    if (s->started) slices_stop(s->exec);
     ahead_deinit(&s->ahead);
     compression_deinit(&s->compression);
     audit_deinit(&s->transactions.audit);

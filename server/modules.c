@@ -1,6 +1,8 @@
 /* The list of the server's modules (server/module/module.h), and the loops that call them. */
+#include "common/base/num.h"
 #include "server/commands/families.h"
 #include "server/exec/options.h"
+#include "server/exec/slices.h"
 #include "server/guard/safety.h"
 #include "server/keyspace/options.h"
 #include "server/keyspace/state/data_pins.h"
@@ -60,6 +62,29 @@ static void index_labels(void *self, struct loop *loop) {
 static const struct module labels_module = {.next_due_us = labels_due_us,
                                             .step[STAGE_BACKGROUND] = index_labels};
 
+static int64_t slices_due_us(void *self, const struct loop *loop) {
+    return slices_next_due_us(((const struct server *)self)->exec);
+}
+
+/* Long commands get as much time as the other requests. While those are few, each waits for a short slice. */
+static void run_long_commands(void *self, struct loop *loop) {
+    enum { SLICE_US_MIN = 200, SLICE_US_MAX = 700 };
+    if (likely(slices_due_us(self, loop) == MODULE_IDLE)) return;
+    int64_t begun_us = loop_clock_us(loop);
+    slices_step(((struct server *)self)->exec, num_clamp(loop->requests_took_us, SLICE_US_MIN, SLICE_US_MAX));
+    if (loop->measured) loop_note_slice(loop, "slices", begun_us);
+}
+
+/* Only freeing a long command's memory requires finishing it. */
+static void stop_long_commands(void *self) {
+    struct server *s = self;
+    if (!s->leave_memory) slices_stop(s->exec);
+}
+
+static const struct module slices_module = {.stop_begins = stop_long_commands,
+                                            .next_due_us = slices_due_us,
+                                            .step[STAGE_BACKGROUND] = run_long_commands};
+
 /* --- the list --- */
 
 /* Called twice, because dispatch and the view exist only once the server has started. */
@@ -81,6 +106,7 @@ static void list_modules(struct server *s) {
         {&search_cursors_module, &s->search.runner},
         {&exec_options_module, &s->exec_conf},
         {&exec_module, s->exec},
+        {&slices_module, s},
         {&receipts_module, s->receipts},
         {&settlement_module, &s->settlement},
         {&loop_module, &s->loop},
@@ -138,6 +164,8 @@ static void bind_commands(struct server *s) {
         if (m->module->bind) m->module->bind(m->self, s->exec);
     }
     exec_check_bound(s->exec);
+    slices_start(s->exec, s->loop.measured);
+    if (getenv("TORC_TEST_SLICE_ALL")) slices_set_mode(s->exec, SLICES_ALL);
 }
 
 /* Files hold the kinds in this order. The pins come before the locks, whose slots depend on them. */

@@ -4,6 +4,7 @@
 #include "server/commands/support/journal.h"
 #include "server/keyspace/access.h"
 #include "server/keyspace/request/keys.h"
+#include "server/keyspace/request/sliced.h"
 #include "server/keyspace/request/trial.h"
 #include "server/keyspace/state/registry.h"
 #include "server/value/value.h"
@@ -163,13 +164,19 @@ static void cmd_copy(struct call *call) {
         resp_int(call->reply, 0);
         return;
     }
+    struct entry *copy = NULL;
+    if (pace_is_on() && (replace || !key_read_name(call, to_db, call->argv[2], KEY_NO_TOUCH | KEY_NO_STATS)))
+        copy = value_copy(from, call->argv[2], entry_deadline(from));
+    if (!sliced_commit(copy)) return;
+
     struct key_ref to;
     key_open_name(call, to_db, call->argv[2], &to); /* which leaves the other entry where it is */
     if (key_entry(&to) && !replace) {
+        if (copy) key_free_detached(call->keyspace, copy);
         resp_int(call->reply, 0);
         return;
     }
-    struct entry *copy = value_copy(from, call->argv[2], entry_deadline(from));
+    if (copy == NULL) copy = value_copy(from, call->argv[2], entry_deadline(from));
     call->keyspace->wrote_beyond_redis |= type_of(copy)->redis_refuses_copy;
     access_init_entry(call->keyspace, copy);
     struct replaced old = store_anew(call, &to, copy);

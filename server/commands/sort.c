@@ -19,12 +19,12 @@
 #include "common/commands/across.h"
 #include "common/slots/slots.h"
 #include "server/commands/support/journal.h"
+#include "server/keyspace/request/sliced.h"
 #include "server/keyspace/request/unit.h"
 #include "server/types/hash/hash_deadlines.h"
 #include "server/types/list/commands/list_common.h"
 #include "server/types/string/string.h"
 #include "server/value/value_commands.h"
-#include <stdlib.h>
 
 struct request {
     bool may_store;
@@ -168,6 +168,7 @@ static const char *find_bytes(struct slice in, const char *two) {
  * until the next look-up. */
 static bool look_up(struct sorting *s, struct lookup *l, struct slice pattern, struct slice element,
                     struct slice *out) {
+    pace(1);
     if (pattern.len == 1 && pattern.ptr[0] == '#') {
         *out = element;
         return true;
@@ -185,7 +186,7 @@ static bool look_up(struct sorting *s, struct lookup *l, struct slice pattern, s
     buf_append_slice(&l->name, element);
     buf_append_slice(&l->name, behind);
 
-    const struct entry *e = key_read_name(s->call, s->call->db, buf_slice(&l->name), KEY_TOUCH);
+    const struct entry *e = sliced_read_by_pattern(s->call, buf_slice(&l->name));
     if (e == NULL || entry_type(e) != (field.ptr ? VALUE_HASH : VALUE_STRING)) return false;
     int64_t next = field.ptr ? hash_next_deadline(e) : ENTRY_NO_DEADLINE;
     if (next != ENTRY_NO_DEADLINE && next < s->call->now_ms) s->by_chance = true; /* due fields wait in it */
@@ -206,11 +207,22 @@ static struct piece keep(struct sorting *s, struct slice text) {
     return piece;
 }
 
+/* A yield point. It grows the bytes ahead of `keep`, which cannot yield while it has a pattern's value. */
+static void pace_and_reserve(struct sorting *s) {
+    struct buf *b = &s->bytes;
+    if (!pace_is_on()) return;
+    pace(1);
+    if (b->len <= b->cap - b->cap / 16) return;
+    b->cap *= 2;
+    b->ptr = pace_grow(b->ptr, b->len, b->cap + 1);
+}
+
 static void load_one(void *arg, struct slice element) {
     struct sorting *s = arg;
+    pace_and_reserve(s);
     if (s->count == s->cap) {
         s->cap = s->cap ? s->cap * 2 : 64;
-        s->items = mem_realloc(s->items, s->cap * sizeof(*s->items));
+        s->items = pace_grow(s->items, s->count * sizeof(*s->items), s->cap * sizeof(*s->items));
     }
     s->items[s->count] = (struct item){.element = keep(s, element), .arrival = (uint32_t)s->count};
     s->count++;
@@ -248,6 +260,7 @@ static bool weigh(struct sorting *s, struct slice by) {
     struct lookup l = {0};
     bool right = true;
     for (size_t i = 0; i < s->count; i++) {
+        pace_and_reserve(s);
         struct item *item = &s->items[i];
         struct slice weight = text_of(s, item->element);
         if (by.ptr && !look_up(s, &l, by, weight, &weight)) {
@@ -275,6 +288,7 @@ static void note_leads(struct sorting *s) {
         while (same < shared && same < weight.len && weight.ptr[same] == first.ptr[same])
             same++;
         shared = same;
+        pace(1);
     }
     for (size_t i = 0; i < s->count; i++) {
         struct slice weight = text_of(s, s->items[i].weight);
@@ -282,6 +296,7 @@ static void note_leads(struct sorting *s) {
         for (size_t at = shared; at < shared + sizeof(lead); at++)
             lead = lead << 8 | (at < weight.len ? (unsigned char)weight.ptr[at] : 0);
         s->items[i].lead = lead;
+        pace(1);
     }
 }
 
@@ -309,6 +324,7 @@ static void answer(struct sorting *s, const struct item *items, size_t count) {
     resp_array(call->reply, s->r->gets ? count * (size_t)s->r->gets : count);
     for (size_t i = 0; i < count; i++) {
         struct slice element = text_of(s, items[i].element), value;
+        pace_bytes(element.len);
         if (s->r->gets == 0) resp_bulk_slice(call->reply, element);
         for (int g = 0, arg = 2; g < s->r->gets; g++) {
             if (look_up(s, &l, next_get(call, &arg), element, &value))
@@ -340,11 +356,11 @@ static void store(struct sorting *s, const struct item *items, size_t count) {
     struct call *call = s->call;
     struct lookup l = {0};
     struct list_rules rules = list_rules_of(call);
-    struct slice name = call->argv[s->r->store];
-    struct entry *list = list_create(name);
+    struct entry *list = list_create(call->argv[s->r->store]);
     size_t stored = s->r->gets ? count * (size_t)s->r->gets : count;
     for (size_t i = 0; i < count; i++) {
         struct slice element = text_of(s, items[i].element), value;
+        pace_bytes(element.len);
         if (s->r->gets == 0) list = list_push(list, &element, 1, false, &rules);
         for (int g = 0, arg = 2; g < s->r->gets; g++) {
             if (!look_up(s, &l, next_get(call, &arg), element, &value)) value = SLICE("");
@@ -353,11 +369,12 @@ static void store(struct sorting *s, const struct item *items, size_t count) {
     }
     buf_deinit(&l.name);
 
+    if (!sliced_commit(list)) return;
     if (stored == 0) value_free(list);
     if (stored == 0) list = NULL;
     bool has_foreign_keys =
         call->keyspace->borrowed && command_next_pattern(call->spec, call->argv, call->argc, 0);
-    if (s->by_chance || has_foreign_keys) journal_list(call, name, list);
+    if (s->by_chance || has_foreign_keys) journal_list(call, call->argv[s->r->store], list);
     key_store_result(call, s->r->store, list, NOTIFY_LIST, "sortstore", stored);
     resp_int(call->reply, (int64_t)stored);
 }
@@ -377,7 +394,7 @@ static void run(struct sorting *s, const struct entry *e) {
             return;
         }
         if (r->alphabetic) note_leads(s);
-        qsort_r(s->items, s->count, sizeof(*s->items), compare, s);
+        pace_sort(s->items, s->count, sizeof(*s->items), compare, s);
     }
     const struct item *items = count ? s->items + start : NULL;
     if (r->store)

@@ -9,6 +9,7 @@
 #include "server/compression/sweep.h"
 #include "server/keyspace/background/shadow.h"
 #include "server/value/compressed.h"
+#include "server/value/in_use.h"
 
 /* Returns the entry in its new form, or NULL if it stays as it is. */
 static struct entry *reform(struct entry *e, const struct sweep_rules *rules) {
@@ -35,7 +36,7 @@ static struct entry *reform(struct entry *e, const struct sweep_rules *rules) {
 
 bool sweep_entry(struct table_pos pos, const struct sweep_rules *rules) {
     struct entry *e = table_item(pos);
-    if (!value_may_compress(e) || (e = reform(e, rules)) == NULL) return false;
+    if (!value_may_compress(e) || entry_is_in_use(e) || (e = reform(e, rules)) == NULL) return false;
     table_replace(pos, e);
     return true;
 }

@@ -9,6 +9,7 @@
 #include "server/ds/bits.h"
 #include "common/base/panic.h"
 #include "common/kernels/kernels.h"
+#include "server/ds/pace.h"
 
 #define COMBINE_BLOCK 8192 /* stays in the first-level cache while all sources pass over it */
 
@@ -138,6 +139,7 @@ void bits_combine(enum bits_op op, void *dst, size_t len, const struct slice *so
         struct slice result = combine_block(op, block, sources, count);
         if (result.ptr != block.out) memcpy(block.out, result.ptr, result.len);
         memset(block.out + result.len, 0, block.len - result.len);
+        pace_bytes(block.len * count);
     }
 }
 

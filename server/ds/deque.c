@@ -17,6 +17,7 @@
 #include "common/base/panic.h"
 #include "common/base/slab.h"
 #include "server/ds/budget.h"
+#include "server/ds/pace.h"
 
 /* A list with so many packs inside is likely to fill another one: that gets all its room at once. */
 #define LONG_PACKS 4
@@ -440,8 +441,10 @@ void deque_init_copy(struct deque *copy, const struct deque *d) {
     struct spot s;
     if (d->front) copy->front = marked(copy, pack_copy(d->front));
     if (d->back) copy->back = marked(copy, pack_copy(d->back));
-    for (bool there = seek(readable(d), front_count(d), &s); there && s.part == MIDDLE; there = next(&s))
+    for (bool there = seek(readable(d), front_count(d), &s); there && s.part == MIDDLE; there = next(&s)) {
         pack_tree_push(&copy->middle, marked(copy, pack_copy(s.pack)), false);
+        pace_bytes(s.pack->room);
+    }
 }
 
 void deque_each_pack(const struct deque *d, void (*visit)(void *, const struct pack *), void *arg) {

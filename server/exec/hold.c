@@ -165,7 +165,8 @@ void hold_session(struct exec *x, enum hook_rank rank, struct call *call) {
     struct hook_entry *entry = &x->hooks.by_rank[rank];
     must(rank == HOOK_CLIENT_PAUSE || hook_set_has(x->hooks.holds, rank));
     if (entry->held_since_ms == 0) entry->held_since_ms = call->now_ms;
-    int64_t halt_ms = is_worth_halting(x, rank, call) ? entry->held_since_ms + HALT_AFTER_MS : INT64_MAX;
+    int64_t halt_ms = rank == HOOK_SLICED_KEYS ? call->now_ms : entry->held_since_ms + HALT_AFTER_MS;
+    if (!is_worth_halting(x, rank, call)) halt_ms = INT64_MAX;
     if (call->now_ms >= halt_ms && exec_halt(call)) return;
     struct wait how = {WAIT_FOR_HOLD, .queue = &entry->held, .timed_out = wait_resume};
     wait_set_deadline(wait_begin(x->keyspace, call->session, how), halt_ms, 0);

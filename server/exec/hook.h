@@ -72,10 +72,12 @@ enum hook_rank {
     HOOK_AOF_BACKPRESSURE,
     HOOK_MISSING_SCRIPTS,
     HOOK_SEARCH_PURGE,
+    HOOK_SLICED_KEYS,
     HOOK_HOLDS_END,
 
     /* Commands that run elsewhere, or in another way. */
     HOOK_COORDINATOR = HOOK_HOLDS_END,
+    HOOK_SLICES,
     HOOK_RECEIPTS,
     HOOK_IMPORT_SOURCE,
 

@@ -22,7 +22,7 @@ static size_t mean_entry_bytes(struct database *db) {
 
 size_t database_empty(struct database *db) {
     size_t count = database_count(db), entry_bytes = mean_entry_bytes(db);
-    feed_close_all(db->keyspace);
+    feed_before_replace(db, NULL);
     bool kept = db->keyspace->walk && walk_keeps_tables(db->keyspace->walk, db, entry_bytes);
     big_keys_flushed(db->keyspace->big_keys, db->index);
     for (uint32_t i = 0; i < db->table_count; i++) {
@@ -44,7 +44,7 @@ size_t database_empty(struct database *db) {
 size_t database_empty_slots(struct database *db, const struct slot_set *slots) {
     struct keyspace *ks = db->keyspace;
     size_t count = database_count(db), entry_bytes = mean_entry_bytes(db);
-    feed_close_all(ks);
+    feed_before_replace(db, slots);
     SLOT_SET_FOR(slot, slots) {
         struct keytable old = db->tables[slot];
         if (old.table.count == 0) continue;
@@ -62,7 +62,8 @@ size_t database_empty_slots(struct database *db, const struct slot_set *slots) {
 void database_swap(struct database *a, struct database *b) {
     struct keytable *tables = a->tables;
     struct slot_index *slots = a->slots;
-    feed_close_all(a->keyspace);
+    feed_before_replace(a, NULL);
+    feed_before_replace(b, NULL);
     big_keys_swapped(a->keyspace->big_keys, a->index, b->index);
     evictable_forget(a);
     evictable_forget(b);

@@ -84,6 +84,13 @@ void feed_close_all(struct keyspace *ks) {
     map_shrink(&ks->feed.open);
 }
 
+void feed_before_replace(const struct database *db, const struct slot_set *slots) {
+    feed_close_all(db->keyspace);
+    LISTENERS(l, db->keyspace) {
+        if (l->before_replace && database_is_served(db)) l->before_replace(l->owner, db, slots);
+    }
+}
+
 void feed_replaced(const struct database *db, const struct slot_set *slots) {
     if (!feed_is_on(db->keyspace) || !database_is_served(db)) return;
     must(db->keyspace->feed.open.count == 0);

@@ -30,6 +30,8 @@ struct feed_listener {
     /* These slots of the database (NULL: all of it) hold other keys now, or none. No key is told by itself.
      */
     void (*replaced)(void *owner, const struct database *db, const struct slot_set *slots);
+    /* Optional: the same, while the old keys are still there. */
+    void (*before_replace)(void *owner, const struct database *db, const struct slot_set *slots);
     /* In all databases, these slots were hidden or shown; database_hides says which. */
     void (*slots_changed)(void *owner, const struct slot_set *slots);
     /* Only for a listener that lives as long as the keyspace: removes and frees it. */
@@ -53,7 +55,8 @@ void feed_close(const struct database *db, struct slice key);
 void feed_close_all(struct keyspace *ks);
 /* For a command that has opened the key, made this change, and makes no other without opening it again. */
 void feed_close_with_delta(const struct database *db, struct slice key, const struct json_delta *delta);
-/* Call feed_close_all before the keys are replaced, and this afterwards. */
+/* These two enclose the replacement of keys. */
+void feed_before_replace(const struct database *db, const struct slot_set *slots);
 void feed_replaced(const struct database *db, const struct slot_set *slots);
 void feed_slots_changed(struct keyspace *ks, const struct slot_set *slots);
 

@@ -17,6 +17,7 @@
 #include "common/metrics/rate.h"
 #include "common/net/listeners.h"
 #include "common/resp/resp_parser.h"
+#include "server/exec/slices.h"
 #include "server/keyspace/background/evict.h"
 #include "server/net/net.h"
 
@@ -254,7 +255,8 @@ static inline bool client_waits(const struct client *c) {
 /* Something that it has sent is still to be answered: requests, or a command that takes long by itself (KEYS,
  * SAVE). */
 static inline bool client_is_served(const struct client *c) {
-    return list_linked(&c->input) || session_is_in_progress(&c->session);
+    return list_linked(&c->input) || session_is_in_progress(&c->session) ||
+           slices_hold_session(c->net->exec, &c->session);
 }
 
 /* --- by_id.c --- */

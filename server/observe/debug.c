@@ -8,6 +8,7 @@
 #include "server/compression/compression.h"
 #include "server/ds/listpack.h"
 #include "server/exec/exec.h"
+#include "server/exec/slices.h"
 #include "server/keyspace/access.h"
 #include "server/keyspace/request/keys.h"
 #include "server/observe/digest.h"
@@ -86,6 +87,8 @@ static const char *const help[] = {
     "    Let scripts run commands that deny them.",
     "SET-SKIP-CHECKSUM-VALIDATION <0|1>",
     "    Let RESTORE take payloads whose checksum is wrong.",
+    "SLICES <LONG|NONE|ALL|PAUSE>",
+    "    Choose which inputs run in slices (LONG). PAUSE is like ALL, but stops after the first slice.",
     "SLEEP <seconds>",
     "    Stop the server for that long. Decimals allowed.",
     "STRINGMATCH-LEN <length> <pattern>",
@@ -390,6 +393,18 @@ static void debug_set_active_expire(struct call *call) {
     if (read_switch(call, &call->keyspace->active_expire)) resp_ok(call->reply);
 }
 
+static void debug_slices(struct call *call) {
+    static const char *const names[] = {"long", "none", "all", "pause"};
+    const struct system *sys = call->module;
+    for (enum slices_mode mode = 0; mode <= SLICES_PAUSE; mode++) {
+        if (!slice_is(call->argv[2], names[mode])) continue;
+        slices_set_mode(sys->exec, mode);
+        resp_ok(call->reply);
+        return;
+    }
+    resp_error(call->reply, ERR_SYNTAX);
+}
+
 static void debug_compression_period(struct call *call) {
     struct system *sys = call->module;
     int64_t period_ms;
@@ -577,6 +592,7 @@ static void cmd_debug(struct call *call) {
         {"htstats", 3, 4, debug_htstats},
         {"htstats-key", 3, 4, debug_htstats_key},
         {"protocol", 3, 3, debug_protocol},
+        {"slices", 3, 3, debug_slices},
         {"sleep", 3, 3, debug_sleep},
         {"set-active-expire", 3, 3, debug_set_active_expire},
         {"compression-period", 3, 3, debug_compression_period},

@@ -3,6 +3,7 @@
 #include "common/base/num.h"
 #include "server/keyspace/access.h"
 #include "server/keyspace/request/keys.h"
+#include "server/keyspace/request/sliced.h"
 #include "server/persist/migrate.h"
 #include "server/persist/persist.h"
 #include "server/rdb/rdb_format.h"
@@ -16,11 +17,32 @@
 #define ERR_REFUSED  "ERR DUMP payload version or checksum are wrong"
 #define ERR_DAMAGED  "ERR Bad data format"
 
+static void append_part(void *writer, struct slice part) {
+    resp_raw(writer, part.ptr, part.len);
+}
+
+/* One buffer for the payload would have to grow, and be copied, at once. */
+static void dump_in_parts(struct call *call, const struct persist *p, const struct entry *e) {
+    struct resp_writer parts;
+    char digits[NUM_INT64_CHARS_MAX];
+    resp_writer_init(&parts, call->reply->pool);
+    dump_export_parts(e, p->conf.rdb_version, p->conf.rdb_compression, append_part, &parts);
+    resp_raw(call->reply, "$", 1);
+    resp_raw(call->reply, digits, num_format_uint64(digits, resp_writer_bytes(&parts)));
+    resp_raw(call->reply, "\r\n", 2);
+    resp_writer_splice(call->reply, &parts);
+    resp_raw(call->reply, "\r\n", 2);
+}
+
 static void cmd_dump(struct call *call) {
     const struct persist *p = call->module;
     const struct entry *e = key_read(call, 1, KEY_TOUCH);
     if (e == NULL) {
         resp_null(call->reply);
+        return;
+    }
+    if (pace_is_on() && entry_has_pointer(e)) {
+        dump_in_parts(call, p, e);
         return;
     }
     struct buf payload = {0};
@@ -139,6 +161,7 @@ static void journal_restore(struct call *call, const struct restore *r, const st
         if (r->ttl && !r->absolute) journal_payload(call, r, call->argv[3]);
         return;
     }
+    if (!call->keyspace->unit.journaled) return;
     struct buf payload = {0};
     dump_write_without_deadlines(e, &payload);
     journal_payload(call, r, buf_slice(&payload));
@@ -157,21 +180,38 @@ static void note_restored(const struct call *call, const struct key_ref *ref) {
     if (p->migrate) migrate_note_restored(p->migrate, ref->db, ref->name, crc);
 }
 
+/* Returns false if the error was replied. Without REPLACE, BUSYKEY may yet take precedence over that error.
+ */
+static bool read_ahead(struct call *call, struct restore r, struct entry **e) {
+    struct resp_mark start = resp_mark(call->reply);
+    *e = restore_deadline(call, &r) ? restore_value(call) : NULL;
+    if (*e || r.replace) return *e != NULL;
+    resp_truncate(call->reply, start);
+    return true;
+}
+
 static void cmd_restore(struct call *call) {
     struct restore r;
     struct key_ref ref;
     if (!restore_options(call, &r)) return;
 
+    struct entry *e = NULL;
+    if (pace_is_on() && (r.replace || !key_read(call, 1, KEY_NO_TOUCH | KEY_NO_STATS)) &&
+        !read_ahead(call, r, &e))
+        return;
+    if (!sliced_commit(e)) return;
+
     key_open(call, 1, &ref);
-    if (key_entry(&ref) && !r.replace) {
-        resp_error(call->reply, ERR_BUSY_KEY);
+    bool is_busy = key_entry(&ref) && !r.replace;
+    if (is_busy || !restore_deadline(call, &r)) {
+        if (e) key_free_detached(call->keyspace, e);
+        if (is_busy) resp_error(call->reply, ERR_BUSY_KEY);
         return;
     }
-    if (!restore_deadline(call, &r)) return;
-    struct entry *e = restore_value(call);
+    if (e == NULL) e = restore_value(call);
     if (e == NULL) return;
     if (r.ttl && r.ttl <= call->now_ms && call->keyspace->expire_on_access) {
-        value_free(e);
+        key_free_detached(call->keyspace, e);
         restore_nothing(call, &ref);
         return;
     }

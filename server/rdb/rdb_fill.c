@@ -2,13 +2,14 @@
 #include "server/rdb/rdb_fill.h"
 #include "common/base/panic.h"
 #include "common/kernels/lzf.h"
+#include "server/ds/pace.h"
 
 #define STEP_BYTES ((size_t)4 << 20)
 #define PART_BYTES 4096 /* of compressed input, which gives at most 88 times as much */
 
 static enum rdb_status copy(struct rdb_fill *f, struct rdb_in *in) {
     size_t len = rdb_in_left(in) < f->left ? rdb_in_left(in) : f->left;
-    memcpy(f->bytes + f->filled, in->at, len);
+    pace_copy(f->bytes + f->filled, in->at, len);
     in->at += len;
     f->filled += len;
     f->left -= len;
@@ -29,7 +30,8 @@ static bool unpack_some(struct rdb_fill *f, struct rdb_in *in) {
 }
 
 static enum rdb_status unpack(struct rdb_fill *f, struct rdb_in *in) {
-    for (size_t until = f->filled + STEP_BYTES; f->left && f->filled < until;)
+    for (size_t until = f->filled + (pace_is_on() ? STEP_BYTES / 128 : STEP_BYTES);
+         f->left && f->filled < until;)
         if (!unpack_some(f, in)) return in->status;
     if (f->left) return RDB_AGAIN;
     if (f->filled == f->len) return RDB_DONE;

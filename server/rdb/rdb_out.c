@@ -9,9 +9,11 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "common/kernels/lzf.h"
+#include "server/ds/pace.h"
 #include "server/rdb/rdb_format.h"
 
 #define LENGTH_BYTES_MAX 9
+#define LZF_BLOCK_BYTES  ((size_t)128 << 10)
 #define LZF_HEAD_MAX     (1 + 2 * LENGTH_BYTES_MAX)
 
 void rdb_out_deinit(struct rdb_out *out) {
@@ -128,6 +130,19 @@ void rdb_put_double(struct rdb_out *out, double value) {
 
 /* --- packing --- */
 
+/* LZF has no header, so blocks that are compressed separately form one valid stream. */
+static size_t encode_blocks(struct slice s, char *out, size_t capacity) {
+    size_t packed = 0;
+    for (size_t at = 0, len; at < s.len; at += len) {
+        len = s.len - at < 2 * LZF_BLOCK_BYTES ? s.len - at : LZF_BLOCK_BYTES;
+        size_t more = packed < capacity ? lzf_encode(s.ptr + at, len, out + packed, capacity - packed) : 0;
+        if (more == 0) return 0;
+        packed += more;
+        pace_bytes(len);
+    }
+    return packed;
+}
+
 /* Appends the compressed form of a string, unless it is not the shorter one. */
 static bool append_compressed(struct buf *to, struct slice s) {
     if (s.len > UINT32_MAX) return false;
@@ -135,7 +150,7 @@ static bool append_compressed(struct buf *to, struct slice s) {
     size_t head_max = sizeof(head), start = to->len;
     buf_reserve(to, head_max + s.len);
     char *room = to->ptr + start + head_max;
-    size_t packed = lzf_encode(s.ptr, s.len, room, s.len - 4);
+    size_t packed = encode_blocks(s, room, s.len - 4);
     if (packed == 0) return false;
     unsigned len = 1;
     head[0] = (char)(RDB_LENGTH_ENCODED | RDB_LZF);

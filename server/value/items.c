@@ -8,6 +8,7 @@
 #include "common/base/mem.h"
 #include "common/base/prefetch.h"
 #include "common/base/slab.h"
+#include "server/ds/pace.h"
 #include <stdlib.h>
 
 #define BUCKETS_PER_EFFORT 8 /* walked over in the time of freeing one allocation */
@@ -92,6 +93,7 @@ struct copy {
 static void copy_item(void *arg, void *item) {
     struct copy *c = arg;
     table_insert(c->to, c->kind->hash(c->to->owner, item), c->kind->copy(item));
+    if (pace_is_on()) pace_bytes(c->kind->memory(item));
 }
 
 struct items *items_copy(const struct items *items, const struct items_kind *kind) {

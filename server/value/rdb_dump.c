@@ -2,11 +2,16 @@
  * distrust as one from a file (server/rdb/rdb_in.h). */
 #include "server/value/rdb_dump.h"
 #include "common/base/crc.h"
+#include "server/ds/pace.h"
 #include "server/rdb/rdb_format.h"
 #include "server/rdb/rdb_module.h"
 #include "server/rdb/rdb_version.h"
 #include "server/value/rdb_read.h"
 #include "server/value/rdb_write.h"
+#include <sys/param.h>
+
+#define PART_BYTES    ((size_t)16 << 10)
+#define STEP_ELEMENTS 32
 
 static void write_payload(const struct entry *e, uint8_t code, int version, bool compress, struct buf *to) {
     struct rdb_out out = {.unmarked = !compress};
@@ -29,6 +34,59 @@ void dump_export(const struct entry *e, int version, bool compress, struct buf *
     dump_write(e, value_traits(e) & TRAIT_BIT(TRAIT_VALKEY_81) ? RDB_VERSION_VALKEY : version, compress, to);
 }
 
+struct parts {
+    struct rdb_writer writer;
+    struct buf packed;
+    uint64_t crc;
+    void (*emit)(void *arg, struct slice part);
+    void *arg;
+};
+
+static void emit_part(struct parts *p) {
+    rdb_pack(p->writer.out, &p->packed);
+    rdb_out_clear(p->writer.out);
+    for (size_t at = 0; at < p->packed.len; at += PART_BYTES) {
+        struct slice part = {p->packed.ptr + at, MIN(PART_BYTES, p->packed.len - at)};
+        p->crc = crc64(p->crc, part.ptr, part.len);
+        p->emit(p->arg, part);
+        pace_bytes(PART_BYTES);
+    }
+    buf_clear(&p->packed);
+}
+
+static void put_piece(void *parts, const void *piece) {
+    struct parts *p = parts;
+    size_t before = p->writer.out->bytes.len;
+    p->writer.head->type->rdb->put_piece(&p->writer, piece);
+    pace_bytes(p->writer.out->bytes.len - before);
+    if (p->writer.out->bytes.len >= PART_BYTES && !rdb_out_awaits_bytes(p->writer.out)) emit_part(p);
+}
+
+/* A collection is visited in one call, which is its fastest order. */
+void dump_export_parts(const struct entry *e, int version, bool compress,
+                       void (*emit)(void *arg, struct slice part), void *arg) {
+    const struct type_table *type = type_of(e);
+    struct value_head head = value_head_of(e);
+    struct rdb_out out = {.unmarked = !compress};
+    version = rdb_version_for(e, version);
+    struct parts p = {{&out, &head, rdb_type_of(e, version)}, .emit = emit, .arg = arg};
+    rdb_put_byte(&out, p.writer.code);
+    if (type->rdb->put_small == NULL || !type->rdb->put_small(&out, e, p.writer.code)) {
+        uint64_t cursor = 0;
+        type->measure(e, &head);
+        type->rdb->put_head(&p.writer);
+        do
+            cursor = type->pieces(e, cursor, type->byte_length ? STEP_ELEMENTS : SIZE_MAX, put_piece, &p);
+        while (cursor);
+        if (type->rdb->put_tail) type->rdb->put_tail(&p.writer);
+    }
+    rdb_put_u16(&out, (uint16_t)version);
+    emit_part(&p);
+    emit(arg, (struct slice){(const char *)&p.crc, sizeof(p.crc)});
+    rdb_out_deinit(&out);
+    buf_deinit(&p.packed);
+}
+
 void dump_write_without_deadlines(const struct entry *e, struct buf *to) {
     struct value_head head = value_head_of(e);
     if (head.traits & TRAIT_BIT(TRAIT_ELEMENT_DEADLINES))
@@ -41,11 +99,20 @@ int dump_version(struct slice payload) {
     return rdb_payload_version(payload);
 }
 
+static uint64_t checksum(const char *bytes, size_t len) {
+    uint64_t crc = 0;
+    for (; pace_is_on() && len > PART_BYTES; bytes += PART_BYTES, len -= PART_BYTES) {
+        crc = crc64(crc, bytes, PART_BYTES);
+        pace_bytes(PART_BYTES);
+    }
+    return crc64(crc, bytes, len);
+}
+
 static bool footer_is_right(struct slice payload, bool unchecked) {
     uint64_t crc;
     if (payload.len < RDB_FOOTER_LEN) return false;
     memcpy(&crc, payload.ptr + payload.len - sizeof(crc), sizeof(crc));
-    return unchecked || crc == crc64(0, payload.ptr, payload.len - sizeof(crc));
+    return unchecked || crc == checksum(payload.ptr, payload.len - sizeof(crc));
 }
 
 /* Reads the type, which metadata of modules may precede. */
@@ -70,9 +137,10 @@ enum dump_result dump_read(struct slice payload, struct slice key, const struct 
     if (read_type(&in, rdb_is_valkey(value.version), &type)) {
         rdb_value_begin(&value, rules, type, key);
         enum rdb_status status;
-        do
-            status = rdb_value_step(&value, &in, SIZE_MAX);
-        while (status == RDB_AGAIN);
+        do {
+            status = rdb_value_step(&value, &in, pace_is_on() ? STEP_ELEMENTS : SIZE_MAX);
+            pace(STEP_ELEMENTS);
+        } while (status == RDB_AGAIN);
         if (status == RDB_DONE) *out = rdb_value_take(&value);
         if (status == RDB_EMPTY) rdb_fail(&in, "a collection without elements");
     }

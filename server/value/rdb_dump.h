@@ -11,7 +11,10 @@
 void dump_write(const struct entry *e, int version, bool compress, struct buf *to);
 /* The same for other products too: a type that only Valkey has comes in Valkey's format. */
 void dump_export(const struct entry *e, int version, bool compress, struct buf *to);
-/* The same in the lowest version, without the deadlines of its elements. */
+/* dump_export with yield points, for a value of Redis's core types. `emit` gets the payload in parts. */
+void dump_export_parts(const struct entry *e, int version, bool compress,
+                       void (*emit)(void *arg, struct slice part), void *arg);
+/* dump_write in the lowest version, without the deadlines of its elements. */
 void dump_write_without_deadlines(const struct entry *e, struct buf *to);
 /* Of a payload that dump_read has accepted. */
 int dump_version(struct slice payload);

@@ -8,6 +8,7 @@
 #include "server/value/sketch.h"
 #include "common/base/slab.h"
 #include "server/ds/budget.h"
+#include "server/ds/pace.h"
 #include "server/value/value_cursor.h"
 
 #define MAPPED_BYTES_MIN ((size_t)1 << 20)  /* also the step in which a mapping is released */
@@ -218,7 +219,7 @@ static struct entry *copy(const struct entry *e, struct slice key, int64_t deadl
         struct sketch_array *a = &sketch_arrays(twin)[i];
         void *bytes = array_allocate(a->len);
         if (bytes == NULL) mem_out_of_memory(a->len);
-        a->bytes = memcpy(bytes, a->bytes, a->len);
+        a->bytes = pace_copy(bytes, a->bytes, a->len);
     }
     return entry_of(entry_type(e), key, deadline_ms, twin);
 }

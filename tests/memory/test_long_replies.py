@@ -91,7 +91,8 @@ def test_keys_that_fits_alone_fits_in_a_crowd(server):
 
 
 def test_a_read_whose_own_scratch_memory_leaves_no_room_is_refused(sandbox):
-    server = sandbox.server("--working-memory", "1mb")
+    server = sandbox.server("--working-memory", "1mb", "--enable-debug-command", "yes")
+    server.run("DEBUG", "SLICES", "NONE")  # in slices, the scratch memory is free again before the reply needs room
     server.run("ZADD", "set", *[word for i in range(40000) for word in (i, b"%0100d" % i)])
     server.run("CONFIG", "SET", "maxmemory", server.info("memory")["used_memory"] + 5 * MB)
     with pytest.raises(ReplyError, match="^OOM .*working-memory"):

@@ -11,6 +11,7 @@
 #include "common/base/slab_pool.h"
 #include "server/ds/budget.h"
 #include "server/keyspace/database.h"
+#include "server/value/in_use.h"
 #include "server/value/value.h"
 #include "server/value/value_cursor.h"
 
@@ -68,6 +69,7 @@ static void put_off(struct compact_scan *scan, struct slice key, const struct va
 
 static void *move_key(void *arg, void *item) {
     struct step *step = arg;
+    if (entry_is_in_use(item)) return item;
     uint64_t hits = step->evacuation->hits;
     size_t size = entry_size(item),
            allowed = step->budget < step->fields_max ? step->budget : step->fields_max;
@@ -89,7 +91,7 @@ static void continue_value(struct step *step) {
     struct slice key = {v->key, v->key_len};
     struct entry *e = database_find(ks->databases[v->db], key, hash_slice(&ks->secret, key)).entry;
     uint64_t hits = step->evacuation->hits;
-    bool finished = e == NULL || value_compact(e, &v->cursor, &step->budget);
+    bool finished = e == NULL || entry_is_in_use(e) || value_compact(e, &v->cursor, &step->budget);
     v->moved |= step->evacuation->hits != hits;
     if (!finished) return;
     count_key(step->scan, v->moved);

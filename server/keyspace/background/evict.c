@@ -25,6 +25,7 @@
 #include "server/keyspace/reaper.h"
 #include "server/keyspace/request/keys.h"
 #include "server/keyspace/walk.h"
+#include "server/value/in_use.h"
 
 #define SLICE_KEYS     1
 #define DRAWS_MAX      8  /* per sample, to find a key with a deadline among those without */
@@ -152,7 +153,9 @@ static struct entry *draw_candidate(struct keyspace *ks, struct keytable *kt) {
     return draw_expiring(ks, kt);
 }
 
+/* The source of a long command goes last, because that command would have to finish first. */
 static struct entry *unless_locked(const struct database *db, struct entry *e) {
+    if (entry_is_in_use(e) && candidate_count(db->keyspace, db) > entries_in_use.count) return NULL;
     return e && keyspace_key_is_locked(db->keyspace, db->number, entry_key(e)) ? NULL : e;
 }
 

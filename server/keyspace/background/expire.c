@@ -11,6 +11,7 @@
 #include "server/keyspace/database.h"
 #include "server/keyspace/feed.h"
 #include "server/keyspace/request/keys.h"
+#include "server/value/in_use.h"
 
 #define SHRINK_STEPS  16
 #define DUE_STACK     32
@@ -53,7 +54,7 @@ static void sift(void *arg, void *item) {
     if (!has_work(s, e)) {
         sift_bound(s, entry_deadline(e));
         sift_bound(s, value_next_deadline(e));
-    } else if (keyspace_keeps_key(s->db->keyspace, s->db->number, entry_key(e))) {
+    } else if (keyspace_keeps_key(s->db->keyspace, s->db->number, entry_key(e)) || entry_is_in_use(e)) {
         sift_bound(s, s->now_ms); /* it comes up again when this unit is over */
     } else if (s->due_count < DUE_STACK) {
         s->due[s->due_count++] = e;

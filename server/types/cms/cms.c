@@ -1,6 +1,7 @@
 /* The operations of count-min sketches (see cms.h). The hash of a row has the row's number as its seed. */
 #include "server/types/cms/cms.h"
 #include "common/base/murmur.h"
+#include "server/ds/pace.h"
 
 #define MERGE_COUNTERS 1024 /* that are summed at a time */
 
@@ -49,8 +50,12 @@ static bool sums_surely_fit(const struct cms_source *sources, size_t count, size
     for (const struct cms_source *source = sources; source < sources + count; source++) {
         const uint32_t *counters = counters_of(source->sketch);
         uint32_t bits = 0;
-        for (size_t i = 0; i < len; i++)
-            bits |= counters[i];
+        for (size_t first = 0; first < len; first += MERGE_COUNTERS) {
+            size_t end = len - first < MERGE_COUNTERS ? len : first + MERGE_COUNTERS;
+            for (size_t i = first; i < end; i++)
+                bits |= counters[i];
+            pace_bytes(MERGE_COUNTERS * sizeof(*counters));
+        }
         if (source->weight < 0 || !add_product(&bound, bits, source->weight)) return false;
     }
     return bound <= UINT32_MAX;
@@ -62,6 +67,7 @@ static bool sums_fit(const struct cms_source *sources, size_t count, size_t len)
         for (size_t k = 0; k < count; k++)
             if (!add_product(&sum, counters_of(sources[k].sketch)[i], sources[k].weight)) return false;
         if (sum < 0 || sum > UINT32_MAX) return false;
+        pace(1);
     }
     return true;
 }
@@ -87,6 +93,7 @@ bool cms_merge(struct sketch *s, const struct cms_source *sources, size_t count)
                 sums[i] += from[i] * weight;
         }
         memcpy(counters_of(s) + first, sums, run * sizeof(*sums));
+        pace_bytes(count * sizeof(sums));
     }
     c->total = (uint64_t)total;
     return true;

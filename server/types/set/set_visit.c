@@ -7,6 +7,7 @@
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "server/ds/intset.h"
+#include "server/ds/pace.h"
 #include "server/types/set/set.h"
 #include "server/types/set/set_int.h"
 #include "server/types/set/set_member.h"
@@ -65,6 +66,7 @@ static void next_of_large(struct set_walk *w, struct set_group *g) {
 }
 
 bool set_walk_next(struct set_walk *w, struct set_group *g) {
+    pace(SET_GROUP);
     g->count = 0;
     g->hashed = false;
     g->ahead = NULL;

@@ -2,6 +2,7 @@
  * copying. */
 #include "common/base/slab.h"
 #include "server/ds/listpack.h"
+#include "server/ds/pace.h"
 #include "server/types/stream/stream_group.h"
 
 static const char *stream_encoding_name(const struct entry *e) {
@@ -94,6 +95,7 @@ static struct entry *stream_copy(const struct entry *e, struct slice key, int64_
         const void *lp;
         memcpy(&lp, at.value, sizeof(lp));
         copy_node(copy, at.id, lp);
+        pace_bytes(listpack_bytes(lp));
     }
     struct name_cursor groups;
     name_cursor_begin(&groups, &s->groups);

@@ -22,6 +22,7 @@
 #include "common/base/panic.h"
 #include "common/base/slab.h"
 #include "server/ds/budget.h"
+#include "server/ds/pace.h"
 #include "server/types/string/string_walk.h"
 #include "server/value/compressed.h"
 
@@ -192,7 +193,7 @@ struct entry *string_create_bytes(struct slice key, struct slice value, int64_t 
     if (likely(value.len <= ENTRY_BYTES_MAX))
         return entry_create(VALUE_STRING, ENC_BYTES, key, deadline_ms, value.ptr, value.len);
     struct heap_string *heap = heap_create(value.len, value.len, false);
-    memcpy(heap->bytes, value.ptr, value.len);
+    pace_copy(heap->bytes, value.ptr, value.len);
     return create_with(key, heap, deadline_ms);
 }
 

@@ -3,8 +3,8 @@
 #include "server/types/zset/zset_build.h"
 #include "common/base/mem.h"
 #include "server/ds/listpack.h"
+#include "server/ds/pace.h"
 #include "server/types/zset/zset_int.h"
-#include <stdlib.h>
 
 void zset_build_init(struct zset_build *b, const struct zset_rules *rules, bool indexed) {
     *b = (struct zset_build){.rules = rules};
@@ -20,8 +20,10 @@ static void forget(struct zset_build *b) {
 }
 
 void zset_build_deinit(struct zset_build *b) {
-    for (size_t i = 0; i < b->count; i++)
+    for (size_t i = 0; i < b->count; i++) {
         rank_item_destroy(&b->pairs[i].item);
+        pace(1);
+    }
     forget(b);
 }
 
@@ -35,12 +37,13 @@ static void index_item(struct zset_large *z, struct rank_item *item) {
     struct table *members = zset_table_of(z);
     items_note_size(members, rank_item_member(item).len);
     table_insert(members, zset_member_hash(members, rank_item_member(item)), item);
+    pace(1);
 }
 
 void zset_build_add(struct zset_build *b, struct slice member, double score) {
     if (b->count == b->cap) {
         b->cap = b->cap ? 2 * b->cap : 16;
-        b->pairs = mem_realloc(b->pairs, b->cap * sizeof(*b->pairs));
+        b->pairs = pace_grow(b->pairs, b->count * sizeof(*b->pairs), b->cap * sizeof(*b->pairs));
     }
     struct rank_item *item =
         b->large ? rank_item_create_wide(member, score) : rank_item_create(member, score);
@@ -49,16 +52,18 @@ void zset_build_add(struct zset_build *b, struct slice member, double score) {
     if (b->large) index_item(b->large, item);
 }
 
-static int cmp_built(const void *a, const void *b) {
+static int cmp_built(const void *a, const void *b, void *unused) {
     const struct zset_built *left = a, *right = b;
     if (left->order != right->order) return left->order < right->order ? -1 : 1;
     return slice_cmp(rank_item_member(left->item), rank_item_member(right->item));
 }
 
 void zset_build_sort(struct zset_build *b) {
-    for (size_t i = 0; i < b->count; i++)
+    for (size_t i = 0; i < b->count; i++) {
         b->pairs[i].order = rank_score_order(rank_item_score(b->pairs[i].item));
-    if (b->count > 1) qsort(b->pairs, b->count, sizeof(*b->pairs), cmp_built);
+        pace(1);
+    }
+    pace_sort(b->pairs, b->count, sizeof(*b->pairs), cmp_built, NULL);
 }
 
 static struct entry *finish_small(struct zset_build *b, struct slice key) {
@@ -83,8 +88,10 @@ struct entry *zset_build_finish(struct zset_build *b, struct slice key) {
         for (size_t i = 0; i < b->count; i++)
             index_item(z, b->pairs[i].item);
     }
-    for (size_t i = 0; i < b->count; i++)
+    for (size_t i = 0; i < b->count; i++) {
         rank_tree_append(&z->ranks, b->pairs[i].item);
+        pace(1);
+    }
     forget(b);
     return entry_create(VALUE_ZSET, ENC_TREE, key, ENTRY_NO_DEADLINE, &z, sizeof(z));
 }

@@ -13,6 +13,7 @@
  * (rank_tree_walk_begin). */
 #include "common/base/panic.h"
 #include "common/base/slab.h"
+#include "server/ds/pace.h"
 #include "server/types/zset/zset_int.h"
 #include "server/value/value_cursor.h"
 #include "server/value/value_undo.h"
@@ -53,7 +54,16 @@ struct zset_large *zset_large_create(const struct hash_secret *secret) {
     return z;
 }
 
+static void skip_item(void *arg, void *item) {
+    pace(1);
+}
+
 void zset_large_abandon(struct zset_large **z) {
+    if (pace_is_on()) {
+        table_drain(zset_table_of(*z), &(size_t){0}, SIZE_MAX, skip_item, NULL);
+        while (!table_deinit_step(zset_table_of(*z), MEM_HUGE_PAGE))
+            pace_bytes(MEM_HUGE_PAGE);
+    }
     table_deinit(zset_table_of(*z));
     slab_free((*z)->members, sizeof(*(*z)->members));
     rank_tree_deinit(&(*z)->ranks);
@@ -207,6 +217,7 @@ static size_t zset_memory(const struct entry *e, size_t samples) {
 
 static void copy_pair(void *arg, struct slice member, double score) {
     zset_large_append(arg, member, score);
+    pace_bytes(member.len);
 }
 
 static struct entry *zset_copy(const struct entry *e, struct slice key, int64_t deadline_ms) {

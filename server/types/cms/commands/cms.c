@@ -4,6 +4,7 @@
 #include "common/base/mem.h"
 #include "server/commands/support/helpers.h"
 #include "server/commands/support/sketches.h"
+#include "server/keyspace/request/sliced.h"
 #include <math.h>
 
 #define ERR_MISSING    "CMS: key does not exist"
@@ -91,7 +92,7 @@ static bool parse_source_count(struct call *call, int64_t *count) {
     return (*count == keys && rest == 2 * keys + 1) || call_fail(call, "CMS: wrong number of keys/weights");
 }
 
-static bool merge(struct call *call, struct sketch *target, struct cms_source *sources, int count) {
+static bool merge_sources(struct call *call, struct sketch *target, struct cms_source *sources, int count) {
     const struct cms *wanted = sketch_head(target);
     for (int i = 0; i < count; i++) {
         sources[i].weight = 1;
@@ -107,17 +108,40 @@ static bool merge(struct call *call, struct sketch *target, struct cms_source *s
     return cms_merge(target, sources, (size_t)count) || call_fail(call, "CMS: MERGE overflow");
 }
 
+static bool merge(struct call *call, struct entry *target) {
+    int64_t count;
+    if (!parse_source_count(call, &count)) return false;
+    struct cms_source *sources = mem_alloc((size_t)count * sizeof(*sources));
+    bool is_merged = merge_sources(call, sketch_of(target), sources, (int)count);
+    mem_free(sources);
+    return is_merged;
+}
+
+/* In slices, other clients would see a destination that changes in place. */
+static bool merge_into_copy(struct call *call, struct key_ref *ref) {
+    const struct entry *old = key_read(call, 1, KEY_NO_TOUCH | KEY_NO_STATS);
+    if (old == NULL || entry_type(old) != VALUE_CMS)
+        return call_fail(call, old ? ERR_WRONG_TYPE : ERR_MISSING);
+    struct entry *copy = value_copy(old, call->argv[1], entry_deadline(old));
+    if (!merge(call, copy)) {
+        value_free(copy);
+        return false;
+    }
+    if (!sliced_commit(copy)) return false;
+    key_open(call, 1, ref);
+    key_store(call, ref, copy);
+    return true;
+}
+
 /* `ref` stays valid: a source that expires when it is read ends the command. */
 static void cmd_cms_merge(struct call *call) {
     struct key_ref ref;
-    int64_t count;
-    if (!sketch_open(call, VALUE_CMS, ERR_MISSING, &ref) || !parse_source_count(call, &count)) return;
-    struct cms_source *sources = mem_alloc((size_t)count * sizeof(*sources));
-    if (merge(call, sketch_of(key_entry(&ref)), sources, (int)count)) {
-        sketch_changed(call, &ref);
-        resp_ok(call->reply);
-    }
-    mem_free(sources);
+    bool is_merged = pace_is_on()
+                         ? merge_into_copy(call, &ref)
+                         : sketch_open(call, VALUE_CMS, ERR_MISSING, &ref) && merge(call, key_entry(&ref));
+    if (!is_merged) return;
+    sketch_changed(call, &ref);
+    resp_ok(call->reply);
 }
 
 static void cmd_cms_info(struct call *call) {

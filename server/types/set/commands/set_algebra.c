@@ -22,6 +22,7 @@
 #include "server/ds/intset.h"
 #include "server/keyspace/reaper.h"
 #include "server/keyspace/request/keys.h"
+#include "server/keyspace/request/sliced.h"
 #include "server/types/set/commands/set_common.h"
 #include "server/types/set/set.h"
 #include <stdlib.h>
@@ -151,6 +152,7 @@ static void set_sink_open(struct set_sink *s, const struct call *call, struct sl
 
 /* Puts `result` (taken) at argv[1], or deletes what is there if it is empty, and replies its count. */
 static void store(struct call *call, struct entry *result, const char *event) {
+    if (!sliced_commit(result)) return;
     size_t count = set_count(result);
     if (count == 0) value_free(result);
     key_store_result(call, 1, count ? result : NULL, NOTIFY_SET, event, 1);
@@ -194,6 +196,7 @@ static bool is_asked(const struct question *q, size_t i) {
 static void sift_group(const struct question *q, struct set_group *g) {
     for (size_t i = 0; i < q->count && g->count > 0; i++) {
         if (!is_asked(q, i)) continue;
+        pace(g->count);
         uint32_t found = set_has_group(q->others[i], g), wanted = q->present ? found : whole(g) & ~found;
         if (wanted != whole(g)) keep_only(g, wanted);
     }
@@ -217,6 +220,7 @@ static void sift_intsets(const struct question *q, struct sink *sink) {
     int64_t values[INTEGERS_AT_ONCE];
     for (size_t at = 0, total = intset_count(first); at < total; at += INTEGERS_AT_ONCE) {
         size_t count = total - at < INTEGERS_AT_ONCE ? total - at : INTEGERS_AT_ONCE;
+        pace(count + q->count);
         intset_read(first, (uint32_t)at, count, values);
         for (size_t i = 0; i < q->count; i++)
             if (is_asked(q, i)) count = intset_sift(set_intset_of(q->others[i]), values, count, q->present);
@@ -491,7 +495,10 @@ static bool count_distinct(struct call *call, const struct operands *o, const st
             if (goes_on && g.count) seen = set_add_group(seen, &g, &rules, &(size_t){0});
         }
     }
-    value_free(seen);
+    if (pace_is_on())
+        reaper_dispose(call->keyspace->reaper, seen);
+    else
+        value_free(seen);
     return bytes <= bytes_max;
 }
 

@@ -8,6 +8,7 @@
 #include "common/base/num.h"
 #include "common/base/panic.h"
 #include "server/ds/bits.h"
+#include "server/keyspace/request/sliced.h"
 #include "server/types/string/commands/string_common.h"
 #include <strings.h>
 
@@ -202,24 +203,28 @@ static char *store_over(struct call *call, enum bits_op op, const struct slice *
     return bytes;
 }
 
-static void store_combined(struct call *call, enum bits_op op, const struct slice *sources, size_t count,
+/* False: a command in slices was given up. */
+static bool store_combined(struct call *call, enum bits_op op, const struct slice *sources, size_t count,
                            size_t len) {
     char *bytes = NULL;
     if (len == 0) {
+        if (!sliced_commit(NULL)) return false;
         key_store_result(call, 2, NULL, NOTIFY_STRING, "set", 1);
-    } else if (destination_is_source(call)) { /* it is opened when all is read */
+    } else if (pace_is_on() || destination_is_source(call)) { /* it is opened when all is read */
         struct entry *result = string_create_unfilled(call->argv[2], len, ENTRY_NO_DEADLINE, &bytes);
         bits_combine(op, bytes, len, sources, count);
+        if (!sliced_commit(result)) return false;
         key_store_result(call, 2, result, NOTIFY_STRING, "set", 1);
     } else {
         bytes = store_over(call, op, sources, count, len);
     }
-    if (op <= BITS_NOT) return;
+    if (op <= BITS_NOT) return true;
     /* Redis 7 and Valkey lack the other operations, so the journal gets the result. */
     if (len)
         string_journal_set(call, call->argv[2], (struct slice){bytes, len}, ENTRY_NO_DEADLINE);
     else if (call->keyspace->unit.dirty)
         unit_journal(call, (struct slice[]){SLICE("DEL"), call->argv[2]}, 2);
+    return true;
 }
 
 static void cmd_bitop(struct call *call) {
@@ -244,7 +249,7 @@ static void cmd_bitop(struct call *call) {
         ok = false;
     }
 
-    if (ok) store_combined(call, op, sources, count, len);
+    ok = ok && store_combined(call, op, sources, count, len);
     mem_free_sized(sources, count * (sizeof(*sources) + STRING_INT_CHARS));
 
     if (ok) resp_int(call->reply, (int64_t)len);

@@ -8,6 +8,7 @@
 #include "common/base/buf.h"
 #include "common/kernels/kernels.h"
 #include "server/keyspace/request/keys.h"
+#include "server/keyspace/request/sliced.h"
 #include "server/types/string/string.h"
 #include <stdlib.h>
 
@@ -141,6 +142,7 @@ static bool merge(struct call *call, int first, uint8_t *registers, bool *dense)
     for (int arg = first; arg < call->argc; arg++) {
         char scratch[STRING_VIEW_CHARS];
         struct slice bytes;
+        pace_bytes(HLL_REGISTERS);
         if (!read_one(call, arg, scratch, &bytes)) return false;
         if (bytes.ptr == NULL) continue;
         *dense = *dense || hll_is_dense(bytes.ptr);
@@ -153,7 +155,8 @@ static void cmd_pfmerge(struct call *call) {
     HLL_ALIGNED uint8_t registers[HLL_REGISTERS];
     bool dense, created;
     struct opened o;
-    if (!merge(call, 1, registers, &dense) || !open_one(call, 1, true, &o, &created)) return;
+    if (!merge(call, 1, registers, &dense) || !sliced_commit(NULL) || !open_one(call, 1, true, &o, &created))
+        return;
 
     if (dense && !hll_is_dense(o.bytes)) make_dense(&o); /* which was found sound */
     struct hll_place place = {0};

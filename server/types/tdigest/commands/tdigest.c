@@ -5,6 +5,7 @@
 #include "common/base/num.h"
 #include "server/commands/support/helpers.h"
 #include "server/commands/support/sketches.h"
+#include "server/keyspace/request/sliced.h"
 #include <math.h>
 
 #define DEFAULT_COMPRESSION 100
@@ -130,8 +131,10 @@ static struct entry *merged(struct call *call, const struct merge *m, const stru
                                                     : own          ? own->compression
                                                                    : highest);
     if (own) tdigest_merge(e, own);
-    for (int i = 0; i < m->count; i++)
+    for (int i = 0; i < m->count; i++) {
         tdigest_merge(e, sources[i]);
+        pace(1 + tdigest_of(e)->count);
+    }
     return e;
 }
 
@@ -140,12 +143,17 @@ static struct entry *merged(struct call *call, const struct merge *m, const stru
 static void cmd_tdigest_merge(struct call *call) {
     struct merge m = {0};
     struct key_ref ref;
-    if (!key_open_typed(call, 1, VALUE_TDIGEST, &ref) || !parse_merge(call, &m)) return;
+    const struct entry *own = key_read(call, 1, KEY_NO_TOUCH | KEY_NO_STATS);
+    if (own && entry_type(own) != VALUE_TDIGEST) {
+        resp_error(call->reply, ERR_WRONG_TYPE);
+        return;
+    }
+    if (!parse_merge(call, &m)) return;
     const struct tdigest **sources = mem_alloc((size_t)m.count * sizeof(void *));
-    struct entry *e =
-        merged(call, &m, key_entry(&ref) && !m.overrides ? tdigest_of(key_entry(&ref)) : NULL, sources);
+    struct entry *e = merged(call, &m, own && !m.overrides ? tdigest_of(own) : NULL, sources);
     mem_free(sources);
-    if (e == NULL) return;
+    if (e == NULL || !sliced_commit(e)) return;
+    key_open(call, 1, &ref);
     key_store(call, &ref, e);
     sketch_changed(call, &ref);
     resp_ok(call->reply);

@@ -349,8 +349,8 @@ static void store_hits(struct call *call, const struct request *r, const struct 
         zset_build_add(&build, h->hit[i].member,
                        r->store_distance ? h->hit[i].distance / r->unit : h->hit[i].score);
     zset_build_sort(&build);
-    if (r->vertices) zset_journal_result(call, &build);
-    zset_store_at(call, r->store, &build, r->form & FORM_RADIUS ? "georadiusstore" : "geosearchstore");
+    zset_store(call, r->store, &build, r->form & FORM_RADIUS ? "georadiusstore" : "geosearchstore",
+               r->vertices);
     zset_build_deinit(&build);
 }
 

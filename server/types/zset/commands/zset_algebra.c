@@ -12,6 +12,7 @@
 #include "common/base/mem.h"
 #include "common/base/num.h"
 #include "server/commands/support/helpers.h"
+#include "server/ds/pace.h"
 #include "server/keyspace/request/borrowed.h"
 #include "server/types/zset/commands/zset_common.h"
 #include "server/types/zset/commands/zset_input.h"
@@ -263,8 +264,10 @@ static const struct result_steps result_steps = {is_input, begin_steps, take_ste
 
 static void answer(struct call *call, const struct request *r, const struct zset_build *build) {
     struct zset_answer out = zset_answer_begin(call, build->count, r->with_scores);
-    for (size_t i = 0; i < build->count; i++)
+    for (size_t i = 0; i < build->count; i++) {
+        pace(1);
         zset_answer_pair(&out, rank_item_member(build->pairs[i].item), rank_item_score(build->pairs[i].item));
+    }
 }
 
 static const char *const events[] = {"zunionstore", "zinterstore", "zdiffstore"};
@@ -290,9 +293,8 @@ static void operate(struct call *call, struct request *r) {
     zset_build_init(&build, &rules, r->operation == UNION);
     run(r, &build);
     zset_build_sort(&build);
-    if (r->stores && r->count_named) zset_journal_result(call, &build);
     if (r->stores)
-        zset_store(call, &build, events[r->operation]);
+        zset_store(call, 1, &build, events[r->operation], r->count_named);
     else
         answer(call, r, &build);
     zset_build_deinit(&build);

@@ -6,6 +6,7 @@
 #include "common/base/num.h"
 #include "server/commands/support/index_range.h"
 #include "server/commands/support/journal.h"
+#include "server/keyspace/request/sliced.h"
 #include "server/keyspace/request/unit.h"
 #include "server/value/value_commands.h"
 
@@ -131,29 +132,28 @@ void zset_limits_ranks(const struct entry *e, const struct zset_limits *limits, 
 
 /* --- storing --- */
 
-void zset_journal_result(struct call *call, const struct zset_build *b) {
-    if (!call->keyspace->unit.journaled) return;
-    const struct entry *old = key_read(call, 1, KEY_NO_TOUCH | KEY_NO_STATS);
-    if (old) unit_journal(call, (struct slice[]){SLICE("DEL"), call->argv[1]}, 2);
+static void journal_pair(void *journal, struct slice member, double score) {
+    char digits[NUM_DOUBLE_CHARS_MAX];
     _Static_assert(JOURNAL_ELEMENTS_MAX % 2 == 0, "a score and its member stay in one record");
-    struct journal_elements journal = {.call = call, .name = SLICE("ZADD"), .key = call->argv[1]};
-    for (size_t i = 0; i < b->count; i++) {
-        char digits[NUM_DOUBLE_CHARS_MAX];
-        journal_element(&journal,
-                        (struct slice){digits, num_format_double(digits, rank_item_score(b->pairs[i].item))});
-        journal_element(&journal, rank_item_member(b->pairs[i].item));
-    }
+    journal_element(journal, (struct slice){digits, num_format_double(digits, score)});
+    journal_element(journal, member);
+}
+
+static void journal_result(struct call *call, int arg, const struct entry *result) {
+    if (!call->keyspace->unit.journaled) return;
+    const struct entry *old = key_read(call, arg, KEY_NO_TOUCH | KEY_NO_STATS);
+    if (old) unit_journal(call, (struct slice[]){SLICE("DEL"), call->argv[arg]}, 2);
+    struct journal_elements journal = {.call = call, .name = SLICE("ZADD"), .key = call->argv[arg]};
+    if (result) zset_range(result, 0, SIZE_MAX, false, journal_pair, &journal);
     journal_elements_end(&journal);
-    if (b->count && old && entry_is_blessed(old)) unit_journal(call, BLESS_COMMAND("SET", call->argv[1]));
+    if (result && old && entry_is_blessed(old)) unit_journal(call, BLESS_COMMAND("SET", call->argv[arg]));
 }
 
-void zset_store(struct call *call, struct zset_build *b, const char *event) {
-    zset_store_at(call, 1, b, event);
-}
-
-void zset_store_at(struct call *call, int arg, struct zset_build *b, const char *event) {
+void zset_store(struct call *call, int arg, struct zset_build *b, const char *event, bool journals_result) {
     size_t count = b->count;
     struct entry *result = count ? zset_build_finish(b, call->argv[arg]) : NULL;
+    if (!sliced_commit(result)) return;
+    if (journals_result) journal_result(call, arg, result);
     key_store_result(call, arg, result, NOTIFY_ZSET, event, 1);
     resp_int(call->reply, (int64_t)count);
 }

@@ -63,13 +63,9 @@ void zset_add_and_reply(struct call *call, const struct zset_pair *pairs, size_t
 
 /* --- storing --- */
 
-/* Puts what was built (sorted) at the key argv[1] (argv[arg]), or deletes that if it is empty, and replies
- * the count. */
-void zset_store(struct call *call, struct zset_build *b, const char *event);
-void zset_store_at(struct call *call, int arg, struct zset_build *b, const char *event);
-/* Before it is stored at argv[1]: journals the result as DEL and ZADD, for a command that not every replica
- * knows. */
-void zset_journal_result(struct call *call, const struct zset_build *b);
+/* Puts what was built (sorted) at the key argv[arg], or deletes that if it is empty, and replies the count.
+ * With `journals_result` the journal gets DEL and ZADD, for a command that not every replica knows. */
+void zset_store(struct call *call, int arg, struct zset_build *b, const char *event, bool journals_result);
 /* After members were removed: counts them, deletes what is empty, tells. */
 void zset_removed(struct call *call, struct key_ref *ref, size_t removed, const char *event);
 /* Removes the members of ranks start to start + count - 1, which must be there, and does all that. */

@@ -2,6 +2,7 @@
  * instead; of one that is asked it stays as it is: MIN and MAX then keep what they had, a sum becomes 0. So
  * does Redis. */
 #include "server/types/zset/commands/zset_input.h"
+#include "server/ds/pace.h"
 #include "server/keyspace/request/keys.h"
 #include "server/types/set/set.h"
 #include "server/types/zset/zset.h"
@@ -31,6 +32,7 @@ static double weighted(const struct zset_input *in, double score) {
 
 bool zset_input_score(const struct zset_input *in, struct slice member, double *score) {
     if (in->e == NULL) return false;
+    pace(1);
     *score = 1;
     bool found = entry_type(in->e) == VALUE_SET ? set_has(in->e, member) : zset_score(in->e, member, score);
     *score = in->ignores_scores ? in->weight : *score * in->weight;
@@ -46,6 +48,7 @@ struct visitor {
 
 static void visit_pair(void *arg, struct slice member, double score) {
     struct visitor *v = arg;
+    pace_bytes(member.len);
     if (!v->enough) v->enough = !v->visit(v->arg, member, weighted(v->in, score));
 }
 

@@ -2,6 +2,7 @@
  *
  * All forms of ZRANGE are one: what a command's name leaves open (`by`, `way`) its options may say. */
 #include "commands/command_ids.h"
+#include "server/ds/pace.h"
 #include "server/types/zset/commands/zset_common.h"
 
 enum way { FORWARD, BACKWARD, ANY_WAY };
@@ -118,6 +119,7 @@ static void cmd_zrevrangebylex(struct call *call) {
 
 static void build_pair(void *arg, struct slice member, double score) {
     zset_build_add(arg, member, score);
+    pace_bytes(member.len);
 }
 
 static void cmd_zrangestore(struct call *call) {
@@ -135,7 +137,7 @@ static void cmd_zrangestore(struct call *call) {
     if (count) zset_range(e, start, count, r.reverse, build_pair, &build);
     zset_build_sort(&build);
 
-    zset_store(call, &build, "zrangestore");
+    zset_store(call, 1, &build, "zrangestore", false);
     zset_build_deinit(&build);
 }
 

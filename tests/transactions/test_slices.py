@@ -1,0 +1,173 @@
+"""A command that runs in slices is atomic: it gives what a server without slices gives, whatever happens meanwhile."""
+import socket
+
+import pytest
+
+from lib import wait_until
+from lib.resp import encode, read_or_error, replies
+from lib.shards import start_shards
+
+MEMBERS = {"a": range(1000, 1200), "b": range(1100, 1400)}
+FILL = {
+    "set": lambda key, members: [("SADD", key, *members)],
+    "zset": lambda key, members: [("ZADD", key, *(word for m in members for word in (m * 7 % 31, m)))],
+    "hash": lambda key, members: [("HSET", key, *(word for m in members for word in (m, m)))],
+    "list": lambda key, members: [("RPUSH", key, *members), ("MSET", *(word for m in members[::9] for word in ("w%d" % m, -m)))],
+    "string": lambda key, members: [("SETRANGE", key, members[0] * 40, key)],
+    "stream": lambda key, members: [("XADD", key, m, "f", m) for m in members[:3]],
+    "hll": lambda key, members: [("PFADD", key, *members)],
+    "cms": lambda key, members: [("CMS.INITBYDIM", key, 900, 2), ("CMS.INCRBY", key, *members)],
+    "tdigest": lambda key, members: [("TDIGEST.CREATE", key), ("TDIGEST.ADD", key, *members)],
+}
+OPERATIONS = ("UNION", "INTER", "DIFF")
+COMMANDS = [
+    *(("set", "S" + op + form) for op in OPERATIONS for form in (" a b", "STORE d a b", "CARD 2 a b")),
+    *(("zset", "Z" + op + form) for op in OPERATIONS for form in (" 2 a b WITHSCORES", "STORE d 2 a b")),
+    *((kind, "COPY a d") for kind in ("zset", "hash", "list", "string", "stream")),
+    *((kind, "DUMP a") for kind in ("zset", "string", "stream")),
+    ("zset", "ZINTERCARD 2 a b"), ("zset", "ZUNIONSTORE a 2 a b AGGREGATE COUNT"), ("zset", "ZRANGESTORE d a 5 -1 REV"),
+    ("zset", "RESTORE d 0 PAYLOAD"), ("list", "SORT a BY w* GET w* GET # STORE d"), ("set", "SORT_RO a ALPHA DESC"),
+    ("string", "BITOP ONE d a b"), ("hll", "PFMERGE d a b"), ("cms", "CMS.MERGE b 2 a b"), ("tdigest", "TDIGEST.MERGE b 1 a"),
+    ("list", "SUNION a b"), ("zset", "MULTI; DEL d; ZUNIONSTORE d 2 a b; ZDIFFSTORE a 2 a b; ZINTERSTORE e 2 a d; EXEC"),
+]
+# What another client sends while the command is under way, and whether that has to wait.
+DISTURBANCES = [
+    ("TYPE a; SET other 1; MEMORY PURGE", False),
+    ("SET a 1", True),
+    ("MULTI; SELECT 0; RENAME a b; EXEC", True),
+    ("FLUSHALL", True),
+    ("SWAPDB 0 1", True),
+    ("EVAL redis.call('del','a') 0", False),
+    ("EVAL redis.call('mset','w1000',5,'d',1) 0", False),
+    ("EVAL redis.call('flushall') 0", False),
+    ("EVAL redis.call('swapdb',0,1) 0", False),
+    ("CONFIG SET maxmemory 1; DBSIZE; CONFIG SET maxmemory 0", False),
+]
+OPTIONS = ("--enable-debug-command", "yes", "--set-max-intset-entries", 8, "--hash-max-listpack-entries", 8, "--list-max-listpack-size", 8,
+           "--maxmemory-policy", "allkeys-lru", "--maxmemory-eviction-tenacity", 100, "--repl-diskless-sync-delay", 0, "--save", "")
+
+
+def parse(text, payload=None):
+    return [[payload if word == "PAYLOAD" else word for word in command.split()] for command in text.split(";")]
+
+
+def fill(connection, kind):
+    """Returns a payload."""
+    commands = [command for key, members in MEMBERS.items() for command in FILL[kind](key, members)]
+    return replies(connection, [("FLUSHALL",), *commands, ("DUMP", "a")])[-1]
+
+
+def send_held(admin, connection, commands, count=1):
+    """Sends the commands, and returns when the server holds `count` requests."""
+    connection.socket.sendall(b"".join(map(encode, commands)))
+    wait_until(lambda: b"waiting_for_hold:clients=%d," % count in admin.run("INFO", "clients"), "%s is held" % commands[-1][0], pause_s=0)
+
+
+def comparable(text, reply):
+    return repr(sorted(reply) if isinstance(reply, list) and text.split()[0][1:] in OPERATIONS and text[0] == "S" else reply)
+
+
+def test_every_command_with_every_disturbance(sandbox):
+    server, replica = sandbox.server(*OPTIONS, "--appendonly", "yes", "--appendfsync", "no"), sandbox.server(*OPTIONS)
+    replica.follow(server)
+    admin, client, other, copy = server.connect(), server.connect(), server.connect(), replica.connect()
+    reference = sandbox.server(*OPTIONS).connect()
+    reference.run("DEBUG", "SLICES", "NONE")
+    for disturbance, waits in DISTURBANCES[::-1]:
+        for kind, text in COMMANDS:
+            fill(admin, kind)
+            commands, others = parse(text, fill(reference, kind)), parse(disturbance)
+            is_later = waits and not (text.startswith("RESTORE") and "a" in disturbance.split())
+            admin.run("DEBUG", "SLICES", "PAUSE")
+            send_held(admin, client, commands)
+            if is_later:
+                send_held(admin, other, others, 2)
+            else:
+                replies(other, others)
+                replies(reference, others)
+            admin.run("DEBUG", "SLICES", "ALL")
+            reply = [read_or_error(client) for _ in commands][-1]
+            if not ("maxmemory" in disturbance and "OOM" in str(reply)):
+                assert comparable(text, reply) == comparable(text, replies(reference, commands)[-1]), (text, disturbance)
+            if is_later:
+                assert repr([read_or_error(other) for _ in others]) == repr(replies(reference, others))
+            replies(admin, [("DEBUG", "SLICES", "NONE"), ("WAIT", 1, 0)])
+            assert len({c.run("DEBUG", "DIGEST") for c in (admin, reference, copy)}) == 1, (text, disturbance)
+    admin.run("DEBUG", "LOADAOF")
+    assert admin.run("DEBUG", "DIGEST") == reference.run("DEBUG", "DIGEST")
+
+
+# What the client sends before ZUNIONSTORE in MULTI, what happens meanwhile, and a part of EXEC's reply.
+@pytest.mark.parametrize("before, meanwhile, expected", [
+    ("WATCH d", "SET d 1", "None"),
+    ("PING", "SAVE", "[400]"),
+    ("PEXPIRE a 200", "DEBUG SLEEP 0.21", "[300]"),
+    ("PING", "CLIENT PAUSE 150 WRITE", "[400]"),
+    ("PING", "CONFIG SET min-replicas-to-write 1", "NOREPLICAS"),
+    ("PING", "REPLICAOF 127.0.0.1 %(port)d", "READONLY"),
+])
+def test_the_state_at_the_end_decides(sandbox, before, meanwhile, expected):
+    server = sandbox.server(*OPTIONS)
+    admin, client = server.connect(), server.connect()
+    fill(admin, "zset")
+    replies(client, parse("DEBUG SLICES PAUSE; %s; MULTI; ZUNIONSTORE d 2 a b" % before))
+    send_held(admin, client, [("EXEC",)])
+    replies(admin, parse(meanwhile % {"port": sandbox.port()} + "; DEBUG SLICES ALL"))
+    assert expected in str(read_or_error(client))
+
+
+def test_writes_run_once_although_their_clients_hang_up(sandbox):
+    server = sandbox.server(*OPTIONS)
+    admin, client, writer = server.connect(), server.connect(), server.connect()
+    fill(admin, "zset")
+    replies(admin, parse("DEBUG SLICES PAUSE; CONFIG RESETSTAT"))
+    send_held(admin, client, parse("ZUNIONSTORE d 2 a b; ZREM d 1000"))
+    send_held(admin, writer, parse("ZADD a 1 new"), 2)
+    for connection in client, writer:
+        connection.socket.shutdown(socket.SHUT_WR)
+    admin.run("DEBUG", "SLICES", "ALL")
+    assert [client.read(), client.read(), writer.read()] == [400, 1, 1]
+    assert server.info("commandstats")["cmdstat_zunionstore"]["calls"] == 1 and server.info("stats")["keyspace_hits"] == 2
+    admin.run("DEBUG", "SLICES", "PAUSE")
+    send_held(admin, server.connect(), parse("COPY a e"))  # the server stops cleanly all the same
+
+
+def test_a_series_of_long_commands_does_not_starve_a_writer(sandbox):
+    server = sandbox.server(*OPTIONS)
+    admin, client = server.connect(), server.connect()
+    fill(admin, "set")
+    admin.run("DEBUG", "SLICES", "PAUSE")
+    send_held(admin, client, parse("SUNIONCARD 2 a b") * 3)
+    send_held(admin, server.connect(), parse("SINTERSTORE a a b"), 2)
+    admin.run("DEBUG", "SLICES", "ALL")
+    assert [client.read() for _ in range(3)] == [400, 300, 300]
+
+
+def test_a_reply_must_fit_the_working_memory(sandbox):
+    server = sandbox.server("--working-memory", "1mb")
+    client = server.connect()
+    client.run("SADD", "a", *(b"%0600d" % i for i in range(5000)))
+    client.run("CONFIG", "SET", "maxmemory", 1)
+    assert "working-memory" in replies(client, parse("SUNION a b"))[0]
+    assert client.run("SINTERCARD", 2, "a", "a") == 5000
+
+
+def test_a_long_string_is_compressed_in_blocks(sandbox):
+    client, value = sandbox.server().connect(), b"".join(b"line %d" % i for i in range(120000))
+    payload = replies(client, [("SET", "a", value), ("DUMP", "a")])[1]
+    assert len(payload) < len(value) / 2 and replies(client, [("RESTORE", "d", 0, payload), ("GET", "d")])[1] == value
+
+
+def test_other_clients_of_a_proxy_go_on(sandbox):
+    deployment = start_shards(sandbox, 2, ["--enable-debug-command", "yes"], ["--threads", 1, "--request-timeout", 60000])
+    client, writer, crosser, bystander = (deployment.proxy.connect() for _ in range(4))
+    client.run("SADD", "{t}a", *range(600))
+    admin = next(s for s in map(deployment.primary, ("shard0", "shard1")) if s.run("DBSIZE")).connect()
+    admin.run("DEBUG", "SLICES", "PAUSE")
+    send_held(admin, client, parse("SUNIONSTORE {t}d {t}a; SCARD {t}d"))
+    writer.send("SREM", "{t}a", "absent")
+    crosser.socket.sendall(b"".join(map(encode, parse("MULTI; SADD {t}a new; INCR a; INCR b; EXEC"))))
+    assert replies(bystander, parse("INCR {t}other; SCARD {t}a; EXISTS {t}d")) == [1, 600, 0]
+    admin.run("DEBUG", "SLICES", "ALL")
+    assert [client.read(), client.read(), writer.read()] == [600, 600, 0]
+    assert [crosser.read() for _ in range(5)][-1] == [1, 1, 1]
