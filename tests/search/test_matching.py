@@ -108,14 +108,15 @@ def test_a_text_finds_itself(sandbox):
     server = sandbox.server("--save", "")
     run = TextConnection(server.host, server.port, 2).run
     run(*"FT.CREATE i SCHEMA t TEXT g TAG".split())
-    texts = "Python 3.12", "10.0.0.1", "-5", "1.5e-7", "2024-01-15", "v1.2.3rc1", "covid-19", "2.5kg", ".75", "node.js", "c++"
+    texts = "Python 3.12", "10.0.0.1", "1.5e-7", "2024-01-15", "v1.2.3rc1", "covid-19", "2.5kg", ".75", "node.js", "c++"
     for text, query in [*zip(texts, texts), ("İzmir", "İzmir".lower()), ("İzmir", "izmir")]:
         run("HSET", "k", "t", text, "g", text)
         for form in query, f"@g:{{{query}}}":
             assert find(run, form) == run("FT.SEARCH", "i", form, "NOCONTENT")[1:] == ["k"], form
-    for key, text in dict(plain="3.14", escaped=r"3\.14", apart="14 or 3").items():
+    for key, text in dict(plain="3.14", escaped=r"3\.14", apart="14 or 3", negative=r"\-14").items():
         run("HSET", key, "t", text)
     assert find(run, "3.14") == find(run, "$p", "3.14") == ["escaped", "plain"]
+    assert find(run, "-14") == find(run, "-14*") == find(run, "$p", "-14") == ["negative"]
     assert find(run, r"3\.14") == ["escaped"] and {"escaped", "plain"} <= set(find(run, "3.14*"))
 
 

@@ -157,7 +157,8 @@ static struct search_node *simplified(const struct search_parser *p, struct sear
     return node;
 }
 
-/* Such as 3.14, -5 or 2024-01-15. In a document it is one word only if its punctuation is escaped. */
+/* Such as 3.14 or 2024-01-15. In a document it is one word only if its punctuation is escaped. Not -5, which
+ * is meant as a negative number or as an exclusion, and so must not find 5. */
 static bool is_punctuated_number(struct slice text) {
     bool has_digit = false, has_punctuation = false;
     for (size_t i = 0; i < text.len; i++) {
@@ -169,7 +170,7 @@ static bool is_punctuated_number(struct slice text) {
         else
             has_punctuation |= c != '_' && ispunct((uint8_t)c);
     }
-    return has_digit && has_punctuation;
+    return has_digit && has_punctuation && text.ptr[0] != '-';
 }
 
 /* The text is a part of one word, or it is several words. Then a star belongs to the word beside it. */
