@@ -58,8 +58,7 @@ struct search_run {
 enum search_run_status {
     SEARCH_RUN_REPLIED,
     SEARCH_RUN_AGAIN,
-    SEARCH_RUN_WAITS, /* for a transaction across shards, or outside MULTI and scripts for memory or a helper
-                       */
+    SEARCH_RUN_WAITS, /* for a lock, or outside MULTI and scripts for memory or a helper */
 };
 
 /* Runs one slice. */

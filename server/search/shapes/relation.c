@@ -156,12 +156,18 @@ static bool boxes_allow(struct search_box outer, struct search_box inner, double
 
 _Static_assert(SEARCH_SHAPE_YES == 1 && SEARCH_SHAPE_FAILED == 2, "the results of GEOS are verdicts");
 
-/* Where the borders meet, GEOS may build a graph of all edges. */
-static char contains_quickly(GEOSContextHandle_t context, const GEOSPreparedGeometry *outer,
-                             const GEOSGeometry *inner) {
-    char result = api.GEOSPreparedContainsProperly_r(context, outer, inner);
-    if (result != SEARCH_SHAPE_NO) return result;
-    return api.GEOSPreparedIntersects_r(context, outer, inner) ? SEARCH_SHAPE_SLOW : SEARCH_SHAPE_NO;
+/* For a polygon that is not well inside. Where borders meet, GEOS may build a graph of all edges. But most
+ * polygons that cross a border have a corner beyond it. */
+static int judge_by_corners(const GEOSPreparedGeometry *outer, const struct search_shape *inner,
+                            double shift) {
+    for (uint32_t i = 0; i < inner->point_count; i += 1 + inner->point_count / FEW_POINTS) {
+        GEOSGeometry *corner =
+            api.GEOSGeom_createPointFromXY_r(geos, inner->points[i].x + shift, inner->points[i].y);
+        bool is_outside = api.GEOSPreparedIntersects_r(geos, outer, corner) == SEARCH_SHAPE_NO;
+        api.GEOSGeom_destroy_r(geos, corner);
+        if (is_outside) return SEARCH_SHAPE_NO;
+    }
+    return SEARCH_SHAPE_SLOW;
 }
 
 /* The verdict on whether `outer` contains or intersects `inner`, as the clause asks. */
@@ -175,8 +181,8 @@ static int compare(const struct search_shape_clause *clause, struct search_prepa
     box.min.x -= encircles * SEARCH_TURN;
     box.max.x += encircles * SEARCH_TURN;
     const struct search_shape *document = clause->relation == SEARCH_CONTAINS ? outer : inner;
-    bool is_cautious =
-        is_quick && inner->ring_count && outer->point_count + inner->point_count > QUICK_TOUCHING_POINTS;
+    bool is_cautious = is_quick && contains && inner->ring_count &&
+                       outer->point_count + inner->point_count > QUICK_TOUCHING_POINTS;
     int turns = clause->is_spherical ? SEARCH_TURNS_MAX : 0, result = false;
     for (int turn = -turns; turn <= turns && !result; turn++) {
         if (!boxes_allow(box, inner->box, turn * SEARCH_TURN, contains)) continue;
@@ -185,9 +191,10 @@ static int compare(const struct search_shape_clause *clause, struct search_prepa
         if (!prepare(prepared, outer, encircles)) return SEARCH_SHAPE_FAILED;
         GEOSGeometry *other = create_geometry(inner, turn * SEARCH_TURN);
         result = (uint8_t)(!contains     ? api.GEOSPreparedIntersects_r
-                           : is_cautious ? contains_quickly
+                           : is_cautious ? api.GEOSPreparedContainsProperly_r
                                          : api.GEOSPreparedContains_r)(geos, prepared->prepared, other);
         api.GEOSGeom_destroy_r(geos, other);
+        if (is_cautious && !result) result = judge_by_corners(prepared->prepared, inner, turn * SEARCH_TURN);
     }
     return result;
 }
