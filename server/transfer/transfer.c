@@ -17,8 +17,7 @@
  *      See import_check.h. They do not turn import mode on.
  *
  * TRANSFER IMPORT TEMPLATE <names>
- *      From the importing connection: field names that the hashes to come have shared, as a snapshot has
- * them.
+ *      From the importing connection: a snapshot's set of field names, for the hashes that follow.
  *
  * TRANSFER OPTIONS <name> …
  *      Replies with those of the names that are options of a whole deployment.

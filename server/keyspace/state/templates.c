@@ -8,8 +8,8 @@ static void each(void *keyspace, state_visitor *visit, void *arg) {
     const struct hash_templates *registry = ks->hash_templates;
     /* The source of a move has leaving slots too, but it taps the journal. */
     bool applies_log = slot_set_count(&ks->slots_leaving) && ks->unit.sinks[SINK_TAP].count == 0;
-    /* A full sync may begin between the templates and the keys of a move, or of its log. */
-    bool awaits_keys = ks->move_mark.copy_id || applies_log;
+    /* A full sync may begin between the templates and the keys of a move, of its log, or of a restore. */
+    bool awaits_keys = ks->move_mark.copy_id || applies_log || ks->has_importer;
     struct buf text = {0};
     for (const struct hash_template *t = NULL; (t = hash_templates_next(registry, t, awaits_keys)) != NULL;) {
         buf_clear(&text);

@@ -39,8 +39,8 @@ static uint32_t place_of(const void *lp, uint32_t at) {
     uint32_t end = listpack_bytes(lp) - 1;
     int64_t when = hash_small_deadline(lp, listpack_lean_next(lp, at));
     if (when == ENTRY_NO_DEADLINE) return end;
-    if (listpack_count(lp) > LISTPACK_LEAN_MAX &&
-        next_triple(lp, at)) { /* a refreshed TTL is mostly the latest */
+    /* A refreshed TTL is mostly the latest. */
+    if (listpack_count(lp) > LISTPACK_LEAN_MAX && next_triple(lp, at)) {
         int64_t latest = stored_deadline(lp, listpack_last(lp));
         if (latest != ENTRY_NO_DEADLINE && latest <= when) return end;
     }
