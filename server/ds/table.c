@@ -18,7 +18,9 @@
 #include <string.h>
 
 #define PAIR_LOAD      13 /* items in two buckets */
-#define CROWDED_LOAD   9  /* see defers_split */
+#define SHORT_SLOTS    4  /* enough for two overflow buckets of three */
+#define SHORT_BYTES    offsetof(struct bucket, items[SHORT_SLOTS])
+#define CROWDED_LOAD   9 /* see defers_split */
 #define CROWDED_BYTES  ((size_t)16 << 20)
 #define BUCKETS_MIN    4    /* unless fewer were reserved */
 #define RESERVED_MAX   4096 /* buckets */
@@ -42,25 +44,28 @@ void table_init(struct table *t, table_hash_fn hash_of, const void *owner) {
     t->owner = owner;
 }
 
-static void chain_free(struct table *t, struct bucket *b) {
-    while (b) {
+/* Frees the overflow buckets behind `first`, which still points to them. */
+static void chain_free(struct table *t, const struct bucket *first) {
+    size_t bytes = bucket_next_bytes(first);
+    for (struct bucket *b = bucket_next(first); b;) {
         struct bucket *next = bucket_next(b);
-        slab_free(b, sizeof(*b));
-        t->chained--;
+        size_t next_bytes = bucket_next_bytes(b);
+        slab_free(b, bytes);
+        t->overflow -= (uint32_t)bytes / 8;
         b = next;
+        bytes = next_bytes;
     }
 }
 
 void table_deinit(struct table *t) {
-    if (t->chained)
-        for (size_t i = 0; i < t->buckets.count && t->chained; i++)
-            chain_free(t, bucket_next(table_bucket(t, i)));
+    for (size_t i = 0; i < t->buckets.count && t->overflow; i++)
+        chain_free(t, table_bucket(t, i));
     segvec_deinit(&t->buckets);
     t->count = 0;
 }
 
 bool table_deinit_step(struct table *t, size_t bytes) {
-    must(t->count == 0 && t->chained == 0);
+    must(t->count == 0 && t->overflow == 0);
     return segvec_deinit_step(&t->buckets, bytes);
 }
 
@@ -82,14 +87,29 @@ static void bucket_put(struct bucket *b, unsigned slot, struct hand h) {
     bucket_set_item(b, slot, h.item);
 }
 
+/* Not inlined, so that the compiler does not take a short bucket for an allocation that is too small. */
+__attribute__((noinline)) static struct bucket *overflow_create(struct table *t, size_t bytes) {
+    t->overflow += (uint32_t)bytes / 8;
+    return memset(slab_alloc(bytes), 0,
+                  offsetof(struct bucket, items)); /* a write first, as in table_split */
+}
+
 /* Makes the last slot of a full bucket the pointer to a new overflow bucket, into which its item moves. */
 static struct bucket *chain_extend(struct table *t, struct bucket *b) {
-    struct bucket *more = slab_alloc(sizeof(*more));
-    memset(more, 0, sizeof(*more)); /* a write first, as in table_split */
+    struct bucket *more = overflow_create(t, SHORT_BYTES);
     bucket_put(more, 0, bucket_get(b, BUCKET_SLOTS - 1));
-    bucket_put(b, BUCKET_SLOTS - 1, (struct hand){.tag = BUCKET_CHAINED, .item = more});
-    t->chained++;
+    bucket_put(b, BUCKET_SLOTS - 1, (struct hand){BUCKET_CHAINED, SHORT_BYTES, more});
     return more;
+}
+
+/* Returns the bucket behind `b`. If that is short and full, a whole one replaces it. */
+static struct bucket *chain_next_for_append(struct table *t, struct bucket *b) {
+    struct bucket *next = bucket_next(b);
+    if (bucket_next_bytes(b) != SHORT_BYTES || bucket_match(next, 0) % (1u << SHORT_SLOTS) != 0) return next;
+    next = memcpy(overflow_create(t, sizeof(*next)), next, SHORT_BYTES);
+    chain_free(t, b);
+    bucket_put(b, BUCKET_SLOTS - 1, (struct hand){BUCKET_CHAINED, sizeof(*next), next});
+    return next;
 }
 
 static struct table_pos bucket_append(struct table *t, struct bucket *b, struct hand h) {
@@ -101,7 +121,7 @@ static struct table_pos bucket_append(struct table *t, struct bucket *b, struct 
             if (depth > t->chain_max) t->chain_max = depth;
             return (struct table_pos){b, slot};
         }
-        b = bucket_chained(b) ? bucket_next(b) : chain_extend(t, b);
+        b = bucket_chained(b) ? chain_next_for_append(t, b) : chain_extend(t, b);
     }
 }
 
@@ -122,7 +142,7 @@ static size_t chain_pick_up(struct table *t, struct bucket *b, struct hand *hand
     for (const struct bucket *c = b; c; c = bucket_next(c))
         for (unsigned used = bucket_occupied(c); used; used &= used - 1)
             hand[n++] = bucket_get(c, (unsigned)__builtin_ctz(used));
-    chain_free(t, bucket_next(b));
+    chain_free(t, b);
     memset(b, 0, sizeof(*b));
     return n;
 }
@@ -167,7 +187,7 @@ static void table_split(struct table *t) {
 /* Puts back the split bit that the items of this chain have in common. */
 static void chain_unsplit(struct bucket *b, unsigned bit) {
     for (; b; b = bucket_next(b))
-        for (unsigned slot = 0; slot < BUCKET_SLOTS; slot++)
+        for (unsigned slot = 0; slot + bucket_chained(b) < BUCKET_SLOTS; slot++)
             b->bits[slot] = with_split_bits(b->bits[slot], (unsigned)b->bits[slot] << 1 | bit);
 }
 
@@ -246,9 +266,8 @@ static void chain_close_hole(struct table *t, struct bucket *first, struct table
     }
     pos.bucket->tags[pos.slot] = 0;
     if (before && bucket_occupied(last) == 0) {
+        chain_free(t, before);
         before->tags[BUCKET_SLOTS - 1] = 0;
-        slab_free(last, sizeof(*last));
-        t->chained--;
     }
 }
 
@@ -293,7 +312,7 @@ bool table_drain(struct table *t, size_t *bucket_cursor, size_t budget, table_vi
         for (struct bucket *c = b; c; c = bucket_next(c))
             for (unsigned used = bucket_occupied(c); used; used &= used - 1)
                 take(arg, bucket_item(c, (unsigned)__builtin_ctz(used)));
-        chain_free(t, bucket_next(b));
+        chain_free(t, b);
         memset(b, 0, sizeof(*b));
         t->count -= n;
     }
@@ -315,9 +334,12 @@ void table_prefetch_steps(const struct table_step *steps, const uint64_t *hashes
     }
     for (size_t i = 0; i < count; i++) {
         if (!steps[i].chained) continue;
-        struct table_step step = table_next_step((const struct bucket *)steps[i].to, hashes[i]);
-        prefetch(step.to);
-        prefetch(step.to + 64);
+        const struct bucket *b = (const struct bucket *)steps[i].to;
+        unsigned hits = bucket_match(b, table_tag(hashes[i])) | bucket_match(b, BUCKET_CHAINED);
+        if (hits == 0) continue;
+        const char *to = bucket_item(b, (unsigned)__builtin_ctz(hits));
+        prefetch(to);
+        prefetch(to + 64);
     }
 }
 
@@ -403,7 +425,7 @@ void *table_random(const struct table *t, struct rng *rng) {
 }
 
 size_t table_bytes(const struct table *t) {
-    return segvec_bytes(&t->buckets) + (size_t)t->chained * sizeof(struct bucket);
+    return segvec_bytes(&t->buckets) + (size_t)t->overflow * 8;
 }
 
 /* --- walks --- */

@@ -10,6 +10,8 @@
  *        tag 0: empty      tag7 = 1: item7 points to an overflow bucket of the same shape
  *        bits: the mark for walks (1), more of the tag (3), the hash bits that the next splits ask for (4)
  *
+ * An overflow bucket begins short: its memory ends after item3. bits7 of the bucket before it is its size.
+ *
  * It grows by linear hashing: two buckets are split per 13 insertions, so it is well filled at any size and
  * no insertion does more than one split. Four splits of five decide by the bits in the slots, without
  * touching the items. It shrinks the same way.
@@ -55,7 +57,7 @@ struct table {
     uint32_t level;     /* buckets [0, 2^level) exist, and those split so far beyond */
     uint8_t parity;     /* 0 or SLOT_MARK, which new items get; items with the other are still to be walked */
     uint8_t pins;       /* while not 0 the table does not shrink (walks, scans in slices) */
-    uint32_t chained;   /* overflow buckets in use */
+    uint32_t overflow;  /* the size of all overflow buckets, in units of 8 bytes */
     uint32_t chain_max; /* longest chain seen, in buckets beyond the first */
     struct segvec buckets;
     struct deadlines *deadlines; /* owned by the table's owner; kept in step with splits; NULL: none */
@@ -116,6 +118,9 @@ static inline bool bucket_chained(const struct bucket *b) {
 static inline struct bucket *bucket_next(const struct bucket *b) {
     return bucket_chained(b) ? bucket_item(b, BUCKET_SLOTS - 1) : NULL;
 }
+static inline size_t bucket_next_bytes(const struct bucket *b) { /* of a bucket that is chained */
+    return b->bits[BUCKET_SLOTS - 1];
+}
 /* Bit i set: slot i holds an item. */
 static inline unsigned bucket_occupied(const struct bucket *b) {
     unsigned free = bucket_match(b, 0);
@@ -172,7 +177,7 @@ struct table_step {
     bool item, chained; /* the first item whose tag matches; the next bucket of the chain; neither: none */
     bool final;         /* the search ends here, or very likely with that item */
 };
-/* Made without branches, which could only be guessed. */
+/* Made without branches, which could only be guessed. Not for overflow buckets: it reads the last item. */
 static inline struct table_step table_next_step(const struct bucket *at, uint64_t hash) {
     unsigned hits = bucket_match(at, table_tag(hash));
     unsigned slot = (unsigned)__builtin_ctz(hits | 1u << (BUCKET_SLOTS - 1));

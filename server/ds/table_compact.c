@@ -17,7 +17,8 @@ static void prefetch_items(const struct bucket *b) {
 static size_t compact_chain(struct bucket *b, table_move_fn move, void *arg) {
     size_t items = 0;
     for (; b; b = bucket_next(b)) {
-        if (bucket_chained(b)) bucket_set_item(b, BUCKET_SLOTS - 1, slab_move(bucket_next(b), sizeof(*b)));
+        if (bucket_chained(b))
+            bucket_set_item(b, BUCKET_SLOTS - 1, slab_move(bucket_next(b), bucket_next_bytes(b)));
         for (unsigned used = move ? bucket_occupied(b) : 0; used; used &= used - 1, items++) {
             struct table_pos pos = {b, (unsigned)__builtin_ctz(used)};
             void *moved = move(arg, table_item(pos));

@@ -199,17 +199,19 @@ static void put_table_stats(struct buf *out, const char *title, const struct tab
         buf_append_str(out, "No stats available for empty dictionaries\n");
         return;
     }
-    size_t items_at[16] = {0};
+    size_t items_at[16] = {0}, overflow_buckets = 0;
     for (size_t i = 0; i < t->buckets.count; i++) {
         size_t items = 0;
-        for (const struct bucket *b = table_bucket(t, i); b; b = bucket_next(b))
+        for (const struct bucket *b = table_bucket(t, i); b; b = bucket_next(b)) {
             items += (size_t)__builtin_popcount(bucket_occupied(b));
+            overflow_buckets += bucket_chained(b);
+        }
         items_at[items < 15 ? items : 15]++;
     }
     buf_printf(out, "Hash table 0 stats (main hash table):\n table size: %zu\n number of elements: %zu\n",
                t->buckets.count * BUCKET_SLOTS, t->count);
-    buf_printf(out, " buckets: %zu\n overflow buckets: %u\n longest chain: %u\n items per bucket:\n",
-               t->buckets.count, t->chained, t->chain_max);
+    buf_printf(out, " buckets: %zu\n overflow buckets: %zu\n longest chain: %u\n items per bucket:\n",
+               t->buckets.count, overflow_buckets, t->chain_max);
     for (size_t i = 0; i < 16; i++)
         if (items_at[i])
             buf_printf(out, "   %s%zu: %zu (%.02f%%)\n", i == 15 ? ">= " : "", i, items_at[i],

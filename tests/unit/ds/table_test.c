@@ -150,16 +150,14 @@ static void forget_visits(struct world *w) {
     }
 }
 
-/* The steps of a search, as prefetching takes them, end at the item or at one of the same tag before it. */
+/* Prefetching leads to the item, to one of the same tag before it, or to the overflow bucket. */
 static void check_steps(struct world *w, uint32_t number) {
     uint64_t hash = w->things[number].key.hash;
     const struct bucket *at = table_home(&w->table, hash);
-    struct table_step step;
-    while (step = table_next_step(at, hash), step.chained) {
-        assert_ptr_equal(step.to, bucket_next(at));
-        at = bucket_next(at);
-    }
-    if (w->things[number].key.present) assert_true(step.item);
+    struct table_step step = table_next_step(at, hash);
+    table_prefetch_steps(&step, &hash, 1);
+    if (step.chained) assert_ptr_equal(step.to, bucket_next(at));
+    if (w->things[number].key.present) assert_true(step.item || step.chained);
     if (!step.item) return;
     unsigned slot = (unsigned)__builtin_ctz(bucket_match(at, table_tag(hash)));
     assert_ptr_equal(step.to, bucket_item(at, slot));
@@ -178,17 +176,21 @@ static void world_check(struct world *w) {
         assert_int_equal(w->things[i].key.visits, w->things[i].key.present);
     if (t->buckets.count == 0) return;
     assert_true(t->buckets.count >= (size_t)1 << t->level && t->buckets.count < (size_t)2 << t->level);
-    size_t chained = 0;
+    size_t overflow_bytes = 0;
     for (size_t i = 0; i < t->buckets.count; i++)
         for (const struct bucket *b = table_bucket(t, i); b; b = bucket_next(b)) {
-            chained += b != table_bucket(t, i);
+            if (bucket_chained(b)) {
+                size_t slots = (bucket_next_bytes(b) - offsetof(struct bucket, items)) / ITEM_BYTES;
+                assert_int_equal(bucket_occupied(bucket_next(b)) >> slots, 0);
+                overflow_bytes += bucket_next_bytes(b);
+            }
             /* only the last of a chain has room, and none hangs on empty */
             if (bucket_chained(b))
                 assert_int_equal(bucket_occupied(b), 0x7f);
             else if (b != table_bucket(t, i))
                 assert_int_not_equal(bucket_occupied(b), 0);
         }
-    assert_int_equal(t->chained, chained);
+    assert_int_equal((size_t)t->overflow * 8, overflow_bytes);
     for (uint32_t i = 0; i < w->count; i++)
         check_steps(w, i);
     size_t index_bytes = 0;
@@ -274,7 +276,7 @@ static void test_growth_keeps_buckets_filled(void **state) {
             assert_true(w.table.buckets.count * 13 / 2 >= i && w.table.buckets.count * 13 / 2 <= i + 7);
     }
     assert_true(w.table.chain_max <= 3);
-    assert_true(w.table.chained < w.table.buckets.count / 3);
+    assert_true((size_t)w.table.overflow * 8 < (size_t)w.count * 2);
     assert_true(w.hashed < w.count / 2);
     world_check(&w);
     world_close(&w);
@@ -531,7 +533,7 @@ static void test_drain_in_slices(void **state) {
         before = seen;
     }
     assert_int_equal(seen, w.count);
-    assert_int_equal(w.table.chained, 0);
+    assert_int_equal(w.table.overflow, 0);
     for (uint32_t i = 0; i < w.count; i++)
         assert_int_equal(w.things[i].key.visits, 1);
     while (!table_deinit_step(&w.table, (size_t)64 << 10))
