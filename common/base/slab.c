@@ -20,15 +20,18 @@
 #include <string.h>
 
 #define CLASSES_PER_DOUBLING 64
-#define COLLECT_SLABS        16 /* before a new slab is made */
+#define TIGHT_CLASSES        (SLAB_TIGHT_MAX / 8) /* those that only tight objects use */
+#define COLLECT_SLABS        16                   /* before a new slab is made */
 #define SHARED_POOL_ID       1
 
 /* --- size classes --- */
 
+/* `size` is that of the class. */
 static inline unsigned class_of(size_t size) {
-    if (likely(size <= SLAB_FINE_MAX)) return size ? (unsigned)(size - 1) / 8 : 0;
+    if (likely(size <= SLAB_TIGHT_MAX)) return (unsigned)size / SLAB_GRAIN - 1;
+    if (size <= SLAB_FINE_MAX) return TIGHT_CLASSES + (unsigned)size / 8 - 1;
     unsigned high = 63 - (unsigned)__builtin_clzl(size - 1);
-    return (high - 9) * CLASSES_PER_DOUBLING + (unsigned)((size - 1) >> (high - 6));
+    return TIGHT_CLASSES + (high - 9) * CLASSES_PER_DOUBLING + (unsigned)((size - 1) >> (high - 6));
 }
 
 /* The shortest slab whose tail is at most that share of it, or else the best. */
@@ -48,7 +51,7 @@ void slab_classes_init(struct slab_pool *pool) {
     size_t size = 0;
     for (unsigned i = 0; i < SLAB_CLASSES; i++) {
         struct slab_class *c = &pool->classes[i];
-        size = slab_good_size(size + 1);
+        size = slab_tight_size(size + 1);
         must(class_of(size) == i);
         *c = (struct slab_class){.current = &pool->no_slab, .size = (uint32_t)size};
         c->units_short = units_for(slab_stride(c), SLAB_SHORT_TAIL_SHARE);
@@ -60,12 +63,14 @@ void slab_classes_init(struct slab_pool *pool) {
 
 /* --- chains of free objects --- */
 
+_Static_assert((SLAB_UNITS_MAX * SLAB_UNIT - 8) / SLAB_GRAIN + 1 <= UINT16_MAX, "a position has 16 bits");
+
 static inline uint16_t position_of(const struct slab *slab, const void *object) {
-    return (uint16_t)(((const char *)object - slab_start(slab)) / 8 + 1);
+    return (uint16_t)(((const char *)object - slab_start(slab)) / SLAB_GRAIN + 1);
 }
 
 static inline void *object_at(char *start, uint16_t position) {
-    return start + (size_t)(position - 1) * 8;
+    return start + (size_t)(position - 1) * SLAB_GRAIN;
 }
 
 typedef uint16_t __attribute__((may_alias)) chain_link;
@@ -295,14 +300,17 @@ void slab_batch_frees(void (*work)(void *arg), void *arg) {
 
 /* --- objects --- */
 
-void *slab_alloc(size_t size) {
-    if (unlikely(size > SLAB_MAX)) return mem_alloc(size);
+static inline __attribute__((always_inline)) void *alloc_in_class(size_t size, size_t class_size) {
     struct mem_account *account = mem_account_current();
-    account->used += (int64_t)slab_good_size(size);
-    void *object =
-        likely(account->slabs) ? take(account->slabs, class_of(size)) : take_shared(class_of(size));
+    account->used += (int64_t)class_size;
+    void *object = likely(account->slabs) ? take(account->slabs, class_of(class_size))
+                                          : take_shared(class_of(class_size));
     SLAB_EXPOSE(object, size ? size : 1);
     return object;
+}
+
+void *slab_alloc(size_t size) {
+    return unlikely(size > SLAB_MAX) ? mem_alloc(size) : alloc_in_class(size, slab_good_size(size));
 }
 
 void *slab_zalloc(size_t size) {
@@ -313,23 +321,26 @@ void *slab_try_alloc(size_t size) {
     return size > SLAB_MAX ? mem_try_alloc(size) : slab_alloc(size);
 }
 
-void slab_free(void *ptr, size_t size) {
-    if (unlikely(size > SLAB_MAX)) {
-        mem_free_sized(ptr, size);
-        return;
-    }
+static inline __attribute__((always_inline)) void free_in_class(void *ptr, size_t class_size) {
 #ifdef TORC_SANITIZED
     (void)*(volatile char *)ptr; /* so that ASan reports a double free */
 #endif
     struct slab *slab = slab_of(ptr);
-    must(slab->size_class == class_of(size));
-    SLAB_POISON(ptr, slab_good_size(size));
+    must(slab->size_class == class_of(class_size));
+    SLAB_POISON(ptr, slab_good_size(class_size));
     struct mem_account *account = mem_account_current();
-    account->used -= (int64_t)slab_good_size(size);
+    account->used -= (int64_t)class_size;
     if (likely(account->slabs && account->slabs->id == slab->pool_id))
         free_locally(account->slabs, slab, ptr);
     else
         free_remotely(slab, ptr);
+}
+
+void slab_free(void *ptr, size_t size) {
+    if (unlikely(size > SLAB_MAX))
+        mem_free_sized(ptr, size);
+    else
+        free_in_class(ptr, slab_good_size(size));
 }
 
 static void *relocate(void *ptr, size_t before, size_t after) {
@@ -361,12 +372,47 @@ bool slab_would_move(const void *ptr, size_t size) {
     return slab->pool_id == pool->id && slab->state == SLAB_EVACUATING;
 }
 
-void *slab_move(void *ptr, size_t size) {
+/* slab_would_move, which also counts its answer. */
+static bool decide_move(const void *ptr, size_t size) {
     struct slab_pool *pool = mem_account_current()->slabs;
     if (!slab_would_move(ptr, size)) {
         if (pool) pool->evacuation.misses++;
-        return ptr;
+        return false;
     }
     pool->evacuation.hits++;
-    return relocate(ptr, size, size);
+    return true;
+}
+
+void *slab_move(void *ptr, size_t size) {
+    return decide_move(ptr, size) ? relocate(ptr, size, size) : ptr;
+}
+
+/* --- tight objects --- */
+
+void *slab_tight_alloc(size_t size) {
+    must_slow(size >= 8);
+    return likely(size <= SLAB_TIGHT_MAX) ? alloc_in_class(size, slab_tight_size(size)) : slab_alloc(size);
+}
+
+void slab_tight_free(void *ptr, size_t size) {
+    if (likely(size <= SLAB_TIGHT_MAX))
+        free_in_class(ptr, slab_tight_size(size));
+    else
+        slab_free(ptr, size);
+}
+
+static void *relocate_tight(void *ptr, size_t before, size_t after) {
+    void *moved = memcpy(slab_tight_alloc(after), ptr, before < after ? before : after);
+    slab_tight_free(ptr, before);
+    return moved;
+}
+
+void *slab_tight_resize(void *ptr, size_t before, size_t after) {
+    if (before > SLAB_TIGHT_MAX && after > SLAB_TIGHT_MAX) return slab_resize(ptr, before, after);
+    bool same_class = (before - 1) / SLAB_GRAIN == (after - 1) / SLAB_GRAIN;
+    return same_class && !(SLAB_REDZONE && after > before) ? ptr : relocate_tight(ptr, before, after);
+}
+
+void *slab_tight_move(void *ptr, size_t size) {
+    return decide_move(ptr, size) ? relocate_tight(ptr, size, size) : ptr;
 }

@@ -57,4 +57,21 @@ void *slab_move(void *ptr, size_t size) __attribute__((warn_unused_result));
 /* Whether slab_move would move it. */
 bool slab_would_move(const void *ptr, size_t size);
 
+/* --- tight objects ---
+ * These are aligned to 4 bytes only, so their small classes are 4 bytes apart. A tight object has at least 8
+ * bytes, and goes only to these functions and to slab_would_move. */
+
+#define SLAB_TIGHT_MAX                                                                                       \
+    256 /* each class has a slab that is partly unused, so larger ones would gain little                     \
+         */
+
+static inline size_t slab_tight_size(size_t size) {
+    return likely(size <= SLAB_TIGHT_MAX) ? (size + 3) & ~(size_t)3 : slab_good_size(size);
+}
+
+void *slab_tight_alloc(size_t size) __attribute__((malloc, alloc_size(1), returns_nonnull));
+void slab_tight_free(void *ptr, size_t size);
+void *slab_tight_resize(void *ptr, size_t before, size_t after);
+void *slab_tight_move(void *ptr, size_t size) __attribute__((warn_unused_result));
+
 #endif

@@ -18,7 +18,8 @@
 #define SLAB_REGION           ((size_t)64 << 20)
 #define SLAB_CHUNK_UNITS      (MEM_HUGE_PAGE / SLAB_UNIT)
 #define SLAB_REGION_CHUNKS    (SLAB_REGION / MEM_HUGE_PAGE)
-#define SLAB_CLASSES          496
+#define SLAB_GRAIN            4 /* bytes; divides the size of each class */
+#define SLAB_CLASSES          (496 + SLAB_TIGHT_MAX / 8)
 #define SLAB_SMALL_CLASS      ((size_t)1 << 20) /* bytes */
 #define SLAB_SHORT_TAIL_SHARE 32                /* a short slab may waste this share of itself */
 #define SLAB_LONG_TAIL_SHARE  256
@@ -44,7 +45,7 @@ enum slab_state {
     SLAB_EVACUATING, /* in the pool's `evacuating` */
 };
 
-/* Free objects are chained by their positions: 1 + offset in the slab / 8, or 0 at the end. */
+/* Free objects are chained by their positions: 1 + offset in the slab / SLAB_GRAIN, or 0 at the end. */
 struct slab {
     struct link link;
     struct slab *next_remote; /* in the pool's `remote` or `collecting`, while `remote` is not 0 */
@@ -127,7 +128,7 @@ static inline char *slab_start(const struct slab *slab) {
     return (char *)region + (size_t)(slab - region->slabs) * SLAB_UNIT;
 }
 static inline size_t slab_stride(const struct slab_class *c) {
-    return c->size + SLAB_REDZONE;
+    return SLAB_REDZONE ? slab_good_size(c->size) + SLAB_REDZONE : c->size; /* ASan poisons by 8 bytes */
 }
 
 /* The length of the class's next slab. A class with few objects has short slabs, since the unused part of its

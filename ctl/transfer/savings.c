@@ -77,6 +77,6 @@ size_t savings_of(struct savings *s, const struct entry *e) {
         return 0;
     size_t payload = COMPRESSED_HEADER_BYTES + block.len + block.len / MARGIN_SHARE;
     size_t plain = value_memory(e, 0),
-           compressed = slab_good_size(entry_size(e) - entry_payload_size(e) + payload);
+           compressed = slab_tight_size(entry_size(e) - entry_payload_size(e) + payload);
     return plain > compressed ? plain - compressed : 0;
 }

@@ -404,8 +404,8 @@ static size_t hidden_savings(void *owner, const struct entry *e) {
     if (entry_encoding(e) != ENC_COMPRESSED || c->conf.mode == COMPRESSION_YES ||
         !acl_restricts_keys(c->parts.acl))
         return 0;
-    return slab_good_size(entry_size(e) - entry_payload_size(e) + type_of(e)->compression.length(e)) -
-           slab_good_size(entry_size(e));
+    return slab_tight_size(entry_size(e) - entry_payload_size(e) + type_of(e)->compression.length(e)) -
+           slab_tight_size(entry_size(e));
 }
 
 struct keyspace_compressor fitting_hooks(struct compression *c) {

@@ -1,6 +1,6 @@
 /* Sizes are never stored: header, key and encoding tell them, so freeing needs no question to the allocator.
  * A payload may be shorter than its room; what counts is the size class, in which an entry grows and shrinks
- * without moving. */
+ * without moving. An entry is a tight object (slab.h). */
 #include "server/value/entry.h"
 #include "common/base/panic.h"
 #include "common/base/slab.h"
@@ -37,7 +37,7 @@ struct entry *entry_create(enum value_type type, enum value_encoding encoding, s
                            int64_t deadline_ms, const void *payload, size_t payload_size) {
     bool expires = deadline_ms != ENTRY_NO_DEADLINE, long_key = key.len > ENTRY_SHORT_KEY_MAX;
     size_t fixed = sizeof(struct entry) + (expires ? 8 : 0) + (long_key ? sizeof(key.len) : 0);
-    struct entry *e = slab_alloc(fixed + key.len + payload_size);
+    struct entry *e = slab_tight_alloc(fixed + key.len + payload_size);
     e->kind = (uint8_t)(type | encoding << ENTRY_TYPE_BITS);
     e->flags = (uint8_t)((expires ? ENTRY_EXPIRES : 0) | (long_key ? ENTRY_LONG_KEY : 0));
     memset(e->access, 0, sizeof(e->access));
@@ -60,7 +60,7 @@ struct entry *entry_create(enum value_type type, enum value_encoding encoding, s
 struct entry *entry_reshape(struct entry *e, enum value_encoding encoding, size_t payload_size) {
     must(!is_sized(encoding) || payload_size <= UINT16_MAX);
     size_t before = entry_size(e), after = shell_size(e) + payload_size;
-    e = slab_resize(e, before, after);
+    e = slab_tight_resize(e, before, after);
     e->kind = (uint8_t)(entry_type(e) | encoding << ENTRY_TYPE_BITS);
     e->size = is_sized(encoding) ? (uint16_t)payload_size : 0;
     return e;
@@ -68,7 +68,7 @@ struct entry *entry_reshape(struct entry *e, enum value_encoding encoding, size_
 
 struct entry *entry_shrunk(struct entry *e, size_t payload_before) {
     size_t after = entry_size(e), before = after - entry_payload_size(e) + payload_before;
-    return slab_resize(e, before, after);
+    return slab_tight_resize(e, before, after);
 }
 
 struct entry *entry_set_deadline(struct entry *e, int64_t deadline_ms) {
@@ -77,9 +77,15 @@ struct entry *entry_set_deadline(struct entry *e, int64_t deadline_ms) {
         if (expires) memcpy(e->rest, &deadline_ms, 8);
         return e;
     }
-    size_t size = entry_size(e), at = sizeof(*e);
-    e = expires ? slab_open_gap(e, size, at, 8) : slab_close_gap(e, size, at, 8);
-    if (expires) memcpy(e->rest, &deadline_ms, 8);
+    size_t size = entry_size(e), rest = size - sizeof(*e);
+    if (expires) {
+        e = slab_tight_resize(e, size, size + 8);
+        memmove(e->rest + 8, e->rest, rest);
+        memcpy(e->rest, &deadline_ms, 8);
+    } else {
+        memmove(e->rest, e->rest + 8, rest - 8);
+        e = slab_tight_resize(e, size, size - 8);
+    }
     e->flags ^= ENTRY_EXPIRES;
     return e;
 }
@@ -94,5 +100,5 @@ struct entry *entry_rename(struct entry *e, struct slice key) {
 }
 
 void entry_free_shell(struct entry *e) {
-    slab_free(e, entry_size(e));
+    slab_tight_free(e, entry_size(e));
 }

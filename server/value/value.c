@@ -42,7 +42,7 @@ bool value_compact(struct entry *e, struct value_cursor *cursor, size_t *budget)
 
 size_t value_memory(const struct entry *e, size_t samples) {
     size_t beyond = entry_has_pointer(e) ? type_of(e)->storage->memory(e, samples) : 0;
-    return slab_good_size(entry_size(e)) + beyond;
+    return slab_tight_size(entry_size(e)) + beyond;
 }
 
 struct entry *value_copy(const struct entry *e, struct slice key, int64_t deadline_ms) {

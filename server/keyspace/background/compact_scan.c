@@ -73,7 +73,7 @@ static void *move_key(void *arg, void *item) {
     uint64_t hits = step->evacuation->hits;
     size_t size = entry_size(item),
            allowed = step->budget < step->fields_max ? step->budget : step->fields_max;
-    struct entry *e = slab_move(item, size);
+    struct entry *e = slab_tight_move(item, size);
     struct value_cursor cursor = {0};
     size_t left = allowed;
     bool finished = value_compact(e, &cursor, &left), moved = step->evacuation->hits != hits;

@@ -218,7 +218,7 @@ static bool release(struct entry *e, size_t *budget) {
 
 static struct rank_item *move_path(void *unused, struct rank_item *item) {
     struct path *p = path_of_item(item);
-    p->fields = slab_move(p->fields, entry_size(p->fields));
+    p->fields = slab_tight_move(p->fields, entry_size(p->fields));
     return item_of(slab_move(p, path_size(p)));
 }
 

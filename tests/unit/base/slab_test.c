@@ -124,6 +124,25 @@ static void classes_are_close_and_aligned(void **state) {
     }
 }
 
+static void tight_objects_grow_and_shrink(void **state) {
+    enum { COUNT = 5, FIRST = 8, LAST = 2 * SLAB_TIGHT_MAX };
+    unsigned char *all[COUNT];
+    for (int i = 0; i < COUNT; i++)
+        all[i] = memset(slab_tight_alloc(FIRST), i, FIRST);
+    for (size_t step = 0, before = FIRST; step / 2 < LAST - FIRST; step++) {
+        size_t size = step < LAST - FIRST ? before + 1 : before - 1;
+        for (int i = 0; i < COUNT; i++) {
+            all[i] = slab_tight_resize(all[i], before, size);
+            if (size > before) all[i][before] = (unsigned char)i;
+            assert_true(all[i][0] == i && memcmp(all[i], all[i] + 1, size - 1) == 0);
+        }
+        assert_in_range(account.used / COUNT, size, size + (size <= SLAB_TIGHT_MAX ? 3 : 7));
+        before = size;
+    }
+    for (int i = 0; i < COUNT; i++)
+        slab_tight_free(all[i], FIRST);
+}
+
 static void slabs_waste_little(void **state) {
     static const size_t sizes[] = {56, 324, 1024, 2030, 4030};
     for (size_t i = 0; i < sizeof(sizes) / sizeof(*sizes); i++) {
@@ -376,6 +395,7 @@ static void asan_sees_into_slabs(void **state) {
 int main(void) {
     const struct CMUnitTest tests[] = {
         IN_POOL(classes_are_close_and_aligned),
+        IN_POOL(tight_objects_grow_and_shrink),
         IN_POOL(slabs_waste_little),
         IN_POOL(gaps_open_and_close),
         IN_POOL(contents_survive_random_use),

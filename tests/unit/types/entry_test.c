@@ -99,7 +99,7 @@ static void test_random_reshaping(void **state) {
             assert_true(entry_deadline(e) == deadline);
             assert_true(entry_expires(e) == (deadline != ENTRY_NO_DEADLINE));
             assert_int_equal(entry_access(e), access);
-            assert_int_equal(account.used, slab_good_size(entry_size(e)));
+            assert_int_equal(account.used, slab_tight_size(entry_size(e)));
         }
         entry_free_shell(e);
     }
@@ -128,12 +128,12 @@ static void test_shrunk_gives_room_back(void **state) {
     listpack_init(entry_payload(e));
     for (unsigned i = 0; i < 20; i++)
         listpack_append(entry_payload(e), value);
-    assert_int_equal(account.used, slab_good_size(entry_size(e)));
+    assert_int_equal(account.used, slab_tight_size(entry_size(e)));
     while (listpack_count(entry_payload(e))) {
         size_t before = entry_payload_size(e);
         listpack_erase(entry_payload(e), listpack_first(entry_payload(e)));
         e = entry_shrunk(e, before);
-        assert_int_equal(account.used, slab_good_size(entry_size(e)));
+        assert_int_equal(account.used, slab_tight_size(entry_size(e)));
     }
     entry_free_shell(e);
 }
@@ -146,7 +146,7 @@ static void test_intset_inline(void **state) {
         e = entry_reshape(e, ENC_INTSET, intset_bytes_with(entry_payload(e), i << i % 40));
         intset_add(entry_payload(e), i << i % 40);
         assert_int_equal(entry_payload_size(e), intset_bytes(entry_payload(e)));
-        assert_int_equal(account.used, slab_good_size(entry_size(e)));
+        assert_int_equal(account.used, slab_tight_size(entry_size(e)));
     }
     entry_free_shell(e);
 }

@@ -130,7 +130,7 @@ static void compare(struct world *w, const struct entry *e) {
         assert_true(lean_is_valid(entry_payload(e)));
         assert_true(w->present <= w->rules.listpack_entries_max);
     }
-    assert_int_equal(slab_good_size(entry_size(e)) + hash_ops.memory(e, 0), w->account.used);
+    assert_int_equal(slab_tight_size(entry_size(e)) + hash_ops.memory(e, 0), w->account.used);
 }
 
 static struct entry *world_set(struct world *w, struct entry *e, size_t count, bool small_only) {
@@ -325,7 +325,7 @@ static void test_repeated_fields_count_once(void **state) {
     free_hash(e);
     e = hash_create(SLICE("k"), pairs + 500, 50, &w.rules);
     assert_int_equal(hash_count(e), 2);
-    assert_int_equal(slab_good_size(entry_size(e)), w.account.used);
+    assert_int_equal(slab_tight_size(entry_size(e)), w.account.used);
     free_hash(e);
     world_close(&w);
 }

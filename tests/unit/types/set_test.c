@@ -129,7 +129,7 @@ static void expect_valid(struct world *w, const struct entry *e) {
         break;
     default: break;
     }
-    assert_int_equal(slab_good_size(entry_size(e)) + set_ops.memory(e, 0), w->account.used);
+    assert_int_equal(slab_tight_size(entry_size(e)) + set_ops.memory(e, 0), w->account.used);
 }
 
 static void compare(struct world *w, const struct entry *e) {
@@ -420,7 +420,7 @@ static void test_to_intset(void **state) {
         expect_form(e, "intset");
         assert_int_equal(set_count(e), 100);
         assert_true(set_has(e, SLICE("-50")) && set_has(e, SLICE("49")) && !set_has(e, SLICE("50")));
-        assert_int_equal(w.account.used, slab_good_size(entry_size(e)));
+        assert_int_equal(w.account.used, slab_tight_size(entry_size(e)));
         free_set(e);
     }
     struct entry *e = set_create(KEY, ENC_TREE, &w.rules);

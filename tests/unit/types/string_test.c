@@ -61,7 +61,7 @@ static void check(const struct world *w) {
 
     size_t beyond =
         entry_encoding(e) == ENC_HEAP ? slab_good_size(sizeof(struct heap_string) + string_heap(e)->cap) : 0;
-    assert_int_equal(value_memory(e, 0), slab_good_size(entry_size(e)) + beyond);
+    assert_int_equal(value_memory(e, 0), slab_tight_size(entry_size(e)) + beyond);
     assert_int_equal(w->account.used, value_memory(e, 0));
 }
 
@@ -223,10 +223,10 @@ static void test_overwriting_stays_in_place(void **state) {
     memset(first, 'a', sizeof(first));
     memset(second, 'b', sizeof(second));
     struct entry *e = string_create(SLICE("key"), (struct slice){first, 77}, 1234);
-    for (size_t len = 77; len >= 70; len--) {
+    for (size_t len = 77; len >= 74; len--) {
         struct entry *after = string_assign(e, (struct slice){second, len});
 #ifndef TORC_SANITIZED
-        assert_ptr_equal(after, e); /* 89 to 96 bytes with header, deadline and key: one size class */
+        assert_ptr_equal(after, e); /* 93 to 96 bytes with header, deadline and key: one size class */
 #endif
         e = after;
         assert_int_equal(string_len(e), len);
