@@ -37,7 +37,7 @@ def strings(size: int) -> list[Shape]:
 SMALL_HASH = Shape("hash of 5", "HSET key:__seq__" + "".join(" f%d __data:10__" % i for i in range(5)), KEY_BYTES + 5 * 12)
 
 GROWING = [
-    strings(32)[0],
+    *(strings(size)[0] for size in (32, 33, 300)),  # 33 fills Valkey's size class, and just exceeds one of Torc's
     SMALL_HASH,
     Shape("sorted set member, whole score", "ZADD board __rand__ mem:__seq__", KEY_BYTES + 8),
     Shape("sorted set member, fractional score", "ZADD board 0.__rand__1 mem:__seq__", KEY_BYTES + 8),
@@ -93,26 +93,26 @@ def started(kind: str, slots: bool = False, options: tuple = ()) -> Iterator[tup
         yield server, server.rss_bytes()
 
 
-def overheads(kinds: list[str], shape: Shape, slots: bool, counts: list[int]) -> list[dict[str, float]]:
-    """Resident bytes per key beyond the data's own, at each of these ascending numbers of keys."""
-    figures = []
+def overheads(kinds: list[str], shapes: list[Shape], slots: bool, counts: list[int]) -> dict[Shape, list[dict[str, float]]]:
+    """Resident bytes per key beyond the data's own, at each of these ascending numbers of keys. All servers settle side by side."""
+    figures: dict[Shape, list[dict[str, float]]] = {shape: [{} for _ in counts] for shape in shapes}
     with contextlib.ExitStack() as stack:
-        servers = {kind: stack.enter_context(started(kind, slots)) for kind in kinds}
-        for before, keys in zip([0, *counts], counts):
-            for server, _ in servers.values():
+        servers = [(shape, *stack.enter_context(started(kind, slots))) for shape in shapes for kind in kinds]
+        for step, (before, keys) in enumerate(zip([0, *counts], counts)):
+            for shape, server, _ in servers:
                 b.preload(server, shape.command, keys - before, sequence=before)
             time.sleep(SETTLE_S)
-            figures.append({kind: (b.settled(server.rss_bytes) - empty) / keys - shape.data_bytes
-                            for kind, (server, empty) in servers.items()})
+            b.settled(lambda: sum(server.rss_bytes() for _, server, _ in servers), 0.001 / len(servers))
+            for shape, server, empty in servers:
+                figures[shape][step][server.kind] = (server.rss_bytes() - empty) / keys - shape.data_bytes
     return figures
 
 
 def overhead_while_growing(kinds: list[str], keys: int, only: str, say: Say) -> Part:
     rows, verdicts, counts = [], [], [round(step * keys) for step in GROWTH_STEPS]
-    for shape in GROWING:
-        if only not in shape.name:
-            continue
-        for count, figures in zip(counts, overheads(kinds, shape, False, counts)):
+    shapes = [shape for shape in GROWING if only in shape.name]
+    for shape, steps in overheads(kinds, shapes, False, counts).items() if shapes else ():
+        for count, figures in zip(counts, steps):
             verdict = ""
             if best := b.best_other(figures):
                 verdict = b.target("%s, %s of them: resident overhead as a share of the better peer's" % (shape.name, format(count, ",")),
@@ -131,7 +131,7 @@ def tight_allocation(kinds: list[str], keys: int, only: str, say: Say) -> Part:
             name, count = shape.name + (", slots" if slots else ""), min(keys, DATA_BYTES_MAX // shape.data_bytes)
             if only not in name:
                 continue
-            figures = overheads(kinds, shape, slots, [count])[0]
+            figures = overheads(kinds, [shape], slots, [count])[shape][0]
             best = b.best_other(figures)
             if best:
                 verdicts.append(figures["torc"] <= OVERHEAD_SHARE * best)
