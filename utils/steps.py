@@ -206,6 +206,7 @@ TEST_FULL = [
     busy("tcp-differential", OVER_TCP + "tests/differential/test_proxy.py", RELEASE + PEERS),
     waits("tcp-transactions", OVER_TCP + "tests/transactions/test_faults.py -k die", RELEASE),
     busy("proxy-tcl-shards", "tests/proxy/tcl --shards 3", RELEASE),
+    busy("instructions", "tests/bench/instructions", RELEASE),
     busy("crash", "tests/crash/run --rounds 10", RELEASE),
     busy("proxy-asan", "tests/proxy/run --build build/asan --engine epoll", ASAN, tool=REDIS),
     busy("memory-compaction-asan", "pytest-3 tests/memory/test_compaction.py --build build/asan", ASAN),

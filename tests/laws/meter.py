@@ -31,12 +31,13 @@ def build_tool(sandbox: Sandbox) -> pathlib.Path:
     return folder
 
 
-def instrument(sandbox: Sandbox, node: Node) -> Node:
-    """Makes a stopped node run under the counter."""
+def instrument(sandbox: Sandbox, node: Node, steady: bool = False) -> Node:
+    """Makes a stopped node run under the counter. counter.c explains `steady`."""
     tool = build_tool(sandbox)
-    wrapper = tool / os.path.basename(node.program)
+    wrapper = tool / (os.path.basename(node.program) + ("-steady" if steady else ""))
     if not wrapper.exists():
-        wrapper.write_text(f'#!/bin/sh\nVALGRIND_LIB="{tool}" exec valgrind -q --tool=counter --vgdb=no "{node.program}" "$@"\n')
+        options = "-q --tool=counter --vgdb=no" + (" --steady" if steady else "")
+        wrapper.write_text(f'#!/bin/sh\nVALGRIND_LIB="{tool}" exec valgrind {options} "{node.program}" "$@"\n')
         wrapper.chmod(0o755)
     node.program, node.engine = str(wrapper), "epoll"
     return node
@@ -59,7 +60,13 @@ class Meter:
         """Waits until each thread has slept, so that work which follows a reply is included."""
         for file in self.threads:
             wait_until(functools.partial(sleeps, file), "a thread is idle", pause_s=0.0005)
-        return sum(int.from_bytes(os.pread(file, 8, address), sys.byteorder) for file, address in self.counters)
+        return self.total(0)
+
+    def timer_wakeups(self) -> int:
+        return self.total(8)
+
+    def total(self, offset: int) -> int:
+        return sum(int.from_bytes(os.pread(file, 8, address + offset), sys.byteorder) for file, address in self.counters)
 
 
 def sleeps(stat_file: int) -> bool:
