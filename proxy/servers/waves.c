@@ -24,7 +24,7 @@ bool waves_hold(const struct traffic *traffic, int64_t now_us) {
 }
 
 /* In a turn that sends replies, more requests usually follow at once. So outside a wave, a small batch waits
- * for one turn. */
+ * for one turn. If larger ones begin a wave in that turn, it leaves when that wave ends. */
 void waves_send(struct traffic *traffic, int64_t now_us, bool replies) {
     struct wave *wave = &traffic->wave;
     bool holds = waves_hold(traffic, now_us), gathers = !holds && replies && !wave->has_gathered;
@@ -40,12 +40,13 @@ void waves_send(struct traffic *traffic, int64_t now_us, bool replies) {
         list_remove(at);
         backend_flush(b);
     }
-    if (!holds && wave->awaited < WAVE_SERVERS_MIN) *wave = (struct wave){.number = wave->number + 1};
+    if (holds) return;
+    if (wave->awaited < WAVE_SERVERS_MIN) *wave = (struct wave){.number = wave->number + 1};
     wave->has_gathered = gathers && !list_empty(&traffic->dirty);
 }
 
 int64_t waves_timeout_us(const struct traffic *traffic, int64_t now_us, bool replies) {
     if (!replies && list_empty(&traffic->dirty)) return -1;
-    if (traffic->wave.has_gathered || !waves_hold(traffic, now_us)) return 0;
+    if (!waves_hold(traffic, now_us)) return 0;
     return traffic->wave.active_us + SILENCE_US - now_us;
 }
