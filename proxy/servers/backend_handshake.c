@@ -14,6 +14,7 @@
 #include "proxy/servers/identity.h"
 #include <inttypes.h>
 #include <stdio.h>
+#include <sys/resource.h>
 
 #define OTHER_ROLE_US 5000    /* pause before the next connection to a server whose role is about to change */
 #define ASK_AGAIN_US  1000000 /* pause before a server that cannot coordinate is asked again */
@@ -46,10 +47,18 @@ static bool offers_halt(const struct backend *b) {
            !has_copies(b->upstream);
 }
 
+/* Shared memory triples a connection's descriptors, which clients and other connections need more. */
+static bool can_spare_descriptors(const struct thread *t) {
+    struct rlimit limit;
+    return getrlimit(RLIMIT_NOFILE, &limit) == 0 &&
+           (rlim_t)io_shm_descriptors(t->io, 1) * t->crew->count <= limit.rlim_cur / 8;
+}
+
 /* The server looks for this offer at VERB_HALT, so it needs no request of its own. A tracking connection can
  * get a push at any time, and so has no safe moment to switch. */
 void backend_offer_memory(struct backend *b) {
-    if (b->upstream->thread->conf->shared_memory && offers_halt(b) && b->conns_id == 0)
+    const struct thread *t = b->upstream->thread;
+    if (t->conf->shared_memory && offers_halt(b) && b->conns_id == 0 && can_spare_descriptors(t))
         io_shm_offer(&b->stream);
 }
 

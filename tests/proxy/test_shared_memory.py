@@ -70,3 +70,12 @@ def test_it_stays_on_tcp(sandbox, request, case):
     if case == "descriptors" and resource.prlimit(server.pid, resource.RLIMIT_NOFILE)[1] > resource.getrlimit(resource.RLIMIT_NOFILE)[1]:
         pytest.skip("this user may raise the hard limit")
     assert links(proxy) == 0 and mappings(proxy) <= 1 and mappings(server) <= 1
+
+
+def test_a_proxy_with_few_descriptors_still_opens_all_connections(sandbox):
+    server = sandbox.server("--maxclients", 100, "--databases", 40)
+    proxy = start_proxy(sandbox, server.address, "--databases", 40)
+    resource.prlimit(proxy.pid, resource.RLIMIT_NOFILE, (100, 100))
+    client = proxy.connect()
+    for db in range(40):  # each has its own connection
+        assert replies(client, [("SELECT", db), ("INCR", "n")]) == [b"OK", 1]

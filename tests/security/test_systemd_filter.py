@@ -84,6 +84,12 @@ def test_programs_survive_the_filter(sandbox, restrict, engine):
     wait_until(lambda: sentinel.client().sentinel_slaves("group"), "the sentinel finds the replica")
 
 
+def test_shared_memory_works_under_the_filter(sandbox, restrict):
+    server = sandbox.server("--maxclients", 100, start=False).start(preexec_fn=restrict)
+    proxy = sandbox.proxy("--shard", "one", server.address, "0-16383", "--shared-memory", "yes", start=False).start(preexec_fn=restrict)
+    wait_until(lambda: proxy.run("INCR", "n") and server.info("clients")["shared_memory_connections"], "they share memory")
+
+
 @pytest.mark.usefixtures("network")
 def test_cluster_member_finds_its_address_without_netlink(sandbox, restrict):
     """The machine has one of the map's two addresses."""
