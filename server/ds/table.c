@@ -18,7 +18,7 @@
 #include <string.h>
 
 #define PAIR_LOAD      13 /* items in two buckets */
-#define SHORT_SLOTS    4  /* enough for two overflow buckets of three */
+#define SHORT_SLOTS    4  /* two thirds of the overflow buckets need no more */
 #define SHORT_BYTES    offsetof(struct bucket, items[SHORT_SLOTS])
 #define CROWDED_LOAD   9 /* see defers_split */
 #define CROWDED_BYTES  ((size_t)16 << 20)
@@ -90,8 +90,7 @@ static void bucket_put(struct bucket *b, unsigned slot, struct hand h) {
 /* Not inlined, so that the compiler does not take a short bucket for an allocation that is too small. */
 __attribute__((noinline)) static struct bucket *overflow_create(struct table *t, size_t bytes) {
     t->overflow += (uint32_t)bytes / 8;
-    return memset(slab_alloc(bytes), 0,
-                  offsetof(struct bucket, items)); /* a write first, as in table_split */
+    return memset(slab_alloc(bytes), 0, offsetof(struct bucket, items)); /* a write first: see table_split */
 }
 
 /* Makes the last slot of a full bucket the pointer to a new overflow bucket, into which its item moves. */
