@@ -3,7 +3,7 @@ import pathlib
 import resource
 
 import pytest
-from lib import Certificates, ReplyError, wait_until
+from lib import Certificates, ReplyError, succeeds, wait_until
 from lib.relay import Relays
 from lib.resp import replies
 
@@ -46,7 +46,9 @@ def test_the_life_of_a_connection(sandbox, rng, engines):
     with pytest.raises(ReplyError, match="did not reply:|is down"):
         client.read()
     wait_until(lambda: mappings(proxy) == 1, "the proxy keeps only its doorbell")
-    wait_for_switch(proxy, server.start())
+    server.start()
+    wait_until(lambda: succeeds(proxy.run, "INCR", "n"), "the proxy connects again")
+    wait_for_switch(proxy, server)
     proxy.kill()
     wait_until(lambda: mappings(server) == 1, "the server keeps only its doorbell")
 
