@@ -147,11 +147,11 @@ void check_wanted_pin(const struct health *h, const struct record_group *g, stru
     struct pin pin;
     if (name.len && pin_parse(&pin, name, &text)) {
         pin_print_argument(&pin, &text);
-        findings_add(
-            out, FINDING_NOTICE, g->name,
-            "%s refused a script within the last hour, because it needs all keys of %s on one shard.",
-            g->name, pin.name);
-        findings_fix(out, "Run: torc-ctl pin %s", buf_cstr(&text));
+        findings_add(out, FINDING_NOTICE, g->name,
+                     "Scripts on %s were slow or refused within the last hour, because the keys of %s are on "
+                     "several shards.",
+                     g->name, pin.name);
+        findings_fix(out, "If these keys fit into one shard, run: torc-ctl pin %s", buf_cstr(&text));
     }
     buf_deinit(&text);
 }

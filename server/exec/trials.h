@@ -11,7 +11,7 @@
 
 struct trial_stats {
     uint64_t begun, undone, large_copies;
-    const char *wanted_pin; /* the latest that an error has proposed, while it is missing; "": none */
+    const char *wanted_pin; /* the latest that was proposed, while it is missing; "": none */
 };
 
 /* Set at boot. `test` tells whether a command runs a script that may use keys beyond its declared ones. */

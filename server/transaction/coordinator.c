@@ -299,7 +299,10 @@ static void retry_undone(struct batch *b, int64_t run_us) {
     struct coordinator *c = b->coordinator;
     struct txn_request *r = first_request(b);
     bool goes_on = discovery_prepare_retry(&c->line, r, c->links, run_us);
-    if (goes_on) list_remove(&r->link);
+    if (goes_on) {
+        discovery_vote(&c->pin_vote, r);
+        list_remove(&r->link);
+    }
     b->is_repeated = goes_on;
     set_stage(b, BATCH_QUEUED);
     abort_batch(b);

@@ -3,6 +3,7 @@
 #define TORC_TRANSACTION_COORDINATOR_H
 
 #include "common/base/map.h"
+#include "server/transaction/discovery.h"
 #include "server/transaction/peers.h"
 #include "server/transaction/request.h"
 
@@ -19,6 +20,7 @@ struct coordinator {
     unsigned relaying;     /* batches whose replies wait until other shards have their published messages */
     uint64_t counter;      /* of ids */
     size_t borrowed_bytes; /* of all batches */
+    struct pin_vote pin_vote;
 };
 
 void coordinator_init(struct coordinator *c, const struct transaction_parts *parts, struct links *links);

@@ -8,6 +8,8 @@
 #define RUN_FACTOR   4       /* and this multiple of the last run, to lock the keys that it has found */
 #define STAGES       4       /* a request with many keys gets so many times as long as its locking */
 #define WAITING_US   3000000 /* then a request no longer waits for its turn */
+#define VOTE_US      60000000
+#define VOTE_LEAD    300 /* fewer attempts within VOTE_US cost too little to mention */
 
 static int64_t locking_us(const struct txn_request *r, int64_t run_us) {
     return ATTEMPT_US + RUN_FACTOR * run_us + work_extra_us(r->work);
@@ -48,6 +50,18 @@ bool discovery_prepare_retry(struct link *line, struct txn_request *r, struct li
     extend_deadline(r, run_us);
     if (work_extra_us(r->work)) request_extend_timeout(r, STAGES * locking_us(r, run_us));
     return true;
+}
+
+/* An earlier proposal stays, because its script may fail without the pin. */
+void discovery_vote(struct pin_vote *vote, const struct txn_request *r) {
+    struct pin pin = work_suggest_pin(r->work);
+    int64_t now_us = io_now_us(r->parts->io);
+    if (pin.db != PIN_NO_DB) return;
+    if (vote->lead == 0 || now_us > vote->until_us) *vote = (struct pin_vote){pin, 0, now_us + VOTE_US};
+    if (strcmp(pin.name, vote->pin.name) != 0)
+        vote->lead--;
+    else if (++vote->lead >= VOTE_LEAD && exec_trial_stats(r->parts->exec).wanted_pin[0] == 0)
+        exec_note_wanted_pin(r->parts->exec, &pin);
 }
 
 bool discovery_waits(struct link *line, struct txn_request *r) {

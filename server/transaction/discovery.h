@@ -10,6 +10,16 @@
 
 #include "server/transaction/request.h"
 
+/* Finds the key prefix that causes most of the repeated attempts, by a majority vote. Starts zeroed. */
+struct pin_vote {
+    struct pin pin;
+    unsigned lead; /* its attempts, less those of other prefixes */
+    int64_t until_us;
+};
+
+/* Counts the next attempt of `r`. A prefix that causes many is proposed to the operator as a pin. */
+void discovery_vote(struct pin_vote *vote, const struct txn_request *r);
+
 /* `line` is the coordinator's list of the requests that take turns. */
 
 /* After an attempt whose run took `run_us` and was undone. Prepares the next one, or answers the request and

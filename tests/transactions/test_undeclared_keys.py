@@ -175,3 +175,16 @@ def test_scripts_find_their_keys_while_slots_move(sandbox):
             rounds += 1
         growing.result()
     assert {key: int(client.get(key)) for key in client.keys()} == {b"counter:%d" % i: 2 * rounds for i in range(20)}
+
+
+def test_check_proposes_a_pin_for_scripts_that_are_often_repeated(sandbox):
+    deployment, (a, _, _) = start(sandbox)
+    connection = deployment.proxy.connect()
+
+    def is_proposed_after(jobs):
+        for _ in range(jobs):
+            connection.run("EVAL", ADD_JOB, 2, "job:id" + a, "job:queue" + a, "data")
+        return "torc-ctl pin 'job:*'" in deployment.ctl("check").output
+
+    assert not is_proposed_after(50)
+    wait_until(lambda: is_proposed_after(200), "check proposes the pin")
