@@ -165,10 +165,11 @@ static void on_lifeline_recv(struct io_stream *lifeline, struct io_buf buf) {
     io_buf_return(lifeline->io, buf);
 }
 
+/* The end is reported before this turn's input of other rings, which could serve a pop that blocks here. */
 static void on_lifeline_eof(struct io_stream *lifeline, int error) {
     struct shm_link *link = LIST_OWNER(lifeline, struct shm_link, lifeline);
     link->peer_is_gone = true;
-    io_shm_resume(link->stream);
+    read_ring(link);
 }
 
 static void on_lifeline_closed(struct io_stream *lifeline) {

@@ -13,8 +13,9 @@
 
 #include "common/io/io_stream.h"
 
-/* For a connected stream. Only the process at its other end can accept, so a relay is never bypassed. */
-void io_shm_offer(struct io_stream *s);
+/* For a connected stream. Only the process at its other end can accept, so a relay is never bypassed.
+ * Returns false if no offer can be made. */
+bool io_shm_offer(struct io_stream *s);
 /* Returns false if the peer has made no offer, or if the offer cannot be used. */
 bool io_shm_accept(struct io_stream *s);
 /* `accepted` is the result of the server's io_shm_accept. Does nothing without an offer. */
@@ -25,6 +26,8 @@ bool io_shm_is_ready(const struct io_stream *s);
 void io_shm_switch(struct io_stream *s);
 
 unsigned io_shm_streams(const struct io *io); /* that have switched */
+/* Whether the loop has so few links that a less important stream may get one. */
+bool io_shm_has_few_links(const struct io *io);
 /* The descriptors that the loop needs for shared memory, if `more` streams are added. */
 unsigned io_shm_descriptors(const struct io *io, unsigned more);
 

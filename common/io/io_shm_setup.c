@@ -114,6 +114,10 @@ void io_shm_drop(struct io *io, struct shm_link *link) {
     mem_free_sized(link, sizeof *link);
 }
 
+bool io_shm_has_few_links(const struct io *io) {
+    return io->shm == NULL || io->shm->link_count < SHM_SLOTS / 4;
+}
+
 /* Two for each link, and two for the doorbell. */
 unsigned io_shm_descriptors(const struct io *io, unsigned more) {
     return io->shm || more ? 2 * ((io->shm ? io->shm->link_count : 0) + more + 1) : 0;
@@ -184,12 +188,14 @@ static int take_descriptors(struct shm_link *link) {
 
 /* --- the four steps --- */
 
-void io_shm_offer(struct io_stream *s) {
+bool io_shm_offer(struct io_stream *s) {
     struct io_addr name;
     int fd = socket_for_offer(s, false, &name);
-    if (fd < 0) return;
-    if (bind(fd, (struct sockaddr *)&name.sa, name.len) || listen(fd, 0) || !add_link(s, SHM_OFFERED, fd))
-        close(fd);
+    if (fd < 0) return false;
+    bool is_offered = bind(fd, (struct sockaddr *)&name.sa, name.len) == 0 && listen(fd, 0) == 0 &&
+                      add_link(s, SHM_OFFERED, fd);
+    if (!is_offered) close(fd);
+    return is_offered;
 }
 
 bool io_shm_accept(struct io_stream *s) {

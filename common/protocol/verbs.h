@@ -11,7 +11,8 @@
 /* The argument of VERB_HALT from a proxy that resends a whole pipeline in order, and accepts postponed
  * replies. 0.3.0 keeps only the order of each slot. */
 #define VERB_HALT_WAITS "waits"
-/* The reply to that from a server that has also accepted the connection's offer of shared memory. */
+/* The reply to that, or to VERB_MEMORY, from a server that has accepted the connection's offer of shared
+ * memory. */
 #define VERB_SHARES_MEMORY VERB_UNDERSTOOD " shared-memory"
 
 /* What a server pushes on a connection that has sent VERB_HALT, in RESP2 too. */
@@ -36,7 +37,8 @@
     X(VERB_NAME, "torc-name", 1, false, "OK")                                                                \
     X(VERB_ORDER, "torc-order", 2, false, VERB_UNDERSTOOD)                                                   \
     X(VERB_FEED, "torc-feed", 2, false, VERB_UNDERSTOOD)                                                     \
-    X(VERB_RECEIPT, "torc-receipt", 1, false, "ABSENT ")
+    X(VERB_RECEIPT, "torc-receipt", 1, false, "ABSENT ")                                                     \
+    X(VERB_MEMORY, "torc-memory", 2, false, VERB_UNDERSTOOD)
 
 #define VERB_ENUM(name, ...) name,
 enum verb { VERBS(VERB_ENUM) VERB_COUNT };

@@ -69,6 +69,7 @@ struct backend {
     void (*left)(struct backend *b);   /* called when a tracking connection closes; may be NULL */
     void *owner;                       /* context for the three callbacks */
     struct link spare;                 /* in upstream.spares */
+    uint64_t uses;                     /* how often it was given back */
     struct buf watch_token;            /* names a private connection to other servers; empty: it has none */
 
     /* Requests that have left the queue because their replies wait for durability (server/net/postponed.c).

@@ -16,8 +16,9 @@
 #include <stdio.h>
 #include <sys/resource.h>
 
-#define OTHER_ROLE_US 5000    /* pause before the next connection to a server whose role is about to change */
-#define ASK_AGAIN_US  1000000 /* pause before a server that cannot coordinate is asked again */
+#define OTHER_ROLE_US  5000 /* pause before the next connection to a server whose role is about to change */
+#define ASK_AGAIN_US   1000000 /* pause before a server that cannot coordinate is asked again */
+#define SHARED_RESERVE 16 /* private connections leave descriptors for the memory of so many shared ones */
 
 #define UNCHECKED_ERROR                                                                                      \
     "ERR Nothing was run, because the proxy has require-script-checks yes and this shard's server cannot "   \
@@ -34,8 +35,9 @@ static void on_offer_answered(struct request *r) {
         b->upstream->errors--; /* a refusal, as from Redis, is no fault */
     if (r->part == VERB_WATCHER && b->understands[VERB_WATCHER])
         buf_append(&b->watch_token, r->reply.ptr + 1, r->reply.len - 3);
-    if (r->part == VERB_HALT && b->state == BACKEND_UP)
+    if ((r->part == VERB_HALT || r->part == VERB_MEMORY) && b->state == BACKEND_UP)
         io_shm_confirm(&b->stream, slice_eq(buf_slice(&r->reply), SLICE("+" VERB_SHARES_MEMORY "\r\n")));
+    if (r->part == VERB_MEMORY) backend_give_back(b);
 }
 
 static bool has_copies(const struct upstream *u) {
@@ -48,17 +50,17 @@ static bool offers_halt(const struct backend *b) {
 }
 
 /* Shared memory triples a connection's descriptors, which clients and other connections need more. */
-static bool can_spare_descriptors(const struct thread *t) {
+static bool can_spare_descriptors(const struct thread *t, unsigned streams) {
     struct rlimit limit;
     return getrlimit(RLIMIT_NOFILE, &limit) == 0 &&
-           (rlim_t)io_shm_descriptors(t->io, 1) * t->crew->count <= limit.rlim_cur / 8;
+           (rlim_t)io_shm_descriptors(t->io, streams) * t->crew->count <= limit.rlim_cur / 8;
 }
 
 /* The server looks for this offer at VERB_HALT, so it needs no request of its own. A tracking connection can
  * get a push at any time, and so has no safe moment to switch. */
 void backend_offer_memory(struct backend *b) {
     const struct thread *t = b->upstream->thread;
-    if (t->conf->shared_memory && offers_halt(b) && b->conns_id == 0 && can_spare_descriptors(t))
+    if (t->conf->shared_memory && offers_halt(b) && b->conns_id == 0 && can_spare_descriptors(t, 1))
         io_shm_offer(&b->stream);
 }
 
@@ -67,6 +69,17 @@ static void offer(struct backend *b, enum verb verb) {
     r->part = verb;
     b->upstream->own_requests++;
     backend_send_words(b, r, VERB_ARGV(verb, slice_of(verb == VERB_HALT ? VERB_HALT_WAITS : "")), VERB_ARGC);
+}
+
+/* No client's request is sent behind the offer, so its timeout cannot end a pop. A client's user may lack the
+ * right to the verb. If no shared connection has got shared memory, this one will not either. */
+bool backend_offer_memory_when_idle(struct backend *b) {
+    const struct thread *t = b->upstream->thread;
+    if (b->credentials || io_shm_streams(t->io) == 0 || !io_shm_has_few_links(t->io) ||
+        !can_spare_descriptors(t, 1 + SHARED_RESERVE) || !io_shm_offer(&b->stream))
+        return false;
+    offer(b, VERB_MEMORY);
+    return true;
 }
 
 /* --- the share --- */

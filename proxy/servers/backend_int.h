@@ -31,6 +31,9 @@ bool backend_is_fresh_read(const struct request *r);
 void backend_greet(struct backend *b);
 /* Call once the connection is up. */
 void backend_offer_memory(struct backend *b);
+/* The same for a private connection that has been given back. Returns true if it has asked the server, whose
+ * reply gives the connection back again. */
+bool backend_offer_memory_when_idle(struct backend *b);
 /* Call before a request with REQUEST_NEEDS_SHARE or REQUEST_PROTECTED is sent.
  * Returns false if `r` is a script that must not run there. It is then replaced with one that only fails, so
  * that the error keeps its position among the replies, also within a transaction. */

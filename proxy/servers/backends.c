@@ -7,6 +7,7 @@
 #include "proxy/servers/backend_int.h"
 
 #define SPARE_MAX 256 /* per server; each busy worker leaves one */
+#define BUSY_USES 100 /* after these, shared memory is likely to repay its setup */
 
 /* --- finding or opening one --- */
 
@@ -113,10 +114,10 @@ void backend_give_back(struct backend *b) {
     b->holder = NULL;
     b->broken = NULL;
     b->runs_query = false;
-    if (b->state == BACKEND_UP && b->first == NULL && !b->upstream->closing)
-        keep_spare(b);
-    else
+    if (b->state != BACKEND_UP || b->first || b->upstream->closing)
         backend_close(b, "it is not needed any more");
+    else if (++b->uses != BUSY_USES || !backend_offer_memory_when_idle(b))
+        keep_spare(b);
 }
 
 /* --- all connections of a server --- */

@@ -52,25 +52,31 @@ static void set_key_share(struct call *call, enum key_share share) {
     if (!call->keyspace->conf.slotted) exec_set_proxy_pins(net->exec, call->session, call->argv[3]);
 }
 
-/* This verb marks a proxy's shared connection, which may come with an offer of shared memory. */
-static void allow_halts(struct call *call) {
-    bool waits = slice_is(call->argv[3], VERB_HALT_WAITS);
-    call->session->flags |= SESSION_MAY_HALT | (waits ? SESSION_HALTS_WAITS : 0);
-    bool shares = waits && call->session->ops == &client_session_ops &&
+static void answer_memory_offer(struct call *call, bool may_accept) {
+    bool shares = may_accept && call->session->ops == &client_session_ops &&
                   net_reserve_shm_descriptors(call->module) &&
                   io_shm_accept(&client_of(call->session)->stream);
     resp_simple(call->reply, shares ? VERB_SHARES_MEMORY : VERB_UNDERSTOOD);
 }
 
+/* This verb marks a proxy's shared connection, which may come with an offer of shared memory. */
+static void allow_halts(struct call *call) {
+    bool waits = slice_is(call->argv[3], VERB_HALT_WAITS);
+    call->session->flags |= SESSION_MAY_HALT | (waits ? SESSION_HALTS_WAITS : 0);
+    answer_memory_offer(call, waits);
+}
+
 /* Returns false if the verb does not apply here. Dispatch takes VERB_NAME and VERB_RESUME before any gate. */
 static bool take_verb(struct call *call, enum verb verb) {
-    const struct net_parts *parts = &((const struct net *)call->module)->parts;
+    const struct net *net = call->module;
+    const struct net_parts *parts = &net->parts;
     if (call->flags & CALL_IN_EXEC && !verb_specs[verb].works_in_exec) return false;
     switch (verb) {
     case VERB_ONLY_SHARD: set_key_share(call, KEY_SHARE_ALL); break;
     case VERB_SHARD_BY_TAG: set_key_share(call, KEY_SHARE_BY_TAG); break;
     case VERB_SHARD_BY_NAME: set_key_share(call, KEY_SHARE_BY_NAME); break;
     case VERB_HALT: allow_halts(call); return true;
+    case VERB_MEMORY: answer_memory_offer(call, io_shm_has_few_links(net->io)); return true;
     case VERB_SCRIPT_ERRORS: call->session->marks_errors = true; break;
     default: return parts->take_verb && parts->take_verb(parts->verb_owner, verb, call);
     }

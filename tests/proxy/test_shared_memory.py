@@ -81,3 +81,29 @@ def test_a_proxy_with_few_descriptors_still_opens_all_connections(sandbox):
     client = proxy.connect()
     for db in range(40):  # each has its own connection
         assert replies(client, [("SELECT", db), ("INCR", "n")]) == [b"OK", 1]
+
+
+def test_busy_private_connections_share_memory_up_to_a_limit(sandbox):
+    server = sandbox.server("--maxclients", 200)
+    proxy = start_proxy(sandbox, server.address)
+    wait_for_switch(proxy, server)
+    workers, jobs = [proxy.connect() for _ in range(70)], [b"%d" % n for n in range(70)]
+
+    def block_all():
+        for worker in workers:
+            worker.send("BLPOP", "queue", 0)
+        wait_until(lambda: server.info("clients")["blocked_clients"] == len(workers), "all workers block")
+
+    for _ in range(105):
+        block_all()
+        proxy.run("RPUSH", "queue", *jobs)
+        assert {worker.read()[1] for worker in workers} == set(jobs)
+    assert 32 < links(server) <= 64
+
+    block_all()
+    for worker in workers[1:]:
+        worker.close()
+    wait_until(lambda: server.info("clients")["blocked_clients"] == 1, "only the remaining worker blocks")
+    proxy.kill()
+    wait_until(lambda: mappings(server) == 1, "the server keeps only its doorbell")
+    assert server.run("RPUSH", "queue", "job") == server.run("LLEN", "queue") == 1
