@@ -104,15 +104,60 @@ def test_a_document_can_be_read_while_the_dictionary_loads(sandbox):
     assert c.run("EXEC") == [2, [b"t", b"x"]]
 
 
-def test_a_text_finds_itself(sandbox):
+TEXTS = ["Python 3.12", "Python 3 12", "rock n roll", "node js", *"""10.0.0.1 1.5e-7 2024-01-15 v1.2.3rc1 1.0.0 1.0.0-rc1 COVID-19 12-inch 3.5mm
+    .75 75 12,000.50 +49 550e8400-e29b-41d4-a716-446655440000 wi-fi vitamin-c state-of-the-art café-crème node.js TCP/IP R&D rock'n'roll
+    Go Go! C# C++ .net net network #net 12:30 50% ann@example.org""".split()]
+
+
+@pytest.mark.parametrize("dialect", [1, 2, 3, 4])
+def test_copied_text_finds_its_document_and_a_tag_only_itself(sandbox, dialect):
+    server = sandbox.server("--save", "")
+    run = TextConnection(server.host, server.port, 2).run
+    run(*"FT.CREATE i SCHEMA t TEXT g TAG SEPARATOR ;".split())
+    for n, text in enumerate(TEXTS):
+        run("HSET", n, "t", f"first {text} next last", "g", text)
+
+    def found(query, options="", may_refuse=False):
+        parameters = ["PARAMS", 2, "p", text] if "$p" in query else []
+        reply = run("FT.SEARCH", "i", query, *f"NOCONTENT LIMIT 0 99 DIALECT {dialect} {options}".split(), *parameters)
+        return None if may_refuse and "Syntax error" in str(reply) else {TEXTS[int(n)] for n in reply[1:]}
+
+    for text in TEXTS:
+        assert text in found(f'"first {text} next"')
+        for written in [text] if dialect == 1 else [text, "$p"]:
+            for form in "%s", "%s*", "*%s", "@t:(%s)", "first %s next", "first %s* next", 'first "%s next" last':
+                if '"$p' in form % written or form % written in ("*C#", "*C++"):  # *C is below search-min-prefix
+                    continue
+                may_refuse = set(written) & set(":%@") or "*" in form and written.strip(".+#!") != written
+                for options in "", "SLOP 0", "SLOP 0 INORDER":
+                    texts = found(form % written, options, may_refuse)
+                    assert texts is None or text in texts, (form % written, text, options)
+            assert not found(f"first {written} last", "SLOP 0 INORDER", True), text
+            assert found("@g:{ %s }" % written, "", set(written) & set("-:%@")) in (None, {text})
+            assert found("@g:{%s*}" % written, "", written == text) in (None, {tag for tag in TEXTS if tag.startswith(text)})
+        if not set(text) & set(":%@"):
+            assert run("FT.SPELLCHECK", "i", text, "DIALECT", dialect) == []
+    for query in "node -fi", "node,-fi", "node\u3000-fi", "(node)-(fi)", "node-(fi)", 'node-"fi"', "node*-fi", "node-@g:{Go}":
+        assert found(query) == {"node.js", "node js"}, query
+    assert found("covid -19") == found("wi -fi") == set()
+    assert found("@g:{'Go' | node  js | .ne*}") == {"Go", "node js", ".net"}
+
+
+def test_all_matches_of_a_path_are_highlighted(sandbox):
+    run = sandbox.server("--save", "").connect().run
+    run(*"FT.CREATE i ON JSON SCHEMA $.t[*] AS t TEXT $.t AS u TEXT".split())
+    run("JSON.SET", "k", "$", r'{"t": ["red\nfox", null, "dog"]}')
+    marked = rb'["red\n\"fox\"",null,"dog"]'
+    assert run(*'FT.SEARCH i fox RETURN 2 t u HIGHLIGHT TAGS " " DIALECT 3'.split())[2][1::2] == [marked, b"[%s]" % marked]
+
+
+def test_the_dotted_i_and_escaped_numbers(sandbox):
     server = sandbox.server("--save", "")
     run = TextConnection(server.host, server.port, 2).run
     run(*"FT.CREATE i SCHEMA t TEXT g TAG".split())
-    texts = "Python 3.12", "10.0.0.1", "1.5e-7", "2024-01-15", "v1.2.3rc1", "covid-19", "2.5kg", ".75", "node.js", "c++"
-    for text, query in [*zip(texts, texts), ("İzmir", "İzmir".lower()), ("İzmir", "izmir")]:
-        run("HSET", "k", "t", text, "g", text)
-        for form in query, f"@g:{{{query}}}":
-            assert find(run, form) == run("FT.SEARCH", "i", form, "NOCONTENT")[1:] == ["k"], form
+    run("HSET", "k", "t", "İzmir", "g", "İzmir")
+    for query in "İzmir".lower(), "izmir":
+        assert find(run, query) == find(run, f"@g:{{{query}}}") == ["k"]
     for key, text in dict(plain="3.14", escaped=r"3\.14", apart="14 or 3", negative=r"\-14").items():
         run("HSET", key, "t", text)
     assert find(run, "3.14") == find(run, "$p", "3.14") == ["escaped", "plain"]

@@ -30,37 +30,78 @@ static void add_tag(struct search_parser *p, struct search_node *list, struct se
     if (list->field) search_node_add(p->query, list, tag);
 }
 
-/* Several tokens are one tag, with single spaces. They also stand for the tag as it is written, such
- * as 1.0.0. */
+/* All from the delimiter before `first` to the current one, without the spaces around it. */
+static struct slice written_tag(const struct search_parser *p, const struct search_token *first) {
+    const char *start = p->lexer.query.ptr + first->offset,
+               *limit = p->lexer.query.ptr + p->lexer.token.offset;
+    while (start[-1] != '{' && start[-1] != '|')
+        start--;
+    while (isspace((uint8_t)*start))
+        start++;
+    const char *end = start;
+    for (const char *c = start; c < limit; c++) {
+        if (isspace((uint8_t)*c)) continue;
+        c += *c == '\\' && c + 1 < limit;
+        end = c + 1;
+    }
+    return (struct slice){start, (size_t)(end - start)};
+}
+
+static bool ends_tag(struct search_parser *p) {
+    if (syntax_kind(p) != '|' && syntax_kind(p) != '}') syntax_refuse(p);
+    return !search_query_has_failed(p->query);
+}
+
+/* The lexer of dialect 1 takes single quotes for punctuation. */
+static struct slice unquoted(struct slice text) {
+    bool is_quoted = text.len > 2 && text.ptr[0] == '\'' && text.ptr[text.len - 1] == '\'';
+    return is_quoted ? (struct slice){text.ptr + 1, text.len - 2} : text;
+}
+
+static void parse_tag_pattern(struct search_parser *p, struct search_node *list) {
+    struct search_token token = p->lexer.token;
+    struct slice text = syntax_take_text(p);
+    if (!ends_tag(p)) return;
+    bool star_before = token.pattern != SEARCH_PATTERN_PREFIX,
+         star_behind = token.pattern != SEARCH_PATTERN_SUFFIX;
+    if (token.text.ptr == p->lexer.query.ptr + token.offset + star_before) { /* no quotes, no parameter */
+        text = unquoted(written_tag(p, &token));
+        if ((star_before && text.ptr[0] != '*') || (star_behind && text.ptr[text.len - 1] != '*'))
+            syntax_refuse_at(p, &token, "Syntax error");
+        text = (struct slice){text.ptr + star_before, text.len - star_before - star_behind};
+    }
+    add_tag(p, list, syntax_pattern(p, list->field, token.pattern, text));
+}
+
+/* A tag is taken as it is written, with the punctuation that the lexer skips. If it has only spaces between
+ * its tokens, or has quotes or parameters, it stands for their values with single spaces. */
 static void parse_tag(struct search_parser *p, struct search_node *list) {
     struct search_token first = p->lexer.token;
-    if (syntax_kind(p) == TOKEN_PATTERN) {
-        add_tag(p, list, syntax_pattern(p, list->field, first.pattern, syntax_take_text(p)));
-        return;
-    }
-    bool is_bare = true;
+    bool is_bare = true, is_spaced = true;
+    const char *end = NULL;
     buf_clear(&p->scratch);
     do {
-        is_bare &= syntax_kind(p) == TOKEN_WORD || syntax_kind(p) == TOKEN_NUMBER;
+        const char *start = p->lexer.query.ptr + p->lexer.token.offset;
+        is_bare &= syntax_kind(p) != TOKEN_PARAMETER && (syntax_kind(p) != TOKEN_QUOTED || start == end);
+        is_spaced &= start != end;
+        for (; end && end < start; end++)
+            is_spaced &= isspace((uint8_t)*end) != 0;
+        end = p->lexer.query.ptr + p->lexer.at;
         buf_append_slice(&p->scratch, syntax_take_value(p));
         if (syntax_has_value(p)) buf_append_char(&p->scratch, ' ');
     } while (syntax_has_value(p));
+    if (!ends_tag(p)) return;
     struct slice spaced = search_arena_copy(&p->query->arena, buf_slice(&p->scratch));
-    add_tag(p, list, syntax_term(p, list->field, spaced));
-    if (!is_bare || (syntax_kind(p) != '|' && syntax_kind(p) != '}')) return;
-    const char *start = first.text.ptr, *end = p->lexer.query.ptr + p->lexer.token.offset;
-    while (ispunct((uint8_t)start[-1]) && start[-1] != '{' && start[-1] != '|')
-        start--;
-    while (isspace((uint8_t)end[-1]) && end[-2] != '\\')
-        end--;
-    struct slice written = {start, (size_t)(end - start)};
-    if (!slice_eq(written, spaced)) add_tag(p, list, syntax_term(p, list->field, written));
+    struct slice tag = is_bare ? unquoted(written_tag(p, &first)) : spaced;
+    add_tag(p, list, syntax_term(p, list->field, tag));
+    if (is_spaced && tag.ptr == first.text.ptr && tag.ptr + tag.len == end && !slice_eq(tag, spaced))
+        add_tag(p, list, syntax_term(p, list->field, spaced));
 }
 
 struct search_node *search_parse_tags(struct search_parser *p, const struct search_token *name) {
     struct search_node *node = field_node(p, SEARCH_NODE_OR, syntax_field(p, name, SEARCH_FIELD_TAG));
     do {
-        parse_tag(p, node);
+        (syntax_kind(p) == TOKEN_PATTERN ? parse_tag_pattern : parse_tag)(p, node);
     } while (syntax_take(p, '|'));
     syntax_expect(p, '}');
     return node;

@@ -1,6 +1,7 @@
 /* The longest token wins, and a number wins over a word of the same length. Punctuation that means nothing
  * separates tokens, as a space does. Each `_end` function returns its start if there is no such token. */
 #include "server/search/query/lexer.h"
+#include "server/search/text/tokenizer.h"
 #include <ctype.h>
 
 static uint8_t byte_at(const struct search_lexer *l, size_t at) {
@@ -77,15 +78,17 @@ static bool take_text(struct search_lexer *l, size_t at) {
     return number >= word ? take(l, TOKEN_NUMBER, at, number) : take(l, TOKEN_WORD, at, word);
 }
 
+enum search_pattern search_affix(bool star_before, bool star_behind) {
+    return !star_before ? SEARCH_PATTERN_PREFIX : star_behind ? SEARCH_PATTERN_INFIX : SEARCH_PATTERN_SUFFIX;
+}
+
 static bool take_text_or_affix(struct search_lexer *l) {
     bool star_before = byte_at(l, l->at) == '*';
     if (!take_text(l, l->at + star_before)) return false;
     bool star_behind = byte_at(l, l->at) == '*';
     l->at += star_behind;
     if (star_before || star_behind) l->token.kind = TOKEN_PATTERN;
-    l->token.pattern = !star_before  ? SEARCH_PATTERN_PREFIX
-                       : star_behind ? SEARCH_PATTERN_INFIX
-                                     : SEARCH_PATTERN_SUFFIX;
+    l->token.pattern = search_affix(star_before, star_behind);
     return true;
 }
 
@@ -123,4 +126,31 @@ void search_lexer_next(struct search_lexer *lexer) {
         }
     }
     lexer->token.kind = TOKEN_END;
+}
+
+/* A word or a number without quotes, and with no other star than that of `affix`. */
+static bool is_bare(const struct search_lexer *l, const struct search_token *token,
+                    enum search_pattern affix) {
+    if (token->kind != TOKEN_PATTERN) return token->kind == TOKEN_WORD || token->kind == TOKEN_NUMBER;
+    return token->pattern == affix &&
+           token->text.ptr == l->query.ptr + token->offset + (affix == SEARCH_PATTERN_SUFFIX);
+}
+
+static bool ends_with_break(struct slice text) {
+    struct slice piece;
+    while (search_split_at_break(&text, true, &piece)) {
+    }
+    return !piece.len;
+}
+
+bool search_lexer_continue_text(struct search_lexer *lexer, const struct search_token *before) {
+    if (!is_bare(lexer, before, SEARCH_PATTERN_SUFFIX)) return false;
+    struct search_lexer ahead = *lexer;
+    if (ahead.token.kind == '-') search_lexer_next(&ahead);
+    if (!is_bare(lexer, &ahead.token, SEARCH_PATTERN_PREFIX)) return false;
+    for (const char *c = before->text.ptr + before->text.len; c < ahead.token.text.ptr; c++)
+        if (!ispunct((uint8_t)*c) || *c == ',') return false;
+    if (ends_with_break(before->text)) return false;
+    *lexer = ahead;
+    return true;
 }

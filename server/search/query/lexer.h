@@ -37,6 +37,9 @@ struct search_lexer {
 };
 
 void search_lexer_next(struct search_lexer *lexer);
+/* Whether the text of the token before goes on, as in 3.5mm, node.js or wi-fi. If so, a hyphen is passed. */
+bool search_lexer_continue_text(struct search_lexer *lexer, const struct search_token *before);
+enum search_pattern search_affix(bool star_before, bool star_behind);
 /* Whether a backslash before this byte is an escape. */
 bool search_is_escapable(char c);
 

@@ -60,7 +60,7 @@ static struct search_node *parse_expression(struct search_parser *p, int strengt
 static bool can_extend(const struct search_parser *p, const struct search_node *node,
                        enum search_node_kind kind) {
     return node->kind == kind && node->fields == p->fields && !node->field && !node->is_phrase &&
-           !node->has_attributes;
+           !node->is_split_text && !node->has_attributes;
 }
 
 static struct search_node *join(struct search_parser *p, enum search_node_kind kind, struct search_node *left,
@@ -157,24 +157,8 @@ static struct search_node *simplified(const struct search_parser *p, struct sear
     return node;
 }
 
-/* Such as 3.14 or 2024-01-15. In a document it is one word only if its punctuation is escaped. Not -5, which
- * is meant as a negative number or as an exclusion, and so must not find 5. */
-static bool is_punctuated_number(struct slice text) {
-    bool has_digit = false, has_punctuation = false;
-    for (size_t i = 0; i < text.len; i++) {
-        char c = text.ptr[i];
-        if (c == '\\')
-            i++;
-        else if (isdigit((uint8_t)c))
-            has_digit = true;
-        else
-            has_punctuation |= c != '_' && ispunct((uint8_t)c);
-    }
-    return has_digit && has_punctuation && text.ptr[0] != '-';
-}
-
-/* The text is a part of one word, or it is several words. Then a star belongs to the word beside it. */
-static struct search_node *split_affix_node(struct search_parser *p, struct search_node *whole,
+/* The words of a text, of which those beside a star are patterns. NULL if the text is just one word. */
+static struct search_node *split_affix_node(struct search_parser *p, enum search_pattern kind,
                                             struct slice text) {
     struct search_node *words = NULL;
     struct search_word word;
@@ -183,15 +167,14 @@ static struct search_node *split_affix_node(struct search_parser *p, struct sear
          is_first = false) {
         if (word.raw.len == len) break;
         enum search_pattern affix = text.len ? SEARCH_PATTERN_SUFFIX : SEARCH_PATTERN_PREFIX;
-        bool has_star = (is_first || !text.len) &&
-                        (whole->group.pattern == affix || whole->group.pattern == SEARCH_PATTERN_INFIX);
+        bool has_star = (is_first || !text.len) && (kind == affix || kind == SEARCH_PATTERN_INFIX);
         bool expands = has_star && (int64_t)word.folded.len >= p->query->options->prefix_length_min;
         if (!expands && is_stop_word(p, word.folded)) continue;
         words = join(p, SEARCH_NODE_AND, words,
                      simplified(p, expands ? syntax_pattern(p, NULL, affix, word.raw)
                                            : syntax_term(p, NULL, word.raw)));
     }
-    return join(p, SEARCH_NODE_OR, words, whole);
+    return words;
 }
 
 /* With breaks, a star belongs to the piece beside it: ab…cd* is ab cd*. A compound is one piece. */
@@ -206,9 +189,7 @@ static struct search_node *pattern_node(struct search_parser *p, enum search_pat
         if (!piece.len && !(is_first && is_last)) continue;
         bool star_before = is_first && kind != SEARCH_PATTERN_PREFIX,
              star_behind = is_last && kind != SEARCH_PATTERN_SUFFIX;
-        enum search_pattern affix = !star_before  ? SEARCH_PATTERN_PREFIX
-                                    : star_behind ? SEARCH_PATTERN_INFIX
-                                                  : SEARCH_PATTERN_SUFFIX;
+        enum search_pattern affix = search_affix(star_before, star_behind);
         struct search_node *node;
         if (is_affix && !star_before && !star_behind) {
             node = word_node(p, piece);
@@ -217,17 +198,12 @@ static struct search_node *pattern_node(struct search_parser *p, enum search_pat
             node->group.distance = distance;
             if (search_is_compound(piece)) node->dictionary = SEARCH_COMPOUNDS;
             node = simplified(p, node);
-            if (is_affix && (is_chinese(p) || is_punctuated_number(piece)))
-                node = split_affix_node(p, node, piece);
+            if (is_affix && is_chinese(p))
+                node = join(p, SEARCH_NODE_OR, split_affix_node(p, affix, piece), node);
         }
         pieces = join(p, SEARCH_NODE_AND, pieces, node);
     }
     return pieces;
-}
-
-static struct search_node *parse_pattern(struct search_parser *p) {
-    enum search_pattern kind = p->lexer.token.pattern;
-    return pattern_node(p, kind, 0, syntax_take_text(p));
 }
 
 static void extend_phrase(struct search_parser *p, struct search_node *phrase, struct slice text) {
@@ -249,22 +225,52 @@ static struct search_node *phrase_node(struct search_parser *p, struct slice tex
     return phrase;
 }
 
-static bool is_at_bare_text(const struct search_parser *p) {
-    return syntax_kind(p) == TOKEN_WORD || syntax_kind(p) == TOKEN_NUMBER;
+static struct search_node *parse_token(struct search_parser *p, struct slice *text) {
+    enum search_pattern kind = p->lexer.token.pattern;
+    bool is_pattern = syntax_kind(p) == TOKEN_PATTERN;
+    *text = is_pattern ? syntax_take_text(p) : syntax_take_value(p);
+    return is_pattern ? pattern_node(p, kind, 0, *text) : word_node(p, *text);
 }
 
-/* The lexer cuts v1.2.3rc into v1 .2 .3 rc. Such a text stands for these tokens, or for the phrase of the
- * words that a document has for it. */
-static struct search_node *parse_word(struct search_parser *p) {
-    bool is_bare = is_at_bare_text(p);
-    struct slice text = syntax_take_value(p);
-    struct search_node *tokens = word_node(p, text);
-    while (is_bare && is_at_bare_text(p) && p->lexer.token.text.ptr == text.ptr + text.len) {
-        text.len += p->lexer.token.text.len;
-        tokens = join(p, SEARCH_NODE_AND, tokens, word_node(p, syntax_take_value(p)));
+static bool has_separator(struct slice text) {
+    for (size_t i = 0; i < text.len; i++) {
+        if (text.ptr[i] == '\\' && i + 1 < text.len)
+            i++;
+        else if (text.ptr[i] != '_' && search_is_escapable(text.ptr[i]))
+            return true;
     }
-    return tokens && is_punctuated_number(text) ? join(p, SEARCH_NODE_OR, tokens, phrase_node(p, text))
-                                                : tokens;
+    return false;
+}
+
+/* A text is a parameter, or tokens that are written together. The lexer cuts v1.2-rc into v1 .2 rc, but a
+ * document has the words v1 2 rc. Where the two differ, either matches. Only -5 must not find 5, since it is
+ * meant as a negative number or as an exclusion. */
+static struct search_node *parse_word(struct search_parser *p) {
+    struct search_token first = p->lexer.token, last = first;
+    struct slice text, piece;
+    struct search_node *tokens = parse_token(p, &text);
+    if (first.kind == TOKEN_PATTERN && first.pattern == SEARCH_PATTERN_WILDCARD) return tokens;
+    bool differs = has_separator(text);
+    while (!search_query_has_failed(p->query) && search_lexer_continue_text(&p->lexer, &last)) {
+        last = p->lexer.token;
+        tokens = join(p, SEARCH_NODE_AND, tokens, parse_token(p, &piece));
+        text.len = (size_t)(piece.ptr + piece.len - text.ptr);
+        differs |= has_separator(piece) || first.kind == TOKEN_PATTERN || last.kind == TOKEN_PATTERN;
+    }
+    if (!tokens || !differs ||
+        (text.len > 1 && text.ptr[0] == '-' && (isdigit((uint8_t)text.ptr[1]) || text.ptr[1] == '.')))
+        return tokens;
+
+    bool star_before = first.kind == TOKEN_PATTERN && first.pattern != SEARCH_PATTERN_PREFIX,
+         star_behind = last.kind == TOKEN_PATTERN && last.pattern != SEARCH_PATTERN_SUFFIX;
+    struct search_node *words = star_before || star_behind
+                                    ? split_affix_node(p, search_affix(star_before, star_behind), text)
+                                    : phrase_node(p, text);
+    if (!words) return tokens;
+    struct search_node *either = syntax_wrap(p, SEARCH_NODE_OR, tokens);
+    search_node_add(p->query, either, words);
+    either->is_split_text = true;
+    return either;
 }
 
 /* In dialect 1, a run of words is one operand. A stop word ends it, and so does a number unless it comes
@@ -359,7 +365,7 @@ static struct search_node *parse_operand(struct search_parser *p) {
     case '%': return parse_fuzzy(p);
     case '"': return parse_phrase(p);
     case TOKEN_QUOTED: return phrase_node(p, syntax_next(p).text);
-    case TOKEN_PATTERN: return parse_pattern(p);
+    case TOKEN_PATTERN: return parse_word(p);
     case TOKEN_FIELD: return parse_field(p);
     case TOKEN_WORD:
         if (p->query->dialect == 1 || !slice_is(p->lexer.token.text, "ismissing") ||

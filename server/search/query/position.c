@@ -137,12 +137,50 @@ static bool are_near_in_any_order(struct search_query *query, struct search_node
     }
 }
 
-bool search_words_are_near(struct search_query *query, struct search_node *node) {
-    struct search_nodes operands = open_operands(query, node);
+static bool are_near(struct search_query *query, const struct search_node *node,
+                     struct search_nodes operands) {
     if (operands.count < 2) return true;
     uint32_t span = (uint32_t)node->slop + (uint32_t)operands.count - 1;
     return node->in_order ? are_near_in_order(query, operands, span)
                           : are_near_in_any_order(query, operands, span);
+}
+
+/* The phrase or other intersection by which a node matches, or NULL. */
+static struct search_node *matching_group(struct search_node *node) {
+    if (node->kind != SEARCH_NODE_OR) return node->kind == SEARCH_NODE_AND ? node : NULL;
+    struct search_node *group = NULL;
+    for (struct search_nodes children = search_matching_children(node); children.count && !group;)
+        group = matching_group(children.items[--children.count]);
+    return group;
+}
+
+static void add_single_words(const struct search_query *query, struct search_node *node,
+                             struct buf *operands) {
+    struct search_nodes children = search_matching_children(node);
+    for (size_t i = 0; i < children.count; i++) {
+        struct search_node *child = children.items[i], *operand;
+        struct search_node *group = child->kind == SEARCH_NODE_OPTIONAL ? child : matching_group(child);
+        if (group)
+            add_single_words(query, group, operands);
+        else if ((operand = open_operand(query, child)))
+            buf_append(operands, &operand, sizeof(struct search_node *));
+    }
+}
+
+/* As in RediSearch, any word of an inner group may stand for it. But then its other words use up slop, so the
+ * second attempt makes an operand of each. */
+bool search_words_are_near(struct search_query *query, struct search_node *node) {
+    if (are_near(query, node, open_operands(query, node))) return true;
+    bool has_group = false;
+    for (uint32_t i = 0; i < node->child_count && !has_group; i++)
+        has_group = matching_group(node->children[i]) != NULL;
+    if (!has_group) return false;
+    struct buf words = {0};
+    add_single_words(query, node, &words);
+    bool is_near = are_near(
+        query, node, (struct search_nodes){(void *)words.ptr, words.len / sizeof(struct search_node *)});
+    buf_deinit(&words);
+    return is_near;
 }
 
 static uint32_t least_distance(struct search_query *query, struct search_node *a, struct search_node *b) {

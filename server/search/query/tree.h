@@ -74,7 +74,8 @@ struct search_node {
     int32_t slop;
     bool in_order, sets_order, is_phrase, is_verbatim, is_expanded, has_attributes;
     bool sets_phonetic, is_phonetic;
-    uint64_t advances; /* for FT.PROFILE */
+    bool is_split_text; /* a union of the tokens of a text, and the words that a document has for it */
+    uint64_t advances;  /* for FT.PROFILE */
     /* The matches of a set, or the candidates of an intersection or a list, at one version of the index. */
     struct {
         uint64_t *bits; /* NULL: each document is tested */

@@ -10,6 +10,7 @@
 #include "server/search/run/highlights.h"
 #include "server/types/json/path.h"
 #include "server/types/json/print.h"
+#include "server/types/json/text.h"
 
 #define READ_WORK 8
 
@@ -25,6 +26,7 @@ struct reading {
     struct search_index_source *s;
     struct search_arena *scratch;
     bool is_reply;
+    const struct search_field *highlighted; /* the field of the matches of a path, or NULL */
     struct search_value value, *items;
     size_t count;
 };
@@ -128,15 +130,39 @@ static bool take_first_match(void *arg, struct json_value match) {
     return false;
 }
 
-static bool append_match(void *arg, struct json_value match) {
-    struct search_index_source *s = ((struct reading *)arg)->s;
-    buf_append_char(&s->text, s->text.len ? ',' : '[');
-    json_append_text(&s->text, match);
+static bool append_value(struct reading *r, struct json_value value) {
+    struct search_index_source *s = r->s;
+    if (r->highlighted && json_kind_of(value) == JSON_STRING) {
+        struct search_value marked =
+            search_highlights_apply(s->highlights, r->highlighted, search_value_string(json_as_string(value)),
+                                    r->scratch, s->pipeline);
+        if (search_query_has_failed(s->query) || search_pipeline_error(s->pipeline).len) return false;
+        buf_append_char(&s->text, '"');
+        json_append_escaped(&s->text, search_value_slice(marked));
+        buf_append_char(&s->text, '"');
+    } else {
+        json_append_text(&s->text, value);
+    }
     if (s->text.len <= SEARCH_CLAIM_STEP_BYTES) return true;
     size_t attainable = search_memory_attainable(&s->query->index->keyspace->working);
     return (s->text.len <= SEARCH_PIPELINE_BYTES_DEFAULT &&
             s->text.len <= attainable / 2) || /* it is copied */
            search_refuse(s->query->error, "The matches of a JSON path exceed the memory limit of a query");
+}
+
+static bool append_match(void *arg, struct json_value match) {
+    struct reading *r = arg;
+    struct buf *text = &r->s->text;
+    buf_append_char(text, text->len ? ',' : '[');
+    if (!r->highlighted || json_kind_of(match) != JSON_ARRAY || !json_count(match))
+        return append_value(r, match);
+    char separator = '[';
+    for (struct json_iterator it = json_iterate(match); json_next(&it); separator = ',') {
+        buf_append_char(text, separator);
+        if (!append_value(r, it.value)) return false;
+    }
+    buf_append_char(text, ']');
+    return true;
 }
 
 static bool shows_all_matches(const struct reading *r) {
@@ -150,6 +176,7 @@ static struct search_value read_path(struct reading *r, struct search_source_pro
     property->is_compiled = true;
     if (!property->compiled) return SEARCH_MISSING;
     buf_clear(&s->text);
+    r->highlighted = s->highlights ? property->field : NULL;
     if (!json_path_visit(property->compiled, s->root, shows_all_matches(r) ? append_match : take_first_match,
                          r))
         search_refuse(s->query->error, "The path `%.*s` exceeds the limit on the work of one path",

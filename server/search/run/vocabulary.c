@@ -267,7 +267,7 @@ bool search_vocabulary_step(struct search_vocabulary *v, const struct call *call
 static void collect_words(struct search_vocabulary *v, struct search_node *node) {
     if (search_node_is_word(node) && node->text.len && !node->is_expanded)
         *SEARCH_APPEND(&v->query->arena, v->words.items, v->words.count) = node;
-    for (uint32_t i = 0; i < node->child_count; i++)
+    for (uint32_t i = node->is_split_text ? 1 : 0; i < node->child_count; i++)
         collect_words(v, node->children[i]);
 }
 
