@@ -41,6 +41,7 @@ struct job {
     size_t index;            /* of the command in its request */
     struct map sources;      /* name → entry, or the job for an absent key; empty once one has changed */
     bool has_patterns;
+    bool is_replica_read; /* it takes effect when it begins, so its reply is only for its own request */
     bool holds, has_held; /* writers of its keys */
     bool is_ready;        /* all jobs of its request have computed, since ready_ms */
     bool is_spent;        /* its request has been admitted or refused */
@@ -193,7 +194,8 @@ static void watch_sources(struct slices *s, struct job *job) {
         const struct entry *e = long_command_peek(call, arg);
         if (map_put(&job->sources, call->argv[arg], e ? (void *)e : job) || e == NULL) continue;
         entry_add_readers(e, 1);
-        if (entry_expires(e)) job->run.due_ms = MIN(job->run.due_ms, entry_deadline(e));
+        if (entry_expires(e) && !job->is_replica_read)
+            job->run.due_ms = MIN(job->run.due_ms, entry_deadline(e));
     }
 }
 
@@ -220,7 +222,7 @@ static void release_sources(struct slices *s, struct job *job) {
 }
 
 static void outdate(struct slices *s, struct job *job) {
-    job->run.is_outdated = true;
+    job->run.is_outdated |= !(job->is_replica_read && s->keyspace->follows);
     release_sources(s, job);
 }
 
@@ -360,13 +362,14 @@ static bool settle_sources(struct call *call) {
     return true;
 }
 
+/* A replica has one job at a time, because a write of its stream may have to finish them all. */
 static bool must_queue(struct slices *s, const struct call *call) {
     size_t count = 0;
     JOBS_EACH(job, s) {
         if (job->holds && reads_claimed(&job->claims, call)) return job->has_held = true;
         count += job->holds;
     }
-    if (count >= JOBS_MAX) return s->is_crowded = true;
+    if (count >= (s->keyspace->follows ? 1 : JOBS_MAX)) return s->is_crowded = true;
     return s->recent_turns && reads_claimed(&s->recent, call);
 }
 
@@ -383,6 +386,7 @@ static struct job *create_job(struct slices *s, const struct call *request, size
     job->session = request->session;
     job->request = s->requests;
     job->index = index;
+    job->is_replica_read = s->keyspace->follows;
     map_init(&job->sources, s->keyspace->watched.seed);
     list_append(&s->jobs, &job->link);
     return job;
@@ -446,16 +450,24 @@ static void leave_jobs(void *exec, struct session *session) {
     struct slices *s = ((struct exec *)exec)->slices;
     if (s == NULL) return;
     JOBS_EACH(job, s) {
-        if (job->session == session) job->session = NULL;
+        if (job->session != session) continue;
+        job->session = NULL;
+        if (job->is_replica_read) abandon(job);
     }
 }
 
-/* A replica runs everything at once. Its stream must not wait, because a failover drops what is not applied.
- */
+/* A replica's stream is never held, because a failover drops what is not applied. So a replica slices only
+ * reads whose reply stays valid when a source changes. A tracking client would miss that invalidation. */
+static bool suits_replica(const struct call *request) {
+    return request->spec->flags & COMMAND_READONLY && !(request->session->flags & SESSION_TRACKS) &&
+           !exec_may_halt(request->session) &&
+           !command_next_pattern(request->spec, request->argv, request->argc, 0);
+}
+
 static bool may_begin(const struct slices *s, const struct call *request) {
-    return s->mode != SLICES_NONE && !s->keyspace->follows && s->exec->running == request->session &&
-           !call_is_never_held(request) && !(request->session->flags & SESSION_INTERNAL) &&
-           !keyspace_imports(s->keyspace);
+    return s->mode != SLICES_NONE && (!s->keyspace->follows || suits_replica(request)) &&
+           s->exec->running == request->session && !call_is_never_held(request) &&
+           !(request->session->flags & SESSION_INTERNAL) && !keyspace_imports(s->keyspace);
 }
 
 static __attribute__((noinline)) struct exec_verdict admit_long(struct slices *s, struct call *request) {

@@ -38,12 +38,15 @@ def test_reads_at_replicas_reach_the_primary(sandbox):
     wait_for_reports(primary, last)
 
     primary.run("COPY", "source", "target")
+    primary.run("SADD", "sliced", *range(20000))
     wait_until_caught_up(primary, replica)
+    replica.run("SINTERCARD", 1, "sliced")
     pipeline(replica.connect(), [("EXISTS", "quiet"), ("CLIENT", "NO-TOUCH", "ON"), ("GET", "quiet"), ("TOUCH", "read")])
     pipeline(replica.connect(), [*[("GET", "read")] * 50, ("EVAL_RO", "return redis.call('GET', 'script')", 0)])
     pipeline(replica.connect(), [("SELECT", 3), ("MGET", "read", "read", "missing")])
     pipeline(last.connect(), [("GET", "far")] * 7)
     wait_for_uses(primary, "far", 7)
+    wait_for_uses(primary, "sliced", 1)
     assert [uses(primary, name) for name in ("read", "quiet", "script", "source")] == [51, 0, 1, 1] and uses(primary, "read", 3) == 2
 
     replica.run("REPLICAOF", "NO", "ONE")

@@ -143,6 +143,57 @@ def test_a_series_of_long_commands_does_not_starve_a_writer(sandbox):
     assert [client.read() for _ in range(3)] == [400, 300, 300]
 
 
+def test_a_read_on_a_replica_never_holds_the_stream(sandbox):
+    server, replica = sandbox.server(*OPTIONS), sandbox.server(*OPTIONS)
+    replica.follow(server)
+    writer, admin, client, second = server.connect(), replica.connect(), replica.connect(), replica.connect()
+
+    def write(text):
+        replies(writer, parse(text + "; INCR writes; WAIT 1 0"))
+
+    def begin(kind, text):
+        """Returns the reply for the data at the beginning."""
+        fill(writer, kind)
+        write("PING")
+        expected = replies(admin, parse("DEBUG SLICES NONE; %s; DEBUG SLICES PAUSE" % text))[1]
+        send_held(admin, client, parse(text))
+        return comparable(text, expected)
+
+    reads = [row for row in COMMANDS if not any(word in row[1] for word in ("STORE", "COPY", "MERGE", "BITOP"))]
+    for change in "ZUNIONSTORE d 2 a b", "ZADD a 1 new; SADD b new", "MULTI; DEL b; RENAME a b; EXEC", "FLUSHALL", "SWAPDB 0 1":
+        for kind, text in reads:
+            expected = begin(kind, text)
+            write(change)
+            assert admin.run("DEBUG", "DIGEST") == writer.run("DEBUG", "DIGEST")
+            admin.run("DEBUG", "SLICES", "ALL")
+            assert comparable(text, read_or_error(client)) == expected, (text, change)
+
+    # These run at once. A later request does not get the reply of a client that has gone.
+    begin("set", "SUNIONCARD 2 a b")
+    assert replies(second, parse("MULTI; SUNIONCARD 2 a b; EXEC; SORT_RO a BY w* LIMIT 0 0"))[2:] == [[400], []]
+    assert replies(second, parse("CLIENT TRACKING ON; SUNIONCARD 2 a b; CLIENT TRACKING OFF"))[1] == 400
+    write("SADD a new")
+    admin.run("CLIENT", "KILL", "%s:%d" % client.socket.getsockname())
+    assert replies(admin, parse("DEBUG SLICES ALL; SUNIONCARD 2 a b"))[1] == 401
+
+    # The second read waits for its turn.
+    client = replica.connect()
+    begin("set", "SUNIONCARD 2 a b")
+    send_held(admin, second, parse("SUNIONCARD 2 a b"), 2)
+    write("DEL b")
+    admin.run("DEBUG", "SLICES", "ALL")
+    assert [client.read(), second.read()] == [400, 200]
+
+    # Neither a full sync nor a promotion waits for a read.
+    begin("set", "SUNIONCARD 2 a b")
+    write("DEBUG CHANGE-REPL-ID; CLIENT KILL TYPE replica; DEL b")
+    admin.run("DEBUG", "SLICES", "ALL")
+    assert str(read_or_error(client)).startswith(("400", "LOADING"))
+    begin("set", "SUNIONCARD 2 a b")
+    write("SUNIONSTORE d a b")
+    assert replies(admin, parse("REPLICAOF NO ONE; DEBUG SLICES ALL; SCARD d"))[2] == client.read() == 400
+
+
 def test_a_reply_must_fit_the_working_memory(sandbox):
     server = sandbox.server("--working-memory", "1mb")
     client = server.connect()

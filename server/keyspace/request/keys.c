@@ -7,6 +7,7 @@
 #include "common/commands/across.h"
 #include "common/metrics/use_log.h"
 #include "common/slots/slot_set.h"
+#include "server/ds/pace.h"
 #include "server/keyspace/access.h"
 #include "server/keyspace/big_keys.h"
 #include "server/keyspace/database_replace.h"
@@ -238,7 +239,7 @@ static inline void touch(const struct call *call, struct entry *e) {
 static __attribute__((noinline)) void log_use(const struct call *call, const struct database *db,
                                               struct slice name, uint64_t hash) {
     struct keyspace *ks = call->keyspace;
-    if (!ks->expire_on_access || call->session->flags & SESSION_NO_TOUCH) return;
+    if ((!ks->expire_on_access && !pace_is_on()) || call->session->flags & SESSION_NO_TOUCH) return;
     use_log_add(ks->uses, (struct use){name, (uint32_t)db->number, 1}, hash);
 }
 
