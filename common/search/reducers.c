@@ -4,6 +4,9 @@
  *     values       COUNT_DISTINCT, TOLIST, QUANTILE     each value
  *     candidates   FIRST_VALUE, COLLECT, RANDOM_SAMPLE  for each of the best an array: by, position, value
  *
+ * STDDEV keeps the squared deviations from the mean, but exports Σx², as older proxies expect. A second array
+ * has what that loses. Its count is 0, so they ignore it.
+ *
  * A sample consists of the values that drew the smallest random numbers, so samples merge without bias. */
 #include "common/search/reducers.h"
 #include "common/base/hash.h"
@@ -66,6 +69,28 @@ static struct search_sum multiply(struct search_sum a, struct search_sum b) {
         high, isfinite(high) ? fma(a.high, b.high, -high) + a.high * b.low + a.low * b.high : 0};
 }
 
+static struct search_sum subtract(struct search_sum a, struct search_sum b) {
+    return add(a, (struct search_sum){-b.high, -b.low});
+}
+
+static struct search_sum scale(struct search_sum a, double factor) {
+    return multiply(a, (struct search_sum){factor, 0});
+}
+
+/* a² / divisor */
+static struct search_sum square_over(struct search_sum a, double divisor) {
+    struct search_sum quotient = {a.high / divisor, 0};
+    quotient.low = subtract(a, scale(quotient, divisor)).high / divisor;
+    return multiply(a, quotient);
+}
+
+/* The squared deviations, given Σx². */
+static struct search_sum centred(const struct search_moments *m, struct search_sum raw) {
+    struct search_sum squares = subtract(raw, square_over(m->sum, m->count));
+    bool is_rounding_error = squares.high < raw.high * m->count * 0x1p-104;
+    return is_rounding_error ? (struct search_sum){0} : squares;
+}
+
 static bool is_less(struct search_sum a, struct search_sum b) {
     return a.high < b.high || (a.high == b.high && a.low < b.low);
 }
@@ -83,24 +108,23 @@ static void add_moments(const struct search_reducer *reducer, struct search_mome
         *to = *more;
         return;
     }
+    if (reducer->kind == SEARCH_REDUCE_STDDEV) { /* Chan's formula */
+        struct search_sum gap = subtract(scale(to->sum, more->count), scale(more->sum, to->count));
+        to->squares = add(add(to->squares, more->squares),
+                          square_over(gap, to->count * more->count * (to->count + more->count)));
+    }
     to->count += more->count;
     if (reducer->kind < SEARCH_REDUCE_MIN)
         to->sum = add(to->sum, more->sum);
     else if (isnan(to->sum.high) ||
              (reducer->kind == SEARCH_REDUCE_MIN ? is_less(more->sum, to->sum) : is_less(to->sum, more->sum)))
         to->sum = more->sum;
-    if (reducer->kind == SEARCH_REDUCE_STDDEV) to->squares = add(to->squares, more->squares);
 }
 
-/* Of a sample: the root of (n·Σx² − (Σx)²) / (n·(n − 1)). */
-static double standard_deviation(const struct search_moments *moments) {
-    double count = moments->count;
-    if (count < 2) return 0;
-    struct search_sum sum = moments->sum, negated = {-sum.high, -sum.low};
-    struct search_sum scaled = multiply(moments->squares, (struct search_sum){count, 0});
-    double spread = add(scaled, multiply(sum, negated)).high;
-    if (spread < scaled.high * count * 0x1p-104) return 0; /* only rounding errors are left */
-    return sqrt(spread / (count * (count - 1)));
+/* Of a sample. */
+static double standard_deviation(const struct search_moments *m) {
+    if (m->count < 2 || m->squares.high < 0) return 0;
+    return isfinite(m->squares.high) ? sqrt(m->squares.high / (m->count - 1)) : NAN;
 }
 
 /* --- values and candidates --- */
@@ -223,7 +247,6 @@ static void add_value(const struct search_reducer *reducer, union search_reducer
         return;
     }
     struct search_moments one = {.count = 1, .sum = {value.number, value.remainder}};
-    if (reducer->kind == SEARCH_REDUCE_STDDEV) one.squares = multiply(one.sum, one.sum);
     add_moments(reducer, &state->moments, &one);
 }
 
@@ -255,13 +278,17 @@ void search_reducer_add(const struct search_reducer *reducer, union search_reduc
 
 bool search_reducer_export(const struct search_reducer *reducer, const union search_reducer_state *state,
                            size_t index, struct search_arena *scratch, struct search_value *item) {
-    if (index >= (keeps_moments(reducer) ? 1 : state->values.count)) return false;
+    bool has_squares = reducer->kind == SEARCH_REDUCE_STDDEV && state->moments.count > 0;
+    if (index >= (keeps_moments(reducer) ? 1U + has_squares : state->values.count)) return false;
     if (!keeps_moments(reducer)) {
         *item = value_at(state, index);
         return true;
     }
-    const struct search_moments *m = &state->moments;
-    double numbers[MOMENT_ITEMS] = {m->count, m->sum.high, m->sum.low, m->squares.high, m->squares.low};
+    struct search_moments m = state->moments;
+    if (has_squares) m.squares = add(m.squares, square_over(m.sum, m.count));
+    if (index)
+        m = (struct search_moments){.squares = subtract(state->moments.squares, centred(&m, m.squares))};
+    double numbers[MOMENT_ITEMS] = {m.count, m.sum.high, m.sum.low, m.squares.high, m.squares.low};
     struct search_value *items = search_arena_alloc(scratch, MOMENT_ITEMS * sizeof(*items));
     for (int i = 0; i < MOMENT_ITEMS; i++)
         items[i] = search_value_number(numbers[i]);
@@ -276,7 +303,12 @@ bool search_reducer_merge(const struct search_reducer *reducer, union search_red
         double n[MOMENT_ITEMS];
         for (int i = 0; i < MOMENT_ITEMS; i++)
             if (!search_value_to_number(item.items[i], &n[i])) return false;
-        add_moments(reducer, &state->moments, &(struct search_moments){n[0], {n[1], n[2]}, {n[3], n[4]}});
+        struct search_moments more = {n[0], {n[1], n[2]}, {n[3], n[4]}};
+        if (more.count == 0)
+            state->moments.squares = add(state->moments.squares, more.squares);
+        else if (reducer->kind == SEARCH_REDUCE_STDDEV)
+            more.squares = centred(&more, more.squares);
+        add_moments(reducer, &state->moments, &more);
     } else if (keeps_candidates(reducer)) {
         if (item.kind != SEARCH_VALUE_ARRAY || item.len != CANDIDATE_ITEMS) return false;
         add_candidate(reducer, state, context, item);

@@ -187,8 +187,13 @@ static struct json_term apply_aggregate(const struct json_call *c) {
     }
     if (count == 0 || !is_sequence(c->arguments[0])) return NOTHING;
     if (variant != DEVIATION) return make_float(c, variant == MEAN ? result / count : result);
-    for (struct items it = items_of(c->arguments[0]); next_item(c, &it);)
-        squares += pow(json_as_double(it.value) - result / count, 2);
+    double drift = 0; /* the mean's rounding error, times the count */
+    for (struct items it = items_of(c->arguments[0]); next_item(c, &it);) {
+        double deviation = json_as_double(it.value) - result / count;
+        drift += deviation;
+        squares += deviation * deviation;
+    }
+    squares = fdim(squares, drift * (drift / count));
     return make_float(c, sqrt(squares / count));
 }
 
