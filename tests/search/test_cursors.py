@@ -1,11 +1,12 @@
 """Exports by cursor, long integers, and the working memory of queries, on one server and through the proxy."""
 import itertools
+import statistics
 import struct
 
 import pytest
 
 from lib import ReplyError, wait_until
-from lib.moves import plan_status, start_move, wait_for_plan
+from lib.moves import plan_status, slot_of, start_move, wait_for_plan
 from lib.nodes import Proxy
 from lib.proxy_clients import running
 from lib.resp import replies
@@ -62,6 +63,13 @@ def servers_fixture(sandbox, request):
 @pytest.fixture(name="node")
 def node_fixture(sandbox, servers):
     return proxy_for(sandbox, servers, "--threads", 1, "--proxy-working-memory", "12mb") if servers[1:] else servers[0]
+
+
+def test_a_small_spread_of_large_numbers_keeps_its_digits(node):
+    c, numbers = node.connect(), [1.7e12 + i * i % 41 / 997 for i in range(200)]
+    replies(c, ["FT.CREATE i SCHEMA n NUMERIC".split(), ("JSON.SET", "j", "$", str(numbers)), *(("HSET", i, "n", str(n)) for i, n in enumerate(numbers))])
+    found = c.run(*"FT.AGGREGATE i * TIMEOUT 0 GROUPBY 0 REDUCE STDDEV 1 @n".split())[1][1], c.run("JSON.GET", "j", "stddev($[*])")[1:-1]
+    assert [*map(float, found)] == pytest.approx([statistics.stdev(numbers), statistics.pstdev(numbers)], rel=1e-10)
 
 
 def test_a_cursor_gives_the_rows_of_the_plain_query(node, servers):
@@ -205,7 +213,11 @@ def test_an_export_goes_on_across_handovers_and_slot_moves(sandbox, shards):
     steps = "ADDSCORES SORTBY 3 @n @__score @body MAX 9999".split()
     expected = [row[row.index(b"__key") + 1] for row in c.run(*EXPORT, *steps)[1:]]
     writes = [("DEL", expected[0], expected.pop()), ("HSET", expected[1], "n", 99), ("HSET", expected[-1], "n", -99)]
-    assert exported_keys(c, *steps, meanwhile=[lambda: replies(c, writes), hand_over, hand_over]) == expected
+    actions = [lambda: replies(c, writes), hand_over, hand_over]
+    if "two" in shards:
+        empty = min(set(range(3001, 8000)) - {slot_of(key.decode()) for key in KEYS})
+        actions[1:1] = [lambda: (start_move(deployment, "two", f"{empty}-{empty}"), wait_for_plan(deployment))]
+    assert exported_keys(c, *steps, meanwhile=actions) == expected
 
 
 def test_idle_cursors_leave_a_server_that_may_be_stopped(sandbox):

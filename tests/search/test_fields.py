@@ -83,7 +83,7 @@ def test_shapes_on_the_sphere(sandbox):
 def test_large_polygons_are_compared_alike_with_and_without_a_helper(sandbox):
     server = sandbox.server()
     run(server, "FT.CREATE i SCHEMA g GEOSHAPE FLAT")
-    land = "POLYGON((%s, 0 9000))" % ",".join(f"{x} 0" for x in range(9001))
+    land = "POLYGON((%s, 0 9000))" % ",".join(f"{x:120} 0" for x in range(9001))  # longer than other parameters may be
     shapes = dict(land=land, coast=box(0, 0, 9, 9), inland=box(1, 1, 9, 9), border=box(1, 1, 8000, 8000), sea=box(7000, 7000, 8000, 8000))
     replies(server.connect(), [("HSET", key, "g", shape) for key, shape in shapes.items()])
     for query, shape, expected in [("@g:[WITHIN $s]", "land", "coast inland land"), ("@g:[DISJOINT $s]", "sea", "coast inland land"),

@@ -111,7 +111,8 @@ def test_edits_of_long_arrays_give_the_same_index_as_a_new_build(client, options
     assert contents("i")[0][:3] == [0, 0, 0]
 
 
-def test_edits_of_arrays_of_vectors(client):
+@pytest.mark.parametrize("length", [34, 128])  # beyond 128, the index has copies
+def test_edits_of_arrays_of_vectors(client, length):
     numbers, paths = itertools.count(1), {"a": "$.a", "b": "$.a[*]", "c": "$.c[*].v", "d": "$.c[?(@.n>0)].v"}
     create(client, "ON JSON SCHEMA " + " ".join(f"{path} AS {name} VECTOR HNSW 6 TYPE FLOAT32 DIM 64 DISTANCE_METRIC L2" for name, path in paths.items()))
 
@@ -124,7 +125,7 @@ def test_edits_of_arrays_of_vectors(client):
     def numbers_in(value):
         return {n for part in value for n in numbers_in(part)} if isinstance(value, list) else {value} - {0, None}
 
-    client.run("JSON.SET", "k", "$", json.dumps({"a": [vector() for _ in range(34)], "c": [chunk() for _ in range(34)]}))
+    client.run("JSON.SET", "k", "$", json.dumps({"a": [vector() for _ in range(length)], "c": [chunk() for _ in range(length + length // 16)]}))
     edits = [[("ARRAPPEND", "$.a", vector(), None, vector()), ("ARRINSERT", "$.a", 0, vector()), ("SET", "$.a[9][0]", next(numbers)),
               ("DEL", "$.a[2,5]"), ("SET", "$.a[-3]", vector()), ("ARRTRIM", "$.a", 9, -1)],
              [("ARRAPPEND", "$.c", chunk(), {}), ("SET", "$.c[1].v", [vector(), vector()]), ("SET", "$.c[20]", chunk()), ("SET", "$.c[3:6].n", 0),

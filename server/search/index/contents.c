@@ -14,6 +14,12 @@
 
 #define FREES_PER_STEP 64
 
+/* What the cell of a VECTOR field points to; see SEARCH_WALKED_VECTORS_MAX. */
+struct vector_copies {
+    uint32_t cell_header, count; /* see documents.h */
+    char bytes[];
+};
+
 /* Memory is attributed to a part by the difference of two readings. */
 static int64_t read_meter(const struct search_contents *c) {
     return mem_account_current()->used - (int64_t)c->documents.column_bytes;
@@ -30,8 +36,12 @@ static const void *read_vector(void *owner, uint32_t document, uint32_t position
     const struct search_contents *c = field->contents;
     bool exists = search_documents_next_used(&c->documents, document) == document;
     const struct entry *e = exists ? search_contents_entry(c, document) : NULL;
-    return e ? search_extract_vector(&c->extractor, e, (uint32_t)(field - c->fields), position, buffer)
-             : NULL;
+    if (e == NULL) return NULL;
+    uint32_t number = (uint32_t)(field - c->fields);
+    const struct vector_copies *copies = search_document_cell(&c->documents, document, number).pointer;
+    if (copies == NULL) return search_extract_vector(&c->extractor, e, number, position, buffer);
+    must(position < copies->count);
+    return copies->bytes + position * vector_bytes(&c->schema->fields[number].space);
 }
 
 static size_t common_prefix_len(const struct search_schema *schema) {
@@ -136,6 +146,24 @@ static void set_numbers(struct search_contents *c, uint32_t document, const stru
         search_number_column_set(&c->documents, field->number, order, document, values.items, values.count);
 }
 
+static void copy_vectors(struct search_contents *c, uint32_t document, const struct search_field *field,
+                         struct search_field_values values) {
+    size_t each = vector_bytes(&field->space),
+           bits = vector_index_component_bits(c->fields[field->number].vectors);
+    if (bits * field->space.dimensions == 8 * each) return; /* the graph has the exact vectors */
+    const struct vector_copies *old = search_document_cell(&c->documents, document, field->number).pointer;
+    if (values.splice && old == NULL) return;
+    size_t count = old ? old->count : 0, removed = values.splice ? values.splice->removed_count : count;
+    if (count - removed + values.count <= SEARCH_WALKED_VECTORS_MAX) {
+        search_document_set_cell(&c->documents, document, field->number, (union search_cell){0});
+        return;
+    }
+    struct search_cell_splice splice = {sizeof(*old), each, values.splice ? values.splice->start : 0, removed,
+                                        values.count};
+    void *room = search_document_splice_cell(&c->documents, document, field->number, splice);
+    if (values.count) memcpy(room, values.items[0].bytes, values.count * each);
+}
+
 static void set_field(struct search_contents *c, uint32_t document, const struct search_field *field,
                       struct search_field_values values) {
     if (values.effect == JSON_EFFECT_NONE) return;
@@ -155,10 +183,12 @@ static void set_field(struct search_contents *c, uint32_t document, const struct
         break;
     case SEARCH_FIELD_GEOSHAPE:
         search_shape_column_set(&c->documents, field->number, &own->order, document,
-                                values.count ? (const void *)values.items[0].bytes : NULL);
+                                values.count ? (const void *)values.items[0].bytes : NULL, values.text_hash);
         c->shape_bytes += read_meter(c) - before;
         break;
     case SEARCH_FIELD_VECTOR:
+        copy_vectors(c, document, field, values);
+        c->vector_copy_bytes += read_meter(c) - before;
         if (values.splice)
             vector_index_splice(own->vectors, document, values.splice->start, values.splice->removed_count,
                                 values.count ? values.items[0].bytes : NULL, values.count);
@@ -227,13 +257,13 @@ void search_contents_remove(struct search_contents *c, uint32_t document) {
     c->document_bytes += read_meter(c) - before;
 }
 
-/* Only those that have changed, since a check costs more than the parsing. */
+/* Only those that have changed. */
 static bool check_shapes(struct search_contents *c, uint32_t document) {
     struct search_extractor *x = &c->extractor;
     for (uint32_t i = 0; i < c->schema->field_count; i++) {
         if (c->schema->fields[i].type != SEARCH_FIELD_GEOSHAPE || x->fields[i].count == 0) continue;
         const struct search_shape *shape = (const void *)x->fields[i].items[0].bytes;
-        const char *error = search_shape_column_has(&c->documents, i, document, shape)
+        const char *error = search_shape_column_find(&c->documents, i, document, x->fields[i].text_hash)
                                 ? NULL
                                 : search_shape_check(shape, &(uint64_t){0});
         x->failed_field = i;
@@ -246,7 +276,10 @@ static enum search_extraction extract(struct search_contents *c, uint32_t docume
                                       const struct json_delta *delta) {
     const struct search_outline *outline =
         delta && document != SEARCH_NO_DOCUMENT ? search_term_store_outline(&c->terms, document) : NULL;
+    c->extractor.documents = &c->documents;
+    c->extractor.document = document;
     enum search_extraction result = search_extract(&c->extractor, e, c->db->keyspace->now_ms, outline, delta);
+    c->extractor.documents = NULL;
     if (result == SEARCH_EXTRACTED && !check_shapes(c, document)) return SEARCH_EXTRACTION_FAILED;
     if (result != SEARCH_EXTRACTED || outline == NULL) return result;
     return search_term_store_complete(&c->terms, document, &c->extractor) ? result : SEARCH_EXTRACTION_FAILED;

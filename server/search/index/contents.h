@@ -29,7 +29,7 @@ struct search_contents {
     struct search_term_store terms;
     struct search_pairs deadlines; /* after which a document must be read again */
     int64_t document_bytes, term_bytes, number_bytes, sortable_bytes; /* without documents.column_bytes */
-    int64_t shape_bytes;
+    int64_t shape_bytes, vector_copy_bytes;
     bool needs_chinese; /* its dictionary is loaded before any other work */
     bool has_skipped;   /* skips.h */
     uint32_t freed_documents;

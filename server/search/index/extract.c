@@ -7,6 +7,7 @@
 #include "common/search/expr.h"
 #include "server/ds/geo.h"
 #include "server/search/index/hash_fields.h"
+#include "server/search/index/shape_column.h"
 #include "server/search/shapes/wkt.h"
 #include "server/search/text/chinese.h"
 #include "server/search/text/language.h"
@@ -110,8 +111,12 @@ static bool add_point(struct search_extractor *x, const struct search_field *fie
 /* The value is the bytes of a struct search_shape. */
 static bool add_shape(struct search_extractor *x, const struct search_field *field, struct slice text) {
     if (field->no_index) return true;
-    const struct search_shape *shape;
-    const char *error = search_shape_parse(&x->arena, text, !field->is_flat, &shape);
+    const struct search_shape *shape = NULL;
+    if (x->documents) {
+        uint64_t hash = x->fields[field->number].text_hash = hash_slice(x->documents->secret, text);
+        shape = search_shape_column_find(x->documents, field->number, x->document, hash);
+    }
+    const char *error = shape ? NULL : search_shape_parse(&x->arena, text, !field->is_flat, &shape);
     if (error) return search_refuse(&x->error, SEARCH_BAD_SHAPE, error);
     return add_value(x, field,
                      search_value_string((struct slice){(const char *)shape, search_shape_bytes(shape)}));
@@ -411,6 +416,9 @@ static bool read_vector_splice(struct splicing *s, const struct json_splice *ele
          json_next(&it) && it.index < elements->start + elements->added_count;)
         s->has_failed |= !visit_element(s, it.value, collect_match, &added);
     must(splice->removed_count <= count_before);
+    if (count_before <= SEARCH_WALKED_VECTORS_MAX &&
+        count_before - splice->removed_count + added.match_count > SEARCH_WALKED_VECTORS_MAX)
+        return false;
     if (s->has_failed || splice->removed_count == count_before || !add_vectors(&added, s->field)) {
         buf_clear(&x->error);
         return false;

@@ -7,6 +7,10 @@
 #include "server/types/json/delta.h"
 #include "server/value/entry.h"
 
+/* search_extract_vector walks to a vector, so the index copies a field that has more. No splice takes a field
+ * past this count. */
+#define SEARCH_WALKED_VECTORS_MAX 128
+
 /* Some values of a long field were replaced. */
 struct search_splice {
     uint32_t start; /* among the field's values; 0 for tags, whose order does not matter */
@@ -25,6 +29,7 @@ struct search_field_values {
     bool is_edited;          /* it was spliced, even if it had to be read whole */
     enum json_effect effect; /* ANY: `items` has all values. NONE: none. SPLICED: the new ones */
     const struct search_splice *splice; /* only with SPLICED */
+    uint64_t text_hash;                 /* of GEOSHAPE, if the extractor has `documents` */
 };
 
 #define SEARCH_TERM_PARTS 3 /* see term_store.c */
@@ -46,6 +51,9 @@ struct search_extractor {
     uint32_t locator_count;
     struct search_arena arena;
     bool lacks_library; /* keys may have failed for that reason */
+    /* Optional: the key's document, or SEARCH_NO_DOCUMENT. The result borrows its unchanged shapes. */
+    const struct search_documents *documents;
+    uint32_t document;
 
     /* The result, which borrows from the entry until search_extractor_clear. */
     struct search_field_values *fields;

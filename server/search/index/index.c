@@ -61,6 +61,7 @@ struct search_upkeep {
     uint64_t last_visit;         /* several of its prefixes may match one key */
     uint32_t sweep_at, purge_at; /* SEARCH_NO_DOCUMENT when they are over */
     struct slot_set dropped;     /* documents of these slots may have no key, until the purge is over */
+    struct slot_set *moved;      /* owned; the slots that the sweep is for. NULL when it is over */
 };
 
 static bool allows(struct budget *budget) {
@@ -107,10 +108,22 @@ static void note_failure(struct search_failures *failures, struct slice key, str
     buf_append_slice(&failures->last_error, error);
 }
 
+bool search_index_is_sweeping(const struct search_index *index) {
+    return index->upkeep->sweep_at != SEARCH_NO_DOCUMENT;
+}
+
+static void note_if_moved(struct search_index *index, uint32_t document) {
+    if (document != SEARCH_NO_DOCUMENT &&
+        slot_set_has(index->upkeep->moved, search_document(index->documents, document)->record->slot))
+        index->listing_generation++;
+}
+
 static void update(struct search_index *index, struct slice key, const struct entry *e,
                    const struct json_delta *delta) {
     struct search_extractor *x = &index->contents->extractor;
     uint64_t start_cycles = clock_cycles();
+    if (search_index_is_sweeping(index)) /* the document may be gone before the sweep reaches it */
+        note_if_moved(index, search_documents_find(index->documents, key));
     if (!search_contents_update(index->contents, key, e, delta, ++index->version)) {
         note_failure(&index->failures, key, buf_slice(&x->error));
         note_failure(&index->field_failures[x->failed_field], key, buf_slice(&x->error));
@@ -223,7 +236,12 @@ static void sweep_step(struct search_index *index) {
     index->version++;
     for (int i = 0; i < SWEPT_PER_STEP; i++, ++*at) {
         *at = search_documents_next_used(index->documents, *at);
-        if (*at == SEARCH_NO_DOCUMENT) return;
+        if (*at == SEARCH_NO_DOCUMENT) {
+            mem_free(index->upkeep->moved);
+            index->upkeep->moved = NULL;
+            return;
+        }
+        note_if_moved(index, *at);
         if (is_dropped(index, *at))
             search_contents_set_absent(index->contents, *at);
         else
@@ -274,7 +292,7 @@ bool search_index_prepare(struct search_index *index, struct budget *budget) {
         for (; search_index_awaits_dictionary(index); search_chinese_load_step())
             if (!allows(budget)) return false;
         uint32_t due = search_contents_first_due(index->contents);
-        bool scans = search_index_is_building(index), sweeps = index->upkeep->sweep_at != SEARCH_NO_DOCUMENT;
+        bool scans = search_index_is_building(index), sweeps = search_index_is_sweeping(index);
         if (!scans && !sweeps && due == SEARCH_NO_DOCUMENT) return true;
         if (!allows(budget)) return false;
         if (scans)
@@ -360,6 +378,7 @@ static void discard_contents(struct search_index *index) {
     struct search_indexer *indexer = index->indexer;
     leave_scan(index);
     list_remove(&index->upkeep->link);
+    mem_free(index->upkeep->moved);
     evict_exempt(indexer->keyspace, &indexer->exemption,
                  indexer->exemption.bytes + search_index_stats(index).total_bytes);
     list_append(&indexer->garbage, &index->contents->link);
@@ -388,7 +407,10 @@ static void on_after_delta(void *owner, const struct database *db, struct slice 
     visit_indexes(owner, db->number, (struct visit){key, e, .delta = delta});
 }
 
-static void begin_sweep(struct search_index *index) {
+static void begin_sweep(struct search_index *index, const struct slot_set *slots) {
+    if (index->upkeep->moved == NULL) index->upkeep->moved = mem_zalloc(sizeof(*slots));
+    for (size_t i = 0; i < SLOTS_COUNT / 64; i++)
+        index->upkeep->moved->bits[i] |= slots->bits[i];
     index->upkeep->sweep_at = 0;
     index->version++;
     index->generation++;
@@ -402,7 +424,7 @@ static void drop_slots(struct search_index *index, const struct database *db, co
         slot_set_add(&index->upkeep->dropped, slot);
         were_shown |= !database_hides(db, slot);
     }
-    if (were_shown) begin_sweep(index);
+    if (were_shown) begin_sweep(index, slots);
     index->upkeep->purge_at = 0;
     note_work(index);
 }
@@ -423,12 +445,13 @@ static void on_replaced(void *owner, const struct database *db, const struct slo
         begin_contents(index, db);
         index->version++;
         index->generation++;
+        index->listing_generation++;
     }
 }
 
 static void on_slots_changed(void *owner, const struct slot_set *slots) {
     struct search_indexer *indexer = owner;
-    LIST_FOR(at, next, &indexer->indexes) begin_sweep(INDEX_OF(at));
+    LIST_FOR(at, next, &indexer->indexes) begin_sweep(INDEX_OF(at), slots);
 }
 
 /* --- creating and destroying --- */
@@ -566,6 +589,7 @@ struct search_index_stats search_index_stats(const struct search_index *index) {
         .document_bytes = (size_t)c->document_bytes + c->documents.column_bytes,
         .term_bytes = (size_t)c->term_bytes,
         .number_bytes = (size_t)c->number_bytes,
+        .vector_bytes = (size_t)c->vector_copy_bytes,
         .shape_bytes = (size_t)c->shape_bytes,
         .sortable_bytes = (size_t)c->sortable_bytes,
     };

@@ -42,6 +42,8 @@ struct search_index {
     uint64_t version; /* grows with each change */
     /* Grows when keys are replaced in bulk or slots change. A query that began before must start again. */
     uint64_t generation;
+    /* Likewise, but not for slots without documents. It lags behind while the index is sweeping. */
+    uint64_t listing_generation;
     struct search_documents *documents; /* within `contents` */
     struct search_contents *contents;
     struct search_failures failures, *field_failures;
@@ -67,6 +69,8 @@ bool search_index_awaits_dictionary(const struct search_index *index);
 /* NULL, or the error for its queries if a library is missing. */
 const char *search_index_library_error(const struct search_index *index);
 bool search_index_is_building(const struct search_index *index);
+/* Slots have changed, and search_index_prepare has yet to visit some documents. */
+bool search_index_is_sweeping(const struct search_index *index);
 double search_index_progress(const struct search_index *index); /* of the build, 0 to 1 */
 /* Moves all but the vectors out of slabs that are being evacuated, until the budget (decreased) is spent. The
  * cursor starts as 0. True: it is through. */

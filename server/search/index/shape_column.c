@@ -15,7 +15,8 @@
 #define SQUARES_ACROSS 8 /* a window is covered no finer than this */
 
 struct cell {
-    uint32_t cell_header, unused; /* see documents.h; a shape follows */
+    uint32_t cell_header, unused; /* see documents.h */
+    uint64_t text_hash;           /* a shape follows */
 };
 
 struct grid_box {
@@ -57,23 +58,23 @@ const struct search_shape *search_shape_of(const struct search_documents *docume
     return cell ? (const void *)(cell + 1) : NULL;
 }
 
-bool search_shape_column_has(const struct search_documents *documents, uint32_t field, uint32_t document,
-                             const struct search_shape *shape) {
-    const struct search_shape *old =
-        document == SEARCH_NO_DOCUMENT ? NULL : search_shape_of(documents, field, document);
-    return old && search_shape_bytes(old) == search_shape_bytes(shape) &&
-           memcmp(old, shape, search_shape_bytes(old)) == 0;
+const struct search_shape *search_shape_column_find(const struct search_documents *documents, uint32_t field,
+                                                    uint32_t document, uint64_t text_hash) {
+    if (document == SEARCH_NO_DOCUMENT) return NULL;
+    const struct cell *cell = search_document_cell(documents, document, field).pointer;
+    return cell && cell->text_hash == text_hash ? (const void *)(cell + 1) : NULL;
 }
 
 void search_shape_column_set(struct search_documents *documents, uint32_t field, struct search_pairs *order,
-                             uint32_t document, const struct search_shape *shape) {
-    if (shape && search_shape_column_has(documents, field, document, shape)) return;
+                             uint32_t document, const struct search_shape *shape, uint64_t text_hash) {
+    if (shape && search_shape_column_find(documents, field, document, text_hash)) return;
     const struct search_shape *old = search_shape_of(documents, field, document);
     if (old) search_pairs_remove(order, key_of(old), document);
     search_document_set_cell(documents, document, field, (union search_cell){0});
     if (shape == NULL) return;
     struct cell *cell =
         search_document_grow_cell(documents, document, field, sizeof(*cell) + search_shape_bytes(shape));
+    cell->text_hash = text_hash;
     memcpy(cell + 1, shape, search_shape_bytes(shape));
     search_pairs_insert(order, key_of(shape), document);
 }

@@ -15,10 +15,11 @@ size_t search_shapes_near(const struct search_pairs *order, bool is_spherical, s
 
 /* --- for this folder --- */
 
-bool search_shape_column_has(const struct search_documents *documents, uint32_t field, uint32_t document,
-                             const struct search_shape *shape);
+/* The document's shape if it was parsed from a text with this hash, or else NULL. */
+const struct search_shape *search_shape_column_find(const struct search_documents *documents, uint32_t field,
+                                                    uint32_t document, uint64_t text_hash);
 /* The shape is copied. NULL removes it. */
 void search_shape_column_set(struct search_documents *documents, uint32_t field, struct search_pairs *order,
-                             uint32_t document, const struct search_shape *shape);
+                             uint32_t document, const struct search_shape *shape, uint64_t text_hash);
 
 #endif

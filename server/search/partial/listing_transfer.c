@@ -14,14 +14,14 @@ static uint64_t scope_of(const struct search_definition *d, const struct cluster
 }
 
 static bool is_listing_of(const struct search_listing *l, const struct search_definition *d) {
-    return l->definition_id == d->id && l->generation == d->index->generation;
+    return l->definition_id == d->id && l->generation == d->index->listing_generation;
 }
 
 bool search_listing_ship(struct search_runner *runner, const struct cluster *cluster,
                          struct search_listing *l, struct buf *parcel) {
     for (size_t i = 0; i < runner->catalog->count; i++) {
         const struct search_definition *d = runner->catalog->definitions[i];
-        if (!is_listing_of(l, d)) continue;
+        if (!is_listing_of(l, d) || search_index_is_sweeping(d->index)) continue;
         fields_put_number(parcel, l->name);
         fields_put_number(parcel, l->parcels++);
         fields_put_number(parcel, scope_of(d, cluster));
@@ -61,7 +61,7 @@ bool search_listing_receive(struct search_runner *runner, const struct cluster *
         l = search_listing_create(start);
         l->name = name;
         l->definition_id = d->id;
-        l->generation = d->index->generation;
+        l->generation = d->index->listing_generation;
         l->idle_ms = idle_ms;
         l->has_scores = has_scores;
     }

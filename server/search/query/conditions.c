@@ -197,6 +197,20 @@ struct search_node *search_parse_legacy_filter(struct search_parser *p,
 
 /* --- shapes --- */
 
+#define SHAPES_BYTES_MAX (8 << 20) /* enough for the most points, with all their digits */
+
+static struct slice take_shape_text(struct search_parser *p) {
+    if (syntax_kind(p) != TOKEN_PARAMETER || p->query->dialect == 1) syntax_refuse(p);
+    struct slice text = syntax_parameter(p, syntax_next(p).text);
+    size_t bytes = text.len;
+    for (size_t i = 0; i < p->query->shapes.count; i++)
+        bytes += p->query->shapes.items[i]->text.len;
+    if (bytes > SHAPES_BYTES_MAX)
+        search_refuse(p->query->error, "The shapes of the query exceed the limit of %d bytes",
+                      SHAPES_BYTES_MAX);
+    return text;
+}
+
 static bool take_relation(struct search_parser *p, enum search_relation *relation) {
     static const char *const names[] = {[SEARCH_CONTAINS] = "CONTAINS", "WITHIN", "DISJOINT", "INTERSECTS"};
     for (*relation = SEARCH_CONTAINS; *relation <= SEARCH_INTERSECTS; ++*relation)
@@ -208,8 +222,7 @@ static struct search_node *parse_shape(struct search_parser *p, const struct sea
                                        enum search_relation relation) {
     struct search_query *query = p->query;
     struct search_node *node = field_node(p, SEARCH_NODE_SHAPE, syntax_field(p, name, SEARCH_FIELD_GEOSHAPE));
-    if (syntax_kind(p) != TOKEN_PARAMETER) syntax_refuse(p);
-    node->text = syntax_take_text(p);
+    node->text = take_shape_text(p);
     if (!node->field || search_query_has_failed(query)) return node;
     struct search_shape_clause *clause = &node->set.shape;
     *clause = (struct search_shape_clause){relation, .is_spherical = !node->field->is_flat};

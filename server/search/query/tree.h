@@ -10,7 +10,7 @@
 #include "server/search/shapes/comparer.h"
 #include "server/vector/vector_search.h"
 
-#define SEARCH_QUERY_BYTES_MAX   (1 << 20) /* with the values of its parameters, except vectors */
+#define SEARCH_QUERY_BYTES_MAX   (1 << 20) /* with its parameters, except vectors and shapes */
 #define SEARCH_QUERY_DEPTH_MAX   256
 #define SEARCH_QUERY_NODES_MAX   65536 /* with all expansions */
 #define SEARCH_QUERY_VECTORS_MAX 64

@@ -38,7 +38,7 @@ bool search_batch_find_listing(struct search_batch *batch, uint64_t name,
     const struct search_query *query = &batch->scan->query;
     struct search_listing *l = batch->listing = search_listings_take(batch->listings, name);
     batch->sink.wants_fields = l && !l->parcels && l->definition_id == query->definition->id &&
-                               l->generation == query->index->generation &&
+                               l->generation == query->index->listing_generation &&
                                slice_cmp(request.after, buf_slice(&l->start)) >= 0;
     if (batch->sink.wants_fields) return true;
     search_listing_destroy(batch->listings, &l);
@@ -46,7 +46,7 @@ bool search_batch_find_listing(struct search_batch *batch, uint64_t name,
     l->name = name;
     l->has_scores = query->request->needs_scores;
     l->definition_id = query->definition->id;
-    l->generation = query->index->generation;
+    l->generation = query->index->listing_generation;
     l->version = batch->scan->planned_version;
     return false;
 }

@@ -24,12 +24,15 @@ struct __attribute__((packed)) known_score {
 void search_scan_deinit(struct search_scan *scan) {
     buf_deinit(&scan->candidates);
     buf_deinit(&scan->scores);
+    number_set_deinit(&scan->probed);
+    number_set_deinit(&scan->passed);
     search_query_deinit(&scan->query);
 }
 
 size_t search_scan_memory(const struct search_scan *scan) {
     const struct search_query *query = &scan->query;
     size_t bytes = query->arena.bytes + scan->candidates.cap + scan->scores.cap;
+    bytes += (scan->probed.word_count + scan->passed.word_count) * sizeof(uint64_t);
     bytes += query->shape_points * SEARCH_GEOS_POINT_BYTES;
     for (size_t i = 0; i < query->shapes.count; i++)
         bytes += search_comparer_memory(query->shapes.items[i]->set.shape.comparer);
@@ -86,9 +89,14 @@ static bool accepts_neighbour(void *arg, uint32_t document) {
     const struct search_documents *documents = scan->query.index->documents;
     if (!search_document_is_visible(documents, document) || !is_allowed(scan, document)) return false;
     if (scan->query.root->kind == SEARCH_NODE_ALL) return true;
-    return (scan->has_offered &&
-            search_document(documents, document)->record->changed <= scan->planned_version) ||
-           probe(scan, document);
+    if (scan->seen_version != scan->planned_version &&
+        search_document(documents, document)->record->changed > scan->planned_version)
+        return probe(scan, document);
+    if (scan->has_offered) return true;
+    if (!scan->query.index->schema->on_json) return probe(scan, document);
+    if (number_set_add(&scan->probed, document) && probe(scan, document))
+        number_set_add(&scan->passed, document);
+    return number_set_has(&scan->passed, document);
 }
 
 /* The tree stands on the document, unless nothing more is read from it. */

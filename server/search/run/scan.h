@@ -4,6 +4,7 @@
 
 #include "common/search/pipeline.h"
 #include "server/search/run/source.h"
+#include "server/vector/candidates.h"
 
 struct search_scan {
     struct search_query query;
@@ -26,7 +27,8 @@ struct search_scan {
     /* Of the candidates of a large filter, in their order. Testing each hit again would cost k times its
      * size. */
     struct buf scores;
-    bool has_offered; /* KNN considers only those */
+    struct number_set probed, passed; /* by a KNN filter, which is asked for each vector of a JSON document */
+    bool has_offered;                 /* KNN considers only those */
     uint64_t matches;
     double score; /* of the match that is being pushed */
 };
