@@ -234,17 +234,13 @@ static void limit(const struct request *r, size_t n, size_t *start, size_t *coun
     *count = r->count < 0 || (uint64_t)r->count > n - *start ? n - *start : (size_t)r->count;
 }
 
-static void load_element(void *sorting, struct slice element) {
-    load_one(sorting, element);
-}
-
 /* With `limited`, loads only what LIMIT leaves of the value in its own order. */
 static void load(struct sorting *s, const struct entry *e, bool limited) {
     const struct sort_ops *ops = &type_of(e)->sort;
     size_t start = 0, count = ops->count(e);
     if (limited) limit(s->r, count, &start, &count);
     if (count)
-        ops->range(e, start, count, limited && s->r->descending, &(struct element_visitor){load_element, s});
+        ops->range(e, start, count, limited && s->r->descending, &(struct element_visitor){load_one, s});
 }
 
 /* --- ordering --- */

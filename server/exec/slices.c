@@ -56,6 +56,7 @@ struct slices {
     struct keyspace *keyspace;
     enum slices_mode mode;
     bool measured, listens;
+    bool followed;     /* the server was a replica at the last step */
     bool must_release; /* a held request may be able to go on */
     bool is_crowded;   /* a request waits because of JOBS_MAX */
     struct link jobs;  /* the oldest first */
@@ -267,8 +268,11 @@ static void before_replace(void *slices, const struct database *db, const struct
     }
 }
 
+/* Held requests may belong to another server now. So may those of a server whose role has changed. */
 static void slots_changed(void *slices, const struct slot_set *slots) {
-    JOBS_EACH(job, (struct slices *)slices) job->run.is_outdated |= job->has_patterns;
+    struct slices *s = slices;
+    JOBS_EACH(job, s) job->run.is_outdated |= job->has_patterns;
+    s->must_release = true;
 }
 
 static void after_change(void *slices, const struct database *db, struct slice key, const struct entry *e) {}
@@ -569,6 +573,8 @@ void slices_step(struct exec *x, int64_t slice_us) {
         s->recent = (struct claims){0};
         s->must_release = true;
     }
+    s->must_release |= s->followed != s->keyspace->follows;
+    s->followed = s->keyspace->follows;
     bool releases = s->must_release; /* then one more turn is needed, for blocked commands */
     if (releases) {
         s->must_release = s->is_crowded = false;

@@ -4,7 +4,10 @@ import socket
 import pytest
 
 from lib import wait_until
+from lib.deployment import Deployment
+from lib.moves import slot_of, start_move, wait_for_plan
 from lib.resp import encode, read_or_error, replies
+from lib.scaling import CLUSTER_MODE, group_of, stored_keys
 from lib.shards import start_shards
 
 MEMBERS = {"a": range(1000, 1200), "b": range(1100, 1400)}
@@ -116,6 +119,17 @@ def test_the_state_at_the_end_decides(sandbox, before, meanwhile, expected):
     assert expected in str(read_or_error(client))
 
 
+def test_scans_leave_a_due_source_to_its_command(sandbox):
+    server = sandbox.server(*OPTIONS)
+    admin, client = server.connect(), server.connect()
+    fill(admin, "set")
+    send_held(admin, client, parse("DEBUG SLICES PAUSE; PEXPIRE a 100; SUNIONCARD 2 a b"))
+    count = admin.run("DBSIZE")
+    wait_until(lambda: admin.run("SCAN", 0)[1] == [b"b"], "the source is due")
+    assert replies(admin, parse("RANDOMKEY; DBSIZE; DEBUG SLICES ALL"))[:2] == [b"b", count]
+    assert [client.read() for _ in range(3)][-1] == 300
+
+
 def test_writes_run_once_although_their_clients_hang_up(sandbox):
     server = sandbox.server(*OPTIONS)
     admin, client, writer = server.connect(), server.connect(), server.connect()
@@ -214,11 +228,36 @@ def test_other_clients_of_a_proxy_go_on(sandbox):
     client, writer, crosser, bystander = (deployment.proxy.connect() for _ in range(4))
     client.run("SADD", "{t}a", *range(600))
     admin = next(s for s in map(deployment.primary, ("shard0", "shard1")) if s.run("DBSIZE")).connect()
-    admin.run("DEBUG", "SLICES", "PAUSE")
+    client.run("EVAL", "return 1", 1, "{t}a")  # only the shared connection has been told the proxy's share
+    replies(admin, parse("DEBUG SLICES PAUSE; CONFIG RESETSTAT"))
     send_held(admin, client, parse("SUNIONSTORE {t}d {t}a; SCARD {t}d"))
+    assert b"keyspace_hits:1\r" in admin.run("INFO", "stats")
     writer.send("SREM", "{t}a", "absent")
     crosser.socket.sendall(b"".join(map(encode, parse("MULTI; SADD {t}a new; INCR a; INCR b; EXEC"))))
     assert replies(bystander, parse("INCR {t}other; SCARD {t}a; EXISTS {t}d")) == [1, 600, 0]
     admin.run("DEBUG", "SLICES", "ALL")
     assert [client.read(), client.read(), writer.read()] == [600, 600, 0]
     assert [crosser.read() for _ in range(5)][-1] == [1, 1, 1]
+
+
+def test_held_requests_follow_a_handover_and_a_slot_move(sandbox):
+    """The former owner's job stays paused, so neither step can have waited for it."""
+    deployment = Deployment(sandbox, {"one": 1, "two": 2}, use_ctl=True, tolerant=True,
+                            server_options=[*CLUSTER_MODE, "--enable-debug-command", "yes"]).start(replicate=False)
+    client, writer = deployment.proxy.connect(), deployment.proxy.connect()
+    client.run("FLUSHALL")
+    client.run("ZADD", "{t}a", *(word for m in range(600) for word in (1, m)))
+    assert group_of(deployment, "t") == "two"
+    for change in lambda: deployment.hand_over("two"), lambda: start_move(deployment, "one", str(slot_of("t"))):
+        old = deployment.primary("two")
+        admin = old.connect()
+        admin.run("DEBUG", "SLICES", "PAUSE")
+        send_held(admin, client, parse("ZUNIONSTORE {t}d 2 {t}d {t}a"))
+        writer.send("ZINCRBY", "{t}a", 1, 1)
+        change()
+        assert client.read() == 600 and writer.read()
+    assert stored_keys(old) == 2
+    admin.run("DEBUG", "SLICES", "LONG")
+    wait_for_plan(deployment)
+    wait_until(lambda: stored_keys(old) == 0, "the sources are deleted")
+    assert replies(client, parse("ZSCORE {t}d 0; ZSCORE {t}a 1")) == [b"2", b"3"]

@@ -3,6 +3,7 @@
 #include "server/keyspace/background/slot_drop.h"
 #include "server/keyspace/database_replace.h"
 #include "server/keyspace/request/keys.h"
+#include "server/value/in_use.h"
 
 #define BATCH_KEYS    64
 #define BATCH_BUCKETS 256 /* scanned for one batch; a table stays sparse while a snapshot pins it */
@@ -12,11 +13,11 @@ struct batch {
     int count;
 };
 
-/* A key that does not fit is found when the scan comes round again. */
+/* A key that does not fit, or that a long command still reads, is found when the scan comes round again. */
 static void collect(void *arg, void *item) {
     struct batch *batch = arg;
     prefetch(item);
-    if (batch->count < BATCH_KEYS) batch->entries[batch->count++] = item;
+    if (batch->count < BATCH_KEYS && !entry_is_in_use(item)) batch->entries[batch->count++] = item;
 }
 
 static void drop_batch(struct slot_drop *drop, struct database *db) {
@@ -52,7 +53,8 @@ bool slot_drop_step(struct slot_drop *drop, struct keyspace *ks, const struct sl
         for (; drop->db_index < ks->databases_end; drop->db_index++, drop->cursor = 0) {
             struct database *db = ks->databases[drop->db_index];
             if (db == NULL || db->slots->counts[drop->slot] == 0) continue;
-            if (unit_is_propagated(&ks->unit) || db->slots->counts[drop->slot] < BATCH_KEYS)
+            if (unit_is_propagated(&ks->unit) || db->slots->counts[drop->slot] < BATCH_KEYS ||
+                entries_in_use.count)
                 drop_batch(drop, db);
             else
                 drop_table(drop, db);

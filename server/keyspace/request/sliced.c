@@ -3,6 +3,7 @@
 #include "server/keyspace/request/sliced.h"
 #include "common/base/clock.h"
 #include "common/base/fiber.h"
+#include "common/commands/across.h"
 #include "server/keyspace/reaper.h"
 #include "server/keyspace/request/keys.h"
 #include "server/types/string/string.h"
@@ -110,7 +111,11 @@ void sliced_deinit(struct sliced *s) {
 
 bool sliced_matches(const struct sliced *s, const struct call *call) {
     if (call->spec != s->call.spec || call->argc != s->call.argc || call->db != s->call.db ||
-        call->reply->proto != s->session.reply.proto || call->session->key_share != s->session.key_share)
+        call->reply->proto != s->session.reply.proto)
+        return false;
+    /* A proxy tells its share only for requests that need it, so its connections differ in that. */
+    if (call->session->key_share != s->session.key_share &&
+        command_next_pattern(call->spec, call->argv, call->argc, 0))
         return false;
     for (int i = 1; i < call->argc; i++) {
         struct slice own = s->words[i], other = call->argv[i];

@@ -138,8 +138,7 @@ static struct entry *merged(struct call *call, const struct merge *m, const stru
     return e;
 }
 
-/* As in RedisBloom, the destination loses its time to live. `ref` stays valid: a source that expires when it
- * is read ends the command. */
+/* As in RedisBloom, the destination loses its time to live. */
 static void cmd_tdigest_merge(struct call *call) {
     struct merge m = {0};
     struct key_ref ref;
