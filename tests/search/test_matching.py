@@ -106,7 +106,7 @@ def test_a_document_can_be_read_while_the_dictionary_loads(sandbox):
 
 TEXTS = ["Python 3.12", "Python 3 12", "rock n roll", "node js", *"""10.0.0.1 1.5e-7 2024-01-15 v1.2.3rc1 1.0.0 1.0.0-rc1 COVID-19 12-inch 3.5mm
     .75 75 12,000.50 +49 550e8400-e29b-41d4-a716-446655440000 wi-fi vitamin-c state-of-the-art café-crème node.js TCP/IP R&D rock'n'roll
-    Go Go! C# C++ .net net network #net 12:30 50% ann@example.org""".split()]
+    built-in 19-covid Go Go! C# C++ .net net network #net 12:30 50% ann@example.org""".split()]
 
 
 @pytest.mark.parametrize("dialect", [1, 2, 3, 4])
@@ -139,6 +139,9 @@ def test_copied_text_finds_its_document_and_a_tag_only_itself(sandbox, dialect):
             assert run("FT.SPELLCHECK", "i", text, "DIALECT", dialect) == []
     for query in "node -fi", "node,-fi", "node\u3000-fi", "(node)-(fi)", "node-(fi)", 'node-"fi"', "node*-fi", "node-@g:{Go}":
         assert found(query) == {"node.js", "node js"}, query
+    assert found("covid-19*") == {"COVID-19"} and found("to-be*") == set()
+    joined, spaced = (run("FT.SEARCH", "i", query, "WITHSCORES", "DIALECT", dialect) for query in ("node.js*", "node js*"))
+    assert joined == spaced
     assert found("covid -19") == found("wi -fi") == set()
     assert found("@g:{'Go' | node  js | .ne*}") == {"Go", "node js", ".net"}
 

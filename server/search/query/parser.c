@@ -157,24 +157,39 @@ static struct search_node *simplified(const struct search_parser *p, struct sear
     return node;
 }
 
-/* The words of a text, of which those beside a star are patterns. NULL if the text is just one word. */
+static struct search_node *either_reading(struct search_parser *p, struct search_node *tokens,
+                                          struct search_node *words) {
+    if (!words) return tokens;
+    struct search_node *either = syntax_wrap(p, SEARCH_NODE_OR, tokens);
+    search_node_add(p->query, either, words);
+    either->is_split_text = true;
+    return either;
+}
+
+/* The words of a text, of which those beside a star are patterns. NULL if the text is just one word.
+ * built-in* finds built-inside, and also built-in, whose stop word is not indexed. */
 static struct search_node *split_affix_node(struct search_parser *p, enum search_pattern kind,
-                                            struct slice text) {
+                                            struct slice text, bool expands_stop_words) {
     struct search_node *words = NULL;
     struct search_word word;
-    size_t len = text.len;
+    bool has_stop_pattern = false;
+    struct slice whole = text;
     for (bool is_first = true; !search_query_has_failed(p->query) && next_word(p, &text, &word);
          is_first = false) {
-        if (word.raw.len == len) break;
+        if (word.raw.len == whole.len) break;
         enum search_pattern affix = text.len ? SEARCH_PATTERN_SUFFIX : SEARCH_PATTERN_PREFIX;
         bool has_star = (is_first || !text.len) && (kind == affix || kind == SEARCH_PATTERN_INFIX);
         bool expands = has_star && (int64_t)word.folded.len >= p->query->options->prefix_length_min;
-        if (!expands && is_stop_word(p, word.folded)) continue;
+        if (is_stop_word(p, word.folded)) {
+            if (!expands || !expands_stop_words) continue;
+            has_stop_pattern = true;
+        }
         words = join(p, SEARCH_NODE_AND, words,
                      simplified(p, expands ? syntax_pattern(p, NULL, affix, word.raw)
                                            : syntax_term(p, NULL, word.raw)));
     }
-    return words;
+    if (words && words->kind == SEARCH_NODE_AND) words->is_phrase = !is_chinese(p);
+    return has_stop_pattern ? either_reading(p, words, split_affix_node(p, kind, whole, false)) : words;
 }
 
 /* With breaks, a star belongs to the piece beside it: ab…cd* is ab cd*. A compound is one piece. */
@@ -199,7 +214,7 @@ static struct search_node *pattern_node(struct search_parser *p, enum search_pat
             if (search_is_compound(piece)) node->dictionary = SEARCH_COMPOUNDS;
             node = simplified(p, node);
             if (is_affix && is_chinese(p))
-                node = join(p, SEARCH_NODE_OR, split_affix_node(p, affix, piece), node);
+                node = join(p, SEARCH_NODE_OR, split_affix_node(p, affix, piece, true), node);
         }
         pieces = join(p, SEARCH_NODE_AND, pieces, node);
     }
@@ -264,13 +279,9 @@ static struct search_node *parse_word(struct search_parser *p) {
     bool star_before = first.kind == TOKEN_PATTERN && first.pattern != SEARCH_PATTERN_PREFIX,
          star_behind = last.kind == TOKEN_PATTERN && last.pattern != SEARCH_PATTERN_SUFFIX;
     struct search_node *words = star_before || star_behind
-                                    ? split_affix_node(p, search_affix(star_before, star_behind), text)
+                                    ? split_affix_node(p, search_affix(star_before, star_behind), text, true)
                                     : phrase_node(p, text);
-    if (!words) return tokens;
-    struct search_node *either = syntax_wrap(p, SEARCH_NODE_OR, tokens);
-    search_node_add(p->query, either, words);
-    either->is_split_text = true;
-    return either;
+    return either_reading(p, tokens, words);
 }
 
 /* In dialect 1, a run of words is one operand. A stop word ends it, and so does a number unless it comes

@@ -224,7 +224,8 @@ static inline double node_score(const struct search_scorer *scorer, struct searc
 }
 
 static double children_score(const struct search_scorer *scorer, struct search_node *node) {
-    bool takes_greatest = scorer->formula == SEARCH_DISMAX && node->kind == SEARCH_NODE_OR;
+    bool takes_greatest =
+        node->is_split_text || (scorer->formula == SEARCH_DISMAX && node->kind == SEARCH_NODE_OR);
     struct search_nodes children = scored_children(node);
     double total = 0;
     for (size_t i = 0; i < children.count; i++) {
