@@ -50,7 +50,11 @@ static void read_again(struct users *users) {
     users_inherit_all(users);
     users_inherit_all(&again);
     users_describe(&again, &second);
-    must(slice_eq(buf_slice(&text), buf_slice(&second)) && again.count >= users->count);
+    must(text.len == second.len && again.count >= users->count);
+    if (again.count > users->count) /* missing roles were added, and now take their places in the order */
+        read_again(&again);
+    else
+        must(slice_eq(buf_slice(&text), buf_slice(&second)));
     for (size_t i = 0; i < users->count; i++)
         may_do_the_same(users->list[i], users_find(&again, slice_of(users->list[i]->name)));
     users_clear(&again);

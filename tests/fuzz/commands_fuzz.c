@@ -101,9 +101,10 @@ static void engine_init(struct engine *e, struct world *w, bool primary) {
         const struct command_spec *spec = command_by_id(id);
         bool elsewhere =
             spec->parent == CMD_MEMORY || spec->id == CMD_MIGRATE ||
-            spec->id == CMD_CLUSTERSCAN || /* the process, the network */
-            spec->id == CMD_SETTLE ||      /* settlement_fuzz.c has its items */
-            spec->acl & ACL_SCRIPTING;     /* a mutated script may take for ever: script_fuzz.c bounds it */
+            spec->id == CMD_CLUSTERSCAN ||        /* the process, the network */
+            spec->id == CMD_SETTLE ||             /* settlement_fuzz.c has its items */
+            strncmp(spec->name, "ft.", 3) == 0 || /* search has its own fuzzers */
+            spec->acl & ACL_SCRIPTING; /* a mutated script may take for ever: script_fuzz.c bounds it */
         if (!spec->todo && !elsewhere && spec->key_spec_count && !(spec->flags & COMMAND_PUBSUB) &&
             !e->exec->handlers[id].run && spec->id != CMD_WATCH)
             panic("%s is built, but not bound here", spec->name);

@@ -7,7 +7,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     struct search_arena arena = {0};
-    struct buf error = {0};
     uint64_t work = 0;
     for (int is_spherical = 0; size && is_spherical <= 1; is_spherical++) {
         const struct search_shape *shape;
@@ -16,12 +15,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
             continue;
         for (enum search_relation relation = SEARCH_CONTAINS; relation <= SEARCH_INTERSECTS; relation++) {
             struct search_shape_clause clause = {relation, is_spherical, .shape = shape};
-            bool matches = search_shape_matches(&clause, shape, &work, &error);
-            must(matches || relation != SEARCH_INTERSECTS);
+            enum search_shape_verdict verdict = search_shape_compare_quickly(&clause, shape, &work);
+            if (verdict == SEARCH_SHAPE_SLOW) verdict = search_shape_compare(&clause, shape);
+            must(verdict == SEARCH_SHAPE_YES || relation != SEARCH_INTERSECTS);
             search_shape_clause_deinit(&clause);
         }
     }
-    buf_deinit(&error);
     search_arena_deinit(&arena);
     return 0;
 }
