@@ -21,6 +21,7 @@ struct orphan {
     struct backend *backend; /* NULL: the connection broke */
     uint16_t command;
     bool from_left, answered;
+    bool watches; /* the client's watches are still on the connection */
     unsigned tries;
     unsigned refs; /* pending requests and retries that point to the orphan */
 };
@@ -49,8 +50,11 @@ static void orphan_release(struct orphan *o) {
     if (--o->refs) return;
     struct backend *b = o->backend;
     list_remove(&o->link);
+    if (b && o->watches)
+        backend_close(b, "its client went away");
+    else if (b)
+        backend_give_back(b);
     mem_free_sized(o, sizeof(*o));
-    if (b) backend_give_back(b);
 }
 
 /* --- putting popped elements back --- */
@@ -200,6 +204,7 @@ bool requeue_take_over(struct client *c) {
     o->thread = c->thread;
     o->backend = b;
     o->command = r->spec->id;
+    o->watches = c->transaction != NULL;
     struct buf text = {0};
     backend_read_back(b, r, &text);
     o->from_left = pops_left(r->spec, buf_slice(&text));
