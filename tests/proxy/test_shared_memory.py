@@ -94,11 +94,15 @@ def test_busy_private_connections_share_memory_up_to_a_limit(sandbox):
             worker.send("BLPOP", "queue", 0)
         wait_until(lambda: server.info("clients")["blocked_clients"] == len(workers), "all workers block")
 
-    for _ in range(105):
+    def links_after_round():
         block_all()
         proxy.run("RPUSH", "queue", *jobs)
         assert {worker.read()[1] for worker in workers} == set(jobs)
-    assert 32 < links(server) <= 64
+        return links(server)
+
+    # A connection that is making its offer may be replaced by a new one, so the number of rounds varies.
+    wait_until(lambda: links_after_round() > 32, "most connections use shared memory", pause_s=0)
+    assert max(links_after_round() for _ in range(5)) <= 64
 
     block_all()
     for worker in workers[1:]:
