@@ -17,6 +17,7 @@
 #include "proxy/clients/routing/detour.h"
 #include "proxy/clients/routing/fresh_reads.h"
 #include "proxy/clients/routing/halts.h"
+#include "proxy/clients/routing/overdue.h"
 #include "proxy/clients/routing/probe.h"
 #include "proxy/clients/routing/redirect.h"
 #include "proxy/clients/routing/use_reports.h"
@@ -122,6 +123,7 @@ static void leaves(struct client *c) {
     hot_cache_leave(c);
     fresh_reads_leave(c);
     detour_leave(c);
+    overdue_leave(c);
     if (c->regional) regional_leave(c);
 }
 
@@ -159,6 +161,7 @@ bool worker_init(struct worker *w, unsigned index, struct crew *crew, struct pro
     retry_init(t);
     servers_init(&w->servers, t);
     w->servers.traffic.halted = halts_sort;
+    w->servers.traffic.times_out = overdue_note;
     if (index == 0) {
         publisher_create(&w->servers);
         sentinels_create(&w->servers);

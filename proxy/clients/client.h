@@ -50,7 +50,7 @@ enum client_flags {
     CLIENT_WANTS_DEBUGGER = 1 << 24,  /* has sent SCRIPT DEBUG YES or SYNC: its EVAL commands are rejected */
     CLIENT_RUNS_ALONE = 1 << 25,      /* its command in flight may be repeated, so the next one waits */
     CLIENT_GONE = 1 << 26,         /* its connection has failed: its input is still run, its output dropped */
-    CLIENT_FENCED = 1 << 27,       /* waits for a repair or a settlement; its input runs even if it closes */
+    CLIENT_FENCED = 1 << 27,       /* is paused to keep an order; its input runs even if it closes */
     CLIENT_DETOURS = 1 << 28,      /* has left a shared connection, until its queue is empty (detour.h) */
     CLIENT_REDIRECTS = 1 << 29,    /* has sent CLIENT CAPA redirect; only filters look at it */
     CLIENT_WORKER = 1 << 30,       /* has taken or recorded a job (routing/recovery.h) */
@@ -73,6 +73,7 @@ struct fieldsets;
 struct fresh_client;
 struct user_entry;
 struct monitor;
+struct overdue;
 struct regional;
 struct regional_client;
 struct subscriber;
@@ -212,6 +213,7 @@ struct client {
     struct departure *departure;       /* owned by departure.c; NULL unless it has left while it may block */
     struct fresh_client *fresh;        /* owned by fresh_reads.c; NULL under other read policies */
     struct regional_client *regional;  /* owned by regional/admission.c; NULL until it uses such a key */
+    struct overdue *overdue;           /* owned by overdue.c; NULL unless a write has timed out */
     struct cut_cursors *cut_cursors;   /* owned; NULL until it scans */
     struct fieldsets *fieldsets;       /* owned; NULL until it uses HIMPORT */
     /* A bit for each script text that it has in flight, and in its MULTI (routing/scripts.h). */

@@ -31,6 +31,7 @@
 #include "proxy/clients/pubsub/subscriptions.h"
 #include "proxy/clients/routing/detour.h"
 #include "proxy/clients/routing/fresh_reads.h"
+#include "proxy/clients/routing/overdue.h"
 #include "proxy/clients/routing/probe.h"
 #include "proxy/clients/routing/reads.h"
 #include "proxy/clients/routing/recovery.h"
@@ -620,6 +621,20 @@ static int64_t destination(const struct way *way) {
     return way->spec->id == CMD_EXEC ? transaction_place(way->client) : way->places.first;
 }
 
+/* A script may use keys of any shard. */
+static bool overtakes_overdue(const struct way *way) {
+    struct client *c = way->client;
+    bool is_script = scripts_runs(way->spec);
+    bool uses_data = way->spec->flags & (COMMAND_WRITE | COMMAND_READONLY) || way->spec->id == CMD_EXEC;
+    if (!(uses_data || is_script) || is_queued(way)) return false;
+    int64_t place = destination(way);
+    struct overdue_route route = {.place = is_script ? PLACE_NONE : place,
+                                  .is_shared = place != PLACE_CROSS && c->own == NULL && !needs_own(way),
+                                  .as = c->flags & CLIENT_RESTRICTED && goes_as_itself(way) ? c->credentials
+                                                                                            : NULL};
+    return overdue_would_be_overtaken(c, route);
+}
+
 /* What is under way was routed by an older map, or the command changes the connection itself, or the client
  * has a connection of its own, on which one thing happens at a time. */
 static bool must_wait(const struct way *way) {
@@ -632,6 +647,7 @@ static bool must_wait(const struct way *way) {
         way->client->flags |= CLIENT_PAUSED;
         return true;
     }
+    if (unlikely(c->overdue != NULL) && overtakes_overdue(way) && overdue_pause(way->client)) return true;
     if (unlikely((way->spec->acl & ACL_SCRIPTING) | c->scripts_sent | c->scripts_queued) &&
         scripts_wait(way->client, way->spec, way->argv, transaction_queues(c)))
         return true;
@@ -703,6 +719,7 @@ static const char *refusal(const struct way *way, char *room, size_t size) {
         const char *error = check_own_pins(way);
         if (error) return error;
     }
+    if (unlikely(c->overdue != NULL) && overtakes_overdue(way)) return OVERDUE_ERROR;
     if (unlikely(c->flags & CLIENT_WANTS_DEBUGGER) && scripts_debug_error(way->spec)) {
         if (transaction_queues(c)) transaction_spoil(way->client);
         return scripts_debug_error(way->spec);

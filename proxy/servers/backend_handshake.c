@@ -378,7 +378,10 @@ void backend_greet(struct backend *b) {
     if (!sentinel && !conf->spread_publish && topology_is_deployment(*b->upstream->traffic->map))
         offer(b, VERB_ORDER);
     bool asks_for_checks = conf->require_script_checks && !sentinel;
-    if (b->credentials || b->coordinates || asks_for_checks) tell_share(b);
+    if (b->credentials || b->coordinates || asks_for_checks)
+        tell_share(b);
+    else if (b->holder || conns_are_side(b->conns_id))
+        offer(b, VERB_SCRIPT_ERRORS); /* then closing the connection cancels a held request */
     if (asks_for_checks) greet(b, GREETING_PAUSE, &SLICE("PING"), 1);
     if (b->coordinates)
         greet_coordinator(b, SLICE(""));

@@ -53,10 +53,12 @@ static void on_pong(struct request *r) {
         u->silent_us = 0;
 }
 
-/* A long query times out only if its server stops answering. Health checks may be too rare to show that. */
+/* A long query times out only if its server stops answering. Health checks may be too rare to show that.
+ * A side connection stays open as long, because a server that has stopped reading it would miss its end, and
+ * run the held requests after later ones. */
 static bool is_working(struct backend *b, int64_t now_us, int64_t timeout_us) {
     struct upstream *u = b->upstream;
-    if (!b->runs_query || b->greetings) return false;
+    if (!(b->runs_query || conns_are_side(b->conns_id)) || b->greetings) return false;
     if (now_us - b->first->sent_us > timeout_us / 4 && now_us - u->pinged_us > timeout_us / 4) {
         struct backend *shared = backend_shared_anyway(u, 0, 2);
         u->pinged_us = now_us;
@@ -90,6 +92,7 @@ static void expire_from(struct backend *b, struct request *oldest, int64_t now_u
         u->timeouts++;
         u->requests_failed += first; /* requests that time out together count as one failure */
         first = false;
+        if (r->postponement == NULL) u->traffic->times_out(b, r);
         request_fail(
             t, r, "ERR shard '%s' at %s did not reply within %lld ms; if it was a write it may have happened",
             u->shard, u->at, (long long)(timeout_us / 1000));
@@ -154,7 +157,8 @@ static void expire(struct backend *b, int64_t now_us, int64_t timeout_us) {
     }
     /* A replica has no writes that a new connection could overtake. */
     bool only_reads = u->primary && u->ejected && b->first->sent_us > u->demoted_us;
-    if (now_us - b->first->sent_us > timeout_us * (only_reads ? 1 : BACKEND_SILENT_TIMES)) {
+    if (now_us - b->first->sent_us > timeout_us * (only_reads ? 1 : BACKEND_SILENT_TIMES) &&
+        !is_working(b, now_us, timeout_us)) {
         backend_close(b, "it has been silent for too long");
         return;
     }

@@ -52,6 +52,8 @@ struct traffic {
     /* The server has halted `b`, and run none of the requests that were in its queue. They are linked by
      * `behind`, keep REQUEST_SENT, and their bytes can be read back during the call. */
     void (*halted)(struct backend *b, struct request *skipped);
+    /* `r` is about to fail, but stays in the queue of `b`, so the server may still run it. */
+    void (*times_out)(struct backend *b, const struct request *r);
 };
 
 #define UPSTREAM_SAMPLES 8

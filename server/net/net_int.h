@@ -253,10 +253,10 @@ static inline bool client_waits(const struct client *c) {
            c->session.flags & (SESSION_SUBSCRIBED | SESSION_MONITOR);
 }
 /* Something that it has sent is still to be answered: requests, or a command that takes long by itself (KEYS,
- * SAVE). */
+ * SAVE). A proxy, which marks_errors identifies, closes a connection to give up its held request. */
 static inline bool client_is_served(const struct client *c) {
     return list_linked(&c->input) || session_is_in_progress(&c->session) ||
-           slices_hold_session(c->net->exec, &c->session);
+           (!c->session.marks_errors && slices_hold_session(c->net->exec, &c->session));
 }
 
 /* --- by_id.c --- */

@@ -135,8 +135,10 @@ def test_a_held_request_that_has_timed_out_does_not_overwrite_a_later_one(sandbo
         assert isinstance(run(c, [request])[0], ErrorText)
         c.run("CONFIG", "SET", "request-timeout", 60000)
         before = detours(deployment)
-        c.send("SET", here, "new")
-        wait_until(lambda: detours(deployment) > before, "the later write is held")
+        c.socket.sendall(encode(("PING",)) + encode(("SET", here, "new")))
+        assert c.read() == b"PONG"
+        if request[0] == "RENAME":  # behind the others, the later write waits in the proxy
+            wait_until(lambda: detours(deployment) > before, "the later write is held")
         server.run("CLIENT", "UNPAUSE")
         assert c.read() == b"OK"
         wait_until_settled(deployment)
@@ -284,3 +286,13 @@ def test_an_old_lock_delays_only_the_clients_that_need_it(sandbox):
     deployment = start_shards(sandbox, 3, proxy_options=[*ONE_THREAD, "--hot-key-cache", "yes", "--hot-key-min-reads", 1])
     attempts = itertools.count()
     wait_until(lambda: meet_an_old_lock(deployment, "try%d" % next(attempts)), "an attempt has ended before the lock counts as stuck")
+
+
+def test_a_client_that_closes_while_it_blocks_leaves_no_watch(sandbox):
+    deployment = start_shards(sandbox, 1, proxy_options=ONE_THREAD)
+    server, c = deployment.primary("shard0"), deployment.proxy.connect()
+    c.run("WATCH", "{t}a")
+    c.send("BLPOP", "{t}queue", 0)
+    wait_until(lambda: int(server.info("clients")["blocked_clients"]) == 1, "it blocks")
+    c.close()
+    wait_until(lambda: int(server.info("clients")["watching_clients"]) == 0, "the watch has ended")

@@ -261,3 +261,27 @@ def test_held_requests_follow_a_handover_and_a_slot_move(sandbox):
     wait_for_plan(deployment)
     wait_until(lambda: stored_keys(old) == 0, "the sources are deleted")
     assert replies(client, parse("ZSCORE {t}d 0; ZSCORE {t}a 1")) == [b"2", b"3"]
+
+
+@pytest.mark.parametrize("shared_memory", ["yes", "no"])
+def test_a_write_that_has_timed_out_is_not_overtaken(sandbox, shared_memory):
+    deployment = start_shards(sandbox, 1, ["--enable-debug-command", "yes"], ["--threads", 1, "--shared-memory", shared_memory])
+    admin, reader = (deployment.primary("shard0").connect() for _ in range(2))
+    client = deployment.proxy.connect()
+    client.run("SADD", "{t}a", *range(600))
+    write = "MULTI; SADD {t}a 1; SET {t}k old; EXEC"
+    for first, text in (("PING", write), ("WATCH {t}w", write), ("PING", "SUNIONSTORE {t}k {t}a")):
+        admin.run("DEBUG", "SLICES", "PAUSE")
+        send_held(admin, reader, parse("SUNIONSTORE {t}d {t}a"))
+        client.run(*first.split())
+        send_held(admin, client, parse(text), 2)
+        deployment.proxy.run("CONFIG", "SET", "request-timeout", 100)
+        assert "did not reply" in str([read_or_error(client) for _ in parse(text)][-1])
+        if first == "PING":
+            assert "Nothing was executed" in str(replies(client, parse("SET {t}k new")))
+        else:
+            wait_until(lambda: b"waiting_for_hold:clients=1," in admin.run("INFO", "clients"), "the write is dropped")
+        deployment.proxy.run("CONFIG", "SET", "request-timeout", 60000)
+        admin.run("DEBUG", "SLICES", "ALL")
+        assert reader.read() == 600
+        wait_until(lambda: replies(client, parse("SET {t}k new; GET {t}k"))[1] == b"new", "the client goes on")
