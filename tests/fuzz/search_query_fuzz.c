@@ -5,6 +5,7 @@
  *
  * A query must count the same with and without scores, and its negation must count all other documents. The
  * bytes are also read as the statistics of shards. No memory may leak. */
+#include "commands/command_ids.h"
 #include "common/base/split.h"
 #include "server/loop/loop.h"
 #include "server/search/run/run.h"
@@ -73,7 +74,8 @@ static void try_statistics(struct slice bytes) {
     struct search_run part = {.catalog = &search.catalog, .is_partial = true, .statistics = bytes};
     part.request = search_request_parse(SEARCH_COMMAND_SEARCH, (struct slice[]){SLICE("i"), SLICE("run")}, 2,
                                         &part.error);
-    struct call call = {.session = &engine.session,
+    struct call call = {.spec = command_by_id(CMD_FT_SEARCH),
+                        .session = &engine.session,
                         .reply = &engine.session.reply,
                         .keyspace = &engine.keyspace,
                         .db = engine.session.db};
