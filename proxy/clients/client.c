@@ -493,10 +493,11 @@ static bool may_need_attempts(const struct client *c) {
 }
 
 /* A client that closes after a pipeline resets the connection at the first reply. Its commands run all the
- * same, also those that are held, or that may need another attempt. */
+ * same, also those that are held, or that may need another attempt. A server would drop a held EXEC if its
+ * private connection closed. */
 static void lose_connection(struct client *c) {
     bool holds_input = (c->flags & (CLIENT_HELD | CLIENT_FULL)) && !drops_input_at_close(c);
-    if (!holds_input && !may_need_attempts(c)) {
+    if (!holds_input && !may_need_attempts(c) && !(c->own && c->first)) {
         client_close(c, false);
         return;
     }
