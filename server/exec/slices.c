@@ -474,10 +474,16 @@ static bool may_begin(const struct slices *s, const struct call *request) {
            !(request->session->flags & SESSION_INTERNAL) && !keyspace_imports(s->keyspace);
 }
 
+/* A read that has waited for working memory would lose it again during a job, perhaps every time. */
+static bool has_awaited_memory(const struct slices *s, const struct call *request) {
+    return request->spec->flags & COMMAND_READONLY && request->session->id == s->exec->replies.resumed_id;
+}
+
 static __attribute__((noinline)) struct exec_verdict admit_long(struct slices *s, struct call *request) {
     const struct job *own = may_begin(s, request) ? adopt_jobs(s, request) : NULL;
     bool waits = own && !own->is_ready;
-    if (own == NULL && may_begin(s, request) && has_long_command(s, request)) {
+    if (own == NULL && may_begin(s, request) && has_long_command(s, request) &&
+        !has_awaited_memory(s, request)) {
         if (call_request_bytes(request) > RESENT_BYTES && exec_halt_wait(request)) return EXEC_TAKE;
         waits = begin_jobs(s, request);
     }

@@ -1,5 +1,6 @@
 """A command that runs in slices is atomic: it gives what a server without slices gives, whatever happens meanwhile."""
 import socket
+import struct
 
 import pytest
 
@@ -217,6 +218,21 @@ def test_a_reply_must_fit_the_working_memory(sandbox):
     assert client.run("SINTERCARD", 2, "a", "a") == 5000
 
 
+def test_a_read_that_has_waited_for_memory_runs_at_once(sandbox):
+    server = sandbox.server("--enable-debug-command", "yes", "--working-memory", "32mb")
+    admin, hog, client = server.connect(), server.connect(), server.connect()
+    admin.run("SADD", "a", *(b"%01000d" % i for i in range(24000)))
+    admin.run("CONFIG", "SET", "maxmemory", 1)
+    hog.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+    hog.send("SMEMBERS", "a")
+    wait_until(lambda: int(server.info("memory")["working_memory_bytes"]), "the unread reply holds the memory")
+    admin.run("DEBUG", "SLICES", "NONE")
+    send_held(admin, client, parse("SINTER a"))
+    admin.run("DEBUG", "SLICES", "PAUSE")
+    hog.close()
+    assert len(client.read()) == 24000
+
+
 def test_a_long_string_is_compressed_in_blocks(sandbox):
     client, value = sandbox.server().connect(), b"".join(b"line %d" % i for i in range(120000))
     payload = replies(client, [("SET", "a", value), ("DUMP", "a")])[1]
@@ -285,3 +301,18 @@ def test_a_write_that_has_timed_out_is_not_overtaken(sandbox, shared_memory):
         admin.run("DEBUG", "SLICES", "ALL")
         assert reader.read() == 600
         wait_until(lambda: replies(client, parse("SET {t}k new; GET {t}k"))[1] == b"new", "the client goes on")
+
+
+def test_a_held_exec_after_watch_runs_although_its_client_resets(sandbox):
+    deployment = start_shards(sandbox, 1, ["--enable-debug-command", "yes"], ["--threads", 1, "--request-timeout", 60000])
+    admin, reader = (deployment.primary("shard0").connect() for _ in range(2))
+    client, other = deployment.proxy.connect(), deployment.proxy.connect()
+    replies(client, [("SADD", "a", *range(600)), ("WATCH", "a")])
+    send_held(admin, reader, parse("DEBUG SLICES PAUSE; SUNION a"))
+    send_held(admin, client, parse("MULTI; SADD a new; EXEC"), 2)
+    client.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))  # as with unread replies
+    client.file.close()
+    client.socket.close()
+    assert [other.run("SCARD", "a") for _ in range(3)] == [600] * 3  # meanwhile, the proxy sees the reset
+    admin.run("DEBUG", "SLICES", "ALL")
+    wait_until(lambda: other.run("SCARD", "a") == 601, "the transaction has run")
