@@ -140,6 +140,7 @@ def test_copied_text_finds_its_document_and_a_tag_only_itself(sandbox, dialect):
     for query in "node -fi", "node,-fi", "node\u3000-fi", "(node)-(fi)", "node-(fi)", 'node-"fi"', "node*-fi", "node-@g:{Go}":
         assert found(query) == {"node.js", "node js"}, query
     assert found("covid-19*") == {"COVID-19"} and found("to-be*") == set()
+    assert found("3.1*") == {"Python 3.12", "Python 3 12"} and found("wi-f*") == found("*i-f*") == {"wi-fi"}
     joined, spaced = (run("FT.SEARCH", "i", query, "WITHSCORES", "DIALECT", dialect) for query in ("node.js*", "node js*"))
     assert joined == spaced
     assert found("covid -19") == found("wi -fi") == set()
@@ -164,7 +165,10 @@ def test_the_dotted_i_and_escaped_numbers(sandbox):
     for key, text in dict(plain="3.14", escaped=r"3\.14", apart="14 or 3", negative=r"\-14").items():
         run("HSET", key, "t", text)
     assert find(run, "3.14") == find(run, "$p", "3.14") == ["escaped", "plain"]
-    assert find(run, "-14") == find(run, "-14*") == find(run, "$p", "-14") == ["negative"]
+    assert find(run, "-14") == find(run, "-14*") == ["negative"]
+    assert find(run, "3 -14") == find(run, "1*") == find(run, "$p*", "#1") == []
+    run("HSET", "cold", "t", "at -5 degrees")
+    assert find(run, "$p", "-5") == ["cold"] and "negative" in find(run, "$p", "-14")
     assert find(run, r"3\.14") == ["escaped"] and {"escaped", "plain"} <= set(find(run, "3.14*"))
 
 

@@ -65,7 +65,7 @@ static struct search_node *expand_word(struct expander *e, struct search_node *w
 
 static bool is_too_short(const struct search_query *query, const struct search_node *node) {
     return node->group.pattern != SEARCH_PATTERN_WILDCARD && node->group.pattern != SEARCH_PATTERN_FUZZY &&
-           (int64_t)node->text.len < query->options->prefix_length_min;
+           !node->may_be_short && (int64_t)node->text.len < query->options->prefix_length_min;
 }
 
 static struct search_node *expand(struct expander *e, struct search_node *node) {

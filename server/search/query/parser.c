@@ -166,6 +166,11 @@ static struct search_node *either_reading(struct search_parser *p, struct search
     return either;
 }
 
+static bool has_several_words(struct search_parser *p, struct slice text) {
+    struct search_word first, second;
+    return next_word(p, &text, &first) && next_word(p, &text, &second);
+}
+
 /* The words of a text, of which those beside a star are patterns. NULL if the text is just one word.
  * built-in* finds built-inside, and also built-in, whose stop word is not indexed. */
 static struct search_node *split_affix_node(struct search_parser *p, enum search_pattern kind,
@@ -174,19 +179,22 @@ static struct search_node *split_affix_node(struct search_parser *p, enum search
     struct search_word word;
     bool has_stop_pattern = false;
     struct slice whole = text;
+    bool is_joined = has_several_words(p, text);
     for (bool is_first = true; !search_query_has_failed(p->query) && next_word(p, &text, &word);
          is_first = false) {
         if (word.raw.len == whole.len) break;
         enum search_pattern affix = text.len ? SEARCH_PATTERN_SUFFIX : SEARCH_PATTERN_PREFIX;
         bool has_star = (is_first || !text.len) && (kind == affix || kind == SEARCH_PATTERN_INFIX);
-        bool expands = has_star && (int64_t)word.folded.len >= p->query->options->prefix_length_min;
+        bool expands = has_star &&
+                       (int64_t)(is_joined ? whole : word.folded).len >= p->query->options->prefix_length_min;
         if (is_stop_word(p, word.folded)) {
             if (!expands || !expands_stop_words) continue;
             has_stop_pattern = true;
         }
-        words = join(p, SEARCH_NODE_AND, words,
-                     simplified(p, expands ? syntax_pattern(p, NULL, affix, word.raw)
-                                           : syntax_term(p, NULL, word.raw)));
+        struct search_node *node =
+            expands ? syntax_pattern(p, NULL, affix, word.raw) : syntax_term(p, NULL, word.raw);
+        node->may_be_short = expands;
+        words = join(p, SEARCH_NODE_AND, words, simplified(p, node));
     }
     if (words && words->kind == SEARCH_NODE_AND) words->is_phrase = !is_chinese(p);
     return has_stop_pattern ? either_reading(p, words, split_affix_node(p, kind, whole, false)) : words;
@@ -258,8 +266,8 @@ static bool has_separator(struct slice text) {
 }
 
 /* A text is a parameter, or tokens that are written together. The lexer cuts v1.2-rc into v1 .2 rc, but a
- * document has the words v1 2 rc. Where the two differ, either matches. Only -5 must not find 5, since it is
- * meant as a negative number or as an exclusion. */
+ * document has the words v1 2 rc. Where the two differ, either matches. Only a -5 in the query itself must
+ * not find 5, since it is meant as a negative number or as an exclusion. */
 static struct search_node *parse_word(struct search_parser *p) {
     struct search_token first = p->lexer.token, last = first;
     struct slice text, piece;
@@ -273,7 +281,8 @@ static struct search_node *parse_word(struct search_parser *p) {
         differs |= has_separator(piece) || first.kind == TOKEN_PATTERN || last.kind == TOKEN_PATTERN;
     }
     if (!tokens || !differs ||
-        (text.len > 1 && text.ptr[0] == '-' && (isdigit((uint8_t)text.ptr[1]) || text.ptr[1] == '.')))
+        (!first.is_parameter && text.len > 1 && text.ptr[0] == '-' &&
+         (isdigit((uint8_t)text.ptr[1]) || text.ptr[1] == '.')))
         return tokens;
 
     bool star_before = first.kind == TOKEN_PATTERN && first.pattern != SEARCH_PATTERN_PREFIX,

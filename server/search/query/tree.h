@@ -74,6 +74,7 @@ struct search_node {
     int32_t slop;
     bool in_order, sets_order, is_phrase, is_verbatim, is_expanded, has_attributes;
     bool sets_phonetic, is_phonetic;
+    bool may_be_short;  /* a pattern whose whole text has the length of search-min-prefix */
     bool is_split_text; /* a union of the tokens of a text, and the words that a document has for it */
     uint64_t advances;  /* for FT.PROFILE */
     /* The matches of a set, or the candidates of an intersection or a list, at one version of the index. */
