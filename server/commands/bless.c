@@ -3,6 +3,7 @@
 #include "commands/command_ids.h"
 #include "server/commands/scan.h"
 #include "server/commands/support/help.h"
+#include "server/keyspace/feed.h"
 #include "server/keyspace/request/keys.h"
 
 #define FLAG_ARG 3
@@ -23,6 +24,7 @@ static void cmd_set_or_clear(struct call *call) {
     bool changes = entry_is_blessed(key_entry(&ref)) != blesses;
     key_set_blessed(&ref, blesses);
     if (changes) key_changed(call, &ref, NOTIFY_GENERIC, blesses ? "bless" : "unbless");
+    if (feed_is_on(call->keyspace)) feed_close_with_same_value(ref.db, ref.name);
     resp_int(call->reply, changes);
 }
 

@@ -4,6 +4,7 @@
  * the deadline had passed already. */
 #include "commands/command_ids.h"
 #include "common/base/num.h"
+#include "server/keyspace/feed.h"
 #include "server/keyspace/request/keys.h"
 #include "server/keyspace/request/ttl_history.h"
 
@@ -51,6 +52,11 @@ static void journal_deadline(struct call *call, int64_t when) {
     unit_journal(call, argv, 3);
 }
 
+/* Spares the indexes from reading the value again. */
+static inline void close_key(const struct call *call, const struct key_ref *ref) {
+    if (feed_is_on(call->keyspace) && key_entry(ref)) feed_close_with_same_value(ref->db, ref->name);
+}
+
 static void expire_generic(struct call *call, int64_t base_ms, int64_t unit_ms) {
     unsigned conditions;
     int64_t when;
@@ -65,6 +71,7 @@ static void expire_generic(struct call *call, int64_t base_ms, int64_t unit_ms) 
     if (call->keyspace->ttls && !(conditions & (IF_ANY | IF_GREATER)))
         ttl_history_note_expire(call->keyspace->ttls, call, call->argv[1], when);
     if (key_entry(&ref) == NULL || !conditions_hold(conditions, key_entry(&ref), when)) {
+        close_key(call, &ref);
         resp_int(call->reply, 0);
         return;
     }
@@ -79,6 +86,7 @@ static void expire_generic(struct call *call, int64_t base_ms, int64_t unit_ms) 
         key_set_deadline(call, &ref, when);
         journal_deadline(call, when);
         key_changed(call, &ref, NOTIFY_GENERIC, "expire");
+        close_key(call, &ref);
     }
     resp_int(call->reply, 1);
 }
@@ -125,11 +133,13 @@ static void cmd_persist(struct call *call) {
     struct key_ref ref;
     key_open(call, 1, &ref);
     if (key_entry(&ref) == NULL || !entry_expires(key_entry(&ref))) {
+        close_key(call, &ref);
         resp_int(call->reply, 0);
         return;
     }
     key_set_deadline(call, &ref, ENTRY_NO_DEADLINE);
     key_changed(call, &ref, NOTIFY_GENERIC, "persist");
+    close_key(call, &ref);
     resp_int(call->reply, 1);
 }
 

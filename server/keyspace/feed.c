@@ -60,13 +60,24 @@ void feed_close(const struct database *db, struct slice key) {
         tell_after(db, key, NULL);
 }
 
-void feed_close_with_delta(const struct database *db, struct slice key, const struct json_delta *delta) {
+static bool close_if_opened_once(const struct database *db, struct slice key) {
     struct keyspace *ks = db->keyspace;
     _Static_assert(offsetof(struct keyspace, feed) > 0, "the two values of a name differ");
     struct slice name = open_name(db, key);
-    if (map_get(&ks->feed.open, name) != ks) return;
-    map_remove(&ks->feed.open, name);
-    tell_after(db, key, delta);
+    return map_get(&ks->feed.open, name) == ks && map_remove(&ks->feed.open, name);
+}
+
+void feed_close_with_delta(const struct database *db, struct slice key, const struct json_delta *delta) {
+    if (close_if_opened_once(db, key)) tell_after(db, key, delta);
+}
+
+void feed_close_with_same_value(const struct database *db, struct slice key) {
+    if (!close_if_opened_once(db, key)) return;
+    const struct entry *entry = database_find(db, key, hash_slice(&db->keyspace->secret, key)).entry;
+    must(entry != NULL);
+    LISTENERS(l, db->keyspace) {
+        (l->after_same_value ? l->after_same_value : l->after)(l->owner, db, key, entry);
+    }
 }
 
 void feed_close_all(struct keyspace *ks) {

@@ -27,6 +27,9 @@ struct feed_listener {
     /* Optional. It replaces `after` if the key's only change is this one. */
     void (*after_delta)(void *owner, const struct database *db, struct slice key, const struct entry *entry,
                         const struct json_delta *delta);
+    /* Optional. It replaces `after` if at most the key's deadline or flags have changed. */
+    void (*after_same_value)(void *owner, const struct database *db, struct slice key,
+                             const struct entry *entry);
     /* These slots of the database (NULL: all of it) hold other keys now, or none. No key is told by itself.
      */
     void (*replaced)(void *owner, const struct database *db, const struct slot_set *slots);
@@ -55,6 +58,8 @@ void feed_close(const struct database *db, struct slice key);
 void feed_close_all(struct keyspace *ks);
 /* For a command that has opened the key, made this change, and makes no other without opening it again. */
 void feed_close_with_delta(const struct database *db, struct slice key, const struct json_delta *delta);
+/* The same for a command that has left the value as it was. It follows key_changed. The feed must be on. */
+void feed_close_with_same_value(const struct database *db, struct slice key);
 /* These two enclose the replacement of keys. */
 void feed_before_replace(const struct database *db, const struct slot_set *slots);
 void feed_replaced(const struct database *db, const struct slot_set *slots);

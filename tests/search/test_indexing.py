@@ -190,6 +190,16 @@ def test_due_keys_and_fields_are_not_found_before_they_are_deleted(sandbox):
         assert (int(index_info(client)[b"num_docs"]), client.run("DBSIZE")) == (2, 4)
 
 
+def test_a_document_follows_the_latest_deadline_of_its_key(client):
+    client.run("DEBUG", "SET-ACTIVE-EXPIRE", 0)
+    create(client, "ON JSON SCHEMA $[*] AS t TEXT")
+    commands = [command % key for key in "abcd" for command in ("JSON.SET %s $ []", "PEXPIRE %s 30", 'JSON.ARRAPPEND %s $ "new"')]
+    commands += ["PERSIST a", "EXPIRE b 1000", "EXPIRE c 1000 NX", "JSON.SET c $ [] NX", "PERSIST d", "PEXPIRE d 30", "SET clock 1 PX 30"]
+    replies(client, [command.split() for command in ("MULTI", *commands, "EXEC")])
+    wait_until(lambda: not client.run("EXISTS", "clock"), "the first deadlines have passed")
+    assert found(client, "new") == ["a", "b"]
+
+
 def test_an_index_shrinks_with_its_keys(client):
     def size_after_check(numbers):
         assert found(client, "all @n:[1000 2999]") == [f"k{i}" for i in numbers if 1000 <= i < 3000]

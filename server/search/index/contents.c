@@ -1,6 +1,6 @@
 /* An update compares the key's values with what the index holds, and changes only the difference. It never
  * needs the old value, so it is right whatever has happened to the key, and may be repeated. Only a delta
- * relies on the index having seen all earlier changes of the key.
+ * and an update of the deadline rely on the index having seen all earlier changes of the key.
  *
  * The columns of the document table are: one for each field, those of the term store, and the deadline. */
 #include "server/search/index/contents.h"
@@ -316,6 +316,17 @@ bool search_contents_update(struct search_contents *c, struct slice key, const s
         set_deadline(c, number, 1); /* long past, so it is read again before the next query */
     }
     return result != SEARCH_EXTRACTION_FAILED;
+}
+
+bool search_contents_update_deadline(struct search_contents *c, const struct entry *e, uint64_t version) {
+    uint32_t number = search_documents_find(&c->documents, entry_key(e));
+    if (number == SEARCH_NO_DOCUMENT || entry_elements_expire(e) || entry_due(e, c->db->keyspace->now_ms))
+        return false;
+    struct search_record *record = search_document(&c->documents, number)->record;
+    if (record->is_absent) return false;
+    record->changed = version;
+    set_deadline(c, number, entry_expires(e) ? entry_deadline(e) : INT64_MAX);
+    return true;
 }
 
 /* --- compaction --- */

@@ -49,6 +49,8 @@ const struct entry *search_contents_entry(const struct search_contents *c, uint3
  * indexed, and the extractor has the reason. Clear the extractor afterwards. `delta` may be NULL. */
 bool search_contents_update(struct search_contents *c, struct slice key, const struct entry *e,
                             const struct json_delta *delta, uint64_t version);
+/* For a key whose value is unchanged. False: nothing was done, and it needs search_contents_update. */
+bool search_contents_update_deadline(struct search_contents *c, const struct entry *e, uint64_t version);
 void search_contents_remove(struct search_contents *c, uint32_t document);
 /* Hides a document until its next update. */
 void search_contents_set_absent(struct search_contents *c, uint32_t document);

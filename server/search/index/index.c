@@ -142,6 +142,7 @@ struct visit {
     const struct entry *entry;
     const struct json_delta *delta;
     const struct scan *scan; /* that has found the key; NULL: the key has changed */
+    bool has_same_value;
 };
 
 static void visit_index(void *arg, struct search_index *index) {
@@ -156,7 +157,8 @@ static void visit_index(void *arg, struct search_index *index) {
     if (v->scan == NULL && *index->indexer->loading && index->documents->end == 0 &&
         !index->contents->has_skipped)
         join_next_scan(index);
-    else
+    else if (!v->has_same_value ||
+             !search_contents_update_deadline(index->contents, v->entry, ++index->version))
         update(index, v->key, v->entry, v->delta);
 }
 
@@ -407,6 +409,11 @@ static void on_after_delta(void *owner, const struct database *db, struct slice 
     visit_indexes(owner, db->number, (struct visit){key, e, .delta = delta});
 }
 
+static void on_after_same_value(void *owner, const struct database *db, struct slice key,
+                                const struct entry *e) {
+    visit_indexes(owner, db->number, (struct visit){key, e, .has_same_value = true});
+}
+
 static void begin_sweep(struct search_index *index, const struct slot_set *slots) {
     if (index->upkeep->moved == NULL) index->upkeep->moved = mem_zalloc(sizeof(*slots));
     for (size_t i = 0; i < SLOTS_COUNT / 64; i++)
@@ -466,6 +473,7 @@ struct search_indexer *search_indexer_create(struct keyspace *ks, const bool *lo
                                                .before = on_before,
                                                .after = on_after,
                                                .after_delta = on_after_delta,
+                                               .after_same_value = on_after_same_value,
                                                .replaced = on_replaced,
                                                .slots_changed = on_slots_changed};
     list_init(&indexer->indexes);

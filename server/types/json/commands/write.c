@@ -19,6 +19,8 @@ bool json_write_open(struct json_write *w, int key_arg) {
 }
 
 void json_write_deinit(struct json_write *w) {
+    if (feed_is_on(w->call->keyspace) && key_entry(&w->ref) && !w->changes && !w->error && !w->emptied)
+        feed_close_with_same_value(w->ref.db, w->ref.name);
     if (w->targets.ptr) {
         json_discard(&w->arguments.context, &w->results);
         buf_deinit(&w->results);
