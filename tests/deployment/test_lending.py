@@ -76,7 +76,7 @@ def test_replicas_count_and_a_failover_keeps_the_loan(sandbox):
     assert fill(machine, "b", 0.6) >= 0.6
     machine.ctl("--yes", "failover", "shard-1")
     assert fill(machine, "b") > 0.15
-    assert total_used(machine) < 2.02 * TOTAL
+    wait_until(lambda: total_used(machine) < 2.02 * TOTAL, "the buffers of the failover and of the writes are freed")
 
 
 @pytest.mark.parametrize("policy", ["allkeys-lru", "volatile-lru"])
