@@ -94,7 +94,7 @@ static void check_members(const struct health *h, const struct record_group *g, 
     }
 }
 
-/* By the heartbeats, for a sentinel that does not run the failover. */
+/* By the heartbeats, for a sentinel that does not run the failover. Their offsets count PINGs too. */
 static bool standby_seems_ahead(const struct health *h, const struct record_group *g) {
     uint64_t main_offset = 0, standby_offset = 0;
     for (const struct record_member *m = g->members; m < g->members + g->member_count; m++) {
@@ -110,7 +110,7 @@ static bool standby_seems_ahead(const struct health *h, const struct record_grou
 static void check_rollback(const struct health *h, const struct record_group *g, struct findings *out) {
     enum standby_data data = controller_standby_data(h->controller, g->name);
     if (health_only_standby_has_data(h, g)) return; /* check_members says so */
-    if (data == STANDBY_HAS_MORE || standby_seems_ahead(h, g)) {
+    if (data == STANDBY_HAS_MORE || (data == STANDBY_HAS_NO_MORE && standby_seems_ahead(h, g))) {
         findings_add(out, FINDING_NO_FAILOVER, g->name,
                      "The standby has newer data of %s than the main site's servers that answer.", g->name);
         findings_fix(

@@ -149,6 +149,13 @@ def test_an_empty_main_site_does_not_erase_the_standby(sites):
     wait_for_key(deployment, "eu", "key")
 
 
+def save_before_a_ping(primary):
+    primary.run("SAVE")
+    saved = primary.info("replication")["master_repl_offset"]
+    primary.run("CONFIG", "SET", "repl-ping-replica-period", 1)
+    wait_until(lambda: primary.info("replication")["master_repl_offset"] > saved, "a PING follows the snapshot")
+
+
 def crash_main_site(deployment):
     crashing = deployment.servers[:2] + sentinels_at(deployment, "eu")
     for node in reversed(crashing):
@@ -193,7 +200,8 @@ def test_a_main_site_that_reboots_before_its_link_waits(sites, link_returns):
 def test_a_dead_standby_server_is_named_after_a_crash_of_the_main_site(sites):
     deployment = start(sites, {"shop": "eu eu us us"}, "eu us")
     write_everywhere(deployment, "key")
-    deployment.primary("shop").run("SAVE")
+    save_before_a_ping(deployment.primary("shop"))
+    wait_until_caught_up(deployment.primary("shop"), deployment.servers[2])
     deployment.servers[3].stop()
     crash_main_site(deployment)
     wait_until(lambda: ":%d does not answer." % deployment.servers[3].port in deployment.ctl("check").output, "check names the server")
@@ -220,10 +228,7 @@ def test_a_main_site_that_has_lost_no_write_needs_no_operator(sites):
     deployment = start(sites, {"shop": "eu eu us"}, "eu us", acks=1)
     deployment.proxy.run("INCR", "key")
     primary = deployment.primary("shop")
-    primary.run("SAVE")
-    saved = primary.info("replication")["master_repl_offset"]
-    primary.run("CONFIG", "SET", "repl-ping-replica-period", 1)
-    wait_until(lambda: primary.info("replication")["master_repl_offset"] > saved, "a PING follows the snapshot")
+    save_before_a_ping(primary)
     deployment.order("verify")
     wait_until_caught_up(primary, deployment.servers[2])
     crash_main_site(deployment)
