@@ -169,7 +169,7 @@ bool work_declares_key(const struct work *w, struct txn_key key);
 int64_t work_extra_us(const struct work *w);
 /* Whether such a request has borrowed from this server so recently that another attempt may follow. */
 bool work_has_lent_many_keys(const struct work_context *context);
-/* A pin for the key that was added last. */
+/* A pin for the key that was added last, or for the database if there is no key. */
 struct pin work_suggest_pin(const struct work *w);
 
 /* Takes a participant's replies (copied). */
