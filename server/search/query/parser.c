@@ -197,7 +197,9 @@ static struct search_node *split_affix_node(struct search_parser *p, enum search
         words = join(p, SEARCH_NODE_AND, words, simplified(p, node));
     }
     if (words && words->kind == SEARCH_NODE_AND) words->is_phrase = !is_chinese(p);
-    return has_stop_pattern ? either_reading(p, words, split_affix_node(p, kind, whole, false)) : words;
+    return has_stop_pattern && !is_chinese(p)
+               ? either_reading(p, words, split_affix_node(p, kind, whole, false))
+               : words;
 }
 
 /* With breaks, a star belongs to the piece beside it: ab…cd* is ab cd*. A compound is one piece. */
