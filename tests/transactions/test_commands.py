@@ -212,10 +212,11 @@ def test_seven_daily_boards_are_united_in_slices(sandbox):
     assert client.zscore(week, "player:70001") == 7 * (70001 * 7919 % 1009)
     assert client.exists(scratch) == 0
 
-    local = ["{%s}%d" % (week, day) for day in range(7)]  # the same union on one shard, which takes one turn
+    local = ["{%s}%d" % (week, day) for day in range(7)]  # the same union on one shard, in one turn
     for board, copy in zip(boards, local):
         client.copy(board, copy)
     server = deployment.primary("a")
+    server.run("DEBUG SLICES NONE")
     server.run("CONFIG RESETSTAT")
     client.zunionstore("{%s}week" % week, local)
     at_once_us = server.info("stats")["turn_max_cpu_usec"]
