@@ -287,7 +287,7 @@ static bool run_parsetime(struct search_call *call) {
     struct tm parts = {0};
     if (!time_text_arg(call, 0, &text) || !time_text_arg(call, 1, &format) || !strptime(text, format, &parts))
         return true;
-    long offset = parts.tm_zone ? parts.tm_gmtoff : 0; /* %s yields a local time */
+    long offset = parts.tm_gmtoff; /* from %z, or from %s, which yields a local time; timegm clears it */
     return give_number(call, (double)(timegm(&parts) - offset));
 }
 

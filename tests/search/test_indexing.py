@@ -262,3 +262,5 @@ def test_times_do_not_depend_on_the_zone_of_the_server(sandbox, monkeypatch):
     c.run("HSET", "k", "n", 90000)
     steps = ("APPLY", 'timefmt(@n, "%s %%s %H %")', "AS", "text", "APPLY", 'parsetime("90000", "%s")', "AS", "number")
     assert c.run("FT.AGGREGATE", "i", "*", *steps)[1][-4:] == [b"text", b"90000 %s 01 %", b"number", b"90000"]
+    steps = ("APPLY", 'parsetime("1970-01-02 03 +0200", "%F %H %z")', "AS", "number")
+    assert c.run("FT.AGGREGATE", "i", "*", *steps)[1][-1] == b"90000"
