@@ -259,7 +259,7 @@ void eval_init(struct eval *e, struct runner *runner) {
 void eval_flush(struct eval *e) {
     struct slice digest;
     void *script;
-    vm_destroy(&e->vm); /* first, so that the scripts need not be unreferenced one by one */
+    runner_destroy_vm(e->runner, &e->vm); /* first, so that the scripts need not be unreferenced one by one */
     for (size_t cursor = 0; map_next(&e->scripts, &cursor, &digest, &script);)
         forget(e, script);
     map_deinit(&e->scripts);

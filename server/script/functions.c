@@ -474,7 +474,7 @@ bool functions_delete(struct functions *f, struct slice name) {
 }
 
 void functions_flush(struct functions *f) {
-    vm_destroy(&f->vm);
+    runner_destroy_vm(f->runner, &f->vm);
     set_clear(f, &f->set);
     publish(f);
 }
@@ -552,7 +552,7 @@ void functions_init(struct functions *f, struct runner *runner, struct libraries
 
 void functions_deinit(struct functions *f) {
     if (f->runner == NULL) return;
-    vm_destroy(&f->vm);
+    runner_destroy_vm(f->runner, &f->vm);
     set_clear(f, &f->set);
 }
 

@@ -40,6 +40,7 @@ static inline void *take_spare(struct vm *vm, size_t size_class) {
 
 static inline void give_back(struct vm *vm, void *block, size_t size) {
     if (!is_small(size) || vm->spare_bytes >= SPARE_BYTES_MAX) {
+        vm->charged -= mem_good_size(size);
         mem_free_sized(block, size);
         return;
     }
@@ -51,7 +52,9 @@ static inline void give_back(struct vm *vm, void *block, size_t size) {
 static __attribute__((noinline)) void *resize(struct vm *vm, void *ptr, size_t old, size_t size) {
     size_t room = is_small(size) ? bytes_of(class_of(size)) : size;
     void *moved = ptr ? mem_try_realloc(ptr, room) : mem_try_alloc(room);
-    if (likely(moved != NULL)) vm->bytes += size - old;
+    if (unlikely(moved == NULL)) return NULL;
+    vm->bytes += size - old;
+    vm->charged += mem_good_size(room) - (ptr ? mem_good_size(old) : 0);
     return moved;
 }
 
@@ -100,6 +103,7 @@ struct vm *vm_create(void (*on_interrupt)(void *owner, lua_State *L), void *owne
 void vm_destroy(struct vm **vm) {
     if (*vm == NULL) return;
     if ((*vm)->L) lua_close((*vm)->L);
+    must((*vm)->charged == (*vm)->spare_bytes);
     for (size_t size_class = 0; size_class < VM_SPARE_CLASSES; size_class++)
         while ((*vm)->spare[size_class])
             mem_free_sized(take_spare(*vm, size_class), bytes_of(size_class));
@@ -108,12 +112,24 @@ void vm_destroy(struct vm **vm) {
     *vm = NULL;
 }
 
-/* Collects once memory has doubled and grown by a megabyte, so collection costs less than the allocation
- * did. */
-void vm_tidy(struct vm *vm) {
-    if (likely(vm->bytes < 2 * vm->bytes_tidy + ((size_t)1 << 20))) return;
-    lua_gc(vm->L, LUA_GCCOLLECT, 0);
+/* One cycle only halves LuaJIT's string table and its buffer for concatenation. */
+static void collect(struct vm *vm) {
+    do {
+        vm->bytes_tidy = vm->bytes;
+        lua_gc(vm->L, LUA_GCCOLLECT, 0);
+    } while (vm->bytes < vm->bytes_tidy - vm->bytes_tidy / 64);
     vm->bytes_tidy = vm->bytes;
+}
+
+void vm_tidy(struct vm *vm, size_t charged_before) {
+    size_t lasting = vm->charged_tidy - vm->garbage_bytes;
+    if (charged_before > vm->charged_tidy) lasting += charged_before - vm->charged_tidy; /* compiled code */
+    if (unlikely(vm_needs_collection(vm))) {
+        collect(vm);
+        lasting = vm->charged - vm->spare_bytes;
+    }
+    vm->charged_tidy = vm->charged;
+    vm->garbage_bytes = vm->charged > lasting ? vm->charged - lasting : 0;
 }
 
 /* --- interrupting --- */

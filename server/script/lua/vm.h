@@ -32,6 +32,9 @@ struct vm {
     size_t bytes_tidy;             /* `bytes` after the last collection by vm_tidy */
     void *spare[VM_SPARE_CLASSES]; /* owned: lists of freed blocks, which `bytes` does not count */
     size_t spare_bytes;
+    size_t charged;       /* its part of used_memory: whole size classes, with the spare blocks */
+    size_t charged_tidy;  /* `charged` at the end of the last vm_tidy */
+    size_t garbage_bytes; /* of `charged`: what scripts have added since the last collection by vm_tidy */
     volatile int interrupted;
     lua_Hook on_line; /* the debugger's hook, or NULL */
     /* Set by the owner. Called soon after vm_interrupt, at a point where it is safe to yield or raise an
@@ -56,8 +59,14 @@ static inline struct vm *vm_of(lua_State *L) {
     return vm;
 }
 
-/* Call between scripts: frees the garbage of a large script now, instead of at the expense of later ones. */
-void vm_tidy(struct vm *vm);
+/* Call between scripts: frees the garbage of a large script now, instead of at the expense of later ones.
+ * Updates `garbage_bytes`. `charged_before` is from the start of the script. */
+void vm_tidy(struct vm *vm, size_t charged_before);
+
+/* Memory must have doubled and grown by a megabyte, so collection costs less than the allocation did. */
+static inline bool vm_needs_collection(const struct vm *vm) {
+    return vm->bytes >= 2 * vm->bytes_tidy + ((size_t)1 << 20);
+}
 
 /* From now on `hook` is called before each line; NULL: none. */
 void vm_watch_lines(struct vm *vm, lua_Hook hook);

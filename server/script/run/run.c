@@ -16,6 +16,7 @@
 #include "common/io/io.h"
 #include "server/exec/lock_needs.h"
 #include "server/exec/trials.h"
+#include "server/keyspace/background/evict.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/request/borrowed.h"
 #include "server/keyspace/request/unit.h"
@@ -666,6 +667,30 @@ struct vm *runner_create_vm(struct runner *r, lua_CFunction open) {
     return vm_create(on_interrupt, r, rng_next(&r->parts.keyspace->rng), open);
 }
 
+void runner_destroy_vm(struct runner *r, struct vm **vm) {
+    if (*vm) evict_exempt(r->parts.keyspace, &(struct evict_exemption){(*vm)->garbage_bytes}, 0);
+    vm_destroy(vm);
+}
+
+static void forget_global(lua_State *L, const char *name) {
+    libraries_push_globals(L);
+    lua_pushstring(L, name);
+    lua_pushnil(L);
+    lua_rawset(L, -3);
+    lua_pop(L, 1);
+}
+
+/* Garbage is about to be freed, so it is exempt from maxmemory. */
+static void tidy(struct runner *r, size_t charged_before) {
+    if (unlikely(vm_needs_collection(r->vm)) && r->eval) {
+        forget_global(r->vm->L, "KEYS");
+        forget_global(r->vm->L, "ARGV");
+    }
+    struct evict_exemption garbage = {r->vm->garbage_bytes};
+    vm_tidy(r->vm, charged_before);
+    evict_exempt(r->parts.keyspace, &garbage, r->vm->garbage_bytes);
+}
+
 /* Returns why the script cannot start, or NULL. The gates have already checked a script that declares flags.
  * One that declares none may read data, so it is checked against the stale-replica gate here. */
 static const char *cannot_begin(const struct runner *r, const struct call *call,
@@ -742,6 +767,7 @@ void run_script(struct runner *r, struct call *call, const struct script_request
 
     lua_State *L = r->vm->L;
     r->mark = resp_mark(call->reply);
+    size_t charged_before = r->vm->charged;
     bool widened = keyspace_widen_room(call->keyspace, !r->read_only);
     lua_pushvalue(L, VM_SLOT_ON_ERROR);
     lua_pushvalue(L, VM_SLOT_RUN);
@@ -755,7 +781,7 @@ void run_script(struct runner *r, struct call *call, const struct script_request
         buf_recycle(&r->reply);
     }
     lua_settop(L, VM_SLOTS);
-    vm_tidy(r->vm);
+    tidy(r, charged_before);
     if (s->key_share != KEY_SHARE_UNKNOWN) shard_rules_end(&r->rules);
     bool is_undone = owns_trial && !exec_trial_end(r->parts.exec);
     exec_inner_end(&r->inner);

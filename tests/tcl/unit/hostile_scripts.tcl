@@ -139,6 +139,18 @@ start_server {tags {scripting}} {
         r eval {return 'well'} 0
     } {well} {torc}
 
+    test "The garbage of a script does not count towards maxmemory" {
+        set script {local t = {} for i = 1, ARGV[1] do t[i] = i .. 'x' end return #table.concat(t)}
+        foreach count {10000 200000} {
+            r script flush
+            r eval_ro $script 0 1
+            r config set maxmemory [expr {[s used_memory] + 200000}]
+            r eval_ro $script 0 $count
+            assert_equal OK [r set after-garbage 1]
+            r config set maxmemory 0
+        }
+    } {} {torc}
+
     test "Thousands of different scripts do not grow memory" {
         set rd [redis_deferring_client]
         foreach round {1 2} {
