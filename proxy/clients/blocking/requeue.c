@@ -92,46 +92,87 @@ static bool build_requeue(uint16_t command, bool from_left, const char *at, cons
     return true;
 }
 
-static void count_requeue(struct thread *t, const struct request *r) {
-    bool failed = r->reply.len == 0 || r->reply.ptr[0] == '-';
+/* The command that puts elements back, kept until a server has taken it. */
+struct push {
+    struct retry retry;
+    struct thread *thread;
+    struct orphan *orphan; /* held during the first try; may be NULL */
+    struct slice *words;   /* owned */
+    int count, db;
+    unsigned tries;
+};
+
+/* Returns NULL if nothing was popped. */
+static struct push *push_new(struct thread *t, int db, uint16_t command, bool from_left, struct slice reply) {
+    int capacity = (int)(reply.len / 4) + 8, count = 0; /* each word takes at least 4 reply bytes */
+    struct slice *words = mem_alloc((size_t)capacity * sizeof(*words));
+    struct push *p = NULL;
+    if (build_requeue(command, from_left, reply.ptr, reply.ptr + reply.len, words, capacity, &count)) {
+        p = mem_alloc(sizeof(*p));
+        *p = (struct push){.thread = t, .words = slices_copy(words, count), .count = count, .db = db};
+    }
+    mem_free(words);
+    return p;
+}
+
+static void push_end(struct push *p, struct slice reply) {
+    bool failed = reply.len == 0 || reply.ptr[0] == '-';
     if (failed)
-        log_warning(t->log, "Failed to requeue elements popped for a disconnected client: %.*s",
-                    (int)(r->reply.len < 200 ? r->reply.len : 200), r->reply.ptr ? r->reply.ptr : "");
-    t->stats.given_back += !failed;
+        log_warning(p->thread->log, "Failed to requeue elements popped for a disconnected client: %.*s",
+                    (int)(reply.len < 200 ? reply.len : 200), reply.ptr ? reply.ptr : "");
+    p->thread->stats.given_back += !failed;
+    mem_free(p->words);
+    mem_free_sized(p, sizeof(*p));
 }
 
-static int words_max(struct slice reply) {
-    return (int)(reply.len / 4) + 8; /* each word takes at least 4 reply bytes */
+/* These errors prove that the push has not run, and their causes pass. */
+static bool is_refused_for_now(const struct request *r) {
+    static const enum error_code codes[] = {
+        ERROR_OOM,         ERROR_NOREPLICAS, ERROR_LOADING,  ERROR_MISCONF, ERROR_BUSY, ERROR_MASTERDOWN,
+        ERROR_CLUSTERDOWN, ERROR_TRYAGAIN,   ERROR_READONLY, ERROR_MOVED,   ERROR_ASK};
+    for (size_t i = 0; i < sizeof(codes) / sizeof(*codes); i++)
+        if (request_has_error(r, codes[i])) return true;
+    return false;
 }
 
-static void on_requeued(struct request *r) {
-    struct orphan *o = r->owner;
-    count_requeue(o->thread, r);
-    orphan_release(o);
+static void on_pushed(struct request *r);
+
+static void push_to_owner(struct thread *t, struct retry *retry) {
+    struct push *p = LIST_OWNER(retry, struct push, retry);
+    if (t->closing)
+        push_end(p, SLICE("-ERR the proxy is stopping"));
+    else
+        redirect_send(t->members[CREW_CLIENTS], request_new(t, NULL, on_pushed, p), p->db, 0, p->words,
+                      p->count);
+}
+
+static void on_pushed(struct request *r) {
+    struct push *p = r->owner;
+    struct orphan *o = p->orphan;
+    p->orphan = NULL;
+    if (is_refused_for_now(r) && !p->thread->closing)
+        retry_after(p->thread, &p->retry, p->tries++, push_to_owner);
+    else
+        push_end(p, buf_slice(&r->reply));
+    if (o) orphan_release(o);
 }
 
 /* The blocking command was answered with elements, a null or an error. */
 static void on_pop_reply(struct request *r) {
     struct orphan *o = r->owner;
-    int capacity = words_max(buf_slice(&r->reply)), count = 0;
-    struct slice *words = mem_alloc((size_t)capacity * sizeof(*words));
+    struct backend *b = o->backend;
     must(!o->answered); /* or the elements would be put back twice */
     o->answered = true;
-    if (o->backend && build_requeue(o->command, o->from_left, r->reply.ptr, r->reply.ptr + r->reply.len,
-                                    words, capacity, &count)) {
-        struct backend *b = o->backend;
-        /* The client's user may lack permission to push. */
-        if (b->credentials) b = backend_shared(b->upstream, b->db, 2);
-        struct request *requeue = request_new(o->thread, NULL, on_requeued, o);
+    struct push *p = b ? push_new(o->thread, b->db, o->command, o->from_left, buf_slice(&r->reply)) : NULL;
+    /* The client's user may lack permission to push. */
+    if (p && b->credentials) b = backend_shared(b->upstream, b->db, 2);
+    if (p && b) {
+        p->orphan = o;
         o->refs++;
-        if (b) {
-            backend_send_words(b, requeue, words, count);
-        } else {
-            request_fail(o->thread, requeue, "CLUSTERDOWN its server is down");
-            request_release(o->thread, requeue);
-        }
+        backend_send_words(b, request_new(o->thread, NULL, on_pushed, p), p->words, p->count);
+    } else if (p) {
+        push_to_owner(o->thread, &p->retry);
     }
-    mem_free(words);
     orphan_release(o);
 }
 
@@ -226,17 +267,9 @@ bool requeue_take_over(struct client *c) {
 
 /* --- pops across shards --- */
 
-static void on_reply_requeued(struct request *r) {
-    count_requeue(r->owner, r);
-}
-
 void requeue_reply(struct clients *c, int db, const struct command_spec *spec, struct slice text,
                    struct slice reply) {
     if (!requeue_applies(spec)) return;
-    int capacity = words_max(reply), count = 0;
-    struct slice *words = mem_alloc((size_t)capacity * sizeof(*words));
-    if (build_requeue(spec->id, pops_left(spec, text), reply.ptr, reply.ptr + reply.len, words, capacity,
-                      &count))
-        redirect_send(c, request_new(c->thread, NULL, on_reply_requeued, c->thread), db, 0, words, count);
-    mem_free(words);
+    struct push *p = push_new(c->thread, db, spec->id, pops_left(spec, text), reply);
+    if (p) push_to_owner(c->thread, &p->retry);
 }

@@ -1,5 +1,6 @@
 """Clients that disconnect, move large values or block must not harm other clients."""
 
+import itertools
 import os
 import signal
 import socket
@@ -20,7 +21,8 @@ def elements_popped_for_a_disconnected_client_are_requeued(world):
         direct.flushall()
         waits = (["BLPOP", "l", 0], ["BRPOP", "l", 0], ["BLMPOP", 0, 2, "{l}none", "l", "LEFT", "COUNT", 10],
                  ["BZPOPMIN", "z", 0], ["BZPOPMAX", "z", 0], ["BZMPOP", 0, 1, "z", "MIN"])
-        for words in waits * 3:
+        refusals = (None, ("maxmemory", "OOM"), ("min-replicas-to-write", "NOREPLICAS"))
+        for words, refusal in itertools.product(waits, refusals):
             given = r.info("stats")["proxy_given_back"]
             waiting = socket.create_connection(("127.0.0.1", proxy.port))
             waiting.sendall(" ".join(map(str, words)).encode() + b"\r\n")
@@ -33,7 +35,13 @@ def elements_popped_for_a_disconnected_client_are_requeued(world):
             else:
                 direct.zadd("z", {"member": 1.5})
             wait_until(lambda: direct.info("clients")["blocked_clients"] == 0, "the element is on its way")
+            if refusal:
+                direct.config_resetstat()
+                direct.config_set(refusal[0], 1)
             proxy.process.send_signal(signal.SIGCONT)
+            if refusal:
+                wait_until(lambda: "errorstat_" + refusal[1] in direct.info("errorstats"), "the push is refused")
+                direct.config_set(refusal[0], 0)
             wait_until(lambda: r.info("stats")["proxy_given_back"] > given, "it goes back")
             equal((r.lrange("l", 0, -1), r.zrange("z", 0, -1, withscores=True)),
                   ([b"first", b"second"], []) if "l" in words else ([], [(b"member", 1.5)]))
