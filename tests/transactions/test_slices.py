@@ -279,6 +279,25 @@ def test_held_requests_follow_a_handover_and_a_slot_move(sandbox):
     assert replies(client, parse("ZSCORE {t}d 0; ZSCORE {t}a 1")) == [b"2", b"3"]
 
 
+def test_a_resent_write_does_not_wait_for_a_resent_union(sandbox):
+    deployment = Deployment(sandbox, {"one": 2}, use_ctl=True, tolerant=True, proxy_options=["--threads", 1],
+                            server_options=[*CLUSTER_MODE, "--enable-debug-command", "yes"]).start(replicate=False)
+    client, bystander = deployment.proxy.connect(), deployment.proxy.connect()
+    client.run("SADD", "{t}a", *range(600))
+    admin, successor = deployment.primary("one").connect(), deployment.replicas("one")[0].connect()
+    for server in admin, successor:
+        server.run("DEBUG", "SLICES", "PAUSE")
+    send_held(admin, client, parse("SUNIONSTORE {t}d {t}a"))
+    reader = deployment.primary("one").connect()
+    send_held(admin, reader, parse("SUNION {t}a {t}other"), 2)
+    bystander.send("INCR", "{t}other")  # only the former primary holds it
+    wait_until(lambda: deployment.proxy.info("stats")["proxy_detours"] >= 2, "both are on a side connection")
+    deployment.hand_over("one")
+    assert bystander.read() == 1
+    successor.run("DEBUG", "SLICES", "ALL")
+    assert client.read() == 600
+
+
 @pytest.mark.parametrize("shared_memory", ["yes", "no"])
 def test_a_write_that_has_timed_out_is_not_overtaken(sandbox, shared_memory):
     deployment = start_shards(sandbox, 1, ["--enable-debug-command", "yes"], ["--threads", 1, "--shared-memory", shared_memory])

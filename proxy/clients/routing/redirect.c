@@ -100,10 +100,27 @@ static void fail_down(struct thread *t, struct request *r, uint16_t slot, const 
         request_fail(t, r, "CLUSTERDOWN Hash slot not served");
 }
 
+/* Whether `r` may run long in slices, and has no order to keep. Others must not wait for it at the next
+ * owner, so it takes no part in probing. The record tells the proxy that owner anyway. */
+static bool travels_apart(const struct request *r, uint64_t conns_id) {
+    const struct client *c = r->client;
+    if (c == NULL || c->first != r || r->next || c->overdue || !conns_are_side(conns_id)) return false;
+    return (r->flags & (REQUEST_RUNS_ALONE | REQUEST_PROBES | REQUEST_PROTECTED)) == REQUEST_RUNS_ALONE &&
+           r->spec && !(r->spec->flags & COMMAND_FAST) &&
+           r->spec->acl & (ACL_SET | ACL_SORTEDSET | ACL_BITMAP | ACL_HYPERLOGLOG) &&
+           topology_is_deployment(c->servers->map);
+}
+
+/* A second set of side connections, numbered after the one of commands/fanout/gather.c. */
+static uint64_t conns_apart(uint64_t conns_id, uint32_t place) {
+    return conns_side(conns_id, place) + ((uint64_t)(CONNS_SIDES + 1) << CONNS_SIDE_SHIFT);
+}
+
 /* Returns the connection for the resend, or NULL if the server is down or a private request's client has
  * left. */
 static struct backend *next_backend(const struct request *r, struct upstream *to, bool is_private, int db,
                                     uint8_t proto, uint64_t conns_id, struct credentials *as) {
+    if (r->redirects && travels_apart(r, conns_id)) conns_id = conns_apart(conns_id, r->place);
     if (!is_private) return backend_for_client(to, db, proto, conns_id, as);
     return r->client ? private_follow(r->client, to) : NULL;
 }
@@ -199,7 +216,7 @@ void redirect_probe_done(struct thread *t, struct request *r) {
 /* Returns true if `r` was parked behind an older probe. Otherwise a MOVED makes `r` the probe. */
 static bool wait_for_probe(struct backend *b, struct request *r, uint16_t slot, const char *at, bool moved) {
     struct clients *c = clients_of(b->upstream->thread);
-    if (r->place == REQUEST_NO_PLACE) return false;
+    if (r->place == REQUEST_NO_PLACE || travels_apart(r, b->conns_id)) return false;
     bool is_about_place = slot == r->place; /* otherwise the server has other pins than the proxy */
     if (b->is_private) {
         if (moved)
@@ -357,10 +374,23 @@ bool redirect_may_wait(const struct servers *s, uint32_t place) {
     return shard != TOPOLOGY_NONE && s->map->shards[shard].group;
 }
 
+/* Retries without a probe. A blocking command starts again, and so does its timeout. */
+static void retry_alone(struct thread *t, struct parked *p) {
+    struct request *r = p->request;
+    if (r->moved_us == 0) r->moved_us = io_now_us(t->io);
+    if (r->redirects < UINT8_MAX) r->redirects++;
+    p->waits = true;
+    retry_after(t, &p->retry, r->redirects - 1u, resend);
+}
+
 /* One request retries as the probe, and the others resume when it has been answered. */
 static void hold(struct thread *t, struct parked *p) {
     struct clients *c = clients_of(t);
     struct request *r = p->request;
+    if (travels_apart(r, p->conns_id)) {
+        retry_alone(t, p);
+        return;
+    }
     if (r->moved_us == 0) r->moved_us = io_now_us(t->io);
     p->waits = true;
     if (probe_is_older(c, r->place, r->serial)) {
@@ -372,15 +402,6 @@ static void hold(struct thread *t, struct parked *p) {
     retry_after(t, &p->retry, r->redirects++, resend);
 }
 
-/* The command starts again, and so does its timeout. */
-static void block_later(struct thread *t, struct parked *p) {
-    struct request *r = p->request;
-    if (r->moved_us == 0) r->moved_us = io_now_us(t->io);
-    if (r->redirects < UINT8_MAX) r->redirects++;
-    p->waits = true;
-    retry_after(t, &p->retry, r->redirects - 1u, resend);
-}
-
 void redirect_hold(const struct client *c, struct request *r, struct slice text) {
     struct thread *t = c->thread;
     struct parked *p = parked_new(r, c->db, c->out.writer.proto, c->conns_id, client_credentials(c));
@@ -388,13 +409,13 @@ void redirect_hold(const struct client *c, struct request *r, struct slice text)
     detour_begin_if_spanning(request_whole(r));
     p->is_private = r->spec && r->spec->route_kind == ROUTE_KIND_BLOCKING;
     if (p->is_private) r->flags |= REQUEST_RUNS_ALONE;
-    (p->is_private ? block_later : hold)(t, p);
+    (p->is_private ? retry_alone : hold)(t, p);
 }
 
 static bool block_at_next_primary(struct backend *b, struct request *r) {
     struct thread *t = b->upstream->thread;
     if (!backend_blocks(b, r) || r->client == NULL) return false;
-    block_later(t, LIST_OWNER(park(b, r, (uint16_t)r->place, NULL), struct parked, retry));
+    retry_alone(t, LIST_OWNER(park(b, r, (uint16_t)r->place, NULL), struct parked, retry));
     return true;
 }
 
@@ -455,7 +476,7 @@ void redirect_resume(struct thread *t, struct retry *detained) {
 static void on_recovered(struct thread *t, struct request *r, bool may_resend, void *parked) {
     struct parked *p = parked;
     if (may_resend) {
-        (p->is_private ? block_later : hold)(t, p);
+        (p->is_private ? retry_alone : hold)(t, p);
         return;
     }
     close_if_departed(p);
