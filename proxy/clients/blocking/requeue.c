@@ -150,7 +150,11 @@ static void on_pushed(struct request *r) {
     struct push *p = r->owner;
     struct orphan *o = p->orphan;
     p->orphan = NULL;
-    if (is_refused_for_now(r) && !p->thread->closing)
+    bool repeats = is_refused_for_now(r) && !p->thread->closing;
+    if (repeats && p->tries == 0)
+        log_notice(p->thread->log,
+                   "Elements popped for a disconnected client wait until their server takes them back");
+    if (repeats)
         retry_after(p->thread, &p->retry, p->tries++, push_to_owner);
     else
         push_end(p, buf_slice(&r->reply));
