@@ -135,6 +135,7 @@ struct eval_script *eval_load(struct eval *e, struct slice text, bool keep, stru
         struct vm *vm = vm_for(e);
         struct compiling c = {.text = {text.ptr + shebang, text.len - shebang}};
         bool compiled = vm && lua_cpcall(vm->L, compile, &c) == 0;
+        if (vm) runner_note_load(e->runner, vm);
         if (!compiled) {
             const char *why = vm ? lua_tostring(vm->L, -1) : "not enough memory";
             buf_printf(error, "Error compiling script (new function): %s", why ? why : "?");

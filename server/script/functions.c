@@ -391,6 +391,7 @@ static struct library *compile_library(struct functions *f, struct slice text, s
         map_deinit(&f->registered);
         lua_settop(L, VM_SLOTS);
         lua_cpcall(L, end_loading, NULL);
+        runner_note_load(f->runner, vm);
         lua_settop(L, VM_SLOTS);
         if (error->len) {
             free_library(f, l);

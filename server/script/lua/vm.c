@@ -128,6 +128,7 @@ void vm_tidy(struct vm *vm, size_t charged_before) {
         collect(vm);
         lasting = vm->charged - vm->spare_bytes;
     }
+    if (vm->bytes < vm->bytes_tidy) vm->bytes_tidy = vm->bytes;
     vm->charged_tidy = vm->charged;
     vm->garbage_bytes = vm->charged > lasting ? vm->charged - lasting : 0;
 }

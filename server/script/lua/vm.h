@@ -29,7 +29,7 @@ struct vm {
     lua_State *L; /* the main thread's */
     size_t bytes; /* of memory */
     size_t bytes_max;
-    size_t bytes_tidy;             /* `bytes` after the last collection by vm_tidy */
+    size_t bytes_tidy;             /* the least `bytes` since the last collection by vm_tidy */
     void *spare[VM_SPARE_CLASSES]; /* owned: lists of freed blocks, which `bytes` does not count */
     size_t spare_bytes;
     size_t charged;       /* its part of used_memory: whole size classes, with the spare blocks */

@@ -672,6 +672,15 @@ void runner_destroy_vm(struct runner *r, struct vm **vm) {
     vm_destroy(vm);
 }
 
+void runner_note_load(struct runner *r, struct vm *vm) {
+    if (vm->charged >= vm->charged_tidy) return;
+    struct evict_exemption garbage = {vm->garbage_bytes};
+    size_t freed = vm->charged_tidy - vm->charged;
+    vm->garbage_bytes -= freed < vm->garbage_bytes ? freed : vm->garbage_bytes;
+    vm->charged_tidy = vm->charged;
+    evict_exempt(r->parts.keyspace, &garbage, vm->garbage_bytes);
+}
+
 static void forget_global(lua_State *L, const char *name) {
     libraries_push_globals(L);
     lua_pushstring(L, name);

@@ -97,6 +97,8 @@ void runner_deinit(struct runner *r);
 /* Creates a VM for this runner with vm_create. `open` must end with `return runner_push_slots(L)`. */
 struct vm *runner_create_vm(struct runner *r, lua_CFunction open);
 void runner_destroy_vm(struct runner *r, struct vm **vm);
+/* Lua also collects while it loads code. What it has freed is no longer exempt from maxmemory. */
+void runner_note_load(struct runner *r, struct vm *vm);
 int runner_push_slots(lua_State *L);
 /* Runs SCRIPT KILL (`eval` true) or FUNCTION KILL, and replies. */
 void runner_kill(struct runner *r, struct call *call, bool eval);
