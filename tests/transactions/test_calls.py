@@ -153,8 +153,11 @@ def test_random_scripts_act_as_on_one_server(sandbox, rng):
         try:
             replies = [multi(c, push, script, push) if turn % 10 == 0 else c.run(*script) for c in connections]
         except ReplyError as error:
-            assert "too large to cross" in str(error), commands
-            continue
+            if "too large to cross" in str(error):
+                continue
+            with pytest.raises(ReplyError, match="WRONGTYPE") as same:  # the script has replaced the list
+                multi(connections[1], push, script, push)
+            replies = [error, same.value]
         assert repr(replies[0]) == repr(replies[1]), commands
         assert heard(listeners[0], clients[0]) == heard(listeners[1], clients[1]), commands
         if turn % 5 == 4:
