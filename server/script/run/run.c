@@ -509,6 +509,10 @@ int run_command(lua_State *L, bool raise) {
     }
     if (call.spec->flags & COMMAND_WRITE) r->wrote = true;
     if (call.spec->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE)) r->has_effects = true;
+    if (unlikely((call.spec->acl & ACL_SEARCH) || call.spec->route_kind == ROUTE_KIND_SERIES)) {
+        r->has_queried = true;
+        r->read_cursor |= call.spec->id == CMD_FT_CURSOR_READ;
+    }
     struct resp_writer *reply = &r->session.reply;
     reply->limit_mb = reply_limit_mb(r->vm);
     if (unlikely(call.keyspace->borrowed != NULL))
@@ -566,7 +570,7 @@ static void begin(struct runner *r, struct vm *vm, struct call *call) {
     r->vm = vm;
     r->call = call;
     r->slow = r->killed = r->wrote = r->has_effects = r->met_readonly = false;
-    r->looks_ahead = false;
+    r->looks_ahead = r->has_queried = r->read_cursor = false;
     r->slot = -1;
     r->due = UINT64_MAX;
     vm_enter(vm);
@@ -733,6 +737,28 @@ static bool prepare_for_rounds(const struct borrowed_keys *borrowed, const struc
            !borrowed->want_all_values(borrowed->owner);
 }
 
+/* Its queries had the wide room, because a write might have followed. If none has, nothing is lost by
+ * refusing a reply that does not fit the ordinary room. */
+static void limit_query_reply(struct runner *r, struct call *call) {
+    struct keyspace *ks = call->keyspace;
+    struct resp_writer *w = call->reply;
+    if (r->has_effects || r->read_cursor || (call->flags & CALL_IN_EXEC) || trial_has_failed(ks) ||
+        !session_uses_working_memory(call->session))
+        return;
+    size_t bytes = w->chunk_bytes - r->mark.chunk_bytes, *fresh = &w->pool->fresh_bytes;
+    if (bytes <= WORKING_SMALL_BYTES) return;
+    ks->working.bytes += bytes; /* or the reply would look like data */
+    bool fits = working_free_bytes(&ks->working) > 0;
+    ks->working.bytes -= bytes;
+    if (fits) return;
+    resp_truncate(w, r->mark);
+    resp_pool_step(w->pool, UINT32_MAX);
+    *fresh -= bytes < *fresh ? bytes : *fresh;
+    resp_error(w, WORKING_MEMORY_ERROR);
+    exec_count_error(r->parts.exec, w->error_code);
+    ks->working.refusals++;
+}
+
 void run_script(struct runner *r, struct call *call, const struct script_request *q) {
     const char *error = cannot_begin(r, call, q);
     if (error) {
@@ -791,6 +817,7 @@ void run_script(struct runner *r, struct call *call, const struct script_request
     }
     lua_settop(L, VM_SLOTS);
     tidy(r, charged_before);
+    if (unlikely(r->has_queried) && widened && status == 0) limit_query_reply(r, call);
     if (s->key_share != KEY_SHARE_UNKNOWN) shard_rules_end(&r->rules);
     bool is_undone = owns_trial && !exec_trial_end(r->parts.exec);
     exec_inner_end(&r->inner);

@@ -77,6 +77,8 @@ struct runner {
     bool loading; /* a library is being loaded */
     bool wrote;
     bool has_effects;  /* it has written or published */
+    bool has_queried;  /* by index or by label */
+    bool read_cursor;  /* these rows cannot be read again */
     bool met_readonly; /* a command was refused because this server is not the primary */
     bool slow;         /* past busy-reply-threshold: other clients get BUSY */
     bool killed, abandoned;

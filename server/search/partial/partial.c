@@ -7,6 +7,7 @@
 #include "server/cluster/cluster.h"
 #include "server/cluster/homes.h"
 #include "server/keyspace/database.h"
+#include "server/keyspace/request/working.h"
 #include "server/search/catalog/catalog.h"
 #include "server/search/partial/handover.h"
 #include "server/search/partial/listing_transfer.h"
@@ -207,12 +208,14 @@ static void open_cursor(struct search_partial *p, struct call *call) {
     struct search_request *request =
         search_request_parse(command, carried.argv + 1, (size_t)carried.argc - 1, &error);
     struct search_cursor_client client = search_cursor_client_of(p->catalog, call);
+    bool was_wide = search_cursor_narrow_room(call);
     if (!request)
         resp_error_slice(call->reply, buf_slice(&error));
     else if (slice_is(call->argv[1], "cursor"))
         search_cursors_import(&client, request, call->argv[2], call->reply);
     else if (search_cursors_put(&client, request, call->argv[2], call->reply))
         resp_ok(call->reply);
+    keyspace_widen_room(call->keyspace, was_wide);
     search_request_destroy(&request);
     buf_deinit(&error);
 }

@@ -21,3 +21,9 @@ struct search_cursor_client search_cursor_client_of(struct search_catalog *catal
         .is_proxy = session->key_share != KEY_SHARE_UNKNOWN || call->spec->id == CMD__FT_PARTIAL,
     };
 }
+
+bool search_cursor_narrow_room(const struct call *call) {
+    bool was_wide = call->keyspace->working.room == keyspace_wide_working_room;
+    keyspace_restore_room(call->keyspace, was_wide);
+    return was_wide;
+}

@@ -6,6 +6,7 @@
 #include "server/exec/exec.h"
 #include "server/keyspace/keyspace.h"
 #include "server/keyspace/request/block.h"
+#include "server/keyspace/request/working.h"
 #include "server/search/catalog/catalog.h"
 #include "server/search/run/cursor_client.h"
 #include "server/search/run/run.h"
@@ -59,10 +60,13 @@ static bool awaits_listing(const struct search_run *run, const struct call *call
 /* Returns whether the call is blocked. Otherwise it has replied. */
 static bool run_job(struct search_runner *runner, struct job *job, struct call *call, bool may_block) {
     bool is_atomic = call->flags & (CALL_IN_EXEC | CALL_REPLAYED);
+    bool opens_cursor = job->run.request->cursor.enabled && !job->run.stream && !job->run.is_partial;
+    bool was_wide = opens_cursor && search_cursor_narrow_room(call);
     enum search_run_status status;
     do {
         status = awaits_listing(&job->run, call) ? SEARCH_RUN_WAITS : search_run_step(&job->run, call);
     } while (status == SEARCH_RUN_AGAIN && is_atomic);
+    keyspace_widen_room(call->keyspace, was_wide);
     if (status == SEARCH_RUN_REPLIED) return false;
     if (is_atomic || !may_block)
         return call_fail(call, is_atomic
