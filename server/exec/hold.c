@@ -13,6 +13,8 @@
 #include "server/keyspace/request/waiting.h"
 #include "server/keyspace/request/watch.h"
 
+#define GATE_RETRY_MS 5
+
 /* --- verdicts for the hooks of holds --- */
 
 struct exec_verdict exec_hold_data_access(void *owner, struct call *call) {
@@ -160,9 +162,21 @@ static bool is_worth_halting(const struct exec *x, enum hook_rank rank, const st
     return !holds_all && (writes || call->spec->key_spec_count || call->spec->id == CMD_EXEC);
 }
 
+/* One gate may hold: that of the replicas' levels. It stays active, so the request comes again by the clock.
+ */
+static void hold_at_gate(struct exec *x, enum hook_rank rank, struct call *call) {
+    if (is_worth_halting(x, rank, call) && exec_halt(call)) return;
+    struct wait how = {WAIT_FOR_HOLD, .queue = &x->hooks.by_rank[rank].held, .timed_out = wait_resume};
+    wait_set_deadline(wait_begin(x->keyspace, call->session, how), call->now_ms + GATE_RETRY_MS, 0);
+}
+
 /* At its deadline the request meets the hold again, and halts. */
 void hold_session(struct exec *x, enum hook_rank rank, struct call *call) {
     struct hook_entry *entry = &x->hooks.by_rank[rank];
+    if (rank == HOOK_REPLICA_LEVELS) {
+        hold_at_gate(x, rank, call);
+        return;
+    }
     must(rank == HOOK_CLIENT_PAUSE || hook_set_has(x->hooks.holds, rank));
     if (entry->held_since_ms == 0) entry->held_since_ms = call->now_ms;
     int64_t halt_ms = rank == HOOK_SLICED_KEYS ? call->now_ms : entry->held_since_ms + HALT_AFTER_MS;

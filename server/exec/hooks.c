@@ -114,8 +114,9 @@ void exec_look_at_switches(struct exec *x) {
 
 /* --- questions outside dispatch --- */
 
+/* A gate that holds (hold.c) also gives its error, for callers that cannot wait. */
 static const char *error_of(struct exec_verdict verdict) {
-    must(verdict.action == EXEC_ACTION_PASS || verdict.action == EXEC_ACTION_REFUSE);
+    must(verdict.action != EXEC_ACTION_TAKE);
     return verdict.error;
 }
 

@@ -1,5 +1,6 @@
 """A primary sends its replicas nothing above their feature level."""
 import shutil
+import time
 
 import pytest
 import redis
@@ -219,3 +220,20 @@ def test_a_member_counts_until_it_is_removed_and_after_a_failover(sandbox, old):
     deployment.order("remove", "mymaster", member.address)
     wait_until_usable(second)
     assert add(deployment.proxy) == 1
+
+
+def test_a_new_primary_holds_a_write_for_an_unseen_member(sandbox):
+    """Only a lower limit of the time is checked, which load cannot break."""
+    deployment = Deployment(sandbox, use_ctl=True, tolerant=True)
+    first, second, member = deployment.servers
+    deployment.start(replicate=False)
+    member.stop()
+    began = time.monotonic()
+    first.run("FAILOVER", "TO", second.host, second.port)
+    wait_until(lambda: second.info("replication")["role"] == "master", "the successor is promoted")
+    assert second.run("EVAL", "return 1", 0) == 1 and time.monotonic() - began >= 0.25
+    try:
+        add(second)
+    except redis.ResponseError as error:
+        assert "has not told" in str(error)
+    assert time.monotonic() - began >= 1

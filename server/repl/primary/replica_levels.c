@@ -4,9 +4,11 @@
  * One write above its level locks a replica out until it is upgraded. So a replica also counts while it is
  * disconnected: a member of the group until it is removed, and any other for repl-timeout. A new primary has
  * not seen the other members yet, and gives them a few seconds to link, unless the level is in use already.
+ * They usually link within milliseconds, so at first a request waits for them instead of being refused.
  *
  * Clients that only fetch a snapshot apply nothing, and never count. */
 #include "server/repl/primary/replica_levels.h"
+#include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/io/io_stream.h"
 #include "server/exec/levels.h"
@@ -15,6 +17,8 @@
 
 #define NAME_CHARS     (IO_ADDR_TEXT_MAX + 16)
 #define UNSEEN_WAIT_US 5000000
+#define WRITE_HOLD_US  1000000
+#define SCRIPT_HOLD_US 250000 /* few scripts need the wait, and after a crash all of them wait this long */
 
 /* What is known of one replica's level. */
 struct peer {
@@ -171,8 +175,37 @@ static bool has_replicas(void *owner) {
     return l->replicas->count || !list_empty(&l->remembered);
 }
 
+static bool is_script(const struct command_spec *spec) {
+    return spec->id == CMD_EVAL || spec->id == CMD_EVALSHA || spec->id == CMD_FCALL;
+}
+
+static bool may_need_level(const struct command_spec *spec) {
+    return command_may_write_above_base(spec) || is_script(spec);
+}
+
+static bool starts_script(const struct call *call) {
+    if (!(call->session->flags & SESSION_MULTI)) return is_script(call->spec);
+    return call->spec->id == CMD_EXEC && multi_runs_scripts(call->session);
+}
+
+static bool can_wait(const struct call *call) {
+    return !(call->flags & (CALL_IN_EXEC | CALL_IN_SCRIPT | CALL_AGAIN)) &&
+           !(call->session->flags & (SESSION_INTERNAL | SESSION_REPLICA | SESSION_PRIMARY));
+}
+
+/* A script cannot wait halfway, so it waits before its level is known. */
 static struct exec_verdict check_write(void *owner, struct call *call) {
-    return exec_refusal(replica_levels_refusal(owner, call_write_level(call, NULL, NULL)));
+    struct replica_levels *l = owner;
+    const char *error =
+        is_script(call->spec) ? NULL : replica_levels_refusal(l, call_write_level(call, NULL, NULL));
+    struct exec_verdict verdict = exec_refusal(error);
+    if (likely(list_empty(&l->remembered)) || !can_wait(call) || !(error || starts_script(call)))
+        return verdict;
+    struct peer lowest = {0};
+    if (feature_level_is_lower(find_usable(l, &lowest)) && lowest.unseen &&
+        now_us(l) - lowest.since_us < (error ? WRITE_HOLD_US : SCRIPT_HOLD_US))
+        verdict.action = EXEC_ACTION_HOLD;
+    return verdict;
 }
 
 /* --- what a replica is sent --- */
@@ -235,9 +268,8 @@ void replica_levels_turn(struct replica_levels *l) {
 
 void replica_levels_init(struct replica_levels *l) {
     list_init(&l->remembered);
-    exec_add_hook(l->replicas->parts.exec,
-                  &(struct exec_hook){HOOK_REPLICA_LEVELS, l, has_replicas, check_write,
-                                      .commands = command_may_write_above_base});
+    exec_add_hook(l->replicas->parts.exec, &(struct exec_hook){HOOK_REPLICA_LEVELS, l, has_replicas,
+                                                               check_write, .commands = may_need_level});
 }
 
 void replica_levels_deinit(struct replica_levels *l) {
