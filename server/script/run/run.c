@@ -677,9 +677,8 @@ void runner_destroy_vm(struct runner *r, struct vm **vm) {
 }
 
 void runner_note_load(struct runner *r, struct vm *vm) {
-    if (vm->charged >= vm->charged_tidy) return;
     struct evict_exemption garbage = {vm->garbage_bytes};
-    size_t freed = vm->charged_tidy - vm->charged;
+    size_t freed = vm->charged_tidy > vm->charged ? vm->charged_tidy - vm->charged : 0;
     vm->garbage_bytes -= freed < vm->garbage_bytes ? freed : vm->garbage_bytes;
     vm->charged_tidy = vm->charged;
     evict_exempt(r->parts.keyspace, &garbage, vm->garbage_bytes);
@@ -737,7 +736,7 @@ static bool prepare_for_rounds(const struct borrowed_keys *borrowed, const struc
            !borrowed->want_all_values(borrowed->owner);
 }
 
-/* Its queries had the wide room, because a write might have followed. If none has, nothing is lost by
+/* Its queries had the wide room, because a write might have followed. If none has, no data is lost by
  * refusing a reply that does not fit the ordinary room. */
 static void limit_query_reply(struct runner *r, struct call *call) {
     struct keyspace *ks = call->keyspace;
