@@ -26,7 +26,8 @@ enum hook_rank {
     HOOK_NOT_IN_MULTI,
     HOOK_RIGHTS,
 
-    /* Gates: what the server's state allows. They pass or refuse, and also judge the commands of scripts. */
+    /* Gates: what the server's state allows. They also judge the commands of scripts, and never hold those.
+     */
     HOOK_GATES_BEGIN,
     HOOK_MONITOR = HOOK_GATES_BEGIN,
     HOOK_CLUSTER,
@@ -96,8 +97,8 @@ struct exec_verdict {
     enum exec_action {
         EXEC_ACTION_PASS,
         EXEC_ACTION_REFUSE,
-        /* Only for holds and CLIENT PAUSE. The request comes again, and meets all hooks again, when the hook
-         * is inactive or removed, or after exec_resume_held. */
+        /* Only for holds, CLIENT PAUSE and HOOK_REPLICA_LEVELS. The request comes again, and meets all hooks
+         * again, when the hook is inactive or removed, or after exec_resume_held. */
         EXEC_ACTION_HOLD,
         EXEC_ACTION_TAKE, /* the hook has replied or blocked the session, and the handler does not run */
     } action;
