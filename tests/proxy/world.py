@@ -101,6 +101,16 @@ class Process:
     def client(self, **more):
         return redis.Redis(host=self.host, port=self.port, socket_timeout=PATIENCE_S, **more)
 
+    @contextlib.contextmanager
+    def stopped(self):
+        """The process does nothing from before the block until its end."""
+        self.process.send_signal(signal.SIGSTOP)
+        try:
+            os.waitpid(self.process.pid, os.WUNTRACED)
+            yield
+        finally:
+            self.process.send_signal(signal.SIGCONT)
+
     def said(self):
         return self.child.log()
 

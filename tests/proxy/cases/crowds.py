@@ -64,19 +64,13 @@ def replies_before_their_turn_count_as_unread(world):
     large = next("large:%d" % i for i in range(100) if world.owner(r, "large:%d" % i) is not world.owner(r, slow))
     r.set(large, "x" * 1000000)
     r.config_set("client-output-buffer-limit", "normal 20mb 0 0")
-    busy = socket.create_connection(("127.0.0.1", world.owner(r, slow).port))
     try:
-        busy.sendall(b"DEBUG SLEEP 4\r\n")
-        s = world.raw()
-        s.settimeout(3)
-        s.sendall(b"GET slow\r\n" + b"GET %s\r\n" % large.encode() * 200)
-        equal(s.recv(1), b"")  # while the first reply is not there
-        s.close()
-        busy.settimeout(PATIENCE_S)
-        equal(busy.recv(100), b"+OK\r\n")
+        with world.owner(r, slow).stopped(), world.raw() as s:
+            s.settimeout(PATIENCE_S)
+            s.sendall(b"GET slow\r\n" + b"GET %s\r\n" % large.encode() * 200)
+            equal(s.recv(1), b"")  # while the first reply is not there
     finally:
         r.config_set("client-output-buffer-limit", "normal 0 0 0")
-        busy.close()
 
 
 @test
