@@ -5,6 +5,7 @@
  *
  * A transaction is held as a whole, at its EXEC. A blocked command has no bytes left to parse again, so it
  * cannot be held. A hook with `holds_blocked` leaves it blocked instead; the others let it run. */
+#include "server/exec/hold.h"
 #include "common/base/panic.h"
 #include "common/commands/exec_conditions.h"
 #include "common/commands/keys.h"
@@ -189,6 +190,13 @@ void hold_session(struct exec *x, enum hook_rank rank, struct call *call) {
 
 bool exec_has_held(const struct exec *x, enum hook_rank rank) {
     return wait_first(&x->hooks.by_rank[rank].held);
+}
+
+bool hold_is_brief(const struct exec *x, const struct session *s) {
+    static const enum hook_rank brief[] = {HOOK_SLICED_KEYS};
+    for (size_t i = 0; s->wait && i < sizeof(brief) / sizeof(*brief); i++)
+        if (s->wait->queue == &x->hooks.by_rank[brief[i]].held) return true;
+    return false;
 }
 
 void exec_resume_held(struct session *s) {

@@ -328,7 +328,7 @@ static bool is_active(void *slices) {
     return ((const struct slices *)slices)->listens;
 }
 
-bool slices_hold_session(const struct exec *x, const struct session *s) {
+static bool slices_hold_session(const struct exec *x, const struct session *s) {
     return s->wait && s->wait->queue == &x->hooks.by_rank[HOOK_SLICED_KEYS].held;
 }
 

@@ -24,7 +24,4 @@ void slices_set_mode(struct exec *x, enum slices_mode mode);
 int64_t slices_next_due_us(const struct exec *x);
 void slices_step(struct exec *x, int64_t slice_us);
 
-/* Whether the session waits for a long command, its own or another's. Such a wait ends by itself. */
-bool slices_hold_session(const struct exec *x, const struct session *s);
-
 #endif

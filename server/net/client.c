@@ -49,7 +49,7 @@ static void on_eof(struct io_stream *stream, int error) {
         char why[320];
         const char *more = io_stream_tls_error(stream);
         snprintf(why, sizeof(why), "Reading from client: %s%s%s", strerror(error), *more ? ": " : "", more);
-        client_close_soon(c, why);
+        client_failed(c, why);
         return;
     }
     c->state |= CLIENT_EOF;
@@ -185,6 +185,15 @@ void client_close_soon(struct client *c, const char *why) {
         buf_deinit(&line);
     }
     c->session.flags |= SESSION_CLOSE_NOW;
+}
+
+void client_failed(struct client *c, const char *why) {
+    if (!(c->state & CLIENT_LOST) && !client_is_held_briefly(c)) {
+        client_close_soon(c, why);
+        return;
+    }
+    c->state |= CLIENT_LOST | CLIENT_EOF;
+    client_output_ready(c);
 }
 
 static void bury(struct client *c) {

@@ -17,7 +17,7 @@
 #include "common/metrics/rate.h"
 #include "common/net/listeners.h"
 #include "common/resp/resp_parser.h"
-#include "server/exec/slices.h"
+#include "server/exec/hold.h"
 #include "server/keyspace/background/evict.h"
 #include "server/net/net.h"
 
@@ -101,6 +101,7 @@ enum client_state {
     CLIENT_BROKEN = 1 << 5,  /* protocol error: nothing more is parsed */
     CLIENT_DELAYED = 1 << 6, /* waits on net.pushes */
     CLIENT_LEAVES = 1 << 7,  /* to its heir */
+    CLIENT_LOST = 1 << 8,    /* see client_failed */
     CLIENT_NAMED_BY_CERTIFICATE = 1 << 15, /* its certificate is yet to be looked at for a user */
     CLIENT_UNLIMITED = 1 << 16,            /* see net_session_lift_limits */
 };
@@ -238,6 +239,9 @@ struct session *client_open(struct net *net, int socket, uint64_t session_flags,
                             struct io_tls_context *tls); /* tls NULL: in clear text */
 /* At the next safe moment. `why` goes to the log (verbose), NULL: already said. */
 void client_close_soon(struct client *c, const char *why);
+/* Receiving or sending has failed. A client in a brief hold becomes CLIENT_LOST: its input still runs, as
+ * after a FIN, and its output is discarded. Any other is closed. */
+void client_failed(struct client *c, const char *why);
 /* Lets go of all clients that are to be closed. Not inside a batch. */
 void clients_bury_dying(struct net *net);
 static inline void clients_bury(struct net *net) {
@@ -252,11 +256,17 @@ static inline bool client_waits(const struct client *c) {
     return (c->session.wait && !session_is_in_progress(&c->session)) ||
            c->session.flags & (SESSION_SUBSCRIBED | SESSION_MONITOR);
 }
+/* Its request is in a brief hold, or has just been resumed. A proxy, which marks_errors identifies, closes a
+ * connection to give up its held request. */
+static inline bool client_is_held_briefly(const struct client *c) {
+    const struct session *s = &c->session;
+    return !s->marks_errors &&
+           (hold_is_brief(c->net->exec, s) || (s->flags & SESSION_HELD && list_linked(&c->input)));
+}
 /* Something that it has sent is still to be answered: requests, or a command that takes long by itself (KEYS,
- * SAVE). A proxy, which marks_errors identifies, closes a connection to give up its held request. */
+ * SAVE). */
 static inline bool client_is_served(const struct client *c) {
-    return list_linked(&c->input) || session_is_in_progress(&c->session) ||
-           (!c->session.marks_errors && slices_hold_session(c->net->exec, &c->session));
+    return list_linked(&c->input) || session_is_in_progress(&c->session) || client_is_held_briefly(c);
 }
 
 /* --- by_id.c --- */

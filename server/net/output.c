@@ -474,6 +474,18 @@ static bool send_some(struct client *c) {
     return true;
 }
 
+/* The output before `end` has been sent, or is discarded. */
+static inline void release_output(struct client *c, struct resp_chunk *end) {
+    bool was_full = c->out_bytes > NET_UNREAD_MAX;
+    release_chunks(c, c->out_first, end);
+    c->out_first = end;
+    if (c->out_first == NULL) c->out_last = NULL;
+    session_note_replies(c->net->keyspace, &c->session);
+    client_memory_changed(c);
+    c->active_ms = net_now_ms(c->net);
+    resume_input(c, was_full);
+}
+
 static void flush(struct client *c) {
     if (unlikely(c->session.flags & SESSION_CLOSE_NOW)) return;
     if (unlikely(c->state & CLIENT_EOF) && !client_is_served(c))
@@ -486,7 +498,10 @@ static void flush(struct client *c) {
     session_note_replies(c->net->keyspace, &c->session);
     client_memory_changed(c);
     if (io_stream_sending(&c->stream) || (c->session.flags & SESSION_CLOSE_NOW)) return;
-    if (c->out_first && send_some(c)) return;
+    if (unlikely(c->state & CLIENT_LOST))
+        release_output(c, c->marks ? c->marks->marks[c->marks->first].chunk : NULL);
+    else if (c->out_first && send_some(c))
+        return;
     if (unlikely(c->session.flags & SESSION_CLOSE_AFTER_REPLY) && c->out_first == NULL) {
         if (c->heir) c->state |= CLIENT_LEAVES;
         client_close_soon(c, "Client closed connection");
@@ -521,17 +536,10 @@ void client_sent(struct client *c, size_t bytes, int error) {
     if (unlikely(error)) {
         char why[128];
         snprintf(why, sizeof(why), "Error writing to client: %s", strerror(error));
-        client_close_soon(c, why);
+        client_failed(c, why);
         return;
     }
-    bool was_full = c->out_bytes > NET_UNREAD_MAX;
-    release_chunks(c, c->out_first, c->out_unsent);
-    c->out_first = c->out_unsent;
-    if (c->out_first == NULL) c->out_last = NULL;
-    session_note_replies(c->net->keyspace, &c->session);
-    client_memory_changed(c);
-    c->active_ms = net_now_ms(c->net);
-    resume_input(c, was_full);
+    release_output(c, c->out_unsent);
     if (unlikely(c->out_first || c->session.reply.first || (c->state & CLIENT_EOF) ||
                  (c->session.flags & SESSION_CLOSE_AFTER_REPLY)))
         client_output_ready(c);

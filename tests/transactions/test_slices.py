@@ -147,6 +147,27 @@ def test_writes_run_once_although_their_clients_hang_up(sandbox):
     send_held(admin, server.connect(), parse("COPY a e"))  # the server stops cleanly all the same
 
 
+@pytest.mark.parametrize("half_closes", [False, True])
+def test_held_writes_run_although_their_client_resets(sandbox, half_closes):
+    """After a FIN, only a send notices the reset."""
+    server = sandbox.server(*OPTIONS)
+    admin, client, writer = server.connect(), server.connect(), server.connect()
+    fill(admin, "set")
+    send_held(admin, client, parse("DEBUG SLICES PAUSE; SUNIONSTORE d a b"))
+    send_held(admin, writer, parse("SET x 2; SADD a new; SUNIONSTORE e a b; SUNIONSTORE f a b; INCR done; BLPOP nothing 0"), 2)
+    if half_closes:
+        writer.socket.shutdown(socket.SHUT_WR)
+        admin.run("PING")
+    writer.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+    writer.file.close()
+    writer.socket.close()
+    assert [admin.run("SCARD", "a") for _ in range(3)] == [200] * 3  # meanwhile, the server sees the reset
+    admin.run("DEBUG", "SLICES", "ALL")
+    wait_until(lambda: b"cmd=blpop" not in (listed := admin.run("CLIENT", "LIST")) and b"flags=b" not in listed and admin.run("EXISTS", "done"),
+               "the writes have run, and the client is closed")
+    assert replies(admin, parse("SCARD d; SCARD f; GET done")) == [400, 401, b"1"]
+
+
 def test_a_series_of_long_commands_does_not_starve_a_writer(sandbox):
     server = sandbox.server(*OPTIONS)
     admin, client = server.connect(), server.connect()
