@@ -193,7 +193,7 @@ bool exec_has_held(const struct exec *x, enum hook_rank rank) {
 }
 
 bool hold_is_brief(const struct exec *x, const struct session *s) {
-    static const enum hook_rank brief[] = {HOOK_SLICED_KEYS};
+    static const enum hook_rank brief[] = {HOOK_REPLICA_LEVELS, HOOK_SLICED_KEYS};
     for (size_t i = 0; s->wait && i < sizeof(brief) / sizeof(*brief); i++)
         if (s->wait->queue == &x->hooks.by_rank[brief[i]].held) return true;
     return false;

@@ -1,5 +1,6 @@
 """A primary sends its replicas nothing above their feature level."""
 import shutil
+import socket
 import time
 
 import pytest
@@ -7,6 +8,7 @@ import redis
 
 from lib.deployment import Deployment
 from lib.levels import add, is_held_down, refused, wait_until_usable
+from lib.resp import encode
 from lib.wait import wait_until
 
 
@@ -237,3 +239,16 @@ def test_a_new_primary_holds_a_write_for_an_unseen_member(sandbox):
     except redis.ResponseError as error:
         assert "has not told" in str(error)
     assert time.monotonic() - began >= 1
+
+
+def test_a_held_script_runs_although_its_client_half_closes(sandbox):
+    deployment = Deployment(sandbox, use_ctl=True, tolerant=True)
+    first, second, member = deployment.servers
+    deployment.start(replicate=False)
+    member.stop()
+    admin, client = second.connect(), second.connect()
+    first.run("FAILOVER", "TO", second.host, second.port)
+    wait_until(lambda: admin.run("ROLE")[0] == b"master", "the successor is promoted", pause_s=0)
+    client.socket.sendall(encode(("EVAL", "return 1", 0)) + encode(("EVAL", "return 2", 0)))
+    client.socket.shutdown(socket.SHUT_WR)
+    assert [client.read(), client.read()] == [1, 2]
