@@ -314,8 +314,8 @@ static void refuse_as(struct exec *x, struct call *call, const char *error, bool
     } else {
         if (s->flags & SESSION_MULTI) s->flags |= SESSION_DIRTY_EXEC;
         resp_error(call->reply, error);
-        hooks_notify(x, EXEC_REFUSED, call);
     }
+    hooks_notify(x, EXEC_REFUSED, call);
     tell_failed(call);
     exec_count_error(x, call->reply->error_code);
 }

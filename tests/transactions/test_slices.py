@@ -168,6 +168,18 @@ def test_held_writes_run_although_their_client_resets(sandbox, half_closes):
     assert replies(admin, parse("SCARD d; SCARD f; GET done")) == [400, 401, b"1"]
 
 
+def test_a_refused_exec_releases_the_writers_of_its_sources(sandbox):
+    server = sandbox.server(*OPTIONS)
+    admin, client, writer = server.connect(), server.connect(), server.connect()
+    fill(admin, "set")
+    replies(client, parse("DEBUG SLICES PAUSE; MULTI; SUNIONSTORE d a b"))
+    send_held(admin, client, parse("EXEC"))
+    send_held(admin, writer, parse("SADD a new"), 2)
+    replies(admin, parse("ACL SETUSER default -exec; DEBUG SLICES ALL"))
+    assert "EXECABORT" in str(read_or_error(client))
+    assert [admin.run("SCARD", "a") for _ in range(5)][-1] == 201  # each request takes a turn
+
+
 def test_a_series_of_long_commands_does_not_starve_a_writer(sandbox):
     server = sandbox.server(*OPTIONS)
     admin, client = server.connect(), server.connect()
