@@ -7,6 +7,7 @@
 #include "common/base/map.h"
 #include "common/metrics/histogram.h"
 #include "server/exec/exec.h"
+#include "server/exec/hold.h"
 #include "server/exec/hook_set.h"
 #include "server/exec/prefetcher.h"
 #include "server/keyspace/request/trial.h"
@@ -215,11 +216,6 @@ void yield_deliver_request(struct exec *x, const struct slice *argv, int argc);
 void exec_dispatch(struct exec *x, struct call *call);
 
 /* --- hold.c --- */
-/* Replication never waits, nor does a part of something that is running already. */
-static inline bool call_is_never_held(const struct call *call) {
-    return (call->session->flags & (SESSION_REPLICA | SESSION_PRIMARY)) ||
-           (call->flags & (CALL_IN_EXEC | CALL_REPLAYED));
-}
 /* Whether this blocked call must not be tried again now. It then is when the hold ends. */
 bool hold_skips_blocked(struct exec *x, const struct call *call);
 void hold_session(struct exec *x, enum hook_rank rank, struct call *call);

@@ -11,6 +11,7 @@
 #include "commands/command_ids.h"
 #include "common/base/mem.h"
 #include "common/io/io_stream.h"
+#include "server/exec/hold.h"
 #include "server/exec/levels.h"
 #include "server/keyspace/state/registry.h"
 #include <stdio.h>
@@ -188,9 +189,10 @@ static bool starts_script(const struct call *call) {
     return call->spec->id == CMD_EXEC && multi_runs_scripts(call->session);
 }
 
+/* Unlike a hold, a gate also meets woken commands and sessions without a connection. */
 static bool can_wait(const struct call *call) {
-    return !(call->flags & (CALL_IN_EXEC | CALL_IN_SCRIPT | CALL_AGAIN)) &&
-           !(call->session->flags & (SESSION_INTERNAL | SESSION_REPLICA | SESSION_PRIMARY));
+    return !call_is_never_held(call) && !(call->flags & CALL_AGAIN) &&
+           !(call->session->flags & SESSION_INTERNAL);
 }
 
 /* A script cannot wait halfway, so it waits before its level is known. */
