@@ -121,9 +121,8 @@ static void collect(struct vm *vm) {
     vm->bytes_tidy = vm->bytes;
 }
 
-void vm_tidy(struct vm *vm, size_t charged_before) {
+void vm_tidy(struct vm *vm) {
     size_t lasting = vm->charged_tidy - vm->garbage_bytes;
-    if (charged_before > vm->charged_tidy) lasting += charged_before - vm->charged_tidy; /* compiled code */
     if (unlikely(vm_needs_collection(vm))) {
         collect(vm);
         lasting = vm->charged - vm->spare_bytes;

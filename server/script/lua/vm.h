@@ -60,8 +60,8 @@ static inline struct vm *vm_of(lua_State *L) {
 }
 
 /* Call between scripts: frees the garbage of a large script now, instead of at the expense of later ones.
- * Updates `garbage_bytes`. `charged_before` is from the start of the script. */
-void vm_tidy(struct vm *vm, size_t charged_before);
+ * Updates `garbage_bytes`. */
+void vm_tidy(struct vm *vm);
 
 /* Memory must have doubled and grown by a megabyte, so collection costs less than the allocation did. */
 static inline bool vm_needs_collection(const struct vm *vm) {

@@ -693,13 +693,13 @@ static void forget_global(lua_State *L, const char *name) {
 }
 
 /* Garbage is about to be freed, so it is exempt from maxmemory. */
-static void tidy(struct runner *r, size_t charged_before) {
+static void tidy(struct runner *r) {
     if (unlikely(vm_needs_collection(r->vm)) && r->eval) {
         forget_global(r->vm->L, "KEYS");
         forget_global(r->vm->L, "ARGV");
     }
     struct evict_exemption garbage = {r->vm->garbage_bytes};
-    vm_tidy(r->vm, charged_before);
+    vm_tidy(r->vm);
     evict_exempt(r->parts.keyspace, &garbage, r->vm->garbage_bytes);
 }
 
@@ -801,7 +801,6 @@ void run_script(struct runner *r, struct call *call, const struct script_request
 
     lua_State *L = r->vm->L;
     r->mark = resp_mark(call->reply);
-    size_t charged_before = r->vm->charged;
     bool widened = keyspace_widen_room(call->keyspace, !r->read_only);
     lua_pushvalue(L, VM_SLOT_ON_ERROR);
     lua_pushvalue(L, VM_SLOT_RUN);
@@ -815,7 +814,7 @@ void run_script(struct runner *r, struct call *call, const struct script_request
         buf_recycle(&r->reply);
     }
     lua_settop(L, VM_SLOTS);
-    tidy(r, charged_before);
+    tidy(r);
     if (unlikely(r->has_queried) && widened && status == 0) limit_query_reply(r, call);
     if (s->key_share != KEY_SHARE_UNKNOWN) shard_rules_end(&r->rules);
     bool is_undone = owns_trial && !exec_trial_end(r->parts.exec);
