@@ -119,8 +119,22 @@ void scripts_memory(const struct scripts *s, struct scripts_memory *out) {
     };
 }
 
+static bool has_much_garbage(void *self) {
+    const struct scripts *s = self;
+    return vm_has_much_garbage(s->eval.vm) || vm_has_much_garbage(s->functions.vm);
+}
+
+static void collect_idle(void *self, struct loop *loop) {
+    struct scripts *s = self;
+    if (!has_much_garbage(s) || is_busy(s)) return;
+    runner_collect_idle(&s->runner, s->eval.vm, true);
+    runner_collect_idle(&s->runner, s->functions.vm, false);
+}
+
 const struct module scripts_module = {
     .options = scripts_register_options,
     .bind = bind_commands,
+    .needs_ticks = has_much_garbage,
+    .step[STAGE_TICK] = collect_idle,
     .stop_begins = scripts_abandon,
 };

@@ -19,6 +19,8 @@
 #define SPARE_BYTES_MAX (64 * 1024)
 #endif
 
+#define IDLE_STEP_KB 256 /* a step does the collector's work for so much allocation */
+
 static inline bool is_small(size_t size) {
     return size > 8 && size <= VM_SPARE_CLASSES * VM_SPARE_STEP;
 }
@@ -130,6 +132,20 @@ void vm_tidy(struct vm *vm) {
     if (vm->bytes < vm->bytes_tidy) vm->bytes_tidy = vm->bytes;
     vm->charged_tidy = vm->charged;
     vm->garbage_bytes = vm->charged > lasting ? vm->charged - lasting : 0;
+    vm->rest = VM_USED;
+}
+
+/* The first cycle may have marked objects that the last script has dropped since, so two are needed. */
+bool vm_collect_idle(struct vm *vm) {
+    if (vm->rest == VM_USED) {
+        vm->rest = VM_IDLE;
+        return false;
+    }
+    if (!lua_gc(vm->L, LUA_GCSTEP, IDLE_STEP_KB)) return false;
+    bool is_complete = vm->rest == VM_COLLECTED_ONCE;
+    vm->rest = VM_COLLECTED_ONCE;
+    if (is_complete) vm->bytes_tidy = vm->bytes;
+    return is_complete;
 }
 
 /* --- interrupting --- */

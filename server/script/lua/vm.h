@@ -35,6 +35,7 @@ struct vm {
     size_t charged;       /* its part of used_memory: whole size classes, with the spare blocks */
     size_t charged_tidy;  /* `charged` at the end of the last vm_tidy */
     size_t garbage_bytes; /* of `charged`: what scripts have added since the last collection by vm_tidy */
+    enum { VM_USED, VM_IDLE, VM_COLLECTED_ONCE } rest; /* how far vm_collect_idle is since the last script */
     volatile int interrupted;
     lua_Hook on_line; /* the debugger's hook, or NULL */
     /* Set by the owner. Called soon after vm_interrupt, at a point where it is safe to yield or raise an
@@ -67,6 +68,15 @@ void vm_tidy(struct vm *vm);
 static inline bool vm_needs_collection(const struct vm *vm) {
     return vm->bytes >= 2 * vm->bytes_tidy + ((size_t)1 << 20);
 }
+
+/* Only a collection tells garbage from the data that a function has kept in its library's variables. */
+static inline bool vm_has_much_garbage(const struct vm *vm) {
+    return vm && vm->garbage_bytes > (size_t)1 << 20;
+}
+
+/* Call regularly between scripts. If none has run since the last call, it collects for about a millisecond.
+ * Returns true once all that is left is known to be in use. */
+bool vm_collect_idle(struct vm *vm);
 
 /* From now on `hook` is called before each line; NULL: none. */
 void vm_watch_lines(struct vm *vm, lua_Hook hook);

@@ -703,6 +703,19 @@ static void tidy(struct runner *r) {
     evict_exempt(r->parts.keyspace, &garbage, r->vm->garbage_bytes);
 }
 
+void runner_collect_idle(struct runner *r, struct vm *vm, bool is_eval) {
+    if (!vm_has_much_garbage(vm)) return;
+    if (is_eval) {
+        forget_global(vm->L, "KEYS");
+        forget_global(vm->L, "ARGV");
+    }
+    if (vm_collect_idle(vm)) {
+        evict_exempt(r->parts.keyspace, &(struct evict_exemption){vm->garbage_bytes}, 0);
+        vm->garbage_bytes = 0;
+    }
+    runner_note_load(r, vm);
+}
+
 /* Returns why the script cannot start, or NULL. The gates have already checked a script that declares flags.
  * One that declares none may read data, so it is checked against the stale-replica gate here. */
 static const char *cannot_begin(const struct runner *r, const struct call *call,

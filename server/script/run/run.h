@@ -101,6 +101,8 @@ struct vm *runner_create_vm(struct runner *r, lua_CFunction open);
 void runner_destroy_vm(struct runner *r, struct vm **vm);
 /* Lua also collects while it loads code. What it has freed is no longer exempt from maxmemory. */
 void runner_note_load(struct runner *r, struct vm *vm);
+/* Call at each tick, unless a script has yielded. Shrinks the exemption of an idle VM, which may be NULL. */
+void runner_collect_idle(struct runner *r, struct vm *vm, bool is_eval);
 int runner_push_slots(lua_State *L);
 /* Runs SCRIPT KILL (`eval` true) or FUNCTION KILL, and replies. */
 void runner_kill(struct runner *r, struct call *call, bool eval);

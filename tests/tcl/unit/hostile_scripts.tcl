@@ -163,6 +163,26 @@ start_server {tags {scripting}} {
         assert_morethan $i 0
     } {} {torc}
 
+    test "Data that a function keeps counts towards maxmemory once scripts pause" {
+        r script flush
+        r function flush sync
+        set before [s mem_not_counted_for_evict]
+        r function load {#!lua name=keeper
+            local kept = {}
+            redis.register_function('keep', function(keys, args)
+                kept[#kept + 1] = string.rep('x', args[1]) .. #kept
+                return #kept
+            end)
+        }
+        r fcall keep 0 20000000
+        r fcall keep 0 4000000
+        wait_for_condition 300 100 {[s mem_not_counted_for_evict] - $before <= 1 << 20} else {
+            fail "The data stays exempt"
+        }
+        assert_equal 3 [r fcall keep 0 1]
+        r function flush sync
+    } {OK} {torc}
+
     test "Thousands of different scripts do not grow memory" {
         set rd [redis_deferring_client]
         foreach round {1 2} {
