@@ -220,4 +220,20 @@ start_server {overrides {appendonly yes}} {
         assert_equal {{"a":9223372036854775811,"b":1}} [r json.get d]
         assert_equal {{"a":9223372036854775811,"b":3}} [r json.get e]
     }
+
+    test "an exact increment journals its targets, or the document if that is shorter" {
+        set big 9223372036854775809
+        set pad [string repeat x 100000]
+        set odd [string map "BIG $big PAD $pad" {{"a\"\\\n\u0000":{"n":BIG},"":[0,{"n":1.5}],"c":{"n":"s"},"n":2,"pad":"PAD"}}]
+        set wide "{\"n\":$big,\"$pad\":\[[join [lrepeat 100 {{"n":1}}] ,]\]}"
+        foreach {text path bytes_max} [list $odd {$..n} 1000 $odd {$[?(@.n > 5)]["n","n"]} 1000 $wide {$..n} 110000 $big {$} 1000] {
+            r json.set d $ $text
+            set before [s aof_current_size]
+            r json.numincrby d $path 2
+            set expected [r json.get d]
+            r debug loadaof
+            assert_lessthan [expr {[s aof_current_size] - $before}] $bytes_max
+            assert_equal $expected [r json.get d]
+        }
+    } {} {torc}
 }

@@ -7,7 +7,8 @@
 #include "server/types/json/document_int.h"
 #include <math.h>
 
-#define ERR_OVERFLOW "ERR numeric overflow"
+#define ERR_OVERFLOW     "ERR numeric overflow"
+#define SET_RECORD_BYTES 48 /* of a JSON.SET in the journal, roughly, without its key, path and value */
 
 static bool fail(struct json_write *w, const char *error) {
     w->error = error;
@@ -126,15 +127,35 @@ static void reply_as_json_array(const struct json_write *w) {
     buf_deinit(&printer.text);
 }
 
-/* The journal gets the only match's new value, or else the whole document. */
-static void journal_result(struct json_write *w) {
-    bool is_single = json_target_count(w) == 1;
-    struct json_scratch scratch;
+static void journal_set(struct call *call, struct slice path, struct json_value value) {
     struct buf text = {0};
-    json_append_text(&text, is_single ? json_value_in(&w->results) : json_root(key_entry(&w->ref), &scratch));
-    struct slice path = is_single ? w->call->argv[2] : SLICE("$");
-    unit_journal(w->call, (struct slice[]){SLICE("JSON.SET"), w->call->argv[1], path, buf_slice(&text)}, 4);
+    json_append_text(&text, value);
+    unit_journal(call, (struct slice[]){SLICE("JSON.SET"), call->argv[1], path, buf_slice(&text)}, 4);
     buf_deinit(&text);
+}
+
+/* The journal gets each target's new value. Each record repeats the key and the names above its target, so
+ * the whole document is journaled if that is shorter. */
+static void journal_result(struct json_write *w) {
+    struct json_scratch scratch;
+    struct json_value root = json_root(key_entry(&w->ref), &scratch);
+    const struct json_target *targets = json_targets(w);
+    struct buf path = {0};
+    size_t bytes = 0, bytes_max = json_text_length(root.at) + SET_RECORD_BYTES + w->call->argv[1].len;
+    for (size_t i = 0; i < json_target_count(w) && bytes <= bytes_max; i++) {
+        if (!targets[i].suitable) continue;
+        buf_clear(&path);
+        json_write_locate(w, &targets[i], root, &path);
+        bytes += SET_RECORD_BYTES + w->call->argv[1].len + path.len;
+    }
+    if (bytes > bytes_max) journal_set(w->call, SLICE("$"), root);
+    for (size_t i = 0; i < json_target_count(w) && bytes <= bytes_max; i++) {
+        if (!targets[i].suitable) continue;
+        buf_clear(&path);
+        struct json_value value = json_write_locate(w, &targets[i], root, &path);
+        journal_set(w->call, buf_slice(&path), value);
+    }
+    buf_deinit(&path);
 }
 
 /* In RESP3, a legacy path is answered like any other. */

@@ -250,3 +250,30 @@ bool json_write_apply(struct json_write *w, const struct json_operation *op) {
     if (sorted != &only) mem_free(sorted);
     return w->error == NULL || call_fail(w->call, w->error);
 }
+
+/* --- the path of one target --- */
+
+static void append_name(struct buf *path, struct slice name) {
+    buf_append_str(path, "[\"");
+    for (size_t i = 0; i < name.len; i++) {
+        if (name.ptr[i] == '"' || name.ptr[i] == '\\') buf_append_str(path, "\\");
+        buf_append(path, name.ptr + i, 1);
+    }
+    buf_append_str(path, "\"]");
+}
+
+struct json_value json_write_locate(const struct json_write *w, const struct json_target *t,
+                                    struct json_value root, struct buf *path) {
+    struct json_value value = root;
+    buf_append_str(path, "$");
+    for (size_t i = 0; i < t->depth; i++) {
+        struct json_iterator it = json_iterate_from(value, indexes_of(w, t)[i]);
+        json_next(&it);
+        if (json_kind_of(value) == JSON_OBJECT)
+            append_name(path, it.name);
+        else
+            buf_printf(path, "[%zu]", it.index);
+        value = it.value;
+    }
+    return value;
+}

@@ -76,6 +76,9 @@ void json_write_note_splice(struct json_write *w, struct json_value array, size_
                             size_t added);
 /* The caller then calls key_changed, if there were changes. */
 bool json_write_apply(struct json_write *w, const struct json_operation *op);
+/* Appends the path that matches only this suitable target, and returns its value below `root`. */
+struct json_value json_write_locate(const struct json_write *w, const struct json_target *t,
+                                    struct json_value root, struct buf *path);
 void json_write_deinit(struct json_write *w);
 
 #endif
