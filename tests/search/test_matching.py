@@ -147,6 +147,16 @@ def test_copied_text_finds_its_document_and_a_tag_only_itself(sandbox, dialect):
     assert found("@g:{'Go' | node  js | .ne*}") == {"Go", "node js", ".net"}
 
 
+@pytest.mark.parametrize("dialect", [1, 2])
+def test_the_minimum_prefix_counts_emoji_and_digits_before_a_comma(sandbox, dialect):
+    run = sandbox.server("--save", "").connect().run
+    run(*"FT.CREATE i SCHEMA t TEXT".split())
+    run("HSET", "k", "t", "🔥hot I❤️NY done✅ok 1,000 3,5mm")
+    for queries, count in ("🔥h* I❤️N* done✅o* *e✅ok 1,0* 3,5* 1,000 3,5mm", 1), ("h* …h* 🔥x* 1,5* done,o*", 0):
+        for query in queries.split():
+            assert run("FT.SEARCH", "i", query, "DIALECT", dialect)[0] == count, query
+
+
 def test_all_matches_of_a_path_are_highlighted(sandbox):
     run = sandbox.server("--save", "").connect().run
     run(*"FT.CREATE i ON JSON SCHEMA $.t[*] AS t TEXT $.t AS u TEXT".split())

@@ -143,13 +143,18 @@ static bool ends_with_break(struct slice text) {
     return !piece.len;
 }
 
+/* As in 1,000. Any other comma separates two texts. It stands between two tokens, so it has neighbours. */
+static bool is_within_number(const char *comma) {
+    return isdigit((uint8_t)comma[-1]) && isdigit((uint8_t)comma[1]);
+}
+
 bool search_lexer_continue_text(struct search_lexer *lexer, const struct search_token *before) {
     if (!is_bare(lexer, before, SEARCH_PATTERN_SUFFIX)) return false;
     struct search_lexer ahead = *lexer;
     if (ahead.token.kind == '-') search_lexer_next(&ahead);
     if (!is_bare(lexer, &ahead.token, SEARCH_PATTERN_PREFIX)) return false;
     for (const char *c = before->text.ptr + before->text.len; c < ahead.token.text.ptr; c++)
-        if (!ispunct((uint8_t)*c) || *c == ',') return false;
+        if (!ispunct((uint8_t)*c) || (*c == ',' && !is_within_number(c))) return false;
     if (ends_with_break(before->text)) return false;
     *lexer = ahead;
     return true;

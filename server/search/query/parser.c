@@ -207,6 +207,8 @@ static struct search_node *pattern_node(struct search_parser *p, enum search_pat
                                         struct slice text) {
     struct search_node *pieces = NULL;
     bool is_affix = kind != SEARCH_PATTERN_WILDCARD && kind != SEARCH_PATTERN_FUZZY;
+    bool is_long_enough =
+        (int64_t)text.len >= p->query->options->prefix_length_min && has_several_words(p, text);
     for (bool is_first = true, is_last = false; !is_last && !search_query_has_failed(p->query);
          is_first = false) {
         struct slice piece;
@@ -221,6 +223,7 @@ static struct search_node *pattern_node(struct search_parser *p, enum search_pat
         } else {
             node = syntax_pattern(p, NULL, is_affix ? affix : kind, piece);
             node->group.distance = distance;
+            node->may_be_short = is_long_enough && node->text.len;
             if (search_is_compound(piece)) node->dictionary = SEARCH_COMPOUNDS;
             node = simplified(p, node);
             if (is_affix && is_chinese(p))
