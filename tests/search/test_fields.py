@@ -2,6 +2,7 @@
 import math
 import pathlib
 import random
+import struct
 
 import pytest
 import redis
@@ -91,6 +92,16 @@ def test_large_polygons_are_compared_alike_with_and_without_a_helper(sandbox):
         words = "FT.SEARCH", "i", query, *"NOCONTENT TIMEOUT 0 DIALECT 2 PARAMS 2 s".split(), shapes[shape]
         plain, *_, (atomic,) = replies(server.connect(), [words, ("MULTI",), words, ("EXEC",)])
         assert plain == atomic and sorted(plain[1:]) == expected.encode().split()
+
+
+def test_a_knn_filter_with_a_shape_is_not_tested_in_the_graph(sandbox):
+    """There it could not wait for the helper thread. This graph is so poor that only a scan gives exact results."""
+    server, rng = sandbox.server(), random.Random(1)
+    run(server, "FT.CREATE i SCHEMA g GEOSHAPE FLAT v VECTOR HNSW 12 TYPE FLOAT32 DIM 32 DISTANCE_METRIC L2 M 2 EF_CONSTRUCTION 2 EF_RUNTIME 1")
+    vectors = [struct.pack("32f", *(rng.random() for _ in range(32))) for _ in range(3000)]
+    replies(server.connect(), [("HSET", n, "g", "POINT(1 1)", "v", vector) for n, vector in enumerate(vectors)])
+    for n in range(0, 3000, 300):
+        assert find(server, "@g:[WITHIN $s]=>[KNN 1 @v $v]", "PARAMS", 4, "s", box(0, 0, 9, 9), "v", vectors[n]) == str(n)
 
 
 def test_a_bad_shape_is_explained(sandbox):

@@ -144,10 +144,12 @@ static void open_vector_search(struct search_scan *scan, struct search_vector_cl
     clause->matched = SEARCH_NO_DOCUMENT;
 }
 
-/* Up to so many matches of the filter are measured one by one. */
+/* Up to so many matches of the filter are measured one by one. A search of the graph could not wait for the
+ * helper thread that compares shapes. */
 static size_t candidates_max(const struct search_query *query) {
     const struct search_vector_clause *knn = query->knn;
-    if (knn->policy == SEARCH_POLICY_SCAN || query->node_count > PROBED_NODES_MAX) return SIZE_MAX;
+    if (knn->policy == SEARCH_POLICY_SCAN || query->node_count > PROBED_NODES_MAX || query->shapes.count)
+        return SIZE_MAX;
     if (knn->policy == SEARCH_POLICY_GRAPH || query->root->kind == SEARCH_NODE_ALL) return 0;
     uint32_t count = query->index->documents->count;
     if (!knn->field->is_hnsw) return count / 2;
