@@ -235,9 +235,17 @@ void worker_deinit(struct worker *w) {
     thread_deinit(t);
 }
 
+/* Elements that were popped for clients that have left exist only here. They get request-timeout in all. */
+static bool awaits_requeues(struct worker *w) {
+    if (!requeue_is_pending(&w->clients)) return false;
+    if (w->requeues_awaited_us == 0) w->requeues_awaited_us = io_now_us(w->thread.io);
+    return !retry_is_over(&w->thread, w->requeues_awaited_us);
+}
+
 void worker_close(struct worker *w) {
     struct thread *t = &w->thread;
     w->settling = !regional_may_close(&w->clients);
+    w->settling |= awaits_requeues(w);
     if (w->settling) return;
     t->closing = true;
     io_timer_cancel(t->io, &w->cron);
@@ -264,7 +272,7 @@ void worker_retire(struct worker *w) {
 static bool is_deserted(struct worker *w) {
     const struct crew *crew = w->thread.crew;
     unsigned *occupied = &w->thread.crew->occupied;
-    if (!listeners_drained(&w->listeners) || !list_empty(&w->clients.all)) return false;
+    if (!listeners_drained(&w->listeners) || !list_empty(&w->clients.all) || awaits_requeues(w)) return false;
     if (w->vacated) return __atomic_load_n(occupied, __ATOMIC_SEQ_CST) == 0;
     w->vacated = true;
     if (__atomic_sub_fetch(occupied, 1, __ATOMIC_SEQ_CST)) return false;

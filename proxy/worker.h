@@ -25,8 +25,9 @@ struct worker {
     struct repair *repair;               /* first thread of a pool only */
     struct io_timer cron;
     int64_t ticked_us;
+    int64_t requeues_awaited_us;      /* since when popped elements keep it from closing; 0: not yet */
     bool retiring, vacated, complete; /* complete: worker_init got to its end */
-    bool settling;                    /* it closes once the regional keys are settled */
+    bool settling;                    /* it closes once regional keys and popped elements are settled */
 };
 
 /* By the thread that will run it. crew, log and config_ctx are borrowed, settings are held. `world`: of a

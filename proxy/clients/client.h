@@ -131,6 +131,7 @@ struct clients {
     int64_t paused_until_us; /* end of CLIENT PAUSE; 0: not paused */
     bool pauses_all;         /* the pause covers all commands, not only writes */
     struct link orphans;     /* requeue.c: blocked connections whose clients have left */
+    size_t requeue_count;    /* requeue.c: its pushes, and waiters whose clients left during a try */
     struct map *probes;      /* probe.c: slots whose owner is being looked for */
     struct subscriptions *subscriptions;
     struct subscriber_counts *subscriber_counts;

@@ -1,5 +1,7 @@
 """What applications do with keys of several shards, through the proxy of a deployment."""
 import itertools
+import os
+import signal
 import socket
 import urllib.request
 
@@ -207,6 +209,31 @@ def test_no_job_is_lost_when_a_worker_leaves(deployment):
         deployment.primary("shard2").resume()
         wait_until(lambda n=n: proxy.info("stats")["proxy_given_back"] == n, "the job is put back")
         assert c.run("LRANGE", URGENT, 0, -1) == [b"1", b"2"]
+
+
+@pytest.mark.parametrize("recovers", [True, False])
+def test_a_stopping_proxy_waits_to_put_a_job_back(sandbox, recovers):
+    """It waits no longer than request-timeout."""
+    server = sandbox.server()
+    proxy = sandbox.proxy("--shard", "one", server.address, "0-16383", "--request-timeout", 60000 if recovers else 1000)
+    worker = proxy.connect()
+    worker.send("BLPOP", "jobs", 0)
+    wait_until(lambda: server.info("clients")["blocked_clients"] == 1, "the worker waits")
+    with proxy.paused():  # it learns of the disconnect and of the job at once
+        os.waitpid(proxy.popen.pid, os.WUNTRACED)
+        worker.close()
+        replies(server.connect(), [("RPUSH", "jobs", "job"), ("CONFIG", "SET", "min-replicas-to-write", 1)])
+
+    def refusals():
+        return server.info("commandstats").get("cmdstat_lpush", {}).get("rejected_calls", 0)
+
+    wait_until(refusals, "the push is refused")
+    proxy.signal(signal.SIGTERM)
+    if recovers:
+        before = refusals()
+        wait_until(lambda: refusals() > before + 8 or not proxy.is_running(), "the proxy keeps trying")
+        server.run("CONFIG", "SET", "min-replicas-to-write", 0)
+    assert proxy.wait() == 0 and server.run("LLEN", "jobs") == recovers
 
 
 def test_client_unblock(deployment):

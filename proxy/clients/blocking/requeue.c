@@ -102,6 +102,14 @@ struct push {
     unsigned tries;
 };
 
+static struct clients *clients_of(const struct thread *t) {
+    return t->members[CREW_CLIENTS];
+}
+
+bool requeue_is_pending(const struct clients *c) {
+    return c->requeue_count || !list_empty(&c->orphans);
+}
+
 /* Returns NULL if nothing was popped. */
 static struct push *push_new(struct thread *t, int db, uint16_t command, bool from_left, struct slice reply) {
     int capacity = (int)(reply.len / 4) + 8, count = 0; /* each word takes at least 4 reply bytes */
@@ -110,6 +118,7 @@ static struct push *push_new(struct thread *t, int db, uint16_t command, bool fr
     if (build_requeue(command, from_left, reply.ptr, reply.ptr + reply.len, words, capacity, &count)) {
         p = mem_alloc(sizeof(*p));
         *p = (struct push){.thread = t, .words = slices_copy(words, count), .count = count, .db = db};
+        clients_of(t)->requeue_count++;
     }
     mem_free(words);
     return p;
@@ -121,6 +130,7 @@ static void push_end(struct push *p, struct slice reply) {
         log_warning(p->thread->log, "Failed to requeue elements popped for a disconnected client: %.*s",
                     (int)(reply.len < 200 ? reply.len : 200), reply.ptr ? reply.ptr : "");
     p->thread->stats.given_back += !failed;
+    clients_of(p->thread)->requeue_count--;
     mem_free(p->words);
     mem_free_sized(p, sizeof(*p));
 }
@@ -142,8 +152,7 @@ static void push_to_owner(struct thread *t, struct retry *retry) {
     if (t->closing)
         push_end(p, SLICE("-ERR the proxy is stopping"));
     else
-        redirect_send(t->members[CREW_CLIENTS], request_new(t, NULL, on_pushed, p), p->db, 0, p->words,
-                      p->count);
+        redirect_send(clients_of(t), request_new(t, NULL, on_pushed, p), p->db, 0, p->words, p->count);
 }
 
 static void on_pushed(struct request *r) {

@@ -20,5 +20,7 @@ bool requeue_take_over(struct client *c);
 /* Puts back what `reply` has popped, if anything. `text` is the command. */
 void requeue_reply(struct clients *c, int db, const struct command_spec *spec, struct slice text,
                    struct slice reply);
+/* Whether elements wait to be put back, or a pop of a client that has left is still unanswered. */
+bool requeue_is_pending(const struct clients *c);
 
 #endif

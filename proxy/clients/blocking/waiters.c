@@ -26,6 +26,7 @@ struct waiter {
     unsigned lookups; /* unanswered requests for the meaning of `$` */
     bool is_busy;     /* a try, a pause before one, or the lookups are in progress */
     bool has_tried;
+    bool is_orphan;   /* its client has left while it was busy */
     bool has_blocked; /* its keys were found empty */
     bool is_over;     /* it has timed out or was unblocked */
     bool with_error;  /* by CLIENT UNBLOCK … ERROR */
@@ -36,6 +37,7 @@ static void start_try(struct waiter *w);
 /* --- ending --- */
 
 static void destroy(struct waiter *w) {
+    w->clients->requeue_count -= w->is_orphan;
     io_timer_cancel(w->clients->thread->io, &w->timeout);
     if (w->ticket) wait_queues_leave(&w->ticket, false);
     for (int i = 0; w->last_ids && i < w->command.key_count; i++)
@@ -97,7 +99,9 @@ void waiters_leave(struct client *c) {
     struct waiter *w = c->waiter;
     if (w == NULL) return;
     release_client(c);
-    if (w->is_busy) return;
+    w->is_orphan = w->is_busy;
+    w->clients->requeue_count += w->is_orphan;
+    if (w->is_orphan) return;
     w->whole->flags &= (uint16_t)~REQUEST_PARTS; /* the client's queue frees it */
     destroy(w);
 }
