@@ -68,6 +68,7 @@ static ssize_t real_read(struct io *io, int fd, void *out, size_t len, int64_t o
         ssize_t n = pread(fd, (char *)out + done, len - done, offset + (int64_t)done);
         if (n == 0) break;
         if (n < 0 && errno == EINTR) continue;
+        if (n < 0 && errno == EINVAL && buffer(io, fd)) continue;
         if (n < 0) return -errno;
         done += (size_t)n;
     }
@@ -118,6 +119,10 @@ static int real_sync(struct io *io, int fd, bool data_only) {
 }
 static int real_truncate(struct io *io, int fd, int64_t size) {
     return result(ftruncate(fd, size));
+}
+
+static int real_punch(struct io *io, int fd, int64_t offset, size_t len) {
+    return result(fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, offset, (off_t)len));
 }
 
 static int64_t real_size(struct io *io, int fd) {
@@ -238,6 +243,7 @@ const struct io_disk_ops io_disk_real = {.open = real_open,
                                          .write_durable = real_write_durable,
                                          .sync = real_sync,
                                          .truncate = real_truncate,
+                                         .punch = real_punch,
                                          .size = real_size,
                                          .free_bytes = real_free_bytes,
                                          .rename = real_rename,
@@ -271,6 +277,9 @@ int io_disk_sync(struct io *io, int fd, bool data_only) {
 }
 int io_disk_truncate(struct io *io, int fd, int64_t size) {
     return io->ops->disk->truncate(io, fd, size);
+}
+int io_disk_punch(struct io *io, int fd, int64_t offset, size_t len) {
+    return io->ops->disk->punch(io, fd, offset, len);
 }
 int64_t io_disk_size(struct io *io, int fd) {
     return io->ops->disk->size(io, fd);
@@ -401,10 +410,19 @@ static void over(struct io_file_op *op) {
 
 /* --- by a helper --- */
 
+static ssize_t read_part(struct io *io, int fd, const struct iovec *parts, unsigned count, int64_t offset) {
+    return io_disk_read(io, fd, parts->iov_base, parts->iov_len, offset);
+}
+
+static enum io_lane lane_of(const struct io_file_op *op) {
+    return op->kind == IO_FILE_READ ? IO_LANE_VALUES : IO_LANE_DISK;
+}
+
 static void work(struct io_job *job) {
     struct io_file_op *op = LIST_OWNER(job, struct io_file_op, job);
     const struct io_disk_ops *disk = job->io->ops->disk;
     __auto_type write = op->kind == IO_FILE_WRITE_DURABLE ? disk->write_durable : disk->write_parts;
+    if (op->kind == IO_FILE_READ) write = read_part;
     for (enum step step; (step = step_of(op)) != STEP_NONE;)
         stepped(op, step,
                 step == STEP_SYNC ? disk->sync(job->io, op->fd, true)
@@ -443,7 +461,7 @@ void io_file_stepped(struct io_file_op *op, int res) {
     if (unlikely(res < 0) && io_is_refusal(-res)) { /* a helper's system calls may do better */
         op->helped = true;
         io->jobs_pending--;
-        io_job_submit(io, &op->job, IO_LANE_DISK, work, done);
+        io_job_submit(io, &op->job, lane_of(op), work, done);
         return;
     }
     stepped(op, step_of(op), res);
@@ -462,7 +480,7 @@ static void start(struct io *io, struct io_file_op *op, enum io_file_kind kind, 
     io_file_wrote(op, 0); /* passes over parts without bytes */
     if (io->ops->file_write == NULL || kind == IO_FILE_WRITE_SYNC || step_of(op) == STEP_NONE ||
         io->kinds_refused & 1u << kind) {
-        io_job_submit(io, &op->job, IO_LANE_DISK, work, done);
+        io_job_submit(io, &op->job, lane_of(op), work, done);
         return;
     }
     op->job.io = io;
@@ -488,4 +506,9 @@ void io_file_write_sync(struct io *io, struct io_file_op *op, int fd, struct iov
 void io_file_write_durable(struct io *io, struct io_file_op *op, int fd, struct iovec *parts,
                            unsigned part_count, int64_t offset, void (*on_done)(struct io_file_op *op)) {
     start(io, op, IO_FILE_WRITE_DURABLE, fd, parts, part_count, offset, on_done);
+}
+
+void io_file_read(struct io *io, struct io_file_op *op, int fd, struct iovec *part, int64_t offset,
+                  void (*on_done)(struct io_file_op *op)) {
+    start(io, op, IO_FILE_READ, fd, part, 1, offset, on_done);
 }

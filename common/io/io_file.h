@@ -2,12 +2,12 @@
  *
  * The blocking half (io_disk_) goes to the kernel or, under the sim engine, to the world's disk in memory,
  * which knows what is written and what is synced. Every error is a negative errno. The completing half
- * (io_file_) is for the append-only file: writes at explicit offsets and syncs, on the ring or through a
- * helper thread. */
+ * (io_file_) has reads, writes and syncs at explicit offsets, on the ring or through a helper thread. */
 #ifndef TORC_IO_FILE_H
 #define TORC_IO_FILE_H
 
 #include "common/base/buf.h"
+#include "common/base/list.h"
 #include "common/io/io.h"
 #include "common/io/io_job.h"
 #include <sys/types.h>
@@ -23,6 +23,8 @@ ssize_t io_disk_read(struct io *io, int fd, void *out, size_t len, int64_t offse
 ssize_t io_disk_write(struct io *io, int fd, const void *bytes, size_t len, int64_t offset);
 int io_disk_sync(struct io *io, int fd, bool data_only);
 int io_disk_truncate(struct io *io, int fd, int64_t size);
+/* Gives these blocks back to the file system. The file keeps its size. */
+int io_disk_punch(struct io *io, int fd, int64_t offset, size_t len);
 int64_t io_disk_size(struct io *io, int fd);
 int64_t io_disk_free_bytes(struct io *io, int fd); /* of the file system that holds the file */
 int io_disk_rename(struct io *io, const char *from, const char *to);
@@ -60,13 +62,20 @@ const char *io_disk_refusal(struct io *io);
 
 /* --- completing, on the loop --- */
 
-enum io_file_kind { IO_FILE_WRITE = 1, IO_FILE_SYNC, IO_FILE_WRITE_SYNC, IO_FILE_WRITE_DURABLE };
+enum io_file_kind {
+    IO_FILE_WRITE = 1,
+    IO_FILE_SYNC,
+    IO_FILE_WRITE_SYNC,
+    IO_FILE_WRITE_DURABLE,
+    IO_FILE_READ
+};
 
 /* Of a file that is opened with O_DIRECT: what memory, offsets and lengths are multiples of. */
 #define IO_DIRECT_BLOCK 4096
 
 struct io_file_op {
     struct io_job job; /* first: the helper-thread way uses it */
+    struct link link;  /* the engine's */
     uint32_t magic;
     int fd;
     uint8_t kind;        /* enum io_file_kind */
@@ -94,5 +103,8 @@ void io_file_write_sync(struct io *io, struct io_file_op *op, int fd, struct iov
  * engine needs a thread for it. */
 void io_file_write_durable(struct io *io, struct io_file_op *op, int fd, struct iovec *parts,
                            unsigned part_count, int64_t offset, void (*on_done)(struct io_file_op *op));
+/* Fills `part` from `offset`. The end of the file is the error EIO. */
+void io_file_read(struct io *io, struct io_file_op *op, int fd, struct iovec *part, int64_t offset,
+                  void (*on_done)(struct io_file_op *op));
 
 #endif

@@ -103,7 +103,7 @@ struct io_engine_ops {
     void (*source_start)(struct io *io, struct io_source *source);
     void (*job_submit)(struct io *io, struct io_job *job);
     /* One step of a file operation, which ends in io_file_stepped; both NULL: helpers do them. */
-    void (*file_write)(struct io *io, struct io_file_op *op); /* io_file_parts_now of its parts */
+    void (*file_write)(struct io *io, struct io_file_op *op); /* or reads, io_file_parts_now parts */
     void (*file_sync)(struct io *io, struct io_file_op *op);
     /* Waits for the last of them, which io_destroy may not leave behind. */
     void (*file_drain)(struct io *io);
@@ -123,6 +123,7 @@ struct io_disk_ops {
                              int64_t offset);
     int (*sync)(struct io *io, int fd, bool data_only);
     int (*truncate)(struct io *io, int fd, int64_t size);
+    int (*punch)(struct io *io, int fd, int64_t offset, size_t len);
     int64_t (*size)(struct io *io, int fd);
     int (*rename)(struct io *io, const char *from, const char *to);
     int (*unlink)(struct io *io, const char *path);

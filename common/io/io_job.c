@@ -140,7 +140,8 @@ static void start_helper(struct io_lane_state *lane, enum io_lane id) {
     static const char *const names[] = {[IO_LANE_DISK] = "io-disk",
                                         [IO_LANE_CPU] = "io-cpu",
                                         [IO_LANE_KEYS] = "io-keys",
-                                        [IO_LANE_NAMES] = "io-names"};
+                                        [IO_LANE_NAMES] = "io-names",
+                                        [IO_LANE_VALUES] = "io-values"};
     struct helper *h = &lane->helpers[lane->helper_count];
     sigset_t all, before;
     h->lane = lane;
@@ -171,6 +172,7 @@ void io_threads_submit(struct io *io, struct io_job *job) {
     struct io_lane_state *lane = &io->lanes[job->lane];
     unsigned max =
         io->config.job_threads_max < THREADS_PER_LANE_MAX ? io->config.job_threads_max : THREADS_PER_LANE_MAX;
+    if (job->lane == IO_LANE_VALUES) max = THREADS_PER_LANE_MAX;
     pthread_mutex_lock(&lane->lock);
     struct helper *h = lane->idle;
     if (h) {

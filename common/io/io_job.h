@@ -17,8 +17,9 @@
 enum io_lane {
     IO_LANE_DISK,
     IO_LANE_CPU,
-    IO_LANE_KEYS,  /* handshakes of TLS */
-    IO_LANE_NAMES, /* lookups, which take seconds where the DNS is dead */
+    IO_LANE_KEYS,   /* handshakes of TLS */
+    IO_LANE_NAMES,  /* lookups, which take seconds where the DNS is dead */
+    IO_LANE_VALUES, /* values on disk: many reads at once, and perhaps another device than the data files' */
     IO_LANE_COUNT
 };
 

@@ -67,8 +67,8 @@ struct uring {
     bool probe_seen;
     struct io_stream **streams; /* by descriptor, owned; for give_up */
     int stream_cap;
-    struct io_job *files; /* of file operations whose step is under way: a chain */
-    bool refused;         /* by the system, which took it before */
+    struct link files; /* file operations whose step is under way */
+    bool refused;      /* by the system, which took it before */
 };
 
 static struct uring *uring_of(struct io *io) {
@@ -329,15 +329,15 @@ static void source_start(struct io *io, struct io_source *source) {
 /* --- files --- */
 
 static void note_file(struct io *io, struct io_file_op *op) {
-    op->job.next = uring_of(io)->files;
-    uring_of(io)->files = &op->job;
+    list_append(&uring_of(io)->files, &op->link);
 }
 
 /* Some file systems (XFS, btrfs) take small writes within the submitting call and without waiting; ext4 and
  * all syncs go to the kernel's own threads. A big write goes there at once: copying it would be a long turn.
  */
 static void file_write(struct io *io, struct io_file_op *op) {
-    struct io_uring_sqe *sqe = sqe_take(io, IORING_OP_WRITEV, op->fd, op, KIND_FILE);
+    struct io_uring_sqe *sqe =
+        sqe_take(io, op->kind == IO_FILE_READ ? IORING_OP_READV : IORING_OP_WRITEV, op->fd, op, KIND_FILE);
     size_t len = 0;
     unsigned count = io_file_parts_now(op);
     for (unsigned i = 0; i < count && len <= INLINE_WRITE_BYTES; i++)
@@ -361,10 +361,7 @@ static void file_sync(struct io *io, struct io_file_op *op) {
 }
 
 static void on_file(struct io *io, struct io_file_op *op, int res) {
-    struct io_job **at = &uring_of(io)->files; /* there are one or two */
-    while (*at != &op->job)
-        at = &(*at)->next;
-    *at = op->job.next;
+    list_remove(&op->link);
     io_file_stepped(op, res);
 }
 
@@ -511,11 +508,13 @@ static void give_back(struct uring *u) {
 static void give_up(struct io *io, int error) {
     struct uring *u = uring_of(io);
     struct link *const sends[] = {&u->submitted, &io->sends};
-    struct io_job *files = u->files;
+    struct link files;
     struct io_stream **streams = u->streams;
     int stream_cap = u->stream_cap;
     char why[160];
     snprintf(why, sizeof why, "io_uring is refused since it ran: %s", strerror(error));
+    list_insert_after(&u->files, &files);
+    list_remove(&u->files);
     drop_queued(u);
     for (unsigned i = 0; i < 2; i++)
         while (!list_empty(sends[i]))
@@ -528,11 +527,7 @@ static void give_up(struct io *io, int error) {
         if (streams[fd]) io_stream_cut_off(streams[fd]);
     mem_free(streams);
     io_file_refused(io, IO_REFUSED_LOOP);
-    while (files) {
-        struct io_file_op *op = LIST_OWNER(files, struct io_file_op, job);
-        files = files->next;
-        io_file_stepped(op, -EPERM);
-    }
+    LIST_EACH(struct io_file_op, op, &files, link) on_file(io, op, -EPERM);
 }
 
 static void submit_and_wait(struct io *io, int64_t timeout_us) {
@@ -559,7 +554,7 @@ static void submit_and_wait(struct io *io, int64_t timeout_us) {
 
 static void file_drain(struct io *io) {
     struct uring *u = uring_of(io);
-    while (io->ops == &io_uring_engine && u->files) {
+    while (io->ops == &io_uring_engine && !list_empty(&u->files)) {
         submit_and_wait(io, -1);
         io->ops->deliver(io);
     }
@@ -719,6 +714,7 @@ static bool init_with(struct io *io, bool incremental, char *error) {
     io->engine = u;
     u->ring.ring_fd = -1;
     list_init(&u->submitted);
+    list_init(&u->files);
     if (!setup_ring(u, io->config.old_kernel, error)) {
         u->ring.ring_fd = -1;
         goto fail;

@@ -16,6 +16,7 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 struct disk_change {
     int64_t offset; /* of a write; the new size of a cut */
@@ -341,6 +342,14 @@ static int sim_truncate(struct io *io, int fd, int64_t size) {
     return error;
 }
 
+static int sim_punch(struct io *io, int fd, int64_t offset, size_t len) {
+    struct handle *h = handle_at(io, fd);
+    if (!h) return -EBADF;
+    struct buf *data = &h->file->data;
+    if ((size_t)offset < data->len) memset(data->ptr + offset, 0, MIN(len, data->len - (size_t)offset));
+    return 0;
+}
+
 static int64_t sim_size(struct io *io, int fd) {
     struct handle *h = handle_at(io, fd);
     return h ? (int64_t)h->file->data.len : -EBADF;
@@ -480,6 +489,7 @@ const struct io_disk_ops io_disk_sim = {.open = sim_open,
                                         .write_durable = sim_write_durable,
                                         .sync = sim_sync,
                                         .truncate = sim_truncate,
+                                        .punch = sim_punch,
                                         .size = sim_size,
                                         .free_bytes = sim_free_bytes,
                                         .rename = sim_rename,
