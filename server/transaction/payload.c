@@ -11,11 +11,6 @@
 
 /* --- writing --- */
 
-enum value_form payload_form_of(const struct entry *e) {
-    if (type_of(e)->form) return type_of(e)->form(e);
-    return entry_encoding(e) == ENC_TREE ? FORM_GROWN : FORM_USUAL;
-}
-
 bool payload_is_small(const struct entry *e) {
     return type_of(e)->byte_length ? type_of(e)->byte_length(e) <= STEP_BYTES
                                    : value_effort(e) <= SMALL_EFFORT;

@@ -6,8 +6,6 @@
 #include "server/value/rdb_read.h"
 #include "server/value/rdb_write.h"
 
-enum value_form payload_form_of(const struct entry *e);
-
 /* A borrowed key's blessing travels above the 24 bits of its entry_access. */
 #define PAYLOAD_BLESSED (UINT32_C(1) << 24)
 

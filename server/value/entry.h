@@ -25,6 +25,7 @@ enum value_encoding {
     ENC_INTSET,   /* set: an intset inline */
     ENC_TREE,     /* pointer to the large form of the type: hash table, deque of listpacks, B+ tree, stream */
     ENC_COMPRESSED, /* `size` inline bytes that hold a dictionary (compressed.h) or a hash template */
+    ENC_COLD,       /* any type: the place of the value on disk (cold.h) */
 };
 
 enum entry_flags {
@@ -41,7 +42,7 @@ enum entry_flags {
 #define ENTRY_TYPE_FLAG(n) (16 << (n))
 
 #define ENTRY_TYPE_BITS 5
-_Static_assert(VALUE_TYPES <= 1 << ENTRY_TYPE_BITS && ENC_COMPRESSED < 256 >> ENTRY_TYPE_BITS,
+_Static_assert(VALUE_TYPES <= 1 << ENTRY_TYPE_BITS && ENC_COLD < 256 >> ENTRY_TYPE_BITS,
                "type and encoding share a byte");
 
 struct entry {
@@ -57,12 +58,16 @@ _Static_assert(sizeof(struct entry) == 8, "the header is paid for by every key")
 #define ENTRY_NO_DEADLINE   INT64_MIN
 #define ENTRY_BYTES_MAX     4096 /* longer strings are on the heap */
 #define ENTRY_SHORT_KEY_MAX 255
+#define ENTRY_COLD_BYTES    16 /* of the payload */
 
 static inline enum value_type entry_type(const struct entry *e) {
     return e->kind & ((1 << ENTRY_TYPE_BITS) - 1);
 }
 static inline enum value_encoding entry_encoding(const struct entry *e) {
     return e->kind >> ENTRY_TYPE_BITS;
+}
+static inline bool entry_is_cold(const struct entry *e) {
+    return __builtin_expect(e->kind >= ENC_COLD << ENTRY_TYPE_BITS, 0);
 }
 /* Whether the payload points to memory that belongs to this value alone. */
 static inline bool entry_has_pointer(const struct entry *e) {

@@ -296,13 +296,24 @@ struct type_table {
     void (*register_options)(void *values, struct conf *conf);
 
     bool serves_blocked_clients; /* a blocking command can wait for such a value */
+    bool stays_in_memory;        /* its values never go to disk, because queries or other keys lead to them */
     bool redis_refuses_copy;     /* so a Redis replica cannot apply its COPY */
 };
 
-extern const struct type_table *const type_tables[VALUE_TYPES];
+/* By an entry's `kind`, and so also by a type alone. All cold entries have the table of cold.h. */
+extern const struct type_table *const type_tables[256];
 
 static inline const struct type_table *type_of(const struct entry *e) {
-    return type_tables[entry_type(e)];
+    return type_tables[e->kind];
+}
+/* The TRAIT_BIT that stands for the type's feature level; 0 for the base level. */
+static inline unsigned type_level_trait(const struct type_table *type) {
+    return type->feature_level ? TRAIT_BIT(TRAIT_LEVEL_1 - 1 + type->feature_level) : 0;
+}
+/* TRAIT_BIT of each trait of the value, its feature level among them. */
+static inline unsigned value_traits(const struct entry *e) {
+    const struct type_table *type = type_of(e);
+    return (type->traits ? type->traits(e) : 0) | type_level_trait(type);
 }
 /* Whether it names another key. A copy under another name loses these links. */
 static inline bool value_has_links(const struct entry *e) {

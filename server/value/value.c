@@ -3,11 +3,17 @@
 #include "server/value/value.h"
 #include "common/base/panic.h"
 #include "common/base/slab.h"
+#include "server/value/cold.h"
 
 #define DECLARE_TABLE(NAME, name) extern const struct type_table name##_type;
-#define LIST_TABLE(NAME, name)    &name##_type,
+#define KIND(NAME, encoding)      (VALUE_##NAME | (encoding) << ENTRY_TYPE_BITS)
+#define LIST_TABLE(NAME, name)                                                                               \
+    [KIND(NAME, ENC_INT)] = &name##_type, [KIND(NAME, ENC_BYTES)] = &name##_type,                            \
+                [KIND(NAME, ENC_HEAP)] = &name##_type, [KIND(NAME, ENC_LISTPACK)] = &name##_type,            \
+                [KIND(NAME, ENC_INTSET)] = &name##_type, [KIND(NAME, ENC_TREE)] = &name##_type,              \
+                [KIND(NAME, ENC_COMPRESSED)] = &name##_type, [KIND(NAME, ENC_COLD)] = &cold_type,
 VALUE_TYPE_LIST(DECLARE_TABLE)
-const struct type_table *const type_tables[VALUE_TYPES] = {VALUE_TYPE_LIST(LIST_TABLE)};
+const struct type_table *const type_tables[256] = {VALUE_TYPE_LIST(LIST_TABLE)};
 
 bool value_type_by_name(struct slice name, enum value_type *out) {
     for (unsigned t = 0; t < VALUE_TYPES; t++) {
@@ -23,7 +29,7 @@ size_t value_effort(const struct entry *e) {
 }
 
 bool value_free_step(struct entry *e, size_t *budget) {
-    bool holds_memory = entry_has_pointer(e) || entry_encoding(e) == ENC_COMPRESSED;
+    bool holds_memory = entry_has_pointer(e) || entry_encoding(e) >= ENC_COMPRESSED;
     if (holds_memory && !type_of(e)->storage->release(e, budget)) return false;
     if (*budget) --*budget;
     entry_free_shell(e);
@@ -49,4 +55,9 @@ struct entry *value_copy(const struct entry *e, struct slice key, int64_t deadli
     struct entry *copy = type_of(e)->storage->copy(e, key, deadline_ms);
     entry_set_blessed(copy, entry_is_blessed(e));
     return copy;
+}
+
+enum value_form value_form_of(const struct entry *e) {
+    if (type_of(e)->form) return type_of(e)->form(e);
+    return entry_encoding(e) == ENC_TREE ? FORM_GROWN : FORM_USUAL;
 }

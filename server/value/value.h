@@ -6,7 +6,7 @@
 #include <stdbool.h>
 
 static inline const char *value_type_name(const struct entry *e) {
-    return type_of(e)->name;
+    return type_tables[entry_type(e)]->name;
 }
 static inline const char *value_encoding_name(const struct entry *e) {
     return type_of(e)->storage->encoding_name(e);
@@ -23,16 +23,8 @@ bool value_free_step(struct entry *e, size_t *budget);
 bool value_compact(struct entry *e, struct value_cursor *cursor, size_t *budget);
 size_t value_memory(const struct entry *e, size_t samples);
 struct entry *value_copy(const struct entry *e, struct slice key, int64_t deadline_ms);
+enum value_form value_form_of(const struct entry *e);
 
-/* The TRAIT_BIT that stands for the type's feature level; 0 for the base level. */
-static inline unsigned type_level_trait(const struct type_table *type) {
-    return type->feature_level ? TRAIT_BIT(TRAIT_LEVEL_1 - 1 + type->feature_level) : 0;
-}
-/* TRAIT_BIT of each trait of the value, its feature level among them. */
-static inline unsigned value_traits(const struct entry *e) {
-    const struct type_table *type = type_of(e);
-    return (type->traits ? type->traits(e) : 0) | type_level_trait(type);
-}
 /* The highest feature level among the traits. */
 static inline unsigned traits_feature_level(unsigned traits) {
     return traits >> TRAIT_LEVEL_1 ? 32 - (unsigned)__builtin_clz(traits >> TRAIT_LEVEL_1)

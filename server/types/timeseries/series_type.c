@@ -156,6 +156,7 @@ const struct type_table timeseries_type = {
     .name = "TSDB-TYPE",
     .feature_level = FEATURE_LEVEL_MODULES,
     .storage = &series_ops,
+    .stays_in_memory = true,
     .measure = measure,
     .pieces = pieces,
     .walk = {sizeof(struct series_walk), walk_can, walk_of, walk_begin, walk_step, walk_copied, walk_end},

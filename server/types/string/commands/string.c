@@ -36,7 +36,7 @@ static void put_value(struct call *call, struct key_ref *ref, struct slice value
         unlikely(call->session->large != NULL) ? find_large(call->session, value) : NULL;
     struct entry *e = key_entry(ref);
     if (e) key_overwritten(call, ref, entry_type(e), VALUE_STRING);
-    if (unlikely(e == NULL || entry_type(e) != VALUE_STRING ||
+    if (unlikely(e == NULL || entry_type(e) != VALUE_STRING || entry_is_cold(e) ||
                  (entry_encoding(e) == ENC_HEAP && value_effort(e) >= OVERWRITE_EFFORT_MAX))) {
         key_store(call, ref,
                   heap ? string_create_heap(ref->name, heap, deadline_ms)

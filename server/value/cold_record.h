@@ -1,0 +1,27 @@
+/* A value as it lies on disk (cold.h). No record outlives its process, so this is no stored format.
+ *
+ *      header │ key │ the entry's payload if that is the whole value, and otherwise the value as RDB */
+#ifndef TORC_VALUE_COLD_RECORD_H
+#define TORC_VALUE_COLD_RECORD_H
+
+#include "server/rdb/rdb_out.h"
+#include "server/value/value.h"
+
+#define COLD_KEY_BYTES_MAX UINT16_MAX
+
+/* Replaces the bytes of `out` by the record, whose checksum is still to be set. */
+void cold_record_encode(const struct entry *e, struct rdb_out *out);
+/* The entry that can replace `cold`. NULL: the bytes describe no value. */
+struct entry *cold_record_decode(struct slice record, const struct entry *cold,
+                                 const struct value_rules *rules);
+
+/* Of all bytes but the checksum. */
+uint64_t cold_record_hash(struct slice record, const struct hash_secret *secret);
+uint64_t cold_record_checksum(struct slice record);
+void cold_record_set_checksum(char *record, uint64_t checksum);
+
+/* The record at the start of these bytes, by its header. It is empty if the header cannot be right. */
+struct slice cold_record_first(struct slice bytes);
+struct slice cold_record_key(struct slice record);
+
+#endif
