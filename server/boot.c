@@ -7,6 +7,7 @@
 #include "common/base/version.h"
 #include "common/conf/conf_posix.h"
 #include "common/io/sim.h"
+#include "server/exec/cold_values.h"
 #include "server/exec/options.h"
 #include "server/exec/slices.h"
 #include "server/fresh/position.h"
@@ -407,6 +408,15 @@ static void start_compression(struct server *s) {
     s->system.compression = &s->compression;
 }
 
+static bool start_disk(struct server *s) {
+    return disk_start(&s->disk, &(struct disk_parts){.io = s->io,
+                                                     .log = &s->log,
+                                                     .keyspace = &s->keyspace,
+                                                     .exec = s->exec,
+                                                     .dir = (const char *const *)&s->compat.dir,
+                                                     .measured = s->loop.measured});
+}
+
 static void start_system(struct server *s, const struct server_setup *setup) {
     s->system.options = &s->options;
     s->system.log = &s->log;
@@ -631,6 +641,7 @@ bool server_start(struct server *s, const struct server_setup *setup) {
     start_tracking(s);
     start_compression(s);
     start_search(s);
+    if (!start_disk(s)) return false;
     if (!start_cluster(s)) return false;
     start_scripts(s, setup->world == NULL);
     config_commands_init(&s->config, s->conf, &s->files, &s->exec_conf);
@@ -706,6 +717,7 @@ void server_destroy(struct server **server) {
         ttl_history_deinit(&s->settlement.ttls);
         receipts_destroy(&s->receipts);
         s->pool.may_grow = NULL;
+        cold_values_stop(s->exec);
         exec_destroy(&s->exec);
         claims_deinit(&s->claims);
         lock_queue_destroy(&s->lock_queue);
@@ -713,7 +725,9 @@ void server_destroy(struct server **server) {
         compactor_deinit(&s->compactor);
         search_deinit(&s->search);
         feed_check_destroy(&s->system.feed_check);
+        disk_drain(&s->disk);
         keyspace_deinit(&s->keyspace);
+        disk_deinit(&s->disk);
         system_deinit(&s->system);
         info_registry_deinit(&s->info);
     }

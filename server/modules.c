@@ -95,6 +95,7 @@ static void list_modules(struct server *s) {
         {&title_module, &s->title},
         {&ahead_module, &s->ahead},
         {&keyspace_module, &s->keyspace},
+        {&disk_module, &s->disk},
         {&lending_module, s->lending}, /* before migration, which asks what fits */
         {&migration_module,
          &s->migration}, /* before persist, which may begin a snapshot of what it changed */

@@ -17,6 +17,7 @@
 #include "server/compat_options.h"
 #include "server/compression/compression.h"
 #include "server/config_commands.h"
+#include "server/disk/owner.h"
 #include "server/exec/exec.h"
 #include "server/exec/memory_gate.h"
 #include "server/guard/guard.h"
@@ -85,6 +86,7 @@ struct server {
     struct keyspace keyspace;
     struct compactor compactor;
     struct compression compression;
+    struct disk_owner disk;
     struct search search;
     struct search_partial search_partial;
     struct search_handover search_handover;

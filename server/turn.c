@@ -9,6 +9,7 @@
 #include "common/base/num.h"
 #include "common/io/io_file.h"
 #include "common/io/io_job.h"
+#include "server/keyspace/background/evict.h"
 #include "server/keyspace/background/expire.h"
 #include "server/keyspace/state/txn_records.h"
 #include "server/server_int.h"
@@ -82,10 +83,14 @@ static void turn_io_at_rest(struct server *s, int64_t timeout_us) {
 
 /* --- the loop --- */
 
+static bool loading_waits(const struct server *s) {
+    return compression_delays_loading(&s->compression) || evict_awaits_disk(&s->keyspace);
+}
+
 /* How long the loop may sleep: not at all while something is left to do, otherwise until the next deadline.
  */
 static int64_t patience_us(const struct server *s) {
-    bool loads = !compression_delays_loading(&s->compression);
+    bool loads = !loading_waits(s);
     if (s->load_more && loads) return 0;
     if (s->closing) return -1;
     if (unlikely(exec_has_yielded(s->exec)))
@@ -161,7 +166,7 @@ void server_on_loaded(void *owner) {
 }
 
 static void load_slice(struct server *s) {
-    if (!persist_load_due(&s->persist) || compression_delays_loading(&s->compression)) return;
+    if (!persist_load_due(&s->persist) || loading_waits(s)) return;
     int64_t end_us = clock_monotonic_us() + LOAD_SLICE_US;
     do {
         persist_load_step(&s->persist);
@@ -171,7 +176,7 @@ static void load_slice(struct server *s) {
 
 /* The same of the append-only file. */
 static void load_journal(struct server *s) {
-    if (compression_delays_loading(&s->compression)) return;
+    if (loading_waits(s)) return;
     int64_t until_us = clock_monotonic_us() + LOAD_SLICE_US;
     int steps = 0;
     do {

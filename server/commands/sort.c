@@ -56,7 +56,8 @@ struct sorting {
     struct buf bytes;
     struct item *items; /* owned */
     size_t count, cap;
-    bool by_chance; /* a replay could come out otherwise */
+    struct buf error; /* for a pattern's value that cannot be read */
+    bool by_chance;   /* a replay could come out otherwise */
 };
 
 /* --- arguments --- */
@@ -186,7 +187,10 @@ static bool look_up(struct sorting *s, struct lookup *l, struct slice pattern, s
     buf_append_slice(&l->name, element);
     buf_append_slice(&l->name, behind);
 
-    const struct entry *e = sliced_read_by_pattern(s->call, buf_slice(&l->name));
+    const char *error = NULL;
+    const struct entry *e =
+        s->error.len ? NULL : sliced_read_by_pattern(s->call, buf_slice(&l->name), &error);
+    if (error) buf_append_str(&s->error, error);
     if (e == NULL || entry_type(e) != (field.ptr ? VALUE_HASH : VALUE_STRING)) return false;
     int64_t next = field.ptr ? hash_next_deadline(e) : ENTRY_NO_DEADLINE;
     if (next != ENTRY_NO_DEADLINE && next < s->call->now_ms) s->by_chance = true; /* due fields wait in it */
@@ -365,7 +369,8 @@ static void store(struct sorting *s, const struct item *items, size_t count) {
     }
     buf_deinit(&l.name);
 
-    if (!sliced_commit(list)) return;
+    if (s->error.len) value_free(list);
+    if (s->error.len || !sliced_commit(list)) return;
     if (stored == 0) value_free(list);
     if (stored == 0) list = NULL;
     bool has_foreign_keys =
@@ -413,7 +418,13 @@ static void sort(struct call *call, bool may_store) {
         r.by = 0;
     }
     struct sorting s = {.call = call, .r = &r};
+    struct resp_mark mark = resp_mark(call->reply);
     run(&s, e);
+    if (s.error.len) {
+        resp_truncate(call->reply, mark);
+        resp_error_slice(call->reply, buf_slice(&s.error));
+    }
+    buf_deinit(&s.error);
     buf_deinit(&s.bytes);
     mem_free(s.items);
 }

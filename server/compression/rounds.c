@@ -46,7 +46,8 @@ int64_t rounds_percent_of_limit(const struct compression *c, unsigned percent) {
     const struct keyspace *ks = c->parts.keyspace;
     uint64_t limit = c->parts.machine_bytes;
     must(percent <= 100);
-    if (ks->conf.maxmemory && evict_limit(ks) < limit) limit = evict_limit(ks);
+    if (ks->conf.maxmemory && ks->disk_room != DISK_MAKES_ROOM && evict_limit(ks) < limit)
+        limit = evict_limit(ks);
     return (int64_t)(limit / 100 * percent);
 }
 

@@ -22,7 +22,7 @@ static inline bool rounds_have_steps(const struct compression *c) {
     return c->phase != COMPRESSION_RESTING && c->phase != COMPRESSION_TRAINING;
 }
 
-/* The limit is maxmemory, or the machine's memory if that is less. */
+/* The limit is maxmemory, or the machine's memory if that is less or while the disk makes room. */
 int64_t rounds_percent_of_limit(const struct compression *c, unsigned percent);
 bool rounds_memory_is_above(const struct compression *c, unsigned percent);
 struct compression_totals rounds_totals(const struct compression *c);

@@ -1,7 +1,7 @@
 /* See survey.h. Every key has the same chance, also those of hidden slots and of a full sync: they take
  * memory too. */
 #include "server/compression/survey.h"
-#include "server/keyspace/background/shadow.h"
+#include "server/keyspace/databases.h"
 #include "server/value/compressed.h"
 
 /* Sets *key_count to the keys of all databases. Returns NULL if there are none. */

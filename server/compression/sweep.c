@@ -7,7 +7,7 @@
  * A table that changes meanwhile may show an entry twice or not at all; the next sweep makes up for
  * it. */
 #include "server/compression/sweep.h"
-#include "server/keyspace/background/shadow.h"
+#include "server/keyspace/databases.h"
 #include "server/value/compressed.h"
 #include "server/value/in_use.h"
 

@@ -10,6 +10,7 @@
 #include "common/commands/describe.h"
 #include "common/commands/keys.h"
 #include "common/metrics/hot_keys.h"
+#include "server/exec/cold_values.h"
 #include "server/exec/exec_int.h"
 #include "server/exec/halt.h"
 #include "server/exec/linked_keys.h"
@@ -471,6 +472,7 @@ void exec_run_request(struct exec *x, struct exec_request *r, const struct prepa
     struct session *s = r->session;
     if (unlikely(s->flags & (SESSION_BLOCKED | SESSION_HELD))) {
         s->flags |= SESSION_HELD;
+        if (x->cold) cold_values_read_ahead(x, r, p->spec);
         return;
     }
     if (s->flags & SESSION_HALTS_WAITS &&

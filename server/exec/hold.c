@@ -181,6 +181,7 @@ void hold_session(struct exec *x, enum hook_rank rank, struct call *call) {
     must(rank == HOOK_CLIENT_PAUSE || hook_set_has(x->hooks.holds, rank));
     if (entry->held_since_ms == 0) entry->held_since_ms = call->now_ms;
     int64_t halt_ms = rank == HOOK_SLICED_KEYS ? call->now_ms : entry->held_since_ms + HALT_AFTER_MS;
+    if (rank == HOOK_COLD_VALUES) halt_ms = call->now_ms + HALT_FOR_DISK_MS;
     if (!is_worth_halting(x, rank, call)) halt_ms = INT64_MAX;
     if (call->now_ms >= halt_ms && exec_halt(call)) return;
     struct wait how = {WAIT_FOR_HOLD, .queue = &entry->held, .timed_out = wait_resume};
@@ -193,7 +194,7 @@ bool exec_has_held(const struct exec *x, enum hook_rank rank) {
 }
 
 bool hold_is_brief(const struct exec *x, const struct session *s) {
-    static const enum hook_rank brief[] = {HOOK_REPLICA_LEVELS, HOOK_SLICED_KEYS};
+    static const enum hook_rank brief[] = {HOOK_REPLICA_LEVELS, HOOK_SLICED_KEYS, HOOK_COLD_VALUES};
     for (size_t i = 0; s->wait && i < sizeof(brief) / sizeof(*brief); i++)
         if (s->wait->queue == &x->hooks.by_rank[brief[i]].held) return true;
     return false;

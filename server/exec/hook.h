@@ -74,6 +74,7 @@ enum hook_rank {
     HOOK_MISSING_SCRIPTS,
     HOOK_SEARCH_PURGE,
     HOOK_SLICED_KEYS,
+    HOOK_COLD_VALUES,
     HOOK_HOLDS_END,
 
     /* Commands that run elsewhere, or in another way. */

@@ -112,7 +112,7 @@ static bool is_within_reach(const struct database *db, const struct key_link *li
 
 static void refuse(struct exec *x, struct call *call, const struct key_link *link) {
     const struct keyspace *ks = call->keyspace;
-    bool is_on_trial = ks->trial && ks->borrowed == NULL;
+    bool is_on_trial = ks->trial && !ks->trial->is_optional && ks->borrowed == NULL;
     struct buf text = {0};
     /* A script could return the error as its own, and would then run twice. */
     buf_append_str(&text, is_on_trial || !(call->flags & CALL_IN_EXEC) ? TRIAL_NOT_LOCAL : "ERR ");

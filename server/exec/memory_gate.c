@@ -6,7 +6,8 @@
  * of each command ahead of it. They use the whole bound again while eviction loses ground.
  *
  * One large write can take the room of thousands of small keys, so such writes would outrun eviction. They
- * wait (a hold) while eviction loses ground. All writes that need memory wait while compression makes room.
+ * wait (a hold) while eviction loses ground. All writes that need memory wait while compression or the disk
+ * makes room.
  *
  * Replies of the turn under way do not count yet: they are about to leave, and who does not read them is
  * found in the next turn, as a client that is evicted before any key is. */
@@ -22,6 +23,8 @@
  * it takes: each costs a dozen cache misses, and where a hypervisor has to find the pages, milliseconds. */
 #define KEYS_PER_TENACITY 8
 #define US_PER_TENACITY   40
+
+#define OOM_ERROR "OOM command not allowed when used memory > 'maxmemory'."
 
 #define LARGE_WRITE_BYTES 4096 /* of arguments; a smaller write evicts enough by itself */
 
@@ -98,19 +101,22 @@ static struct exec_verdict check(void *owner, struct call *call) {
     if (result != EVICT_FAILED || !needs_memory(call) || is_in_import_reserve(call) ||
         has_room_for_blessed_keys(ks))
         return EXEC_PASS;
-    return exec_refusal("OOM command not allowed when used memory > 'maxmemory'.");
+    return exec_refusal(ks->disk_room == DISK_FAILS ? OOM_ERROR
+                            " Values cannot be written to disk; see the log."
+                                                    : OOM_ERROR);
 }
 
 static bool writes_must_wait(void *owner) {
     struct keyspace *ks = ((struct memory_gate *)owner)->keyspace;
-    return evict_loses_ground(ks) || evict_awaits_compression(ks);
+    return evict_loses_ground(ks) || evict_awaits_room(ks);
 }
 
 static bool must_wait(void *owner, const struct database *db, const struct command_spec *spec,
                       const struct slice *argv, int argc) {
     bool script_may_write = (spec->acl & ACL_SCRIPTING) && (spec->flags & COMMAND_MAY_REPLICATE);
     if (!(spec->flags & COMMAND_DENYOOM) && !script_may_write) return false;
-    if (((struct memory_gate *)owner)->keyspace->compression_makes_room) return true;
+    const struct keyspace *ks = ((struct memory_gate *)owner)->keyspace;
+    if (ks->compression_makes_room || ks->disk_room == DISK_MAKES_ROOM) return true;
     size_t bytes = 0;
     for (int i = 1; i < argc && bytes < LARGE_WRITE_BYTES; i++)
         bytes += argv[i].len;

@@ -8,6 +8,7 @@
 #include "common/base/num.h"
 #include "common/commands/across.h"
 #include "common/commands/exec_conditions.h"
+#include "server/exec/cold_values.h"
 #include "server/exec/exec_int.h"
 #include "server/exec/linked_keys.h"
 #include "server/exec/trials.h"
@@ -174,17 +175,16 @@ static void refuse_queued(struct exec *x, struct call *call, const char *error) 
 
 /* The proxy queues commands for all keys or for the server only while there is one shard. They cannot be
  * undone, so an EXEC with them is refused if its scripts need a trial after all. */
-static bool begin_trial(struct exec *x, const struct call *call, const struct multi_state *m,
-                        bool has_links) {
+static bool begin_trial(struct exec *x, const struct call *call, const struct multi_state *m, bool has_links,
+                        bool may_repeat) {
     bool is_needed = false, can_undo = true;
-    if (!exec_wants_trial(call)) return false;
+    if (!exec_wants_trial(call) && likely(call->keyspace->disk == NULL)) return false;
     for (const struct queued *q = m->commands; q < m->commands + m->count; q++) {
         is_needed = is_needed || exec_may_use_undeclared_keys(x, q->spec, q->argv);
         can_undo &= !q->spec->across->writes_all_keys && q->spec->id != CMD_SELECT;
     }
-    if (!is_needed && !(has_links && can_undo)) return false;
-    exec_trial_begin(x);
-    if (!can_undo)
+    if ((!is_needed && !(has_links && can_undo)) || !exec_trial_begin_for(x, call, may_repeat)) return false;
+    if (!can_undo && !call->keyspace->trial->is_optional)
         exec_trial_stop(x,
                         "ERR FLUSHALL, FLUSHDB, SWAPDB and SELECT cannot be undone if a script needs another "
                         "shard. Send them outside the transaction");
@@ -238,6 +238,7 @@ static void cmd_exec(struct call *call) {
     struct multi_state *m = s->multi;
     bool has_links =
         unlikely(m->follows_links) && exec_wants_trial(call) && linked_keys_request_may_leave_slot(call);
+    bool may_repeat = s->watch_bytes == 0; /* a second run would have no watches */
     s->multi = NULL;
     multi_discard(call->keyspace,
                   s); /* watches end before the commands run: they must not spoil themselves */
@@ -250,14 +251,19 @@ static void cmd_exec(struct call *call) {
     unit_exec_begin(call->keyspace);
     bool widened =
         keyspace_widen_room(call->keyspace, m->command_flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE));
-    bool on_trial = unlikely(m->scripts || has_links) && begin_trial(x, call, m, has_links);
-    for (size_t i = 0; i < m->count && !(on_trial && call->keyspace->trial->stopped); i++) {
+    bool on_trial = unlikely(m->scripts || has_links) && begin_trial(x, call, m, has_links, may_repeat);
+    for (size_t i = 0; i < m->count; i++) {
         struct call queued = queued_call(call, &m->commands[i]);
+        if (unlikely(on_trial)) exec_trial_before_command(x, &queued);
+        if (on_trial && x->trials.current.stopped) break;
         /* DEBUG LOADAOF replies later, which fits only at the end of the array. */
         if (unlikely(queued.spec->id == CMD_DEBUG) && slice_is(queued.argv[1], "loadaof") &&
             i + 1 == m->count && !m->scripts)
             queued.flags &= ~(uint32_t)CALL_IN_EXEC;
         const char *forbidden = exec_refused_right(x, &queued); /* by now */
+        /* A script before it may have made room in memory. */
+        if (unlikely(m->scripts && call->keyspace->disk != NULL) && forbidden == NULL)
+            forbidden = cold_values_load(x, &queued);
         if (unlikely(forbidden != NULL))
             refuse_queued(x, &queued, forbidden);
         else
@@ -273,6 +279,11 @@ static void cmd_exec(struct call *call) {
     bool wrote = unit->journal_position != journal_before || unit->stream_position != stream_before;
     if ((x->gate.promised || x->durability.active) && wrote) note_written(x, call, m);
     unit_journal_none(call);
+    if (is_undone && session_is_held(s)) { /* it runs again when its values are in memory */
+        s->multi = m;
+        s->flags |= SESSION_MULTI;
+        return;
+    }
     free_state(call->keyspace, m);
 }
 

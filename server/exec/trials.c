@@ -1,5 +1,6 @@
 /* Which requests run on trial, and what their clients are told. The keyspace does the undoing. */
 #include "server/exec/trials.h"
+#include "server/exec/cold_values.h"
 #include "server/exec/exec_int.h"
 #include "server/exec/halt.h"
 #include "server/keyspace/request/undo.h"
@@ -30,6 +31,47 @@ void exec_trial_begin(struct exec *x) {
     x->trials.begun++;
 }
 
+bool exec_trial_begin_for(struct exec *x, const struct call *call, bool may_repeat) {
+    bool is_needed = exec_wants_trial(call);
+    may_repeat = may_repeat && unlikely(x->keyspace->disk != NULL) && cold_values_may_repeat(x, call);
+    if (!is_needed && !may_repeat) return false;
+    exec_trial_begin(x);
+    x->trials.current.may_await_values = may_repeat;
+    x->trials.current.is_optional = !is_needed;
+    return true;
+}
+
+void exec_trial_forgo_repeat(struct exec *x) {
+    struct trial *t = x->keyspace->trial;
+    if (likely(t == NULL)) return;
+    t->may_await_values = false;
+    if (t->awaited.len)
+        t->stopped = true;
+    else if (t->is_optional && !t->failed)
+        exec_trial_end(x);
+}
+
+/* Those of other kinds are refused on a trial that is needed. */
+static bool can_be_undone(const struct call *call) {
+    switch (call->spec->id) {
+    case CMD_SELECT: return call->flags & CALL_IN_SCRIPT;
+    case CMD_MIGRATE: return false;
+    case CMD_PING:
+    case CMD_ECHO:
+    case CMD_TIME:
+    case CMD_INFO:
+    case CMD_PUBLISH: return true;
+    default:
+        return !(call->spec->acl & ACL_SEARCH) &&
+               (call->spec->key_spec_count || call->spec->flags & COMMAND_READONLY);
+    }
+}
+
+void exec_trial_before_command(struct exec *x, const struct call *call) {
+    const struct trial *t = x->keyspace->trial;
+    if (t && t->may_await_values && !can_be_undone(call)) exec_trial_forgo_repeat(x);
+}
+
 void exec_trial_stop(struct exec *x, const char *error) {
     struct trial *t = x->keyspace->trial;
     if (!t->failed) buf_append_str(&t->error, error);
@@ -37,6 +79,7 @@ void exec_trial_stop(struct exec *x, const char *error) {
 }
 
 bool exec_trial_end(struct exec *x) {
+    if (x->keyspace->trial == NULL) return true;
     bool stands = undo_end(x->keyspace);
     x->trials.undone += !stands;
     return stands;
@@ -52,6 +95,10 @@ void exec_trial_refuse(struct exec *x, struct call *call, struct resp_mark mark)
     const char *error = buf_cstr(&x->trials.current.error);
     bool is_final = strncmp(error, TRIAL_NOT_LOCAL, strlen(TRIAL_NOT_LOCAL)) != 0;
     resp_truncate(call->reply, mark);
+    if (x->trials.current.awaited.len) {
+        cold_values_repeat(x, call);
+        return;
+    }
     if (!is_final && exec_halt(call)) return;
     if (is_final && call->spec->id == CMD_EXEC)
         resp_errorf(call->reply, "EXECABORT Transaction discarded because of: %s",
@@ -75,6 +122,7 @@ struct trial_stats exec_trial_stats(const struct exec *x) {
 }
 
 void trials_deinit(struct trials *t) {
+    buf_deinit(&t->current.awaited);
     buf_deinit(&t->current.error);
     buf_deinit(&t->current.deferred);
     buf_deinit(&t->current.scratch);

@@ -1,5 +1,6 @@
-/* Trials (server/keyspace/request/trial.h) of requests that run scripts on one of several shards. One trial
- * covers a whole request: a script, an EXEC, or the execution of a transaction across shards. */
+/* Trials (server/keyspace/request/trial.h) of requests that run scripts on one of several shards, or beside
+ * values on disk. One trial covers a whole request: a script, an EXEC, or the execution of a transaction
+ * across shards. */
 #ifndef TORC_EXEC_TRIALS_H
 #define TORC_EXEC_TRIALS_H
 
@@ -29,7 +30,15 @@ bool exec_wants_trial(const struct call *call);
 void exec_trial_begin(struct exec *x);
 bool exec_trial_end(struct exec *x);
 struct slice exec_trial_error(const struct exec *x);
-/* Replaces the call's reply since `mark` with that error. */
+/* Begins one for a request whose scripts may use undeclared keys, if exec_wants_trial says so, or if it may
+ * meet values on disk and `may_repeat`. Returns whether it has. */
+bool exec_trial_begin_for(struct exec *x, const struct call *call, bool may_repeat);
+/* From here on the request cannot be repeated for values on disk. If it awaits some, its trial stops.
+ * Otherwise an optional trial ends, and exec_trial_end then does nothing. */
+void exec_trial_forgo_repeat(struct exec *x);
+/* The same if this command of a script or of EXEC cannot be undone. */
+void exec_trial_before_command(struct exec *x, const struct call *call);
+/* Replaces the call's reply since `mark` with that error, or holds a request that awaits values. */
 void exec_trial_refuse(struct exec *x, struct call *call, struct resp_mark mark);
 
 /* No further command may run. The error is dropped if the trial has failed before, because the script has

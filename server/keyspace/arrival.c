@@ -7,6 +7,7 @@
 #include "common/base/panic.h"
 #include "server/keyspace/access.h"
 #include "server/keyspace/big_keys.h"
+#include "server/keyspace/disk/residents.h"
 #include "server/keyspace/evictable.h"
 #include "server/keyspace/feed.h"
 #include "server/keyspace/hiding.h"
@@ -73,6 +74,7 @@ struct table_pos keyspace_arrive(struct database *db, uint64_t hash, struct entr
     else
         pos = database_insert(db, hash, entry);
 
+    if (unlikely(ks->disk != NULL)) disk_note_arrival(db, hash, entry);
     if (by_command) {
         if (unlikely(ks->account->used > ks->compress_above)) compress_later(db, hash, entry, how);
         return pos;

@@ -2,7 +2,7 @@
  *
  *      a client's command ─────────────────┐
  *      a primary, RESTORE, a transaction ──┼─► keyspace_arrive ─► counts, deadlines, largest keys
- *      a file, a full sync, a slot move ───┘                      change feed, compression
+ *      a file, a full sync, a slot move ───┘                      change feed, compression, disk
  *
  * When memory is short the value is compressed at once, so data that fits one server also fits its replica,
  * its restart and its restore. */

@@ -12,6 +12,16 @@ struct database *keyspace_database(struct keyspace *ks, int64_t index) {
     return ks->databases[index];
 }
 
+size_t stored_databases_end(const struct keyspace *ks) {
+    int shadow_end = ks->shadow ? ks->shadow_databases_end : 0;
+    return 2 * (size_t)(shadow_end > ks->databases_end ? shadow_end : ks->databases_end);
+}
+
+struct database *stored_database(const struct keyspace *ks, size_t position) {
+    if (position % 2) return ks->databases[position / 2];
+    return ks->shadow ? ks->shadow_databases[position / 2] : NULL;
+}
+
 size_t keyspace_count(const struct keyspace *ks) {
     size_t count = 0;
     for (int i = 0; i < ks->conf.databases; i++)

@@ -8,6 +8,11 @@
 /* The database of that number, made if it was not used yet; NULL if out of range. Borrowed. */
 struct database *keyspace_database(struct keyspace *ks, int64_t index);
 
+/* For work on all keys in memory, those of the keyspace's shadow included. Each database has a position below
+ * the end, which it keeps when a shadow comes or goes. Returns NULL for a position without one. */
+size_t stored_databases_end(const struct keyspace *ks);
+struct database *stored_database(const struct keyspace *ks, size_t position);
+
 /* Keys in all databases, hidden ones among them; and only those. */
 size_t keyspace_count(const struct keyspace *ks);
 size_t keyspace_hidden_count(const struct keyspace *ks);

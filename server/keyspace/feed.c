@@ -111,3 +111,10 @@ void feed_replaced(const struct database *db, const struct slot_set *slots) {
 void feed_slots_changed(struct keyspace *ks, const struct slot_set *slots) {
     LISTENERS(l, ks) l->slots_changed(l->owner, slots);
 }
+
+bool feed_needs_value(const struct database *db, const struct entry *entry) {
+    LISTENERS(l, db->keyspace) {
+        if (l->needs_value && l->needs_value(l->owner, db, entry)) return true;
+    }
+    return false;
+}

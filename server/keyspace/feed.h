@@ -8,7 +8,7 @@
  * For each key, `before` and `after` alternate, and no other command runs between them. They may come
  * although nothing changes. Keys of hidden slots are told like all others; those of a shadow, and borrowed
  * ones, are not. Compression and compaction move entries without a word, so a listener must keep no pointer
- * to one.
+ * to one. An entry may be cold (server/value/cold.h), and its value comes and goes without a word too.
  *
  * A listener may read the keyspace, but must not change it. Without a listener the feed costs nothing. */
 #ifndef TORC_KEYSPACE_FEED_H
@@ -37,6 +37,8 @@ struct feed_listener {
     void (*before_replace)(void *owner, const struct database *db, const struct slot_set *slots);
     /* In all databases, these slots were hidden or shown; database_hides says which. */
     void (*slots_changed)(void *owner, const struct slot_set *slots);
+    /* Optional: whether it will read this value, which therefore must not go to disk. */
+    bool (*needs_value)(void *owner, const struct database *db, const struct entry *entry);
     /* Only for a listener that lives as long as the keyspace: removes and frees it. */
     void (*destroy)(void *owner);
 };
@@ -64,5 +66,6 @@ void feed_close_with_same_value(const struct database *db, struct slice key);
 void feed_before_replace(const struct database *db, const struct slot_set *slots);
 void feed_replaced(const struct database *db, const struct slot_set *slots);
 void feed_slots_changed(struct keyspace *ks, const struct slot_set *slots);
+bool feed_needs_value(const struct database *db, const struct entry *entry);
 
 #endif

@@ -32,6 +32,7 @@ struct database;
 struct big_keys;
 struct borrowed_keys;
 struct call;
+struct disk;
 struct entry;
 struct feed_listener;
 struct io;
@@ -144,6 +145,13 @@ struct keyspace_compressor {
     size_t (*hidden_savings)(void *owner, const struct entry *entry);
 };
 
+/* What the disk does about memory that is over its limit. */
+enum disk_room {
+    DISK_HAS_NO_ROOM, /* nothing: there is none, it is full, or no value may leave memory */
+    DISK_MAKES_ROOM,  /* so there is neither eviction nor an error, and whatever needs memory waits */
+    DISK_FAILS,       /* it has room but takes no writes, so nothing is evicted and writes are refused */
+};
+
 /* See feed.h. */
 struct feed {
     struct feed_listener *listeners; /* borrowed; NULL: the feed is off */
@@ -172,6 +180,7 @@ struct keyspace {
     struct use_log *uses;           /* borrowed; gets the reads of clients. NULL: no primary wants them */
     struct ttl_history *ttls;       /* borrowed; is told of each EXPIRE. NULL before the first SETTLE */
     struct feed feed;
+    struct disk *disk;                  /* borrowed (disk/disk.h); NULL: all values are in memory */
     bool unsettled;                     /* keyspace_settle has work */
     int64_t compress_above;             /* see struct keyspace_compressor */
     const struct latency_sink *latency; /* borrowed; NULL: nobody listens */
@@ -212,8 +221,12 @@ struct keyspace {
     bool compression_makes_room;     /* so an excess over maxmemory causes neither eviction nor errors yet */
     size_t compression_margin;       /* bytes above maxmemory that cause neither, see server/compression */
     int64_t replication_waits_above; /* see evict_delays_replication */
-    struct shadow *shadow;           /* borrowed: the one that is being filled or merged; NULL: none */
-    struct slot_set slots_leaving;   /* see keyspace_set_leaving */
+    enum disk_room disk_room;
+    int64_t disk_limit;    /* the memory above which values must leave */
+    struct shadow *shadow; /* borrowed: the one that is being filled or merged; NULL: none */
+    struct database *const *shadow_databases; /* borrowed: its databases, by number */
+    int shadow_databases_end;                 /* behind the highest one that was made */
+    struct slot_set slots_leaving;            /* see keyspace_set_leaving */
     struct move_mark move_mark;
     struct txn_table txn;
     struct state_entry *states; /* owned: the registry of state that is not keys (state/registry.h) */

@@ -9,12 +9,15 @@
  *      key_open ► large entry ──────────────┘                            ▲
  *      the types, before a change in v3 ─────────────────────────────────┘ element of v3, early
  *
+ * Values on disk come before the tables, and between their steps (disk/cold_walk.h).
+ *
  * What is deleted meanwhile is kept: a large value as an entry, a flushed database as a copy of its tables.
  * An aborted walk drops its sink and goes on marking, because the next one flips the meaning of the marks and
  * needs them all equal; so everything that is kept goes the same way whether somebody listens or not. */
 #include "server/keyspace/walk.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
+#include "server/keyspace/disk/cold_walk.h"
 #include "server/keyspace/reaper.h"
 #include "server/value/value.h"
 
@@ -48,7 +51,10 @@ struct walk {
     struct link queue;        /* struct walk_value */
     struct kept_tables *kept; /* owned */
     size_t kept_bytes, copied_bytes;
+    struct cold_walk *cold; /* owned; NULL before the first cold value */
 };
+
+static cold_walk_visit hand_over_fetched;
 
 static bool begin_tables(struct keyspace *ks, const struct walk_sink *sink, uint32_t first, uint32_t end) {
     if (ks->walk) return false;
@@ -66,6 +72,8 @@ static bool begin_tables(struct keyspace *ks, const struct walk_sink *sink, uint
             table_walk_begin(&db->tables[t].table);
         }
     }
+    if (keyspace_has_cold_values(ks) && end - first == (ks->conf.slotted ? SLOTS_COUNT : 1))
+        w->cold = cold_walk_create(ks->disk, true, hand_over_fetched, w);
     ks->walk = w;
     return true;
 }
@@ -162,7 +170,7 @@ bool walk_keeps(struct walk *w, struct entry *e) {
 }
 
 size_t walk_copied_bytes(const struct walk *w) {
-    return w ? w->copied_bytes : 0;
+    return w ? w->copied_bytes + cold_walk_deferred_bytes(w->cold) : 0;
 }
 
 const char *walk_phase(const struct walk *w) {
@@ -177,10 +185,24 @@ size_t walk_kept_bytes(const struct walk *w) {
 
 /* --- tables --- */
 
+static bool is_diverted(const struct walk *w, int db_index, const struct entry *e) {
+    return w->second && w->second_takes(w->second->owner, db_index, entry_key(e));
+}
+
+/* It is in no table, so it can only be handed over whole. */
+static void hand_over_fetched(void *walk, int db_index, const struct entry *e) {
+    const struct walk *w = walk;
+    const struct walk_sink *sink = is_diverted(w, db_index, e) ? w->second : w->sink;
+    sink->entry(sink->owner, db_index, e);
+}
+
 static void hand_over(struct walk *w, int db_index, const struct entry *e) {
-    bool diverted = w->second && w->second_takes(w->second->owner, db_index, entry_key(e));
+    bool diverted = is_diverted(w, db_index, e);
     const struct walk_sink *sink = diverted ? w->second : w->sink;
-    if (value_walk_can(e) && sink->wants_pieces && sink->wants_pieces(e))
+    if (entry_is_cold(e)) {
+        if (w->cold == NULL) w->cold = cold_walk_create(w->keyspace->disk, false, hand_over_fetched, w);
+        cold_walk_defer(w->cold, db_index, e);
+    } else if (value_walk_can(e) && sink->wants_pieces && sink->wants_pieces(e))
         begin_value(w, db_index, e, diverted);
     else
         sink->entry(sink->owner, db_index, e);
@@ -297,6 +319,7 @@ static void free_kept(struct walk *w) {
 static void finish(struct walk *w) {
     const struct walk_sink *sink = w->sink;
     w->keyspace->walk = NULL;
+    cold_walk_destroy(&w->cold);
     free_kept(w);
     must(list_empty(&w->queue) && w->kept_bytes == 0);
     mem_free(w->stops);
@@ -308,19 +331,31 @@ static bool is_ready(const struct walk *w) {
     return w->sink == NULL || w->sink->ready == NULL || w->sink->ready(w->sink->owner);
 }
 
+bool walk_awaits_disk(const struct keyspace *ks) {
+    const struct walk *w = ks->walk;
+    if (w == NULL || likely(w->cold == NULL) || w->sink == NULL || !list_empty(&w->queue)) return false;
+    enum cold_walk_state state = cold_walk_state(w->cold);
+    return state == COLD_WALK_WAITS || (state == COLD_WALK_TAKES_MORE && w->stop == w->stop_count);
+}
+
 bool walk_due(const struct keyspace *ks) {
-    return ks->walk && is_ready(ks->walk);
+    return ks->walk && is_ready(ks->walk) && !walk_awaits_disk(ks);
 }
 
 bool walk_step(struct keyspace *ks, size_t budget) {
     struct walk *w = ks->walk;
     if (w == NULL) return false;
-    while (budget > 0 && is_ready(w)) {
+    while (budget > 0 && walk_due(ks)) {
+        if (w->sink == NULL) cold_walk_destroy(&w->cold);
         if (!list_empty(&w->queue)) {
             step_value(w, &budget);
+        } else if (cold_walk_state(w->cold) == COLD_WALK_HAS_WORK) {
+            const char *error = cold_walk_step(w->cold, &budget);
+            if (error) walk_abort(ks, error);
         } else if (step_tables(w)) {
             budget--;
-        } else if (list_empty(&w->queue) && is_ready(w)) { /* not where it rests after its last key */
+        } else if (list_empty(&w->queue) && cold_walk_state(w->cold) == COLD_WALK_IS_IDLE && is_ready(w)) {
+            /* It does not get here while the sink rests after its last key. */
             if (w->sink && w->sink->after_keys && !w->second && w->sink->after_keys(w->sink->owner)) break;
             finish(w);
             return false;

@@ -34,7 +34,8 @@ struct walk_sink {
     void *owner;
     /* Whether a value that can be walked is wanted in pieces; NULL: none is. */
     bool (*wants_pieces)(const struct entry *entry);
-    /* A value in one piece. Also between `begin` and `finish` of another one. */
+    /* A value in one piece. Also between `begin` and `finish` of another one. One that was on disk may come
+     * after its key has changed. */
     void (*entry)(void *owner, int db_index, const struct entry *entry);
     /* A large one: `piece` for each of its pieces, `begin` (may be NULL) when its turn comes, `finish` when
      * all were told. One has its turn at a time. Early pieces (value_walk.h) may come before their value's
@@ -71,6 +72,8 @@ bool walk_is_of_slot(const struct keyspace *ks, unsigned slot);
 bool walk_step(struct keyspace *ks, size_t budget);
 /* Whether walk_step has anything to do now. */
 bool walk_due(const struct keyspace *ks);
+/* Whether it has nothing to do before a read has ended. */
+bool walk_awaits_disk(const struct keyspace *ks);
 void walk_abort(struct keyspace *ks, const char *reason);
 /* Aborts it and does all the steps that are left: before the keyspace goes. */
 void walk_destroy(struct keyspace *ks);

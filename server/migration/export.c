@@ -276,7 +276,7 @@ static bool waits_for_snapshot(const struct export *x) {
 }
 
 bool export_has_work(const struct export *x) {
-    return is_copying(x) && has_room(x, 0) && !waits_for_snapshot(x);
+    return is_copying(x) && has_room(x, 0) && !waits_for_snapshot(x) && !walk_awaits_disk(x->parts->keyspace);
 }
 
 static bool slot_is_empty(const struct keyspace *ks, unsigned slot) {
@@ -305,7 +305,8 @@ static void end_slot(struct export *x) {
 static bool walk_slot(struct export *x, struct budget *budget) {
     do {
         encoder_step(&x->encoder);
-    } while (x->encoder.walking && has_room(x, SLOT_SLACK) && budget_allows(budget));
+    } while (x->encoder.walking && has_room(x, SLOT_SLACK) && !walk_awaits_disk(x->parts->keyspace) &&
+             budget_allows(budget));
     return !x->encoder.walking;
 }
 

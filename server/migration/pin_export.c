@@ -68,9 +68,13 @@ static bool can_step(const struct pin_export *x) {
            (x->encoder.walking || (parts->keyspace->walk == NULL && persist_is_idle(parts->persist)));
 }
 
+static bool has_work(const struct pin_export *x) {
+    return can_step(x) && !walk_awaits_disk(x->survey->parts->keyspace);
+}
+
 bool pin_exports_have_work(const struct pin_exports *exports) {
     EXPORTS_FOR(x, exports) {
-        if (x->session == NULL || can_step(x)) return true;
+        if (x->session == NULL || has_work(x)) return true;
     }
     return false;
 }
@@ -86,7 +90,7 @@ bool pin_exports_await_snapshot(const struct pin_exports *exports) {
 
 static void encode(struct pin_exports *exports, struct pin_export *x, struct budget *budget) {
     uint64_t keys = x->encoder.keys;
-    while (can_step(x) && budget_allows(budget)) {
+    while (has_work(x) && budget_allows(budget)) {
         if (!x->encoder.walking) encoder_begin_slot(&x->encoder, x->slot);
         encoder_step(&x->encoder);
         if (!x->encoder.walking) x->slot = slot_set_next(&x->walked_slots, x->slot + 1);

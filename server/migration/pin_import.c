@@ -127,7 +127,7 @@ static void check_size(struct pin_import *im) {
 
 static bool may_apply(const struct pin_import *im) {
     bool replicas_lag = may_refuse(im) && safety_backlog(im->parts->guard) >= SAFETY_BACKLOG_MAX;
-    return !replicas_lag && !evict_awaits_compression(im->parts->keyspace);
+    return !replicas_lag && !evict_awaits_room(im->parts->keyspace);
 }
 
 static void check_source(struct source *s) {

@@ -119,8 +119,10 @@ static void reply_digest(struct call *call, const unsigned char digest[DIGEST_BY
 
 static void debug_digest(struct call *call) {
     unsigned char digest[DIGEST_BYTES];
-    digest_keyspace(call->keyspace, digest);
-    reply_digest(call, digest);
+    if (digest_keyspace(call->keyspace, digest))
+        reply_digest(call, digest);
+    else
+        resp_error(call->reply, "IOERR A value cannot be read from disk");
 }
 
 static void debug_digest_value(struct call *call) {

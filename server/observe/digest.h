@@ -7,7 +7,8 @@
 #include "server/value/value_digest.h"
 
 /* Of all databases; keys that are due count like others. */
-void digest_keyspace(const struct keyspace *ks, unsigned char out[DIGEST_BYTES]);
+/* Returns false if a value cannot be read from disk. */
+bool digest_keyspace(const struct keyspace *ks, unsigned char out[DIGEST_BYTES]);
 /* Of one value with its deadline, whatever its key. */
 void digest_value(const struct entry *e, unsigned char out[DIGEST_BYTES]);
 

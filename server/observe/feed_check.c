@@ -5,6 +5,7 @@
 #include "common/base/panic.h"
 #include "common/slots/slot_set.h"
 #include "server/keyspace/databases.h"
+#include "server/keyspace/disk/fetch.h"
 #include "server/keyspace/feed.h"
 #include "server/value/value_digest.h"
 #include <stdio.h>
@@ -25,8 +26,7 @@ struct feed_check {
     char fault[256];
 };
 
-static uint64_t fingerprint(const struct entry *e) {
-    if (e == NULL) return 0;
+static uint64_t fingerprint_of_value(const struct entry *e) {
     struct value_digest d = {0};
     if (value_effort(e) <= DIGESTED_EFFORT_MAX) {
         value_digest_add(&d, e);
@@ -36,6 +36,14 @@ static uint64_t fingerprint(const struct entry *e) {
         d.sum = head.count;
     }
     return value_digest_end(&d, 0, SLICE(""), entry_type(e), entry_deadline(e)) | 1;
+}
+
+static uint64_t fingerprint(const struct database *db, const struct entry *e) {
+    if (e == NULL || !entry_is_cold(e)) return e ? fingerprint_of_value(e) : 0;
+    struct entry *value = fetch_copy_blocking(db->keyspace, e);
+    uint64_t result = value ? fingerprint_of_value(value) : 1;
+    if (value) value_free(value);
+    return result;
 }
 
 static void expect(struct feed_check *c, bool right, const struct database *db, struct slice key,
@@ -63,13 +71,13 @@ static struct known known_of(const struct feed_check *c, const struct database *
 static void on_before(void *owner, const struct database *db, struct slice key, const struct entry *entry) {
     struct known known = known_of(owner, db, key);
     expect(owner, !known.open, db, key, "was opened twice");
-    expect(owner, known.fingerprint == fingerprint(entry), db, key, "had changed without the feed");
+    expect(owner, known.fingerprint == fingerprint(db, entry), db, key, "had changed without the feed");
     remember(owner, db, key, (struct known){known.fingerprint, true});
 }
 
 static void on_after(void *owner, const struct database *db, struct slice key, const struct entry *entry) {
     expect(owner, known_of(owner, db, key).open, db, key, "was closed without being open");
-    remember(owner, db, key, (struct known){fingerprint(entry), false});
+    remember(owner, db, key, (struct known){fingerprint(db, entry), false});
 }
 
 static void forget(struct feed_check *c, const struct database *db, const struct slot_set *slots) {
@@ -88,7 +96,7 @@ struct visit {
 
 static void learn(void *visit, void *entry) {
     const struct visit *v = visit;
-    remember(v->check, v->db, entry_key(entry), (struct known){fingerprint(entry), false});
+    remember(v->check, v->db, entry_key(entry), (struct known){fingerprint(v->db, entry), false});
 }
 
 static void on_replaced(void *owner, const struct database *db, const struct slot_set *slots) {
@@ -109,7 +117,7 @@ static void on_slots_changed(void *owner, const struct slot_set *slots) {
 static void compare(void *visit, void *entry) {
     const struct visit *v = visit;
     struct known known = known_of(v->check, v->db, entry_key(entry));
-    expect(v->check, known.fingerprint == fingerprint(entry) && !known.open, v->db, entry_key(entry),
+    expect(v->check, known.fingerprint == fingerprint(v->db, entry) && !known.open, v->db, entry_key(entry),
            "is not what the feed told");
 }
 

@@ -16,6 +16,7 @@
 #include "common/base/split.h"
 #include "common/net/resp_client.h"
 #include "server/exec/inner.h"
+#include "server/keyspace/disk/fetch.h"
 #include "server/keyspace/request/keys.h"
 #include "server/keyspace/request/watch.h"
 #include "server/keyspace/state/txn_records.h"
@@ -70,9 +71,10 @@ struct job {
     struct slice user_name, password; /* owned; ptr NULL: none */
     struct moving_key *keys;          /* owned */
     size_t key_count;
-    struct map names; /* of them, each to its struct moving_key */
-    unsigned heads;   /* replies to AUTH and SELECT that are still to come */
-    size_t next, due; /* the key whose reply is next; replies to come in all */
+    struct fetch_claim values; /* keeps them in memory */
+    struct map names;          /* of them, each to its struct moving_key */
+    unsigned heads;            /* replies to AUTH and SELECT that are still to come */
+    size_t next, due;          /* the key whose reply is next; replies to come in all */
     unsigned rounds;
     bool queued;    /* not started, because an earlier job has one of its keys */
     bool was_held;  /* by a pause or a hold; the target's clients may have written the keys since */
@@ -125,6 +127,7 @@ static void free_job(struct job *j) {
     for (size_t i = 0; i < j->key_count; i++)
         mem_free((char *)j->keys[i].name.ptr);
     mem_free(j->keys);
+    fetch_release(&j->values);
     map_deinit(&j->names);
     mem_free((char *)j->host.ptr);
     mem_free((char *)j->user_name.ptr);
@@ -186,6 +189,12 @@ static void dump_key(const struct job *j, const struct entry *e, struct moving_k
 static const struct entry *look_up(struct job *j, const struct moving_key *k) {
     struct keyspace *ks = j->owner->parts.keyspace;
     struct key_ref ref;
+    /* A value can be cold only if SWAPDB has brought it, or if the disk is newer than the job. */
+    const char *error = fetch_blocking(j->inner.db, k->name);
+    if (error) {
+        snprintf(j->error, sizeof(j->error), "%s", error);
+        return NULL;
+    }
     key_open_at(ks, j->inner.db, k->name, hash_slice(&ks->secret, k->name), &ref);
     return key_entry(&ref);
 }
@@ -559,6 +568,9 @@ static void add_keys(struct job *j, struct call *call, const struct request *r) 
         struct moving_key *k = &j->keys[j->key_count++];
         k->name = copy_of(name);
         map_put(&j->names, name, k);
+        if (call->keyspace->disk)
+            fetch_key(&(struct fetch_pass){call->keyspace, .mode = FETCH_CLAIM, .claim = &j->values},
+                      call->db, name);
     }
 }
 

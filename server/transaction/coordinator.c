@@ -185,7 +185,7 @@ static void on_forget_turn(struct lock_request *request, enum lock_outcome outco
     struct batch *b = LIST_OWNER(request, struct batch, turn);
     struct keyspace *ks = b->parts->keyspace;
     const struct txn_record *record = txn_record_find(ks, TXN_COMMIT, buf_slice(&b->id));
-    must(b->stage == BATCH_FORGETTING && outcome != LOCK_STUCK);
+    must(b->stage == BATCH_FORGETTING && outcome != LOCK_REFUSED);
     if (outcome == LOCK_GRANTED && record) {
         batch_receipts_complete(b);
         txn_record_drop(ks, record);
@@ -429,7 +429,7 @@ static bool load_at_once(struct batch *b) {
 static void on_execute_turn(struct lock_request *request, enum lock_outcome outcome) {
     struct batch *b = LIST_OWNER(request, struct batch, turn);
     must(b->stage == (b->loaded ? BATCH_LOADING : BATCH_QUEUED));
-    if (outcome == LOCK_STUCK) abort_and_fail(b, SLICE(LOCK_STUCK_ERROR));
+    if (outcome == LOCK_REFUSED) abort_and_fail(b, slice_of(request->error));
     if (outcome != LOCK_GRANTED || !admit(b) || (!b->loaded && !admit_links(b))) return;
     if (b->read_only && !b->loaded) b->locked_us = elapsed_us(b->coordinator);
     if (!b->loaded && !batch_fix_time(b)) {

@@ -10,11 +10,12 @@
  * shards. */
 #include "server/transaction/lock_queue.h"
 #include "common/base/panic.h"
+#include "server/exec/cold_values.h"
 #include "server/exec/halt.h"
 #include "server/exec/lock_needs.h"
 #include "server/guard/guard.h"
 #include "server/keyspace/background/evict.h"
-#include "server/keyspace/database.h"
+#include "server/keyspace/disk/fetch.h"
 #include "server/keyspace/request/waiting.h"
 #include <inttypes.h>
 
@@ -29,9 +30,11 @@ struct lock_waiter {
     struct lock_request *request; /* borrowed; NULL for a session */
     uint64_t epoch;               /* in which the request came */
     bool counted;
-    struct session *session; /* borrowed */
-    uint64_t woken_turn;     /* in which the session resumed; 0: it is held */
-    struct lock_needs needs; /* a request's keys are borrowed */
+    struct session *session;   /* borrowed */
+    uint64_t woken_turn;       /* in which the session resumed; 0: it is held */
+    struct lock_needs needs;   /* a request's keys are borrowed */
+    struct fetch_claim values; /* of a request */
+    struct lock_queue *queue;
 };
 
 struct claims {
@@ -69,6 +72,7 @@ static uint64_t primary_epoch(const struct lock_queue *q) {
 
 static struct lock_waiter *add_waiter(struct lock_queue *q) {
     struct lock_waiter *w = mem_zalloc(sizeof(*w));
+    w->queue = q;
     w->ticket = q->tickets++;
     list_append(&q->waiters, &w->link);
     return w;
@@ -86,6 +90,7 @@ static void remove_waiter(struct lock_queue *q, struct lock_waiter *w) {
         map_remove(&q->sessions, session_key(&w->session));
         lock_needs_deinit(&w->needs);
     }
+    fetch_release(&w->values);
     list_remove(&w->link);
     mem_free(w);
 }
@@ -214,8 +219,7 @@ static bool commits_are_held(const struct lock_queue *q) {
 static bool is_held(const struct lock_queue *q, const struct lock_request *r) {
     if (data_stands_still(q) || (r->purpose == LOCK_TO_EXECUTE && commits_are_held(q))) return true;
     /* A participant does not know yet how much it will write. */
-    if (r->purpose == LOCK_TO_PREPARE &&
-        (evict_loses_ground(q->keyspace) || evict_awaits_compression(q->keyspace)))
+    if (r->purpose == LOCK_TO_PREPARE && (evict_loses_ground(q->keyspace) || evict_awaits_room(q->keyspace)))
         return true;
     for (size_t i = 0; i < r->key_count; i++)
         if (key_is_held(q, &r->keys[i], r->purpose)) return true;
@@ -256,22 +260,52 @@ static void give_turn(struct lock_queue *q, struct lock_waiter *w, enum lock_out
     exempt_locks(q);
 }
 
+static void on_fetched(struct fetch_claim *values) {
+    LIST_OWNER(values, struct lock_waiter, values)->queue->scan_wanted = true;
+}
+
+static struct fetch_pass fetch_keys(struct lock_waiter *w, enum fetch_mode mode) {
+    struct fetch_pass pass = {w->queue->keyspace, .mode = mode, .claim = &w->values};
+    for (size_t i = 0; i < w->request->key_count; i++) {
+        struct database *db = keyspace_database(pass.keyspace, w->request->keys[i].db);
+        if (db) fetch_key(&pass, db, w->request->keys[i].name);
+    }
+    return pass;
+}
+
+/* False: it waits for the disk. Otherwise the request's error says whether all values could be read. */
+static bool settle_values(struct lock_waiter *w) {
+    w->request->error = NULL;
+    if (!keyspace_has_cold_values(w->queue->keyspace)) return true;
+    if (w->values.reads) return false;
+    struct fetch_pass pass = fetch_keys(w, FETCH_LOOK);
+    w->request->error = pass.error ? pass.error : cold_values_refusal(pass.keyspace, pass.bytes);
+    if (pass.count == 0 || w->request->error) return true;
+    fetch_release(&w->values);
+    w->values.ready = on_fetched;
+    fetch_keys(w, FETCH_CLAIM);
+    return false;
+}
+
 static void visit_request(struct lock_queue *q, struct lock_waiter *w) {
-    const struct lock_request *r = w->request;
+    struct lock_request *r = w->request;
     const struct txn_record *lock = lock_needs_blocker(&w->needs, q->keyspace);
     if (w->epoch == 0 || w->epoch != primary_epoch(q)) {
         give_turn(q, w, LOCK_NOT_PRIMARY);
     } else if (lock && txn_record_is_stuck(q->keyspace, lock)) {
         q->stats.stuck++;
-        give_turn(q, w, LOCK_STUCK);
+        r->error = LOCK_STUCK_ERROR;
+        give_turn(q, w, LOCK_REFUSED);
     } else if (lock || (r->purpose == LOCK_TO_PREPARE && is_claimed(q, r))) {
         q->stats.request_waits += !w->counted;
         w->counted = true;
         claim(q, &w->needs);
     } else if (is_held(q, r)) {
         q->polls = true;
+    } else if (settle_values(w)) {
+        give_turn(q, w, r->error ? LOCK_REFUSED : LOCK_GRANTED);
     } else {
-        give_turn(q, w, LOCK_GRANTED);
+        claim(q, &w->needs);
     }
 }
 

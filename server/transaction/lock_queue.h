@@ -4,9 +4,9 @@
  *      lock_queue_enter ─► waits for locks, earlier waiters, moves, pauses ─► turn(LOCK_GRANTED)
  *                                                                               └─► txn_lock, or execute
  *
- * A turn is a moment at which the keys are free and the server may write. It reserves nothing: a participant
- * takes its lock within the callback, and a coordinator executes there. Slots may have moved during the wait,
- * so the callback checks ownership first. */
+ * A turn is a moment at which the keys are free, their values are in memory, and the server may write. It
+ * reserves nothing: a participant takes its lock within the callback, and a coordinator executes there. Slots
+ * may have moved during the wait, so the callback checks ownership first. */
 #ifndef TORC_TRANSACTION_LOCK_QUEUE_H
 #define TORC_TRANSACTION_LOCK_QUEUE_H
 
@@ -33,7 +33,7 @@ enum lock_purpose {
 
 enum lock_outcome {
     LOCK_GRANTED,
-    LOCK_STUCK,       /* a needed lock is older than LOCK_STUCK_MS; never for LOCK_TO_FINISH */
+    LOCK_REFUSED,     /* see `error`; never for LOCK_TO_FINISH */
     LOCK_NOT_PRIMARY, /* the server is not the primary, or no longer in the same epoch */
 };
 
@@ -45,6 +45,7 @@ struct lock_request {
     /* Called once, between two commands and outside any unit. It may free the request. */
     void (*turn)(struct lock_request *request, enum lock_outcome outcome);
 
+    const char *error;          /* during its turn: a needed lock is stuck, or a value cannot be read */
     struct lock_waiter *waiter; /* the queue's; NULL: it does not wait */
 };
 

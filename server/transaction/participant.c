@@ -213,7 +213,7 @@ static void on_unlock_turn(struct lock_request *request, enum lock_outcome outco
     struct job *job = LIST_OWNER(request, struct job, turn);
     struct keyspace *ks = job->participant->parts->keyspace;
     const struct txn_record *lock = lock_of(job->participant, job->id);
-    must(job->stage == UNLOCKING && outcome != LOCK_STUCK);
+    must(job->stage == UNLOCKING && outcome != LOCK_REFUSED);
     if (outcome == LOCK_GRANTED && lock) {
         txn_record_drop(ks, lock);
         unit_end(ks, NULL);
@@ -339,7 +339,7 @@ static bool needs_reserved_key(const struct job *job) {
 static void on_prepare_turn(struct lock_request *request, enum lock_outcome outcome) {
     struct job *job = LIST_OWNER(request, struct job, turn);
     const struct transaction_parts *parts = job->participant->parts;
-    const char *error = outcome == LOCK_STUCK ? LOCK_STUCK_ERROR : NULL;
+    const char *error = outcome == LOCK_REFUSED ? request->error : NULL;
     if (outcome == LOCK_GRANTED && (job->flags & PREPARE_WRITES))
         error = admission_refuses_writes(parts, job->flags & PREPARE_NEEDS_MEMORY);
     if (outcome == LOCK_NOT_PRIMARY)
@@ -487,7 +487,7 @@ static void apply(struct job *job, const struct txn_record *lock) {
 static void on_apply_turn(struct lock_request *request, enum lock_outcome outcome) {
     struct job *job = LIST_OWNER(request, struct job, turn);
     const struct txn_record *lock = lock_of(job->participant, job->id);
-    must(outcome != LOCK_STUCK); /* a decided transaction is never given up */
+    must(outcome != LOCK_REFUSED); /* a decided transaction is never given up */
     if (outcome != LOCK_GRANTED) {
         job_destroy(job);
         return;

@@ -129,14 +129,14 @@ static void put_replacement(struct buf *writes, struct txn_key key, const struct
     fields_put_bytes(writes, key.name);
     fields_put_number(writes, (uint64_t)entry_deadline(e));
     fields_put_number(writes, entry_access(e));
-    fields_put_number(writes, payload_form_of(e));
+    fields_put_number(writes, value_form_of(e));
     fields_put_bytes(writes, payload);
 }
 
 /* Some commands journal their result as a SET, which would give it another encoding. */
 void work_put_record(struct buf *writes, const struct command_words *record, struct txn_key key,
                      const struct entry *e) {
-    if (e && record->spec->across->loses_encoding && payload_form_of(e) != FORM_USUAL) {
+    if (e && record->spec->across->loses_encoding && value_form_of(e) != FORM_USUAL) {
         struct buf payload = {0};
         dump_write(e, RDB_VERSION_SETS, false, &payload);
         put_replacement(writes, key, e, buf_slice(&payload));

@@ -81,7 +81,7 @@ void work_write_value(const struct entry *e, struct buf *values) {
         fields_put_number(values, LOAN_ABSENT);
         return;
     }
-    put_head(e, payload_form_of(e), values);
+    put_head(e, value_form_of(e), values);
     while (!payload_write_step(&writer, e, values))
         continue;
 }
@@ -117,7 +117,7 @@ static const char *begin_key(struct work_lending *l, struct buf *values) {
     }
     if (entry_feature_level(e) > l->level) l->level = entry_feature_level(e);
     if (may_stay && keep_value(l, e, needs.last, values)) return NULL;
-    put_head(e, payload_form_of(excerpt ? excerpt : e), values);
+    put_head(e, value_form_of(excerpt ? excerpt : e), values);
     access_touch(ks, (struct entry *)e); /* or a key that is only read across shards would be evicted first */
     l->writer = (struct payload_writer){0};
     if (excerpt) {

@@ -62,18 +62,27 @@ static uint64_t present_excess(const struct keyspace *ks) {
     return excess_beyond(ks, ks->compression_margin);
 }
 
+static bool room_is_being_made(const struct keyspace *ks) {
+    return ks->compression_makes_room || ks->disk_room == DISK_MAKES_ROOM;
+}
+
+static bool may_evict(const struct keyspace *ks) {
+    return ks->conf.maxmemory_policy != EVICT_NONE && !keyspace_imports(ks) && ks->disk_room != DISK_FAILS;
+}
+
 size_t evict_uncounted_bytes(const struct keyspace *ks) {
     size_t bytes =
-        transient_bytes(ks) + excess_beyond(ks, 0) - (ks->compression_makes_room ? 0 : present_excess(ks));
+        transient_bytes(ks) + excess_beyond(ks, 0) - (room_is_being_made(ks) ? 0 : present_excess(ks));
     return (int64_t)bytes < 0 ? 0 : bytes; /* room that is reserved for indexes is a negative exemption */
 }
 
 uint64_t evict_excess(const struct keyspace *ks) {
-    return ks->unlimited || ks->compression_makes_room ? 0 : present_excess(ks);
+    return ks->unlimited || room_is_being_made(ks) ? 0 : present_excess(ks);
 }
 
-bool evict_awaits_compression(const struct keyspace *ks) {
-    return unlikely(ks->compression_makes_room) && !ks->unlimited && present_excess(ks) > 0;
+bool evict_awaits_room(const struct keyspace *ks) {
+    if (ks->unlimited) return false;
+    return (unlikely(ks->compression_makes_room) && present_excess(ks) > 0) || evict_awaits_disk(ks);
 }
 
 /* How readily an entry goes; the greatest score loses. */
@@ -382,7 +391,7 @@ int64_t evict_exceeded_ms(const struct keyspace *ks) {
 
 static enum evict_result make_room(struct keyspace *ks, const size_t *leaving_bytes, size_t keys_max) {
     if (evict_excess(ks) <= (leaving_bytes ? *leaving_bytes : 0)) return EVICT_ROOM;
-    if (ks->conf.maxmemory_policy == EVICT_NONE || keyspace_imports(ks)) return EVICT_FAILED;
+    if (!may_evict(ks)) return EVICT_FAILED;
     struct victim victim;
     while (keys_max--) {
         if (choose(ks, &victim))
@@ -402,9 +411,7 @@ enum evict_result evict_make_room(struct keyspace *ks, const size_t *leaving_byt
 
 /* Servers that lend memory have divided the machine among themselves, so they have none to spare. */
 bool evict_tolerates_excess(const struct keyspace *ks) {
-    if (ks->conf.maxmemory_policy == EVICT_NONE || keyspace_imports(ks) || ks->lent ||
-        evict_excess(ks) > ks->conf.maxmemory / BLESSED_SHARE)
-        return false;
+    if (!may_evict(ks) || ks->lent || evict_excess(ks) > ks->conf.maxmemory / BLESSED_SHARE) return false;
     for (int d = 0; d < ks->databases_end; d++)
         if (ks->databases[d] && is_hindered(ks, ks->databases[d])) return true;
     return false;
@@ -413,7 +420,7 @@ bool evict_tolerates_excess(const struct keyspace *ks) {
 void evict_ask(struct keyspace *ks) {
     bool over = evict_excess(ks) > 0;
     evict_note_excess(ks, over);
-    ks->evicting = over && ks->conf.maxmemory_policy != EVICT_NONE && !keyspace_imports(ks);
+    ks->evicting = over && may_evict(ks);
 }
 
 bool evict_step(struct keyspace *ks) {

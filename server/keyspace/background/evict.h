@@ -39,13 +39,18 @@ int64_t evict_lasting_bytes(const struct keyspace *ks);
 size_t evict_uncounted_bytes(const struct keyspace *ks);
 /* Bytes above the limit; 0: none, or no limit. */
 uint64_t evict_excess(const struct keyspace *ks);
-/* Whether memory is over the limit, but compression is about to make room. Meanwhile the excess is not
- * counted, and whatever needs memory has to wait. */
-bool evict_awaits_compression(const struct keyspace *ks);
-/* The same for a replica, which has to leave its primary's stream or snapshot unread meanwhile. */
+/* Whether memory is over the limit, but compression or the disk is about to make room. Meanwhile the excess
+ * is not counted, and whatever needs memory has to wait. */
+bool evict_awaits_room(const struct keyspace *ks);
+/* The same of the disk alone, which also holds for a replica and for a load. */
+static inline bool evict_awaits_disk(const struct keyspace *ks) {
+    return unlikely(ks->disk_room == DISK_MAKES_ROOM) && evict_lasting_bytes(ks) > ks->disk_limit;
+}
+/* Either of these for a replica, which has to leave its primary's stream or snapshot unread meanwhile. */
 static inline bool evict_delays_replication(const struct keyspace *ks) {
-    return unlikely(ks->replication_waits_above != INT64_MAX) &&
-           evict_lasting_bytes(ks) > ks->replication_waits_above;
+    return (unlikely(ks->replication_waits_above != INT64_MAX) &&
+            evict_lasting_bytes(ks) > ks->replication_waits_above) ||
+           evict_awaits_disk(ks);
 }
 
 enum evict_result {

@@ -17,8 +17,7 @@ struct shadow {
     struct pins pins;
     struct buf *states; /* owned; for each entry of the registry, the length and the text of each item */
     int count;
-    int databases_end; /* behind the highest one that was made */
-    int merge_db;      /* where shadow_merge_step goes on */
+    int merge_db; /* where shadow_merge_step goes on */
     uint32_t merge_table;
     uint64_t merge_cursor;
     struct database *databases[]; /* owned; NULL: not used yet */
@@ -31,6 +30,8 @@ struct shadow *shadow_create(struct keyspace *ks) {
     shadow->states = mem_zalloc((ks->state_count + 1) * sizeof(*shadow->states));
     shadow->count = ks->conf.databases;
     ks->shadow = shadow;
+    ks->shadow_databases = shadow->databases;
+    ks->shadow_databases_end = 0;
     return shadow;
 }
 
@@ -41,18 +42,9 @@ struct database *shadow_database(struct shadow *shadow, int64_t index) {
     *db = database_create(shadow->keyspace, shadow->count + (int)index);
     (*db)->number = (int)index;
     (*db)->pins = &shadow->pins;
-    if (index >= shadow->databases_end) shadow->databases_end = (int)index + 1;
+    struct keyspace *ks = shadow->keyspace;
+    if (ks->shadow == shadow && index >= ks->shadow_databases_end) ks->shadow_databases_end = (int)index + 1;
     return *db;
-}
-
-size_t stored_databases_end(const struct keyspace *ks) {
-    int shadow_end = ks->shadow ? ks->shadow->databases_end : 0;
-    return 2 * (size_t)(shadow_end > ks->databases_end ? shadow_end : ks->databases_end);
-}
-
-struct database *stored_database(const struct keyspace *ks, size_t position) {
-    if (position % 2) return ks->databases[position / 2];
-    return ks->shadow ? ks->shadow->databases[position / 2] : NULL;
 }
 
 struct pins *shadow_pins(struct shadow *shadow) {

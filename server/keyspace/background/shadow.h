@@ -26,9 +26,4 @@ bool shadow_merge_step(struct shadow **shadow);
 void shadow_discard(struct shadow **shadow);
 size_t shadow_count(const struct shadow *shadow);
 
-/* For work on all keys in memory, those of the keyspace's shadow included. Each database has a position below
- * the end, which it keeps when a shadow comes or goes. Returns NULL for a position without one. */
-size_t stored_databases_end(const struct keyspace *ks);
-struct database *stored_database(const struct keyspace *ks, size_t position);
-
 #endif

@@ -11,6 +11,7 @@
 #include "server/keyspace/access.h"
 #include "server/keyspace/big_keys.h"
 #include "server/keyspace/database_replace.h"
+#include "server/keyspace/disk/fetch.h"
 #include "server/keyspace/feed.h"
 #include "server/keyspace/hiding.h"
 #include "server/keyspace/reaper.h"
@@ -27,7 +28,7 @@
 
 static void free_detached(struct keyspace *ks, struct entry *e) {
     enum value_encoding encoding = entry_encoding(e);
-    if (unlikely(encoding == ENC_COMPRESSED))
+    if (unlikely(encoding >= ENC_COMPRESSED))
         value_free(e);
     else if (likely(encoding != ENC_TREE && encoding != ENC_HEAP))
         entry_free_shell(e);
@@ -219,7 +220,8 @@ static inline __attribute__((always_inline)) bool find_quickly(const struct call
     uint64_t hash = known->hash[index];
     struct table_pos pos = {NULL, 0};
     struct entry *e = table_guess_at(&kt->table, hash, &pos);
-    if (e && unlikely(!entry_has_key(e, &name) || entry_due(e, ks->now_ms) || entry_elements_expire(e)))
+    if (e && unlikely(!entry_has_key(e, &name) || entry_due(e, ks->now_ms) || entry_elements_expire(e) ||
+                      entry_is_cold(e)))
         return false;
     ref->name = name;
     ref->hash = hash;
@@ -228,6 +230,14 @@ static inline __attribute__((always_inline)) bool find_quickly(const struct call
     ref->at.pos.bucket = pos.bucket;
     ref->at.pos.slot = pos.slot;
     return true;
+}
+
+/* Dispatch has fetched the values that a command declares. This is for what runs commands without it. */
+static __attribute__((noinline)) void require_value(const struct call *call, int arg) {
+    if (!command_needs_values(call->spec, call->argv, call->argc)) return;
+    const char *error =
+        fetch_blocking(database_of(call->keyspace, call->db, call->argv[arg]), call->argv[arg]);
+    if (error) panic("'%s' cannot be refused at this point: %s", call->spec->name, error);
 }
 
 static inline void touch(const struct call *call, struct entry *e) {
@@ -269,6 +279,7 @@ static const struct entry *read_at(struct call *call, struct database *db, struc
 
 static __attribute__((noinline)) const struct entry *read_argument(struct call *call, int arg,
                                                                    unsigned access) {
+    if (unlikely(call->keyspace->disk != NULL)) require_value(call, arg);
     return read_at(call, call->db, call->argv[arg], call_hash(call, arg), call_slot(call, arg), access);
 }
 
@@ -325,6 +336,7 @@ static void open_and_touch(struct call *call, struct database *db, struct slice 
 }
 
 static __attribute__((noinline)) void open_argument(struct call *call, int arg, struct key_ref *ref) {
+    if (unlikely(call->keyspace->disk != NULL)) require_value(call, arg);
     open_and_touch(call, call->db, call->argv[arg], call_hash(call, arg), call_slot(call, arg), ref);
 }
 

@@ -9,6 +9,9 @@
  *      ...
  *      key_changed(call, &ref, NOTIFY_HASH, "hset");
  *
+ * An argument's value is in memory, unless command_needs_values (server/keyspace/disk/fetch.h) denies that
+ * the command needs it. Any other key may have a cold entry.
+ *
  * References die when another key is inserted or deleted. */
 #ifndef TORC_KEYSPACE_KEYS_H
 #define TORC_KEYSPACE_KEYS_H

@@ -4,8 +4,10 @@
 #include "common/base/clock.h"
 #include "common/base/fiber.h"
 #include "common/commands/across.h"
+#include "server/keyspace/disk/fetch.h"
 #include "server/keyspace/reaper.h"
 #include "server/keyspace/request/keys.h"
+#include "server/keyspace/request/trial.h"
 #include "server/types/string/string.h"
 #include "server/value/value.h"
 
@@ -41,9 +43,29 @@ static void note_deadline(struct sliced *s, int64_t deadline_ms) {
     if (deadline_ms != ENTRY_NO_DEADLINE && deadline_ms < s->due_ms) s->due_ms = deadline_ms;
 }
 
-const struct entry *sliced_read_by_pattern(struct call *call, struct slice name) {
-    if (!pace_is_on()) return key_read_name(call, call->db, name, KEY_TOUCH);
+/* A command that has to finish in this slice cannot wait for the disk. */
+static const char *fetch_between_slices(struct sliced *s, struct slice name) {
+    struct fetch_claim claim = {0};
+    const char *error;
+    while ((error = fetch_poll(&claim, s->call.db, name)) == NULL && claim.reads && !s->is_outdated &&
+           s->until != UINT64_MAX)
+        fiber_yield(s->fiber);
+    fetch_release(&claim);
+    return error || s->is_outdated ? error : fetch_blocking(s->call.db, name);
+}
+
+static const struct entry *read_at_once(struct call *call, struct slice name, const char **error) {
+    const struct entry *e = key_read_name(call, call->db, name, KEY_TOUCH);
+    if (e == NULL || !entry_is_cold(e)) return e;
+    if (trial_await_value(call->keyspace->trial, call->db, name) || (*error = fetch_blocking(call->db, name)))
+        return NULL;
+    return key_read_name(call, call->db, name, KEY_NO_TOUCH | KEY_NO_STATS);
+}
+
+const struct entry *sliced_read_by_pattern(struct call *call, struct slice name, const char **error) {
+    if (!pace_is_on()) return read_at_once(call, name, error);
     struct sliced *s = LIST_OWNER(pacer_here, struct sliced, pacer);
+    if (keyspace_has_cold_values(call->keyspace) && (*error = fetch_between_slices(s, name))) return NULL;
     s->is_outdated |= call->keyspace->follows || s->due_ms <= call->keyspace->now_ms;
     const struct entry *e = s->is_outdated ? NULL : key_read_name(call, call->db, name, KEY_TOUCH);
     if (e == NULL) return NULL;

@@ -19,8 +19,9 @@ bool sliced_await_request(struct entry *result);
 static inline bool sliced_commit(struct entry *result) {
     return !pace_is_on() || sliced_await_request(result);
 }
-/* key_read_name for a key that one of the command's patterns names. Valid until the next yield point. */
-const struct entry *sliced_read_by_pattern(struct call *call, struct slice name);
+/* key_read_name for a key that one of the command's patterns names. It is a yield point, and its result
+ * is valid until the next one. If the value cannot be read from disk, it sets *error for the client. */
+const struct entry *sliced_read_by_pattern(struct call *call, struct slice name, const char **error);
 
 /* --- for dispatch --- */
 

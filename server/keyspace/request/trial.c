@@ -40,6 +40,31 @@ void trial_run_deferred(struct trial *t) {
     buf_recycle(&t->scratch);
 }
 
+/* --- values on disk --- */
+
+/* In `awaited`, before the key's name. */
+struct awaited {
+    struct database *db;
+    size_t key_len;
+};
+
+bool trial_await_value(struct trial *t, struct database *db, struct slice key) {
+    if (t == NULL || !t->may_await_values) return t && t->failed;
+    buf_append(&t->awaited, &(struct awaited){db, key.len}, sizeof(struct awaited));
+    buf_append_slice(&t->awaited, key);
+    return t->failed = true;
+}
+
+bool trial_next_awaited(const struct trial *t, size_t *at, struct database **db, struct slice *key) {
+    struct awaited a;
+    if (*at == t->awaited.len) return false;
+    memcpy(&a, t->awaited.ptr + *at, sizeof(a));
+    *db = a.db;
+    *key = (struct slice){t->awaited.ptr + *at + sizeof(a), a.key_len};
+    *at += sizeof(a) + a.key_len;
+    return true;
+}
+
 /* --- the undo log --- */
 
 static struct slice id_of(struct trial *t, const struct database *db, struct slice key) {

@@ -1,6 +1,6 @@
 /* A trial: commands whose effects can be taken back, because a script among them may turn out to need keys of
- * another shard. The data changes at once. Whatever others would hear of it is deferred, and each change
- * leaves a step in an undo log. undo.h begins and ends trials.
+ * another shard, or values on disk. The data changes at once. Whatever others would hear of it is deferred,
+ * and each change leaves a step in an undo log. undo.h begins and ends trials.
  *
  *      command ─┬─► the data ─────────────────────────────► steps ────► run backwards if the trial has failed
  *               └─► journal, events, WATCH, messages, … ──► deferred ─► run in order otherwise
@@ -28,10 +28,13 @@ struct undo_step {
 };
 
 struct trial {
-    bool failed;      /* it will be undone */
-    bool stopped;     /* … and no further command is to run */
-    bool undoing;     /* the steps are running, and leave no new ones */
-    struct buf error; /* why it has stopped; empty if it only lacks keys */
+    bool failed;           /* it will be undone */
+    bool stopped;          /* … and no further command is to run */
+    bool undoing;          /* the steps are running, and leave no new ones */
+    bool may_await_values; /* its request can wait for values on disk, and run again */
+    bool is_optional;      /* it has begun only for that, so it may end early */
+    struct buf awaited;    /* those values' keys; it has failed if there are any */
+    struct buf error;      /* why it has stopped; empty if it only lacks keys */
     struct buf deferred;
     struct undo_step *latest; /* owned */
     struct map by_key;        /* the latest step of each key; after an UNDO_VALUE it needs no further ones */
@@ -50,6 +53,14 @@ void trial_defer(struct trial *t, trial_action *action, void *owner, int64_t num
                  int argc);
 /* Call after the keyspace has left the trial. It drops them if that has failed. */
 void trial_run_deferred(struct trial *t);
+
+/* --- values on disk --- */
+
+/* A command has met a cold value. True: the trial (which may be NULL) has failed, so the command may go on as
+ * if the key were absent. */
+bool trial_await_value(struct trial *t, struct database *db, struct slice key);
+/* Begin with *at at 0. */
+bool trial_next_awaited(const struct trial *t, size_t *at, struct database **db, struct slice *key);
 
 /* --- the undo log --- */
 

@@ -6,7 +6,8 @@
 
 void undo_begin(struct keyspace *ks, struct trial *t) {
     must(ks->trial == NULL && ks->unit.in_exec && t->latest == NULL);
-    t->failed = t->stopped = t->undoing = false;
+    t->failed = t->stopped = t->undoing = t->may_await_values = t->is_optional = false;
+    buf_recycle(&t->awaited);
     buf_clear(&t->error);
     map_init(&t->by_key, rng_next(&ks->rng));
     t->dirty_before = ks->dirty;

@@ -11,7 +11,7 @@
 #include "server/keyspace/request/waiting.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
-#include "server/keyspace/database.h"
+#include "server/keyspace/disk/fetch.h"
 
 #define SLACK_SHARE  16 /* of a timeout: by so much it may be late */
 #define SLACK_MS_MAX 100
@@ -99,7 +99,17 @@ static void on_ended(struct wait *w) {
     for (int i = 0; i < state->wait_count; i++)
         wait_no_more(w->keyspace, &state->waits[i]);
     if (state->ended) state->ended(w->owner);
+    if (unlikely(state->claim != NULL)) {
+        fetch_release(state->claim);
+        mem_free(state->claim);
+    }
     mem_free_sized(state, state->bytes);
+}
+
+static struct fetch_claim *claim_keys(const struct call *call) {
+    struct fetch_pass pass = {call->keyspace, .mode = FETCH_CLAIM, .claim = mem_zalloc(sizeof(*pass.claim))};
+    fetch_command(&pass, &(struct command_words){call->spec, call->argv, call->argc, call->db->number});
+    return pass.claim;
 }
 
 void waiting_begin(struct call *call, const struct block *block) {
@@ -117,6 +127,7 @@ void waiting_begin(struct call *call, const struct block *block) {
     state->slack_ms = (int)num_clamp((state->timeout_ms - ks->now_ms) / SLACK_SHARE, 0, SLACK_MS_MAX);
     state->wait_count = 0;
     state->cycles = 0;
+    state->claim = unlikely(ks->disk != NULL) && block->key_count ? claim_keys(call) : NULL;
     for (int i = 0; i < block->key_count; i++)
         wait_for_key(ks, state, block->keys[i]);
     struct wait how = {block->kind, .owner = block->owner, .ended = on_ended, .blocked = state};
@@ -155,7 +166,7 @@ static const struct entry *present(const struct keyspace *ks, const struct waite
 static bool may_serve(const struct keyspace *ks, const struct waited_key *key) {
     const struct entry *e = present(ks, key);
     if (e == NULL) return key->when_gone_count > 0;
-    return type_of(e)->serves_blocked_clients || key->when_gone_count > 0;
+    return type_tables[entry_type(e)]->serves_blocked_clients || key->when_gone_count > 0;
 }
 
 /* A key's turn counts from its first change that may serve somebody: not from that of a transaction which

@@ -59,7 +59,8 @@ struct blocked_state {
     int64_t timeout_ms; /* INT64_MAX: never */
     int slack_ms;       /* by so much the timeout may be late */
     int wait_count;
-    uint64_t cycles; /* dispatch's: what it has cost so far */
+    uint64_t cycles;           /* dispatch's: what it has cost so far */
+    struct fetch_claim *claim; /* owned, or NULL: its values stay in memory, so it can be served at once */
     size_t bytes;
     struct key_wait waits[];
 };

@@ -12,6 +12,7 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/failover/stream_epoch.h"
+#include "server/exec/cold_values.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/written_commands.h"
 #include "server/repl/core/options.h"
@@ -47,11 +48,20 @@ void apply_init(struct apply *a, const struct apply_parts *parts) {
     a->starved = true;
 }
 
-static void discard_input(struct apply *a) {
-    exec_session_discard(a->parts.exec, &a->session);
+/* What has been parsed and has not run will be parsed again. */
+static void restart_parser(struct apply *a) {
     resp_parser_deinit(&a->parser);
     resp_parser_init(&a->parser);
     a->parser.bulk_len_max = INT64_MAX;
+    a->starved = false;
+}
+
+static void discard_input(struct apply *a) {
+    exec_session_discard(a->parts.exec, &a->session);
+    fetch_release(&a->values);
+    a->claimed_count = 0;
+    a->lacks_value = false;
+    restart_parser(a);
     buf_recycle(&a->input);
     a->at = 0;
     a->starved = true;
@@ -158,10 +168,13 @@ static void note_ping(struct apply *a, const struct resp_command *ping) {
     if (ping->argc == 1 || slice_eq(ping->argv[1], SLICE(USES_MARKER))) a->uses_wanted = ping->argc > 1;
 }
 
+static inline const struct command_spec *look_up(const struct slice *argv, int argc) {
+    const struct command_spec *spec = command_lookup(argv[0].ptr, argv[0].len);
+    return spec && spec->sub_count && argc > 1 ? command_lookup_sub(spec, argv[1].ptr, argv[1].len) : spec;
+}
+
 static bool accept(struct apply *a, const struct resp_command *command) {
-    const struct command_spec *spec = command_lookup(command->argv[0].ptr, command->argv[0].len);
-    if (spec && spec->sub_count && command->argc > 1)
-        spec = command_lookup_sub(spec, command->argv[1].ptr, command->argv[1].len);
+    const struct command_spec *spec = look_up(command->argv, (int)command->argc);
     if (spec) keyspace_note_command(a->parts.keyspace, spec);
     if (spec && unlikely(spec->id == CMD_PING)) note_ping(a, command);
     if (spec == NULL || is_allowed(spec)) return true; /* dispatch reports an unknown command */
@@ -271,11 +284,31 @@ static void run(struct apply *a, struct batch *batch, uint64_t until) {
         a->id_changed = true;
         return;
     }
-    /* The batch was cut short, so the remaining requests will be parsed again. */
-    resp_parser_deinit(&a->parser);
-    resp_parser_init(&a->parser);
-    a->parser.bulk_len_max = INT64_MAX;
-    a->starved = false;
+    restart_parser(a);
+}
+
+/* Reads the batch's values from disk, all at once, and shortens it if they are too many. Returns whether it
+ * can run now. */
+static bool claim_values(struct apply *a, struct batch *batch) {
+    struct keyspace *ks = a->parts.keyspace;
+    struct fetch_pass pass = {ks, .mode = FETCH_CLAIM, .claim = &a->values};
+    size_t count = 0, most = a->claimed_count ? a->claimed_count : batch->count;
+    for (int db = a->session.db_index; count < most && pass.bytes <= cold_values_budget(ks); count++) {
+        const struct exec_request *r = &batch->requests[count];
+        const struct command_spec *spec = r->session ? look_up(r->argv, r->argc) : NULL;
+        if (spec && (spec->id == CMD_SELECT || spec->id == CMD_SWAPDB)) db = -1;
+        if (spec) fetch_command(&pass, &(struct command_words){spec, r->argv, r->argc, db});
+    }
+    a->lacks_value = pass.error != NULL;
+    a->claimed_count = pass.count ? count : 0;
+    if (count < batch->count) {
+        batch->count = count;
+        batch->name[0] = 0;
+        batch->marker.len = 0;
+        restart_parser(a);
+    }
+    if (pass.count) restart_parser(a);
+    return pass.count == 0;
 }
 
 void apply_run(struct apply *a, int64_t budget_us) {
@@ -287,9 +320,12 @@ void apply_run(struct apply *a, int64_t budget_us) {
     do {
         if (a->starved && !take_more(a)) break;
         parse_batch(a, batch);
-        if (batch->count) run(a, batch, until);
+        if (batch->count && (likely(a->parts.keyspace->disk == NULL) || claim_values(a, batch))) {
+            run(a, batch, until);
+            a->claimed_count = 0;
+            if (!(a->session.flags & SESSION_MULTI)) fetch_release(&a->values);
+        }
         resp_arena_reset(&a->arena);
-    } while (!a->broken && !a->error.stops && clock_cycles() < until &&
-             !evict_delays_replication(a->parts.keyspace));
+    } while (apply_has_work(a) && clock_cycles() < until);
     mem_free_sized(batch, sizeof(*batch));
 }

@@ -7,6 +7,7 @@
 #include "server/exec/exec.h"
 #include "server/exec/replay_error.h"
 #include "server/keyspace/background/evict.h"
+#include "server/keyspace/disk/fetch.h"
 #include "server/persist/persist.h"
 #include "server/repl/core/repl_stream.h"
 #include "server/repl/verify/verify.h"
@@ -38,7 +39,10 @@ struct apply {
     bool ack_wanted;  /* a REPLCONF GETACK was executed */
     bool uses_wanted; /* the primary's latest PING had USES_MARKER (server/repl/use_reports.h) */
     bool id_changed;  /* an entry has changed the replication id */
-    uint64_t errors;  /* commands of the primary that failed or were not run */
+    bool lacks_value; /* the next commands need a value that cannot be read from disk */
+    struct fetch_claim values; /* of the next commands, and of the open transaction */
+    size_t claimed_count;      /* so many commands wait for them */
+    uint64_t errors;           /* commands of the primary that failed or were not run */
     /* If it `stops`: the command at which the stream has stopped. The applied offset lies before it. */
     struct replay_error error;
 };
@@ -52,7 +56,8 @@ void apply_end(struct apply *a);
 /* Executes the commands that have arrived, for about `budget_us` at most. */
 void apply_run(struct apply *a, int64_t budget_us);
 static inline bool apply_has_work(const struct apply *a) {
-    bool waits = a->broken || a->error.stops || exec_is_paused(a->parts.exec);
+    bool waits =
+        a->broken || a->error.stops || a->lacks_value || a->values.reads || exec_is_paused(a->parts.exec);
     return !waits && (!a->starved || a->taken != a->parts.stream->backlog.end) &&
            !evict_delays_replication(a->parts.keyspace);
 }

@@ -261,6 +261,10 @@ static void apply_stream(struct uplink *u, int64_t budget_us) {
         io_stream_recv_resume(&u->connection->stream);
     if (unlikely(a->error.stops)) {
         reject_command(u);
+    } else if (a->lacks_value) {
+        u->resync_wanted = true;
+        uplink_drop(u, "A write of the primary needs a value that cannot be read from disk, so this replica "
+                       "syncs again.");
     } else if (a->broken) {
         repl_stream_reset_id(u->parts.stream); /* forces a full sync */
         uplink_drop(u, "Protocol error from master: its stream is not made of commands");

@@ -14,6 +14,7 @@
 #include "common/commands/keys.h"
 #include "common/connection/fieldsets.h"
 #include "common/io/io.h"
+#include "server/exec/cold_values.h"
 #include "server/exec/lock_needs.h"
 #include "server/exec/trials.h"
 #include "server/keyspace/background/evict.h"
@@ -176,6 +177,11 @@ static void end_period(struct runner *r) {
 
 static void serve_others(struct runner *r) {
     const struct borrowed_keys *borrowed = r->parts.keyspace->borrowed;
+    if (r->looks_ahead &&
+        r->parts.keyspace->trial->awaited.len) { /* it could not be repeated after yielding */
+        end_period(r);
+        return;
+    }
     if (!r->slow) mark_slow(r);
     if (!exec_may_yield(r->parts.exec)) return;
     uint64_t yielded = clock_cycles();
@@ -346,7 +352,8 @@ static bool has_code(const char *error) {
 /* A script on trial is undone for what one server would have allowed. Any other gets the error. */
 static const char *stop_trial(struct runner *r, const char *error) {
     struct buf text = {0};
-    if (likely(error == NULL) || r->parts.keyspace->trial == NULL) return error;
+    if (likely(error == NULL) || r->parts.keyspace->trial == NULL || r->parts.keyspace->trial->is_optional)
+        return error;
     buf_printf(&text, "%s%s", has_code(error) ? "" : "ERR ", error);
     exec_trial_stop(r->parts.exec, buf_cstr(&text));
     buf_deinit(&text);
@@ -501,6 +508,8 @@ int run_command(lua_State *L, bool raise) {
     struct call call;
     exec_inner_prepare(&r->inner, &call, r->argv, count);
     const char *error = rejection_of(r, &call);
+    if (unlikely(call.keyspace->disk != NULL) && error == NULL)
+        error = cold_values_load(r->parts.exec, &call);
     if (trial_has_failed(call.keyspace)) follow_failed_trial(r, L);
     if (error) {
         lua_settop(L, 0);
@@ -777,7 +786,12 @@ void run_script(struct runner *r, struct call *call, const struct script_request
         resp_error(call->reply, error);
         return;
     }
-    if (unlikely(call->keyspace->borrowed != NULL) && !prepare_for_rounds(call->keyspace->borrowed, q)) {
+    /* No trial can undo what a function does to its library's variables. */
+    bool may_repeat =
+        likely(call->keyspace->disk == NULL) || q->eval || !upvalues_hold_data(q->vm->L, q->function);
+    if (!may_repeat) exec_trial_forgo_repeat(r->parts.exec);
+    if ((!may_repeat && trial_has_failed(call->keyspace) && call->keyspace->trial->awaited.len) ||
+        (unlikely(call->keyspace->borrowed != NULL) && !prepare_for_rounds(call->keyspace->borrowed, q))) {
         resp_null(call->reply);
         return;
     }
@@ -808,8 +822,8 @@ void run_script(struct runner *r, struct call *call, const struct script_request
     r->began = r->inner.cycles_began;
     int64_t timeout_us = busy_threshold_us(r);
     if (timeout_us) interrupt_after(r, r->began, timeout_us);
-    bool owns_trial = !q->declares_keys && !(call->flags & CALL_IN_EXEC) && exec_wants_trial(call);
-    if (owns_trial) exec_trial_begin(r->parts.exec);
+    bool owns_trial = !q->declares_keys && !(call->flags & CALL_IN_EXEC) &&
+                      exec_trial_begin_for(r->parts.exec, call, may_repeat);
     if (trial_has_failed(call->keyspace)) begin_look_ahead(r);
 
     lua_State *L = r->vm->L;

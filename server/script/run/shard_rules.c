@@ -120,7 +120,7 @@ static const char *check_search(struct shard_rules *r, const struct call *call) 
 }
 
 static const char *check_on_shard(struct shard_rules *r, const struct call *call) {
-    if (call->spec->id == CMD_MIGRATE && call->keyspace->trial)
+    if (call->spec->id == CMD_MIGRATE && call->keyspace->trial && !call->keyspace->trial->is_optional)
         return "A script on one of several shards may not run MIGRATE, which cannot be undone";
     if (unlikely(call->spec->across->has_patterns) && !call->keyspace->borrowed && !patterns_are_local(call))
         return "A BY or GET option of SORT may name keys of another shard. Begin the pattern with the {tag} "

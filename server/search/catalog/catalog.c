@@ -56,7 +56,8 @@ bool search_catalog_prepare(struct search_definition *d) {
     struct budget budget = search_catalog_budget(d->catalog);
     bool is_small = database_count(keyspace_database(d->catalog->ks, d->db)) <= SMALL_DATABASE_KEYS;
     while (!search_index_prepare(d->index, &budget)) {
-        if (!is_small || search_index_awaits_dictionary(d->index)) return false;
+        if (!is_small || search_index_awaits_dictionary(d->index) || search_index_awaits_disk(d->index))
+            return false;
         budget = search_catalog_budget(d->catalog);
     }
     return true;

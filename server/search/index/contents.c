@@ -28,7 +28,7 @@ static int64_t read_meter(const struct search_contents *c) {
 const struct entry *search_contents_entry(const struct search_contents *c, uint32_t document) {
     struct slice key = search_document_key(&c->documents, document);
     const struct entry *e = database_find(c->db, key, hash_slice(c->documents.secret, key)).entry;
-    return e && search_extractor_reads_type(&c->extractor, e) ? e : NULL;
+    return e && !entry_is_cold(e) && search_extractor_reads_type(&c->extractor, e) ? e : NULL;
 }
 
 static const void *read_vector(void *owner, uint32_t document, uint32_t position, void *buffer) {

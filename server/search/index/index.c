@@ -5,14 +5,16 @@
  *      a database was replaced  new contents, and a scan of its keys; the old ones are freed in slices
  *      slots hidden or shown    a sweep over the documents corrects their visibility
  *      slots dropped            the sweep hides their documents, and a purge removes them in slices
+ *      a key's value is cold    it is fetched, and then stays in memory
  *      time has passed          documents with a due key or field are hidden or read again
  *
- * Queries wait for the scan, the sweep and the deadlines. */
+ * Queries wait for the scan, those values, the sweep and the deadlines. */
 #include "server/search/index/index.h"
 #include "common/slots/slot_set.h"
 #include "server/keyspace/background/evict.h"
 #include "server/keyspace/databases.h"
 #include "server/keyspace/feed.h"
+#include "server/search/index/cold_keys.h"
 #include "server/search/index/contents.h"
 #include "server/search/index/prefixes.h"
 #include "server/search/index/skips.h"
@@ -61,7 +63,8 @@ struct search_upkeep {
     uint64_t last_visit;         /* several of its prefixes may match one key */
     uint32_t sweep_at, purge_at; /* SEARCH_NO_DOCUMENT when they are over */
     struct slot_set dropped;     /* documents of these slots may have no key, until the purge is over */
-    struct slot_set *moved;      /* owned; the slots that the sweep is for. NULL when it is over */
+    struct search_cold_keys cold;
+    struct slot_set *moved; /* owned; the slots that the sweep is for. NULL when it is over */
 };
 
 static bool allows(struct budget *budget) {
@@ -121,6 +124,11 @@ static void note_if_moved(struct search_index *index, uint32_t document) {
 static void update(struct search_index *index, struct slice key, const struct entry *e,
                    const struct json_delta *delta) {
     struct search_extractor *x = &index->contents->extractor;
+    if (e && entry_is_cold(e)) {
+        if (search_extractor_reads_type(x, e)) search_cold_keys_add(&index->upkeep->cold, key);
+        note_work(index);
+        e = NULL;
+    }
     uint64_t start_cycles = clock_cycles();
     if (search_index_is_sweeping(index)) /* the document may be gone before the sweep reaches it */
         note_if_moved(index, search_documents_find(index->documents, key));
@@ -157,7 +165,7 @@ static void visit_index(void *arg, struct search_index *index) {
     if (v->scan == NULL && *index->indexer->loading && index->documents->end == 0 &&
         !index->contents->has_skipped)
         join_next_scan(index);
-    else if (!v->has_same_value ||
+    else if (!v->has_same_value || entry_is_cold(v->entry) ||
              !search_contents_update_deadline(index->contents, v->entry, ++index->version))
         update(index, v->key, v->entry, v->delta);
 }
@@ -170,9 +178,17 @@ static void visit_indexes(struct search_indexer *indexer, int db, struct visit v
 
 /* --- work in slices --- */
 
-bool search_index_is_building(const struct search_index *index) {
+static bool is_scanning(const struct search_index *index) {
     const struct scan *scan = index->upkeep->scan;
     return scan && scan->table < scan->db->table_count;
+}
+
+bool search_index_awaits_disk(const struct search_index *index) {
+    return index->upkeep->cold.count != 0;
+}
+
+bool search_index_is_building(const struct search_index *index) {
+    return is_scanning(index) || (index->upkeep->scan && search_index_awaits_disk(index));
 }
 
 double search_index_progress(const struct search_index *index) {
@@ -289,14 +305,32 @@ const char *search_index_library_error(const struct search_index *index) {
     return index->contents->extractor.lacks_library ? search_schema_load_libraries(index->schema) : NULL;
 }
 
+/* Returns false if no key is ready. */
+static bool take_cold_key(struct search_index *index, bool may_wait) {
+    struct database *db = keyspace_database(index->keyspace, index->db);
+    struct search_cold_key *cold = search_cold_keys_take(&index->upkeep->cold, db, may_wait);
+    if (cold == NULL) return false;
+    const struct entry *e =
+        database_find(db, cold->name, hash_slice(&index->keyspace->secret, cold->name)).entry;
+    if (cold->error)
+        note_failure(&index->failures, cold->name, slice_of(cold->error));
+    else
+        update(index, cold->name, e, NULL);
+    search_cold_key_destroy(&cold);
+    return true;
+}
+
 bool search_index_prepare(struct search_index *index, struct budget *budget) {
     for (;;) {
         for (; search_index_awaits_dictionary(index); search_chinese_load_step())
             if (!allows(budget)) return false;
         uint32_t due = search_contents_first_due(index->contents);
-        bool scans = search_index_is_building(index), sweeps = search_index_is_sweeping(index);
-        if (!scans && !sweeps && due == SEARCH_NO_DOCUMENT) return true;
+        bool scans = is_scanning(index), sweeps = search_index_is_sweeping(index),
+             fetches = search_index_awaits_disk(index);
+        if (!scans && !sweeps && !fetches && due == SEARCH_NO_DOCUMENT) return true;
         if (!allows(budget)) return false;
+        if (fetches && take_cold_key(index, budget && !index->keyspace->unit.in_exec)) continue;
+        if (fetches && (!scans || search_cold_keys_are_many(&index->upkeep->cold))) return false;
         if (scans)
             scan_step(index);
         else if (sweeps)
@@ -372,6 +406,7 @@ static void begin_contents(struct search_index *index, const struct database *db
     *index->upkeep =
         (struct search_upkeep){index, .sweep_at = SEARCH_NO_DOCUMENT, .purge_at = SEARCH_NO_DOCUMENT};
     list_init(&index->upkeep->link);
+    search_cold_keys_init(&index->upkeep->cold);
     if (database_count(db)) join_next_scan(index);
     note_work(index);
 }
@@ -381,6 +416,7 @@ static void discard_contents(struct search_index *index) {
     leave_scan(index);
     list_remove(&index->upkeep->link);
     mem_free(index->upkeep->moved);
+    search_cold_keys_deinit(&index->upkeep->cold);
     evict_exempt(indexer->keyspace, &indexer->exemption,
                  indexer->exemption.bytes + search_index_stats(index).total_bytes);
     list_append(&indexer->garbage, &index->contents->link);
@@ -412,6 +448,24 @@ static void on_after_delta(void *owner, const struct database *db, struct slice 
 static void on_after_same_value(void *owner, const struct database *db, struct slice key,
                                 const struct entry *e) {
     visit_indexes(owner, db->number, (struct visit){key, e, .has_same_value = true});
+}
+
+struct coverage {
+    const struct entry *entry;
+    bool is_covered;
+};
+
+static void note_covering(void *coverage, struct search_index *index) {
+    struct coverage *c = coverage;
+    c->is_covered |= search_extractor_reads_type(&index->contents->extractor, c->entry);
+}
+
+static bool needs_value(void *owner, const struct database *db, const struct entry *e) {
+    const struct search_indexer *indexer = owner;
+    struct coverage c = {e, false};
+    if (database_is_served(db) && (size_t)db->number < indexer->database_count)
+        search_prefixes_visit(indexer->databases[db->number].prefixes, entry_key(e), note_covering, &c);
+    return c.is_covered;
 }
 
 static void begin_sweep(struct search_index *index, const struct slot_set *slots) {
@@ -474,6 +528,7 @@ struct search_indexer *search_indexer_create(struct keyspace *ks, const bool *lo
                                                .after = on_after,
                                                .after_delta = on_after_delta,
                                                .after_same_value = on_after_same_value,
+                                               .needs_value = needs_value,
                                                .replaced = on_replaced,
                                                .slots_changed = on_slots_changed};
     list_init(&indexer->indexes);

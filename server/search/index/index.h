@@ -65,6 +65,7 @@ void search_index_destroy(struct search_index **index);
 bool search_index_prepare(struct search_index *index, struct budget *budget);
 /* Makes it also load the dictionary of a query's language, if that has one. */
 void search_index_expect_language(struct search_index *index, struct slice language);
+bool search_index_awaits_disk(const struct search_index *index); /* for values of its keys */
 bool search_index_awaits_dictionary(const struct search_index *index);
 /* NULL, or the error for its queries if a library is missing. */
 const char *search_index_library_error(const struct search_index *index);

@@ -51,7 +51,8 @@ bool search_index_skips(const struct search_index *index, const struct entry *e)
 
 bool search_index_withholds(const struct search_index *index, const struct entry *e) {
     if (!search_index_skips(index, e)) return false;
-    if ((index->schema->filter == NULL && index->failures.count == 0) || entry_elements_expire(e))
+    if ((index->schema->filter == NULL && index->failures.count == 0) || entry_elements_expire(e) ||
+        entry_is_cold(e))
         return true;
     struct search_extractor *x = &index->contents->extractor;
     enum search_extraction result = search_extract(x, e, index->keyspace->now_ms, NULL, NULL);
@@ -74,7 +75,7 @@ bool search_skips_omit(struct search_index *index, struct slice key) {
 
 /* Never NULL. The expiry of a field does not count as a write here, but reaches replicas as one. */
 static void *stamp_of(const struct keyspace *ks, const struct entry *e) {
-    uint64_t fields = entry_type(e) == VALUE_HASH ? hash_count(e) : 0;
+    uint64_t fields = entry_type(e) == VALUE_HASH && !entry_is_cold(e) ? hash_count(e) : 0;
     return (void *)(uintptr_t)((ks->dirty + ks->unit.dirty + (fields << 32)) << 1 | 1);
 }
 

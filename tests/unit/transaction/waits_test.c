@@ -226,7 +226,7 @@ static void an_old_lock_fails_its_waiters_and_stays(void **state) {
     advance(f, LOCK_STUCK_MS - 100);
     assert_true(is_held(f) && second.outcome == WAITING);
     advance(f, 100);
-    assert_true(!is_held(f) && second.outcome == LOCK_STUCK);
+    assert_true(!is_held(f) && second.outcome == LOCK_REFUSED);
     assert_string_equal(run(f, "GET a"), "-" LOCK_STUCK_ERROR "\r\n");
     run(f, "MULTI");
     run(f, "GET a");

@@ -1,0 +1,307 @@
+/* See owner.h. A turn has two steps here:
+ *
+ *      before the requests   values that have been read go into their tables, and their requests resume
+ *      in the background     claims end, the cleaner works, and values leave until memory has a margin again
+ *
+ * Writes wait only when they have used up that margin, which is when the disk lags. */
+#include "server/disk/owner.h"
+#include "common/conf/conf.h"
+#include "common/service/limits.h"
+#include "server/disk/info.h"
+#include "server/exec/cold_values.h"
+#include "server/keyspace/background/shadow.h"
+#include "server/keyspace/databases.h"
+#include "server/keyspace/disk/cleaner.h"
+#include "server/keyspace/disk/damage.h"
+#include "server/keyspace/disk/fetch.h"
+#include "server/keyspace/disk/spill.h"
+#include "server/loop/loop.h"
+#include <sys/param.h>
+
+#define MARGIN_SHARE        32 /* of the limit */
+#define MARGIN_BYTES_MAX    ((int64_t)32 << 20)
+#define SLICE_US            200
+#define URGENT_SLICE_US     1000 /* while writes wait */
+#define FETCH_US            1000
+#define STEPS_PER_LOOK      8 /* at the clock */
+#define MEMORY_PER_NEWCOMER 512
+#define REQUESTS_POLL_US    100000
+#define TEST_MAXDISK        ((uint64_t)256 << 30)
+
+/* --- the limits --- */
+
+/* A server that may borrow memory uses its disk first. */
+static int64_t memory_limit(const struct keyspace *ks) {
+    uint64_t limit = ks->conf.maxmemory  ? MIN(ks->conf.maxmemory, evict_limit(ks))
+                     : ks->machine_bytes ? limits_largest_maxmemory(ks->machine_bytes)
+                                         : UINT64_MAX;
+    return (int64_t)MIN(limit, INT64_MAX);
+}
+
+static void follow_limit(struct disk_owner *o) {
+    struct keyspace *ks = o->parts.keyspace;
+    struct disk *d = o->disk;
+    ks->disk_limit = memory_limit(ks);
+    size_t keys = keyspace_count(ks) + (ks->shadow ? shadow_count(ks->shadow) : 0);
+    d->newcomers_max = MIN((size_t)ks->disk_limit / MEMORY_PER_NEWCOMER, keys + UINT16_MAX);
+    copies_set_size(&d->copies, MIN((uint64_t)ks->disk_limit, (uint64_t)ks->account->used * 2));
+}
+
+static void count_memory(struct disk_owner *o) {
+    evict_exempt(o->parts.keyspace, &o->buffers, o->disk->file.buffer_bytes);
+    evict_exempt(o->parts.keyspace, &o->claimed, o->disk->claimed_bytes);
+}
+
+/* Claimed values are exempt from eviction, but other values make room for them. */
+static bool must_spill(struct disk_owner *o) {
+    const struct keyspace *ks = o->parts.keyspace;
+    count_memory(o);
+    int64_t margin = MIN(ks->disk_limit / MARGIN_SHARE, MARGIN_BYTES_MAX);
+    return o->disk->spills_all ||
+           evict_lasting_bytes(ks) + (int64_t)o->claimed.bytes > ks->disk_limit - margin;
+}
+
+/* --- opening and closing --- */
+
+static const char *wanted_folder(const struct disk_owner *o) {
+    return o->conf.dir ? o->conf.dir : *o->parts.dir;
+}
+
+static bool open_file(struct disk_owner *o, struct conf_error *err) {
+    struct keyspace *ks = o->parts.keyspace;
+    if (o->disk == NULL) {
+        o->disk = mem_alloc(sizeof(*o->disk));
+        *o->disk =
+            (struct disk){.keyspace = ks,
+                          .file = {o->parts.io, o->parts.log, &ks->secret, (uint32_t)o->conf.segment_bytes}};
+        list_init(&o->disk->arrived);
+    }
+    int error = segments_open(&o->disk->file, wanted_folder(o));
+    if (error)
+        return conf_fail(err,
+                         "no file for values can be made in '%s': %s. Create that folder, or set disk-dir",
+                         wanted_folder(o), strerror(-error));
+    mem_free(o->folder);
+    o->folder = mem_strdup(o->conf.dir ? o->conf.dir : "");
+    ks->disk = o->disk;
+    ks->disk_room = DISK_MAKES_ROOM;
+    cold_values_start(o->parts.exec);
+    log_notice(o->parts.log, "Values that do not fit into memory go to a file without a name in %s",
+               wanted_folder(o));
+    if (!o->disk->file.is_direct)
+        log_warning(o->parts.log,
+                    "That file system refuses O_DIRECT, so the kernel also caches these values");
+    return true;
+}
+
+static void forget_residents(struct disk *d) {
+    newcomers_deinit(&d->written);
+    newcomers_deinit(&d->fetched);
+    copies_deinit(&d->copies);
+}
+
+static void close_file(struct disk_owner *o) {
+    forget_residents(o->disk);
+    segments_close(&o->disk->file);
+    o->parts.keyspace->disk = NULL;
+    o->parts.keyspace->disk_room = DISK_HAS_NO_ROOM;
+    log_notice(o->parts.log, "All values are in memory again");
+}
+
+/* --- the options --- */
+
+/* What the file cannot keep has to fit into memory, in the proportion of the whole. */
+static bool check_lower_limit(const struct disk_owner *o, uint32_t limit, struct conf_error *err) {
+    const struct keyspace *ks = o->parts.keyspace;
+    const struct segments *f = &o->disk->file;
+    struct cold_totals cold = cold_read_totals(&f->totals);
+    uint64_t capacity = segments_capacity(limit, f->segment_bytes);
+    if (limit >= f->limit || (uint64_t)cold.bytes <= capacity) return true;
+    double returning = (double)cold.memory * (1 - (double)capacity / (double)cold.bytes);
+    double lacking = (double)evict_lasting_bytes(ks) + returning - (double)memory_limit(ks);
+    return lacking <= 0 || conf_fail(err,
+                                     "the values on disk take %.0f MB, and %.0f MB of them would fit neither "
+                                     "there nor into memory. "
+                                     "Raise maxmemory first, or delete keys",
+                                     (double)cold.bytes / (1 << 20), lacking / (1 << 20) + 0.5);
+}
+
+static bool apply_options(void *self, struct conf_error *err) {
+    struct disk_owner *o = self;
+    const struct keyspace *ks = o->parts.keyspace;
+    if (ks == NULL) return true; /* disk_start follows */
+    uint64_t limit = o->conf.maxdisk / o->conf.segment_bytes;
+    if (o->conf.maxdisk && (limit < SEGMENTS_MIN || limit > INT32_MAX))
+        return conf_fail(err, "maxdisk must be 0, or between %llu and %llu bytes",
+                         SEGMENTS_MIN * (unsigned long long)o->conf.segment_bytes,
+                         INT32_MAX * (unsigned long long)o->conf.segment_bytes);
+    if (ks->disk && strcmp(o->folder, o->conf.dir ? o->conf.dir : "") != 0)
+        return conf_fail(err,
+                         "disk-dir cannot change while it holds values. Restart with the new folder, or set "
+                         "maxdisk to 0 first");
+    if (ks->disk ? !check_lower_limit(o, (uint32_t)limit, err) : limit && !open_file(o, err)) return false;
+    if (ks->disk == NULL) return true;
+    o->disk->file.limit = (uint32_t)limit;
+    o->disk->spills_all = o->conf.spills_all && limit;
+    o->disk->sweep.barren = 0;
+    o->has_work = true;
+    follow_limit(o);
+    cleaner_wake(o->disk);
+    if (limit && ks->disk_room == DISK_HAS_NO_ROOM) o->parts.keyspace->disk_room = DISK_MAKES_ROOM;
+    return true;
+}
+
+static bool is_whole_blocks(void *self, const void *bytes, struct conf_error *err) {
+    return *(const uint64_t *)bytes % 4096 == 0 || conf_fail(err, "argument must be a multiple of 4096");
+}
+
+/* The hidden ones are for tests. */
+static const struct conf_option options[] = {
+    CONF_OPT_MEMORY("maxdisk", struct disk_conf, maxdisk, 0, INT64_MAX, "0", .apply = apply_options),
+    CONF_OPT_STRING("disk-dir", struct disk_conf, dir, NULL, .flags = CONF_PROTECTED, .apply = apply_options),
+    CONF_OPT_MEMORY("disk-segment-bytes", struct disk_conf, segment_bytes, 16 << 10, 64 << 20, "4mb",
+                    .flags = CONF_HIDDEN | CONF_IMMUTABLE, .validate = is_whole_blocks),
+    CONF_OPT_BOOL("disk-spill-all", struct disk_conf, spills_all, "no", .flags = CONF_HIDDEN,
+                  .apply = apply_options),
+};
+
+static void register_options(void *self, struct conf *conf) {
+    conf_register(conf, options, CONF_COUNT(options), &((struct disk_owner *)self)->conf, self);
+}
+
+/* --- turns --- */
+
+static bool is_open(const struct disk_owner *o) {
+    return unlikely(o->parts.keyspace->disk != NULL);
+}
+
+static void take_arrived(void *self, struct loop *loop) {
+    struct disk_owner *o = self;
+    if (!is_open(o) || list_empty(&o->disk->arrived)) return;
+    struct budget budget = budget_for(o->parts.measured, FETCH_US);
+    fetch_step(o->disk, &budget);
+    count_memory(o);
+}
+
+static enum spill_result spill_some(struct disk_owner *o, struct budget *budget) {
+    uint64_t spilled = o->disk->stats.spilled;
+    enum spill_result result = SPILL_GOES_ON;
+    for (unsigned i = 1; result == SPILL_GOES_ON && must_spill(o); i++) {
+        result = spill_step(o->disk);
+        /* Each of the steps may be for a large value. */
+        if ((i % STEPS_PER_LOOK == 0 || o->disk->record.bytes.len > UINT16_MAX) && !budget_allows(budget))
+            break;
+    }
+    if (o->disk->stats.spilled != spilled) o->lacks_index = false;
+    return result;
+}
+
+static enum disk_room room_after(struct disk_owner *o, enum spill_result result) {
+    struct disk *d = o->disk;
+    if (result == SPILL_NO_INDEX && !o->lacks_index) {
+        o->lacks_index = o->has_work = true;
+        cleaner_wake(d);
+    }
+    if (result != SPILL_LATER)
+        o->is_full = result == SPILL_FULL || (result == SPILL_NO_INDEX && !cleaner_is_at_work(d));
+    if (segments_failure(&d->file) && result != SPILL_FULL && result != SPILL_NOTHING) return DISK_FAILS;
+    return o->is_full || result == SPILL_NOTHING ? DISK_HAS_NO_ROOM : DISK_MAKES_ROOM;
+}
+
+static void work(void *self, struct loop *loop) {
+    struct disk_owner *o = self;
+    struct keyspace *ks = o->parts.keyspace;
+    if (!is_open(o) && likely(!o->has_requests)) return;
+    struct disk *d = o->disk;
+    int64_t begun_us = loop_clock_us(loop);
+    o->has_requests = cold_values_step(o->parts.exec);
+    count_memory(o);
+    if (!is_open(o)) return;
+    if (ks->disk_limit != memory_limit(ks)) follow_limit(o);
+    int64_t slice_us = evict_awaits_disk(ks) ? URGENT_SLICE_US : SLICE_US;
+    bool cleans = d->cleaning || d->cleaner_due, spills = d->file.limit && must_spill(o);
+    struct budget budget = cleans ? budget_for(o->parts.measured, slice_us) : (struct budget){0};
+    o->has_work = cleans && cleaner_step(d, &budget);
+    if (spills) budget = budget_for(o->parts.measured, slice_us);
+    enum spill_result result = spills          ? spill_some(o, &budget)
+                               : d->file.limit ? SPILL_GOES_ON
+                                               : SPILL_NOTHING;
+    o->has_work |= spills && result == SPILL_GOES_ON && must_spill(o);
+    if (d->spills_all && result == SPILL_NOTHING && d->file.open && d->file.open->length)
+        segments_seal(&d->file);
+    ks->disk_room = room_after(o, result);
+    if (d->file.limit == 0 && d->file.count == 0) close_file(o);
+    count_memory(o);
+    if (ks->disk_room != DISK_MAKES_ROOM && !ks->evicting && evict_excess(ks)) evict_ask(ks);
+    if (loop->measured && (cleans || spills)) loop_note_slice(loop, "disk", begun_us);
+}
+
+static int64_t next_due_us(void *self, const struct loop *loop) {
+    struct disk_owner *o = self;
+    if (!is_open(o)) return MODULE_IDLE;
+    if (o->has_work || !list_empty(&o->disk->arrived)) return 0;
+    return o->has_requests ? REQUESTS_POLL_US : MODULE_IDLE;
+}
+
+static void tick(void *self, struct loop *loop) {
+    struct disk_owner *o = self;
+    if (!is_open(o)) return;
+    follow_limit(o);
+    if (o->disk->cleaner_due == 0) cleaner_wake(o->disk);
+}
+
+static void tick_second(void *self, struct loop *loop) {
+    struct disk_owner *o = self;
+    if (!is_open(o)) return;
+    segments_tick(&o->disk->file);
+    spill_tick(o->disk);
+    damage_review(o->disk);
+    map_shrink(&o->disk->pinned);
+    map_shrink(&o->disk->fetches);
+}
+
+/* --- life --- */
+
+bool disk_start(struct disk_owner *o, const struct disk_parts *parts) {
+    struct conf_error err = {0};
+    o->parts = *parts;
+    if (getenv("TORC_TEST_ALL_COLD")) {
+        o->conf.spills_all = true;
+        if (o->conf.maxdisk == 0) o->conf.maxdisk = TEST_MAXDISK;
+    }
+    if (apply_options(o, &err)) return true;
+    log_warning(parts->log, "Fatal error: %s", err.text);
+    return false;
+}
+
+void disk_drain(struct disk_owner *o) {
+    if (o->disk == NULL) return;
+    cleaner_stop(o->disk);
+    for (;; io_turn(o->parts.io, -1)) {
+        fetch_step(o->disk, &(struct budget){.steps = INT64_MAX});
+        if (!segments_have_jobs(&o->disk->file)) break;
+    }
+    fetch_deinit(o->disk);
+    damage_deinit(o->disk);
+}
+
+void disk_deinit(struct disk_owner *o) {
+    if (o->disk == NULL) return;
+    if (is_open(o)) segments_abandon(&o->disk->file);
+    forget_residents(o->disk);
+    rdb_out_deinit(&o->disk->record);
+    buf_deinit(&o->disk->error);
+    mem_free(o->disk);
+    mem_free(o->folder);
+}
+
+const struct module disk_module = {
+    .options = register_options,
+    .info = disk_register_info,
+    .reset_stats = disk_reset_stats,
+    .next_due_us = next_due_us,
+    .step = {[STAGE_BEFORE_REQUESTS] = take_arrived,
+             [STAGE_BACKGROUND] = work,
+             [STAGE_TICK] = tick,
+             [STAGE_SECOND] = tick_second},
+};

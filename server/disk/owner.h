@@ -1,0 +1,47 @@
+/* The module that owns a server's values on disk (server/keyspace/disk): its options, its share of each turn,
+ * and its fields of INFO. */
+#ifndef TORC_DISK_OWNER_H
+#define TORC_DISK_OWNER_H
+
+#include "server/keyspace/background/evict.h"
+#include "server/module/module.h"
+
+struct disk_conf {
+    uint64_t maxdisk;
+    char *dir; /* NULL: that of the data files */
+    uint64_t segment_bytes;
+    bool spills_all;
+};
+
+/* All borrowed. */
+struct disk_parts {
+    struct io *io;
+    struct logger *log;
+    struct keyspace *keyspace;
+    struct exec *exec;
+    const char *const *dir;
+    bool measured;
+};
+
+struct disk_owner {
+    struct disk_conf conf;
+    struct disk_parts parts;
+    struct disk
+        *disk;    /* owned; NULL until maxdisk is first set. The keyspace has it while its file is open */
+    char *folder; /* owned: the disk-dir of that file */
+    bool has_work, has_requests;
+    bool lacks_index; /* the cleaner was woken for that, and nothing has been spilled since */
+    bool is_full;
+    struct evict_exemption buffers; /* they last only as long as a write or a read */
+    struct evict_exemption claimed; /* values leave again when their requests have run */
+};
+
+/* Returns false, and has logged why, if the file cannot be made. */
+bool disk_start(struct disk_owner *o, const struct disk_parts *parts);
+/* These two enclose keyspace_deinit. */
+void disk_drain(struct disk_owner *o);
+void disk_deinit(struct disk_owner *o);
+
+extern const struct module disk_module;
+
+#endif

@@ -1,0 +1,293 @@
+/* See cold_values.h. A session has one claim, from its first hold until its request has run:
+ *
+ *      QUEUED, if the budget is spent ─► READING ─► READY ─► RUN ─► released by the next step
+ *                                           ▲                 │
+ *                                           └── its script ───┘
+ *
+ * A claim that is not used soon is released, so no other hold and no slow client can keep the budget. */
+#include "server/exec/cold_values.h"
+#include "server/exec/exec_int.h"
+#include "server/exec/halt.h"
+#include "server/exec/trials.h"
+#include "server/keyspace/background/evict.h"
+#include "server/keyspace/disk/fetch.h"
+#include "server/keyspace/disk/record_read.h"
+#include "server/keyspace/disk/spill.h"
+#include "server/keyspace/request/keys.h"
+
+#define BUDGET_SHARE     16                /* of the memory */
+#define REQUEST_SHARE    4                 /* one request alone may fetch this part of it, */
+#define REQUEST_BYTES    ((size_t)4 << 20) /* and this much more */
+#define READ_AHEAD_BYTES ((size_t)1 << 20)
+#define UNUSED_MS        1000
+#define REPEATS_MAX      32 /* then a script reads its further values at once */
+#define SPILL_STEPS      64 /* for each command that does so */
+
+struct cold_request {
+    struct fetch_claim claim;
+    struct link link; /* in `queued` or `settled`; in neither while it is READING */
+    struct cold_requests *all;
+    struct session *session;
+    enum { QUEUED, READING, READY, RUN } stage;
+    size_t wanted_bytes; /* while it is QUEUED */
+    int64_t since_ms;    /* in this stage */
+    unsigned repeats;
+};
+
+struct cold_requests {
+    struct exec *exec;
+    struct map by_session;
+    struct link queued, settled;
+};
+
+size_t cold_values_budget(const struct keyspace *ks) {
+    return (size_t)ks->disk_limit / BUDGET_SHARE;
+}
+
+const char *cold_values_refusal(const struct keyspace *ks, size_t bytes) {
+    if (bytes <= (size_t)ks->disk_limit / REQUEST_SHARE + REQUEST_BYTES) return NULL;
+    return "OOM The values that this request needs from disk exceed a quarter of maxmemory. "
+           "Name fewer keys at once";
+}
+
+/* --- claims of sessions --- */
+
+#define SESSION_KEY(s) ((struct slice){(const char *)&(s), sizeof(struct session *)})
+
+static struct cold_request *request_of(const struct cold_requests *all, const struct session *s) {
+    return all->by_session.count ? map_get(&all->by_session, SESSION_KEY(s)) : NULL;
+}
+
+static void set_stage(struct cold_request *r, int stage) {
+    list_remove(&r->link);
+    if (stage != READING) list_append(stage == QUEUED ? &r->all->queued : &r->all->settled, &r->link);
+    r->stage = stage;
+    r->since_ms = r->all->exec->keyspace->now_ms;
+}
+
+static bool is_held_here(const struct cold_request *r) {
+    const struct wait *w = r->session->wait;
+    return w && w->queue == &r->all->exec->hooks.by_rank[HOOK_COLD_VALUES].held;
+}
+
+static void make_ready(struct fetch_claim *claim) {
+    struct cold_request *r = LIST_OWNER(claim, struct cold_request, claim);
+    set_stage(r, READY);
+    if (is_held_here(r)) exec_resume_held(r->session);
+}
+
+static struct cold_request *create_request(struct cold_requests *all, struct session *s) {
+    struct cold_request *r = mem_alloc(sizeof(*r));
+    *r = (struct cold_request){.claim.ready = make_ready, .all = all, .session = s};
+    list_init(&r->link);
+    map_put(&all->by_session, SESSION_KEY(s), r);
+    return r;
+}
+
+static void destroy_request(struct cold_request *r) {
+    fetch_release(&r->claim);
+    list_remove(&r->link);
+    map_remove(&r->all->by_session, SESSION_KEY(r->session));
+    mem_free_sized(r, sizeof(*r));
+}
+
+static void forget_session(void *exec, struct session *s) {
+    const struct cold_requests *all = ((struct exec *)exec)->cold;
+    struct cold_request *r = all ? request_of(all, s) : NULL;
+    if (r) destroy_request(r);
+}
+
+static bool budget_allows_more(const struct keyspace *ks, size_t promised, size_t bytes) {
+    size_t used = ks->disk->claimed_bytes + promised;
+    return used == 0 || used + bytes <= cold_values_budget(ks);
+}
+
+bool cold_values_step(struct exec *x) {
+    struct cold_requests *all = x->cold;
+    const struct keyspace *ks = x->keyspace;
+    size_t promised = 0;
+    LIST_EACH(struct cold_request, r, &all->settled, link) {
+        if (r->stage == RUN || llabs(ks->now_ms - r->since_ms) > UNUSED_MS)
+            destroy_request(r);
+        else
+            promised += r->wanted_bytes;
+    }
+    LIST_EACH(struct cold_request, r, &all->queued, link) {
+        if (ks->disk && !budget_allows_more(ks, promised, r->wanted_bytes)) break;
+        promised += r->wanted_bytes;
+        make_ready(&r->claim);
+    }
+    return all->by_session.count;
+}
+
+/* --- the hook --- */
+
+static struct fetch_pass pass_over(const struct call *request, enum fetch_mode mode,
+                                   struct fetch_claim *claim) {
+    const struct session *s = request->session;
+    struct fetch_pass pass = {request->keyspace, .mode = mode, .claim = claim};
+    struct command_words words = {request->spec, request->argv, request->argc, request->db->number};
+    fetch_command(&pass, &words);
+    if (likely(request->spec->id != CMD_EXEC) || s->flags & (SESSION_DIRTY_EXEC | SESSION_DIRTY_CAS))
+        return pass;
+    for (size_t i = 0; i < session_multi_count(s); i++) {
+        words.spec = session_multi_at(s, i, &words.argv, &words.argc);
+        if (words.spec->id == CMD_SELECT || words.spec->id == CMD_SWAPDB) words.db = -1;
+        fetch_command(&pass, &words);
+    }
+    return pass;
+}
+
+/* The other clients of a shared connection must not wait for a slow disk. The reads go on. */
+static bool halts(struct call *request, const struct cold_request *r) {
+    const struct keyspace *ks = request->keyspace;
+    bool is_slow =
+        (r && (r->stage == QUEUED || r->stage == READING) && ks->now_ms - r->since_ms >= HALT_FOR_DISK_MS) ||
+        record_reads_age_us(&ks->disk->file) >= (int64_t)HALT_FOR_DISK_MS * 1000;
+    return is_slow && exec_halt_wait(request);
+}
+
+static struct exec_verdict hold_for_values(struct cold_requests *all, struct call *request,
+                                           struct cold_request *r, size_t bytes) {
+    if (halts(request, r)) {
+        if (r) destroy_request(r);
+        return EXEC_TAKE;
+    }
+    if (r && (r->stage == QUEUED || r->stage == READING)) return EXEC_HOLD;
+    bool has_turn = r != NULL;
+    if (r == NULL) r = create_request(all, request->session);
+    r->wanted_bytes = 0;
+    if (has_turn || (list_empty(&all->queued) && budget_allows_more(request->keyspace, 0, bytes))) {
+        pass_over(request, FETCH_CLAIM, &r->claim);
+        set_stage(r, READING);
+    } else {
+        r->wanted_bytes = bytes;
+        set_stage(r, QUEUED);
+    }
+    return EXEC_HOLD;
+}
+
+static struct exec_verdict admit(void *cold_requests, struct call *request) {
+    struct cold_requests *all = cold_requests;
+    if (request->flags & CALL_PROBE) return EXEC_PASS;
+    struct cold_request *r = request_of(all, request->session);
+    if (r && r->stage == RUN) {
+        destroy_request(r);
+        r = NULL;
+    }
+    struct fetch_pass pass = pass_over(request, FETCH_LOOK, NULL);
+    const char *error = pass.error ? pass.error : cold_values_refusal(request->keyspace, pass.bytes);
+    bool awaits_script_values = r && r->repeats && r->stage == READING;
+    if (error == NULL && (pass.count || awaits_script_values))
+        return hold_for_values(all, request, r, pass.bytes);
+    if (r) {
+        r->claim.ready = NULL; /* what was read ahead may still come */
+        set_stage(r, RUN);
+    }
+    return exec_refusal(error);
+}
+
+void cold_values_read_ahead(struct exec *x, const struct exec_request *request,
+                            const struct command_spec *spec) {
+    struct cold_request *r = request_of(x->cold, request->session);
+    if (r == NULL || r->stage != READING || spec == NULL || r->claim.bytes >= READ_AHEAD_BYTES) return;
+    struct command_words words = {spec, request->argv, request->argc, request->session->db->number};
+    struct fetch_pass look = {x->keyspace, .mode = FETCH_LOOK};
+    fetch_command(&look, &words);
+    if (look.count && look.bytes <= READ_AHEAD_BYTES && budget_allows_more(x->keyspace, 0, look.bytes))
+        fetch_command(&(struct fetch_pass){x->keyspace, .mode = FETCH_CLAIM, .claim = &r->claim}, &words);
+}
+
+/* --- scripts --- */
+
+bool cold_values_may_repeat(const struct exec *x, const struct call *request) {
+    const struct keyspace *ks = x->keyspace;
+    if (!keyspace_has_cold_values(ks) || ks->trial || ks->borrowed || x->running != request->session ||
+        call_is_never_held(request) || request->session->flags & SESSION_INTERNAL)
+        return false;
+    const struct cold_request *r = request_of(x->cold, request->session);
+    return r == NULL || r->repeats < REPEATS_MAX;
+}
+
+/* Its earlier values stay claimed, so each run gets further. */
+void cold_values_repeat(struct exec *x, struct call *request) {
+    struct cold_request *r = request_of(x->cold, request->session);
+    if (r == NULL) r = create_request(x->cold, request->session);
+    struct fetch_pass pass = {x->keyspace, .mode = FETCH_CLAIM, .claim = &r->claim};
+    struct database *db;
+    struct slice key;
+    r->repeats++;
+    r->claim.ready = make_ready;
+    for (size_t at = 0;
+         r->repeats <= REPEATS_MAX && trial_next_awaited(&x->trials.current, &at, &db, &key);) {
+        fetch_key(&pass, db, key);
+        if (cold_values_refusal(x->keyspace, r->claim.bytes)) r->repeats = REPEATS_MAX + 1;
+    }
+    hold_session(x, HOOK_COLD_VALUES, request);
+    set_stage(r, READING);
+    if (r->claim.reads == 0) make_ready(&r->claim);
+}
+
+/* Deleting the key lets the command run, and the undo log brings it back. */
+static void hide_if_cold(void *call, const struct key_use *use) {
+    struct call *c = call;
+    struct keyspace *ks = c->keyspace;
+    struct slice name = c->argv[use->arg];
+    struct key_ref ref;
+    uint64_t hash = hash_slice(&ks->secret, name);
+    const struct entry *e = database_find(c->db, name, hash).entry;
+    if (e == NULL || !entry_is_cold(e) || !trial_await_value(ks->trial, c->db, name)) return;
+    key_open_at(ks, c->db, name, hash, &ref);
+    if (key_entry(&ref)) key_delete(c, &ref);
+}
+
+/* A script that reads more than fits into memory gives back what it has read before. */
+static void make_room(struct keyspace *ks) {
+    if (ks->trial || ks->borrowed) return;
+    for (int i = 0; i < SPILL_STEPS && evict_lasting_bytes(ks) > ks->disk_limit; i++)
+        if (spill_step(ks->disk) != SPILL_GOES_ON) return;
+}
+
+const char *cold_values_load(struct exec *x, const struct call *call) {
+    struct keyspace *ks = x->keyspace;
+    struct command_words words = {call->spec, call->argv, call->argc, call->db->number};
+    struct fetch_pass pass = {ks, .mode = FETCH_LOOK};
+    exec_trial_before_command(x, call);
+    fetch_command(&pass, &words);
+    if (likely(pass.count == 0) || pass.error) return pass.error;
+    if (ks->trial && (ks->trial->may_await_values || ks->trial->failed)) {
+        command_each_key(&words, ks->conf.databases, hide_if_cold, (void *)call);
+        return NULL;
+    }
+    make_room(ks);
+    pass = (struct fetch_pass){ks, .mode = FETCH_BLOCKING};
+    fetch_command(&pass, &words);
+    return pass.error;
+}
+
+/* --- setup --- */
+
+static bool has_disk(void *cold_requests) {
+    return ((const struct cold_requests *)cold_requests)->exec->keyspace->disk != NULL;
+}
+
+void cold_values_start(struct exec *x) {
+    if (x->cold) return;
+    struct cold_requests *all = x->cold = mem_zalloc(sizeof(*all));
+    all->exec = x;
+    list_init(&all->queued);
+    list_init(&all->settled);
+    exec_add_hook(x, &(struct exec_hook){HOOK_COLD_VALUES, all, has_disk, .admit = admit});
+    exec_on_session_gone(x, forget_session, x);
+}
+
+void cold_values_stop(struct exec *x) {
+    if (x->cold == NULL) return;
+    struct slice key;
+    void *r;
+    for (size_t cursor = 0; map_next(&x->cold->by_session, &cursor, &key, &r);)
+        destroy_request(r);
+    map_deinit(&x->cold->by_session);
+    mem_free(x->cold);
+    x->cold = NULL;
+}

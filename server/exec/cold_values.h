@@ -1,0 +1,34 @@
+/* Requests that need values on disk. They are held until those are in memory, and then run as usual.
+ *
+ *      a request's keys are cold ──────────────────────┬─► held ─► all hooks again
+ *      a script has met cold keys, and was undone ─────┘
+ *
+ * The requests behind a held one are read ahead, so a pipeline waits only once. */
+#ifndef TORC_EXEC_COLD_VALUES_H
+#define TORC_EXEC_COLD_VALUES_H
+
+#include "server/exec/exec.h"
+
+/* When the server first has a disk; further calls do nothing. */
+void cold_values_start(struct exec *x);
+void cold_values_stop(struct exec *x);
+/* Between commands: releases the values of requests that have run. Returns whether any is left. */
+bool cold_values_step(struct exec *x);
+
+/* How much memory the values of all waiting requests may take together. */
+size_t cold_values_budget(const struct keyspace *ks);
+/* Why one request may not fetch so many bytes, or NULL. */
+const char *cold_values_refusal(const struct keyspace *ks, size_t bytes);
+
+/* For a command of a script or of EXEC, on a server with a disk. Returns its error, or NULL: then its values
+ * are in memory, or the trial has failed and they are absent until that is undone. */
+const char *cold_values_load(struct exec *x, const struct call *call);
+
+/* --- for this folder --- */
+
+void cold_values_read_ahead(struct exec *x, const struct exec_request *r, const struct command_spec *spec);
+bool cold_values_may_repeat(const struct exec *x, const struct call *request);
+/* Holds a request whose trial has awaited values. */
+void cold_values_repeat(struct exec *x, struct call *request);
+
+#endif

@@ -1,0 +1,123 @@
+/* See cleaner.h. It cleans while more than half of the file is dead, or when the file is short of segments.
+ * Each choice is the emptiest of a window of segments, which is as good as the emptiest of a large file.
+ *
+ * A record stays live after its key has gone if a snapshot or the reaper still has the entry. Its segment is
+ * returned when they are through. One that stays live because it is damaged is tried again after a rest. */
+#include "server/keyspace/disk/cleaner.h"
+#include "server/keyspace/disk/residents.h"
+#include "server/keyspace/disk/segment_scan.h"
+#include "server/value/cold_record.h"
+#include <sys/param.h>
+
+#define WINDOW        2048
+#define DEAD_SEGMENTS 2 /* so much dead space is never worth a cleaning */
+#define GAIN_SHARE    8 /* of a segment's length must be dead */
+#define REST_US       5000000
+
+/* --- choosing --- */
+
+static bool wants_space(const struct segments *f) {
+    uint64_t live = (uint64_t)cold_read_totals(&f->totals).bytes;
+    return segments_run_short(f) || f->record_bytes > 2 * live + (uint64_t)DEAD_SEGMENTS * f->segment_bytes;
+}
+
+/* What cleaning it would gain; 0: too little. */
+static uint64_t gain_of(const struct segment *s, bool is_space_wanted) {
+    const struct segments *f = s->file;
+    uint32_t live = cold_live_bytes(&s->use);
+    bool rests = s->is_emptied && io_now_us(f->io) - s->since_us < REST_US;
+    if (live == 0 || rests || s->state == SEGMENT_OPEN) return 0;
+    if (s->index >= f->limit) return (uint64_t)f->segment_bytes + s->index;
+    bool is_sparse = live <= s->length - s->length / GAIN_SHARE;
+    return is_space_wanted && is_sparse && s->state == SEGMENT_STORED ? s->length - live : 0;
+}
+
+static bool is_empty(const struct segment *s) {
+    bool may_be_filled = s->state == SEGMENT_OPEN && s->index < s->file->limit;
+    return cold_live_bytes(&s->use) == 0 && s->readers == 0 && s->state != SEGMENT_WRITING && !may_be_filled;
+}
+
+/* Returns false if it has to wait for segments that are being returned. */
+static bool look_at_window(struct disk *d) {
+    struct segments *f = &d->file;
+    bool is_space_wanted = wants_space(f);
+    struct segment *best = NULL;
+    uint64_t best_gain = 0;
+    if (f->open && f->open->index >= f->limit) segments_seal(f);
+    d->cleaner_due = MIN(d->cleaner_due, f->end);
+    for (uint32_t left = WINDOW; left && d->cleaner_due; left--, d->cleaner_due--, d->cleaner_at++) {
+        if (d->cleaner_at >= f->end) d->cleaner_at = 0;
+        struct segment *s = f->all[d->cleaner_at];
+        if (s == NULL) continue;
+        if (is_empty(s) && !segment_return_if_empty(s)) return false;
+        uint64_t gain = gain_of(s, is_space_wanted);
+        if (gain > best_gain) {
+            best = s;
+            best_gain = gain;
+        }
+    }
+    /* What was just returned may be enough. */
+    if (best == NULL || (best->index < f->limit && !wants_space(f))) return true;
+    best->is_emptied = true;
+    d->cleaning = segment_scan_begin(best);
+    return true;
+}
+
+/* --- emptying a segment --- */
+
+/* Returns false if it has to wait for room. */
+static bool move_record(struct disk *d, struct slice record, struct cold_place place) {
+    struct segments *f = &d->file;
+    struct located key;
+    for (size_t at = 0; disk_find_cold(d->keyspace, cold_record_key(record), place, &at, &key);) {
+        struct cold_place to;
+        bool is_beyond = segment_of(place)->index >= f->limit;
+        enum append_result result =
+            is_beyond && segments_occupied(f) > segments_capacity(f->limit, f->segment_bytes)
+                ? APPEND_FULL
+                : segments_append(f, record, cold_record_checksum(record) ^ segment_of(place)->salt, true,
+                                  &to);
+        if (result == APPEND_LATER && !(is_beyond && segments_failure(f))) return false;
+        if (result == APPEND_DONE) {
+            cold_move(key.at.entry, to);
+            d->stats.cleaned_bytes += record.len;
+        } else {
+            disk_load_record(d, &key, record); /* if that fails, the key's next read reports it */
+        }
+    }
+    return true;
+}
+
+static void end_cleaning(struct disk *d) {
+    struct segment *s = d->cleaning->segment;
+    segment_scan_end(&d->cleaning);
+    s->since_us = io_now_us(d->file.io);
+    segment_return_if_empty(s);
+    cleaner_wake(d);
+}
+
+bool cleaner_step(struct disk *d, struct budget *budget) {
+    if (d->cleaning == NULL) return d->cleaner_due && look_at_window(d);
+    if (d->cleaning->is_reading) return false;
+    struct slice record;
+    struct cold_place place;
+    while (cold_live_bytes(&d->cleaning->segment->use) && segment_scan_peek(d->cleaning, &record, &place)) {
+        if (!move_record(d, record, place)) return false;
+        segment_scan_advance(d->cleaning, record);
+        if (!budget_allows(budget)) return true;
+    }
+    end_cleaning(d);
+    return true;
+}
+
+void cleaner_wake(struct disk *d) {
+    d->cleaner_due = d->file.end;
+}
+
+bool cleaner_is_at_work(const struct disk *d) {
+    return d->cleaning || d->cleaner_due || d->file.returning;
+}
+
+void cleaner_stop(struct disk *d) {
+    segment_scan_end(&d->cleaning);
+}

@@ -1,0 +1,211 @@
+/* See cold_walk.h. The pass over the file is only an optimisation. Whatever it misses, because a record has
+ * moved or a segment is damaged, is still to be visited when the walk comes to the tables. */
+#include "server/keyspace/disk/cold_walk.h"
+#include "server/ds/budget.h"
+#include "server/keyspace/disk/damage.h"
+#include "server/keyspace/disk/record_read.h"
+#include "server/keyspace/disk/residents.h"
+#include "server/keyspace/disk/segment_scan.h"
+#include "server/value/cold_record.h"
+
+#define READS_MAX      64 /* that have begun, and whose values are not visited yet */
+#define READ_BYTES_MAX ((size_t)2 << 20)
+#define BYTES_PER_STEP 4096 /* of the walk's budget */
+#define DEFERRED_EXTRA 64   /* its share of the map */
+
+struct deferred {
+    struct link link;
+    struct entry *cold; /* owned */
+    int db_index;
+};
+
+struct reading {
+    struct record_read read;
+    struct link link;
+    struct cold_walk *walk; /* NULL: it has ended */
+    struct deferred *deferred;
+};
+
+struct cold_walk {
+    struct disk *disk;
+    cold_walk_visit *visit;
+    void *owner;
+    struct segment_scan *scan, *next_scan;
+    uint32_t index, end; /* of the segments that are still to be read */
+    struct link deferred;
+    struct map by_place; /* of those, during the pass */
+    size_t deferred_bytes;
+    struct link readings, arrived;
+    size_t read_count, read_bytes;
+};
+
+/* --- deferred keys --- */
+
+static size_t bytes_of(const struct deferred *key) {
+    return sizeof(*key) + entry_size(key->cold) + DEFERRED_EXTRA;
+}
+
+static void free_deferred(struct cold_walk *cw, struct deferred *key) {
+    if (cw) cw->deferred_bytes -= bytes_of(key);
+    list_remove(&key->link);
+    value_free(key->cold);
+    mem_free(key);
+}
+
+static void on_read(struct record_read *read) {
+    struct reading *r = LIST_OWNER(read, struct reading, read);
+    if (r->walk) {
+        list_remove(&r->link);
+        list_append(&r->walk->arrived, &r->link);
+        return;
+    }
+    record_read_end(read);
+    free_deferred(NULL, r->deferred);
+    mem_free(r);
+}
+
+static bool may_read(const struct cold_walk *cw) {
+    return cw->scan == NULL && cw->read_count < READS_MAX && cw->read_bytes < READ_BYTES_MAX;
+}
+
+static void begin_reads(struct cold_walk *cw) {
+    while (may_read(cw) && !list_empty(&cw->deferred)) {
+        struct reading *r = mem_alloc(sizeof(*r));
+        r->walk = cw;
+        r->deferred = LIST_OWNER(cw->deferred.next, struct deferred, link);
+        list_remove(&r->deferred->link);
+        list_append(&cw->readings, &r->link);
+        struct cold_place place = cold_place_of(r->deferred->cold);
+        cw->read_count++;
+        cw->read_bytes += place.bytes;
+        record_read_begin(&r->read, place, on_read);
+    }
+}
+
+void cold_walk_defer(struct cold_walk *cw, int db_index, const struct entry *cold) {
+    struct deferred *key = mem_alloc(sizeof(*key));
+    struct cold_place place = cold_place_of(cold);
+    key->cold = value_copy(cold, entry_key(cold), entry_deadline(cold));
+    key->db_index = db_index;
+    list_append(&cw->deferred, &key->link);
+    cw->deferred_bytes += bytes_of(key);
+    if (cw->scan) map_put(&cw->by_place, PLACE_KEY(place), key);
+    begin_reads(cw);
+}
+
+size_t cold_walk_deferred_bytes(const struct cold_walk *cw) {
+    return cw ? cw->deferred_bytes : 0;
+}
+
+/* --- visiting --- */
+
+static bool visit_value(struct cold_walk *cw, int db_index, const struct entry *cold, struct slice record) {
+    struct value_rules rules = keyspace_file_rules(cw->disk->keyspace);
+    struct entry *value = cold_record_decode(record, cold, &rules);
+    if (value == NULL) return false;
+    cw->visit(cw->owner, db_index, value);
+    value_free(value);
+    return true;
+}
+
+static const char *visit_arrived(struct cold_walk *cw, size_t *budget) {
+    struct reading *r = LIST_OWNER(cw->arrived.next, struct reading, link);
+    struct deferred *key = r->deferred;
+    if (r->read.error || !visit_value(cw, key->db_index, key->cold, r->read.record)) {
+        damage_note(cw->disk, key->cold, r->read.error ? r->read.error : RECORD_INVALID);
+        return "a value cannot be read from disk; the log names its key";
+    }
+    budget_spend(budget, 1 + r->read.place.bytes / BYTES_PER_STEP);
+    cw->read_count--;
+    cw->read_bytes -= r->read.place.bytes;
+    list_remove(&r->link);
+    record_read_end(&r->read);
+    free_deferred(cw, key);
+    mem_free(r);
+    begin_reads(cw);
+    return NULL;
+}
+
+/* --- the pass over the file --- */
+
+static struct segment_scan *begin_next_scan(struct cold_walk *cw) {
+    const struct segments *f = &cw->disk->file;
+    while (cw->index < cw->end && cw->index < f->end) {
+        struct segment *s = f->all[cw->index++];
+        if (s && s->state == SEGMENT_STORED && cold_live_bytes(&s->use)) return segment_scan_begin(s);
+    }
+    return NULL;
+}
+
+static void next_segment(struct cold_walk *cw) {
+    segment_scan_end(&cw->scan);
+    cw->scan = cw->next_scan;
+    cw->next_scan = cw->scan ? begin_next_scan(cw) : NULL;
+    if (cw->scan) return;
+    map_deinit(&cw->by_place);
+    begin_reads(cw);
+}
+
+/* The tables of a shadow, and those made since the walk began, have only keys that count as visited. */
+static void visit_record(struct cold_walk *cw, struct slice record, struct cold_place place) {
+    struct deferred *deferred = cw->by_place.count ? map_remove(&cw->by_place, PLACE_KEY(place)) : NULL;
+    struct located key;
+    if (deferred) {
+        if (visit_value(cw, deferred->db_index, deferred->cold, record)) free_deferred(cw, deferred);
+        return;
+    }
+    if (!disk_find_cold(cw->disk->keyspace, cold_record_key(record), place, &(size_t){0}, &key)) return;
+    struct keytable *kt = database_table(key.db, cold_record_key(record));
+    if (!table_walked(&kt->table, key.at.pos) && visit_value(cw, kt->walk_db, key.at.entry, record))
+        table_set_walked(&kt->table, key.at.pos);
+}
+
+const char *cold_walk_step(struct cold_walk *cw, size_t *budget) {
+    struct slice record;
+    struct cold_place place;
+    if (cw->scan == NULL) return visit_arrived(cw, budget);
+    if (segment_scan_peek(cw->scan, &record, &place)) {
+        segment_scan_advance(cw->scan, record);
+        visit_record(cw, record, place);
+    } else {
+        next_segment(cw);
+    }
+    budget_spend(budget, 1 + record.len / BYTES_PER_STEP);
+    return NULL;
+}
+
+enum cold_walk_state cold_walk_state(const struct cold_walk *cw) {
+    if (likely(cw == NULL)) return COLD_WALK_IS_IDLE;
+    if (cw->scan) return cw->scan->is_reading ? COLD_WALK_WAITS : COLD_WALK_HAS_WORK;
+    if (!list_empty(&cw->arrived)) return COLD_WALK_HAS_WORK;
+    return !may_read(cw) ? COLD_WALK_WAITS : cw->read_count ? COLD_WALK_TAKES_MORE : COLD_WALK_IS_IDLE;
+}
+
+/* --- beginning and end --- */
+
+struct cold_walk *cold_walk_create(struct disk *d, bool reads_file, cold_walk_visit *visit, void *owner) {
+    struct cold_walk *cw = mem_alloc(sizeof(*cw));
+    *cw = (struct cold_walk){d, visit, owner, .end = reads_file ? d->file.end : 0};
+    list_init(&cw->deferred);
+    list_init(&cw->readings);
+    list_init(&cw->arrived);
+    cw->next_scan = begin_next_scan(cw);
+    next_segment(cw);
+    return cw;
+}
+
+void cold_walk_destroy(struct cold_walk **walk) {
+    struct cold_walk *cw = *walk;
+    if (cw == NULL) return;
+    segment_scan_end(&cw->scan);
+    segment_scan_end(&cw->next_scan);
+    LIST_EACH(struct deferred, key, &cw->deferred, link) free_deferred(cw, key);
+    LIST_EACH(struct reading, r, &cw->readings, link) r->walk = NULL;
+    LIST_EACH(struct reading, r, &cw->arrived, link) {
+        r->walk = NULL;
+        on_read(&r->read);
+    }
+    map_deinit(&cw->by_place);
+    mem_free(cw);
+    *walk = NULL;
+}

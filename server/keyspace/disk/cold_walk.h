@@ -1,0 +1,36 @@
+/* The part of a walk (walk.h) that concerns cold values. It first reads the whole file in order, and visits
+ * each key whose record it meets. Cold entries that the walk meets in other ways are copied, and their values
+ * follow later:
+ *
+ *      the file, segment by segment ─► a key that is still to be visited ─────────────┬─► the value
+ *      a change, or the walk of the tables ─► deferred ─► the same pass, or a read ───┘
+ *
+ * So the pre-image of a cold key is its place, which the copy keeps alive. */
+#ifndef TORC_DISK_COLD_WALK_H
+#define TORC_DISK_COLD_WALK_H
+
+#include "server/keyspace/disk/disk.h"
+
+typedef void cold_walk_visit(void *owner, int db_index, const struct entry *value);
+
+/* A walk of few keys does not read the file in order. */
+struct cold_walk *cold_walk_create(struct disk *d, bool reads_file, cold_walk_visit *visit, void *owner);
+/* At any time, except from `visit`. Accepts NULL. */
+void cold_walk_destroy(struct cold_walk **cw);
+
+void cold_walk_defer(struct cold_walk *cw, int db_index, const struct entry *cold);
+size_t cold_walk_deferred_bytes(const struct cold_walk *cw);
+
+enum cold_walk_state {
+    COLD_WALK_HAS_WORK,
+    COLD_WALK_WAITS,      /* for the disk, and the walk of the tables must wait too */
+    COLD_WALK_TAKES_MORE, /* it waits for the disk, but that walk may go on */
+    COLD_WALK_IS_IDLE,
+};
+/* Accepts NULL. */
+enum cold_walk_state cold_walk_state(const struct cold_walk *cw);
+/* While it has work: visits at most one key, and decreases the budget. Returns NULL, or why the walk cannot
+ * be completed. */
+const char *cold_walk_step(struct cold_walk *cw, size_t *budget);
+
+#endif

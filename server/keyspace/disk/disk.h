@@ -1,0 +1,58 @@
+/* The state of a keyspace's values on disk. README.md has the design. */
+#ifndef TORC_DISK_DISK_H
+#define TORC_DISK_DISK_H
+
+#include "server/keyspace/disk/copies.h"
+#include "server/keyspace/disk/newcomers.h"
+#include "server/keyspace/disk/segments.h"
+#include "server/rdb/rdb_out.h"
+
+/* spill.c's search among all keys. */
+struct disk_sweep {
+    size_t position; /* see stored_database */
+    uint32_t table;
+    uint64_t cursor;
+    unsigned seen, visited; /* candidates and keys, since the last choice */
+    struct key_locator best;
+    size_t best_position;
+    uint32_t best_warmth;
+    size_t barren; /* keys that were visited in vain, lately */
+};
+
+struct disk {
+    struct keyspace *keyspace;
+    struct segments file;
+    bool spills_all; /* for tests: each value leaves as soon as it may */
+
+    /* What is in memory, and what leaves next. */
+    struct newcomers written, fetched;
+    size_t newcomers_max;
+    uint32_t bar; /* the warmth of the value that the sweep has chosen last; 0: none yet */
+    struct disk_sweep sweep;
+    struct copies copies;
+    struct rdb_out record;
+
+    /* fetch.c's. */
+    struct map pinned;   /* the hash of a key → number of claims */
+    struct map fetches;  /* by place */
+    struct link arrived; /* fetches whose reads have ended */
+    size_t claimed_bytes;
+    struct buf error;
+
+    struct map damaged; /* damage.c's, by place */
+
+    /* cleaner.c's. */
+    struct segment_scan *cleaning;
+    uint32_t cleaner_at;  /* the next index to look at */
+    uint32_t cleaner_due; /* so many are still to be looked at */
+
+    struct disk_stats {
+        uint64_t spilled, spilled_unwritten, fetched, blocking_reads, read_errors, cleaned_bytes, repaired;
+    } stats;
+};
+
+static inline bool keyspace_has_cold_values(const struct keyspace *ks) {
+    return unlikely(ks->disk != NULL) && cold_read_totals(&ks->disk->file.totals).values != 0;
+}
+
+#endif

@@ -1,0 +1,247 @@
+/* See fetch.h. There is one read for each record, however many claims wait for it. A read outlives its
+ * claims. Its result is used only if a key still has that record. */
+#include "server/keyspace/disk/fetch.h"
+#include "commands/command_ids.h"
+#include "server/keyspace/databases.h"
+#include "server/keyspace/disk/damage.h"
+#include "server/keyspace/disk/record_read.h"
+#include "server/keyspace/disk/residents.h"
+#include "server/value/cold_record.h"
+
+struct fetch_pin {
+    struct fetch_pin *next; /* of its claim */
+    struct link of_fetch;
+    struct fetch_claim *claim;
+    uint64_t hash;
+};
+
+struct fetch {
+    struct record_read read;
+    struct disk *disk;
+    struct link pins;
+    struct slice name; /* its bytes follow */
+};
+
+#define HASH_KEY(hash) ((struct slice){(const char *)&(hash), sizeof(uint64_t)})
+
+/* --- claims --- */
+
+static void count_pins(struct disk *d, uint64_t hash, intptr_t by) {
+    intptr_t count = (intptr_t)map_get(&d->pinned, HASH_KEY(hash)) + by;
+    if (count)
+        map_put(&d->pinned, HASH_KEY(hash), (void *)count);
+    else
+        map_remove(&d->pinned, HASH_KEY(hash));
+}
+
+bool fetch_is_pinned(const struct disk *d, uint64_t hash) {
+    return d->pinned.count && map_get(&d->pinned, HASH_KEY(hash));
+}
+
+static struct fetch_pin *add_pin(struct disk *d, struct fetch_claim *claim, uint64_t hash) {
+    struct fetch_pin *pin = mem_alloc(sizeof(*pin));
+    *pin = (struct fetch_pin){.next = claim->pins, .claim = claim, .hash = hash};
+    list_init(&pin->of_fetch);
+    count_pins(d, hash, 1);
+    claim->disk = d;
+    return claim->pins = pin;
+}
+
+void fetch_release(struct fetch_claim *claim) {
+    if (likely(claim->pins == NULL)) return;
+    for (struct fetch_pin *pin; (pin = claim->pins) != NULL; mem_free_sized(pin, sizeof(*pin))) {
+        claim->pins = pin->next;
+        list_remove(&pin->of_fetch);
+        count_pins(claim->disk, pin->hash, -1);
+    }
+    claim->disk->claimed_bytes -= claim->bytes;
+    claim->reads = claim->bytes = 0;
+}
+
+/* --- reading --- */
+
+static void on_read(struct record_read *read) {
+    list_append(&LIST_OWNER(read, struct fetch, read)->disk->arrived, &read->link);
+}
+
+static void await(struct disk *d, struct fetch_pin *pin, const struct entry *cold) {
+    struct cold_place place = cold_place_of(cold);
+    struct fetch *f = map_get(&d->fetches, PLACE_KEY(place));
+    if (f == NULL) {
+        struct slice name = entry_key(cold);
+        f = mem_alloc(sizeof(*f) + name.len);
+        f->disk = d;
+        f->name = (struct slice){memcpy(f + 1, name.ptr, name.len), name.len};
+        list_init(&f->pins);
+        map_put(&d->fetches, PLACE_KEY(place), f);
+        record_read_begin(&f->read, place, on_read);
+    }
+    list_append(&f->pins, &pin->of_fetch);
+    pin->claim->reads++;
+    pin->claim->bytes += cold_memory(cold);
+    d->claimed_bytes += cold_memory(cold);
+}
+
+static void use_read(struct disk *d, const struct located *key, const struct record_read *read) {
+    if (read->error || !disk_load_record(d, key, read->record))
+        damage_note(d, key->at.entry, read->error ? read->error : RECORD_INVALID);
+}
+
+static void end_fetch(struct disk *d, struct fetch *f) {
+    map_remove(&d->fetches, PLACE_KEY(f->read.place));
+    record_read_end(&f->read);
+    while (!list_empty(&f->pins)) {
+        struct fetch_claim *claim = LIST_OWNER(f->pins.next, struct fetch_pin, of_fetch)->claim;
+        list_remove(f->pins.next);
+        if (--claim->reads == 0 && claim->ready) claim->ready(claim);
+    }
+    mem_free(f);
+}
+
+void fetch_step(struct disk *d, struct budget *budget) {
+    while (!list_empty(&d->arrived)) {
+        struct fetch *f = LIST_OWNER(d->arrived.next, struct fetch, read.link);
+        struct located key;
+        for (size_t at = 0; disk_find_cold(d->keyspace, f->name, f->read.place, &at, &key);)
+            use_read(d, &key, &f->read);
+        end_fetch(d, f);
+        if (!budget_allows(budget)) return;
+    }
+}
+
+void fetch_deinit(struct disk *d) {
+    must(d->pinned.count == 0 && d->fetches.count == 0);
+    map_deinit(&d->pinned);
+    map_deinit(&d->fetches);
+}
+
+/* --- passes --- */
+
+static void read_blocking(struct disk *d, struct located *key) {
+    struct record_read read;
+    record_read_blocking(&read, cold_place_of(key->at.entry));
+    d->stats.blocking_reads += read.part.iov_len != 0;
+    use_read(d, key, &read);
+    record_read_end(&read);
+    key->at.entry = table_item(key->at.pos);
+}
+
+void fetch_key(struct fetch_pass *pass, struct database *db, struct slice name) {
+    struct disk *d = pass->keyspace->disk;
+    struct located key = {db, hash_slice(&pass->keyspace->secret, name), ENTRY_ABSENT};
+    key.at = database_find(db, name, key.hash);
+    struct fetch_pin *pin = pass->mode == FETCH_CLAIM ? add_pin(d, pass->claim, key.hash) : NULL;
+    if (key.at.entry == NULL || !entry_is_cold(key.at.entry)) return;
+    if (pass->mode == FETCH_BLOCKING && !damage_error(d, key.at.entry)) read_blocking(d, &key);
+    if (!entry_is_cold(key.at.entry)) return;
+    pass->count++;
+    pass->bytes += cold_memory(key.at.entry);
+    const char *error = damage_error(d, key.at.entry);
+    if (error)
+        pass->error = error;
+    else if (pin)
+        await(d, pin, key.at.entry);
+}
+
+static bool set_compares(const struct slice *argv, int argc) {
+    for (int i = 3; i < argc; i++)
+        if (slice_is(argv[i], "get") || (argv[i].len > 2 && slice_is((struct slice){argv[i].ptr, 2}, "if")))
+            return true;
+    return false;
+}
+
+/* The handlers of these commands must work on a cold entry. */
+bool command_needs_values(const struct command_spec *spec, const struct slice *argv, int argc) {
+    switch (spec->id) {
+    case CMD_SET: return set_compares(argv, argc);
+    case CMD_SETNX:
+    case CMD_SETEX:
+    case CMD_PSETEX:
+    case CMD_MSET:
+    case CMD_MSETNX:
+    case CMD_MSETEX:
+    case CMD_RESTORE:
+    case CMD_RESTORE_ASKING:
+    case CMD_DEL:
+    case CMD_UNLINK:
+    case CMD_EXISTS:
+    case CMD_TOUCH:
+    case CMD_TYPE:
+    case CMD_TTL:
+    case CMD_PTTL:
+    case CMD_EXPIRETIME:
+    case CMD_PEXPIRETIME:
+    case CMD_EXPIRE:
+    case CMD_PEXPIRE:
+    case CMD_EXPIREAT:
+    case CMD_PEXPIREAT:
+    case CMD_PERSIST:
+    case CMD_OBJECT_IDLETIME:
+    case CMD_OBJECT_FREQ:
+    case CMD_BLESS_GET:
+    case CMD_BLESS_SET:
+    case CMD_BLESS_CLEAR:
+    case CMD_WATCH: return false;
+    default: return true;
+    }
+}
+
+static void fetch_argument(struct fetch_pass *pass, const struct command_words *command, int arg) {
+    const struct keyspace *ks = pass->keyspace;
+    int end = command->db < 0 ? ks->databases_end : command->db + 1;
+    for (int i = command->db < 0 ? 0 : command->db; i < end; i++)
+        if (ks->databases[i]) fetch_key(pass, ks->databases[i], command->argv[arg]);
+}
+
+/* These use keys that their specs do not declare. */
+static void fetch_for_debugging(struct fetch_pass *pass, struct command_words command) {
+    static const char *const readers[] = {"object", "digest-value", "htstats-key", "listpack", "quicklist"};
+    if (command.spec->id == CMD_VERIFY_REPAIR) {
+        command.db = -1;
+        fetch_argument(pass, &command, 3);
+        return;
+    }
+    for (size_t i = 0; i < sizeof(readers) / sizeof(*readers); i++)
+        for (int arg = 2; arg < command.argc && slice_is(command.argv[1], readers[i]); arg++)
+            fetch_argument(pass, &command, arg);
+}
+
+void fetch_command(struct fetch_pass *pass, const struct command_words *command) {
+    const struct command_spec *spec = command->spec;
+    if (!command_arity_ok(spec, command->argc) || !command_needs_values(spec, command->argv, command->argc))
+        return;
+    if (likely(command_key_single(spec) > 0)) {
+        fetch_argument(pass, command, command_key_single(spec));
+        return;
+    }
+    if (spec->id == CMD_DEBUG || spec->id == CMD_VERIFY_REPAIR) fetch_for_debugging(pass, *command);
+    struct key_refs keys;
+    key_refs_init(&keys);
+    command_keys(spec, command->argv, command->argc, &keys);
+    for (int i = 0; i < keys.count; i++)
+        fetch_argument(pass, command, keys.refs[i].pos);
+    key_refs_deinit(&keys);
+}
+
+const char *fetch_poll(struct fetch_claim *claim, struct database *db, struct slice name) {
+    if (claim->reads) return NULL;
+    fetch_release(claim);
+    struct fetch_pass pass = {db->keyspace, .mode = FETCH_CLAIM, .claim = claim};
+    if (keyspace_has_cold_values(db->keyspace)) fetch_key(&pass, db, name);
+    return pass.error;
+}
+
+const char *fetch_blocking(struct database *db, struct slice name) {
+    struct fetch_pass pass = {db->keyspace, .mode = FETCH_BLOCKING};
+    if (keyspace_has_cold_values(db->keyspace)) fetch_key(&pass, db, name);
+    return pass.error;
+}
+
+struct entry *fetch_copy_blocking(const struct keyspace *ks, const struct entry *cold) {
+    struct value_rules rules = keyspace_file_rules(ks);
+    struct record_read read;
+    record_read_blocking(&read, cold_place_of(cold));
+    struct entry *value = read.error ? NULL : cold_record_decode(read.record, cold, &rules);
+    record_read_end(&read);
+    return value;
+}

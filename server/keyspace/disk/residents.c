@@ -1,0 +1,132 @@
+/* See residents.h. */
+#include "server/keyspace/disk/residents.h"
+#include "server/keyspace/access.h"
+#include "server/keyspace/big_keys.h"
+#include "server/keyspace/databases.h"
+#include "server/keyspace/reaper.h"
+#include "server/value/cold_record.h"
+
+#define MEMORY_SAMPLES 4
+#define BAR_MARGIN     4 /* a fetched value stays if it was idle for this part of the bar's time at most */
+
+/* --- finding --- */
+
+struct key_locator key_locator_of(const struct located *key) {
+    const struct keytable *kt = database_table(key->db, entry_key(key->at.entry));
+    return (struct key_locator){key->hash, (uint32_t)key->db->number, (uint16_t)(kt - key->db->tables)};
+}
+
+struct wanted_hash {
+    const struct hash_secret *secret;
+    uint64_t hash;
+};
+
+static bool has_hash(const void *item, const void *wanted_hash) {
+    const struct wanted_hash *wanted = wanted_hash;
+    return hash_slice(wanted->secret, entry_key(item)) == wanted->hash;
+}
+
+bool disk_locate_in(struct database *db, struct key_locator locator, struct located *out) {
+    if (db == NULL) return false;
+    struct wanted_hash wanted = {&db->keyspace->secret, locator.hash};
+    *out = (struct located){db, locator.hash, ENTRY_ABSENT};
+    out->at.entry =
+        table_find(&db->tables[locator.table].table, locator.hash, has_hash, &wanted, &out->at.pos);
+    return out->at.entry != NULL;
+}
+
+/* A shadow comes first: it may have the same key as the data that it replaces. */
+bool disk_locate(const struct keyspace *ks, struct key_locator locator, struct located *out) {
+    size_t position = 2 * (size_t)locator.database;
+    return disk_locate_in(stored_database(ks, position), locator, out) ||
+           disk_locate_in(stored_database(ks, position + 1), locator, out);
+}
+
+/* A record does not name its database, because SWAPDB and a full sync change that. */
+bool disk_find_cold(const struct keyspace *ks, struct slice name, struct cold_place place, size_t *position,
+                    struct located *out) {
+    out->hash = hash_slice(&ks->secret, name);
+    for (size_t end = stored_databases_end(ks); *position < end;) {
+        out->db = stored_database(ks, (*position)++);
+        if (out->db == NULL) continue;
+        out->at = database_find(out->db, name, out->hash);
+        if (cold_is_at(out->at.entry, place)) return true;
+    }
+    return false;
+}
+
+/* --- warmth --- */
+
+static bool counts_uses(const struct keyspace *ks) {
+    return ks->conf.maxmemory_policy & EVICT_LFU;
+}
+
+static uint32_t now_s(const struct keyspace *ks) {
+    return (uint32_t)(ks->now_ms / 1000);
+}
+
+uint32_t disk_warmth(const struct keyspace *ks, const struct entry *e) {
+    if (counts_uses(ks)) return 1 + access_frequency(ks, e);
+    return now_s(ks) - (uint32_t)(access_idle_ms(ks, e) / 1000);
+}
+
+/* Whether its uses before this fetch show that it is clearly warmer than what would leave for it. */
+static bool deserves_to_stay(const struct disk *d, const struct entry *e) {
+    const struct keyspace *ks = d->keyspace;
+    uint32_t warmth = disk_warmth(ks, e);
+    if (d->spills_all || ks->disk_room == DISK_FAILS) return false;
+    if (counts_uses(ks)) return d->bar && warmth > d->bar + 1;
+    return (uint64_t)(now_s(ks) - warmth) * BAR_MARGIN < (d->bar ? now_s(ks) - d->bar : 0) ||
+           warmth == now_s(ks);
+}
+
+/* --- moving --- */
+
+static void enqueue(struct disk *d, struct newcomers *q, const struct located *key, size_t memory,
+                    uint32_t warmth) {
+    newcomers_push(q, key_locator_of(key), memory, warmth);
+    if (q->count > d->newcomers_max) newcomers_pop(q);
+}
+
+/* A collection may still grow. */
+__attribute__((noinline)) void disk_note_arrival(struct database *db, uint64_t hash, struct entry *e) {
+    struct disk *d = db->keyspace->disk;
+    if (entry_is_cold(e) || db->index == DATABASE_BORROWED) return;
+    if (entry_type(e) == VALUE_STRING && !entry_has_pointer(e) && !d->spills_all &&
+        entry_payload_size(e) < COLD_VALUE_BYTES_MIN)
+        return;
+    enqueue(d, &d->written, &(struct located){db, hash, {e, {0}}}, value_memory(e, MEMORY_SAMPLES),
+            disk_warmth(d->keyspace, e));
+}
+
+static void replace(struct keyspace *ks, const struct located *key, struct entry *by) {
+    unsigned traits = value_traits(key->at.entry);
+    table_replace(key->at.pos, by);
+    if (unlikely(traits != value_traits(by))) database_traits_changed(key->db, key->hash, traits, by);
+    big_keys_changed(ks, key->db->index, entry_key(by), key->hash, by);
+    reaper_dispose(ks->reaper, key->at.entry);
+}
+
+/* The use that it was fetched for does not count as a further one. */
+void disk_bring_back(struct disk *d, const struct located *key, struct entry *value) {
+    struct keyspace *ks = d->keyspace;
+    if (!deserves_to_stay(d, value))
+        enqueue(d, &d->fetched, key, cold_memory(key->at.entry),
+                counts_uses(ks) ? disk_warmth(ks, value) + 1 : now_s(ks));
+    replace(ks, key, value);
+    d->stats.fetched++;
+}
+
+bool disk_load_record(struct disk *d, const struct located *key, struct slice record) {
+    struct value_rules rules = keyspace_file_rules(d->keyspace);
+    struct entry *value = cold_record_decode(record, key->at.entry, &rules);
+    if (value == NULL) return false;
+    copies_note(&d->copies, record, cold_place_of(key->at.entry));
+    disk_bring_back(d, key, value);
+    return true;
+}
+
+void disk_send_away(struct disk *d, const struct located *key, struct cold_place place, size_t memory) {
+    replace(d->keyspace, key, cold_create(key->at.entry, place, memory));
+    d->stats.spilled++;
+}

@@ -1,0 +1,40 @@
+/* Moves a value between memory and disk, as far as its entry is concerned, and judges how warm it is.
+ *
+ * Either move is no change of the key. It needs no pre-image, event or journal record, and the change feed
+ * does not hear of it. */
+#ifndef TORC_DISK_RESIDENTS_H
+#define TORC_DISK_RESIDENTS_H
+
+#include "server/keyspace/disk/disk.h"
+
+#define COLD_VALUE_BYTES_MIN 64 /* a smaller value saves too little */
+#define COLD_VALUE_BYTES_MAX ((size_t)1 << 20)
+
+struct located {
+    struct database *db;
+    uint64_t hash;
+    struct entry_at at;
+};
+
+struct key_locator key_locator_of(const struct located *key);
+/* Returns false if there is no such key. */
+bool disk_locate(const struct keyspace *ks, struct key_locator locator, struct located *out);
+/* The same in one database, which may be NULL. */
+bool disk_locate_in(struct database *db, struct key_locator locator, struct located *out);
+/* Finds the next entry that has the record at `place`, in any database. Begin with *position at 0. */
+bool disk_find_cold(const struct keyspace *ks, struct slice name, struct cold_place place, size_t *position,
+                    struct located *out);
+
+/* Higher for a value that was used more recently, or under an LFU policy more often. Never 0. */
+uint32_t disk_warmth(const struct keyspace *ks, const struct entry *e);
+
+/* For keyspace_arrive. */
+void disk_note_arrival(struct database *db, uint64_t hash, struct entry *e);
+/* Puts `value` (taken) in the place of the key's cold entry. */
+void disk_bring_back(struct disk *d, const struct located *key, struct entry *value);
+/* The same from the key's record. Returns false if that describes no value. */
+bool disk_load_record(struct disk *d, const struct located *key, struct slice record);
+/* Replaces the key's value, which takes `memory`, by a cold entry. */
+void disk_send_away(struct disk *d, const struct located *key, struct cold_place place, size_t memory);
+
+#endif

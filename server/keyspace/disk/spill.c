@@ -1,0 +1,187 @@
+/* Values leave in this order:
+ *
+ *      fetched, and not used since    beyond a small share of memory, so a scan displaces no other value
+ *      written, and not used since    the same, for a burst of writes
+ *      all others                     the coldest of a few that a sweep over the tables meets
+ *
+ * The queues also spare most of the search: of all keys, few have their values in memory. */
+#include "server/keyspace/disk/spill.h"
+#include "server/keyspace/background/shadow.h"
+#include "server/keyspace/databases.h"
+#include "server/keyspace/disk/fetch.h"
+#include "server/keyspace/disk/residents.h"
+#include "server/keyspace/feed.h"
+#include "server/value/cold_record.h"
+#include "server/value/in_use.h"
+#include "server/value/value_walk.h"
+#include <sys/param.h>
+
+#define NEWCOMER_SHARE  16   /* of the memory, for each queue */
+#define EFFORT_MAX      4096 /* of value_effort; building a larger value again would be a long turn */
+#define MEMORY_SAMPLES  8
+#define VISITS_MAX      512  /* keys that the sweep visits for one choice, once it has a candidate */
+#define VISITS_PER_FIND 4096 /* a sweep that finds fewer values gives up in the end */
+#define RENEWAL_SECONDS 60   /* a fruitless sweep visits all keys once in so many */
+
+/* --- one value --- */
+
+static bool is_worth_it(const struct disk *d, const struct entry *e) {
+    if (entry_is_cold(e) || type_of(e)->stays_in_memory) return false;
+    if (e->flags & (ENTRY_ELEMENTS_EXPIRE | ENTRY_STATE_EXPIRES)) return false;
+    return entry_has_pointer(e) || d->spills_all || entry_payload_size(e) >= COLD_VALUE_BYTES_MIN;
+}
+
+/* Returns the memory that it takes, or 0 if it has to stay. */
+static size_t memory_if_may_leave(const struct disk *d, const struct database *db, const struct entry *e) {
+    if (entry_key_len(e) > COLD_KEY_BYTES_MAX || value_effort(e) > EFFORT_MAX || feed_needs_value(db, e))
+        return 0;
+    size_t memory = value_memory(e, MEMORY_SAMPLES);
+    size_t bytes = type_of(e)->byte_length ? type_of(e)->byte_length(e) : memory;
+    return bytes <= MIN(COLD_VALUE_BYTES_MAX, d->file.segment_bytes / 2) ? memory : 0;
+}
+
+static bool is_in_use(const struct disk *d, const struct located *key) {
+    const struct entry *e = key->at.entry;
+    return fetch_is_pinned(d, key->hash) || entry_is_in_use(e) || value_walk_of(e) ||
+           keyspace_key_is_locked(d->keyspace, key->db->number, entry_key(e));
+}
+
+static enum spill_result spill(struct disk *d, const struct located *key) {
+    static const enum spill_result results[] = {
+        [APPEND_LATER] = SPILL_LATER, [APPEND_NO_INDEX] = SPILL_NO_INDEX, [APPEND_FULL] = SPILL_FULL};
+    const struct entry *e = key->at.entry;
+    size_t memory = is_worth_it(d, e) ? memory_if_may_leave(d, key->db, e) : 0;
+    if (memory == 0) return SPILL_GOES_ON;
+    cold_record_encode(e, &d->record);
+    struct slice record = buf_slice(&d->record.bytes);
+    if (record.len > d->file.segment_bytes) return SPILL_GOES_ON; /* the samples were misleading */
+    uint64_t hash = cold_record_hash(record, &d->keyspace->secret);
+    struct cold_place place;
+    if (copies_take(&d->copies, &d->file, hash, record.len, &place)) {
+        d->stats.spilled_unwritten++;
+    } else {
+        enum append_result result = segments_append(&d->file, record, hash, false, &place);
+        if (result != APPEND_DONE) return results[result];
+    }
+    disk_send_away(d, key, place, memory);
+    return SPILL_GOES_ON;
+}
+
+/* --- newcomers --- */
+
+/* A value that is in use gets another turn. The result is SPILL_NOTHING if they all are. */
+static enum spill_result spill_newcomer(struct disk *d, struct newcomers *q, bool spares_reused) {
+    for (size_t left = MIN(q->count, VISITS_MAX); left; left--) {
+        struct newcomer n = *newcomers_peek(q);
+        struct key_locator locator = {n.hash, n.database, n.table};
+        struct located key;
+        bool leaves = disk_locate(d->keyspace, locator, &key) && !entry_is_cold(key.at.entry) &&
+                      !(spares_reused && disk_warmth(d->keyspace, key.at.entry) > n.warmth);
+        if (leaves && is_in_use(d, &key)) {
+            newcomers_push(q, locator, value_memory(key.at.entry, 1), n.warmth);
+            newcomers_pop(q);
+            continue;
+        }
+        enum spill_result result = leaves ? spill(d, &key) : SPILL_GOES_ON;
+        if (result == SPILL_GOES_ON) newcomers_pop(q);
+        return result;
+    }
+    return SPILL_NOTHING;
+}
+
+/* --- the sweep --- */
+
+static size_t stored_keys(const struct keyspace *ks) {
+    return keyspace_count(ks) + (ks->shadow ? shadow_count(ks->shadow) : 0);
+}
+
+static void visit(void *disk, void *entry) {
+    struct disk *d = disk;
+    struct disk_sweep *s = &d->sweep;
+    const struct entry *e = entry;
+    s->visited++;
+    s->barren++;
+    if (!is_worth_it(d, e)) return;
+    uint32_t warmth = disk_warmth(d->keyspace, e);
+    if (s->seen == 0 || warmth < s->best_warmth) {
+        struct located key = {stored_database(d->keyspace, s->position),
+                              hash_slice(&d->keyspace->secret, entry_key(e)),
+                              {entry, {0}}};
+        if (is_in_use(d, &key) || !memory_if_may_leave(d, key.db, e)) return;
+        s->best = key_locator_of(&key);
+        s->best_warmth = warmth;
+        s->best_position = s->position;
+    }
+    s->seen++;
+}
+
+static void visit_bucket(struct disk *d) {
+    struct disk_sweep *s = &d->sweep;
+    const struct database *db = stored_database(d->keyspace, s->position);
+    if (db && db->slots && s->cursor == 0) s->table = slot_index_next(db->slots, s->table, NULL);
+    if (db == NULL || s->table >= db->table_count) {
+        s->position = (s->position + 1) % stored_databases_end(d->keyspace);
+        s->table = 0;
+        s->cursor = 0;
+        return;
+    }
+    s->cursor = table_scan(&db->tables[s->table].table, s->cursor, visit, d);
+    s->table += s->cursor == 0;
+}
+
+static enum spill_result sweep(struct disk *d) {
+    struct disk_sweep *s = &d->sweep;
+    size_t keys = stored_keys(d->keyspace);
+    s->barren = MIN(s->barren, keys);
+    if (s->seen == 0 && s->barren == keys) return SPILL_NOTHING;
+    if (s->seen == 0 || (s->seen < (unsigned)d->keyspace->conf.maxmemory_samples && s->visited < VISITS_MAX &&
+                         s->barren < keys)) {
+        visit_bucket(d);
+        return SPILL_GOES_ON;
+    }
+    struct located key;
+    bool leaves =
+        disk_locate_in(stored_database(d->keyspace, s->best_position), s->best, &key) && !is_in_use(d, &key);
+    uint64_t spilled = d->stats.spilled;
+    enum spill_result result = leaves ? spill(d, &key) : SPILL_GOES_ON;
+    if (result != SPILL_GOES_ON) return result;
+    if (d->stats.spilled != spilled) s->barren -= MIN(s->barren, VISITS_PER_FIND);
+    d->bar = s->best_warmth;
+    s->seen = s->visited = 0;
+    return SPILL_GOES_ON;
+}
+
+void spill_tick(struct disk *d) {
+    d->sweep.barren -= MIN(d->sweep.barren, stored_keys(d->keyspace) / RENEWAL_SECONDS + VISITS_PER_FIND);
+    if (d->record.bytes.cap > COLD_VALUE_BYTES_MAX / 16) {
+        rdb_out_deinit(&d->record);
+        d->record = (struct rdb_out){0};
+    }
+}
+
+/* --- choosing --- */
+
+static bool exceeds_share(const struct disk *d, const struct newcomers *q) {
+    return d->spills_all || q->bytes > (uint64_t)d->keyspace->disk_limit / NEWCOMER_SHARE;
+}
+
+/* An unchanged value needs no room. So reads do not fill the memory while the disk takes no writes. */
+static enum spill_result drop_fetched(struct disk *d, enum spill_result obstacle) {
+    if (d->fetched.count == 0 || (obstacle != SPILL_FULL && !segments_failure(&d->file))) return obstacle;
+    enum spill_result result = spill_newcomer(d, &d->fetched, false);
+    if (result == SPILL_NOTHING) return obstacle;
+    if (result != SPILL_GOES_ON) newcomers_pop(&d->fetched);
+    return SPILL_GOES_ON;
+}
+
+enum spill_result spill_step(struct disk *d) {
+    bool spares_reused = !d->spills_all && d->keyspace->disk_room != DISK_FAILS;
+    enum spill_result result = SPILL_NOTHING;
+    if (exceeds_share(d, &d->fetched)) result = spill_newcomer(d, &d->fetched, spares_reused);
+    if (result == SPILL_NOTHING && exceeds_share(d, &d->written))
+        result = spill_newcomer(d, &d->written, spares_reused);
+    if (result == SPILL_NOTHING) result = sweep(d);
+    if (result == SPILL_NOTHING) result = spill_newcomer(d, &d->fetched, false);
+    if (result == SPILL_NOTHING) result = spill_newcomer(d, &d->written, false);
+    return result == SPILL_GOES_ON || result == SPILL_NOTHING ? result : drop_fetched(d, result);
+}

@@ -1,0 +1,19 @@
+/* Chooses the values that leave memory, and sends them to disk. */
+#ifndef TORC_DISK_SPILL_H
+#define TORC_DISK_SPILL_H
+
+#include "server/keyspace/disk/disk.h"
+
+enum spill_result {
+    SPILL_GOES_ON,  /* a value has left, or the search has advanced */
+    SPILL_LATER,    /* the file is busy */
+    SPILL_NO_INDEX, /* it needs the cleaner */
+    SPILL_FULL,
+    SPILL_NOTHING, /* no value may leave */
+};
+/* One short step, between commands. */
+enum spill_result spill_step(struct disk *d);
+/* Once a second. It renews some of the effort that a fruitless search has used up. */
+void spill_tick(struct disk *d);
+
+#endif

@@ -1,0 +1,70 @@
+/* See cold_keys.h. These values never leave memory again, so each needs room as a write would. */
+#include "server/search/index/cold_keys.h"
+#include "server/keyspace/background/evict.h"
+
+#define FETCHING_MAX 64
+#define KEYS_MAX     256
+#define NO_ROOM      "OOM The key's value is on disk, and does not fit into maxmemory"
+
+static struct search_cold_key *first_of(const struct link *list) {
+    return LIST_OWNER(list->next, struct search_cold_key, link);
+}
+
+void search_cold_keys_init(struct search_cold_keys *keys) {
+    list_init(&keys->waiting);
+    list_init(&keys->fetching);
+}
+
+void search_cold_key_destroy(struct search_cold_key **key) {
+    list_remove(&(*key)->link);
+    fetch_release(&(*key)->claim);
+    mem_free(*key);
+    *key = NULL;
+}
+
+void search_cold_keys_deinit(struct search_cold_keys *keys) {
+    while (!list_empty(&keys->waiting) || !list_empty(&keys->fetching))
+        search_cold_key_destroy(&(struct search_cold_key *){
+            first_of(list_empty(&keys->waiting) ? &keys->fetching : &keys->waiting)});
+}
+
+void search_cold_keys_add(struct search_cold_keys *keys, struct slice name) {
+    struct search_cold_key *key = mem_alloc(sizeof(*key) + name.len);
+    *key = (struct search_cold_key){.name = {(const char *)(key + 1), name.len}};
+    memcpy(key + 1, name.ptr, name.len);
+    list_append(&keys->waiting, &key->link);
+    keys->count++;
+}
+
+bool search_cold_keys_are_many(const struct search_cold_keys *keys) {
+    return keys->count >= KEYS_MAX;
+}
+
+static void begin_fetches(struct search_cold_keys *keys, struct database *db, bool may_wait) {
+    const struct keyspace *ks = db->keyspace;
+    while (!list_empty(&keys->waiting) && keys->fetching_count < (may_wait ? FETCHING_MAX : 1)) {
+        if (may_wait && (evict_awaits_disk(ks) || (ks->evicting && !ks->paused))) return;
+        struct search_cold_key *key = first_of(&keys->waiting);
+        list_remove(&key->link);
+        list_append(&keys->fetching, &key->link);
+        keys->fetching_count++;
+        if (evict_excess(ks) && (ks->conf.maxmemory_policy == EVICT_NONE || ks->disk_room == DISK_FAILS))
+            key->error = NO_ROOM;
+        else if (may_wait)
+            fetch_poll(&key->claim, db, key->name);
+    }
+}
+
+struct search_cold_key *search_cold_keys_take(struct search_cold_keys *keys, struct database *db,
+                                              bool may_wait) {
+    begin_fetches(keys, db, may_wait);
+    if (list_empty(&keys->fetching)) return NULL;
+    struct search_cold_key *key = first_of(&keys->fetching);
+    if (key->error == NULL)
+        key->error = may_wait ? fetch_poll(&key->claim, db, key->name) : fetch_blocking(db, key->name);
+    if (may_wait && key->claim.reads) return NULL;
+    list_remove(&key->link);
+    keys->fetching_count--;
+    keys->count--;
+    return key;
+}

@@ -1,0 +1,30 @@
+/* The keys that an index covers and whose values are on disk. They are fetched in order, many at once. */
+#ifndef TORC_SEARCH_COLD_KEYS_H
+#define TORC_SEARCH_COLD_KEYS_H
+
+#include "server/keyspace/disk/fetch.h"
+
+struct search_cold_key {
+    struct link link;
+    struct fetch_claim claim;
+    const char *error; /* why its value will not come, or NULL; valid until the next fetch */
+    struct slice name; /* its bytes follow */
+};
+
+struct search_cold_keys {
+    struct link waiting, fetching;
+    size_t count, fetching_count;
+};
+
+void search_cold_keys_init(struct search_cold_keys *keys);
+void search_cold_keys_deinit(struct search_cold_keys *keys);
+
+void search_cold_keys_add(struct search_cold_keys *keys, struct slice name);
+/* Whether a scan should rest. */
+bool search_cold_keys_are_many(const struct search_cold_keys *keys);
+/* The first key, once its value is in memory or has failed. Without `may_wait` it blocks for that. */
+struct search_cold_key *search_cold_keys_take(struct search_cold_keys *keys, struct database *db,
+                                              bool may_wait);
+void search_cold_key_destroy(struct search_cold_key **key);
+
+#endif
