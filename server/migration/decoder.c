@@ -9,8 +9,10 @@
 #include "commands/command_ids.h"
 #include "common/base/num.h"
 #include "common/commands/keys.h"
+#include "server/exec/replay_values.h"
 #include "server/keyspace/access.h"
 #include "server/keyspace/arrival.h"
+#include "server/keyspace/background/evict.h"
 #include "server/keyspace/request/ttl_history.h"
 #include "server/keyspace/request/unit.h"
 #include "server/migration/copy_state.h"
@@ -192,8 +194,20 @@ static bool apply(struct decoder *d, const struct slice *argv, int argc) {
         argv[0].len < 32 ? (int)argv[0].len : 32, argv[0].ptr);
 }
 
+/* `end` is behind the command, in the input. */
+static bool has_values(struct decoder *d, const struct resp_command *command, size_t end) {
+    const char *error = replay_values_poll(&d->values, &d->session, command->argv, (int)command->argc,
+                                           (struct slice){d->input.ptr + end, d->input.len - end});
+    d->lacks_value = error != NULL;
+    return error ? fail(d, "the target's disk has failed: %s", error) : d->values.reads == 0;
+}
+
+bool decoder_waits(const struct decoder *d) {
+    return d->values.reads || evict_awaits_disk(d->parts->keyspace);
+}
+
 bool decoder_step(struct decoder *d) {
-    if (d->starved || d->error[0]) return false;
+    if (d->starved || d->error[0] || decoder_waits(d)) return false;
     if (d->dropping) {
         d->dropping = slot_drop_step(&d->drop, d->parts->keyspace, &d->drop_slots);
         return true;
@@ -203,11 +217,14 @@ bool decoder_step(struct decoder *d) {
     enum resp_result result =
         resp_parse(&d->parser, &d->arena, d->input.ptr + d->at, decoder_waiting(d), &consumed, &command);
     if (result == RESP_ERR) return fail(d, "the data from the source is damaged: %s", d->parser.error);
-    bool applied = result == RESP_OK && apply(d, command.argv, (int)command.argc);
+    bool waits = result == RESP_OK && !has_values(d, &command, d->at + consumed);
+    bool applied = result == RESP_OK && !waits && apply(d, command.argv, (int)command.argc);
     resp_arena_reset(&d->arena);
+    if (waits) return false; /* the command will be parsed again */
     d->at += consumed;
     d->applied += consumed;
     d->starved = result == RESP_MORE;
+    if (d->starved) fetch_release(&d->values);
     return applied;
 }
 
@@ -249,6 +266,7 @@ void decoder_select(struct decoder *d,
 
 void decoder_deinit(struct decoder *d) {
     rdb_records_deinit(&d->records);
+    fetch_release(&d->values);
     exec_session_gone(d->parts->exec, &d->session);
     session_deinit(&d->session);
     resp_parser_deinit(&d->parser);

@@ -4,6 +4,7 @@
 
 #include "common/resp/resp_parser.h"
 #include "server/keyspace/background/slot_drop.h"
+#include "server/keyspace/disk/fetch.h"
 #include "server/migration/parts.h"
 #include "server/value/rdb_records.h"
 
@@ -22,6 +23,8 @@ struct decoder {
     struct resp_parser parser;
     struct resp_arena arena;
     struct session session;
+    struct fetch_claim values; /* of the next commands */
+    bool lacks_value;          /* the error is that one of them cannot be read from disk */
     struct value_rules rules;
     struct rdb_sink sink;
     struct rdb_records records;
@@ -44,7 +47,9 @@ void decoder_add(struct decoder *d, struct slice bytes);
 static inline size_t decoder_waiting(const struct decoder *d) {
     return d->input.len - d->at;
 }
-/* Applies one record, between units. Returns false if it is starved, or has set `error`. */
+/* Whether it waits for values from disk, or for room in memory. */
+bool decoder_waits(const struct decoder *d);
+/* Applies one record, between units. Returns false if it is starved, waits, or has set `error`. */
 bool decoder_step(struct decoder *d);
 
 #endif

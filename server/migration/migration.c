@@ -558,7 +558,7 @@ static bool may_import(const struct migration *m) {
 }
 
 static bool has_work(const struct migration *m) {
-    if (m->replay.holds) return may_write(m) && m->replay.jobs == 0;
+    if (m->replay.holds) return may_write(m) && m->replay.jobs == 0 && !move_replay_waits(&m->replay);
     return (m->export && export_has_work(m->export)) || (may_import(m) && import_has_work(&m->import)) ||
            may_drop(m) || pinning_has_work(&m->pinning);
 }

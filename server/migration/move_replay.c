@@ -161,6 +161,8 @@ static void step_reader(struct move_replay *r) {
     struct move_log_reader *x = r->reader;
     if (!x->is_emptied) {
         x->is_emptied = !slot_drop_step(&x->drop, r->parts->keyspace, &x->file->head.slots);
+    } else if (x->decoder.lacks_value) {
+        close_reader(r); /* the log is sound, so it is applied again */
     } else if (x->has_failed || x->decoder.error[0]) {
         give_up_log(r, x->has_failed ? "a part of it is unreadable" : x->decoder.error);
     } else if (!x->decoder.starved) {
@@ -193,8 +195,12 @@ static bool is_outdated(const struct move_replay *r, const struct move_log_head 
            (!r->is_under_way && data_epoch(r) > head->epoch);
 }
 
+bool move_replay_waits(const struct move_replay *r) {
+    return r->reader && (r->reader->is_job_out || decoder_waits(&r->reader->decoder));
+}
+
 static bool has_work(const struct move_replay *r) {
-    return r->holds && (r->reader ? !r->reader->is_job_out : r->next < r->count || r->is_under_way);
+    return r->holds && (r->reader ? !move_replay_waits(r) : r->next < r->count || r->is_under_way);
 }
 
 void move_replay_work(struct move_replay *r) {

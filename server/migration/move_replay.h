@@ -39,6 +39,8 @@ bool move_replay_is_needed(struct move_replay *r);
 void move_replay_check_last_move(struct move_replay *r);
 /* Holds all commands, or releases them and interrupts the replay. */
 void move_replay_set_active(struct move_replay *r, bool active);
+/* Whether it waits for a disk. */
+bool move_replay_waits(const struct move_replay *r);
 /* Works for about a millisecond, between units. */
 void move_replay_work(struct move_replay *r);
 void move_replay_deinit(struct move_replay *r);

@@ -158,7 +158,8 @@ void pin_import_work(struct pin_import *im) {
 bool pin_import_has_work(const struct pin_import *im) {
     if (im->failure[0]) return false;
     SOURCES_FOR(s, im) {
-        if (wants_request(s) || (!s->puller.decoder.starved && may_apply(im))) return true;
+        const struct decoder *d = &s->puller.decoder;
+        if (wants_request(s) || (!d->starved && !decoder_waits(d) && may_apply(im))) return true;
     }
     return !im->fits && im->sized == im->count;
 }

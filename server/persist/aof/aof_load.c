@@ -14,6 +14,7 @@
 #include "common/base/panic.h"
 #include "server/exec/levels.h"
 #include "server/exec/replay_error.h"
+#include "server/exec/replay_values.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/state/registry.h"
 #include "server/persist/aof/aof_reader.h"
@@ -43,6 +44,9 @@ struct aof_load {
     struct aof_reader reader;
     struct load *rdb; /* under way, or NULL */
     struct session session;
+    struct fetch_claim values;
+    bool awaits_values; /* the reader's command has not run yet */
+    struct io_timer wake;
     struct io_job job;
     char *room;
     ssize_t got;
@@ -85,6 +89,14 @@ static int64_t size_of_file(const struct aof_place *p, const char *name) {
     return size;
 }
 
+/* The turn that follows does the work. */
+static void on_wake(struct io_timer *timer) {}
+
+static void on_values(struct fetch_claim *claim) {
+    struct aof_load *l = LIST_OWNER(claim, struct aof_load, values);
+    io_timer_set(l->aof->parts.io, &l->wake, io_now_us(l->aof->parts.io));
+}
+
 static void add(struct aof_load *l, const char *name, bool base) {
     l->files[l->count++] = (struct aof_files_to_load){mem_strdup(name), base};
 }
@@ -94,6 +106,8 @@ struct aof_load *aof_load_create(struct aof *a, const struct aof_place *place, c
     l->aof = a;
     l->place = place;
     l->fd = -1;
+    l->values.ready = on_values;
+    io_timer_init(&l->wake, on_wake);
     l->files = mem_zalloc((size_t)(m->incr_count + 1) * sizeof(*l->files));
     if (m->base.name) add(l, m->base.name, true);
     for (int i = 0; i < m->incr_count; i++)
@@ -134,6 +148,8 @@ void aof_load_destroy(struct aof_load **load) {
         mem_free(l->files[i].name);
     mem_free(l->files);
     mem_free_sized(l->room, PIECE);
+    fetch_release(&l->values);
+    io_timer_cancel(l->aof->parts.io, &l->wake);
     exec_session_gone(l->aof->parts.exec, &l->session);
     session_deinit(&l->session);
     mem_free_sized(l, sizeof(*l));
@@ -437,10 +453,23 @@ static enum aof_load_state refuse_unknown(struct aof_load *l) {
     return fail(l, text);
 }
 
+static enum aof_load_state lack_value(struct aof_load *l, const char *error) {
+    char text[900];
+    snprintf(text, sizeof(text),
+             "Fatal error: the append only file %s is sound, but the disk for values has failed while it was "
+             "loaded (%.300s). Check the device of disk-dir, and start again",
+             name_of(l), error);
+    return fail(l, text);
+}
+
 static enum aof_load_state take_command(struct aof_load *l) {
     struct aof_reader *r = &l->reader;
     const struct command_spec *spec = look_up(r->argv, r->argc);
     if (spec == NULL || spec->todo) return refuse_unknown(l);
+    const char *error = replay_values_poll(&l->values, &l->session, r->argv, r->argc, aof_reader_ahead(r));
+    if (error) return lack_value(l, error);
+    l->awaits_values = l->values.reads != 0;
+    if (l->awaits_values) return AOF_LOAD_WAITS;
     if (spec->feature_level && command_arity_ok(spec, r->argc))
         l->aof->levels |= 1u << command_level(spec, r->argv, r->argc);
     if (slice_is(r->argv[0], "MULTI"))
@@ -487,7 +516,7 @@ static enum aof_load_state read_commands(struct aof_load *l) {
     int64_t began = r->at;
     enum aof_load_state state = AOF_LOAD_MORE;
     for (int i = 0; i < STEP_COMMANDS && r->at - began < STEP_BYTES && !l->failed; i++) {
-        switch (aof_reader_next(r)) {
+        switch (l->awaits_values ? AOF_COMMAND : aof_reader_next(r)) {
         case AOF_MORE: return feed(l);
         case AOF_COMMAND: state = take_command(l); break;
         case AOF_GROUP: state = begin_group(l); break;
@@ -497,6 +526,7 @@ static enum aof_load_state read_commands(struct aof_load *l) {
         case AOF_END: return end_file(l);
         case AOF_FAULT: return judge(l);
         }
+        if (state == AOF_LOAD_WAITS) break;
     }
     l->aof->parts.loading->loaded_bytes = l->loaded_before + (uint64_t)r->at;
     return state;

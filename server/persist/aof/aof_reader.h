@@ -78,6 +78,10 @@ void aof_reader_deinit(struct aof_reader *r);
 /* The bytes that lie at r->fed; copied. */
 void aof_reader_feed(struct aof_reader *r, const void *bytes, size_t len);
 enum aof_item aof_reader_next(struct aof_reader *r);
+/* What was fed behind the latest item, which may be unverified. */
+static inline struct slice aof_reader_ahead(const struct aof_reader *r) {
+    return (struct slice){r->bytes.ptr + r->used, r->bytes.len - r->used};
+}
 /* The answer to AOF_VERIFY; then go on with aof_reader_next. */
 void aof_reader_verified(struct aof_reader *r, bool sound);
 

@@ -1,0 +1,57 @@
+/* See replay_values.h. A claim lasts until the next command that finds a value cold. */
+#include "server/exec/replay_values.h"
+#include "commands/command_ids.h"
+#include "common/resp/resp_parser.h"
+#include "server/exec/cold_values.h"
+
+#define AHEAD_COMMANDS 256
+#define ANY_DB         (-1)
+
+static const struct command_spec *fetch_words(struct fetch_pass *pass, const struct slice *argv, int argc,
+                                              int db) {
+    const struct command_spec *spec = command_lookup(argv[0].ptr, argv[0].len);
+    if (spec && spec->sub_count && argc > 1) spec = command_lookup_sub(spec, argv[1].ptr, argv[1].len);
+    if (spec) fetch_command(pass, &(struct command_words){spec, argv, argc, db});
+    return spec;
+}
+
+static void fetch_next(struct fetch_pass *pass, const struct session *s, const struct slice *argv, int argc) {
+    const struct command_spec *spec = fetch_words(pass, argv, argc, s->db->number);
+    for (size_t i = 0; spec && spec->id == CMD_EXEC && i < session_multi_count(s); i++) {
+        session_multi_at(s, i, &argv, &argc);
+        fetch_words(pass, argv, argc, ANY_DB);
+    }
+}
+
+/* The annotations of an append-only file parse as unknown inline commands. */
+static void read_ahead(struct fetch_pass *pass, struct slice input) {
+    size_t budget = cold_values_budget(pass->keyspace), consumed = 0;
+    struct resp_parser parser;
+    struct resp_arena arena;
+    struct resp_command next;
+    resp_parser_init(&parser);
+    resp_arena_init(&arena);
+    for (unsigned i = 0; i < AHEAD_COMMANDS; i++) {
+        if (resp_parse(&parser, &arena, input.ptr, input.len, &consumed, &next) != RESP_OK) break;
+        input = (struct slice){input.ptr + consumed, input.len - consumed};
+        struct fetch_pass look = {pass->keyspace, .mode = FETCH_LOOK};
+        fetch_words(&look, next.argv, (int)next.argc, ANY_DB);
+        if (pass->bytes + look.bytes > budget) break;
+        if (look.count) fetch_words(pass, next.argv, (int)next.argc, ANY_DB);
+    }
+    resp_arena_deinit(&arena);
+    resp_parser_deinit(&parser);
+}
+
+const char *replay_values_poll(struct fetch_claim *claim, const struct session *s, const struct slice *argv,
+                               int argc, struct slice following) {
+    struct fetch_pass pass = {s->db->keyspace, .mode = FETCH_LOOK};
+    if (!keyspace_has_cold_values(pass.keyspace) || claim->reads) return NULL;
+    fetch_next(&pass, s, argv, argc);
+    if (pass.count == 0 || pass.error) return pass.error;
+    fetch_release(claim);
+    pass = (struct fetch_pass){pass.keyspace, .mode = FETCH_CLAIM, .claim = claim};
+    fetch_next(&pass, s, argv, argc);
+    read_ahead(&pass, following);
+    return NULL;
+}
