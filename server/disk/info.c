@@ -3,9 +3,10 @@
 #include "common/metrics/info.h"
 #include "server/disk/owner.h"
 #include "server/keyspace/disk/disk.h"
+#include "server/keyspace/disk/room.h"
 
 struct report {
-    uint64_t maxdisk, capacity, used_bytes, file_bytes, buffer_bytes;
+    uint64_t maxdisk, capacity, used_bytes, room_bytes, file_bytes, buffer_bytes;
     const char *status;
     bool is_direct;
     struct cold_totals cold;
@@ -22,6 +23,7 @@ static const struct info_field fields[] = {
     FIELD("disk_direct_io", INFO_BOOL, is_direct),
     FIELD("disk_capacity_bytes", INFO_U64, capacity),
     FIELD("disk_used_bytes", INFO_U64, used_bytes),
+    FIELD("disk_room_bytes", INFO_U64, room_bytes),
     FIELD("disk_file_bytes", INFO_U64, file_bytes),
     FIELD("disk_buffer_bytes", INFO_U64, buffer_bytes),
     FIELD("disk_keys", INFO_I64, cold.values),
@@ -55,6 +57,7 @@ static void write_section(struct buf *out, void *module) {
     struct report report = {.maxdisk = o->conf.maxdisk,
                             .capacity = segments_capacity(f->limit, f->segment_bytes),
                             .used_bytes = segments_occupied(f),
+                            .room_bytes = disk_room_bytes(o->parts.keyspace),
                             .file_bytes = (uint64_t)f->count * f->segment_bytes,
                             .buffer_bytes = f->buffer_bytes,
                             .status = status_of(o),

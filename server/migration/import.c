@@ -236,8 +236,8 @@ static bool wants_request(const struct import *im) {
 }
 
 static bool may_apply(const struct import *im) {
-    return !safety_delays_writes(im->parts->guard, im->journaled) && !evict_awaits_room(im->parts->keyspace) &&
-           !decoder_waits(&im->puller.decoder);
+    return !safety_delays_writes(im->parts->guard, im->journaled) &&
+           !evict_awaits_room(im->parts->keyspace) && !decoder_waits(&im->puller.decoder);
 }
 
 static void fetch(struct import *im) {

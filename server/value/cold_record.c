@@ -5,7 +5,9 @@
 #include "server/value/rdb_read.h"
 #include "server/value/rdb_write.h"
 
-#define LASTING_FLAGS ENTRY_TYPE_FLAG(0) /* the other two are notes of server/compression */
+#define LASTING_FLAGS  ENTRY_TYPE_FLAG(0) /* the other two are notes of server/compression */
+#define EFFORT_MAX     4096 /* of value_effort; building a larger value again would be a long turn */
+#define MEMORY_SAMPLES 8
 
 struct __attribute__((packed)) header {
     uint64_t checksum;
@@ -27,6 +29,12 @@ static struct header header_of(struct slice record) {
     struct header h;
     memcpy(&h, record.ptr, sizeof(h));
     return h;
+}
+
+size_t cold_record_memory(const struct entry *e, size_t bytes_max) {
+    if (entry_key_len(e) > COLD_KEY_BYTES_MAX || value_effort(e) > EFFORT_MAX) return 0;
+    size_t memory = value_memory(e, MEMORY_SAMPLES);
+    return (type_of(e)->byte_length ? type_of(e)->byte_length(e) : memory) <= bytes_max ? memory : 0;
 }
 
 void cold_record_encode(const struct entry *e, struct rdb_out *out) {

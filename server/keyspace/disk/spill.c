@@ -17,8 +17,6 @@
 #include <sys/param.h>
 
 #define NEWCOMER_SHARE  16   /* of the memory, for each queue */
-#define EFFORT_MAX      4096 /* of value_effort; building a larger value again would be a long turn */
-#define MEMORY_SAMPLES  8
 #define VISITS_MAX      512  /* keys that the sweep visits for one choice, once it has a candidate */
 #define VISITS_PER_FIND 4096 /* a sweep that finds fewer values gives up in the end */
 #define RENEWAL_SECONDS 60   /* a fruitless sweep visits all keys once in so many */
@@ -26,18 +24,13 @@
 /* --- one value --- */
 
 static bool is_worth_it(const struct disk *d, const struct entry *e) {
-    if (entry_is_cold(e) || type_of(e)->stays_in_memory) return false;
-    if (e->flags & (ENTRY_ELEMENTS_EXPIRE | ENTRY_STATE_EXPIRES)) return false;
-    return entry_has_pointer(e) || d->spills_all || entry_payload_size(e) >= COLD_VALUE_BYTES_MIN;
+    return cold_record_suits(e, d->spills_all ? 0 : COLD_VALUE_BYTES_MIN);
 }
 
 /* Returns the memory that it takes, or 0 if it has to stay. */
 static size_t memory_if_may_leave(const struct disk *d, const struct database *db, const struct entry *e) {
-    if (entry_key_len(e) > COLD_KEY_BYTES_MAX || value_effort(e) > EFFORT_MAX || feed_needs_value(db, e))
-        return 0;
-    size_t memory = value_memory(e, MEMORY_SAMPLES);
-    size_t bytes = type_of(e)->byte_length ? type_of(e)->byte_length(e) : memory;
-    return bytes <= MIN(COLD_VALUE_BYTES_MAX, d->file.segment_bytes / 2) ? memory : 0;
+    if (feed_needs_value(db, e)) return 0;
+    return cold_record_memory(e, MIN(COLD_VALUE_BYTES_MAX, d->file.segment_bytes / 2));
 }
 
 static bool is_in_use(const struct disk *d, const struct located *key) {

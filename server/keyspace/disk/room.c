@@ -1,0 +1,24 @@
+/* See room.h. */
+#include "server/keyspace/disk/room.h"
+#include "server/keyspace/background/evict.h"
+#include "server/keyspace/disk/disk.h"
+#include "server/value/value.h"
+
+uint64_t disk_room_bytes(const struct keyspace *ks) {
+    if (ks->disk_room != DISK_MAKES_ROOM) return 0;
+    const struct segments *f = &ks->disk->file;
+    uint64_t capacity = segments_capacity(f->limit, f->segment_bytes), occupied = segments_occupied(f);
+    return capacity > occupied ? capacity - occupied : 0;
+}
+
+uint64_t disk_saved_bytes(const struct keyspace *ks) {
+    return ks->disk ? (uint64_t)cold_read_totals(&ks->disk->file.totals).memory : 0;
+}
+
+bool disk_is_exhausted(const struct keyspace *ks) {
+    return ks->disk && ks->disk_room == DISK_HAS_NO_ROOM && evict_lasting_bytes(ks) > ks->disk_limit;
+}
+
+size_t value_memory_when_loaded(const struct entry *e, size_t samples) {
+    return entry_is_cold(e) ? cold_memory(e) : value_memory(e, samples);
+}

@@ -1,0 +1,16 @@
+/* Sizes for those who ask whether data fits. All of them also work without a disk. */
+#ifndef TORC_DISK_ROOM_H
+#define TORC_DISK_ROOM_H
+
+#include "server/keyspace/keyspace.h"
+
+/* The bytes that can still go to disk; 0 also while it fails, or no value may leave memory. */
+uint64_t disk_room_bytes(const struct keyspace *ks);
+/* The memory that the cold values would take. */
+uint64_t disk_saved_bytes(const struct keyspace *ks);
+/* Whether memory is over its limit although there is a disk, because that can take nothing more. */
+bool disk_is_exhausted(const struct keyspace *ks);
+/* As value_memory, but a cold value counts as if it were in memory. */
+size_t value_memory_when_loaded(const struct entry *e, size_t samples);
+
+#endif
