@@ -3,7 +3,7 @@
 #include "ctl/scaling/reshard.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
-#include "common/metrics/info_memory.h"
+#include "common/metrics/data_size.h"
 #include "ctl/core/colocation_pause.h"
 #include "ctl/core/progress.h"
 #include "ctl/scaling/follow.h"
@@ -244,7 +244,9 @@ static struct shard_memory ask_memory(const struct reshard *r, struct ctl_link *
     struct slice info = ctl_reply_bytes(ctl_command(l, "INFO", "memory", NULL));
     double share = (double)info_text_int(info, "maxmemory");
     if (share == 0) return m;
-    m.room_bytes = fmax(share, (double)info_memory_limit(info)) - (double)info_text_int(info, "used_memory");
+    double limit = fmax(share, (double)info_memory_limit(info));
+    int64_t used = info_text_int(info, "used_memory") - info_text_int(info, "disk_buffer_bytes");
+    m.room_bytes = limit - (double)used + (double)info_disk_room(info, (int64_t)limit);
     if (info_text_has(info, "maxmemory_reachable") && r->roles[shard].weight > 0)
         m.large_bytes = share / LARGE_PARTS;
     return m;

@@ -6,7 +6,7 @@
 #include "sentinel/colocation/measurement.h"
 #include "common/base/mem.h"
 #include "common/health/operations.h"
-#include "common/metrics/info_text.h"
+#include "common/metrics/data_size.h"
 #include <stdio.h>
 
 #define REPLY_US 2000000
@@ -39,11 +39,15 @@ static enum shard_persistence persistence_of(struct slice info) {
     return info_text_is(info, fsync, "always") ? SHARD_AOF_ALWAYS : SHARD_AOF_EVERYSEC;
 }
 
+/* Values on disk count as memory, and so does the room for more of them. A disk is not lent. */
 static struct shard_facts facts_of(struct slice info) {
     double turns = (double)info_text_int(info, "instantaneous_eventloop_cycles_per_sec");
     int64_t used = info_text_int(info, "used_memory") - info_text_int(info, "mem_not_counted_for_evict");
     int64_t others = info_text_int(info, "machine_used_memory") - used;
-    bool lends = info_text_has(info, "machine_maxmemory");
+    bool lends = info_text_has(info, "machine_maxmemory") && info_text_int(info, "maxdisk") == 0;
+    int64_t limit = lends ? info_text_int(info, "machine_maxmemory") : info_memory_limit(info);
+    if (limit) limit += info_cold_bytes(info) + info_disk_room(info, limit);
+    used += info_cold_bytes(info);
     return (struct shard_facts){
         .is_down = !info_text_is(info, "role", "master"),
         .hides_keys = info_text_int(info, "cluster_kept_keys") != 0,
@@ -51,7 +55,7 @@ static struct shard_facts facts_of(struct slice info) {
         .evicts = info_text_int(info, "maxmemory") && !info_text_is(info, "maxmemory_policy", "noeviction"),
         .persistence = persistence_of(info),
         .used_bytes = used > 0 ? (uint64_t)used : 0,
-        .max_bytes = (uint64_t)info_text_int(info, lends ? "machine_maxmemory" : "maxmemory"),
+        .max_bytes = (uint64_t)limit,
         .lends = lends,
         .other_bytes = lends && others > 0 ? (uint64_t)others : 0,
         .busy = turns * (double)info_text_int(info, "instantaneous_eventloop_duration_usec") / 1e6};

@@ -18,6 +18,7 @@
 #include "server/exec/levels.h"
 #include "server/guard/safety.h"
 #include "server/keyspace/big_keys_list.h"
+#include "server/keyspace/disk/room.h"
 #include "server/keyspace/request/trial.h"
 #include "server/keyspace/request/ttl_history.h"
 #include "server/migration/copy_state.h"
@@ -90,7 +91,7 @@ static uint64_t mean_key_bytes(struct export *x, const struct big_key_found *big
             for (passed += db->slots->counts[slot]; passed >= distance; passed -= distance) {
                 const struct entry *e = table_random(&db->tables[slot].table, &ks->rng);
                 if (e == NULL) continue;
-                size_t size = value_memory(e, VALUE_SAMPLES);
+                size_t size = value_memory_when_loaded(e, VALUE_SAMPLES);
                 if (size >= BIG_KEY_BYTES_MIN && is_listed(big, big_count, e)) continue;
                 bytes += size + sizeof(struct bucket) / 4; /* with its share of the table */
                 drawn++;
@@ -100,7 +101,7 @@ static uint64_t mean_key_bytes(struct export *x, const struct big_key_found *big
     return drawn ? bytes / drawn : 0;
 }
 
-/* An estimate of the memory that the slots take. */
+/* An estimate of the memory that the slots take, with the values that are on disk. */
 static uint64_t estimate_bytes(struct export *x) {
     const size_t max = (size_t)BIG_KEYS_PER_TYPE * VALUE_TYPES;
     struct big_key_found *big = mem_alloc(max * sizeof(*big));

@@ -3,6 +3,7 @@
 #include "common/base/panic.h"
 #include "common/moves/move_rules.h"
 #include "server/keyspace/background/evict.h"
+#include "server/keyspace/disk/room.h"
 #include "server/migration/delays.h"
 #include <inttypes.h>
 #include <stdarg.h>
@@ -43,13 +44,15 @@ static int64_t reclaimable_bytes(const struct import *im) {
 /* An automatic move must not take the memory that clients are about to use. */
 static bool leaves_headroom(struct import *im, uint64_t further_bytes) {
     const struct keyspace *ks = im->parts->keyspace;
+    double cold = (double)disk_saved_bytes(ks),
+           limit = (double)(evict_limit(ks) + disk_room_bytes(ks)) + cold;
     if (!may_refuse(im) || !move_plan_is_automatic(im->parts->guard->record.plan.id) ||
         ks->conf.maxmemory == 0 ||
-        (double)evict_lasting_bytes(ks) + (double)further_bytes <= HEADROOM_AT * (double)evict_limit(ks) ||
+        (double)evict_lasting_bytes(ks) + cold + (double)further_bytes <= HEADROOM_AT * limit ||
         (further_bytes == 0 && keyspace_count_slots(ks, &im->move.slots) == 0))
         return true;
-    end_as(im, IMPORT_REFUSED, "an automatic move may not fill the target beyond %.0f %% of maxmemory",
-           100 * HEADROOM_AT);
+    end_as(im, IMPORT_REFUSED, "an automatic move may not fill the target beyond %.0f %% of maxmemory%s",
+           100 * HEADROOM_AT, ks->disk ? " and maxdisk" : "");
     return false;
 }
 
@@ -60,12 +63,19 @@ static const char *limit_advice(const struct import *im) {
 static bool fits(struct import *im) {
     struct memory_shortage lack;
     if (!leaves_headroom(im, im->bytes_total)) return false;
-    if (puller_fits(im->parts, im->bytes_total, reclaimable_bytes(im), &lack) || !may_refuse(im)) return true;
+    if (puller_fits(im->parts, im->keys_total, im->bytes_total, reclaimable_bytes(im), &lack) ||
+        !may_refuse(im))
+        return true;
     end_as(im, IMPORT_REFUSED,
            "not enough memory on the target: the slots need about %s, and %s is free %s. %s, or move fewer "
            "slots",
-           lack.needed, lack.available, lack.by_option ? "below maxmemory" : "on its machine",
-           lack.by_option ? limit_advice(im) : "Add memory");
+           lack.needed, lack.available,
+           lack.on_disk     ? "in memory and on disk"
+           : lack.by_option ? "below maxmemory"
+                            : "on its machine",
+           lack.on_disk     ? "Raise maxdisk"
+           : lack.by_option ? limit_advice(im)
+                            : "Add memory");
     return false;
 }
 

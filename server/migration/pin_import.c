@@ -119,10 +119,12 @@ static bool takes_key(void *owner, const struct database *db, struct slice key) 
 
 static void check_size(struct pin_import *im) {
     struct memory_shortage lack;
-    im->fits = puller_fits(im->parts, im->expected_bytes, 0, &lack) || !may_refuse(im);
+    im->fits = puller_fits(im->parts, 0, im->expected_bytes, 0, &lack) || !may_refuse(im);
     if (im->fits) return;
     fail(im, "has not enough memory: the keys need about %s, and %s is free %s", lack.needed, lack.available,
-         lack.by_option ? "below maxmemory. Raise maxmemory" : "on its machine. Add memory");
+         lack.on_disk     ? "in memory and on disk. Raise maxdisk"
+         : lack.by_option ? "below maxmemory. Raise maxmemory"
+                          : "on its machine. Add memory");
 }
 
 static bool may_apply(const struct pin_import *im) {

@@ -1,5 +1,6 @@
 /* See pin_survey.h. Deletions are journaled as UNLINK, and cause no events. */
 #include "server/migration/pin_survey.h"
+#include "server/keyspace/disk/room.h"
 #include "server/keyspace/request/keys.h"
 #include "server/value/value.h"
 
@@ -26,7 +27,7 @@ static void take_key(void *survey, struct database *db, unsigned slot, struct en
     s->leaving_keys++;
     slot_set_add(&s->old_slots, from);
     slot_set_add(&s->new_slots, to);
-    s->bytes[to] += value_memory(e, VALUE_SAMPLES) + sizeof(struct bucket) / 4;
+    s->bytes[to] += value_memory_when_loaded(e, VALUE_SAMPLES) + sizeof(struct bucket) / 4;
 }
 
 /* The key may have gone since it was listed, and its slot may have been assigned to this shard. */

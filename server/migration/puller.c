@@ -1,10 +1,13 @@
 /* See puller.h. The connection logs in and uses TLS as replication does. */
 #include "server/migration/puller.h"
 #include "common/base/num.h"
+#include "common/metrics/data_size.h"
 #include "common/service/limits.h"
 #include "server/keyspace/background/evict.h"
+#include "server/keyspace/disk/room.h"
 #include <inttypes.h>
 #include <stdio.h>
+#include <sys/param.h>
 
 #define INPUT_BYTES     ((size_t)1 << 20) /* no request is sent while more than this waits to be applied */
 #define EVICTION_MARGIN 20 /* a target that evicts may exceed maxmemory by one part in this many */
@@ -109,14 +112,27 @@ bool puller_error_is_temporary(struct slice reply) {
 
 /* --- memory --- */
 
-bool puller_fits(const struct migration_parts *parts, uint64_t bytes, int64_t reclaimable,
+static uint64_t free_bytes(uint64_t limit, int64_t used) {
+    return used < 0 ? limit : (uint64_t)used < limit ? limit - (uint64_t)used : 0;
+}
+
+bool puller_fits(const struct migration_parts *parts, uint64_t keys, uint64_t bytes, int64_t reclaimable,
                  struct memory_shortage *shortage) {
     const struct keyspace *ks = parts->keyspace;
     uint64_t machine = limits_memory_bytes(parts->io), limit = machine - machine / 16;
     shortage->by_option = ks->conf.maxmemory && evict_limit(ks) < limit;
     if (shortage->by_option) limit = evict_limit(ks);
     int64_t used = ks->account->used - (int64_t)evict_uncounted_bytes(ks) - reclaimable;
-    uint64_t available = used < 0 ? limit : (uint64_t)used < limit ? limit - (uint64_t)used : 0;
+    uint64_t available = free_bytes(limit, used), room = disk_room_bytes(ks);
+    shortage->on_disk = ks->disk && bytes > available + room;
+    if (shortage->on_disk) {
+        available += room;
+    } else if (room && bytes > available) { /* the values fit, but their keys need memory */
+        uint64_t here =
+            data_resident_bytes(keyspace_count(ks), (uint64_t)MAX(used, 0) + disk_saved_bytes(ks));
+        bytes = data_resident_bytes(keys, bytes);
+        available = free_bytes(limit, MIN(used, (int64_t)here));
+    }
     num_format_memory_human(shortage->needed, bytes);
     num_format_memory_human(shortage->available, available);
     return bytes <= available;

@@ -49,8 +49,10 @@ bool puller_error_is_temporary(struct slice reply);
 struct memory_shortage {
     char needed[32], available[32];
     bool by_option; /* the limit is maxmemory, not the machine */
+    bool on_disk;   /* the figures include the disk, and a larger one would help */
 };
-bool puller_fits(const struct migration_parts *parts, uint64_t bytes, int64_t reclaimable,
+/* `bytes` is the memory that the keys take with all their values. `keys` is 0 if it is unknown. */
+bool puller_fits(const struct migration_parts *parts, uint64_t keys, uint64_t bytes, int64_t reclaimable,
                  struct memory_shortage *shortage);
 bool puller_exceeds_memory(const struct keyspace *ks);
 
