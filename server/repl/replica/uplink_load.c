@@ -4,7 +4,7 @@
  *      catch-up:  +COMPARE ─► send_leaves ─► begin ─► load ─► merge_snapshot ─► finish_full_sync
  *
  * The new data is loaded beside the data that clients are served from (transfer.c), unless both do not fit
- * into memory (check_memory). Writes that the primary lacks are saved first (discarded.c).
+ * into memory and onto the disk (check_memory). Writes that the primary lacks are saved first (discarded.c).
  *
  * In a catch-up (catch_up.c), the data is hashed during PSYNC, and LOADING ends with a merge (merge.c). If
  * that fails for any reason, the next attempt is a full sync. */
@@ -12,6 +12,8 @@
 #include "common/base/panic.h"
 #include "common/base/split_number.h"
 #include "common/service/limits.h"
+#include "server/keyspace/disk/room.h"
+#include "server/keyspace/reaper.h"
 #include "server/keyspace/request/keys.h"
 #include "server/persist/files/aof_format.h"
 #include "server/repl/primary/catch_up.h"
@@ -220,6 +222,7 @@ static bool has_received_all(const struct uplink *u) {
  * is watched as it fills. */
 static bool difference_fits(struct uplink *u) {
     uint64_t here = (uint64_t)u->parts.keyspace->account->used;
+    if (u->parts.keyspace->disk) return !disk_is_exhausted(u->parts.keyspace);
     if (u->memory_checked) return !u->far.is_far || here <= u->memory_max;
     uint64_t total = limits_memory_bytes(u->parts.io);
     u->memory_checked = true;
@@ -251,15 +254,17 @@ static void reject_snapshot(struct uplink *u) {
 }
 
 /* Drops the old data if it does not fit into memory beside the new, or if repl-diskless-load says so. The
- * files keep the old data until the transfer succeeds or fails. */
+ * files keep the old data until the transfer succeeds or fails. Nobody knows in advance which values can go
+ * to a disk, so there the old data stays until the room has run out. */
 static void check_memory(struct uplink *u) {
     const struct uplink_parts *parts = &u->parts;
     uint64_t incoming = rdb_receiver_used_mem(u->transfer.receiver),
              here = (uint64_t)parts->keyspace->account->used;
     if (u->memory_checked || rdb_receiver_keys(u->transfer.receiver) == 0) return;
-    u->memory_checked = true;
-    uint64_t total = limits_memory_bytes(parts->io);
-    bool fits = incoming + here <= total - total / 16;
+    bool has_disk = parts->keyspace->disk != NULL;
+    uint64_t total = has_disk ? 0 : limits_memory_bytes(parts->io);
+    bool fits = has_disk ? !disk_is_exhausted(parts->keyspace) : incoming + here <= total - total / 16;
+    u->memory_checked = !has_disk;
     if (keyspace_count(parts->keyspace) == 0 || (fits && parts->conf->load_mode != REPL_LOAD_FLUSH)) return;
     if (u->discarded.wanted) {
         u->awaits_save = true;
@@ -269,6 +274,10 @@ static void check_memory(struct uplink *u) {
     if (fits)
         log_notice(parts->log,
                    "The old data is dropped before the new is loaded, as repl-diskless-load says");
+    else if (has_disk)
+        log_warning(parts->log,
+                    "The master's data does not fit into maxmemory and maxdisk beside what is served: "
+                    "the old data is dropped now, and clients wait for the new");
     else
         log_warning(
             parts->log,
@@ -327,19 +336,25 @@ static bool load(struct uplink *u, int64_t until_us) {
 
 /* --- turns --- */
 
+/* The disk has its room back only when the old data has been freed. */
+static bool awaits_room(const struct uplink *u) {
+    const struct keyspace *ks = u->parts.keyspace;
+    return evict_delays_replication(ks) || (u->old_data_dropped && ks->disk && reaper_pending(ks->reaper));
+}
+
 void uplink_load_turn(struct uplink *u, int64_t until_us) {
     if (can_send_leaves(u))
         send_leaves(u);
     else if (has_received_all(u))
         merge_snapshot(u, until_us);
-    else if (u->state == UPLINK_LOADING && !evict_delays_replication(u->parts.keyspace))
+    else if (u->state == UPLINK_LOADING && !awaits_room(u))
         u->load_has_work = load(u, until_us);
 }
 
 bool uplink_load_has_work(const struct uplink *u) {
     if (u->state != UPLINK_LOADING) return can_send_leaves(u);
     if (has_received_all(u)) return merge_can_step(u->merge);
-    if (evict_delays_replication(u->parts.keyspace)) return false;
+    if (awaits_room(u)) return false;
     return u->discarded.failing || (u->awaits_save ? !u->discarded.wanted : u->load_has_work);
 }
 
