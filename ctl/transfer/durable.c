@@ -247,7 +247,9 @@ static void on_saved(void *member, struct slice reply) {
 /* Returns whether the member is still at work. */
 static bool step_save(struct member *m, int64_t waited_us) {
     if (m->state != SAVE_DUE && m->state != SAVE_RUNNING) return false;
-    if (waited_us > PATIENCE_US + (int64_t)shard_number(m->shard, "used_memory") / SLOW_BYTES_PER_US) {
+    uint64_t bytes =
+        shard_number(m->shard, "used_memory") + shard_number(m->shard, "disk_saved_memory_bytes");
+    if (waited_us > PATIENCE_US + (int64_t)bytes / SLOW_BYTES_PER_US) {
         fail(m, SLICE("its snapshot does not end"));
     } else if (!m->link.up) {
         fail(m, slice_of(m->link.why));

@@ -4,7 +4,10 @@
 #include "common/base/map.h"
 #include "common/base/mem.h"
 #include "common/base/slab.h"
+#include "ctl/transfer/server_limits.h"
 #include "server/keyspace/database.h"
+#include "server/keyspace/disk/residents.h"
+#include "server/value/cold_record.h"
 
 #define BUILT_ITEMS_MAX     ((uint64_t)4 << 20) /* a larger table is extrapolated */
 #define TABLE_BYTES_PER_KEY 16                  /* in a table that is not small */
@@ -17,11 +20,13 @@ struct table_use {
 struct shard_use {
     uint64_t bytes;
     uint64_t overlap_bytes; /* the part of `bytes` for the largest key that exists twice */
-    struct map databases;   /* by number: an array of struct table_use */
+    struct movable movable;
+    struct map databases; /* by number: an array of struct table_use */
 };
 
 struct footprint {
     const struct shards *to;
+    struct rdb_out record;
     struct shard_use shards[];
 };
 
@@ -45,6 +50,7 @@ void footprint_destroy(struct footprint **f) {
             mem_free(tables);
         map_deinit(&(*f)->shards[i].databases);
     }
+    if (*f) rdb_out_deinit(&(*f)->record);
     mem_free(*f);
     *f = NULL;
 }
@@ -74,6 +80,26 @@ void footprint_add_replacement(struct footprint *f, unsigned shard, uint64_t byt
     uint64_t freed = old_bytes < bytes ? old_bytes : bytes, *overlap = &f->shards[shard].overlap_bytes;
     f->shards[shard].bytes += bytes - (freed < *overlap ? freed : *overlap);
     if (freed > *overlap) *overlap = freed;
+}
+
+/* The end of a segment stays empty if the next record does not fit there. */
+void footprint_note_movable(struct footprint *f, int db, const struct entry *e, uint64_t bytes) {
+    if (!cold_record_suits(e, COLD_VALUE_BYTES_MIN) || !cold_record_memory(e, COLD_VALUE_BYTES_MAX)) return;
+    struct movable *m = &f->shards[f->to->owner[pins_slot(&f->to->pins, db, entry_key(e))]].movable;
+    uint64_t stays = slab_good_size(entry_size(e) - entry_payload_size(e) + ENTRY_COLD_BYTES);
+    cold_record_encode(e, &f->record);
+    uint64_t len = f->record.bytes.len;
+    m->memory_bytes += bytes > stays ? bytes - stays : 0;
+    m->disk_bytes += len + len * len / (SERVER_SEGMENT_BYTES - COLD_VALUE_BYTES_MAX);
+}
+
+struct movable footprint_movable(const struct footprint *f, unsigned shard) {
+    return f->shards[shard].movable;
+}
+
+uint64_t movable_freed(struct movable m, uint64_t room_bytes) {
+    if (m.disk_bytes <= room_bytes) return m.memory_bytes;
+    return (uint64_t)((double)m.memory_bytes * (double)room_bytes / (double)m.disk_bytes);
 }
 
 void footprint_add_bytes(struct footprint *f, unsigned shard, uint64_t bytes) {

@@ -7,6 +7,14 @@
 
 struct footprint;
 
+/* Values that can go to a disk. */
+struct movable {
+    uint64_t memory_bytes; /* that this frees */
+    uint64_t disk_bytes;
+};
+/* The memory that a disk with so much room frees. */
+uint64_t movable_freed(struct movable m, uint64_t room_bytes);
+
 struct footprint *footprint_create(const struct shards *to); /* `to` is borrowed */
 void footprint_destroy(struct footprint **f);
 
@@ -16,9 +24,12 @@ void footprint_add(struct footprint *f, int db, const struct entry *e, uint64_t 
 void footprint_add_to_shard(struct footprint *f, unsigned shard, uint64_t bytes);
 /* Counts a key that replaces one of `old_bytes`. For a moment both exist. */
 void footprint_add_replacement(struct footprint *f, unsigned shard, uint64_t bytes, uint64_t old_bytes);
+/* For a target with disks, beside one of these: notes whether the key's value can go there. */
+void footprint_note_movable(struct footprint *f, int db, const struct entry *e, uint64_t bytes);
 /* Counts memory that is not a key. */
 void footprint_add_bytes(struct footprint *f, unsigned shard, uint64_t bytes);
 /* The shard's keys with their hash tables and indexes of deadlines. */
 uint64_t footprint_of(const struct footprint *f, unsigned shard);
+struct movable footprint_movable(const struct footprint *f, unsigned shard);
 
 #endif

@@ -109,9 +109,9 @@ static bool check_samples(struct rehearsal *r) {
 }
 
 static bool check_disks(struct rehearsal *r) {
-    struct resources *resources = resources_create(r->real->to);
+    struct resources *resources = resources_create(r->real->to, r->limits);
     for (unsigned i = 0; i < r->real->to->count; i++)
-        resources_set_need(resources, i, r->needs[i].command_bytes);
+        resources_set_need(resources, i, r->needs[i].command_bytes, (struct movable){0});
     bool ok = resources_check_disks(resources, !r->was_checked);
     r->was_checked = true;
     resources_destroy(&resources);

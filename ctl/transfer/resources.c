@@ -5,8 +5,8 @@
 #include "common/base/mem.h"
 #include "ctl/core/progress.h"
 #include "ctl/transfer/durable.h"
-#include "ctl/transfer/server_limits.h"
 #include <stdio.h>
+#include <sys/param.h>
 
 #define UNLIMITED UINT64_MAX
 
@@ -17,6 +17,7 @@ struct server {
     struct address address;
     unsigned shard;
     uint64_t needed_bytes;
+    uint64_t maxmemory, disk_capacity;
     char machine[ADDRESS_MAX];
     struct {
         uint64_t id;    /* within the machine */
@@ -27,7 +28,8 @@ struct server {
 
 struct resources {
     struct ctl *ctl;
-    struct server *all; /* owned */
+    const struct server_limits *future; /* borrowed */
+    struct server *all;                 /* owned */
     unsigned count;
 };
 
@@ -57,6 +59,8 @@ static void add_server(struct resources *r, unsigned shard, const struct address
     struct server *s = &r->all[r->count++];
     *s = (struct server){.address = *address,
                          .shard = shard,
+                         .maxmemory = (uint64_t)info_text_int(info, "maxmemory"),
+                         .disk_capacity = server_limits_disk_capacity(r->future, info),
                          .has = {[MACHINE] = {0, limit_in(info, "total_system_memory")},
                                  [CONTAINER] = {address->port, limit_in(info, "container_memory_limit")},
                                  [DISK_FOR_AOF] = {0, UNLIMITED},
@@ -77,11 +81,12 @@ static void add_server(struct resources *r, unsigned shard, const struct address
         ctl_info_field(told, "disk_error", s->disk_error, sizeof(s->disk_error));
 }
 
-struct resources *resources_create(struct shards *s) {
+struct resources *resources_create(struct shards *s, const struct server_limits *future) {
     struct resources *r = mem_zalloc(sizeof(*r));
     struct shard replica = {0};
     struct address address;
     r->ctl = s->ctl;
+    r->future = future;
     shards_link_init(s, &replica.link);
     for (unsigned i = 0; i < s->count; i++) {
         address_parse(&address, s->all[i].place->address);
@@ -103,9 +108,13 @@ void resources_destroy(struct resources **r) {
 
 /* --- judging --- */
 
-void resources_set_need(struct resources *r, unsigned shard, uint64_t bytes) {
-    for (struct server *s = r->all; s < r->all + r->count; s++)
-        if (s->shard == shard) s->needed_bytes = bytes;
+/* A server fills its maxmemory before it uses its disk. */
+void resources_set_need(struct resources *r, unsigned shard, uint64_t bytes, struct movable movable) {
+    for (struct server *s = r->all; s < r->all + r->count; s++) {
+        if (s->shard != shard) continue;
+        uint64_t freed = MIN(bytes, movable_freed(movable, s->disk_capacity));
+        s->needed_bytes = MAX(bytes - freed, MIN(bytes, s->maxmemory ? s->maxmemory : r->future->maxmemory));
+    }
 }
 
 struct shortage {

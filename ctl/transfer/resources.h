@@ -3,16 +3,19 @@
 #ifndef TORC_CTL_RESOURCES_H
 #define TORC_CTL_RESOURCES_H
 
-#include "ctl/transfer/shards.h"
+#include "ctl/transfer/footprint.h"
+#include "ctl/transfer/server_limits.h"
 
 struct resources;
 
-/* Asks all servers. A replica that does not answer is left out. `s` is borrowed. */
-struct resources *resources_create(struct shards *s);
+/* Asks all servers. A replica that does not answer is left out. `future` is as in struct target. Both are
+ * borrowed. */
+struct resources *resources_create(struct shards *s, const struct server_limits *future);
 void resources_destroy(struct resources **r);
 
-/* Sets the bytes that each server of the shard needs, for the following functions. */
-void resources_set_need(struct resources *r, unsigned shard, uint64_t bytes);
+/* Sets the bytes that each server of the shard needs without a disk for values, for the following functions.
+ */
+void resources_set_need(struct resources *r, unsigned shard, uint64_t bytes, struct movable movable);
 bool resources_have_memory(const struct resources *r);
 /* These two call ctl_error before they return false. */
 bool resources_check_memory(const struct resources *r);

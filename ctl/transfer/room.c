@@ -2,7 +2,7 @@
  * server accepts a restore's commands up to 1/8 and 8 MB above it (server/exec/memory_gate.c). An older
  * release has no such reserve, so there the keys must leave some room. */
 #include "ctl/transfer/room.h"
-#include "common/metrics/info_memory.h"
+#include "common/metrics/data_size.h"
 #include "ctl/core/address.h"
 #include "ctl/core/progress.h"
 
@@ -49,14 +49,53 @@ static uint64_t used_when_empty(struct shard *sh) {
            (backlog > full ? backlog : full);
 }
 
-/* What the shard will use with the keys, without those that it may evict for them. */
+static uint64_t disk_capacity(const struct server_limits *limits, const struct shard *sh) {
+    return server_limits_disk_capacity(limits, buf_slice(&sh->info));
+}
+
+bool room_has_disk(const struct shards *s, const struct server_limits *limits) {
+    for (const struct shard *sh = s->all; sh < s->all + s->count; sh++)
+        if (disk_capacity(limits, sh)) return true;
+    return false;
+}
+
+/* An estimate of the values that the shard has in memory now, and could send to its disk. */
+static uint64_t movable_now(struct shard *sh) {
+    uint64_t used = room_used(sh), empty = used_when_empty(sh), data = used > empty ? used - empty : 0;
+    uint64_t stays =
+        data_resident_bytes(shard_key_count(sh), data + shard_number(sh, "disk_saved_memory_bytes"));
+    return data > stays ? data - stays : 0;
+}
+
+/* The least memory with a part that joins all keys that the shard has. */
+static uint64_t needed_beside(struct shard *sh, const struct footprint *keys, unsigned shard) {
+    struct movable m = footprint_movable(keys, shard);
+    m = (struct movable){m.memory_bytes + movable_now(sh), m.disk_bytes + movable_now(sh)};
+    uint64_t bytes = room_used(sh) + footprint_of(keys, shard),
+             freed = movable_freed(m, shard_number(sh, "disk_room_bytes"));
+    return bytes > freed ? bytes - freed : 0; /* keys that it replaces may count as nothing */
+}
+
+/* The least memory that the shard will use with the keys, without those that it may evict for them. */
 static uint64_t needed(const struct room *r, const struct footprint *keys, unsigned shard) {
     struct shard *sh = &r->shards->all[shard];
-    uint64_t bytes = footprint_of(keys, shard);
-    if (r->is_part) return bytes + (evicts_any_key(sh) ? used_when_empty(sh) : room_used(sh));
-    if (!r->limits->has_reserve)
+    if (r->is_part && !evicts_any_key(sh)) return needed_beside(sh, keys, shard);
+    uint64_t bytes = footprint_of(keys, shard),
+             freed = movable_freed(footprint_movable(keys, shard), disk_capacity(r->limits, sh));
+    bytes -= freed < bytes ? freed : bytes;
+    if (!r->is_part && !r->limits->has_reserve)
         bytes += bytes / HEADROOM_SHARE < HEADROOM_BYTES ? bytes / HEADROOM_SHARE : HEADROOM_BYTES;
     return used_when_empty(sh) + bytes;
+}
+
+/* Each server of the shard may have another disk, or none. */
+static void tell_resources(const struct room *r, const struct footprint *keys, unsigned shard,
+                           uint64_t least) {
+    struct shard *sh = &r->shards->all[shard];
+    struct movable m = footprint_movable(keys, shard);
+    uint64_t room = r->is_part && !evicts_any_key(sh) ? shard_number(sh, "disk_room_bytes")
+                                                      : disk_capacity(r->limits, sh);
+    resources_set_need(r->resources, shard, least + movable_freed(m, room), m);
 }
 
 static bool share_memory(struct shard *a, struct shard *b) {
@@ -86,13 +125,18 @@ bool room_needs_compression(const struct room *r, const struct footprint *keys) 
         uint64_t own = future_limit(r, keys, i), limit = own ? own : r->limits->maxmemory;
         if (!r->limits->has_reserve || !compresses(r, sh)) return false;
         if (limit && used_when_empty(sh) + HEADROOM_BYTES > limit) return false;
-        too_large |= limit && needed(r, keys, i) > limit;
-        resources_set_need(r->resources, i, needed(r, keys, i));
+        uint64_t bytes = needed(r, keys, i);
+        too_large |= limit && bytes > limit;
+        tell_resources(r, keys, i, bytes);
     }
     return too_large || !resources_have_memory(r->resources);
 }
 
-static const char *remedy(const struct room *r, struct shard *sh) {
+static const char *remedy(const struct room *r, const struct footprint *keys, unsigned shard) {
+    struct shard *sh = &r->shards->all[shard];
+    uint64_t room = r->is_part ? shard_number(sh, "disk_room_bytes") : disk_capacity(r->limits, sh);
+    if (disk_capacity(r->limits, sh) && footprint_movable(keys, shard).disk_bytes > room)
+        return "That is with a full disk. Raise maxdisk or maxmemory, or add a shard";
     if (!r->limits->has_reserve)
         return "That includes a margin, which this release needs. Upgrade it, or raise maxmemory";
     return compresses(r, sh)
@@ -107,14 +151,14 @@ bool room_check(const struct room *r, const struct footprint *keys, uint64_t *mo
         uint64_t limit = future_limit(r, keys, i), bytes = needed(r, keys, i);
         bool is_strict = r->is_part || !r->limits->has_reserve;
         if (bytes > *most) *most = bytes;
-        resources_set_need(r->resources, i, bytes);
+        tell_resources(r, keys, i, bytes);
         if (limit == 0) continue;
         progress_amount(PROGRESS_BYTES, limit, allowed);
         if (is_strict ? bytes > limit : !room_is_enough(limit, bytes))
             return ctl_error(r->shards->ctl, "%s would need about %s, but its limit is %s. %s",
                              sh->place->address, progress_amount(PROGRESS_BYTES, bytes, amount), allowed,
-                             remedy(r, sh));
-        if (r->is_part && evicts_any_key(sh)) bytes = room_used(sh) + footprint_of(keys, i);
+                             remedy(r, keys, i));
+        if (r->is_part && evicts_any_key(sh)) bytes = needed_beside(sh, keys, i);
         if (bytes > limit)
             ctl_say(r->shards->ctl,
                     "Note: %s will be full. It needs about %s, and its limit is %s, so it may %s.\n",
@@ -128,7 +172,8 @@ bool room_check(const struct room *r, const struct footprint *keys, uint64_t *mo
 static uint64_t compressible_excess(struct shards *s) {
     uint64_t excess = 0;
     for (struct shard *sh = s->all; sh < s->all + s->count; sh++) {
-        uint64_t limit = present_limit(sh), used = shard_number(sh, "used_memory");
+        uint64_t limit = present_limit(sh),
+                 used = shard_number(sh, "used_memory") - shard_number(sh, "disk_buffer_bytes");
         if (limit && used > limit &&
             shard_number(sh, "compression_dictionaries") + is_in_state(sh, "training"))
             excess += used - limit;

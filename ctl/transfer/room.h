@@ -1,4 +1,5 @@
-/* Whether data fits the target's maxmemory: proved before the target changes, and checked again afterwards.
+/* Whether data fits the target's maxmemory and maxdisk: proved before the target changes, and checked again
+ * afterwards.
  */
 #ifndef TORC_CTL_ROOM_H
 #define TORC_CTL_ROOM_H
@@ -19,6 +20,9 @@ struct room {
 bool room_is_enough(uint64_t limit, uint64_t bytes);
 /* What counts towards the shard's maxmemory, as of its latest INFO. */
 uint64_t room_used(struct shard *sh);
+
+/* Whether a shard has a disk for values, or will get one. */
+bool room_has_disk(const struct shards *s, const struct server_limits *limits);
 
 /* Whether the keys are too large for a shard as they are, and the target would compress them. */
 bool room_needs_compression(const struct room *r, const struct footprint *keys);

@@ -1,6 +1,7 @@
 /* TRANSFER LIMITS works where CONFIG is disabled. Older releases have only CONFIG. */
 #include "ctl/transfer/server_limits.h"
 #include "common/metrics/info_text.h"
+#include "server/keyspace/disk/segments.h"
 
 #define WORD_MAX_DEFAULT    ((uint64_t)512 << 20)
 #define COMMAND_MAX_DEFAULT ((uint64_t)1 << 30)
@@ -11,6 +12,7 @@ bool server_limits_set(struct server_limits *limits, struct slice name, struct s
         const char *name;
         void *field; /* of 64 bits */
     } numbers[] = {{"maxmemory", &limits->maxmemory},
+                   {"maxdisk", &limits->maxdisk},
                    {"proto-max-bulk-len", &limits->word_max},
                    {"client-query-buffer-limit", &limits->command_max},
                    {"hash-max-listpack-entries", &v->hash_max_listpack_entries},
@@ -29,6 +31,13 @@ bool server_limits_set(struct server_limits *limits, struct slice name, struct s
         return true;
     }
     return false;
+}
+
+uint64_t server_limits_disk_capacity(const struct server_limits *limits, struct slice info) {
+    if (info_text_int(info, "maxdisk") == 0)
+        return segments_capacity((uint32_t)(limits->maxdisk / SERVER_SEGMENT_BYTES), SERVER_SEGMENT_BYTES);
+    if (info_text_is(info, "disk_status", "failing")) return 0;
+    return (uint64_t)info_text_int(info, "disk_capacity_bytes");
 }
 
 bool server_limits_fetch(struct server_limits *limits, struct ctl_link *l) {

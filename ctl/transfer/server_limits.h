@@ -5,12 +5,14 @@
 #include "ctl/core/link.h"
 #include "server/value/rules.h"
 
+#define SERVER_SEGMENT_BYTES ((uint32_t)4 << 20) /* of its file of values */
+
 struct server_limits {
     /* The server answers TRANSFER LIMITS. Such a server compresses what arrives, and lets a restore exceed
      * maxmemory for a while. */
     bool has_reserve;
     bool has_save_points;
-    uint64_t maxmemory;             /* 0: none */
+    uint64_t maxmemory, maxdisk;    /* 0: none */
     uint64_t word_max, command_max; /* in bytes */
     struct value_limits values;
 };
@@ -19,5 +21,7 @@ struct server_limits {
 bool server_limits_fetch(struct server_limits *limits, struct ctl_link *l);
 /* Takes the value of an option as CONFIG GET prints it. Returns false if the option is none of these. */
 bool server_limits_set(struct server_limits *limits, struct slice name, struct slice value);
+/* The disk_capacity_bytes of a server with this INFO, which gets limits->maxdisk if it has none. */
+uint64_t server_limits_disk_capacity(const struct server_limits *limits, struct slice info);
 
 #endif

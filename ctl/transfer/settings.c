@@ -1,7 +1,7 @@
 /* A restore sets what differs from the backup, with exceptions that protect the target. A user that is
  * logged in stays as it is, because replicas, sentinels, proxies and torc-ctl itself may depend on its
- * password. A memory limit or persistence option stays if the target has set its own. An option stays if
- * the backup's value would evict restored keys, end persistence, or stop writes for lack of replicas. */
+ * password. A memory or disk limit or persistence option stays if the target has set its own. An option stays
+ * if the backup's value would evict restored keys, end persistence, or stop writes for lack of replicas. */
 #include "ctl/transfer/settings.h"
 #include "common/acl/users.h"
 #include "common/base/mem.h"
@@ -14,8 +14,8 @@
 #define SHARE_WORDS 2
 
 /* The defaults of the options that the target may have set for itself. */
-static const char *const own_defaults[] = {"maxmemory 0", "appendonly no", "appendfsync everysec",
-                                           "save \"3600 1 300 100 60 10000\""};
+static const char *const own_defaults[] = {"maxmemory 0", "maxdisk 0", "appendonly no",
+                                           "appendfsync everysec", "save \"3600 1 300 100 60 10000\""};
 
 /* --- fetching --- */
 
@@ -217,6 +217,10 @@ void settings_foresee(struct target *t, struct slice options, bool has_fewer_sha
     for (size_t i = 0; i < lines.count; i++)
         take_size_option(&lines.items[i], &t->limits);
     if (has_fewer_shards) t->limits.maxmemory = 0;
+    texts_clear(&lines);
+    if (t->limits.maxdisk && ctl_is_ok(link, ctl_command(link, "CONFIG", "GET", "maxdisk", NULL)))
+        ctl_read_strings(&link->reply, &lines);
+    if (lines.count == 0) t->limits.maxdisk = 0; /* an older release */
     texts_clear(&lines);
 }
 

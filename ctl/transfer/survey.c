@@ -10,6 +10,7 @@
 #include "ctl/transfer/savings.h"
 #include "ctl/transfer/target.h"
 #include "ctl/transfer/values.h"
+#include "server/search/schema/schema.h"
 #include "server/types/json/document.h"
 #include "server/value/value.h"
 #include <stdio.h>
@@ -24,6 +25,11 @@ struct pass {
     struct survey *survey;        /* NULL in the later passes */
 };
 
+struct known_index {
+    int db;
+    const struct search_schema *schema; /* owned */
+};
+
 /* What the first pass finds out. */
 struct survey {
     struct target *target;
@@ -32,6 +38,9 @@ struct survey {
     struct savings *savings; /* owned; NULL: strings count at their full size */
     struct name_savings names;
     bool shares_names; /* all servers of the target do */
+    bool has_disk;
+    struct known_index *indexes; /* owned; their keys stay in memory */
+    size_t index_count;
     int db_max;
     bool last_exists[SLOTS_COUNT];                      /* by shard: its latest reply to EXISTS */
     uint64_t documents, documents_in_slot[SLOTS_COUNT]; /* hashes and JSON */
@@ -63,11 +72,22 @@ static bool count_if_replaced(void *survey, unsigned shard, uint64_t bytes, stru
     return true;
 }
 
+static bool is_indexed(const struct survey *s, const struct rdb_key *key) {
+    if (entry_type(key->entry) != VALUE_HASH && !json_is_document(key->entry)) return false;
+    for (size_t i = 0; i < s->index_count; i++)
+        if (s->indexes[i].db == key->db_index &&
+            search_schema_has_prefix_of(s->indexes[i].schema, entry_key(key->entry)))
+            return true;
+    return false;
+}
+
 static bool count_key(void *survey, const struct rdb_key *key) {
     struct survey *s = survey;
     struct slice name = entry_key(key->entry);
     uint64_t bytes = value_memory(key->entry, 0) - (s->savings ? savings_of(s->savings, key->entry) : 0);
     if (s->shares_names) bytes -= name_savings_of(&s->names, key->entry);
+    if (s->has_disk && !is_indexed(s, key))
+        footprint_note_movable(s->memory, key->db_index, key->entry, bytes);
     if (s->target->part)
         return writer_ask(&s->target->writer, key->db_index, name,
                           &(struct writer_listener){s, count_if_missing, bytes},
@@ -139,11 +159,26 @@ static bool pass_script(void *owner, struct slice text) {
     return p->next.script == NULL || p->next.script(p->next.owner, text);
 }
 
+/* Each file of a backup has all indexes. */
+static void note_indexes(struct survey *s, const struct search_items *items) {
+    struct buf error = {0};
+    for (size_t i = 0; i < items->count; i++) {
+        const struct search_item *item = items->list[i];
+        const struct search_schema *schema =
+            item->kind == SEARCH_ITEM_INDEX ? search_schema_restore(item->value, NULL, 0, &error) : NULL;
+        if (schema == NULL) continue;
+        s->indexes = mem_realloc(s->indexes, (s->index_count + 1) * sizeof(*s->indexes));
+        s->indexes[s->index_count++] = (struct known_index){item->db, schema};
+    }
+    buf_deinit(&error);
+}
+
 static bool survey_search(struct survey *s, struct slice dump) {
     const struct key_sink *rehearsal = &s->target->rehearsal.sink;
     struct search_items items = {0};
     search_items_load(&items, dump, NULL, NULL);
     if (items.count == 0) return true;
+    if (s->has_disk && s->index_count == 0) note_indexes(s, &items);
     int db = items.list[items.count - 1]->db;
     if (db > s->db_max) s->db_max = db;
     search_items_deinit(&items);
@@ -256,7 +291,7 @@ static bool count_compressed(struct survey *s, const struct data_set *data) {
 
 static bool check_memory(struct survey *s, const struct data_set *data) {
     struct target *t = s->target;
-    struct room room = {&t->shards, resources_create(&t->shards), &t->limits, t->part != NULL};
+    struct room room = {&t->shards, resources_create(&t->shards, &t->limits), &t->limits, t->part != NULL};
     count_indexes(s);
     bool ok = (!room_needs_compression(&room, s->memory) || count_compressed(s, data)) &&
               room_check(&room, s->memory, &t->memory_expected);
@@ -362,6 +397,7 @@ bool target_survey(struct target *t, const struct data_set *data, struct summary
     struct pass p = {.target = t, .survey = s};
     s->target = t;
     s->counts = counts;
+    s->has_disk = room_has_disk(&t->shards, &t->limits);
     s->shares_names = name_savings_apply(&t->shards);
     s->memory = footprint_create(&t->shards);
     if (summary) p.next = summary_sink(summary);
@@ -373,6 +409,9 @@ bool target_survey(struct target *t, const struct data_set *data, struct summary
     t->is_surveyed = ok;
     footprint_destroy(&s->memory);
     name_savings_deinit(&s->names);
+    for (size_t i = 0; i < s->index_count; i++)
+        search_schema_release(&s->indexes[i].schema);
+    mem_free(s->indexes);
     mem_free(s);
     return ok;
 }

@@ -24,7 +24,7 @@ static void fetch_limits(struct target *t) {
         if (own.command_max < t->limits.command_max) t->limits.command_max = own.command_max;
         t->limits.has_reserve &= own.has_reserve;
     }
-    t->limits.maxmemory = 0;
+    t->limits.maxmemory = t->limits.maxdisk = 0;
     /* Commands that a server holds back pile up in its query buffer. */
     if (t->writer.pending_bytes_max > t->limits.command_max / 4)
         t->writer.pending_bytes_max = t->limits.command_max / 4;

@@ -21,8 +21,8 @@ struct target {
     struct shards shards;
     struct writer writer;
     int64_t began_ms; /* keys of files that expired before this are left out */
-    /* The lowest sizes of all shards, and the encodings of the first. `maxmemory` is one that the shards
-     * without their own will get, or 0. */
+    /* The lowest sizes of all shards, and the encodings of the first. `maxmemory` and `maxdisk` are what the
+     * shards without their own will get, or 0. */
     struct server_limits limits;
     /* All shards had them at the start. FLUSHALL then saves a snapshot with the mark, which must be replaced
      * even if the backup's options remove them. */
