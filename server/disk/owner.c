@@ -13,6 +13,7 @@
 #include "server/keyspace/databases.h"
 #include "server/keyspace/disk/cleaner.h"
 #include "server/keyspace/disk/damage.h"
+#include "server/keyspace/disk/damage_search.h"
 #include "server/keyspace/disk/fetch.h"
 #include "server/keyspace/disk/spill.h"
 #include "server/loop/loop.h"
@@ -222,6 +223,10 @@ static void work(void *self, struct loop *loop) {
     bool cleans = d->cleaning || d->cleaner_due, spills = d->file.limit && must_spill(o);
     struct budget budget = cleans ? budget_for(o->parts.measured, slice_us) : (struct budget){0};
     o->has_work = cleans && cleaner_step(d, &budget);
+    if (damage_search_is_on(d)) {
+        budget = budget_for(o->parts.measured, slice_us);
+        o->has_work |= damage_search_step(d, &budget);
+    }
     if (spills) budget = budget_for(o->parts.measured, slice_us);
     enum spill_result result = spills          ? spill_some(o, &budget)
                                : d->file.limit ? SPILL_GOES_ON
@@ -255,7 +260,7 @@ static void tick_second(void *self, struct loop *loop) {
     if (!is_open(o)) return;
     segments_tick(&o->disk->file);
     spill_tick(o->disk);
-    damage_review(o->disk);
+    damage_search_tick(o->disk);
     map_shrink(&o->disk->pinned);
     map_shrink(&o->disk->fetches);
 }
@@ -281,6 +286,7 @@ void disk_drain(struct disk_owner *o) {
         fetch_step(o->disk, &(struct budget){.steps = INT64_MAX});
         if (!segments_have_jobs(&o->disk->file)) break;
     }
+    damage_search_end(o->disk);
     fetch_deinit(o->disk);
     damage_deinit(o->disk);
 }

@@ -350,7 +350,7 @@ bool walk_step(struct keyspace *ks, size_t budget) {
         if (!list_empty(&w->queue)) {
             step_value(w, &budget);
         } else if (cold_walk_state(w->cold) == COLD_WALK_HAS_WORK) {
-            const char *error = cold_walk_step(w->cold, &budget);
+            const char *error = cold_walk_step(w->cold, &budget, w->sink->takes_unreadable);
             if (error) walk_abort(ks, error);
         } else if (step_tables(w)) {
             budget--;

@@ -37,6 +37,8 @@ struct walk_sink {
     /* A value in one piece. Also between `begin` and `finish` of another one. One that was on disk may come
      * after its key has changed. */
     void (*entry)(void *owner, int db_index, const struct entry *entry);
+    /* A value that cannot be read from disk does not abort the walk: `entry` gets its cold entry. */
+    bool takes_unreadable;
     /* A large one: `piece` for each of its pieces, `begin` (may be NULL) when its turn comes, `finish` when
      * all were told. One has its turn at a time. Early pieces (value_walk.h) may come before their value's
      * turn. */

@@ -10,6 +10,8 @@
 #include "common/base/version.h"
 #include "common/io/io_file.h"
 #include "server/exec/halt.h"
+#include "server/keyspace/disk/damage.h"
+#include "server/keyspace/disk/fetch.h"
 #include "server/keyspace/request/keys.h"
 #include "server/keyspace/walk.h"
 #include "server/loop/loop.h"
@@ -484,6 +486,11 @@ static struct exec_verdict check_failing(void *owner, struct call *call) {
     if (!(call->command_flags & COMMAND_WRITE) && call->spec->id != CMD_PING) return EXEC_PASS;
     /* A restore has deleted the old keys. It reports success only after a snapshot of its own. */
     if (call->keyspace->has_importer && (call->session->flags & SESSION_IMPORTS)) return EXEC_PASS;
+    /* No snapshot can succeed until these keys are deleted or overwritten. */
+    if (!command_needs_values(call->spec, call->argv, call->argc) &&
+        damage_has_all_keys(call->keyspace,
+                            &(struct command_words){call->spec, call->argv, call->argc, call->db->number}))
+        return EXEC_PASS;
     return exec_refusal(
         "MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to disk. "
         "Commands that may modify the data set are disabled, because this instance is configured to "

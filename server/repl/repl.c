@@ -456,12 +456,15 @@ void repl_start(struct repl *r, const struct repl_parts *parts) {
                                              .net = parts->net},
                    parts->exec);
     r->verify = (struct verify){.persist = parts->persist, .stream = &r->stream};
+    r->repair = (struct repair){
+        .io = parts->io, .log = parts->log, .stream = &r->stream, .ops = &repl_repair_ops, .owner = r};
     apply_init(&r->apply, &(struct apply_parts){.log = parts->log,
                                                 .exec = parts->exec,
                                                 .keyspace = parts->keyspace,
                                                 .persist = parts->persist,
                                                 .stream = &r->stream,
                                                 .verify = &r->verify,
+                                                .repair = &r->repair,
                                                 .pool = parts->pool,
                                                 .error_behavior = &r->conf.error_behavior,
                                                 .read_only = &r->conf.read_only});
@@ -527,6 +530,7 @@ static bool repl_stop(void *self) {
     if (r->parts.io == NULL) return true;
     io_timer_cancel(r->parts.io, &r->second);
     use_reports_stop(&r->use_reports);
+    repair_deinit(&r->repair);
     verify_deinit(&r->verify);
     bool quiet = full_sync_stop(&r->full_sync);
     return uplink_stop(&r->uplink) && quiet;
@@ -539,6 +543,7 @@ void repl_deinit(struct repl *r) {
     catch_up_deinit(&r->catch_up);
     replica_levels_deinit(&r->levels);
     apply_deinit(&r->apply);
+    repair_deinit(&r->repair);
     use_log_clear(&r->use_reports.log);
     uplink_deinit(&r->uplink);
     local_keys_deinit(&r->local_keys);
@@ -564,7 +569,7 @@ static void bind_commands(void *self, struct exec *exec) {
 
 static int64_t next_due_us(void *self, const struct loop *loop) {
     const struct repl *r = self;
-    if (has_work(r)) return 0;
+    if (has_work(r) || (repair_is_needed(&r->repair) && repair_has_work(&r->repair))) return 0;
     if (likely(r->replicas.far_count == 0)) return MODULE_IDLE;
     int64_t left_us = r->far.due_us - io_now_us(r->parts.io);
     return left_us > 0 ? left_us : 0;
@@ -583,6 +588,7 @@ static bool needs_ticks(void *self) {
 static void apply_stream(void *self, struct loop *loop) {
     struct repl *r = self;
     if (unlikely(has_work(r))) uplink_turn(&r->uplink, loop_request_slice_us(loop));
+    if (repair_is_needed(&r->repair)) repair_step(&r->repair);
 }
 
 static void propagate(void *self, struct loop *loop) {

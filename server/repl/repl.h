@@ -59,6 +59,7 @@ struct repl {
     struct local_keys local_keys;
     struct failover failover;
     struct verify verify;
+    struct repair repair;
     struct redirect redirect;
     struct repl_stats stats;
     char linked_site[RECORD_ZONE_MAX + 1]; /* the option `site` that the present links were made with */
@@ -112,6 +113,9 @@ void repl_cmd_role(struct call *call);
 
 void repl_register_info(void *r, struct info_registry *registry);
 void repl_reset_stats(void *repl);
+
+/* Their owner is the struct repl. */
+extern const struct repair_ops repl_repair_ops;
 
 /* REPLICAOF, SLAVEOF and ROLE; PSYNC, SYNC and REPLCONF; VERIFY. Their module is the struct repl. */
 extern const struct command_binding repl_bindings[], sync_bindings[], verify_bindings[];

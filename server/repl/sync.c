@@ -68,8 +68,13 @@ static void take_chain_level(struct repl *r, struct replica *replica, const stru
     r->apply.ack_wanted |= repl_is_replica(r);
 }
 
+/* The data of a group comes only from its members. */
+static bool may_repair(const struct repl *r, const struct replica *replica) {
+    return replica_is_online_server(replica) && (replica->member || !repl_is_managed(&r->membership));
+}
+
 /* ACK <offset> [FACK <synced offset> [EPOCH <the only epoch that it links to> [RECORD <stored version>]]]
- * [MOVELOG <move id>] [USED <report>] [LEVEL <of its chain>]. It gets no reply. */
+ * [MOVELOG <move id>] [USED <report> | REPAIR <message>] [LEVEL <of its chain>]. It gets no reply. */
 static void handle_ack(struct call *call) {
     struct repl *r = call->module;
     struct replica *replica = call->session->replica;
@@ -83,6 +88,8 @@ static void handle_ack(struct call *call) {
     if (call->argc > 10 && slice_is(call->argv[9], "movelog"))
         parse_offset(call->argv[10], &replica->logged_move);
     for (int i = 3; i < call->argc; i += 2) {
+        if (slice_is(call->argv[i], "repair") && may_repair(r, replica))
+            repair_take_from_replica(&r->repair, call->argv[i + 1]);
         if (!slice_is(call->argv[i], "used")) continue;
         use_reports_receive(&r->use_reports, call->argv[i + 1]);
         break;
@@ -484,6 +491,13 @@ static void cmd_sync(struct call *call) {
         }
         if (try_partial_resync(call, replica, wanted)) return;
         note_full_resync(call, wanted);
+    }
+    /* The snapshot would fail, perhaps after the replica has dropped its data. */
+    if (call->keyspace->disk && call->keyspace->disk->damaged.count) {
+        resp_error(
+            call->reply,
+            "NOMASTERLINK Some values cannot be read from this server's disk. VERIFY DAMAGED lists them");
+        return;
     }
     if (!r->stream.active) {
         repl_stream_start(&r->stream);

@@ -1,4 +1,4 @@
-/* The VERIFY command, which `torc-ctl verify` sends. verify.c describes the runs.
+/* The VERIFY command, which `torc-ctl verify` sends, and the link of repair.h. verify.c describes the runs.
  *
  * VERIFY REPAIR puts a key's current value, or its deletion, into the replication stream. It is then ordered
  * with all other writes, so it can undo none of them, and it changes nothing on a replica that was right. The
@@ -17,18 +17,21 @@
 #define REPAIR_BYTES_MAX ((size_t)1 << 20)
 #define MEMORY_SAMPLES   16
 #define RUN_ID_LEN       16
+#define LISTED_DEFAULT   1000
+
+/* Why nothing may be added to the stream now, or NULL. */
+static const char *append_error(const struct repl *r) {
+    const struct keyspace *ks = r->parts.keyspace;
+    if (repl_is_replica(r)) return "ERR This server is a replica; send this to its primary";
+    if (!r->stream.active) return "ERR This server has no replicas";
+    if (ks->frozen || ks->paused || r->replicas.silent || r->failover.state != FAILOVER_NONE)
+        return "TRYAGAIN Writes are paused, or a failover is under way";
+    return NULL;
+}
 
 /* Returns false if it has replied with an error. */
 static bool may_append(struct call *call) {
-    const struct repl *r = call->module;
-    const struct keyspace *ks = call->keyspace;
-    const char *error = NULL;
-    if (repl_is_replica(r))
-        error = "ERR This server is a replica; send this to its primary";
-    else if (!r->stream.active)
-        error = "ERR This server has no replicas";
-    else if (ks->frozen || ks->paused || r->replicas.silent || r->failover.state != FAILOVER_NONE)
-        error = "TRYAGAIN Writes are paused, or a failover is under way";
+    const char *error = append_error(call->module);
     if (error) resp_error(call->reply, error);
     return error == NULL;
 }
@@ -119,7 +122,63 @@ static void cmd_record(struct call *call) {
     verify_record(verify_of(call), call);
 }
 
+/* --- values that cannot be read from disk --- */
+
+static void cmd_damaged(struct call *call) {
+    const struct disk *d = call->keyspace->disk;
+    int64_t most = LISTED_DEFAULT, count = 0;
+    struct located key;
+    void *item;
+    if (call->argc > 3) {
+        resp_error(call->reply, ERR_SYNTAX);
+        return;
+    }
+    if (call->argc == 3 && !call_int64_range(call, 2, 1, INT32_MAX, &most, NULL)) return;
+    for (size_t at = 0; d && count < most && map_next(&d->damaged, &at, &(struct slice){0}, &item);)
+        count += damage_locate(d, item, &key);
+    resp_array(call->reply, (size_t)count);
+    for (size_t at = 0; count && map_next(&d->damaged, &at, &(struct slice){0}, &item);) {
+        const struct damage *damage = item;
+        if (!damage_locate(d, damage, &key)) continue;
+        resp_array(call->reply, 3);
+        resp_int(call->reply, key.db->number);
+        resp_bulk_slice(call->reply, entry_key(damage->cold));
+        resp_bulk_slice(call->reply, slice_of(damage->reason));
+        count--;
+    }
+}
+
+/* Redis and earlier releases would only ignore a message. */
+static bool can_send_repair(void *owner) {
+    const struct repl *r = owner;
+    if (repl_is_replica(r)) return r->uplink.state == UPLINK_UP;
+    LIST_EACH(const struct replica, replica, &r->replicas.all, link) {
+        if (replica_is_online_server(replica) && replica->level >= FEATURE_LEVEL_EXTENDED)
+            return append_error(r) == NULL;
+    }
+    return false;
+}
+
+static void send_repair(void *owner, struct slice message) {
+    struct repl *r = owner;
+    if (repl_is_replica(r)) {
+        uplink_send_repair(&r->uplink, message);
+        return;
+    }
+    repl_stream_append_control(&r->stream, (struct slice[]){SLICE("PING"), message}, 2);
+    aof_note_point(r->parts.aof);
+}
+
+static bool is_faithful(void *owner) {
+    const struct repl *r = owner;
+    return !repl_is_replica(r) || (r->conf.read_only && r->verify.result != VERIFY_DIFFERS);
+}
+
+const struct repair_ops repl_repair_ops = {can_send_repair, send_repair, is_faithful};
+
 const struct command_binding verify_bindings[] = {
-    {CMD_VERIFY_BEGIN, cmd_begin},   {CMD_VERIFY_STATUS, cmd_status}, {CMD_VERIFY_LEAVES, cmd_leaves},
-    {CMD_VERIFY_KEYS, cmd_keys},     {CMD_VERIFY_REPAIR, cmd_repair}, {CMD_VERIFY_RESYNC, cmd_resync},
-    {CMD_VERIFY_RECORD, cmd_record}, {CMD_VERIFY_HELP, cmd_help},     COMMAND_BINDINGS_END};
+    {CMD_VERIFY_DAMAGED, cmd_damaged}, {CMD_VERIFY_BEGIN, cmd_begin},
+    {CMD_VERIFY_STATUS, cmd_status},   {CMD_VERIFY_LEAVES, cmd_leaves},
+    {CMD_VERIFY_KEYS, cmd_keys},       {CMD_VERIFY_REPAIR, cmd_repair},
+    {CMD_VERIFY_RESYNC, cmd_resync},   {CMD_VERIFY_RECORD, cmd_record},
+    {CMD_VERIFY_HELP, cmd_help},       COMMAND_BINDINGS_END};

@@ -505,6 +505,17 @@ VERIFY REPAIR 4
     name string
   reply       int
 
+VERIFY DAMAGED -2
+  status      built
+  summary     The keys whose values cannot be read from disk, each with its database and the reason
+  since       7.2.0
+  flags       admin noscript loading stale
+  complexity  O(N) where N is the count, by default 1000
+  route       refused
+  args
+    count? integer
+  reply       array of [int, bulk, bulk]
+
 VERIFY RESYNC 2
   status      built
   summary     Make this replica sync with its primary again

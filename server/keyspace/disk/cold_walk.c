@@ -108,12 +108,13 @@ static bool visit_value(struct cold_walk *cw, int db_index, const struct entry *
     return true;
 }
 
-static const char *visit_arrived(struct cold_walk *cw, size_t *budget) {
+static const char *visit_arrived(struct cold_walk *cw, size_t *budget, bool takes_unreadable) {
     struct reading *r = LIST_OWNER(cw->arrived.next, struct reading, link);
     struct deferred *key = r->deferred;
     if (r->read.error || !visit_value(cw, key->db_index, key->cold, r->read.record)) {
         damage_note(cw->disk, key->cold, r->read.error ? r->read.error : RECORD_INVALID);
-        return "a value cannot be read from disk; the log names its key";
+        if (!takes_unreadable) return "a value cannot be read from disk; VERIFY DAMAGED lists such keys";
+        cw->visit(cw->owner, key->db_index, key->cold);
     }
     budget_spend(budget, 1 + r->read.place.bytes / BYTES_PER_STEP);
     cw->read_count--;
@@ -160,10 +161,10 @@ static void visit_record(struct cold_walk *cw, struct slice record, struct cold_
         table_set_walked(&kt->table, key.at.pos);
 }
 
-const char *cold_walk_step(struct cold_walk *cw, size_t *budget) {
+const char *cold_walk_step(struct cold_walk *cw, size_t *budget, bool takes_unreadable) {
     struct slice record;
     struct cold_place place;
-    if (cw->scan == NULL) return visit_arrived(cw, budget);
+    if (cw->scan == NULL) return visit_arrived(cw, budget, takes_unreadable);
     if (segment_scan_peek(cw->scan, &record, &place)) {
         segment_scan_advance(cw->scan, record);
         visit_record(cw, record, place);

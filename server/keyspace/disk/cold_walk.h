@@ -30,7 +30,8 @@ enum cold_walk_state {
 /* Accepts NULL. */
 enum cold_walk_state cold_walk_state(const struct cold_walk *cw);
 /* While it has work: visits at most one key, and decreases the budget. Returns NULL, or why the walk cannot
- * be completed. */
-const char *cold_walk_step(struct cold_walk *cw, size_t *budget);
+ * be completed. With `takes_unreadable`, the cold entry is visited in place of a value that cannot be read.
+ */
+const char *cold_walk_step(struct cold_walk *cw, size_t *budget, bool takes_unreadable);
 
 #endif

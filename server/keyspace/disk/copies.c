@@ -50,7 +50,7 @@ bool copies_take(struct copies *c, const struct segments *f, uint64_t hash, size
         if (s == NULL || (copy->checksum ^ s->salt) != hash) continue;
         copy->checksum = 0;
         *out = (struct cold_place){&s->use, copy->offset, (uint32_t)bytes};
-        return s->state != SEGMENT_RETURNING && !s->is_emptied && s->index < f->limit;
+        return s->state != SEGMENT_RETURNING && !s->is_emptied && !s->is_suspect && s->index < f->limit;
     }
     return false;
 }

@@ -39,7 +39,10 @@ struct disk {
     size_t claimed_bytes;
     struct buf error;
 
-    struct map damaged; /* damage.c's, by place */
+    /* damage.c's. */
+    struct map damaged;           /* by place */
+    struct link damage_queue;     /* the same, by their `due_us`; valid while there are any */
+    struct damage_search *search; /* owned; NULL while it rests */
 
     /* cleaner.c's. */
     struct segment_scan *cleaning;
@@ -47,7 +50,8 @@ struct disk {
     uint32_t cleaner_due; /* so many are still to be looked at */
 
     struct disk_stats {
-        uint64_t spilled, spilled_unwritten, fetched, blocking_reads, read_errors, cleaned_bytes, repaired;
+        uint64_t spilled, spilled_unwritten, fetched, blocking_reads, read_errors, cleaned_bytes, repaired,
+            warmed;
     } stats;
 };
 

@@ -25,6 +25,7 @@ static void destroy(struct segment_scan *scan) {
 static void on_read(struct io_job *job) {
     struct segment_scan *scan = LIST_OWNER(job, struct segment_scan, job);
     scan->is_reading = false;
+    if (scan->end < scan->segment->length) segment_suspect(scan->segment);
     if (scan->is_abandoned) destroy(scan);
 }
 

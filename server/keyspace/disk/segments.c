@@ -11,6 +11,7 @@
 #define LIVE_PERCENT_MAX 80 /* so the emptiest segment is always worth cleaning */
 #define RETURNING_MAX    4
 #define STALL_US         10000000 /* a write that takes longer counts as failing */
+#define SEARCH_AGAIN_US  60000000
 #define NAME_ATTEMPTS    100
 
 /* --- the file --- */
@@ -237,6 +238,13 @@ enum append_result segments_append(struct segments *f, struct slice record, uint
 bool segment_has_written(const struct segment *s, struct slice record) {
     return record.len && cold_record_first(record).len == record.len &&
            cold_record_checksum(record) == (cold_record_hash(record, s->file->secret) ^ s->salt);
+}
+
+void segment_suspect(struct segment *s) {
+    int64_t now_us = io_now_us(s->file->io);
+    if (s->is_suspect && now_us - s->suspected_us < SEARCH_AGAIN_US) return;
+    s->is_suspect = s->file->has_new_suspect = true;
+    s->suspected_us = now_us;
 }
 
 /* --- giving space back --- */

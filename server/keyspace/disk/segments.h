@@ -22,13 +22,15 @@ struct segment {
     struct cold_segment use; /* first: places point to it */
     struct segments *file;
     enum segment_state state;
-    uint32_t index;   /* in the file */
-    uint32_t length;  /* of its records */
-    uint32_t readers; /* it is not returned under them */
-    uint64_t salt;    /* of its checksums, so that no record of an earlier segment passes for one of it */
-    bool is_emptied;  /* the cleaner has begun to move its records */
-    char *buffer;     /* owned; NULL once it is stored */
-    int64_t since_us; /* when its latest write began; once it is stored, when the cleaner last left it */
+    uint32_t index;       /* in the file */
+    uint32_t length;      /* of its records */
+    uint32_t readers;     /* it is not returned under them */
+    uint64_t salt;        /* of its checksums, so that no record of an earlier segment passes for one of it */
+    bool is_emptied;      /* the cleaner has begun to move its records */
+    bool is_suspect;      /* some of it could not be read */
+    int64_t suspected_us; /* when that last asked for a search (damage_search.h) */
+    char *buffer;         /* owned; NULL once it is stored */
+    int64_t since_us;     /* when its latest write began; once it is stored, when the cleaner last left it */
     uint32_t
         cut_at; /* when returning: the index at which the file is to end; UINT32_MAX: it keeps its size */
     int error;  /* the job's */
@@ -47,6 +49,7 @@ struct segments {
 
     int fd;
     bool is_direct;
+    bool has_new_suspect; /* until a search begins */
     struct cold_totals totals;
     struct segment **all;       /* owned; by index, NULL where the file is free */
     uint32_t end, capacity;     /* behind the last index in use; of the array */
@@ -75,6 +78,9 @@ static inline int64_t segment_offset(const struct segment *s) {
 }
 /* Whether these bytes are a whole record that was appended to this segment. Any thread may ask. */
 bool segment_has_written(const struct segment *s, struct slice record);
+
+/* Call when some of it could not be read. */
+void segment_suspect(struct segment *s);
 
 /* Returns 0 or a negative errno. */
 int segments_open(struct segments *f, const char *folder);

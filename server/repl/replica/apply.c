@@ -61,6 +61,7 @@ static void discard_input(struct apply *a) {
     fetch_release(&a->values);
     a->claimed_count = 0;
     a->lacks_value = false;
+    repair_release_stream(a->parts.repair);
     restart_parser(a);
     buf_recycle(&a->input);
     a->at = 0;
@@ -122,7 +123,7 @@ struct batch {
     size_t ends[BATCH]; /* where each request ends in the input */
     size_t count;
     char name[STREAM_ID_LEN + 1]; /* the replication id that the last request sets; "": none */
-    struct slice marker;          /* argument of the last request, if it begins a verification */
+    struct slice marker;          /* argument of the last request, if is_marker */
 };
 
 /* Recognises "PING <id>", the first entry that a primary writes in a new epoch. All earlier entries belong
@@ -134,11 +135,21 @@ static bool sets_replication_id(const struct resp_command *command, char *name) 
     return true;
 }
 
-/* Recognises the PING at which a verification begins (verify.c). */
-static bool is_verify_marker(const struct slice *argv, int argc) {
-    const struct slice mark = SLICE(VERIFY_MARKER);
-    return argc == 2 && slice_is(argv[0], "ping") && argv[1].len > mark.len &&
-           memcmp(argv[1].ptr, mark.ptr, mark.len) == 0;
+static bool has_mark(struct slice word, struct slice mark) {
+    return word.len > mark.len && memcmp(word.ptr, mark.ptr, mark.len) == 0;
+}
+
+/* Recognises a PING that concerns the data exactly at its offset (verify.c, repair.h). */
+static bool is_marker(const struct slice *argv, int argc) {
+    return argc == 2 && slice_is(argv[0], "ping") &&
+           (has_mark(argv[1], SLICE(VERIFY_MARKER)) || has_mark(argv[1], SLICE(REPAIR_MARKER)));
+}
+
+static void take_marker(struct apply *a, struct slice marker) {
+    if (has_mark(marker, SLICE(VERIFY_MARKER)))
+        verify_begin(a->parts.verify, marker);
+    else
+        repair_take_from_primary(a->parts.repair, marker);
 }
 
 /* Only writes and the stream's own commands are allowed. A primary must not be able to shut this server
@@ -204,7 +215,7 @@ static void parse_batch(struct apply *a, struct batch *batch) {
         batch->requests[batch->count++] = (struct exec_request){
             .session = runs ? &a->session : NULL, .argv = command.argv, .argc = (int)command.argc};
         if (unlikely(sets_replication_id(&command, batch->name))) return;
-        if (unlikely(is_verify_marker(command.argv, command.argc))) {
+        if (unlikely(is_marker(command.argv, command.argc))) {
             batch->marker = command.argv[1];
             return;
         }
@@ -233,7 +244,7 @@ static size_t last_complete_end(const struct batch *batch, size_t done, bool in_
 
 /* Other PINGs carry state. */
 static bool is_control(const struct exec_request *r) {
-    return is_word(r, "replconf") || is_verify_marker(r->argv, r->argc) ||
+    return is_word(r, "replconf") || is_marker(r->argv, r->argc) ||
            (is_word(r, "ping") && (r->argc == 1 || slice_eq(r->argv[1], SLICE(USES_MARKER))));
 }
 
@@ -278,7 +289,7 @@ static void run(struct apply *a, struct batch *batch, uint64_t until) {
     size_t begin = done > 1 ? batch->ends[done - 2] : a->at;
     if (done) a->at = batch->ends[done - 1];
     if (done == batch->count) {
-        if (unlikely(batch->marker.len) && end == a->at) verify_begin(a->parts.verify, batch->marker);
+        if (unlikely(batch->marker.len) && end == a->at) take_marker(a, batch->marker);
         if (likely(batch->name[0] == 0) || strcmp(batch->name, stream->id) == 0) return;
         repl_stream_set_id_at(stream, batch->name, base + begin);
         a->id_changed = true;

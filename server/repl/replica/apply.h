@@ -10,6 +10,7 @@
 #include "server/keyspace/disk/fetch.h"
 #include "server/persist/persist.h"
 #include "server/repl/core/repl_stream.h"
+#include "server/repl/verify/repair.h"
 #include "server/repl/verify/verify.h"
 
 #define USES_MARKER "uses"
@@ -21,6 +22,7 @@ struct apply_parts {
     struct persist *persist;
     struct repl_stream *stream;
     struct verify *verify;
+    struct repair *repair;
     struct resp_pool *pool;
     const int *error_behavior; /* enum repl_error_behavior; applies only to a read-only replica */
     const bool *read_only;
@@ -56,8 +58,8 @@ void apply_end(struct apply *a);
 /* Executes the commands that have arrived, for about `budget_us` at most. */
 void apply_run(struct apply *a, int64_t budget_us);
 static inline bool apply_has_work(const struct apply *a) {
-    bool waits =
-        a->broken || a->error.stops || a->lacks_value || a->values.reads || exec_is_paused(a->parts.exec);
+    bool waits = a->broken || a->error.stops || a->lacks_value || a->values.reads ||
+                 repair_holds_stream(a->parts.repair) || exec_is_paused(a->parts.exec);
     return !waits && (!a->starved || a->taken != a->parts.stream->backlog.end) &&
            !evict_delays_replication(a->parts.keyspace);
 }

@@ -63,7 +63,8 @@ struct merge *merge_create(struct persist *persist, uint64_t seed, uint32_t leaf
     m->persist = persist;
     m->leaf_count = leaf_count;
     m->leaves = mem_zalloc(leaf_count * sizeof(*m->leaves));
-    m->digester = (struct digester){.seed = seed, .owner = m, .key = on_key, .end = on_end};
+    m->digester =
+        (struct digester){.seed = seed, .owner = m, .key = on_key, .end = on_end, .takes_unreadable = true};
     return m;
 }
 

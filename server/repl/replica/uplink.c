@@ -24,7 +24,8 @@
 #define REJECTED_DELAY_MIN_US ((int64_t)60 * SECOND_US)
 #define REJECTED_DELAY_MAX_US ((int64_t)3600 * SECOND_US)
 
-#define CONGESTED_BYTES 4096 /* of output that waits behind a send */
+#define CONGESTED_BYTES   4096              /* of output that waits behind a send */
+#define REPAIRS_BYTES_MAX ((size_t)4 << 20) /* the same, beyond which a message of a repair is dropped */
 
 /* --- states --- */
 
@@ -202,7 +203,7 @@ static void add_number(struct ack *ack, const char *name, uint64_t number) {
 }
 
 /* The order of the words is fixed (handle_ack in server/repl/sync.c). */
-static void send_ack(struct uplink *u, struct connection *c, struct slice uses) {
+static void send_ack(struct uplink *u, struct connection *c, const char *name, struct slice report) {
     struct ack ack = {.words = {SLICE("REPLCONF")}, .count = 1};
     uint64_t durable;
     unsigned usable = replica_levels_usable(u->parts.levels);
@@ -216,9 +217,9 @@ static void send_ack(struct uplink *u, struct connection *c, struct slice uses) 
         add_number(&ack, "RECORD", u->parts.membership->record_version);
         if (u->parts.membership->logged_move) add_number(&ack, "MOVELOG", u->parts.membership->logged_move);
     }
-    if (uses.len) {
-        ack.words[ack.count++] = SLICE("USED");
-        ack.words[ack.count++] = uses;
+    if (report.len) {
+        ack.words[ack.count++] = slice_of(name);
+        ack.words[ack.count++] = report;
     }
     if (feature_level_is_lower(usable)) add_number(&ack, "LEVEL", usable);
     aof_put_command(&c->out, ack.words, ack.count);
@@ -227,13 +228,18 @@ static void send_ack(struct uplink *u, struct connection *c, struct slice uses) 
 
 void uplink_send_ack(struct uplink *u) {
     u->far.acked = u->parts.stream->applied;
-    send_ack(u, uplink_to_primary(u), SLICE(""));
+    send_ack(u, uplink_to_primary(u), NULL, SLICE(""));
 }
 
 bool uplink_report_uses(struct uplink *u, struct slice records) {
     if (u->state != UPLINK_UP || uplink_to_primary(u)->out.len > CONGESTED_BYTES) return false;
-    send_ack(u, uplink_to_primary(u), records);
+    send_ack(u, uplink_to_primary(u), "USED", records);
     return true;
+}
+
+void uplink_send_repair(struct uplink *u, struct slice message) {
+    if (uplink_to_primary(u)->out.len <= REPAIRS_BYTES_MAX)
+        send_ack(u, uplink_to_primary(u), "REPAIR", message);
 }
 
 void uplink_record_stored(struct uplink *u) {
@@ -287,7 +293,7 @@ bool uplink_has_work(const struct uplink *u) {
 /* A far primary and the relay each have a timeout for this server. */
 static void keep_far_link_alive(struct uplink *u) {
     if (u->far.primary && u->state == UPLINK_UP) {
-        send_ack(u, u->connection, SLICE(""));
+        send_ack(u, u->connection, NULL, SLICE(""));
     } else if (u->far.primary || u->state == UPLINK_LOADING) {
         uplink_queue_command(uplink_to_primary(u), 3, "REPLCONF", "syncing", "1");
         uplink_flush(uplink_to_primary(u));

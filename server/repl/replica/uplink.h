@@ -135,6 +135,8 @@ void uplink_retry_now(struct uplink *u);
 void uplink_record_stored(struct uplink *u);
 /* Sends an ACK with the records of a use log. False: the link is down or congested, and nothing was sent. */
 bool uplink_report_uses(struct uplink *u, struct slice records);
+/* Sends an ACK with a message of repair.h, unless the link is congested. It must be up. */
+void uplink_send_repair(struct uplink *u, struct slice message);
 /* Closes the connection and schedules the next attempt. `why` is logged unless it is NULL. */
 void uplink_drop(struct uplink *u, const char *why);
 /* Whether this replica has applied all that its primary had when the link came up. */

@@ -16,7 +16,10 @@ static void report(const struct digester *d, int db_index, struct slice name, en
 static void on_entry(void *owner, int db_index, const struct entry *e) {
     const struct digester *d = owner;
     struct value_digest v = {.seed = d->seed};
-    value_digest_add(&v, e);
+    if (entry_is_cold(e))
+        v.seed = ~v.seed;
+    else
+        value_digest_add(&v, e);
     report(d, db_index, entry_key(e), entry_type(e), entry_deadline(e), entry_is_blessed(e), &v);
 }
 
@@ -51,6 +54,7 @@ void digester_prepare(struct digester *d) {
     d->sink = (struct walk_sink){.owner = d,
                                  .wants_pieces = value_walk_can,
                                  .entry = on_entry,
+                                 .takes_unreadable = d->takes_unreadable,
                                  .found = on_found,
                                  .piece = on_piece,
                                  .finish = on_finish,

@@ -17,11 +17,12 @@ struct digester {
     void *owner;
     void (*key)(void *owner, const struct digested_key *key);
     void (*end)(void *owner, const char *aborted); /* NULL: not wanted */
-    bool walking;                                  /* from digester_begin to the end of that walk */
+    bool takes_unreadable; /* a value that cannot be read from disk gets a digest that no real one has */
+    bool walking;          /* from digester_begin to the end of that walk */
     struct walk_sink sink;
 };
 
-/* Prepares `sink`, whose owner is `d`. The caller has set the first four members. */
+/* Prepares `sink`, whose owner is `d`. The caller has set the first five members. */
 void digester_prepare(struct digester *d);
 /* The same, and begins a walk. No other may be under way. */
 void digester_begin(struct digester *d, struct keyspace *ks);

@@ -1,0 +1,108 @@
+/* See damage_search.h. A damaged segment no longer tells which keys it has, so this goes through the tables.
+ */
+#include "server/keyspace/disk/damage_search.h"
+#include "server/keyspace/background/evict.h"
+#include "server/keyspace/databases.h"
+#include "server/keyspace/disk/damage.h"
+#include "server/keyspace/disk/fetch.h"
+#include <sys/param.h>
+
+#define RETRY_US         10000000
+#define READS_MAX        64
+#define READ_BYTES_MAX   ((size_t)512 << 10)
+#define LISTED_MIN       4096 /* the search pauses when so many keys are listed, */
+#define MEMORY_PER_ENTRY 4096 /* and one for so much of the memory */
+
+struct damage_search {
+    struct fetch_claim claim;
+    bool reviews, sweeps;
+    size_t reviewed; /* a cursor of the list */
+    size_t position; /* see stored_database */
+    uint32_t table;
+    uint64_t cursor;
+};
+
+static bool may_fetch(const struct disk *d) {
+    const struct fetch_claim *claim = &d->search->claim;
+    return claim->reads < READS_MAX && claim->bytes < READ_BYTES_MAX && !evict_awaits_disk(d->keyspace) &&
+           d->keyspace->disk_room != DISK_FAILS;
+}
+
+static void fetch(struct disk *d, struct database *db, const struct entry *cold) {
+    fetch_key(&(struct fetch_pass){d->keyspace, .mode = FETCH_CLAIM, .claim = &d->search->claim}, db,
+              entry_key(cold));
+}
+
+static void review_next(struct disk *d) {
+    struct located key;
+    void *item;
+    d->search->reviews = map_next(&d->damaged, &d->search->reviewed, &(struct slice){0}, &item);
+    if (!d->search->reviews) {
+        map_shrink(&d->damaged);
+        return;
+    }
+    struct damage *damage = item;
+    if (!damage_find_key(d, damage, &key))
+        damage_forget(d, damage);
+    else if (io_now_us(d->file.io) - damage->latest_us > RETRY_US && may_fetch(d))
+        fetch(d, key.db, key.at.entry);
+}
+
+static void visit(void *disk, void *entry) {
+    struct disk *d = disk;
+    if (entry_is_cold(entry) && segment_of(cold_place_of(entry))->is_suspect && !damage_of(d, entry))
+        fetch(d, stored_database(d->keyspace, d->search->position), entry);
+}
+
+static void sweep_bucket(struct disk *d) {
+    struct damage_search *s = d->search;
+    const struct database *db = stored_database(d->keyspace, s->position);
+    if (db && db->slots && s->cursor == 0) s->table = slot_index_next(db->slots, s->table, NULL);
+    if (db == NULL || s->table >= db->table_count) {
+        s->sweeps = ++s->position < stored_databases_end(d->keyspace);
+        s->table = 0;
+        s->cursor = 0;
+        return;
+    }
+    s->cursor = table_scan(&db->tables[s->table].table, s->cursor, visit, d);
+    s->table += s->cursor == 0;
+}
+
+/* A disk that has failed as a whole must not fill the memory with the list. */
+static bool may_sweep(const struct disk *d) {
+    return d->search->sweeps && may_fetch(d) &&
+           d->damaged.count < MAX(LISTED_MIN, (size_t)d->keyspace->disk_limit / MEMORY_PER_ENTRY);
+}
+
+static struct damage_search *search_of(struct disk *d) {
+    if (d->search == NULL) d->search = mem_zalloc(sizeof(*d->search));
+    return d->search;
+}
+
+void damage_search_end(struct disk *d) {
+    if (d->search) fetch_release(&d->search->claim);
+    mem_free(d->search);
+    d->search = NULL;
+}
+
+void damage_search_tick(struct disk *d) {
+    if (d->damaged.cap == 0 || (d->search && d->search->reviews)) return;
+    search_of(d)->reviews = true;
+    d->search->reviewed = 0;
+}
+
+bool damage_search_step(struct disk *d, struct budget *budget) {
+    struct damage_search *s = search_of(d);
+    if (s->claim.reads == 0) fetch_release(&s->claim);
+    if (d->file.has_new_suspect && !s->sweeps) {
+        d->file.has_new_suspect = false;
+        s->sweeps = true;
+        s->position = 0;
+    }
+    while (s->reviews || may_sweep(d)) {
+        (s->reviews ? review_next : sweep_bucket)(d);
+        if (!budget_allows(budget)) return true;
+    }
+    if (!s->sweeps && s->claim.reads == 0) damage_search_end(d);
+    return d->search == NULL && d->file.has_new_suspect;
+}

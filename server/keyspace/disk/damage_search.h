@@ -1,0 +1,20 @@
+/* Keeps the list of damage.h complete and current.
+ *
+ * One bad record makes its whole segment suspect. A search then fetches all values of such segments: the
+ * sound ones later go to other segments, and the rest is listed before a client or a snapshot needs it. */
+#ifndef TORC_DISK_DAMAGE_SEARCH_H
+#define TORC_DISK_DAMAGE_SEARCH_H
+
+#include "common/base/budget.h"
+#include "server/keyspace/disk/disk.h"
+
+/* Once a second. The next steps forget the keys that no longer have their record, and try others again. */
+void damage_search_tick(struct disk *d);
+static inline bool damage_search_is_on(const struct disk *d) {
+    return unlikely(d->search != NULL || d->file.has_new_suspect);
+}
+/* Works between commands. Returns whether it could go on at once. */
+bool damage_search_step(struct disk *d, struct budget *budget);
+void damage_search_end(struct disk *d);
+
+#endif

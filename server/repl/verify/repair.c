@@ -1,0 +1,233 @@
+/* See repair.h. All messages are untrusted. Numbers are little-endian, and a question has no values:
+ *
+ *      "torc-repair " │ '?' or '!' │ question (8) │ item │ …
+ *      item: ticket (8) │ database (4) │ key's length (4) │ value's length (4) │ key │ value, as from DUMP
+ *
+ * An answer repeats the tickets. The primary takes a value only for the record that has its ticket: a key
+ * that has changed since the question has another record, or none. A replica needs no such proof. */
+#include "server/repl/verify/repair.h"
+#include "common/base/split.h"
+#include "server/rdb/rdb_format.h"
+#include "server/value/rdb_dump.h"
+#include <endian.h>
+#include <inttypes.h>
+
+#define QUESTION         '?'
+#define ANSWER           '!'
+#define KEYS_MAX         256
+#define ASKED_BYTES_MAX  ((size_t)512 << 10) /* a question ends when its records have so many */
+#define ANSWER_BYTES_MAX (4 * COLD_VALUE_BYTES_MAX)
+#define QUEUED_BYTES_MAX (4 * ANSWER_BYTES_MAX)
+#define MEMORY_SAMPLES   16
+
+/* --- messages --- */
+
+struct message {
+    char kind;
+    uint64_t question;
+    struct slice items; /* those that were not read yet */
+    unsigned count;     /* the others */
+};
+
+struct __attribute__((packed)) item_head {
+    uint64_t ticket;
+    uint32_t db, key_len, value_len;
+};
+
+struct item {
+    uint64_t ticket;
+    struct located key; /* its entry is NULL if there is none */
+    struct slice name, value;
+};
+
+static void begin_message(struct buf *out, char kind, uint64_t question) {
+    question = htole64(question);
+    buf_printf(out, REPAIR_MARKER "%c", kind);
+    buf_append(out, &question, sizeof(question));
+}
+
+/* `value` is NULL in a question. */
+static void add_item(struct buf *out, uint64_t ticket, const struct located *key, const struct entry *value) {
+    struct slice name = entry_key(key->at.entry);
+    struct buf dump = {0};
+    if (value) dump_write(value, RDB_VERSION_SETS, false, &dump);
+    struct item_head head = {htole64(ticket), htole32((uint32_t)key->db->number), htole32((uint32_t)name.len),
+                             htole32((uint32_t)dump.len)};
+    buf_append(out, &head, sizeof(head));
+    buf_append_slice(out, name);
+    if (value) buf_append_slice(out, buf_slice(&dump));
+    buf_deinit(&dump);
+}
+
+/* Its kind is 0 if it is none. */
+static struct message read_message(struct slice bytes) {
+    uint64_t question;
+    const size_t head_bytes = 1 + sizeof(question);
+    if (!slice_take_prefix(&bytes, REPAIR_MARKER) || bytes.len < head_bytes) return (struct message){0};
+    memcpy(&question, bytes.ptr + 1, sizeof(question));
+    return (struct message){
+        bytes.ptr[0], le64toh(question), {bytes.ptr + head_bytes, bytes.len - head_bytes}, 0};
+}
+
+static bool next_item(const struct keyspace *ks, struct message *m, struct item *out) {
+    struct item_head head;
+    if (m->items.len < sizeof(head) || m->count++ == KEYS_MAX) return false;
+    memcpy(&head, m->items.ptr, sizeof(head));
+    size_t db = le32toh(head.db), key_len = le32toh(head.key_len), value_len = le32toh(head.value_len);
+    size_t bytes = sizeof(head) + key_len + value_len;
+    if (bytes > m->items.len) return false;
+    out->ticket = le64toh(head.ticket);
+    out->name = (struct slice){m->items.ptr + sizeof(head), key_len};
+    out->value = (struct slice){out->name.ptr + key_len, value_len};
+    out->key = (struct located){db < (size_t)ks->databases_end ? ks->databases[db] : NULL,
+                                hash_slice(&ks->secret, out->name), ENTRY_ABSENT};
+    if (out->key.db) out->key.at = database_find(out->key.db, out->name, out->key.hash);
+    m->items = (struct slice){m->items.ptr + bytes, m->items.len - bytes};
+    return true;
+}
+
+static void send_message(struct repair *r, struct buf *message) {
+    r->ops->send(r->owner, buf_slice(message));
+    buf_deinit(message);
+}
+
+/* --- asking --- */
+
+static bool may_ask(const struct repair *r) {
+    const struct keyspace *ks = r->stream->keyspace;
+    return damage_next_due(ks->disk) && io_now_us(r->io) >= r->awaited_until_us && !evict_awaits_disk(ks) &&
+           r->ops->is_faithful(r->owner) && r->ops->can_send(r->owner);
+}
+
+static void ask(struct repair *r) {
+    struct keyspace *ks = r->stream->keyspace;
+    struct buf out = {0};
+    struct damage *damage;
+    size_t bytes = 0;
+    r->question = rng_next(&ks->rng);
+    begin_message(&out, QUESTION, r->question);
+    for (int i = 0; i < KEYS_MAX && bytes < ASKED_BYTES_MAX && (damage = damage_next_due(ks->disk)); i++) {
+        struct located key;
+        damage_postpone(ks->disk, damage);
+        if (!damage_locate(ks->disk, damage, &key)) continue;
+        if (damage->ticket == 0) damage->ticket = rng_next(&ks->rng) | 1;
+        add_item(&out, damage->ticket, &key, NULL);
+        bytes += cold_place_of(damage->cold).bytes;
+    }
+    if (bytes) {
+        r->awaited_until_us = io_now_us(r->io) + DAMAGE_ASK_AGAIN_US;
+        send_message(r, &out);
+    }
+    buf_deinit(&out);
+}
+
+static void take_answer(struct repair *r, struct message m) {
+    struct keyspace *ks = r->stream->keyspace;
+    struct value_rules rules = keyspace_file_rules(ks);
+    if (m.question == r->question) r->awaited_until_us = 0;
+    for (struct item item; ks->disk && next_item(ks, &m, &item);) {
+        const struct damage *damage = damage_of(ks->disk, item.key.at.entry);
+        struct entry *value;
+        if (damage == NULL) continue;
+        bool was_asked = damage->ticket && damage->ticket == item.ticket;
+        if (!(r->stream->follows || was_asked) ||
+            dump_read(item.value, item.name, &rules, false, &value, NULL) != DUMP_OK)
+            continue;
+        if (entry_type(value) != entry_type(damage->cold)) {
+            value_free(value);
+            continue;
+        }
+        damage_repair(ks->disk, &item.key, value);
+        r->unlogged++;
+    }
+    if (r->unlogged == 0 || damage_next_due(ks->disk)) return;
+    log_notice(r->log, "%" PRIu64 " values that could not be read from disk were repaired from %s",
+               r->unlogged, r->stream->follows ? "the primary" : "a replica");
+    r->unlogged = 0;
+}
+
+/* --- answering --- */
+
+/* Returns whether no read is left to wait for. */
+static bool claim_values(struct repair *r, struct message m) {
+    struct keyspace *ks = r->stream->keyspace;
+    struct fetch_pass pass = {ks, .mode = FETCH_CLAIM, .claim = &r->values};
+    if (r->values.pins || !keyspace_has_cold_values(ks)) return true;
+    for (struct item item; pass.bytes < ANSWER_BYTES_MAX && next_item(ks, &m, &item);)
+        if (item.key.at.entry) fetch_key(&pass, item.key.db, item.name);
+    return r->values.reads == 0;
+}
+
+/* It leaves out what is damaged here too. A value that has grown large is on its way in the stream. */
+static void answer(struct repair *r, struct message m) {
+    struct buf out = {0};
+    begin_message(&out, ANSWER, m.question);
+    for (struct item item; out.len < ANSWER_BYTES_MAX && next_item(r->stream->keyspace, &m, &item);) {
+        const struct entry *e = item.key.at.entry;
+        if (e && !entry_is_cold(e) && value_memory(e, MEMORY_SAMPLES) <= ANSWER_BYTES_MAX)
+            add_item(&out, item.ticket, &item.key, e);
+    }
+    send_message(r, &out);
+}
+
+/* Returns false if it has to wait for the disk. */
+static bool handle(struct repair *r, struct slice bytes) {
+    struct message m = read_message(bytes);
+    if (!r->ops->is_faithful(r->owner)) m.kind = 0;
+    if (m.kind == ANSWER) take_answer(r, m);
+    if (m.kind == QUESTION && r->ops->can_send(r->owner)) {
+        if (!claim_values(r, m)) return false;
+        answer(r, m);
+    }
+    fetch_release(&r->values);
+    return true;
+}
+
+/* --- turns --- */
+
+void repair_take_from_primary(struct repair *r, struct slice message) {
+    repair_release_stream(r);
+    buf_append_slice(&r->from_primary, message);
+}
+
+void repair_release_stream(struct repair *r) {
+    fetch_release(&r->values);
+    buf_deinit(&r->from_primary);
+}
+
+void repair_take_from_replica(struct repair *r, struct slice message) {
+    if (r->from_replicas.len + message.len > QUEUED_BYTES_MAX) return;
+    buf_append(&r->from_replicas, &message.len, sizeof(message.len));
+    buf_append_slice(&r->from_replicas, message);
+}
+
+static void step_from_replicas(struct repair *r) {
+    struct buf *queue = &r->from_replicas;
+    struct slice message = {queue->ptr + sizeof(message.len), 0};
+    memcpy(&message.len, queue->ptr, sizeof(message.len));
+    if (!r->stream->follows && !handle(r, message)) return;
+    if (r->stream->follows && r->ops->can_send(r->owner)) r->ops->send(r->owner, message);
+    queue->len -= sizeof(message.len) + message.len;
+    memmove(queue->ptr, message.ptr + message.len, queue->len);
+    if (queue->len == 0) buf_deinit(queue);
+}
+
+bool repair_has_work(const struct repair *r) {
+    return r->values.reads == 0 && (r->from_primary.len || r->from_replicas.len || may_ask(r));
+}
+
+void repair_step(struct repair *r) {
+    if (!repair_has_work(r)) return;
+    if (r->from_primary.len) {
+        if (handle(r, buf_slice(&r->from_primary))) repair_release_stream(r);
+    } else if (r->from_replicas.len) {
+        step_from_replicas(r);
+    } else {
+        ask(r);
+    }
+}
+
+void repair_deinit(struct repair *r) {
+    repair_release_stream(r);
+    buf_deinit(&r->from_replicas);
+}

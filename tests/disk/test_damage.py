@@ -1,0 +1,353 @@
+"""Values that cannot be read from disk: errors, repairs from another member, and the way out without one."""
+import os
+import pathlib
+import random
+import struct
+
+import pytest
+from lib import Deployment, ReplyError, wait_until
+from lib.datasets import FAR_MS, run_all, small_commands
+from lib.repair import verify, wait_until_caught_up, writing
+from lib.resp import encode, replies
+
+SEGMENT_BYTES = 256 << 10
+ALL_COLD = ("--maxdisk", "256mb", "--disk-segment-bytes", SEGMENT_BYTES, "--disk-spill-all", "yes")
+KEYS = 8000
+MARK = b"torc-repair "
+
+
+def name(number):
+    return b"key:%05d" % number
+
+
+def value(number):
+    return random.Random(number).randbytes(100)
+
+
+def fill(server, numbers=range(KEYS)):
+    server.client().mset({name(n): value(n) for n in numbers})
+
+
+def field(server, wanted):
+    return server.info("everything")[wanted]
+
+
+def values_file(server):
+    """The file of its values, once all of them have left its memory."""
+    wait_until(lambda: field(server, "disk_keys") and field(server, "disk_buffer_bytes") == 0, server.name + " has written its values")
+    return next(path for path in pathlib.Path("/proc/%d/fd" % server.pid).iterdir() if "torc-values" in os.readlink(path))
+
+
+def overwrite(path, offset, data):
+    with open(path, "r+b", buffering=0) as file:
+        file.seek(offset)
+        file.write(data)
+        os.fsync(file.fileno())
+
+
+def damage(server, *names):
+    """Inverts the first byte of each record's value."""
+    path = values_file(server)
+    data = path.read_bytes()
+    for key in names:
+        at = data.index(key)
+        while at >= 0:
+            overwrite(path, at + len(key), bytes([data[at + len(key)] ^ 255]))
+            at = data.find(key, at + 1)
+
+
+def lose_segments(server, *indexes):
+    path = values_file(server)
+    for index in indexes:
+        overwrite(path, index * SEGMENT_BYTES, bytes(SEGMENT_BYTES))
+
+
+def lose_file(server):
+    """Reads then fail, instead of giving other bytes."""
+    os.truncate(values_file(server), 0)
+
+
+def damaged(server):
+    return {(db, key) for db, key, _ in server.connect().run("VERIFY", "DAMAGED", 100000)}
+
+
+def assert_unreadable(server, key):
+    with pytest.raises(ReplyError, match="^IOERR .*" + key.decode()):
+        server.connect().run("DUMP", key)
+
+
+def wait_for_repairs(server, count):
+    wait_until(lambda: field(server, "disk_repaired_keys") >= count and field(server, "disk_damaged_keys") == 0,
+               "%s has repaired %d keys" % (server.name, count))
+
+
+def assert_all_values(server):
+    assert server.client().mget(name(n) for n in range(KEYS)) == [value(n) for n in range(KEYS)]
+
+
+def saves(server):
+    server.client().bgsave()
+    wait_until(lambda: not field(server, "rdb_bgsave_in_progress"), "the save has ended")
+    return field(server, "rdb_last_bgsave_status") == "ok"
+
+
+def chain(sandbox, *options):
+    """A server for each of these options. Each follows the one before."""
+    servers = [sandbox.server(*own) for own in options]
+    for primary, replica in zip(servers, servers[1:]):
+        replica.follow(primary)
+    return servers
+
+
+def settle(servers):
+    for replica in servers[1:]:
+        wait_until_caught_up(servers[0], replica)
+
+
+# --- repairs ---
+
+LAYOUTS = {
+    "primary": ([ALL_COLD, ALL_COLD], 0),
+    "replica": ([ALL_COLD, ALL_COLD], 1),
+    "primary of a replica without a disk": ([ALL_COLD, ()], 0),
+    "replica of a primary without a disk": ([(), ALL_COLD], 1),
+    "end of a chain": ([(), (), ALL_COLD], 2),
+    "primary of a far replica": ([(*ALL_COLD, "--site", "east"), ("--site", "west")], 0),
+    "far replica": ([("--site", "east"), (*ALL_COLD, "--site", "west")], 1),
+}
+
+
+@pytest.mark.parametrize("layout", LAYOUTS)
+def test_values_of_each_type_are_repaired_and_nothing_else_changes(sandbox, layout):
+    options, index = LAYOUTS[layout]
+    servers = chain(sandbox, *options)
+    server = servers[index]
+    run_all(servers[0].client(db=3), small_commands(10) + [("PEXPIREAT", "hash:1", FAR_MS)])
+    settle(servers)
+    digest, changes = server.run("DEBUG", "DIGEST"), field(server, "rdb_changes_since_last_save")
+    lose_file(server)
+    count = field(server, "disk_keys")
+    assert not saves(server)
+    wait_for_repairs(server, count)
+    assert field(server, "rdb_changes_since_last_save") == changes
+    assert [each.run("DEBUG", "DIGEST") for each in servers] == [digest] * len(servers)
+    assert field(servers[0], "sync_full") == 1 and field(server, "disk_blocking_reads") == 0
+
+
+def read_one(server):
+    assert_unreadable(server, name(0))
+
+
+def fail_a_save(server):
+    assert not saves(server)
+
+
+@pytest.mark.parametrize("index", [pytest.param(0, id="primary"), pytest.param(1, id="replica")])
+@pytest.mark.parametrize("meet, segments", [(read_one, [0]), (fail_a_save, [0, 2])])
+def test_lost_segments_heal_as_a_whole_and_the_next_snapshot_succeeds(sandbox, index, meet, segments):
+    servers = chain(sandbox, ALL_COLD, ALL_COLD)
+    fill(servers[0])
+    settle(servers)
+    server = servers[index]
+    data = values_file(server).read_bytes()
+    count = sum(data[i * SEGMENT_BYTES:(i + 1) * SEGMENT_BYTES].count(b"key:") for i in segments)
+    assert count > 1500 * len(segments)
+    lose_segments(server, *segments)
+    with writing(servers[0], lambda rng: ("INCR", "count:%d" % rng.randrange(50))):
+        meet(server)
+        wait_for_repairs(server, count)
+    assert saves(server)
+    assert_all_values(server)
+    assert field(servers[0], "sync_full") == 1 and field(server, "disk_blocking_reads") == 0
+
+
+@pytest.mark.quick
+def test_damage_that_the_cleaner_meets_is_repaired_and_its_space_returns(sandbox):
+    primary, replica = chain(sandbox, ALL_COLD, ())
+    fill(primary)
+    damage(primary, name(0))
+    primary.client().delete(*(name(n) for n in range(KEYS) if n % 100))
+    primary.client().config_set("disk-spill-all", "no")
+    primary.client().config_set("maxdisk", 0)
+    wait_until(lambda: field(primary, "disk_status") == "off", "all values are back in memory")
+    assert field(primary, "disk_repaired_keys") == 1
+    assert primary.client().mget(name(n) for n in range(0, KEYS, 100)) == [value(n) for n in range(0, KEYS, 100)]
+
+
+def test_members_of_a_deployment_repair_each_other_at_once(sandbox):
+    deployment = Deployment(sandbox, tolerant=True, server_options=ALL_COLD, server_password="secret").start()
+    servers = [deployment.primary(), *deployment.replicas()]
+    fill(servers[0], range(10))
+    settle(servers)
+    for number, server in enumerate(servers):
+        damage(server, name(number), name(number + 1))
+    client = deployment.proxy.client()
+    for server in servers:
+        saves(server)
+    for server in servers:
+        wait_for_repairs(server, 2)
+    assert [client.get(name(n)) for n in range(10)] == [value(n) for n in range(10)]
+
+
+def test_a_late_answer_repairs_only_the_version_that_was_asked_for(sandbox):
+    primary, replica = chain(sandbox, ALL_COLD, ())
+    fill(primary, range(3))
+    primary.client(db=1).set(name(2), "other")
+    settle([primary, replica])
+    damage(primary, name(0), name(1), name(2))
+    replica.run("CLIENT", "PAUSE", 60000, "WRITE")
+    offset = field(primary, "master_repl_offset")
+    replies(primary.connect(), [("MGET", name(0), name(1), name(2))])
+    wait_until(lambda: field(primary, "master_repl_offset") > offset + 100, "the primary has asked")
+    primary.client().set(name(0), "new")
+    damage(primary, name(0))
+    assert_unreadable(primary, name(0))
+    primary.client().delete(name(1))
+    primary.client().swapdb(0, 1)
+    replica.run("CLIENT", "UNPAUSE")
+    saves(primary)
+    wait_for_repairs(primary, 3)
+    assert primary.client(db=1).mget(name(0), name(1), name(2)) == [b"new", None, value(2)]
+    assert primary.client().get(name(2)) == b"other"
+
+
+def test_a_replica_whose_stream_needs_a_damaged_value_catches_up_without_a_full_sync(sandbox):
+    catch_up = ("--repl-catch-up-min-keys", 100)
+    primary, replica = chain(sandbox, catch_up, (*ALL_COLD, *catch_up))
+    fill(primary)
+    settle([primary, replica])
+    damage(replica, name(5))
+    primary.client().append(name(5), "more")
+    wait_until(lambda: field(primary, "sync_catch_up") == 1 and replica.follows(primary), "the replica has caught up")
+    assert replica.client().get(name(5)) == value(5) + b"more"
+    assert field(primary, "sync_full") == 1 and replica.run("DEBUG", "DIGEST") == primary.run("DEBUG", "DIGEST")
+
+
+def test_a_replica_that_may_differ_gives_no_value(sandbox):
+    primary, replica = chain(sandbox, ALL_COLD, ("--replica-read-only", "no"))
+    fill(primary, range(2))
+    settle([primary, replica])
+    replica.client().set(name(0), "local")
+    damage(primary, name(0))
+    offset = field(primary, "master_repl_offset")
+    assert_unreadable(primary, name(0))
+    wait_until(lambda: field(primary, "master_repl_offset") > offset + 50, "the primary has asked")
+    primary.client().set("later", 1)
+    assert primary.client().wait(1, 0) == 1
+    assert_unreadable(primary, name(0))
+
+
+def test_wrong_messages_change_nothing(sandbox):
+    primary, = chain(sandbox, ALL_COLD)
+    fill(primary, range(2))
+    dump = primary.client().dump(name(1))
+    link = primary.connect()
+    link.run("REPLCONF", "capa", "eof")
+    link.send("PSYNC", "?", -1)
+    wait_until(lambda: link.send("REPLCONF", "ACK", 0) or "online" in str(primary.info("replication")), "it counts as a replica")
+    damage(primary, name(0))
+    assert_unreadable(primary, name(0))
+
+    def item(ticket=0, db=0, key_len=len(name(0)), value_len=len(dump)):
+        return struct.pack("<QIII", ticket, db, key_len, value_len) + name(0) + dump
+
+    items = [item(), item(ticket=1), item(db=2**32 - 1), item(key_len=2**32 - 1), item(value_len=2**32 - 1), item()[:9], item() * 300]
+    messages = [b"", MARK, MARK + b"!", *(MARK + kind + bytes(8) + each for kind in (b"!", b"?", b"x") for each in items)]
+    link.socket.sendall(b"".join(encode(("REPLCONF", "ACK", 0, "REPAIR", message)) for message in messages))
+    primary.client().set("later", 1)
+    link.send("REPLCONF", "ACK", 2**40)
+    assert primary.client().wait(1, 0) == 1
+    for _ in messages:
+        assert_unreadable(primary, name(0))
+
+
+# --- without another member ---
+
+
+def test_damage_gives_errors_spares_the_files_and_can_be_listed_and_removed(sandbox):
+    server, = chain(sandbox, (*ALL_COLD, "--save", "3600 1"))
+    fill(server)
+    assert saves(server)
+    good = (server.folder / "dump.rdb").read_bytes()
+    lost = [name(n) for n in (1, 4000, 7000)]
+    damage(server, *lost)
+    connection, key = server.connect(), lost[0]
+    reads = [("GET", key), ("MGET", name(0), key), ("APPEND", key, "x"), ("RENAME", key, "other"), ("SET", key, 1, "GET"),
+             ("EVAL", "return redis.call('GET', ARGV[1])", 0, key)]
+    assert all("IOERR" in reply for reply in replies(connection, reads))
+    assert connection.run("EXISTS", key) == 1 and connection.run("GET", name(2)) == value(2)
+
+    assert not saves(server)
+    assert (server.folder / "dump.rdb").read_bytes() == good
+    wait_until(lambda: damaged(server) == {(0, key) for key in lost}, "all damaged keys are listed")
+    assert len(connection.run("VERIFY", "DAMAGED", 2)) == 2
+    refused = [("SET", name(0), 1), ("DEL", lost[0], name(0)), ("SET", "new", 1), ("FLUSHALL",)]
+    assert all(reply.startswith("MISCONF") for reply in replies(connection, refused))
+    assert connection.run("DEL", *lost[:2]) == 2
+    connection.run("SET", lost[2], "new")
+    assert damaged(server) == set() and saves(server)
+    connection.run("SET", "new", 1)
+    wait_until(lambda: field(server, "disk_damaged_keys") == 0, "the list is empty")
+    server.restart()
+    assert server.client().mget(*lost, name(2)) == [None, None, b"new", value(2)]
+
+
+def test_a_failed_rewrite_keeps_the_append_only_file(sandbox):
+    server, = chain(sandbox, (*ALL_COLD, "--appendonly", "yes"))
+    fill(server)
+    damage(server, name(7))
+    server.client().bgrewriteaof()
+    wait_until(lambda: field(server, "aof_last_bgrewrite_status") == "err", "the rewrite has failed")
+    server.restart()
+    assert_all_values(server)
+
+
+def test_a_new_replica_gets_no_data_with_a_key_missing_and_is_told_why(sandbox):
+    primary, replica = sandbox.server(*ALL_COLD), sandbox.server()
+    fill(primary)
+    damage(primary, name(7))
+    replica.client().replicaof(primary.host, primary.port)
+    wait_until(lambda: "VERIFY DAMAGED" in replica.log_tail(20), "the replica is refused")
+    assert field(primary, "sync_full") == 1 and not replica.follows(primary)
+    primary.client().set(name(7), value(7))
+    wait_until(lambda: replica.follows(primary), "the sync succeeds")
+    assert_all_values(replica)
+
+
+def test_a_value_that_can_be_read_again_leaves_the_list_by_itself(sandbox):
+    server, = chain(sandbox, ALL_COLD)
+    fill(server, range(2))
+    damage(server, name(0))
+    assert_unreadable(server, name(0))
+    damage(server, name(0))
+    wait_until(lambda: field(server, "disk_damaged_keys") == 0, "the list is empty")
+    assert server.client().get(name(0)) == value(0)
+
+
+# --- torc-ctl verify ---
+
+
+def test_a_verification_reads_cold_values_in_order_and_leaves_them_cold(sandbox):
+    small = ("--maxmemory", "6mb", "--maxdisk", "64mb", "--disk-segment-bytes", SEGMENT_BYTES)
+    servers = chain(sandbox, small, small)
+    for first in range(0, 20000, 100):
+        servers[0].client().mset({name(n): value(n) * 10 for n in range(first, first + 100)})
+    settle(servers)
+    before = [server.info("memory") for server in servers]
+    status, events = verify(sandbox, servers[0])
+    assert (status, events[-1]["result"], events[-1]["keys"]) == (0, "equal", 20000)
+    for server, old in zip(servers, before):
+        new = server.info("memory")
+        assert new["disk_keys"] > 10000 and new["disk_reads"] - old["disk_reads"] < new["disk_keys"] / 10
+        assert (new["disk_fetched_values"], new["disk_blocking_reads"]) == (old["disk_fetched_values"], 0)
+
+
+@pytest.mark.parametrize("index", [pytest.param(0, id="primary"), pytest.param(1, id="replica")])
+def test_a_verification_that_meets_damage_heals_it(sandbox, index):
+    servers = chain(sandbox, ALL_COLD, ALL_COLD)
+    fill(servers[0])
+    settle(servers)
+    damage(servers[index], name(7), name(7000))
+    status, events = verify(sandbox, servers[0])
+    assert (status, events[-1]["result"]) == (0, "equal")
+    assert field(servers[index], "disk_repaired_keys") == 2
