@@ -40,6 +40,7 @@ static const struct info_field fields[] = {
     FIELD("disk_read_errors", INFO_U64, stats.read_errors),
     FIELD("disk_write_errors", INFO_U64, file.write_errors),
     FIELD("disk_repaired_keys", INFO_U64, stats.repaired),
+    FIELD("disk_warmed_values", INFO_U64, stats.warmed),
 };
 
 static const char *status_of(const struct disk_owner *o) {

@@ -359,6 +359,7 @@ static void on_second(struct io_timer *timer) {
     struct repl *r = LIST_OWNER(timer, struct repl, second);
     int64_t now_us = io_now_us(r->parts.io);
     uplink_cron(&r->uplink);
+    warming_cron(&r->warming);
     if (!r->parts.keyspace->paused && r->parts.keyspace->active_expire) local_keys_expire(&r->local_keys);
     full_sync_cron(&r->full_sync);
     replica_levels_cron(&r->levels);
@@ -485,6 +486,7 @@ void repl_start(struct repl *r, const struct repl_parts *parts) {
                                                    .durable = durable,
                                                    .owner = r});
     use_reports_init(&r->use_reports, &r->uplink);
+    warming_init(&r->warming, &r->use_reports, parts->pool);
     waits_init(&r->waits, &(struct waits_parts){parts->exec, parts->keyspace, parts->aof, &r->replicas});
     r->failover.parts = (struct failover_parts){.log = parts->log,
                                                 .exec = parts->exec,
@@ -533,6 +535,7 @@ static bool repl_stop(void *self) {
     repair_deinit(&r->repair);
     verify_deinit(&r->verify);
     bool quiet = full_sync_stop(&r->full_sync);
+    quiet &= warming_stop(&r->warming);
     return uplink_stop(&r->uplink) && quiet;
 }
 

@@ -17,6 +17,7 @@
 #include "server/repl/replica/uplink.h"
 #include "server/repl/use_reports.h"
 #include "server/repl/verify/verify.h"
+#include "server/repl/warming.h"
 
 /* All borrowed. */
 struct repl_parts {
@@ -55,6 +56,7 @@ struct repl {
     struct apply apply;
     struct uplink uplink;
     struct use_reports use_reports;
+    struct warming warming;
     struct waits waits;
     struct local_keys local_keys;
     struct failover failover;

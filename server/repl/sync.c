@@ -297,6 +297,10 @@ static void cmd_replconf(struct call *call) {
         resp_int(call->reply, (int64_t)repl_stream_shared_end(&r->stream, call->argv[2]));
         return;
     }
+    if (call->argc == 5 && slice_is(call->argv[1], "hot-keys") && !(call->session->flags & SESSION_REPLICA)) {
+        warming_reply(&r->warming, call);
+        return;
+    }
     for (int i = 1; i < call->argc; i += 2)
         if (!handle_option(call, i)) return;
     resp_ok(call->reply);
