@@ -77,6 +77,7 @@ static enum spill_result spill_newcomer(struct disk *d, struct newcomers *q, boo
         }
         enum spill_result result = leaves ? spill(d, &key) : SPILL_GOES_ON;
         if (result == SPILL_GOES_ON) newcomers_pop(q);
+        if (leaves && q == &d->written) d->bar = n.warmth;
         return result;
     }
     return SPILL_NOTHING;
