@@ -29,6 +29,12 @@ start_server {tags {"verify repl external:skip"}} {
             assert_equal "" [r verify keys $run 5]
         }
 
+        test "VERIFY DAMAGED lists nothing while all values can be read" {
+            assert_equal {{} {}} [list [r verify damaged] [$replica verify damaged 10]]
+            assert_error "ERR*" {r verify damaged 0}
+            assert_error "ERR syntax*" {r verify damaged 1 2}
+        }
+
         test "VERIFY refuses wrong arguments" {
             assert_error "ERR syntax*" {r verify begin x}
             assert_error "ERR syntax*" {r verify begin [binary format s 16384]}
