@@ -8,7 +8,7 @@
 struct report {
     uint64_t maxdisk, capacity, used_bytes, room_bytes, file_bytes, buffer_bytes;
     const char *status;
-    bool is_direct;
+    bool is_direct, makes_room;
     struct cold_totals cold;
     uint64_t damaged;
     struct disk_stats stats;
@@ -20,6 +20,7 @@ struct report {
 static const struct info_field fields[] = {
     FIELD("maxdisk", INFO_U64, maxdisk),
     FIELD("disk_status", INFO_STRING, status),
+    FIELD("disk_makes_room", INFO_BOOL, makes_room),
     FIELD("disk_direct_io", INFO_BOOL, is_direct),
     FIELD("disk_capacity_bytes", INFO_U64, capacity),
     FIELD("disk_used_bytes", INFO_U64, used_bytes),
@@ -62,6 +63,7 @@ static void write_section(struct buf *out, void *module) {
                             .file_bytes = (uint64_t)f->count * f->segment_bytes,
                             .buffer_bytes = f->buffer_bytes,
                             .status = status_of(o),
+                            .makes_room = o->parts.keyspace->disk_room == DISK_MAKES_ROOM,
                             .is_direct = f->is_direct,
                             .cold = cold_read_totals(&f->totals),
                             .damaged = d->damaged.count,
