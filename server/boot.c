@@ -38,11 +38,13 @@ struct server *server_configure(const struct server_setup *setup, int argc, char
     s->cluster = cluster_create();
     s->net = net_create(&s->log);
     server_register_options(s);
-    if (conf_load(s->conf, &s->files, argc, argv, message)) {
+    struct conf_error err = {0};
+    if (conf_load(s->conf, &s->files, argc, argv, message) && disk_check_options(&s->disk, &err)) {
         server_options_apply_log(&s->options);
         version_announce(s->options.redis_version);
         return s;
     }
+    if (err.text[0]) buf_printf(message, "%s\n", err.text);
     server_destroy(&s);
     return NULL;
 }

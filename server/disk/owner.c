@@ -127,15 +127,21 @@ static bool check_lower_limit(const struct disk_owner *o, uint32_t limit, struct
                                      (double)cold.bytes / (1 << 20), lacking / (1 << 20) + 0.5);
 }
 
-static bool apply_options(void *self, struct conf_error *err) {
-    struct disk_owner *o = self;
-    const struct keyspace *ks = o->parts.keyspace;
-    if (ks == NULL) return true; /* disk_start follows */
+bool disk_check_options(const struct disk_owner *o, struct conf_error *err) {
     uint64_t limit = o->conf.maxdisk / o->conf.segment_bytes;
     if (o->conf.maxdisk && (limit < SEGMENTS_MIN || limit > INT32_MAX))
         return conf_fail(err, "maxdisk must be 0, or between %llu and %llu bytes",
                          SEGMENTS_MIN * (unsigned long long)o->conf.segment_bytes,
                          INT32_MAX * (unsigned long long)o->conf.segment_bytes);
+    return true;
+}
+
+static bool apply_options(void *self, struct conf_error *err) {
+    struct disk_owner *o = self;
+    const struct keyspace *ks = o->parts.keyspace;
+    if (ks == NULL) return true; /* disk_start follows */
+    uint64_t limit = o->conf.maxdisk / o->conf.segment_bytes;
+    if (!disk_check_options(o, err)) return false;
     if (ks->disk && strcmp(o->folder, o->conf.dir ? o->conf.dir : "") != 0)
         return conf_fail(err,
                          "disk-dir cannot change while it holds values. Restart with the new folder, or set "

@@ -3,6 +3,7 @@
 #ifndef TORC_DISK_OWNER_H
 #define TORC_DISK_OWNER_H
 
+#include "common/conf/conf.h"
 #include "server/keyspace/background/evict.h"
 #include "server/module/module.h"
 
@@ -36,6 +37,8 @@ struct disk_owner {
     struct evict_exemption claimed; /* values leave again when their requests have run */
 };
 
+/* What no single option shows. It needs no disk_start, so that --check finds it too. */
+bool disk_check_options(const struct disk_owner *o, struct conf_error *err);
 /* Returns false, and has logged why, if the file cannot be made. */
 bool disk_start(struct disk_owner *o, const struct disk_parts *parts);
 /* These two enclose keyspace_deinit. */
