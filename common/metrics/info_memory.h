@@ -11,4 +11,8 @@ static inline int64_t info_memory_limit(struct slice info) {
     return reachable ? reachable : info_text_int(info, "maxmemory");
 }
 
+static inline bool info_has_disk(struct slice info) {
+    return info_text_has(info, "disk_status") && !info_text_is(info, "disk_status", "off");
+}
+
 #endif

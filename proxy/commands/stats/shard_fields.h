@@ -12,6 +12,7 @@ enum field_rule {
     FIELD_MIN,
     FIELD_STATUS,  /* "ok" if all say so, else "err" */
     FIELD_WORD,    /* the word that all say, else "mixed" */
+    FIELD_WORST,   /* the last of `words` that any says */
     FIELD_RATIO,   /* of / (to - less), of the combined fields with these names */
     FIELD_PERCENT, /* the same in percent */
 };
@@ -19,8 +20,10 @@ enum field_rule {
 struct shard_field {
     const char *section, *name;
     enum field_rule rule;
-    bool has_human; /* a twin with a unit follows it */
+    bool has_human;   /* a twin with a unit follows it */
+    bool is_optional; /* only some servers have it, so it is never made up */
     const char *of, *to, *less;
+    const char *words; /* separated by blanks */
 };
 
 extern const struct shard_field shard_fields[];

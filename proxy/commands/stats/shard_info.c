@@ -49,7 +49,7 @@ struct shard_info {
     struct index *indexes;  /* owned */
     unsigned source_count, index_count, missing;
     bool has_answer;
-    double fullest; /* the highest used_memory / maxmemory */
+    double fullest; /* the highest fill_of */
     int databases;
     struct database db[];
 };
@@ -84,6 +84,16 @@ static void add_word(struct value *v, struct slice word, struct slice if_differe
     v->is_known = true;
 }
 
+/* A word of a later release is not in the list, and counts as the worst. */
+static size_t rank_of(const char *words, struct slice word) {
+    const char *at = word.len ? memmem(words, strlen(words), word.ptr, word.len) : NULL;
+    return at ? (size_t)(at - words) : SIZE_MAX;
+}
+
+static void add_worst(struct value *v, const char *words, struct slice word) {
+    if (!v->is_known || rank_of(words, word) > rank_of(words, slice_of(v->word))) add_word(v, word, word);
+}
+
 static void add_number(struct value *v, enum field_rule rule, struct slice text) {
     long double number;
     v->has_percent_sign = text.len && text.ptr[text.len - 1] == '%';
@@ -108,6 +118,8 @@ static void add_fields(struct shard_info *info, struct slice text, bool is_new_h
         enum field_rule rule = shard_fields[at].rule;
         if (rule == FIELD_STATUS || rule == FIELD_WORD)
             add_word(&info->values[at], value, rule == FIELD_WORD ? SLICE("mixed") : SLICE("err"));
+        else if (rule == FIELD_WORST)
+            add_worst(&info->values[at], shard_fields[at].words, value);
         else if (rule != FIELD_PER_MACHINE || is_new_host)
             add_number(&info->values[at], rule, value);
     }
@@ -170,6 +182,16 @@ static void add_indexes(struct shard_info *info, struct slice text) {
     }
 }
 
+/* A server whose values can go to its disk is meant to use all its memory. */
+static double fill_of(struct slice text) {
+    double used = (double)info_text_int(text, "used_memory"), limit = (double)info_memory_limit(text);
+    if (info_text_int(text, "disk_makes_room")) {
+        used += (double)info_text_int(text, "disk_used_bytes");
+        limit += (double)info_text_int(text, "disk_capacity_bytes");
+    }
+    return limit > 0 ? used / limit : 0;
+}
+
 static void add_reply(struct shard_info *info, struct source *source, struct slice reply) {
     struct resp_token token = resp_first_token(reply);
     source->counts = token.type == '$' || token.type == '=';
@@ -182,9 +204,8 @@ static void add_reply(struct shard_info *info, struct source *source, struct sli
     add_fields(info, token.text, is_new_host);
     add_databases(info, token.text);
     add_indexes(info, token.text);
-    double used = (double)info_text_int(token.text, "used_memory"),
-           limit = (double)info_memory_limit(token.text);
-    if (limit > 0 && used / limit > info->fullest) info->fullest = used / limit;
+    double fill = fill_of(token.text);
+    if (fill > info->fullest) info->fullest = fill;
 }
 
 /* --- asking --- */
@@ -277,7 +298,8 @@ double shard_info_number(const struct shard_info *info, const char *name) {
 static void write_field(const struct shard_info *info, unsigned at, const char *name, struct buf *out) {
     const struct value *v = &info->values[at];
     char human[32];
-    if (shard_fields[at].rule == FIELD_STATUS || shard_fields[at].rule == FIELD_WORD)
+    enum field_rule rule = shard_fields[at].rule;
+    if (rule == FIELD_STATUS || rule == FIELD_WORD || rule == FIELD_WORST)
         buf_printf(out, "%s:%s\r\n", name, v->word);
     else
         buf_printf(out, "%s:%.*Lf%s\r\n", name, v->decimals, number_at(info, at),
@@ -313,7 +335,7 @@ static void write_indexes(const struct shard_info *info, struct buf *out) {
 static bool is_shown(const struct shard_info *info, unsigned at) {
     const struct shard_field *f = &shard_fields[at];
     return info->values[at].is_known || (!info->has_answer && strcmp(f->section, "memory") == 0 &&
-                                         f->rule != FIELD_WORD && f->rule != FIELD_LIMIT);
+                                         f->rule != FIELD_WORD && f->rule != FIELD_LIMIT && !f->is_optional);
 }
 
 void shard_info_write(const struct shard_info *info, const char *section, struct buf *out) {
