@@ -6,6 +6,7 @@
 #define SHORT_PAUSE_MS 5000 /* a switchover's pause is shorter, and clients do best to wait for its end */
 
 static bool can_evict(struct slice info) {
+    if (info_text_is(info, "disk_status", "failing")) return false;
     struct slice policy = info_text_field(info, "maxmemory_policy"), value;
     if (info_text_after(policy, "volatile-").len == 0) return !slice_is(policy, "noeviction");
     for (int db; info_text_next_database(&info, &db, &value);)
@@ -48,6 +49,11 @@ void refusals_find_as_primary(struct slice info, const char *title, const char *
     if (is_full(info)) {
         findings_add(out, FINDING_NOT_SERVING, group, "%s has reached maxmemory, and refuses writes.", title);
         findings_fix(out, "Delete keys, raise maxmemory, or set a maxmemory-policy that can evict its keys.");
+        if (info_text_is(info, "disk_status", "failing"))
+            findings_fix(out, "Repair its disk, or raise maxmemory. Nothing is evicted while a disk fails.");
+        else if (info_text_is(info, "disk_status", "full"))
+            findings_fix(out,
+                         "Delete keys, raise maxdisk, or set a maxmemory-policy that can evict its keys.");
     }
     if (option) {
         findings_add(out, FINDING_NOT_SERVING, group,

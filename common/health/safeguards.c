@@ -8,6 +8,7 @@ const struct safeguard_spec safeguard_specs[SAFEGUARD_COUNT] = {
     [SAFEGUARD_MAXMEMORY] = {"maxmemory", "maxmemory", false},
     [SAFEGUARD_POLICY] = {"maxmemory-policy", "maxmemory_policy", false},
     [SAFEGUARD_LIBRARY_COUNT] = {NULL, "number_of_libraries", false},
+    [SAFEGUARD_MAXDISK] = {"maxdisk", "maxdisk", false},
     [SAFEGUARD_LIBRARIES] = {NULL, "libraries_digest", true},
     [SAFEGUARD_USERS] = {NULL, NULL, true},
     [SAFEGUARD_SAVE] = {"save", "config_save", false},
@@ -52,6 +53,8 @@ void safeguards_read(struct safeguards *s, struct slice info) {
             if (safeguard_specs[i].field && slice_eq(name, slice_of(safeguard_specs[i].field)))
                 safeguards_set(s, i, value);
     }
+    if (s->known[SAFEGUARD_MAXMEMORY] && !s->known[SAFEGUARD_MAXDISK])
+        safeguards_set(s, SAFEGUARD_MAXDISK, SLICE("0"));
     s->rewrite_fails = has_value(s, SAFEGUARD_APPENDONLY, "yes") && rewrite_fails(info);
 }
 

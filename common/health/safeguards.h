@@ -21,6 +21,7 @@ enum safeguard {
     SAFEGUARD_POLICY,
     SAFEGUARD_LIBRARY_COUNT,
 
+    SAFEGUARD_MAXDISK, /* 0 where INFO lacks it */
     SAFEGUARD_LIBRARIES,
     SAFEGUARD_USERS, /* not in INFO: the caller may set it, with safeguards_set */
 

@@ -5,6 +5,7 @@
 #include "common/backup/report.h"
 #include "common/base/mem.h"
 #include "common/base/printable.h"
+#include "common/health/disk.h"
 #include "common/health/refusals.h"
 #include "common/metrics/info_memory.h"
 #include "common/metrics/info_text.h"
@@ -65,6 +66,8 @@ static const struct overview_server no_figures = {.zone = "",
                                                   .p99_us = NAN,
                                                   .memory_bytes = NAN,
                                                   .maxmemory_bytes = NAN,
+                                                  .disk_bytes = NAN,
+                                                  .disk_capacity_bytes = NAN,
                                                   .keys = NAN,
                                                   .clients = NAN};
 
@@ -111,6 +114,10 @@ static struct overview_server describe_server(struct overview *o, const struct c
     out.p99_us = traffic_p99_us(&s->traffic.rates);
     out.memory_bytes = (double)info_text_int(info, "used_memory");
     if (info_memory_limit(info)) out.maxmemory_bytes = (double)info_memory_limit(info);
+    if (info_has_disk(info)) {
+        out.disk_bytes = (double)info_text_int(info, "disk_used_bytes");
+        out.disk_capacity_bytes = (double)info_text_int(info, "disk_capacity_bytes");
+    }
     out.keys = count_keys(info);
     out.clients = (double)info_text_int(info, "connected_clients");
     return out;
@@ -343,6 +350,7 @@ static void check_server(struct overview *o, const struct overview_server *s, st
         findings_fix(out, "If this lasts, look up the error that clients get in troubleshooting.md.");
     }
     refusals_find(info, "The server", NULL, out);
+    disk_find_problems(info, "The server", NULL, out);
     if (info_text_is(info, "rdb_last_bgsave_status", "err") ||
         info_text_is(info, "aof_last_write_status", "err")) {
         findings_add(out, FINDING_PROBLEM, NULL,

@@ -13,6 +13,7 @@ struct overview_server {
     const char *condition;      /* what is wrong with it, or why it has no figures; "": nothing */
     bool primary, down;
     double lag_bytes, requests, p99_us, memory_bytes, maxmemory_bytes, keys, clients; /* NAN: not known */
+    double disk_bytes, disk_capacity_bytes; /* NAN: it has no disk */
 };
 
 struct overview_shard {

@@ -29,6 +29,8 @@ static void write_server(const struct overview_server *s, struct json *j) {
     json_number(j, "p99_us", s->p99_us);
     json_number(j, "memory_bytes", s->memory_bytes);
     json_number(j, "maxmemory_bytes", s->maxmemory_bytes);
+    json_number(j, "disk_bytes", s->disk_bytes);
+    json_number(j, "disk_capacity_bytes", s->disk_capacity_bytes);
     json_number(j, "keys", s->keys);
     json_number(j, "clients", s->clients);
     json_close(j, '}');

@@ -157,7 +157,10 @@ static bool check_main_server(struct drill *d, const struct record_group *g, con
     }
     if (answers && facts) {
         struct slice info = ctl_reply_bytes(ctl_command(&link, "INFO", "memory", "cluster", NULL));
-        *facts = (struct primary_facts){copy, info_text_int(info, "used_memory_dataset"),
+        *facts = (struct primary_facts){copy,
+                                        info_text_int(info, "used_memory_dataset") +
+                                            info_text_int(info, "disk_saved_memory_bytes") -
+                                            info_text_int(info, "disk_buffer_bytes"),
                                         info_text_is(info, "cluster_enabled", "1")};
     } else if (facts) {
         d->silent_primaries++;
@@ -184,7 +187,14 @@ static const char *copy_obstacle(struct standby_copy *copy, struct ctl_link *l, 
     if (!ctl_is_ok(l, reply)) return l->why;
     struct slice info = buf_slice(reply);
     int64_t limit = info_text_int(info, "maxmemory");
-    if (limit && limit < primary->data_bytes) return "its maxmemory is below the size of the data";
+    /* Values may need less room on disk than in memory. */
+    int64_t disk = info_text_int(info, "disk_saved_memory_bytes") +
+                   info_text_int(info, "disk_capacity_bytes") - info_text_int(info, "disk_used_bytes");
+    if (limit && limit + disk < primary->data_bytes)
+        return disk ? "its maxmemory and maxdisk are below the size of the data"
+                    : "its maxmemory is below the size of the data";
+    if (info_text_is(info, "disk_status", "failing")) return "it cannot write values to its disk";
+    if (info_text_int(info, "disk_damaged_keys")) return "it cannot read some values from its disk";
     if (info_text_is(info, "cluster_enabled", "1") != primary->is_cluster)
         return "its cluster-enabled differs from the primary's";
     if (info_text_is(info, "aof_last_write_status", "err") ||

@@ -16,10 +16,12 @@
 #define GREEN  "\033[32m"
 #define YELLOW "\033[33m"
 
-#define CHART_COLUMNS  60 /* without a terminal */
-#define CHART_LABEL    26 /* the columns before a chart */
-#define SERVER_COLUMNS 65 /* of a server's row, without the shard and the address */
-#define LISTS          4
+#define CHART_COLUMNS   60 /* without a terminal */
+#define CHART_LABEL     26 /* the columns before a chart */
+#define SERVER_COLUMNS  65 /* of a server's row, without the shard and the address */
+#define CLIENTS_COLUMNS 8  /* of those */
+#define DISK_COLUMNS    5  /* in addition, if any server has a disk */
+#define LISTS           4
 
 struct screen {
     const struct dashboard_style *style;
@@ -172,18 +174,20 @@ static void print_chart(struct screen *s, const struct collector *c, const char 
 }
 
 static void print_servers(struct screen *s, const struct overview *o) {
-    int name_width = 0, address_width = (int)strlen("SERVER");
+    int name_width = 0, disk_width = 0, address_width = (int)strlen("SERVER");
     for (const struct overview_shard *shard = o->shards; shard < o->shards + o->shard_count; shard++)
         for (unsigned k = 0; k < shard->server_count; k++) {
             name_width = (int)fmax(name_width, (double)strlen(shard->name));
             address_width = (int)fmax(address_width, (double)strlen(shard->servers[k].address));
+            if (!isnan(shard->servers[k].disk_bytes)) disk_width = DISK_COLUMNS;
         }
     if (name_width) name_width = (int)fmax(name_width, (double)strlen("SHARD")) + 1;
-    bool with_clients =
-        s->style->columns == 0 || (int)s->style->columns >= name_width + address_width + SERVER_COLUMNS;
-    line(s, BOLD, "%-*s%5s %-*s %-7s %6s %8s %9s %6s %9s %7s", name_width, name_width ? "SHARD" : "", "SLOTS",
-         address_width, "SERVER", "ROLE", "REQ/S", "P99", "MEMORY", "KEYS", "LAG",
-         with_clients ? "CLIENTS" : "");
+    int spare = (int)s->style->columns - (name_width + address_width + disk_width + SERVER_COLUMNS);
+    bool with_clients = s->style->columns == 0 || spare >= 0;
+    bool with_lag = with_clients || disk_width == 0 || spare >= -CLIENTS_COLUMNS;
+    line(s, BOLD, "%-*s%5s %-*s %-7s %6s %8s %9s%*s %6s %9s %7s", name_width, name_width ? "SHARD" : "",
+         "SLOTS", address_width, "SERVER", "ROLE", "REQ/S", "P99", "MEMORY", disk_width,
+         disk_width ? "DISK" : "", "KEYS", with_lag ? "LAG" : "", with_clients ? "CLIENTS" : "");
     for (const struct overview_shard *shard = o->shards; shard < o->shards + o->shard_count; shard++)
         for (unsigned k = 0; k < shard->server_count; k++) {
             const struct overview_server *m = &shard->servers[k];
@@ -191,13 +195,19 @@ static void print_servers(struct screen *s, const struct overview *o) {
             buf_printf(&row, "%-*s%5s %-*s %-7s ", name_width, k ? "" : shard->name,
                        k ? "" : count_text(shard->slots ? (double)shard->slots : NAN).chars, address_width,
                        m->address, m->primary ? "primary" : "replica");
-            if (m->condition[0])
+            if (m->condition[0]) {
                 buf_append_str(&row, m->condition);
-            else
-                buf_printf(&row, "%6s %8s %9s %6s %9s %7s", count_text(m->requests).chars,
-                           duration_text(m->p99_us).chars, bytes_text(m->memory_bytes).chars,
-                           count_text(m->keys).chars, bytes_text(m->lag_bytes).chars,
+            } else {
+                buf_printf(&row, "%6s %8s %9s", count_text(m->requests).chars, duration_text(m->p99_us).chars,
+                           bytes_text(m->memory_bytes).chars);
+                if (m->disk_capacity_bytes > 0)
+                    buf_printf(&row, " %3.0f%%", 100 * m->disk_bytes / m->disk_capacity_bytes);
+                else
+                    buf_printf(&row, "%*s", disk_width, "");
+                buf_printf(&row, " %6s %9s %7s", count_text(m->keys).chars,
+                           with_lag ? bytes_text(m->lag_bytes).chars : "",
                            with_clients ? count_text(m->clients).chars : "");
+            }
             line(s, m->down ? RED : m->condition[0] ? YELLOW : PLAIN, "%s", buf_cstr(&row));
             buf_deinit(&row);
         }

@@ -1,5 +1,6 @@
-/* Members that cannot write their files or keep their promises, and members and shards that protect their
+/* Members that cannot use their disks or keep their promises, and members and shards that protect their
  * data differently. The rules are in common/health/safeguards.h. The users are compared by shared.c. */
+#include "common/health/disk.h"
 #include "sentinel/health/health.h"
 
 /* A member that is down is described by its last reply. */
@@ -27,13 +28,23 @@ static void check_promises(const struct health *h, const struct record_group *g,
     write_needs_find(&p, NEED_PROMISE, out);
 }
 
+static void check_disk(const struct record_group *g, const struct record_member *m, const struct server *s,
+                       struct findings *out) {
+    struct buf title = {0};
+    buf_printf(&title, "%s:%u of %s", m->host, m->port, g->name);
+    disk_find_problems(buf_slice(&s->info.text), buf_cstr(&title), g->name, out);
+    buf_deinit(&title);
+}
+
 /* A member that answers MISCONF is reported by servers.c. */
 void check_member_safeguards(const struct health *h, const struct record_group *g, struct findings *out) {
     struct compared_group group;
     for (const struct record_member *m = g->members; m < g->members + g->member_count; m++) {
         const struct server *s = monitored_find(h->monitored, m->id);
         struct compared_server member = describe_member(h, m);
-        if (s && server_is_up(s) && s->misconf_us == 0) safeguards_check_files(g->name, &member, out);
+        if (s == NULL || !server_is_up(s)) continue;
+        if (s->misconf_us == 0) safeguards_check_files(g->name, &member, out);
+        check_disk(g, m, s, out);
     }
     describe_group(h, g, &group);
     safeguards_compare_members(&group, out);

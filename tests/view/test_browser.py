@@ -125,3 +125,16 @@ def test_search_indexes(sandbox):
     browser.wait_for("#indexes", "products", "<b>bold</b>", "123 documents")
     assert browser.evaluate("[...document.querySelectorAll('#indexes .number')].every(cell => cell.scrollWidth <= cell.clientWidth)")
     browser.look("indexes")
+
+
+def test_the_column_for_disks_appears_with_the_first_one(sandbox):
+    server = sandbox.server(start=False)
+    view = add_view_port(sandbox, server)
+    server.start()
+    browser = ViewBrowser(sandbox)
+    browser.driver.get(view.url)
+    browser.wait_for("#shards", server.address)
+    assert "disk" not in browser.evaluate("document.querySelector('#shards').textContent").lower()
+    server.run("CONFIG", "SET", "maxdisk", "112mb")
+    browser.wait_for("#shards", "0 B of 8")
+    browser.look("disk")

@@ -199,8 +199,14 @@ function setStatus(tone, text) {
 const SERVER_FIGURES = [
   ['Lag', 'lag_bytes', bytes], ['Requests/s', 'requests', count], ['Latency p99', 'p99_us', duration],
   ['Memory', 'memory_bytes', (value, server) => bytes(value) + (server.maxmemory_bytes ? ` of ${bytes(server.maxmemory_bytes)}` : '')],
+  ['Disk', 'disk_bytes', (value, server) => `${bytes(value)} of ${bytes(server.disk_capacity_bytes)}`],
   ['Keys', 'keys', count], ['Clients', 'clients', count],
 ];
+
+function serverFigures(data) {
+  const hasDisk = data.shards.some(shard => shard.servers.some(server => server.disk_bytes !== null));
+  return SERVER_FIGURES.filter(([, field]) => hasDisk || field !== 'disk_bytes');
+}
 
 function slotsCell(data, index) {
   const ranges = data.slots.filter(range => range[2] === index).map(([first, last]) => first === last ? first : `${first}-${last}`);
@@ -212,7 +218,7 @@ function slotsCell(data, index) {
 function serverRow(data, index, server, isFirst) {
   const shardCells = isFirst ? [element('td', '', data.slots.length && dot(index), data.shards[index].name), slotsCell(data, index)]
     : [element('td'), element('td')];
-  const figures = SERVER_FIGURES.map(([label, field, format]) => {
+  const figures = serverFigures(data).map(([label, field, format]) => {
     const cell = element('td', 'number', server[field] !== null && format(server[field], server));
     cell.dataset.label = label;
     return cell;
@@ -239,7 +245,7 @@ function drawServers(data) {
   fill(byId('totals'), [isDeployment && plural(data.shards.length, 'shard'), isDeployment && plural(servers, 'server'),
     keys.length && !keys.includes(null) && plural(keys.reduce((a, b) => a + b), 'key')].filter(part => part).join(' · '));
   const head = element('tr', '', ...[...isDeployment ? ['Shard', 'Slots'] : [], 'Server'].map(label => element('th', '', label)),
-    ...SERVER_FIGURES.map(([label]) => element('th', 'number', label)));
+    ...serverFigures(data).map(([label]) => element('th', 'number', label)));
   const rows = data.shards.flatMap((shard, index) => shard.servers.map((server, k) => serverRow(data, index, server, k === 0)));
   fill(byId('shards'), rows.length ? element('table', '', element('thead', '', head), element('tbody', '', ...rows))
     : element('p', 'empty', 'None.'));

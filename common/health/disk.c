@@ -1,0 +1,30 @@
+/* These findings concern any member. refusals.c adds that a primary has stopped taking writes. */
+#include "common/health/disk.h"
+#include "common/metrics/info_text.h"
+
+static void find_full(struct slice info, const char *title, const char *group, struct findings *out) {
+    /* A cache is meant to be full. */
+    bool evicts = info_text_after(info_text_field(info, "maxmemory_policy"), "allkeys-").len > 0;
+    findings_add(out, evicts ? FINDING_NOTICE : FINDING_PROBLEM, group, "%s has reached maxdisk, so %s.",
+                 title, evicts ? "keys are evicted" : "no more values can leave its memory");
+    findings_fix(out, "Raise maxdisk, delete keys, or add a shard.");
+    findings_fix_with_file(out, "Delete keys, or raise 'maxdisk'" FIX_THEN_APPLY);
+}
+
+void disk_find_problems(struct slice info, const char *title, const char *group, struct findings *out) {
+    long long damaged = info_text_int(info, "disk_damaged_keys");
+    if (info_text_is(info, "disk_status", "full")) find_full(info, title, group, out);
+    if (info_text_is(info, "disk_status", "failing")) {
+        findings_add(out, FINDING_PROBLEM, group, "%s cannot write values to its disk.", title);
+        findings_fix(out,
+                     "Its log has the reason. Free space in its disk-dir, or else its dir. If the device "
+                     "is broken, let a replica be the primary, and replace the device.");
+    }
+    if (damaged) {
+        findings_add(out, FINDING_PROBLEM, group,
+                     "%s cannot read %lld key(s) from its disk, so commands on them and snapshots fail.",
+                     title, damaged);
+        findings_fix(out, "Its log names them. Unless another member repairs them, overwrite or delete them. "
+                          "Then check the device.");
+    }
+}
