@@ -127,6 +127,13 @@ static void write_instance(const struct fields *fields, struct buf *page) {
         add_label(&labels, "id", value_of(fields, "guard_deployment"));
         write_labels_only(page, "torc_deployment_info", "The id of this server's deployment.", &labels);
     }
+    struct field *disk = find(fields, "disk_status");
+    if (disk) {
+        disk->taken = true;
+        buf_clear(&labels);
+        add_label(&labels, "status", disk->value);
+        write_labels_only(page, "torc_disk_info", "The state of the disk for values.", &labels);
+    }
     buf_deinit(&labels);
 }
 

@@ -203,6 +203,67 @@ tests:
       - {series: 'redis_instance_info{job="torc-server",instance="a",maxmemory_policy="noeviction"}', values: 1x30}
     alert_rule_test: [{eval_time: 30m, alertname: TorcMemoryNearLimit, exp_alerts: []}]
 
+  # Memory is full by design while the disk makes room, and so is the disk of a cache.
+  - interval: 1m
+    input_series:
+      - {series: 'redis_memory_used_bytes{job="torc-server",instance="a"}', values: 97x30}
+      - {series: 'redis_memory_max_bytes{job="torc-server",instance="a"}', values: 100x30}
+      - {series: 'torc_disk_makes_room{job="torc-server",instance="a"}', values: 1x15 0x15}
+      - {series: 'torc_disk_used_bytes{job="torc-server",instance="a"}', values: 80x30}
+      - {series: 'torc_disk_capacity_bytes{job="torc-server",instance="a"}', values: 100x30}
+      - {series: 'redis_instance_info{job="torc-server",instance="a",maxmemory_policy="noeviction"}', values: 1x30}
+      - {series: 'torc_disk_used_bytes{job="torc-server",instance="cache"}', values: 100x30}
+      - {series: 'torc_disk_capacity_bytes{job="torc-server",instance="cache"}', values: 100x30}
+      - {series: 'redis_instance_info{job="torc-server",instance="cache",maxmemory_policy="allkeys-lru"}', values: 1x30}
+    alert_rule_test:
+      - {eval_time: 15m, alertname: TorcMemoryNearLimit, exp_alerts: []}
+      - {eval_time: 15m, alertname: TorcDiskNearLimit, exp_alerts: []}
+      - eval_time: 30m
+        alertname: TorcMemoryNearLimit
+        exp_alerts:
+          - exp_labels: {job: torc-server, instance: a, severity: warning}
+            exp_annotations:
+              summary: a will soon refuse writes for lack of memory.
+              runbook: docs/operations/alerts.md#torcmemorynearlimit
+  - interval: 1m
+    input_series:
+      - {series: 'torc_disk_used_bytes{job="torc-server",instance="a"}', values: 95x30}
+      - {series: 'torc_disk_capacity_bytes{job="torc-server",instance="a"}', values: 100x30}
+      - {series: 'torc_disk_info{job="torc-server",instance="a",status="failing"}', values: 1x30}
+      - {series: 'torc_disk_damaged_keys{job="torc-server",instance="a"}', values: 1x30}
+      - {series: 'torc_disk_read_errors{job="torc-server",instance="a"}', values: 0x10 1x20}
+      - {series: 'redis_instance_info{job="torc-server",instance="a",maxmemory_policy="noeviction"}', values: 1x30}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: TorcDiskNearLimit
+        exp_alerts:
+          - exp_labels: {job: torc-server, instance: a, severity: warning}
+            exp_annotations:
+              summary: a will soon refuse writes, because its values reach maxdisk.
+              runbook: docs/operations/alerts.md#torcdisknearlimit
+      - eval_time: 20m
+        alertname: TorcDiskFails
+        exp_alerts:
+          - exp_labels: {job: torc-server, instance: a, status: failing, severity: critical}
+            exp_annotations:
+              summary: a cannot write values to its disk.
+              runbook: docs/operations/alerts.md#torcdiskfails
+      - eval_time: 20m
+        alertname: TorcKeysDamaged
+        exp_alerts:
+          - exp_labels: {job: torc-server, instance: a, severity: critical}
+            exp_annotations:
+              summary: a cannot read some values from its disk.
+              runbook: docs/operations/alerts.md#torckeysdamaged
+      - eval_time: 20m
+        alertname: TorcDiskErrors
+        exp_alerts:
+          - exp_labels: {job: torc-server, instance: a, severity: warning}
+            exp_annotations:
+              summary: The disk of a has failed to return a value.
+              runbook: docs/operations/alerts.md#torcdiskerrors
+      - {eval_time: 30m, alertname: TorcDiskErrors, exp_alerts: []}
+
   - interval: 1m
     input_series:
       - {series: 'redis_rdb_last_bgsave_status{job="torc-server",instance="a"}', values: 1x30}

@@ -4,6 +4,7 @@ A case names the alerts that must fire, with the labels of a plain host and of K
 harmless, and no critical alert may fire. The cases of one test share their Prometheus."""
 import contextlib
 import json
+import os
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -11,6 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from lib import ROOT, TIMEOUT_S, Certificates, Deployment, wait_until
+from lib.disk_states import SMALL_DISK, damage_values, fail_writes, fill_beyond_memory, fill_until_refused
 from lib.prometheus import NAMESPACES, Prometheus, alert_rules
 from lib.scaling import CLUSTER_MODE
 from lib.transactions import count, key_on, send_multi, wait_until_settled
@@ -129,6 +131,36 @@ def a_disk_fails(sandbox, _):
     (server.folder / "dump.rdb").mkdir()
     server.client().bgsave()
     yield lambda: can_write(server)
+
+
+def can_add(server):
+    return succeeds(server.client().set, os.urandom(8), os.urandom(100_000))
+
+
+@case(WITHOUT_SENTINELS, "TorcDiskNearLimit", "TorcMemoryNearLimit", "TorcWritesRefused")
+def values_reach_maxdisk(sandbox, _):
+    server = sandbox.server(*SMALL_DISK, start=False)
+    yield [server]
+    fill_until_refused(server.client())
+    yield lambda: all(can_add(server) for _ in range(20))
+
+
+@case(WITHOUT_SENTINELS, "TorcDiskFails", "TorcWritesRefused")
+def values_cannot_be_written(sandbox, _):
+    server = sandbox.server(*SMALL_DISK, start=False)
+    yield [server]
+    fail_writes(server)
+    fill_until_refused(server.client())
+    yield lambda: all(can_add(server) for _ in range(20))
+
+
+@case(WITHOUT_SENTINELS, "TorcKeysDamaged", "TorcDiskErrors")
+def values_are_damaged(sandbox, prometheus):
+    server = sandbox.server(*SMALL_DISK, start=False)
+    yield [server]
+    prometheus.wait_for('torc_disk_read_errors{deployment="values_are_damaged"} == 0')
+    key = damage_values(server, fill_beyond_memory(server.client(), 12))
+    yield lambda: succeeds(server.client().get, key)
 
 
 @case(WITHOUT_SENTINELS, "TorcServerNotServing", "TorcWritesRefused")
@@ -509,6 +541,8 @@ def test_a_deployment_and_its_dashboard(sandbox, network):
     deployment.proxy.client().set(key_on(deployment, "two"), 1)
     for function in COMMON:
         run_case(deployment, function)
+    deployment.primary("one").run("CONFIG", "SET", "maxdisk", "32mb")
+    deployment.prometheus.wait_for("rate(torc_disk_read_bytes[4s])")
     assert_dashboard_has_data(deployment.prometheus)
 
 

@@ -133,6 +133,22 @@ groups:
           summary: '{{ $labels.instance }} cannot write its data to disk.'
           runbook: docs/operations/alerts.md#torcpersistencefails
 
+      - alert: TorcDiskFails
+        expr: torc_disk_info{status="failing"}
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} cannot write values to its disk.'
+          runbook: docs/operations/alerts.md#torcdiskfails
+
+      - alert: TorcKeysDamaged
+        expr: torc_disk_damaged_keys > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} cannot read some values from its disk.'
+          runbook: docs/operations/alerts.md#torckeysdamaged
+
       - alert: TorcBackupOverdue
         expr: >-
           torc_backup_age_seconds > torc_backup_max_age_seconds
@@ -208,11 +224,30 @@ groups:
         expr: >-
           (torc_machine_used_memory / torc_machine_maxmemory or redis_memory_used_bytes / (redis_memory_max_bytes > 0)) > 0.9
           and on (job, instance) redis_instance_info{maxmemory_policy="noeviction"}
+          unless on (job, instance) min_over_time(torc_disk_makes_room[1m]) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.instance }} will soon refuse writes for lack of memory.'
           runbook: docs/operations/alerts.md#torcmemorynearlimit
+
+      - alert: TorcDiskNearLimit
+        expr: >-
+          torc_disk_used_bytes / (torc_disk_capacity_bytes > 0) > 0.9
+          and on (job, instance) redis_instance_info{maxmemory_policy="noeviction"}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} will soon refuse writes, because its values reach maxdisk.'
+          runbook: docs/operations/alerts.md#torcdisknearlimit
+
+      # A repair ends the damage, but not its cause.
+      - alert: TorcDiskErrors
+        expr: increase(torc_disk_read_errors[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: 'The disk of {{ $labels.instance }} has failed to return a value.'
+          runbook: docs/operations/alerts.md#torcdiskerrors
 
       - alert: TorcBackupFails
         expr: torc_backup_status == 0 and on (job, instance) redis_instance_info{role="master"}
