@@ -20,6 +20,7 @@
 #define NEED_NAMES     "shared-field-names"
 #define NEED_LINKS     "links-across-slots"
 #define NEED_MOVE_LOGS "move-logs"
+#define NEED_DISK      "values-on-disk"
 #define NEED_LEVEL     "level-" /* and a number. Every program that can be asked has FEATURE_LEVEL_MODULES */
 #define LOAN_MARGIN_MB 8        /* for the buffers of a start */
 
@@ -107,12 +108,13 @@ static void add_facts(struct server *s, struct restart_check *check) {
 
 /* These facts have the names of the options that a restart takes from the configuration, and their values. */
 static void add_options_at_risk(struct server *s, struct restart_check *check) {
-    static const char *const names[] = {"appendonly", "save", "maxmemory"};
+    static const char *const names[] = {"appendonly", "save", "maxmemory", "maxdisk"};
     struct buf value = {0};
     buf_printf(&value, "%lld", (long long)s->keyspace.account->used);
     restart_check_add_fact(check, FACT_MEMORY, buf_cstr(&value));
     for (size_t i = 0; i < CONF_COUNT(names); i++) {
         if (is_passed_on(s, names[i]) || server_has_shared(s, SHARED_OPTION, slice_of(names[i]))) continue;
+        if (strcmp(names[i], "maxdisk") == 0 && s->keyspace.disk == NULL) continue;
         buf_clear(&value);
         conf_print(s->conf, names[i], &value);
         restart_check_add_fact(check, names[i], buf_cstr(&value));
@@ -150,6 +152,14 @@ static void protect_shared_names(const struct keyspace *ks, struct restart_check
                needed_mb(ks));
 }
 
+static void protect_disk(const struct keyspace *ks, struct restart_check *check) {
+    struct buf *problem = restart_check_unmet(check, NEED_DISK);
+    if (problem == NULL || ks->disk == NULL) return;
+    buf_append_str(problem,
+                   "it has maxdisk, which the installed program lacks. Give it the memory for all its "
+                   "values, and turn maxdisk off");
+}
+
 /* With persistence, the stop itself ends the logs. */
 static void protect_move_logs(const struct guard *g, struct restart_check *check) {
     struct buf *problem = restart_check_unmet(check, NEED_MOVE_LOGS);
@@ -184,6 +194,7 @@ static void on_checked(struct restart_check *check, void *owner, uint64_t client
     }
     protect_loan(&s->keyspace, check);
     protect_shared_names(&s->keyspace, check);
+    protect_disk(&s->keyspace, check);
     protect_move_logs(&s->guard, check);
     protect_level(check, replica_levels_of_data(&s->repl.levels), "data",
                   "Remove the keys and indexes that need it");
@@ -213,6 +224,7 @@ static void check_restart(void *owner, struct session *session) {
     restart_check_add_need(check, NEED_NAMES);
     restart_check_add_need(check, NEED_LINKS);
     restart_check_add_need(check, NEED_MOVE_LOGS);
+    restart_check_add_need(check, NEED_DISK);
     add_level_needs(check);
     restart_check_add_changes(check, s->conf, acl_registry_of(s->acl), is_stored_elsewhere, s);
     wait_begin(&s->keyspace, session, (struct wait){.kind = WAIT_FOR_SHUTDOWN});
@@ -266,6 +278,7 @@ static bool is_risk(const struct judgement *j, const char *name, const char *run
     if (strcmp(name, "appendonly") == 0)
         return strcmp(running, "yes") == 0 && !j->server->aof.conf.appendonly;
     if (strcmp(name, "save") == 0) return running[0] && is_empty;
+    if (strcmp(name, "maxdisk") == 0) return limit < former;
     return strcmp(name, "maxmemory") == 0 && limit && limit < j->used_memory &&
            (former == 0 || limit < former);
 }
@@ -277,7 +290,8 @@ static bool judge(void *owner, enum setting_kind kind, const char *name, const c
         return strtoul(name + strlen(NEED_LEVEL), NULL, 10) <= FEATURE_LEVEL_CURRENT;
     if (kind == SETTING_NEED)
         return strcmp(name, NEED_LENDING) == 0 || strcmp(name, NEED_LINKS) == 0 ||
-               strcmp(name, NEED_MOVE_LOGS) == 0 || strcmp(name, NEED_NAMES) == 0;
+               strcmp(name, NEED_MOVE_LOGS) == 0 || strcmp(name, NEED_NAMES) == 0 ||
+               strcmp(name, NEED_DISK) == 0;
     DATA_OPTIONS_FOR(o) {
         o->is_passed_on |= strcmp(name, FACT_PASSED_ON) == 0 && strcmp(value, o->name) == 0;
         if (o->is_passed_on && strcmp(name, o->name) == 0) return true;

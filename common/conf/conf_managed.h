@@ -10,7 +10,7 @@
 #define CONF_LENDING_MARK "#lend-memory"
 /* In a lending server's folder. Each line is "server <port> <share> <claim>". */
 #define CONF_LEDGER_NAME "torc.memory"
-/* As the shared value of maxmemory, which cannot be deleted: each server keeps its own. */
+/* As the shared value of maxmemory or maxdisk, which cannot be deleted: each server keeps its own. */
 #define CONF_NOT_SHARED "own"
 
 /* With `include`, a process adds this name to its label, with a checksum of the included lines. */

@@ -57,12 +57,21 @@ static const char *why_not_now(const struct shared *sh) {
     return NULL;
 }
 
+static bool has_older_member(const struct shared *sh) {
+    return sh->level != 0 && sh->level < FEATURE_LEVEL_EXTENDED;
+}
+
 /* Replies with an error unless all options can be shared. CONFIG SET itself rejects unknown names. */
 static bool check_options(const struct shared *sh, const struct call *change) {
     const char *of_process = NULL;
     bool any_shared = false;
     for (int i = 2; i < change->argc; i += 2) {
         const struct conf_option *option = conf_option_named(sh->parts.conf, change->argv[i]);
+        if (slice_is(change->argv[i], "maxdisk") && has_older_member(sh)) {
+            resp_error(change->reply, "UPGRADE A server of the deployment has an older release, which lacks "
+                                      "'maxdisk'. Upgrade all servers");
+            return false;
+        }
         switch (option ? option_scope_of(option) : OPTION_SHARED) {
         case OPTION_SHARED: any_shared = true; break;
         case OPTION_OF_PROCESS: of_process = option->name; break;
@@ -100,7 +109,7 @@ static bool check_deletion(const struct shared *sh, const struct call *change) {
 
 /* An older member would deny the role's users everything. An existing role must stay open to restrictions. */
 static bool check_role(const struct shared *sh, const struct call *change) {
-    if (sh->level == 0 || sh->level >= FEATURE_LEVEL_EXTENDED ||
+    if (!has_older_member(sh) ||
         users_find_kind(&acl_registry_of(sh->parts.acl)->users, change->argv[2], true))
         return true;
     resp_errorf(change->reply,
@@ -143,8 +152,8 @@ static void add_entry(struct shared *sh, const struct call *change, enum shared_
 static bool run_change(struct shared *sh, struct call *change) {
     uint16_t id = change->spec->id;
     if (slice_is(change->argv[1], "unset")) {
-        shared_value_change(&sh->value, SHARED_OPTION, SLICE("maxmemory"), SLICE(CONF_NOT_SHARED),
-                            stamp_clock_ms(sh), rng_next(&change->keyspace->rng));
+        shared_value_change(&sh->value, SHARED_OPTION, slice_of(shared_divisible_option(change->argv[2])),
+                            SLICE(CONF_NOT_SHARED), stamp_clock_ms(sh), rng_next(&change->keyspace->rng));
         resp_ok(change->reply);
         return true;
     }
@@ -168,7 +177,7 @@ static const struct command_spec *carried_command(const struct call *call) {
     if (slice_is(words[0], "acl") && slice_is(words[1], "deluser")) return command_by_id(CMD_ACL_DELUSER);
     if (slice_is(words[0], "acl") && slice_is(words[1], "setrole")) return command_by_id(CMD_ACL_SETROLE);
     if (slice_is(words[0], "acl") && slice_is(words[1], "delrole")) return command_by_id(CMD_ACL_DELROLE);
-    bool unsets = call->argc == 5 && slice_is(words[1], "unset") && slice_is(words[2], "maxmemory");
+    bool unsets = call->argc == 5 && slice_is(words[1], "unset") && shared_divisible_option(words[2]);
     return slice_is(words[0], "config") && (slice_is(words[1], "set") || unsets)
                ? command_by_id(CMD_CONFIG_SET)
                : NULL;

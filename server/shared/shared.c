@@ -18,8 +18,12 @@ static bool is_shared_option(const struct shared *sh, const struct shared_entry 
     return option && option_scope_of(option) == OPTION_SHARED;
 }
 
+const char *shared_divisible_option(struct slice name) {
+    return slice_is(name, "maxmemory") ? "maxmemory" : slice_is(name, "maxdisk") ? "maxdisk" : NULL;
+}
+
 bool shared_is_withdrawal(const struct shared_entry *e) {
-    return slice_eq(e->name, SLICE("maxmemory")) && slice_eq(e->text, SLICE(CONF_NOT_SHARED));
+    return shared_divisible_option(e->name) && slice_eq(e->text, SLICE(CONF_NOT_SHARED));
 }
 
 static bool set_option(struct shared *sh, const struct shared_entry *e) {
@@ -226,8 +230,9 @@ static void write_info(struct buf *out, void *module) {
     for (size_t i = 0; i < sh->value.count && sh->value.entries[i]->kind == SHARED_OPTION; i++) {
         const struct shared_entry *e = sh->value.entries[i];
         uint64_t bytes;
-        if (slice_eq(e->name, SLICE("maxmemory")) && num_parse_uint64(e->text.ptr, e->text.len, &bytes))
-            buf_printf(out, "shared_maxmemory:%llu\r\n", (unsigned long long)bytes);
+        const char *name = shared_divisible_option(e->name);
+        if (name && num_parse_uint64(e->text.ptr, e->text.len, &bytes))
+            buf_printf(out, "shared_%s:%llu\r\n", name, (unsigned long long)bytes);
     }
 }
 

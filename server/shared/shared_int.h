@@ -17,4 +17,7 @@ const struct shared_entry *shared_differing_option(const struct shared *sh);
 void shared_waiters_add(struct shared *sh, struct call *call, struct buf *reply);
 void shared_waiters_answer(struct shared *sh);
 
+/* The name of the option if a deployment file can divide it among a machine's servers, or else NULL. */
+const char *shared_divisible_option(struct slice name);
+
 #endif
