@@ -21,7 +21,7 @@ static bool will_lend(const struct layout *l, unsigned group, int machine) {
 }
 
 static bool has_machine_limit(const struct apply *a) {
-    return a->d->memory_bytes || a->d->memory_percent;
+    return deployment_divides(a->d, "maxmemory");
 }
 
 /* The figures are those of one server for each group, as in INFO. */
@@ -51,26 +51,6 @@ enum loan_verdict loans_judge(struct apply *a, const struct layout_process *p, i
         return LOAN_STRANDED;
     if (!has_machine_limit(a) || !will_lend(l, p->group, p->machine)) return LOAN_IRRELEVANT;
     return judge_machine(a, p->machine, info, share_bytes);
-}
-
-static bool withdraw(struct apply *a, const struct step *step) {
-    return (apply_reach(a, step->process) &&
-            ctl_is_ok(&a->link, ctl_command_despite(&a->link, ERROR_TRYAGAIN, &step->words))) ||
-           process_fail(a, step->process, "cannot change the shared options");
-}
-
-void loans_plan_withdrawal(struct apply *a, const struct layout_process *p, int64_t share_bytes) {
-    if (!has_machine_limit(a) || p->state != LAYOUT_STAYS) return;
-    for (unsigned i = 0; i < a->step_count; i++)
-        if (a->steps[i].run == withdraw) return;
-    struct slice info = ctl_reply_bytes(ctl_command(&a->link, "INFO", "persistence", NULL));
-    if (!info_text_has(info, "shared_maxmemory") || info_text_int(info, "shared_maxmemory") == share_bytes)
-        return;
-    struct step *step =
-        plan_add(a, STAGE_SHARED_OPTIONS, withdraw,
-                 "Withdraw the maxmemory that was set for all servers, because it overrides 'memory'.");
-    step->process = p;
-    words_add(&step->words, "GUARD", "SHARE", "CONFIG", "UNSET", "maxmemory", NULL);
 }
 
 /* Whether all servers of the group can lend on this machine. Sets *is_late if one does not yet. */

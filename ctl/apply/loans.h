@@ -13,9 +13,6 @@ enum loan_verdict {
 
 /* a->link is connected to the server `p`, whose maxmemory is to be `share_bytes`. */
 enum loan_verdict loans_judge(struct apply *a, const struct layout_process *p, int64_t share_bytes);
-/* A shared maxmemory would replace that share at the next start. Plans to withdraw it, if the server has one.
- */
-void loans_plan_withdrawal(struct apply *a, const struct layout_process *p, int64_t share_bytes);
 /* Waits until this machine's servers lend, as far as the file lets them: they notice a new configuration only
  * after some seconds. Prints a notice if they do not. `deadline_us` may be 0. */
 void loans_await(struct apply *a, int64_t deadline_us);

@@ -6,8 +6,10 @@
  *      fixed    `up` writes the file on the process's machine, and the process restarts */
 #include "ctl/apply/options.h"
 #include "common/conf/conf_managed.h"
+#include "common/metrics/info_text.h"
 #include "common/service/limits.h"
 #include "common/service/restart_check.h"
+#include "ctl/apply/disk.h"
 #include "ctl/apply/loans.h"
 #include "ctl/apply/users.h"
 #include "ctl/apply/wanted.h"
@@ -16,6 +18,7 @@
 #include "ctl/deployment/label.h"
 #include "ctl/deployment/relocate.h"
 #include "ctl/upgrade/rolling.h"
+#include <stdio.h>
 
 /* Options that are set with one command. */
 struct changes {
@@ -27,7 +30,7 @@ struct changes {
 
 struct comparison {
     struct wanted wanted;
-    struct changes shared[2];        /* by whether they lower maxmemory or end persistence */
+    struct changes shared[2];        /* by whether they lower a limit or end persistence */
     struct texts restarts, machines; /* the last: other machines with processes to restart */
     struct texts risks;              /* of those restarts */
 };
@@ -137,10 +140,11 @@ static const char *shown_value(const struct apply *a, enum process_kind kind, co
     return lines == 1 ? deployment_option(a->d, kind, name) : value;
 }
 
-/* What `memory` gives a server depends on its machine. */
-static enum scope scope_of(const struct apply *a, const struct text *name) {
-    bool is_share = (a->d->memory_bytes || a->d->memory_percent) && strcmp(name->bytes, "maxmemory") == 0;
-    return is_share ? SCOPE_OWN : name->tag;
+/* What `memory` and `maxdisk` give a server depends on its machine. A maxdisk that was deleted is not shared
+ * either, because release 0.3.0 could not take that entry after a rollback. */
+static bool is_share(const struct apply *a, const char *name) {
+    return strcmp(name, "maxdisk") == 0 ? deployment_option(a->d, PROCESS_SERVER, name) == NULL
+                                        : deployment_divides(a->d, name);
 }
 
 /* A shared value also reaches the servers that it is not compared on, whose included files may differ.
@@ -165,6 +169,29 @@ static enum data_risk risk_of_sharing(struct apply *a, const struct layout_proce
 static bool is_planned_for_all(const struct comparison *found, const char *name) {
     return texts_find(&found->shared[false].names, slice_of(name)) ||
            texts_find(&found->shared[true].names, slice_of(name));
+}
+
+static bool withdraw(struct apply *a, const struct step *step) {
+    return (apply_reach(a, step->process) &&
+            ctl_is_ok(&a->link, ctl_command_despite(&a->link, ERROR_TRYAGAIN, &step->words))) ||
+           process_fail(a, step->process, "cannot change the shared options");
+}
+
+/* A value that was set for all servers would replace the server's share at its next start. */
+static void plan_withdrawal(struct apply *a, const struct layout_process *p, const char *name,
+                            const char *share) {
+    char field[32];
+    if (p->state != LAYOUT_STAYS) return;
+    for (const struct step *s = a->steps; s < a->steps + a->step_count; s++)
+        if (s->run == withdraw && texts_find(&s->words, slice_of(name))) return;
+    snprintf(field, sizeof(field), "shared_%s", name);
+    struct slice info = ctl_reply_bytes(ctl_command(&a->link, "INFO", "persistence", NULL));
+    if (!info_text_has(info, field) || info_text_is(info, field, share)) return;
+    struct step *step = plan_add(a, STAGE_SHARED_OPTIONS, withdraw,
+                                 "Withdraw the %s that was set for all servers, because it overrides '%s'.",
+                                 name, strcmp(name, "maxmemory") == 0 ? "memory" : name);
+    step->process = p;
+    words_add(&step->words, "GUARD", "SHARE", "CONFIG", "UNSET", name, NULL);
 }
 
 static void plan_own(struct apply *a, const struct layout_process *p, enum stage stage, struct changes *own) {
@@ -306,7 +333,6 @@ static void compare_ports(struct apply *a, const struct restart_verdict *v, cons
 
 static enum loan_verdict check_loan(struct apply *a, const struct layout_process *p, const char *maxmemory) {
     enum loan_verdict verdict = loans_judge(a, p, strtoll(maxmemory, NULL, 10));
-    loans_plan_withdrawal(a, p, strtoll(maxmemory, NULL, 10));
     if (verdict == LOAN_STRANDED)
         plan_note(
             a->options.shrink || a->options.revert ? &a->notices : &a->obstacles,
@@ -317,18 +343,36 @@ static enum loan_verdict check_loan(struct apply *a, const struct layout_process
     return verdict;
 }
 
+static void note_less_memory(struct apply *a, const struct layout_process *p, enum loan_verdict loan,
+                             enum disk_verdict disk) {
+    if (disk == DISK_MAY_EVICT)
+        plan_note(&a->notices,
+                  "A server uses more than the new maxmemory, so values go to its disk. Keys are "
+                  "evicted if too few values can leave memory.");
+    else if (loan == LOAN_EXCEEDED)
+        plan_note(
+            &a->notices,
+            "The servers on %s would need more than 'memory', so keys are evicted, or writes are refused.",
+            p->host);
+    else
+        plan_note(&a->notices, "A server uses more than the new maxmemory. What does not move to new "
+                               "shards is evicted, or writes are refused.");
+}
+
 static void compare_process(struct apply *a, struct comparison *found, const struct layout_process *p) {
     const struct wanted *w = &found->wanted;
     const char *kind = process_kind_name(p->kind);
     struct changes own[2] = {0};
     struct buf actual = {0};
     struct address address = ADDRESS_OF(p);
+    enum disk_verdict disk = disk_judge(a, p, w);
     for (size_t i = 0; i < w->names.count; i++) {
         const char *name = w->names.items[i].bytes, *value = w->values.items[i].bytes;
-        enum scope scope = scope_of(a, &w->names.items[i]);
-        enum loan_verdict loan = p->kind == PROCESS_SERVER && strcmp(name, "maxmemory") == 0
-                                     ? check_loan(a, p, value)
-                                     : LOAN_IRRELEVANT;
+        enum scope scope = is_share(a, name) ? SCOPE_OWN : w->names.items[i].tag;
+        bool is_memory = p->kind == PROCESS_SERVER && strcmp(name, "maxmemory") == 0;
+        enum loan_verdict loan =
+            is_memory && disk != DISK_ABSORBS ? check_loan(a, p, value) : LOAN_IRRELEVANT;
+        if (p->kind == PROCESS_SERVER && is_share(a, name)) plan_withdrawal(a, p, name, value);
         if (!process_get_option(a, p, name, &actual)) {
             if (a->link.up)
                 plan_note(&a->obstacles, "The %s %s does not tell its option '%s'. Upgrade it first.", kind,
@@ -341,19 +385,13 @@ static void compare_process(struct apply *a, struct comparison *found, const str
             enum data_risk risk = scope == SCOPE_SHARED
                                       ? risk_of_sharing(a, p, name, value)
                                       : data_risk_of(&a->link, name, value, buf_cstr(&actual));
+            if (is_memory && disk == DISK_ABSORBS && risk == DATA_RISK_LOSS) risk = DATA_RISK_LOWER_LIMIT;
             bool shrinks = loan == LOAN_EXCEEDED || (risk == DATA_RISK_LOSS && loan != LOAN_COVERED);
             bool is_late = risk != DATA_RISK_NONE;
             struct changes *changes = scope == SCOPE_SHARED ? &found->shared[is_late] : &own[is_late];
             changes_add(changes, name, value, shown_value(a, p->kind, name, value), buf_cstr(&actual));
             changes->shrinks |= shrinks;
-            if (loan == LOAN_EXCEEDED)
-                plan_note(&a->notices,
-                          "The servers on %s would need more than 'memory', so keys are evicted, or writes "
-                          "are refused.",
-                          p->host);
-            else if (shrinks && strcmp(name, "maxmemory") == 0)
-                plan_note(&a->notices, "A server uses more than the new maxmemory. What does not move to new "
-                                       "shards is evicted, or writes are refused.");
+            if (shrinks && is_memory) note_less_memory(a, p, loan, disk);
         }
     }
     plan_own(a, p, STAGE_OWN_OPTIONS, &own[false]);

@@ -20,7 +20,9 @@ static void choose_names(const struct apply *a, const struct layout_process *p, 
         add_name(names, d->options[p->kind].all[i].name);
     for (size_t i = 0; i < a->history.options.count; i++)
         if (a->history.options.items[i].tag == p->kind) add_name(names, a->history.options.items[i].bytes);
-    if (p->kind == PROCESS_SERVER && (d->memory_bytes || d->memory_percent)) add_name(names, "maxmemory");
+    if (p->kind == PROCESS_SERVER && deployment_divides(d, "maxmemory")) add_name(names, "maxmemory");
+    if (p->kind == PROCESS_SERVER && deployment_divides(d, "maxdisk")) add_name(names, "maxdisk");
+    if (p->kind == PROCESS_SERVER && d->machines[p->machine].disk_dir) add_name(names, "disk-dir");
     if (p->kind != PROCESS_PROXY && (d->machines[p->machine].zone || !p->is_by_hand))
         add_name(names, "availability-zone");
     if (d->machines[p->machine].site) add_name(names, "site");

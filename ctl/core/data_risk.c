@@ -9,6 +9,9 @@ enum data_risk data_risk_of(struct ctl_link *link, const char *name, const char 
     if (strcasecmp(value, before) == 0) return DATA_RISK_NONE;
     if (strcmp(name, "appendonly") == 0 && strcasecmp(value, "no") == 0) return DATA_RISK_LOSS;
     if (strcmp(name, "save") == 0 && value[0] == '\0') return DATA_RISK_LOSS;
+    /* A server refuses a maxdisk that its values do not fit. */
+    if (strcmp(name, "maxdisk") == 0 && num_parse_memory(value, strlen(value), &limit) && limit < former)
+        return DATA_RISK_LOWER_LIMIT;
     if (strcmp(name, "maxmemory") != 0 || !num_parse_memory(value, strlen(value), &limit) || limit == 0 ||
         (former && limit >= former))
         return DATA_RISK_NONE;

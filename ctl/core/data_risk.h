@@ -9,7 +9,7 @@
 /* In rising order. */
 enum data_risk {
     DATA_RISK_NONE,
-    DATA_RISK_LOWER_LIMIT, /* of memory, and the data still fits */
+    DATA_RISK_LOWER_LIMIT, /* of memory or disk, and the data still fits */
     DATA_RISK_LOSS,
 };
 

@@ -194,11 +194,13 @@ static bool read_by_hand(struct reader *r, yaml_node_t *node, struct deployment_
 }
 
 static bool read_machine(struct reader *r, yaml_node_t *node, struct deployment_machine *machine) {
-    enum { HOST, ZONE, FOLDER, RUN, BY_HAND, SITE, KEYS };
-    static const char *const keys[KEYS + 1] = {"host", "zone", "folder", "run", "by-hand", "site"};
+    enum { HOST, ZONE, FOLDER, RUN, BY_HAND, SITE, DISK_DIR, KEYS };
+    static const char *const keys[KEYS + 1] = {"host",    "zone", "folder",  "run",
+                                               "by-hand", "site", "disk-dir"};
     yaml_node_t *values[KEYS] = {0};
     machine->line = line_of(node);
     machine->folder = mem_strdup(r->d->folder);
+    if (r->d->disk_dir) machine->disk_dir = mem_strdup(r->d->disk_dir);
     if (node->type == YAML_SCALAR_NODE)
         values[HOST] = node;
     else if (!read_mapping(r, node, "a machine", keys, values))
@@ -208,6 +210,7 @@ static bool read_machine(struct reader *r, yaml_node_t *node, struct deployment_
            read_location(r, values[ZONE], keys[ZONE], &machine->zone) &&
            read_location(r, values[SITE], keys[SITE], &machine->site) &&
            read_path(r, values[FOLDER], keys[FOLDER], &machine->folder) &&
+           read_path(r, values[DISK_DIR], keys[DISK_DIR], &machine->disk_dir) &&
            read_kinds(r, values[RUN], machine) && read_by_hand(r, values[BY_HAND], machine);
 }
 
@@ -263,7 +266,7 @@ static bool read_machines(struct reader *r, yaml_node_t *node) {
     return true;
 }
 
-/* --- passwords, TLS, ports and memory --- */
+/* --- passwords, TLS, ports, memory and disk --- */
 
 static void split_lines(struct slice text, struct texts *out) {
     if (text.len >= strlen(BOM) && memcmp(text.ptr, BOM, strlen(BOM)) == 0)
@@ -342,6 +345,15 @@ static bool read_memory(struct reader *r, const yaml_node_t *node) {
     return true;
 }
 
+static bool read_maxdisk(struct reader *r, const yaml_node_t *node) {
+    int64_t value;
+    if (node == NULL) return true;
+    if (text_of(node) == NULL || !num_parse_memory(text_of(node), strlen(text_of(node)), &value) || value < 0)
+        return fail(r, line_of(node), "'maxdisk' must be a size such as 100gb");
+    r->d->maxdisk_bytes = (uint64_t)value;
+    return true;
+}
+
 /* --- options --- */
 
 const char *deployment_derived_from(enum process_kind kind, const char *name) {
@@ -350,6 +362,7 @@ const char *deployment_derived_from(enum process_kind kind, const char *name) {
     } rows[] = {
         {" port tls-port metrics-port ", "'ports'"},
         {" dir ", "'folder'"},
+        {" disk-dir ", "the key 'disk-dir' of the file or of a machine"},
         {" requirepass requirepass-file requirepass-next requirepass-next-file "
          "masterauth masterauth-file primaryauth sentinel-password "
          "sentinel-password-file server-password server-password-file ",
@@ -535,6 +548,8 @@ enum {
     PORTS,
     FOLDER,
     MEMORY,
+    MAXDISK,
+    DISK_DIR,
     OPTIONS,
     SENTINEL_OPTIONS,
     PROXY_OPTIONS,
@@ -558,6 +573,8 @@ static const char *const top_keys[TOP_KEYS + 1] = {
     [PORTS] = "ports",
     [FOLDER] = "folder",
     [MEMORY] = "memory",
+    [MAXDISK] = "maxdisk",
+    [DISK_DIR] = "disk-dir",
     [OPTIONS] = "options",
     [SENTINEL_OPTIONS] = "sentinel-options",
     [PROXY_OPTIONS] = "proxy-options",
@@ -627,6 +644,9 @@ static bool check_combinations(struct reader *r, yaml_node_t **values) {
     if (values[MEMORY] && deployment_option(d, PROCESS_SERVER, "maxmemory"))
         return fail(r, line_of(values[MEMORY]),
                     "give either 'memory' for a machine, or the option 'maxmemory' for each server");
+    if (values[MAXDISK] && deployment_option(d, PROCESS_SERVER, "maxdisk"))
+        return fail(r, line_of(values[MAXDISK]),
+                    "give 'maxdisk' either here for a machine, or as an option for each server");
     if (!deployment_has_slots(d) && d->shards > 1)
         return fail(r, line_of(values[SHARDS]), "several shards need 'cluster-enabled: yes'");
     if (values[PASSWORD] == NULL && !deployment_is_loopback(d->machines[0].host) &&
@@ -643,9 +663,11 @@ static bool read_root(struct reader *r, const yaml_node_t *root) {
     yaml_node_t *values[TOP_KEYS] = {0};
     if (root == NULL) return read_machines(r, NULL);
     if (!read_mapping(r, root, "the file", top_keys, values) ||
-        !read_path(r, values[FOLDER], top_keys[FOLDER], &d->folder) || !read_machines(r, values[MACHINES]) ||
-        !read_standby(r, values[STANDBY]) || !read_sizes(r, values) || !read_tls(r, values[TLS]) ||
-        !read_ports(r, values[PORTS]) || !read_memory(r, values[MEMORY]))
+        !read_path(r, values[FOLDER], top_keys[FOLDER], &d->folder) ||
+        !read_path(r, values[DISK_DIR], top_keys[DISK_DIR], &d->disk_dir) ||
+        !read_machines(r, values[MACHINES]) || !read_standby(r, values[STANDBY]) || !read_sizes(r, values) ||
+        !read_tls(r, values[TLS]) || !read_ports(r, values[PORTS]) || !read_memory(r, values[MEMORY]) ||
+        !read_maxdisk(r, values[MAXDISK]))
         return false;
     for (int kind = 0; kind < PROCESS_KINDS; kind++)
         if (!read_passwords(r, values[PASSWORD + kind], top_keys[PASSWORD + kind], kind) ||
@@ -694,6 +716,7 @@ void deployment_deinit(struct deployment *d) {
         mem_free(d->machines[i].zone);
         mem_free(d->machines[i].site);
         mem_free(d->machines[i].folder);
+        mem_free(d->machines[i].disk_dir);
         mem_free(d->machines[i].by_hand);
         texts_clear(&d->machines[i].addresses);
     }
@@ -709,6 +732,7 @@ void deployment_deinit(struct deployment *d) {
     mem_free(d->tls.key_file);
     mem_free(d->tls.ca_file);
     mem_free(d->folder);
+    mem_free(d->disk_dir);
     mem_free(d->path);
     *d = (struct deployment){0};
 }
@@ -755,6 +779,11 @@ const char *deployment_options_find(const struct deployment_options *options, co
 
 const char *deployment_option(const struct deployment *d, enum process_kind kind, const char *name) {
     return deployment_options_find(&d->options[kind], name);
+}
+
+bool deployment_divides(const struct deployment *d, const char *name) {
+    if (strcmp(name, "maxdisk") == 0) return d->maxdisk_bytes;
+    return strcmp(name, "maxmemory") == 0 && (d->memory_bytes || d->memory_percent);
 }
 
 bool deployment_has_slots(const struct deployment *d) {

@@ -24,6 +24,7 @@ struct deployment_machine {
     char *zone;             /* NULL: none; all machines have one, or none has */
     char *site;             /* likewise */
     char *folder;           /* its own, or the deployment's */
+    char *disk_dir;         /* likewise; NULL: each server's folder */
     struct texts addresses; /* what `host` resolves to; empty until access_resolve_hosts */
     bool runs[PROCESS_KINDS];
     uint16_t *by_hand; /* ports of processes that the operator's own units and files run */
@@ -84,7 +85,9 @@ struct deployment {
     /* What the servers of one machine share as their maxmemory. At most one of the two is not 0. */
     uint64_t memory_bytes;
     unsigned memory_percent;
+    uint64_t maxdisk_bytes; /* likewise as their maxdisk; 0: none */
     char *folder;
+    char *disk_dir; /* may be NULL */
     struct deployment_options options[PROCESS_KINDS];
 };
 
@@ -102,6 +105,8 @@ bool deployment_is_in_site(const struct deployment_machine *machine, const char 
 enum acks_from deployment_acks_from(const struct deployment *d, const struct record_home *home);
 /* The last value of an option, or NULL. */
 const char *deployment_option(const struct deployment *d, enum process_kind kind, const char *name);
+/* Whether the file divides this option among the servers of each machine. */
+bool deployment_divides(const struct deployment *d, const char *name);
 /* False if the options say `cluster-enabled: no`, which only one shard may. */
 bool deployment_has_slots(const struct deployment *d);
 /* The password that is sent to this kind, or NULL. */

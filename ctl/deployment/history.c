@@ -38,6 +38,7 @@ static void describe_file(const struct deployment *d, enum paths paths, struct b
     buf_printf(out, "%u %u %u %u %d %u %u %u %llu %u\n", d->shards, d->replicas, d->sentinels, d->acks,
                (int)d->acks_from, d->down_after_ms, d->view_port, d->metrics_offset,
                (unsigned long long)d->memory_bytes, d->memory_percent);
+    if (d->maxdisk_bytes) buf_printf(out, "maxdisk %llu\n", (unsigned long long)d->maxdisk_bytes);
     const char *absolute[] = {d->tls.cert_file, d->tls.key_file, d->tls.ca_file};
     for (size_t i = 0; i < CONF_COUNT(absolute); i++)
         add_text(out, paths == PATHS_ABSOLUTE ? absolute[i] : d->tls.written[i]);
@@ -240,7 +241,10 @@ static void add_options(struct texts *options, const struct deployment *d) {
     for (enum process_kind kind = 0; kind < PROCESS_KINDS; kind++)
         for (unsigned i = 0; i < d->options[kind].count; i++)
             add_option(options, kind, d->options[kind].all[i].name);
-    if (d->memory_bytes || d->memory_percent) add_option(options, PROCESS_SERVER, "maxmemory");
+    if (deployment_divides(d, "maxmemory")) add_option(options, PROCESS_SERVER, "maxmemory");
+    if (deployment_divides(d, "maxdisk")) add_option(options, PROCESS_SERVER, "maxdisk");
+    for (unsigned i = 0; i < d->machine_count; i++)
+        if (d->machines[i].disk_dir) add_option(options, PROCESS_SERVER, "disk-dir");
     for (enum process_kind kind = 0; d->machines[0].site && kind < PROCESS_KINDS; kind++)
         add_option(options, kind, "site");
 }

@@ -61,6 +61,7 @@ bool machine_init(struct machine *m, struct ctl *c) {
                       address_make(c->deployment->machines[i].host, c->deployment->ports[PROCESS_SENTINEL]));
     if (!find_machine(m)) return false;
     m->folder = m->index < 0 ? c->deployment->folder : c->deployment->machines[m->index].folder;
+    m->disk_dir = m->index < 0 ? c->deployment->disk_dir : c->deployment->machines[m->index].disk_dir;
     digests_load(c->link.io, m->folder);
     ssize_t len = readlink("/proc/self/exe", m->programs, sizeof(m->programs) - 1);
     if (len <= 0) return ctl_error(c, "cannot find the programs through /proc/self/exe: %s", strerror(errno));
@@ -276,6 +277,11 @@ static bool forget_halt(struct machine *m, const struct local_process *p) {
            ctl_error(m->ctl, "cannot delete %s: %s", marker, strerror(errno));
 }
 
+/* A server does not start without its disk-dir. */
+static bool make_disk_dir(struct machine *m, const struct start *s) {
+    return s->local.kind != PROCESS_SERVER || m->disk_dir == NULL || machine_make_folder(m, m->disk_dir);
+}
+
 static bool configure(struct machine *m, const struct start *s) {
     struct buf text = {0};
     if (s->options.count == 0) return true;
@@ -332,7 +338,7 @@ static bool start_all(struct machine *m, const struct layout *l, struct processe
     }
     ok = ok && (list->count == 0 || machine_prepare(m));
     for (struct start *s = starts; ok && s < end; s++)
-        ok = machine_try_options(m, s->process, &s->options);
+        ok = make_disk_dir(m, s) && machine_try_options(m, s->process, &s->options);
     for (struct start *s = starts; ok && s < end; s++)
         ok = configure(m, s) && forget_halt(m, &s->local);
     for (struct start *s = starts; ok && s < end; s++)

@@ -57,6 +57,7 @@ struct machine {
     const struct deployment *deployment; /* borrowed */
     int index;                           /* among the file's machines; -1: the file does not have this one */
     const char *folder;                  /* borrowed */
+    const char *disk_dir;                /* borrowed; may be NULL */
     char programs[PATH_MAX / 2];         /* the folder of this torc-ctl */
     const struct runner *runner;
     uid_t owner; /* of the folders and files that are written; -1: the caller */
@@ -95,7 +96,8 @@ bool machine_check_options(struct machine *m, const struct layout *l);
 unsigned machine_noted_port(const struct machine *m, enum process_kind kind);
 /* Call it before these options become a process's configuration. Adds the marks (label.h). Fails if the
  * running process would not start with them, or not load its data. Keeps the former `maxmemory` in them if a
- * lower one could evict. Empties them if a server is too busy for the trial, and must keep its configuration.
+ * lower one could evict, and a former `maxdisk` that is higher. Empties them if a server is too busy for the
+ * trial, and must keep its configuration.
  */
 bool machine_try_options(struct machine *m, const struct layout_process *p,
                          struct deployment_options *options);

@@ -6,6 +6,8 @@
 #include "ctl/deployment/subprocess.h"
 #include <stdlib.h>
 
+#define MAXDISK_MB_MIN 32 /* of a server */
+
 static const char *next_line(const char *text) {
     text += strcspn(text, "\n");
     return text + (*text == '\n');
@@ -67,6 +69,18 @@ static bool check_includes(struct machine *m, const struct layout *l) {
     return ok;
 }
 
+static bool check_disk_shares(struct machine *m, const struct layout *l) {
+    const struct deployment *d = m->deployment;
+    for (unsigned i = 0; d->maxdisk_bytes && i < d->machine_count; i++) {
+        unsigned long long share_mb = render_share(l, (int)i, d->maxdisk_bytes) >> 20;
+        if (share_mb < MAXDISK_MB_MIN)
+            return ctl_error(m->ctl,
+                             "%s: 'maxdisk' gives each server on %s only %llu MB, and it needs %d. Raise it",
+                             d->path, d->machines[i].host, share_mb, MAXDISK_MB_MIN);
+    }
+    return true;
+}
+
 bool machine_check_options(struct machine *m, const struct layout *l) {
     bool is_checked[PROCESS_KINDS] = {0};
     LAYOUT_FOR(p, l) {
@@ -74,5 +88,5 @@ bool machine_check_options(struct machine *m, const struct layout *l) {
         is_checked[p->kind] = true;
         if (!check_process(m, l, p)) return false;
     }
-    return check_includes(m, l);
+    return check_disk_shares(m, l) && check_includes(m, l);
 }

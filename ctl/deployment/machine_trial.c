@@ -51,7 +51,7 @@ static void mark_override(const struct machine *m, const struct local_process *l
     buf_deinit(&why);
 }
 
-/* --- a lower memory limit --- */
+/* --- lower limits --- */
 
 static int64_t limit_bytes(const char *maxmemory) {
     int64_t bytes;
@@ -94,6 +94,20 @@ static void keep_memory_limit(const struct machine *m, const struct local_proces
         mem_free(options->all[i].value);
         options->all[i].value = mem_strdup(former.len ? buf_cstr(&former) : "0");
     }
+    buf_deinit(&former);
+}
+
+/* Whatever the policy: a server that starts with too little disk loads the rest into memory. */
+static void keep_disk_limit(const struct machine *m, const struct buf *old,
+                            struct deployment_options *options) {
+    const char *limit = deployment_options_find(options, "maxdisk");
+    struct buf former = {0};
+    int64_t bytes = 0, former_bytes = 0;
+    render_read_value(old, "maxdisk", &former);
+    if (limit) num_parse_memory(limit, strlen(limit), &bytes);
+    if (num_parse_memory(former.ptr, former.len, &former_bytes) && bytes < former_bytes &&
+        !is_file_applied(m))
+        deployment_options_add(options, "maxdisk", buf_cstr(&former), 0); /* the last line wins */
     buf_deinit(&former);
 }
 
@@ -211,8 +225,10 @@ bool machine_try_options(struct machine *m, const struct layout_process *p,
     mark_override(m, &t.local, options);
     ctl_link_init_like(&t.link, &m->ctl->link);
     if (io_private_file_read(t.link.io, t.local.folder, MACHINE_CONF_NAME, &t.old) == 0) {
-        if (p->kind == PROCESS_SERVER && p->state != LAYOUT_JOINS)
+        if (p->kind == PROCESS_SERVER && p->state != LAYOUT_JOINS) {
             keep_memory_limit(m, &t.local, &t.old, options);
+            keep_disk_limit(m, &t.old, options);
+        }
         keep_lending(m, &t.local, &t.old, options);
         render_text(options, &t.text);
         if (!slice_eq(buf_slice(&t.old), buf_slice(&t.text)) && m->runner->is_running(m, &t.local)) {

@@ -83,17 +83,19 @@ static void add_accepted_passwords(const struct rendering *r) {
     buf_deinit(&rules);
 }
 
-static uint64_t memory_share(const struct rendering *r, const struct layout *l, uint64_t machine_bytes) {
+uint64_t render_share(const struct layout *l, int machine, uint64_t bytes) {
     unsigned servers = 0;
     LAYOUT_FOR(p, l) {
-        servers += p->kind == PROCESS_SERVER && p->machine == r->p->machine && p->state != LAYOUT_LEAVES;
+        servers += p->kind == PROCESS_SERVER && p->machine == machine && p->state != LAYOUT_LEAVES;
     }
-    uint64_t bytes = r->d->memory_bytes ? r->d->memory_bytes : machine_bytes / 100 * r->d->memory_percent;
     return bytes / (servers ? servers : 1);
 }
 
-static void add_server_options(const struct rendering *r, uint64_t maxmemory) {
+static void add_server_options(const struct rendering *r, const struct layout *l, uint64_t machine_bytes) {
     const struct deployment *d = r->d;
+    uint64_t memory = d->memory_bytes ? d->memory_bytes : machine_bytes / 100 * d->memory_percent;
+    uint64_t maxmemory = render_share(l, r->p->machine, memory);
+    uint64_t maxdisk = render_share(l, r->p->machine, d->maxdisk_bytes);
     add(r, "cluster-enabled", "yes");
     add(r, "sentinel-managed", "yes");
     add(r, "repl-diskless-sync-delay", "0");
@@ -103,6 +105,8 @@ static void add_server_options(const struct rendering *r, uint64_t maxmemory) {
     add_if(r, "sentinel-password", deployment_password(d, PROCESS_SENTINEL));
     if (maxmemory) add(r, "maxmemory", "%llu", (unsigned long long)maxmemory);
     if (maxmemory) add(r, CONF_LENDING_MARK, "yes");
+    if (maxdisk) add(r, "maxdisk", "%llu", (unsigned long long)maxdisk);
+    add_if(r, "disk-dir", r->machine->disk_dir);
     if (d->tls.cert_file == NULL) return;
     add(r, "tls-replication", "yes");
     add(r, "tls-cluster", "yes");
@@ -178,7 +182,7 @@ void render_options(const struct deployment *d, const struct layout *l, const st
     add_listeners(&r);
     add_if(&r, "site", r.machine->site);
     add_accepted_passwords(&r);
-    if (p->kind == PROCESS_SERVER) add_server_options(&r, memory_share(&r, l, memory_bytes));
+    if (p->kind == PROCESS_SERVER) add_server_options(&r, l, memory_bytes);
     if (p->kind == PROCESS_SENTINEL) add_sentinel_options(&r, l);
     if (p->kind == PROCESS_PROXY) add_proxy_options(&r, l);
     for (unsigned i = 0; i < given->count; i++)

@@ -8,6 +8,8 @@
 
 /* The name of a process and of its folder: "server-7001", "sentinel-26379" or "proxy". */
 void render_name(enum process_kind kind, unsigned port, char out[RENDER_NAME_MAX]);
+/* What each server of this machine gets of the machine's bytes. */
+uint64_t render_share(const struct layout *l, int machine, uint64_t bytes);
 /* Appends the options of `p`, which is on a machine of the file. Those of the file come last, and win.
  * `memory_bytes` is that machine's memory, for a file that gives `memory` as a share; 0 leaves out the
  * maxmemory that would follow from it. */

@@ -122,19 +122,32 @@ static bool is_usable(struct machine *m, const struct passwd *user, const char *
     return true;
 }
 
+static bool can_be_named(struct machine *m, const char *folder) {
+    return folder == NULL || strpbrk(folder, "\"'\\%$\n\r") == NULL ||
+           ctl_error(m->ctl, "a unit cannot name the folder %s; choose one without \" ' \\ %% and $", folder);
+}
+
+/* A missing folder is created for the user. */
+static bool is_writable(struct machine *m, const struct passwd *user, const char *folder) {
+    return folder == NULL || access(folder, F_OK) != 0 || !is_denied(user, folder, W_OK) ||
+           ctl_error(m->ctl,
+                     "the units run as the user " SERVICE_USER
+                     ", who may not write to %s. Run 'chown " SERVICE_USER
+                     ": %s', or name a new folder in it",
+                     folder, folder);
+}
+
 static bool prepare(struct machine *m) {
     const struct deployment *d = m->deployment;
     const struct passwd *user = getpwnam(SERVICE_USER);
-    if (!is_root(m)) return false;
-    if (strpbrk(m->folder, "\"'\\%$\n\r"))
-        return ctl_error(m->ctl, "a unit cannot name the folder %s; choose one without \" ' \\ %% and $",
-                         m->folder);
+    if (!is_root(m) || !can_be_named(m, m->folder) || !can_be_named(m, m->disk_dir)) return false;
     if (user == NULL)
         return ctl_error(m->ctl, "there is no user " SERVICE_USER "; run %s/../share/torc/setup",
                          m->programs);
     m->owner = user->pw_uid;
     m->group = user->pw_gid;
-    return is_usable(m, user, m->folder, false) && is_usable(m, user, d->tls.cert_file, true) &&
+    return is_usable(m, user, m->folder, false) && is_usable(m, user, m->disk_dir, false) &&
+           is_writable(m, user, m->disk_dir) && is_usable(m, user, d->tls.cert_file, true) &&
            is_usable(m, user, d->tls.key_file, true) && is_usable(m, user, d->tls.ca_file, true);
 }
 
@@ -149,12 +162,16 @@ static bool is_running(struct machine *m, const struct local_process *p) {
     return strstr(state, "MainPID=0\n") == NULL || strstr(state, "Job=\n") == NULL;
 }
 
-/* The process may write only its own folder, and not /etc/torc, from where root takes the deployment file. */
-static void print_drop_in(const struct local_process *p, struct buf *out) {
+/* The process may write only its own folder and disk-dir, and not /etc/torc, from where root takes the
+ * deployment file. */
+static void print_drop_in(const struct machine *m, const struct local_process *p, struct buf *out) {
     buf_append_str(out, "# 'torc-ctl up' replaces this file, and 'torc-ctl down' deletes it. Use 'systemctl "
                         "edit' for changes.\n[Service]");
     buf_printf(out, FOLDER_KEY "%s\nEnvironment=\"CONFIG=%s\"\n", p->folder, p->conf);
     buf_printf(out, "StateDirectory=\nReadWritePaths=\nReadWritePaths=\"%s\"\nRestart=always\n", p->folder);
+    if (p->kind == PROCESS_SERVER && m->disk_dir)
+        buf_printf(out, "ReadWritePaths=\"%s\"\n[Unit]\nRequiresMountsFor=\"%s\"\n", m->disk_dir,
+                   m->disk_dir);
 }
 
 /* It holds no secret, and `systemctl cat` shows it to all users. */
@@ -173,7 +190,7 @@ static bool install(struct machine *m, const struct local_process *p, const stru
     struct stat link;
     char path[sizeof(u->name) + 64];
     snprintf(path, sizeof(path), UNITS_FOLDER "/multi-user.target.wants/%s", u->name);
-    print_drop_in(p, &text);
+    print_drop_in(m, p, &text);
     io_private_file_read(m->ctl->link.io, u->drop_ins, DROP_IN_NAME, &old);
     bool ok = (slice_eq(buf_slice(&text), buf_slice(&old)) && lstat(path, &link) == 0) ||
               (write_drop_in(m, u, buf_slice(&text)) && systemctl(m, "enable", "--quiet", u));

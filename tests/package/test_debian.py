@@ -162,9 +162,13 @@ def test_up_and_down_use_units(machine):
     machine.run("sed -i 's,/tmp/data,/srv/my data,' /etc/torc/deployment.yaml")
     assert "is hidden from Torc's units" in machine.run("ln -s /home '/srv/my data'; ! torc-ctl up --dry-run")
     assert "Run 'chmod a+x /srv'" in machine.run("rm '/srv/my data'; chmod 700 /srv; ! torc-ctl up --dry-run")
-    machine.run("chmod a+x /srv; torc-ctl up")
+    machine.run("chmod a+x /srv; mkdir '/srv/my ssd'")
+    machine.run("printf '%s\\n' 'maxdisk: 100mb' 'disk-dir: /srv/my ssd' >> /etc/torc/deployment.yaml")
+    assert "may not write to /srv/my ssd" in machine.run("! torc-ctl up --dry-run")
+    machine.run("rmdir '/srv/my ssd'; torc-ctl up")
     cli = "REDISCLI_AUTH=very-secret redis-cli -e "
     machine.run(cli + "SET key value")
+    assert "disk_status:ok" in machine.run(cli + "INFO memory")
     units = machine.run("systemctl list-units --plain --no-legend 'torc-*.service' | cut -d ' ' -f 1").split()
     assert len(units) == 6 and machine.run("systemd-analyze verify " + " ".join(units)) == ""
     for unit in units:
