@@ -138,6 +138,7 @@ replace_pods() {
     while read -r name id ready; do
         [[ -n $name && ($1 = true || $ready = false) ]] || continue
         if [ "$ready" = true ]; then
+            [[ $name != "$NAME"-shard-* ]] || keep_values "$name"
             [[ $REPLICAS != 0 || $name != "$NAME"-shard-* ]] || keep_data "$name"
             await "all pods are ready, so that $name may stop" evict_if_all_are_ready "$name" "$id"
         else

@@ -58,7 +58,7 @@ check_secret() {
 # --- options ---
 
 # options_of KIND: one argument on each line, without those that need the files of the process's own volume.
-options_of() { jq --raw-output '.'"$1"'[] | select(test("^--(aclfile|include|dir|\\S*-file|logfile) "; "i") | not)' <<<"$OPTIONS"; }
+options_of() { jq --raw-output '.'"$1"'[] | select(test("^--(aclfile|include|dir|disk-dir|\\S*-file|logfile) "; "i") | not)' <<<"$OPTIONS"; }
 
 # check_options KIND ARGUMENT...: the program itself decides, before any pod is replaced.
 check_options() {
@@ -105,7 +105,7 @@ reconcile_settings() {
     host=$(host_of shard-1-1)
     if options_of server | grep -iE '^--rename-command "?(config|acl)\b'; then echo "So settings cannot be compared."; return; fi
     for name in $({ options_of server; echo "$edited"; } | setting_names); do
-        case $name in user:default | port | tls-* | unixsocket | availability-zone | aclfile | dir | *-file | logfile) continue ;; esac
+        case $name in user:default | port | tls-* | unixsocket | availability-zone | aclfile | dir | disk-dir | *-file | logfile) continue ;; esac
         wanted=$(setting "$name" ask_reference)
         actual=$(setting "$name" ask_server "$host")
         [ "$wanted" != "$actual" ] || continue
@@ -122,6 +122,18 @@ reconcile_settings() {
             echo "'kubectl exec --namespace $NAMESPACE $NAME-sentinel-1-0 -- torc-ctl $login --yes$(printf ' "%s"' "${words[@]}")'"
         fi
     done
+}
+
+# keep_values POD: with too little disk, its successor would load the other values into memory. So the running server gets a lower
+# maxdisk first, which it refuses if its values do not fit. More memory only comes with the new pod, and does not count yet.
+keep_values() {
+    local host=$1.$NAME-pods.$NAMESPACE.svc wanted actual reply
+    grep -qx maxdisk <<<"$edited" || return 0
+    wanted=$(setting maxdisk ask_reference)
+    actual=$(setting maxdisk ask_server "$host")
+    [[ $actual =~ ^[0-9]+$ ]] && ((wanted < actual)) || return 0
+    reply=$(ask_server "$host" CONFIG SET maxdisk "$wanted")
+    [ "$reply" = OK ] || refuse "$1 does not accept the lower maxdisk. Add memory or shards in an upgrade of their own first. $reply"
 }
 
 has_written_aof() {

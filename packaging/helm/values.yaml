@@ -40,6 +40,9 @@ server:
   options: {appendonly: "yes", maxmemory: 1gb}
   resources: {requests: {cpu: 500m, memory: 1536Mi}, limits: {memory: 1536Mi}}
   storage: {size: 10Gi, className: ""}  # Kubernetes refuses to change these later
+  # With the option maxdisk, values that do not fit into memory go to `storage`, or to this volume if there is one. It needs no
+  # lasting contents, and can change later. Give a volume's source, such as {emptyDir: {}} for the node's own disk.
+  diskVolume: {}
 sentinel:
   options: {}
   resources: {requests: {cpu: 100m, memory: 128Mi}, limits: {memory: 128Mi}}

@@ -14,6 +14,7 @@ import yaml
 
 from lib import ROOT, TIMEOUT_S, Certificates, Counters, succeeds, wait_until
 from lib.debian_tree import output
+from lib.disk_states import assert_values, fill_beyond_memory
 from lib.kubernetes import ASSIGNED_ID, CHART, CORE, NAMESPACE, ControlPlane, Kubelet, helm
 from lib.record import Record
 
@@ -137,6 +138,8 @@ def test_chart_passes_lint(tools, tmp_path):
     (yaml.safe_load("server:\n options:\n  user: app on #abc ~* +@all"), "put the line in quotes"),
     (yaml.safe_load("server: {options: {unixsocketperm: 0770}}"), "put it in quotes"),
     ({"tls": {"secret": "tls"}, "proxy": {"options": {"tls-auth-clients": True}}}, "would have no effect"),
+    ({"server": {"diskVolume": {"emptyDir": {}}, "options": {"disk-dir": "/data"}}}, "would have no effect"),
+    ({"sentinel": {"diskVolume": {"emptyDir": {}}}}, "diskVolume"),
     ({"fullnameOverride": "a.b"}, "part of host names"), ({"jobs": {"podLabel": {}}}, "'podLabel' not allowed"),
     ({"sentinel": {"options": {"sentinel": "auth-pass shard-1 secret"}}}, "would show a password")])
 def test_wrong_values_are_refused(tools, tmp_path, values, message):
@@ -379,6 +382,20 @@ def test_edited_options_take_effect_or_are_refused(release):
     assert [succeeds(server.client(username="app", password=password).ping) for password in ("old", "new")] == [False, True]
     advice = release.wait_for_log("hz was set at run time.*\n'kubectl exec .* -- (.*)'")[1]
     assert release.pods("sentinel")[0].execute("sh", "-c", advice).returncode == 0 and server.run("CONFIG", "GET", "hz")[1] == "11"
+
+
+def test_values_go_to_a_volume_of_their_own_and_a_maxdisk_that_they_exceed_is_refused(release):
+    def server(**options):
+        return {"options": {"maxmemory": "16mb", **options}, "diskVolume": {"emptyDir": {}}}
+
+    release.upgrade(replicas=0, acks=0, server=server(maxdisk="128mb"))
+    values = fill_beyond_memory(release.proxy.client(), 30)
+    assert release.pods("server")[0].run("CONFIG", "GET", "disk-dir")[1] == "/values"
+    for options, step, reason in (({"maxdisk": "1mb"}, "shrink", "maxdisk must be"), ({}, "apply", "does not accept the lower maxdisk")):
+        assert release.try_upgrade(server=server(**options)).returncode and reason in release.job_log(step)
+    release.upgrade(server=server(maxdisk="96mb"))
+    assert release.pods("server")[0].info("memory")["maxdisk"] == 96 << 20
+    assert_values(release.proxy.client(), values)
 
 
 def test_job_names_the_restart_that_passwords_and_tls_need_and_then_goes_on(release):

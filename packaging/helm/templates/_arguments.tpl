@@ -65,6 +65,9 @@
 - --replica-announce-ip {{ include "torc.host" . }}
 - --sentinel-managed yes  # with an empty volume, it waits for its role
 - --cluster-enabled yes
+{{- if .root.Values.server.diskVolume }}
+- --disk-dir /values
+{{- end }}
 {{- if $tls.secret }}
 - --tls-cluster yes
 {{- end }}

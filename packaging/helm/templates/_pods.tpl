@@ -56,6 +56,9 @@ spec:
   - {name: {{ $name }}, secret: {secretName: {{ tpl $secret $.root | quote }}, defaultMode: 0440{{ if eq $.kind "shrink" }}, optional: true{{ end }}}}
   {{- end }}
   {{- end }}
+  {{- if and (eq .kind "server") $values.server.diskVolume }}
+  - {{ merge (dict "name" "values") $values.server.diskVolume | toJson }}
+  {{- end }}
   {{- if not .member }}
   - {name: data, emptyDir: {}}
   {{- end }}
@@ -71,6 +74,9 @@ imagePullPolicy: {{ . }}
 securityContext: {{ include "torc.override" (list $security .root.Values.securityContext) }}
 volumeMounts:
 - {name: data, mountPath: /data}
+{{- if and (eq .kind "server") .root.Values.server.diskVolume }}
+- {name: values, mountPath: /values}
+{{- end }}
 - {name: passwords, mountPath: /etc/torc/passwords, readOnly: true}
 {{- if .root.Values.tls.secret }}
 - {name: tls, mountPath: /etc/torc/tls, readOnly: true}
