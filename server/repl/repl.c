@@ -591,6 +591,10 @@ static bool needs_ticks(void *self) {
 static void apply_stream(void *self, struct loop *loop) {
     struct repl *r = self;
     if (unlikely(has_work(r))) uplink_turn(&r->uplink, loop_request_slice_us(loop));
+}
+
+static void repair_values(void *self, struct loop *loop) {
+    struct repl *r = self;
     if (repair_is_needed(&r->repair)) repair_step(&r->repair);
 }
 
@@ -610,8 +614,10 @@ const struct module repl_module = {
     .reset_stats = repl_reset_stats,
     .next_due_us = next_due_us,
     .needs_ticks = needs_ticks,
-    .step =
-        {[STAGE_REQUESTS] = apply_stream, [STAGE_PROPAGATE] = propagate, [STAGE_BESIDE_SCRIPT] = propagate},
+    .step = {[STAGE_REQUESTS] = apply_stream,
+             [STAGE_AFTER_REQUESTS] = repair_values,
+             [STAGE_PROPAGATE] = propagate,
+             [STAGE_BESIDE_SCRIPT] = propagate},
     .session_gone = session_gone,
     .stop = repl_stop,
     .stop_phase = STOP_REPLICATION,

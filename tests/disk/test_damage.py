@@ -28,14 +28,24 @@ def fill(server, numbers=range(KEYS)):
     server.client().mset({name(n): value(n) for n in numbers})
 
 
+def fill_large(server):
+    client = server.client()
+    for first in range(0, 20000, 100):
+        client.mset({name(n): value(n) * 10 for n in range(first, first + 100)})
+
+
 def field(server, wanted):
     return server.info("everything")[wanted]
+
+
+def file_of(server):
+    return next(path for path in pathlib.Path("/proc/%d/fd" % server.pid).iterdir() if "torc-values" in os.path.realpath(path))
 
 
 def values_file(server):
     """The file of its values, once all of them have left its memory."""
     wait_until(lambda: field(server, "disk_keys") and field(server, "disk_buffer_bytes") == 0, server.name + " has written its values")
-    return next(path for path in pathlib.Path("/proc/%d/fd" % server.pid).iterdir() if "torc-values" in os.readlink(path))
+    return file_of(server)
 
 
 def overwrite(path, offset, data):
@@ -159,6 +169,54 @@ def test_lost_segments_heal_as_a_whole_and_the_next_snapshot_succeeds(sandbox, i
     assert saves(server)
     assert_all_values(server)
     assert field(servers[0], "sync_full") == 1 and field(server, "disk_blocking_reads") == 0
+
+
+def test_a_lost_file_heals_within_the_memory_limit(sandbox):
+    primary, replica = chain(sandbox, ("--maxmemory", "8mb", "--maxdisk", "128mb", "--disk-segment-bytes", SEGMENT_BYTES), ())
+    fill_large(primary)
+    settle([primary, replica])
+    os.truncate(file_of(primary), 0)
+    assert not saves(primary)
+    wait_until(lambda: field(primary, "disk_repaired_keys") > 10000 and not damaged(primary) and saves(primary), "a save succeeds")
+    assert field(primary, "used_memory_peak") < 20 << 20 and field(primary, "disk_blocking_reads") == 0
+    assert primary.run("DEBUG", "DIGEST") == replica.run("DEBUG", "DIGEST")
+
+
+@pytest.fixture(params=["redis", "released"])
+def other_program(request):
+    """A server that knows no repairs."""
+    if request.param == "redis":
+        return request.getfixturevalue("redis7").server
+    return request.getfixturevalue("released") / "torc-server"
+
+
+def test_other_replicas_are_not_disturbed_by_repairs(sandbox, other_program):
+    primary, replica = chain(sandbox, ALL_COLD, ALL_COLD)
+    other = sandbox.server(program=other_program)
+    other.follow(primary)
+    fill(primary)
+    settle([primary, replica, other])
+    for number, server in enumerate((primary, replica)):
+        damage(server, name(number))
+        assert_unreadable(server, name(number))
+        wait_for_repairs(server, 1)
+    settle([primary, other])
+    assert_all_values(other)
+    assert (field(primary, "sync_full"), field(primary, "sync_partial_ok")) == (2, 0)
+
+
+def test_a_replica_of_another_server_heals_by_a_resync(sandbox, other_program):
+    primary, replica = sandbox.server(program=other_program), sandbox.server(*ALL_COLD)
+    replica.follow(primary)
+    fill(primary)
+    settle([primary, replica])
+    damage(replica, name(0))
+    assert_unreadable(replica, name(0))
+    primary.client().set("later", 1)
+    assert primary.client().wait(1, 0) == 1 and field(primary, "sync_partial_ok") == 0
+    replica.run("VERIFY", "RESYNC")
+    wait_until(lambda: field(replica, "disk_damaged_keys") == 0 and replica.follows(primary), "the replica has synced")
+    assert_all_values(replica)
 
 
 @pytest.mark.quick
@@ -330,8 +388,7 @@ def test_a_value_that_can_be_read_again_leaves_the_list_by_itself(sandbox):
 def test_a_verification_reads_cold_values_in_order_and_leaves_them_cold(sandbox):
     small = ("--maxmemory", "6mb", "--maxdisk", "64mb", "--disk-segment-bytes", SEGMENT_BYTES)
     servers = chain(sandbox, small, small)
-    for first in range(0, 20000, 100):
-        servers[0].client().mset({name(n): value(n) * 10 for n in range(first, first + 100)})
+    fill_large(servers[0])
     settle(servers)
     before = [server.info("memory") for server in servers]
     status, events = verify(sandbox, servers[0])

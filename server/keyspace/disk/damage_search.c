@@ -10,6 +10,7 @@
 #define RETRY_US         10000000
 #define READS_MAX        64
 #define READ_BYTES_MAX   ((size_t)512 << 10)
+#define EXCESS_SHARE     16   /* of the memory limit */
 #define LISTED_MIN       4096 /* the search pauses when so many keys are listed, */
 #define MEMORY_PER_ENTRY 4096 /* and one for so much of the memory */
 
@@ -22,10 +23,16 @@ struct damage_search {
     uint64_t cursor;
 };
 
+/* A server that is full for good may stay a little above its limit, and must still heal. */
+bool damage_search_has_room(const struct disk *d) {
+    const struct keyspace *ks = d->keyspace;
+    return !evict_awaits_disk(ks) &&
+           evict_lasting_bytes(ks) - ks->disk_limit / EXCESS_SHARE <= ks->disk_limit;
+}
+
 static bool may_fetch(const struct disk *d) {
     const struct fetch_claim *claim = &d->search->claim;
-    return claim->reads < READS_MAX && claim->bytes < READ_BYTES_MAX && !evict_awaits_disk(d->keyspace) &&
-           d->keyspace->disk_room != DISK_FAILS;
+    return claim->reads < READS_MAX && claim->bytes < READ_BYTES_MAX && damage_search_has_room(d);
 }
 
 static void fetch(struct disk *d, struct database *db, const struct entry *cold) {

@@ -8,6 +8,9 @@
 #include "common/base/budget.h"
 #include "server/keyspace/disk/disk.h"
 
+/* Whether memory has room for values that a search or a repair brings back. */
+bool damage_search_has_room(const struct disk *d);
+
 /* Once a second. The next steps forget the keys that no longer have their record, and try others again. */
 void damage_search_tick(struct disk *d);
 static inline bool damage_search_is_on(const struct disk *d) {

@@ -7,6 +7,7 @@
  * that has changed since the question has another record, or none. A replica needs no such proof. */
 #include "server/repl/verify/repair.h"
 #include "common/base/split.h"
+#include "server/keyspace/disk/damage_search.h"
 #include "server/rdb/rdb_format.h"
 #include "server/value/rdb_dump.h"
 #include <endian.h>
@@ -95,8 +96,8 @@ static void send_message(struct repair *r, struct buf *message) {
 
 static bool may_ask(const struct repair *r) {
     const struct keyspace *ks = r->stream->keyspace;
-    return damage_next_due(ks->disk) && io_now_us(r->io) >= r->awaited_until_us && !evict_awaits_disk(ks) &&
-           r->ops->is_faithful(r->owner) && r->ops->can_send(r->owner);
+    return damage_next_due(ks->disk) && io_now_us(r->io) >= r->awaited_until_us &&
+           damage_search_has_room(ks->disk) && r->ops->is_faithful(r->owner) && r->ops->can_send(r->owner);
 }
 
 static void ask(struct repair *r) {
