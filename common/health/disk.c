@@ -24,7 +24,8 @@ void disk_find_problems(struct slice info, const char *title, const char *group,
         findings_add(out, FINDING_PROBLEM, group,
                      "%s cannot read %lld key(s) from its disk, so commands on them and snapshots fail.",
                      title, damaged);
-        findings_fix(out, "Its log names them. Unless another member repairs them, overwrite or delete them. "
+        findings_fix(out, "'VERIFY DAMAGED' on it lists them. Unless another member repairs them, overwrite "
+                          "or delete them. "
                           "Then check the device.");
     }
 }
