@@ -304,7 +304,9 @@ static bool claim_values(struct apply *a, struct batch *batch) {
     struct keyspace *ks = a->parts.keyspace;
     struct fetch_pass pass = {ks, .mode = FETCH_CLAIM, .claim = &a->values};
     size_t count = 0, most = a->claimed_count ? a->claimed_count : batch->count;
-    for (int db = a->session.db_index; count < most && pass.bytes <= cold_values_budget(ks); count++) {
+    /* An open transaction may have queued a SELECT or SWAPDB in an earlier batch. */
+    int db = a->session.flags & SESSION_MULTI ? -1 : a->session.db_index;
+    for (; count < most && pass.bytes <= cold_values_budget(ks); count++) {
         const struct exec_request *r = &batch->requests[count];
         const struct command_spec *spec = r->session ? look_up(r->argv, r->argc) : NULL;
         if (spec && (spec->id == CMD_SELECT || spec->id == CMD_SWAPDB)) db = -1;
