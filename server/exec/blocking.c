@@ -29,6 +29,8 @@ static void begin_again(struct exec *x, struct call *call, const struct blocked_
     call->hashes = KEY_HASHES_NONE;
 }
 
+static void answer_unserved(struct exec *x, struct blocked_state *state, const char *error);
+
 static void try_again(void *owner, struct blocked_state *state) {
     struct exec *x = owner;
     struct session *s = state->session;
@@ -36,6 +38,12 @@ static void try_again(void *owner, struct blocked_state *state) {
     struct call call;
     begin_again(x, &call, state);
     if (unlikely(hold_skips_blocked(x, &call))) return;
+    const char *error = NULL;
+    if (unlikely(x->keyspace->disk != NULL) && state->wait_count &&
+        !waiting_claim_values(state, &call, &error)) {
+        if (error) answer_unserved(x, state, error);
+        return;
+    }
     struct resp_mark mark = resp_mark(call.reply);
     wait_set_running(s->wait, true);
     x->running = s;

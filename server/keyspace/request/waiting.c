@@ -106,10 +106,19 @@ static void on_ended(struct wait *w) {
     mem_free_sized(state, state->bytes);
 }
 
-static struct fetch_claim *claim_keys(const struct call *call) {
-    struct fetch_pass pass = {call->keyspace, .mode = FETCH_CLAIM, .claim = mem_zalloc(sizeof(*pass.claim))};
+static void on_fetched(struct fetch_claim *claim) {
+    waiting_all_changed(claim->disk->keyspace);
+}
+
+bool waiting_claim_values(struct blocked_state *state, const struct call *call, const char **error) {
+    if (state->claim == NULL) state->claim = mem_zalloc(sizeof(*state->claim));
+    if (state->claim->reads) return false;
+    fetch_release(state->claim);
+    state->claim->ready = on_fetched;
+    struct fetch_pass pass = {call->keyspace, .mode = FETCH_CLAIM, .claim = state->claim};
     fetch_command(&pass, &(struct command_words){call->spec, call->argv, call->argc, call->db->number});
-    return pass.claim;
+    *error = pass.error;
+    return pass.count == 0;
 }
 
 void waiting_begin(struct call *call, const struct block *block) {
@@ -127,7 +136,8 @@ void waiting_begin(struct call *call, const struct block *block) {
     state->slack_ms = (int)num_clamp((state->timeout_ms - ks->now_ms) / SLACK_SHARE, 0, SLACK_MS_MAX);
     state->wait_count = 0;
     state->cycles = 0;
-    state->claim = unlikely(ks->disk != NULL) && block->key_count ? claim_keys(call) : NULL;
+    state->claim = NULL;
+    if (unlikely(ks->disk != NULL) && block->key_count) waiting_claim_values(state, call, &(const char *){0});
     for (int i = 0; i < block->key_count; i++)
         wait_for_key(ks, state, block->keys[i]);
     struct wait how = {block->kind, .owner = block->owner, .ended = on_ended, .blocked = state};

@@ -65,6 +65,11 @@ struct blocked_state {
     struct key_wait waits[];
 };
 
+/* Keeps the command's values in memory, and returns whether all are there. SWAPDB or a new maxdisk can have
+ * made some cold. The command is then tried again after their reads, unless *error says that one has failed.
+ */
+bool waiting_claim_values(struct blocked_state *state, const struct call *call, const char **error);
+
 void waiting_init(struct waiting *w);
 void waiting_deinit(struct waiting *w); /* nobody waits any more */
 
