@@ -238,7 +238,8 @@ static void job_submit(struct io *io, struct io_job *job) {
         loop->still = job;
         return;
     }
-    sim_post(w, EV_WORK, io, sim_draw(w, w->config.job_max_us), -1)->object = job;
+    int64_t delay_us = sim_disk_job_delay_us(io, job);
+    sim_post(w, EV_WORK, io, delay_us + sim_draw(w, w->config.job_max_us), -1)->object = job;
 }
 
 void sim_disk_stand_still(struct io *io, bool still) {

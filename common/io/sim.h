@@ -104,4 +104,23 @@ void sim_disk_switch(struct io *io, bool on);
 /* While it stands still, no job starts: those of either lane may write. */
 void sim_disk_stand_still(struct io *io, bool still);
 
+/* Faults of scratch files: those with O_DIRECT that lose their names before their first write, as the file of
+ * values does. A bad block fails each read in the same way, until the faults are set again. Zeros are no
+ * faults. */
+struct sim_scratch_faults {
+    uint32_t delay_max_us;   /* of each job of IO_LANE_VALUES, besides job_max_us */
+    unsigned unreadable;     /* blocks in a thousand that give EIO */
+    unsigned garbled;        /* that have some wrong bits */
+    unsigned misplaced;      /* that give the bytes of another block */
+    unsigned failing_writes; /* writes in a thousand that end with EIO, after some of their blocks */
+    size_t bytes_max;        /* a write gives ENOSPC if the files would take more */
+};
+void sim_scratch_set_faults(struct io *io, struct sim_scratch_faults faults);
+
+struct sim_scratch_usage {
+    size_t size, bytes;                /* of all such files: with their holes, and without */
+    int64_t bad_read_us, bad_write_us; /* when a fault was last met; 0: never */
+};
+struct sim_scratch_usage sim_scratch_usage(struct io *io);
+
 #endif

@@ -7,10 +7,12 @@
  * them to `durable`, one that fails forgets them.
  *
  * A path is one name; folders are prefixes. Each file is an object apart from its names, as with inodes: an
- * open descriptor keeps an unlinked file alive. */
+ * open descriptor keeps an unlinked file alive. A scratch file (sim.h) cannot survive, so it has no
+ * `changes`. It has holes instead, and faults of its own. */
 #include "common/base/buf.h"
 #include "common/base/mem.h"
 #include "common/base/panic.h"
+#include "common/io/io_file.h"
 #include "common/io/sim_int.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -31,7 +33,9 @@ struct file {
     struct disk_change *changes; /* owned */
     size_t change_count;
     unsigned open_count;
-    bool folder;
+    bool folder, scratch;
+    struct buf blocks;   /* of a scratch file: a byte for each, which is 0 for a hole */
+    size_t block_count;  /* that are no holes */
     char *target;        /* owned; not NULL: a link */
     uint64_t number;     /* no other file has it */
     int64_t modified_us; /* by the wall's clock */
@@ -55,6 +59,9 @@ struct sim_disk {
     } faults[SIM_DISK_CALLS];
     size_t limit; /* 0: none */
     bool off;
+    struct sim_scratch_faults scratch_faults;
+    uint64_t bad_blocks_seed;
+    int64_t bad_read_us, bad_write_us;
 };
 
 /* The contents of files are no memory of the process that writes them. */
@@ -85,6 +92,7 @@ static void file_free(struct file *f) {
     mem_free(f->target);
     free_contents(f->data.ptr);
     free_contents(f->durable.ptr);
+    free_contents(f->blocks.ptr);
     mem_free_sized(f, sizeof *f);
 }
 
@@ -205,6 +213,96 @@ static void change(struct io *io, struct file *f, int64_t offset, const void *by
     mem_account_enter(outer);
 }
 
+/* --- scratch files --- */
+
+void sim_scratch_set_faults(struct io *io, struct sim_scratch_faults faults) {
+    disk_of(io)->scratch_faults = faults;
+    disk_of(io)->bad_blocks_seed = rng_next(&sim_world_of(io)->rng);
+}
+
+struct sim_scratch_usage sim_scratch_usage(struct io *io) {
+    const struct sim_disk *d = disk_of(io);
+    struct sim_scratch_usage usage = {.bad_read_us = d->bad_read_us, .bad_write_us = d->bad_write_us};
+    for (size_t i = 0; i < d->file_count; i++) {
+        if (d->files[i]->scratch) usage.size += d->files[i]->data.len;
+        usage.bytes += d->files[i]->block_count * IO_DIRECT_BLOCK;
+    }
+    return usage;
+}
+
+int64_t sim_disk_job_delay_us(struct io *io, const struct io_job *job) {
+    uint32_t max_us = job->lane == IO_LANE_VALUES ? disk_of(io)->scratch_faults.delay_max_us : 0;
+    return max_us ? sim_draw(sim_world_of(io), max_us) : 0;
+}
+
+static bool is_whole_blocks(const void *bytes, size_t len, int64_t offset) {
+    return ((uintptr_t)bytes | len | (uint64_t)offset) % IO_DIRECT_BLOCK == 0;
+}
+
+static void punch_scratch(struct file *f, size_t from, size_t to) {
+    to = MIN(to, f->data.len);
+    if (from < to) memset(f->data.ptr + from, 0, to - from);
+    for (size_t i = howmany(from, IO_DIRECT_BLOCK); i < to / IO_DIRECT_BLOCK; i++) {
+        f->block_count -= (size_t)f->blocks.ptr[i];
+        f->blocks.ptr[i] = 0;
+    }
+}
+
+static void resize_scratch(struct file *f, size_t size) {
+    punch_scratch(f, size, SIZE_MAX);
+    resize(&f->data, size);
+    resize(&f->blocks, howmany(size, IO_DIRECT_BLOCK));
+}
+
+static ssize_t write_scratch(struct io *io, struct file *f, const char *bytes, size_t len, int64_t offset) {
+    struct sim_world *w = sim_world_of(io);
+    struct sim_disk *d = disk_of(io);
+    const struct sim_scratch_faults *faults = &d->scratch_faults;
+    if (!is_whole_blocks(bytes, len, offset)) return -EINVAL;
+    bool fails = faults->failing_writes && sim_draw(w, 999) < faults->failing_writes;
+    size_t end = fails ? (size_t)sim_draw(w, (uint32_t)(len / IO_DIRECT_BLOCK)) * IO_DIRECT_BLOCK : len;
+    int error = fails ? EIO : 0;
+    for (size_t done = 0; done < end; done += IO_DIRECT_BLOCK) {
+        size_t at = (size_t)offset + done;
+        bool is_new = at >= f->data.len || !f->blocks.ptr[at / IO_DIRECT_BLOCK];
+        if (is_new && faults->bytes_max && sim_scratch_usage(io).bytes >= faults->bytes_max) {
+            error = ENOSPC;
+            break;
+        }
+        if (at >= f->data.len) resize_scratch(f, at + IO_DIRECT_BLOCK);
+        memcpy(f->data.ptr + at, bytes + done, IO_DIRECT_BLOCK);
+        f->blocks.ptr[at / IO_DIRECT_BLOCK] = 1;
+        f->block_count += is_new;
+    }
+    if (error) d->bad_write_us = w->now_us;
+    return error ? -error : (ssize_t)len;
+}
+
+#define GARBLED_BITS 4 /* of a block */
+
+/* Does to the bytes that were read what their bad blocks do. */
+static ssize_t spoil_read(struct io *io, const struct file *f, char *out, size_t len, int64_t offset) {
+    struct sim_disk *d = disk_of(io);
+    const struct sim_scratch_faults *faults = &d->scratch_faults;
+    if (!is_whole_blocks(out, len, offset)) return -EINVAL;
+    for (size_t at = 0; at < len; at += IO_DIRECT_BLOCK) {
+        struct rng rng;
+        rng_seed(&rng, d->bad_blocks_seed + (uint64_t)offset + at);
+        uint64_t lot = rng_below(&rng, 1000);
+        if (lot >= faults->unreadable + faults->garbled + faults->misplaced) continue;
+        d->bad_read_us = sim_world_of(io)->now_us;
+        if (lot < faults->unreadable) return -EIO;
+        if (lot < faults->unreadable + faults->garbled) {
+            for (int i = 0; i < GARBLED_BITS; i++)
+                out[at + rng_below(&rng, IO_DIRECT_BLOCK)] ^= (char)(1 << i);
+        } else {
+            size_t other = rng_below(&rng, f->data.len / IO_DIRECT_BLOCK);
+            memcpy(out + at, f->data.ptr + other * IO_DIRECT_BLOCK, IO_DIRECT_BLOCK);
+        }
+    }
+    return (ssize_t)len;
+}
+
 /* --- the calls --- */
 
 static struct handle *handle_at(struct io *io, int fd) {
@@ -253,7 +351,7 @@ static ssize_t sim_read(struct io *io, int fd, void *out, size_t len, int64_t of
     if ((size_t)offset >= size) return 0;
     if (len > size - (size_t)offset) len = size - (size_t)offset;
     if (len) memcpy(out, h->file->data.ptr + offset, len);
-    return (ssize_t)len;
+    return h->file->scratch ? spoil_read(io, h->file, out, len, offset) : (ssize_t)len;
 }
 
 static size_t used_bytes(const struct sim_disk *d) {
@@ -279,6 +377,7 @@ static ssize_t sim_write(struct io *io, int fd, const void *bytes, size_t len, i
     struct handle *h = handle_at(io, fd);
     if (!h || (h->flags & O_ACCMODE) == O_RDONLY) return -EBADF;
     if (offset < 0) return -EINVAL;
+    if (h->file->scratch) return write_scratch(io, h->file, bytes, len, offset);
     if (h->flags & O_DIRECT && (len % IO_DIRECT_BLOCK || offset % IO_DIRECT_BLOCK)) return -EINVAL;
     int error = fault(io, SIM_DISK_WRITE);
     if (is_full(disk_of(io), h->file, offset + (int64_t)len)) return -ENOSPC;
@@ -337,6 +436,10 @@ static int sim_truncate(struct io *io, int fd, int64_t size) {
     struct handle *h = handle_at(io, fd);
     if (!h || (h->flags & O_ACCMODE) == O_RDONLY) return -EBADF;
     if (size < 0) return -EINVAL;
+    if (h->file->scratch) {
+        resize_scratch(h->file, (size_t)size);
+        return 0;
+    }
     int error = fault(io, SIM_DISK_TRUNCATE);
     if (!error) change(io, h->file, size, NULL, 0);
     return error;
@@ -345,8 +448,8 @@ static int sim_truncate(struct io *io, int fd, int64_t size) {
 static int sim_punch(struct io *io, int fd, int64_t offset, size_t len) {
     struct handle *h = handle_at(io, fd);
     if (!h) return -EBADF;
-    struct buf *data = &h->file->data;
-    if ((size_t)offset < data->len) memset(data->ptr + offset, 0, MIN(len, data->len - (size_t)offset));
+    if (!h->file->scratch) return -EOPNOTSUPP;
+    punch_scratch(h->file, (size_t)offset, (size_t)offset + len);
     return 0;
 }
 
@@ -390,11 +493,18 @@ static int sim_readlink(struct io *io, const char *path, struct buf *target) {
     return 0;
 }
 
+static bool is_open_for_blocks(const struct sim_disk *d, const struct file *f) {
+    for (int i = 0; i < d->handle_count; i++)
+        if (d->handles[i].file == f) return d->handles[i].flags & O_DIRECT;
+    return false;
+}
+
 static int sim_unlink(struct io *io, const char *path) {
     struct file *f = find_name(disk_of(io), path);
     if (disk_of(io)->off) return -EIO;
     if (!f) return -ENOENT;
     if (f->folder) return -EISDIR;
+    f->scratch = f->modified_us == 0 && f->open_count == 1 && is_open_for_blocks(disk_of(io), f);
     take_name(f);
     sweep(disk_of(io));
     return 0;

@@ -166,5 +166,6 @@ bool sim_socket_name(struct io *io, int socket, bool peer, struct io_addr *out);
 extern const struct io_disk_ops io_disk_sim;
 struct sim_disk *sim_disk_create(void);
 void sim_disk_destroy(struct sim_disk **disk);
+int64_t sim_disk_job_delay_us(struct io *io, const struct io_job *job);
 
 #endif
