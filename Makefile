@@ -150,7 +150,7 @@ FUZZERS := $(filter-out $(PROXY_FUZZERS),$(patsubst tests/fuzz/%.c,$(OUT)/%,$(wi
 # Helpers that tests share: every other .c beside them.
 UNIT_HELPERS := $(filter-out %_test.c,$(call find,tests/unit,*.c))
 BASIC_UNIT_HELPERS := tests/unit/support/test.c tests/unit/support/filter.c
-SIM_HELPERS := $(filter-out %_test.c tests/sim/proxy/% tests/sim/replication/% tests/sim/sentinel/% tests/sim/failover/%,$(call find,tests/sim,*.c))
+SIM_HELPERS := $(filter-out %_test.c tests/sim/disk/% tests/sim/proxy/% tests/sim/replication/% tests/sim/sentinel/% tests/sim/failover/%,$(call find,tests/sim,*.c))
 SENTINEL_SIM_HELPERS := $(filter-out %_test.c,$(wildcard tests/sim/sentinel/*.c))
 PROXY_HELPERS := $(filter-out %_test.c,$(wildcard tests/sim/proxy/*.c))
 FUZZ_HELPERS := $(filter-out %_fuzz.c,$(wildcard tests/fuzz/*.c)) tests/unit/support/certificate.c tests/unit/support/engine.c \
@@ -304,6 +304,11 @@ FAKE_PROCESS := clock_cycles_per_us clock_monotonic_us clock_thread_cpu_us getpi
 REPLICATION_SIM := $(OUT)/tests/sim/replication/replication_test
 $(REPLICATION_SIM): PLANT := $(addprefix -Wl$(,)--wrap=,$(FAKE_PROCESS) apply_begin apply_end repl_stream_restore replicas_quorum_offset)
 $(REPLICATION_SIM): $(call obj,$(addprefix tests/sim/replication/,planted.c world.c))
+# The same for values on disk (tests/sim/disk/planted.h).
+DISK_SIM := $(OUT)/tests/sim/disk/disk_test
+DISK_RULES := $(shell sed -n 's/^WRAP.[^,]*, \([a-z_]*\),.*/\1/p' $(wildcard tests/sim/disk/planted.c) /dev/null)
+$(DISK_SIM): PLANT := $(addprefix -Wl$(,)--wrap=,$(FAKE_PROCESS) $(DISK_RULES))
+$(DISK_SIM): $(call obj,$(filter-out %_test.c,$(wildcard tests/sim/disk/*.c)))
 # Servers, sentinels and a proxy in one program: they have names in common, so all but the servers show only what the test
 # asks of them.
 FAILOVER_SIM := $(addprefix $(OUT)/tests/sim/failover/,failover_test fresh_test scale_test)

@@ -1,12 +1,13 @@
 /* See machine.h. */
 #include "tests/sim/machine.h"
 #include "common/base/panic.h"
+#include "server/keyspace/disk/fetch.h"
 #include "tests/sim/fake_process.h"
 #include "tests/unit/support/test.h"
 #include <stdio.h>
 #include <stdlib.h>
 
-#define ARGS_MAX 40
+#define ARGS_MAX 64
 
 void machine_init(struct machine *m, struct sim_world *sim, unsigned host, int port) {
     struct io_config config = {.engine = IO_ENGINE_SIM, .world = sim};
@@ -40,11 +41,15 @@ void machine_start(struct machine *m, uint64_t seed, const struct machine *prima
                                            /* Much shorter than the defaults, to keep worlds short. */
                                            "--repl-diskless-sync-delay", "0", "--repl-timeout", "3",
                                            "--repl-ping-replica-period", "1", NULL};
+    static const char *const spilling[] = {
+        "--maxdisk", "1gb", "--disk-segment-bytes", "16kb", "--disk-spill-all", "yes", NULL};
     char port[16], at[40], *argv[ARGS_MAX] = {"--port", port, "--replicaof", at};
     int argc = primary ? 4 : 2;
     snprintf(port, sizeof(port), "%d", m->port);
     if (primary) snprintf(at, sizeof(at), "127.0.0.%u %d", primary->host, primary->port);
     for (const char *const *word = defaults; *word; word++)
+        argv[argc++] = (char *)(uintptr_t)*word;
+    for (const char *const *word = spilling; m->spills && *word; word++)
         argv[argc++] = (char *)(uintptr_t)*word;
     for (const char *const *word = options; *word && argc < ARGS_MAX; word++)
         argv[argc++] = (char *)(uintptr_t)*word;
@@ -88,4 +93,16 @@ void machine_stop(struct machine *m, enum machine_end how) {
 void machine_pause(struct machine *m, bool paused) {
     if (m->server && m->paused != paused) sim_stop(m->server->io, paused);
     m->paused = m->server && paused;
+}
+
+bool machine_spills_with(uint64_t seed) {
+    return seed % 3 == 0;
+}
+
+const struct entry *machine_find(struct keyspace *ks, int db, struct slice key) {
+    struct mem_account *outside = mem_account_enter(ks->account);
+    struct database *database = keyspace_database(ks, db);
+    must(fetch_blocking(database, key) == NULL);
+    mem_account_enter(outside);
+    return database_find(database, key, hash_slice(&ks->secret, key)).entry;
 }

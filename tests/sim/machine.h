@@ -14,6 +14,7 @@ struct machine {
     unsigned host;                    /* the address is 127.0.0.<host> */
     int port;
     bool paused;
+    bool spills; /* its servers send every value to disk at once */
 };
 
 enum machine_end {
@@ -31,5 +32,10 @@ void machine_start(struct machine *m, uint64_t seed, const struct machine *prima
                    const char *const *options);
 void machine_stop(struct machine *m, enum machine_end how);
 void machine_pause(struct machine *m, bool paused); /* SIGSTOP and SIGCONT */
+
+/* Whether the machines of this seed's world should spill. */
+bool machine_spills_with(uint64_t seed);
+/* For checkers: a key's entry with its value in memory, or NULL. */
+const struct entry *machine_find(struct keyspace *ks, int db, struct slice key);
 
 #endif

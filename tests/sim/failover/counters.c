@@ -275,7 +275,7 @@ static const char *missing_service(const struct world *w) {
 
 static int64_t stored_value(struct keyspace *ks, const char *name) {
     struct slice key = slice_of(name);
-    const struct entry *e = database_find(keyspace_database(ks, 0), key, hash_slice(&ks->secret, key)).entry;
+    const struct entry *e = machine_find(ks, 0, key);
     int64_t value = 0;
     if (e) must(string_int64(e, &value));
     return value;

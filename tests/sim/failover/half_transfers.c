@@ -27,7 +27,7 @@ static bool has_receipt(const struct world *w, int account, unsigned number) {
     char name[64];
     snprintf(name, sizeof(name), "%sreceipts%d", operator_hash_tag(w, shard), account);
     struct slice key = slice_of(name);
-    const struct entry *e = database_find(keyspace_database(ks, 0), key, hash_slice(&ks->secret, key)).entry;
+    const struct entry *e = machine_find(ks, 0, key);
     char scratch[STRING_VIEW_CHARS];
     return e && ledger_receipt(string_view(e, scratch), number);
 }

@@ -374,8 +374,7 @@ static void check_final_state(struct world *w) {
             char name[32];
             snprintf(name, sizeof(name), "%szset", w->plans->tags[k]);
             struct slice key = slice_of(name);
-            const struct entry *e =
-                database_find(keyspace_database(ks, 0), key, hash_slice(&ks->secret, key)).entry;
+            const struct entry *e = machine_find(ks, 0, key);
             if (e && !w->plans->lost[k] && zset_count(e) != ELEMENTS + WRITERS)
                 world_fail(w, "%s ends with %zu elements on server %d", name, (size_t)zset_count(e),
                            w->servers[i].port);

@@ -6,14 +6,10 @@
 #include "server/transaction/audit.h"
 #include "server/transaction/batch.h"
 #include "tests/sim/failover/planted.h"
+#include "tests/sim/wrap.h"
 #include <stdio.h>
 
 /* Declares the real function, and begins the definition of its wrapper. */
-#define WRAP(type, name, ...)                                                                                \
-    type __real_##name(__VA_ARGS__);                                                                         \
-    type __wrap_##name(__VA_ARGS__);                                                                         \
-    type __wrap_##name(__VA_ARGS__)
-
 /* --- rules 3, 5, 6 and 7: a message waits until the journal is safe --- */
 
 static enum plant skips_next_wait; /* the bug that would skip the wait that is about to begin */

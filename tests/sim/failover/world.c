@@ -373,6 +373,7 @@ struct world *world_create(uint64_t seed, struct world_config config) {
     for (int i = 0; i < w->server_count; i++) {
         int first = i - i % SHARD_SERVERS;
         machine_init(&w->servers[i], w->sim, HOST_FIRST_SERVER + (unsigned)i, 7000 + i);
+        w->servers[i].spills = machine_spills_with(seed);
         start_server(w, i, i == first ? NULL : &w->servers[first], false);
     }
     sim_place(w->sim, HOST_CLIENTS);

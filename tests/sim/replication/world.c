@@ -206,8 +206,7 @@ static void settle(struct world *w) {
 static int value_of(struct world *w, int writer, const char *name) {
     struct slice key = slice_of(name);
     struct keyspace *ks = &w->nodes[w->primary].server->keyspace;
-    const struct entry *e =
-        database_find(keyspace_database(ks, writer), key, hash_slice(&ks->secret, key)).entry;
+    const struct entry *e = machine_find(ks, writer, key);
     int64_t value = 0;
     if (e) assert_true(string_int64(e, &value));
     return (int)value;
@@ -351,8 +350,10 @@ struct world *world_begin(uint64_t seed, unsigned acks) {
     /* With odd seeds, transactions arrive in several segments. */
     w->sim = sim_create(
         &(struct sim_config){.seed = seed, .job_max_us = 500, .segment_bytes_max = seed % 2 ? 100 : 0});
-    for (int i = 0; i < NODES; i++)
+    for (int i = 0; i < NODES; i++) {
         machine_init(&w->nodes[i], w->sim, (unsigned)i + 1, 7000 + i);
+        w->nodes[i].spills = machine_spills_with(seed);
+    }
     choose_tail(w);
     for (int i = 0; i < NODES; i++)
         start(w, i);
