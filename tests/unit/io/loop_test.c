@@ -339,6 +339,44 @@ static void files_are_written_at_offsets(void **state) {
     io_destroy(&io);
 }
 
+static void reads_end_in_any_order_and_holes_are_zeros(void **state) {
+    enum { BLOCKS = 200, HOLE = 7 };
+    static char blocks[BLOCKS + 1][IO_DIRECT_BLOCK] __attribute__((aligned(IO_DIRECT_BLOCK)));
+    static struct io_file_op ops[BLOCKS + 1];
+    struct iovec parts[BLOCKS + 1];
+    struct io *io = fixture_io(state, NULL);
+    FILE *file = tmpfile();
+    assert_non_null(file);
+    int fd = fileno(file);
+    fcntl(fd, F_SETFL, O_DIRECT); /* where the file system has it */
+    for (int i = 0; i < BLOCKS; i++)
+        memset(blocks[i], i + 1, IO_DIRECT_BLOCK);
+    const size_t size = (size_t)BLOCKS * IO_DIRECT_BLOCK;
+    assert_int_equal(io_disk_write(io, fd, blocks, size, 0), size);
+    int refusal = io_disk_punch(io, fd, (int64_t)HOLE * IO_DIRECT_BLOCK, IO_DIRECT_BLOCK);
+    assert_true(refusal == 0 || refusal == -EOPNOTSUPP);
+    assert_int_equal(io_disk_size(io, fd), size);
+    memset(blocks, 0xff, sizeof(blocks));
+    for (int i = 0; i <= BLOCKS; i++) {
+        parts[i] = (struct iovec){blocks[i], IO_DIRECT_BLOCK};
+        io_file_read(io, &ops[i], fd, &parts[i], (int64_t)i * IO_DIRECT_BLOCK, on_file);
+    }
+    TURN_UNTIL(io, io_jobs_pending(io) == 0);
+    for (int i = 0; i < BLOCKS; i++) {
+        char expected[IO_DIRECT_BLOCK];
+        memset(expected, i == HOLE && !refusal ? 0 : i + 1, sizeof(expected));
+        assert_true(ops[i].kind == 0 && ops[i].error == 0);
+        assert_memory_equal(blocks[i], expected, sizeof(expected));
+    }
+    assert_int_equal(ops[BLOCKS].error, EIO); /* behind the end */
+    parts[0] = (struct iovec){blocks, (size_t)2 * IO_DIRECT_BLOCK};
+    io_file_read(io, ops, fd, parts, (int64_t)size - IO_DIRECT_BLOCK, on_file); /* across it */
+    TURN_UNTIL(io, ops->kind == 0);
+    assert_int_equal(ops->error, EIO);
+    fclose(file);
+    io_destroy(&io);
+}
+
 /* Where a short write stopped, between any two bytes and with empty parts among them, the next one goes on.
  */
 static void what_is_written_is_passed_over(void **state) {
@@ -478,6 +516,7 @@ int main(void) {
         FOR_ENGINES(signals_become_callbacks),
         FOR_ENGINES(jobs_run_elsewhere_and_end_here),
         FOR_ENGINES(files_are_written_at_offsets),
+        FOR_ENGINES(reads_end_in_any_order_and_holes_are_zeros),
         cmocka_unit_test(what_is_written_is_passed_over),
         FOR_ENGINES(many_parts_are_one_write),
         FOR_ENGINES(errors_tell_how_far_it_came),
