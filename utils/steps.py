@@ -216,6 +216,7 @@ TEST_FULL = [
     simulation("sim-calls", "TORC_TEST_ONLY=a_crash_at_each_step_of_calls",
                "--only failover_test build/debug/tests/sim/failover", SIMS),
     simulation("sim-replication", "TORC_SIM_SEEDS=5 TORC_SIM_FIRST=2 " + NO_PLANTS, "build/debug/tests/sim/replication", SIMS),
+    simulation("sim-disk", "TORC_SIM_SEEDS=3 TORC_SIM_FIRST=2 " + NO_PLANTS, "build/debug/tests/sim/disk", SIMS),
     simulation("sim-proxy", NO_PLANTS, "build/debug/tests/sim/proxy", SIMS),
 ]
 
@@ -267,6 +268,7 @@ SOAK = [
     alone("sim-proxy", "env TORC_SIM_SEEDS=2000 utils/run-cmocka --timeout 3000 build/debug/tests/sim/proxy", SIMS, HOUR),
     alone("sim-replication", "env TORC_SIM_SEEDS=1700 TORC_SIM_JOBS=2 utils/run-cmocka --timeout 3500 "
           "--only replication_test build/debug/tests/sim", SIMS, HOUR),
+    alone("sim-disk", "env TORC_SIM_SEEDS=1000 TORC_SIM_JOBS=2 utils/run-cmocka --timeout 3500 build/debug/tests/sim/disk", SIMS, HOUR),
     alone("sim-sentinel", "env TORC_SIM_SEEDS=10000 utils/run-cmocka --timeout 3500 build/debug/tests/sim/sentinel", SIMS, HOUR),
     alone("sim-failover", "env TORC_SIM_SEEDS=1500 TORC_SIM_JOBS=2 utils/run-cmocka --timeout 3500 "
           "build/debug/tests/sim/failover", SIMS, HOUR),
