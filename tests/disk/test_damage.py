@@ -221,7 +221,7 @@ def test_a_replica_of_another_server_heals_by_a_resync(sandbox, other_program):
 
 @pytest.mark.quick
 def test_damage_that_the_cleaner_meets_is_repaired_and_its_space_returns(sandbox):
-    primary, replica = chain(sandbox, ALL_COLD, ())
+    primary, _ = chain(sandbox, ALL_COLD, ())
     fill(primary)
     damage(primary, name(0))
     primary.client().delete(*(name(n) for n in range(KEYS) if n % 100))

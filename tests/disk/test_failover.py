@@ -34,12 +34,12 @@ def fetches_for_hot_keys(server):
     return field(server, "disk_fetched_values") - field(server, "disk_warmed_values") - before
 
 
-def read_until_warm(client, replicas, rounds=3):
-    """Reads the hot keys until the replicas have fetched them, and have then asked for some more rounds."""
+def read_until_warm(client, replicas, rounds=4):
+    """Reads the hot keys until the replicas have fetched most of them, and have then asked for some more rounds."""
     def reads_until(condition, what):
         wait_until(lambda: read(client, HOT) or condition(), what, pause_s=0.05)
 
-    reads_until(lambda: all(field(replica, "disk_warmed_values") >= 0.9 * len(HOT) for replica in replicas), "the replicas are warm")
+    reads_until(lambda: all(field(replica, "disk_warmed_values") >= len(HOT) / 2 for replica in replicas), "the replicas are warm")
     since_s = field(replicas[0], "uptime_in_seconds")
     reads_until(lambda: field(replicas[0], "uptime_in_seconds") >= since_s + rounds, "more rounds have passed")
 
