@@ -32,9 +32,17 @@ static uint64_t gain_of(const struct segment *s, bool is_space_wanted) {
     return is_space_wanted && is_sparse && s->state == SEGMENT_STORED ? s->length - live : 0;
 }
 
+/* A scan empties whole segments for a while. They stay while at most half of the file is dead. */
+static bool may_be_filled(const struct segment *s) {
+    const struct segments *f = s->file;
+    if (s->index >= f->limit) return false;
+    return s->state == SEGMENT_OPEN || (s->has_copies && !segments_run_short(f) &&
+                                        f->record_bytes <= 2 * (uint64_t)cold_read_totals(&f->totals).bytes);
+}
+
 static bool is_empty(const struct segment *s) {
-    bool may_be_filled = s->state == SEGMENT_OPEN && s->index < s->file->limit;
-    return cold_live_bytes(&s->use) == 0 && s->readers == 0 && s->state != SEGMENT_WRITING && !may_be_filled;
+    return cold_live_bytes(&s->use) == 0 && s->readers == 0 && s->state != SEGMENT_WRITING &&
+           !may_be_filled(s);
 }
 
 /* Returns false if it has to wait for segments that are being returned. */

@@ -31,7 +31,8 @@ void copies_note(struct copies *c, struct slice record, struct cold_place place)
         c->set_count = c->wanted_count;
         c->sets = mem_zalloc(c->set_count * sizeof(*c->sets));
     }
-    const struct segment *s = segment_of(place);
+    struct segment *s = segment_of(place);
+    s->has_copies = true;
     uint64_t checksum = cold_record_checksum(record);
     struct copy *ways = c->sets[(checksum ^ s->salt) & (c->set_count - 1)].ways;
     unsigned oldest = 0;

@@ -27,6 +27,7 @@ struct segment {
     uint32_t readers;     /* it is not returned under them */
     uint64_t salt;        /* of its checksums, so that no record of an earlier segment passes for one of it */
     bool is_emptied;      /* the cleaner has begun to move its records */
+    bool has_copies;      /* values were fetched from it, and may return to their records (copies.h) */
     bool is_suspect;      /* some of it could not be read */
     int64_t suspected_us; /* when that last asked for a search (damage_search.h) */
     char *buffer;         /* owned; NULL once it is stored */
