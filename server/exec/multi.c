@@ -175,15 +175,15 @@ static void refuse_queued(struct exec *x, struct call *call, const char *error) 
 
 /* The proxy queues commands for all keys or for the server only while there is one shard. They cannot be
  * undone, so an EXEC with them is refused if its scripts need a trial after all. */
-static bool begin_trial(struct exec *x, const struct call *call, const struct multi_state *m, bool has_links,
-                        bool may_repeat) {
+static bool begin_trial(struct exec *x, const struct call *call, const struct multi_state *m,
+                        bool has_links) {
     bool is_needed = false, can_undo = true;
     if (!exec_wants_trial(call) && likely(call->keyspace->disk == NULL)) return false;
     for (const struct queued *q = m->commands; q < m->commands + m->count; q++) {
         is_needed = is_needed || exec_may_use_undeclared_keys(x, q->spec, q->argv);
         can_undo &= !q->spec->across->writes_all_keys && q->spec->id != CMD_SELECT;
     }
-    if ((!is_needed && !(has_links && can_undo)) || !exec_trial_begin_for(x, call, may_repeat)) return false;
+    if ((!is_needed && !(has_links && can_undo)) || !exec_trial_begin_for(x, call, true)) return false;
     if (!can_undo && !call->keyspace->trial->is_optional)
         exec_trial_stop(x,
                         "ERR FLUSHALL, FLUSHDB, SWAPDB and SELECT cannot be undone if a script needs another "
@@ -238,10 +238,13 @@ static void cmd_exec(struct call *call) {
     struct multi_state *m = s->multi;
     bool has_links =
         unlikely(m->follows_links) && exec_wants_trial(call) && linked_keys_request_may_leave_slot(call);
-    bool may_repeat = s->watch_bytes == 0; /* a second run would have no watches */
     s->multi = NULL;
-    multi_discard(call->keyspace,
-                  s); /* watches end before the commands run: they must not spoil themselves */
+    /* A script that meets values on disk makes EXEC run again, and that needs the watches. */
+    bool keeps_watches = unlikely(m->scripts && call->keyspace->disk != NULL);
+    if (keeps_watches)
+        s->flags &= ~(uint64_t)SESSION_MULTI;
+    else
+        multi_discard(call->keyspace, s);
     struct resp_mark mark = resp_mark(call->reply);
     x->replies.before_exec_bytes = session_reply_memory(s);
     resp_array(call->reply, m->count);
@@ -251,7 +254,7 @@ static void cmd_exec(struct call *call) {
     unit_exec_begin(call->keyspace);
     bool widened =
         keyspace_widen_room(call->keyspace, m->command_flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE));
-    bool on_trial = unlikely(m->scripts || has_links) && begin_trial(x, call, m, has_links, may_repeat);
+    bool on_trial = unlikely(m->scripts || has_links) && begin_trial(x, call, m, has_links);
     for (size_t i = 0; i < m->count; i++) {
         struct call queued = queued_call(call, &m->commands[i]);
         if (unlikely(on_trial)) exec_trial_before_command(x, &queued);
@@ -284,6 +287,7 @@ static void cmd_exec(struct call *call) {
         s->flags |= SESSION_MULTI;
         return;
     }
+    if (keeps_watches) multi_discard(call->keyspace, s);
     free_state(call->keyspace, m);
 }
 
