@@ -58,14 +58,14 @@ class Network:
         self.machines += added
         return added
 
-    def mount_small_disk(self, node, size="1m"):
+    def mount_small_disk(self, node, size="1m", kind="tmpfs"):
         """Gives a node that has not started yet a disk that a test can fill."""
         def unmount():
             if node.is_running():
                 node.stop()
             run("umount", "--lazy", node.folder)
 
-        run("mount", "-t", "tmpfs", "-o", "size=" + size, "tmpfs", node.folder)
+        run("mount", "-t", kind, "-o", "size=" + size, kind, node.folder)
         self.sandbox.on_close(unmount)
 
 

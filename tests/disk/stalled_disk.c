@@ -1,0 +1,21 @@
+/* For LD_PRELOAD, with epoll: reads of a file without a name stall while the file "reads-stall" exists in the
+ * working folder, and writes while "writes-stall" does. */
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+static void stall(int fd, const char *sign) {
+    struct stat status;
+    while (fstat(fd, &status) == 0 && status.st_nlink == 0 && access(sign, F_OK) == 0)
+        usleep(1000);
+}
+
+ssize_t pread(int fd, void *buf, size_t nbytes, off_t offset) {
+    stall(fd, "reads-stall");
+    return syscall(SYS_pread64, fd, buf, nbytes, offset);
+}
+
+ssize_t pwrite(int fd, const void *buf, size_t n, off_t offset) {
+    stall(fd, "writes-stall");
+    return syscall(SYS_pwrite64, fd, buf, n, offset);
+}

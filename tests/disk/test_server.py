@@ -1,0 +1,330 @@
+"""One server with values on disk: its options, which values stay in memory, its space, and a disk that is full or slow."""
+import hashlib
+import pathlib
+import resource
+import subprocess
+import threading
+
+import pytest
+import redis
+from lib import GROUP, TIMEOUT_S, Deployment, succeeds, wait_until
+
+MB = 1 << 20
+SEGMENT_BYTES = 256 << 10
+SMALL = ("--maxmemory", "8mb", "--disk-segment-bytes", SEGMENT_BYTES)
+KEYS = 30000
+
+
+def value(number, version=0):
+    return hashlib.shake_128(b"%d %d" % (number, version)).digest(1000)
+
+
+def batches(numbers):
+    numbers = list(numbers)
+    return (numbers[at:at + 100] for at in range(0, len(numbers), 100))
+
+
+def fill(client, numbers=range(KEYS), version=0):
+    for batch in batches(numbers):
+        client.mset({"k%d" % n: value(n, version) for n in batch})
+
+
+def assert_values(client, numbers=range(KEYS), version=0):
+    for batch in batches(numbers):
+        assert client.mget("k%d" % n for n in batch) == [value(n, version) for n in batch]
+
+
+def fill_until_refused(client):
+    """Returns the number of keys that were written."""
+    for batch in batches(range(20 * KEYS)):
+        try:
+            fill(client, batch)
+        except redis.ResponseError as error:
+            assert "maxmemory" in str(error)
+            return batch[0]
+    raise AssertionError("no write was refused")
+
+
+def field(client, name):
+    return client.info("everything")[name]
+
+
+def values_file(server):
+    paths = pathlib.Path("/proc/%d/fd" % server.pid).iterdir()
+    return next((path for path in paths if "torc-values" in str(path.resolve())), None)
+
+
+def allocated_bytes(server):
+    return values_file(server).stat().st_blocks * 512
+
+
+def stalling_server(sandbox, *options):
+    library = sandbox.preload_library(pathlib.Path(__file__).with_name("stalled_disk.c"))
+    server = sandbox.server(*options, env={"LD_PRELOAD": library}, start=False)
+    server.engine = "epoll"
+    server.start()
+    for sign in ("reads-stall", "writes-stall"):
+        sandbox.on_close((server.folder / sign).unlink, True)
+    return server
+
+
+@pytest.mark.parametrize("engine", [pytest.param("auto", marks=pytest.mark.quick), "epoll"])
+def test_whole_life(sandbox, engine):
+    """Turned on at run time, lowered, and turned off. A limit that is too low is refused."""
+    sandbox.engine = engine
+    server = sandbox.server(*SMALL, "--maxmemory-policy", "allkeys-lru")
+    client = server.client()
+    assert "maxdisk" not in client.info("memory") and not values_file(server)
+    client.config_set("maxdisk", "100mb")
+    fill(client)
+    assert_values(client)
+    assert values_file(server).stat().st_mode & 0o777 == 0o600 and not list(server.folder.iterdir())
+    for limit in ("16mb", 0):
+        with pytest.raises(redis.ResponseError, match="Raise maxmemory first"):
+            client.config_set("maxdisk", limit)
+    assert field(client, "maxdisk") == 100 * MB
+
+    client.execute_command("CONFIG", "SET", "maxmemory", "32mb", "maxdisk", "16mb")
+    wait_until(lambda: values_file(server).stat().st_size <= 16 * MB, "the file has shrunk")
+    assert_values(client)
+    client.execute_command("CONFIG", "SET", "maxmemory", "64mb", "maxdisk", 0)
+    wait_until(lambda: field(client, "disk_status") == "off", "all values are back")
+    assert_values(client)
+    assert [field(client, name) for name in ("disk_keys", "evicted_keys", "disk_blocking_reads")] == [0, 0, 0]
+    assert not values_file(server)
+
+
+def test_bad_options_are_refused(sandbox):
+    other = sandbox.folder / "other"
+    server = sandbox.server("--enable-protected-configs", "yes", "--disk-dir", other)
+    client = server.client()
+    with pytest.raises(redis.ResponseError, match="Create that folder"):
+        client.config_set("maxdisk", "1gb")
+    other.mkdir()
+    with pytest.raises(redis.ResponseError, match="maxdisk must be 0, or between"):
+        client.config_set("maxdisk", "1mb")
+    client.config_set("maxdisk", "1gb")
+    assert str(values_file(server).resolve()).startswith(str(other))
+    with pytest.raises(redis.ResponseError, match="set maxdisk to 0 first"):
+        client.config_set("disk-dir", str(sandbox.folder))
+
+    server.stop()
+    other.rmdir()
+    done = subprocess.run([str(word) for word in server.command() + ["--maxdisk", "1gb"]], capture_output=True, text=True,
+                          timeout=TIMEOUT_S, check=False)
+    assert done.returncode == 1 and "Create that folder" in done.stdout
+
+
+@pytest.mark.parametrize("policy", ["noeviction", "allkeys-lfu"])
+@pytest.mark.parametrize("flood", ["reads", "dumps", "snapshot", "writes"])
+def test_hot_values_stay(sandbox, policy, flood):
+    """The hot keys take a quarter of the memory, and are not read during the flood."""
+    client = sandbox.server(*SMALL, "--maxdisk", "200mb", "--maxmemory-policy", policy, "--lfu-log-factor", 1).client()
+    hot = range(0, KEYS, 20)
+
+    def fetches_of_hot_keys():
+        before = field(client, "disk_fetched_values")
+        assert_values(client, hot)
+        return field(client, "disk_fetched_values") - before
+
+    fill(client)
+    wait_until(lambda: fetches_of_hot_keys() == 0 and client.object("freq" if "lfu" in policy else "idletime", "k1") > 2,
+               "the hot values are in memory, and the others are older")
+    if flood == "reads":
+        assert_values(client, (n for n in range(KEYS) if n % 20))
+    elif flood == "dumps":
+        assert all(client.dump("k%d" % n) for n in range(KEYS) if n % 20)
+    elif flood == "snapshot":
+        client.save()
+    else:
+        fill(client, range(KEYS, 2 * KEYS))
+    assert fetches_of_hot_keys() < len(hot) / 10
+
+
+def test_reading_writes_nothing(sandbox):
+    client = sandbox.server(*SMALL, "--maxdisk", "200mb").client()
+    fill(client)
+    assert_values(client)
+    before = field(client, "disk_written_bytes")
+    assert_values(client)
+    assert field(client, "disk_written_bytes") - before < KEYS * 1000 / 4
+
+
+DECLINES = {
+    "deleted": lambda client, numbers: client.delete(*("k%d" % n for n in numbers)),
+    "expired": lambda client, numbers: client.eval("for _, k in ipairs(KEYS) do redis.call('PEXPIRE', k, 1) end", len(numbers),
+                                                   *("k%d" % n for n in numbers)),
+    "shrunk": lambda client, numbers: client.mset({"k%d" % n: "short" for n in numbers}),
+}
+
+
+@pytest.mark.parametrize("decline", DECLINES)
+def test_space_returns(sandbox, decline):
+    """Nine values of ten go, spread over the whole file. Then the rest do."""
+    server = sandbox.server(*SMALL, "--maxdisk", "200mb")
+    client = server.client()
+    fill(client)
+    full = allocated_bytes(server)
+    for batch in batches(n for n in range(KEYS) if n % 10):
+        DECLINES[decline](client, batch)
+    wait_until(lambda: allocated_bytes(server) < full / 3, "the space has returned")
+    assert_values(client, range(0, KEYS, 10))
+    client.flushall()
+    wait_until(lambda: allocated_bytes(server) <= SEGMENT_BYTES, "the file is empty")
+
+
+def test_overwrites_stay_below_maxdisk(sandbox, rng):
+    server = sandbox.server(*SMALL, "--maxdisk", "36mb")
+    client = server.client()
+    for version in range(4):
+        for batch in batches(rng.sample(range(KEYS), KEYS)):
+            fill(client, batch, version)
+            assert values_file(server).stat().st_size <= 36 * MB
+    assert_values(client, version=3)
+    assert field(client, "disk_cleaned_bytes") > 0
+
+
+def test_full_file_refuses_or_evicts_as_the_policy_says(sandbox):
+    client = sandbox.server(*SMALL, "--maxdisk", "16mb").client()
+    written = fill_until_refused(client)
+    state = client.info("memory")
+    assert state["disk_status"] == "full" and state["disk_used_bytes"] > 0.98 * state["disk_capacity_bytes"]
+    assert_values(client, range(written))
+    assert field(client, "used_memory") - field(client, "mem_not_counted_for_evict") < 10 * MB
+    client.config_set("maxmemory-policy", "allkeys-lru")
+    fill(client, range(written, written + KEYS))
+    assert field(client, "evicted_keys") > 0 and client.dbsize() > 0.8 * written
+
+
+def test_failing_disk_refuses_writes_and_loses_nothing(sandbox):
+    server = sandbox.server(*SMALL, "--maxdisk", "200mb", "--maxmemory-policy", "allkeys-lru")
+    client = server.client()
+    resource.prlimit(server.pid, resource.RLIMIT_FSIZE, (10 * MB, resource.RLIM_INFINITY))
+    written = fill_until_refused(client)
+    assert field(client, "disk_status") == "failing"
+    assert_values(client, range(written))
+    assert field(client, "used_memory") - field(client, "mem_not_counted_for_evict") < 10 * MB
+    resource.prlimit(server.pid, resource.RLIMIT_FSIZE, (resource.RLIM_INFINITY, resource.RLIM_INFINITY))
+    wait_until(lambda: field(client, "disk_status") == "ok" and succeeds(client.set, "again", 1), "the disk takes writes again")
+    fill(client, range(written, KEYS))
+    assert_values(client)
+    assert field(client, "evicted_keys") == 0
+
+
+def test_file_system_without_direct_io(sandbox, network):
+    server = sandbox.server(*SMALL, "--maxdisk", "100mb", start=False)
+    network.mount_small_disk(server, kind="ramfs")
+    client = server.start().client()
+    fill(client)
+    assert_values(client)
+    assert field(client, "disk_direct_io") == 0 and "refuses O_DIRECT" in server.log_tail(50)
+
+
+def test_stalled_writes_hold_only_writers(sandbox):
+    server = stalling_server(sandbox, *SMALL, "--maxdisk", "200mb")
+    client = server.client()
+    fill(client)
+    (server.folder / "writes-stall").touch()
+    writer = threading.Thread(target=fill, args=(server.client(), range(KEYS, 2 * KEYS)))
+    writer.start()
+    wait_until(lambda: field(client, "blocked_clients") == 1, "the writer waits")
+    assert_values(client, range(100))
+    (server.folder / "writes-stall").unlink()
+    writer.join()
+    assert_values(client, range(2 * KEYS))
+
+
+UNDECLARED = "redis.call('INCR', 'runs') return redis.call('GET', 'cold:' .. redis.call('HGET', 'cold:hash', 'next'))"
+TEXT = b"x" * 100
+WAITERS = {
+    "GET": ([("GET", "cold:1")], TEXT),
+    "MGET": ([("MGET", "cold:1", "cold:2")], [TEXT, TEXT]),
+    "a write": ([("APPEND", "cold:1", "y")], 101),
+    "MULTI": ([("MULTI",), ("HGET", "cold:hash", "next"), ("GET", "cold:2"), ("EXEC",)], [b"1", TEXT]),
+    "a declared key": ([("EVAL", "return redis.call('GET', KEYS[1])", 1, "cold:1")], TEXT),
+    "undeclared keys": ([("EVAL", UNDECLARED, 0), ("GET", "runs")], b"1"),
+    "a function": ([("FUNCTION", "LOAD", "#!lua name=l\nredis.register_function('f', function() %s end)" % UNDECLARED),
+                    ("FCALL", "f", 0)], TEXT),
+    "a script in MULTI": ([("MULTI",), ("EVAL", UNDECLARED, 0), ("EXEC",)], [TEXT]),
+    "a script after WATCH": ([("WATCH", "hot"), ("MULTI",), ("EVAL", UNDECLARED, 0), ("EXEC",)], [TEXT]),
+    "SORT's patterns": ([("RPUSH", "ids", 2, 1), ("SORT", "ids", "GET", "cold:*")], [TEXT, TEXT]),
+    "BLPOP": ([("BLPOP", "cold:list", 0)], [b"cold:list", TEXT]),
+    "a new index": ([("FT.CREATE", "i", "PREFIX", 1, "cold:", "SCHEMA", "next", "NUMERIC")], b"OK"),
+}
+
+
+def with_cold_keys(server, client):
+    client.mset({"cold:1": TEXT, "cold:2": TEXT})
+    client.hset("cold:hash", mapping={"next": 1, "text": TEXT})
+    client.rpush("cold:list", TEXT, TEXT)
+    direct = server.client()
+    direct.config_set("disk-spill-all", "yes")
+    wait_until(lambda: field(direct, "disk_keys") >= 4 and field(direct, "disk_written_bytes") and field(direct, "disk_buffer_bytes") == 0,
+               "all values are on disk")
+    direct.config_set("disk-spill-all", "no")
+    (server.folder / "reads-stall").touch()
+
+
+@pytest.mark.parametrize("waiter", WAITERS)
+def test_stalled_read_delays_no_other_client(sandbox, waiter):
+    server = stalling_server(sandbox, "--maxdisk", "100mb")
+    client, connection = server.client(), server.connect()
+    with_cold_keys(server, client)
+    requests, last_reply = WAITERS[waiter]
+    for request in requests:
+        connection.send(*request)
+    wait_until(lambda: field(client, "disk_reads"), "a read has begun")
+    assert client.set("other", 1) and client.exists("cold:1") and client.type("cold:hash") == b"hash" and client.ttl("cold:2") == -1
+    (server.folder / "reads-stall").unlink()
+    assert [connection.read() for _ in requests][-1] == last_reply
+    assert field(client, "disk_blocking_reads") == 0
+
+
+def test_watch_holds_while_a_script_waits(sandbox):
+    server = stalling_server(sandbox, "--maxdisk", "100mb")
+    client, connection = server.client(), server.connect()
+    with_cold_keys(server, client)
+    requests, _ = WAITERS["a script after WATCH"]
+    for request in requests:
+        connection.send(*request)
+    wait_until(lambda: field(client, "disk_reads"), "a read has begun")
+    client.set("hot", "changed")
+    (server.folder / "reads-stall").unlink()
+    assert [connection.read() for _ in requests][-1] is None and not client.exists("runs")
+
+
+def test_stalled_read_delays_no_other_client_of_a_proxy(sandbox):
+    deployment = Deployment(sandbox, {GROUP: 1}, sentinels=1, tolerant=True, server_options=("--maxdisk", "100mb"))
+    server = deployment.servers[0]
+    server.engine = "epoll"
+    server.env = {"LD_PRELOAD": sandbox.preload_library(pathlib.Path(__file__).with_name("stalled_disk.c"))}
+    deployment.start()
+    sandbox.on_close((server.folder / "reads-stall").unlink, True)
+    client, connection = deployment.proxy.client(), deployment.proxy.connect()
+    with_cold_keys(server, client)
+    connection.send("GET", "cold:1")
+    wait_until(lambda: field(server.client(), "disk_reads"), "the read has begun")
+    assert [deployment.proxy.client().incr("hot") for _ in range(20)] == list(range(1, 21))
+    (server.folder / "reads-stall").unlink()
+    assert connection.read() == TEXT
+
+
+def test_index_over_cold_keys_is_complete(sandbox):
+    client = sandbox.server(*SMALL, "--maxdisk", "200mb").client()
+    for n in range(1000):
+        client.hset("doc:%d" % n, mapping={"n": n, "body": value(n)})
+    fill(client)
+    client.execute_command("FT.CREATE", "docs", "PREFIX", 1, "doc:", "SCHEMA", "n", "NUMERIC")
+    wait_until(lambda: client.execute_command("FT.SEARCH", "docs", "*", "LIMIT", 0, 0) == [1000], "all documents are indexed")
+    fill(client, version=1)
+    assert client.execute_command("FT.SEARCH", "docs", "@n:[7 7]", "RETURN", 1, "body") == [1, b"doc:7", [b"body", value(7)]]
+    assert field(client, "disk_blocking_reads") == 0
+
+
+def test_request_for_too_many_values_is_refused(sandbox):
+    client = sandbox.server(*SMALL, "--maxdisk", "200mb").client()
+    fill(client)
+    with pytest.raises(redis.ResponseError, match="Name fewer keys"):
+        client.mget("k%d" % n for n in range(KEYS))
+    total = client.eval("local n = 0 for i = 0, ARGV[1] - 1 do n = n + redis.call('STRLEN', 'k' .. i) end return n", 0, KEYS)
+    assert total == 1000 * KEYS and field(client, "used_memory_peak") < 24 * MB
