@@ -497,6 +497,13 @@ bench-search: ## JSON, search and vectors, beside the modules in VALKEY_MODULES 
 	@$(SUBMAKE) -s -j2 BUILD=release programs
 	@tests/bench/search $(ARGS)
 
+.PHONY: bench-disk
+bench-disk: ## values on disk, beside Kvrocks and memcached's extstore (ARGS for tests/bench/disk)
+	@deps/install build test bench-disk
+	@deps/peers kvrocks
+	@$(SUBMAKE) -s -j2 BUILD=release programs
+	@tests/bench/disk $(ARGS)
+
 .PHONY: bench-dashboards
 bench-dashboards: ## long queries and exports in a full cache, through a failover (ARGS for tests/bench/dashboards)
 	@deps/install build test

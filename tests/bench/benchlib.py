@@ -30,8 +30,10 @@ BINARIES = {
     "torc": os.path.join(REPO_DIR, "build", "release", "torc-server"),
     "ok": os.path.join(REPO_DIR, "build", "release", "ok_server"),
     "redis": "redis-server",
+    "memcached": "memcached",
 }
 TITLES = {"torc": "Torc", "ok": "ok_server", "redis": "Redis", "redis8": "Redis 8.8", "valkey": "Valkey 9.1",
+          "kvrocks": "Kvrocks 2.14", "memcached": "memcached",
           "baseline": "baseline"}  # another build of Torc, given by --binary
 PEERS = ("redis8", "valkey")  # deps/peers knows their paths
 OTHERS = ("redis", *PEERS)  # the servers that Torc is compared with
