@@ -194,7 +194,7 @@ static enum spill_result spill_some(struct disk_owner *o, struct budget *budget)
     uint64_t spilled = o->disk->stats.spilled;
     enum spill_result result = SPILL_GOES_ON;
     for (unsigned i = 1; result == SPILL_GOES_ON && must_spill(o); i++) {
-        result = spill_step(o->disk);
+        result = spill_step(o->disk, true);
         /* Each of the steps may be for a large value. */
         if ((i % STEPS_PER_LOOK == 0 || o->disk->record.bytes.len > UINT16_MAX) && !budget_allows(budget))
             break;

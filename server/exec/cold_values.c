@@ -245,7 +245,7 @@ static void hide_if_cold(void *call, const struct key_use *use) {
 static void make_room(struct keyspace *ks) {
     if (ks->trial || ks->borrowed) return;
     for (int i = 0; i < SPILL_STEPS && evict_lasting_bytes(ks) > ks->disk_limit; i++)
-        if (spill_step(ks->disk) != SPILL_GOES_ON) return;
+        if (spill_step(ks->disk, false) != SPILL_GOES_ON) return;
 }
 
 const char *cold_values_load(struct exec *x, const struct call *call) {

@@ -130,6 +130,8 @@ def test_hot_values_stay(sandbox, policy, flood):
     fill(client)
     wait_until(lambda: fetches_of_hot_keys() == 0 and client.object("freq" if "lfu" in policy else "idletime", "k1") > 2,
                "the hot values are in memory, and the others are older")
+    for _ in range(5):
+        assert_values(client, hot)
     if flood == "reads":
         assert_values(client, (n for n in range(KEYS) if n % 20))
     elif flood == "dumps":

@@ -161,14 +161,13 @@ static bool exceeds_share(const struct disk *d, const struct newcomers *q) {
 
 /* An unchanged value needs no room. So reads do not fill the memory while the disk takes no writes. */
 static enum spill_result drop_fetched(struct disk *d, enum spill_result obstacle) {
-    if (d->fetched.count == 0 || (obstacle != SPILL_FULL && !segments_failure(&d->file))) return obstacle;
     enum spill_result result = spill_newcomer(d, &d->fetched, false);
     if (result == SPILL_NOTHING) return obstacle;
     if (result != SPILL_GOES_ON) newcomers_pop(&d->fetched);
     return SPILL_GOES_ON;
 }
 
-enum spill_result spill_step(struct disk *d) {
+enum spill_result spill_step(struct disk *d, bool can_wait) {
     bool spares_reused = !d->spills_all && d->keyspace->disk_room != DISK_FAILS;
     enum spill_result result = SPILL_NOTHING;
     if (exceeds_share(d, &d->fetched)) result = spill_newcomer(d, &d->fetched, spares_reused);
@@ -177,5 +176,6 @@ enum spill_result spill_step(struct disk *d) {
     if (result == SPILL_NOTHING) result = sweep(d);
     if (result == SPILL_NOTHING) result = spill_newcomer(d, &d->fetched, false);
     if (result == SPILL_NOTHING) result = spill_newcomer(d, &d->written, false);
-    return result == SPILL_GOES_ON || result == SPILL_NOTHING ? result : drop_fetched(d, result);
+    if (result == SPILL_GOES_ON || result == SPILL_NOTHING) return result;
+    return can_wait && result != SPILL_FULL && !segments_failure(&d->file) ? result : drop_fetched(d, result);
 }

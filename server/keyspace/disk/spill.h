@@ -11,8 +11,8 @@ enum spill_result {
     SPILL_FULL,
     SPILL_NOTHING, /* no value may leave */
 };
-/* One short step, between commands. */
-enum spill_result spill_step(struct disk *d);
+/* One short step, between commands. Inside a script no write of the file can end, so it cannot wait. */
+enum spill_result spill_step(struct disk *d, bool can_wait);
 /* Once a second. It renews some of the effort that a fruitless search has used up. */
 void spill_tick(struct disk *d);
 
