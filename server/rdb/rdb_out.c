@@ -87,6 +87,12 @@ static void mark(struct rdb_out *out, size_t at, size_t len) {
     out->marks[out->mark_count++] = (struct rdb_mark){at, len};
 }
 
+void rdb_out_append(struct rdb_out *out, const struct rdb_out *more) {
+    for (size_t i = 0; i < more->mark_count; i++)
+        mark(out, out->bytes.len + more->marks[i].at, more->marks[i].len);
+    buf_append_slice(&out->bytes, buf_slice(&more->bytes));
+}
+
 void rdb_put_string_head(struct rdb_out *out, size_t len, bool compressed) {
     if (compressed && len >= RDB_COMPRESS_MIN && !out->unmarked) mark(out, out->bytes.len, len);
     rdb_put_length(out, len);

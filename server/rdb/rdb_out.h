@@ -28,6 +28,8 @@ struct rdb_out {
 
 void rdb_out_deinit(struct rdb_out *out);
 void rdb_out_clear(struct rdb_out *out); /* keeps the memory */
+/* Appends a copy of what was written to `more`. */
+void rdb_out_append(struct rdb_out *out, const struct rdb_out *more);
 
 void rdb_put_byte(struct rdb_out *out, uint8_t byte);
 void rdb_put_length(struct rdb_out *out, uint64_t length);

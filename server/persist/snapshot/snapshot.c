@@ -157,8 +157,15 @@ static void pieces_cut(struct snapshot *s, struct pieces *p) {
     p->last = empty_out(s);
 }
 
-/* Their turn has come: they go to the main stream, without being copied. */
+/* Their turn has come: they go to the main stream, without being copied. A few bytes are
+ * copied, because each of many such values would leave a chunk nearly empty. */
 static void splice(struct snapshot *s, struct pieces *p) {
+    if (p->first == NULL && p->last.bytes.len <= s->main.out.bytes.cap - s->main.out.bytes.len) {
+        rdb_out_append(&s->main.out, &p->last);
+        rdb_out_deinit(&p->last);
+        p->last = empty_out(s);
+        return;
+    }
     push(s);
     for (const struct chunk *chunk = p->first; chunk; chunk = chunk->next)
         s->queued_bytes += chunk->out.bytes.len;
