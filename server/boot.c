@@ -416,6 +416,7 @@ static bool start_disk(struct server *s) {
                                                      .keyspace = &s->keyspace,
                                                      .exec = s->exec,
                                                      .dir = (const char *const *)&s->compat.dir,
+                                                     .comes_into_use = &s->modules.more_are_in_use,
                                                      .measured = s->loop.measured});
 }
 

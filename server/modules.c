@@ -210,20 +210,30 @@ static bool is_in_use(const struct module_entry *m) {
 /* A turn calls only the functions that exist, from short arrays that end with a zeroed element. */
 static void collect_steps(struct modules *modules, enum module_stage stage) {
     size_t count = 0;
-    struct module_step *steps = mem_zalloc((modules->count + 1) * sizeof(*steps));
+    MODULES_FOR(m, modules) {
+        count += m->module->step[stage] != NULL;
+    }
+    if (modules->steps[stage] == NULL)
+        modules->steps[stage] = mem_zalloc((count + 1) * sizeof(struct module_step));
+    struct module_step *next = modules->steps[stage];
     MODULES_FOR(m, modules) {
         if (m->module->step[stage] && is_in_use(m))
-            steps[count++] = (struct module_step){m->module->step[stage], m->self};
+            *next++ = (struct module_step){m->module->step[stage], m->self};
     }
-    modules->steps[stage] = mem_realloc(steps, (count + 1) * sizeof(*steps));
 }
 
-static void collect_deadlines(struct modules *modules) {
-    struct module_deadline *next = modules->deadlines = mem_zalloc((modules->count + 1) * sizeof(*next));
+/* The arrays stay where they are, because a script may have yielded within a stage. */
+void modules_collect(struct modules *modules) {
+    for (enum module_stage stage = 0; stage < MODULE_STAGES; stage++)
+        collect_steps(modules, stage);
+    if (modules->deadlines == NULL)
+        modules->deadlines = mem_zalloc((modules->count + 1) * sizeof(*modules->deadlines));
+    struct module_deadline *next = modules->deadlines;
     MODULES_FOR(m, modules) {
         if (m->module->next_due_us && is_in_use(m))
             *next++ = (struct module_deadline){m->module->next_due_us, m->self};
     }
+    modules->more_are_in_use = false;
 }
 
 void server_register_modules(struct server *s) {
@@ -236,9 +246,7 @@ void server_register_modules(struct server *s) {
         if (m->module->session_gone && is_in_use(m))
             exec_on_session_gone(s->exec, m->module->session_gone, m->self);
     }
-    for (enum module_stage stage = 0; stage < MODULE_STAGES; stage++)
-        collect_steps(&s->modules, stage);
-    collect_deadlines(&s->modules);
+    modules_collect(&s->modules);
 }
 
 /* --- turns --- */

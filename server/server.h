@@ -57,6 +57,7 @@ struct modules {
         void *self;
     } * list;
     size_t count;
+    bool more_are_in_use; /* than these arrays have */
     /* Of the modules that are in use. Each of these arrays ends with a zeroed element. */
     struct module_step {
         void (*run)(void *self, struct loop *loop);

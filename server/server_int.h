@@ -11,6 +11,8 @@
 void server_register_options(struct server *s);
 /* Registers all else that the modules have: commands, INFO sections, and their steps of a turn. */
 void server_register_modules(struct server *s);
+/* Between turns: lists the steps of the modules that are in use. */
+void modules_collect(struct modules *modules);
 bool modules_need_ticks(const struct modules *modules);
 void modules_begin_stop(const struct modules *modules);
 /* Whether all modules of this phase have drained. */

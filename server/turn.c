@@ -211,6 +211,7 @@ bool server_turn(struct server *s) {
     mem_account_enter(&s->account);
     if (s->persist.failed || s->failed) return false;
     if (s->system.stopping && !shutdown_drain_is_confirming(&s->system.drain) && wind_down(s)) return false;
+    if (unlikely(s->modules.more_are_in_use)) modules_collect(&s->modules);
     if (unlikely(s->tick.resting))
         turn_io_at_rest(s, patience_us(s));
     else

@@ -76,6 +76,7 @@ static bool open_file(struct disk_owner *o, struct conf_error *err) {
             (struct disk){.keyspace = ks,
                           .file = {o->parts.io, o->parts.log, &ks->secret, (uint32_t)o->conf.segment_bytes}};
         list_init(&o->disk->arrived);
+        *o->parts.comes_into_use = true;
     }
     int error = segments_open(&o->disk->file, wanted_folder(o));
     if (error)
@@ -178,8 +179,12 @@ static void register_options(void *self, struct conf *conf) {
 
 /* --- turns --- */
 
+static bool has_had_file(void *self) {
+    return ((const struct disk_owner *)self)->disk != NULL;
+}
+
 static bool is_open(const struct disk_owner *o) {
-    return unlikely(o->parts.keyspace->disk != NULL);
+    return o->parts.keyspace->disk != NULL;
 }
 
 static void take_arrived(void *self, struct loop *loop) {
@@ -218,7 +223,7 @@ static enum disk_room room_after(struct disk_owner *o, enum spill_result result)
 static void work(void *self, struct loop *loop) {
     struct disk_owner *o = self;
     struct keyspace *ks = o->parts.keyspace;
-    if (!is_open(o) && likely(!o->has_requests)) return;
+    if (!is_open(o) && !o->has_requests) return;
     struct disk *d = o->disk;
     int64_t begun_us = loop_clock_us(loop);
     o->has_requests = cold_values_step(o->parts.exec);
@@ -311,6 +316,7 @@ const struct module disk_module = {
     .options = register_options,
     .info = disk_register_info,
     .reset_stats = disk_reset_stats,
+    .in_use = has_had_file,
     .next_due_us = next_due_us,
     .step = {[STAGE_BEFORE_REQUESTS] = take_arrived,
              [STAGE_BACKGROUND] = work,

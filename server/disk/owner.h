@@ -21,6 +21,7 @@ struct disk_parts {
     struct keyspace *keyspace;
     struct exec *exec;
     const char *const *dir;
+    bool *comes_into_use; /* see `in_use` of struct module */
     bool measured;
 };
 

@@ -58,7 +58,8 @@ struct module {
     void (*info)(void *self, struct info_registry *registry);
     void (*reset_stats)(void *self); /* CONFIG RESETSTAT */
 
-    /* Asked once, at boot. If it says no, the next four are never called, and cost nothing. */
+    /* Asked at boot. If it says no, the next four are not called, and cost nothing. A module without
+     * `session_gone` may come into use later, and then sets the server's `more_are_in_use`. */
     bool (*in_use)(void *self);
     /* How long the loop may sleep: 0 if the module has work, MODULE_IDLE if it has no deadline. */
     int64_t (*next_due_us)(void *self, const struct loop *loop);
