@@ -1,6 +1,6 @@
 /* These are estimates for the plan. The server decides when it gets the new maxdisk. */
 #include "ctl/apply/disk.h"
-#include "common/metrics/info_text.h"
+#include "common/metrics/data_size.h"
 #include <math.h>
 
 #define CAPACITY_SHARE  0.8        /* of maxdisk, as in server/keyspace/disk/segments.c */
@@ -19,6 +19,16 @@ static bool will_evict(const struct wanted *w, struct slice info) {
                  : !info_text_is(info, "maxmemory_policy", "noeviction");
 }
 
+/* The memory that no disk can free. */
+static double resident_bytes(struct slice info) {
+    int64_t keys = 0, data = info_text_int(info, "used_memory_dataset") + info_cold_bytes(info);
+    struct slice rest = info, counts;
+    for (int db; info_text_next_database(&rest, &db, &counts);)
+        keys += info_text_number(info_text_item(counts, "keys"));
+    return (double)info_text_int(info, "used_memory_startup") +
+           (double)data_resident_bytes((uint64_t)keys, (uint64_t)data);
+}
+
 static bool gains_shards(const struct layout *l) {
     for (unsigned group = 0; group < l->group_count; group++)
         if (l->groups[group].state == LAYOUT_JOINS) return true;
@@ -27,17 +37,19 @@ static bool gains_shards(const struct layout *l) {
 
 enum disk_verdict disk_judge(struct apply *a, const struct layout_process *p, const struct wanted *w) {
     if (p->kind != PROCESS_SERVER) return DISK_IRRELEVANT;
-    struct slice info = ctl_reply_bytes(ctl_command(&a->link, "INFO", "memory", NULL));
+    struct slice info = ctl_reply_bytes(ctl_command(&a->link, "INFO", "memory", "keyspace", NULL));
     double maxdisk = next_limit(w, info, "maxdisk"), maxmemory = next_limit(w, info, "maxmemory");
     double hot =
         (double)(info_text_int(info, "used_memory") - info_text_int(info, "mem_not_counted_for_evict"));
-    double cold = (double)info_text_int(info, "disk_saved_memory_bytes");
+    double cold = (double)info_cold_bytes(info);
     double stored = (double)info_text_int(info, "disk_used_bytes");
     double capacity = fmax(0, maxdisk - HELD_BACK_BYTES) * CAPACITY_SHARE;
     double lacking = hot + cold - maxmemory - capacity * (cold > 0 && stored > 0 ? cold / stored : 1);
     if (maxmemory == 0) return DISK_IRRELEVANT;
-    if (lacking <= 0)
-        return maxdisk == 0 ? DISK_IRRELEVANT : will_evict(w, info) ? DISK_MAY_EVICT : DISK_ABSORBS;
+    if (lacking <= 0) {
+        if (maxdisk == 0 || resident_bytes(info) > maxmemory) return DISK_IRRELEVANT;
+        return will_evict(w, info) ? DISK_MAY_EVICT : DISK_ABSORBS;
+    }
     if (maxdisk < (double)info_text_int(info, "maxdisk") && cold > 0 && stored > capacity &&
         p->state == LAYOUT_STAYS && !gains_shards(&a->layout))
         plan_note(

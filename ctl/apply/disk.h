@@ -6,7 +6,7 @@
 #include "ctl/apply/wanted.h"
 
 enum disk_verdict {
-    DISK_IRRELEVANT, /* the server is to have no disk, or one that is too small for its data */
+    DISK_IRRELEVANT, /* the server is to have no disk, or its data would not fit in spite of it */
     DISK_ABSORBS,    /* the disk has room for what must leave memory, and the server never evicts */
     DISK_MAY_EVICT,  /* it has room, but keys are evicted if too little can leave memory */
 };

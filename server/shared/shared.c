@@ -230,9 +230,11 @@ static void write_info(struct buf *out, void *module) {
     for (size_t i = 0; i < sh->value.count && sh->value.entries[i]->kind == SHARED_OPTION; i++) {
         const struct shared_entry *e = sh->value.entries[i];
         uint64_t bytes;
-        const char *name = shared_divisible_option(e->name);
-        if (name && num_parse_uint64(e->text.ptr, e->text.len, &bytes))
-            buf_printf(out, "shared_%s:%llu\r\n", name, (unsigned long long)bytes);
+        const char *field = slice_is(e->name, "maxmemory") ? "shared_maxmemory"
+                            : slice_is(e->name, "maxdisk") ? "shared_maxdisk"
+                                                           : NULL;
+        if (field && num_parse_uint64(e->text.ptr, e->text.len, &bytes))
+            buf_printf(out, "%s:%llu\r\n", field, (unsigned long long)bytes);
     }
 }
 

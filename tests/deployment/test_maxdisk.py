@@ -63,6 +63,15 @@ def test_less_memory_for_a_cache_needs_shrink(sandbox):
     assert_values(machine.client(), values)
 
 
+def test_a_disk_does_not_excuse_too_little_memory_for_the_keys(sandbox):
+    d, machine = start(sandbox, memory=64 * MB, maxdisk="240mb", options=OPTIONS)
+    for first in range(0, 200_000, 10_000):
+        machine.client().mset(dict.fromkeys(range(first, first + 10_000), "a short value"))
+    edit(d, memory=6 * MB)
+    result = machine.ctl("--yes", "apply", check=False)
+    assert result.returncode and "--shrink" in result.stdout, result.stdout
+
+
 @pytest.mark.parametrize("maxdisk", ["64mb", None])
 def test_too_little_disk_is_refused_and_a_restart_keeps_the_former(sandbox, maxdisk):
     d, machine = start(sandbox, shards=2, memory=24 * MB, maxdisk="240mb", options=OPTIONS)
@@ -109,30 +118,38 @@ def test_mistakes_are_named_before_a_process_starts(sandbox, settings, message):
 
 def test_a_rollback_waits_until_maxdisk_is_off(sandbox, released):
     install(sandbox, current := sandbox.build)
-    d, machine, values = deploy(sandbox)
+    d, machine, values = deploy(sandbox, disk_dir="fast")
     install(sandbox, released)
-    d.settings.pop("maxdisk")  # which the older torc-ctl would refuse to read
+    del d.settings["maxdisk"], d.settings["disk-dir"]  # which the older torc-ctl would refuse to read
     d.write()
     said = machine.ctl("--yes", "upgrade", "--force", check=False).stdout
-    assert "nothing was restarted" in said and "maxdisk" in said, said
+    assert "nothing was restarted" in said and "disk" in said, said
     install(sandbox, current)
     edit(d, memory=170 * MB)
-    machine.ctl("--yes", "apply")
+    machine.ctl("--yes", "apply", "--force")
     wait_until(lambda: all(info["disk_status"] == "off" for info in infos(machine)), "all values are in memory")
     install(sandbox, released)
     machine.ctl("--yes", "upgrade", "--force")
     machine.ctl("--yes", "apply")
-    machine.ctl("check")
+    assert "maxdisk" not in machine.ctl("status").stdout
     assert_values(machine.client(), values)
 
 
 def test_a_maxdisk_that_was_set_at_run_time_stops_a_rollback_too(sandbox, released):
-    install(sandbox, sandbox.build)
+    install(sandbox, current := sandbox.build)
     _, machine = start(sandbox)
     machine.ctl("config", "set", "maxdisk", "64mb")
     install(sandbox, released)
     said = machine.ctl("--yes", "upgrade", "--force", check=False).stdout
     assert "nothing was restarted" in said and "turn maxdisk off" in said, said
+    install(sandbox, current)
+    machine.ctl("config", "set", "maxdisk", 0)
+    wait_until(lambda: infos(machine)[0]["disk_status"] == "off", "the disk is off")
+    install(sandbox, released)
+    assert "delete each server's torc.shared" in machine.ctl("--yes", "upgrade", "--force", check=False).stdout
+    machine.ctl("down")
+    next(machine.folder.glob("*/torc.shared")).unlink()
+    assert is_ready(machine.up()) and "maxdisk" not in machine.ctl("status").stdout
 
 
 def test_servers_of_the_last_release_must_be_upgraded_first(sandbox, released):
