@@ -81,7 +81,7 @@ def child_of(pid):
 
 
 class Container(Node):
-    """Its folder is the volume /data, unless `mounts` (target -> source) has another. Only that and /config are writable. The other
+    """Its folder is the volume /data, unless `mounts` (target -> source) has another. Only that, /config and /values are writable. The other
     attributes are those of a Compose service."""
 
     def __init__(self, sandbox, name, machine, arguments=None, *, image=None, entrypoint=None, user=None, environment=None, mounts=None,
@@ -110,7 +110,7 @@ class Container(Node):
             words += ["--symlink", "usr/" + name, "/" + name]
         shared = {path: path for path in ("/etc/hosts", "/etc/nsswitch.conf", "/etc/ld.so.cache")}
         for target, source in {**shared, **self.mounts}.items():
-            bind = "--bind" if target in ("/data", "/config") else "--ro-bind"
+            bind = "--bind" if target in ("/data", "/config", "/values") else "--ro-bind"
             words += ["--perms", "755", "--dir", os.path.dirname(target), bind, source, target]
         for name, value in self.environment.items():
             words += ["--setenv", name, value]
