@@ -85,7 +85,7 @@ def test_too_little_disk_is_refused_and_a_restart_keeps_the_former(sandbox, maxd
 
 
 def test_a_shared_maxdisk_does_not_come_back(sandbox):
-    d, machine = start(sandbox, shards=2, maxdisk="240mb")
+    _, machine = start(sandbox, shards=2, maxdisk="240mb")
     machine.client().config_set("maxdisk", "64mb")
     wait_until(lambda: limits(machine) == [64] * 2, "all servers have it")
     assert "Withdraw the maxdisk" in machine.ctl("--yes", "apply").stdout
