@@ -220,6 +220,11 @@ static enum disk_room room_after(struct disk_owner *o, enum spill_result result)
     return o->is_full || result == SPILL_NOTHING ? DISK_HAS_NO_ROOM : DISK_MAKES_ROOM;
 }
 
+/* By the eviction of cold keys. */
+static bool has_regained_room(const struct disk_owner *o) {
+    return o->is_full && o->parts.keyspace->disk_room == DISK_MAKES_ROOM;
+}
+
 static void work(void *self, struct loop *loop) {
     struct disk_owner *o = self;
     struct keyspace *ks = o->parts.keyspace;
@@ -230,6 +235,7 @@ static void work(void *self, struct loop *loop) {
     count_memory(o);
     if (!is_open(o)) return;
     if (ks->disk_limit != memory_limit(ks)) follow_limit(o);
+    if (has_regained_room(o)) o->is_full = false;
     int64_t slice_us = evict_awaits_disk(ks) ? URGENT_SLICE_US : SLICE_US;
     bool cleans = d->cleaning || d->cleaner_due, spills = d->file.limit && must_spill(o);
     struct budget budget = cleans ? budget_for(o->parts.measured, slice_us) : (struct budget){0};
@@ -255,7 +261,7 @@ static void work(void *self, struct loop *loop) {
 static int64_t next_due_us(void *self, const struct loop *loop) {
     struct disk_owner *o = self;
     if (!is_open(o)) return MODULE_IDLE;
-    if (o->has_work || !list_empty(&o->disk->arrived)) return 0;
+    if (o->has_work || has_regained_room(o) || !list_empty(&o->disk->arrived)) return 0;
     return o->has_requests ? REQUESTS_POLL_US : MODULE_IDLE;
 }
 

@@ -21,6 +21,8 @@
 #include "common/base/prefetch.h"
 #include "server/keyspace/access.h"
 #include "server/keyspace/database.h"
+#include "server/keyspace/disk/disk.h"
+#include "server/keyspace/disk/residents.h"
 #include "server/keyspace/evictable.h"
 #include "server/keyspace/reaper.h"
 #include "server/keyspace/request/keys.h"
@@ -368,13 +370,25 @@ static bool choose(struct keyspace *ks, struct victim *victim) {
     return false;
 }
 
+/* Evicting a cold key frees hardly any memory, so eviction pauses as soon as the disk can take the excess.
+ * With much more space than that, the obstacle is not the file but that no value may leave. */
+static void yield_to_disk(struct keyspace *ks) {
+    const struct segments *f = &ks->disk->file;
+    uint64_t capacity = segments_capacity(f->limit, f->segment_bytes), excess = evict_excess(ks);
+    uint64_t needed = segments_occupied(f) + excess;
+    if (excess && needed <= capacity && capacity - needed <= 2 * (uint64_t)COLD_VALUE_BYTES_MAX)
+        ks->disk_room = DISK_MAKES_ROOM;
+}
+
 static void evict(struct keyspace *ks, const struct victim *victim) {
     struct slice name = entry_key(victim->entry);
     struct key_ref ref;
     uint64_t hash = hash_slice(&ks->secret, name);
     key_open_at(ks, victim->db, name, hash, &ref);
     if (key_entry(&ref) == NULL) return; /* it was due, and went as such */
+    bool is_cold = entry_is_cold(key_entry(&ref));
     key_evict(ks, &ref);
+    if (unlikely(is_cold)) yield_to_disk(ks);
 }
 
 void evict_note_excess(struct keyspace *ks, bool over) {
