@@ -2,18 +2,28 @@
 #include "common/health/disk.h"
 #include "common/metrics/info_text.h"
 
+#define FULL_SHARE 0.97 /* of the capacity */
+
+/* The status is `full` only while a value waits for room, which eviction makes at once. */
+static bool is_full(struct slice info) {
+    double used = (double)info_text_int(info, "disk_used_bytes");
+    return info_text_is(info, "disk_status", "full") ||
+           (info_text_is(info, "disk_status", "ok") &&
+            used > FULL_SHARE * (double)info_text_int(info, "disk_capacity_bytes"));
+}
+
 static void find_full(struct slice info, const char *title, const char *group, struct findings *out) {
     /* A cache is meant to be full. */
     bool evicts = info_text_after(info_text_field(info, "maxmemory_policy"), "allkeys-").len > 0;
     findings_add(out, evicts ? FINDING_NOTICE : FINDING_PROBLEM, group, "%s has reached maxdisk, so %s.",
-                 title, evicts ? "keys are evicted" : "no more values can leave its memory");
+                 title, evicts ? "keys are evicted" : "its memory fills up");
     findings_fix(out, "Raise maxdisk, delete keys, or add a shard.");
     findings_fix_with_file(out, "Delete keys, or raise 'maxdisk'" FIX_THEN_APPLY);
 }
 
 void disk_find_problems(struct slice info, const char *title, const char *group, struct findings *out) {
     long long damaged = info_text_int(info, "disk_damaged_keys");
-    if (info_text_is(info, "disk_status", "full")) find_full(info, title, group, out);
+    if (is_full(info)) find_full(info, title, group, out);
     if (info_text_is(info, "disk_status", "failing")) {
         findings_add(out, FINDING_PROBLEM, group, "%s cannot write values to its disk.", title);
         findings_fix(out,
