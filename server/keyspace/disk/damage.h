@@ -18,8 +18,10 @@ struct damage {
     uint64_t ticket;    /* which names this record in such questions; 0: there was none */
 };
 
-/* The key of maps by place. */
-#define PLACE_KEY(place) ((struct slice){(const char *)&(place), sizeof(struct cold_place)})
+/* The key of maps by place. It holds no address, so that their order repeats in a simulation. */
+#define PLACE_KEY(place)                                                                                     \
+    ((struct slice){(const char *)(uint32_t[]){segment_of(place)->index, (place).offset},                    \
+                    2 * sizeof(uint32_t)})
 
 /* Logs the first failure. */
 void damage_note(struct disk *d, const struct entry *cold, const char *reason);
