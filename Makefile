@@ -306,7 +306,7 @@ $(REPLICATION_SIM): PLANT := $(addprefix -Wl$(,)--wrap=,$(FAKE_PROCESS) apply_be
 $(REPLICATION_SIM): $(call obj,$(addprefix tests/sim/replication/,planted.c world.c))
 # The same for values on disk (tests/sim/disk/planted.h).
 DISK_SIM := $(OUT)/tests/sim/disk/disk_test
-DISK_RULES := $(shell sed -n 's/^WRAP.[^,]*, \([a-z_]*\),.*/\1/p' $(wildcard tests/sim/disk/planted.c) /dev/null)
+DISK_RULES := $(shell sed -n 's/^WRAP.[^,]*, \([a-z_]*\),.*/\1/p' $(wildcard tests/sim/disk/*.c) /dev/null)
 $(DISK_SIM): PLANT := $(addprefix -Wl$(,)--wrap=,$(FAKE_PROCESS) $(DISK_RULES))
 $(DISK_SIM): $(call obj,$(filter-out %_test.c,$(wildcard tests/sim/disk/*.c)))
 # Servers, sentinels and a proxy in one program: they have names in common, so all but the servers show only what the test
