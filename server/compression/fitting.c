@@ -230,7 +230,8 @@ static size_t stored_keys(const struct keyspace *ks) {
 
 static bool first_round_is_due(const struct compression *c) {
     if (c->scope == COMPRESS_ALL) return !c->urgent.loaded || rounds_memory_is_above(c, ROUNDS_SHORT_PERCENT);
-    return lasting_bytes(c) > (c->dictionary_count ? full_bytes(c) : too_large_bytes(c));
+    return c->urgent.interrupted ||
+           lasting_bytes(c) > (c->dictionary_count ? full_bytes(c) : too_large_bytes(c));
 }
 
 static bool has_freed_much(const struct compression *c) {
@@ -252,6 +253,7 @@ static void begin_round(struct compression *c) {
     if (!rounds_begin_urgent(c)) return;
     c->urgent.misses = c->urgent.tried && !freed_much ? c->urgent.misses + 1 : 0;
     c->urgent.tried = !is_loading(c);
+    c->urgent.interrupted = false;
     c->urgent.freed_bytes = 0;
     c->urgent.start_bytes = lasting_bytes(c);
 }
@@ -259,7 +261,7 @@ static void begin_round(struct compression *c) {
 static void end_rounds(struct compression *c) {
     struct keyspace *ks = c->parts.keyspace;
     bool loaded = c->urgent.loaded;
-    c->urgent.pending = c->urgent.loaded = false;
+    c->urgent.pending = c->urgent.loaded = c->urgent.interrupted = false;
     /* What arrived during the last round has had none of its own, so it counts as growth. */
     int64_t reached = c->urgent.start_bytes - c->urgent.freed_bytes;
     c->urgent.least_bytes = c->urgent.tried && reached < lasting_bytes(c) ? reached : lasting_bytes(c);
@@ -375,10 +377,16 @@ static void on_load(void *owner, const struct table_pos *pos) {
     rounds_follow_loader(c, pos);
 }
 
-/* A restore may fill the memory again before the next slice would see that it was empty. */
+/* A restore may fill the memory again before the next slice would see that it was empty. A full sync ends
+ * with a flush of the old data. If that cuts a round short, the new data may just fit, with no room for
+ * writes. */
 static void on_flush(void *owner, const struct database *db) {
     struct compression *c = owner;
-    if (rounds_forget_database(c, db)) c->urgent.least_bytes = 0;
+    bool was_fitting_load = c->urgent.running && c->urgent.loaded;
+    if (rounds_forget_database(c, db)) {
+        c->urgent.least_bytes = 0;
+        c->urgent.interrupted |= was_fitting_load;
+    }
     c->load.beside_bytes = 0;
     c->next_us = 0;
 }

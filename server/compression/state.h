@@ -96,6 +96,7 @@ struct compression {
         bool loaded;         /* those keys came from a file or a full sync, not while clients were served */
         bool running;        /* the current round is urgent */
         bool tried;          /* a round has begun since the latest key was loaded */
+        bool interrupted;    /* the end of a full sync has dropped the dictionary during the latest round */
         bool limit_changed;  /* since the latest arrivals; writes then do not wait */
         int64_t freed_bytes; /* by the current sweep */
         int misses;          /* rounds in a row that freed little */

@@ -268,3 +268,12 @@ def test_plain_data_of_a_restricted_user_stays_plain(sandbox, kinds):
     run_all(primary, writes([kinds[2][:1000]]))
     wait_until_caught_up(primary, replica)
     assert figure(primary, "trainings") == figure(replica, "trainings") == 0
+
+
+def test_a_full_sync_that_ends_during_a_sweep_leaves_room(sandbox, kinds):
+    """The copy fits before the sweep is through, but the primary's writes need the rest of the room too."""
+    primary = sandbox.server(*OPTIONS, *USER)
+    run_all(primary, writes(3 * kinds[1:2]))
+    replica = empty_server(sandbox, 8 << 20, *USER)
+    replica.follow(primary)
+    wait_until(lambda: figure(replica, "strings") == 3 * len(kinds[1]), "all strings are compressed")
