@@ -19,6 +19,7 @@ struct command_stats {
     uint64_t cycles;
     uint64_t below_us; /* calls of less than a microsecond, to be added to `latency` when it is read */
     struct histogram latency;
+    uint64_t saved_in_trial; /* the number of the latest trial that may take its counts back */
 };
 
 /* pause.c's. */
@@ -67,6 +68,7 @@ struct yield_state {
 struct trials {
     struct trial current;
     uint64_t begun, undone;
+    struct buf counts; /* statistics as they were before the current one, if its request may be repeated */
     struct pin wanted_pin;
     int64_t wanted_until_ms;
     bool (*test)(void *owner, const struct command_spec *spec, const struct slice *argv);
@@ -75,6 +77,8 @@ struct trials {
     void *coordinator;
 };
 void trials_deinit(struct trials *t);
+/* Call before a counter grows. It is set back if the running request is repeated. */
+void trials_save_count(struct exec *x, uint64_t *count);
 
 /* long_replies.c's. */
 struct long_replies {

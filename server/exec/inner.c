@@ -125,7 +125,10 @@ void exec_inner_run(struct exec_inner *in, struct call *call) {
 }
 
 void exec_inner_refused(struct exec_inner *in, const struct call *call, const char *code) {
-    if (call->spec) in->exec->stats[call->spec->id].rejected++;
+    if (call->spec) {
+        trials_save_count(in->exec, &in->exec->stats[call->spec->id].rejected);
+        in->exec->stats[call->spec->id].rejected++;
+    }
     exec_count_error(in->exec, code);
 }
 

@@ -27,6 +27,7 @@ void exec_count_error(struct exec *x, const char *code) {
         count = mem_zalloc(sizeof(*count));
         map_put(&x->errors, key, count);
     }
+    trials_save_count(x, count);
     ++*count;
 }
 

@@ -26,8 +26,46 @@ bool exec_wants_trial(const struct call *call) {
            ks->borrowed == NULL && !(call->flags & CALL_REPLAYED) && !keyspace_serves_all_slots(ks);
 }
 
+/* --- a repeated request is counted once --- */
+
+struct saved_count {
+    uint64_t *count, value;
+};
+
+void trials_save_count(struct exec *x, uint64_t *count) {
+    const struct trial *t = x->keyspace->trial;
+    if (t && t->may_await_values)
+        buf_append(&x->trials.counts, &(struct saved_count){count, *count}, sizeof(struct saved_count));
+}
+
+static void save_totals(struct exec *x) {
+    trials_save_count(x, &x->totals.commands);
+    trials_save_count(x, &x->totals.error_replies);
+    trials_save_count(x, &x->keyspace->stats.hits);
+    trials_save_count(x, &x->keyspace->stats.misses);
+}
+
+/* Its time stays counted, because that was spent. */
+static void save_command_counts(struct exec *x, struct command_stats *stats) {
+    if (stats->saved_in_trial == x->trials.begun) return;
+    stats->saved_in_trial = x->trials.begun;
+    trials_save_count(x, &stats->calls);
+    trials_save_count(x, &stats->failed);
+    trials_save_count(x, &stats->rejected);
+}
+
+static void restore_counts(struct buf *counts) {
+    for (struct saved_count saved; counts->len; *saved.count = saved.value) {
+        counts->len -= sizeof(saved);
+        memcpy(&saved, counts->ptr + counts->len, sizeof(saved));
+    }
+}
+
+/* --- beginning and ending --- */
+
 void exec_trial_begin(struct exec *x) {
     undo_begin(x->keyspace, &x->trials.current);
+    buf_recycle(&x->trials.counts);
     x->trials.begun++;
 }
 
@@ -38,6 +76,7 @@ bool exec_trial_begin_for(struct exec *x, const struct call *call, bool may_repe
     exec_trial_begin(x);
     x->trials.current.may_await_values = may_repeat;
     x->trials.current.is_optional = !is_needed;
+    if (may_repeat) save_totals(x);
     return true;
 }
 
@@ -69,7 +108,9 @@ static bool can_be_undone(const struct call *call) {
 
 void exec_trial_before_command(struct exec *x, const struct call *call) {
     const struct trial *t = x->keyspace->trial;
-    if (t && t->may_await_values && !can_be_undone(call)) exec_trial_forgo_repeat(x);
+    if (t == NULL || !t->may_await_values) return;
+    save_command_counts(x, &x->stats[call->spec->id]);
+    if (!can_be_undone(call)) exec_trial_forgo_repeat(x);
 }
 
 void exec_trial_stop(struct exec *x, const char *error) {
@@ -96,6 +137,9 @@ void exec_trial_refuse(struct exec *x, struct call *call, struct resp_mark mark)
     bool is_final = strncmp(error, TRIAL_NOT_LOCAL, strlen(TRIAL_NOT_LOCAL)) != 0;
     resp_truncate(call->reply, mark);
     if (x->trials.current.awaited.len) {
+        restore_counts(&x->trials.counts);
+        x->stats[call->spec->id].calls--; /* this run is about to be counted */
+        x->totals.commands--;
         cold_values_repeat(x, call);
         return;
     }
@@ -122,6 +166,7 @@ struct trial_stats exec_trial_stats(const struct exec *x) {
 }
 
 void trials_deinit(struct trials *t) {
+    buf_deinit(&t->counts);
     buf_deinit(&t->current.awaited);
     buf_deinit(&t->current.error);
     buf_deinit(&t->current.deferred);
