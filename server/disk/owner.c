@@ -151,6 +151,7 @@ static bool apply_options(void *self, struct conf_error *err) {
     if (ks->disk == NULL) return true;
     o->disk->file.limit = (uint32_t)limit;
     o->disk->spills_all = o->conf.spills_all && limit;
+    o->disk->spills_named = o->disk->spills_all && o->is_all_cold;
     o->disk->sweep.barren = 0;
     o->has_work = true;
     follow_limit(o);
@@ -225,6 +226,10 @@ static bool has_regained_room(const struct disk_owner *o) {
     return o->is_full && o->parts.keyspace->disk_room == DISK_MAKES_ROOM;
 }
 
+static void write_open_segment(struct disk *d) {
+    if (d->file.open && d->file.open->length) segments_seal(&d->file);
+}
+
 static void work(void *self, struct loop *loop) {
     struct disk_owner *o = self;
     struct keyspace *ks = o->parts.keyspace;
@@ -249,8 +254,7 @@ static void work(void *self, struct loop *loop) {
                                : d->file.limit ? SPILL_GOES_ON
                                                : SPILL_NOTHING;
     o->has_work |= spills && result == SPILL_GOES_ON && must_spill(o);
-    if (d->spills_all && result == SPILL_NOTHING && d->file.open && d->file.open->length)
-        segments_seal(&d->file);
+    if (d->spills_all && !d->spills_named && result == SPILL_NOTHING) write_open_segment(d);
     ks->disk_room = room_after(o, result);
     if (d->file.limit == 0 && d->file.count == 0) close_file(o);
     count_memory(o);
@@ -270,6 +274,8 @@ static void tick(void *self, struct loop *loop) {
     if (!is_open(o)) return;
     follow_limit(o);
     if (o->disk->cleaner_due == 0) cleaner_wake(o->disk);
+    /* With a segment for each request, the kernel would take many seconds to free the file at the exit. */
+    if (o->disk->spills_named) write_open_segment(o->disk);
 }
 
 static void tick_second(void *self, struct loop *loop) {
@@ -287,7 +293,8 @@ static void tick_second(void *self, struct loop *loop) {
 bool disk_start(struct disk_owner *o, const struct disk_parts *parts) {
     struct conf_error err = {0};
     o->parts = *parts;
-    if (getenv("TORC_TEST_ALL_COLD")) {
+    o->is_all_cold = getenv("TORC_TEST_ALL_COLD") != NULL;
+    if (o->is_all_cold) {
         o->conf.spills_all = true;
         if (o->conf.maxdisk == 0) o->conf.maxdisk = TEST_MAXDISK;
     }

@@ -167,6 +167,23 @@ static struct exec_verdict hold_for_values(struct cold_requests *all, struct cal
     return EXEC_HOLD;
 }
 
+static void spill_named_key(void *call, const struct key_use *use) {
+    const struct call *c = call;
+    struct database *db = c->keyspace->databases[use->db];
+    if (db) spill_key(c->keyspace->disk, db, c->argv[use->arg]);
+}
+
+/* For tests. The commands of an EXEC are taken to use its first database. */
+static void spill_named_keys(const struct call *request) {
+    struct call c = *request;
+    size_t queued = request->spec->id == CMD_EXEC ? session_multi_count(c.session) : 0;
+    for (size_t i = 0; i <= queued; i++) {
+        if (i) c.spec = session_multi_at(c.session, i - 1, &c.argv, &c.argc);
+        struct command_words words = {c.spec, c.argv, c.argc, c.db->number};
+        command_each_key(&words, c.keyspace->conf.databases, spill_named_key, &c);
+    }
+}
+
 static struct exec_verdict admit(void *cold_requests, struct call *request) {
     struct cold_requests *all = cold_requests;
     if (request->flags & CALL_PROBE) return EXEC_PASS;
@@ -175,6 +192,8 @@ static struct exec_verdict admit(void *cold_requests, struct call *request) {
         destroy_request(r);
         r = NULL;
     }
+    if (unlikely(request->keyspace->disk->spills_named) && r == NULL && !all->exec->yield.suspended)
+        spill_named_keys(request);
     struct fetch_pass pass = pass_over(request, FETCH_LOOK, NULL);
     const char *error = pass.error ? pass.error : cold_values_refusal(request->keyspace, pass.bytes);
     bool awaits_script_values = r && r->repeats && r->stage == READING;
@@ -191,6 +210,7 @@ void cold_values_read_ahead(struct exec *x, const struct exec_request *request,
                             const struct command_spec *spec) {
     struct cold_request *r = request_of(x->cold, request->session);
     if (r == NULL || r->stage != READING || spec == NULL || r->claim.bytes >= READ_AHEAD_BYTES) return;
+    if (x->keyspace->disk->spills_named && r->claim.reads > 1) return; /* they would leave again unused */
     struct command_words words = {spec, request->argv, request->argc, request->session->db->number};
     struct fetch_pass look = {x->keyspace, .mode = FETCH_LOOK};
     fetch_command(&look, &words);

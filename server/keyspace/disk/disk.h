@@ -22,7 +22,8 @@ struct disk_sweep {
 struct disk {
     struct keyspace *keyspace;
     struct segments file;
-    bool spills_all; /* for tests: each value leaves as soon as it may */
+    bool spills_all;   /* for tests: each value leaves as soon as it may */
+    bool spills_named; /* for tests: also in a pipeline, just before each request that names it */
 
     /* What is in memory, and what leaves next. */
     struct newcomers written, fetched;

@@ -16,10 +16,11 @@
 #include "server/value/value_walk.h"
 #include <sys/param.h>
 
-#define NEWCOMER_SHARE  16   /* of the memory, for each queue */
-#define VISITS_MAX      512  /* keys that the sweep visits for one choice, once it has a candidate */
-#define VISITS_PER_FIND 4096 /* a sweep that finds fewer values gives up in the end */
-#define RENEWAL_SECONDS 60   /* a fruitless sweep visits all keys once in so many */
+#define NEWCOMER_SHARE  16    /* of the memory, for each queue */
+#define NAMED_BYTES_MAX 16384 /* or a pipeline that fills a collection would take quadratic time */
+#define VISITS_MAX      512   /* keys that the sweep visits for one choice, once it has a candidate */
+#define VISITS_PER_FIND 4096  /* a sweep that finds fewer values gives up in the end */
+#define RENEWAL_SECONDS 60    /* a fruitless sweep visits all keys once in so many */
 
 /* --- one value --- */
 
@@ -58,6 +59,13 @@ static enum spill_result spill(struct disk *d, const struct located *key) {
     }
     disk_send_away(d, key, place, memory);
     return SPILL_GOES_ON;
+}
+
+void spill_key(struct disk *d, struct database *db, struct slice name) {
+    struct located key = {db, hash_slice(&d->keyspace->secret, name), ENTRY_ABSENT};
+    key.at = database_find(db, name, key.hash);
+    if (key.at.entry && value_memory(key.at.entry, 1) <= NAMED_BYTES_MAX && !is_in_use(d, &key))
+        spill(d, &key);
 }
 
 /* --- newcomers --- */

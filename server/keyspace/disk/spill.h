@@ -13,6 +13,8 @@ enum spill_result {
 };
 /* One short step, between commands. Inside a script no write of the file can end, so it cannot wait. */
 enum spill_result spill_step(struct disk *d, bool can_wait);
+/* For tests: the same for the value of this key, if it is small and may leave. */
+void spill_key(struct disk *d, struct database *db, struct slice name);
 /* Once a second. It renews some of the effort that a fruitless search has used up. */
 void spill_tick(struct disk *d);
 
