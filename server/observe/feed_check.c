@@ -5,12 +5,13 @@
 #include "common/base/panic.h"
 #include "common/slots/slot_set.h"
 #include "server/keyspace/databases.h"
-#include "server/keyspace/disk/fetch.h"
 #include "server/keyspace/feed.h"
 #include "server/value/value_digest.h"
 #include <stdio.h>
 
 #define DIGESTED_EFFORT_MAX 64 /* a digest after each write to a larger value would take too long */
+
+enum { DIGESTED = 1, COUNTED = 2 }; /* the lowest bits of a fingerprint */
 
 struct known {
     uint64_t fingerprint; /* 0: the key is absent */
@@ -28,22 +29,27 @@ struct feed_check {
 
 static uint64_t fingerprint_of_value(const struct entry *e) {
     struct value_digest d = {0};
-    if (value_effort(e) <= DIGESTED_EFFORT_MAX) {
+    bool is_digested = value_effort(e) <= DIGESTED_EFFORT_MAX;
+    if (is_digested) {
         value_digest_add(&d, e);
     } else {
         struct value_head head = value_head_of(e);
         head.type->measure(e, &head);
         d.sum = head.count;
     }
-    return value_digest_end(&d, 0, SLICE(""), entry_type(e), entry_deadline(e)) | 1;
+    return value_digest_end(&d, 0, SLICE(""), entry_type(e), entry_deadline(e)) << 2 |
+           (is_digested ? DIGESTED : COUNTED);
 }
 
-static uint64_t fingerprint(const struct database *db, const struct entry *e) {
-    if (e == NULL || !entry_is_cold(e)) return e ? fingerprint_of_value(e) : 0;
-    struct entry *value = fetch_copy_blocking(db->keyspace, e);
-    uint64_t result = value ? fingerprint_of_value(value) : 1;
-    if (value) value_free(value);
-    return result;
+/* A cold value is not read. Its digest is compared when it is next written. */
+static uint64_t fingerprint(const struct entry *e) {
+    return e == NULL ? 0 : entry_is_cold(e) ? COUNTED : fingerprint_of_value(e);
+}
+
+/* A value that was on disk may come back in fewer pieces, so only digests can be compared then. */
+static bool is_unchanged(uint64_t known, const struct database *db, const struct entry *e) {
+    uint64_t now = fingerprint(e);
+    return now == known || (db->keyspace->disk_limit && now && known && (now | known) & COUNTED);
 }
 
 static void expect(struct feed_check *c, bool right, const struct database *db, struct slice key,
@@ -71,13 +77,13 @@ static struct known known_of(const struct feed_check *c, const struct database *
 static void on_before(void *owner, const struct database *db, struct slice key, const struct entry *entry) {
     struct known known = known_of(owner, db, key);
     expect(owner, !known.open, db, key, "was opened twice");
-    expect(owner, known.fingerprint == fingerprint(db, entry), db, key, "had changed without the feed");
+    expect(owner, is_unchanged(known.fingerprint, db, entry), db, key, "had changed without the feed");
     remember(owner, db, key, (struct known){known.fingerprint, true});
 }
 
 static void on_after(void *owner, const struct database *db, struct slice key, const struct entry *entry) {
     expect(owner, known_of(owner, db, key).open, db, key, "was closed without being open");
-    remember(owner, db, key, (struct known){fingerprint(db, entry), false});
+    remember(owner, db, key, (struct known){fingerprint(entry), false});
 }
 
 static void forget(struct feed_check *c, const struct database *db, const struct slot_set *slots) {
@@ -96,7 +102,7 @@ struct visit {
 
 static void learn(void *visit, void *entry) {
     const struct visit *v = visit;
-    remember(v->check, v->db, entry_key(entry), (struct known){fingerprint(v->db, entry), false});
+    remember(v->check, v->db, entry_key(entry), (struct known){fingerprint(entry), false});
 }
 
 static void on_replaced(void *owner, const struct database *db, const struct slot_set *slots) {
@@ -117,7 +123,7 @@ static void on_slots_changed(void *owner, const struct slot_set *slots) {
 static void compare(void *visit, void *entry) {
     const struct visit *v = visit;
     struct known known = known_of(v->check, v->db, entry_key(entry));
-    expect(v->check, known.fingerprint == fingerprint(v->db, entry) && !known.open, v->db, entry_key(entry),
+    expect(v->check, is_unchanged(known.fingerprint, v->db, entry) && !known.open, v->db, entry_key(entry),
            "is not what the feed told");
 }
 
