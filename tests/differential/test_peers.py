@@ -4,6 +4,7 @@ import subprocess
 
 import pytest
 from lib import ROOT, wait_until
+from lib.cold import ALL_COLD
 
 ROUNDS = 6
 WRITES_PER_ROUND = 3000
@@ -14,6 +15,13 @@ LEFT_OUT = {
     # For XADD … DELREF MINID ~, Redis 8.8 can send its replicas the id of an entry that it has just deleted as the limit.
     ("redis8", "replica"): "~",
 }
+
+
+@pytest.fixture(autouse=True, params=["warm", "cold"])
+def warmth(request, monkeypatch):
+    """Each test runs again with all of Torc's values on disk. The driver passes its environment on to its servers."""
+    for name, value in ALL_COLD.items() if request.param == "cold" else ():
+        monkeypatch.setenv(name, value)
 
 
 def driver(sandbox):

@@ -27,6 +27,7 @@ namespace eval runner {
 proc runner::main {words} {
     if {"--help" in $words || "-h" in $words} { puts [settings::help]; exit 0 }
     if {[catch { settings::parse $words } rest]} { puts stderr $rest; exit 2 }
+    if {$::cold || [info exists ::env(TORC_TEST_ALL_COLD)]} { set ::cold [set ::env(TORC_TEST_ALL_COLD) 1] }
     if {$::seed eq ""} { set ::seed [expr {[clock milliseconds] % 1000000}] }
     if {$::suite_folder ne ""} {
         set ::suite_mode 1
@@ -294,6 +295,7 @@ proc runner::repeating_command {unit} {
     set words [list $::argv0]
     if {$::external} { lappend words --host $::host --port $::port } else { lappend words --server $::server_binary }
     if {$::engine ne ""} { lappend words --engine $::engine }
+    if {$::cold} { lappend words --cold }
     if {$::suite_mode} { lappend words --suite $::suite_folder }
     return [join [lappend words --seed $::seed $unit]]
 }

@@ -29,6 +29,7 @@ namespace eval settings {
         large_memory    0           --large-memory switch "also tests that need gigabytes"
         singledb        0           --singledb  switch  "use database 0 alone"
         untagged        0           --untagged  switch  "drop the hash tag {t} from the units' keys, so that they spread over slots"
+        cold            0           --cold      switch  "every value goes to disk at once (TORC_TEST_ALL_COLD)"
         force_resp3     0           --resp3     switch  "the clients of start_server speak RESP3"
         no_latency      0           --no-latency switch "leave out checks of elapsed time"
         list_units      0           --list-units switch "print the units and end"

@@ -27,6 +27,9 @@ proc testing::denied {tags} {
         if {$::external && $tag in {external:skip needs:local-process}} { return "not with an external server" }
         if {$::singledb && $tag eq "singledb:skip"} { return "not with a single database" }
         if {$::cluster_mode && $tag eq "cluster:skip"} { return "not in cluster mode" }
+        if {$::cold && $tag eq "cold:evicts"} { return "with a disk, no key is evicted at maxmemory" }
+        if {$::cold && $tag eq "cold:measures"} { return "it measures memory, which a disk changes" }
+        if {$tag eq "cold" && !$::cold} { return "needs --cold" }
         if {$tag eq "large-memory" && !$::large_memory} { return "needs --large-memory" }
         if {$tag eq "torc" && $::torc_version eq ""} { return "the server is not Torc" }
         if {$tag eq "redis" && $::torc_version ne ""} { return "the server is Torc" }

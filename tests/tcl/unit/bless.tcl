@@ -35,5 +35,5 @@ start_server {tags {bless external:skip}} {
         assert_error OOM* {r setrange k 0 z}
         r config set maxmemory 0
         s blessed_keys
-    } 1
+    } 1 {cold:measures}
 }

@@ -600,7 +600,7 @@ start_server {overrides {cluster-enabled yes save ""} tags {cluster torc externa
         assert_morethan [s evicted_keys] 100
         r config set maxmemory 0
         r flushall
-    }
+    } {*} {cold:evicts}
 }
 
 start_server {overrides {cluster-enabled yes save "" cluster-map somewhere.map} tags {cluster torc external:skip}} {

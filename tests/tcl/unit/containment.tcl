@@ -61,7 +61,7 @@ start_server {tags {containment external:skip}} {
         $rd close
         r flushall
         r config set maxmemory 0 maxmemory-policy noeviction working-memory 0
-    } {OK} {torc needs:debug}
+    } {OK} {torc needs:debug cold:evicts}
 
     test "One that vanishes with answers on their way" {
         r set big [string repeat x 1000000]

@@ -33,7 +33,7 @@ start_server {tags {memory}} {
         assert_equal [s used_memory_hash_templates] [stat hash.templates]
         for {set i 0} {$i < 30} {incr i} { r del user:$i }
         list [s hash_templates] [s hash_template_keys]
-    } {0 0}
+    } {0 0} {cold:measures}
 
     test "Hashes keep sharing their names after deletions, and so does a replica" {
         r flushall sync
@@ -54,7 +54,7 @@ start_server {tags {memory}} {
             assert_morethan_equal [s hash_template_keys] $shared
             assert_equal [r -1 debug digest] [r debug digest]
         }
-    } {} {torc external:skip}
+    } {} {torc external:skip cold:measures}
 
     test "Numbers of STATS agree with each other and with INFO" {
         r flushall
@@ -72,7 +72,7 @@ start_server {tags {memory}} {
         r flushall
         assert_equal 0 [stat keys.count]
         dict exists [r memory stats] db.9
-    } {0} {needs:debug}
+    } {0} {needs:debug cold:measures}
 
     test "The allocator's figures follow a large change at once" {
         r flushall sync
@@ -150,7 +150,7 @@ start_server {tags {memory}} {
             {memory bigkeys type nosuch} {-ERR unknown type name 'nosuch'}
             {memory hotkeys type string} {-ERR syntax error}
         }
-    } {} {torc needs:debug}
+    } {} {torc needs:debug cold:measures}
 
     test "BIGKEYS follows growth, shrinking, new names, other types, databases" {
         r flushall
@@ -182,7 +182,7 @@ start_server {tags {memory}} {
         assert_equal {set a} [names_of [r memory bigkeys]]
         r flushall
         r memory bigkeys
-    } {} {torc}
+    } {} {torc cold:measures}
 
     test "HOTKEYS names what is used most, and nothing where all are used alike" {
         r config resetstat

@@ -64,7 +64,7 @@ start_server $options {
             $primary del large
             wait_for_ofs_sync $primary $replica
             assert_lessthan $grown 4000000
-        }
+        } {*} {cold:measures}
 
         test "The overhead stays small when several turns are sent together" {
             pause_process [srv 0 pid]
@@ -78,7 +78,7 @@ start_server $options {
             $primary del large
             wait_for_ofs_sync $primary $replica
             assert_lessthan $pieces 1000
-        }
+        } {*} {cold:measures}
 
         test "Transactions arrive whole" {
             $primary multi
@@ -200,6 +200,6 @@ start_server [list tags {repl torc external:skip} overrides {save "" repl-diskle
             wait_for_ofs_sync $primary [srv 0 client]
             assert_equal {20000 1} [list [r get count] [status $primary sync_full]]
             assert_lessthan $grown 4000000
-        }
+        } {*} {cold:measures}
     }
 }

@@ -150,7 +150,7 @@ start_server {tags {tracking repl}} {
 }
 
 # Each evicted key is invalidated for ten clients, and these messages take more memory than the key did.
-start_server {tags {tracking torc}} {
+start_server {tags {tracking torc cold:evicts}} {
     test "Invalidations for evicted keys cause no further evictions" {
         r config set maxmemory-policy allkeys-lru
         set clients {}
