@@ -108,19 +108,18 @@ def first_difference(one: Any, other: Any) -> str:
         return f"{key!r}: {first_difference(one.get(key), other.get(key))}"
     if isinstance(one, (list, tuple)) and isinstance(other, (list, tuple)) and len(one) == len(other):
         return next(first_difference(*pair) for pair in zip(one, other) if pair[0] != pair[1])
-    return "%.150r through the proxy, but %.150r on one server" % (other, one)
+    return "%.150r, but %.150r on one ordinary server" % (other, one)
 
 
 def applies(form: str, row: Row) -> bool:
     return len(specs_of(row)) == 1 and " " in row.text if form == "short" else forms.allows(form, specs_of(row))
 
 
-class ProxyLaw:
-    """One server beside a deployment."""
+class Comparison:
+    """One server beside another node, which must behave the same."""
 
-    def __init__(self, sandbox: Sandbox, ledger: Ledger) -> None:
-        self.ledger, self.deployment = ledger, start_shards(sandbox, 3, OPTIONS)
-        self.sides = [Side(sandbox.server(*OPTIONS)), Side(self.deployment.proxy)]
+    def __init__(self, sandbox: Sandbox, ledger: Ledger, other: Node) -> None:
+        self.ledger, self.sides = ledger, [Side(sandbox.server(*OPTIONS)), Side(other)]
 
     def load(self, sample: Sample) -> None:
         for side in self.sides:
@@ -147,6 +146,14 @@ class ProxyLaw:
                     if difference := self.compare(sample, row, step, form):
                         self.ledger.add(Case(subject.name, form, name_of(row)), difference)
                         break
+
+
+class ProxyLaw(Comparison):
+    """The other node is the proxy of a deployment, whose servers get `env`."""
+
+    def __init__(self, sandbox: Sandbox, ledger: Ledger, env: Optional[dict[str, str]] = None) -> None:
+        self.deployment = start_shards(sandbox, 3, OPTIONS, env=env)
+        super().__init__(sandbox, ledger, self.deployment.proxy)
 
     def run_while_slots_move(self, subject: Subject, rng: random.Random) -> int:
         """A random program of the commands without a known violation. Returns how many of its steps began during the move."""

@@ -7,7 +7,10 @@ import select
 import time
 from collections.abc import Sequence
 
+import redis
+
 from lib import TIMEOUT_S, Connection, Sandbox
+from lib.cold import ALL_COLD, fetched_values
 from lib.nodes import Node
 from lib.resp import encode
 from lib.shards import start_shards
@@ -21,7 +24,9 @@ from .table import Command
 SIZE, CROWD = 10000, 30
 # At the usual size these replies nearly fill the free memory, so the kernel's buffers would decide the verdict.
 LARGER_SIZES = {"hash-of-1k": 10 * SIZE, "list-of-1k": 10 * SIZE, "keys": 3 * SIZE}
+COLD_SIZE = 3000  # a much larger collection stays in memory
 USED_BYTES = 18 << 20  # ballast fills each server up to this
+BALLAST_BYTES, COLD_BALLAST_BYTES = 256 << 10, 1280 << 10  # of each value; those of a cold server are too large for its disk
 # A known violation gets less room. The gap keeps a verdict from changing with the order in which requests are served.
 FULL, FULL_IF_KNOWN = 0.9, 0.98
 OVERHEAD_SHARE, OVERHEAD_BYTES = 0.15, 32 << 20  # docs/operations/memory.md
@@ -34,11 +39,17 @@ def peak_bytes(node: Node) -> int:
     return int(re.findall(r"VmHWM:\s*(\d+)", pathlib.Path(f"/proc/{node.pid}/status").read_text(encoding="ascii"))[0]) << 10
 
 
+def used_bytes(admin: redis.Redis) -> int:
+    """Without a disk's buffers, which do not count against maxmemory."""
+    memory = admin.info("memory")
+    return memory["used_memory"] - memory.get("disk_buffer_bytes", 0)
+
+
 class Store:
     """Servers, and the node that their clients use."""
 
-    def __init__(self, front: Node, servers: Sequence[Node]) -> None:
-        self.front, self.client = front, Client(front)
+    def __init__(self, front: Node, servers: Sequence[Node], ballast_bytes: int) -> None:
+        self.front, self.client, self.ballast_bytes = front, Client(front), ballast_bytes
         self.servers = {server: server.client() for server in servers}
         self.anchors = forms.ANCHORS[:len(servers)]
 
@@ -47,8 +58,8 @@ class Store:
         if self.client.run(0, sample.render(sample.templates("TTL $key"), 0))[0] > 0:
             self.client.run(0, [("PERSIST", key) for key in self.client.run(0, [("KEYS", "*")])[0]])
         for anchor, admin in zip(self.anchors, self.servers.values()):
-            missing = USED_BYTES - admin.info("memory")["used_memory"]
-            self.client.run(0, [("SETRANGE", b"%s:ballast:%d" % (anchor, i), 250000, "x") for i in range(missing >> 18)])
+            count = (USED_BYTES - used_bytes(admin)) // self.ballast_bytes
+            self.client.run(0, [("SETRANGE", b"%s:ballast:%d" % (anchor, i), self.ballast_bytes - 12144, "x") for i in range(count)])
 
     def limit(self, share: float) -> list[int]:
         """Sets each maxmemory so that this share is in use, and resets the peaks. Returns the limits."""
@@ -57,7 +68,7 @@ class Store:
         for server, admin in self.servers.items():
             admin.memory_purge()
             admin.config_resetstat()
-            limits.append(int(admin.info("memory")["used_memory"] / share))
+            limits.append(int(used_bytes(admin) / share))
             admin.config_set("maxmemory", limits[-1])
             pathlib.Path(f"/proc/{server.pid}/clear_refs").write_text("5", encoding="ascii")
         return limits
@@ -98,18 +109,20 @@ class Store:
 
 
 class ReadsLaw:
-    """Its processes start when they are first needed."""
+    """Its processes start when they are first needed. With `is_cold`, each read has to fetch its values into the full memory."""
 
-    def __init__(self, sandbox: Sandbox, ledger: Ledger) -> None:
-        self.sandbox, self.ledger = sandbox, ledger
+    def __init__(self, sandbox: Sandbox, ledger: Ledger, is_cold: bool = False) -> None:
+        self.sandbox, self.ledger, self.is_cold = sandbox, ledger, is_cold
+        self.env, self.ballast_bytes = (ALL_COLD, COLD_BALLAST_BYTES) if is_cold else (None, BALLAST_BYTES)
+        self.fetched = 0
 
     @functools.cached_property
     def shards(self) -> Store:
-        deployment = start_shards(self.sandbox, 3, OPTIONS)
-        return Store(deployment.proxy, deployment.servers)
+        deployment = start_shards(self.sandbox, 3, OPTIONS, env=self.env)
+        return Store(deployment.proxy, deployment.servers, self.ballast_bytes)
 
     def read(self, store: Store, subject: Subject, suffix: str) -> None:
-        sample = Sample(subject, LARGER_SIZES.get(subject.name, SIZE))
+        sample = Sample(subject, COLD_SIZE if self.is_cold else LARGER_SIZES.get(subject.name, SIZE))
         store.load(sample)
         for row in subject.rows:
             step = next(sample.steps(row))
@@ -119,12 +132,13 @@ class ReadsLaw:
                 if harms := store.harms(step.commands, count, FULL_IF_KNOWN if self.ledger.lists(case) else FULL):
                     self.ledger.add(case, f"{', '.join(harms)}, by {row.text}")
                     break  # what harms alone also harms in a crowd
+                self.fetched += fetched_values(store.servers)
 
     def examine(self, subject: Subject) -> None:
         """The proxy only passes on a read of one key, so it gets the reads that ask all shards."""
         if rows := [row for row in subject.rows if all("readonly" in spec.flags for spec in specs_of(row))]:
-            server = self.sandbox.server(*OPTIONS)
-            self.read(Store(server, [server]), subject._replace(rows=rows), "")
+            server = self.sandbox.server(*OPTIONS, env=self.env)
+            self.read(Store(server, [server], self.ballast_bytes), subject._replace(rows=rows), "")
             server.kill()
         if rows := [row for row in rows if specs_of(row)[0].route[0] == "all-shards"]:
             self.read(self.shards, subject._replace(rows=rows), "-routed")
