@@ -11,6 +11,7 @@ from collections.abc import Callable, Collection, Sequence
 from typing import Optional
 
 from lib import Sandbox, wait_until
+from lib.cold import ALL_COLD
 from lib.nodes import Node, Server
 from lib.process import Process
 
@@ -30,11 +31,13 @@ class Condition(enum.Enum):
     RESTART = "restart"        # the destination crashes afterwards
     LAGGING = "lagging"        # the destination's replica falls behind, and is read
     FAILOVER = "failover"      # the destination's replica takes over
+    COLD = "cold"              # every value that may leave memory is on disk
 
 
 FILLERS = 1300  # keys of a row that compresses: just enough for a dictionary
 FILLERS_COMPRESSED = 4500
 SPARE_BYTES = 5 << 19  # between the source's data and maxmemory: for writes, replies of huge values, and replication
+COLD_SPARE_BYTES = 1 << 20  # for the record of a huge value
 BACKLOG_BYTES = 256 << 10  # counts towards maxmemory
 ROUNDS_MAX = 20  # of writes in one call of meanwhile()
 PASSWORD = "secret"
@@ -55,7 +58,8 @@ class Case:
                  env: Optional[dict[str, str]] = None) -> None:
         self.sandbox, self.rng, self.conditions, self.program = sandbox, rng, conditions, program
         self.is_debug = registry.is_debug(sandbox.build)
-        self.env = {"TORC_CHECK_FEED": "1", **(env or {})}
+        self.is_cold = Condition.COLD in conditions
+        self.env = {"TORC_CHECK_FEED": "1", **(ALL_COLD if self.is_cold else {}), **(env or {})}
         self.rows = registry.find_rows(self.is_debug) + indexes.ROWS
         self.servers: list[Server] = []
         self.maxmemory = 0
@@ -143,13 +147,24 @@ class Case:
         self.data = self.new_dataset(tags)
         self.write_all(source)
         if Condition.COMPRESSED in self.conditions or Condition.FULL in self.conditions:
-            memory = source.info("memory")
-            self.maxmemory = counted_memory(memory) + SPARE_BYTES
+            memory = self.memory_with_active_keys(source) if self.is_cold else source.info("memory")
+            self.maxmemory = counted_memory(memory) + SPARE_BYTES + COLD_SPARE_BYTES * self.is_cold
             plain_bytes = counted_memory(memory) + memory["compression_saved"]
-            assert Condition.FULL in self.conditions or plain_bytes > 1.5 * self.maxmemory, "the data would fit anyway"
+            assert Condition.FULL in self.conditions or self.is_cold or plain_bytes > 1.5 * self.maxmemory, "the data would fit anyway"
             for server in self.servers:
                 set_maxmemory(server, self.maxmemory)
         return source
+
+    def memory_with_active_keys(self, server: Server) -> dict:
+        """Only the fillers can stay on disk for certain: a value that is written during a held snapshot cannot leave again."""
+        server.run("CONFIG", "SET", "disk-spill-all", "no")
+        with self.client(server) as client:
+            for key in self.data.active:
+                client.run(key.db, [("OBJECT", "ENCODING", key.name)])
+        memory = server.info("memory")
+        server.run("CONFIG", "SET", "disk-spill-all", "yes")
+        self.check_cold(server, "before the path")
+        return memory
 
     def new_dataset(self, tags: Sequence[str] = ("a",)) -> Dataset:
         lives = [life for life in Life if life is not Life.BRIEF or Condition.EXPIRING in self.conditions]
@@ -158,25 +173,31 @@ class Case:
     def define_indexes(self, server: Server) -> None:
         """For the source, and for the destination of a path that carries only keys."""
         with self.client(server) as client:
-            indexes.define(client)
+            indexes.define(client, only_documents=self.is_cold)
 
     def write_all(self, server: Server) -> None:
         """A client creates all keys. New strings take their full size until a sweep, so maxmemory is lifted until then."""
         self.writer = lambda: self.client(server)
         set_maxmemory(server, 0)
         self.define_indexes(server)
+        if self.is_cold:  # until the strings are compressed
+            server.run("CONFIG", "SET", "disk-spill-all", "no")
         with self.writer() as client:
             self.data.create(client)
             self.data.check_encodings(client)
         if Condition.FULL not in self.conditions:
             self.compress(server)
+        if self.is_cold:
+            server.run("CONFIG", "SET", "disk-spill-all", "yes")
+            self.check_cold(server, "before the path")
         set_maxmemory(server, self.maxmemory)
 
     def compress(self, server: Server) -> None:
         count = sum(key.row.compresses for key in self.data.keys)
         groups.set_compression_period(server, 10)
         server.run("CONFIG", "SET", "string-compression", "yes")  # as if restricted users had come later
-        wait_until(lambda: server.info("memory")["compression_strings"] >= count, server.name + " has compressed the strings")
+        wait_until(lambda: server.info("memory")["compression_strings"] >= count - server.info("memory").get("disk_keys", 0),
+                   server.name + " has compressed the strings that it has in memory")
         groups.set_compression_period(server)
         server.run("CONFIG", "SET", "string-compression", "auto")
 
@@ -241,6 +262,8 @@ class Case:
 
     def check_server(self, server: Server, when: str, data: Optional[Dataset] = None, reads_all: bool = False) -> None:
         self.check_memory(server, when)
+        if self.is_cold:
+            self.check_cold(server, when)
         with self.client(server) as client:
             client.ask(0, [("READONLY",)])  # an error without cluster mode
             (data or self.data).compare(client, when, reads_all)
@@ -253,13 +276,19 @@ class Case:
         with self.client(source) as client:
             wait_until(lambda: not listed_keys(client), source.name + " has none of the keys that moved")
 
+    def check_cold(self, server: Server, when: str) -> None:
+        """Some rows stay in memory: time series, indexed documents, and values that are huge or have parts with deadlines."""
+        least = len(self.data.fillers) + len(self.data.active) // 4
+        wait_until(lambda: server.info("memory")["disk_keys"] >= least, "%s has %d values on disk %s" % (server.name, least, when))
+
     def check_memory(self, server: Server, when: str) -> None:
         """The data must come to fit without eviction, also on a replica. A training that the path began may still run. What
         a server does not count while it compresses must go too."""
         def fits() -> bool:
             memory = server.info("memory")
             check_no_eviction(server)
-            return counted_memory(memory) <= self.maxmemory and memory["used_memory"] < 1.5 * self.maxmemory
+            return (counted_memory(memory) <= self.maxmemory
+                    and memory["used_memory"] - memory.get("disk_buffer_bytes", 0) < 1.5 * self.maxmemory)
 
         try:
             wait_until(lambda: not self.maxmemory or fits(), "it fits")

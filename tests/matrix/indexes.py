@@ -56,10 +56,12 @@ class JsonDocument(HashDocument):
 ROWS = [Row("search/hash", HashDocument), Row("search/json", JsonDocument)]
 
 
-def define(client: Client) -> None:
-    """In the forms that Redis replicates, which can be repeated, and which a single shard accepts."""
+def define(client: Client, only_documents: bool) -> None:
+    """In the forms that Redis replicates, which can be repeated, and which a single shard accepts. Unless `only_documents`, the
+    indexes look at all hashes and JSON values, which then cannot go to disk."""
+    prefixes = [PREFIX + b"{%c}:search/" % tag for tag in b"abcdef"] if only_documents else [PREFIX]
     for db, kind in INDEXES:
-        client.run(db, [("_FT._CREATEIFNX", kind, "ON", kind, "PREFIX", 1, PREFIX, "FILTER", "exists(@sku)", "SCHEMA",
+        client.run(db, [("_FT._CREATEIFNX", kind, "ON", kind, "PREFIX", len(prefixes), *prefixes, "FILTER", "exists(@sku)", "SCHEMA",
                          *SCHEMAS[kind].split()),
                         ("_FT._ALIASADDIFNX", "alias:" + kind, kind), ("_FT.SYNUPDATE", kind, "seats", "sofa", "couch")])
 

@@ -15,9 +15,9 @@ from .groups import Group
 from .paths import commands, files, pools, replication, shards, tools
 
 Path = Callable[[Case], Group]
-COMPRESSED, FULL, EXPIRING, WRITES, RESTRICTED, RESTART, LAGGING, FAILOVER = Condition
+COMPRESSED, FULL, EXPIRING, WRITES, RESTRICTED, RESTART, LAGGING, FAILOVER, COLD = Condition
 
-# A path has two cases: one with these conditions, and one with all the others.
+# A path has two cases: one with these conditions, and one with all the others but COLD, which has a case of its own.
 PATHS: dict[Path, set[Condition]] = {
     commands.client_write: {COMPRESSED, WRITES, EXPIRING, LAGGING},
     commands.dump_restore: {COMPRESSED, FAILOVER},
@@ -99,9 +99,12 @@ class Cell:
 
 def cells_of(path: Path) -> list[Cell]:
     faults = [fault for fault in KNOWN_FAULTS if fault.path is path]
-    halves = [half - {fault.condition for fault in faults} for half in (PATHS[path], set(Condition) - PATHS[path])]
+    halves = [PATHS[path], set(Condition) - PATHS[path] - {COLD}]
+    # A disk would hide that data does not fit into memory, so the cold case repeats a half. The paths take turns in which.
+    cold = halves[list(PATHS).index(path) % 2] | {COLD, WRITES}
+    shares = [share - {fault.condition for fault in faults} for share in (*halves, cold)]
     return [*([Cell(path, frozenset(QUICK[path]), is_quick=True)] if path in QUICK else []),
-            *(Cell(path, frozenset(half)) for half in halves if half),
+            *(Cell(path, frozenset(share)) for share in shares if share),
             *(Cell(path, frozenset({fault.condition}), fault=fault) for fault in faults)]
 
 
