@@ -150,6 +150,12 @@ def edit_copies(step, settings):
     settings["acks"] = step.rng.randrange(2) if settings["replicas"] >= 2 else 0
 
 
+def edit_maxdisk(step, settings):
+    toggle(settings, "maxdisk", *step.rng.sample(["1gb", "2gb", None], 2))
+    if settings["maxdisk"] is None:
+        del settings["maxdisk"]
+
+
 def interrupted_apply(step):
     step.world.on_all(*UP)
     step.machine.ctl("--yes", "apply", "--shrink", "--force", interrupt_after_s=step.rng.uniform(0.1, 2))
@@ -160,7 +166,7 @@ def nothing(_):
 
 
 EDITS = [edit_options, edit_fixed_option, edit_data_files, edit_appendonly, edit_second_password, edit_password, edit_tls, edit_shards,
-         edit_copies, edit_ports]
+         edit_copies, edit_ports, edit_maxdisk]
 # What the operator does before the edit, and after it.
 WAYS = {"apply": (nothing, lambda step: apply(step.world, machine=step.machine)), "interrupted-apply": (nothing, interrupted_apply),
         "up": (nothing, nothing), "restart-each": (nothing, restart_each), "restart-all": (nothing, restart_all),
@@ -333,7 +339,7 @@ def lose_folder_while_running(step):
 def down_with_full_disk(step):
     filler = step.machine.disk / "filler"
     with contextlib.suppress(OSError):
-        filler.write_bytes(bytes(64 << 20))
+        filler.write_bytes(bytes(step.world.disk_mb << 20))
     step.machine.ctl("down", interrupt_after_s=8)
     filler.unlink()
 

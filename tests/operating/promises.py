@@ -1,5 +1,6 @@
 """The operator who follows the printed advice, and the promises that are checked after each step."""
 import contextlib
+import functools
 import re
 import shlex
 import shutil
@@ -117,8 +118,26 @@ def check_file_is_in_force(world, command):
             for address, client in clients.items():
                 actual = {name: client.config_get(name)[name] for name in options}
                 require(actual == options, promise, "%s has %s" % (address, actual))
+        limit = int(settings.get("maxdisk", "0gb").removesuffix("gb")) << 30
+        for machine in world.machines:
+            shares = [int(client.config_get("maxdisk")["maxdisk"]) for address, client in servers.items()
+                      if address.startswith(machine.host + ":")]
+            require(not shares or limit - (len(shares) << 20) <= sum(shares) <= limit, promise, "maxdisk is %s" % shares)
     except redis.RedisError as error:
         raise Violation(promise, repr(error)) from error
+
+
+def check_values_are_cold(world):
+    """So the writes are read back from disk. The latest ones may still be on their way there."""
+    members = {member.address for member in world.record().members} if world.is_cold else ()
+
+    def is_in_force(client):
+        on_disk = client.info("memory").get("disk_keys", 0)
+        return 2 * on_disk >= client.dbsize() if "maxdisk" in world.settings else on_disk == 0
+
+    for address, client in world.clients("server").items():
+        if address in members:
+            wait_until(functools.partial(is_in_force, client), "the values of %s are where maxdisk says" % address)
 
 
 def check_writes(world, load, at_risk, loss_names):

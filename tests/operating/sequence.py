@@ -32,16 +32,21 @@ class Sequence:
     def is_safe(self):
         return self.seed % 2 == 1
 
+    @property
+    def is_cold(self):
+        return self.seed // 6 % 2 == 1
+
     def __str__(self):
-        return "%s, %s: tests/operating/run %d --steps %s" % (self.shape, "safe settings" if self.is_safe else "defaults", self.seed,
-                                                              " ".join(self.steps))
+        settings = ("safe settings" if self.is_safe else "defaults") + ", cold" * self.is_cold
+        return "%s, %s: tests/operating/run %d --steps %s" % (self.shape, settings, self.seed, " ".join(self.steps))
 
 
 def draw(seed, length=LENGTH):
     rng, sequence = random.Random(seed), Sequence(seed, [])
     while len(sequence.steps) < length:
         (family,) = rng.choices(list(WEIGHTS), WEIGHTS.values())
-        names = [name for name, row in ACTIONS.items() if row[1] == family and sequence.shape in row[2]]
+        names = [name for name, row in ACTIONS.items() if row[1] == family and sequence.shape in row[2]
+                 and (sequence.is_cold or "maxdisk" not in name)]
         if names:
             sequence.steps.append("%s/%d" % (rng.choice(names), rng.randrange(100)))
     return sequence
@@ -65,7 +70,7 @@ def run(sequence, build):
     """Returns a Failure, or None."""
     folder, begun = tempfile.mkdtemp(prefix="torc-operator."), []
     with Sandbox(folder, build) as sandbox:
-        world = World(sandbox, sequence.shape, sequence.is_safe, round_trip_ms=60 if sequence.seed % 5 == 0 else 6)
+        world = World(sandbox, sequence.shape, sequence.is_safe, sequence.is_cold, round_trip_ms=60 if sequence.seed % 5 == 0 else 6)
         load = Load(world)
         try:
             promises.follow_advice(world)
@@ -90,6 +95,7 @@ def run_step(world, load, name, seed=0):
     promises.follow_advice(world, step.accepts_loss)
     if step.is_cut:
         step.risks_latest_writes()
+    promises.check_values_are_cold(world)
     promises.check_writes(world, load, step.at_risk, step.loss_names)
     promises.check_no_crash(world)
 

@@ -20,6 +20,7 @@ from lib.record import Record
 
 SHAPES = {"one-machine": ["eu"], "three-machines": ["eu"] * 3, "two-sites": ["eu", "eu", "us", "us"]}
 PROXY_PORT = 6379
+DISK_MB, COLD_DISK_MB = 64, 256  # of a machine; in a cold world each write takes a block of its own
 UP = ("up", "--detach", "--timeout", 15)
 
 
@@ -43,7 +44,7 @@ class Machine:
         self.disk = self.home / "disk"
         self.folder = self.disk / "torc"
         self.disk.mkdir(parents=True)
-        run("mount", "-t", "tmpfs", "-o", "size=64m", "tmpfs", self.disk)
+        run("mount", "-t", "tmpfs", "-o", "size=%dm" % world.disk_mb, "tmpfs", self.disk)
         world.sandbox.on_close(self.close)
 
     @property
@@ -123,8 +124,9 @@ class Machine:
 class World:
     """`settings` has the file's keys, except for the machines. write() copies the file and the passwords to all machines."""
 
-    def __init__(self, sandbox, shape, is_safe, round_trip_ms):
+    def __init__(self, sandbox, shape, is_safe, is_cold, round_trip_ms):
         self.sandbox, self.shape, self.began_s = sandbox, shape, time.monotonic()
+        self.is_cold, self.disk_mb = is_cold, COLD_DISK_MB if is_cold else DISK_MB
         self.sites = Sites(Network(sandbox))
         self.sites.shape(round_trip_ms=round_trip_ms)
         self.certificates = Certificates(sandbox.folder / "certificates", "ec")
@@ -141,6 +143,9 @@ class World:
         if is_safe:
             self.settings.update(acks=1, replicas=max(2, self.settings["replicas"]))
             self.settings["options"].update(appendonly="yes", appendfsync="always")
+        if is_cold:
+            self.settings["maxdisk"] = "1gb"
+            self.settings["options"].update({"disk-spill-all": "yes", "disk-segment-bytes": "16384"})
         self.write()
 
     def note(self, text):
