@@ -54,12 +54,15 @@ static void count_memory(struct disk_owner *o) {
 }
 
 /* Claimed values are exempt from eviction, but other values make room for them. */
-static bool must_spill(struct disk_owner *o) {
+static bool memory_is_short(struct disk_owner *o) {
     const struct keyspace *ks = o->parts.keyspace;
     count_memory(o);
     int64_t margin = MIN(ks->disk_limit / MARGIN_SHARE, MARGIN_BYTES_MAX);
-    return o->disk->spills_all ||
-           evict_lasting_bytes(ks) + (int64_t)o->claimed.bytes > ks->disk_limit - margin;
+    return evict_lasting_bytes(ks) + (int64_t)o->claimed.bytes > ks->disk_limit - margin;
+}
+
+static bool must_spill(struct disk_owner *o) {
+    return memory_is_short(o) || o->disk->spills_all;
 }
 
 /* --- opening and closing --- */
@@ -218,7 +221,8 @@ static enum disk_room room_after(struct disk_owner *o, enum spill_result result)
     if (result != SPILL_LATER)
         o->is_full = result == SPILL_FULL || (result == SPILL_NO_INDEX && !cleaner_is_at_work(d));
     if (segments_failure(&d->file) && result != SPILL_FULL && result != SPILL_NOTHING) return DISK_FAILS;
-    return o->is_full || result == SPILL_NOTHING ? DISK_HAS_NO_ROOM : DISK_MAKES_ROOM;
+    bool lacks_values = result == SPILL_NOTHING && (!d->spills_all || memory_is_short(o));
+    return o->is_full || lacks_values ? DISK_HAS_NO_ROOM : DISK_MAKES_ROOM;
 }
 
 /* By the eviction of cold keys. */
