@@ -132,8 +132,7 @@ static const char *const blocking[] = {
 /* The keys in ARGV are not declared. */
 static const char *const scripts_that_write_last[] = {
     "EVAL return\tredis.call('get',KEYS[1]) 1 %s",
-    "EVAL return\t{redis.call('get',ARGV[1]),redis.call('lrange',ARGV[2],0,-1),redis.call('hlen',ARGV[3])} 0 "
-    "%s %l %h",
+    "EVAL local\tc=redis.call\treturn{c('get',ARGV[1]),c('lpos',ARGV[2],1),c('hlen',ARGV[3])} 0 %s %l %h",
     "EVAL return\tredis.call('set',ARGV[2],redis.call('get',ARGV[1])or'none') 0 %s %s",
     /* Each value decides which key is read next. */
     "EVAL local\tn=ARGV[1]\tfor\ti=1,5\tdo\tn=(n+redis.call('strlen','s'..n))%%100\tend\treturn\tn 0 %n",
@@ -221,7 +220,7 @@ static void draw_script(struct drawing *d) {
 static void draw_transaction(struct drawing *d) {
     bool has_scripts = !d->workload.writes_fail && below(d, 2);
     bool may_block = d->workload.may_block;
-    if ((may_block || !has_scripts) && below(d, 2)) expand(d, "WATCH %s %a\nGET %s");
+    if (below(d, 2)) expand(d, "WATCH %s %a\nGET %s");
     expand(d, "MULTI");
     for (unsigned left = 1 + below(d, 4); left; left--) {
         if (has_scripts && below(d, 2))
