@@ -20,6 +20,7 @@
 #define NAMED_BYTES_MAX 16384 /* or a pipeline that fills a collection would take quadratic time */
 #define VISITS_MAX      512   /* keys that the sweep visits for one choice, once it has a candidate */
 #define VISITS_PER_FIND 4096  /* a sweep that finds fewer values gives up in the end */
+#define EARLY_TRIES     16    /* newcomers in use that are passed before each step of the sweep */
 #define RENEWAL_SECONDS 60    /* a fruitless sweep visits all keys once in so many */
 
 /* --- one value --- */
@@ -70,9 +71,10 @@ void spill_key(struct disk *d, struct database *db, struct slice name) {
 
 /* --- newcomers --- */
 
-/* A value that is in use gets another turn. The result is SPILL_NOTHING if they all are. */
-static enum spill_result spill_newcomer(struct disk *d, struct newcomers *q, bool spares_reused) {
-    for (size_t left = MIN(q->count, VISITS_MAX); left; left--) {
+/* A value that is in use gets another turn. The result is SPILL_NOTHING if all that it tries are. */
+static enum spill_result spill_newcomer(struct disk *d, struct newcomers *q, bool spares_reused,
+                                        size_t tries) {
+    for (size_t left = MIN(q->count, tries); left; left--) {
         struct newcomer n = *newcomers_peek(q);
         struct key_locator locator = {n.hash, n.database, n.table};
         struct located key;
@@ -169,7 +171,7 @@ static bool exceeds_share(const struct disk *d, const struct newcomers *q) {
 
 /* An unchanged value needs no room. So reads do not fill the memory while the disk takes no writes. */
 static enum spill_result drop_fetched(struct disk *d, enum spill_result obstacle) {
-    enum spill_result result = spill_newcomer(d, &d->fetched, false);
+    enum spill_result result = spill_newcomer(d, &d->fetched, false, VISITS_MAX);
     if (result == SPILL_NOTHING) return obstacle;
     if (result != SPILL_GOES_ON) newcomers_pop(&d->fetched);
     return SPILL_GOES_ON;
@@ -178,12 +180,12 @@ static enum spill_result drop_fetched(struct disk *d, enum spill_result obstacle
 enum spill_result spill_step(struct disk *d, bool can_wait) {
     bool spares_reused = !d->spills_all && d->keyspace->disk_room != DISK_FAILS;
     enum spill_result result = SPILL_NOTHING;
-    if (exceeds_share(d, &d->fetched)) result = spill_newcomer(d, &d->fetched, spares_reused);
+    if (exceeds_share(d, &d->fetched)) result = spill_newcomer(d, &d->fetched, spares_reused, EARLY_TRIES);
     if (result == SPILL_NOTHING && exceeds_share(d, &d->written))
-        result = spill_newcomer(d, &d->written, spares_reused);
+        result = spill_newcomer(d, &d->written, spares_reused, EARLY_TRIES);
     if (result == SPILL_NOTHING) result = sweep(d);
-    if (result == SPILL_NOTHING) result = spill_newcomer(d, &d->fetched, false);
-    if (result == SPILL_NOTHING) result = spill_newcomer(d, &d->written, false);
+    if (result == SPILL_NOTHING) result = spill_newcomer(d, &d->fetched, false, VISITS_MAX);
+    if (result == SPILL_NOTHING) result = spill_newcomer(d, &d->written, false, VISITS_MAX);
     if (result == SPILL_GOES_ON || result == SPILL_NOTHING) return result;
     return can_wait && result != SPILL_FULL && !segments_failure(&d->file) ? result : drop_fetched(d, result);
 }
