@@ -145,7 +145,7 @@ static const struct client_hooks hooks = {.comes = access_reset_client,
                                           .told = told,
                                           .replied = replied,
                                           .leaves = leaves,
-                                          .departs = departure_begin,
+                                          .may_depart = departure_begin,
                                           .detours = detour_go_on,
                                           .run_across = across_run,
                                           .block_across = waiters_block,
@@ -162,6 +162,7 @@ bool worker_init(struct worker *w, unsigned index, struct crew *crew, struct pro
     servers_init(&w->servers, t);
     w->servers.traffic.halted = halts_sort;
     w->servers.traffic.times_out = overdue_note;
+    w->servers.traffic.unblocks = departure_on_reply;
     if (index == 0) {
         publisher_create(&w->servers);
         sentinels_create(&w->servers);

@@ -5,6 +5,7 @@
 #include "common/base/mem.h"
 #include "common/base/panic.h"
 #include "common/connection/fieldsets.h"
+#include "common/io/io_hangup.h"
 #include "common/io/io_send_now.h"
 #include "proxy/core/credentials.h"
 #include "proxy/core/large_arg.h"
@@ -17,7 +18,7 @@
 #define LARGE_ARG_MIN    (64 * 1024)   /* an argument that is not copied */
 #define LARGE_PIECE_MIN  (16 * 1024)   /* the same for a piece of a reply */
 #define TAIL_KEPT        (64 * 1024)   /* an empty tail larger than that is given back */
-#define AHEAD_MAX        (64 * 1024)   /* what a client that blocks may send ahead */
+#define AHEAD_MAX        (64 * 1024)   /* what a client that may block can send ahead */
 #define STALLED_US       200000        /* see CLIENT_SENDS_AHEAD */
 
 static struct client *client_of(struct io_stream *s) {
@@ -331,23 +332,33 @@ static void run_tail(struct client *c) {
 static void end_blocking(struct client *c) {
     if (c->flags & CLIENT_CLOSED) return;
     if (c->flags & CLIENT_HELD)
-        c->clients->hooks->departs(c);
+        c->clients->hooks->may_depart(c);
     else
         client_close(c, false);
 }
 
-/* While it is held or full, nothing is received; what was on its way is kept. One that blocks may send ahead
- * a little, since its end is only noticed while receiving. One that reads only after its whole pipeline may
- * send much more, or each side would wait for the other. */
+/* While it is held or full, nothing is received; what was on its way is kept. One that may block can send
+ * ahead a little, since its end is only noticed while receiving. Once it is known to block, only check_query
+ * limits it. One that reads only after its whole pipeline may send much, or each side would wait for the
+ * other. */
+static bool may_send_ahead(const struct client *c) {
+    size_t ahead = c->tail_len - c->tail_pos;
+    if (client_has_blocked(c)) return true;
+    if (c->flags & CLIENT_SENDS_AHEAD) return ahead <= c->thread->conf->query_limit / 4;
+    return (c->own || c->flags & (CLIENT_PAUSED | CLIENT_WAITS)) && ahead <= AHEAD_MAX;
+}
+
+static bool has_input_behind_blocking(const struct client *c) {
+    return c->first && client_has_input(c) && client_blocks(c) && !client_has_blocked(c);
+}
+
 static void settle(struct client *c) {
+    if (unlikely(c->own || c->waiter) && has_input_behind_blocking(c)) c->clients->hooks->may_depart(c);
     if (c->flags & (CLIENT_HELD | CLIENT_FULL)) {
-        bool listens = c->own || c->flags & (CLIENT_PAUSED | CLIENT_WAITS);
-        size_t ahead = c->tail_len - c->tail_pos;
-        if (c->flags & CLIENT_SENDS_AHEAD ? ahead > c->thread->conf->query_limit / 4
-                                          : !listens || ahead > AHEAD_MAX)
-            io_stream_recv_pause(&c->stream);
-        else
+        if (may_send_ahead(c))
             io_stream_recv_resume(&c->stream);
+        else
+            io_stream_recv_pause(&c->stream);
         let_go_on(c);
     } else {
         io_stream_recv_resume(&c->stream);
@@ -458,6 +469,8 @@ void client_tend(struct client *c, int64_t now_us) {
         client_close(c, false);
     else if (!(c->flags & CLIENT_CLOSED))
         check_unread(c, now_us);
+    /* WAIT takes no job and is mostly brief, so settle does not ask about it. */
+    if (has_input_behind_blocking(c)) c->clients->hooks->may_depart(c);
     if (c->flags & (CLIENT_HELD | CLIENT_FULL) && !(c->flags & (CLIENT_CLOSE_WHEN_SENT | CLIENT_EOF)) &&
         io_stream_sending(&c->stream) && now_us - c->active_us > STALLED_US) {
         c->flags |= CLIENT_SENDS_AHEAD;
@@ -543,6 +556,10 @@ bool client_blocks(const struct client *c) {
     if (c->flags & CLIENT_WAITS) return true;
     return c->own && c->first && c->first->spec && c->first->spec->route_kind != ROUTE_KIND_TRANSACTION &&
            c->first->spec->route == ROUTE_PRIVATE;
+}
+
+bool client_has_left(const struct client *c) {
+    return c->flags & CLIENT_EOF || io_peer_has_hung_up(&c->stream);
 }
 
 /* --- opening and closing --- */

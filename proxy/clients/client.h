@@ -96,9 +96,9 @@ struct client_hooks {
     void (*told)(struct client *c, const struct request *r);
     /* With read-policy fresh or regional keys: a request leaves the queue, and its reply is sent next. */
     void (*replied)(struct client *c, const struct request *r);
-    void (*leaves)(struct client *c);  /* it closes: other modules release their state for it */
-    void (*departs)(struct client *c); /* departure_begin */
-    void (*detours)(struct client *c); /* detour_go_on */
+    void (*leaves)(struct client *c);     /* it closes: other modules release their state for it */
+    void (*may_depart)(struct client *c); /* departure_begin */
+    void (*detours)(struct client *c);    /* detour_go_on */
     /* Take over a command whose slots have parted in a move: across_run and waiters_block. */
     void (*run_across)(struct request *whole, struct slice text);
     void (*block_across)(struct request *whole, struct slice text);
@@ -211,12 +211,13 @@ struct client {
     struct tracker *tracker;           /* owned by tracking.c; NULL: tracking is off */
     struct waiter *waiter;             /* owned by waiters.c; NULL unless it blocks on several shards */
     struct cache_client *cache_client; /* owned by cache/hot_cache.c; NULL until the cache sees it */
-    struct departure *departure;       /* owned by departure.c; NULL unless it has left while it may block */
-    struct fresh_client *fresh;        /* owned by fresh_reads.c; NULL under other read policies */
-    struct regional_client *regional;  /* owned by regional/admission.c; NULL until it uses such a key */
-    struct overdue *overdue;           /* owned by overdue.c; NULL unless a write has timed out */
-    struct cut_cursors *cut_cursors;   /* owned; NULL until it scans */
-    struct fieldsets *fieldsets;       /* owned; NULL until it uses HIMPORT */
+    struct departure *departure; /* owned by departure.c; NULL unless it sends behind a blocking command */
+    uint64_t blocked_serial;     /* of its latest request that was found to block (departure.h) */
+    struct fresh_client *fresh;  /* owned by fresh_reads.c; NULL under other read policies */
+    struct regional_client *regional; /* owned by regional/admission.c; NULL until it uses such a key */
+    struct overdue *overdue;          /* owned by overdue.c; NULL unless a write has timed out */
+    struct cut_cursors *cut_cursors;  /* owned; NULL until it scans */
+    struct fieldsets *fieldsets;      /* owned; NULL until it uses HIMPORT */
     /* A bit for each script text that it has in flight, and in its MULTI (routing/scripts.h). */
     uint32_t scripts_sent, scripts_queued;
     bool names_digests;   /* it has called a script by its digest */
@@ -268,6 +269,16 @@ static inline uint64_t client_untracked_conns(const struct client *c) {
 }
 /* True while the client waits for the reply to a blocking command. */
 bool client_blocks(const struct client *c);
+/* True if that command is known to have found nothing at first. */
+static inline bool client_has_blocked(const struct client *c) {
+    return c->first && c->first->serial == c->blocked_serial;
+}
+/* Whether it has input that is not dispatched yet. */
+static inline bool client_has_input(const struct client *c) {
+    return c->tail_pos < c->tail_len || c->large_arg;
+}
+/* Whether it has ended its input, even if that event is still to come. Costs a system call. */
+bool client_has_left(const struct client *c);
 size_t client_bytes(const struct client *c); /* its memory use */
 
 void client_touch_output(struct client *c); /* schedules a flush at the end of the turn */

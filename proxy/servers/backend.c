@@ -320,7 +320,12 @@ static size_t take_piece(struct backend *b, const char *bytes, size_t len) {
     }
     b->reply_bytes += used;
     deliver(b, b->first, bytes, used);
-    if (result == RESP_OK) complete(b);
+    if (result != RESP_OK) return used;
+    if (unlikely(b->is_private) && backend_blocks(b, b->first)) {
+        b->upstream->traffic->unblocks(b->first);
+        if (b->state != BACKEND_UP) return used;
+    }
+    complete(b);
     return used;
 }
 

@@ -54,6 +54,9 @@ struct traffic {
     void (*halted)(struct backend *b, struct request *skipped);
     /* `r` is about to fail, but stays in the queue of `b`, so the server may still run it. */
     void (*times_out)(struct backend *b, const struct request *r);
+    /* The reply to a blocking command has arrived, and `r` is still first in its backend's queue. The call
+     * may close that backend. */
+    void (*unblocks)(struct request *r);
 };
 
 #define UPSTREAM_SAMPLES 8

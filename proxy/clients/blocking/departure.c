@@ -4,7 +4,7 @@
 #include "proxy/clients/blocking/departure.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
-#include "proxy/clients/blocking/waiters.h"
+#include "proxy/clients/blocking/requeue.h"
 #include "proxy/clients/private.h"
 #include "proxy/core/retry.h"
 
@@ -13,6 +13,7 @@ struct departure {
     struct retry retry;
     struct thread *thread;
     struct client *client; /* NULL: it has closed */
+    uint64_t serial;       /* of the request that it asks about */
     int64_t begun_us;
     unsigned tries, questions;
     bool blocks; /* a server has said so, or cannot be asked */
@@ -22,6 +23,8 @@ static void check(struct thread *t, struct retry *retry);
 
 static void end_question(struct departure *d) {
     if (--d->questions) return;
+    struct client *c = d->client;
+    if (d->blocks && c && c->first && c->first->serial == d->serial) departure_note_blocked(c);
     retry_after(d->thread, &d->retry, d->blocks ? 0 : d->tries++, check);
 }
 
@@ -57,11 +60,22 @@ static void ask_about(struct backend *b, void *departure) {
     backend_send_words(shared, request_new(d->thread, NULL, on_listed, d), words, 4);
 }
 
+/* Most commands that do not block are answered before the first question. */
+static void watch_first(struct departure *d, struct client *c) {
+    *d = (struct departure){.thread = c->thread, .client = c, .begun_us = io_now_us(c->thread->io)};
+    d->serial = c->first->serial;
+    retry_after(c->thread, &d->retry, 0, check);
+}
+
 static void check(struct thread *t, struct retry *retry) {
     struct departure *d = LIST_OWNER(retry, struct departure, retry);
     struct client *c = d->client;
-    bool is_unanswered = c && !t->closing && client_blocks(c);
-    if (is_unanswered && !d->blocks && !waiters_has_blocked(c)) {
+    bool is_unanswered = c && !t->closing && c->first && client_blocks(c) && client_has_input(c);
+    if (is_unanswered && c->first->serial != d->serial) {
+        watch_first(d, c);
+        return;
+    }
+    if (is_unanswered && !client_has_blocked(c)) {
         d->questions = 1;
         private_each(c, ask_about, d);
         end_question(d);
@@ -69,15 +83,29 @@ static void check(struct thread *t, struct retry *retry) {
     }
     if (c) c->departure = NULL;
     mem_free_sized(d, sizeof(*d));
-    if (is_unanswered) client_close(c, false);
+    if (is_unanswered && c->flags & CLIENT_EOF) client_close(c, false);
 }
 
 void departure_begin(struct client *c) {
-    if (c->departure) return;
+    if (c->departure || c->first == NULL) return;
     c->departure = mem_alloc(sizeof(*c->departure));
-    *c->departure =
-        (struct departure){.thread = c->thread, .client = c, .begun_us = io_now_us(c->thread->io)};
-    retry_after(c->thread, &c->departure->retry, 0, check);
+    watch_first(c->departure, c);
+}
+
+void departure_note_blocked(struct client *c) {
+    c->blocked_serial = c->first->serial;
+    io_stream_recv_resume(&c->stream);
+}
+
+void departure_check(struct client *c, struct slice reply) {
+    bool has_popped =
+        requeue_applies(c->first->spec) && reply.len > 1 && reply.ptr[0] == '*' && reply.ptr[1] != '-';
+    if ((client_has_input(c) ? client_has_blocked(c) : has_popped) && client_has_left(c))
+        client_close(c, false);
+}
+
+void departure_on_reply(struct request *r) {
+    if (r->client && r->client->first == r) departure_check(r->client, buf_slice(&r->reply));
 }
 
 void departure_cancel(struct client *c) {

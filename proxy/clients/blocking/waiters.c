@@ -3,6 +3,7 @@
 #include "proxy/clients/blocking/waiters.h"
 #include "common/base/mem.h"
 #include "common/resp/resp_reply.h"
+#include "proxy/clients/blocking/departure.h"
 #include "proxy/clients/blocking/requeue.h"
 #include "proxy/clients/deferred.h"
 #include "proxy/clients/private.h"
@@ -91,10 +92,6 @@ bool waiters_has_timeout(const struct client *c) {
     return c->waiter && io_timer_is_set(&c->waiter->timeout);
 }
 
-bool waiters_has_blocked(const struct client *c) {
-    return c->waiter && c->waiter->has_blocked;
-}
-
 void waiters_leave(struct client *c) {
     struct waiter *w = c->waiter;
     if (w == NULL) return;
@@ -116,6 +113,7 @@ static void enter_queues(struct waiter *w) {
 static void note_blocked(struct waiter *w) {
     w->clients->thread->stats.across_waits += !w->has_blocked;
     w->has_blocked = true;
+    if (w->whole->client) departure_note_blocked(w->whole->client);
 }
 
 /* XREADGROUP creates its consumer, or resets its idle time, even if it gets nothing. So does this read of the
@@ -220,6 +218,7 @@ static void on_tried(void *owner, struct buf *reply) {
     } else if (resp_is_error(text, ERROR_TRYAGAIN) && !has_ended(w)) {
         retry_after(w->clients->thread, &w->retry, UINT8_MAX, on_pause_over);
     } else {
+        if (w->whole->client) departure_check(w->whole->client, text);
         if (w->ticket) wait_queues_leave(&w->ticket, text.ptr[0] != '-' && w->whole->client);
         if (w->whole->client)
             buf_append_slice(&w->whole->reply, text);

@@ -17,8 +17,6 @@
 void waiters_block(struct request *whole, struct slice text);
 /* CLIENT UNBLOCK, for a client with a waiter. A try that is in flight may still serve it. */
 void waiters_unblock(struct client *c, bool with_error);
-/* Whether the client has a waiter whose keys were found empty. */
-bool waiters_has_blocked(const struct client *c);
 bool waiters_has_timeout(const struct client *c);
 /* Called when the client closes. */
 void waiters_leave(struct client *c);

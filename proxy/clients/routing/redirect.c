@@ -145,7 +145,7 @@ static void parked_free(struct parked *p) {
 /* A client that closes its connection is not taken to block while its pop is parked, so it is still there. */
 static void close_if_departed(const struct parked *p) {
     struct client *c = p->request->client;
-    if (p->is_private && p->request->flags & REQUEST_PROTECTED && c && c->flags & CLIENT_EOF)
+    if (p->is_private && p->request->flags & REQUEST_PROTECTED && c && client_has_left(c))
         client_close(c, false);
 }
 
