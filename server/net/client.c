@@ -131,8 +131,12 @@ static void resume(struct session *s) {
     client_input_ready(c);
 }
 
+/* Between two requests, a clogged connection gives the rest of its batch back. */
 static void check_output_limit(struct session *s) {
-    client_check_output_limit(client_of(s));
+    struct client *c = client_of(s);
+    client_check_output_limit(c);
+    if (client_is_shared(c) && client_is_clogged(c) && exec_running_session(c->net->exec) != s)
+        s->flags |= SESSION_HELD;
 }
 
 const struct session_ops client_session_ops = {.output_pending = output_pending,

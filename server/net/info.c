@@ -49,7 +49,8 @@ static void look_at_some(struct net *net, int64_t ticks, int64_t now_ms) {
         if (c->soft_since_ms) client_check_output_limit(c);
         /* Who waits and has sent too much ahead is read from now and then all the same: behind it may be the
          * end of the connection. */
-        if ((c->session.flags & SESSION_BLOCKED) && !exec_awaits_reader(net->exec, &c->session))
+        bool has_room = !client_is_shared(c) || client_query_bytes(c) < net->conf.query_limit / 2;
+        if ((c->session.flags & SESSION_BLOCKED) && has_room && !exec_awaits_reader(net->exec, &c->session))
             io_stream_recv_resume(&c->stream);
     }
 }

@@ -185,6 +185,13 @@ static bool over_query_limit(struct client *c, size_t waiting) {
     return true;
 }
 
+/* The input that waits on a shared connection is that of many clients. It is bounded by not receiving more.
+ */
+static bool waiting_over_query_limit(struct client *c) {
+    if (client_is_shared(c) && c->session.flags & SESSION_BLOCKED) return false;
+    return over_query_limit(c, client_query_bytes(c));
+}
+
 static void protocol_error(struct client *c) {
     struct query *q = c->query;
     if (c->net->log->level <= LOG_LEVEL_VERBOSE) {
@@ -263,7 +270,7 @@ static void detach_large(struct client *c) {
     if (q == NULL || (c->state & CLIENT_FILLING)) return;
     len = resp_parser_awaits(&q->parser, q->len - q->pos, &have);
     if (len < RESP_DETACH_MIN) {
-        over_query_limit(c, client_query_bytes(c));
+        waiting_over_query_limit(c);
         return;
     }
     if (have < len) { /* otherwise only its line end is missing */
@@ -302,7 +309,7 @@ static bool detach_early(struct client *c, struct io_buf buf) {
 /* Many clients send a whole pipeline before they read. If the server waits for such a client to read, it must
  * go on receiving. */
 static bool may_send_ahead(struct client *c) {
-    if (c->query == NULL || (c->session.flags & SESSION_CLOSE_NOW) ||
+    if (c->query == NULL || (c->session.flags & SESSION_CLOSE_NOW) || client_is_shared(c) ||
         !exec_awaits_reader(c->net->exec, &c->session))
         return false;
     client_set_ahead_bytes(c, c->query->cap);
@@ -315,7 +322,7 @@ void client_input_ready(struct client *c) {
     if (unlikely(c->session.flags & SESSION_BLOCKED) && !net->in_batch) {
         stash(c);
         size_t waiting = client_query_bytes(c);
-        if (over_query_limit(c, waiting)) return;
+        if (waiting_over_query_limit(c)) return;
         if (may_send_ahead(c))
             io_stream_recv_resume(&c->stream);
         else if (waiting > NET_BLOCKED_BYTES)
@@ -382,27 +389,25 @@ static enum resp_result cut(struct client *c, struct resp_command *out, size_t *
     return result;
 }
 
-/* It does not take its replies. What a replica says is heard all the same: it is how far it has come. */
-static bool is_clogged(const struct client *c) {
-    return c->out_bytes > NET_UNREAD_MAX && !(c->session.flags & SESSION_REPLICA);
-}
-
 /* May this client's commands run now? Otherwise it leaves the list. */
 static bool may_run(struct client *c) {
     struct session *s = &c->session;
+    bool is_clogged = client_is_clogged(c);
     if (likely(
             !(s->flags & (SESSION_CLOSE_NOW | SESSION_CLOSE_AFTER_REPLY | SESSION_BLOCKED | SESSION_HELD)) &&
-            !is_clogged(c)))
+            !is_clogged))
         return true;
     if (s->flags & (SESSION_CLOSE_NOW | SESSION_CLOSE_AFTER_REPLY)) {
         list_remove(&c->input);
         drop_input(c);
         return false;
     }
-    if ((s->flags & SESSION_BLOCKED) || is_clogged(c)) {
+    if ((s->flags & SESSION_BLOCKED) || is_clogged) {
         list_remove(&c->input);
         stash(c);
-        if (is_clogged(c)) io_stream_recv_pause(&c->stream);
+        if (!is_clogged) return false;
+        c->state |= CLIENT_CLOGGED;
+        io_stream_recv_pause(&c->stream);
         return false;
     }
     s->flags &= ~(uint64_t)SESSION_HELD;

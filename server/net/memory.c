@@ -190,8 +190,8 @@ bool net_memory_limit_changed(void *owner, struct conf_error *err) {
     return true;
 }
 
-/* 0: none. A percentage is one of maxmemory, and none without it. */
-static size_t limit_of(const struct net *net) {
+/* A percentage is one of maxmemory, and none without it. */
+size_t net_memory_limit(const struct net *net) {
     int64_t option = net->conf.maxmemory_clients;
     double maxmemory = (double)net->keyspace->conf.maxmemory;
     size_t limit = option >= 0 ? (size_t)option : (size_t)(maxmemory * (double)-option / 100);
@@ -219,7 +219,7 @@ static bool is_over(const struct net_memory *m, size_t limit) {
 
 void net_memory_evict(struct net *net) {
     struct net_memory *m = &net->memory;
-    size_t limit = limit_of(net);
+    size_t limit = net_memory_limit(net);
     m->unfinished = false;
     for (unsigned done = 0; limit && is_over(m, limit); done++) {
         struct client *c = largest(m);

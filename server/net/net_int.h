@@ -102,6 +102,7 @@ enum client_state {
     CLIENT_DELAYED = 1 << 6, /* waits on net.pushes */
     CLIENT_LEAVES = 1 << 7,  /* to its heir */
     CLIENT_LOST = 1 << 8,    /* see client_failed */
+    CLIENT_CLOGGED = 1 << 9, /* its commands wait until its output has shrunk */
     CLIENT_NAMED_BY_CERTIFICATE = 1 << 15, /* its certificate is yet to be looked at for a user */
     CLIENT_UNLIMITED = 1 << 16,            /* see net_session_lift_limits */
 };
@@ -291,12 +292,13 @@ size_t client_query_unparsed(const struct client *c);
 
 /* --- output.c --- */
 void client_output_ready(struct client *c);
-void client_push_ready(
-    struct client *c); /* there are messages from others: no hurry while the loop is busy */
+void client_push_ready(struct client *c); /* has messages from others: no hurry while the loop is busy */
 void client_sent(struct client *c, size_t bytes, int error);
 void client_output_free(struct client *c);
 size_t client_output_bytes(const struct client *c); /* not yet sent */
 enum conf_client_class client_class(const struct client *c);
+bool client_is_shared(const struct client *c);  /* pacing.c: a proxy's connection for many clients */
+bool client_is_clogged(const struct client *c); /* pacing.c: its commands wait for its unsent output */
 /* Closes it soon if it is over a limit for its class. */
 void client_check_output_limit(struct client *c);
 void net_gate_opened(void *owner);
@@ -310,7 +312,8 @@ void client_output_overtake(struct client *c, struct resp_writer *w);
 /* --- memory.c --- */
 void net_memory_init(struct net *net);
 enum client_kind client_kind(const struct client *c);
-size_t client_bytes(const struct client *c); /* what it takes now */
+size_t client_bytes(const struct client *c);    /* what it takes now */
+size_t net_memory_limit(const struct net *net); /* maxmemory-clients in bytes; 0: none */
 /* Counts what the client takes now. */
 void client_memory_note(struct client *c);
 /* It is being closed: what it takes counts for no limit any more … */

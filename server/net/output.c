@@ -111,8 +111,9 @@ static inline void release_chunks(struct client *c, struct resp_chunk *chunk, co
 }
 
 /* Call after the output has shrunk. */
-static inline void resume_input(struct client *c, bool was_full) {
-    if (likely(!was_full) || c->out_bytes > NET_UNREAD_MAX || c->state & CLIENT_CLOSED) return;
+static inline void resume_input(struct client *c) {
+    if (likely(!(c->state & CLIENT_CLOGGED)) || client_is_clogged(c) || c->state & CLIENT_CLOSED) return;
+    c->state &= ~(uint32_t)CLIENT_CLOGGED;
     io_stream_recv_resume(&c->stream);
     if (client_has_input(c)) client_input_ready(c);
 }
@@ -224,9 +225,8 @@ static void replace_part(struct client *c, struct resp_chunk *first, struct resp
     *(before ? &before->next : &c->out_first) = chain;
     if (end == NULL) c->out_last = last;
     if (c->out_unsent == first) c->out_unsent = chain;
-    bool was_full = c->out_bytes > NET_UNREAD_MAX;
     release_chunks(c, first, end);
-    resume_input(c, was_full);
+    resume_input(c);
 }
 
 void client_output_overtake(struct client *c, struct resp_writer *w) {
@@ -466,7 +466,8 @@ static bool send_some(struct client *c) {
     c->out_unsent = chunk;
     c->active_ms = net_now_ms(c->net); /* a client that has waited long for this reply has not stalled */
     const uint64_t more = SESSION_CLOSE_AFTER_REPLY | SESSION_REPLICA; /* a full sync goes on from on_sent */
-    bool last = chunk == NULL && !(c->session.flags & more) && !(c->state & CLIENT_EOF);
+    bool last = chunk == NULL && !(c->session.flags & more) && !(c->state & (CLIENT_EOF | CLIENT_CLOGGED)) &&
+                !client_is_clogged(c);
     if (likely(last)) /* nothing hangs on its end, so the loop need not be woken for it */
         io_stream_send_lazily(&c->stream, parts, count);
     else
@@ -476,14 +477,13 @@ static bool send_some(struct client *c) {
 
 /* The output before `end` has been sent, or is discarded. */
 static inline void release_output(struct client *c, struct resp_chunk *end) {
-    bool was_full = c->out_bytes > NET_UNREAD_MAX;
     release_chunks(c, c->out_first, end);
     c->out_first = end;
     if (c->out_first == NULL) c->out_last = NULL;
     session_note_replies(c->net->keyspace, &c->session);
     client_memory_changed(c);
     c->active_ms = net_now_ms(c->net);
-    resume_input(c, was_full);
+    resume_input(c);
 }
 
 static void flush(struct client *c) {
