@@ -468,8 +468,13 @@ static __attribute__((noinline)) void began_to_wait(struct exec_request *r, stru
     }
 }
 
+#define SHARED_UNCHECKED_BYTES (16 * 1024) /* of a shared connection's replies in one turn */
+
 void exec_run_request(struct exec *x, struct exec_request *r, const struct prepared *p) {
     struct session *s = r->session;
+    if (s->flags & SESSION_MAY_HALT && unlikely(resp_writer_bytes(&s->reply) > SHARED_UNCHECKED_BYTES) &&
+        s->ops && s->ops->check_output_limit)
+        s->ops->check_output_limit(s); /* which may hold it */
     if (unlikely(s->flags & (SESSION_BLOCKED | SESSION_HELD))) {
         s->flags |= SESSION_HELD;
         if (x->cold) cold_values_read_ahead(x, r, p->spec);
