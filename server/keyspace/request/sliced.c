@@ -43,15 +43,23 @@ static void note_deadline(struct sliced *s, int64_t deadline_ms) {
     if (deadline_ms != ENTRY_NO_DEADLINE && deadline_ms < s->due_ms) s->due_ms = deadline_ms;
 }
 
-/* A command that has to finish in this slice cannot wait for the disk. */
+/* A command that has to finish in this slice cannot wait for the disk. The memory of a read is freed between
+ * slices, so it does not count as the command's. */
 static const char *fetch_between_slices(struct sliced *s, struct slice name) {
+    const struct mem_account *account = s->call.keyspace->account;
     struct fetch_claim claim = {0};
     const char *error;
+    int64_t used = account->used;
     while ((error = fetch_poll(&claim, s->call.db, name)) == NULL && claim.reads && !s->is_outdated &&
-           s->until != UINT64_MAX)
+           s->until != UINT64_MAX) {
+        s->bytes -= account->used - used;
         fiber_yield(s->fiber);
+        used = account->used;
+    }
     fetch_release(&claim);
-    return error || s->is_outdated ? error : fetch_blocking(s->call.db, name);
+    if (error == NULL && !s->is_outdated) error = fetch_blocking(s->call.db, name);
+    s->bytes -= account->used - used;
+    return error;
 }
 
 static const struct entry *read_at_once(struct call *call, struct slice name, const char **error) {
