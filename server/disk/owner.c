@@ -290,6 +290,7 @@ static void tick_second(void *self, struct loop *loop) {
     damage_search_tick(o->disk);
     map_shrink(&o->disk->pinned);
     map_shrink(&o->disk->fetches);
+    map_deinit(&o->disk->seen);
 }
 
 /* --- life --- */

@@ -36,6 +36,7 @@ struct disk {
     /* fetch.c's. */
     struct map pinned;   /* the hash of a key → number of claims */
     struct map fetches;  /* by place */
+    struct map seen;     /* the cold entries that the latest pass has met */
     struct link arrived; /* fetches whose reads have ended */
     size_t claimed_bytes;
     struct buf error;

@@ -76,6 +76,8 @@ static void await(struct disk *d, struct fetch_pin *pin, const struct entry *col
         map_put(&d->fetches, PLACE_KEY(place), f);
         record_read_begin(&f->read, place, on_read);
     }
+    if (!list_empty(&f->pins) && LIST_OWNER(f->pins.prev, struct fetch_pin, of_fetch)->claim == pin->claim)
+        return;
     list_append(&f->pins, &pin->of_fetch);
     pin->claim->reads++;
     pin->claim->bytes += cold_memory(cold);
@@ -113,6 +115,7 @@ void fetch_deinit(struct disk *d) {
     must(d->pinned.count == 0 && d->fetches.count == 0);
     map_deinit(&d->pinned);
     map_deinit(&d->fetches);
+    map_deinit(&d->seen);
 }
 
 /* --- passes --- */
@@ -126,6 +129,18 @@ static void read_blocking(struct disk *d, struct located *key) {
     key->at.entry = table_item(key->at.pos);
 }
 
+/* A transaction may name one key a thousand times. Most passes meet one cold key, and need no set. */
+static bool is_new_to_pass(struct fetch_pass *pass, const struct entry *cold) {
+    struct map *seen = &pass->keyspace->disk->seen;
+    if (pass->count == 0) pass->first = cold;
+    if (pass->count == 0 || pass->first == cold) return pass->count == 0;
+    if (pass->count == 1) map_deinit(seen);
+    struct slice address = {(const char *)&cold, sizeof(const struct entry *)};
+    if (map_get(seen, address) == pass) return false;
+    map_put(seen, address, pass);
+    return true;
+}
+
 void fetch_key(struct fetch_pass *pass, struct database *db, struct slice name) {
     struct disk *d = pass->keyspace->disk;
     struct located key = {db, hash_slice(&pass->keyspace->secret, name), ENTRY_ABSENT};
@@ -134,8 +149,10 @@ void fetch_key(struct fetch_pass *pass, struct database *db, struct slice name) 
     if (key.at.entry == NULL || !entry_is_cold(key.at.entry)) return;
     if (pass->mode == FETCH_BLOCKING && !damage_error(d, key.at.entry)) read_blocking(d, &key);
     if (!entry_is_cold(key.at.entry)) return;
-    pass->count++;
-    pass->bytes += cold_memory(key.at.entry);
+    if (is_new_to_pass(pass, key.at.entry)) {
+        pass->count++;
+        pass->bytes += cold_memory(key.at.entry);
+    }
     const char *error = damage_error(d, key.at.entry);
     if (error)
         pass->error = error;

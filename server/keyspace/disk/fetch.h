@@ -32,8 +32,9 @@ struct fetch_pass {
                          */
     } mode;
     struct fetch_claim *claim;
-    size_t count, bytes; /* of the values that are still cold */
-    const char *error;   /* for a client: one of them cannot be read. Valid until the next pass */
+    size_t count, bytes;       /* of the values that are still cold */
+    const struct entry *first; /* of them */
+    const char *error;         /* for a client: one of them cannot be read. Valid until the next pass */
 };
 void fetch_key(struct fetch_pass *pass, struct database *db, struct slice name);
 /* The keys whose values a command needs. A `db` of -1 stands for all databases. */
