@@ -127,7 +127,8 @@ static void after_command(void *owner, const struct call *call) {
     if (tracker == NULL || tracker->mode.broadcast) return;
     bool reads = (call->spec->flags & COMMAND_READONLY) && !(call->spec->acl & ACL_SCRIPTING);
     if (reads && tracking_mode_counts(&tracker->mode)) remember_keys(t, call, s);
-    if (!(call->flags & CALL_IN_EXEC) && !(s->flags & SESSION_MULTI) && call->spec->parent != CMD_CLIENT)
+    if (!(call->flags & CALL_IN_EXEC) && !(s->flags & SESSION_MULTI) && call->spec->parent != CMD_CLIENT &&
+        !session_is_held(s)) /* a script that waits for the disk runs again */
         tracker->mode.caching = false;
 }
 
