@@ -14,7 +14,7 @@
  * colliding places cost a measurement, never an error. */
 #include "server/keyspace/big_keys.h"
 #include "common/base/mem.h"
-#include "server/value/value.h"
+#include "server/value/cold_record.h"
 
 #define MEASURE_EVERY 256                    /* changes of collections whose effort is about what it was */
 #define GRADE_BITS    (16 - ENTRY_TYPE_BITS) /* of a logarithm of the effort; the type stands above them */
@@ -110,7 +110,7 @@ static __attribute__((noinline)) void look_closely(struct big_keys *big, int db_
     if (known && k == NULL) forget_others(big, db_index, name, hash, type);
     if (e == NULL) return;
     struct big_keys_top *top = &big->top[type];
-    size_t bytes = value_memory(e, BIG_KEY_SAMPLES);
+    size_t bytes = value_memory_when_loaded(e, BIG_KEY_SAMPLES);
     if (k && bytes >= BIG_KEY_BYTES_MIN) {
         bool moves_floor = bytes < top->floor || (k->bytes <= top->floor && bytes != k->bytes);
         k->bytes = bytes;

@@ -1,6 +1,7 @@
 /* Each known key is looked up and measured again (see big_keys_list.h). */
 #include "server/keyspace/big_keys_list.h"
 #include "server/keyspace/database.h"
+#include "server/value/cold_record.h"
 #include <stdlib.h>
 
 static int larger_first(const void *a, const void *b) {
@@ -19,7 +20,8 @@ size_t big_keys_list(struct keyspace *ks, enum value_type type, struct big_key_f
             if (k->db_index >= ks->conf.databases) continue; /* of a shadow */
             const struct entry *e = database_find(ks->databases[k->db_index], name, k->hash).entry;
             if (e == NULL || entry_type(e) != t || entry_due(e, ks->now_ms)) continue;
-            all[count++] = (struct big_key_found){name, k->db_index, t, value_memory(e, BIG_KEY_SAMPLES)};
+            all[count++] =
+                (struct big_key_found){name, k->db_index, t, value_memory_when_loaded(e, BIG_KEY_SAMPLES)};
         }
     }
     qsort(all, count, sizeof(*all), larger_first);

@@ -18,12 +18,12 @@
 #include "server/exec/levels.h"
 #include "server/guard/safety.h"
 #include "server/keyspace/big_keys_list.h"
-#include "server/keyspace/disk/room.h"
 #include "server/keyspace/request/trial.h"
 #include "server/keyspace/request/ttl_history.h"
 #include "server/migration/copy_state.h"
 #include "server/migration/effects.h"
 #include "server/migration/encoder.h"
+#include "server/value/cold_record.h"
 #include "server/value/value.h"
 #include <stdio.h>
 

@@ -1,7 +1,7 @@
 /* See pin_survey.h. Deletions are journaled as UNLINK, and cause no events. */
 #include "server/migration/pin_survey.h"
-#include "server/keyspace/disk/room.h"
 #include "server/keyspace/request/keys.h"
+#include "server/value/cold_record.h"
 #include "server/value/value.h"
 
 #define WORK_US       1000

@@ -2,6 +2,7 @@
  * use or deadline. */
 #include "server/value/cold_record.h"
 #include "server/rdb/rdb_format.h"
+#include "server/value/cold.h"
 #include "server/value/rdb_read.h"
 #include "server/value/rdb_write.h"
 
@@ -35,6 +36,10 @@ size_t cold_record_memory(const struct entry *e, size_t bytes_max) {
     if (entry_key_len(e) > COLD_KEY_BYTES_MAX || value_effort(e) > EFFORT_MAX) return 0;
     size_t memory = value_memory(e, MEMORY_SAMPLES);
     return (type_of(e)->byte_length ? type_of(e)->byte_length(e) : memory) <= bytes_max ? memory : 0;
+}
+
+size_t value_memory_when_loaded(const struct entry *e, size_t samples) {
+    return entry_is_cold(e) ? cold_memory(e) : value_memory(e, samples);
 }
 
 void cold_record_encode(const struct entry *e, struct rdb_out *out) {

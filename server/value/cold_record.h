@@ -18,6 +18,9 @@ static inline bool cold_record_suits(const struct entry *e, size_t bytes_min) {
 /* The memory that such a value takes, or 0 if it is too large to go. */
 size_t cold_record_memory(const struct entry *e, size_t bytes_max);
 
+/* As value_memory, but a cold value counts as if it were in memory. */
+size_t value_memory_when_loaded(const struct entry *e, size_t samples);
+
 /* Replaces the bytes of `out` by the record, whose checksum is still to be set. */
 void cold_record_encode(const struct entry *e, struct rdb_out *out);
 /* The entry that can replace `cold`. NULL: the bytes describe no value. */

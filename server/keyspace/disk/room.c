@@ -2,7 +2,6 @@
 #include "server/keyspace/disk/room.h"
 #include "server/keyspace/background/evict.h"
 #include "server/keyspace/disk/disk.h"
-#include "server/value/value.h"
 
 uint64_t disk_room_bytes(const struct keyspace *ks) {
     if (ks->disk_room != DISK_MAKES_ROOM) return 0;
@@ -17,8 +16,4 @@ uint64_t disk_saved_bytes(const struct keyspace *ks) {
 
 bool disk_is_exhausted(const struct keyspace *ks) {
     return ks->disk && ks->disk_room == DISK_HAS_NO_ROOM && evict_lasting_bytes(ks) > ks->disk_limit;
-}
-
-size_t value_memory_when_loaded(const struct entry *e, size_t samples) {
-    return entry_is_cold(e) ? cold_memory(e) : value_memory(e, samples);
 }

@@ -10,7 +10,5 @@ uint64_t disk_room_bytes(const struct keyspace *ks);
 uint64_t disk_saved_bytes(const struct keyspace *ks);
 /* Whether memory is over its limit although there is a disk, because that can take nothing more. */
 bool disk_is_exhausted(const struct keyspace *ks);
-/* As value_memory, but a cold value counts as if it were in memory. */
-size_t value_memory_when_loaded(const struct entry *e, size_t samples);
 
 #endif
