@@ -264,24 +264,37 @@ static void on_fetched(struct fetch_claim *values) {
     LIST_OWNER(values, struct lock_waiter, values)->queue->scan_wanted = true;
 }
 
+/* A lock keeps its values in memory, but they may be on disk after a failover or a restart. */
 static struct fetch_pass fetch_keys(struct lock_waiter *w, enum fetch_mode mode) {
+    const struct lock_request *r = w->request;
     struct fetch_pass pass = {w->queue->keyspace, .mode = mode, .claim = &w->values};
-    for (size_t i = 0; i < w->request->key_count; i++) {
-        struct database *db = keyspace_database(pass.keyspace, w->request->keys[i].db);
-        if (db) fetch_key(&pass, db, w->request->keys[i].name);
+    const struct txn_record *lock =
+        r->applies.len ? txn_record_find(pass.keyspace, TXN_LOCK, r->applies) : NULL;
+    const struct txn_key *keys = lock ? lock->keys : r->keys;
+    for (size_t i = 0; i < (lock ? lock->key_count : r->key_count); i++) {
+        struct database *db = keyspace_database(pass.keyspace, keys[i].db);
+        if (db) fetch_key(&pass, db, keys[i].name);
     }
     return pass;
 }
 
-/* False: it waits for the disk. Otherwise the request's error says whether all values could be read. */
+/* False: it waits for the disk. Otherwise the request's error says whether all values could be read. A
+ * decided transaction is never refused, so it waits until a damaged value is repaired. */
 static bool settle_values(struct lock_waiter *w) {
-    w->request->error = NULL;
-    if (!keyspace_has_cold_values(w->queue->keyspace)) return true;
+    struct lock_request *r = w->request;
+    const struct keyspace *ks = w->queue->keyspace;
+    bool is_decided = r->purpose == LOCK_TO_FINISH;
+    r->error = NULL;
+    if (!keyspace_has_cold_values(ks)) return true;
     if (w->values.reads) return false;
     struct fetch_pass pass = fetch_keys(w, FETCH_LOOK);
-    w->request->error = pass.error ? pass.error : cold_values_refusal(pass.keyspace, pass.bytes);
-    if (pass.count == 0 || w->request->error) return true;
+    if (!is_decided) r->error = pass.error ? pass.error : cold_values_refusal(ks, pass.bytes);
+    if (pass.count == 0 || r->error) return true;
     fetch_release(&w->values);
+    if (is_decided ? pass.error != NULL : ks->disk->claimed_bytes > cold_values_budget(ks)) {
+        w->queue->polls = true;
+        return false;
+    }
     w->values.ready = on_fetched;
     fetch_keys(w, FETCH_CLAIM);
     return false;
@@ -299,6 +312,7 @@ static void visit_request(struct lock_queue *q, struct lock_waiter *w) {
     } else if (lock || (r->purpose == LOCK_TO_PREPARE && is_claimed(q, r))) {
         q->stats.request_waits += !w->counted;
         w->counted = true;
+        fetch_release(&w->values); /* the lock's holder may need that budget */
         claim(q, &w->needs);
     } else if (is_held(q, r)) {
         q->polls = true;

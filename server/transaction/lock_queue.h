@@ -42,6 +42,8 @@ struct lock_request {
     enum lock_purpose purpose;
     const struct txn_key *keys; /* borrowed until the turn; a key may be named twice */
     size_t key_count;
+    struct slice
+        applies; /* for LOCK_TO_FINISH: the id of a lock whose keys need their values; may be empty */
     /* Called once, between two commands and outside any unit. It may free the request. */
     void (*turn)(struct lock_request *request, enum lock_outcome outcome);
 
