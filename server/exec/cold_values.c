@@ -38,6 +38,8 @@ struct cold_requests {
     struct exec *exec;
     struct map by_session;
     struct link queued, settled;
+    size_t claiming;                     /* requests that are not QUEUED */
+    const struct cold_request *favoured; /* the one script whose further values may exceed the budget */
 };
 
 size_t cold_values_budget(const struct keyspace *ks) {
@@ -61,6 +63,7 @@ static struct cold_request *request_of(const struct cold_requests *all, const st
 static void set_stage(struct cold_request *r, int stage) {
     list_remove(&r->link);
     if (stage != READING) list_append(stage == QUEUED ? &r->all->queued : &r->all->settled, &r->link);
+    r->all->claiming += (size_t)(stage != QUEUED) - (r->stage != QUEUED);
     r->stage = stage;
     r->since_ms = r->all->exec->keyspace->now_ms;
 }
@@ -87,6 +90,8 @@ static struct cold_request *create_request(struct cold_requests *all, struct ses
 static void destroy_request(struct cold_request *r) {
     fetch_release(&r->claim);
     list_remove(&r->link);
+    r->all->claiming -= r->stage != QUEUED;
+    if (r->all->favoured == r) r->all->favoured = NULL;
     map_remove(&r->all->by_session, SESSION_KEY(r->session));
     mem_free_sized(r, sizeof(*r));
 }
@@ -97,9 +102,10 @@ static void forget_session(void *exec, struct session *s) {
     if (r) destroy_request(r);
 }
 
-static bool budget_allows_more(const struct keyspace *ks, size_t promised, size_t bytes) {
-    size_t used = ks->disk->claimed_bytes + promised;
-    return used == 0 || used + bytes <= cold_values_budget(ks);
+/* A request that exceeds the budget by itself runs alone. */
+static bool budget_allows_more(const struct cold_requests *all, size_t bytes) {
+    const struct keyspace *ks = all->exec->keyspace;
+    return all->claiming == 0 || ks->disk->claimed_bytes + bytes <= cold_values_budget(ks);
 }
 
 bool cold_values_step(struct exec *x) {
@@ -113,7 +119,7 @@ bool cold_values_step(struct exec *x) {
             promised += r->wanted_bytes;
     }
     LIST_EACH(struct cold_request, r, &all->queued, link) {
-        if (ks->disk && !budget_allows_more(ks, promised, r->wanted_bytes)) break;
+        if (ks->disk && !budget_allows_more(all, promised + r->wanted_bytes)) break;
         promised += r->wanted_bytes;
         make_ready(&r->claim);
     }
@@ -157,7 +163,7 @@ static struct exec_verdict hold_for_values(struct cold_requests *all, struct cal
     bool has_turn = r != NULL;
     if (r == NULL) r = create_request(all, request->session);
     r->wanted_bytes = 0;
-    if (has_turn || (list_empty(&all->queued) && budget_allows_more(request->keyspace, 0, bytes))) {
+    if (has_turn || (list_empty(&all->queued) && budget_allows_more(all, bytes))) {
         pass_over(request, FETCH_CLAIM, &r->claim);
         set_stage(r, READING);
     } else {
@@ -196,7 +202,7 @@ static struct exec_verdict admit(void *cold_requests, struct call *request) {
         spill_named_keys(request);
     struct fetch_pass pass = pass_over(request, FETCH_LOOK, NULL);
     const char *error = pass.error ? pass.error : cold_values_refusal(request->keyspace, pass.bytes);
-    bool awaits_script_values = r && r->repeats && r->stage == READING;
+    bool awaits_script_values = r && r->repeats && (r->stage == READING || r->stage == QUEUED);
     if (error == NULL && (pass.count || awaits_script_values))
         return hold_for_values(all, request, r, pass.bytes);
     if (r) {
@@ -214,7 +220,7 @@ void cold_values_read_ahead(struct exec *x, const struct exec_request *request,
     struct command_words words = {spec, request->argv, request->argc, request->session->db->number};
     struct fetch_pass look = {x->keyspace, .mode = FETCH_LOOK};
     fetch_command(&look, &words);
-    if (look.count && look.bytes <= READ_AHEAD_BYTES && budget_allows_more(x->keyspace, 0, look.bytes))
+    if (look.count && look.bytes <= READ_AHEAD_BYTES && budget_allows_more(x->cold, look.bytes))
         fetch_command(&(struct fetch_pass){x->keyspace, .mode = FETCH_CLAIM, .claim = &r->claim}, &words);
 }
 
@@ -229,23 +235,41 @@ bool cold_values_may_repeat(const struct exec *x, const struct call *request) {
     return r == NULL || r->repeats < REPEATS_MAX;
 }
 
-/* Its earlier values stay claimed, so each run gets further. */
-void cold_values_repeat(struct exec *x, struct call *request) {
-    struct cold_request *r = request_of(x->cold, request->session);
-    if (r == NULL) r = create_request(x->cold, request->session);
-    struct fetch_pass pass = {x->keyspace, .mode = FETCH_CLAIM, .claim = &r->claim};
+static struct fetch_pass pass_over_awaited(struct exec *x, enum fetch_mode mode, struct fetch_claim *claim) {
+    struct fetch_pass pass = {x->keyspace, .mode = mode, .claim = claim};
     struct database *db;
     struct slice key;
-    r->repeats++;
-    r->claim.ready = make_ready;
-    for (size_t at = 0;
-         r->repeats <= REPEATS_MAX && trial_next_awaited(&x->trials.current, &at, &db, &key);) {
+    for (size_t at = 0; trial_next_awaited(&x->trials.current, &at, &db, &key);)
         fetch_key(&pass, db, key);
-        if (cold_values_refusal(x->keyspace, r->claim.bytes)) r->repeats = REPEATS_MAX + 1;
-    }
+    return pass;
+}
+
+/* Its earlier values stay claimed, so each run gets further. If the budget is spent, one script still goes
+ * on, and the others give theirs back and queue. */
+void cold_values_repeat(struct exec *x, struct call *request) {
+    struct cold_requests *all = x->cold;
+    struct cold_request *r = request_of(all, request->session);
+    if (r == NULL) r = create_request(all, request->session);
+    size_t bytes = pass_over_awaited(x, FETCH_LOOK, NULL).bytes;
+    bool is_too_large = cold_values_refusal(x->keyspace, r->claim.bytes + bytes) != NULL;
+    bool fits = is_too_large || budget_allows_more(all, bytes);
+    if (!fits && all->favoured == NULL) all->favoured = r;
     hold_session(x, HOOK_COLD_VALUES, request);
-    set_stage(r, READING);
-    if (r->claim.reads == 0) make_ready(&r->claim);
+    r->claim.ready = make_ready;
+    if (!fits && all->favoured != r) {
+        r->wanted_bytes = r->claim.bytes + bytes;
+        r->repeats = 1;
+        fetch_release(&r->claim);
+        set_stage(r, QUEUED);
+        return;
+    }
+    r->wanted_bytes = 0;
+    r->repeats = is_too_large ? REPEATS_MAX : r->repeats + 1;
+    if (is_too_large)
+        fetch_release(&r->claim);
+    else
+        pass_over_awaited(x, FETCH_CLAIM, &r->claim);
+    set_stage(r, r->claim.reads ? READING : QUEUED); /* it cannot resume before this run has ended */
 }
 
 /* Deleting the key lets the command run, and the undo log brings it back. */
