@@ -12,12 +12,11 @@
 #include "server/keyspace/background/evict.h"
 #include "server/keyspace/disk/fetch.h"
 #include "server/keyspace/disk/record_read.h"
+#include "server/keyspace/disk/room.h"
 #include "server/keyspace/disk/spill.h"
 #include "server/keyspace/request/keys.h"
 
-#define BUDGET_SHARE     16                /* of the memory */
-#define REQUEST_SHARE    4                 /* one request alone may fetch this part of it, */
-#define REQUEST_BYTES    ((size_t)4 << 20) /* and this much more */
+#define BUDGET_SHARE     16 /* of the memory */
 #define READ_AHEAD_BYTES ((size_t)1 << 20)
 #define UNUSED_MS        1000
 #define REPEATS_MAX      32 /* then a script reads its further values at once */
@@ -47,9 +46,7 @@ size_t cold_values_budget(const struct keyspace *ks) {
 }
 
 const char *cold_values_refusal(const struct keyspace *ks, size_t bytes) {
-    if (bytes <= (size_t)ks->disk_limit / REQUEST_SHARE + REQUEST_BYTES) return NULL;
-    return "OOM The values that this request needs from disk exceed a quarter of maxmemory. "
-           "Name fewer keys at once";
+    return bytes > disk_request_bytes_max(ks) ? DISK_REQUEST_ERROR : NULL;
 }
 
 /* --- claims of sessions --- */
@@ -304,6 +301,7 @@ const char *cold_values_load(struct exec *x, const struct call *call) {
         return NULL;
     }
     make_room(ks);
+    if (disk_excess_error(ks)) return disk_excess_error(ks);
     pass = (struct fetch_pass){ks, .mode = FETCH_BLOCKING};
     fetch_command(&pass, &words);
     return pass.error;

@@ -3,6 +3,9 @@
 #include "server/keyspace/background/evict.h"
 #include "server/keyspace/disk/disk.h"
 
+#define REQUEST_SHARE 4                 /* one request alone may fetch this part of the memory, */
+#define REQUEST_BYTES ((size_t)4 << 20) /* and this much more */
+
 uint64_t disk_room_bytes(const struct keyspace *ks) {
     if (ks->disk_room != DISK_MAKES_ROOM) return 0;
     const struct segments *f = &ks->disk->file;
@@ -16,4 +19,13 @@ uint64_t disk_saved_bytes(const struct keyspace *ks) {
 
 bool disk_is_exhausted(const struct keyspace *ks) {
     return ks->disk && ks->disk_room == DISK_HAS_NO_ROOM && evict_lasting_bytes(ks) > ks->disk_limit;
+}
+
+size_t disk_request_bytes_max(const struct keyspace *ks) {
+    return (size_t)ks->disk_limit / REQUEST_SHARE + REQUEST_BYTES;
+}
+
+const char *disk_excess_error(const struct keyspace *ks) {
+    return evict_lasting_bytes(ks) - (int64_t)disk_request_bytes_max(ks) > ks->disk_limit ? DISK_REQUEST_ERROR
+                                                                                          : NULL;
 }

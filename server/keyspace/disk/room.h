@@ -4,11 +4,20 @@
 
 #include "server/keyspace/keyspace.h"
 
+#define DISK_REQUEST_ERROR                                                                                   \
+    "OOM The values that this request needs from disk exceed a quarter of maxmemory. "                       \
+    "Name fewer keys at once"
+
 /* The bytes that can still go to disk; 0 also while it fails, or no value may leave memory. */
 uint64_t disk_room_bytes(const struct keyspace *ks);
 /* The memory that the cold values would take. */
 uint64_t disk_saved_bytes(const struct keyspace *ks);
 /* Whether memory is over its limit although there is a disk, because that can take nothing more. */
 bool disk_is_exhausted(const struct keyspace *ks);
+
+/* The most that one request may fetch. */
+size_t disk_request_bytes_max(const struct keyspace *ks);
+/* For a request that fetches while it runs: its error once memory is over the limit by that much, or NULL. */
+const char *disk_excess_error(const struct keyspace *ks);
 
 #endif

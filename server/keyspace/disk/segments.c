@@ -181,6 +181,18 @@ void segments_seal(struct segments *f) {
     }
 }
 
+bool segments_write_blocking(struct segments *f) {
+    struct segment *s = f->open;
+    if (s == NULL || segments_failure(f)) return false;
+    memset(s->buffer + s->length, 0, written_bytes(s) - s->length);
+    if (io_disk_write(f->io, f->fd, s->buffer, written_bytes(s), segment_offset(s)) < 0) return false;
+    f->open = NULL;
+    s->state = SEGMENT_STORED;
+    f->stats.bytes_written += written_bytes(s);
+    leave_memory(s);
+    return true;
+}
+
 void segments_tick(struct segments *f) {
     for (size_t i = 0; i < SEGMENTS_UNWRITTEN_MAX; i++) {
         struct segment *s = f->unwritten[i];

@@ -111,6 +111,8 @@ enum append_result segments_append(struct segments *f, struct slice record, uint
 bool segments_run_short(const struct segments *f);
 /* Begins to write the open segment, if it may. */
 void segments_seal(struct segments *f);
+/* The same for a script, during which no job can end. Returns whether it has written one. */
+bool segments_write_blocking(struct segments *f);
 /* Gives its space back if nothing in it is live and no job uses it. True: it is gone, or will be. */
 bool segment_return_if_empty(struct segment *s);
 /* Once a second: tries failed writes again, and frees the spare buffer. */

@@ -187,5 +187,6 @@ enum spill_result spill_step(struct disk *d, bool can_wait) {
     if (result == SPILL_NOTHING) result = spill_newcomer(d, &d->fetched, false, VISITS_MAX);
     if (result == SPILL_NOTHING) result = spill_newcomer(d, &d->written, false, VISITS_MAX);
     if (result == SPILL_GOES_ON || result == SPILL_NOTHING) return result;
+    if (!can_wait && result == SPILL_LATER && segments_write_blocking(&d->file)) return SPILL_GOES_ON;
     return can_wait && result != SPILL_FULL && !segments_failure(&d->file) ? result : drop_fetched(d, result);
 }

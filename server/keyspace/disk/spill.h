@@ -11,7 +11,7 @@ enum spill_result {
     SPILL_FULL,
     SPILL_NOTHING, /* no value may leave */
 };
-/* One short step, between commands. Inside a script no write of the file can end, so it cannot wait. */
+/* One short step, between commands. Inside a script no job can end, so it blocks instead of waiting. */
 enum spill_result spill_step(struct disk *d, bool can_wait);
 /* For tests: the same for the value of this key, if it is small and may leave. */
 void spill_key(struct disk *d, struct database *db, struct slice name);

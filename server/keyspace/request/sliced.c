@@ -5,6 +5,7 @@
 #include "common/base/fiber.h"
 #include "common/commands/across.h"
 #include "server/keyspace/disk/fetch.h"
+#include "server/keyspace/disk/room.h"
 #include "server/keyspace/reaper.h"
 #include "server/keyspace/request/keys.h"
 #include "server/keyspace/request/trial.h"
@@ -65,7 +66,10 @@ static const char *fetch_between_slices(struct sliced *s, struct slice name) {
 static const struct entry *read_at_once(struct call *call, struct slice name, const char **error) {
     const struct entry *e = key_read_name(call, call->db, name, KEY_TOUCH);
     if (e == NULL || !entry_is_cold(e)) return e;
-    if (trial_await_value(call->keyspace->trial, call->db, name) || (*error = fetch_blocking(call->db, name)))
+    if (trial_await_value(call->keyspace->trial, call->db, name)) return NULL;
+    bool may_fail = !(call->flags & CALL_REPLAYED) && !(call->session->flags & SESSION_PRIMARY);
+    if ((may_fail && (*error = disk_excess_error(call->keyspace))) ||
+        (*error = fetch_blocking(call->db, name)))
         return NULL;
     return key_read_name(call, call->db, name, KEY_NO_TOUCH | KEY_NO_STATS);
 }
