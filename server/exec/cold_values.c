@@ -199,6 +199,9 @@ static struct exec_verdict admit(void *cold_requests, struct call *request) {
         spill_named_keys(request);
     struct fetch_pass pass = pass_over(request, FETCH_LOOK, NULL);
     const char *error = pass.error ? pass.error : cold_values_refusal(request->keyspace, pass.bytes);
+    if (pass.count && error == NULL && request->command_flags & COMMAND_WRITE &&
+        request->keyspace->disk_room == DISK_FAILS && disk_excess_error(request->keyspace))
+        error = "OOM Values cannot be written to disk, so no more of those on it can be changed; see the log";
     bool awaits_script_values = r && r->repeats && (r->stage == READING || r->stage == QUEUED);
     if (error == NULL && (pass.count || awaits_script_values))
         return hold_for_values(all, request, r, pass.bytes);

@@ -17,6 +17,7 @@
 #include "common/metrics/latency.h"
 #include "common/service/limits.h"
 #include "server/keyspace/background/evict.h"
+#include "server/keyspace/disk/fetch.h"
 #include "server/keyspace/request/unit.h"
 
 /* A tenacity of 10 stays below half a millisecond, which is what Redis takes. Keys alone do not tell how long
@@ -114,8 +115,10 @@ static bool writes_must_wait(void *owner) {
 static bool must_wait(void *owner, const struct database *db, const struct command_spec *spec,
                       const struct slice *argv, int argc) {
     bool script_may_write = (spec->acl & ACL_SCRIPTING) && (spec->flags & COMMAND_MAY_REPLICATE);
-    if (!(spec->flags & COMMAND_DENYOOM) && !script_may_write) return false;
     const struct keyspace *ks = ((struct memory_gate *)owner)->keyspace;
+    if (!(spec->flags & COMMAND_DENYOOM) && !script_may_write) /* LPOP too may bring a value back for good */
+        return evict_awaits_disk(ks) && (spec->flags & COMMAND_WRITE) && spec->key_spec_count &&
+               command_needs_values(spec, argv, argc);
     if (ks->compression_makes_room || ks->disk_room == DISK_MAKES_ROOM) return true;
     size_t bytes = 0;
     for (int i = 1; i < argc && bytes < LARGE_WRITE_BYTES; i++)
