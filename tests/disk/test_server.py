@@ -7,7 +7,7 @@ import threading
 
 import pytest
 import redis
-from lib import GROUP, TIMEOUT_S, Deployment, succeeds, wait_until
+from lib import GROUP, TIMEOUT_S, Deployment, ReplyError, succeeds, wait_until
 
 MB = 1 << 20
 SEGMENT_BYTES = 256 << 10
@@ -323,10 +323,56 @@ def test_index_over_cold_keys_is_complete(sandbox):
     assert field(client, "disk_blocking_reads") == 0
 
 
-def test_request_for_too_many_values_is_refused(sandbox):
-    client = sandbox.server(*SMALL, "--maxdisk", "200mb").client()
-    fill(client)
-    with pytest.raises(redis.ResponseError, match="Name fewer keys"):
-        client.mget("k%d" % n for n in range(KEYS))
-    total = client.eval("local n = 0 for i = 0, ARGV[1] - 1 do n = n + redis.call('STRLEN', 'k' .. i) end return n", 0, KEYS)
-    assert total == 1000 * KEYS and field(client, "used_memory_peak") < 24 * MB
+LARGE_KEYS, LARGE_BYTES = 800, 100000
+EACH_KEY = "for i = 0, %d do %%s end return 1" % (LARGE_KEYS - 1)
+CHAINED = ("local n = 0 for i = ARGV[1], ARGV[1] + 39 do n = n + redis.call('HSTRLEN', 'k' .. i, 'text') end "
+           "return redis.call('HEXISTS', 'k' .. (n > 0 and 799 or 798), 'text')")
+SORT = ("SORT", "ids", "BY", "k*->rank", "LIMIT", 0, 1)
+# The requests of as many clients, and the reply to each.
+GREEDY = {
+    "too many keys": ([("EVAL", "return 1", LARGE_KEYS, *("k%d" % n for n in range(LARGE_KEYS)))], "OOM"),
+    "one key many times": ([("EVAL", "return 1", 1000, *["k0"] * 1000)], 1),
+    "a script that reads all": ([("EVAL", EACH_KEY % "redis.call('HLEN', 'k' .. i)", 0)], 1),
+    "a script that changes all": ([("EVAL", EACH_KEY % "redis.call('HINCRBY', 'k' .. i, 'rank', 1)", 0)], 1),
+    "many scripts": ([("EVAL", CHAINED, 0, first) for first in range(0, LARGE_KEYS, 40)], 1),
+    "SORT": ([SORT], [b"0"]),
+    "SORT in a script": ([("EVAL", "return redis.call(unpack(ARGV))", 0, *SORT)], "OOM"),
+}
+
+
+@pytest.mark.parametrize("greedy", GREEDY)
+def test_no_request_loads_all_values(sandbox, greedy):
+    server = sandbox.server(*SMALL, "--maxdisk", "300mb", "--busy-reply-threshold", 0)
+    client = server.client()
+    for n in range(LARGE_KEYS):
+        client.hset("k%d" % n, mapping={"rank": n, "text": value(n) * (LARGE_BYTES // 1000)})
+    client.rpush("ids", *range(LARGE_KEYS))
+    requests, expected = GREEDY[greedy]
+    connections = [server.connect() for _ in requests]
+    for connection, request in zip(connections, requests):
+        connection.send(*request)
+    for connection in connections:
+        if expected == "OOM":
+            with pytest.raises(ReplyError, match="Name fewer keys"):
+                connection.read()
+        else:
+            assert connection.read() == expected
+    assert field(client, "used_memory_peak") < 24 * MB
+
+
+def test_repeated_script_is_tracked(sandbox):
+    server = sandbox.server("--maxdisk", "100mb")
+    client, connection = server.client(), server.connect()
+    with_cold_keys(server, client)
+    for request in ("HELLO", 3), ("CLIENT", "TRACKING", "ON", "OPTIN"), ("CLIENT", "CACHING", "YES"):
+        connection.run(*request)
+    assert connection.run("EVAL_RO", "return redis.call('GET', 'cold:' .. (redis.call('HGET', 'cold:hash', 'next') or ''))", 0) == TEXT
+    client.set("cold:1", "new")
+    assert connection.next_push() == [b"invalidate", [b"cold:1"]]
+
+
+def test_largest_keys_include_cold_ones(sandbox):
+    client = sandbox.server("--maxdisk", "100mb", "--disk-spill-all", "yes").client()
+    client.set("large", value(0) * 500)
+    wait_until(lambda: field(client, "disk_keys") == 1, "the value is on disk")
+    assert "large" in str(client.execute_command("MEMORY", "BIGKEYS"))
