@@ -27,6 +27,20 @@ void repl_update_role(struct repl *r) {
     local_keys_watch(&r->local_keys, ks->follows && !r->conf.read_only);
     log_set_role(r->parts.log, ks->follows ? 'S' : 'M');
     ks->unlimited = ks->follows && r->conf.ignores_maxmemory;
+    r->stream.may_differ |= ks->follows && !(r->conf.read_only && r->conf.ignores_maxmemory);
+}
+
+bool repl_may_differ(const struct repl *r) {
+    return r->stream.may_differ || (repl_is_replica(r) && r->verify.result == VERIFY_DIFFERS);
+}
+
+/* A new primary's data is right by definition. If it differed, then the replicas that continue its stream
+ * differ now. */
+static void pass_on_difference(struct repl *r, bool may_differ) {
+    r->stream.may_differ = false;
+    if (!may_differ || !r->stream.active) return;
+    repl_stream_append_control(&r->stream, (struct slice[]){SLICE("PING"), SLICE(REPAIR_DISTRUST)}, 2);
+    aof_note_point(r->parts.aof);
 }
 
 static const char unblocked_text[] =
@@ -58,8 +72,10 @@ void repl_set_primary(struct repl *r, const char *host, int port, bool by_operat
         uplink_follow(&r->uplink, host, port, by_operator);
         if (!was_replica) fail_waiting_clients(r);
     } else if (was_replica) {
+        bool may_differ = repl_may_differ(r);
         uplink_leave(&r->uplink);
         repl_stream_become_primary(&r->stream);
+        pass_on_difference(r, may_differ);
         r->replicas.counted_ack_us = io_now_us(r->parts.io);
         repl_promises_changed(r);
         replicas_disconnect(&r->replicas); /* they reconnect and learn the new id */
@@ -69,6 +85,7 @@ void repl_set_primary(struct repl *r, const char *host, int port, bool by_operat
 
 void repl_promote(struct repl *r, uint64_t epoch) {
     struct repl_stream *stream = &r->stream;
+    bool may_differ = repl_may_differ(r);
     must(epoch > 0 && epoch == r->membership.epoch); /* the record's epoch, and not a fenced one */
     stream->epoch = epoch;
     if (repl_is_replica(r)) {
@@ -85,6 +102,7 @@ void repl_promote(struct repl *r, uint64_t epoch) {
      * id there (apply.c). */
     const struct slice words[] = {SLICE("PING"), slice_of(stream->id)};
     repl_stream_append_control(stream, words, 2);
+    pass_on_difference(r, may_differ);
     aof_note_point(r->parts.aof);
     replicas_disconnect(&r->replicas);
     replica_levels_promoted(&r->levels);
@@ -276,6 +294,7 @@ static void replaced(void *owner) {
     struct repl *r = owner;
     verify_deinit(&r->verify);
     r->verify.result = VERIFY_NONE;
+    repl_update_role(r);
     aof_begin_anew(r->parts.aof);
 }
 
@@ -522,6 +541,8 @@ void repl_ready(struct repl *r) {
         repl_wait_for_primary(r); /* the sentinels will give it a role */
     else if (host)
         repl_set_primary(r, host, r->conf.primary.port, false);
+    else
+        pass_on_difference(r, r->stream.may_differ);
     repl_promises_changed(r);
     mem_free(host);
     io_timer_set(r->parts.io, &r->second, io_now_us(r->parts.io) + SECOND_US);

@@ -105,6 +105,8 @@ void repl_clear_membership(struct repl *r);
 
 /* Applies the role, and the options that depend on it, to the keyspace and the log. */
 void repl_update_role(struct repl *r);
+/* Whether this replica's data may not be its primary's at the same offset. */
+bool repl_may_differ(const struct repl *r);
 /* Lets a replica wait for a catch-up or a full sync. `owner` is the struct repl. */
 void repl_begin_sync(void *owner, struct replica *replica);
 /* The only site that may store this server's keys, if the replica has not named it; otherwise NULL. */

@@ -170,8 +170,7 @@ static void send_repair(void *owner, struct slice message) {
 }
 
 static bool is_faithful(void *owner) {
-    const struct repl *r = owner;
-    return !repl_is_replica(r) || (r->conf.read_only && r->verify.result != VERIFY_DIFFERS);
+    return !repl_may_differ(owner);
 }
 
 const struct repair_ops repl_repair_ops = {can_send_repair, send_repair, is_faithful};

@@ -281,18 +281,118 @@ def test_a_replica_whose_stream_needs_a_damaged_value_catches_up_without_a_full_
     assert field(primary, "sync_full") == 1 and replica.run("DEBUG", "DIGEST") == primary.run("DEBUG", "DIGEST")
 
 
-def test_a_replica_that_may_differ_gives_no_value(sandbox):
-    primary, replica = chain(sandbox, ALL_COLD, ("--replica-read-only", "no"))
-    fill(primary, range(2))
+def write_locally(replica):
+    replica.run("CONFIG", "SET", "replica-read-only", "no")
+    replica.run("HSET", name(0), "local", 1)
+    replica.run("CONFIG", "SET", "replica-read-only", "yes")
+
+
+def stays_writable(sandbox, primary, replica):
+    write_locally(replica)
+    replica.run("CONFIG", "SET", "replica-read-only", "no")
+    replica.run("VERIFY", "RESYNC")
+    wait_until(lambda: field(primary, "sync_full") == 2 and replica.follows(primary), "the replica has synced")
+    replica.run("HSET", name(0), "local", 1)
+    return primary, replica
+
+
+def was_writable(sandbox, primary, replica):
+    write_locally(replica)
+    return primary, replica
+
+
+def evicted(sandbox, primary, replica):
+    replica.run("CONFIG", "SET", "replica-ignore-maxmemory", "no", "maxmemory-policy", "allkeys-lru", "maxmemory", 1)
+    wait_until(lambda: replica.run("DBSIZE") == 0, "the replica has evicted the key")
+    replica.run("CONFIG", "SET", "replica-ignore-maxmemory", "yes", "maxmemory", 0)
+    primary.run("HSET", name(0), "new", 1)
+    return primary, replica
+
+
+def failed_a_command(sandbox, primary, replica):
+    primary.run("DEBUG", "REPLICATE", "INCR", name(0))
+    wait_until(lambda: field(replica, "unexpected_error_replies"), "the command has failed")
+    return primary, replica
+
+
+def has_a_replica(sandbox, primary, replica):
+    write_locally(replica)
+    sandbox.server().follow(replica)
+    return primary, replica
+
+
+def gave_its_data(sandbox, primary, replica):
+    write_locally(replica)
+    last = sandbox.server()
+    last.follow(replica)
+    last.follow(primary)
+    assert field(primary, "sync_partial_ok") == 1
+    return primary, last
+
+
+def restart_and_continue(primary, replica):
+    primary.run("SET", "before", 1)
     settle([primary, replica])
-    replica.client().set(name(0), "local")
+    replica.stop()
+    replica.arguments += ["--replicaof", primary.host, primary.port]
+    replica.start()
+    wait_until(lambda: replica.follows(primary), "the replica is back")
+    assert field(primary, "sync_partial_ok") == 1
+    return primary, replica
+
+
+def restarted_from_a_snapshot(sandbox, primary, replica):
+    write_locally(replica)
+    replica.run("CONFIG", "SET", "save", "3600 1")
+    return restart_and_continue(primary, replica)
+
+
+def restarted_from_an_aof(sandbox, primary, replica):
+    replica.run("CONFIG", "SET", "appendonly", "yes")
+    replica.arguments += ["--appendonly", "yes"]
+    wait_until(lambda: field(replica, "aof_rewrites") and not field(replica, "aof_rewrite_in_progress"), "the AOF is written")
+    write_locally(replica)
+    return restart_and_continue(primary, replica)
+
+
+def was_promoted(sandbox, primary, replica):
+    write_locally(replica)
+    primary.run("CONFIG", "SET", "repl-ping-replica-period", 3600)
+    settle([primary, replica])
+    replica.run("REPLICAOF", "NO", "ONE")
+    primary.follow(replica)
+    assert field(replica, "sync_partial_ok") == 1
+    return replica, primary
+
+
+@pytest.mark.parametrize("history", [stays_writable, was_writable, evicted, failed_a_command, has_a_replica, gave_its_data,
+                                     restarted_from_a_snapshot, restarted_from_an_aof, was_promoted])
+def test_a_replica_that_may_differ_gives_no_value_until_it_has_synced_again(sandbox, history):
+    primary, replica = chain(sandbox, ALL_COLD, ALL_COLD)
+    primary.run("HSET", name(0), "field", value(0)[:60], "other", value(1)[:60])
+    settle([primary, replica])
+    primary, replica = history(sandbox, primary, replica)
+    settle([primary, replica])
+    fields = primary.client().hgetall(name(0))
+    wait_until(lambda: field(primary, "disk_keys"), "the value is on disk")
     damage(primary, name(0))
     offset = field(primary, "master_repl_offset")
     assert_unreadable(primary, name(0))
-    wait_until(lambda: field(primary, "master_repl_offset") > offset + 50, "the primary has asked")
-    primary.client().set("later", 1)
-    assert primary.client().wait(1, 0) == 1
+    # An answer would end the question, which is otherwise repeated.
+    wait_until(lambda: field(primary, "master_repl_offset") > offset + 130 or field(primary, "disk_repaired_keys"), "it has asked twice")
     assert_unreadable(primary, name(0))
+
+    primary.client().delete(name(0))
+    primary.client().hset(name(0), mapping=fields)
+    wait_until(lambda: field(primary, "disk_damaged_keys") == 0, "the list is empty")
+    replica.run("CONFIG", "SET", "replica-read-only", "yes")
+    syncs = field(primary, "sync_full")
+    replica.run("VERIFY", "RESYNC")
+    wait_until(lambda: field(primary, "sync_full") > syncs and replica.follows(primary), "the replica has synced")
+    damage(primary, name(0))
+    assert_unreadable(primary, name(0))
+    wait_for_repairs(primary, 1)
+    assert primary.client().hgetall(name(0)) == fields
 
 
 def test_wrong_messages_change_nothing(sandbox):

@@ -177,6 +177,7 @@ void aof_load_point(const struct aof_load *l, struct stream_point *out) {
         memcpy(out->id, l->point.id, sizeof(out->id));
         out->offset = offset;
         out->db = l->point.db;
+        out->may_differ = l->point.may_differ;
     }
 }
 

@@ -234,10 +234,12 @@ void journal_tell_point(struct journal *j) {
     struct stream_point now = {.db = -1};
     if (j->events->point == NULL) return;
     j->events->point(j->events->owner, &now);
-    struct aof_point point = {.db = now.db};
+    struct aof_point point = {.db = now.db, .may_differ = now.may_differ};
     memcpy(point.id, now.id, sizeof(point.id));
     if (point.id[0]) point.shift = (int64_t)(now.offset - j->appended);
-    if (point.shift == j->told.shift && point.db == j->told.db && strcmp(point.id, j->told.id) == 0) return;
+    if (point.shift == j->told.shift && point.db == j->told.db && point.may_differ == j->told.may_differ &&
+        strcmp(point.id, j->told.id) == 0)
+        return;
     j->told = point;
     aof_put_point(&j->open, &point);
 }

@@ -63,8 +63,8 @@ void aof_put_time(struct buf *out, int64_t seconds) {
 #define NO_STREAM "-"
 
 void aof_put_point(struct buf *out, const struct aof_point *point) {
-    buf_printf(out, AOF_POINT_MARK "%s %lld %d\r\n", point->id[0] ? point->id : NO_STREAM,
-               (long long)point->shift, point->db);
+    buf_printf(out, AOF_POINT_MARK "%s %lld %d%s\r\n", point->id[0] ? point->id : NO_STREAM,
+               (long long)point->shift, point->db, point->may_differ ? " differs" : "");
 }
 
 /* --- groups --- */
@@ -112,6 +112,7 @@ bool aof_point_parse(struct slice line, struct aof_point *out) {
     if (!num_parse_int64(shift.ptr, shift.len, &out->shift) || !num_parse_int64(db.ptr, db.len, &number))
         return false;
     if (number >= 0 && number <= INT32_MAX) out->db = (int)number;
+    out->may_differ = slice_eq(line, SLICE("differs"));
     if (id.len != STREAM_ID_LEN) return slice_eq(id, SLICE(NO_STREAM));
     memcpy(out->id, id.ptr, id.len);
     return true;

@@ -2,7 +2,8 @@
  *
  *      *3 $3 SET $1 k $1 v              commands, as clients send them
  *      #TS:1700000000                   the time of what follows, where aof-timestamp-enabled asks for it
- *      #REPL:<id> <shift> <db>          where the data stands in the stream that replicas follow
+ *      #REPL:<id> <shift> <db> [differs]
+ *                                       where the data stands in the stream that replicas follow
  *      #TORC:<start> <length> <db> <position> <durable> <checksum>
  *
  * The last one stands before each group that Torc wrote at once. `length` bytes follow it, the first of them
@@ -52,6 +53,7 @@ struct aof_point {
     char id[STREAM_ID_LEN + 1]; /* "": the data has no place in any stream */
     int64_t shift;
     int db;
+    bool may_differ;
 };
 void aof_put_point(struct buf *out, const struct aof_point *point);
 /* Reads such a line, its end excluded. False: it is another one. */

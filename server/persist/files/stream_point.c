@@ -13,5 +13,7 @@ void stream_point_read(struct stream_point *point, struct slice name, struct sli
         point->offset = (uint64_t)number;
     } else if (slice_is(name, "repl-stream-db") && is_number && number >= 0 && number <= INT32_MAX) {
         point->db = (int)number;
+    } else if (slice_is(name, AUX_MAY_DIFFER)) {
+        point->may_differ = true;
     }
 }

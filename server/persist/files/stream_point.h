@@ -11,10 +11,13 @@
 struct stream_point {
     char id[STREAM_ID_LEN + 1]; /* the replication id; "": no position is known */
     uint64_t offset;
-    int db; /* the database selected at that offset; -1: the stream will send a SELECT */
+    int db;          /* the database selected at that offset; -1: the stream will send a SELECT */
+    bool may_differ; /* as in server/repl/core/repl_stream.h */
 };
 
-/* Stores the aux field in *point if it is one of the three. */
+#define AUX_MAY_DIFFER "torc-may-differ"
+
+/* Stores the aux field in *point if it is one of these. */
 void stream_point_read(struct stream_point *point, struct slice name, struct slice value);
 
 #endif

@@ -570,6 +570,7 @@ static void put_header(struct snapshot *s) {
         put_aux_int(s, "repl-stream-db", s->conf.point.db < 0 ? 0 : s->conf.point.db);
         put_aux(s, "repl-id", slice_of(s->conf.point.id));
         put_aux_int(s, "repl-offset", (int64_t)s->conf.point.offset);
+        if (s->conf.point.may_differ) put_aux_int(s, AUX_MAY_DIFFER, 1);
     }
     put_aux_int(s, "aof-base", s->conf.aof_base);
     struct buf origin = {0};

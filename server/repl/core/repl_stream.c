@@ -161,6 +161,7 @@ void repl_stream_stop(struct repl_stream *s) {
 void repl_stream_restore(struct repl_stream *s, const struct stream_point *point) {
     memcpy(s->id, point->id, sizeof(s->id));
     activate(s, point->offset);
+    s->may_differ = point->may_differ;
     if (s->follows)
         s->db = point->db;
     else
@@ -218,4 +219,5 @@ void repl_stream_point(const struct repl_stream *s, struct stream_point *out) {
     if (!s->active) return;
     memcpy(out->id, s->id, sizeof(out->id));
     out->offset = s->applied;
+    out->may_differ = s->may_differ;
 }

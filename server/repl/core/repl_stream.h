@@ -23,6 +23,9 @@ struct repl_stream {
     int db;       /* the database selected at `applied`; -1: the next write emits SELECT */
     bool active;  /* writes are recorded: there are replicas, or there were recently */
     bool follows; /* the bytes come from a primary */
+    /* The data may not be what the stream has made of the primary's. Only a sync resets it on a replica.
+     * Files and the snapshots for further replicas carry it. */
+    bool may_differ;
     struct backlog_memory memory;
     struct evict_exemption
         unsent; /* memory beyond the backlog's size: evictions add to what waits for replicas */

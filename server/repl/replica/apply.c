@@ -26,6 +26,7 @@
 static void command_failed(const struct call *call) {
     struct apply *a = LIST_OWNER(call->session, struct apply, session);
     if (a->error.stops) return;
+    a->parts.stream->may_differ = true;
     replay_error_of(call, a->parts.log, &a->error);
     if (a->error.stops) a->session.flags |= SESSION_HELD; /* no further request of the batch runs */
     if (a->errors++ < ERRORS_LOGGED || a->errors % 1000 == 0)

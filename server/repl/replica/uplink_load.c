@@ -123,7 +123,7 @@ static void finish_full_sync(struct uplink *u) {
     const struct uplink_parts *parts = &u->parts;
     struct transfer *t = &u->transfer;
     must(!u->discarded.wanted);
-    int db = rdb_receiver_point(t->receiver)->db;
+    struct stream_point point = *rdb_receiver_point(t->receiver);
     log_notice(parts->log, "MASTER <-> REPLICA sync: Finished with success, %llu keys",
                (unsigned long long)rdb_receiver_keys(t->receiver));
     u->keys_loaded = rdb_receiver_keys(t->receiver);
@@ -135,7 +135,8 @@ static void finish_full_sync(struct uplink *u) {
     }
     if (strcmp(u->id, parts->stream->id) != 0) u->far.complete_until_ms = 0; /* it was of another history */
     repl_stream_replace(parts->stream, u->id, &t->stream, u->offset);
-    parts->stream->db = db;
+    parts->stream->db = point.db;
+    parts->stream->may_differ = point.may_differ;
     replicas_disconnect(parts->replicas);
     parts->keyspace->dirty++;
     end_loading(u);

@@ -188,6 +188,7 @@ static bool handle(struct repair *r, struct slice bytes) {
 
 void repair_take_from_primary(struct repair *r, struct slice message) {
     repair_release_stream(r);
+    r->stream->may_differ |= slice_eq(message, SLICE(REPAIR_DISTRUST));
     buf_append_slice(&r->from_primary, message);
 }
 
@@ -207,7 +208,8 @@ static void step_from_replicas(struct repair *r) {
     struct slice message = {queue->ptr + sizeof(message.len), 0};
     memcpy(&message.len, queue->ptr, sizeof(message.len));
     if (!r->stream->follows && !handle(r, message)) return;
-    if (r->stream->follows && r->ops->can_send(r->owner)) r->ops->send(r->owner, message);
+    if (r->stream->follows && r->ops->is_faithful(r->owner) && r->ops->can_send(r->owner))
+        r->ops->send(r->owner, message);
     queue->len -= sizeof(message.len) + message.len;
     memmove(queue->ptr, message.ptr + message.len, queue->len);
     if (queue->len == 0) buf_deinit(queue);

@@ -7,7 +7,8 @@
  * message exactly where it stands in the stream, so there it has the same version of each value as the
  * primary had when it wrote the message. A repair changes no data: it has no event and no journal record.
  *
- * Other servers ignore both forms. In a chain, a replica passes on what its own replicas send. */
+ * Other servers ignore both forms. In a chain, a replica passes on what its own replicas send. A replica
+ * whose data may differ takes no part, and passes nothing on. */
 #ifndef TORC_REPL_REPAIR_H
 #define TORC_REPL_REPAIR_H
 
@@ -16,6 +17,8 @@
 #include "server/repl/core/repl_stream.h"
 
 #define REPAIR_MARKER "torc-repair "
+/* From a new primary: the replicas that come to this message may differ from it. */
+#define REPAIR_DISTRUST REPAIR_MARKER "differs"
 
 struct repair_ops {
     /* Whether `send` may be called now. */
