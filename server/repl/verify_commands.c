@@ -5,6 +5,7 @@
  * primary's own data and files are not touched. A large value cannot be serialised in one turn, so it is
  * declined; VERIFY RESYNC on the replica repairs those, and all that is not a key. */
 #include "commands/command_ids.h"
+#include "common/acl/rights.h"
 #include "common/base/num.h"
 #include "server/commands/support/help.h"
 #include "server/keyspace/database.h"
@@ -131,6 +132,10 @@ static void cmd_damaged(struct call *call) {
     void *item;
     if (call->argc > 3) {
         resp_error(call->reply, ERR_SYNTAX);
+        return;
+    }
+    if (call->session->flags & SESSION_RESTRICTED && !rights_read_all_keys(call->session->user)) {
+        resp_error(call->reply, "NOPERM VERIFY DAMAGED needs the permission to read all keys");
         return;
     }
     if (call->argc == 3 && !call_int64_range(call, 2, 1, INT32_MAX, &most, NULL)) return;

@@ -117,3 +117,18 @@ def test_a_request_for_hints_is_checked_and_bounded(sandbox):
     assert connection.run("REPLCONF", "hot-keys", 100, 2**31 - 1, 5)[1:] == [0, 0, b""]
     for cursor in 0, 2**63 - 1:
         assert len(connection.run("REPLCONF", "hot-keys", 100, 0, cursor)[3]) < 20000
+
+
+@pytest.mark.parametrize("words, lacking, enough", [
+    (("REPLCONF", "hot-keys", 100, 0, 0), ("~app:*", "+replconf"), "+psync"),
+    (("VERIFY", "DAMAGED"), ("~app:*", "+verify"), "~*"),
+])
+def test_lists_of_keys_need_a_right_to_all_keys(sandbox, words, lacking, enough):
+    server = sandbox.server()
+    server.run("ACL", "SETUSER", "user", "on", ">secret", *lacking)
+    connection = server.connect()
+    connection.run("AUTH", "user", "secret")
+    with pytest.raises(ReplyError, match="^NOPERM"):
+        connection.run(*words)
+    server.run("ACL", "SETUSER", "user", enough)
+    assert isinstance(connection.run(*words), list)
