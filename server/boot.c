@@ -494,9 +494,9 @@ static void log_greeting(struct server *s) {
     log_notice(&s->log, "Using the %s engine: %s", io_engine_name(s->io), io_engine_reason(s->io));
 }
 
-static void on_saved_for_shutdown(void *owner, const char *error) {
+static bool on_saved_for_shutdown(void *owner, const char *error) {
     struct server *s = owner;
-    system_shutdown_saved(&s->system, error);
+    return system_shutdown_saved(&s->system, error);
 }
 
 /* A shared `appendonly no` took effect at run time. Without save points, that has ended persistence. */

@@ -286,9 +286,9 @@ static void task_done(void *owner, const char *error) {
     switch (task) {
     case PERSIST_BGSAVE: bgsave_done(p, error); break;
     case PERSIST_SHUTDOWN:
-        if (error) wait_answer_all(&p->waiting, "ERR Errors trying to SHUTDOWN. Check logs.");
         p->final_offset = error ? 0 : p->begun_offset;
-        p->shutdown_done(p->owner, error);
+        if (!p->shutdown_done(p->owner, error))
+            wait_answer_all(&p->waiting, "ERR Errors trying to SHUTDOWN. Check logs.");
         break;
     case PERSIST_RELOAD:
         if (error)

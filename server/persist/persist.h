@@ -119,7 +119,7 @@ struct persist {
     bool loading;          /* while it is true most commands are refused */
     bool failed;           /* the file at the start could not be loaded: the server must not run */
     /* Told when the snapshot of a SHUTDOWN is done, and when the file at the start is loaded. */
-    void (*shutdown_done)(void *owner, const char *error);
+    bool (*shutdown_done)(void *owner, const char *error); /* returns whether the data is safe */
     void (*started)(void *owner);
     void *owner;
     /* Where the data stands in the stream of changes; and a key of a file that was due when it was loaded.

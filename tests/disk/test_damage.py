@@ -3,10 +3,12 @@ import os
 import pathlib
 import random
 import struct
+import types
 
 import pytest
 from lib import Deployment, ReplyError, wait_until
 from lib.datasets import FAR_MS, run_all, small_commands
+from lib.file_deployment import FileDeployment
 from lib.repair import verify, wait_until_caught_up, writing
 from lib.resp import encode, replies
 
@@ -458,6 +460,42 @@ def test_a_failed_rewrite_keeps_the_append_only_file(sandbox):
     wait_until(lambda: field(server, "aof_last_bgrewrite_status") == "err", "the rewrite has failed")
     server.restart()
     assert_all_values(server)
+
+
+@pytest.mark.parametrize("way", ["SIGTERM", "SHUTDOWN", "SHUTDOWN HALT"])
+def test_damage_prevents_a_stop_only_without_an_append_only_file(sandbox, way):
+    server, = chain(sandbox, (*ALL_COLD, "--appendonly", "yes", "--save", "3600 1"))
+    fill(server)
+    damage(server, name(7))
+    if way == "SIGTERM":
+        assert server.stop() == 0
+    else:
+        with pytest.raises(ReplyError, match="Errors trying to SHUTDOWN"):
+            server.connect().run("SHUTDOWN", "SAVE")
+        connection = server.connect()
+        connection.send(*way.split())
+        assert server.wait() == 0
+    server.start()
+    assert_all_values(server)
+    server.run("CONFIG", "SET", "appendonly", "no")
+    damage(server, name(7))
+    with pytest.raises(ReplyError, match="VERIFY DAMAGED"):
+        server.connect().run("SHUTDOWN", "HALT")
+
+
+def test_down_says_what_to_do_about_damage(sandbox):
+    options = {"appendonly": "no", "maxdisk": "256mb", "disk-segment-bytes": SEGMENT_BYTES, "disk-spill-all": "yes"}
+    deployment = FileDeployment(sandbox, machines=1, shards=1, replicas=0, options=options)
+    machine = deployment[0]
+    machine.up()
+    machine.client().set(name(0), value(0))
+    client = machine.client(deployment.settings["ports"]["server"])
+    damage(types.SimpleNamespace(name="the server", pid=client.info()["process_id"], info=client.info), name(0))
+    done = machine.ctl("down", check=False)
+    assert done.returncode == 1 and "Delete or overwrite the keys" in done.stdout, done.stdout
+    machine.up()
+    assert machine.client().delete(name(0)) == 1
+    machine.ctl("down")
 
 
 def test_a_new_replica_gets_no_data_with_a_key_missing_and_is_told_why(sandbox):

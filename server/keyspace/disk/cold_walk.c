@@ -113,7 +113,7 @@ static const char *visit_arrived(struct cold_walk *cw, size_t *budget, bool take
     struct deferred *key = r->deferred;
     if (r->read.error || !visit_value(cw, key->db_index, key->cold, r->read.record)) {
         damage_note(cw->disk, key->cold, r->read.error ? r->read.error : RECORD_INVALID);
-        if (!takes_unreadable) return "a value cannot be read from disk; VERIFY DAMAGED lists such keys";
+        if (!takes_unreadable) return DAMAGE_WALK_ERROR;
         cw->visit(cw->owner, key->db_index, key->cold);
     }
     budget_spend(budget, 1 + r->read.place.bytes / BYTES_PER_STEP);

@@ -7,6 +7,7 @@
 #include "server/keyspace/disk/residents.h"
 
 #define DISK_ERROR_CODE     "IOERR"
+#define DAMAGE_WALK_ERROR   "a value cannot be read from disk; VERIFY DAMAGED lists such keys"
 #define DAMAGE_ASK_AGAIN_US 5000000
 
 struct damage {

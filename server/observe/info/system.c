@@ -13,6 +13,7 @@
 #include "common/service/restart.h"
 #include "server/commands/support/help.h"
 #include "server/keyspace/database.h"
+#include "server/keyspace/disk/damage.h"
 #include "server/keyspace/reaper.h"
 #include "server/keyspace/slot_index.h"
 #include "server/net/net.h"
@@ -192,6 +193,7 @@ static const char *end(struct system *sys, struct call *call, unsigned actions) 
     if (!(actions & (SHUTDOWN_SAVE | SHUTDOWN_NOSAVE)))
         save = persist_saves_at_shutdown(sys->persist) && !guard_has_lost_files(sys->drain.guard);
     sys->forced = actions & SHUTDOWN_FORCE;
+    sys->needs_snapshot = actions & SHUTDOWN_SAVE;
     sys->saving = save;
     sys->stopping = !save;
     if (save)
@@ -254,18 +256,28 @@ static bool abort_shutdown(struct system *sys) {
     return true;
 }
 
-void system_shutdown_saved(struct system *sys, const char *error) {
-    bool saved = error == NULL;
-    answer_halt(sys, error);
+/* Only a restart from the AOF brings back the values that cannot be read from disk. */
+static bool aof_stands_in(const struct system *sys, const char *error) {
+    if (sys->needs_snapshot || !strstr(error, DAMAGE_WALK_ERROR)) return false;
+    if (sys->aof->state != AOF_ON || aof_shutdown_obstacle(sys->aof)) return false;
+    log_warning(sys->log,
+                "Exiting without a final snapshot. Only the AOF has all the data, so keep appendonly on.");
+    return true;
+}
+
+bool system_shutdown_saved(struct system *sys, const char *error) {
+    bool saved = error == NULL || aof_stands_in(sys, error);
+    answer_halt(sys, saved ? NULL : error);
     sys->saving = false;
     sys->stopping = saved || sys->forced;
-    if (saved) return;
+    if (saved) return true;
     if (!sys->forced) shutdown_drain_end(&sys->drain, SHUTDOWN_FAILED);
     log_warning(sys->log, "Error trying to save the DB, %s.",
                 sys->forced ? "exiting all the same" : "can't exit");
-    if (sys->forced) return;
+    if (sys->forced) return false;
     log_warning(sys->log, "Errors trying to shut down the server. Check the logs for more information.");
     report_refusal(sys);
+    return false;
 }
 
 static void begin_halt(struct system *sys, struct session *s) {

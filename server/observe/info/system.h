@@ -64,6 +64,7 @@ struct system {
     bool stopping;                   /* SHUTDOWN was accepted: the loop ends after this turn */
     bool saving;                     /* it was, and the last snapshot is being made: no requests are run */
     bool forced;                     /* even if that fails */
+    bool needs_snapshot;             /* SHUTDOWN SAVE: the AOF cannot stand in for it */
     const char *asked_by;            /* the signal that asks for it while the timers are paused; NULL: none */
     unsigned asked_actions;
     struct shutdown_drain drain; /* to replicas */
@@ -96,8 +97,8 @@ void system_note_peak(struct system *sys); /* of used_memory */
 const char *system_shutdown(struct system *sys, struct call *call, unsigned actions);
 /* The same, asked for by a signal of this name. */
 void system_shutdown_by_signal(struct system *sys, const char *signal, unsigned actions);
-/* That snapshot is done. */
-void system_shutdown_saved(struct system *sys, const char *error);
+/* That snapshot is done. Returns whether the files have all the data. */
+bool system_shutdown_saved(struct system *sys, const char *error);
 
 /* INFO TIME LOLWUT SHUTDOWN; module: the system. */
 extern const struct command_binding system_bindings[];
