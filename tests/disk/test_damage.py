@@ -283,6 +283,22 @@ def test_a_replica_whose_stream_needs_a_damaged_value_catches_up_without_a_full_
     assert field(primary, "sync_full") == 1 and replica.run("DEBUG", "DIGEST") == primary.run("DEBUG", "DIGEST")
 
 
+def test_members_that_wait_for_each_other_heal_once_the_primary_has_its_key_back(sandbox):
+    primary, replica = chain(sandbox, ALL_COLD, ALL_COLD)
+    fill(primary, range(2))
+    primary.run("PEXPIREAT", name(0), FAR_MS)
+    settle([primary, replica])
+    damage(primary, name(0))
+    damage(replica, name(1))
+    primary.client().append(name(1), "more")
+    wait_until(lambda: "VERIFY DAMAGED lists them" in replica.log_tail(20), "the replica is refused")
+    primary.run("RESTORE", name(0), replica.run("PEXPIRETIME", name(0)), replica.client().dump(name(0)), "REPLACE", "ABSTTL")
+    wait_until(lambda: replica.follows(primary), "the replica has synced")
+    for server in primary, replica:
+        assert server.client().mget(name(0), name(1)) == [value(0), value(1) + b"more"]
+        assert server.run("PEXPIRETIME", name(0)) == FAR_MS
+
+
 def write_locally(replica):
     replica.run("CONFIG", "SET", "replica-read-only", "no")
     replica.run("HSET", name(0), "local", 1)
