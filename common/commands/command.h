@@ -9,6 +9,7 @@
 #ifndef TORC_COMMANDS_COMMAND_H
 #define TORC_COMMANDS_COMMAND_H
 
+#include "common/base/slice.h"
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -236,6 +237,12 @@ const struct command_spec *command_lookup(const char *name, size_t len);
 /* The subcommand of parent with this name (what follows the bar: "get"), in any case; NULL: none. */
 const struct command_spec *command_lookup_sub(const struct command_spec *parent, const char *name,
                                               size_t len);
+
+/* The command that these words call, which may be a subcommand; NULL: none. */
+static inline const struct command_spec *command_lookup_words(const struct slice *argv, int argc) {
+    const struct command_spec *spec = command_lookup(argv[0].ptr, argv[0].len);
+    return spec && spec->sub_count && argc > 1 ? command_lookup_sub(spec, argv[1].ptr, argv[1].len) : spec;
+}
 
 /* By a full name, "get" or "config|get", in any case; NULL: none. */
 const struct command_spec *command_lookup_full(const char *name, size_t len);

@@ -9,8 +9,7 @@
 
 static const struct command_spec *fetch_words(struct fetch_pass *pass, const struct slice *argv, int argc,
                                               int db) {
-    const struct command_spec *spec = command_lookup(argv[0].ptr, argv[0].len);
-    if (spec && spec->sub_count && argc > 1) spec = command_lookup_sub(spec, argv[1].ptr, argv[1].len);
+    const struct command_spec *spec = command_lookup_words(argv, argc);
     if (spec) fetch_command(pass, &(struct command_words){spec, argv, argc, db});
     return spec;
 }

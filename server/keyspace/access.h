@@ -16,6 +16,9 @@ static inline void access_touch(struct keyspace *ks, struct entry *e) {
 }
 /* As so many calls of access_touch, in at most 255 steps. */
 void access_touch_times(struct keyspace *ks, struct entry *e, uint32_t times);
+static inline bool access_counts_uses(const struct keyspace *ks) {
+    return ks->conf.maxmemory_policy & EVICT_LFU;
+}
 /* Whether there is a limit, and reads have a say in which keys are evicted at it. */
 static inline bool access_decides_eviction(const struct keyspace *ks) {
     int policy = ks->conf.maxmemory_policy;

@@ -553,7 +553,7 @@ static bool repl_stop(void *self) {
     if (r->parts.io == NULL) return true;
     io_timer_cancel(r->parts.io, &r->second);
     use_reports_stop(&r->use_reports);
-    repair_deinit(&r->repair);
+    repair_release_stream(&r->repair); /* its reads */
     verify_deinit(&r->verify);
     bool quiet = full_sync_stop(&r->full_sync);
     quiet &= warming_stop(&r->warming);
@@ -611,12 +611,8 @@ static bool needs_ticks(void *self) {
 
 static void apply_stream(void *self, struct loop *loop) {
     struct repl *r = self;
+    if (repair_is_needed(&r->repair) && !exec_has_yielded(r->parts.exec)) repair_step(&r->repair);
     if (unlikely(has_work(r))) uplink_turn(&r->uplink, loop_request_slice_us(loop));
-}
-
-static void repair_values(void *self, struct loop *loop) {
-    struct repl *r = self;
-    if (repair_is_needed(&r->repair)) repair_step(&r->repair);
 }
 
 static void propagate(void *self, struct loop *loop) {
@@ -635,10 +631,8 @@ const struct module repl_module = {
     .reset_stats = repl_reset_stats,
     .next_due_us = next_due_us,
     .needs_ticks = needs_ticks,
-    .step = {[STAGE_REQUESTS] = apply_stream,
-             [STAGE_AFTER_REQUESTS] = repair_values,
-             [STAGE_PROPAGATE] = propagate,
-             [STAGE_BESIDE_SCRIPT] = propagate},
+    .step =
+        {[STAGE_REQUESTS] = apply_stream, [STAGE_PROPAGATE] = propagate, [STAGE_BESIDE_SCRIPT] = propagate},
     .session_gone = session_gone,
     .stop = repl_stop,
     .stop_phase = STOP_REPLICATION,

@@ -21,10 +21,6 @@
 #define READS_MAX      32 /* at once, so that those of the stream do not wait */
 #define READ_BYTES_MAX ((size_t)512 << 10)
 
-static bool counts_uses(const struct keyspace *ks) {
-    return ks->conf.maxmemory_policy & EVICT_LFU;
-}
-
 /* --- on a primary --- */
 
 struct scan {
@@ -35,7 +31,7 @@ struct scan {
 };
 
 static int64_t idle_s(const struct keyspace *ks, const struct entry *e) {
-    if (!counts_uses(ks)) return access_idle_ms(ks, e) / 1000;
+    if (!access_counts_uses(ks)) return access_idle_ms(ks, e) / 1000;
     int64_t minutes = (uint32_t)(ks->now_ms / 60000) - access_lfu_minute(ks, e);
     return MAX(minutes - 1, 0) * 60;
 }
@@ -47,7 +43,7 @@ static void visit(void *scan, void *entry) {
     s->visits++;
     if (entry_is_cold(e) || idle_s(ks, e) > s->idle_max_s || entry_key_len(e) > KEY_BYTES_MAX) return;
     if (!entry_has_pointer(e) && entry_payload_size(e) < COLD_VALUE_BYTES_MIN) return;
-    uint32_t number = (uint32_t)idle_s(ks, e) << 8 | (counts_uses(ks) ? access_frequency(ks, e) : 0);
+    uint32_t number = (uint32_t)idle_s(ks, e) << 8 | (access_counts_uses(ks) ? access_frequency(ks, e) : 0);
     use_log_add(&s->hints, (struct use){entry_key(e), (uint32_t)s->db, number},
                 hash_slice(&ks->secret, entry_key(e)));
 }
@@ -95,7 +91,7 @@ static const struct uplink_parts *parts_of(const struct warming *w) {
 static bool count_use(struct keyspace *ks, struct entry *e, uint32_t number) {
     int64_t idle = number >> 8;
     unsigned frequency = number & 0xff;
-    if (!counts_uses(ks)) {
+    if (!access_counts_uses(ks)) {
         if (idle + CLOCK_SLACK_S >= access_idle_ms(ks, e) / 1000) return false;
         access_set(ks, e, idle, -1);
     } else if (frequency == 0) { /* the primary has another policy */
@@ -103,7 +99,7 @@ static bool count_use(struct keyspace *ks, struct entry *e, uint32_t number) {
     } else if (frequency >= access_frequency(ks, e)) {
         access_set(ks, e, -1, frequency);
     }
-    return !counts_uses(ks) || access_frequency(ks, e) > LFU_READ_ONCE;
+    return !access_counts_uses(ks) || access_frequency(ks, e) > LFU_READ_ONCE;
 }
 
 static void take_hint(struct warming *w, struct use hint) {

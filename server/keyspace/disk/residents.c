@@ -57,16 +57,12 @@ bool disk_find_cold(const struct keyspace *ks, struct slice name, struct cold_pl
 
 /* --- warmth --- */
 
-static bool counts_uses(const struct keyspace *ks) {
-    return ks->conf.maxmemory_policy & EVICT_LFU;
-}
-
 static uint32_t now_s(const struct keyspace *ks) {
     return (uint32_t)(ks->now_ms / 1000);
 }
 
 uint32_t disk_warmth(const struct keyspace *ks, const struct entry *e) {
-    if (counts_uses(ks)) return 1 + access_frequency(ks, e);
+    if (access_counts_uses(ks)) return 1 + access_frequency(ks, e);
     return now_s(ks) - (uint32_t)(access_idle_ms(ks, e) / 1000);
 }
 
@@ -75,7 +71,7 @@ static bool deserves_to_stay(const struct disk *d, const struct entry *e) {
     const struct keyspace *ks = d->keyspace;
     uint32_t warmth = disk_warmth(ks, e);
     if (d->spills_all || ks->disk_room == DISK_FAILS) return false;
-    if (counts_uses(ks)) return d->bar && warmth > d->bar + 1;
+    if (access_counts_uses(ks)) return d->bar && warmth > d->bar + 1;
     return (uint64_t)(now_s(ks) - warmth) * BAR_MARGIN < (d->bar ? now_s(ks) - d->bar : 0) ||
            warmth == now_s(ks);
 }
@@ -112,7 +108,7 @@ void disk_bring_back(struct disk *d, const struct located *key, struct entry *va
     struct keyspace *ks = d->keyspace;
     if (!deserves_to_stay(d, value))
         enqueue(d, &d->fetched, key, cold_memory(key->at.entry),
-                counts_uses(ks) ? disk_warmth(ks, value) + 1 : now_s(ks));
+                access_counts_uses(ks) ? disk_warmth(ks, value) + 1 : now_s(ks));
     replace(ks, key, value);
     d->stats.fetched++;
 }

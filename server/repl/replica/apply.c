@@ -180,13 +180,8 @@ static void note_ping(struct apply *a, const struct resp_command *ping) {
     if (ping->argc == 1 || slice_eq(ping->argv[1], SLICE(USES_MARKER))) a->uses_wanted = ping->argc > 1;
 }
 
-static inline const struct command_spec *look_up(const struct slice *argv, int argc) {
-    const struct command_spec *spec = command_lookup(argv[0].ptr, argv[0].len);
-    return spec && spec->sub_count && argc > 1 ? command_lookup_sub(spec, argv[1].ptr, argv[1].len) : spec;
-}
-
 static bool accept(struct apply *a, const struct resp_command *command) {
-    const struct command_spec *spec = look_up(command->argv, (int)command->argc);
+    const struct command_spec *spec = command_lookup_words(command->argv, (int)command->argc);
     if (spec) keyspace_note_command(a->parts.keyspace, spec);
     if (spec && unlikely(spec->id == CMD_PING)) note_ping(a, command);
     if (spec == NULL || is_allowed(spec)) return true; /* dispatch reports an unknown command */
@@ -309,7 +304,7 @@ static bool claim_values(struct apply *a, struct batch *batch) {
     int db = a->session.flags & SESSION_MULTI ? -1 : a->session.db_index;
     for (; count < most && pass.bytes <= cold_values_budget(ks); count++) {
         const struct exec_request *r = &batch->requests[count];
-        const struct command_spec *spec = r->session ? look_up(r->argv, r->argc) : NULL;
+        const struct command_spec *spec = r->session ? command_lookup_words(r->argv, r->argc) : NULL;
         if (spec && (spec->id == CMD_SELECT || spec->id == CMD_SWAPDB)) db = -1;
         if (spec) fetch_command(&pass, &(struct command_words){spec, r->argv, r->argc, db});
     }

@@ -56,8 +56,8 @@ void repair_take_from_replica(struct repair *r, struct slice message);
 
 /* Cheap: whether to call the next two at all. */
 static inline bool repair_is_needed(const struct repair *r) {
-    return unlikely(r->from_primary.len || r->from_replicas.len ||
-                    damage_next_due(r->stream->keyspace->disk));
+    const struct disk *d = r->stream->keyspace->disk;
+    return unlikely(r->from_primary.len || r->from_replicas.len || (d && d->damaged.count));
 }
 bool repair_has_work(const struct repair *r);
 /* Handles one message, or asks one question. Call it between commands. */
