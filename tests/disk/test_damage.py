@@ -352,7 +352,7 @@ def restart_and_continue(primary, replica):
     primary.run("SET", "before", 1)
     settle([primary, replica])
     replica.stop()
-    replica.arguments += ["--replicaof", primary.host, primary.port]
+    replica.options = [*replica.options, "--replicaof", primary.host, primary.port]
     replica.start()
     wait_until(lambda: replica.follows(primary), "the replica is back")
     assert field(primary, "sync_partial_ok") == 1
@@ -367,7 +367,7 @@ def restarted_from_a_snapshot(sandbox, primary, replica):
 
 def restarted_from_an_aof(sandbox, primary, replica):
     replica.run("CONFIG", "SET", "appendonly", "yes")
-    replica.arguments += ["--appendonly", "yes"]
+    replica.options = [*replica.options, "--appendonly", "yes"]
     wait_until(lambda: field(replica, "aof_rewrites") and not field(replica, "aof_rewrite_in_progress"), "the AOF is written")
     write_locally(replica)
     return restart_and_continue(primary, replica)
@@ -478,7 +478,7 @@ def test_a_failed_rewrite_keeps_the_append_only_file(sandbox):
     assert_all_values(server)
 
 
-@pytest.mark.parametrize("way", ["SIGTERM", "SHUTDOWN", "SHUTDOWN HALT"])
+@pytest.mark.parametrize("way", ["SIGTERM", "SHUTDOWN"])
 def test_damage_prevents_a_stop_only_without_an_append_only_file(sandbox, way):
     server, = chain(sandbox, (*ALL_COLD, "--appendonly", "yes", "--save", "3600 1"))
     fill(server)
@@ -489,18 +489,21 @@ def test_damage_prevents_a_stop_only_without_an_append_only_file(sandbox, way):
         with pytest.raises(ReplyError, match="Errors trying to SHUTDOWN"):
             server.connect().run("SHUTDOWN", "SAVE")
         connection = server.connect()
-        connection.send(*way.split())
+        connection.send("SHUTDOWN")
         assert server.wait() == 0
     server.start()
     assert_all_values(server)
     server.run("CONFIG", "SET", "appendonly", "no")
     damage(server, name(7))
-    with pytest.raises(ReplyError, match="VERIFY DAMAGED"):
-        server.connect().run("SHUTDOWN", "HALT")
+    with pytest.raises(ReplyError, match="Errors trying to SHUTDOWN"):
+        server.connect().run("SHUTDOWN")
+    server.client().delete(name(7))
+    assert server.stop() == 0
 
 
-def test_down_says_what_to_do_about_damage(sandbox):
-    options = {"appendonly": "no", "maxdisk": "256mb", "disk-segment-bytes": SEGMENT_BYTES, "disk-spill-all": "yes"}
+@pytest.mark.parametrize("appendonly", ["yes", "no"])
+def test_down_stops_a_damaged_server_or_says_what_to_do(sandbox, appendonly):
+    options = {"appendonly": appendonly, "save": "3600 1", "maxdisk": "256mb", "disk-segment-bytes": SEGMENT_BYTES, "disk-spill-all": "yes"}
     deployment = FileDeployment(sandbox, machines=1, shards=1, replicas=0, options=options)
     machine = deployment[0]
     machine.up()
@@ -508,8 +511,9 @@ def test_down_says_what_to_do_about_damage(sandbox):
     client = machine.client(deployment.settings["ports"]["server"])
     damage(types.SimpleNamespace(name="the server", pid=client.info()["process_id"], info=client.info), name(0))
     done = machine.ctl("down", check=False)
-    assert done.returncode == 1 and "Delete or overwrite the keys" in done.stdout, done.stdout
+    assert (done.returncode, "Delete or overwrite the keys" in done.stdout) == ((0, False) if appendonly == "yes" else (1, True)), done.stdout
     machine.up()
+    assert appendonly == "no" or machine.client().get(name(0)) == value(0)
     assert machine.client().delete(name(0)) == 1
     machine.ctl("down")
 
