@@ -104,18 +104,13 @@ static bool has_error_reply(const struct running_process *p) {
 
 static bool confirm_halt(struct down *d, struct running_process *p) {
     const char *again = d->is_all ? "'torc-ctl up' on each machine" : "'torc-ctl up'";
-    if (has_error_reply(p) && strstr(p->why, "VERIFY DAMAGED"))
-        return ctl_error(
-            d->c,
-            "the server %s of %s cannot save its data (%s), so it keeps running. Serve clients again with "
-            "%s. Delete or overwrite the keys that stay on that list. Then repeat this command",
-            p->at.text, p->group, p->why, again);
     if (has_error_reply(p))
         return ctl_error(
             d->c,
             "the server %s of %s cannot save its data (%s), so it keeps running with all of it. Make "
             "room in its folder or make that writable. Then repeat this command, or serve clients "
-            "again with %s",
+            "again with %s. If values cannot be read from disk, serve clients again, and delete or overwrite "
+            "the keys that VERIFY DAMAGED lists",
             p->at.text, p->group, p->why, again);
     if (resp_client_is_up(&p->conn))
         return ctl_error(d->c, "the %s %s does not end; see its log", process_kind_name(p->kind), p->at.text);

@@ -511,7 +511,7 @@ def test_down_stops_a_damaged_server_or_says_what_to_do(sandbox, appendonly):
     client = machine.client(deployment.settings["ports"]["server"])
     damage(types.SimpleNamespace(name="the server", pid=client.info()["process_id"], info=client.info), name(0))
     done = machine.ctl("down", check=False)
-    assert (done.returncode, "Delete or overwrite the keys" in done.stdout) == ((0, False) if appendonly == "yes" else (1, True)), done.stdout
+    assert (done.returncode, "delete or overwrite the keys" in done.stdout) == ((0, False) if appendonly == "yes" else (1, True)), done.stdout
     machine.up()
     assert appendonly == "no" or machine.client().get(name(0)) == value(0)
     assert machine.client().delete(name(0)) == 1
