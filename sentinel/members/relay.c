@@ -143,18 +143,20 @@ void relay_tick(struct relay *relay, const struct controller *controller, struct
     relay->deployment = deployment;
 
     unsigned level = FEATURE_LEVEL_CURRENT;
-    bool mixed = false, settled = true, waits = now_us - relay->changed_us < SETTLE_US;
+    bool mixed = false, settled = true, by_all = true, waits = now_us - relay->changed_us < SETTLE_US;
     LIST_EACH(const struct server, s, servers, link) {
         if (!server_is_member(s)) continue;
         mixed |= cannot_share(s);
         if (s->shared.level && s->shared.level < level) level = s->shared.level;
+        by_all &= has_stored(relay, s) && !controller_is_sdown(controller, s->id);
         if (waits && !has_stored(relay, s) && !controller_is_sdown(controller, s->id)) settled = false;
     }
     settled &= !mixed;
     LIST_EACH(struct server, s, servers, link) {
+        const char *end = by_all || s->shared.level < FEATURE_LEVEL_EXTENDED ? "settled" : "partly";
         if (server_is_member(s) && server_is_up(s) && s->kind == SERVER_TORC &&
             is_due(relay, s, settled, level, now_us))
-            send_sync(relay, s, mixed ? "mixed" : settled && s->shared.waiting ? "settled" : NULL, level);
+            send_sync(relay, s, mixed ? "mixed" : settled && s->shared.waiting ? end : NULL, level);
     }
 }
 

@@ -6,10 +6,11 @@
  *          LOGIN       the option holds a clear-text password, which is never shared
  *          TRYAGAIN    nothing has changed
  *
- *      GUARD SYNC <deployment> <digest> <since> level-<n>|settled|mixed <entries>
+ *      GUARD SYNC <deployment> <digest> <since> level-<n>|settled|partly|mixed <entries>
  *          Merges a sentinel's entries. If the copies still differ, the reply has this server's entries with
- * a stamp above `since`. "settled" says that the members have stored the value with that digest, and "mixed"
- * that some member cannot hold it. <n> is the lowest feature level of the members. Other words are ignored.
+ * a stamp above `since`. "settled" says that the members have stored the value with that digest, "partly"
+ * that some are down or late, and "mixed" that some member cannot hold it. <n> is the lowest feature level of
+ * the members. Other words are ignored.
  *
  * Neither gives a user more than it has: each needs the rights for the plain commands that it stands for. */
 #include "commands/command_ids.h"
@@ -70,6 +71,10 @@ static bool check_options(const struct shared *sh, const struct call *change) {
         if (slice_is(change->argv[i], "maxdisk") && has_older_member(sh)) {
             resp_error(change->reply, "UPGRADE A server of the deployment has an older release, which lacks "
                                       "'maxdisk'. Upgrade all servers");
+            return false;
+        }
+        if (slice_is(change->argv[i], "maxdisk") && *sh->parts.loading) {
+            resp_error(change->reply, "TRYAGAIN This server is loading its data, so nothing was changed");
             return false;
         }
         switch (option ? option_scope_of(option) : OPTION_SHARED) {
@@ -183,6 +188,12 @@ static const struct command_spec *carried_command(const struct call *call) {
                : NULL;
 }
 
+static bool sets_maxdisk(const struct call *change) {
+    for (int i = 2; slice_is(change->argv[1], "set") && i < change->argc; i += 2)
+        if (slice_is(change->argv[i], "maxdisk")) return true;
+    return false;
+}
+
 static void cmd_guard_share(struct call *call) {
     struct shared *sh = call->module;
     struct call change = *call;
@@ -201,12 +212,14 @@ static void cmd_guard_share(struct call *call) {
     change.argc -= 2;
     change.reply = &writer;
     resp_writer_init(&writer, sh->parts.pool);
+    struct disk_change disk = {sets_maxdisk(&change), .before = shared_present_maxdisk(sh)};
     bool changed = run_change(sh, &change);
+    disk.after = shared_present_maxdisk(sh);
     resp_writer_move(&writer, &reply);
     resp_writer_deinit(&writer);
     if (changed) {
         shared_save(sh);
-        shared_waiters_add(sh, call, &reply);
+        shared_waiters_add(sh, call, &reply, disk);
         (void)heartbeat_broadcast(&sh->parts.guard->heartbeat, "SHARED", "-");
     } else {
         resp_error_slice(call->reply, (struct slice){reply.ptr + 1, reply.len - 3});
@@ -229,6 +242,15 @@ static void join_deployment(struct shared *sh, uint64_t deployment) {
     shared_save(sh);
 }
 
+/* A newer entry with this server's maxdisk replaces the one that it has refused, here and on all members.
+ * Each refusal raises the value, so they come to an end. */
+static void overrule_lower_maxdisk(struct shared *sh, const struct call *call) {
+    if (*sh->parts.loading || !shared_owes_lower_maxdisk(sh)) return;
+    log_warning(sh->parts.log, "The values of this server do not fit the lower maxdisk that was set for all "
+                               "servers. It keeps its maxdisk, and the others get that too");
+    add_entry(sh, call, SHARED_OPTION, SLICE("maxdisk"));
+}
+
 static void answer_sync(struct shared *sh, struct resp_writer *w, uint64_t digest, uint64_t since) {
     const struct shared_entry *option = shared_differing_option(sh);
     struct buf entries = {0};
@@ -237,7 +259,8 @@ static void answer_sync(struct shared *sh, struct resp_writer *w, uint64_t diges
     resp_bulkf(w, "%llu", (unsigned long long)sh->value.digest);
     resp_bulkf(w, "%llu", (unsigned long long)sh->value.newest);
     resp_bulk_slice(w, buf_slice(&entries));
-    resp_bulk_cstr(w, sh->store.error ? "failed" : sh->store.busy ? "writing" : "stored");
+    bool writes = sh->store.busy || shared_owes_lower_maxdisk(sh);
+    resp_bulk_cstr(w, sh->store.error ? "failed" : writes ? "writing" : "stored");
     resp_bulk_cstr(w, wait_first(&sh->waiters) ? "waiting" : "idle");
     resp_bulkf(w, "%llu", (unsigned long long)acl_users_digest(sh->parts.acl));
     resp_bulk_slice(w, option ? option->name : SLICE(""));
@@ -289,9 +312,12 @@ static void cmd_guard_sync(struct call *call) {
     if (slice_take_prefix(&word, CAPA_LEVEL) && num_parse_uint64(word.ptr, word.len, &level))
         sh->level = feature_level_known(level);
     shared_apply(sh);
+    overrule_lower_maxdisk(sh, call);
     if (sh->value.digest != before || sh->unwritten || (sh->store.error && !sh->store.busy)) shared_save(sh);
     if (sh->value.digest == digest) sh->current_us = sh->asked_us;
-    if (sh->value.digest == digest && slice_is(argv[5], "settled")) shared_waiters_answer(sh);
+    bool by_all = slice_is(argv[5], "settled");
+    if (sh->value.digest == digest && (by_all || slice_is(argv[5], "partly")))
+        shared_waiters_answer(sh, by_all);
     answer_sync(sh, call->reply, digest, since);
 }
 

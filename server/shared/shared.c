@@ -26,10 +26,31 @@ bool shared_is_withdrawal(const struct shared_entry *e) {
     return shared_divisible_option(e->name) && slice_eq(e->text, SLICE(CONF_NOT_SHARED));
 }
 
+uint64_t shared_present_maxdisk(const struct shared *sh) {
+    struct buf text = {0};
+    uint64_t bytes = 0;
+    if (conf_print(sh->parts.conf, "maxdisk", &text)) (void)num_parse_uint64(text.ptr, text.len, &bytes);
+    buf_deinit(&text);
+    return bytes;
+}
+
+static bool is_lower_maxdisk(const struct shared *sh, const struct shared_entry *e) {
+    uint64_t bytes;
+    return e->kind == SHARED_OPTION && slice_is(e->name, "maxdisk") &&
+           num_parse_uint64(e->text.ptr, e->text.len, &bytes) && bytes < shared_present_maxdisk(sh);
+}
+
+bool shared_owes_lower_maxdisk(const struct shared *sh) {
+    for (size_t i = 0; i < sh->value.count; i++)
+        if (!sh->value.entries[i]->applied && is_lower_maxdisk(sh, sh->value.entries[i])) return true;
+    return false;
+}
+
+/* Only the end of a load shows whether the values fit a lower maxdisk. */
 static bool set_option(struct shared *sh, const struct shared_entry *e) {
     struct resp_writer reply;
     if (shared_is_withdrawal(e)) return true;
-    if (!is_shared_option(sh, e)) return false;
+    if (!is_shared_option(sh, e) || (*sh->parts.loading && is_lower_maxdisk(sh, e))) return false;
     resp_writer_init(&reply, sh->parts.pool);
     conf_set(sh->parts.conf, (struct slice[]){e->name, e->text}, 2,
              (struct conf_caller){.loading = *sh->parts.loading}, &reply);
@@ -87,11 +108,12 @@ static struct acl_user *parse_default_user(const struct shared *sh, struct users
 }
 
 /* The write waits until the guard has chosen its file in the folder, because torc.shared may belong to
- * another server there. */
+ * another server there. It also waits until a lower maxdisk is checked, which a start would take unchecked.
+ */
 void shared_save(struct shared *sh) {
     const struct guard_store *guard = &sh->parts.guard->store;
     enum guard_file current = guard->chosen[guard->folders[1].len > 0], start = guard->chosen[0];
-    sh->unwritten = sh->store.busy || current == GUARD_FILE_UNCHOSEN;
+    sh->unwritten = sh->store.busy || current == GUARD_FILE_UNCHOSEN || shared_owes_lower_maxdisk(sh);
     if (sh->unwritten) return;
     shared_store_name(sh->store.name, current == GUARD_FILE_NUMBERED, guard->server.port);
     if (start != GUARD_FILE_UNCHOSEN)
