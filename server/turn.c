@@ -84,7 +84,7 @@ static void turn_io_at_rest(struct server *s, int64_t timeout_us) {
 /* --- the loop --- */
 
 static bool loading_waits(const struct server *s) {
-    return compression_delays_loading(&s->compression) || evict_awaits_disk(&s->keyspace);
+    return compression_delays_loading(&s->compression) || evict_delays_loading(&s->keyspace);
 }
 
 /* How long the loop may sleep: not at all while something is left to do, otherwise until the next deadline.

@@ -282,9 +282,19 @@ static void tick(void *self, struct loop *loop) {
     if (o->disk->spills_named) write_open_segment(o->disk);
 }
 
+static void warn_of_full_memory(struct disk_owner *o) {
+    if (o->parts.keyspace->disk_room != DISK_FAILS) o->has_warned = false;
+    if (o->has_warned || !evict_awaits_failed_disk(o->parts.keyspace)) return;
+    o->has_warned = true;
+    log_warning(o->parts.log,
+                "Memory is full while the disk fails. A load and a primary's stream wait until the "
+                "disk works again, or maxmemory is raised");
+}
+
 static void tick_second(void *self, struct loop *loop) {
     struct disk_owner *o = self;
     if (!is_open(o)) return;
+    warn_of_full_memory(o);
     segments_tick(&o->disk->file);
     spill_tick(o->disk);
     damage_search_tick(o->disk);

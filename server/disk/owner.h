@@ -34,6 +34,7 @@ struct disk_owner {
     bool has_work, has_requests;
     bool lacks_index; /* the cleaner was woken for that, and nothing has been spilled since */
     bool is_full;
+    bool has_warned;                /* that memory is full, in this failure of the disk */
     bool is_all_cold;               /* TORC_TEST_ALL_COLD */
     struct evict_exemption buffers; /* they last only as long as a write or a read */
     struct evict_exemption claimed; /* values leave again when their requests have run */

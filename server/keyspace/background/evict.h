@@ -42,15 +42,23 @@ uint64_t evict_excess(const struct keyspace *ks);
 /* Whether memory is over the limit, but compression or the disk is about to make room. Meanwhile the excess
  * is not counted, and whatever needs memory has to wait. */
 bool evict_awaits_room(const struct keyspace *ks);
-/* The same of the disk alone, which also holds for a replica and for a load. */
+/* The same of the disk alone. */
 static inline bool evict_awaits_disk(const struct keyspace *ks) {
     return unlikely(ks->disk_room == DISK_MAKES_ROOM) && evict_lasting_bytes(ks) > ks->disk_limit;
 }
-/* Either of these for a replica, which has to leave its primary's stream or snapshot unread meanwhile. */
+/* Whether memory is over the limit, and will be until the disk works again. */
+static inline bool evict_awaits_failed_disk(const struct keyspace *ks) {
+    return unlikely(ks->disk_room == DISK_FAILS) && evict_lasting_bytes(ks) > ks->disk_limit;
+}
+/* A load cannot refuse its data as a client's write is refused, so it waits for a failing disk too. */
+static inline bool evict_delays_loading(const struct keyspace *ks) {
+    return evict_awaits_disk(ks) || evict_awaits_failed_disk(ks);
+}
+/* That or compression for a replica, which has to leave its primary's stream or snapshot unread meanwhile. */
 static inline bool evict_delays_replication(const struct keyspace *ks) {
     return (unlikely(ks->replication_waits_above != INT64_MAX) &&
             evict_lasting_bytes(ks) > ks->replication_waits_above) ||
-           evict_awaits_disk(ks);
+           evict_delays_loading(ks);
 }
 
 enum evict_result {

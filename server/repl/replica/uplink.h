@@ -112,7 +112,7 @@ struct uplink {
     bool old_data_dropped;   /* it did not fit, so the old data was dropped */
     bool sync_overflowed;    /* the last full sync exceeded replica-full-sync-buffer-limit */
     bool resync_wanted;  /* VERIFY RESYNC: the link asks for no partial resync until the data was replaced */
-    uint64_t memory_max; /* what this process may use during the catch-up, if `memory_checked` */
+    uint64_t memory_max; /* what this process may use during the sync; 0: not looked up yet */
     struct uplink_stats stats;
     /* What the primary sent that this server cannot apply; empty: nothing. Until a full sync has succeeded,
      * the link asks for no partial resync, which would bring the same again. */

@@ -20,6 +20,7 @@
 #include "server/repl/replica/uplink_int.h"
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 /* --- the start of a full sync --- */
 
@@ -44,6 +45,7 @@ void uplink_begin_loading(struct uplink *u, struct slice id, uint64_t offset) {
                                      .key_delay_us = &parts->persist->conf.key_load_delay_us};
     uplink_set_state(u, UPLINK_LOADING);
     u->load_has_work = u->memory_checked = u->awaits_save = false;
+    u->memory_max = 0;
     if (may_discard_writes(u, id, offset))
         discarded_request(&u->discarded);
     else
@@ -219,16 +221,24 @@ static bool has_received_all(const struct uplink *u) {
     return u->merge && merge_has_received(u->merge);
 }
 
-/* Within a site, less than half of the primary's data arrives. Between sites it may be more, so the memory
- * is watched as it fills. */
-static bool difference_fits(struct uplink *u) {
-    uint64_t here = (uint64_t)u->parts.keyspace->account->used;
-    if (u->parts.keyspace->disk) return !disk_is_exhausted(u->parts.keyspace);
-    if (u->memory_checked) return !u->far.is_far || here <= u->memory_max;
+/* The first call of a sync asks whether `incoming` bytes will fit, of which a disk takes what exceeds
+ * maxmemory. Later calls watch the memory as it fills. */
+static bool machine_has_room(struct uplink *u, uint64_t incoming) {
+    const struct keyspace *ks = u->parts.keyspace;
+    uint64_t here = (uint64_t)ks->account->used;
+    if (u->memory_max) return here <= u->memory_max;
     uint64_t total = limits_memory_bytes(u->parts.io);
-    u->memory_checked = true;
     u->memory_max = total - total / 16;
-    return rdb_receiver_used_mem(u->transfer.receiver) / 2 + here <= u->memory_max;
+    return (ks->disk ? MIN(here + incoming, (uint64_t)ks->disk_limit) : here + incoming) <= u->memory_max;
+}
+
+/* Within a site, less than half of the primary's data arrives. Between sites it may be more, and values may
+ * be unable to go to a disk, so there the memory is watched. */
+static bool difference_fits(struct uplink *u) {
+    const struct keyspace *ks = u->parts.keyspace;
+    if (u->memory_checked) return true;
+    u->memory_checked = !u->far.is_far && ks->disk == NULL;
+    return !disk_is_exhausted(ks) && machine_has_room(u, rdb_receiver_used_mem(u->transfer.receiver) / 2);
 }
 
 /* Half merged data must not outlast the link, so a change of role waits for the rest of the merge. */
@@ -262,20 +272,20 @@ static void check_memory(struct uplink *u) {
     uint64_t incoming = rdb_receiver_used_mem(u->transfer.receiver),
              here = (uint64_t)parts->keyspace->account->used;
     if (u->memory_checked || rdb_receiver_keys(u->transfer.receiver) == 0) return;
-    bool has_disk = parts->keyspace->disk != NULL;
-    uint64_t total = has_disk ? 0 : limits_memory_bytes(parts->io);
-    bool fits = has_disk ? !disk_is_exhausted(parts->keyspace) : incoming + here <= total - total / 16;
-    u->memory_checked = !has_disk;
+    bool is_exhausted = disk_is_exhausted(parts->keyspace);
+    bool fits = !is_exhausted && machine_has_room(u, incoming);
+    u->memory_checked = parts->keyspace->disk == NULL;
     if (keyspace_count(parts->keyspace) == 0 || (fits && parts->conf->load_mode != REPL_LOAD_FLUSH)) return;
     if (u->discarded.wanted) {
         u->awaits_save = true;
         u->memory_checked = false;
+        u->memory_max = 0;
         return;
     }
     if (fits)
         log_notice(parts->log,
                    "The old data is dropped before the new is loaded, as repl-diskless-load says");
-    else if (has_disk)
+    else if (is_exhausted)
         log_warning(parts->log,
                     "The master's data does not fit into maxmemory and maxdisk beside what is served: "
                     "the old data is dropped now, and clients wait for the new");
