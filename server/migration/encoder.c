@@ -9,6 +9,7 @@
 #include "server/persist/snapshot/snapshot.h"
 #include "server/rdb/rdb_format.h"
 #include "server/value/rdb_write.h"
+#include <stdio.h>
 
 #define SMALL_BYTES  (16 << 10) /* of one #keys record, which the target applies in one step */
 #define WHOLE_EFFORT 32         /* a value up to this value_effort counts as small */
@@ -119,6 +120,8 @@ static void on_end(void *owner, const char *aborted) {
     copy_queue_deinit(&e->key_state);
     e->walking = false;
     e->aborted = aborted != NULL;
+    if (aborted)
+        snprintf(e->abort_reason, sizeof(e->abort_reason), "the source interrupted the copy: %s", aborted);
 }
 
 void encoder_init(struct encoder *e, struct keyspace *ks, struct copy_queue *queue) {

@@ -17,6 +17,7 @@ struct encoder {
     bool walking;  /* the keyspace's walk is this encoder's */
     bool stepping; /* inside encoder_step; the event loop does not step this walk */
     bool aborted;
+    char abort_reason[256];
     unsigned slot;
     uint64_t keys_before_slot;
     struct rdb_out small; /* the next #keys record */

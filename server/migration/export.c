@@ -344,7 +344,7 @@ static const char *failure(struct export *x) {
     backpressure_update(&x->backpressure, bytes, max);
     if (backpressure_abort_reason(&x->backpressure, bytes, max, (int64_t)longest))
         return "the writes that wait for the target took twice the memory that snapshot-buffer-max allows";
-    return x->encoder.aborted ? "the source interrupted the copy" : x->error;
+    return x->encoder.aborted ? x->encoder.abort_reason : x->error;
 }
 
 void export_work(struct export *x) {
