@@ -3,6 +3,8 @@
 #include "common/metrics/info_text.h"
 
 #define FULL_SHARE 0.97 /* of the capacity */
+#define REPLICA_SLACK_SHARE                                                                                  \
+    8 /* of maxmemory: by so much a replica may differ from a primary with its limits */
 
 /* The status is `full` only while a value waits for room, which eviction makes at once. */
 static bool is_full(struct slice info) {
@@ -13,8 +15,11 @@ static bool is_full(struct slice info) {
 }
 
 static void find_full(struct slice info, const char *title, const char *group, struct findings *out) {
-    /* A cache is meant to be full. */
-    bool evicts = info_text_after(info_text_field(info, "maxmemory_policy"), "allkeys-").len > 0;
+    /* A cache is meant to be full. But a replica evicts nothing, so it grows once its memory is full too. */
+    int64_t limit = info_text_int(info, "maxmemory");
+    int64_t used = info_text_int(info, "used_memory") - info_text_int(info, "mem_not_counted_for_evict");
+    bool grows = info_text_is(info, "role", "slave") && limit && used > limit + limit / REPLICA_SLACK_SHARE;
+    bool evicts = !grows && info_text_after(info_text_field(info, "maxmemory_policy"), "allkeys-").len > 0;
     findings_add(out, evicts ? FINDING_NOTICE : FINDING_PROBLEM, group, "%s has reached maxdisk, so %s.",
                  title, evicts ? "keys are evicted" : "its memory fills up");
     findings_fix(out, "Raise maxdisk, delete keys, or add a shard.");
