@@ -54,6 +54,10 @@ static void take_field(struct server_info *s, struct slice name, struct slice va
         s->syncs = info_text_number(value) != 0;
     } else if (slice_is(name, "indexes_not_ready")) {
         s->builds_indexes = info_text_number(value) != 0;
+    } else if (slice_is(name, "disk_status")) {
+        s->values_at_risk |= slice_is(value, "failing");
+    } else if (slice_is(name, "disk_damaged_keys")) {
+        s->values_at_risk |= info_text_number(value) != 0;
     } else if (slice_is(name, "slave_priority")) {
         s->priority = info_text_number(value);
     } else if (slice_is(name, "replica_announced")) {
@@ -69,7 +73,7 @@ static void take_field(struct server_info *s, struct slice name, struct slice va
 void server_info_parse(struct server_info *s, struct slice text, int64_t now_us) {
     s->replica_count = 0;
     s->link_down_ms = 0;
-    s->link_up = s->syncs = s->builds_indexes = false;
+    s->link_up = s->syncs = s->builds_indexes = s->values_at_risk = false;
     s->announced = true;
     s->priority = 100;
     for (struct slice rest = text, name, value; info_text_next(&rest, &name, &value);)

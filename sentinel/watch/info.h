@@ -25,6 +25,7 @@ struct server_info {
     bool link_up, syncs;      /* its link to the primary is up; a full sync is in progress */
     bool announced;
     bool builds_indexes;
+    bool values_at_risk; /* its disk for values fails, or has damaged keys */
     int64_t link_down_ms, priority;
     uint64_t offset;
     struct host_port *replicas; /* owned */
