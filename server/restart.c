@@ -163,9 +163,11 @@ static void protect_disk(const struct server *s, struct restart_check *check) {
         if (s->shared.value.entries[i]->kind == SHARED_OPTION &&
             slice_is(s->shared.value.entries[i]->name, "maxdisk"))
             buf_append_str(
-                problem, "maxdisk was once set for all servers, and the installed program lacks it. Stop all "
-                         "processes, delete each server's torc.shared, and start them. Then repeat the "
-                         "changes of users and options that were made at run time");
+                problem,
+                "maxdisk was once set for all servers, and the installed program lacks it. Stop all "
+                "processes, delete each server's torc.shared, and start them. That undoes all "
+                "changes of users and options that were made at run time: deleted users and replaced "
+                "passwords work again. Keep clients out until you have repeated those changes");
 }
 
 /* With persistence, the stop itself ends the logs. */

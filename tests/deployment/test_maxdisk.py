@@ -146,7 +146,8 @@ def test_a_maxdisk_that_was_set_at_run_time_stops_a_rollback_too(sandbox, releas
     machine.ctl("config", "set", "maxdisk", 0)
     wait_until(lambda: infos(machine)[0]["disk_status"] == "off", "the disk is off")
     install(sandbox, released)
-    assert "delete each server's torc.shared" in machine.ctl("--yes", "upgrade", "--force", check=False).stdout
+    said = machine.ctl("--yes", "upgrade", "--force", check=False).stdout
+    assert "delete each server's torc.shared" in said and "replaced passwords work again" in said, said
     machine.ctl("down")
     next(machine.folder.glob("*/torc.shared")).unlink()
     assert is_ready(machine.up()) and "maxdisk" not in machine.ctl("status").stdout
