@@ -5,9 +5,8 @@
 #include "common/metrics/info_memory.h"
 
 #define DATA_COLD_KEY_BYTES 56 /* of memory, for a short key whose value is on disk */
-#define DATA_SMALL_KEY_BYTES                                                                                 \
-    96 /* a key that takes less with its value has one that is too small to leave                            \
-        */
+/* A key that takes less with its value has one that is too small to leave. */
+#define DATA_SMALL_KEY_BYTES 96
 
 /* How much stays in memory, however large the disk is, of keys that take `bytes` with all their values. */
 static inline uint64_t data_resident_bytes(uint64_t keys, uint64_t bytes) {

@@ -1,10 +1,8 @@
 /* These are estimates for the plan. The server decides when it gets the new maxdisk. */
 #include "ctl/apply/disk.h"
 #include "common/metrics/data_size.h"
-#include <math.h>
-
-#define CAPACITY_SHARE  0.8        /* of maxdisk, as in server/keyspace/disk/segments.c */
-#define HELD_BACK_BYTES (12 << 20) /* likewise */
+#include "common/metrics/disk_capacity.h"
+#include <stdlib.h>
 
 /* The value that an option is to have. INFO has a field of the same name with the present one. */
 static double next_limit(const struct wanted *w, struct slice info, const char *name) {
@@ -43,7 +41,7 @@ enum disk_verdict disk_judge(struct apply *a, const struct layout_process *p, co
         (double)(info_text_int(info, "used_memory") - info_text_int(info, "mem_not_counted_for_evict"));
     double cold = (double)info_cold_bytes(info);
     double stored = (double)info_text_int(info, "disk_used_bytes");
-    double capacity = fmax(0, maxdisk - HELD_BACK_BYTES) * CAPACITY_SHARE;
+    double capacity = (double)maxdisk_capacity((uint64_t)maxdisk);
     double lacking = hot + cold - maxmemory - capacity * (cold > 0 && stored > 0 ? cold / stored : 1);
     if (maxmemory == 0) return DISK_IRRELEVANT;
     if (lacking <= 0) {

@@ -1,12 +1,13 @@
 /* Only the programs know their options, so each one reads a rendered configuration with --check. Its message
  * names a line of that text, which leads back to the line of the deployment file. */
+#include "common/metrics/disk_capacity.h"
 #include "common/protocol/compat.h"
 #include "ctl/deployment/includes.h"
 #include "ctl/deployment/machine.h"
 #include "ctl/deployment/subprocess.h"
 #include <stdlib.h>
 
-#define MAXDISK_MB_MIN 32 /* of a server */
+#define MAXDISK_MB_MIN (SEGMENTS_MIN * (int)(SERVER_SEGMENT_BYTES >> 20)) /* of a server */
 
 static const char *next_line(const char *text) {
     text += strcspn(text, "\n");

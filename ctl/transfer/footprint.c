@@ -4,6 +4,7 @@
 #include "common/base/map.h"
 #include "common/base/mem.h"
 #include "common/base/slab.h"
+#include "common/metrics/disk_capacity.h"
 #include "ctl/transfer/server_limits.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/disk/residents.h"

@@ -1,7 +1,7 @@
 /* TRANSFER LIMITS works where CONFIG is disabled. Older releases have only CONFIG. */
 #include "ctl/transfer/server_limits.h"
+#include "common/metrics/disk_capacity.h"
 #include "common/metrics/info_text.h"
-#include "server/keyspace/disk/segments.h"
 
 #define WORD_MAX_DEFAULT    ((uint64_t)512 << 20)
 #define COMMAND_MAX_DEFAULT ((uint64_t)1 << 30)
@@ -34,8 +34,7 @@ bool server_limits_set(struct server_limits *limits, struct slice name, struct s
 }
 
 uint64_t server_limits_disk_capacity(const struct server_limits *limits, struct slice info) {
-    if (info_text_int(info, "maxdisk") == 0)
-        return segments_capacity((uint32_t)(limits->maxdisk / SERVER_SEGMENT_BYTES), SERVER_SEGMENT_BYTES);
+    if (info_text_int(info, "maxdisk") == 0) return maxdisk_capacity(limits->maxdisk);
     if (info_text_is(info, "disk_status", "failing")) return 0;
     return (uint64_t)info_text_int(info, "disk_capacity_bytes");
 }

@@ -5,8 +5,6 @@
 #include "ctl/core/link.h"
 #include "server/value/rules.h"
 
-#define SERVER_SEGMENT_BYTES ((uint32_t)4 << 20) /* of its file of values */
-
 struct server_limits {
     /* The server answers TRANSFER LIMITS. Such a server compresses what arrives, and lets a restore exceed
      * maxmemory for a while. */

@@ -7,12 +7,10 @@
 #include <fcntl.h>
 #include <sys/param.h>
 
-#define CLEANER_SEGMENTS 2
-#define LIVE_PERCENT_MAX 80 /* so the emptiest segment is always worth cleaning */
-#define RETURNING_MAX    4
-#define STALL_US         10000000 /* a write that takes longer counts as failing */
-#define SEARCH_AGAIN_US  60000000
-#define NAME_ATTEMPTS    100
+#define RETURNING_MAX   4
+#define STALL_US        10000000 /* a write that takes longer counts as failing */
+#define SEARCH_AGAIN_US 60000000
+#define NAME_ATTEMPTS   100
 
 /* --- the file --- */
 
@@ -109,11 +107,6 @@ bool segments_have_jobs(const struct segments *f) {
 }
 
 /* --- room --- */
-
-uint64_t segments_capacity(uint32_t limit, uint32_t segment_bytes) {
-    const uint32_t held_back = CLEANER_SEGMENTS + 1; /* and the open one */
-    return limit <= held_back ? 0 : (uint64_t)(limit - held_back) * segment_bytes / 100 * LIVE_PERCENT_MAX;
-}
 
 uint64_t segments_occupied(const struct segments *f) {
     uint64_t sealed = f->count - f->returning - (f->open != NULL);

@@ -12,9 +12,8 @@
 #include "common/base/list.h"
 #include "common/base/log.h"
 #include "common/io/io_job.h"
+#include "common/metrics/disk_capacity.h"
 #include "server/value/cold.h"
-
-#define SEGMENTS_MIN 8 /* that a limit must allow */
 
 enum segment_state { SEGMENT_OPEN, SEGMENT_WRITING, SEGMENT_FAILED, SEGMENT_STORED, SEGMENT_RETURNING };
 
@@ -91,8 +90,6 @@ void segments_close(struct segments *f);
 void segments_abandon(struct segments *f);
 bool segments_have_jobs(const struct segments *f);
 
-/* The bytes of records that a file of so many segments takes. The rest is room for the cleaner. */
-uint64_t segments_capacity(uint32_t limit, uint32_t segment_bytes);
 /* What counts against that: the live records, and the ends of segments that no record fitted into. */
 uint64_t segments_occupied(const struct segments *f);
 /* Why nothing can be written now, or NULL. */
