@@ -55,7 +55,8 @@ def test_a_bad_disk_is_reported_until_it_is_mended(sandbox, cause, status, text,
 
     def is_reported():
         server.client().pipeline(transaction=False).set(os.urandom(8), os.urandom(100_000)).execute(raise_on_error=False)
-        return any(text in f["text"] and fix in f["fix"] and f["kind"] == "problem" for f in findings(deployment))
+        return server.info("memory")["disk_status"] == status and any(
+            text in f["text"] and fix in f["fix"] and f["kind"] == "problem" for f in findings(deployment))
 
     wait_until(is_reported, "check reports it")
     wait_until(lambda: text in json.dumps(view.data()), "the server's view reports it")
