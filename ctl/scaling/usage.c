@@ -5,7 +5,6 @@
 #include "ctl/scaling/usage.h"
 #include "common/acl/texts.h"
 #include "common/base/mem.h"
-#include "common/base/split.h"
 #include "common/commands/command.h"
 #include "common/metrics/info_text.h"
 #include <math.h>
@@ -110,7 +109,7 @@ static bool read_value(struct size_sample *s, struct slice reply, struct resp_to
     const char *at = reply.ptr;
     if (at == NULL || !resp_token_next(&at, reply.ptr + reply.len, value)) return false;
     if (value->type != '-') return !value->null;
-    if (slice_take_prefix(&reply, "-IOERR")) return false;
+    if (resp_is_error(reply, ERROR_IOERR)) return false;
     snprintf(s->link->why, sizeof(s->link->why), "%.*s", slice_shown(value->text), value->text.ptr);
     s->refused = true;
     return false;
