@@ -17,7 +17,7 @@ DIVISOR = int(os.environ.get("TORC_TEST_SCALE_DIVISOR", "1"))
 KEYS = 5_000_000 // DIVISOR
 MEMORY = max(512 * MB // DIVISOR, 20 * MB)
 DISK = 7168 * MB // DIVISOR + 32 * MB
-RESIDENT_MAX = MEMORY + MEMORY // 4 + 128 * MB  # the sizing rule
+RESIDENT_MAX = MEMORY + MEMORY // 10 + 64 * MB  # the sizing rule
 PATIENCE_S = 1200
 OPTIONS = (*CLUSTER_MODE, "--maxmemory", MEMORY, "--maxdisk", DISK, "--appendonly", "yes")
 
