@@ -1,10 +1,10 @@
 /* See cold_keys.h. These values never leave memory again, so each needs room as a write would. */
 #include "server/search/index/cold_keys.h"
+#include "common/service/limits.h"
 #include "server/keyspace/background/evict.h"
 
 #define FETCHING_MAX 64
 #define KEYS_MAX     256
-#define NO_ROOM      "OOM The key's value is on disk, and does not fit into maxmemory"
 
 static struct search_cold_key *first_of(const struct link *list) {
     return LIST_OWNER(list->next, struct search_cold_key, link);
@@ -40,18 +40,22 @@ bool search_cold_keys_are_many(const struct search_cold_keys *keys) {
     return keys->count >= KEYS_MAX;
 }
 
+/* A build may exceed maxmemory, but not the machine. It never leaves a key out for lack of memory. */
+static bool must_wait_for_room(const struct keyspace *ks) {
+    return evict_awaits_disk(ks) || (ks->evicting && !ks->paused) ||
+           (ks->machine_bytes && evict_lasting_bytes(ks) > ks->disk_limit &&
+            evict_lasting_bytes(ks) > (int64_t)limits_largest_maxmemory(ks->machine_bytes));
+}
+
 static void begin_fetches(struct search_cold_keys *keys, struct database *db, bool may_wait) {
     const struct keyspace *ks = db->keyspace;
     while (!list_empty(&keys->waiting) && keys->fetching_count < (may_wait ? FETCHING_MAX : 1)) {
-        if (may_wait && (evict_awaits_disk(ks) || (ks->evicting && !ks->paused))) return;
+        if (may_wait && must_wait_for_room(ks)) return;
         struct search_cold_key *key = first_of(&keys->waiting);
         list_remove(&key->link);
         list_append(&keys->fetching, &key->link);
         keys->fetching_count++;
-        if (evict_excess(ks) && (ks->conf.maxmemory_policy == EVICT_NONE || ks->disk_room == DISK_FAILS))
-            key->error = NO_ROOM;
-        else if (may_wait)
-            fetch_poll(&key->claim, db, key->name);
+        if (may_wait) fetch_poll(&key->claim, db, key->name);
     }
 }
 
@@ -60,8 +64,7 @@ struct search_cold_key *search_cold_keys_take(struct search_cold_keys *keys, str
     begin_fetches(keys, db, may_wait);
     if (list_empty(&keys->fetching)) return NULL;
     struct search_cold_key *key = first_of(&keys->fetching);
-    if (key->error == NULL)
-        key->error = may_wait ? fetch_poll(&key->claim, db, key->name) : fetch_blocking(db, key->name);
+    key->error = may_wait ? fetch_poll(&key->claim, db, key->name) : fetch_blocking(db, key->name);
     if (may_wait && key->claim.reads) return NULL;
     list_remove(&key->link);
     keys->fetching_count--;
