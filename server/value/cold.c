@@ -40,13 +40,18 @@ struct cold_totals cold_read_totals(const struct cold_totals *totals) {
                                 __atomic_load_n(&totals->memory, __ATOMIC_RELAXED)};
 }
 
-/* The segment comes last: it may be freed as soon as nothing in it is live. */
-static void count(const struct entry *e, int64_t by) {
+void cold_count_in_totals(const struct entry *e, int64_t by) {
     struct cold_place place = cold_place_of(e);
     struct cold_totals *totals = place.segment->totals;
     __atomic_add_fetch(&totals->values, by, __ATOMIC_RELAXED);
     __atomic_add_fetch(&totals->bytes, by * place.bytes, __ATOMIC_RELAXED);
     __atomic_add_fetch(&totals->memory, by * (int64_t)cold_memory(e), __ATOMIC_RELAXED);
+}
+
+/* The segment comes last: it may be freed as soon as nothing in it is live. */
+static void count(const struct entry *e, int64_t by) {
+    struct cold_place place = cold_place_of(e);
+    cold_count_in_totals(e, by);
     __atomic_add_fetch(&place.segment->live_bytes, (uint32_t)(by * place.bytes), __ATOMIC_RELEASE);
 }
 

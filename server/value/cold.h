@@ -36,6 +36,9 @@ size_t cold_memory(const struct entry *e);
 /* The record has been copied to `place`. */
 void cold_move(struct entry *e, struct cold_place place);
 
+/* Takes a copy out of the totals (-1), or puts it back (1) before it is freed. Its record stays live. */
+void cold_count_in_totals(const struct entry *e, int64_t by);
+
 /* `e` is any entry, or NULL. */
 bool cold_is_at(const struct entry *e, struct cold_place place);
 

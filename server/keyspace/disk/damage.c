@@ -20,6 +20,7 @@ void damage_note(struct disk *d, const struct entry *cold, const char *reason) {
     if (damage == NULL) {
         damage = mem_alloc(sizeof(*damage));
         *damage = (struct damage){.cold = value_copy(cold, entry_key(cold), ENTRY_NO_DEADLINE)};
+        cold_count_in_totals(damage->cold, -1);
         if (d->damaged.count == 0) list_init(&d->damage_queue);
         list_prepend(&d->damage_queue, &damage->link);
         map_put(&d->damaged, PLACE_KEY(place), damage);
@@ -39,6 +40,7 @@ void damage_forget(struct disk *d, struct damage *damage) {
     struct cold_place place = cold_place_of(damage->cold);
     map_remove(&d->damaged, PLACE_KEY(place));
     list_remove(&damage->link);
+    cold_count_in_totals(damage->cold, 1);
     value_free(damage->cold);
     mem_free(damage);
 }
