@@ -20,6 +20,8 @@
 #include "common/base/panic.h"
 #include "common/base/prefetch.h"
 #include "server/keyspace/access.h"
+#include "server/keyspace/big_keys.h"
+#include "server/keyspace/big_keys_list.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/disk/disk.h"
 #include "server/keyspace/disk/residents.h"
@@ -34,9 +36,11 @@
 #define BUCKETS_MAX    64 /* that the index of deadlines names, to find one in where few keys have one */
 #define CANDIDATES_MAX 32
 #define SAMPLE_GROUP   16
-#define SAMPLES_MAX    64  /* the limit of Redis 8; Redis 7 accepts more, so the option does too */
-#define TRIES_MAX      8   /* rounds of drawing until one is as good as it looked */
-#define BLESSED_SHARE  4   /* of maxmemory: by so much blessed keys may exceed it, as in Redis */
+#define SAMPLES_MAX    64 /* the limit of Redis 8; Redis 7 accepts more, so the option does too */
+#define TRIES_MAX      8  /* rounds of drawing until one is as good as it looked */
+#define BLESSED_SHARE  4  /* of maxmemory: by so much blessed keys may exceed it, as in Redis */
+#define COLD_KEY_BYTES 64 /* about what a key takes whose value is on disk */
+#define RESIDENT_DRAWS 128
 #define GROWTH_SHARE   128 /* of maxmemory: by so much the excess may grow before eviction loses ground */
 
 static size_t transient_bytes(const struct keyspace *ks) {
@@ -354,7 +358,45 @@ static bool choose_random(struct keyspace *ks, struct victim *victim) {
     return victim->entry != NULL;
 }
 
+/* Whether memory is full of values that cannot leave, rather than of keys, while the disk has room. */
+static bool spares_cold_keys(const struct keyspace *ks) {
+    const struct segments *f = &ks->disk->file;
+    return cold_read_totals(&f->totals).values * COLD_KEY_BYTES < ks->disk_limit / 2 &&
+           segments_occupied(f) + 2 * (uint64_t)COLD_VALUE_BYTES_MAX <
+               segments_capacity(f->limit, f->segment_bytes);
+}
+
+/* Returns whether its eviction would free much more than that of a cold key. */
+static bool consider_resident(struct victim *best, struct database *db, struct entry *e) {
+    if (e == NULL || entry_is_cold(e) || value_memory(e, 1) < 4 * (size_t)COLD_KEY_BYTES) return false;
+    if (best->entry == NULL || score_of(db->keyspace, e) > score_of(db->keyspace, best->entry))
+        *best = (struct victim){db, e};
+    return true;
+}
+
+/* Draws find such values if they are many. If they are few, they are among the largest. */
+static bool choose_resident(struct keyspace *ks, struct victim *victim) {
+    struct keytable *from;
+    victim->entry = NULL;
+    for (int d = 0; d < ks->databases_end; d++) {
+        struct database *db = ks->databases[d];
+        int wanted = has_candidates(ks, db) ? ks->conf.maxmemory_samples : 0;
+        for (int i = 0; wanted && i < RESIDENT_DRAWS; i++)
+            wanted -= consider_resident(victim, db, draw(ks, db, &from));
+    }
+    struct big_key_found big[BIG_KEYS_PER_TYPE];
+    for (size_t i = victim->entry ? 0 : big_keys_list(ks, VALUE_TYPES, big, BIG_KEYS_PER_TYPE); i-- > 0;) {
+        struct database *db = ks->databases[big[i].db_index];
+        struct entry *e = database_find(db, big[i].name, hash_slice(&ks->secret, big[i].name)).entry;
+        size_t slot = (size_t)(database_table(db, big[i].name) - db->tables);
+        if (is_candidate(ks, e) && !keyspace_slot_is_moving(ks, slot))
+            consider_resident(victim, db, unless_locked(db, e));
+    }
+    return victim->entry != NULL;
+}
+
 static bool choose(struct keyspace *ks, struct victim *victim) {
+    if (keyspace_has_cold_values(ks) && spares_cold_keys(ks) && choose_resident(ks, victim)) return true;
     if (is_random(ks->conf.maxmemory_policy)) return choose_random(ks, victim);
     struct candidates *c = candidates_of(ks);
     for (int tries = 0; tries < TRIES_MAX; tries++) {
