@@ -36,8 +36,9 @@ static bool fits(const void *owner, uint64_t bytes) {
         return used + bytes <= ks->machine_bytes;
     bool evicts_any_key =
         ks->conf.maxmemory_policy != EVICT_NONE && !(ks->conf.maxmemory_policy & EVICT_VOLATILE);
-    /* Eviction can make room, but one value must not displace all others and then itself. */
-    return used + bytes <= limit || (evicts_any_key && bytes <= limit / 2);
+    /* Eviction or the disk can make room, but one value must not displace all others and then itself. */
+    return used + bytes <= limit ||
+           ((evicts_any_key || ks->disk_room == DISK_MAKES_ROOM) && bytes <= limit / 2);
 }
 
 struct sketch_budget sketch_budget_of(const struct call *call) {
