@@ -201,7 +201,7 @@ bool room_check_result(struct shards *s) {
         char amount[PROGRESS_TEXT_MAX], allowed[PROGRESS_TEXT_MAX];
         uint64_t limit = present_limit(sh), used = room_used(sh);
         uint64_t margin = shard_number(sh, "compression_margin_bytes");
-        if (limit == 0 || used + margin <= limit) continue;
+        if (limit == 0 || used + margin <= limit || shard_number(sh, "disk_makes_room")) continue;
         progress_amount(PROGRESS_BYTES, used + margin, amount);
         progress_amount(PROGRESS_BYTES, limit, allowed);
         if (used > limit && (margin || evicts(sh) || !room_is_enough(limit, used)))
