@@ -323,6 +323,38 @@ def test_index_over_cold_keys_is_complete(sandbox):
     assert field(client, "disk_blocking_reads") == 0
 
 
+def test_index_that_exceeds_maxmemory_is_complete(sandbox):
+    client = sandbox.server(*SMALL, "--maxdisk", "200mb").client()
+    for n in range(1000):
+        client.hset("doc:%d" % n, mapping={"n": n, "body": value(n) * 20})
+    client.execute_command("FT.CREATE", "docs", "SCHEMA", "n", "NUMERIC")
+    assert client.execute_command("FT.SEARCH", "docs", "*", "LIMIT", 0, 0, "TIMEOUT", 0) == [1000]
+
+
+def test_values_that_cannot_leave_are_evicted_before_cold_keys(sandbox):
+    client = sandbox.server(*SMALL, "--maxdisk", "200mb", "--maxmemory-policy", "allkeys-lru").client()
+    fill(client)
+    for n in range(20):
+        client.set("large%d" % n, value(n) * 1100)
+    assert client.exists(*("k%d" % n for n in range(KEYS))) > 0.99 * KEYS and field(client, "evicted_keys") >= 10
+
+
+def test_large_filter_fits_beside_values_that_can_leave(sandbox):
+    client = sandbox.server(*SMALL, "--maxdisk", "200mb").client()
+    fill(client)
+    assert client.execute_command("BF.RESERVE", "filter", 0.01, 1500000)
+
+
+def test_damaged_keys_count_once(sandbox):
+    server = sandbox.server("--maxdisk", "100mb")
+    client = server.client()
+    with_cold_keys(server, client)
+    values_file(server).write_bytes(b"")
+    with pytest.raises(redis.ResponseError, match="IOERR"):
+        client.get("cold:1")
+    assert field(client, "disk_keys") == 4 and field(client, "disk_damaged_keys") >= 1
+
+
 LARGE_KEYS, LARGE_BYTES = 800, 100000
 EACH_KEY = "for i = 0, %d do %%s end return 1" % (LARGE_KEYS - 1)
 CHAINED = ("local n = 0 for i = ARGV[1], ARGV[1] + 39 do n = n + redis.call('HSTRLEN', 'k' .. i, 'text') end "
