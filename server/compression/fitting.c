@@ -137,7 +137,8 @@ static void pay_debt(struct compression *c) {
 static int64_t margin_max(const struct compression *c) {
     bool applies = c->margin.is_for_restore || c->scope == COMPRESS_TO_FIT ||
                    (c->scope == COMPRESS_ALL && c->dictionary_count);
-    return applies && c->parts.keyspace->conf.maxmemory
+    const struct keyspace *ks = c->parts.keyspace;
+    return applies && ks->conf.maxmemory && ks->disk_room != DISK_MAKES_ROOM
                ? rounds_percent_of_limit(c, MARGIN_PERCENT) + buffer_bytes(c)
                : 0;
 }
