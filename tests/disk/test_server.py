@@ -130,6 +130,7 @@ def test_hot_values_stay(sandbox, policy, flood):
     fill(client)
     wait_until(lambda: fetches_of_hot_keys() == 0 and client.object("freq" if "lfu" in policy else "idletime", "k1") > 2,
                "the hot values are in memory, and the others are older")
+    wait_until(lambda: "lfu" in policy or client.object("idletime", "k%d" % hot[-1]) > 0, "a further use falls into a later second")
     for _ in range(5):
         assert_values(client, hot)
     if flood == "reads":
