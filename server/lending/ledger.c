@@ -109,15 +109,14 @@ static bool competes(const struct ledger_row *row, int64_t now_us) {
 }
 
 static void find_donors(const struct ledger *l, int64_t now_us, struct ledger_totals *t) {
-    int64_t sum = 0, count = 0, least = INT64_MAX;
+    int64_t most = 0, least = INT64_MAX;
     ROWS_FOR(row, l) {
         if (!competes(row, now_us)) continue;
-        count++;
-        sum += row->evictable;
+        if (row->evictable > most) most = row->evictable;
         if (row->evictable < least) least = row->evictable;
     }
     ROWS_FOR(row, l) {
-        if (!competes(row, now_us) || row->evictable * count < sum ||
+        if (!competes(row, now_us) || most - row->evictable > row->share / UNEVEN_PARTS ||
             row->evictable - least <= row->share / UNEVEN_PARTS)
             continue;
         t->donors++;
