@@ -1,4 +1,4 @@
-/* How many bytes of values a maxdisk holds, for the server and for those who plan for it. */
+/* How many bytes of values a maxdisk holds, for the server and for torc-ctl's plans. */
 #ifndef TORC_METRICS_DISK_CAPACITY_H
 #define TORC_METRICS_DISK_CAPACITY_H
 

@@ -1,4 +1,4 @@
-/* Sizes for those who ask whether data fits. All of them also work without a disk. */
+/* Sizes for the checks of slot moves and full syncs, and for INFO. They also work without a disk. */
 #ifndef TORC_DISK_ROOM_H
 #define TORC_DISK_ROOM_H
 

@@ -265,8 +265,8 @@ static void reject_snapshot(struct uplink *u) {
 }
 
 /* Drops the old data if it does not fit into memory beside the new, or if repl-diskless-load says so. The
- * files keep the old data until the transfer succeeds or fails. Nobody knows in advance which values can go
- * to a disk, so there the old data stays until the room has run out. */
+ * files keep the old data until the transfer succeeds or fails. A replica with maxdisk cannot tell in
+ * advance which values can go to disk, so it keeps the old data until memory and disk are both full. */
 static void check_memory(struct uplink *u) {
     const struct uplink_parts *parts = &u->parts;
     uint64_t incoming = rdb_receiver_used_mem(u->transfer.receiver),
