@@ -54,6 +54,7 @@
 #include "proxy/commands/fanout/publish.h"
 #include "proxy/commands/fanout/scan.h"
 #include "proxy/commands/fanout/series.h"
+#include "proxy/commands/fanout/swap.h"
 #include "proxy/commands/local/acl_command.h"
 #include "proxy/commands/local/config.h"
 #include "proxy/commands/local/himport_command.h"
@@ -374,7 +375,7 @@ static void route_all(const struct way *way) {
         return;
     }
     if (way->spec->id == CMD_DEBUG && route_debug(way)) return;
-    if (backup_take(way->client, way->spec)) return;
+    if (backup_take(way->client, way->spec) || swap_take(way->client, way->spec, way->argv)) return;
     if (logs_take(way->client, way->spec, way->argv, way->argc)) return;
     bool (*merge)(struct gather * g) = way->spec->parent == CMD_PUBSUB    ? publish_merge
                                        : way->spec->id == CMD_HOTKEYS_GET ? hotkeys_merge

@@ -5,7 +5,6 @@
 #include "server/commands/support/journal.h"
 #include "server/keyspace/access.h"
 #include "server/keyspace/disk/room.h"
-#include "server/keyspace/feed.h"
 #include "server/keyspace/request/keys.h"
 #include "server/keyspace/request/sliced.h"
 #include "server/keyspace/request/trial.h"
@@ -228,11 +227,7 @@ static void cmd_swapdb(struct call *call) {
         resp_error(call->reply, ERR_DB_RANGE);
         return;
     }
-    /* Indexes stay with their numbers. One of several shards must not refuse what the others do. */
-    bool may_refuse = !call_is_copied(call) && (call->session->key_share == KEY_SHARE_UNKNOWN ||
-                                                call->session->key_share == KEY_SHARE_ALL);
-    if (may_refuse && feed_is_on(call->keyspace) &&
-        !(disk_indexed_values_fit(a, b, NULL, NULL) && disk_indexed_values_fit(b, a, NULL, NULL))) {
+    if (call_decides_alone(call) && !disk_swap_fits(a, b)) {
         resp_error(call->reply, DISK_INDEX_ERROR);
         return;
     }

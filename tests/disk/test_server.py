@@ -466,11 +466,28 @@ def test_index_that_exceeds_maxmemory(sandbox):
 
 @pytest.mark.parametrize("tag", ["a", "b"])
 def test_any_shard_refuses_such_an_index(sandbox, tag):
-    client = start_shards(sandbox, 2, (*SMALL, "--maxdisk", "200mb")).proxy.client()
+    proxy = start_shards(sandbox, 2, (*SMALL, "--maxdisk", "200mb")).proxy
+    client, schema = proxy.client(), ("SCHEMA", "n", "NUMERIC")
+    client.mset({"{a}": 1, "{b}": 1})
     for n in range(1000):
         client.hset("{%s}%d" % (tag, n), mapping={"n": n, "body": value(n) * 20})
+    proxy.client(db=1).execute_command("FT.CREATE", "docs", *schema)
+    for request in ("FT.CREATE", "docs", *schema), ("FT.CREATE", "docs", "SKIPINITIALSCAN", *schema), ("SWAPDB", 0, 1):
+        with pytest.raises(redis.ResponseError, match="Raise it first"):
+            client.execute_command(*request)
+    assert client.pipeline(transaction=False).dbsize().swapdb(0, 2).exists("{a}", "{b}").execute() == [1002, True, 0]
+
+
+def test_indexes_of_all_databases_must_fit_together(sandbox):
+    server = sandbox.server(*SMALL, "--maxdisk", "200mb")
+    first, second, create = server.client(), server.client(db=1), ("FT.CREATE", "docs", "SCHEMA", "n", "NUMERIC")
+    for client in first, second:
+        for n in range(500):
+            client.hset("doc:%d" % n, mapping={"n": n, "body": value(n) * 10})
+    fill(first, range(5000))
+    first.execute_command(*create)
     with pytest.raises(redis.ResponseError, match="Raise it first"):
-        client.execute_command("FT.CREATE", "docs", "SCHEMA", "n", "NUMERIC")
+        second.execute_command(*create)
 
 
 def test_values_that_cannot_leave_are_evicted_before_cold_keys(sandbox):

@@ -92,9 +92,10 @@ struct request *gather_part(struct gather *g, unsigned index, uint32_t place) {
     r->whole = g->whole;
     if (unlikely(r->spec->id == CMD_SCRIPT_EXISTS) && topology_is_deployment(g->clients->servers->map))
         r->flags |= REQUEST_NEEDS_SHARE; /* so that the server asks the others for what it lacks */
-    if (unlikely(r->spec->id == CMD_FLUSHALL || r->spec->id == CMD_FLUSHDB) &&
+    /* So that no shard takes its search indexes back from another, or refuses a swap by itself. */
+    if (unlikely(r->spec->id == CMD_FLUSHALL || r->spec->id == CMD_FLUSHDB || r->spec->id == CMD_SWAPDB) &&
         topology_shards(g->clients->servers->map) > 1)
-        r->flags |= REQUEST_NEEDS_SHARE; /* so that no shard takes its search indexes back from another */
+        r->flags |= REQUEST_NEEDS_SHARE;
     r->part = index;
     r->place = place;
     return r;

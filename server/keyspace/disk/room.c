@@ -4,11 +4,14 @@
 #include "server/keyspace/disk/disk.h"
 #include "server/keyspace/feed.h"
 #include "server/value/cold_record.h"
+#include <sys/param.h>
 
-#define REQUEST_SHARE 4                 /* one request alone may fetch this part of the memory, */
-#define REQUEST_BYTES ((size_t)4 << 20) /* and this much more */
-#define DRAWS         8192
-#define HITS_MIN      16 /* cold values among the draws; fewer tell too little */
+#define REQUEST_SHARE  4                 /* one request alone may fetch this part of the memory, */
+#define REQUEST_BYTES  ((size_t)4 << 20) /* and this much more */
+#define DRAWS          8192
+#define HITS_MIN       16 /* cold values among the draws; fewer tell too little */
+#define KEY_BYTES      32 /* that a key takes at least, besides its name */
+#define DOCUMENT_BYTES 64 /* the same in an index */
 
 uint64_t disk_room_bytes(const struct keyspace *ks) {
     if (ks->disk_room != DISK_MAKES_ROOM) return 0;
@@ -25,17 +28,43 @@ bool disk_is_exhausted(const struct keyspace *ks) {
     return ks->disk && ks->disk_room == DISK_HAS_NO_ROOM && evict_lasting_bytes(ks) > ks->disk_limit;
 }
 
-bool disk_indexed_values_fit(struct database *from, const struct database *as,
-                             bool (*also)(const void *arg, const struct entry *e), const void *arg) {
-    uint64_t bytes = 0, hits = 0;
-    if (!keyspace_has_cold_values(from->keyspace) || database_count(from) == 0) return true;
-    for (int i = 0; i < DRAWS; i++) {
-        const struct entry *e = database_random(from);
-        if (e == NULL || !((also && also(arg, e)) || feed_needs_value(as, e))) continue;
-        bytes += value_memory_when_loaded(e, 1);
-        hits += entry_is_cold(e);
+/* A change of what indexes cover: a new one in `a`, or a swap of `a` and `b`. */
+struct index_change {
+    const struct database *a, *b;
+    disk_coverage *covers; /* NULL for a swap */
+    const void *arg;
+};
+
+static bool is_indexed_after(const struct index_change *c, const struct database *db, const struct entry *e) {
+    if (c->covers) return (db == c->a && c->covers(c->arg, e)) || feed_needs_value(db, e);
+    return feed_needs_value(db == c->a ? c->b : db == c->b ? c->a : db, e);
+}
+
+/* Each draw stands for as many keys, in all databases. */
+static bool change_fits(const struct index_change *c) {
+    const struct keyspace *ks = c->a->keyspace;
+    if (!keyspace_has_cold_values(ks)) return true;
+    uint64_t weight = keyspace_count(ks) / DRAWS + 1, bytes = 0, hits = 0;
+    for (int i = 0; i < ks->databases_end; i++) {
+        struct database *db = ks->databases[i];
+        for (uint64_t left = db ? database_count(db) / weight : 0; left; left--) {
+            const struct entry *e = database_random(db);
+            if (e == NULL) continue;
+            bool is_indexed = is_indexed_after(c, db, e);
+            bytes += is_indexed ? value_memory_when_loaded(e, 1) + DOCUMENT_BYTES : KEY_BYTES;
+            bytes += entry_key_len(e);
+            hits += is_indexed && entry_is_cold(e) && (db == c->a || db == c->b);
+        }
     }
-    return hits < HITS_MIN || bytes / DRAWS * database_count(from) <= (uint64_t)from->keyspace->disk_limit;
+    return hits < MIN(weight, HITS_MIN) || bytes * weight <= (uint64_t)ks->disk_limit;
+}
+
+bool disk_index_fits(struct database *db, disk_coverage *covers, const void *arg) {
+    return change_fits(&(struct index_change){db, .covers = covers, .arg = arg});
+}
+
+bool disk_swap_fits(struct database *a, struct database *b) {
+    return a == b || !feed_is_on(a->keyspace) || change_fits(&(struct index_change){a, .b = b});
 }
 
 size_t disk_request_bytes_max(const struct keyspace *ks) {

@@ -19,10 +19,12 @@ uint64_t disk_saved_bytes(const struct keyspace *ks);
 /* Whether memory is over its limit although there is a disk, because that can take nothing more. */
 bool disk_is_exhausted(const struct keyspace *ks);
 
-/* Whether memory can hold those values of `from` that the indexes of `as` cover, or for which `also`
- * (optional) is true. It judges by a sample of the keys. */
-bool disk_indexed_values_fit(struct database *from, const struct database *as,
-                             bool (*also)(const void *arg, const struct entry *e), const void *arg);
+/* Whether memory can hold all keys and all indexed values once a new index of `db` covers these entries. It
+ * judges by a sample of the keys. */
+typedef bool disk_coverage(const void *arg, const struct entry *e);
+bool disk_index_fits(struct database *db, disk_coverage *covers, const void *arg);
+/* The same after SWAPDB, which leaves indexes with their numbers. */
+bool disk_swap_fits(struct database *a, struct database *b);
 
 /* The most that one request may fetch. */
 size_t disk_request_bytes_max(const struct keyspace *ks);

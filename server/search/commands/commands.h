@@ -13,8 +13,8 @@ extern const struct command_binding search_definition_bindings[], search_descrip
 /* The wording of Redis 8.10. Older commands keep the texts that libraries match. */
 #define SEARCH_INDEX_NOT_FOUND "SEARCH_INDEX_NOT_FOUND Index not found: %.*s"
 
-/* For a shard that will take a change from another: why its memory forbids that FT.CREATE, or NULL. */
-const char *search_creation_refusal(const struct call *call);
+/* Whether memory can hold the documents that this FT.CREATE would bring back from disk. */
+bool search_creation_fits(const struct call *call);
 
 /* Holds a command that deletes an index's documents, and deletes some each time that the command comes again.
  */

@@ -8,12 +8,12 @@
 #include "common/base/unicode.h"
 #include "server/commands/support/copied.h"
 #include "server/keyspace/database.h"
+#include "server/keyspace/disk/disk.h"
 #include "server/keyspace/disk/room.h"
 #include "server/keyspace/request/keys.h"
 #include "server/search/catalog/state.h"
 #include "server/search/commands/commands.h"
 #include "server/search/commands/purge.h"
-#include "server/search/index/cold_keys.h"
 #include "server/search/index/index.h"
 #include "server/search/query/access.h"
 #include "server/types/json/path.h"
@@ -136,9 +136,7 @@ static void define(struct call *call, const struct search_schema *schema, struct
     if (schema == NULL || !check_patterns(call, schema, error)) {
         resp_error_slice(call->reply, buf_slice(error));
     } else if (require(call, has_rights(call, schema, schema->temporary_ms != 0), ERR_RIGHTS) &&
-               has_room(call, 1, 0) && has_libraries(call, schema) &&
-               require(call, call_is_copied(call) || search_cold_keys_fit(call->db, schema),
-                       DISK_INDEX_ERROR)) {
+               has_room(call, 1, 0) && has_libraries(call, schema)) {
         struct search_definition *d =
             search_catalog_define(call->module, call->db->number, search_schema_retain(schema));
         if (schema->skips_initial_scan) search_index_skip_scan(d->index);
@@ -150,15 +148,21 @@ static void define(struct call *call, const struct search_schema *schema, struct
     buf_deinit(error);
 }
 
-const char *search_creation_refusal(const struct call *call) {
-    if (call->spec->id != CMD_FT_CREATE || call->argc < 5 || !keyspace_has_cold_values(call->keyspace))
-        return NULL;
+/* That includes the keys which SKIPINITIALSCAN leaves out: they too stay in memory once they are there. */
+static bool is_covered(const void *search_schema, const struct entry *e) {
+    const struct search_schema *schema = search_schema;
+    return entry_type(e) == (schema->on_json ? VALUE_JSON : VALUE_HASH) &&
+           search_schema_has_prefix_of(schema, entry_key(e));
+}
+
+bool search_creation_fits(const struct call *call) {
+    if (!keyspace_has_cold_values(call->keyspace) || call->argc < 5 || call_is_copied(call)) return true;
     struct buf error = {0};
     const struct search_schema *schema = search_schema_parse(call->argv + 1, (size_t)call->argc - 1, &error);
-    bool fits = schema == NULL || call_is_copied(call) || search_cold_keys_fit(call->db, schema);
+    bool fits = schema == NULL || disk_index_fits(call->db, is_covered, schema);
     search_schema_release(&schema);
     buf_deinit(&error);
-    return fits ? NULL : DISK_INDEX_ERROR;
+    return fits;
 }
 
 static void cmd_create(struct call *call) {
@@ -169,7 +173,8 @@ static void cmd_create(struct call *call) {
     else if (find(call, 1))
         reply_nothing_to_do(call, "Index already exists");
     else if (require(call, c->count < INDEXES_MAX || call_is_copied(call),
-                     "ERR a server has at most 10000 indexes"))
+                     "ERR a server has at most 10000 indexes") &&
+             require(call, !call_decides_alone(call) || search_creation_fits(call), DISK_INDEX_ERROR))
         define(call, search_schema_parse(call->argv + 1, (size_t)call->argc - 1, &error), &error,
                "_FT._CREATEIFNX");
 }

@@ -2,7 +2,6 @@
 #include "server/search/index/cold_keys.h"
 #include "common/service/limits.h"
 #include "server/keyspace/background/evict.h"
-#include "server/keyspace/disk/room.h"
 
 #define FETCHING_MAX 64
 #define KEYS_MAX     256
@@ -113,14 +112,4 @@ struct search_cold_key *search_cold_keys_take(struct search_cold_keys *keys, str
 
 const char *search_cold_keys_error(const struct search_cold_keys *keys) {
     return list_empty(&keys->unreadable) ? NULL : keys->error.ptr;
-}
-
-static bool is_covered(const void *search_schema, const struct entry *e) {
-    const struct search_schema *schema = search_schema;
-    return entry_type(e) == (schema->on_json ? VALUE_JSON : VALUE_HASH) &&
-           search_schema_has_prefix_of(schema, entry_key(e));
-}
-
-bool search_cold_keys_fit(struct database *db, const struct search_schema *schema) {
-    return schema->skips_initial_scan || disk_indexed_values_fit(db, db, is_covered, schema);
 }

@@ -3,7 +3,6 @@
 #define TORC_SEARCH_COLD_KEYS_H
 
 #include "server/keyspace/disk/fetch.h"
-#include "server/search/schema/schema.h"
 
 struct search_cold_key {
     struct link link;
@@ -33,8 +32,5 @@ struct search_cold_key *search_cold_keys_take(struct search_cold_keys *keys, str
 /* The error of a key that cannot be read, or NULL. */
 const char *search_cold_keys_error(const struct search_cold_keys *keys);
 void search_cold_key_destroy(struct search_cold_key **key);
-
-/* Whether the values on disk that a new index would cover can be in memory at all, judged by a sample. */
-bool search_cold_keys_fit(struct database *db, const struct search_schema *schema);
 
 #endif

@@ -7,6 +7,7 @@
 #include "server/cluster/cluster.h"
 #include "server/cluster/homes.h"
 #include "server/keyspace/database.h"
+#include "server/keyspace/disk/room.h"
 #include "server/keyspace/request/working.h"
 #include "server/search/catalog/catalog.h"
 #include "server/search/commands/commands.h"
@@ -90,7 +91,8 @@ static void cmd_change(struct call *call) {
     if (!unwrap(call, runs ? 3 : 2, &carried) || (runs && !call_int64(call, 2, &expected))) return;
 
     const char *error = exec_ask_hook(p->exec, &carried, HOOK_MAXMEMORY);
-    if (error == NULL && !runs) error = search_creation_refusal(&carried);
+    if (error == NULL && !runs && carried.spec->id == CMD_FT_CREATE && !search_creation_fits(&carried))
+        error = DISK_INDEX_ERROR;
     bool leads = !cluster_enabled(p->cluster) || keyspace_serves_slot(call->keyspace, 0);
     if (error) {
         resp_error(call->reply, error);
@@ -273,6 +275,22 @@ static void forget_listing(struct search_partial *p, struct call *call) {
     resp_ok(call->reply);
 }
 
+/* SWAPDB itself reports wrong numbers. */
+static void check_swap(struct search_partial *p, struct call *call) {
+    struct call swap = *call;
+    int64_t first, second;
+    swap.spec = command_by_id(CMD_SWAPDB);
+    swap.argv++;
+    swap.argc--;
+    if (!is_allowed(p, &swap) || !call_int64(call, 2, &first) || !call_int64(call, 3, &second)) return;
+    struct database *a = keyspace_database(call->keyspace, first),
+                    *b = keyspace_database(call->keyspace, second);
+    if (a && b && !disk_swap_fits(a, b))
+        resp_error(call->reply, DISK_INDEX_ERROR);
+    else
+        resp_ok(call->reply);
+}
+
 static void cmd_partial(struct call *call) {
     struct search_partial *p = call->module;
     struct slice word = call->argv[1];
@@ -298,6 +316,8 @@ static void cmd_partial(struct call *call) {
         forget_listing(p, call);
     else if (slice_is(word, "catalog") && call->argc == 2)
         reply_catalog(p, call);
+    else if (slice_is(word, "swapdb") && call->argc == 4)
+        check_swap(p, call);
     else
         resp_error(call->reply, ERR_SYNTAX);
 }

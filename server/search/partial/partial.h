@@ -13,6 +13,7 @@
  *      _FT.PARTIAL LEAVING                             1 while cursors are being handed over, else 0
  *      _FT.PARTIAL FORGET id                           frees the listing of the user's cursor
  *      _FT.PARTIAL CURSOR rows command...              opens a cursor over a merged result
+ *      _FT.PARTIAL SWAPDB first second                 OOM if the indexed values would not fit after that
  *      _FT.CHANGE CHECK command...                     OK if the change is allowed here
  *      _FT.CHANGE RUN version command...               runs it, if this shard leads and has that version
  *      _FT.CHANGE LEAD digest command...               runs it, if this shard leads and has that catalog
