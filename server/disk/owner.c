@@ -27,7 +27,7 @@
 #define FETCH_US            1000
 #define STEPS_PER_LOOK      8 /* at the clock */
 #define MEMORY_PER_NEWCOMER 512
-#define REQUESTS_POLL_US    100000
+#define REQUESTS_POLL_US    10000
 #define TEST_MAXDISK        ((uint64_t)256 << 30)
 
 /* --- the limits --- */

@@ -4,6 +4,8 @@
  *                                           ▲                 │
  *                                           └── its script ───┘
  *
+ * A request that was undone for an index claims nothing. It is INDEXING, and then READY.
+ *
  * A claim that is not used soon is released, so no other hold and no slow client can keep the budget. */
 #include "server/exec/cold_values.h"
 #include "server/exec/exec_int.h"
@@ -21,22 +23,32 @@
 #define UNUSED_MS        1000
 #define REPEATS_MAX      32 /* then a script reads its further values at once */
 
+enum stage { QUEUED, INDEXING, READING, READY, RUN, STAGES };
+
+struct awaited_index {
+    int db;
+    struct buf name;
+    int64_t until_ms; /* 0: none is awaited */
+};
+
 struct cold_request {
     struct fetch_claim claim;
-    struct link link; /* in `queued` or `settled`; in neither while it is READING */
+    struct link link; /* in the list of its stage */
     struct cold_requests *all;
     struct session *session;
-    enum { QUEUED, READING, READY, RUN } stage;
+    enum stage stage;
     size_t wanted_bytes; /* while it is QUEUED */
     int64_t since_ms;    /* in this stage */
+    int64_t created_ms;
     unsigned repeats;
+    struct awaited_index index; /* while it is INDEXING */
 };
 
 struct cold_requests {
     struct exec *exec;
     struct map by_session;
-    struct link queued, settled;
-    size_t claiming;                     /* requests that are not QUEUED */
+    struct link by_stage[STAGES];
+    struct awaited_index index;          /* of the running trial */
     const struct cold_request *favoured; /* the one script whose further values may exceed the budget */
 };
 
@@ -58,12 +70,15 @@ static struct cold_request *request_of(const struct cold_requests *all, const st
     return all->by_session.count ? map_get(&all->by_session, SESSION_KEY(s)) : NULL;
 }
 
-static void set_stage(struct cold_request *r, int stage) {
+static void set_stage(struct cold_request *r, enum stage stage) {
     list_remove(&r->link);
-    if (stage != READING) list_append(stage == QUEUED ? &r->all->queued : &r->all->settled, &r->link);
-    r->all->claiming += (size_t)(stage != QUEUED) - (r->stage != QUEUED);
+    list_append(&r->all->by_stage[stage], &r->link);
     r->stage = stage;
     r->since_ms = r->all->exec->keyspace->now_ms;
+}
+
+static bool is_waiting(const struct cold_request *r) {
+    return r && r->stage < READY;
 }
 
 static bool is_held_here(const struct cold_request *r) {
@@ -79,7 +94,8 @@ static void make_ready(struct fetch_claim *claim) {
 
 static struct cold_request *create_request(struct cold_requests *all, struct session *s) {
     struct cold_request *r = mem_alloc(sizeof(*r));
-    *r = (struct cold_request){.claim.ready = make_ready, .all = all, .session = s};
+    *r = (struct cold_request){
+        .claim.ready = make_ready, .all = all, .session = s, .created_ms = all->exec->keyspace->now_ms};
     list_init(&r->link);
     map_put(&all->by_session, SESSION_KEY(s), r);
     return r;
@@ -88,7 +104,7 @@ static struct cold_request *create_request(struct cold_requests *all, struct ses
 static void destroy_request(struct cold_request *r) {
     fetch_release(&r->claim);
     list_remove(&r->link);
-    r->all->claiming -= r->stage != QUEUED;
+    buf_deinit(&r->index.name);
     if (r->all->favoured == r) r->all->favoured = NULL;
     map_remove(&r->all->by_session, SESSION_KEY(r->session));
     mem_free_sized(r, sizeof(*r));
@@ -104,20 +120,28 @@ static void forget_session(void *exec, struct session *s) {
 static bool budget_allows_more(const struct cold_requests *all, size_t bytes) {
     const struct keyspace *ks = all->exec->keyspace;
     if (evict_awaits_disk(ks) && ks->disk->fetched.bytes > disk_request_bytes_max(ks)) return false;
-    return all->claiming == 0 || ks->disk->claimed_bytes + bytes <= cold_values_budget(ks);
+    return ks->disk->claimed_bytes + bytes <= cold_values_budget(ks) ||
+           (list_empty(&all->by_stage[READING]) && list_empty(&all->by_stage[READY]) &&
+            list_empty(&all->by_stage[RUN]));
 }
 
 bool cold_values_step(struct exec *x) {
     struct cold_requests *all = x->cold;
     const struct keyspace *ks = x->keyspace;
     size_t promised = 0;
-    LIST_EACH(struct cold_request, r, &all->settled, link) {
-        if (r->stage == RUN || llabs(ks->now_ms - r->since_ms) > UNUSED_MS)
+    LIST_EACH(struct cold_request, r, &all->by_stage[RUN], link) destroy_request(r);
+    LIST_EACH(struct cold_request, r, &all->by_stage[INDEXING], link) {
+        if (ks->now_ms >= r->index.until_ms ||
+            !x->indexes->needs_disk(x->indexes->owner, r->index.db, buf_slice(&r->index.name)))
+            make_ready(&r->claim);
+    }
+    LIST_EACH(struct cold_request, r, &all->by_stage[READY], link) {
+        if (llabs(ks->now_ms - r->since_ms) > UNUSED_MS)
             destroy_request(r);
         else
             promised += r->wanted_bytes;
     }
-    LIST_EACH(struct cold_request, r, &all->queued, link) {
+    LIST_EACH(struct cold_request, r, &all->by_stage[QUEUED], link) {
         if (ks->disk && !budget_allows_more(all, promised + r->wanted_bytes)) break;
         promised += r->wanted_bytes;
         make_ready(&r->claim);
@@ -149,9 +173,8 @@ static struct fetch_pass pass_over(const struct call *request, enum fetch_mode m
 /* The other clients of a shared connection must not wait for a slow disk. The reads go on. */
 static bool halts(struct call *request, const struct cold_request *r) {
     const struct keyspace *ks = request->keyspace;
-    bool is_slow =
-        (r && (r->stage == QUEUED || r->stage == READING) && ks->now_ms - r->since_ms >= HALT_FOR_DISK_MS) ||
-        record_reads_age_us(&ks->disk->file) >= (int64_t)HALT_FOR_DISK_MS * 1000;
+    bool is_slow = (is_waiting(r) && ks->now_ms - r->since_ms >= HALT_FOR_DISK_MS) ||
+                   record_reads_age_us(&ks->disk->file) >= (int64_t)HALT_FOR_DISK_MS * 1000;
     return is_slow && exec_halt_wait(request);
 }
 
@@ -161,11 +184,11 @@ static struct exec_verdict hold_for_values(struct cold_requests *all, struct cal
         if (r) destroy_request(r);
         return EXEC_TAKE;
     }
-    if (r && (r->stage == QUEUED || r->stage == READING)) return EXEC_HOLD;
+    if (is_waiting(r)) return EXEC_HOLD;
     bool has_turn = r != NULL;
     if (r == NULL) r = create_request(all, request->session);
     r->wanted_bytes = 0;
-    if (has_turn || (list_empty(&all->queued) && budget_allows_more(all, bytes))) {
+    if (has_turn || (list_empty(&all->by_stage[QUEUED]) && budget_allows_more(all, bytes))) {
         pass_over(request, FETCH_CLAIM, &r->claim);
         set_stage(r, READING);
     } else {
@@ -210,7 +233,7 @@ static struct exec_verdict admit(void *cold_requests, struct call *request) {
     if (pass.count && error == NULL && segments_failure(&request->keyspace->disk->file) &&
         disk_excess_error(request->keyspace))
         error = "OOM Values cannot be written to disk, so memory has no room for those on it; see the log";
-    bool awaits_script_values = r && r->repeats && (r->stage == READING || r->stage == QUEUED);
+    bool awaits_script_values = is_waiting(r) && r->repeats;
     if (error == NULL && (pass.count || awaits_script_values))
         return hold_for_values(all, request, r, pass.bytes);
     if (r) {
@@ -259,16 +282,12 @@ static struct fetch_pass pass_over_awaited(struct exec *x, enum fetch_mode mode,
 
 /* Its earlier values stay claimed, so each run gets further. If the budget is spent, one script still goes
  * on, and the others give theirs back and queue. */
-void cold_values_repeat(struct exec *x, struct call *request) {
+static void await_values(struct exec *x, struct cold_request *r) {
     struct cold_requests *all = x->cold;
-    struct cold_request *r = request_of(all, request->session);
-    if (r == NULL) r = create_request(all, request->session);
     size_t bytes = pass_over_awaited(x, FETCH_LOOK, NULL).bytes;
     bool is_too_large = cold_values_refusal(x->keyspace, r->claim.bytes + bytes) != NULL;
     bool fits = is_too_large || budget_allows_more(all, bytes);
     if (!fits && all->favoured == NULL) all->favoured = r;
-    hold_session(x, HOOK_COLD_VALUES, request);
-    r->claim.ready = make_ready;
     if (!fits && all->favoured != r) {
         r->wanted_bytes = r->claim.bytes + bytes;
         r->repeats = 1;
@@ -283,6 +302,48 @@ void cold_values_repeat(struct exec *x, struct call *request) {
     else
         pass_over_awaited(x, FETCH_CLAIM, &r->claim);
     set_stage(r, r->claim.reads ? READING : QUEUED); /* it cannot resume before this run has ended */
+}
+
+static void await_index(struct cold_request *r) {
+    fetch_release(&r->claim);
+    buf_deinit(&r->index.name);
+    r->index = r->all->index;
+    r->all->index = (struct awaited_index){0};
+    if (r->all->favoured == r) r->all->favoured = NULL;
+    r->wanted_bytes = 0;
+    r->repeats++;
+    set_stage(r, INDEXING);
+}
+
+void cold_values_repeat(struct exec *x, struct call *request) {
+    struct cold_request *r = request_of(x->cold, request->session);
+    if (r == NULL) r = create_request(x->cold, request->session);
+    hold_session(x, HOOK_COLD_VALUES, request);
+    r->claim.ready = make_ready;
+    if (x->cold->index.until_ms)
+        await_index(r);
+    else
+        await_values(x, r);
+}
+
+/* Stops the trial if the command needs documents that are on disk. Returns its error once it has waited for
+ * them as long as it may. */
+static const char *check_index(struct exec *x, const struct call *call) {
+    const struct keyspace *ks = x->keyspace;
+    int arg = 1 + (call->spec->parent == CMD_FT_CURSOR);
+    if (x->indexes == NULL || arg >= call->argc ||
+        !x->indexes->needs_disk(x->indexes->owner, call->db->number, call->argv[arg]))
+        return NULL;
+    int64_t patience_ms = x->indexes->patience_ms(x->indexes->owner, call);
+    if (patience_ms == 0) return NULL;
+    const struct cold_request *r = request_of(x->cold, x->running);
+    int64_t until_ms = (r ? r->created_ms : ks->now_ms) + patience_ms;
+    if (ks->now_ms >= until_ms) return "Timeout limit was reached: the index is still being built";
+    must(x->cold->index.until_ms == 0);
+    x->cold->index = (struct awaited_index){call->db->number, .until_ms = until_ms};
+    buf_append_slice(&x->cold->index.name, call->argv[arg]);
+    ks->trial->failed = ks->trial->stopped = ks->trial->awaits_disk = true;
+    return NULL;
 }
 
 /* Deleting the key lets the command run, and the undo log brings it back. */
@@ -302,7 +363,10 @@ const char *cold_values_load(struct exec *x, const struct call *call) {
     struct keyspace *ks = x->keyspace;
     struct command_words words = {call->spec, call->argv, call->argc, call->db->number};
     struct fetch_pass pass = {ks, .mode = FETCH_LOOK};
+    bool may_await = ks->trial && ks->trial->may_await_values && !ks->trial->stopped;
+    const char *error = may_await && call->spec->acl & ACL_SEARCH ? check_index(x, call) : NULL;
     exec_trial_before_command(x, call);
+    if (error || (ks->trial && ks->trial->stopped)) return error;
     fetch_command(&pass, &words);
     if (likely(pass.count == 0) || pass.error) return pass.error;
     if (ks->trial && (ks->trial->may_await_values || ks->trial->failed)) {
@@ -322,12 +386,16 @@ static bool has_disk(void *cold_requests) {
     return ((const struct cold_requests *)cold_requests)->exec->keyspace->disk != NULL;
 }
 
+void cold_values_set_indexes(struct exec *x, const struct cold_indexes *indexes) {
+    x->indexes = indexes;
+}
+
 void cold_values_start(struct exec *x) {
     if (x->cold) return;
     struct cold_requests *all = x->cold = mem_zalloc(sizeof(*all));
     all->exec = x;
-    list_init(&all->queued);
-    list_init(&all->settled);
+    for (int stage = 0; stage < STAGES; stage++)
+        list_init(&all->by_stage[stage]);
     exec_add_hook(x, &(struct exec_hook){HOOK_COLD_VALUES, all, has_disk, .admit = admit});
     exec_on_session_gone(x, forget_session, x);
 }

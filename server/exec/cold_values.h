@@ -1,7 +1,8 @@
 /* Requests that need values on disk. They are held until those are in memory, and then run as usual.
  *
  *      a request's keys are cold ──────────────────────┬─► held ─► all hooks again
- *      a script has met cold keys, and was undone ─────┘
+ *      a script has met cold keys, and was undone ─────┤
+ *      so was a script or EXEC whose index needs some ─┘
  *
  * The requests behind a held one are read ahead, so a pipeline waits only once. */
 #ifndef TORC_EXEC_COLD_VALUES_H
@@ -9,6 +10,17 @@
 
 #include "server/exec/exec.h"
 #include "server/keyspace/disk/fetch.h"
+
+/* What dispatch asks about search indexes. */
+struct cold_indexes {
+    void *owner;
+    /* Whether the index exists, and may still have to read documents from disk. */
+    bool (*needs_disk)(void *owner, int db, struct slice name);
+    /* For how long a command would wait for such an index; 0: it needs no documents. */
+    int64_t (*patience_ms)(void *owner, const struct call *call);
+};
+/* At boot. It is borrowed. */
+void cold_values_set_indexes(struct exec *x, const struct cold_indexes *indexes);
 
 /* When the server first has a disk; further calls do nothing. */
 void cold_values_start(struct exec *x);

@@ -126,8 +126,9 @@ struct exec {
     struct hooks hooks;
     struct trials trials;
     struct long_replies replies;
-    struct cold_requests *cold; /* owned; NULL until the server has a disk */
-    struct slices *slices;      /* owned; NULL: every command runs at once */
+    struct cold_requests *cold;         /* owned; NULL until the server has a disk */
+    const struct cold_indexes *indexes; /* borrowed; may be NULL */
+    struct slices *slices;              /* owned; NULL: every command runs at once */
 
     const struct session *running; /* whose request it is, NULL between requests */
     const struct call *current;    /* the command under way; of an EXEC, the one that it runs */

@@ -174,9 +174,9 @@ static void refuse_queued(struct exec *x, struct call *call, const char *error) 
     exec_count_error(x, call->reply->error_code);
 }
 
-static bool has_patterns(const struct multi_state *m) {
+static bool reads_unnamed_keys(const struct multi_state *m) {
     for (const struct queued *q = m->commands; q < m->commands + m->count; q++)
-        if (command_next_pattern(q->spec, q->argv, q->argc, 0)) return true;
+        if (q->spec->acl & ACL_SEARCH || command_next_pattern(q->spec, q->argv, q->argc, 0)) return true;
     return false;
 }
 
@@ -191,7 +191,7 @@ static bool begin_trial(struct exec *x, const struct call *call, const struct mu
         can_undo &= !q->spec->across->writes_all_keys && q->spec->id != CMD_SELECT;
     }
     if (!is_needed && !(has_links && can_undo))
-        return has_patterns(m) && exec_trial_begin_for_values(x, call);
+        return reads_unnamed_keys(m) && exec_trial_begin_for_values(x, call);
     if (!exec_trial_begin_for(x, call, true)) return false;
     if (!can_undo && !call->keyspace->trial->is_optional)
         exec_trial_stop(x,
@@ -248,8 +248,8 @@ static void cmd_exec(struct call *call) {
     bool has_links =
         unlikely(m->follows_links) && exec_wants_trial(call) && linked_keys_request_may_leave_slot(call);
     s->multi = NULL;
-    /* A script or a pattern that meets values on disk makes EXEC run again, and that needs the watches. */
-    bool keeps_watches = unlikely(call->keyspace->disk != NULL) && (m->scripts || has_patterns(m));
+    /* A script, pattern or query that meets values on disk makes EXEC run again, which needs the watches. */
+    bool keeps_watches = unlikely(call->keyspace->disk != NULL) && (m->scripts || reads_unnamed_keys(m));
     if (keeps_watches)
         s->flags &= ~(uint64_t)SESSION_MULTI;
     else
@@ -269,14 +269,16 @@ static void cmd_exec(struct call *call) {
         keeps_watches || (unlikely(call->keyspace->disk != NULL) && call->flags & CALL_REPLAYED);
     for (size_t i = 0; i < m->count; i++) {
         struct call queued = queued_call(call, &m->commands[i]);
-        if (unlikely(on_trial)) exec_trial_before_command(x, &queued);
-        if (on_trial && x->trials.current.stopped) break;
         /* DEBUG LOADAOF replies later, which fits only at the end of the array. */
         if (unlikely(queued.spec->id == CMD_DEBUG) && slice_is(queued.argv[1], "loadaof") &&
             i + 1 == m->count && !m->scripts)
             queued.flags &= ~(uint32_t)CALL_IN_EXEC;
         const char *forbidden = exec_refused_right(x, &queued); /* by now */
-        if (unlikely(loads_values) && forbidden == NULL) forbidden = cold_values_load(x, &queued);
+        if (unlikely(loads_values) && forbidden == NULL)
+            forbidden = cold_values_load(x, &queued);
+        else if (unlikely(on_trial))
+            exec_trial_before_command(x, &queued);
+        if (on_trial && x->trials.current.stopped) break;
         if (unlikely(forbidden != NULL))
             refuse_queued(x, &queued, forbidden);
         else

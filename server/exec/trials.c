@@ -70,14 +70,17 @@ void exec_trial_begin(struct exec *x) {
     x->trials.begun++;
 }
 
-static bool begin_for(struct exec *x, const struct call *call, bool is_needed, bool may_repeat) {
-    may_repeat = may_repeat && unlikely(x->keyspace->disk != NULL) && cold_values_may_repeat(x, call);
-    if (!is_needed && !may_repeat) return false;
+static void begin(struct exec *x, bool is_needed, bool may_repeat) {
     exec_trial_begin(x);
     x->trials.current.may_await_values = may_repeat;
     x->trials.current.is_optional = !is_needed;
     if (may_repeat) save_totals(x);
-    return true;
+}
+
+static bool begin_for(struct exec *x, const struct call *call, bool is_needed, bool may_repeat) {
+    may_repeat = may_repeat && unlikely(x->keyspace->disk != NULL) && cold_values_may_repeat(x, call);
+    if (is_needed || may_repeat) begin(x, is_needed, may_repeat);
+    return is_needed || may_repeat;
 }
 
 bool exec_trial_begin_for(struct exec *x, const struct call *call, bool may_repeat) {
@@ -91,7 +94,7 @@ bool exec_trial_begin_for_values(struct exec *x, const struct call *call) {
 void exec_trial_run_for_values(struct exec *x, struct call *call, command_handler *handler) {
     struct resp_mark mark = resp_mark(call->reply);
     unit_exec_begin(x->keyspace);
-    exec_trial_begin_for_values(x, call);
+    begin(x, false, true);
     handler(call);
     unit_end(x->keyspace, call);
     bool stands = exec_trial_end(x);
@@ -103,10 +106,16 @@ void exec_trial_forgo_repeat(struct exec *x) {
     struct trial *t = x->keyspace->trial;
     if (likely(t == NULL)) return;
     t->may_await_values = false;
-    if (t->awaited.len)
+    if (t->awaits_disk)
         t->stopped = true;
     else if (t->is_optional && !t->failed)
         exec_trial_end(x);
+}
+
+static bool uses_cursor(const struct call *call) {
+    for (int i = 3; i < call->argc; i++)
+        if (slice_is(call->argv[i], "withcursor")) return true;
+    return call->spec->parent == CMD_FT_CURSOR || call->spec->id == CMD__FT_PARTIAL;
 }
 
 /* Those of other kinds are refused on a trial that is needed. */
@@ -120,8 +129,8 @@ static bool can_be_undone(const struct call *call) {
     case CMD_INFO:
     case CMD_PUBLISH: return true;
     default:
-        return !(call->spec->acl & ACL_SEARCH) &&
-               (call->spec->key_spec_count || call->spec->flags & COMMAND_READONLY);
+        if (call->spec->acl & ACL_SEARCH) return call->spec->flags & COMMAND_READONLY && !uses_cursor(call);
+        return call->spec->key_spec_count || call->spec->flags & COMMAND_READONLY;
     }
 }
 
@@ -155,7 +164,7 @@ void exec_trial_refuse(struct exec *x, struct call *call, struct resp_mark mark)
     const char *error = buf_cstr(&x->trials.current.error);
     bool is_final = strncmp(error, TRIAL_NOT_LOCAL, strlen(TRIAL_NOT_LOCAL)) != 0;
     resp_truncate(call->reply, mark);
-    if (x->trials.current.awaited.len) {
+    if (x->trials.current.awaits_disk) {
         restore_counts(&x->trials.counts);
         x->stats[call->spec->id].calls--; /* this run is about to be counted */
         x->totals.commands--;

@@ -35,7 +35,7 @@ struct slice exec_trial_error(const struct exec *x);
 bool exec_trial_begin_for(struct exec *x, const struct call *call, bool may_repeat);
 /* Begins one only for values on disk, if the request may be repeated for them. */
 bool exec_trial_begin_for_values(struct exec *x, const struct call *call);
-/* Runs a request of one command on such a trial. */
+/* Runs a request of one command on such a trial. cold_values_may_repeat must allow that. */
 void exec_trial_run_for_values(struct exec *x, struct call *call, command_handler *handler);
 /* From here on the request cannot be repeated for values on disk. If it awaits some, its trial stops.
  * Otherwise an optional trial ends, and exec_trial_end then does nothing. */

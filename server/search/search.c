@@ -1,7 +1,10 @@
 /* See search.h. */
 #include "server/search/search.h"
+#include "commands/command_ids.h"
 #include "common/base/num.h"
 #include "common/metrics/info.h"
+#include "common/search/merge.h"
+#include "common/search/profile.h"
 #include "server/exec/exec.h"
 #include "server/loop/loop.h"
 #include "server/search/catalog/state.h"
@@ -37,6 +40,29 @@ static void add_purge_hook(struct search *search, struct exec *exec) {
     exec_add_hook(exec, &hook);
 }
 
+static bool needs_disk(void *catalog, int db, struct slice name) {
+    const struct search_definition *d = search_catalog_find(catalog, db, name);
+    return d && search_index_needs_disk(d->index);
+}
+
+static int64_t patience_ms(void *catalog, const struct call *call) {
+    const struct search_catalog *c = catalog;
+    unsigned id = call->spec->id;
+    int64_t limit_ms = c->options.timeout_ms;
+    if (search_is_query(call->spec)) {
+        struct buf error = {0};
+        struct search_request *request = search_profile_parse(id, call->argv + 1, (size_t)call->argc - 1,
+                                                              &(enum search_profile){0}, &error);
+        buf_deinit(&error);
+        if (request == NULL) return 0;
+        if (request->timeout_ms >= 0) limit_ms = request->timeout_ms;
+        search_request_destroy(&request);
+    } else if (id != CMD_FT_TAGVALS && id != CMD_FT_SPELLCHECK && id != CMD_FT_CURSOR_READ) {
+        return search_index_to_purge(c, call) ? INT32_MAX : 0;
+    }
+    return limit_ms ? limit_ms : INT32_MAX;
+}
+
 static void bind_commands(void *self, struct exec *exec) {
     struct search *search = self;
     exec_bind(exec, search_definition_bindings, &search->catalog);
@@ -44,6 +70,8 @@ static void bind_commands(void *self, struct exec *exec) {
     exec_bind(exec, search_document_bindings, &search->catalog);
     exec_bind(exec, search_config_bindings, search->conf);
     add_purge_hook(search, exec);
+    search->cold_indexes = (struct cold_indexes){&search->catalog, needs_disk, patience_ms};
+    cold_values_set_indexes(exec, &search->cold_indexes);
 }
 
 /* --- INFO --- */

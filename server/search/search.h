@@ -2,6 +2,7 @@
 #ifndef TORC_SEARCH_SEARCH_H
 #define TORC_SEARCH_SEARCH_H
 
+#include "server/exec/cold_values.h"
 #include "server/keyspace/background/evict.h"
 #include "server/module/module.h"
 #include "server/search/catalog/catalog.h"
@@ -12,6 +13,7 @@ struct search {
     struct search_catalog catalog;
     struct search_graphs graphs;
     struct search_runner runner;
+    struct cold_indexes cold_indexes;
     struct conf *conf;  /* borrowed */
     const bool *paused; /* borrowed, or NULL: DEBUG PAUSE-CRON also stops builds in the background */
     /* Optional. It is called when the first build has begun, and when the last has ended. */

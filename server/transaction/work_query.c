@@ -5,6 +5,7 @@
 #include "common/search/shard_state.h"
 #include "common/timeseries/latest.h"
 #include "common/timeseries/results.h"
+#include "server/keyspace/disk/room.h"
 #include "server/transaction/work_int.h"
 
 #define DEFINITIONS_ERROR                                                                                    \
@@ -68,6 +69,7 @@ static bool gather(struct query *q) {
     }
     for (const struct slice *reply = q->replies; reply < q->replies + q->work->shard_count; reply++) {
         if (reply->ptr[0] != '-') continue;
+        if (resp_is_error(*reply, ERROR_TRYAGAIN)) exec_trial_stop(q->work->context->exec, DISK_BUILD_ERROR);
         resp_raw(q->call->reply, reply->ptr, reply->len);
         return false;
     }

@@ -326,6 +326,8 @@ WAITERS = {
     "SORT without slices": ([("DEBUG", "SLICES", "NONE"), ("RPUSH", "ids", 2, 1), ("SORT", "ids", "GET", "cold:*", "STORE", "to"),
                              ("LRANGE", "to", 0, -1)], [TEXT, TEXT]),
     "a new index in MULTI": ([("MULTI",), ("FT.CREATE", "i", "PREFIX", 1, "cold:", "SCHEMA", "next", "NUMERIC"), ("EXEC",)], [b"OK"]),
+    "a script after its query": ([("FT.CREATE", "i", "PREFIX", 1, "none:", "SCHEMA", "next", "NUMERIC"),
+                                  ("EVAL", "redis.call('FT.SEARCH', 'i', '*') " + UNDECLARED, 0)], TEXT),
     "BLPOP": ([("BLPOP", "cold:list", 0)], [b"cold:list", TEXT]),
     "a new index": ([("FT.CREATE", "i", "PREFIX", 1, "cold:", "SCHEMA", "next", "NUMERIC")], b"OK"),
 }
@@ -356,6 +358,60 @@ def test_stalled_read_delays_no_other_client(sandbox, waiter):
     (server.folder / "reads-stall").unlink()
     assert [connection.read() for _ in requests][-1] == last_reply
     assert field(client, "disk_blocking_reads") == 0
+
+
+CREATE, SEARCH = ("FT.CREATE", "i", "PREFIX", 1, "cold:", "SCHEMA", "next", "TAG"), ("FT.SEARCH", "i", "*", "NOCONTENT")
+# Commands that need all documents, and how their replies begin.
+INDEX_READERS = {SEARCH: "[1, b'cold:hash']", ("FT.TAGVALS", "i", "next"): "[b'1']", ("FT.DROPINDEX", "i", "DD"): "b'OK'",
+                 ("FT.AGGREGATE", "i", "*", "LOAD", 1, "next", "WITHCURSOR"): "[[1, [b'next', b'1']]"}
+# The reply to the last request is 1, the command's reply, and 2.
+ATOMIC = {"MULTI": lambda command: [("MULTI",), ("INCR", "runs"), command, ("INCR", "runs"), ("EXEC",)],
+          "script": lambda command: [("EVAL", "return {redis.call('INCR', 'runs'), redis.pcall(unpack(ARGV)), redis.call('INCR', 'runs')}",
+                                      0, *command)]}
+
+
+@pytest.mark.parametrize("form", ATOMIC)
+@pytest.mark.parametrize("command", INDEX_READERS, ids=lambda command: command[0])
+def test_atomic_request_waits_for_its_index(sandbox, command, form):
+    server = stalling_server(sandbox, "--maxdisk", "100mb", "--search-timeout", 0)
+    client, connection, requests = server.client(), server.connect(), ATOMIC[form](command)
+    with_cold_keys(server, client)
+    client.execute_command(*CREATE)
+    for request in requests:
+        connection.send(*request)
+    wait_until(lambda: "waiting_for_hold" in client.info("clients"), "the request waits")
+    assert not client.exists("runs")
+    (server.folder / "reads-stall").unlink()
+    before, reply, after = [connection.read() for _ in requests][-1]
+    assert (before, after, field(client, "disk_blocking_reads")) == (1, 2, 0) and repr(reply).startswith(INDEX_READERS[command])
+
+
+def test_atomic_query_keeps_its_time_limit(sandbox):
+    server = stalling_server(sandbox, "--maxdisk", "100mb", "--search-timeout", 0)
+    client = server.client()
+    with_cold_keys(server, client)
+    client.execute_command(*CREATE)
+    runs, error = client.pipeline().incr("runs").execute_command(*SEARCH, "TIMEOUT", 20).execute(raise_on_error=False)
+    assert runs == 1 and "still being built" in str(error)
+
+
+@pytest.mark.parametrize("form", ATOMIC)
+def test_atomic_query_across_shards_waits_for_its_index(sandbox, form):
+    deployment = start_shards(sandbox, 2, ("--maxdisk", "100mb", "--disk-spill-all", "yes"))
+    connection, requests = deployment.proxy.connect(), ATOMIC[form]((*SEARCH, "LIMIT", 0, 0))
+    for n in range(20):
+        connection.run("HSET", "cold:%d" % n, "next", n, "text", TEXT)
+    for server in deployment.servers:
+        wait_until(lambda s=server: field(s.client(), "disk_keys") and not field(s.client(), "disk_buffer_bytes"), "its values are on disk")
+        server.run("DEBUG", "PAUSE-CRON", 1)
+    connection.run(*CREATE)
+    with pytest.raises(ReplyError, match="TRYAGAIN The index is still being built"):
+        for request in requests:
+            connection.run(*request)
+    for server in deployment.servers:
+        server.run("DEBUG", "PAUSE-CRON", 0)
+    assert connection.run(*SEARCH, "LIMIT", 0, 0) == [20] and [connection.run(*request) for request in requests][-1] == [1, [20], 2]
+    assert not any(field(server.client(), "disk_blocking_reads") for server in deployment.servers)
 
 
 def test_sort_on_a_replica_delays_no_other_client(sandbox):

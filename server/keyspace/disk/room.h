@@ -12,6 +12,8 @@
     "OOM The documents of indexes stay in memory, and with those on disk they would exceed maxmemory. "      \
     "Raise it first, or index fewer keys"
 
+#define DISK_BUILD_ERROR "TRYAGAIN The index is still being built from values on disk. Nothing was executed"
+
 /* The bytes that can still go to disk; 0 also while it fails, or no value may leave memory. */
 uint64_t disk_room_bytes(const struct keyspace *ks);
 /* The memory that the cold values would take. */

@@ -52,7 +52,7 @@ bool trial_await_value(struct trial *t, struct database *db, struct slice key) {
     if (t == NULL || !t->may_await_values) return t && t->failed;
     buf_append(&t->awaited, &(struct awaited){db, key.len}, sizeof(struct awaited));
     buf_append_slice(&t->awaited, key);
-    return t->failed = true;
+    return t->failed = t->awaits_disk = true;
 }
 
 bool trial_next_awaited(const struct trial *t, size_t *at, struct database **db, struct slice *key) {

@@ -33,7 +33,8 @@ struct trial {
     bool undoing;          /* the steps are running, and leave no new ones */
     bool may_await_values; /* its request can wait for values on disk, and run again */
     bool is_optional;      /* it has begun only for that, so it may end early */
-    struct buf awaited;    /* those values' keys; it has failed if there are any */
+    bool awaits_disk;      /* it has failed for such values, or for an index that has yet to read some */
+    struct buf awaited;    /* those values' keys */
     struct buf error;      /* why it has stopped; empty if it only lacks keys */
     struct buf deferred;
     struct undo_step *latest; /* owned */

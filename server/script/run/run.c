@@ -178,7 +178,7 @@ static void end_period(struct runner *r) {
 static void serve_others(struct runner *r) {
     const struct borrowed_keys *borrowed = r->parts.keyspace->borrowed;
     if (r->looks_ahead &&
-        r->parts.keyspace->trial->awaited.len) { /* it could not be repeated after yielding */
+        r->parts.keyspace->trial->awaits_disk) { /* it could not be repeated after yielding */
         end_period(r);
         return;
     }
@@ -790,7 +790,7 @@ void run_script(struct runner *r, struct call *call, const struct script_request
     bool may_repeat =
         likely(call->keyspace->disk == NULL) || q->eval || !upvalues_hold_data(q->vm->L, q->function);
     if (!may_repeat) exec_trial_forgo_repeat(r->parts.exec);
-    if ((!may_repeat && trial_has_failed(call->keyspace) && call->keyspace->trial->awaited.len) ||
+    if ((!may_repeat && trial_has_failed(call->keyspace) && call->keyspace->trial->awaits_disk) ||
         (unlikely(call->keyspace->borrowed != NULL) && !prepare_for_rounds(call->keyspace->borrowed, q))) {
         resp_null(call->reply);
         return;

@@ -16,6 +16,8 @@ extern const struct command_binding search_definition_bindings[], search_descrip
 /* Whether memory can hold the documents that this FT.CREATE would bring back from disk. */
 bool search_creation_fits(const struct call *call);
 
+/* The index whose documents this command would delete, or NULL. */
+struct search_definition *search_index_to_purge(const struct search_catalog *c, const struct call *call);
 /* Holds a command that deletes an index's documents, and deletes some each time that the command comes again.
  */
 struct exec_hook search_purge_hook(struct search_catalog *catalog);

@@ -251,13 +251,18 @@ static void cmd_drop(struct call *call) {
     resp_ok(call->reply);
 }
 
+struct search_definition *search_index_to_purge(const struct search_catalog *c, const struct call *call) {
+    struct search_definition *d =
+        may_delete(call->spec) ? search_catalog_find(c, call->db->number, call->argv[1]) : NULL;
+    return d && drop_mode(call, d) == DROP_DELETES && has_rights(call, d->schema, true) ? d : NULL;
+}
+
 /* It is the last of the holds, so it deletes only when the command itself would be allowed to. */
 static struct exec_verdict purge_ahead(void *catalog, struct call *call) {
     struct search_catalog *c = catalog;
-    if (!may_delete(call->spec) || (call->flags & (CALL_PROBE | CALL_IN_EXEC))) return EXEC_PASS;
-    struct search_definition *d = search_catalog_find(c, call->db->number, call->argv[1]);
-    if (d == NULL || drop_mode(call, d) != DROP_DELETES || !has_rights(call, d->schema, true))
-        return EXEC_PASS;
+    struct search_definition *d =
+        call->flags & (CALL_PROBE | CALL_IN_EXEC) ? NULL : search_index_to_purge(c, call);
+    if (d == NULL) return EXEC_PASS;
     struct budget budget = search_catalog_budget(c);
     enum search_purge_state state;
     do

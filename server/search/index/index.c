@@ -191,6 +191,11 @@ const char *search_index_disk_error(const struct search_index *index) {
     return search_cold_keys_error(&index->upkeep->cold);
 }
 
+bool search_index_needs_disk(const struct search_index *index) {
+    return keyspace_has_cold_values(index->keyspace) &&
+           (is_scanning(index) || search_index_awaits_disk(index)) && !search_index_disk_error(index);
+}
+
 bool search_index_is_building(const struct search_index *index) {
     return is_scanning(index) || (index->upkeep->scan && search_index_awaits_disk(index));
 }
@@ -322,6 +327,7 @@ static bool take_cold_key(struct search_index *index, bool may_wait) {
 }
 
 static bool prepare(struct search_index *index, struct budget *budget, bool may_wait) {
+    if (!may_wait && search_index_disk_error(index)) return false; /* it is tried again in the background */
     for (;;) {
         for (; search_index_awaits_dictionary(index); search_chinese_load_step())
             if (!allows(budget)) return false;

@@ -65,11 +65,13 @@ void search_index_destroy(struct search_index **index);
 /* Continues the build, and hides what is due or in a hidden slot. True: the visible documents and all
  * statistics are exact at the keyspace's time. False: the budget is spent. NULL is an unlimited budget. */
 bool search_index_prepare(struct search_index *index, struct budget *budget);
-/* The same. Inside EXEC or a script, a query cannot wait for values on disk, so they are read at once. */
+/* The same. Inside EXEC or a script that could not wait for values on disk, they are read at once. */
 bool search_index_prepare_for_query(struct search_index *index, struct budget *budget);
 /* Makes it also load the dictionary of a query's language, if that has one. */
 void search_index_expect_language(struct search_index *index, struct slice language);
 bool search_index_awaits_disk(const struct search_index *index); /* for values of its keys */
+/* Whether it does, or its build may yet meet such values. False while one of them cannot be read. */
+bool search_index_needs_disk(const struct search_index *index);
 /* NULL, or the error for its queries while one of those cannot be read. */
 const char *search_index_disk_error(const struct search_index *index);
 bool search_index_awaits_dictionary(const struct search_index *index);

@@ -10,6 +10,7 @@
 #include "common/search/plan.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/databases.h"
+#include "server/keyspace/disk/room.h"
 #include "server/keyspace/keyspace.h"
 #include "server/keyspace/request/working.h"
 #include "server/keyspace/state/txn_records.h"
@@ -500,6 +501,10 @@ enum search_run_status search_run_step(struct search_run *run, struct call *call
     if (definition && run->profile && restricted_user(run, call, definition->schema))
         search_refuse(&run->error,
                       "NOPERM FT.PROFILE needs the right to read all keys with the index's prefixes");
+    /* A transaction across shards must not wait with its locks. The proxy repeats it. */
+    if (!run->error.len && definition && call->keyspace->borrowed &&
+        search_index_needs_disk(definition->index))
+        search_refuse(&run->error, DISK_BUILD_ERROR);
     if (!run->error.len && definition) {
         struct budget budget = budget_for(run->catalog->measured, SLICE_US);
         if (run->claim.waits) interrupt_wait(run);
@@ -515,8 +520,10 @@ enum search_run_status search_run_step(struct search_run *run, struct call *call
         if (run->attempt.phase != RUN_DONE || run->claim.waits) {
             settle_memory(run);
             check_time(run, definition->index, is_locked);
+            bool reads = run->claim.may_wait && search_index_awaits_disk(definition->index);
             if (!run->error.len)
-                return is_locked || compares || run->claim.waits ? SEARCH_RUN_WAITS : SEARCH_RUN_AGAIN;
+                return is_locked || compares || reads || run->claim.waits ? SEARCH_RUN_WAITS
+                                                                          : SEARCH_RUN_AGAIN;
         }
     }
     if (run->error.len)
