@@ -58,7 +58,8 @@ struct sorting {
     struct buf bytes;
     struct item *items; /* owned */
     size_t count, cap;
-    size_t copied_bytes; /* of patterns' values, as weights or to be stored */
+    size_t copied_bytes; /* of patterns' values from disk */
+    bool has_fetched;    /* the latest look-up gave such a value */
     struct buf error;    /* for a pattern's value that cannot be read */
     bool by_chance;      /* a replay could come out otherwise */
 };
@@ -167,12 +168,17 @@ static const char *find_bytes(struct slice in, const char *two) {
     return in.len ? memmem(in.ptr, in.len, two, 2) : NULL;
 }
 
+static uint64_t fetched_values(const struct keyspace *ks) {
+    return ks->disk ? ks->disk->stats.fetched : 0;
+}
+
 /* What the pattern gives for an element: `#` the element itself, `key_*` the string at the key with the
  * element for the star, `key_*->field` that field of the hash there. False: there is no such thing. Borrowed
  * until the next look-up. */
 static bool look_up(struct sorting *s, struct lookup *l, struct slice pattern, struct slice element,
                     struct slice *out) {
     pace(1);
+    s->has_fetched = false;
     if (pattern.len == 1 && pattern.ptr[0] == '#') {
         *out = element;
         return true;
@@ -191,9 +197,11 @@ static bool look_up(struct sorting *s, struct lookup *l, struct slice pattern, s
     buf_append_slice(&l->name, behind);
 
     const char *error = NULL;
+    uint64_t fetched = fetched_values(s->call->keyspace);
     const struct entry *e =
         s->error.len ? NULL : sliced_read_by_pattern(s->call, buf_slice(&l->name), &error);
     if (error) buf_append_str(&s->error, error);
+    s->has_fetched = fetched != fetched_values(s->call->keyspace);
     if (e == NULL || entry_type(e) != (field.ptr ? VALUE_HASH : VALUE_STRING)) return false;
     int64_t next = field.ptr ? hash_next_deadline(e) : ENTRY_NO_DEADLINE;
     if (next != ENTRY_NO_DEADLINE && next < s->call->now_ms) s->by_chance = true; /* due fields wait in it */
@@ -204,9 +212,9 @@ static bool look_up(struct sorting *s, struct lookup *l, struct slice pattern, s
 
 /* The values that patterns name may be many times the memory, if they are on disk. */
 static void count_copy(struct sorting *s, size_t bytes) {
-    const struct keyspace *ks = s->call->keyspace;
+    if (likely(!s->has_fetched)) return;
     s->copied_bytes += bytes;
-    if (keyspace_has_cold_values(ks) && s->copied_bytes > disk_request_bytes_max(ks) && s->error.len == 0 &&
+    if (s->copied_bytes > disk_request_bytes_max(s->call->keyspace) && s->error.len == 0 &&
         !(s->call->flags & CALL_REPLAYED))
         buf_append_str(&s->error, DISK_REQUEST_ERROR);
 }
@@ -285,7 +293,7 @@ static bool weigh(struct sorting *s, struct slice by) {
             item->weight = keep(s, weight);
         else
             item->weight = item->element;
-        if (by.ptr) count_copy(s, item->weight.len);
+        count_copy(s, item->weight.len);
     }
     buf_deinit(&l.name);
     return right;
@@ -340,10 +348,12 @@ static void answer(struct sorting *s, const struct item *items, size_t count) {
         pace_bytes(element.len);
         if (s->r->gets == 0) resp_bulk_slice(call->reply, element);
         for (int g = 0, arg = 2; g < s->r->gets; g++) {
-            if (look_up(s, &l, next_get(call, &arg), element, &value))
+            if (look_up(s, &l, next_get(call, &arg), element, &value)) {
+                count_copy(s, value.len);
                 resp_bulk_slice(call->reply, value);
-            else
+            } else {
                 resp_null(call->reply);
+            }
         }
     }
     buf_deinit(&l.name);

@@ -612,6 +612,7 @@ GREEDY = {
     "many scripts": ([("EVAL", CHAINED, 0, first) for first in range(0, LARGE_KEYS, 40)], 1),
     "SORT": ([SORT], [b"0"]),
     "SORT that copies all": ([("SORT", "ids", "BY", "k*->text", "ALPHA", "LIMIT", 0, 1)], "OOM"),
+    "SORT that returns all": ([("SORT", "ids", "GET", "k*->text")], "OOM"),
     "SORT that stores all": ([("SORT", "ids", "GET", "k*->text", "STORE", "to")], "OOM"),
     "SORT in a script": ([("EVAL", "return redis.call(unpack(ARGV))", 0, *SORT)], [b"0"]),
 }
@@ -634,7 +635,15 @@ def test_no_request_loads_all_values(sandbox, greedy):
                 connection.read()
         else:
             assert connection.read() == expected
-    assert field(client, "used_memory_peak") < 34 * MB
+    assert field(client, "used_memory_peak") < (34 if greedy.startswith("SORT that") else 24) * MB  # a buffer of copies doubles
+
+
+def test_sort_may_copy_values_that_are_in_memory(sandbox):
+    client = sandbox.server("--maxmemory", "64mb", "--maxdisk", "100mb", "--disk-spill-all", "yes").client()
+    client.mset({"cold": TEXT, "large:1": value(0) * 2000})
+    client.rpush("ids", *[1] * 12)
+    wait_until(lambda: field(client, "disk_keys") == 2, "the small values are on disk")
+    assert client.sort("ids", get="large:*", store="to") == 12
 
 
 def test_no_replayed_transaction_loads_all_values(sandbox):
