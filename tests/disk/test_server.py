@@ -585,6 +585,23 @@ def test_index_gives_errors_until_its_documents_can_be_read(sandbox):
     assert client.execute_command(*search) == [1, b"cold:hash"]
 
 
+def test_unreadable_document_is_listed_once_until_it_is_deleted(sandbox):
+    server = sandbox.server("--maxdisk", "100mb")
+    client = server.client()
+    with_cold_keys(server, client)
+    values_file(server).write_bytes(b"")
+    client.execute_command(*CREATE)
+    expire = client.register_script("for i = 1, ARGV[1] do redis.call('EXPIRE', 'cold:hash', 1000) end")
+    expire(args=[1])
+    used = field(client, "used_memory")
+    expire(args=[50000])
+    wait_until(lambda: field(client, "used_memory") < used + MB, "the script's memory is free")
+    with pytest.raises(redis.ResponseError, match="IOERR"):
+        client.execute_command("FT.DROPINDEX", "i", "DD")
+    assert client.pipeline(transaction=False).delete("cold:hash").execute_command(*SEARCH).execute() == [1, [0]]
+    assert field(client, "disk_blocking_reads") == 0
+
+
 def test_damaged_keys_count_once(sandbox):
     server = sandbox.server("--maxdisk", "100mb")
     client = server.client()

@@ -235,10 +235,10 @@ static void cmd_drop(struct call *call) {
                  ERR_RIGHTS))
         return;
     if (mode == DROP_DELETES && !search_purge_all(d)) {
+        const char *error = search_index_disk_error(d->index);
         resp_error(call->reply,
-                   search_index_disk_error(d->index)
-                       ? search_index_disk_error(d->index)
-                       : "TRYAGAIN Documents of the index are locked, or are moving to another shard");
+                   error ? error
+                         : "TRYAGAIN Documents of the index are locked, or are moving to another shard");
         return;
     }
 

@@ -11,7 +11,8 @@ static struct search_cold_key *first_of(const struct link *list) {
     return LIST_OWNER(list->next, struct search_cold_key, link);
 }
 
-void search_cold_keys_init(struct search_cold_keys *keys) {
+void search_cold_keys_init(struct search_cold_keys *keys, const struct keyspace *ks) {
+    map_init(&keys->by_name, hash_slice(&ks->secret, SLICE("cold keys")));
     list_init(&keys->waiting);
     list_init(&keys->fetching);
     list_init(&keys->unreadable);
@@ -35,23 +36,30 @@ static void retry_unreadable(struct search_cold_keys *keys) {
 }
 
 void search_cold_keys_deinit(struct search_cold_keys *keys) {
-    retry_unreadable(keys);
+    struct slice name;
+    void *key;
+    for (size_t cursor = 0; map_next(&keys->by_name, &cursor, &name, &key);)
+        search_cold_key_destroy(&(struct search_cold_key *){key});
+    map_deinit(&keys->by_name);
     buf_deinit(&keys->error);
-    while (!list_empty(&keys->waiting) || !list_empty(&keys->fetching))
-        search_cold_key_destroy(&(struct search_cold_key *){
-            first_of(list_empty(&keys->waiting) ? &keys->fetching : &keys->waiting)});
 }
 
 void search_cold_keys_add(struct search_cold_keys *keys, struct slice name) {
+    if (map_get(&keys->by_name, name)) return;
     struct search_cold_key *key = mem_alloc(sizeof(*key) + name.len);
     *key = (struct search_cold_key){.name = {(const char *)(key + 1), name.len}};
     memcpy(key + 1, name.ptr, name.len);
     list_append(&keys->waiting, &key->link);
-    keys->count++;
+    map_put(&keys->by_name, name, key);
+}
+
+/* The error may name this key, so the others are tried again. */
+void search_cold_keys_note_change(struct search_cold_keys *keys, struct slice name) {
+    if (!list_empty(&keys->unreadable) && map_get(&keys->by_name, name)) retry_unreadable(keys);
 }
 
 bool search_cold_keys_are_many(const struct search_cold_keys *keys) {
-    return keys->count >= KEYS_MAX;
+    return keys->by_name.count >= KEYS_MAX;
 }
 
 /* A build may exceed maxmemory, but not the machine. It never leaves a key out for lack of memory. */
@@ -63,7 +71,7 @@ static bool must_wait_for_room(const struct keyspace *ks) {
 
 bool search_cold_keys_wait(const struct search_cold_keys *keys, const struct keyspace *ks) {
     if (list_empty(&keys->fetching))
-        return keys->count && (list_empty(&keys->waiting) || must_wait_for_room(ks));
+        return keys->by_name.count && (list_empty(&keys->waiting) || must_wait_for_room(ks));
     return first_of(&keys->fetching)->claim.reads != 0;
 }
 
@@ -80,8 +88,8 @@ static void begin_fetches(struct search_cold_keys *keys, struct database *db, bo
 
 static void note_unreadable(struct search_cold_keys *keys, struct search_cold_key *key, const char *error,
                             int64_t now_ms) {
+    keys->failed_ms = now_ms;
     if (list_empty(&keys->unreadable)) {
-        keys->failed_ms = now_ms;
         buf_clear(&keys->error);
         buf_append_str(&keys->error, error);
         buf_cstr(&keys->error);
@@ -93,21 +101,20 @@ static void note_unreadable(struct search_cold_keys *keys, struct search_cold_ke
 struct search_cold_key *search_cold_keys_take(struct search_cold_keys *keys, struct database *db,
                                               bool may_wait) {
     if (llabs(db->keyspace->now_ms - keys->failed_ms) >= RETRY_MS) retry_unreadable(keys);
-    for (;;) {
-        begin_fetches(keys, db, may_wait);
-        if (list_empty(&keys->fetching)) return NULL;
-        struct search_cold_key *key = first_of(&keys->fetching);
-        const char *error = may_wait ? fetch_poll(&key->claim, db, key->name) : fetch_blocking(db, key->name);
-        if (may_wait && key->claim.reads) return NULL;
-        keys->fetching_count--;
-        if (error) {
-            note_unreadable(keys, key, error, db->keyspace->now_ms);
-            continue;
-        }
-        list_remove(&key->link);
-        keys->count--;
-        return key;
+    begin_fetches(keys, db, may_wait);
+    if (list_empty(&keys->fetching)) return NULL;
+    struct search_cold_key *key = first_of(&keys->fetching);
+    const char *error = may_wait ? fetch_poll(&key->claim, db, key->name) : fetch_blocking(db, key->name);
+    if (may_wait && key->claim.reads) return NULL;
+    keys->fetching_count--;
+    if (error) {
+        note_unreadable(keys, key, error, db->keyspace->now_ms);
+        return NULL;
     }
+    list_remove(&key->link);
+    map_remove(&keys->by_name, key->name);
+    if (keys->by_name.count == 0) map_shrink(&keys->by_name);
+    return key;
 }
 
 const char *search_cold_keys_error(const struct search_cold_keys *keys) {

@@ -12,15 +12,18 @@ struct search_cold_key {
 
 struct search_cold_keys {
     struct link waiting, fetching, unreadable;
-    size_t count, fetching_count;
-    int64_t failed_ms; /* when the first of the unreadable ones failed */
-    struct buf error;  /* of that one */
+    struct map by_name; /* all of them */
+    size_t fetching_count;
+    int64_t failed_ms; /* when the latest of the unreadable ones failed */
+    struct buf error;  /* of the first */
 };
 
-void search_cold_keys_init(struct search_cold_keys *keys);
+void search_cold_keys_init(struct search_cold_keys *keys, const struct keyspace *ks);
 void search_cold_keys_deinit(struct search_cold_keys *keys);
 
 void search_cold_keys_add(struct search_cold_keys *keys, struct slice name);
+/* Any key has been deleted, or has a value in memory now. */
+void search_cold_keys_note_change(struct search_cold_keys *keys, struct slice name);
 /* Whether a scan should rest. */
 bool search_cold_keys_are_many(const struct search_cold_keys *keys);
 /* Whether search_cold_keys_take would return no key, and begin no read. */

@@ -128,6 +128,8 @@ static void update(struct search_index *index, struct slice key, const struct en
         if (search_extractor_reads_type(x, e)) search_cold_keys_add(&index->upkeep->cold, key);
         note_work(index);
         e = NULL;
+    } else {
+        search_cold_keys_note_change(&index->upkeep->cold, key);
     }
     uint64_t start_cycles = clock_cycles();
     if (search_index_is_sweeping(index)) /* the document may be gone before the sweep reaches it */
@@ -184,7 +186,7 @@ static bool is_scanning(const struct search_index *index) {
 }
 
 bool search_index_awaits_disk(const struct search_index *index) {
-    return index->upkeep->cold.count != 0;
+    return index->upkeep->cold.by_name.count != 0;
 }
 
 const char *search_index_disk_error(const struct search_index *index) {
@@ -327,7 +329,6 @@ static bool take_cold_key(struct search_index *index, bool may_wait) {
 }
 
 static bool prepare(struct search_index *index, struct budget *budget, bool may_wait) {
-    if (!may_wait && search_index_disk_error(index)) return false; /* it is tried again in the background */
     for (;;) {
         for (; search_index_awaits_dictionary(index); search_chinese_load_step())
             if (!allows(budget)) return false;
@@ -335,7 +336,7 @@ static bool prepare(struct search_index *index, struct budget *budget, bool may_
         bool scans = is_scanning(index), sweeps = search_index_is_sweeping(index),
              fetches = search_index_awaits_disk(index);
         if (!scans && !sweeps && !fetches && due == SEARCH_NO_DOCUMENT) return true;
-        if (!allows(budget)) return false;
+        if (!allows(budget) || (!may_wait && search_index_disk_error(index))) return false;
         if (fetches && take_cold_key(index, may_wait)) continue;
         if (fetches && (!scans || search_cold_keys_are_many(&index->upkeep->cold))) return false;
         if (scans)
@@ -431,7 +432,7 @@ static void begin_contents(struct search_index *index, const struct database *db
     *index->upkeep =
         (struct search_upkeep){index, .sweep_at = SEARCH_NO_DOCUMENT, .purge_at = SEARCH_NO_DOCUMENT};
     list_init(&index->upkeep->link);
-    search_cold_keys_init(&index->upkeep->cold);
+    search_cold_keys_init(&index->upkeep->cold, index->keyspace);
     if (database_count(db)) join_next_scan(index);
     note_work(index);
 }
