@@ -113,6 +113,7 @@ static bool open_file(struct disk_owner *o, struct conf_error *err) {
 static void forget_residents(struct disk *d) {
     newcomers_deinit(&d->written);
     newcomers_deinit(&d->fetched);
+    newcomers_deinit(&d->large);
     copies_deinit(&d->copies);
 }
 

@@ -554,6 +554,18 @@ def test_values_that_cannot_leave_are_evicted_before_cold_keys(sandbox):
     assert client.exists(*("k%d" % n for n in range(KEYS))) > 0.99 * KEYS and field(client, "evicted_keys") >= 10
 
 
+@pytest.mark.parametrize("way", ["read again", "grown"])
+def test_few_large_values_among_many_keys_leave_before_any_eviction(sandbox, rng, way):
+    client = sandbox.server("--maxmemory", "24mb", "--maxdisk", "1gb", "--maxmemory-policy", "allkeys-lru").client()
+    client.execute_command("DEBUG", "POPULATE", 400000)
+    for n in range(300 if way == "grown" else 60):
+        client.set("large%d" % n, "")
+        client.append("large%d" % n, value(n) * 500)
+    for _ in range(0 if way == "grown" else 1000):
+        assert client.strlen("large%d" % rng.randrange(60)) == 500000 and client.set("small", 1)
+    assert field(client, "evicted_keys") == 0
+
+
 def test_hot_large_value_outlasts_small_keys(sandbox):
     client = sandbox.server(*SMALL, "--maxdisk", "200mb", "--maxmemory-policy", "allkeys-lfu").client()
     fill(client, range(2000))

@@ -16,6 +16,7 @@ struct disk_sweep {
     size_t best_position;
     uint32_t best_warmth;
     size_t barren; /* keys that were visited in vain, lately */
+    size_t earned; /* visits, by the large values that it has found while memory was over the limit */
     bool has_news; /* there is a value that may leave, and is in no queue of newcomers */
 };
 
@@ -27,6 +28,7 @@ struct disk {
 
     /* What is in memory, and what leaves next. */
     struct newcomers written, fetched;
+    struct newcomers large; /* of those that were used again: they may be too few for the sweep to find */
     size_t newcomers_max;
     uint32_t bar; /* the warmth of the value that the sweep has chosen last; 0: none yet */
     struct disk_sweep sweep;

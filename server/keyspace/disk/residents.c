@@ -8,6 +8,8 @@
 #include <sys/param.h>
 
 #define MEMORY_SAMPLES 4
+#define LARGE_BYTES    4096
+#define LARGE_SHARE    8 /* of newcomers_max: as many of them as fit into memory */
 #define BAR_MARGIN     4 /* a fetched value stays if it was idle for this part of the bar's time at most */
 
 /* --- finding --- */
@@ -69,9 +71,14 @@ static bool deserves_to_stay(const struct disk *d, const struct entry *e) {
 static void enqueue(struct disk *d, struct newcomers *q, const struct located *key, size_t memory,
                     uint32_t warmth) {
     newcomers_push(q, key_locator_of(key), memory, warmth);
-    if (q->count <= d->newcomers_max) return;
+    if (q->count <= d->newcomers_max / (q == &d->large ? LARGE_SHARE : 1)) return;
     newcomers_pop(q);
     d->sweep.has_news = true;
+}
+
+void disk_note_stay(struct disk *d, const struct located *key, size_t memory) {
+    d->sweep.has_news = true;
+    if (memory >= LARGE_BYTES) enqueue(d, &d->large, key, memory, 0);
 }
 
 /* A collection may still grow. */
@@ -104,7 +111,7 @@ static uint32_t warmth_to_exceed(const struct disk *d, const struct entry *e) {
 
 void disk_bring_back(struct disk *d, const struct located *key, struct entry *value) {
     if (deserves_to_stay(d, value))
-        d->sweep.has_news = true;
+        disk_note_stay(d, key, cold_memory(key->at.entry));
     else
         enqueue(d, &d->fetched, key, cold_memory(key->at.entry), warmth_to_exceed(d, value));
     replace(d->keyspace, key, value);

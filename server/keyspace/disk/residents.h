@@ -30,6 +30,8 @@ uint32_t disk_warmth(const struct keyspace *ks, const struct entry *e);
 
 /* For keyspace_arrive. */
 void disk_note_arrival(struct database *db, uint64_t hash, struct entry *e);
+/* For a value that may leave, but is no newcomer any more. */
+void disk_note_stay(struct disk *d, const struct located *key, size_t memory);
 /* Puts `value` (taken) in the place of the key's cold entry. */
 void disk_bring_back(struct disk *d, const struct located *key, struct entry *value);
 /* The same from the key's record. Returns false if that describes no value. */

@@ -3,6 +3,7 @@
  *      fetched, and not used since    beyond a small share of memory, so a scan displaces no other value
  *      written, and not used since    the same, for a burst of writes
  *      all others                     the coldest of a few that a sweep over the tables meets
+ *      whatever the queues still have when the sweep has given up, so that no key is evicted for them
  *
  * The queues also spare most of the search: of all keys, few have their values in memory. */
 #include "server/keyspace/disk/spill.h"
@@ -95,7 +96,7 @@ static enum spill_result spill_newcomer(struct disk *d, struct newcomers *q, boo
         struct located key;
         bool leaves = disk_locate(d->keyspace, locator, &key) && !entry_is_cold(key.at.entry);
         if (leaves && spares_reused && disk_warmth(d->keyspace, key.at.entry) > n.warmth) {
-            d->sweep.has_news = true;
+            disk_note_stay(d, &key, value_memory(key.at.entry, 1));
             leaves = false;
         }
         if (leaves && is_in_use(d, &key)) {
@@ -137,6 +138,16 @@ static void visit(void *disk, void *entry) {
     s->seen++;
 }
 
+/* A large value is worth a visit for each byte. That counts only once writers can go on, or steady reads of
+ * such values could keep them waiting. */
+static void reward_find(struct disk *d, size_t memory) {
+    struct disk_sweep *s = &d->sweep;
+    s->earned += memory - MIN(memory, VISITS_PER_FIND);
+    size_t visits = evict_lasting_bytes(d->keyspace) <= d->keyspace->disk_limit ? s->earned : 0;
+    s->earned -= visits;
+    s->barren -= MIN(s->barren, VISITS_PER_FIND + visits);
+}
+
 static enum spill_result sweep(struct disk *d) {
     struct disk_sweep *s = &d->sweep;
     size_t keys = stored_keys(d->keyspace);
@@ -152,9 +163,10 @@ static enum spill_result sweep(struct disk *d) {
     bool leaves =
         disk_locate_in(stored_database(d->keyspace, s->best_position), s->best, &key) && !is_in_use(d, &key);
     uint64_t spilled = d->stats.spilled;
+    size_t memory = leaves ? value_memory(key.at.entry, 1) : 0;
     enum spill_result result = leaves ? spill(d, &key) : SPILL_GOES_ON;
     if (result != SPILL_GOES_ON) return result;
-    if (d->stats.spilled != spilled) s->barren -= MIN(s->barren, VISITS_PER_FIND);
+    if (d->stats.spilled != spilled) reward_find(d, memory);
     d->bar = s->best_warmth;
     s->seen = s->visited = 0;
     return SPILL_GOES_ON;
@@ -193,6 +205,7 @@ enum spill_result spill_step(struct disk *d, bool can_wait) {
     if (result == SPILL_NOTHING) result = sweep(d);
     if (result == SPILL_NOTHING) result = spill_newcomer(d, &d->fetched, false, VISITS_MAX);
     if (result == SPILL_NOTHING) result = spill_newcomer(d, &d->written, false, VISITS_MAX);
+    if (result == SPILL_NOTHING) result = spill_newcomer(d, &d->large, false, VISITS_MAX);
     if (result == SPILL_GOES_ON || result == SPILL_NOTHING) return result;
     if (!can_wait && result == SPILL_LATER && segments_write_blocking(&d->file)) return SPILL_GOES_ON;
     return can_wait && result != SPILL_FULL && !segments_failure(&d->file) ? result : drop_fetched(d, result);
