@@ -34,20 +34,18 @@ static void visit(void *round, void *entry) {
 void disk_watch_memory(struct disk_watch *w, const struct disk *d, struct budget budget) {
     const struct keyspace *ks = d->keyspace;
     struct round r = {.disk = d};
-    for (; w->position < stored_databases_end(ks) && r.visits < VISITS_PER_TICK; r.visits++) {
-        if (r.visits && !budget_allows(&budget)) break;
-        r.db = stored_database(ks, w->position);
-        w->cursor = r.db ? database_scan(r.db, w->cursor, visit, &r) : 0;
-        w->position += w->cursor == 0;
-    }
+    bool goes_on;
+    do {
+        r.db = stored_database(ks, w->at.position);
+        goes_on = stored_scan(ks, &w->at, visit, &r);
+    } while (++r.visits < VISITS_PER_TICK && goes_on && budget_allows(&budget));
     uint64_t used = (uint64_t)MAX(evict_lasting_bytes(ks), 0);
     w->movable_bytes += r.movable_bytes;
     w->visits += r.visits;
     w->used_sum += (double)used * (double)r.visits;
-    if (w->position >= stored_databases_end(ks)) {
-        w->unmovable_bytes =
-            (uint64_t)MAX(w->used_sum / (double)MAX(w->visits, 1) - (double)w->movable_bytes, 0);
-        w->position = w->cursor = w->movable_bytes = w->visits = 0;
+    if (!goes_on) {
+        w->unmovable_bytes = (uint64_t)MAX(w->used_sum / (double)w->visits - (double)w->movable_bytes, 0);
+        w->movable_bytes = w->visits = 0;
         w->used_sum = 0;
     }
     w->unmovable_bytes = MIN(w->unmovable_bytes, used);

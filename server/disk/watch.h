@@ -9,8 +9,8 @@
 
 struct disk_watch {
     /* A round visits all keys. */
-    size_t position; /* see stored_database */
-    uint64_t cursor, movable_bytes, visits;
+    struct stored_cursor at;
+    uint64_t movable_bytes, visits;
     double used_sum;          /* the used memory at each visit */
     uint64_t unmovable_bytes; /* by the latest round */
 
