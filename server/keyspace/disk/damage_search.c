@@ -5,11 +5,11 @@
 #include "server/keyspace/databases.h"
 #include "server/keyspace/disk/damage.h"
 #include "server/keyspace/disk/fetch.h"
+#include "server/keyspace/disk/room.h"
 #include <sys/param.h>
 
 #define RETRY_US         10000000
 #define READS_MAX        64
-#define READ_BYTES_MAX   ((size_t)512 << 10)
 #define EXCESS_SHARE     16   /* of the memory limit */
 #define LISTED_MIN       4096 /* the search pauses when so many keys are listed, */
 #define MEMORY_PER_ENTRY 4096 /* and one for so much of the memory */
@@ -30,7 +30,8 @@ bool damage_search_has_room(const struct disk *d) {
 
 static bool may_fetch(const struct disk *d) {
     const struct fetch_claim *claim = &d->search->claim;
-    return claim->reads < READS_MAX && claim->bytes < READ_BYTES_MAX && damage_search_has_room(d);
+    return claim->reads < READS_MAX && claim->bytes < disk_job_bytes_max(d->keyspace) &&
+           damage_search_has_room(d);
 }
 
 static void fetch(struct disk *d, struct database *db, const struct entry *cold) {

@@ -2,9 +2,9 @@
 #include "server/keyspace/disk/due_values.h"
 #include "server/keyspace/disk/damage_search.h"
 #include "server/keyspace/disk/fetch.h"
+#include "server/keyspace/disk/room.h"
 
-#define KEYS_MAX  64
-#define BYTES_MAX ((size_t)512 << 10)
+#define KEYS_MAX 64
 
 struct due_values {
     struct fetch_claim claim;
@@ -33,5 +33,5 @@ void due_values_fetch(struct database *db, const struct entry *cold) {
 
 bool due_values_are_many(const struct keyspace *ks) {
     const struct due_values *due = ks->disk ? ks->disk->due : NULL;
-    return due && (due->keys >= KEYS_MAX || due->claim.bytes >= BYTES_MAX);
+    return due && (due->keys >= KEYS_MAX || due->claim.bytes >= disk_job_bytes_max(ks));
 }

@@ -8,6 +8,8 @@
 
 #define REQUEST_SHARE  4                 /* one request alone may fetch this part of the memory, */
 #define REQUEST_BYTES  ((size_t)4 << 20) /* and this much more */
+#define JOB_SHARE      32                /* the margin by which values leave early */
+#define JOB_BYTES      ((size_t)512 << 10)
 #define DRAWS          8192
 #define HITS_MIN       16 /* cold values among the draws; fewer tell too little */
 #define KEY_BYTES      32 /* that a key takes at least, besides its name */
@@ -65,6 +67,10 @@ bool disk_index_fits(struct database *db, disk_coverage *covers, const void *arg
 
 bool disk_swap_fits(struct database *a, struct database *b) {
     return a == b || !feed_is_on(a->keyspace) || change_fits(&(struct index_change){a, .b = b});
+}
+
+size_t disk_job_bytes_max(const struct keyspace *ks) {
+    return MIN((size_t)ks->disk_limit / JOB_SHARE + 1, JOB_BYTES);
 }
 
 size_t disk_request_bytes_max(const struct keyspace *ks) {

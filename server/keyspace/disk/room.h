@@ -28,6 +28,8 @@ bool disk_index_fits(struct database *db, disk_coverage *covers, const void *arg
 /* The same after SWAPDB, which leaves indexes with their numbers. */
 bool disk_swap_fits(struct database *a, struct database *b);
 
+/* The most that a job in the background may fetch at once. */
+size_t disk_job_bytes_max(const struct keyspace *ks);
 /* The most that one request may fetch. */
 size_t disk_request_bytes_max(const struct keyspace *ks);
 /* For a request that fetches while it runs: its error once memory is over the limit by that much, or NULL. */
