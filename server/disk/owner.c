@@ -12,10 +12,12 @@
 #include "server/keyspace/background/shadow.h"
 #include "server/keyspace/databases.h"
 #include "server/keyspace/disk/cleaner.h"
+#include "server/keyspace/disk/cold_walk.h"
 #include "server/keyspace/disk/damage.h"
 #include "server/keyspace/disk/damage_search.h"
 #include "server/keyspace/disk/fetch.h"
 #include "server/keyspace/disk/spill.h"
+#include "server/keyspace/walk.h"
 #include "server/loop/loop.h"
 #include <sys/param.h>
 
@@ -28,6 +30,7 @@
 #define STEPS_PER_LOOK      8 /* at the clock */
 #define MEMORY_PER_NEWCOMER 512
 #define REQUESTS_POLL_US    10000
+#define WALK_STALL_US       10000000
 #define TEST_MAXDISK        ((uint64_t)256 << 30)
 
 /* --- the limits --- */
@@ -219,8 +222,25 @@ static enum spill_result spill_some(struct disk_owner *o, struct budget *budget)
         if ((i % STEPS_PER_LOOK == 0 || o->disk->record.bytes.len > UINT16_MAX) && !budget_allows(budget))
             break;
     }
-    if (o->disk->stats.spilled != spilled) o->lacks_index = false;
+    if (o->disk->stats.spilled == spilled) return result;
+    o->lacks_index = false;
+    o->awaits_walk_us = 0;
     return result;
+}
+
+/* A snapshot keeps the old records of changed keys until it has saved them. If those fill the file, it saves
+ * them first, and writers wait for that. */
+static bool awaits_walk(struct disk_owner *o) {
+    int64_t now_us = io_now_us(o->parts.io);
+    if (o->is_full) cold_walk_hurry(o->disk->walk);
+    if (!o->is_full || !cold_walk_holds_space(o->disk->walk)) {
+        o->awaits_walk_us = 0;
+        return false;
+    }
+    if (o->awaits_walk_us == 0) o->awaits_walk_us = now_us;
+    if (now_us - o->awaits_walk_us > WALK_STALL_US)
+        walk_abort(o->parts.keyspace, "it stands still, and its old values fill maxdisk");
+    return true;
 }
 
 static enum disk_room room_after(struct disk_owner *o, enum spill_result result) {
@@ -231,6 +251,7 @@ static enum disk_room room_after(struct disk_owner *o, enum spill_result result)
     }
     if (result != SPILL_LATER)
         o->is_full = result == SPILL_FULL || (result == SPILL_NO_INDEX && !cleaner_is_at_work(d));
+    if (awaits_walk(o)) o->is_full = false;
     if (segments_failure(&d->file) && result != SPILL_FULL && result != SPILL_NOTHING) return DISK_FAILS;
     struct keyspace *ks = o->parts.keyspace;
     if (result == SPILL_NOTHING || evict_lasting_bytes(ks) < o->unspilled_bytes)

@@ -257,6 +257,32 @@ def test_overwrites_stay_below_maxdisk(sandbox, rng):
     assert field(client, "disk_cleaned_bytes") > 0
 
 
+@pytest.mark.parametrize("policy", ["allkeys-lru", "noeviction"])
+def test_old_values_of_a_snapshot_cost_no_key(sandbox, rng, policy):
+    server = sandbox.server(*SMALL, "--maxdisk", "42mb", "--maxmemory-policy", policy, "--rdb-key-save-delay", 2000, "--save", "")
+    client = server.client()
+    for n in range(1400):
+        client.set(n, value(n) * 20)
+    client.bgsave()
+    for n in rng.sample(range(1400), 1400):
+        client.set(n, value(n, 1) * 20)
+    assert all(client.get(n) == value(n, 1) * 20 for n in range(1400)) and field(client, "used_memory_peak") < 16 * MB
+    wait_until(lambda: not field(client, "rdb_bgsave_in_progress"), "the snapshot has ended")
+    server.kill()
+    client = server.start().client()
+    assert all(client.get(n) == value(n) * 20 for n in range(1400))
+
+
+def test_stalled_snapshot_gives_its_space_to_writers(sandbox):
+    server = sandbox.server(*SMALL, "--maxdisk", "42mb", "--rdb-key-save-delay", 1000000000, "--save", "")
+    client = server.client()
+    fill(client)
+    client.bgsave()
+    fill(client, version=1)
+    assert_values(client, version=1)
+    assert "its old values fill maxdisk" in server.log()
+
+
 def test_full_file_refuses_or_evicts_as_the_policy_says(sandbox):
     client = sandbox.server(*SMALL, "--maxdisk", "16mb").client()
     written = fill_until_refused(client)

@@ -23,7 +23,7 @@
 #include "server/keyspace/big_keys.h"
 #include "server/keyspace/big_keys_list.h"
 #include "server/keyspace/database.h"
-#include "server/keyspace/disk/disk.h"
+#include "server/keyspace/disk/cold_walk.h"
 #include "server/keyspace/disk/residents.h"
 #include "server/keyspace/evictable.h"
 #include "server/keyspace/reaper.h"
@@ -426,13 +426,15 @@ static bool choose(struct keyspace *ks, struct victim *victim) {
     return true;
 }
 
-/* Evicting a cold key frees hardly any memory, so eviction pauses as soon as the disk can take the excess.
- * With much more space than that, the obstacle is not the file but that no value may leave. */
+/* Evicting a cold key frees hardly any memory, so eviction pauses as soon as the disk can take the excess,
+ * or will when a snapshot has saved the evicted values. With much more space than that, the obstacle is not
+ * the file but that no value may leave. */
 static void yield_to_disk(struct keyspace *ks) {
     const struct segments *f = &ks->disk->file;
     uint64_t capacity = segments_capacity(f->limit, f->segment_bytes), excess = evict_excess(ks);
     uint64_t needed = segments_occupied(f) + excess;
-    if (excess && needed <= capacity && capacity - needed <= 2 * (uint64_t)COLD_VALUE_BYTES_MAX)
+    if (excess && (needed <= capacity ? capacity - needed <= 2 * (uint64_t)COLD_VALUE_BYTES_MAX
+                                      : cold_walk_holds_space(ks->disk->walk)))
         ks->disk_room = DISK_MAKES_ROOM;
 }
 

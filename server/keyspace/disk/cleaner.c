@@ -1,9 +1,11 @@
 /* See cleaner.h. It cleans while more than half of the file is dead, or when the file is short of segments.
  * Each choice is the emptiest of a window of segments, which is as good as the emptiest of a large file.
  *
- * A record stays live after its key has gone if a snapshot or the reaper still has the entry. Its segment is
- * returned when they are through. One that stays live because it is damaged is tried again after a rest. */
+ * A record stays live after its key has gone if a flushed table or the reaper still has the entry. Its
+ * segment is returned when that is freed. One that stays live because it is damaged is tried again after a
+ * rest. */
 #include "server/keyspace/disk/cleaner.h"
+#include "server/keyspace/disk/cold_walk.h"
 #include "server/keyspace/disk/residents.h"
 #include "server/keyspace/disk/segment_scan.h"
 #include "server/value/cold_record.h"
@@ -77,25 +79,29 @@ static bool look_at_window(struct disk *d) {
 
 /* --- emptying a segment --- */
 
-/* Returns false if it has to wait for room. */
+/* Returns false if it has to wait for room. A key may share its record with a snapshot's copy. */
 static bool move_record(struct disk *d, struct slice record, struct cold_place place) {
     struct segments *f = &d->file;
     struct located key;
-    for (size_t at = 0; disk_find_cold(d->keyspace, cold_record_key(record), place, &at, &key);) {
-        struct cold_place to;
-        bool is_beyond = segment_of(place)->index >= f->limit;
-        enum append_result result =
-            is_beyond && segments_occupied(f) > segments_capacity(f->limit, f->segment_bytes)
-                ? APPEND_FULL
-                : segments_append(f, record, cold_record_checksum(record) ^ segment_of(place)->salt, true,
-                                  &to);
-        if (result == APPEND_LATER && !(is_beyond && segments_failure(f))) return false;
-        if (result == APPEND_DONE) {
+    struct cold_place to;
+    size_t at = 0;
+    bool has_key = disk_find_cold(d->keyspace, cold_record_key(record), place, &at, &key);
+    if (!has_key && !cold_walk_has_record(d->walk, place)) return true;
+    bool is_beyond = segment_of(place)->index >= f->limit;
+    enum append_result result =
+        is_beyond && segments_occupied(f) > segments_capacity(f->limit, f->segment_bytes)
+            ? APPEND_FULL
+            : segments_append(f, record, cold_record_checksum(record) ^ segment_of(place)->salt, true, &to);
+    if (result == APPEND_LATER && !(is_beyond && segments_failure(f))) return false;
+    if (result == APPEND_DONE) {
+        cold_walk_move_record(d->walk, place, to);
+        d->stats.cleaned_bytes += record.len;
+    }
+    for (; has_key; has_key = disk_find_cold(d->keyspace, cold_record_key(record), place, &at, &key)) {
+        if (result == APPEND_DONE)
             cold_move(key.at.entry, to);
-            d->stats.cleaned_bytes += record.len;
-        } else {
+        else
             disk_load_record(d, &key, record); /* if that fails, the key's next read reports it */
-        }
     }
     return true;
 }

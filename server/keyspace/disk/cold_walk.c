@@ -10,8 +10,9 @@
 
 #define READS_MAX      64 /* that have begun, and whose values are not visited yet */
 #define READ_BYTES_MAX ((size_t)2 << 20)
-#define BYTES_PER_STEP 4096 /* of the walk's budget */
-#define DEFERRED_EXTRA 64   /* its share of the map */
+#define HELD_BYTES_MIN (2 * READ_BYTES_MAX) /* less may be only what the walk of the tables reads */
+#define BYTES_PER_STEP 4096                 /* of the walk's budget */
+#define DEFERRED_EXTRA 64                   /* its share of the map */
 
 struct deferred {
     struct link link;
@@ -33,8 +34,8 @@ struct cold_walk {
     struct segment_scan *scan, *next_scan;
     uint32_t index, end; /* of the segments that are still to be read */
     struct link deferred;
-    struct map by_place; /* of those, during the pass */
-    size_t deferred_bytes;
+    struct map by_place;               /* of those */
+    size_t deferred_bytes, held_bytes; /* their memory, and their records; both include the readings */
     struct link readings, arrived;
     size_t read_count, read_bytes;
 };
@@ -47,6 +48,7 @@ static size_t bytes_of(const struct deferred *key) {
 
 static void free_deferred(struct cold_walk *cw, struct deferred *key) {
     if (cw) cw->deferred_bytes -= bytes_of(key);
+    if (cw) cw->held_bytes -= cold_place_of(key->cold).bytes;
     list_remove(&key->link);
     value_free(key->cold);
     mem_free(key);
@@ -65,21 +67,26 @@ static void on_read(struct record_read *read) {
 }
 
 static bool may_read(const struct cold_walk *cw) {
-    return cw->scan == NULL && cw->read_count < READS_MAX && cw->read_bytes < READ_BYTES_MAX;
+    return cw->read_count < READS_MAX && cw->read_bytes < READ_BYTES_MAX;
 }
 
-static void begin_reads(struct cold_walk *cw) {
-    while (may_read(cw) && !list_empty(&cw->deferred)) {
+void cold_walk_hurry(struct cold_walk *cw) {
+    while (cw && may_read(cw) && !list_empty(&cw->deferred)) {
         struct reading *r = mem_alloc(sizeof(*r));
         r->walk = cw;
         r->deferred = LIST_OWNER(cw->deferred.next, struct deferred, link);
         list_remove(&r->deferred->link);
         list_append(&cw->readings, &r->link);
         struct cold_place place = cold_place_of(r->deferred->cold);
+        map_remove(&cw->by_place, PLACE_KEY(place));
         cw->read_count++;
         cw->read_bytes += place.bytes;
         record_read_begin(&r->read, place, on_read);
     }
+}
+
+static void begin_reads(struct cold_walk *cw) {
+    if (cw->scan == NULL) cold_walk_hurry(cw);
 }
 
 void cold_walk_defer(struct cold_walk *cw, int db_index, const struct entry *cold) {
@@ -89,12 +96,28 @@ void cold_walk_defer(struct cold_walk *cw, int db_index, const struct entry *col
     key->db_index = db_index;
     list_append(&cw->deferred, &key->link);
     cw->deferred_bytes += bytes_of(key);
-    if (cw->scan) map_put(&cw->by_place, PLACE_KEY(place), key);
+    cw->held_bytes += place.bytes;
+    map_put(&cw->by_place, PLACE_KEY(place), key);
     begin_reads(cw);
 }
 
 size_t cold_walk_deferred_bytes(const struct cold_walk *cw) {
     return cw ? cw->deferred_bytes : 0;
+}
+
+bool cold_walk_holds_space(const struct cold_walk *cw) {
+    return cw && cw->held_bytes > HELD_BYTES_MIN;
+}
+
+bool cold_walk_has_record(const struct cold_walk *cw, struct cold_place place) {
+    return cw && map_get(&cw->by_place, PLACE_KEY(place));
+}
+
+void cold_walk_move_record(struct cold_walk *cw, struct cold_place from, struct cold_place to) {
+    struct deferred *key = cw ? map_remove(&cw->by_place, PLACE_KEY(from)) : NULL;
+    if (key == NULL) return;
+    cold_move(key->cold, to);
+    map_put(&cw->by_place, PLACE_KEY(to), key);
 }
 
 /* --- visiting --- */
@@ -142,8 +165,6 @@ static void next_segment(struct cold_walk *cw) {
     segment_scan_end(&cw->scan);
     cw->scan = cw->next_scan;
     cw->next_scan = cw->scan ? begin_next_scan(cw) : NULL;
-    if (cw->scan) return;
-    map_deinit(&cw->by_place);
     begin_reads(cw);
 }
 
@@ -164,7 +185,7 @@ static void visit_record(struct cold_walk *cw, struct slice record, struct cold_
 const char *cold_walk_step(struct cold_walk *cw, size_t *budget, bool takes_unreadable) {
     struct slice record;
     struct cold_place place;
-    if (cw->scan == NULL) return visit_arrived(cw, budget, takes_unreadable);
+    if (!list_empty(&cw->arrived)) return visit_arrived(cw, budget, takes_unreadable);
     if (segment_scan_peek(cw->scan, &record, &place)) {
         segment_scan_advance(cw->scan, record);
         visit_record(cw, record, place);
@@ -177,15 +198,16 @@ const char *cold_walk_step(struct cold_walk *cw, size_t *budget, bool takes_unre
 
 enum cold_walk_state cold_walk_state(const struct cold_walk *cw) {
     if (likely(cw == NULL)) return COLD_WALK_IS_IDLE;
-    if (cw->scan) return cw->scan->is_reading ? COLD_WALK_WAITS : COLD_WALK_HAS_WORK;
     if (!list_empty(&cw->arrived)) return COLD_WALK_HAS_WORK;
+    if (cw->scan) return cw->scan->is_reading ? COLD_WALK_WAITS : COLD_WALK_HAS_WORK;
     return !may_read(cw) ? COLD_WALK_WAITS : cw->read_count ? COLD_WALK_TAKES_MORE : COLD_WALK_IS_IDLE;
 }
 
 /* --- beginning and end --- */
 
 struct cold_walk *cold_walk_create(struct disk *d, bool reads_file, cold_walk_visit *visit, void *owner) {
-    struct cold_walk *cw = mem_alloc(sizeof(*cw));
+    must(d->walk == NULL);
+    struct cold_walk *cw = d->walk = mem_alloc(sizeof(*cw));
     *cw = (struct cold_walk){d, visit, owner, .end = reads_file ? d->file.end : 0};
     list_init(&cw->deferred);
     list_init(&cw->readings);
@@ -207,6 +229,7 @@ void cold_walk_destroy(struct cold_walk **walk) {
         on_read(&r->read);
     }
     map_deinit(&cw->by_place);
+    cw->disk->walk = NULL;
     mem_free(cw);
     *walk = NULL;
 }

@@ -21,6 +21,15 @@ void cold_walk_destroy(struct cold_walk **cw);
 void cold_walk_defer(struct cold_walk *cw, int db_index, const struct entry *cold);
 size_t cold_walk_deferred_bytes(const struct cold_walk *cw);
 
+/* These are for a file that is short of space. They accept NULL. */
+/* Whether the deferred keys keep so many records alive that writers should wait for those. */
+bool cold_walk_holds_space(const struct cold_walk *cw);
+/* Reads some of them ahead of the pass over the file. */
+void cold_walk_hurry(struct cold_walk *cw);
+/* Whether a deferred key has this record; and that it has been copied. */
+bool cold_walk_has_record(const struct cold_walk *cw, struct cold_place place);
+void cold_walk_move_record(struct cold_walk *cw, struct cold_place from, struct cold_place to);
+
 enum cold_walk_state {
     COLD_WALK_HAS_WORK,
     COLD_WALK_WAITS,      /* for the disk, and the walk of the tables must wait too */

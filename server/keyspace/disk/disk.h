@@ -52,6 +52,8 @@ struct disk {
     /* due_values.c's. */
     struct due_values *due; /* owned; NULL while it reads nothing */
 
+    struct cold_walk *walk; /* borrowed; NULL unless a snapshot or another walk reads cold values */
+
     /* cleaner.c's. */
     struct segment_scan *cleaning;
     uint32_t cleaner_at;   /* the next index to look at */
