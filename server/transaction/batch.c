@@ -94,11 +94,12 @@ static bool needs_lasting_lock(const struct batch *b, size_t shard) {
     return first->keeps_locks || (work_runs_scripts(first->work) && !batch_only_borrows_from(b, shard));
 }
 
-bool batch_needs_values(const struct batch *b) {
+enum lock_values batch_needed_values(const struct batch *b) {
     FOR_WORKS(r, b) {
-        if (work_needs_values(r->work)) return true;
+        if (work_runs_scripts(r->work) && !r->is_exec) return LOCK_VALUES_THAT_FIT; /* it shares no batch */
+        if (work_needs_values(r->work)) return LOCK_ALL_VALUES;
     }
-    return false;
+    return LOCK_NO_VALUES;
 }
 
 void batch_put_prepare(const struct batch *b, size_t shard, struct buf *body) {
@@ -112,7 +113,9 @@ void batch_put_prepare(const struct batch *b, size_t shard, struct buf *body) {
         if ((part->command_flags & COMMAND_DENYOOM) || part->may_need_memory) flags |= PREPARE_NEEDS_MEMORY;
     }
     if (b->read_only && needs_lasting_lock(b, shard)) flags |= PREPARE_KEEPS_LOCK;
-    if (!batch_needs_values(b)) flags |= PREPARE_NO_VALUES;
+    enum lock_values values = batch_needed_values(b);
+    if (values != LOCK_ALL_VALUES)
+        flags |= values == LOCK_NO_VALUES ? PREPARE_NO_VALUES : PREPARE_VALUES_THAT_FIT;
     fields_put_number(body, flags | (uint64_t)FEATURE_LEVEL_CURRENT << PREPARE_LEVEL_SHIFT);
     fields_put_bytes(body, buf_slice(&batch_request_after(b, NULL)->watchers));
     fields_put_bytes(body, buf_slice(&keys));

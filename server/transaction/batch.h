@@ -117,8 +117,7 @@ bool batch_fits_levels(struct batch *b, struct buf *error);
  * reply. */
 bool batch_fits_links(struct batch *b, struct buf *error);
 
-/* Whether the values of its keys must be in memory. */
-bool batch_needs_values(const struct batch *b);
+enum lock_values batch_needed_values(const struct batch *b);
 /* Fills `own_keys`, with the keys that are watched here. */
 void batch_collect_own_keys(struct batch *b);
 /* A step of loading the values of its only work, as of its time. */

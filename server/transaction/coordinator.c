@@ -451,7 +451,7 @@ static void await_execution(struct batch *b, size_t key_count) {
     b->turn = (struct lock_request){.purpose = LOCK_TO_EXECUTE,
                                     .keys = b->own_keys.keys,
                                     .key_count = key_count,
-                                    .needs_no_values = !batch_needs_values(b),
+                                    .values = batch_needed_values(b),
                                     .turn = on_execute_turn};
     lock_queue_enter(b->parts->lock_queue, &b->turn);
 }

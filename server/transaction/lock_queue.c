@@ -264,16 +264,14 @@ static void on_fetched(struct fetch_claim *values) {
     LIST_OWNER(values, struct lock_waiter, values)->queue->scan_wanted = true;
 }
 
-/* A lock keeps its values in memory, but they may be on disk after a failover or a restart. */
-static struct fetch_pass fetch_keys(struct lock_waiter *w, enum fetch_mode mode) {
-    const struct lock_request *r = w->request;
+/* Values stay on disk from `bytes_max` on. */
+static struct fetch_pass fetch_keys(struct lock_waiter *w, enum fetch_mode mode, size_t bytes_max) {
+    struct lock_request *r = w->request;
     struct fetch_pass pass = {w->queue->keyspace, .mode = mode, .claim = &w->values};
-    const struct txn_record *lock =
-        r->applies.len ? txn_record_find(pass.keyspace, TXN_LOCK, r->applies) : NULL;
-    const struct txn_key *keys = lock ? lock->keys : r->keys;
-    for (size_t i = 0; i < (lock ? lock->key_count : r->key_count); i++) {
-        struct database *db = keyspace_database(pass.keyspace, keys[i].db);
-        if (db) (r->needs_no_values ? fetch_key_if_may_be_empty : fetch_key)(&pass, db, keys[i].name);
+    if (r->name_values) r->name_values(r, &pass);
+    for (size_t i = 0; i < r->key_count; i++) {
+        struct database *db = keyspace_database(pass.keyspace, r->keys[i].db);
+        if (db) (pass.bytes < bytes_max ? fetch_key : fetch_key_if_may_be_empty)(&pass, db, r->keys[i].name);
     }
     return pass;
 }
@@ -287,7 +285,12 @@ static bool settle_values(struct lock_waiter *w) {
     r->error = NULL;
     if (!keyspace_has_cold_values(ks)) return true;
     if (w->values.reads) return false;
-    struct fetch_pass pass = fetch_keys(w, FETCH_LOOK);
+    size_t bytes_max = r->values == LOCK_NO_VALUES ? 0 : SIZE_MAX;
+    struct fetch_pass pass = fetch_keys(w, FETCH_LOOK, bytes_max);
+    if (r->values == LOCK_VALUES_THAT_FIT && cold_values_refusal(ks, pass.bytes)) {
+        bytes_max = w->values.bytes ? 0 : cold_values_budget(ks);
+        pass = fetch_keys(w, FETCH_LOOK, bytes_max);
+    }
     if (!is_decided) r->error = pass.error ? pass.error : cold_values_refusal(ks, pass.bytes);
     if (pass.count == 0 || r->error) return true;
     fetch_release(&w->values);
@@ -296,7 +299,7 @@ static bool settle_values(struct lock_waiter *w) {
         return false;
     }
     w->values.ready = on_fetched;
-    fetch_keys(w, FETCH_CLAIM);
+    fetch_keys(w, FETCH_CLAIM, bytes_max);
     return false;
 }
 

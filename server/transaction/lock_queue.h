@@ -18,6 +18,7 @@
     "TRYAGAIN A key is locked by a transaction across shards that has not finished. Nothing was executed"
 
 struct lock_queue; /* `struct server` has it; transaction.c updates it */
+struct fetch_pass;
 struct session;
 
 enum lock_purpose {
@@ -31,6 +32,13 @@ enum lock_purpose {
     LOCK_TO_FINISH,
 };
 
+/* Which values come back from disk before a turn. */
+enum lock_values {
+    LOCK_ALL_VALUES,
+    LOCK_NO_VALUES,
+    LOCK_VALUES_THAT_FIT, /* all, or else the first few: a script may only delete most of its keys */
+};
+
 enum lock_outcome {
     LOCK_GRANTED,
     LOCK_REFUSED,     /* see `error`; never for LOCK_TO_FINISH */
@@ -42,9 +50,9 @@ struct lock_request {
     enum lock_purpose purpose;
     const struct txn_key *keys; /* borrowed until the turn; a key may be named twice */
     size_t key_count;
-    bool needs_no_values; /* of those keys, or of the lock's; they may stay on disk */
-    struct slice
-        applies; /* for LOCK_TO_FINISH: the id of a lock whose keys need their values; may be empty */
+    enum lock_values values; /* of those keys */
+    /* Optional, for LOCK_TO_FINISH: names the values that it needs. */
+    void (*name_values)(struct lock_request *request, struct fetch_pass *pass);
     /* Called once, between two commands and outside any unit. It may free the request. */
     void (*turn)(struct lock_request *request, enum lock_outcome outcome);
 

@@ -194,25 +194,25 @@ static void answer_when_safe(struct job *job, enum message_type type) {
     safe_wait_begin(job->participant->parts->safe_waits, &job->safe, job->keys.keys, job->keys.count);
 }
 
-static bool writes_need_values(const struct job *job) {
-    for (size_t i = 0; i < job->write_count; i++)
-        if (job->writes[i] && work_writes_need_values(job->writes[i])) return true;
-    return false;
+/* A lock keeps its values in memory, but they may be on disk after a failover or a restart. */
+static void name_values(struct lock_request *request, struct fetch_pass *pass) {
+    const struct job *job = LIST_OWNER(request, struct job, turn);
+    for (size_t i = 0; i < job->write_count && lock_of(job->participant, job->id); i++)
+        if (job->writes[i]) work_writes_name_values(job->writes[i], pass);
 }
 
 static void await_turn(struct job *job, enum job_stage stage,
                        void (*turn)(struct lock_request *request, enum lock_outcome outcome)) {
     set_stage(job, stage);
     job->turn = (struct lock_request){.purpose = LOCK_TO_FINISH, .turn = turn};
-    if (stage == APPLYING) {
-        job->turn.applies = job->id;
-        job->turn.needs_no_values = !writes_need_values(job);
-    }
+    if (stage == APPLYING) job->turn.name_values = name_values;
     if (stage == QUEUED) {
         job->turn.purpose = LOCK_TO_PREPARE;
         job->turn.keys = job->keys.keys;
         job->turn.key_count = job->keys.count;
-        job->turn.needs_no_values = job->flags & PREPARE_NO_VALUES;
+        job->turn.values = job->flags & PREPARE_NO_VALUES         ? LOCK_NO_VALUES
+                           : job->flags & PREPARE_VALUES_THAT_FIT ? LOCK_VALUES_THAT_FIT
+                                                                  : LOCK_ALL_VALUES;
         exempt_buffers(job);
     }
     lock_queue_enter(job->participant->parts->lock_queue, &job->turn);

@@ -212,8 +212,9 @@ struct work_writes *work_writes_open(struct work_context *context, struct slice 
 /* Checks the bytes, and builds large values ahead. It touches no key. WORK_FAILED: they are damaged, or from
  * a newer release. */
 enum work_progress work_writes_step(struct work_writes *writes);
-/* After WORK_DONE: whether they need the values of their keys in memory. */
-bool work_writes_need_values(const struct work_writes *writes);
+/* After WORK_DONE: passes over the keys whose values they need in memory. */
+struct fetch_pass;
+void work_writes_name_values(struct work_writes *writes, struct fetch_pass *pass);
 /* After WORK_DONE: applies them inside work_unit_begin and _end, after the lock was dropped. Neither memory
  * limits nor rights apply. Appends the replies for work_add_replies. */
 void work_writes_apply(struct work_writes *writes, struct buf *replies);

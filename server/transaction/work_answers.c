@@ -3,6 +3,8 @@
  * lock, and neither a snapshot nor a client can see a write that is not committed. */
 #include "common/base/budget.h"
 #include "common/commands/key_search.h"
+#include "server/keyspace/disk/fetch.h"
+#include "server/keyspace/disk/room.h"
 #include "server/keyspace/request/keys.h"
 #include "server/transaction/work_int.h"
 #include "server/value/value.h"
@@ -105,6 +107,18 @@ static void delete_if_due(void *running, const struct key_use *use) {
     unit_end(ks, NULL);
 }
 
+/* See LOCK_VALUES_THAT_FIT. The destination of a selection is not here. */
+static bool lacks_value(struct keyspace *ks, const struct command_words *words, bool selects) {
+    struct fetch_pass pass = {ks, .mode = FETCH_LOOK};
+    if (!keyspace_has_cold_values(ks) || !command_needs_values(words->spec, words->argv, words->argc))
+        return false;
+    if (selects)
+        fetch_key(&pass, keyspace_database(ks, words->db), words->argv[2]);
+    else
+        fetch_command(&pass, words);
+    return pass.count;
+}
+
 static const char *run_call(struct answering *a, struct fields in, bool selects) {
     struct session *s = &a->context->session;
     struct command_words words;
@@ -116,6 +130,7 @@ static const char *run_call(struct answering *a, struct fields in, bool selects)
     work_read_command(a->context, &in, &a->argv, &words);
     if (in.damaged || !(work_is_data_command(&words) || is_search(&words))) return INVALID_ERROR;
     if (selects && !needs_only_selection(words.spec)) return INVALID_ERROR;
+    if (lacks_value(a->context->keyspace, &words, selects)) return DISK_REQUEST_ERROR;
     const char *error = is_search(&words) ? work_search_take_user(a->context, in) : NULL;
     if (error) return error;
 

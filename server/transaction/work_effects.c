@@ -7,6 +7,8 @@
  * them only after the command or the trial. */
 #include "common/base/panic.h"
 #include "server/exec/levels.h"
+#include "server/keyspace/disk/fetch.h"
+#include "server/keyspace/disk/room.h"
 #include "server/keyspace/request/keys.h"
 #include "server/rdb/rdb_format.h"
 #include "server/transaction/payload.h"
@@ -85,6 +87,12 @@ const struct entry *work_value_of(const struct work *w, const struct work_key *k
     return database_find(work_home_of(w, key), key->id.name,
                          hash_slice(&w->context->keyspace->secret, key->id.name))
         .entry;
+}
+
+bool work_value_is_cold(const struct work *w, const struct work_key *key) {
+    if (!keyspace_has_cold_values(w->context->keyspace) || key->part != OWN_PART) return false;
+    const struct entry *e = work_value_of(w, key);
+    return e && entry_is_cold(e);
 }
 
 /* --- events --- */
@@ -315,6 +323,9 @@ static void check_declared(void *owner, const struct key_use *use) {
     if (is_declared(check->effects, key)) {
         check->effects->look_ahead.named += !key->was_named;
         key->was_named = true;
+        if (work_value_is_cold(w, key) &&
+            command_needs_values(check->call->spec, check->call->argv, check->call->argc))
+            exec_trial_stop(w->context->exec, DISK_REQUEST_ERROR);
         return;
     }
     if (w->needs_trial)

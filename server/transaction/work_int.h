@@ -344,6 +344,8 @@ void work_effects_end(struct work_effects *effects);
 
 /* The key's present value, due or not. NULL: absent, or borrowed and not in its database yet. */
 const struct entry *work_value_of(const struct work *w, const struct work_key *key);
+/* Whether the key's value has stayed on this server's disk, because the request has too many. */
+bool work_value_is_cold(const struct work *w, const struct work_key *key);
 
 struct database *work_borrowed_database(struct work_context *context, int number);
 struct database *work_home_of(const struct work *w, const struct work_key *key);

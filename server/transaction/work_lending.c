@@ -2,8 +2,10 @@
  * is due is lent with its deadline: the transaction's time decides. */
 #include "common/base/mem.h"
 #include "server/keyspace/access.h"
+#include "server/keyspace/disk/room.h"
 #include "server/transaction/payload.h"
 #include "server/transaction/work_int.h"
+#include "server/value/cold_record.h"
 
 /* A value that is only needed for calls stays if it is large, or if much has been lent already. Both limits
  * shrink with a low transaction-max-bytes. */
@@ -89,11 +91,11 @@ void work_write_value(const struct entry *e, struct buf *values) {
 /* Returns true if the value stays. */
 static bool keep_value(struct work_lending *l, const struct entry *e, uint64_t loan_bytes,
                        struct buf *values) {
-    uint64_t bytes = value_memory(e, MEMORY_SAMPLES);
+    uint64_t bytes = value_memory_when_loaded(e, MEMORY_SAMPLES);
     if (type_of(e)->byte_length && type_of(e)->byte_length(e) > bytes) bytes = type_of(e)->byte_length(e);
     bool is_small = bytes <= SMALL_BYTES && bytes <= l->bytes_max / SMALL_SHARE;
     bool has_room = l->bytes <= LOAN_BYTES && l->bytes <= l->bytes_max / LOAN_SHARE;
-    if ((is_small && has_room) || l->bytes + bytes < loan_bytes) return false;
+    if (!entry_is_cold(e) && ((is_small && has_room) || l->bytes + bytes < loan_bytes)) return false;
     fields_put_number(values, LOAN_STAYS);
     fields_put_number(values, bytes);
     fields_put_number(values, type_of(e)->excerpt != NULL);
@@ -109,7 +111,7 @@ static const char *begin_key(struct work_lending *l, struct buf *values) {
     bool may_stay = needs.whole && needs.first == NEEDS_ONLY_CALLS;
     if (may_stay && needs.last) l->context->many_keys_ms = ks->now_ms; /* see cheap_loan_bytes */
     const struct entry *e = l->unread.damaged ? NULL : work_peek(ks, l->key);
-    struct entry *excerpt = e ? needs_excerpt(ks, &needs, e) : NULL;
+    struct entry *excerpt = e && !entry_is_cold(e) ? needs_excerpt(ks, &needs, e) : NULL;
     buf_deinit(&needs.names);
     if (e == NULL) {
         fields_put_number(values, LOAN_ABSENT);
@@ -117,6 +119,7 @@ static const char *begin_key(struct work_lending *l, struct buf *values) {
     }
     if (entry_feature_level(e) > l->level) l->level = entry_feature_level(e);
     if (may_stay && keep_value(l, e, needs.last, values)) return NULL;
+    if (entry_is_cold(e)) return DISK_REQUEST_ERROR; /* see LOCK_VALUES_THAT_FIT */
     put_head(e, value_form_of(excerpt ? excerpt : e), values);
     access_touch(ks, (struct entry *)e); /* or a key that is only read across shards would be evicted first */
     l->writer = (struct payload_writer){0};

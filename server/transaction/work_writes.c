@@ -15,7 +15,7 @@ struct work_writes {
     struct slice bytes;
     struct fields unchecked;
     struct payload_reader *reader; /* owned; made for the first value */
-    bool reading, needs_values;
+    bool reading;
     struct entry **values; /* owned: one for each WRITE_PUT */
     size_t value_count, value_cap, values_applied;
     struct buf argv; /* of the latest operation */
@@ -143,10 +143,7 @@ enum work_progress work_writes_step(struct work_writes *ws) {
     for (int i = 0; i < OPS_PER_STEP && !ws->reading && ws->unchecked.rest.len; i++) {
         struct op op;
         read_op(ws, &ws->unchecked, &op);
-        if (ws->unchecked.damaged) continue;
-        if (op.kind == WRITE_RUN || op.kind == WRITE_REPLAY)
-            ws->needs_values |= command_needs_values(op.command.spec, op.command.argv, op.command.argc);
-        if (op.kind != WRITE_PUT) continue;
+        if (ws->unchecked.damaged || op.kind != WRITE_PUT) continue;
         begin_value(ws, &op);
         continue_value(ws);
     }
@@ -154,8 +151,12 @@ enum work_progress work_writes_step(struct work_writes *ws) {
     return ws->reading || ws->unchecked.rest.len ? WORK_AGAIN : WORK_DONE;
 }
 
-bool work_writes_need_values(const struct work_writes *ws) {
-    return ws->needs_values;
+void work_writes_name_values(struct work_writes *ws, struct fetch_pass *pass) {
+    for (struct fields in = {.rest = ws->bytes}; in.rest.len;) {
+        struct op op;
+        read_op(ws, &in, &op);
+        if (op.kind == WRITE_RUN || op.kind == WRITE_REPLAY) fetch_command(pass, &op.command);
+    }
 }
 
 /* --- the second pass --- */

@@ -476,6 +476,28 @@ def test_commands_across_shards_read_no_needless_value(sandbox):
     assert_shards_were_crossed(deployment)
 
 
+@pytest.mark.parametrize("tags", ["a", "b", "ab"])
+def test_script_across_shards_goes_through_more_keys_than_fit(sandbox, tags):
+    """It may read a list of them, but none of their values."""
+    deployment = start_shards(sandbox, 2, (*SMALL, "--maxdisk", "200mb"))
+    client, lists = deployment.proxy.client(), ["{a}", "{b}"]
+    keys = ["{%s}%d" % (tag, n) for tag in tags for n in range(300)]
+    client.sadd("{a}", *keys)
+    client.sadd("{b}", *keys)
+    for key in keys:
+        client.set(key, value(0) * 100)
+    each = "local n = 0 for i = 3, #KEYS do n = n + redis.call(%s) end return n"
+    with pytest.raises(redis.ResponseError, match="Name fewer keys"):
+        client.eval("redis.call('DEL', KEYS[1], KEYS[2]) " + each % "'STRLEN', KEYS[i]", 2 + len(keys), *lists, *keys)
+    assert client.eval(each % "'EXPIRE', KEYS[i], 1000", 2 + len(keys), *lists, *keys) == len(keys)
+    assert all(client.ttl(key) > 0 and client.strlen(key) == 100000 for key in keys)
+    clear = ("local keys = redis.call('SMEMBERS', KEYS[1]) redis.call('SREM', KEYS[1], unpack(keys)) "
+             "redis.call('SREM', KEYS[2], unpack(keys)) return redis.call('DEL', unpack(keys))")
+    assert client.eval(clear, 2, *lists) == len(keys) and client.dbsize() == 0
+    for server in deployment.servers:
+        assert field(server.client(), "used_memory_peak") < 20 * MB and field(server.client(), "disk_blocking_reads") == 0
+
+
 def test_watch_holds_while_a_script_waits(sandbox):
     server = stalling_server(sandbox, "--maxdisk", "100mb")
     client, connection = server.client(), server.connect()
