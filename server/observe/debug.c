@@ -10,6 +10,7 @@
 #include "server/exec/exec.h"
 #include "server/exec/slices.h"
 #include "server/keyspace/access.h"
+#include "server/keyspace/disk/spill.h"
 #include "server/keyspace/request/keys.h"
 #include "server/observe/digest.h"
 #include "server/observe/feed_check.h"
@@ -160,6 +161,9 @@ static void debug_populate(struct call *call) {
         }
         key_store(call, &ref, string_create(ref.name, buf_slice(&value), ENTRY_NO_DEADLINE));
         key_changed(call, &ref, 0, NULL);
+        if (call->keyspace->disk == NULL || call->keyspace->unit.in_exec) continue;
+        unit_end(call->keyspace, NULL);
+        spill_make_room(call->keyspace->disk);
     }
     unit_journal_none(call);
     buf_deinit(&name);

@@ -624,6 +624,12 @@ def test_hot_large_value_outlasts_small_keys(sandbox):
     assert field(client, "evicted_keys") > 10000
 
 
+def test_debug_populate_stays_within_maxmemory(sandbox):
+    client = sandbox.server(*SMALL, "--maxdisk", "200mb").client()
+    client.execute_command("DEBUG", "POPULATE", 10000, "key", 5000)
+    assert client.dbsize() == 10000 and client.get("key:1").startswith(b"value:1") and field(client, "used_memory_peak") < 12 * MB
+
+
 def test_large_filter_fits_beside_values_that_can_leave(sandbox):
     client = sandbox.server(*SMALL, "--maxdisk", "200mb").client()
     fill(client)
