@@ -11,6 +11,7 @@
 #include "common/base/hex.h"
 #include "common/base/split.h"
 #include "server/keyspace/disk/damage_search.h"
+#include "server/keyspace/disk/room.h"
 #include "server/rdb/rdb_format.h"
 #include "server/repl/verify/unchanged.h"
 #include "server/value/rdb_dump.h"
@@ -21,9 +22,9 @@
 #define ANSWER           '!'
 #define LATE_QUESTION    '*'
 #define OFFER            '@'
-#define NAMES_BYTES_MAX  ((size_t)32 << 10) /* a question in a handshake ends with the name that passes it */
+#define NAMES_BYTES_MAX  ((size_t)32 << 10)  /* a question in a handshake ends with the name that passes it */
+#define ASKED_BYTES_MAX  ((size_t)512 << 10) /* or when its records have so many */
 #define KEYS_MAX         256
-#define ASKED_BYTES_MAX  ((size_t)512 << 10) /* a question ends when its records have so many */
 #define ANSWER_BYTES_MAX (4 * COLD_VALUE_BYTES_MAX)
 #define QUEUED_BYTES_MAX (4 * ANSWER_BYTES_MAX)
 #define MEMORY_SAMPLES   16
@@ -123,7 +124,8 @@ static void ask(struct repair *r) {
     size_t bytes = 0;
     r->question = rng_next(&ks->rng);
     begin_message(&out, QUESTION, r->question);
-    for (int i = 0; i < KEYS_MAX && bytes < ASKED_BYTES_MAX && (damage = damage_next_due(ks->disk)); i++) {
+    for (int i = 0; i < KEYS_MAX && bytes < disk_job_bytes_max(ks) && (damage = damage_next_due(ks->disk));
+         i++) {
         damage_postpone(ks->disk, damage);
         bytes += add_wanted(ks, &out, damage);
     }

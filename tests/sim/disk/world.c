@@ -37,11 +37,12 @@ static void log_state(const struct world *w) {
     fprintf(stderr,
             "At %" PRId64 " us: %" PRIu64 " commands; %zu keys, %" PRId64 " cold; %" PRId64
             " bytes count, room %d; %" PRIu64 " on disk, %u of %u segments; %" PRIu64 " spilled, %" PRIu64
-            " unwritten, %" PRIu64 " bytes cleaned, %" PRIu64 " read errors\n",
+            " unwritten, %" PRIu64 " bytes cleaned, %" PRIu64 " read errors, %zu damaged keys\n",
             sim_now_us(w->sim), exec_stats(s->exec)->commands, keyspace_count(&s->keyspace),
             cold_read_totals(&d->file.totals).values, evict_lasting_bytes(&s->keyspace),
             s->keyspace.disk_room, segments_occupied(&d->file), d->file.count, d->file.limit,
-            d->stats.spilled, d->stats.spilled_unwritten, d->stats.cleaned_bytes, d->stats.read_errors);
+            d->stats.spilled, d->stats.spilled_unwritten, d->stats.cleaned_bytes, d->stats.read_errors,
+            d->damaged.count);
 }
 
 void world_fail(struct world *w, const char *format, ...) {
