@@ -26,6 +26,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <sys/vfs.h>
 #include <unistd.h>
@@ -133,6 +134,16 @@ static int64_t real_size(struct io *io, int fd) {
 static int64_t real_free_bytes(struct io *io, int fd) {
     struct statfs fs;
     return fstatfs(fd, &fs) < 0 ? -errno : (int64_t)fs.f_bavail * (int64_t)fs.f_frsize;
+}
+
+/* Linux tells it since 6.1. */
+static uint32_t real_sector_bytes(struct io *io, int fd) {
+#ifdef STATX_DIOALIGN
+    struct statx st;
+    if (statx(fd, "", AT_EMPTY_PATH, STATX_DIOALIGN, &st) == 0 && st.stx_mask & STATX_DIOALIGN)
+        return MAX(st.stx_dio_offset_align, st.stx_dio_mem_align);
+#endif
+    return 0;
 }
 
 static int real_rename(struct io *io, const char *from, const char *to) {
@@ -246,6 +257,7 @@ const struct io_disk_ops io_disk_real = {.open = real_open,
                                          .punch = real_punch,
                                          .size = real_size,
                                          .free_bytes = real_free_bytes,
+                                         .sector_bytes = real_sector_bytes,
                                          .rename = real_rename,
                                          .unlink = real_unlink,
                                          .symlink = real_symlink,
@@ -286,6 +298,10 @@ int64_t io_disk_size(struct io *io, int fd) {
 }
 int64_t io_disk_free_bytes(struct io *io, int fd) {
     return io->ops->disk->free_bytes(io, fd);
+}
+uint32_t io_disk_sector_bytes(struct io *io, int fd) {
+    uint32_t bytes = io->ops->disk->sector_bytes ? io->ops->disk->sector_bytes(io, fd) : 0;
+    return bytes && IO_DIRECT_BLOCK % bytes == 0 ? bytes : IO_DIRECT_BLOCK;
 }
 int io_disk_rename(struct io *io, const char *from, const char *to) {
     return io->ops->disk->rename(io, from, to);

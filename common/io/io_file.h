@@ -72,6 +72,8 @@ enum io_file_kind {
 
 /* Of a file that is opened with O_DIRECT: what memory, offsets and lengths are multiples of. */
 #define IO_DIRECT_BLOCK 4096
+/* That, or a divisor of it if this file's device takes smaller reads. */
+uint32_t io_disk_sector_bytes(struct io *io, int fd);
 
 struct io_file_op {
     struct io_job job; /* first: the helper-thread way uses it */

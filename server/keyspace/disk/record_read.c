@@ -15,10 +15,10 @@ static void allocate(struct record_read *r, size_t bytes) {
 /* Returns the offset in the file of the blocks that `part` is for. */
 static int64_t prepare_blocks(struct record_read *r) {
     const struct segment *s = segment_of(r->place);
-    uint32_t lead = r->place.offset % IO_DIRECT_BLOCK;
-    size_t bytes = roundup((size_t)lead + r->place.bytes, IO_DIRECT_BLOCK);
-    allocate(r, bytes + IO_DIRECT_BLOCK);
-    char *blocks = r->buffer + (-(uintptr_t)r->buffer % IO_DIRECT_BLOCK);
+    uint32_t block = s->file->sector_bytes, lead = r->place.offset % block;
+    size_t bytes = roundup((size_t)lead + r->place.bytes, block);
+    allocate(r, bytes + block);
+    char *blocks = r->buffer + (-(uintptr_t)r->buffer % block);
     r->part = (struct iovec){blocks, bytes};
     r->record = (struct slice){blocks + lead, r->place.bytes};
     s->file->stats.reads++;

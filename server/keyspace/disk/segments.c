@@ -34,6 +34,7 @@ int segments_open(struct segments *f, const char *folder) {
     }
     int error = f->fd < 0 ? f->fd : io_disk_unlink(f->io, buf_cstr(&path));
     if (error && f->fd >= 0) io_disk_close(f->io, f->fd);
+    if (!error) f->sector_bytes = io_disk_sector_bytes(f->io, f->fd);
     buf_deinit(&path);
     list_init(&f->reads);
     list_init(&f->queued_reads);

@@ -49,6 +49,7 @@ struct segments {
     uint32_t beyond; /* so many lie behind a limit that was lowered */
 
     int fd;
+    uint32_t sector_bytes; /* a record's read is rounded to these */
     bool is_direct;
     bool has_new_suspect; /* until a search begins */
     struct cold_totals totals;
