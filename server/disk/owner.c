@@ -65,7 +65,8 @@ static void follow_limit(struct disk_owner *o) {
 }
 
 static void count_memory(struct disk_owner *o) {
-    evict_exempt(o->parts.keyspace, &o->buffers, o->disk->file.buffer_bytes);
+    evict_exempt(o->parts.keyspace, &o->buffers,
+                 o->disk->file.buffer_bytes + damage_search_exempt_bytes(o->disk));
     evict_exempt(o->parts.keyspace, &o->claimed, o->disk->claimed_bytes);
 }
 

@@ -44,7 +44,7 @@ struct disk_owner {
     int64_t unspilled_bytes; /* the memory in use when no value could leave, or the least since */
     struct disk_watch watch;
     bool is_all_cold;               /* TORC_TEST_ALL_COLD */
-    struct evict_exemption buffers; /* they last only as long as a write or a read */
+    struct evict_exemption buffers; /* they last only as long as a write, a read or a repair */
     struct evict_exemption claimed; /* values leave again when their requests have run */
 };
 

@@ -13,6 +13,7 @@
 #define EXCESS_SHARE     16   /* of the memory limit */
 #define LISTED_MIN       4096 /* the search pauses when so many keys are listed, */
 #define MEMORY_PER_ENTRY 4096 /* and one for so much of the memory */
+#define ENTRY_BYTES      176  /* with a short name, and its share of the map */
 
 struct damage_search {
     struct fetch_claim claim;
@@ -61,9 +62,16 @@ static void visit(void *disk, void *entry) {
 }
 
 /* A disk that has failed as a whole must not fill the memory with the list. */
+static size_t listed_max(const struct disk *d) {
+    return MAX(LISTED_MIN, (size_t)d->keyspace->disk_limit / MEMORY_PER_ENTRY);
+}
+
+size_t damage_search_exempt_bytes(const struct disk *d) {
+    return MIN(d->damaged.count, listed_max(d)) * ENTRY_BYTES;
+}
+
 static bool may_sweep(const struct disk *d) {
-    return d->search->sweeps && may_fetch(d) &&
-           d->damaged.count < MAX(LISTED_MIN, (size_t)d->keyspace->disk_limit / MEMORY_PER_ENTRY);
+    return d->search->sweeps && may_fetch(d) && d->damaged.count < listed_max(d);
 }
 
 static struct damage_search *search_of(struct disk *d) {

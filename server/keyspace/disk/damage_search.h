@@ -11,6 +11,9 @@
 /* Whether memory has room for values that a search or a repair brings back. */
 bool damage_search_has_room(const struct disk *d);
 
+/* About the memory of as many listed keys as a search may add. It is no reason to evict or refuse. */
+size_t damage_search_exempt_bytes(const struct disk *d);
+
 /* Once a second. The next steps forget the keys that no longer have their record, and try others again. */
 void damage_search_tick(struct disk *d);
 static inline bool damage_search_is_on(const struct disk *d) {
