@@ -383,6 +383,7 @@ static void announce_indexes(void *guard) {
 
 static void start_search(struct server *s) {
     search_start(&s->search, &s->loop, &s->log, &s->persist.loading);
+    s->search.catalog.comes_into_use = &s->modules.more_are_in_use;
     s->search.paused = &s->system.cron_paused;
     s->search.on_readiness = announce_indexes;
     s->search.owner = &s->guard;

@@ -52,6 +52,7 @@ static bool add_part(struct search_graphs *graphs, struct slice text) {
 
 static void load(void *owner, struct slice text) {
     struct search_graphs *graphs = owner;
+    search_catalog_ask_for_turns(graphs->catalog);
     if (!add_part(graphs, text))
         log_warning(graphs->log,
                     "The saved graph of a vector field is damaged. It will be built again from the keys.");

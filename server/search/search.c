@@ -139,6 +139,10 @@ static void register_info(void *self, struct info_registry *registry) {
 
 /* --- background work --- */
 
+static bool is_in_use(void *self) {
+    return ((const struct search *)self)->catalog.needs_turns;
+}
+
 static bool has_index_work(const struct search *search) {
     return search_indexer_has_work(search->catalog.indexer) && !(search->paused && *search->paused);
 }
@@ -204,6 +208,7 @@ const struct module search_module = {
     .options = register_options,
     .bind = bind_commands,
     .info = register_info,
+    .in_use = is_in_use,
     .next_due_us = next_due_us,
     .step = {[STAGE_BEFORE_REQUESTS] = expire, [STAGE_BACKGROUND] = work, [STAGE_SECOND] = note_second},
 };

@@ -230,6 +230,7 @@ static const struct deadlines *deadlines_of(const struct database *db) {
 }
 
 int64_t expire_next_ms(const struct keyspace *ks) {
+    if (!ks->active_expire || !keyspace_deletes_expired(ks)) return INT64_MAX;
     int64_t next = INT64_MAX;
     for (int i = 0; i < ks->databases_end; i++) {
         const struct deadlines *d = deadlines_of(ks->databases[i]);
@@ -238,5 +239,5 @@ int64_t expire_next_ms(const struct keyspace *ks) {
         int64_t when = d->epoch_ms + ((int64_t)unit + 1) * DEADLINE_UNIT_MS;
         if (when < next) next = when;
     }
-    return next == INT64_MAX || may_work(ks) ? next : INT64_MAX;
+    return next == INT64_MAX || !due_values_are_many(ks) ? next : INT64_MAX;
 }

@@ -209,7 +209,13 @@ void search_catalog_changed(struct search_catalog *c) {
     c->changes++;
 }
 
+void search_catalog_ask_for_turns(struct search_catalog *c) {
+    if (!c->needs_turns && c->comes_into_use) *c->comes_into_use = true;
+    c->needs_turns = true;
+}
+
 struct search_indexer *search_catalog_indexer(struct search_catalog *c) {
+    search_catalog_ask_for_turns(c);
     if (c->indexer == NULL) c->indexer = search_indexer_create(c->ks, c->loading);
     return c->indexer;
 }

@@ -55,13 +55,15 @@ struct search_catalog {
     struct search_indexer *indexer;    /* NULL before the first index */
     struct search_definition *expired; /* removed TEMPORARY indexes whose documents are still to be deleted */
     uint64_t last_id;
-    int64_t saved_bytes;           /* of all indexes, by the file that was loaded; 0 once they are built */
-    uint64_t changes;              /* calls of search_catalog_changed */
-    const bool *loading;           /* borrowed; indexes are built once a file has been loaded */
-    bool measured;                 /* see budget_for */
-    bool holds_purge;              /* a command is held while its documents are deleted */
-    int64_t purge_blocked_ms;      /* when one last could not go on; it rests for that millisecond */
-    struct buf dump;               /* empty: not computed */
+    int64_t saved_bytes;      /* of all indexes, by the file that was loaded; 0 once they are built */
+    uint64_t changes;         /* calls of search_catalog_changed */
+    const bool *loading;      /* borrowed; indexes are built once a file has been loaded */
+    bool measured;            /* see budget_for */
+    bool needs_turns;         /* search has had work between requests; until then it costs a turn nothing */
+    bool *comes_into_use;     /* borrowed, and may be NULL; see `in_use` of struct module */
+    bool holds_purge;         /* a command is held while its documents are deleted */
+    int64_t purge_blocked_ms; /* when one last could not go on; it rests for that millisecond */
+    struct buf dump;          /* empty: not computed */
     uint64_t digest, items_digest; /* of the dump; of its items, or 0 without any */
     /* A hash table of the synonyms by group: as many heads as items, then a link for each item. They hold a
      * position among the items plus one, or 0. NULL: not computed. */
@@ -123,5 +125,8 @@ bool search_catalog_is_behind(struct search_catalog *catalog, struct slice dump)
  * index that is missing may have expired. */
 void search_catalog_replace(struct search_catalog *catalog, struct search_items *items, uint64_t version,
                             bool expires);
+
+/* Call before leaving any work to the steps of a turn. */
+void search_catalog_ask_for_turns(struct search_catalog *c);
 
 #endif

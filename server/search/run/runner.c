@@ -73,6 +73,7 @@ static bool run_job(struct search_runner *runner, struct job *job, struct call *
                                    ? "TRYAGAIN a key of the index is locked by a transaction across shards"
                                    : "WOULDBLOCK the query needs more than one slice");
     job->is_ready = status == SEARCH_RUN_AGAIN;
+    search_catalog_ask_for_turns(runner->catalog);
     call_block(call, &(struct block){.timed_out = reply_unblocked,
                                      .kind = WAIT_FOR_QUERY,
                                      .queue = &runner->runs,
@@ -182,6 +183,10 @@ static void bind_commands(void *self, struct exec *exec) {
     exec_bind(exec, bindings, runner);
 }
 
+static bool is_in_use(void *self) {
+    return ((const struct search_runner *)self)->catalog->needs_turns;
+}
+
 static int64_t next_due_us(void *self, const struct loop *loop) {
     struct search_runner *runner = self;
     WAIT_EACH(w, &runner->runs) {
@@ -198,5 +203,7 @@ static void run_next_slice(void *self, struct loop *loop) {
     exec_try_again(runner->exec, w->session);
 }
 
-const struct module search_runner_module = {
-    .bind = bind_commands, .next_due_us = next_due_us, .step[STAGE_BEFORE_REQUESTS] = run_next_slice};
+const struct module search_runner_module = {.bind = bind_commands,
+                                            .in_use = is_in_use,
+                                            .next_due_us = next_due_us,
+                                            .step[STAGE_BEFORE_REQUESTS] = run_next_slice};
