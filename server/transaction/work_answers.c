@@ -72,10 +72,14 @@ static const char *apply_writes(struct answering *a, struct slice bytes) {
     enum work_progress progress;
     while ((progress = work_writes_step(writes)) == WORK_AGAIN)
         continue;
-    if (progress == WORK_DONE) work_writes_apply(writes, &replies);
+    struct fetch_pass cold = {a->context->keyspace, .mode = FETCH_LOOK};
+    if (progress == WORK_DONE && keyspace_has_cold_values(cold.keyspace))
+        work_writes_name_values(writes, &cold);
+    if (progress == WORK_DONE && cold.count == 0) work_writes_apply(writes, &replies);
     work_writes_destroy(&writes);
     buf_deinit(&replies);
-    return progress == WORK_DONE ? NULL : INVALID_ERROR;
+    if (progress != WORK_DONE) return INVALID_ERROR;
+    return cold.count ? DISK_REQUEST_ERROR : NULL;
 }
 
 static bool is_search(const struct command_words *c) {

@@ -5,7 +5,6 @@
 #include "server/keyspace/disk/room.h"
 #include "server/transaction/payload.h"
 #include "server/transaction/work_int.h"
-#include "server/value/cold_record.h"
 
 /* A value that is only needed for calls stays if it is large, or if much has been lent already. Both limits
  * shrink with a low transaction-max-bytes. */
@@ -88,10 +87,10 @@ void work_write_value(const struct entry *e, struct buf *values) {
         continue;
 }
 
-/* Returns true if the value stays. */
+/* Returns true if the value stays. One on disk counts as too large to borrow. */
 static bool keep_value(struct work_lending *l, const struct entry *e, uint64_t loan_bytes,
                        struct buf *values) {
-    uint64_t bytes = value_memory_when_loaded(e, MEMORY_SAMPLES);
+    uint64_t bytes = entry_is_cold(e) ? UINT32_MAX : value_memory(e, MEMORY_SAMPLES);
     if (type_of(e)->byte_length && type_of(e)->byte_length(e) > bytes) bytes = type_of(e)->byte_length(e);
     bool is_small = bytes <= SMALL_BYTES && bytes <= l->bytes_max / SMALL_SHARE;
     bool has_room = l->bytes <= LOAN_BYTES && l->bytes <= l->bytes_max / LOAN_SHARE;

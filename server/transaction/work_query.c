@@ -69,7 +69,8 @@ static bool gather(struct query *q) {
     }
     for (const struct slice *reply = q->replies; reply < q->replies + q->work->shard_count; reply++) {
         if (reply->ptr[0] != '-') continue;
-        if (resp_is_error(*reply, ERROR_TRYAGAIN)) exec_trial_stop(q->work->context->exec, DISK_BUILD_ERROR);
+        if (slice_eq(*reply, SLICE("-" DISK_BUILD_ERROR "\r\n")))
+            exec_trial_stop(q->work->context->exec, DISK_BUILD_ERROR);
         resp_raw(q->call->reply, reply->ptr, reply->len);
         return false;
     }

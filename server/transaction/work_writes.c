@@ -151,12 +151,55 @@ enum work_progress work_writes_step(struct work_writes *ws) {
     return ws->reading || ws->unchecked.rest.len ? WORK_AGAIN : WORK_DONE;
 }
 
+/* --- values on disk --- */
+
+struct naming {
+    struct fetch_pass *pass;
+    const struct op *op;
+    struct map replaced; /* by earlier operations, so later ones do not need their old values */
+    struct buf id;
+};
+
+/* An effect is sent only if its conditions were met. */
+static bool replaces_values(const struct op *op) {
+    const struct command_spec *spec = op->command.spec;
+    return op->kind == WRITE_REPLAY && (spec->id == CMD_DEL || spec->id == CMD_UNLINK ||
+                                        (spec->flags & COMMAND_DENYOOM && spec->parent != CMD_BLESS));
+}
+
+static struct slice id_of(struct naming *n, struct txn_key key) {
+    buf_clear(&n->id);
+    fields_put_number(&n->id, (uint64_t)key.db);
+    fields_put_bytes(&n->id, key.name);
+    return buf_slice(&n->id);
+}
+
+static void name_value(void *naming, const struct key_use *use) {
+    struct naming *n = naming;
+    const struct command_words *c = &n->op->command;
+    struct database *db = keyspace_database(n->pass->keyspace, use->db);
+    struct slice name = c->argv[use->arg], id = id_of(n, (struct txn_key){use->db, name});
+    if (map_get(&n->replaced, id)) return;
+    if (command_needs_values(c->spec, c->argv, c->argc))
+        fetch_key(n->pass, db, name);
+    else if (replaces_values(n->op))
+        map_put(&n->replaced, id, n);
+    else if (n->op->kind == WRITE_RUN)
+        fetch_key_if_may_be_empty(n->pass, db, name);
+}
+
 void work_writes_name_values(struct work_writes *ws, struct fetch_pass *pass) {
+    struct op op;
+    struct naming n = {pass, .op = &op};
+    map_init(&n.replaced, hash_slice(&pass->keyspace->secret, SLICE("replaced")));
     for (struct fields in = {.rest = ws->bytes}; in.rest.len;) {
-        struct op op;
         read_op(ws, &in, &op);
-        if (op.kind == WRITE_RUN || op.kind == WRITE_REPLAY) fetch_command(pass, &op.command);
+        if (op.kind == WRITE_PUT) map_put(&n.replaced, id_of(&n, op.key), &n);
+        if (op.kind == WRITE_RUN || op.kind == WRITE_REPLAY)
+            command_each_key(&op.command, pass->keyspace->conf.databases, name_value, &n);
     }
+    map_deinit(&n.replaced);
+    buf_deinit(&n.id);
 }
 
 /* --- the second pass --- */

@@ -491,6 +491,11 @@ def test_script_across_shards_goes_through_more_keys_than_fit(sandbox, tags):
         client.eval("redis.call('DEL', KEYS[1], KEYS[2]) " + each % "'STRLEN', KEYS[i]", 2 + len(keys), *lists, *keys)
     assert client.eval(each % "'EXPIRE', KEYS[i], 1000", 2 + len(keys), *lists, *keys) == len(keys)
     assert all(client.ttl(key) > 0 and client.strlen(key) == 100000 for key in keys)
+    replace = "for i = 3, #KEYS, 2 do redis.call('DEL', KEYS[i]) redis.call('RPUSH', KEYS[i], i) end"
+    fetched = sum(field(server.client(), "disk_fetched_values") for server in deployment.servers)
+    client.eval(replace, 2 + len(keys), *lists, *keys)
+    assert sum(field(server.client(), "disk_fetched_values") for server in deployment.servers) < fetched + 50
+    assert client.lrange(keys[200], 0, -1) == [b"203"]
     clear = ("local keys = redis.call('SMEMBERS', KEYS[1]) redis.call('SREM', KEYS[1], unpack(keys)) "
              "redis.call('SREM', KEYS[2], unpack(keys)) return redis.call('DEL', unpack(keys))")
     assert client.eval(clear, 2, *lists) == len(keys) and client.dbsize() == 0
