@@ -16,6 +16,7 @@
 #include "server/keyspace/disk/damage.h"
 #include "server/keyspace/disk/damage_search.h"
 #include "server/keyspace/disk/fetch.h"
+#include "server/keyspace/disk/room.h"
 #include "server/keyspace/disk/spill.h"
 #include "server/keyspace/walk.h"
 #include "server/loop/loop.h"
@@ -67,7 +68,7 @@ static void follow_limit(struct disk_owner *o) {
 static void count_memory(struct disk_owner *o) {
     evict_exempt(o->parts.keyspace, &o->buffers,
                  o->disk->file.buffer_bytes + damage_search_exempt_bytes(o->disk));
-    evict_exempt(o->parts.keyspace, &o->claimed, o->disk->claimed_bytes);
+    evict_exempt(o->parts.keyspace, &o->claimed, MAX(o->disk->claimed_bytes, o->locked_bytes));
 }
 
 /* Claimed values are exempt from eviction, but other values make room for them. */
@@ -229,6 +230,12 @@ static enum spill_result spill_some(struct disk_owner *o, struct budget *budget)
     return result;
 }
 
+/* When no value can leave, the queues have only values that are in use. Locks end within moments. */
+static size_t locked_bytes_after(const struct disk *d, enum spill_result result) {
+    if (result != SPILL_NOTHING || d->file.limit == 0 || d->keyspace->txn.locked_keys.count == 0) return 0;
+    return MIN(d->fetched.bytes + d->written.bytes + d->large.bytes, disk_request_bytes_max(d->keyspace));
+}
+
 /* A snapshot keeps the old records of changed keys until it has saved them. If those fill the file, it saves
  * them first, and writers wait for that. */
 static bool awaits_walk(struct disk_owner *o) {
@@ -324,6 +331,7 @@ static void work(void *self, struct loop *loop) {
                                                : SPILL_NOTHING;
     o->has_work |= spills && result == SPILL_GOES_ON && must_spill(o);
     if (d->spills_all && !d->spills_named && result == SPILL_NOTHING) write_open_segment(d);
+    o->locked_bytes = locked_bytes_after(d, result);
     ks->disk_room = guard_machine(o, room_after(o, result));
     if (d->file.limit == 0 && d->file.count == 0) close_file(o);
     count_memory(o);

@@ -42,6 +42,7 @@ struct disk_owner {
                         */
     bool halts_loading;      /* and has reached the machine's memory */
     int64_t unspilled_bytes; /* the memory in use when no value could leave, or the least since */
+    size_t locked_bytes;     /* of the values that only the locks of transactions keep in memory */
     struct disk_watch watch;
     bool is_all_cold;               /* TORC_TEST_ALL_COLD */
     struct evict_exemption buffers; /* they last only as long as a write, a read or a repair */

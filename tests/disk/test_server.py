@@ -479,9 +479,10 @@ def test_commands_across_shards_read_no_needless_value(sandbox):
 @pytest.mark.parametrize("tags", ["a", "b", "ab"])
 def test_script_across_shards_goes_through_more_keys_than_fit(sandbox, tags):
     """It may read a list of them, but none of their values."""
-    deployment = start_shards(sandbox, 2, (*SMALL, "--maxdisk", "200mb"))
+    deployment = start_shards(sandbox, 2, (*SMALL, "--maxdisk", "200mb", "--maxmemory-policy", "allkeys-lru"))
     client, lists = deployment.proxy.client(), ["{a}", "{b}"]
     keys = ["{%s}%d" % (tag, n) for tag in tags for n in range(300)]
+    fill(client, range(100))
     client.sadd("{a}", *keys)
     client.sadd("{b}", *keys)
     for key in keys:
@@ -498,7 +499,7 @@ def test_script_across_shards_goes_through_more_keys_than_fit(sandbox, tags):
     assert client.lrange(keys[200], 0, -1) == [b"203"]
     clear = ("local keys = redis.call('SMEMBERS', KEYS[1]) redis.call('SREM', KEYS[1], unpack(keys)) "
              "redis.call('SREM', KEYS[2], unpack(keys)) return redis.call('DEL', unpack(keys))")
-    assert client.eval(clear, 2, *lists) == len(keys) and client.dbsize() == 0
+    assert client.eval(clear, 2, *lists) == len(keys) and client.dbsize() == 100
     for server in deployment.servers:
         assert field(server.client(), "used_memory_peak") < 20 * MB and field(server.client(), "disk_blocking_reads") == 0
 
