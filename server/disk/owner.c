@@ -31,7 +31,7 @@
 #define STEPS_PER_LOOK      8 /* at the clock */
 #define MEMORY_PER_NEWCOMER 512
 #define REQUESTS_POLL_US    10000
-#define WALK_STALL_US       10000000
+#define WALK_STALL_MS       10000
 #define TEST_MAXDISK        ((uint64_t)256 << 30)
 
 /* --- the limits --- */
@@ -224,9 +224,7 @@ static enum spill_result spill_some(struct disk_owner *o, struct budget *budget)
         if ((i % STEPS_PER_LOOK == 0 || o->disk->record.bytes.len > UINT16_MAX) && !budget_allows(budget))
             break;
     }
-    if (o->disk->stats.spilled == spilled) return result;
-    o->lacks_index = false;
-    o->awaits_walk_us = 0;
+    if (o->disk->stats.spilled != spilled) o->lacks_index = false;
     return result;
 }
 
@@ -239,15 +237,12 @@ static size_t locked_bytes_after(const struct disk *d, enum spill_result result)
 /* A snapshot keeps the old records of changed keys until it has saved them. If those fill the file, it saves
  * them first, and writers wait for that. */
 static bool awaits_walk(struct disk_owner *o) {
-    int64_t now_us = io_now_us(o->parts.io);
-    if (o->is_full) cold_walk_hurry(o->disk->walk);
-    if (!o->is_full || !cold_walk_holds_space(o->disk->walk)) {
-        o->awaits_walk_us = 0;
-        return false;
-    }
-    if (o->awaits_walk_us == 0) o->awaits_walk_us = now_us;
-    if (now_us - o->awaits_walk_us > WALK_STALL_US)
-        walk_abort(o->parts.keyspace, "it stands still, and its old values fill maxdisk");
+    struct keyspace *ks = o->parts.keyspace;
+    if (!o->is_full) return false;
+    cold_walk_hurry(o->disk->walk);
+    if (!cold_walk_holds_space(o->disk->walk)) return false;
+    if (walk_idle_ms(ks->walk) > WALK_STALL_MS)
+        walk_abort(ks, "it stands still, and its old values fill maxdisk");
     return true;
 }
 

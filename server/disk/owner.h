@@ -36,8 +36,7 @@ struct disk_owner {
     bool has_work, has_requests;
     bool lacks_index; /* the cleaner was woken for that, and nothing has been spilled since */
     bool is_full;
-    int64_t awaits_walk_us; /* since when no value could leave because of a walk's records; 0: not so */
-    bool has_warned;        /* that memory is full, in this failure of the disk */
+    bool has_warned;   /* that memory is full, in this failure of the disk */
     bool has_outgrown; /* a load or a primary's stream has taken memory beyond the limit, which is logged once
                         */
     bool halts_loading;      /* and has reached the machine's memory */

@@ -51,6 +51,7 @@ struct walk {
     struct link queue;        /* struct walk_value */
     struct kept_tables *kept; /* owned */
     size_t kept_bytes, copied_bytes;
+    int64_t stepped_ms;
     struct cold_walk *cold; /* owned; NULL before the first cold value */
 };
 
@@ -72,6 +73,7 @@ static bool begin_tables(struct keyspace *ks, const struct walk_sink *sink, uint
             table_walk_begin(&db->tables[t].table);
         }
     }
+    w->stepped_ms = ks->now_ms;
     if (keyspace_has_cold_values(ks) && end - first == (ks->conf.slotted ? SLOTS_COUNT : 1))
         w->cold = cold_walk_create(ks->disk, true, hand_over_fetched, w);
     ks->walk = w;
@@ -346,6 +348,7 @@ bool walk_step(struct keyspace *ks, size_t budget) {
     struct walk *w = ks->walk;
     if (w == NULL) return false;
     while (budget > 0 && walk_due(ks)) {
+        w->stepped_ms = ks->now_ms;
         if (w->sink == NULL) cold_walk_destroy(&w->cold);
         if (!list_empty(&w->queue)) {
             step_value(w, &budget);
@@ -362,6 +365,10 @@ bool walk_step(struct keyspace *ks, size_t budget) {
         }
     }
     return true;
+}
+
+int64_t walk_idle_ms(const struct walk *w) {
+    return llabs(w->keyspace->now_ms - w->stepped_ms);
 }
 
 void walk_abort(struct keyspace *ks, const char *reason) {

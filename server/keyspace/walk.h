@@ -79,6 +79,8 @@ static inline bool walk_due(const struct keyspace *ks) {
 }
 /* Whether it has nothing to do before a read has ended. */
 bool walk_awaits_disk(const struct keyspace *ks);
+/* Since its latest step. */
+int64_t walk_idle_ms(const struct walk *walk);
 void walk_abort(struct keyspace *ks, const char *reason);
 /* Aborts it and does all the steps that are left: before the keyspace goes. */
 void walk_destroy(struct keyspace *ks);
