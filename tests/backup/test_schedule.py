@@ -194,6 +194,7 @@ def test_restarts_and_clocks_cause_no_further_backup(sandbox):
     wait_for_report(server, "last_good")
     before = report(server)
     scheduler.stop()
+    wait_until(lambda: any("last_good" in path.read_text() for path in server.folder.glob("*.backups")), "the report is stored")
     server.restart()
     assert report(server)["last_good"] == before["last_good"] and report(server)["age_seconds"] >= before["age_seconds"] - 0.01
     for days, wipes in ((800, False), (-800, False), (0, True)):
