@@ -32,6 +32,7 @@
 #define MEMORY_PER_NEWCOMER 512
 #define REQUESTS_POLL_US    10000
 #define WALK_STALL_MS       10000
+#define CLIENT_BYTES_MIN    ((size_t)256 << 20) /* may be exempt, or as much as the limit */
 #define TEST_MAXDISK        ((uint64_t)256 << 30)
 
 /* --- the limits --- */
@@ -68,7 +69,8 @@ static void follow_limit(struct disk_owner *o) {
 static void count_memory(struct disk_owner *o) {
     evict_exempt(o->parts.keyspace, &o->buffers,
                  o->disk->file.buffer_bytes + damage_search_exempt_bytes(o->disk));
-    evict_exempt(o->parts.keyspace, &o->claimed, MAX(o->disk->claimed_bytes, o->locked_bytes));
+    evict_exempt(o->parts.keyspace, &o->claimed,
+                 MAX(o->disk->claimed_bytes, o->locked_bytes) + o->client_bytes);
 }
 
 /* Claimed values are exempt from eviction, but other values make room for them. */
@@ -228,10 +230,21 @@ static enum spill_result spill_some(struct disk_owner *o, struct budget *budget)
     return result;
 }
 
-/* When no value can leave, the queues have only values that are in use. Locks end within moments. */
-static size_t locked_bytes_after(const struct disk *d, enum spill_result result) {
-    if (result != SPILL_NOTHING || d->file.limit == 0 || d->keyspace->txn.locked_keys.count == 0) return 0;
-    return MIN(d->fetched.bytes + d->written.bytes + d->large.bytes, disk_request_bytes_max(d->keyspace));
+/* When no value can leave, requests may be what fills the memory: those of waiting writers, and the values
+ * that transactions have locked, which are all that the queues still have. Evicting cold keys would free next
+ * to nothing for them. */
+static void exempt_requests(struct disk_owner *o, enum spill_result result) {
+    const struct disk *d = o->disk;
+    const struct keyspace *ks = d->keyspace;
+    o->locked_bytes = o->client_bytes = 0;
+    if (result == SPILL_NOTHING && d->file.limit && is_near(o, own_limit(ks))) {
+        size_t clients = o->parts.client_memory(o->parts.net);
+        o->client_bytes = MIN(clients, MAX((size_t)ks->disk_limit, CLIENT_BYTES_MIN));
+        if (ks->txn.locked_keys.count)
+            o->locked_bytes =
+                MIN(d->fetched.bytes + d->written.bytes + d->large.bytes, disk_request_bytes_max(ks));
+    }
+    count_memory(o);
 }
 
 /* A snapshot keeps the old records of changed keys until it has saved them. If those fill the file, it saves
@@ -260,7 +273,9 @@ static enum disk_room room_after(struct disk_owner *o, enum spill_result result)
     if (result == SPILL_NOTHING || evict_lasting_bytes(ks) < o->unspilled_bytes)
         o->unspilled_bytes = evict_lasting_bytes(ks);
     if (ks->disk_limit != memory_limit(o)) follow_limit(o);
-    bool lacks_values = result == SPILL_NOTHING && (d->file.limit == 0 || is_near(o, ks->disk_limit));
+    bool lacks_values =
+        result == SPILL_NOTHING &&
+        (d->file.limit == 0 || evict_lasting_bytes(ks) > ks->disk_limit - margin_of(ks->disk_limit));
     return o->is_full || lacks_values ? DISK_HAS_NO_ROOM : DISK_MAKES_ROOM;
 }
 
@@ -326,7 +341,7 @@ static void work(void *self, struct loop *loop) {
                                                : SPILL_NOTHING;
     o->has_work |= spills && result == SPILL_GOES_ON && must_spill(o);
     if (d->spills_all && !d->spills_named && result == SPILL_NOTHING) write_open_segment(d);
-    o->locked_bytes = locked_bytes_after(d, result);
+    exempt_requests(o, result);
     ks->disk_room = guard_machine(o, room_after(o, result));
     if (d->file.limit == 0 && d->file.count == 0) close_file(o);
     count_memory(o);

@@ -23,6 +23,8 @@ struct disk_parts {
     struct exec *exec;
     const char *const *dir;
     const bool *loading;
+    size_t (*client_memory)(void *net);
+    void *net;
     bool *comes_into_use; /* see `in_use` of struct module */
     bool measured;
 };
@@ -39,9 +41,9 @@ struct disk_owner {
     bool has_warned;   /* that memory is full, in this failure of the disk */
     bool has_outgrown; /* a load or a primary's stream has taken memory beyond the limit, which is logged once
                         */
-    bool halts_loading;      /* and has reached the machine's memory */
-    int64_t unspilled_bytes; /* the memory in use when no value could leave, or the least since */
-    size_t locked_bytes;     /* of the values that only the locks of transactions keep in memory */
+    bool halts_loading;                /* and has reached the machine's memory */
+    int64_t unspilled_bytes;           /* the memory in use when no value could leave, or the least since */
+    size_t locked_bytes, client_bytes; /* exempt while no value can leave; see exempt_requests */
     struct disk_watch watch;
     bool is_all_cold;               /* TORC_TEST_ALL_COLD */
     struct evict_exemption buffers; /* they last only as long as a write, a read or a repair */

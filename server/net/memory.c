@@ -7,10 +7,10 @@
  *                                       └─► evicted from here downwards, until the sum is below the limit
  *
  * Noting is a dozen additions, so it is done wherever a client's memory may have changed, but only while
- * there is a limit; without one the tick notes each client once a second. Within a bucket the one
- * that entered it first goes first. Replies of this very turn do not count yet: they are on their way, and
- * asking for a long one must not cost another client its connection. Output limits come before: a client that
- * is being closed for one is not counted any more. */
+ * there is a limit or another reader; otherwise the tick notes each client once a second. Within a bucket the
+ * one that entered it first goes first. Replies of this very turn do not count yet: they are on their way,
+ * and asking for a long one must not cost another client its connection. Output limits come before: a client
+ * that is being closed for one is not counted any more. */
 #include "common/base/mem.h"
 #include "common/connection/fieldsets.h"
 #include "server/keyspace/keyspace.h"
@@ -125,6 +125,16 @@ void net_memory_note_all(struct net *net) {
     }
 }
 
+size_t net_unexempt_memory(void *owner) {
+    struct net *net = owner;
+    struct net_memory *m = &net->memory;
+    if (!m->is_exact) net_memory_note_all(net);
+    m->is_exact = true;
+    size_t bytes = m->sums[KIND_NORMAL] + m->sums[KIND_PUBSUB],
+           exempt = m->ahead.bytes + net->keyspace->working.bytes;
+    return bytes > exempt ? bytes - exempt : 0;
+}
+
 /* --- no limit --- */
 
 #define TOLD_MS 60000
@@ -184,7 +194,7 @@ void net_memory_init(struct net *net) {
 
 bool net_memory_limit_changed(void *owner, struct conf_error *err) {
     struct net *net = owner;
-    net->memory.limited = net->conf.maxmemory_clients != 0;
+    net->memory.is_exact = net->memory.limited = net->conf.maxmemory_clients != 0;
     net->memory.unfinished = false;
     net_memory_note_all(net);
     return true;

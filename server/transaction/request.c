@@ -256,7 +256,10 @@ struct txn_request *request_create(const struct transaction_parts *parts, struct
     r->begun_us = io_now_us(parts->io);
     r->deadline_us = r->begun_us + EXECUTE_US;
     if (watchers.len) buf_append_slice(&r->watchers, watchers);
+    const struct mem_account *account = parts->keyspace->account;
+    int64_t used = account->used;
     const char *error = plan(r, links, call, bytes_max);
+    if (account->used > used) evict_exempt(parts->keyspace, &r->planned, (size_t)(account->used - used));
     if (error) {
         if (error == watch_failed)
             resp_null_array(&call->session->reply);
@@ -281,5 +284,6 @@ void request_destroy(struct txn_request *r) {
     buf_deinit(&r->watchers);
     buf_deinit(&r->error);
     mem_free(r->shards);
+    evict_exempt(r->parts->keyspace, &r->planned, 0);
     mem_free_sized(r, sizeof(*r));
 }

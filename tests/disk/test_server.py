@@ -1,4 +1,5 @@
 """One server with values on disk: its options, which values stay in memory, its space, and a disk that is full or slow."""
+import concurrent.futures
 import hashlib
 import pathlib
 import resource
@@ -628,6 +629,24 @@ def test_hot_large_value_outlasts_small_keys(sandbox):
         client.mset({"small%d" % n: "x" * 40 for n in batch})
         assert client.zscore("board", "player1") == 1
     assert field(client, "evicted_keys") > 10000
+
+
+@pytest.mark.parametrize("shards", [0, 2])
+@pytest.mark.parametrize("is_atomic", [False, True])
+def test_requests_that_fill_the_memory_evict_nothing(sandbox, shards, is_atomic):
+    options = (*SMALL, "--maxdisk", "200mb", "--maxmemory-policy", "allkeys-lru")
+    node = start_shards(sandbox, shards, options).proxy if shards else sandbox.server(*options)
+    fill(node.client())
+
+    def write(number):
+        pipeline = node.client().pipeline(transaction=is_atomic)
+        for n in range(16):
+            pipeline.set("%d:%d" % (number, n), value(n) * 60)
+        return all(pipeline.execute())
+
+    with concurrent.futures.ThreadPoolExecutor(40) as pool:
+        assert all(pool.map(write, range(40)))
+    assert node.client().dbsize() == KEYS + 40 * 16
 
 
 def test_debug_populate_stays_within_maxmemory(sandbox):
