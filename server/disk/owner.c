@@ -140,9 +140,13 @@ static bool check_lower_limit(const struct disk_owner *o, uint32_t limit, struct
     const struct segments *f = &o->disk->file;
     struct cold_totals cold = cold_read_totals(&f->totals);
     uint64_t capacity = segments_capacity(limit, f->segment_bytes);
-    if (limit >= f->limit || (uint64_t)cold.bytes <= capacity) return true;
-    double returning = (double)cold.memory * (1 - (double)capacity / (double)cold.bytes);
-    double lacking = (double)evict_lasting_bytes(ks) + returning - (double)memory_limit(o);
+    /* Records of a quarter of a segment may leave as much of it unused. Tests seal segments even earlier. */
+    double unused = ((double)segments_occupied(f) - (double)cold.bytes) / (double)MAX(f->record_bytes, 1);
+    double needed = (double)cold.bytes * (1 + MIN(unused, 1.0 / 3));
+    if (limit >= f->limit || needed <= (double)capacity) return true;
+    double returning = (double)cold.memory * (1 - (double)capacity / needed);
+    double lacking =
+        (double)evict_lasting_bytes(ks) + returning - (double)(memory_limit(o) - margin_of(memory_limit(o)));
     return lacking <= 0 || conf_fail(err,
                                      "some values would fit neither on disk nor into memory. "
                                      "Raise maxmemory first, by at least %.0f MB, or delete keys",

@@ -110,6 +110,18 @@ def test_lower_maxdisk_compacts_the_file_within_maxmemory(sandbox):
     assert_values(client, kept)
 
 
+@pytest.mark.parametrize("option", ["maxdisk", "maxmemory"])
+def test_lowest_accepted_limits_cost_no_key(sandbox, option):
+    """Four of these values fill a segment to four fifths."""
+    client = sandbox.server(*SMALL, "--maxdisk", "200mb", "--maxmemory-policy", "allkeys-lru").client()
+    for n in range(600):
+        client.set(n, value(n) * 53)
+    others = ("maxdisk", 0) if option == "maxmemory" else ()
+    assert any(succeeds(client.config_set, option, "%dmb" % size, *others) for size in range(20, 100))
+    wait_until(lambda: field(client, "disk_status") != "shrinking", "the file has shrunk")
+    assert all(client.get(n) == value(n) * 53 for n in range(600)) and client.dbsize() == 600
+
+
 def test_bad_options_are_refused(sandbox):
     other = sandbox.folder / "other"
     server = sandbox.server("--enable-protected-configs", "yes", "--disk-dir", other)
