@@ -601,6 +601,15 @@ def test_any_shard_refuses_such_an_index(sandbox, tag):
     assert client.pipeline(transaction=False).dbsize().swapdb(0, 2).exists("{a}", "{b}").execute() == [1002, True, 0]
 
 
+def test_few_large_documents_among_many_keys_must_fit(sandbox):
+    client = sandbox.server("--maxmemory", "32mb", "--maxdisk", "300mb").client()
+    client.execute_command("DEBUG", "POPULATE", 200000)
+    for n in range(160):
+        client.hset("doc:%d" % n, mapping={"n": n, "body": value(n) * 500})
+    with pytest.raises(redis.ResponseError, match="Raise it first"):
+        client.execute_command("FT.CREATE", "docs", "SCHEMA", "n", "NUMERIC")
+
+
 def test_indexes_of_all_databases_must_fit_together(sandbox):
     server = sandbox.server(*SMALL, "--maxdisk", "200mb")
     first, second, create = server.client(), server.client(db=1), ("FT.CREATE", "docs", "SCHEMA", "n", "NUMERIC")

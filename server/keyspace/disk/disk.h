@@ -32,7 +32,8 @@ struct disk {
     size_t newcomers_max;
     uint32_t bar; /* the warmth of the value that the sweep has chosen last; 0: none yet */
     struct disk_sweep sweep;
-    bool has_inner_deadlines; /* a value with deadlines inside has left */
+    bool has_inner_deadlines;  /* a value with deadlines inside has left */
+    size_t largest_collection; /* the memory of the largest value that has left, except strings */
     struct copies copies;
     struct rdb_out record;
 

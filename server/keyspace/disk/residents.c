@@ -129,6 +129,7 @@ bool disk_load_record(struct disk *d, const struct located *key, struct slice re
 
 void disk_send_away(struct disk *d, const struct located *key, struct cold_place place, size_t memory) {
     d->has_inner_deadlines |= value_next_deadline(key->at.entry) != ENTRY_NO_DEADLINE;
+    if (entry_type(key->at.entry) != VALUE_STRING) d->largest_collection = MAX(d->largest_collection, memory);
     replace(d->keyspace, key, cold_create(key->at.entry, place, memory));
     d->stats.spilled++;
 }

@@ -10,8 +10,9 @@
 #define REQUEST_BYTES  ((size_t)4 << 20) /* and this much more */
 #define JOB_SHARE      32                /* the margin by which values leave early */
 #define JOB_BYTES      ((size_t)512 << 10)
-#define DRAWS          8192
-#define HITS_MIN       16 /* cold values among the draws; fewer tell too little */
+#define DRAWS_MIN      8192
+#define DRAWS_MAX      131072
+#define HITS           32 /* of the largest documents, if those would just fill the memory */
 #define KEY_BYTES      32 /* that a key takes at least, besides its name */
 #define DOCUMENT_BYTES 64 /* the same in an index */
 
@@ -42,23 +43,30 @@ static bool is_indexed_after(const struct index_change *c, const struct database
     return feed_needs_value(db == c->a ? c->b : db == c->b ? c->a : db, e);
 }
 
-/* Each draw stands for as many keys, in all databases. */
+/* For how many keys each draw stands, in all databases. */
+static uint64_t weight_of_draws(const struct keyspace *ks) {
+    uint64_t keys = keyspace_count(ks),
+             weight = (uint64_t)ks->disk_limit / HITS / ks->disk->largest_collection;
+    return MAX(MIN(weight, keys / DRAWS_MIN), keys / DRAWS_MAX + 1);
+}
+
+/* No single draw decides. */
 static bool change_fits(const struct index_change *c) {
     const struct keyspace *ks = c->a->keyspace;
-    if (!keyspace_has_cold_values(ks)) return true;
-    uint64_t weight = keyspace_count(ks) / DRAWS + 1, bytes = 0, hits = 0;
+    if (!keyspace_has_cold_values(ks) || ks->disk->largest_collection == 0) return true;
+    uint64_t weight = weight_of_draws(ks), room = (uint64_t)ks->disk_limit / weight, bytes = 0, hits = 0;
     for (int i = 0; i < ks->databases_end; i++) {
         struct database *db = ks->databases[i];
         for (uint64_t left = db ? database_count(db) / weight : 0; left; left--) {
             const struct entry *e = database_random(db);
             if (e == NULL) continue;
             bool is_indexed = is_indexed_after(c, db, e);
-            bytes += is_indexed ? value_memory_when_loaded(e, 1) + DOCUMENT_BYTES : KEY_BYTES;
+            bytes += is_indexed ? MIN(value_memory_when_loaded(e, 1), room / 4) + DOCUMENT_BYTES : KEY_BYTES;
             bytes += entry_key_len(e);
             hits += is_indexed && entry_is_cold(e) && (db == c->a || db == c->b);
         }
     }
-    return hits < MIN(weight, HITS_MIN) || bytes * weight <= (uint64_t)ks->disk_limit;
+    return hits == 0 || bytes <= room;
 }
 
 bool disk_index_fits(struct database *db, disk_coverage *covers, const void *arg) {
