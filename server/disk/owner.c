@@ -18,6 +18,7 @@
 #include "server/keyspace/disk/fetch.h"
 #include "server/keyspace/disk/room.h"
 #include "server/keyspace/disk/spill.h"
+#include "server/keyspace/reaper.h"
 #include "server/keyspace/walk.h"
 #include "server/loop/loop.h"
 #include <sys/param.h>
@@ -33,6 +34,7 @@
 #define REQUESTS_POLL_US    10000
 #define WALK_STALL_MS       10000
 #define CLIENT_BYTES_MIN    ((size_t)256 << 20) /* may be exempt, or as much as the limit */
+#define FLUSHED_SHARE       8                   /* of the other keys */
 #define TEST_MAXDISK        ((uint64_t)256 << 30)
 
 /* --- the limits --- */
@@ -252,10 +254,16 @@ static void exempt_requests(struct disk_owner *o, enum spill_result result) {
 }
 
 /* A snapshot keeps the old records of changed keys until it has saved them. If those fill the file, it saves
- * them first, and writers wait for that. */
+ * them first, and writers wait for that. It keeps flushed keys to its end, so it has to fail if those are
+ * many. */
 static bool awaits_walk(struct disk_owner *o) {
     struct keyspace *ks = o->parts.keyspace;
     if (!o->is_full) return false;
+    if (walk_kept_keys(ks->walk) > keyspace_count(ks) / FLUSHED_SHARE) {
+        walk_abort(ks, "the values of flushed keys fill maxdisk");
+        o->awaits_flushed = true;
+    }
+    if (o->awaits_flushed) return true;
     cold_walk_hurry(o->disk->walk);
     if (!cold_walk_holds_space(o->disk->walk)) return false;
     if (walk_idle_ms(ks->walk) > WALK_STALL_MS)
@@ -265,6 +273,9 @@ static bool awaits_walk(struct disk_owner *o) {
 
 static enum disk_room room_after(struct disk_owner *o, enum spill_result result) {
     struct disk *d = o->disk;
+    struct keyspace *ks = o->parts.keyspace;
+    if (o->awaits_flushed && !walk_kept_keys(ks->walk) && !reaper_pending(ks->reaper))
+        o->awaits_flushed = o->lacks_index = false;
     if (result == SPILL_NO_INDEX && !o->lacks_index) {
         o->lacks_index = o->has_work = true;
         cleaner_wake(d);
@@ -273,7 +284,6 @@ static enum disk_room room_after(struct disk_owner *o, enum spill_result result)
         o->is_full = result == SPILL_FULL || (result == SPILL_NO_INDEX && !cleaner_is_at_work(d));
     if (awaits_walk(o)) o->is_full = false;
     if (segments_failure(&d->file) && result != SPILL_FULL && result != SPILL_NOTHING) return DISK_FAILS;
-    struct keyspace *ks = o->parts.keyspace;
     if (result == SPILL_NOTHING || evict_lasting_bytes(ks) < o->unspilled_bytes)
         o->unspilled_bytes = evict_lasting_bytes(ks);
     if (ks->disk_limit != memory_limit(o)) follow_limit(o);

@@ -38,7 +38,8 @@ struct disk_owner {
     bool has_work, has_requests;
     bool lacks_index; /* the cleaner was woken for that, and nothing has been spilled since */
     bool is_full;
-    bool has_warned;   /* that memory is full, in this failure of the disk */
+    bool awaits_flushed; /* a walk was ended for the space of flushed keys, which are not freed yet */
+    bool has_warned;     /* that memory is full, in this failure of the disk */
     bool has_outgrown; /* a load or a primary's stream has taken memory beyond the limit, which is logged once
                         */
     bool halts_loading;                /* and has reached the machine's memory */

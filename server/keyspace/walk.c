@@ -51,6 +51,7 @@ struct walk {
     struct link queue;        /* struct walk_value */
     struct kept_tables *kept; /* owned */
     size_t kept_bytes, copied_bytes;
+    size_t kept_keys; /* in the kept tables */
     int64_t stepped_ms;
     struct cold_walk *cold; /* owned; NULL before the first cold value */
 };
@@ -181,6 +182,10 @@ const char *walk_phase(const struct walk *w) {
     return list_empty(&w->queue) ? "tables" : "value";
 }
 
+size_t walk_kept_keys(const struct walk *w) {
+    return w ? w->kept_keys : 0;
+}
+
 size_t walk_kept_bytes(const struct walk *w) {
     return w ? w->kept_bytes : 0;
 }
@@ -270,8 +275,10 @@ static struct keytable *keep(struct walk *w, const struct keytable *tables, uint
     memcpy(kept->tables, tables, count * sizeof(*tables));
     kept->count = count;
     kept->bytes = 0;
-    for (uint32_t t = 0; t < count; t++)
+    for (uint32_t t = 0; t < count; t++) {
         kept->bytes += keytable_bytes(&kept->tables[t], entry_bytes);
+        w->kept_keys += kept->tables[t].table.count;
+    }
     kept->entry_bytes = entry_bytes;
     w->kept_bytes += kept->bytes;
     kept->next = w->kept;

@@ -286,14 +286,17 @@ def test_old_values_of_a_snapshot_cost_no_key(sandbox, rng, policy):
     assert all(client.get(n) == value(n) * 20 for n in range(1400))
 
 
-def test_stalled_snapshot_gives_its_space_to_writers(sandbox):
+@pytest.mark.parametrize("flushes", [False, True])
+def test_stalled_snapshot_gives_its_space_to_writers(sandbox, flushes):
     server = sandbox.server(*SMALL, "--maxdisk", "42mb", "--rdb-key-save-delay", 1000000000, "--save", "")
     client = server.client()
     fill(client)
     client.bgsave()
+    if flushes:
+        client.flushdb()
     fill(client, version=1)
     assert_values(client, version=1)
-    assert "its old values fill maxdisk" in server.log()
+    assert ("flushed keys" if flushes else "its old values") + " fill maxdisk" in server.log()
 
 
 def test_full_file_refuses_or_evicts_as_the_policy_says(sandbox):

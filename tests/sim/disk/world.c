@@ -328,7 +328,7 @@ static bool snapshot_has_ended(const struct world *w) {
     return w->primary.server->persist.snapshot == NULL;
 }
 
-/* A snapshot has the data of the moment at which it began, unless it fails for a read. */
+/* A snapshot has the data of the moment at which it began, unless it fails for a read or a full file. */
 static void take_snapshot(struct world *w) {
     struct server *s = w->primary.server;
     int64_t began_us = sim_now_us(w->sim);
@@ -338,7 +338,7 @@ static void take_snapshot(struct world *w) {
     await(w, snapshot_has_ended, "the snapshot ends");
     if (has_failed(w)) return;
     if (s->persist.saved != s->persist.begun) {
-        if (sim_scratch_usage(s->io).bad_read_us < began_us && !s->persist.flushed)
+        if (sim_scratch_usage(s->io).bad_read_us < began_us && !s->persist.flushed && w->full_us < began_us)
             world_fail(w, "a snapshot fails without a reason");
         return;
     }
