@@ -143,8 +143,8 @@ static bool check_lower_limit(const struct disk_owner *o, uint32_t limit, struct
     struct cold_totals cold = cold_read_totals(&f->totals);
     uint64_t capacity = segments_capacity(limit, f->segment_bytes);
     /* Records of a quarter of a segment may leave as much of it unused. Tests seal segments even earlier. */
-    double unused = ((double)segments_occupied(f) - (double)cold.bytes) / (double)MAX(f->record_bytes, 1);
-    double needed = (double)cold.bytes * (1 + MIN(unused, 1.0 / 3));
+    double needed =
+        (double)MIN(segments_occupied(f), (uint64_t)cold.bytes / 3 * 4) * (1 + 1.0 / MARGIN_SHARE);
     if (limit >= f->limit || needed <= (double)capacity) return true;
     double returning = (double)cold.memory * (1 - (double)capacity / needed);
     double lacking =

@@ -113,7 +113,9 @@ bool segments_have_jobs(const struct segments *f) {
 uint64_t segments_occupied(const struct segments *f) {
     uint64_t sealed = f->count - f->returning - (f->open != NULL);
     uint64_t ends = sealed * f->segment_bytes - (f->record_bytes - (f->open ? f->open->length : 0));
-    return (uint64_t)cold_read_totals(&f->totals).bytes + ends;
+    uint64_t live = (uint64_t)cold_read_totals(&f->totals).bytes;
+    return live + (live < f->record_bytes ? (uint64_t)((double)ends * (double)live / (double)f->record_bytes)
+                                          : ends);
 }
 
 void segments_set_limit(struct segments *f, uint32_t limit) {

@@ -92,7 +92,8 @@ void segments_close(struct segments *f);
 void segments_abandon(struct segments *f);
 bool segments_have_jobs(const struct segments *f);
 
-/* What counts against that: the live records, and the ends of segments that no record fitted into. */
+/* What counts against the capacity: the live records, and their share of the ends of segments that no record
+ * fitted into. The cleaner frees the other ends. */
 uint64_t segments_occupied(const struct segments *f);
 /* Why nothing can be written now, or NULL. */
 const char *segments_failure(const struct segments *f);
