@@ -75,10 +75,13 @@ static void count_memory(struct disk_owner *o) {
                  MAX(o->disk->claimed_bytes, o->locked_bytes) + o->client_bytes);
 }
 
-/* Claimed values are exempt from eviction, but other values make room for them. */
+/* Claimed values are exempt from eviction, but other values make room for them. During a full sync, that also
+ * holds for the buffered writes of the primary. */
 static bool is_near(struct disk_owner *o, int64_t limit) {
+    const struct keyspace *ks = o->parts.keyspace;
     count_memory(o);
-    return evict_lasting_bytes(o->parts.keyspace) + (int64_t)o->claimed.bytes > limit - margin_of(limit);
+    int64_t exempt = ks->shadow ? (int64_t)(ks->exempt_bytes - o->buffers.bytes) : 0;
+    return evict_lasting_bytes(ks) + MAX(exempt, (int64_t)o->claimed.bytes) > limit - margin_of(limit);
 }
 
 static bool must_spill(struct disk_owner *o) {
