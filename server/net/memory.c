@@ -132,7 +132,7 @@ size_t net_unexempt_memory(void *owner) {
     m->is_exact = true;
     size_t bytes = m->sums[KIND_NORMAL] + m->sums[KIND_PUBSUB],
            exempt = m->ahead.bytes + net->keyspace->working.bytes;
-    return bytes > exempt ? bytes - exempt : 0;
+    return bytes > exempt ? (bytes - exempt) / 4 * 5 : 0; /* the allocator rounds up by at most a quarter */
 }
 
 /* --- no limit --- */
