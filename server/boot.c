@@ -418,7 +418,7 @@ static bool start_disk(struct server *s) {
                                                      .exec = s->exec,
                                                      .loading = &s->persist.loading,
                                                      .dir = (const char *const *)&s->compat.dir,
-                                                     .client_memory = net_unexempt_memory,
+                                                     .client_memory = net_counted_memory,
                                                      .net = s->net,
                                                      .comes_into_use = &s->modules.more_are_in_use,
                                                      .measured = s->loop.measured});

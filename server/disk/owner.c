@@ -239,20 +239,32 @@ static enum spill_result spill_some(struct disk_owner *o, struct budget *budget)
     return result;
 }
 
+/* That visits all clients, so it is repeated only after a tick, or when much has been allocated or freed. */
+static size_t measure_clients(struct disk_owner *o) {
+    const struct keyspace *ks = o->parts.keyspace;
+    int64_t bytes = ks->account->used + (int64_t)disk_saved_bytes(ks);
+    if (llabs(bytes - o->measured_at_bytes) > margin_of(ks->disk_limit) / 2) {
+        o->measured_at_bytes = bytes;
+        o->measured_client_bytes = o->parts.client_memory(o->parts.net);
+    }
+    return MIN(o->measured_client_bytes, MAX((size_t)ks->disk_limit, CLIENT_BYTES_MIN));
+}
+
 /* When no value can leave, requests may be what fills the memory: those of waiting writers, and the values
  * that transactions have locked, which are all that the queues still have. Evicting cold keys would free next
  * to nothing for them. */
 static void exempt_requests(struct disk_owner *o, enum spill_result result) {
     const struct disk *d = o->disk;
     const struct keyspace *ks = d->keyspace;
-    o->locked_bytes = o->client_bytes = 0;
-    if (result == SPILL_NOTHING && d->file.limit && is_near(o, own_limit(ks))) {
-        size_t clients = o->parts.client_memory(o->parts.net);
-        o->client_bytes = MIN(clients, MAX((size_t)ks->disk_limit, CLIENT_BYTES_MIN));
-        if (ks->txn.locked_keys.count)
-            o->locked_bytes =
-                MIN(d->fetched.bytes + d->written.bytes + d->large.bytes, disk_request_bytes_max(ks));
-    }
+    bool is_stuck = result == SPILL_NOTHING && d->file.limit && is_near(o, own_limit(ks));
+    size_t queued = d->fetched.bytes + d->written.bytes + d->large.bytes;
+    o->locked_bytes = is_stuck && ks->txn.locked_keys.count ? MIN(queued, disk_request_bytes_max(ks)) : 0;
+    if (is_stuck)
+        o->client_bytes = measure_clients(o);
+    else if (o->client_bytes && d->file.limit && is_near(o, own_limit(ks)))
+        o->client_bytes = MIN(o->client_bytes, measure_clients(o));
+    else
+        o->client_bytes = 0;
     count_memory(o);
 }
 
@@ -377,6 +389,7 @@ static void tick(void *self, struct loop *loop) {
     struct disk_owner *o = self;
     if (!is_open(o)) return;
     follow_limit(o);
+    o->measured_at_bytes = 0;
     disk_watch_memory(&o->watch, o->disk, budget_for(o->parts.measured, SLICE_US));
     if (o->disk->cleaner_due == 0) cleaner_wake(o->disk);
     /* With a segment for each request, the kernel would take many seconds to free the file at the exit. */

@@ -45,6 +45,8 @@ struct disk_owner {
     bool halts_loading;                /* and has reached the machine's memory */
     int64_t unspilled_bytes;           /* the memory in use when no value could leave, or the least since */
     size_t locked_bytes, client_bytes; /* exempt while no value can leave; see exempt_requests */
+    size_t measured_client_bytes;
+    int64_t measured_at_bytes; /* of used memory and cold values together; 0: measure again */
     struct disk_watch watch;
     bool is_all_cold;               /* TORC_TEST_ALL_COLD */
     struct evict_exemption buffers; /* they last only as long as a write, a read or a repair */

@@ -7,10 +7,10 @@
  *                                       └─► evicted from here downwards, until the sum is below the limit
  *
  * Noting is a dozen additions, so it is done wherever a client's memory may have changed, but only while
- * there is a limit or another reader; otherwise the tick notes each client once a second. Within a bucket the
- * one that entered it first goes first. Replies of this very turn do not count yet: they are on their way,
- * and asking for a long one must not cost another client its connection. Output limits come before: a client
- * that is being closed for one is not counted any more. */
+ * there is a limit; without one the tick notes each client once a second. Within a bucket the one
+ * that entered it first goes first. Replies of this very turn do not count yet: they are on their way, and
+ * asking for a long one must not cost another client its connection. Output limits come before: a client that
+ * is being closed for one is not counted any more. */
 #include "common/base/mem.h"
 #include "common/connection/fieldsets.h"
 #include "server/keyspace/keyspace.h"
@@ -91,14 +91,19 @@ void client_set_ahead_bytes(struct client *c, size_t bytes) {
     c->query->ahead_bytes = bytes;
 }
 
-/* Values that replies only refer to are not exempt, because their keys keep them. */
+/* Without the values that replies only refer to, because their keys keep them. */
+static size_t owned_bytes(const struct client *c) {
+    return client_bytes(c) - client_output_memory(c) - c->session.reply.chunk_bytes +
+           session_reply_memory(&c->session);
+}
+
 void client_memory_leaves(struct client *c) {
     struct keyspace *ks = c->net->keyspace;
     struct session *s = &c->session;
     c->net->memory.sums[c->kind] -= c->memory;
     session_set_working_bytes(ks, s, 0);
     if (c->query) client_set_ahead_bytes(c, 0);
-    c->memory = client_bytes(c) - client_output_memory(c) - s->reply.chunk_bytes + session_reply_memory(s);
+    c->memory = owned_bytes(c);
     evict_exempt(ks, &c->net->memory.leaving, c->net->memory.leaving.bytes + c->memory);
     list_remove(&c->by_memory);
 }
@@ -125,14 +130,16 @@ void net_memory_note_all(struct net *net) {
     }
 }
 
-size_t net_unexempt_memory(void *owner) {
-    struct net *net = owner;
-    struct net_memory *m = &net->memory;
-    if (!m->is_exact) net_memory_note_all(net);
-    m->is_exact = true;
-    size_t bytes = m->sums[KIND_NORMAL] + m->sums[KIND_PUBSUB],
-           exempt = m->ahead.bytes + net->keyspace->working.bytes;
-    return bytes > exempt ? (bytes - exempt) / 4 * 5 : 0; /* the allocator rounds up by at most a quarter */
+size_t net_counted_memory(void *owner) {
+    const struct net *net = owner;
+    size_t bytes = 0, exempt = net->memory.ahead.bytes;
+    LIST_EACH(const struct client, c, &net->clients, all) {
+        enum client_kind kind = client_kind(c);
+        if ((kind != KIND_NORMAL && kind != KIND_PUBSUB) || c->session.flags & SESSION_CLOSE_NOW) continue;
+        bytes += owned_bytes(c) + session_multi_bytes(&c->session) / 4; /* the allocator rounds those up */
+        exempt += ((size_t)c->session.working_kb << 10) + (c->query ? client_query_announced(c) : 0);
+    }
+    return bytes > exempt ? bytes - exempt : 0;
 }
 
 /* --- no limit --- */
@@ -194,7 +201,7 @@ void net_memory_init(struct net *net) {
 
 bool net_memory_limit_changed(void *owner, struct conf_error *err) {
     struct net *net = owner;
-    net->memory.is_exact = net->memory.limited = net->conf.maxmemory_clients != 0;
+    net->memory.limited = net->conf.maxmemory_clients != 0;
     net->memory.unfinished = false;
     net_memory_note_all(net);
     return true;

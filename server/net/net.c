@@ -48,7 +48,7 @@ bool net_start(struct net *net, const struct net_parts *parts) {
     net->ends = mem_alloc(NET_BATCH_MAX * sizeof(*net->ends));
     net->runs = mem_alloc(NET_BATCH_MAX * sizeof(*net->runs));
     net->ticked_us = io_now_us(net->io);
-    net->memory.is_exact = net->memory.limited = net->conf.maxmemory_clients != 0;
+    net->memory.limited = net->conf.maxmemory_clients != 0;
     net->started = true;
     return net_raise_descriptor_limit(net);
 }

@@ -156,9 +156,8 @@ struct net_memory {
     struct evict_exemption leaving; /* clients that are being closed, whose memory is about to be freed */
     struct evict_exemption left;    /* abandoned output, while the pool frees it in slices */
     struct evict_exemption ahead;   /* pipelines of reads that wait for their own clients */
-    bool limited;                   /* maxmemory-clients is set */
-    bool is_exact;                  /* the sums, after every batch; otherwise they are noted once a second */
-    bool unfinished;                /* more is to be evicted in the next turn */
+    bool limited;    /* maxmemory-clients is set: sums are exact after every batch; otherwise once a second */
+    bool unfinished; /* more is to be evicted in the next turn */
     size_t sums[CLIENT_KINDS];
     size_t fresh;          /* of that, output written in this turn */
     bool is_short;         /* keys were evicted, or writes refused, within the last second */
@@ -334,7 +333,7 @@ bool net_memory_limit_changed(void *owner, struct conf_error *err);
 /* Closes the largest clients while all together are over the limit; clients_bury lets go of them. */
 void net_memory_evict(struct net *net);
 static inline void client_memory_changed(struct client *c) {
-    if (unlikely(c->net->memory.is_exact)) client_memory_note(c);
+    if (unlikely(c->net->memory.limited)) client_memory_note(c);
 }
 
 /* --- options.c --- */

@@ -259,7 +259,8 @@ struct txn_request *request_create(const struct transaction_parts *parts, struct
     const struct mem_account *account = parts->keyspace->account;
     int64_t used = account->used;
     const char *error = plan(r, links, call, bytes_max);
-    if (account->used > used) evict_exempt(parts->keyspace, &r->planned, (size_t)(account->used - used));
+    if (parts->keyspace->disk && account->used > used)
+        evict_exempt(parts->keyspace, &r->planned, (size_t)(account->used - used));
     if (error) {
         if (error == watch_failed)
             resp_null_array(&call->session->reply);

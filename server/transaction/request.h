@@ -35,7 +35,7 @@ struct txn_request {
     unsigned discoveries;           /* attempts that have missed keys */
     bool is_out_of_order;           /* a participant comes after the coordinator */
     unsigned conflicts_left;        /* until the proxy is sent to the last shard; 0: it stays here */
-    struct evict_exemption planned; /* the work's copy of its commands, which lasts only until the reply */
+    struct evict_exemption planned; /* with a disk: the work's copy of its commands */
 };
 
 /* Plans the call, and blocks its session. Returns NULL after replying if this server cannot coordinate it.

@@ -673,6 +673,15 @@ def test_requests_that_fill_the_memory_evict_nothing(sandbox, shards, is_atomic)
     assert node.client().dbsize() == KEYS + 40 * 16
 
 
+def test_unread_replies_make_no_room_for_data(sandbox):
+    server = sandbox.server("--maxmemory", "16mb", "--maxdisk", "200mb")
+    client, readers, large = server.client(), [server.connect() for _ in range(8)], value(0) * 2000
+    client.set("large", large)
+    for reader in readers * 10:
+        reader.send("GET", "large")
+    assert sum(bool(succeeds(client.set, n, large)) for n in range(30)) < 10
+
+
 def test_debug_populate_stays_within_maxmemory(sandbox):
     client = sandbox.server(*SMALL, "--maxdisk", "200mb").client()
     client.execute_command("DEBUG", "POPULATE", 10000, "key", 5000)
