@@ -34,7 +34,7 @@
 #define REQUESTS_POLL_US    10000
 #define WALK_STALL_MS       10000
 #define CLIENT_BYTES_MIN    ((size_t)256 << 20) /* may be exempt, or as much as the limit */
-#define FLUSHED_SHARE       8                   /* of the other keys */
+#define FLUSHED_SHARE       8                   /* of the file */
 #define TEST_MAXDISK        ((uint64_t)256 << 30)
 
 /* --- the limits --- */
@@ -274,7 +274,7 @@ static void exempt_requests(struct disk_owner *o, enum spill_result result) {
 static bool awaits_walk(struct disk_owner *o) {
     struct keyspace *ks = o->parts.keyspace;
     if (!o->is_full) return false;
-    if (walk_kept_keys(ks->walk) > keyspace_count(ks) / FLUSHED_SHARE) {
+    if (walk_kept_disk_bytes(ks->walk) > segments_occupied(&o->disk->file) / FLUSHED_SHARE) {
         walk_abort(ks, "the values of flushed keys fill maxdisk");
         o->awaits_flushed = true;
     }
@@ -289,7 +289,7 @@ static bool awaits_walk(struct disk_owner *o) {
 static enum disk_room room_after(struct disk_owner *o, enum spill_result result) {
     struct disk *d = o->disk;
     struct keyspace *ks = o->parts.keyspace;
-    if (o->awaits_flushed && !walk_kept_keys(ks->walk) && !reaper_pending(ks->reaper))
+    if (o->awaits_flushed && !walk_kept_disk_bytes(ks->walk) && !reaper_pending(ks->reaper))
         o->awaits_flushed = o->lacks_index = false;
     if (result == SPILL_NO_INDEX && !o->lacks_index) {
         o->lacks_index = o->has_work = true;

@@ -51,7 +51,7 @@ struct walk {
     struct link queue;        /* struct walk_value */
     struct kept_tables *kept; /* owned */
     size_t kept_bytes, copied_bytes;
-    size_t kept_keys; /* in the kept tables */
+    size_t kept_disk_bytes; /* of the records in the kept tables, estimated */
     int64_t stepped_ms;
     struct cold_walk *cold; /* owned; NULL before the first cold value */
 };
@@ -182,8 +182,8 @@ const char *walk_phase(const struct walk *w) {
     return list_empty(&w->queue) ? "tables" : "value";
 }
 
-size_t walk_kept_keys(const struct walk *w) {
-    return w ? w->kept_keys : 0;
+size_t walk_kept_disk_bytes(const struct walk *w) {
+    return w ? w->kept_disk_bytes : 0;
 }
 
 size_t walk_kept_bytes(const struct walk *w) {
@@ -277,7 +277,7 @@ static struct keytable *keep(struct walk *w, const struct keytable *tables, uint
     kept->bytes = 0;
     for (uint32_t t = 0; t < count; t++) {
         kept->bytes += keytable_bytes(&kept->tables[t], entry_bytes);
-        w->kept_keys += kept->tables[t].table.count;
+        w->kept_disk_bytes += cold_walk_sample_bytes(w->keyspace, &kept->tables[t].table);
     }
     kept->entry_bytes = entry_bytes;
     w->kept_bytes += kept->bytes;

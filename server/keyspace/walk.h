@@ -88,7 +88,7 @@ void walk_destroy(struct keyspace *ks);
  * since it was changed before the walk came there. */
 size_t walk_kept_bytes(const struct walk *walk);
 size_t walk_copied_bytes(const struct walk *walk);
-size_t walk_kept_keys(const struct walk *walk); /* of flushed databases and dropped slots */
+size_t walk_kept_disk_bytes(const struct walk *walk); /* the same for flushed keys' values on disk */
 /* What is being done, for INFO: "tables", "value", "clearing" after an abort; NULL: no walk. */
 const char *walk_phase(const struct walk *walk);
 

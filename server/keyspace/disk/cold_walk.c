@@ -7,12 +7,14 @@
 #include "server/keyspace/disk/residents.h"
 #include "server/keyspace/disk/segment_scan.h"
 #include "server/value/cold_record.h"
+#include <sys/param.h>
 
 #define READS_MAX      64 /* that have begun, and whose values are not visited yet */
 #define READ_BYTES_MAX ((size_t)2 << 20)
 #define HELD_BYTES_MIN (2 * READ_BYTES_MAX) /* less may be only what the walk of the tables reads */
-#define BYTES_PER_STEP 4096                 /* of the walk's budget */
-#define DEFERRED_EXTRA 64                   /* its share of the map */
+#define DRAWS          1024
+#define BYTES_PER_STEP 4096 /* of the walk's budget */
+#define DEFERRED_EXTRA 64   /* its share of the map */
 
 struct deferred {
     struct link link;
@@ -103,6 +105,16 @@ void cold_walk_defer(struct cold_walk *cw, int db_index, const struct entry *col
 
 size_t cold_walk_deferred_bytes(const struct cold_walk *cw) {
     return cw ? cw->deferred_bytes : 0;
+}
+
+size_t cold_walk_sample_bytes(struct keyspace *ks, struct table *t) {
+    if (!keyspace_has_cold_values(ks) || t->count == 0) return 0;
+    size_t draws = MIN(t->count, ks->conf.slotted ? 1 : DRAWS), bytes = 0;
+    for (size_t i = 0; i < draws; i++) {
+        const struct entry *e = table_random(t, &ks->rng);
+        if (e && entry_is_cold(e)) bytes += cold_place_of(e).bytes;
+    }
+    return bytes / draws * t->count;
 }
 
 bool cold_walk_holds_space(const struct cold_walk *cw) {

@@ -21,6 +21,9 @@ void cold_walk_destroy(struct cold_walk **cw);
 void cold_walk_defer(struct cold_walk *cw, int db_index, const struct entry *cold);
 size_t cold_walk_deferred_bytes(const struct cold_walk *cw);
 
+/* About the bytes of the records of a table's keys. With slots, only the sum of many is useful. */
+size_t cold_walk_sample_bytes(struct keyspace *ks, struct table *t);
+
 /* These are for a file that is short of space. They accept NULL. */
 /* Whether the deferred keys keep so many records alive that writers should wait for those. */
 bool cold_walk_holds_space(const struct cold_walk *cw);
