@@ -148,14 +148,14 @@ static bool check_lower_limit(const struct disk_owner *o, uint32_t limit, struct
     /* Records of a quarter of a segment may leave as much of it unused. Tests seal segments even earlier. */
     double needed =
         (double)MIN(segments_occupied(f), (uint64_t)cold.bytes / 3 * 4) * (1 + 1.0 / MARGIN_SHARE);
-    if (limit >= f->limit || needed <= (double)capacity) return true;
+    if (limit >= MIN(f->limit, o->used_limit) || needed <= (double)capacity) return true;
     double returning = (double)cold.memory * (1 - (double)capacity / needed);
     double lacking =
         (double)evict_lasting_bytes(ks) + returning - (double)(memory_limit(o) - margin_of(memory_limit(o)));
     return lacking <= 0 || conf_fail(err,
                                      "some values would fit neither on disk nor into memory. "
                                      "Raise maxmemory first, by at least %.0f MB, or delete keys",
-                                     lacking / (1 << 20) + 0.5);
+                                     lacking * MARGIN_SHARE / (MARGIN_SHARE - 1) / (1 << 20) + 0.5);
 }
 
 bool disk_check_options(const struct disk_owner *o, struct conf_error *err) {
@@ -355,6 +355,7 @@ static void work(void *self, struct loop *loop) {
     count_memory(o);
     if (!is_open(o)) return;
     if (ks->disk_limit != memory_limit(o)) follow_limit(o);
+    o->used_limit = d->file.limit;
     if (has_regained_room(o)) o->is_full = false;
     int64_t slice_us = evict_awaits_disk(ks) ? URGENT_SLICE_US : SLICE_US;
     bool cleans = d->cleaning || d->cleaner_due, spills = d->file.limit && must_spill(o);
