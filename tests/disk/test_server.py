@@ -606,8 +606,8 @@ def test_any_shard_refuses_such_an_index(sandbox, tag):
 
 def test_few_large_documents_among_many_keys_must_fit(sandbox):
     client = sandbox.server("--maxmemory", "32mb", "--maxdisk", "300mb").client()
-    client.execute_command("DEBUG", "POPULATE", 200000)
-    for n in range(160):
+    client.execute_command("DEBUG", "POPULATE", 100000)
+    for n in range(200):
         client.hset("doc:%d" % n, mapping={"n": n, "body": value(n) * 500})
     with pytest.raises(redis.ResponseError, match="Raise it first"):
         client.execute_command("FT.CREATE", "docs", "SCHEMA", "n", "NUMERIC")

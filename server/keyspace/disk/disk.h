@@ -32,8 +32,8 @@ struct disk {
     size_t newcomers_max;
     uint32_t bar; /* the warmth of the value that the sweep has chosen last; 0: none yet */
     struct disk_sweep sweep;
-    bool has_inner_deadlines;  /* a value with deadlines inside has left */
-    size_t largest_collection; /* the memory of the largest value that has left, except strings */
+    bool has_inner_deadlines; /* a value with deadlines inside has left */
+    size_t largest_document;  /* the memory of the largest hash or JSON value that has left */
     struct copies copies;
     struct rdb_out record;
 

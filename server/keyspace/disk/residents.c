@@ -129,7 +129,8 @@ bool disk_load_record(struct disk *d, const struct located *key, struct slice re
 
 void disk_send_away(struct disk *d, const struct located *key, struct cold_place place, size_t memory) {
     d->has_inner_deadlines |= value_next_deadline(key->at.entry) != ENTRY_NO_DEADLINE;
-    if (entry_type(key->at.entry) != VALUE_STRING) d->largest_collection = MAX(d->largest_collection, memory);
+    if (entry_type(key->at.entry) == VALUE_HASH || entry_type(key->at.entry) == VALUE_JSON)
+        d->largest_document = MAX(d->largest_document, memory);
     replace(d->keyspace, key, cold_create(key->at.entry, place, memory));
     d->stats.spilled++;
 }

@@ -11,7 +11,7 @@
 #define JOB_SHARE      32                /* the margin by which values leave early */
 #define JOB_BYTES      ((size_t)512 << 10)
 #define DRAWS_MIN      8192
-#define DRAWS_MAX      131072
+#define DRAWS_MAX      32768
 #define HITS           32 /* of the largest documents, if those would just fill the memory */
 #define KEY_BYTES      32 /* that a key takes at least, besides its name */
 #define DOCUMENT_BYTES 64 /* the same in an index */
@@ -45,15 +45,14 @@ static bool is_indexed_after(const struct index_change *c, const struct database
 
 /* For how many keys each draw stands, in all databases. */
 static uint64_t weight_of_draws(const struct keyspace *ks) {
-    uint64_t keys = keyspace_count(ks),
-             weight = (uint64_t)ks->disk_limit / HITS / ks->disk->largest_collection;
+    uint64_t keys = keyspace_count(ks), weight = (uint64_t)ks->disk_limit / HITS / ks->disk->largest_document;
     return MAX(MIN(weight, keys / DRAWS_MIN), keys / DRAWS_MAX + 1);
 }
 
 /* No single draw decides. */
 static bool change_fits(const struct index_change *c) {
     const struct keyspace *ks = c->a->keyspace;
-    if (!keyspace_has_cold_values(ks) || ks->disk->largest_collection == 0) return true;
+    if (!keyspace_has_cold_values(ks) || ks->disk->largest_document == 0) return true;
     uint64_t weight = weight_of_draws(ks), room = (uint64_t)ks->disk_limit / weight, bytes = 0, hits = 0;
     for (int i = 0; i < ks->databases_end; i++) {
         struct database *db = ks->databases[i];
