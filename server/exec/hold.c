@@ -206,7 +206,7 @@ void exec_resume_held(struct session *s) {
 
 void exec_retry_skipped(struct exec *x, enum hook_rank rank) {
     struct hook_entry *entry = &x->hooks.by_rank[rank];
-    if (entry->skipped_blocked) waiting_all_changed(x->keyspace);
+    if (entry->skipped_blocked) waiting_retry_skipped(x->keyspace);
     entry->skipped_blocked = false;
 }
 

@@ -673,6 +673,27 @@ def test_requests_that_fill_the_memory_evict_nothing(sandbox, shards, is_atomic)
     assert node.client().dbsize() == KEYS + 40 * 16
 
 
+@pytest.mark.parametrize("read, position", [(("XREAD",), "$"), (("XREADGROUP", "GROUP", "g", "c"), ">")])
+@pytest.mark.parametrize("cause", ["XADD", "SWAPDB"])
+def test_streams_of_idle_readers_leave_memory(sandbox, read, position, cause):
+    server = sandbox.server(*SMALL, "--maxdisk", "200mb")
+    client, other, readers = server.client(), server.client(db=1), [server.connect() for _ in range(100)]
+    for n in range(300):
+        for writer in client, other:
+            writer.pipeline().xadd(n, {"text": value(n) * 100}, "1-1").xgroup_create(n, "g").execute()
+    for n, reader in enumerate(readers):
+        reader.send(*read, "BLOCK", 0, "STREAMS", n, n + 100, n + 200, *[position] * 3)
+    wait_until(lambda: client.info("clients").get("waiting_for_key", {}).get("clients") == 100, "all readers wait")
+    fill(client, range(10000))
+    for n in range(100):
+        (client if cause == "XADD" else other).xadd(n + 100, {"new": n}, "2-1")
+    if cause == "SWAPDB":
+        client.swapdb(0, 1)
+    for n, reader in enumerate(readers):
+        assert reader.read() == [[b"%d" % (n + 100), [[b"2-1", [b"new", b"%d" % n]]]]]
+    assert field(client, "used_memory_peak") < 20 * MB and field(client, "disk_blocking_reads") == 0
+
+
 def test_unread_replies_make_no_room_for_data(sandbox):
     server = sandbox.server("--maxmemory", "16mb", "--maxdisk", "200mb")
     client, readers, large = server.client(), [server.connect() for _ in range(8)], value(0) * 2000

@@ -11,10 +11,13 @@
 #include "server/keyspace/request/waiting.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
+#include "server/keyspace/background/evict.h"
 #include "server/keyspace/disk/fetch.h"
+#include "server/keyspace/disk/room.h"
 
-#define SLACK_SHARE  16 /* of a timeout: by so much it may be late */
-#define SLACK_MS_MAX 100
+#define ROOM_RETRY_MS 5
+#define SLACK_SHARE   16 /* of a timeout: by so much it may be late */
+#define SLACK_MS_MAX  100
 
 struct waited_key {
     struct link waits, ready;
@@ -94,31 +97,66 @@ static struct blocked_state *make_state(const struct slice *argv, int argc, int 
     return state;
 }
 
+struct blocked_values {
+    struct fetch_claim claim;
+    struct blocked_state *state;
+};
+
+static void release_values(struct blocked_state *state) {
+    fetch_release(&state->values->claim);
+    mem_free(state->values);
+    state->values = NULL;
+}
+
 static void on_ended(struct wait *w) {
     struct blocked_state *state = w->blocked;
     for (int i = 0; i < state->wait_count; i++)
         wait_no_more(w->keyspace, &state->waits[i]);
     if (state->ended) state->ended(w->owner);
-    if (unlikely(state->claim != NULL)) {
-        fetch_release(state->claim);
-        mem_free(state->claim);
-    }
+    if (unlikely(state->values != NULL)) release_values(state);
     mem_free_sized(state, state->bytes);
 }
 
+/* A pop waits for absent keys, so it has at most a destination to keep. Idle readers may have more streams
+ * than fit into memory. */
+static bool keeps_values(const struct blocked_state *state) {
+    return state->type != VALUE_STREAM;
+}
+
 static void on_fetched(struct fetch_claim *claim) {
-    waiting_all_changed(claim->disk->keyspace);
+    const struct blocked_state *state = LIST_OWNER(claim, struct blocked_values, claim)->state;
+    if (keeps_values(state))
+        waiting_retry_skipped(claim->disk->keyspace);
+    else
+        waiting_set_retry(state->session->wait, claim->disk->keyspace->now_ms);
+}
+
+/* SWAPDB may wake all readers at once. */
+static bool awaits_room(struct keyspace *ks, const struct command_words *words) {
+    struct fetch_pass pass = {ks, .mode = FETCH_LOOK};
+    if (evict_awaits_disk(ks) || ks->disk->claimed_bytes > disk_request_bytes_max(ks) / 2)
+        fetch_command(&pass, words);
+    return pass.count;
 }
 
 bool waiting_claim_values(struct blocked_state *state, const struct call *call, const char **error) {
-    if (state->claim == NULL) state->claim = mem_zalloc(sizeof(*state->claim));
-    if (state->claim->reads) return false;
-    fetch_release(state->claim);
-    state->claim->ready = on_fetched;
-    struct fetch_pass pass = {call->keyspace, .mode = FETCH_CLAIM, .claim = state->claim};
-    fetch_command(&pass, &(struct command_words){call->spec, call->argv, call->argc, call->db->number});
+    struct command_words words = {call->spec, call->argv, call->argc, call->db->number};
+    if (state->values && state->values->claim.reads) return false;
+    if (state->values) release_values(state);
+    if (!keeps_values(state) && awaits_room(call->keyspace, &words)) {
+        waiting_set_retry(state->session->wait, call->now_ms + ROOM_RETRY_MS);
+        return false;
+    }
+    state->values = mem_alloc(sizeof(*state->values));
+    *state->values = (struct blocked_values){.claim.ready = on_fetched, .state = state};
+    struct fetch_pass pass = {call->keyspace, .mode = FETCH_CLAIM, .claim = &state->values->claim};
+    fetch_command(&pass, &words);
     *error = pass.error;
     return pass.count == 0;
+}
+
+void waiting_note_attempt(struct blocked_state *state) {
+    if (unlikely(state->values != NULL) && !keeps_values(state)) release_values(state);
 }
 
 void waiting_begin(struct call *call, const struct block *block) {
@@ -136,8 +174,9 @@ void waiting_begin(struct call *call, const struct block *block) {
     state->slack_ms = (int)num_clamp((state->timeout_ms - ks->now_ms) / SLACK_SHARE, 0, SLACK_MS_MAX);
     state->wait_count = 0;
     state->cycles = 0;
-    state->claim = NULL;
-    if (unlikely(ks->disk != NULL) && block->key_count) waiting_claim_values(state, call, &(const char *){0});
+    state->values = NULL;
+    if (unlikely(ks->disk != NULL) && block->key_count && keeps_values(state))
+        waiting_claim_values(state, call, &(const char *){0});
     for (int i = 0; i < block->key_count; i++)
         wait_for_key(ks, state, block->keys[i]);
     struct wait how = {block->kind, .owner = block->owner, .ended = on_ended, .blocked = state};
@@ -195,17 +234,32 @@ void waiting_look_up(struct keyspace *ks, struct database *db, struct slice name
     if (key) make_ready(ks, key);
 }
 
-void waiting_database_changed(struct keyspace *ks, struct database *db) {
+static bool is_cold_stream(const struct keyspace *ks, const struct waited_key *key) {
+    const struct entry *e = ks->disk ? present(ks, key) : NULL;
+    return e && entry_is_cold(e) && entry_type(e) == VALUE_STREAM;
+}
+
+static void make_all_ready(struct keyspace *ks, struct database *db, bool includes_cold_streams) {
     size_t cursor = 0;
     struct slice name;
     void *key;
     while (map_next(&db->waited, &cursor, &name, &key))
-        make_ready(ks, key);
+        if (includes_cold_streams || !is_cold_stream(ks, key)) make_ready(ks, key);
+}
+
+void waiting_database_changed(struct keyspace *ks, struct database *db) {
+    make_all_ready(ks, db, true);
 }
 
 void waiting_all_changed(struct keyspace *ks) {
     for (int i = 0; i < ks->conf.databases; i++)
         if (ks->databases[i]) waiting_database_changed(ks, ks->databases[i]);
+}
+
+/* A reader that has missed an attempt has claimed its streams, or has a time for the next one. */
+void waiting_retry_skipped(struct keyspace *ks) {
+    for (int i = 0; i < ks->conf.databases; i++)
+        if (ks->databases[i]) make_all_ready(ks, ks->databases[i], false);
 }
 
 static void serve_key(struct keyspace *ks, struct waited_key *key,

@@ -59,16 +59,18 @@ struct blocked_state {
     int64_t timeout_ms; /* INT64_MAX: never */
     int slack_ms;       /* by so much the timeout may be late */
     int wait_count;
-    uint64_t cycles;           /* dispatch's: what it has cost so far */
-    struct fetch_claim *claim; /* owned, or NULL: its values stay in memory, so it can be served at once */
+    uint64_t cycles;               /* dispatch's: what it has cost so far */
+    struct blocked_values *values; /* owned, or NULL; keeps them in memory */
     size_t bytes;
     struct key_wait waits[];
 };
 
-/* Keeps the command's values in memory, and returns whether all are there. SWAPDB or a new maxdisk can have
- * made some cold. The command is then tried again after their reads, unless *error says that one has failed.
+/* Keeps the command's values in memory, and returns whether all are there. If not, the command is
+ * tried again after their reads, unless *error says that one has failed.
  */
 bool waiting_claim_values(struct blocked_state *state, const struct call *call, const char **error);
+/* The command runs now. If it goes on waiting, its streams may go to disk. */
+void waiting_note_attempt(struct blocked_state *state);
 
 void waiting_init(struct waiting *w);
 void waiting_deinit(struct waiting *w); /* nobody waits any more */
@@ -91,6 +93,8 @@ static inline void waiting_key_changed(struct keyspace *ks, struct database *db,
 void waiting_database_changed(struct keyspace *ks, struct database *db);
 /* Any key may be worth a try. */
 void waiting_all_changed(struct keyspace *ks);
+/* The same after attempts were skipped, while no key has changed unnoticed. */
+void waiting_retry_skipped(struct keyspace *ks);
 
 /* --- serving, by dispatch --- */
 
