@@ -703,6 +703,15 @@ def test_unread_replies_make_no_room_for_data(sandbox):
     assert sum(bool(succeeds(client.set, n, large)) for n in range(30)) < 10
 
 
+def test_collections_are_freed_as_they_leave(sandbox):
+    client = sandbox.server(*SMALL, "--maxdisk", "200mb").client()
+    client.hset("hash", mapping={n: value(n)[:100] for n in range(600)})
+    pipeline = client.pipeline(transaction=False)
+    for n in range(1000):
+        pipeline.copy("hash", n)
+    assert all(pipeline.execute()) and field(client, "used_memory_peak") < 12 * MB and field(client, "lazyfreed_objects") == 0
+
+
 def test_debug_populate_stays_within_maxmemory(sandbox):
     client = sandbox.server(*SMALL, "--maxdisk", "200mb").client()
     client.execute_command("DEBUG", "POPULATE", 10000, "key", 5000)

@@ -3,7 +3,6 @@
 #include "server/keyspace/access.h"
 #include "server/keyspace/big_keys.h"
 #include "server/keyspace/databases.h"
-#include "server/keyspace/reaper.h"
 #include "server/value/cold_record.h"
 #include <sys/param.h>
 
@@ -98,7 +97,7 @@ static void replace(struct keyspace *ks, const struct located *key, struct entry
     if (unlikely(traits != value_traits(by) || traits & TRAIT_BITS_DEADLINES))
         database_traits_changed(key->db, key->hash, traits, by);
     big_keys_changed(ks, key->db->index, entry_key(by), key->hash, by);
-    reaper_dispose(ks->reaper, key->at.entry);
+    value_free(key->at.entry); /* it takes less time than its record, and the reaper could fall behind */
 }
 
 /* The warmth that a fetched value must exceed to stay. The use that it was fetched for does not count. A
