@@ -373,6 +373,8 @@ const char *cold_values_load(struct exec *x, const struct call *call) {
         command_each_key(&words, ks->conf.databases, hide_if_cold, (void *)call);
         return NULL;
     }
+    /* A coordinator has its own values. This is a moving copy of a key that another shard has lent. */
+    if (ks->borrowed && command_needs_values(call->spec, call->argv, call->argc)) return NULL;
     spill_make_room(ks->disk);
     if (!(call->flags & CALL_REPLAYED) && disk_excess_error(ks)) return disk_excess_error(ks);
     pass = (struct fetch_pass){ks, .mode = FETCH_BLOCKING};
