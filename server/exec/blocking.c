@@ -37,14 +37,13 @@ static void try_again(void *owner, struct blocked_state *state) {
     if (unlikely(s->flags & SESSION_CLOSE_NOW)) return;
     struct call call;
     begin_again(x, &call, state);
+    if (unlikely(hold_skips_blocked(x, &call))) return;
     const char *error = NULL;
     if (unlikely(x->keyspace->disk != NULL) && state->wait_count &&
         !waiting_claim_values(state, &call, &error)) {
         if (error) answer_unserved(x, state, error);
         return;
     }
-    if (unlikely(hold_skips_blocked(x, &call))) return;
-    waiting_note_attempt(state);
     struct resp_mark mark = resp_mark(call.reply);
     wait_set_running(s->wait, true);
     x->running = s;

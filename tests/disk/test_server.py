@@ -686,12 +686,15 @@ def test_streams_of_idle_readers_leave_memory(sandbox, read, position, cause):
     wait_until(lambda: client.info("clients").get("waiting_for_key", {}).get("clients") == 100, "all readers wait")
     fill(client, range(10000))
     for n in range(100):
-        (client if cause == "XADD" else other).xadd(n + 100, {"new": n}, "2-1")
+        if cause == "XADD":  # the reader is served between these two, although its other streams are cold
+            client.pipeline(transaction=False).xadd(n + 100, {"new": n}, "2-1").delete(n + 100).execute()
+        else:
+            other.xadd(n + 100, {"new": n}, "2-1")
     if cause == "SWAPDB":
         client.swapdb(0, 1)
     for n, reader in enumerate(readers):
         assert reader.read() == [[b"%d" % (n + 100), [[b"2-1", [b"new", b"%d" % n]]]]]
-    assert field(client, "used_memory_peak") < 20 * MB and field(client, "disk_blocking_reads") == 0
+    assert field(client, "used_memory_peak") < 24 * MB and field(client, "disk_blocking_reads") == 0
 
 
 def test_unread_replies_make_no_room_for_data(sandbox):

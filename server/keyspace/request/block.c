@@ -24,6 +24,7 @@ void call_block(struct call *call, const struct block *block) {
         waiting_begin(call, block);
     else
         wait_set_running(call->session->wait, false);
+    call->session->wait->blocked->awaits_time = block->retry_ms != 0;
     if (block->retry_ms) waiting_set_retry(call->session->wait, block->retry_ms);
     call->flags |= CALL_BLOCKED;
 }

@@ -24,7 +24,8 @@ struct waited_key {
     struct database *db;
     uint32_t when_gone_count; /* of those that wait, how many want to know that it is gone */
     uint32_t name_len;
-    bool doubtful; /* ready, but when it was marked there was nothing that anybody could wait for */
+    uint32_t changes; /* since the first client began to wait for it */
+    bool doubtful;    /* ready, but when it was marked there was nothing that anybody could wait for */
     char name[];
 };
 
@@ -41,7 +42,7 @@ static struct waited_key *key_waited_for(struct keyspace *ks, struct database *d
     list_init(&key->waits);
     list_init(&key->ready);
     key->db = db;
-    key->when_gone_count = 0;
+    key->when_gone_count = key->changes = 0;
     key->doubtful = false;
     key->name_len = (uint32_t)name.len;
     memcpy(key->name, name.ptr, name.len);
@@ -65,6 +66,7 @@ static void wait_for_key(struct keyspace *ks, struct blocked_state *state, struc
     struct key_wait *wait = &state->waits[state->wait_count++];
     wait->key = key;
     wait->state = state;
+    wait->seen_changes = key->changes;
     list_append(&key->waits, &wait->of_key);
     if (state->when_gone && key->when_gone_count++ == 0) ks->waiting.when_gone_count++;
 }
@@ -117,46 +119,57 @@ static void on_ended(struct wait *w) {
     mem_free_sized(state, state->bytes);
 }
 
-/* A pop waits for absent keys, so it has at most a destination to keep. Idle readers may have more streams
- * than fit into memory. */
-static bool keeps_values(const struct blocked_state *state) {
-    return state->type != VALUE_STREAM;
-}
-
+/* A reader runs in this turn, before any value leaves again. */
 static void on_fetched(struct fetch_claim *claim) {
-    const struct blocked_state *state = LIST_OWNER(claim, struct blocked_values, claim)->state;
-    if (keeps_values(state))
-        waiting_retry_skipped(claim->disk->keyspace);
-    else
-        waiting_set_retry(state->session->wait, claim->disk->keyspace->now_ms);
+    struct blocked_state *state = LIST_OWNER(claim, struct blocked_values, claim)->state;
+    struct keyspace *ks = claim->disk->keyspace;
+    if (state->type == VALUE_STREAM) {
+        release_values(state);
+        waiting_set_retry(state->session->wait, ks->now_ms);
+    } else {
+        waiting_retry_skipped(ks);
+    }
 }
 
-/* SWAPDB may wake all readers at once. */
-static bool awaits_room(struct keyspace *ks, const struct command_words *words) {
-    struct fetch_pass pass = {ks, .mode = FETCH_LOOK};
-    if (evict_awaits_disk(ks) || ks->disk->claimed_bytes > disk_request_bytes_max(ks) / 2)
-        fetch_command(&pass, words);
-    return pass.count;
+static struct fetch_pass begin_claim(struct keyspace *ks, struct blocked_state *state) {
+    if (state->values) release_values(state);
+    state->values = mem_alloc(sizeof(*state->values));
+    *state->values = (struct blocked_values){.claim.ready = on_fetched, .state = state};
+    return (struct fetch_pass){ks, .mode = FETCH_CLAIM, .claim = &state->values->claim};
+}
+
+static struct fetch_pass pass_over_news(struct fetch_pass pass, const struct blocked_state *state) {
+    for (const struct key_wait *w = state->waits; w < state->waits + state->wait_count; w++)
+        if (state->awaits_time || w->seen_changes != w->key->changes)
+            fetch_key(&pass, w->key->db, name_of(w->key));
+    return pass;
+}
+
+/* SWAPDB may wake all readers at once, so their reads take turns. */
+static bool has_streams_with_news(struct keyspace *ks, struct blocked_state *state, const char **error) {
+    struct fetch_pass cold = pass_over_news((struct fetch_pass){ks, .mode = FETCH_LOOK}, state);
+    if (likely(cold.count == 0)) {
+        for (struct key_wait *w = state->waits; w < state->waits + state->wait_count; w++)
+            w->seen_changes = w->key->changes;
+        return true;
+    }
+    size_t most = disk_request_bytes_max(ks);
+    *error = cold.bytes > most ? DISK_REQUEST_ERROR : cold.error;
+    if (*error) return false;
+    if (ks->disk->claimed_bytes > most / 2 || (evict_delays_loading(ks) && disk_excess_error(ks)))
+        waiting_set_retry(state->session->wait, ks->now_ms + ROOM_RETRY_MS);
+    else
+        pass_over_news(begin_claim(ks, state), state);
+    return false;
 }
 
 bool waiting_claim_values(struct blocked_state *state, const struct call *call, const char **error) {
-    struct command_words words = {call->spec, call->argv, call->argc, call->db->number};
     if (state->values && state->values->claim.reads) return false;
-    if (state->values) release_values(state);
-    if (!keeps_values(state) && awaits_room(call->keyspace, &words)) {
-        waiting_set_retry(state->session->wait, call->now_ms + ROOM_RETRY_MS);
-        return false;
-    }
-    state->values = mem_alloc(sizeof(*state->values));
-    *state->values = (struct blocked_values){.claim.ready = on_fetched, .state = state};
-    struct fetch_pass pass = {call->keyspace, .mode = FETCH_CLAIM, .claim = &state->values->claim};
-    fetch_command(&pass, &words);
+    if (state->type == VALUE_STREAM) return has_streams_with_news(call->keyspace, state, error);
+    struct fetch_pass pass = begin_claim(call->keyspace, state);
+    fetch_command(&pass, &(struct command_words){call->spec, call->argv, call->argc, call->db->number});
     *error = pass.error;
     return pass.count == 0;
-}
-
-void waiting_note_attempt(struct blocked_state *state) {
-    if (unlikely(state->values != NULL) && !keeps_values(state)) release_values(state);
 }
 
 void waiting_begin(struct call *call, const struct block *block) {
@@ -175,7 +188,7 @@ void waiting_begin(struct call *call, const struct block *block) {
     state->wait_count = 0;
     state->cycles = 0;
     state->values = NULL;
-    if (unlikely(ks->disk != NULL) && block->key_count && keeps_values(state))
+    if (unlikely(ks->disk != NULL) && block->key_count && state->type != VALUE_STREAM)
         waiting_claim_values(state, call, &(const char *){0});
     for (int i = 0; i < block->key_count; i++)
         wait_for_key(ks, state, block->keys[i]);
@@ -231,20 +244,19 @@ static void make_ready(struct keyspace *ks, struct waited_key *key) {
 
 void waiting_look_up(struct keyspace *ks, struct database *db, struct slice name) {
     struct waited_key *key = map_get(&db->waited, name);
-    if (key) make_ready(ks, key);
+    if (key == NULL) return;
+    key->changes++;
+    make_ready(ks, key);
 }
 
-static bool is_cold_stream(const struct keyspace *ks, const struct waited_key *key) {
-    const struct entry *e = ks->disk ? present(ks, key) : NULL;
-    return e && entry_is_cold(e) && entry_type(e) == VALUE_STREAM;
-}
-
-static void make_all_ready(struct keyspace *ks, struct database *db, bool includes_cold_streams) {
+static void make_all_ready(struct keyspace *ks, struct database *db, bool has_changed) {
     size_t cursor = 0;
     struct slice name;
     void *key;
-    while (map_next(&db->waited, &cursor, &name, &key))
-        if (includes_cold_streams || !is_cold_stream(ks, key)) make_ready(ks, key);
+    while (map_next(&db->waited, &cursor, &name, &key)) {
+        ((struct waited_key *)key)->changes += has_changed;
+        make_ready(ks, key);
+    }
 }
 
 void waiting_database_changed(struct keyspace *ks, struct database *db) {
@@ -256,7 +268,6 @@ void waiting_all_changed(struct keyspace *ks) {
         if (ks->databases[i]) waiting_database_changed(ks, ks->databases[i]);
 }
 
-/* A reader that has missed an attempt has claimed its streams, or has a time for the next one. */
 void waiting_retry_skipped(struct keyspace *ks) {
     for (int i = 0; i < ks->conf.databases; i++)
         if (ks->databases[i]) make_all_ready(ks, ks->databases[i], false);

@@ -44,6 +44,7 @@ struct key_wait {
     struct link of_key;
     struct waited_key *key;
     struct blocked_state *state;
+    uint32_t seen_changes; /* of the key, by the latest attempt on a server with a disk */
 };
 
 /* A session's blocked command. One allocation: waits, argv and its bytes lie behind it. */
@@ -54,6 +55,7 @@ struct blocked_state {
     int argc;
     enum value_type type;
     bool when_gone, null_array;
+    bool awaits_time; /* its latest attempt gave a `retry_ms` */
     void (*timed_out)(void *owner, struct session *s);
     void (*ended)(void *owner);
     int64_t timeout_ms; /* INT64_MAX: never */
@@ -65,12 +67,11 @@ struct blocked_state {
     struct key_wait waits[];
 };
 
-/* Keeps the command's values in memory, and returns whether all are there. If not, the command is
- * tried again after their reads, unless *error says that one has failed.
- */
+/* Returns whether the values that an attempt needs are in memory. If not, the command is tried again after
+ * their reads, unless *error is set. A pop keeps its values while it waits, which are at most its
+ * destination. Idle readers may have more streams than fit into memory. So a stream stays on disk unless it
+ * has changed since the reader's last attempt, and the handler must skip it. */
 bool waiting_claim_values(struct blocked_state *state, const struct call *call, const char **error);
-/* The command runs now. If it goes on waiting, its streams may go to disk. */
-void waiting_note_attempt(struct blocked_state *state);
 
 void waiting_init(struct waiting *w);
 void waiting_deinit(struct waiting *w); /* nobody waits any more */

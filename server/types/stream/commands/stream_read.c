@@ -26,6 +26,7 @@ struct read_from {
     struct stream_id after;     /* STREAM_ID_MAX with a group: what is new (>) */
     struct stream_group *group; /* of XREADGROUP; none goes while the command runs */
     bool last_entry;            /* + */
+    bool is_skipped;            /* it has gone to disk unchanged, while the command waited */
 };
 
 struct read_request {
@@ -171,10 +172,18 @@ static bool wants_last_entry(const struct call *call, const struct read_request 
     return !r->grouped && slice_is(stream_id_text(call->argv[key + r->streams]), "+");
 }
 
+static bool is_left_on_disk(const struct call *call, int key) {
+    if (likely(!(call->flags & CALL_AGAIN)) || call->keyspace->disk == NULL) return false;
+    const struct entry *e = database_find(call->db, call->argv[key], call_hash(call, key)).entry;
+    return e && entry_is_cold(e);
+}
+
 static bool check_streams(struct call *call, struct read_request *r) {
     for (int i = 0; i < r->streams; i++) {
         int key = r->first_key + i;
         const struct stream *s;
+        r->from[i] = (struct read_from){.is_skipped = is_left_on_disk(call, key)};
+        if (r->from[i].is_skipped) continue;
         if (!stream_read_arg(call, key, &s)) return false;
         struct stream_group *group = r->grouped && s ? stream_group_find(s, r->group) : NULL;
         if (r->grouped && group == NULL) {
@@ -454,6 +463,7 @@ static void read_streams(struct call *call, struct read_request *r) {
                                 .bytes_left = r->total_bytes ? r->total_bytes : NO_LIMIT};
         if (r->grouped) unit_journal_none(call);
         for (int i = 0; i < r->streams && answer.count_left && answer.bytes_left; i++) {
+            if (r->from[i].is_skipped) continue;
             answer.count_max = r->count && r->count < answer.count_left ? r->count : answer.count_left;
             if (r->grouped)
                 read_stream_grouped(call, r, i, &answer);
