@@ -109,7 +109,7 @@ size_t cold_walk_deferred_bytes(const struct cold_walk *cw) {
 
 size_t cold_walk_sample_bytes(struct keyspace *ks, struct table *t) {
     if (!keyspace_has_cold_values(ks) || t->count == 0) return 0;
-    size_t draws = MIN(t->count, ks->conf.slotted ? 1 : DRAWS), bytes = 0;
+    size_t draws = MIN(DRAWS, ks->conf.slotted ? 1 + t->count / DRAWS : t->count), bytes = 0;
     for (size_t i = 0; i < draws; i++) {
         const struct entry *e = table_random(t, &ks->rng);
         if (e && entry_is_cold(e)) bytes += cold_place_of(e).bytes;
