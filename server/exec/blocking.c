@@ -9,10 +9,15 @@
  * own, behind the unit that woke it. */
 #include "commands/command_ids.h"
 #include "common/base/clock.h"
+#include "server/exec/cold_values.h"
 #include "server/exec/exec_int.h"
+#include "server/keyspace/background/evict.h"
+#include "server/keyspace/disk/room.h"
 #include "server/keyspace/request/block.h"
 #include "server/keyspace/request/waiting.h"
 #include <stdio.h>
+
+#define ROOM_RETRY_MS 5
 
 /* The session has its answer. That may tell of whatever woke it, so it waits for the same journal position.
  */
@@ -31,6 +36,24 @@ static void begin_again(struct exec *x, struct call *call, const struct blocked_
 
 static void answer_unserved(struct exec *x, struct blocked_state *state, const char *error);
 
+/* SWAPDB may wake all readers of streams at once, so their reads take turns. */
+static __attribute__((noinline)) bool has_values(struct exec *x, struct blocked_state *state) {
+    const struct keyspace *ks = x->keyspace;
+    struct fetch_pass cold;
+    if (waiting_has_values(state, &cold)) return true;
+    if (cold.count == 0) return false;
+    const char *error = cold.error ? cold.error : cold_values_refusal(ks, cold.bytes);
+    bool lacks_room = ks->disk->claimed_bytes > disk_request_bytes_max(ks) / 2 ||
+                      (evict_delays_loading(ks) && disk_excess_error(ks));
+    if (error)
+        answer_unserved(x, state, error);
+    else if (lacks_room && state->type == VALUE_STREAM)
+        waiting_set_retry(state->session->wait, ks->now_ms + ROOM_RETRY_MS);
+    else
+        waiting_claim_values(state);
+    return false;
+}
+
 static void try_again(void *owner, struct blocked_state *state) {
     struct exec *x = owner;
     struct session *s = state->session;
@@ -38,12 +61,7 @@ static void try_again(void *owner, struct blocked_state *state) {
     struct call call;
     begin_again(x, &call, state);
     if (unlikely(hold_skips_blocked(x, &call))) return;
-    const char *error = NULL;
-    if (unlikely(x->keyspace->disk != NULL) && state->wait_count &&
-        !waiting_claim_values(state, &call, &error)) {
-        if (error) answer_unserved(x, state, error);
-        return;
-    }
+    if (unlikely(x->keyspace->disk != NULL) && state->wait_count && !has_values(x, state)) return;
     struct resp_mark mark = resp_mark(call.reply);
     wait_set_running(s->wait, true);
     x->running = s;

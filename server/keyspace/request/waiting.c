@@ -11,13 +11,10 @@
 #include "server/keyspace/request/waiting.h"
 #include "common/base/mem.h"
 #include "common/base/num.h"
-#include "server/keyspace/background/evict.h"
 #include "server/keyspace/disk/fetch.h"
-#include "server/keyspace/disk/room.h"
 
-#define ROOM_RETRY_MS 5
-#define SLACK_SHARE   16 /* of a timeout: by so much it may be late */
-#define SLACK_MS_MAX  100
+#define SLACK_SHARE  16 /* of a timeout: by so much it may be late */
+#define SLACK_MS_MAX 100
 
 struct waited_key {
     struct link waits, ready;
@@ -131,45 +128,34 @@ static void on_fetched(struct fetch_claim *claim) {
     }
 }
 
-static struct fetch_pass begin_claim(struct keyspace *ks, struct blocked_state *state) {
+static void name_values(const struct blocked_state *state, struct fetch_pass *pass) {
+    if (state->type != VALUE_STREAM) {
+        fetch_command(
+            pass, &(struct command_words){state->spec, state->argv, state->argc, state->session->db->number});
+        return;
+    }
+    for (const struct key_wait *w = state->waits; w < state->waits + state->wait_count; w++)
+        if (state->awaits_time || w->seen_changes != w->key->changes)
+            fetch_key(pass, w->key->db, name_of(w->key));
+}
+
+bool waiting_has_values(struct blocked_state *state, struct fetch_pass *cold) {
+    *cold = (struct fetch_pass){state->session->db->keyspace, .mode = FETCH_LOOK};
+    if (state->values && state->values->claim.reads) return false;
+    name_values(state, cold);
+    if (cold->count) return false;
+    for (struct key_wait *w = state->waits; w < state->waits + state->wait_count; w++)
+        w->seen_changes = w->key->changes;
+    if (state->type != VALUE_STREAM) waiting_claim_values(state); /* anew, so it takes no budget */
+    return true;
+}
+
+void waiting_claim_values(struct blocked_state *state) {
     if (state->values) release_values(state);
     state->values = mem_alloc(sizeof(*state->values));
     *state->values = (struct blocked_values){.claim.ready = on_fetched, .state = state};
-    return (struct fetch_pass){ks, .mode = FETCH_CLAIM, .claim = &state->values->claim};
-}
-
-static struct fetch_pass pass_over_news(struct fetch_pass pass, const struct blocked_state *state) {
-    for (const struct key_wait *w = state->waits; w < state->waits + state->wait_count; w++)
-        if (state->awaits_time || w->seen_changes != w->key->changes)
-            fetch_key(&pass, w->key->db, name_of(w->key));
-    return pass;
-}
-
-/* SWAPDB may wake all readers at once, so their reads take turns. */
-static bool has_streams_with_news(struct keyspace *ks, struct blocked_state *state, const char **error) {
-    struct fetch_pass cold = pass_over_news((struct fetch_pass){ks, .mode = FETCH_LOOK}, state);
-    if (likely(cold.count == 0)) {
-        for (struct key_wait *w = state->waits; w < state->waits + state->wait_count; w++)
-            w->seen_changes = w->key->changes;
-        return true;
-    }
-    size_t most = disk_request_bytes_max(ks);
-    *error = cold.bytes > most ? DISK_REQUEST_ERROR : cold.error;
-    if (*error) return false;
-    if (ks->disk->claimed_bytes > most / 2 || (evict_delays_loading(ks) && disk_excess_error(ks)))
-        waiting_set_retry(state->session->wait, ks->now_ms + ROOM_RETRY_MS);
-    else
-        pass_over_news(begin_claim(ks, state), state);
-    return false;
-}
-
-bool waiting_claim_values(struct blocked_state *state, const struct call *call, const char **error) {
-    if (state->values && state->values->claim.reads) return false;
-    if (state->type == VALUE_STREAM) return has_streams_with_news(call->keyspace, state, error);
-    struct fetch_pass pass = begin_claim(call->keyspace, state);
-    fetch_command(&pass, &(struct command_words){call->spec, call->argv, call->argc, call->db->number});
-    *error = pass.error;
-    return pass.count == 0;
+    name_values(state, &(struct fetch_pass){state->session->db->keyspace, .mode = FETCH_CLAIM,
+                                            .claim = &state->values->claim});
 }
 
 void waiting_begin(struct call *call, const struct block *block) {
@@ -189,7 +175,7 @@ void waiting_begin(struct call *call, const struct block *block) {
     state->cycles = 0;
     state->values = NULL;
     if (unlikely(ks->disk != NULL) && block->key_count && state->type != VALUE_STREAM)
-        waiting_claim_values(state, call, &(const char *){0});
+        waiting_claim_values(state);
     for (int i = 0; i < block->key_count; i++)
         wait_for_key(ks, state, block->keys[i]);
     struct wait how = {block->kind, .owner = block->owner, .ended = on_ended, .blocked = state};

@@ -67,11 +67,16 @@ struct blocked_state {
     struct key_wait waits[];
 };
 
-/* Returns whether the values that an attempt needs are in memory. If not, the command is tried again after
- * their reads, unless *error is set. A pop keeps its values while it waits, which are at most its
- * destination. Idle readers may have more streams than fit into memory. So a stream stays on disk unless it
- * has changed since the reader's last attempt, and the handler must skip it. */
-bool waiting_claim_values(struct blocked_state *state, const struct call *call, const char **error);
+/* Values on disk. A pop keeps its values in memory while it waits, which are at most its destination. Idle
+ * readers may have more streams than fit. So a stream stays on disk unless it has changed since the reader's
+ * last attempt, and the handler must skip it.
+ *
+ * True: the attempt must run now. Otherwise `cold` has the values that it lacks, unless they are being read.
+ */
+struct fetch_pass;
+bool waiting_has_values(struct blocked_state *state, struct fetch_pass *cold);
+/* Begins their reads, after which the command is tried again. */
+void waiting_claim_values(struct blocked_state *state);
 
 void waiting_init(struct waiting *w);
 void waiting_deinit(struct waiting *w); /* nobody waits any more */
