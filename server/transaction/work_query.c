@@ -60,7 +60,8 @@ static void ask_all(struct query *q) {
     }
 }
 
-/* Returns false, after replying, if an answer is missing or is an error. */
+/* Returns false, after replying, if an answer is missing or is an error. These queries wait for no lock, so
+ * TRYAGAIN has only one cause. */
 static bool gather(struct query *q) {
     ask_all(q);
     if (q->lacks_answers) {
@@ -69,8 +70,7 @@ static bool gather(struct query *q) {
     }
     for (const struct slice *reply = q->replies; reply < q->replies + q->work->shard_count; reply++) {
         if (reply->ptr[0] != '-') continue;
-        if (slice_eq(*reply, SLICE("-" DISK_BUILD_ERROR "\r\n")))
-            exec_trial_stop(q->work->context->exec, DISK_BUILD_ERROR);
+        if (resp_is_error(*reply, ERROR_TRYAGAIN)) exec_trial_stop(q->work->context->exec, DISK_BUILD_ERROR);
         resp_raw(q->call->reply, reply->ptr, reply->len);
         return false;
     }
