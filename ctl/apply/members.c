@@ -323,10 +323,20 @@ static void compare_slots(struct apply *a) {
 
 /* --- sentinels --- */
 
+static bool await_joined(struct apply *a, const struct step *step) {
+    struct ctl_link *l = &a->c->link;
+    CTL_WAIT(w, l, CTL_WAIT_MS) {
+        struct view v;
+        bool has_joined = view_fetch(&v, l) && process_is_recorded(a, &v.record, step->process, NULL);
+        view_deinit(&v);
+        if (has_joined) return true;
+    }
+    return false;
+}
+
 /* A sentinel finds the others through a primary, and joins by itself. It refuses the command if `up` has sent
  * it. */
 static bool await_sentinel(struct apply *a, const struct step *step) {
-    struct ctl_link *l = &a->c->link;
     const struct record_group *g = a->view.record.groups;
     char port[NUMBER_MAX], quorum[NUMBER_MAX];
     struct identity found;
@@ -342,19 +352,17 @@ static bool await_sentinel(struct apply *a, const struct step *step) {
             &a->link, "SENTINEL", "MONITOR", g->name, record_primary(g)->host,
             number_text(record_primary(g)->port, port),
             number_text((unsigned)record_setting_number(g, "quorum", a->d->sentinels / 2 + 1), quorum), NULL);
-    CTL_WAIT(w, l, CTL_WAIT_MS) {
-        struct view v;
-        bool has_joined = view_fetch(&v, l) && process_is_recorded(a, &v.record, step->process, NULL);
-        view_deinit(&v);
-        if (has_joined) return true;
-    }
-    return ctl_error(a->c, "the sentinel on %s has not joined; see its log", step->process->host);
+    return await_joined(a, step) ||
+           ctl_error(a->c, "the sentinel on %s has not joined; see its log", step->process->host);
 }
 
 /* The others take a moment to form their new majority. Until then, the next step would choose the former
  * voter. */
 static bool forget_sentinel(struct apply *a, const struct step *step) {
     struct ctl_link *l = &a->c->link;
+    /* When a standby ends, its sentinels leave the record and join again. FORGET would miss one in between.
+     */
+    if (observed_of(a, step->process)->answers) await_joined(a, step);
     if (!ctl_is_ok(l, ctl_command_texts(l, &step->words, 0))) return ctl_error(a->c, "%s", l->why);
     CTL_WAIT(w, l, CTL_WAIT_MS) {
         bool is_settled = true;
