@@ -169,8 +169,10 @@ void stream_group_changed(struct call *call, const struct key_ref *ref, const ch
     if (unlikely(key_entry(ref)->flags & ENTRY_STREAM_RELEASED)) key_stream_changed(ref);
 }
 
+/* A stream that has been on disk has lost its index of claims, although clients may still wait. */
 void stream_wake_claimers(struct call *call, const struct key_ref *ref, const struct stream_group *g) {
-    if (unlikely(g->claims != NULL)) waiting_key_changed(call->keyspace, ref->db, ref->name);
+    if (unlikely(g->claims != NULL || call->keyspace->disk != NULL))
+        waiting_key_changed(call->keyspace, ref->db, ref->name);
 }
 
 struct stream_consumer *stream_consumer_take(struct call *call, const struct key_ref *ref,
