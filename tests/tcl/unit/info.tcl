@@ -212,7 +212,7 @@ start_server {tags {info}} {
         wait_for_condition 100 20 { [s used_memory] < $empty + 700000 } else { fail "the memory does not come back" }
         assert_match {*[KMG]} [s used_memory_human]
         assert_match {*%} [s used_memory_peak_perc]
-    }
+    } {} {cold:measures}
 
     test "How long memory was over the limit is counted" {
         r config set maxmemory-policy noeviction maxmemory 1
