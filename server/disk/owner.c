@@ -15,7 +15,7 @@
 #include "server/keyspace/disk/cold_walk.h"
 #include "server/keyspace/disk/damage.h"
 #include "server/keyspace/disk/damage_search.h"
-#include "server/keyspace/disk/fetch.h"
+#include "server/keyspace/disk/large_claims.h"
 #include "server/keyspace/disk/room.h"
 #include "server/keyspace/disk/spill.h"
 #include "server/keyspace/reaper.h"
@@ -23,7 +23,6 @@
 #include "server/loop/loop.h"
 #include <sys/param.h>
 
-#define MARGIN_SHARE        32 /* of the limit */
 #define MARGIN_BYTES_MAX    ((int64_t)32 << 20)
 #define SLACK_SHARE         16 /* of the limit: a full replica may need so much more than its primary */
 #define SLICE_US            200
@@ -48,7 +47,7 @@ static int64_t own_limit(const struct keyspace *ks) {
 }
 
 static int64_t margin_of(int64_t limit) {
-    return MIN(limit / MARGIN_SHARE, MARGIN_BYTES_MAX);
+    return MIN(limit / DISK_MARGIN_SHARE, MARGIN_BYTES_MAX);
 }
 
 /* It borrows for what cannot leave, and for a margin above that. */
@@ -68,20 +67,28 @@ static void follow_limit(struct disk_owner *o) {
     copies_set_size(&d->copies, MIN((uint64_t)ks->disk_limit, (uint64_t)ks->account->used * 2));
 }
 
+/* Claimed values are exempt up to a bound. Beyond it writers wait while other values leave for them, but
+ * nothing is evicted if none can. */
 static void count_memory(struct disk_owner *o) {
-    evict_exempt(o->parts.keyspace, &o->buffers,
-                 o->disk->file.buffer_bytes + damage_search_exempt_bytes(o->disk));
-    evict_exempt(o->parts.keyspace, &o->claimed,
-                 MAX(o->disk->claimed_bytes, o->locked_bytes) + o->client_bytes);
+    struct disk *d = o->disk;
+    struct keyspace *ks = d->keyspace;
+    size_t bounded = MIN(d->claimed_bytes, large_claim_bytes_min(ks));
+    size_t others = d->claimed_bytes - bounded + (o->is_stuck ? d->kept_bytes + o->locked_bytes : 0);
+    bool makes_room = ks->disk_room == DISK_MAKES_ROOM && !o->is_stuck;
+    d->overdraft_bytes = makes_room ? -(int64_t)large_claims_reply_bytes(d) : (int64_t)others;
+    evict_exempt(ks, &o->buffers, d->file.buffer_bytes + damage_search_exempt_bytes(d));
+    evict_exempt(ks, &o->claimed, bounded + (size_t)d->overdraft_bytes + o->client_bytes);
 }
 
-/* Claimed values are exempt from eviction, but other values make room for them. During a full sync, that also
- * holds for the buffered writes of the primary. */
+/* Other values also make room for the exempt ones. During a full sync, that holds for the buffered writes of
+ * the primary too. */
 static bool is_near(struct disk_owner *o, int64_t limit) {
     const struct keyspace *ks = o->parts.keyspace;
     count_memory(o);
-    int64_t exempt = ks->shadow ? (int64_t)(ks->exempt_bytes - o->buffers.bytes) : 0;
-    return evict_lasting_bytes(ks) + MAX(exempt, (int64_t)o->claimed.bytes) > limit - margin_of(limit);
+    int64_t exempt = (int64_t)o->claimed.bytes;
+    if (ks->shadow) exempt = MAX(exempt, (int64_t)(ks->exempt_bytes - o->buffers.bytes));
+    return evict_lasting_bytes(ks) + exempt + (int64_t)large_claims_reply_bytes(o->disk) >
+           limit - margin_of(limit);
 }
 
 static bool must_spill(struct disk_owner *o) {
@@ -102,6 +109,7 @@ static bool open_file(struct disk_owner *o, struct conf_error *err) {
                                  .file = {o->parts.io, o->parts.log, &ks->secret,
                                           .segment_bytes = (uint32_t)o->conf.segment_bytes}};
         list_init(&o->disk->arrived);
+        list_init(&o->disk->large_claims);
         *o->parts.comes_into_use = true;
     }
     int error = segments_open(&o->disk->file, wanted_folder(o));
@@ -147,7 +155,7 @@ static bool check_lower_limit(const struct disk_owner *o, uint32_t limit, struct
     uint64_t capacity = segments_capacity(limit, f->segment_bytes);
     /* Records of a quarter of a segment may leave as much of it unused. Tests seal segments even earlier. */
     double needed =
-        (double)MIN(segments_occupied(f), (uint64_t)cold.bytes / 3 * 4) * (1 + 1.0 / MARGIN_SHARE);
+        (double)MIN(segments_occupied(f), (uint64_t)cold.bytes / 3 * 4) * (1 + 1.0 / DISK_MARGIN_SHARE);
     if (limit >= MIN(f->limit, o->used_limit) || needed <= (double)capacity) return true;
     double returning = (double)cold.memory * (1 - (double)capacity / needed);
     double lacking =
@@ -155,7 +163,7 @@ static bool check_lower_limit(const struct disk_owner *o, uint32_t limit, struct
     return lacking <= 0 || conf_fail(err,
                                      "some values would fit neither on disk nor into memory. "
                                      "Raise maxmemory first, by at least %.0f MB, or delete keys",
-                                     lacking * MARGIN_SHARE / (MARGIN_SHARE - 1) / (1 << 20) + 0.5);
+                                     lacking * DISK_MARGIN_SHARE / (DISK_MARGIN_SHARE - 1) / (1 << 20) + 0.5);
 }
 
 bool disk_check_options(const struct disk_owner *o, struct conf_error *err) {
@@ -218,11 +226,17 @@ static bool is_open(const struct disk_owner *o) {
     return o->parts.keyspace->disk != NULL;
 }
 
+static bool has_fetch_work(const struct disk *d) {
+    return !list_empty(&d->arrived) || large_claims_have_work(d);
+}
+
 static void take_arrived(void *self, struct loop *loop) {
     struct disk_owner *o = self;
-    if (!is_open(o) || list_empty(&o->disk->arrived)) return;
+    if (!is_open(o) || !has_fetch_work(o->disk)) return;
     struct budget budget = budget_for(o->parts.measured, FETCH_US);
     fetch_step(o->disk, &budget);
+    count_memory(o);
+    large_claims_step(o->disk);
     count_memory(o);
 }
 
@@ -250,16 +264,31 @@ static size_t measure_clients(struct disk_owner *o) {
     return MIN(o->measured_client_bytes, MAX((size_t)ks->disk_limit, CLIENT_BYTES_MIN));
 }
 
+/* That visits all locked keys, so it is repeated only when the locks have changed. */
+static void measure_locks(struct disk_owner *o) {
+    struct keyspace *ks = o->parts.keyspace;
+    uint64_t version = (ks->txn.releases << 32) + ks->txn.locked_keys.count;
+    if (version == o->measured_locks) return;
+    o->measured_locks = version;
+    o->locked_bytes = 0;
+    LIST_EACH(struct txn_record, lock, &ks->txn.lists[TXN_LOCK], link) {
+        for (const struct txn_key *key = lock->keys; key < lock->keys + lock->key_count; key++) {
+            struct database *db = keyspace_database(ks, key->db);
+            const struct entry *e =
+                db ? database_find(db, key->name, hash_slice(&ks->secret, key->name)).entry : NULL;
+            if (e) o->locked_bytes += spill_memory_of(o->disk, db, e);
+        }
+    }
+}
+
 /* When no value can leave, requests may be what fills the memory: those of waiting writers, and the values
- * that transactions have locked, which are all that the queues still have. Evicting cold keys would free next
- * to nothing for them. */
+ * that are claimed or locked. Evicting cold keys would free next to nothing for them. */
 static void exempt_requests(struct disk_owner *o, enum spill_result result) {
     const struct disk *d = o->disk;
     const struct keyspace *ks = d->keyspace;
-    bool is_stuck = result == SPILL_NOTHING && d->file.limit && is_near(o, own_limit(ks));
-    size_t queued = d->fetched.bytes + d->written.bytes + d->large.bytes;
-    o->locked_bytes = is_stuck && ks->txn.locked_keys.count ? MIN(queued, disk_request_bytes_max(ks)) : 0;
-    if (is_stuck)
+    o->is_stuck = result == SPILL_NOTHING && d->file.limit && is_near(o, own_limit(ks));
+    if (o->is_stuck) measure_locks(o);
+    if (o->is_stuck)
         o->client_bytes = measure_clients(o);
     else if (o->client_bytes && d->file.limit && is_near(o, own_limit(ks)))
         o->client_bytes = MIN(o->client_bytes, measure_clients(o));
@@ -373,7 +402,7 @@ static void work(void *self, struct loop *loop) {
     if (d->spills_all && !d->spills_named && result == SPILL_NOTHING) write_open_segment(d);
     exempt_requests(o, result);
     ks->disk_room = guard_machine(o, room_after(o, result));
-    if (d->file.limit == 0 && d->file.count == 0) close_file(o);
+    if (d->file.limit == 0 && d->file.count == 0 && list_empty(&d->large_claims)) close_file(o);
     count_memory(o);
     if (ks->disk_room != DISK_MAKES_ROOM && !ks->evicting && evict_excess(ks)) evict_ask(ks);
     if (loop->measured && (cleans || spills)) loop_note_slice(loop, "disk", begun_us);
@@ -382,8 +411,8 @@ static void work(void *self, struct loop *loop) {
 static int64_t next_due_us(void *self, const struct loop *loop) {
     struct disk_owner *o = self;
     if (!is_open(o)) return MODULE_IDLE;
-    if (o->has_work || has_regained_room(o) || !list_empty(&o->disk->arrived)) return 0;
-    return o->has_requests ? REQUESTS_POLL_US : MODULE_IDLE;
+    if (o->has_work || has_regained_room(o) || has_fetch_work(o->disk)) return 0;
+    return o->has_requests || !list_empty(&o->disk->large_claims) ? REQUESTS_POLL_US : MODULE_IDLE;
 }
 
 static void tick(void *self, struct loop *loop) {

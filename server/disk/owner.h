@@ -43,8 +43,10 @@ struct disk_owner {
     bool has_warned;     /* that memory is full, in this failure of the disk */
     bool has_outgrown; /* a load or a primary's stream has taken memory beyond the limit, which is logged once
                         */
-    bool halts_loading;                /* and has reached the machine's memory */
-    int64_t unspilled_bytes;           /* the memory in use when no value could leave, or the least since */
+    bool halts_loading;      /* and has reached the machine's memory */
+    int64_t unspilled_bytes; /* the memory in use when no value could leave, or the least since */
+    bool is_stuck;           /* memory is nearly full, and no value can leave */
+    uint64_t measured_locks;
     size_t locked_bytes, client_bytes; /* exempt while no value can leave; see exempt_requests */
     size_t measured_client_bytes;
     int64_t measured_at_bytes; /* of used memory and cold values together; 0: measure again */

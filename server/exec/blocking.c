@@ -9,9 +9,9 @@
  * own, behind the unit that woke it. */
 #include "commands/command_ids.h"
 #include "common/base/clock.h"
-#include "server/exec/cold_values.h"
 #include "server/exec/exec_int.h"
 #include "server/keyspace/background/evict.h"
+#include "server/keyspace/disk/large_claims.h"
 #include "server/keyspace/disk/room.h"
 #include "server/keyspace/request/block.h"
 #include "server/keyspace/request/waiting.h"
@@ -42,8 +42,8 @@ static __attribute__((noinline)) bool has_values(struct exec *x, struct blocked_
     struct fetch_pass cold;
     if (waiting_has_values(state, &cold)) return true;
     if (cold.count == 0) return false;
-    const char *error = cold.error ? cold.error : cold_values_refusal(ks, cold.bytes);
-    bool lacks_room = ks->disk->claimed_bytes > disk_request_bytes_max(ks) / 2 ||
+    const char *error = fetch_refusal(&cold);
+    bool lacks_room = ks->disk->claimed_bytes > large_claim_bytes_min(ks) ||
                       (evict_delays_loading(ks) && disk_excess_error(ks));
     if (error)
         answer_unserved(x, state, error);

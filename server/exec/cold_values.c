@@ -13,6 +13,7 @@
 #include "server/exec/trials.h"
 #include "server/keyspace/background/evict.h"
 #include "server/keyspace/disk/fetch.h"
+#include "server/keyspace/disk/large_claims.h"
 #include "server/keyspace/disk/record_read.h"
 #include "server/keyspace/disk/room.h"
 #include "server/keyspace/disk/spill.h"
@@ -54,10 +55,6 @@ struct cold_requests {
 
 size_t cold_values_budget(const struct keyspace *ks) {
     return (size_t)ks->disk_limit / BUDGET_SHARE;
-}
-
-const char *cold_values_refusal(const struct keyspace *ks, size_t bytes) {
-    return bytes > disk_request_bytes_max(ks) ? DISK_REQUEST_ERROR : NULL;
 }
 
 /* --- claims of sessions --- */
@@ -116,13 +113,27 @@ static void forget_session(void *exec, struct session *s) {
     if (r) destroy_request(r);
 }
 
-/* A request that exceeds the budget by itself runs alone. All wait while fetched values leave too slowly. */
+static bool has_claim(const struct cold_requests *all, bool is_large) {
+    for (int stage = READING; stage <= RUN; stage++)
+        LIST_EACH(struct cold_request, r, &all->by_stage[stage], link) {
+            if ((r->claim.large != NULL) == is_large) return true;
+        }
+    return false;
+}
+
+/* Large requests take turns, and the others pass them. */
+static bool awaits_large_claim(const struct cold_requests *all, size_t bytes) {
+    return bytes > large_claim_bytes_min(all->exec->keyspace) && has_claim(all, true);
+}
+
+/* A request that exceeds the budget by itself begins alone. All wait while fetched values leave too slowly.
+ */
 static bool budget_allows_more(const struct cold_requests *all, size_t bytes) {
     const struct keyspace *ks = all->exec->keyspace;
-    if (evict_awaits_disk(ks) && ks->disk->fetched.bytes > disk_request_bytes_max(ks)) return false;
-    return ks->disk->claimed_bytes + bytes <= cold_values_budget(ks) ||
-           (list_empty(&all->by_stage[READING]) && list_empty(&all->by_stage[READY]) &&
-            list_empty(&all->by_stage[RUN]));
+    size_t large = large_claims_bytes(ks->disk);
+    if (evict_awaits_disk(ks) && ks->disk->fetched.bytes > large + disk_excess_bytes_max(ks)) return false;
+    return ks->disk->claimed_bytes - large + bytes <= cold_values_budget(ks) ||
+           (!has_claim(all, false) && !awaits_large_claim(all, bytes));
 }
 
 bool cold_values_step(struct exec *x) {
@@ -142,6 +153,7 @@ bool cold_values_step(struct exec *x) {
             promised += r->wanted_bytes;
     }
     LIST_EACH(struct cold_request, r, &all->by_stage[QUEUED], link) {
+        if (awaits_large_claim(all, r->wanted_bytes)) continue;
         if (ks->disk && !budget_allows_more(all, promised + r->wanted_bytes)) break;
         promised += r->wanted_bytes;
         make_ready(&r->claim);
@@ -225,11 +237,10 @@ static struct exec_verdict admit(void *cold_requests, struct call *request) {
     }
     if (unlikely(request->keyspace->disk->spills_named) && r == NULL && !all->exec->yield.suspended)
         spill_named_keys(request);
-    struct fetch_pass pass = pass_over(request, FETCH_LOOK, NULL);
+    struct fetch_pass pass = pass_over(request, FETCH_LOOK, r ? &r->claim : NULL);
     /* A script with too many declared keys fetches them as it does undeclared ones. It may need few. */
-    if (request->spec->acl & ACL_SCRIPTING && cold_values_refusal(request->keyspace, pass.bytes))
-        pass.count = pass.bytes = 0;
-    const char *error = pass.error ? pass.error : cold_values_refusal(request->keyspace, pass.bytes);
+    if (request->spec->acl & ACL_SCRIPTING && fetch_is_too_large(&pass)) pass.count = pass.bytes = 0;
+    const char *error = fetch_refusal(&pass);
     if (pass.count && error == NULL && segments_failure(&request->keyspace->disk->file) &&
         disk_excess_error(request->keyspace))
         error = "OOM Values cannot be written to disk, so memory has no room for those on it; see the log";
@@ -285,8 +296,8 @@ static struct fetch_pass pass_over_awaited(struct exec *x, enum fetch_mode mode,
 static void await_values(struct exec *x, struct cold_request *r) {
     struct cold_requests *all = x->cold;
     size_t bytes = pass_over_awaited(x, FETCH_LOOK, NULL).bytes;
-    bool is_too_large = cold_values_refusal(x->keyspace, r->claim.bytes + bytes) != NULL;
-    bool fits = is_too_large || budget_allows_more(all, bytes);
+    bool is_too_large = r->claim.is_refused || r->claim.bytes + bytes > disk_request_bytes_max(x->keyspace);
+    bool fits = is_too_large || r->claim.large || budget_allows_more(all, bytes);
     if (!fits && all->favoured == NULL) all->favoured = r;
     if (!fits && all->favoured != r) {
         r->wanted_bytes = r->claim.bytes + bytes;
@@ -297,6 +308,7 @@ static void await_values(struct exec *x, struct cold_request *r) {
     }
     r->wanted_bytes = 0;
     r->repeats = is_too_large ? REPEATS_MAX : r->repeats + 1;
+    r->claim.is_refused = is_too_large;
     if (is_too_large)
         fetch_release(&r->claim);
     else

@@ -28,10 +28,8 @@ void cold_values_stop(struct exec *x);
 /* Between commands: releases the values of requests that have run. Returns whether any is left. */
 bool cold_values_step(struct exec *x);
 
-/* How much memory the values of all waiting requests may take together. */
+/* How much memory the values of all waiting requests may take together, besides those of large claims. */
 size_t cold_values_budget(const struct keyspace *ks);
-/* Why one request may not fetch so many bytes, or NULL. */
-const char *cold_values_refusal(const struct keyspace *ks, size_t bytes);
 
 /* For a command of a script or of EXEC, on a server with a disk. Returns its error, or NULL: then its values
  * are in memory, or the trial has failed and they are absent until that is undone. */

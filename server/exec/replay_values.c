@@ -1,4 +1,5 @@
-/* See replay_values.h. A claim lasts until the next command that finds a value cold. */
+/* See replay_values.h. A claim lasts until the next command that finds a value cold. A large one ends when
+ * its own command can run. */
 #include "server/exec/replay_values.h"
 #include "commands/command_ids.h"
 #include "common/resp/resp_parser.h"
@@ -34,14 +35,17 @@ static void read_ahead(struct fetch_pass *pass, struct slice input) {
 
 const char *replay_values_poll(struct fetch_claim *claim, const struct session *s, const struct slice *argv,
                                int argc, struct slice following) {
-    struct fetch_pass pass = {s->db->keyspace, .mode = FETCH_LOOK};
-    if (!keyspace_has_cold_values(pass.keyspace) || claim->reads) return NULL;
+    struct fetch_pass pass = {s->db->keyspace, .mode = FETCH_LOOK, .claim = claim};
+    if ((!keyspace_has_cold_values(pass.keyspace) && !claim->large) || claim->reads) return NULL;
     struct command_words words = {command_lookup_words(argv, argc), argv, argc, s->db->number};
     if (words.spec) cold_values_pass_over(&pass, s, words);
-    if (pass.count == 0 || pass.error) return pass.error;
-    fetch_release(claim);
-    if (words.spec->id == CMD_EXEC && cold_values_refusal(pass.keyspace, pass.bytes))
-        return NULL; /* it reads them in turn */
+    /* A transaction that is too large reads its values in turn. */
+    if (pass.count == 0 || pass.error || (words.spec->id == CMD_EXEC && fetch_is_too_large(&pass))) {
+        if (claim->large) fetch_release(claim);
+        claim->is_refused = false;
+        return pass.error;
+    }
+    if (claim->large == NULL) fetch_release(claim);
     pass = (struct fetch_pass){pass.keyspace, .mode = FETCH_CLAIM, .claim = claim};
     cold_values_pass_over(&pass, s, words);
     read_ahead(&pass, following);

@@ -15,7 +15,8 @@
 #include "server/exec/lock_needs.h"
 #include "server/guard/guard.h"
 #include "server/keyspace/background/evict.h"
-#include "server/keyspace/disk/fetch.h"
+#include "server/keyspace/disk/large_claims.h"
+#include "server/keyspace/disk/record_read.h"
 #include "server/keyspace/request/waiting.h"
 #include <inttypes.h>
 
@@ -30,6 +31,8 @@ struct lock_waiter {
     struct lock_request *request; /* borrowed; NULL for a session */
     uint64_t epoch;               /* in which the request came */
     bool counted;
+    bool awaits_disk; /* as of the last scan */
+    bool needs_large_claim;
     struct session *session;   /* borrowed */
     uint64_t woken_turn;       /* in which the session resumed; 0: it is held */
     struct lock_needs needs;   /* a request's keys are borrowed */
@@ -276,6 +279,12 @@ static struct fetch_pass fetch_keys(struct lock_waiter *w, enum fetch_mode mode,
     return pass;
 }
 
+static bool lacks_budget(const struct lock_waiter *w) {
+    const struct keyspace *ks = w->queue->keyspace;
+    size_t large = large_claims_bytes(ks->disk);
+    return ks->disk->claimed_bytes - large > cold_values_budget(ks) || (large && w->needs_large_claim);
+}
+
 /* False: it waits for the disk. Otherwise the request's error says whether all values could be read. A
  * decided transaction is never refused, so it waits until a damaged value is repaired. */
 static bool settle_values(struct lock_waiter *w) {
@@ -287,14 +296,16 @@ static bool settle_values(struct lock_waiter *w) {
     if (w->values.reads) return false;
     size_t bytes_max = r->values == LOCK_NO_VALUES ? 0 : SIZE_MAX;
     struct fetch_pass pass = fetch_keys(w, FETCH_LOOK, bytes_max);
-    if (r->values == LOCK_VALUES_THAT_FIT && cold_values_refusal(ks, pass.bytes)) {
+    if (r->values == LOCK_VALUES_THAT_FIT && fetch_is_too_large(&pass)) {
         bytes_max = w->values.bytes ? 0 : cold_values_budget(ks);
         pass = fetch_keys(w, FETCH_LOOK, bytes_max);
+        pass.claim = NULL; /* its refusal was for all the values */
     }
-    if (!is_decided) r->error = pass.error ? pass.error : cold_values_refusal(ks, pass.bytes);
+    if (!is_decided) r->error = fetch_refusal(&pass);
     if (pass.count == 0 || r->error) return true;
-    fetch_release(&w->values);
-    if (is_decided ? pass.error != NULL : ks->disk->claimed_bytes > cold_values_budget(ks)) {
+    w->needs_large_claim = pass.bytes > large_claim_bytes_min(ks);
+    if (w->values.large == NULL || pass.error) fetch_release(&w->values);
+    if (is_decided ? pass.error != NULL : w->values.large == NULL && lacks_budget(w)) {
         w->queue->polls = true;
         return false;
     }
@@ -306,6 +317,7 @@ static bool settle_values(struct lock_waiter *w) {
 static void visit_request(struct lock_queue *q, struct lock_waiter *w) {
     struct lock_request *r = w->request;
     const struct txn_record *lock = lock_needs_blocker(&w->needs, q->keyspace);
+    w->awaits_disk = false;
     if (w->epoch == 0 || w->epoch != primary_epoch(q)) {
         give_turn(q, w, LOCK_NOT_PRIMARY);
     } else if (lock && txn_record_is_stuck(q->keyspace, lock)) {
@@ -315,15 +327,23 @@ static void visit_request(struct lock_queue *q, struct lock_waiter *w) {
     } else if (lock || (r->purpose == LOCK_TO_PREPARE && is_claimed(q, r))) {
         q->stats.request_waits += !w->counted;
         w->counted = true;
-        fetch_release(&w->values); /* the lock's holder may need that budget */
+        if (w->values.large == NULL) fetch_release(&w->values); /* the lock's holder may need that budget */
         claim(q, &w->needs);
     } else if (is_held(q, r)) {
+        w->awaits_disk = evict_awaits_disk(q->keyspace);
         q->polls = true;
     } else if (settle_values(w)) {
         give_turn(q, w, r->error ? LOCK_REFUSED : LOCK_GRANTED);
     } else {
-        claim(q, &w->needs);
+        w->awaits_disk = true;
+        if (!w->needs_large_claim) claim(q, &w->needs); /* so many bits would stop most other requests */
     }
+}
+
+bool lock_request_awaits_disk(const struct lock_request *request) {
+    const struct lock_waiter *w = request->waiter;
+    const struct disk *d = w && w->awaits_disk ? w->queue->keyspace->disk : NULL;
+    return d && record_reads_age_us(&d->file) < (int64_t)LOCK_STUCK_MS * 1000;
 }
 
 /* Blocked commands get the elements that a transaction has pushed before the next one locks their keys. */

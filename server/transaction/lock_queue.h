@@ -65,6 +65,8 @@ struct lock_request {
 void lock_queue_enter(struct lock_queue *q, struct lock_request *request);
 /* Withdraws a request. Does nothing if it does not wait. */
 void lock_queue_leave(struct lock_queue *q, struct lock_request *request);
+/* Whether it waits for values to come from disk or to go there, and no read hangs. */
+bool lock_request_awaits_disk(const struct lock_request *request);
 
 /* For backups: while `active` says so, coordinators get no turn to execute. */
 void lock_queue_set_commit_hold(struct lock_queue *q, bool (*active)(void *owner), void *owner);

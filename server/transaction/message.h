@@ -17,8 +17,10 @@ enum message_type {
     /* Body: the flags, the watchers' tokens, the keys; then for each request of the batch that borrows, its
      * number and what it asks for. */
     MESSAGE_PREPARE = 'P',
-    MESSAGE_VALUES = 'L', /* body: pairs of a request's number and a piece of the values for it */
-    MESSAGE_VOTE = 'V',   /* epoch: the participant's; body: the last such pairs */
+    /* Body: pairs of a request's number and a piece of the values for it. It is empty while the participant
+       waits for its disk. */
+    MESSAGE_VALUES = 'L',
+    MESSAGE_VOTE = 'V', /* epoch: the participant's; body: the last such pairs */
     /* Body: the highest feature level that the vote promises to apply, the highest among the lent values, the
      * participant's clock, the earliest deadline of its watched keys, bundles_clock, 1 because it keeps
      * traces, 1 because it answers questions, and the link_span of its keys. Older servers neither send nor

@@ -595,6 +595,10 @@ void participant_tick(struct participant *p) {
     int64_t now_us = io_now_us(p->parts->io);
     if (now_us - p->inquired_us < INQUIRE_MS * 1000 / 2) return;
     p->inquired_us = now_us;
+    LIST_EACH(const struct job, job, &p->jobs, link) {
+        if (job->stage == QUEUED && lock_request_awaits_disk(&job->turn))
+            tell(job, MESSAGE_VALUES, SLICE(""));
+    }
     for (const struct txn_record *lock = NULL; (lock = txn_record_next(ks, TXN_LOCK, lock)) != NULL;) {
         int64_t age_ms = ks->now_ms - lock->since_ms;
         if (age_ms >= INQUIRE_MS || age_ms < 0) inquire(p, lock, age_ms); /* the clock may have been set */

@@ -233,7 +233,8 @@ static void send_messages(struct transactions *t) {
     t->handover.owes_replies =
         coordinator_owes_replies(&t->coordinator) || participant_owes_replies(&t->participant);
     bool waits = links_flush(&t->links) || t->parts.service != SERVICE_NORMAL ||
-                 coordinator_is_busy(&t->coordinator) || txn_record_count(t->parts.keyspace, TXN_LOCK);
+                 coordinator_is_busy(&t->coordinator) || txn_record_count(t->parts.keyspace, TXN_LOCK) ||
+                 !list_empty(&t->participant.jobs);
     if (waits && !io_timer_is_set(&t->tick))
         io_timer_set(t->parts.io, &t->tick, io_now_us(t->parts.io) + TICK_US);
 }

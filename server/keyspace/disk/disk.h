@@ -38,12 +38,18 @@ struct disk {
     struct rdb_out record;
 
     /* fetch.c's. */
-    struct map pinned;   /* the hash of a key → number of claims */
-    struct map fetches;  /* by place */
-    struct map seen;     /* the cold entries that the latest pass has met */
-    struct link arrived; /* fetches whose reads have ended */
-    size_t claimed_bytes;
+    struct map pinned;                /* the hash of a key → number of claims */
+    struct map fetches;               /* by place */
+    struct map seen;                  /* the cold entries that the latest pass has met */
+    struct link arrived;              /* fetches whose reads have ended */
+    size_t claimed_bytes, kept_bytes; /* the sums of all claims */
     struct buf error;
+
+    /* large_claims.c's. */
+    struct link large_claims;
+    /* The values of requests that are exempt from the limit only because no other value can leave for them.
+     * Otherwise it is negative, by the room that is kept free for replies. The folder's owner sets it. */
+    int64_t overdraft_bytes;
 
     /* damage.c's. */
     struct map damaged;           /* by place */

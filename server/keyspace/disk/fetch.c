@@ -4,9 +4,14 @@
 #include "commands/command_ids.h"
 #include "server/keyspace/databases.h"
 #include "server/keyspace/disk/damage.h"
+#include "server/keyspace/disk/large_claims.h"
 #include "server/keyspace/disk/record_read.h"
 #include "server/keyspace/disk/residents.h"
+#include "server/keyspace/disk/room.h"
+#include "server/keyspace/disk/spill.h"
 #include "server/value/cold_record.h"
+
+#define PIN_BYTES 128 /* with its place in the map, about */
 
 struct fetch_pin {
     struct fetch_pin *next; /* of its claim */
@@ -26,28 +31,33 @@ struct fetch {
 
 /* --- claims --- */
 
-static void count_pins(struct disk *d, uint64_t hash, intptr_t by) {
+static intptr_t count_pins(struct disk *d, uint64_t hash, intptr_t by) {
     intptr_t count = (intptr_t)map_get(&d->pinned, HASH_KEY(hash)) + by;
     if (count)
         map_put(&d->pinned, HASH_KEY(hash), (void *)count);
     else
         map_remove(&d->pinned, HASH_KEY(hash));
+    return count;
 }
 
 bool fetch_is_pinned(const struct disk *d, uint64_t hash) {
     return d->pinned.count && map_get(&d->pinned, HASH_KEY(hash));
 }
 
-static struct fetch_pin *add_pin(struct disk *d, struct fetch_claim *claim, uint64_t hash) {
+static struct fetch_pin *add_pin(struct disk *d, struct fetch_claim *claim, const struct located *key) {
     struct fetch_pin *pin = mem_alloc(sizeof(*pin));
-    *pin = (struct fetch_pin){.next = claim->pins, .claim = claim, .hash = hash};
+    *pin = (struct fetch_pin){.next = claim->pins, .claim = claim, .hash = key->hash};
     list_init(&pin->of_fetch);
-    count_pins(d, hash, 1);
+    size_t bytes = PIN_BYTES;
+    if (count_pins(d, key->hash, 1) == 1 && key->at.entry)
+        bytes += spill_memory_of(d, key->db, key->at.entry);
+    claim->kept_bytes += bytes;
+    d->kept_bytes += bytes;
     claim->disk = d;
     return claim->pins = pin;
 }
 
-void fetch_release(struct fetch_claim *claim) {
+void fetch_unpin(struct fetch_claim *claim) {
     if (likely(claim->pins == NULL)) return;
     for (struct fetch_pin *pin; (pin = claim->pins) != NULL; mem_free_sized(pin, sizeof(*pin))) {
         claim->pins = pin->next;
@@ -56,7 +66,14 @@ void fetch_release(struct fetch_claim *claim) {
     }
     claim->disk->sweep.has_news |= claim->bytes != 0; /* it may have passed them meanwhile */
     claim->disk->claimed_bytes -= claim->bytes;
-    claim->reads = claim->bytes = 0;
+    claim->disk->kept_bytes -= claim->kept_bytes;
+    claim->bytes = claim->kept_bytes = 0;
+}
+
+void fetch_release(struct fetch_claim *claim) {
+    fetch_unpin(claim);
+    if (unlikely(claim->large != NULL)) large_claim_end(claim);
+    claim->reads = 0;
 }
 
 /* --- reading --- */
@@ -142,12 +159,22 @@ static bool is_new_to_pass(struct fetch_pass *pass, const struct entry *cold) {
     return true;
 }
 
+static bool must_be_paced(const struct fetch_pass *pass) {
+    return !pass->is_portion && !pass->claim->is_refused &&
+           pass->claim->bytes > large_claim_bytes_min(pass->keyspace);
+}
+
 void fetch_key(struct fetch_pass *pass, struct database *db, struct slice name) {
     struct disk *d = pass->keyspace->disk;
     struct located key = {db, hash_slice(&pass->keyspace->secret, name), ENTRY_ABSENT};
     key.at = database_find(db, name, key.hash);
-    struct fetch_pin *pin = pass->mode == FETCH_CLAIM ? add_pin(d, pass->claim, key.hash) : NULL;
-    if (key.at.entry == NULL || !entry_is_cold(key.at.entry)) return;
+    bool is_cold = key.at.entry && entry_is_cold(key.at.entry);
+    struct fetch_pin *pin = NULL;
+    if (pass->mode == FETCH_CLAIM && is_cold && must_be_paced(pass))
+        large_claim_add(pass->claim, db, name);
+    else if (pass->mode == FETCH_CLAIM)
+        pin = add_pin(d, pass->claim, &key);
+    if (!is_cold) return;
     if (pass->mode == FETCH_BLOCKING && !damage_error(d, key.at.entry)) read_blocking(d, &key);
     if (!entry_is_cold(key.at.entry)) return;
     if (is_new_to_pass(pass, key.at.entry)) {
@@ -159,6 +186,15 @@ void fetch_key(struct fetch_pass *pass, struct database *db, struct slice name) 
         pass->error = error;
     else if (pin)
         await(d, pin, key.at.entry);
+}
+
+bool fetch_is_too_large(const struct fetch_pass *pass) {
+    return pass->count &&
+           (pass->bytes > disk_request_bytes_max(pass->keyspace) || (pass->claim && pass->claim->is_refused));
+}
+
+const char *fetch_refusal(const struct fetch_pass *pass) {
+    return pass->error ? pass->error : fetch_is_too_large(pass) ? DISK_REQUEST_ERROR : NULL;
 }
 
 static bool set_compares(const struct slice *argv, int argc) {

@@ -15,10 +15,15 @@
 struct fetch_claim {
     /* Optional: its last read has ended. It may release and free the claim, but no other. */
     void (*ready)(struct fetch_claim *claim);
-    size_t reads; /* that it waits for */
-    size_t bytes; /* of the values that were cold */
+    size_t reads;      /* that it waits for */
+    size_t bytes;      /* of the values that were cold */
+    size_t kept_bytes; /* of the others that could leave, and of the claim itself */
+    /* Its values did not fit into memory, so it has given them up. If work that cannot fail claims them
+     * again, it gets them all. Only the claim's user clears this. */
+    bool is_refused;
     struct disk *disk;
-    struct fetch_pin *pins; /* owned */
+    struct fetch_pin *pins;    /* owned */
+    struct large_claim *large; /* owned, or NULL; see large_claims.h */
 };
 void fetch_release(struct fetch_claim *claim);
 
@@ -31,7 +36,8 @@ struct fetch_pass {
         FETCH_BLOCKING, /* stops the thread for each read: only for work that can neither wait nor be repeated
                          */
     } mode;
-    struct fetch_claim *claim;
+    struct fetch_claim *claim; /* optional, except with FETCH_CLAIM */
+    bool is_portion;           /* of a large claim */
     size_t count, bytes;       /* of the values that are still cold */
     const struct entry *first; /* of them */
     const char *error;         /* for a client: one of them cannot be read. Valid until the next pass */
@@ -41,6 +47,10 @@ void fetch_key(struct fetch_pass *pass, struct database *db, struct slice name);
 void fetch_key_if_may_be_empty(struct fetch_pass *pass, struct database *db, struct slice name);
 /* The keys whose values a command needs. A `db` of -1 stands for all databases. */
 void fetch_command(struct fetch_pass *pass, const struct command_words *command);
+/* After a pass: whether memory cannot hold the values that are still cold. */
+bool fetch_is_too_large(const struct fetch_pass *pass);
+/* After a pass: the error for a client if its values cannot be read or are too large, or NULL. */
+const char *fetch_refusal(const struct fetch_pass *pass);
 
 /* Whether a command needs the values of its keys, and not only their types and deadlines. */
 bool command_needs_values(const struct command_spec *spec, const struct slice *argv, int argc);
@@ -53,8 +63,10 @@ const char *fetch_blocking(struct database *db, struct slice name);
 /* For DEBUG: the value of a cold entry, which stays cold. The caller frees it. NULL: it cannot be read. */
 struct entry *fetch_copy_blocking(const struct keyspace *ks, const struct entry *cold);
 
-/* --- for the folder's owner --- */
+/* --- for this folder and its owner --- */
 
+/* Lets the claim's values leave again. */
+void fetch_unpin(struct fetch_claim *claim);
 bool fetch_is_pinned(const struct disk *d, uint64_t hash);
 /* Puts the values that have arrived into their tables. Call it between commands. */
 void fetch_step(struct disk *d, struct budget *budget);

@@ -6,9 +6,8 @@
 #include "server/value/cold_record.h"
 #include <sys/param.h>
 
-#define REQUEST_SHARE  4                 /* one request alone may fetch this part of the memory, */
-#define REQUEST_BYTES  ((size_t)4 << 20) /* and this much more */
-#define JOB_SHARE      32                /* the margin by which values leave early */
+#define EXCESS_SHARE   4                 /* of the memory, */
+#define EXCESS_BYTES   ((size_t)4 << 20) /* and this much more */
 #define JOB_BYTES      ((size_t)512 << 10)
 #define DRAWS_MIN      8192
 #define DRAWS_MAX      32768
@@ -77,14 +76,18 @@ bool disk_swap_fits(struct database *a, struct database *b) {
 }
 
 size_t disk_job_bytes_max(const struct keyspace *ks) {
-    return MIN((size_t)ks->disk_limit / JOB_SHARE + 1, JOB_BYTES);
+    return MIN((size_t)ks->disk_limit / DISK_MARGIN_SHARE + 1, JOB_BYTES);
+}
+
+size_t disk_excess_bytes_max(const struct keyspace *ks) {
+    return (size_t)ks->disk_limit / EXCESS_SHARE + EXCESS_BYTES;
 }
 
 size_t disk_request_bytes_max(const struct keyspace *ks) {
-    return (size_t)ks->disk_limit / REQUEST_SHARE + REQUEST_BYTES;
+    return MAX((size_t)ks->disk_limit, disk_excess_bytes_max(ks));
 }
 
 const char *disk_excess_error(const struct keyspace *ks) {
-    return evict_lasting_bytes(ks) - (int64_t)disk_request_bytes_max(ks) > ks->disk_limit ? DISK_REQUEST_ERROR
-                                                                                          : NULL;
+    return evict_lasting_bytes(ks) - (int64_t)disk_excess_bytes_max(ks) > ks->disk_limit ? DISK_REQUEST_ERROR
+                                                                                         : NULL;
 }

@@ -4,9 +4,11 @@
 
 #include "server/keyspace/keyspace.h"
 
+#define DISK_MARGIN_SHARE 32 /* of the memory: so much before it is full, values begin to leave */
+
 #define DISK_REQUEST_ERROR                                                                                   \
-    "OOM The values that this request needs from disk exceed a quarter of maxmemory. "                       \
-    "Name fewer keys at once"
+    "OOM The values that this request needs from disk do not fit into maxmemory. "                           \
+    "Name fewer keys at once, or raise it"
 
 #define DISK_INDEX_ERROR                                                                                     \
     "OOM The documents of indexes stay in memory, and with those on disk they would exceed maxmemory. "      \
@@ -30,8 +32,10 @@ bool disk_swap_fits(struct database *a, struct database *b);
 
 /* The most that a job in the background may fetch at once. */
 size_t disk_job_bytes_max(const struct keyspace *ks);
-/* The most that one request may fetch. */
+/* A request that needs more from disk is refused at once. */
 size_t disk_request_bytes_max(const struct keyspace *ks);
+/* By so much the values of a request may take memory over its limit, while no other value can leave. */
+size_t disk_excess_bytes_max(const struct keyspace *ks);
 /* For a request that fetches while it runs: its error once memory is over the limit by that much, or NULL. */
 const char *disk_excess_error(const struct keyspace *ks);
 

@@ -121,7 +121,7 @@ static void on_fetched(struct fetch_claim *claim) {
     struct blocked_state *state = LIST_OWNER(claim, struct blocked_values, claim)->state;
     struct keyspace *ks = claim->disk->keyspace;
     if (state->type == VALUE_STREAM) {
-        release_values(state);
+        fetch_release(claim);
         waiting_set_retry(state->session->wait, ks->now_ms);
     } else {
         waiting_retry_skipped(ks);
@@ -140,8 +140,9 @@ static void name_values(const struct blocked_state *state, struct fetch_pass *pa
 }
 
 bool waiting_has_values(struct blocked_state *state, struct fetch_pass *cold) {
-    *cold = (struct fetch_pass){state->session->db->keyspace, .mode = FETCH_LOOK};
-    if (state->values && state->values->claim.reads) return false;
+    *cold = (struct fetch_pass){state->session->db->keyspace, .mode = FETCH_LOOK,
+                                .claim = state->values ? &state->values->claim : NULL};
+    if (cold->claim && cold->claim->reads) return false;
     name_values(state, cold);
     if (cold->count) return false;
     for (struct key_wait *w = state->waits; w < state->waits + state->wait_count; w++)

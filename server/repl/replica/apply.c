@@ -63,9 +63,14 @@ static void restart_parser(struct apply *a) {
     a->starved = false;
 }
 
+static void release_values(struct apply *a) {
+    fetch_release(&a->values);
+    a->values.is_refused = false;
+}
+
 static void discard_input(struct apply *a) {
     exec_session_discard(a->parts.exec, &a->session);
-    fetch_release(&a->values);
+    release_values(a);
     a->claimed_count = 0;
     a->lacks_value = false;
     repair_release_stream(a->parts.repair);
@@ -308,13 +313,13 @@ static bool claim_values(struct apply *a, struct batch *batch) {
     size_t count = 0, most = a->claimed_count ? a->claimed_count : batch->count;
     /* An open transaction may have queued a SELECT or SWAPDB in an earlier batch. */
     int db = a->session.flags & SESSION_MULTI ? -1 : a->session.db_index;
-    /* A script's writes may need more values than fit. Their EXEC then reads the others in turn. */
-    bool is_too_large = a->session.flags & SESSION_MULTI && cold_values_refusal(ks, a->values.bytes);
+    /* A script's writes may need more values than fit. Their EXEC then reads them in turn. */
+    bool is_too_large = a->session.flags & SESSION_MULTI && a->values.is_refused;
     for (; count < most && pass.bytes <= cold_values_budget(ks); count++) {
         const struct exec_request *r = &batch->requests[count];
         const struct command_spec *spec = r->session ? command_lookup_words(r->argv, r->argc) : NULL;
         if (spec && (spec->id == CMD_SELECT || spec->id == CMD_SWAPDB)) db = -1;
-        if (spec && (spec->id == CMD_EXEC || spec->id == CMD_DISCARD)) is_too_large = false;
+        if (spec && (spec->id == CMD_EXEC || spec->id == CMD_DISCARD) && a->values.large) most = count + 1;
         if (spec && !is_too_large) fetch_command(&pass, &(struct command_words){spec, r->argv, r->argc, db});
     }
     a->lacks_value = pass.error != NULL;
@@ -341,7 +346,7 @@ void apply_run(struct apply *a, int64_t budget_us) {
         if (batch->count && (likely(a->parts.keyspace->disk == NULL) || claim_values(a, batch))) {
             run(a, batch, until);
             a->claimed_count = 0;
-            if (!(a->session.flags & SESSION_MULTI)) fetch_release(&a->values);
+            if (!(a->session.flags & SESSION_MULTI)) release_values(a);
         }
         resp_arena_reset(&a->arena);
     } while (apply_has_work(a) && clock_cycles() < until);

@@ -147,7 +147,7 @@ static void check_limits(struct world *w, const struct machine *m, uint64_t file
     int64_t excess = (int64_t)EXCESS_BYTES * (m == &w->primary ? 1 : 3); /* a replica takes larger batches */
     /* Some values that were read leave again only with a write. */
     struct sim_scratch_usage usage = sim_scratch_usage(s->io);
-    if (was_lately(w, usage.bad_write_us)) excess += (int64_t)disk_request_bytes_max(&s->keyspace);
+    if (was_lately(w, usage.bad_write_us)) excess += (int64_t)disk_excess_bytes_max(&s->keyspace);
     if ((counted > limit + excess && !is_loading) || s->account.used > limit + (int64_t)EXEMPT_BYTES)
         world_fail(w, "%d uses %lld bytes, of which %lld count, with a maxmemory of %lld", m->port,
                    (long long)s->account.used, (long long)counted, (long long)limit);

@@ -1,0 +1,150 @@
+"""A request works on cold keys if memory could hold its values at all. Other values leave for them."""
+import concurrent.futures
+import contextlib
+import hashlib
+import threading
+
+import pytest
+import redis
+from lib import wait_until
+from lib.shards import start_shards
+
+MB = 1 << 20
+MAXMEMORY = 32 * MB
+PEAK_MAX = MAXMEMORY * 5 // 4 + 12 * MB
+OPTIONS = ("--maxmemory", MAXMEMORY, "--maxdisk", "400mb", "--disk-segment-bytes", "256kb", "--maxmemory-policy", "allkeys-lru",
+           "--busy-reply-threshold", 0)
+LARGE, SMALL = 60000, 2000
+SUM = "local n = 0 for _, key in ipairs(%s) do n = n + redis.call(%s) end return n"
+
+
+def value(key, size):
+    return hashlib.shake_128(key.encode()).digest(size)
+
+
+def store(client, prefix, megabytes, size):
+    keys = ["%s%d" % (prefix, n) for n in range(megabytes * MB // size)]
+    pipeline = client.pipeline(transaction=False)
+    for key in keys:
+        if len(pipeline.set(key, value(key, size))) * size > MB // 4:
+            pipeline.execute()
+    pipeline.execute()
+    return keys
+
+
+def total(servers, name):
+    return sum(server.info("everything")[name] for server in servers)
+
+
+def send_values_to_disk(servers):
+    for server in servers:
+        client = server.client()
+        client.config_set("disk-spill-all", "yes")
+        wait_until(lambda c=client: c.info("memory")["disk_keys"] == c.dbsize(), "all values are on disk")
+        client.config_set("disk-spill-all", "no")
+
+
+def start(sandbox, shards):
+    """Returns the process for clients, and the servers."""
+    if shards == 1:
+        server = sandbox.server(*OPTIONS)
+        return server, [server]
+    deployment = start_shards(sandbox, shards, OPTIONS)
+    return deployment.proxy, deployment.servers
+
+
+@contextlib.contextmanager
+def writer_beside(client):
+    """Its writes would evict keys, or fail, if the request's values counted as data that cannot leave."""
+    ends = threading.Event()
+
+    def write():
+        while not ends.is_set():
+            store(client, "beside", 1, 20000)
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        writing = pool.submit(write)
+        try:
+            yield
+        finally:
+            ends.set()
+        writing.result()
+
+
+def transaction(client, commands):
+    pipeline = client.pipeline()
+    for command in commands:
+        pipeline.execute_command(*command)
+    return pipeline.execute()
+
+
+# The megabytes that it needs of each server, and whether its reply is right. A reply with the values needs memory too.
+REQUESTS = {
+    "MGET": (15, lambda c, keys, size: c.mget(keys) == [value(key, size) for key in keys]),
+    "MULTI-that-returns": (18, lambda c, keys, size: transaction(c, [("GET", k) for k in keys]) == [value(k, size) for k in keys]),
+    "MULTI-that-changes": (24, lambda c, keys, size: transaction(c, [("SETRANGE", k, 0, "x") for k in keys]) == [size] * len(keys)),
+    "script-that-declares": (24, lambda c, keys, size: c.eval(SUM % ("KEYS", "'STRLEN', key"), len(keys), *keys) == size * len(keys)),
+    "script-that-changes": (18, lambda c, keys, size: c.eval(SUM % ("ARGV", "'SETRANGE', key, 0, 'x'"), 0, *keys) == size * len(keys)),
+}
+
+
+@pytest.mark.parametrize("size", [LARGE, SMALL])
+@pytest.mark.parametrize("shards", [1, 2])
+@pytest.mark.parametrize("name", REQUESTS)
+def test_request_for_most_of_the_memory(sandbox, name, shards, size):
+    megabytes, is_right = REQUESTS[name]
+    entrance, servers = start(sandbox, shards)
+    client = entrance.client()
+    keys = store(client, "k", megabytes * shards, size)
+    send_values_to_disk(servers)
+    store(client, "other", 32 * shards, LARGE)
+    with writer_beside(entrance.client()):
+        assert is_right(client, keys, size)
+    assert total(servers, "evicted_keys") == total(servers, "disk_blocking_reads") == 0
+    assert shards > 1 or total(servers, "used_memory_peak") < PEAK_MAX  # replies between shards come on top
+
+
+@pytest.mark.parametrize("shards", [1, 2])
+def test_large_requests_take_turns(sandbox, shards):
+    entrance, servers = start(sandbox, shards)
+    groups = [store(entrance.client(), "k%d:" % n, 20 * shards, LARGE) for n in range(6)]
+
+    def read(keys):
+        client = entrance.client()
+        return all(transaction(client, [("STRLEN", key) for key in keys]) == [LARGE] * len(keys) for _ in range(3))
+
+    with writer_beside(entrance.client()), concurrent.futures.ThreadPoolExecutor(len(groups)) as pool:
+        assert all(pool.map(read, groups))
+    assert total(servers, "evicted_keys") == total(servers, "disk_blocking_reads") == 0
+    assert total(servers, "used_memory_peak") < PEAK_MAX or shards > 1  # locked values wait for a slower shard
+
+
+def test_replica_and_restart_replay_a_large_transaction(sandbox):
+    primary, replica = sandbox.server(*OPTIONS, "--appendonly", "yes", "--auto-aof-rewrite-percentage", 0), sandbox.server(*OPTIONS)
+    replica.follow(primary)
+    client = primary.client()
+    keys = store(client, "k", 96, LARGE)[-400:]
+    store(client, "other", 32, LARGE)
+    transaction(client, [("SETRANGE", key, 0, "new") for key in keys])
+    client.wait(1, 0)
+    primary.stop()
+    for server in replica, primary.start():
+        reader = server.client()
+        assert all(reader.getrange(key, 0, 5) == b"new" + value(key, 6)[3:] for key in keys)
+        assert total([server], "disk_blocking_reads") == 0
+        assert total([server], "used_memory_peak") < PEAK_MAX
+
+
+def test_request_is_refused_if_values_that_stay_leave_no_room(sandbox):
+    """A script then reads its values in turn."""
+    server = sandbox.server(*OPTIONS)
+    client = server.client()
+    keys = store(client, "k", 29, LARGE)
+    send_values_to_disk([server])
+    store(client, "stays", 22, 2 * MB - 1000)
+    with writer_beside(server.client()):
+        with pytest.raises(redis.ResponseError, match="Name fewer keys"):
+            transaction(client, [("APPEND", key, "x") for key in keys])
+        assert REQUESTS["script-that-declares"][1](client, keys, LARGE)
+    assert total([server], "evicted_keys") == 0
+    assert total([server], "used_memory_peak") < PEAK_MAX
