@@ -37,17 +37,17 @@ static void begin_again(struct exec *x, struct call *call, const struct blocked_
 static void answer_unserved(struct exec *x, struct blocked_state *state, const char *error);
 
 /* SWAPDB may wake all readers of streams at once, so their reads take turns. */
-static __attribute__((noinline)) bool has_values(struct exec *x, struct blocked_state *state) {
+static __attribute__((noinline)) bool begin_attempt(struct exec *x, struct blocked_state *state) {
     const struct keyspace *ks = x->keyspace;
     struct fetch_pass cold;
-    if (waiting_has_values(state, &cold)) return true;
+    if (waiting_begin_attempt(state, &cold)) return true;
     if (cold.count == 0) return false;
     const char *error = fetch_refusal(&cold);
     bool lacks_room = ks->disk->claimed_bytes > large_claim_bytes_min(ks) ||
                       (evict_delays_loading(ks) && disk_excess_error(ks));
     if (error)
         answer_unserved(x, state, error);
-    else if (lacks_room && state->type == VALUE_STREAM)
+    else if (lacks_room && state->skips_cold_keys)
         waiting_set_retry(state->session->wait, ks->now_ms + ROOM_RETRY_MS);
     else
         waiting_claim_values(state);
@@ -61,7 +61,7 @@ static void try_again(void *owner, struct blocked_state *state) {
     struct call call;
     begin_again(x, &call, state);
     if (unlikely(hold_skips_blocked(x, &call))) return;
-    if (unlikely(x->keyspace->disk != NULL) && state->wait_count && !has_values(x, state)) return;
+    if (unlikely(x->keyspace->disk != NULL) && state->wait_count && !begin_attempt(x, state)) return;
     struct resp_mark mark = resp_mark(call.reply);
     wait_set_running(s->wait, true);
     x->running = s;

@@ -120,7 +120,7 @@ static void on_ended(struct wait *w) {
 static void on_fetched(struct fetch_claim *claim) {
     struct blocked_state *state = LIST_OWNER(claim, struct blocked_values, claim)->state;
     struct keyspace *ks = claim->disk->keyspace;
-    if (state->type == VALUE_STREAM) {
+    if (state->skips_cold_keys) {
         fetch_release(claim);
         waiting_set_retry(state->session->wait, ks->now_ms);
     } else {
@@ -129,7 +129,7 @@ static void on_fetched(struct fetch_claim *claim) {
 }
 
 static void name_values(const struct blocked_state *state, struct fetch_pass *pass) {
-    if (state->type != VALUE_STREAM) {
+    if (!state->skips_cold_keys) {
         fetch_command(
             pass, &(struct command_words){state->spec, state->argv, state->argc, state->session->db->number});
         return;
@@ -139,7 +139,7 @@ static void name_values(const struct blocked_state *state, struct fetch_pass *pa
             fetch_key(pass, w->key->db, name_of(w->key));
 }
 
-bool waiting_has_values(struct blocked_state *state, struct fetch_pass *cold) {
+bool waiting_begin_attempt(struct blocked_state *state, struct fetch_pass *cold) {
     *cold = (struct fetch_pass){state->session->db->keyspace, .mode = FETCH_LOOK,
                                 .claim = state->values ? &state->values->claim : NULL};
     if (cold->claim && cold->claim->reads) return false;
@@ -147,7 +147,7 @@ bool waiting_has_values(struct blocked_state *state, struct fetch_pass *cold) {
     if (cold->count) return false;
     for (struct key_wait *w = state->waits; w < state->waits + state->wait_count; w++)
         w->seen_changes = w->key->changes;
-    if (state->type != VALUE_STREAM) waiting_claim_values(state); /* anew, so it takes no budget */
+    if (!state->skips_cold_keys) waiting_claim_values(state); /* anew, so it takes no budget */
     return true;
 }
 
@@ -167,6 +167,7 @@ void waiting_begin(struct call *call, const struct block *block) {
     state->spec = call->spec;
     state->type = block->type;
     state->when_gone = block->when_gone;
+    state->skips_cold_keys = block->skips_cold_keys;
     state->null_array = block->null_array;
     state->timed_out = block->timed_out;
     state->ended = block->ended;
@@ -175,7 +176,7 @@ void waiting_begin(struct call *call, const struct block *block) {
     state->wait_count = 0;
     state->cycles = 0;
     state->values = NULL;
-    if (unlikely(ks->disk != NULL) && block->key_count && state->type != VALUE_STREAM)
+    if (unlikely(ks->disk != NULL) && block->key_count && !state->skips_cold_keys)
         waiting_claim_values(state);
     for (int i = 0; i < block->key_count; i++)
         wait_for_key(ks, state, block->keys[i]);

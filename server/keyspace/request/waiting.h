@@ -23,10 +23,11 @@ struct block {
     enum value_type type;     /* a key is worth a try when it holds this */
     const struct slice *keys; /* borrowed during the call */
     int key_count;
-    int64_t until_ms; /* when it times out, in ms since 1970; 0: never */
-    int64_t retry_ms; /* a future time at which it is worth a try without any change (CLAIM); 0: none */
-    bool null_array;  /* what a timeout replies: a null array, otherwise a null */
-    bool when_gone;   /* also worth a try when a key goes or takes another type (XREADGROUP) */
+    int64_t until_ms;     /* when it times out, in ms since 1970; 0: never */
+    int64_t retry_ms;     /* a future time at which it is worth a try without any change (CLAIM); 0: none */
+    bool null_array;      /* what a timeout replies: a null array, otherwise a null */
+    bool when_gone;       /* also worth a try when a key goes or takes another type (XREADGROUP) */
+    bool skips_cold_keys; /* when it runs again; see waiting_begin_attempt */
     /* What is to run again instead of the call's own words (XREAD with `$` resolved); NULL: those. Borrowed.
      */
     const struct slice *argv;
@@ -54,7 +55,7 @@ struct blocked_state {
     const struct slice *argv; /* what is run again */
     int argc;
     enum value_type type;
-    bool when_gone, null_array;
+    bool when_gone, null_array, skips_cold_keys;
     bool awaits_time; /* its latest attempt gave a `retry_ms` */
     void (*timed_out)(void *owner, struct session *s);
     void (*ended)(void *owner);
@@ -68,13 +69,13 @@ struct blocked_state {
 };
 
 /* Values on disk. A pop keeps its values in memory while it waits, which are at most its destination. Idle
- * readers may have more streams than fit. So a stream stays on disk unless it has changed since the reader's
- * last attempt, and the handler must skip it.
+ * readers may have more streams than fit. So with `skips_cold_keys`, a value stays on disk unless it has
+ * changed since the last attempt.
  *
  * True: the attempt must run now. Otherwise `cold` has the values that it lacks, unless they are being read.
  */
 struct fetch_pass;
-bool waiting_has_values(struct blocked_state *state, struct fetch_pass *cold);
+bool waiting_begin_attempt(struct blocked_state *state, struct fetch_pass *cold);
 /* Begins their reads, after which the command is tried again. */
 void waiting_claim_values(struct blocked_state *state);
 
