@@ -8,100 +8,36 @@
 #include "common/conf/conf.h"
 #include "common/service/limits.h"
 #include "server/disk/info.h"
+#include "server/disk/owner_int.h"
 #include "server/exec/cold_values.h"
-#include "server/keyspace/background/shadow.h"
 #include "server/keyspace/databases.h"
 #include "server/keyspace/disk/cleaner.h"
 #include "server/keyspace/disk/cold_walk.h"
 #include "server/keyspace/disk/damage.h"
 #include "server/keyspace/disk/damage_search.h"
 #include "server/keyspace/disk/large_claims.h"
-#include "server/keyspace/disk/room.h"
 #include "server/keyspace/disk/spill.h"
 #include "server/keyspace/reaper.h"
 #include "server/keyspace/walk.h"
 #include "server/loop/loop.h"
-#include <sys/param.h>
 
-#define MARGIN_BYTES_MAX    ((int64_t)32 << 20)
-#define SLACK_SHARE         16 /* of the limit: a full replica may need so much more than its primary */
-#define SLICE_US            200
-#define URGENT_SLICE_US     1000 /* while writes wait */
-#define FETCH_US            1000
-#define STEPS_PER_LOOK      8 /* at the clock */
-#define MEMORY_PER_NEWCOMER 512
-#define REQUESTS_POLL_US    10000
-#define WALK_STALL_MS       10000
-#define CLIENT_BYTES_MIN    ((size_t)256 << 20) /* may be exempt, or as much as the limit */
-#define FLUSHED_SHARE       8                   /* of the file */
-#define TEST_MAXDISK        ((uint64_t)256 << 30)
-
-/* --- the limits --- */
-
-/* Values leave above this, so a server that may borrow memory uses its disk first. */
-static int64_t own_limit(const struct keyspace *ks) {
-    uint64_t limit = ks->conf.maxmemory  ? MIN(ks->conf.maxmemory, evict_limit(ks))
-                     : ks->machine_bytes ? limits_largest_maxmemory(ks->machine_bytes)
-                                         : UINT64_MAX;
-    return (int64_t)MIN(limit, INT64_MAX);
-}
-
-static int64_t margin_of(int64_t limit) {
-    return MIN(limit / DISK_MARGIN_SHARE, MARGIN_BYTES_MAX);
-}
-
-/* It borrows for what cannot leave, and for a margin above that. */
-static int64_t memory_limit(const struct disk_owner *o) {
-    const struct keyspace *ks = o->parts.keyspace;
-    int64_t own = own_limit(ks);
-    if (ks->lent == NULL || o->unspilled_bytes == 0) return own;
-    return MIN(MAX(own, o->unspilled_bytes + 2 * margin_of(o->unspilled_bytes)), (int64_t)evict_limit(ks));
-}
-
-static void follow_limit(struct disk_owner *o) {
-    struct keyspace *ks = o->parts.keyspace;
-    struct disk *d = o->disk;
-    ks->disk_limit = memory_limit(o);
-    size_t keys = keyspace_count(ks) + (ks->shadow ? shadow_count(ks->shadow) : 0);
-    d->newcomers_max = MIN((size_t)ks->disk_limit / MEMORY_PER_NEWCOMER, keys + UINT16_MAX);
-    copies_set_size(&d->copies, MIN((uint64_t)ks->disk_limit, (uint64_t)ks->account->used * 2));
-}
-
-/* Claimed values are exempt up to a bound. Beyond it writers wait while other values leave for them, but
- * nothing is evicted if none can. */
-static void count_memory(struct disk_owner *o) {
-    struct disk *d = o->disk;
-    struct keyspace *ks = d->keyspace;
-    size_t bounded = MIN(d->claimed_bytes, large_claim_bytes_min(ks));
-    size_t others = d->claimed_bytes - bounded + (o->is_stuck ? d->kept_bytes + o->locked_bytes : 0);
-    bool makes_room = ks->disk_room == DISK_MAKES_ROOM && !o->is_stuck;
-    d->overdraft_bytes = makes_room ? -(int64_t)large_claims_reply_bytes(d) : (int64_t)others;
-    evict_exempt(ks, &o->buffers, d->file.buffer_bytes + damage_search_exempt_bytes(d));
-    evict_exempt(ks, &o->claimed, bounded + (size_t)d->overdraft_bytes + o->client_bytes);
-}
-
-/* Other values also make room for the exempt ones. During a full sync, that holds for the buffered writes of
- * the primary too. */
-static bool is_near(struct disk_owner *o, int64_t limit) {
-    const struct keyspace *ks = o->parts.keyspace;
-    count_memory(o);
-    int64_t exempt = (int64_t)o->claimed.bytes;
-    if (ks->shadow) exempt = MAX(exempt, (int64_t)(ks->exempt_bytes - o->buffers.bytes));
-    return evict_lasting_bytes(ks) + exempt + (int64_t)large_claims_reply_bytes(o->disk) >
-           limit - margin_of(limit);
-}
-
-static bool must_spill(struct disk_owner *o) {
-    return is_near(o, own_limit(o->parts.keyspace)) || o->disk->spills_all;
-}
+#define SLACK_SHARE      16 /* of the limit: a full replica may need so much more than its primary */
+#define SLICE_US         200
+#define URGENT_SLICE_US  1000 /* while writes wait */
+#define FETCH_US         1000
+#define STEPS_PER_LOOK   8 /* at the clock */
+#define REQUESTS_POLL_US 10000
+#define WALK_STALL_MS    10000
+#define FLUSHED_SHARE    8 /* of the file */
+#define TEST_MAXDISK     ((uint64_t)256 << 30)
 
 /* --- opening and closing --- */
 
-static const char *wanted_folder(const struct disk_owner *o) {
+const char *disk_wanted_folder(const struct disk_owner *o) {
     return o->conf.dir ? o->conf.dir : *o->parts.dir;
 }
 
-static bool open_file(struct disk_owner *o, struct conf_error *err) {
+bool disk_open_file(struct disk_owner *o, struct conf_error *err) {
     struct keyspace *ks = o->parts.keyspace;
     if (o->disk == NULL) {
         o->disk = mem_alloc(sizeof(*o->disk));
@@ -112,18 +48,18 @@ static bool open_file(struct disk_owner *o, struct conf_error *err) {
         list_init(&o->disk->large_claims);
         *o->parts.comes_into_use = true;
     }
-    int error = segments_open(&o->disk->file, wanted_folder(o));
+    int error = segments_open(&o->disk->file, disk_wanted_folder(o));
     if (error)
         return conf_fail(err,
                          "no file for values can be made in '%s': %s. Create that folder, or set disk-dir",
-                         wanted_folder(o), strerror(-error));
+                         disk_wanted_folder(o), strerror(-error));
     mem_free(o->folder);
     o->folder = mem_strdup(o->conf.dir ? o->conf.dir : "");
     ks->disk = o->disk;
     ks->disk_room = DISK_MAKES_ROOM;
     cold_values_start(o->parts.exec);
     log_notice(o->parts.log, "Values that do not fit into memory go to a file without a name in %s",
-               wanted_folder(o));
+               disk_wanted_folder(o));
     if (!o->disk->file.is_direct)
         log_warning(o->parts.log,
                     "That file system refuses O_DIRECT, so the kernel also caches these values");
@@ -145,77 +81,6 @@ static void close_file(struct disk_owner *o) {
     log_notice(o->parts.log, "All values are in memory again");
 }
 
-/* --- the options --- */
-
-/* What the file cannot keep has to fit into memory, in the proportion of the whole. */
-static bool check_lower_limit(const struct disk_owner *o, uint32_t limit, struct conf_error *err) {
-    const struct keyspace *ks = o->parts.keyspace;
-    const struct segments *f = &o->disk->file;
-    struct cold_totals cold = cold_read_totals(&f->totals);
-    uint64_t capacity = segments_capacity(limit, f->segment_bytes);
-    /* Records of a quarter of a segment may leave as much of it unused. Tests seal segments even earlier. */
-    double needed =
-        (double)MIN(segments_occupied(f), (uint64_t)cold.bytes / 3 * 4) * (1 + 1.0 / DISK_MARGIN_SHARE);
-    if (limit >= MIN(f->limit, o->used_limit) || needed <= (double)capacity) return true;
-    double returning = (double)cold.memory * (1 - (double)capacity / needed);
-    double lacking =
-        (double)evict_lasting_bytes(ks) + returning - (double)(memory_limit(o) - margin_of(memory_limit(o)));
-    return lacking <= 0 || conf_fail(err,
-                                     "some values would fit neither on disk nor into memory. "
-                                     "Raise maxmemory first, by at least %.0f MB, or delete keys",
-                                     lacking * DISK_MARGIN_SHARE / (DISK_MARGIN_SHARE - 1) / (1 << 20) + 0.5);
-}
-
-bool disk_check_options(const struct disk_owner *o, struct conf_error *err) {
-    uint64_t limit = o->conf.maxdisk / o->conf.segment_bytes;
-    if (o->conf.maxdisk && (limit < SEGMENTS_MIN || limit > INT32_MAX))
-        return conf_fail(err, "maxdisk must be 0, or between %llu and %llu bytes",
-                         SEGMENTS_MIN * (unsigned long long)o->conf.segment_bytes,
-                         INT32_MAX * (unsigned long long)o->conf.segment_bytes);
-    return true;
-}
-
-static bool apply_options(void *self, struct conf_error *err) {
-    struct disk_owner *o = self;
-    const struct keyspace *ks = o->parts.keyspace;
-    if (ks == NULL) return true; /* disk_start follows */
-    uint64_t limit = o->conf.maxdisk / o->conf.segment_bytes;
-    if (!disk_check_options(o, err)) return false;
-    if (ks->disk && strcmp(o->folder, o->conf.dir ? o->conf.dir : "") != 0)
-        return conf_fail(err,
-                         "disk-dir cannot change while it holds values. Restart with the new folder, or set "
-                         "maxdisk to 0 first");
-    if (ks->disk ? !check_lower_limit(o, (uint32_t)limit, err) : limit && !open_file(o, err)) return false;
-    if (ks->disk == NULL) return true;
-    segments_set_limit(&o->disk->file, (uint32_t)limit);
-    o->disk->spills_all = o->conf.spills_all && limit;
-    o->disk->spills_named = o->disk->spills_all && o->is_all_cold;
-    o->disk->sweep.barren = 0;
-    o->has_work = true;
-    follow_limit(o);
-    cleaner_wake(o->disk);
-    if (limit && ks->disk_room == DISK_HAS_NO_ROOM) o->parts.keyspace->disk_room = DISK_MAKES_ROOM;
-    return true;
-}
-
-static bool is_whole_blocks(void *self, const void *bytes, struct conf_error *err) {
-    return *(const uint64_t *)bytes % 4096 == 0 || conf_fail(err, "argument must be a multiple of 4096");
-}
-
-/* The hidden ones are for tests. */
-static const struct conf_option options[] = {
-    CONF_OPT_MEMORY("maxdisk", struct disk_conf, maxdisk, 0, INT64_MAX, "0", .apply = apply_options),
-    CONF_OPT_STRING("disk-dir", struct disk_conf, dir, NULL, .flags = CONF_PROTECTED, .apply = apply_options),
-    CONF_OPT_MEMORY("disk-segment-bytes", struct disk_conf, segment_bytes, 16 << 10, 64 << 20, "4mb",
-                    .flags = CONF_HIDDEN | CONF_IMMUTABLE, .validate = is_whole_blocks),
-    CONF_OPT_BOOL("disk-spill-all", struct disk_conf, spills_all, "no", .flags = CONF_HIDDEN,
-                  .apply = apply_options),
-};
-
-static void register_options(void *self, struct conf *conf) {
-    conf_register(conf, options, CONF_COUNT(options), &((struct disk_owner *)self)->conf, self);
-}
-
 /* --- turns --- */
 
 static bool has_had_file(void *self) {
@@ -235,15 +100,15 @@ static void take_arrived(void *self, struct loop *loop) {
     if (!is_open(o) || !has_fetch_work(o->disk)) return;
     struct budget budget = budget_for(o->parts.measured, FETCH_US);
     fetch_step(o->disk, &budget);
-    count_memory(o);
+    disk_count_memory(o);
     large_claims_step(o->disk);
-    count_memory(o);
+    disk_count_memory(o);
 }
 
 static enum spill_result spill_some(struct disk_owner *o, struct budget *budget) {
     uint64_t spilled = o->disk->stats.spilled;
     enum spill_result result = SPILL_GOES_ON;
-    for (unsigned i = 1; result == SPILL_GOES_ON && must_spill(o); i++) {
+    for (unsigned i = 1; result == SPILL_GOES_ON && disk_must_spill(o); i++) {
         result = spill_step(o->disk, true);
         /* Each of the steps may be for a large value. */
         if ((i % STEPS_PER_LOOK == 0 || o->disk->record.bytes.len > UINT16_MAX) && !budget_allows(budget))
@@ -251,50 +116,6 @@ static enum spill_result spill_some(struct disk_owner *o, struct budget *budget)
     }
     if (o->disk->stats.spilled != spilled) o->lacks_index = false;
     return result;
-}
-
-/* That visits all clients, so it is repeated only after a tick, or when much has been allocated or freed. */
-static size_t measure_clients(struct disk_owner *o) {
-    const struct keyspace *ks = o->parts.keyspace;
-    int64_t bytes = ks->account->used + (int64_t)disk_saved_bytes(ks);
-    if (llabs(bytes - o->measured_at_bytes) > margin_of(ks->disk_limit) / 2) {
-        o->measured_at_bytes = bytes;
-        o->measured_client_bytes = o->parts.client_memory(o->parts.net);
-    }
-    return MIN(o->measured_client_bytes, MAX((size_t)ks->disk_limit, CLIENT_BYTES_MIN));
-}
-
-/* That visits all locked keys, so it is repeated only when the locks have changed. */
-static void measure_locks(struct disk_owner *o) {
-    struct keyspace *ks = o->parts.keyspace;
-    uint64_t version = (ks->txn.releases << 32) + ks->txn.locked_keys.count;
-    if (version == o->measured_locks) return;
-    o->measured_locks = version;
-    o->locked_bytes = 0;
-    LIST_EACH(struct txn_record, lock, &ks->txn.lists[TXN_LOCK], link) {
-        for (const struct txn_key *key = lock->keys; key < lock->keys + lock->key_count; key++) {
-            struct database *db = keyspace_database(ks, key->db);
-            const struct entry *e =
-                db ? database_find(db, key->name, hash_slice(&ks->secret, key->name)).entry : NULL;
-            if (e) o->locked_bytes += spill_memory_of(o->disk, db, e);
-        }
-    }
-}
-
-/* When no value can leave, requests may be what fills the memory: those of waiting writers, and the values
- * that are claimed or locked. Evicting cold keys would free next to nothing for them. */
-static void exempt_requests(struct disk_owner *o, enum spill_result result) {
-    const struct disk *d = o->disk;
-    const struct keyspace *ks = d->keyspace;
-    o->is_stuck = result == SPILL_NOTHING && d->file.limit && is_near(o, own_limit(ks));
-    if (o->is_stuck) measure_locks(o);
-    if (o->is_stuck)
-        o->client_bytes = measure_clients(o);
-    else if (o->client_bytes && d->file.limit && is_near(o, own_limit(ks)))
-        o->client_bytes = MIN(o->client_bytes, measure_clients(o));
-    else
-        o->client_bytes = 0;
-    count_memory(o);
 }
 
 /* A snapshot keeps the old records of changed keys until it has saved them. If those fill the file, it saves
@@ -330,10 +151,10 @@ static enum disk_room room_after(struct disk_owner *o, enum spill_result result)
     if (segments_failure(&d->file) && result != SPILL_FULL && result != SPILL_NOTHING) return DISK_FAILS;
     if (result == SPILL_NOTHING || evict_lasting_bytes(ks) < o->unspilled_bytes)
         o->unspilled_bytes = evict_lasting_bytes(ks);
-    if (ks->disk_limit != memory_limit(o)) follow_limit(o);
+    if (ks->disk_limit != disk_memory_limit(o)) disk_follow_limit(o);
     bool lacks_values =
         result == SPILL_NOTHING &&
-        (d->file.limit == 0 || evict_lasting_bytes(ks) > ks->disk_limit - margin_of(ks->disk_limit));
+        (d->file.limit == 0 || evict_lasting_bytes(ks) > ks->disk_limit - disk_margin_of(ks->disk_limit));
     return o->is_full || lacks_values ? DISK_HAS_NO_ROOM : DISK_MAKES_ROOM;
 }
 
@@ -381,13 +202,13 @@ static void work(void *self, struct loop *loop) {
     struct disk *d = o->disk;
     int64_t begun_us = loop_clock_us(loop);
     o->has_requests = cold_values_step(o->parts.exec);
-    count_memory(o);
+    disk_count_memory(o);
     if (!is_open(o)) return;
-    if (ks->disk_limit != memory_limit(o)) follow_limit(o);
+    if (ks->disk_limit != disk_memory_limit(o)) disk_follow_limit(o);
     o->used_limit = d->file.limit;
     if (has_regained_room(o)) o->is_full = false;
     int64_t slice_us = evict_awaits_disk(ks) ? URGENT_SLICE_US : SLICE_US;
-    bool cleans = d->cleaning || d->cleaner_due, spills = d->file.limit && must_spill(o);
+    bool cleans = d->cleaning || d->cleaner_due, spills = d->file.limit && disk_must_spill(o);
     struct budget budget = cleans ? budget_for(o->parts.measured, slice_us) : (struct budget){0};
     o->has_work = cleans && cleaner_step(d, &budget);
     if (damage_search_is_on(d)) {
@@ -398,12 +219,12 @@ static void work(void *self, struct loop *loop) {
     enum spill_result result = spills          ? spill_some(o, &budget)
                                : d->file.limit ? SPILL_GOES_ON
                                                : SPILL_NOTHING;
-    o->has_work |= spills && result == SPILL_GOES_ON && must_spill(o);
+    o->has_work |= spills && result == SPILL_GOES_ON && disk_must_spill(o);
     if (d->spills_all && !d->spills_named && result == SPILL_NOTHING) write_open_segment(d);
-    exempt_requests(o, result);
+    disk_exempt_requests(o, result);
     ks->disk_room = guard_machine(o, room_after(o, result));
     if (d->file.limit == 0 && d->file.count == 0 && list_empty(&d->large_claims)) close_file(o);
-    count_memory(o);
+    disk_count_memory(o);
     if (ks->disk_room != DISK_MAKES_ROOM && !ks->evicting && evict_excess(ks)) evict_ask(ks);
     if (loop->measured && (cleans || spills)) loop_note_slice(loop, "disk", begun_us);
 }
@@ -418,7 +239,7 @@ static int64_t next_due_us(void *self, const struct loop *loop) {
 static void tick(void *self, struct loop *loop) {
     struct disk_owner *o = self;
     if (!is_open(o)) return;
-    follow_limit(o);
+    disk_follow_limit(o);
     o->measured_at_bytes = 0;
     disk_watch_memory(&o->watch, o->disk, budget_for(o->parts.measured, SLICE_US));
     if (o->disk->cleaner_due == 0) cleaner_wake(o->disk);
@@ -440,7 +261,7 @@ static void tick_second(void *self, struct loop *loop) {
     if (!is_open(o)) return;
     warn_of_full_memory(o);
     if (o->parts.measured && !o->is_all_cold)
-        disk_watch_file_system(&o->watch, o->disk, wanted_folder(o), o->conf.maxdisk);
+        disk_watch_file_system(&o->watch, o->disk, disk_wanted_folder(o), o->conf.maxdisk);
     segments_tick(&o->disk->file);
     spill_tick(o->disk);
     damage_search_tick(o->disk);
@@ -459,7 +280,7 @@ bool disk_start(struct disk_owner *o, const struct disk_parts *parts) {
         o->conf.spills_all = true;
         if (o->conf.maxdisk == 0) o->conf.maxdisk = TEST_MAXDISK;
     }
-    if (apply_options(o, &err)) return true;
+    if (disk_apply_options(o, &err)) return true;
     log_warning(parts->log, "Fatal error: %s", err.text);
     return false;
 }
@@ -487,7 +308,7 @@ void disk_deinit(struct disk_owner *o) {
 }
 
 const struct module disk_module = {
-    .options = register_options,
+    .options = disk_register_options,
     .info = disk_register_info,
     .reset_stats = disk_reset_stats,
     .in_use = has_had_file,

@@ -47,7 +47,7 @@ struct disk_owner {
     int64_t unspilled_bytes; /* the memory in use when no value could leave, or the least since */
     bool is_stuck;           /* memory is nearly full, and no value can leave */
     uint64_t measured_locks;
-    size_t locked_bytes, client_bytes; /* exempt while no value can leave; see exempt_requests */
+    size_t locked_bytes, client_bytes; /* exempt while no value can leave; see memory.c */
     size_t measured_client_bytes;
     int64_t measured_at_bytes; /* of used memory and cold values together; 0: measure again */
     struct disk_watch watch;

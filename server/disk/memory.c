@@ -1,0 +1,118 @@
+/* The memory limit of a server with a disk, and what is exempt from it. */
+#include "common/service/limits.h"
+#include "server/disk/owner_int.h"
+#include "server/keyspace/background/shadow.h"
+#include "server/keyspace/disk/damage_search.h"
+#include "server/keyspace/disk/large_claims.h"
+#include "server/keyspace/disk/room.h"
+#include <sys/param.h>
+
+#define MARGIN_BYTES_MAX    ((int64_t)32 << 20)
+#define MEMORY_PER_NEWCOMER 512
+#define CLIENT_BYTES_MIN    ((size_t)256 << 20) /* may be exempt, or as much as the limit */
+
+/* --- the limits --- */
+
+/* Values leave above this, so a server that may borrow memory uses its disk first. */
+static int64_t own_limit(const struct keyspace *ks) {
+    uint64_t limit = ks->conf.maxmemory  ? MIN(ks->conf.maxmemory, evict_limit(ks))
+                     : ks->machine_bytes ? limits_largest_maxmemory(ks->machine_bytes)
+                                         : UINT64_MAX;
+    return (int64_t)MIN(limit, INT64_MAX);
+}
+
+int64_t disk_margin_of(int64_t limit) {
+    return MIN(limit / DISK_MARGIN_SHARE, MARGIN_BYTES_MAX);
+}
+
+/* It borrows for what cannot leave, and for a margin above that. */
+int64_t disk_memory_limit(const struct disk_owner *o) {
+    const struct keyspace *ks = o->parts.keyspace;
+    int64_t own = own_limit(ks);
+    if (ks->lent == NULL || o->unspilled_bytes == 0) return own;
+    return MIN(MAX(own, o->unspilled_bytes + 2 * disk_margin_of(o->unspilled_bytes)),
+               (int64_t)evict_limit(ks));
+}
+
+void disk_follow_limit(struct disk_owner *o) {
+    struct keyspace *ks = o->parts.keyspace;
+    struct disk *d = o->disk;
+    ks->disk_limit = disk_memory_limit(o);
+    size_t keys = keyspace_count(ks) + (ks->shadow ? shadow_count(ks->shadow) : 0);
+    d->newcomers_max = MIN((size_t)ks->disk_limit / MEMORY_PER_NEWCOMER, keys + UINT16_MAX);
+    copies_set_size(&d->copies, MIN((uint64_t)ks->disk_limit, (uint64_t)ks->account->used * 2));
+}
+
+/* --- exemptions --- */
+
+/* Claimed values are exempt up to a bound. Beyond it writers wait while other values leave for them, but
+ * nothing is evicted if none can. */
+void disk_count_memory(struct disk_owner *o) {
+    struct disk *d = o->disk;
+    struct keyspace *ks = d->keyspace;
+    size_t bounded = MIN(d->claimed_bytes, large_claim_bytes_min(ks));
+    size_t others = d->claimed_bytes - bounded + (o->is_stuck ? d->kept_bytes + o->locked_bytes : 0);
+    bool makes_room = ks->disk_room == DISK_MAKES_ROOM && !o->is_stuck;
+    d->overdraft_bytes = makes_room ? -(int64_t)large_claims_reply_bytes(d) : (int64_t)others;
+    evict_exempt(ks, &o->buffers, d->file.buffer_bytes + damage_search_exempt_bytes(d));
+    evict_exempt(ks, &o->claimed, bounded + (size_t)d->overdraft_bytes + o->client_bytes);
+}
+
+/* Other values also make room for the exempt ones. During a full sync, that holds for the buffered writes of
+ * the primary too. */
+static bool is_near(struct disk_owner *o, int64_t limit) {
+    const struct keyspace *ks = o->parts.keyspace;
+    disk_count_memory(o);
+    int64_t exempt = (int64_t)o->claimed.bytes;
+    if (ks->shadow) exempt = MAX(exempt, (int64_t)(ks->exempt_bytes - o->buffers.bytes));
+    return evict_lasting_bytes(ks) + exempt + (int64_t)large_claims_reply_bytes(o->disk) >
+           limit - disk_margin_of(limit);
+}
+
+bool disk_must_spill(struct disk_owner *o) {
+    return is_near(o, own_limit(o->parts.keyspace)) || o->disk->spills_all;
+}
+
+/* That visits all clients, so it is repeated only after a tick, or when much has been allocated or freed. */
+static size_t measure_clients(struct disk_owner *o) {
+    const struct keyspace *ks = o->parts.keyspace;
+    int64_t bytes = ks->account->used + (int64_t)disk_saved_bytes(ks);
+    if (llabs(bytes - o->measured_at_bytes) > disk_margin_of(ks->disk_limit) / 2) {
+        o->measured_at_bytes = bytes;
+        o->measured_client_bytes = o->parts.client_memory(o->parts.net);
+    }
+    return MIN(o->measured_client_bytes, MAX((size_t)ks->disk_limit, CLIENT_BYTES_MIN));
+}
+
+/* That visits all locked keys, so it is repeated only when the locks have changed. */
+static void measure_locks(struct disk_owner *o) {
+    struct keyspace *ks = o->parts.keyspace;
+    uint64_t version = (ks->txn.releases << 32) + ks->txn.locked_keys.count;
+    if (version == o->measured_locks) return;
+    o->measured_locks = version;
+    o->locked_bytes = 0;
+    LIST_EACH(struct txn_record, lock, &ks->txn.lists[TXN_LOCK], link) {
+        for (const struct txn_key *key = lock->keys; key < lock->keys + lock->key_count; key++) {
+            struct database *db = keyspace_database(ks, key->db);
+            const struct entry *e =
+                db ? database_find(db, key->name, hash_slice(&ks->secret, key->name)).entry : NULL;
+            if (e) o->locked_bytes += spill_memory_of(o->disk, db, e);
+        }
+    }
+}
+
+/* When no value can leave, requests may be what fills the memory: those of waiting writers, and the values
+ * that are claimed or locked. Evicting cold keys would free next to nothing for them. */
+void disk_exempt_requests(struct disk_owner *o, enum spill_result result) {
+    const struct disk *d = o->disk;
+    const struct keyspace *ks = d->keyspace;
+    o->is_stuck = result == SPILL_NOTHING && d->file.limit && is_near(o, own_limit(ks));
+    if (o->is_stuck) measure_locks(o);
+    if (o->is_stuck)
+        o->client_bytes = measure_clients(o);
+    else if (o->client_bytes && d->file.limit && is_near(o, own_limit(ks)))
+        o->client_bytes = MIN(o->client_bytes, measure_clients(o));
+    else
+        o->client_bytes = 0;
+    disk_count_memory(o);
+}
