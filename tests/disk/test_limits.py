@@ -217,3 +217,19 @@ def test_a_disk_does_not_excuse_a_full_sync_beyond_the_memory_of_the_machine(san
     wait_until_caught_up(primary, replica)
     assert "does not fit into memory beside what is served" in replica.log()
     assert_values(replica.client(), values)
+
+
+def test_writes_during_a_full_sync_do_not_fill_the_machine(sandbox):
+    primary = sandbox.server("--repl-diskless-sync-delay", 0, "--rdb-key-save-delay", 1000000)
+    replica = sandbox.server(*OPTIONS, "--bind", "127.0.0.1", machine=container_of(sandbox, 64 * MB))
+    values = fill_beyond_memory(primary.client(), 10)
+    follow(replica, primary)
+    wait_until(lambda: "receiving streamed RDB" in replica.log(), "the sync has begun")
+    client = primary.client()
+    for _ in range(600):
+        client.set("busy", bytes(100000))
+    wait_until(lambda: "the primary buffers them" in replica.log(), "the replica gives up")
+    client.config_set("rdb-key-save-delay", 0)
+    wait_until_caught_up(primary, replica)
+    assert field(replica, "used_memory_peak") < 40 * MB
+    assert_values(replica.client(), values)

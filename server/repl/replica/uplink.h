@@ -110,7 +110,7 @@ struct uplink {
     bool async;              /* the full sync brings a later state of the same stream */
     bool memory_checked;     /* it was checked whether the new data fits beside the old */
     bool old_data_dropped;   /* it did not fit, so the old data was dropped */
-    bool sync_overflowed;    /* the last full sync exceeded replica-full-sync-buffer-limit */
+    bool sync_overflowed;    /* the last full sync could not buffer the new writes */
     bool resync_wanted;  /* VERIFY RESYNC: the link asks for no partial resync until the data was replaced */
     uint64_t memory_max; /* what this process may use during the sync; 0: not looked up yet */
     struct uplink_stats stats;

@@ -59,16 +59,26 @@ void uplink_begin_loading(struct uplink *u, struct slice id, uint64_t offset) {
     log_notice(parts->log, "MASTER <-> REPLICA sync: receiving streamed RDB from master to parser");
 }
 
+/* A sync of values on disk is long, and values make room for the buffered writes only up to maxmemory. */
+static bool sync_buffer_fills_machine(const struct keyspace *ks, uint64_t bytes) {
+    return ks->disk && ks->machine_bytes && bytes > disk_excess_bytes_max(ks) &&
+           ks->account->used - (int64_t)disk_excess_bytes_max(ks) / 2 > ks->disk_limit &&
+           ks->account->used > (int64_t)limits_largest_maxmemory(ks->machine_bytes);
+}
+
 /* Snapshot and stream share the connection, so the stream alone cannot be left unread. The sync begins again
  * without frames instead, and the primary keeps the stream until the snapshot is sent. */
 static bool exceeds_sync_buffer(struct uplink *u) {
     uint64_t bytes = uplink_sync_buffer_bytes(u), limit = u->parts.conf->sync_buffer_max;
     if (bytes > u->stats.sync_buffer_peak) u->stats.sync_buffer_peak = bytes;
-    if (limit == 0 || bytes <= limit || u->transfer.form != TRANSFER_FRAMED || u->transfer.ended)
-        return false;
+    if (u->transfer.form != TRANSFER_FRAMED || u->transfer.ended) return false;
+    if (limit ? bytes <= limit : !sync_buffer_fills_machine(u->parts.keyspace, bytes)) return false;
     u->sync_overflowed = true;
-    uplink_drop(u, "The writes that arrived during the full sync exceed replica-full-sync-buffer-limit. In "
-                   "the next attempt the primary buffers them.");
+    uplink_drop(
+        u, limit ? "The writes that arrived during the full sync exceed replica-full-sync-buffer-limit. In "
+                   "the next attempt the primary buffers them."
+                 : "The writes that arrived during the full sync fill the memory of the machine or "
+                   "container. In the next attempt the primary buffers them.");
     return true;
 }
 
