@@ -50,10 +50,10 @@ void disk_follow_limit(struct disk_owner *o) {
 void disk_count_memory(struct disk_owner *o) {
     struct disk *d = o->disk;
     struct keyspace *ks = d->keyspace;
-    size_t bounded = MIN(d->claimed_bytes, large_claim_bytes_min(ks));
-    size_t others = d->claimed_bytes - bounded + (o->is_stuck ? d->kept_bytes + o->locked_bytes : 0);
+    size_t bounded = MIN(d->claimed_bytes, disk_excess_bytes_max(ks) / 2);
+    size_t others = MAX(d->claimed_bytes, o->is_stuck ? d->pinned_bytes + o->locked_bytes : 0) - bounded;
     bool makes_room = ks->disk_room == DISK_MAKES_ROOM && !o->is_stuck;
-    d->overdraft_bytes = makes_room ? -(int64_t)large_claims_reply_bytes(d) : (int64_t)others;
+    d->overdraft_bytes = makes_room ? -(int64_t)large_claim_reply_bytes(d) : (int64_t)others;
     evict_exempt(ks, &o->buffers, d->file.buffer_bytes + damage_search_exempt_bytes(d));
     evict_exempt(ks, &o->claimed, bounded + (size_t)d->overdraft_bytes + o->client_bytes);
 }
@@ -65,7 +65,7 @@ static bool is_near(struct disk_owner *o, int64_t limit) {
     disk_count_memory(o);
     int64_t exempt = (int64_t)o->claimed.bytes;
     if (ks->shadow) exempt = MAX(exempt, (int64_t)(ks->exempt_bytes - o->buffers.bytes));
-    return evict_lasting_bytes(ks) + exempt + (int64_t)large_claims_reply_bytes(o->disk) >
+    return evict_lasting_bytes(ks) + exempt + (int64_t)large_claim_reply_bytes(o->disk) >
            limit - disk_margin_of(limit);
 }
 

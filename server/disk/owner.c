@@ -101,8 +101,7 @@ static void take_arrived(void *self, struct loop *loop) {
     struct budget budget = budget_for(o->parts.measured, FETCH_US);
     fetch_step(o->disk, &budget);
     disk_count_memory(o);
-    large_claims_step(o->disk);
-    disk_count_memory(o);
+    large_claims_step(o->disk); /* values that it gives up stay exempt until they can leave */
 }
 
 static enum spill_result spill_some(struct disk_owner *o, struct budget *budget) {

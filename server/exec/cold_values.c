@@ -113,27 +113,21 @@ static void forget_session(void *exec, struct session *s) {
     if (r) destroy_request(r);
 }
 
-static bool has_claim(const struct cold_requests *all, bool is_large) {
+static bool has_small_claim(const struct cold_requests *all) {
     for (int stage = READING; stage <= RUN; stage++)
         LIST_EACH(struct cold_request, r, &all->by_stage[stage], link) {
-            if ((r->claim.large != NULL) == is_large) return true;
+            if (r->claim.large == NULL) return true;
         }
     return false;
-}
-
-/* Large requests take turns, and the others pass them. */
-static bool awaits_large_claim(const struct cold_requests *all, size_t bytes) {
-    return bytes > large_claim_bytes_min(all->exec->keyspace) && has_claim(all, true);
 }
 
 /* A request that exceeds the budget by itself begins alone. All wait while fetched values leave too slowly.
  */
 static bool budget_allows_more(const struct cold_requests *all, size_t bytes) {
     const struct keyspace *ks = all->exec->keyspace;
-    size_t large = large_claims_bytes(ks->disk);
+    size_t large = large_claim_bytes(ks->disk);
     if (evict_awaits_disk(ks) && ks->disk->fetched.bytes > large + disk_excess_bytes_max(ks)) return false;
-    return ks->disk->claimed_bytes - large + bytes <= cold_values_budget(ks) ||
-           (!has_claim(all, false) && !awaits_large_claim(all, bytes));
+    return ks->disk->claimed_bytes - large + bytes <= cold_values_budget(ks) || !has_small_claim(all);
 }
 
 bool cold_values_step(struct exec *x) {
@@ -153,7 +147,6 @@ bool cold_values_step(struct exec *x) {
             promised += r->wanted_bytes;
     }
     LIST_EACH(struct cold_request, r, &all->by_stage[QUEUED], link) {
-        if (awaits_large_claim(all, r->wanted_bytes)) continue;
         if (ks->disk && !budget_allows_more(all, promised + r->wanted_bytes)) break;
         promised += r->wanted_bytes;
         make_ready(&r->claim);
@@ -200,7 +193,9 @@ static struct exec_verdict hold_for_values(struct cold_requests *all, struct cal
     bool has_turn = r != NULL;
     if (r == NULL) r = create_request(all, request->session);
     r->wanted_bytes = 0;
-    if (has_turn || (list_empty(&all->by_stage[QUEUED]) && budget_allows_more(all, bytes))) {
+    if (bytes > LARGE_CLAIM_BYTES) large_claim_begin(request->keyspace->disk, &r->claim);
+    if (has_turn || r->claim.large ||
+        (list_empty(&all->by_stage[QUEUED]) && budget_allows_more(all, bytes))) {
         pass_over(request, FETCH_CLAIM, &r->claim);
         set_stage(r, READING);
     } else {
@@ -257,7 +252,9 @@ static struct exec_verdict admit(void *cold_requests, struct call *request) {
 void cold_values_read_ahead(struct exec *x, const struct exec_request *request,
                             const struct command_spec *spec) {
     struct cold_request *r = request_of(x->cold, request->session);
-    if (r == NULL || r->stage != READING || spec == NULL || r->claim.bytes >= READ_AHEAD_BYTES) return;
+    if (r == NULL || r->stage != READING || spec == NULL || r->claim.large ||
+        r->claim.bytes >= READ_AHEAD_BYTES)
+        return;
     if (x->keyspace->disk->spills_named && r->claim.reads > 1) return; /* they would leave again unused */
     struct command_words words = {spec, request->argv, request->argc, request->session->db->number};
     struct fetch_pass look = {x->keyspace, .mode = FETCH_LOOK};
@@ -297,6 +294,8 @@ static void await_values(struct exec *x, struct cold_request *r) {
     struct cold_requests *all = x->cold;
     size_t bytes = pass_over_awaited(x, FETCH_LOOK, NULL).bytes;
     bool is_too_large = r->claim.is_refused || r->claim.bytes + bytes > disk_request_bytes_max(x->keyspace);
+    if (!is_too_large && r->claim.bytes + bytes > LARGE_CLAIM_BYTES)
+        large_claim_begin(x->keyspace->disk, &r->claim);
     bool fits = is_too_large || r->claim.large || budget_allows_more(all, bytes);
     if (!fits && all->favoured == NULL) all->favoured = r;
     if (!fits && all->favoured != r) {

@@ -31,8 +31,7 @@ struct lock_waiter {
     struct lock_request *request; /* borrowed; NULL for a session */
     uint64_t epoch;               /* in which the request came */
     bool counted;
-    bool awaits_disk; /* as of the last scan */
-    bool needs_large_claim;
+    bool awaits_disk;          /* as of the last scan */
     struct session *session;   /* borrowed */
     uint64_t woken_turn;       /* in which the session resumed; 0: it is held */
     struct lock_needs needs;   /* a request's keys are borrowed */
@@ -279,10 +278,8 @@ static struct fetch_pass fetch_keys(struct lock_waiter *w, enum fetch_mode mode,
     return pass;
 }
 
-static bool lacks_budget(const struct lock_waiter *w) {
-    const struct keyspace *ks = w->queue->keyspace;
-    size_t large = large_claims_bytes(ks->disk);
-    return ks->disk->claimed_bytes - large > cold_values_budget(ks) || (large && w->needs_large_claim);
+static bool lacks_budget(const struct keyspace *ks) {
+    return ks->disk->claimed_bytes - large_claim_bytes(ks->disk) > cold_values_budget(ks);
 }
 
 /* False: it waits for the disk. Otherwise the request's error says whether all values could be read. A
@@ -303,9 +300,9 @@ static bool settle_values(struct lock_waiter *w) {
     }
     if (!is_decided) r->error = fetch_refusal(&pass);
     if (pass.count == 0 || r->error) return true;
-    w->needs_large_claim = pass.bytes > large_claim_bytes_min(ks);
+    if (pass.bytes > LARGE_CLAIM_BYTES && !is_decided) large_claim_begin(ks->disk, &w->values);
     if (w->values.large == NULL || pass.error) fetch_release(&w->values);
-    if (is_decided ? pass.error != NULL : w->values.large == NULL && lacks_budget(w)) {
+    if (is_decided ? pass.error != NULL : w->values.large == NULL && lacks_budget(ks)) {
         w->queue->polls = true;
         return false;
     }
@@ -331,12 +328,13 @@ static void visit_request(struct lock_queue *q, struct lock_waiter *w) {
         claim(q, &w->needs);
     } else if (is_held(q, r)) {
         w->awaits_disk = evict_awaits_disk(q->keyspace);
+        if (w->values.large && !w->awaits_disk) fetch_release(&w->values); /* others may have its turn */
         q->polls = true;
     } else if (settle_values(w)) {
         give_turn(q, w, r->error ? LOCK_REFUSED : LOCK_GRANTED);
     } else {
         w->awaits_disk = true;
-        if (!w->needs_large_claim) claim(q, &w->needs); /* so many bits would stop most other requests */
+        if (w->values.large == NULL) claim(q, &w->needs); /* so many bits would stop most other requests */
     }
 }
 

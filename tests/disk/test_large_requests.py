@@ -14,7 +14,7 @@ MAXMEMORY = 32 * MB
 PEAK_MAX = MAXMEMORY * 5 // 4 + 12 * MB
 OPTIONS = ("--maxmemory", MAXMEMORY, "--maxdisk", "400mb", "--disk-segment-bytes", "256kb", "--maxmemory-policy", "allkeys-lru",
            "--busy-reply-threshold", 0)
-LARGE, SMALL = 60000, 2000
+LARGE, SMALL, STAYS = 60000, 2000, 2 * MB - 1000
 SUM = "local n = 0 for _, key in ipairs(%s) do n = n + redis.call(%s) end return n"
 
 
@@ -104,19 +104,36 @@ def test_request_for_most_of_the_memory(sandbox, name, shards, size):
     assert shards > 1 or total(servers, "used_memory_peak") < PEAK_MAX  # replies between shards come on top
 
 
-@pytest.mark.parametrize("shards", [1, 2])
-def test_large_requests_take_turns(sandbox, shards):
+LENGTHS = {"MULTI": lambda c, keys: sum(transaction(c, [("STRLEN", key) for key in keys])),
+           "script": lambda c, keys: c.eval(SUM % ("ARGV", "'STRLEN', key"), 0, *keys)}
+
+
+@pytest.mark.parametrize(("form", "shards"), [("MULTI", 1), ("MULTI", 2), ("script", 1)])
+def test_large_requests_take_turns(sandbox, form, shards):
     entrance, servers = start(sandbox, shards)
-    groups = [store(entrance.client(), "k%d:" % n, 20 * shards, LARGE) for n in range(6)]
+    groups = [store(entrance.client(), "k%d:" % n, 24 * shards, LARGE) for n in range(5)]
 
     def read(keys):
         client = entrance.client()
-        return all(transaction(client, [("STRLEN", key) for key in keys]) == [LARGE] * len(keys) for _ in range(3))
+        return all(LENGTHS[form](client, keys) == LARGE * len(keys) for _ in range(3))
 
     with writer_beside(entrance.client()), concurrent.futures.ThreadPoolExecutor(len(groups)) as pool:
         assert all(pool.map(read, groups))
     assert total(servers, "evicted_keys") == total(servers, "disk_blocking_reads") == 0
     assert total(servers, "used_memory_peak") < PEAK_MAX or shards > 1  # locked values wait for a slower shard
+
+
+def test_requests_for_the_same_values_evict_nothing(sandbox, rng):
+    server = sandbox.server(*OPTIONS)
+    shared, others = store(server.client(), "k", 24, LARGE), store(server.client(), "other", 64, LARGE)
+    store(server.client(), "stays", 12, STAYS)
+
+    def read(keys):
+        return LENGTHS["MULTI"](server.client(), keys) == LARGE * len(keys)
+
+    with concurrent.futures.ThreadPoolExecutor(4) as pool:
+        assert all(pool.map(read, [shared + rng.sample(others, 20) for _ in range(40)]))
+    assert total([server], "evicted_keys") == 0
 
 
 def test_replica_and_restart_replay_a_large_transaction(sandbox):
@@ -141,7 +158,7 @@ def test_request_is_refused_if_values_that_stay_leave_no_room(sandbox):
     client = server.client()
     keys = store(client, "k", 29, LARGE)
     send_values_to_disk([server])
-    store(client, "stays", 22, 2 * MB - 1000)
+    store(client, "stays", 22, STAYS)
     with writer_beside(server.client()):
         with pytest.raises(redis.ResponseError, match="Name fewer keys"):
             transaction(client, [("APPEND", key, "x") for key in keys])

@@ -31,42 +31,42 @@ struct fetch {
 
 /* --- claims --- */
 
-static intptr_t count_pins(struct disk *d, uint64_t hash, intptr_t by) {
-    intptr_t count = (intptr_t)map_get(&d->pinned, HASH_KEY(hash)) + by;
-    if (count)
-        map_put(&d->pinned, HASH_KEY(hash), (void *)count);
-    else
-        map_remove(&d->pinned, HASH_KEY(hash));
-    return count;
-}
+/* The map has a key's number of pins, and above it the size of its value at the first of them. */
+#define PINNED_BYTES_SHIFT 32
 
 bool fetch_is_pinned(const struct disk *d, uint64_t hash) {
     return d->pinned.count && map_get(&d->pinned, HASH_KEY(hash));
 }
 
 static struct fetch_pin *add_pin(struct disk *d, struct fetch_claim *claim, const struct located *key) {
+    const struct entry *e = key->at.entry;
+    uintptr_t pins = (uintptr_t)map_get(&d->pinned, HASH_KEY(key->hash));
+    size_t bytes = pins || e == NULL ? 0 : entry_is_cold(e) ? cold_memory(e) : spill_memory_of(d, key->db, e);
+    map_put(&d->pinned, HASH_KEY(key->hash), (void *)(pins + 1 + (bytes << PINNED_BYTES_SHIFT)));
+    d->pinned_bytes += PIN_BYTES + bytes;
+    claim->kept_bytes += PIN_BYTES + (bytes && !entry_is_cold(e) ? bytes : 0);
     struct fetch_pin *pin = mem_alloc(sizeof(*pin));
     *pin = (struct fetch_pin){.next = claim->pins, .claim = claim, .hash = key->hash};
     list_init(&pin->of_fetch);
-    size_t bytes = PIN_BYTES;
-    if (count_pins(d, key->hash, 1) == 1 && key->at.entry)
-        bytes += spill_memory_of(d, key->db, key->at.entry);
-    claim->kept_bytes += bytes;
-    d->kept_bytes += bytes;
     claim->disk = d;
     return claim->pins = pin;
 }
 
+static void remove_pin(struct disk *d, struct fetch_pin *pin) {
+    uintptr_t pins = (uintptr_t)map_remove(&d->pinned, HASH_KEY(pin->hash)) - 1;
+    bool is_last = (uint32_t)pins == 0;
+    if (!is_last) map_put(&d->pinned, HASH_KEY(pin->hash), (void *)pins);
+    d->pinned_bytes -= PIN_BYTES + (is_last ? pins >> PINNED_BYTES_SHIFT : 0);
+    list_remove(&pin->of_fetch);
+    mem_free_sized(pin, sizeof(*pin));
+}
+
 void fetch_unpin(struct fetch_claim *claim) {
     if (likely(claim->pins == NULL)) return;
-    for (struct fetch_pin *pin; (pin = claim->pins) != NULL; mem_free_sized(pin, sizeof(*pin))) {
+    for (struct fetch_pin *pin; (pin = claim->pins) != NULL; remove_pin(claim->disk, pin))
         claim->pins = pin->next;
-        list_remove(&pin->of_fetch);
-        count_pins(claim->disk, pin->hash, -1);
-    }
     claim->disk->sweep.has_news |= claim->bytes != 0; /* it may have passed them meanwhile */
     claim->disk->claimed_bytes -= claim->bytes;
-    claim->disk->kept_bytes -= claim->kept_bytes;
     claim->bytes = claim->kept_bytes = 0;
 }
 
@@ -130,7 +130,7 @@ void fetch_step(struct disk *d, struct budget *budget) {
 }
 
 void fetch_deinit(struct disk *d) {
-    must(d->pinned.count == 0 && d->fetches.count == 0);
+    must(d->pinned_bytes == 0 && d->fetches.count == 0);
     map_deinit(&d->pinned);
     map_deinit(&d->fetches);
     map_deinit(&d->seen);
@@ -159,20 +159,13 @@ static bool is_new_to_pass(struct fetch_pass *pass, const struct entry *cold) {
     return true;
 }
 
-static bool must_be_paced(const struct fetch_pass *pass) {
-    return !pass->is_portion && !pass->claim->is_refused &&
-           pass->claim->bytes > large_claim_bytes_min(pass->keyspace);
-}
-
 void fetch_key(struct fetch_pass *pass, struct database *db, struct slice name) {
     struct disk *d = pass->keyspace->disk;
     struct located key = {db, hash_slice(&pass->keyspace->secret, name), ENTRY_ABSENT};
     key.at = database_find(db, name, key.hash);
     bool is_cold = key.at.entry && entry_is_cold(key.at.entry);
     struct fetch_pin *pin = NULL;
-    if (pass->mode == FETCH_CLAIM && is_cold && must_be_paced(pass))
-        large_claim_add(pass->claim, db, name);
-    else if (pass->mode == FETCH_CLAIM)
+    if (pass->mode == FETCH_CLAIM && (pass->is_portion || !large_claim_takes(pass->claim, db, name, is_cold)))
         pin = add_pin(d, pass->claim, &key);
     if (!is_cold) return;
     if (pass->mode == FETCH_BLOCKING && !damage_error(d, key.at.entry)) read_blocking(d, &key);

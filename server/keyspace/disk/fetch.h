@@ -17,7 +17,7 @@ struct fetch_claim {
     void (*ready)(struct fetch_claim *claim);
     size_t reads;      /* that it waits for */
     size_t bytes;      /* of the values that were cold */
-    size_t kept_bytes; /* of the others that could leave, and of the claim itself */
+    size_t kept_bytes; /* of the others that it was the first to keep, and of its pins */
     /* Its values did not fit into memory, so it has given them up. If work that cannot fail claims them
      * again, it gets them all. Only the claim's user clears this. */
     bool is_refused;

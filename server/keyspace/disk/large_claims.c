@@ -5,11 +5,9 @@
 #include "server/keyspace/request/working.h"
 #include <sys/param.h>
 
-#define PORTION_JOBS 8    /* a portion has the size of so many jobs at most, */
+#define PORTION_JOBS 4    /* a portion has the size of so many jobs at most, */
 #define PORTION_KEYS 1024 /* and so many keys */
-#define PATIENCE_MS                                                                                          \
-    1000 /* for other requests to give their values back; those may be waiting for this one                  \
-          */
+#define PATIENCE_MS  1000 /* for the values of other requests, which may be waiting for this one */
 
 struct listed_key {
     int db;
@@ -19,42 +17,76 @@ struct listed_key {
 struct large_claim {
     struct link link;
     struct fetch_claim *claim;
-    struct buf keys; /* empty while it is ready */
-    size_t at;       /* of the next key */
+    bool is_reading, has_reply;
+    struct buf keys;
+    struct evict_exemption keys_memory;
+    size_t at; /* of the next key */
     int64_t waits_since_ms;
 };
 
-size_t large_claim_bytes_min(const struct keyspace *ks) {
-    return disk_excess_bytes_max(ks) / 2;
+/* The claim that has its turn, or NULL. */
+static struct large_claim *first_claim(const struct disk *d) {
+    LIST_EACH(struct large_claim, l, &d->large_claims, link) {
+        if (l->is_reading || !l->claim->is_refused) return l;
+    }
+    return NULL;
 }
 
-size_t large_claims_bytes(const struct disk *d) {
-    size_t bytes = 0;
-    LIST_EACH(struct large_claim, l, &d->large_claims, link) bytes += l->claim->bytes;
-    return bytes;
+static size_t bytes_of(const struct large_claim *l) {
+    return l->claim->bytes + l->claim->kept_bytes;
 }
 
-size_t large_claims_reply_bytes(const struct disk *d) {
-    size_t bytes = 0;
-    LIST_EACH(struct large_claim, l, &d->large_claims, link) bytes += l->claim->bytes + l->claim->kept_bytes;
-    return bytes ? bytes - MIN(bytes, keyspace_assured_working_room(d->keyspace)) : 0;
+size_t large_claim_bytes(const struct disk *d) {
+    const struct large_claim *l = first_claim(d);
+    return l ? l->claim->bytes : 0;
 }
 
-void large_claim_add(struct fetch_claim *claim, const struct database *db, struct slice name) {
+size_t large_claim_reply_bytes(const struct disk *d) {
+    const struct large_claim *l = first_claim(d);
+    return l && l->has_reply ? bytes_of(l) - MIN(bytes_of(l), keyspace_assured_working_room(d->keyspace)) : 0;
+}
+
+/* --- the list of keys --- */
+
+static struct large_claim *begin_list(struct fetch_claim *claim) {
     if (claim->large == NULL) {
         claim->large = mem_alloc(sizeof(*claim->large));
         *claim->large = (struct large_claim){.claim = claim};
         list_append(&claim->disk->large_claims, &claim->large->link);
     }
-    struct buf *keys = &claim->large->keys;
-    claim->reads += keys->len == 0;
-    buf_append(keys, &(struct listed_key){db->number, name.len}, sizeof(struct listed_key));
-    if (name.len) buf_append_slice(keys, name);
+    claim->reads += !claim->large->is_reading;
+    claim->large->is_reading = true;
+    return claim->large;
+}
+
+static void end_list(struct large_claim *l) {
+    buf_deinit(&l->keys);
+    evict_exempt(l->claim->disk->keyspace, &l->keys_memory, 0);
+    l->is_reading = false;
+    l->at = 0;
+}
+
+void large_claim_begin(struct disk *d, struct fetch_claim *claim) {
+    if (claim->large == NULL) fetch_release(claim);
+    claim->disk = d;
+    begin_list(claim)->has_reply = true;
+}
+
+bool large_claim_takes(struct fetch_claim *claim, const struct database *db, struct slice name,
+                       bool is_cold) {
+    bool is_large =
+        (claim->large && claim->large->is_reading) || (is_cold && claim->bytes > LARGE_CLAIM_BYTES);
+    if (likely(!is_large) || claim->is_refused) return false;
+    struct large_claim *l = begin_list(claim);
+    buf_append(&l->keys, &(struct listed_key){db->number, name.len}, sizeof(struct listed_key));
+    if (name.len) buf_append_slice(&l->keys, name);
+    evict_exempt(db->keyspace, &l->keys_memory, l->keys.cap);
+    return true;
 }
 
 void large_claim_end(struct fetch_claim *claim) {
+    end_list(claim->large);
     list_remove(&claim->large->link);
-    buf_deinit(&claim->large->keys);
     mem_free(claim->large);
     claim->large = NULL;
 }
@@ -68,17 +100,19 @@ static bool overfills(const struct disk *d, size_t bytes) {
            evict_lasting_bytes(ks) + (int64_t)bytes - (int64_t)disk_excess_bytes_max(ks) > ks->disk_limit;
 }
 
-static bool can_go_on(const struct disk *d, const struct large_claim *l) {
+bool large_claims_have_work(const struct disk *d) {
     const struct keyspace *ks = d->keyspace;
+    const struct large_claim *l = first_claim(d);
+    if (likely(l == NULL)) return false;
     bool awaits_others = l->waits_since_ms && llabs(ks->now_ms - l->waits_since_ms) < PATIENCE_MS &&
                          overfills(d, (size_t)d->overdraft_bytes);
-    return l->keys.len && l->claim->reads == 1 && !evict_awaits_disk(ks) && !awaits_others;
+    return l->is_reading && l->claim->reads == 1 && !evict_awaits_disk(ks) && !awaits_others;
 }
 
 static void read_portion(struct keyspace *ks, struct large_claim *l) {
     struct fetch_pass pass = {ks, .mode = FETCH_CLAIM, .claim = l->claim, .is_portion = true};
-    size_t bytes_max = MIN(PORTION_JOBS * disk_job_bytes_max(ks), large_claim_bytes_min(ks) / 4);
-    for (int i = 0; i < PORTION_KEYS && l->at < l->keys.len && pass.bytes < bytes_max; i++) {
+    size_t bytes_max = bytes_of(l) + PORTION_JOBS * disk_job_bytes_max(ks);
+    for (int i = 0; i < PORTION_KEYS && l->at < l->keys.len && bytes_of(l) < bytes_max; i++) {
         struct listed_key key;
         memcpy(&key, l->keys.ptr + l->at, sizeof(key));
         struct slice name = {l->keys.ptr + l->at + sizeof(key), key.name_len};
@@ -96,30 +130,17 @@ static void refuse(struct large_claim *l) {
 
 static void finish(struct large_claim *l) {
     struct fetch_claim *claim = l->claim;
-    buf_clear(&l->keys);
-    l->at = claim->reads = 0;
+    end_list(l);
+    claim->reads = 0;
     if (claim->ready) claim->ready(claim);
 }
 
-static struct large_claim *next_claim(const struct disk *d) {
-    LIST_EACH(struct large_claim, l, &d->large_claims, link) {
-        if (can_go_on(d, l)) return l;
-    }
-    return NULL;
-}
-
-bool large_claims_have_work(const struct disk *d) {
-    return next_claim(d) != NULL;
-}
-
 void large_claims_step(struct disk *d) {
-    struct large_claim *l = next_claim(d);
-    if (l == NULL) return;
-    const struct fetch_claim *claim = l->claim;
+    if (!large_claims_have_work(d)) return;
+    struct large_claim *l = first_claim(d);
     if (l->at == l->keys.len)
         finish(l);
-    else if (claim->bytes > disk_excess_bytes_max(d->keyspace) &&
-             overfills(d, claim->bytes + claim->kept_bytes))
+    else if (l->claim->bytes > disk_excess_bytes_max(d->keyspace) && overfills(d, bytes_of(l)))
         refuse(l);
     else if (l->waits_since_ms == 0 && overfills(d, (size_t)d->overdraft_bytes))
         l->waits_since_ms = d->keyspace->now_ms;

@@ -1,8 +1,9 @@
-/* Claims whose values take much of the memory. Their reads are paced, so that other values can leave first.
+/* Claims of many values. They take turns, and read in portions. So other values can leave first, and small
+ * claims pass them.
  *
- *      a claim outgrows large_claim_bytes_min ─► its further cold keys are listed ─► a portion is read ─► ready
- *                                                          ▲                               │
- *                                                          └──── other values leave ◄──────┘
+ *      its keys are listed ─► earlier ones are released ─► a portion is claimed ─► ready
+ *                                                           ▲                 │
+ *                                                           └─ others leave ◄─┘
  *
  * If memory is overfull although no other value can leave, the claim gives its values up, and is refused. */
 #ifndef TORC_DISK_LARGE_CLAIMS_H
@@ -10,16 +11,20 @@
 
 #include "server/keyspace/disk/fetch.h"
 
-size_t large_claim_bytes_min(const struct keyspace *ks);
-/* The part of `claimed_bytes` that large claims have. */
-size_t large_claims_bytes(const struct disk *d);
-/* The memory to keep free for their replies, which may copy all their values. */
-size_t large_claims_reply_bytes(const struct disk *d);
+#define LARGE_CLAIM_BYTES ((size_t)4 << 20) /* any claim becomes large once it has read more */
+
+/* Before a client's request claims more than that. It then holds nothing until its turn, and gets room for
+ * its reply too. */
+void large_claim_begin(struct disk *d, struct fetch_claim *claim);
+/* The part of `claimed_bytes` that belongs to the claim that has its turn. */
+size_t large_claim_bytes(const struct disk *d);
+/* The memory to keep free for its reply, which may copy all its values. */
+size_t large_claim_reply_bytes(const struct disk *d);
 
 /* --- for fetch.c --- */
 
-/* The key is claimed later. Until then, the claim is not ready. */
-void large_claim_add(struct fetch_claim *claim, const struct database *db, struct slice name);
+/* True: the key is claimed later, and the claim is not ready until then. */
+bool large_claim_takes(struct fetch_claim *claim, const struct database *db, struct slice name, bool is_cold);
 void large_claim_end(struct fetch_claim *claim);
 
 /* --- for the folder's owner --- */
