@@ -863,3 +863,17 @@ def test_largest_keys_include_cold_ones(sandbox):
     client.set("large", value(0) * 500)
     wait_until(lambda: field(client, "disk_keys") == 1, "the value is on disk")
     assert "large" in str(client.execute_command("MEMORY", "BIGKEYS"))
+
+
+def test_blocked_reader_notices_that_the_group_of_a_cold_stream_was_set_back(sandbox):
+    server = sandbox.server("--maxdisk", "100mb", "--disk-spill-all", "yes")
+    client, reader = server.client(), server.connect()
+    for name in "ab":
+        client.xadd(name, {"field": TEXT})
+        client.xgroup_create(name, "g")
+    reader.send("XREADGROUP", "GROUP", "g", "c", "BLOCK", 0, "STREAMS", "a", "b", ">", ">")
+    wait_until(lambda: field(client, "total_blocking_keys") == 2, "the reader waits")
+    client.xgroup_setid("a", "g", 0)
+    wait_until(lambda: field(client, "disk_keys") == 2, "both streams are on disk")
+    client.xadd("b", {"field": TEXT})
+    assert [name for name, _ in reader.read()] == [b"a", b"b"]

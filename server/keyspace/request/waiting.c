@@ -20,6 +20,7 @@ struct waited_key {
     struct link waits, ready;
     struct database *db;
     uint32_t when_gone_count; /* of those that wait, how many want to know that it is gone */
+    uint32_t when_touched_count;
     uint32_t name_len;
     uint32_t changes; /* since the first client began to wait for it */
     bool doubtful;    /* ready, but when it was marked there was nothing that anybody could wait for */
@@ -39,7 +40,7 @@ static struct waited_key *key_waited_for(struct keyspace *ks, struct database *d
     list_init(&key->waits);
     list_init(&key->ready);
     key->db = db;
-    key->when_gone_count = key->changes = 0;
+    key->when_gone_count = key->when_touched_count = key->changes = 0;
     key->doubtful = false;
     key->name_len = (uint32_t)name.len;
     memcpy(key->name, name.ptr, name.len);
@@ -65,12 +66,14 @@ static void wait_for_key(struct keyspace *ks, struct blocked_state *state, struc
     wait->state = state;
     wait->seen_changes = key->changes;
     list_append(&key->waits, &wait->of_key);
+    key->when_touched_count += state->when_touched;
     if (state->when_gone && key->when_gone_count++ == 0) ks->waiting.when_gone_count++;
 }
 
 static void wait_no_more(struct keyspace *ks, struct key_wait *wait) {
     struct waited_key *key = wait->key;
     list_remove(&wait->of_key);
+    key->when_touched_count -= wait->state->when_touched;
     if (wait->state->when_gone && --key->when_gone_count == 0) ks->waiting.when_gone_count--;
     forget_if_unwanted(ks, key);
 }
@@ -167,6 +170,7 @@ void waiting_begin(struct call *call, const struct block *block) {
     state->spec = call->spec;
     state->type = block->type;
     state->when_gone = block->when_gone;
+    state->when_touched = block->when_touched;
     state->skips_cold_keys = block->skips_cold_keys;
     state->null_array = block->null_array;
     state->timed_out = block->timed_out;
@@ -235,6 +239,13 @@ void waiting_look_up(struct keyspace *ks, struct database *db, struct slice name
     if (key == NULL) return;
     key->changes++;
     make_ready(ks, key);
+}
+
+void waiting_key_touched(struct keyspace *ks, struct database *db, struct slice name) {
+    struct waited_key *key = ks->waiting.key_count ? map_get(&db->waited, name) : NULL;
+    if (key == NULL) return;
+    key->changes++;
+    if (key->when_touched_count) make_ready(ks, key);
 }
 
 static void make_all_ready(struct keyspace *ks, struct database *db, bool has_changed) {

@@ -27,6 +27,7 @@ struct block {
     int64_t retry_ms;     /* a future time at which it is worth a try without any change (CLAIM); 0: none */
     bool null_array;      /* what a timeout replies: a null array, otherwise a null */
     bool when_gone;       /* also worth a try when a key goes or takes another type (XREADGROUP) */
+    bool when_touched;    /* also worth a try after waiting_key_touched (CLAIM) */
     bool skips_cold_keys; /* when it runs again; see waiting_begin_attempt */
     /* What is to run again instead of the call's own words (XREAD with `$` resolved); NULL: those. Borrowed.
      */
@@ -55,7 +56,7 @@ struct blocked_state {
     const struct slice *argv; /* what is run again */
     int argc;
     enum value_type type;
-    bool when_gone, null_array, skips_cold_keys;
+    bool when_gone, when_touched, null_array, skips_cold_keys;
     bool awaits_time; /* its latest attempt gave a `retry_ms` */
     void (*timed_out)(void *owner, struct session *s);
     void (*ended)(void *owner);
@@ -96,6 +97,9 @@ void waiting_look_up(struct keyspace *ks, struct database *db, struct slice name
 static inline void waiting_key_changed(struct keyspace *ks, struct database *db, struct slice name) {
     if (unlikely(ks->waiting.key_count)) waiting_look_up(ks, db, name);
 }
+/* Something in a key has changed that wakes only the commands with `when_touched`. The others notice it in
+ * their next attempt. */
+void waiting_key_touched(struct keyspace *ks, struct database *db, struct slice name);
 /* All keys of a database may have come, changed or gone. */
 void waiting_database_changed(struct keyspace *ks, struct database *db);
 /* Any key may be worth a try. */

@@ -172,7 +172,7 @@ void stream_group_changed(struct call *call, const struct key_ref *ref, const ch
 /* A stream that has been on disk has lost its index of claims, although clients may still wait. */
 void stream_wake_claimers(struct call *call, const struct key_ref *ref, const struct stream_group *g) {
     if (unlikely(g->claims != NULL || call->keyspace->disk != NULL))
-        waiting_key_changed(call->keyspace, ref->db, ref->name);
+        waiting_key_touched(call->keyspace, ref->db, ref->name);
 }
 
 struct stream_consumer *stream_consumer_take(struct call *call, const struct key_ref *ref,

@@ -135,6 +135,8 @@ static void cmd_xgroup_setid(struct call *call) {
     g->entries_read = r.entries_read;
     cap_entries_read(call, &r, stream_of(key_entry(&ref)), g);
     stream_group_changed(call, &ref, "xgroup-setid");
+    if (call->keyspace->disk)
+        waiting_key_touched(call->keyspace, ref.db, ref.name); /* or readers skip it once cold */
 
     resp_ok(call->reply);
 }

@@ -431,6 +431,7 @@ static void wait_for_entries(struct call *call, const struct read_request *r) {
                           .until_ms = r->until_ms,
                           .retry_ms = r->retry_ms,
                           .null_array = true,
+                          .when_touched = r->claims,
                           .skips_cold_keys = true,
                           .when_gone = r->grouped};
     if (!r->any_dollar) {
