@@ -58,14 +58,16 @@ def wait_for_copy(server: Server) -> None:
 
 
 @contextlib.contextmanager
-def sentinels_paused(deployment: Deployment) -> Iterator[None]:
-    """A move that has begun runs until the source is frozen and the target is ready, and stays there."""
-    for sentinel in deployment.sentinels:
+def sentinels_paused(deployment: Deployment, spares_first: bool = False) -> Iterator[None]:
+    """A move that has begun runs until the source is frozen and the target is ready, and stays there. After a long pause,
+    sentinels close their links unread. So spare one if a server will be unable to repeat its report."""
+    paused = deployment.sentinels[int(spares_first):]
+    for sentinel in paused:
         sentinel.pause()
     try:
         yield
     finally:
-        for sentinel in deployment.sentinels:
+        for sentinel in paused:
             sentinel.resume()
 
 

@@ -1,10 +1,11 @@
 """A slot move at each of its steps: what clients see, and what follows when a primary dies there."""
+import contextlib
 import select
 
 import pytest
 
 from lib import Deployment, ReplyError, succeeds, wait_until
-from lib.moves import FollowingClient, sentinels_paused, slot_of, start_move, wait_for_copy, wait_for_move, wait_for_plan
+from lib.moves import FollowingClient, plan_status, sentinels_paused, slot_of, start_move, wait_for_copy, wait_for_move, wait_for_plan
 
 SLOTS = "0-511"  # few enough for one move
 TAGS = [tag for tag in map(str, range(1000)) if slot_of(tag) < 512]
@@ -27,6 +28,15 @@ def begin(deployment):
 def wait_until_ready(source, target):
     wait_for_move(source, phase="frozen")
     wait_for_move(target, phase="ready")
+
+
+@contextlib.contextmanager
+def held_before_commit(deployment, source, target):
+    """Afterwards the sentinels commit the move without a further report."""
+    with sentinels_paused(deployment, spares_first=True):
+        wait_until_ready(source, target)
+        wait_until(lambda: "ready" in plan_status(deployment)["move"], "a sentinel has the target's report")
+        yield
 
 
 def has_reply(connection):
@@ -102,8 +112,7 @@ def test_the_source_redirects_without_waiting_for_the_target(shards):
     deployment = shards()
     source, target = begin(deployment)
     reader, flusher = source.connect(), source.connect()
-    with sentinels_paused(deployment):
-        wait_until_ready(source, target)
+    with held_before_commit(deployment, source, target):
         reader.send("GET", "{%s}k" % TAG)
         flusher.send("FLUSHALL")
         target.pause()
@@ -139,8 +148,7 @@ def hold_at(step, deployment, source, target):
     """Brings the move to this step, by pausing the process that would end it."""
     if step == "copy":
         return
-    with sentinels_paused(deployment):
-        wait_until_ready(source, target)
+    with held_before_commit(deployment, source, target):
         {"moved": target, "drop": source}[step].pause()
     wait_until(lambda: " %s " % step in next(line for line in deployment.record().text.splitlines() if line.startswith("move ")),
                "the record says " + step)
@@ -175,8 +183,7 @@ def test_a_target_restarts_after_the_commit(shards, files):
     """It goes live from a complete copy in its files. Without one it fetches the slots again before it serves them."""
     deployment = shards(options=("--appendonly", "yes") if "aof" in files else ())
     source, target = begin(deployment)
-    with sentinels_paused(deployment):
-        wait_until_ready(source, target)
+    with held_before_commit(deployment, source, target):
         if files == "rdb":
             target.run("SAVE")
         if files == "aof-commands":
