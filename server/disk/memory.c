@@ -5,6 +5,7 @@
 #include "server/keyspace/disk/damage_search.h"
 #include "server/keyspace/disk/large_claims.h"
 #include "server/keyspace/disk/room.h"
+#include "server/types/string/string.h"
 #include <sys/param.h>
 
 #define MARGIN_BYTES_MAX    ((int64_t)32 << 20)
@@ -79,9 +80,10 @@ static size_t measure_clients(struct disk_owner *o) {
     int64_t bytes = ks->account->used + (int64_t)disk_saved_bytes(ks);
     if (llabs(bytes - o->measured_at_bytes) > disk_margin_of(ks->disk_limit) / 2) {
         o->measured_at_bytes = bytes;
-        o->measured_client_bytes = o->parts.client_memory(o->parts.net);
+        o->measured_client_bytes = o->parts.client_memory(o->parts.net, &o->measured_reply_bytes);
     }
-    return MIN(o->measured_client_bytes, MAX((size_t)ks->disk_limit, CLIENT_BYTES_MIN));
+    return MIN(o->measured_client_bytes, MAX((size_t)ks->disk_limit, CLIENT_BYTES_MIN)) +
+           string_orphan_bytes();
 }
 
 /* That visits all locked keys, so it is repeated only when the locks have changed. */
@@ -101,8 +103,8 @@ static void measure_locks(struct disk_owner *o) {
     }
 }
 
-/* When no value can leave, requests may be what fills the memory: those of waiting writers, and the values
- * that are claimed or locked. Evicting cold keys would free next to nothing for them. */
+/* When no value can leave, requests may be what fills the memory: those of waiting writers, unsent replies,
+ * and the values that are claimed or locked. Evicting cold keys would free next to nothing for them. */
 void disk_exempt_requests(struct disk_owner *o, enum spill_result result) {
     const struct disk *d = o->disk;
     const struct keyspace *ks = d->keyspace;
@@ -114,5 +116,7 @@ void disk_exempt_requests(struct disk_owner *o, enum spill_result result) {
         o->client_bytes = MIN(o->client_bytes, measure_clients(o));
     else
         o->client_bytes = 0;
+    o->disk->replies_fill_memory =
+        o->client_bytes && o->measured_reply_bytes + string_orphan_bytes() > disk_excess_bytes_max(ks) / 2;
     disk_count_memory(o);
 }

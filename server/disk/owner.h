@@ -23,7 +23,7 @@ struct disk_parts {
     struct exec *exec;
     const char *const *dir;
     const bool *loading;
-    size_t (*client_memory)(void *net);
+    size_t (*client_memory)(void *net, size_t *reply_bytes);
     void *net;
     bool *comes_into_use; /* see `in_use` of struct module */
     bool measured;
@@ -48,7 +48,7 @@ struct disk_owner {
     bool is_stuck;           /* memory is nearly full, and no value can leave */
     uint64_t measured_locks;
     size_t locked_bytes, client_bytes; /* exempt while no value can leave; see memory.c */
-    size_t measured_client_bytes;
+    size_t measured_client_bytes, measured_reply_bytes;
     int64_t measured_at_bytes; /* of used memory and cold values together; 0: measure again */
     struct disk_watch watch;
     bool is_all_cold;               /* TORC_TEST_ALL_COLD */

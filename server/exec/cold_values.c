@@ -113,6 +113,10 @@ static void forget_session(void *exec, struct session *s) {
     if (r) destroy_request(r);
 }
 
+static bool is_large(const struct keyspace *ks, size_t bytes) {
+    return bytes > (ks->disk->replies_fill_memory ? WORKING_SMALL_BYTES : LARGE_CLAIM_BYTES);
+}
+
 static bool has_small_claim(const struct cold_requests *all) {
     for (int stage = READING; stage <= RUN; stage++)
         LIST_EACH(struct cold_request, r, &all->by_stage[stage], link) {
@@ -191,9 +195,10 @@ static struct exec_verdict hold_for_values(struct cold_requests *all, struct cal
     }
     if (is_waiting(r)) return EXEC_HOLD;
     bool has_turn = r != NULL;
+    if (!has_turn && long_replies_hold_fetch(all->exec, request)) return EXEC_TAKE;
     if (r == NULL) r = create_request(all, request->session);
     r->wanted_bytes = 0;
-    if (bytes > LARGE_CLAIM_BYTES) large_claim_begin(request->keyspace->disk, &r->claim);
+    if (is_large(request->keyspace, bytes)) large_claim_begin(request->keyspace->disk, &r->claim);
     if (has_turn || r->claim.large ||
         (list_empty(&all->by_stage[QUEUED]) && budget_allows_more(all, bytes))) {
         pass_over(request, FETCH_CLAIM, &r->claim);
@@ -294,7 +299,7 @@ static void await_values(struct exec *x, struct cold_request *r) {
     struct cold_requests *all = x->cold;
     size_t bytes = pass_over_awaited(x, FETCH_LOOK, NULL).bytes;
     bool is_too_large = r->claim.is_refused || r->claim.bytes + bytes > disk_request_bytes_max(x->keyspace);
-    if (!is_too_large && r->claim.bytes + bytes > LARGE_CLAIM_BYTES)
+    if (!is_too_large && is_large(x->keyspace, r->claim.bytes + bytes))
         large_claim_begin(x->keyspace->disk, &r->claim);
     bool fits = is_too_large || r->claim.large || budget_allows_more(all, bytes);
     if (!fits && all->favoured == NULL) all->favoured = r;

@@ -233,6 +233,9 @@ void hold_end_if_over(struct exec *x);
 #define SHORT_REPLIES_BYTES ((size_t)64 << 10) /* a session may always have this much unsent */
 /* After a handler whose writer is long or has overflowed. False: the request has not run, and comes again. */
 bool long_replies_settle(struct exec *x, struct call *call, size_t output_before);
+/* Before a request fetches values from disk. True: it comes again when its client has read earlier replies.
+ */
+bool long_replies_hold_fetch(struct exec *x, struct call *call);
 void long_replies_resume(struct exec *x);
 
 /* --- rename.c --- */

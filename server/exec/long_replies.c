@@ -8,6 +8,7 @@
  *
  * A held read runs again. A read inside EXEC cannot, so one transaction may overdraw the budget, and further
  * ones with reads then wait before they begin. */
+#include "server/exec/cold_values.h"
 #include "server/exec/exec_int.h"
 #include "server/exec/halt.h"
 #include "server/keyspace/request/wait.h"
@@ -16,6 +17,7 @@
 
 #define PIPELINE_SHARE 4  /* of the room: beyond it, clients must read their replies before they get more */
 #define TURN_MS        10 /* for a resumed read to take the memory that it has waited for */
+#define KEPT_BYTES_MIN ((size_t)1 << 20)
 #define FEW_WORDS      32 /* a transaction of this size is taken to have a short reply, if its reads are fast */
 
 struct held_read {
@@ -38,9 +40,17 @@ static bool may_wait(const struct call *call) {
     return !(call->flags & CALL_IN_EXEC) && !(call->session->flags & SESSION_NAMED);
 }
 
+/* Replies that only refer to values take no working memory. But they keep those values after they have gone
+ * to disk. */
+static bool keeps_many_values(const struct session *s) {
+    const struct keyspace *ks = s->db->keyspace;
+    return ks->disk &&
+           s->unsent_bytes + resp_writer_bytes(&s->reply) > MAX(cold_values_budget(ks), KEPT_BYTES_MIN);
+}
+
 /* With less, another chunk is always allowed. So a short read waits for no other client. */
 static bool has_much_unread(const struct session *s) {
-    return session_reply_memory(s) > SHORT_REPLIES_BYTES / 2;
+    return session_reply_memory(s) > SHORT_REPLIES_BYTES / 2 || keeps_many_values(s);
 }
 
 /* A proxy's connection to a replica, for example. A wait would delay all its clients, so it may overdraw. */
@@ -127,6 +137,11 @@ bool long_replies_settle(struct exec *x, struct call *call, size_t output_before
     if (s->id == x->replies.resumed_id) x->replies.resumed_id = 0;
     session_note_replies(x->keyspace, s);
     return !is_held;
+}
+
+bool long_replies_hold_fetch(struct exec *x, struct call *call) {
+    return session_uses_working_memory(call->session) && !(call->spec->flags & COMMAND_DENYOOM) &&
+           keeps_many_values(call->session) && hold(x, call, 0);
 }
 
 bool exec_awaits_reader(const struct exec *x, const struct session *s) {

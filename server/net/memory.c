@@ -13,6 +13,7 @@
  * is being closed for one is not counted any more. */
 #include "common/base/mem.h"
 #include "common/connection/fieldsets.h"
+#include "server/keyspace/disk/large_claims.h"
 #include "server/keyspace/keyspace.h"
 #include "server/keyspace/request/waiting.h"
 #include "server/keyspace/request/working.h"
@@ -91,7 +92,7 @@ void client_set_ahead_bytes(struct client *c, size_t bytes) {
     c->query->ahead_bytes = bytes;
 }
 
-/* Without the values that replies only refer to, because their keys keep them. */
+/* Without the values that replies only refer to. */
 static size_t owned_bytes(const struct client *c) {
     return client_bytes(c) - client_output_memory(c) - c->session.reply.chunk_bytes +
            session_reply_memory(&c->session);
@@ -130,12 +131,14 @@ void net_memory_note_all(struct net *net) {
     }
 }
 
-size_t net_counted_memory(void *owner) {
+size_t net_counted_memory(void *owner, size_t *reply_bytes) {
     const struct net *net = owner;
     size_t bytes = 0, exempt = net->memory.ahead.bytes;
+    *reply_bytes = 0;
     LIST_EACH(const struct client, c, &net->clients, all) {
         enum client_kind kind = client_kind(c);
         if ((kind != KIND_NORMAL && kind != KIND_PUBSUB) || c->session.flags & SESSION_CLOSE_NOW) continue;
+        *reply_bytes += session_reply_memory(&c->session);
         bytes += owned_bytes(c) + session_multi_bytes(&c->session) / 4; /* the allocator rounds those up */
         exempt += ((size_t)c->session.working_kb << 10) + (c->query ? client_query_announced(c) : 0);
     }
@@ -181,7 +184,10 @@ void client_close_if_stalled(struct client *c) {
     if ((s->flags & SESSION_NO_EVICT) || client_is_unlimited(c) || !io_stream_sending(&c->stream)) return;
     bool is_stuck = exec_awaits_reader(net->exec, s) && io_stream_recv_paused(&c->stream);
     bool is_needed = exec_awaits_working_memory(net->exec) || !working_free_bytes(&net->keyspace->working);
-    if (!is_stuck && !(is_needed && (size_t)s->working_kb << 10 > WORKING_SMALL_BYTES / 2)) return;
+    size_t needed_bytes = large_claim_awaits_replies(net->keyspace) ? s->unsent_bytes
+                          : is_needed                               ? (size_t)s->working_kb << 10
+                                                                    : 0;
+    if (!is_stuck && needed_bytes <= WORKING_SMALL_BYTES / 2) return;
     struct buf line = {0};
     client_describe(c, &line);
     log_warning(net->log,

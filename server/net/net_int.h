@@ -124,7 +124,6 @@ struct client {
     /* output: chunks given to the stream or waiting for it */
     struct resp_chunk *out_first, *out_last;
     struct resp_chunk *out_unsent; /* first chunk behind those that the send under way covers, NULL: none */
-    size_t out_bytes;
     struct gate_marks *marks;
     struct postponed *postponed;      /* owned; only of a shared connection whose replies may wait */
     struct client_names *names;       /* owned; NULL: it has set none */
@@ -142,7 +141,8 @@ _Static_assert(sizeof(struct client) <= 640, "an idle client costs less than 1 K
 
 /* What its output keeps from being freed, also values that it only refers to. */
 static inline size_t client_output_memory(const struct client *c) {
-    return c->session.unsent_memory > c->out_bytes ? c->session.unsent_memory : c->out_bytes;
+    return c->session.unsent_memory > c->session.unsent_bytes ? c->session.unsent_memory
+                                                              : c->session.unsent_bytes;
 }
 
 struct clients_by_id {

@@ -51,7 +51,7 @@ void client_push_ready(struct client *c) {
 }
 
 size_t client_output_bytes(const struct client *c) {
-    return c->out_bytes + resp_writer_bytes(&c->session.reply);
+    return c->session.unsent_bytes + resp_writer_bytes(&c->session.reply);
 }
 
 /* --- limits --- */
@@ -103,7 +103,7 @@ void client_check_output_limit(struct client *c) {
 static inline void release_chunks(struct client *c, struct resp_chunk *chunk, const struct resp_chunk *end) {
     for (struct resp_chunk *next; chunk != end; chunk = next) {
         next = chunk->next;
-        c->out_bytes -= chunk->len;
+        c->session.unsent_bytes -= chunk->len;
         c->session.unsent_memory -= resp_chunk_own_memory(chunk);
         chunk->next = NULL;
         resp_chunks_return(c->net->parts.resp_pool, chunk);
@@ -218,7 +218,7 @@ static void replace_part(struct client *c, struct resp_chunk *first, struct resp
     struct resp_chunk *before = NULL, *last = w->last;
     for (struct resp_chunk *at = c->out_first; at != first; at = at->next)
         before = at;
-    c->out_bytes += resp_writer_bytes(w);
+    c->session.unsent_bytes += resp_writer_bytes(w);
     c->session.unsent_memory += resp_writer_memory(w);
     struct resp_chunk *chain = resp_writer_take(w);
     last->next = end;
@@ -432,7 +432,7 @@ static void collect(struct client *c) {
         return;
     }
     join_loans(chain, &last, &memory, pool);
-    c->out_bytes += bytes;
+    c->session.unsent_bytes += bytes;
     uint64_t position = needed_position(c);
     bool withheld = unlikely(c->net->withheld == NET_WITHHELD_ALL) &&
                     !(c->session.flags & (SESSION_REPLICA | SESSION_PEER));
@@ -552,5 +552,5 @@ void client_output_free(struct client *c) {
     free_marks(c);
     resp_chunks_return(c->net->parts.resp_pool, c->out_first);
     c->out_first = c->out_last = NULL;
-    c->out_bytes = c->session.unsent_memory = 0;
+    c->session.unsent_bytes = c->session.unsent_memory = 0;
 }

@@ -17,7 +17,8 @@ static size_t within_share_of(size_t bytes, size_t limit) {
 /* The limits apply to a shared connection too, but closing it would fail all its clients. So it is slowed
  * down long before. What a replica says is heard in any case: it is how far it has come. */
 static __attribute__((noinline)) bool has_too_much_output(const struct client *c) {
-    if (!client_is_shared(c)) return c->out_bytes > NET_UNREAD_MAX && !(c->session.flags & SESSION_REPLICA);
+    if (!client_is_shared(c))
+        return c->session.unsent_bytes > NET_UNREAD_MAX && !(c->session.flags & SESSION_REPLICA);
     const struct conf_output_limit *limit = &c->net->conf.output_limits.class[CONF_CLIENT_NORMAL];
     size_t most = within_share_of(within_share_of(NET_UNREAD_MAX, limit->hard_bytes), limit->soft_bytes);
     if (c->net->memory.limited) most = within_share_of(most, net_memory_limit(c->net));

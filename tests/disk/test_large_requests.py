@@ -136,6 +136,46 @@ def test_requests_for_the_same_values_evict_nothing(sandbox, rng):
     assert total([server], "evicted_keys") == 0
 
 
+# The number of clients, and the requests of each for its share of the keys.
+LATE_READERS = {"large-MGETs": (10, lambda keys: [("MGET", *keys)]),
+                "many-MGETs": (40, lambda keys: [("MGET", *keys)]),
+                "a-pipeline": (1, lambda keys: [("GET", key) for key in keys]),
+                "pipelines": (10, lambda keys: [("GETEX", key) for key in keys])}
+
+
+@pytest.mark.parametrize("name", LATE_READERS)
+def test_unread_replies_evict_nothing(sandbox, name):
+    """A reply refers to a large string, and keeps it in memory after it has gone to disk."""
+    count, requests_for = LATE_READERS[name]
+    server = sandbox.server(*OPTIONS)
+    keys = store(server.client(), "k", 150, LARGE)
+    readers = [(server.connect(), keys[n::count]) for n in range(count)]
+    for connection, share in readers:
+        connection.run("CLIENT", "NO-EVICT", "ON")
+        for request in requests_for(share):
+            connection.send(*request)
+    store(server.client(), "other", 64, LARGE)
+
+    def read(reader):
+        replies, expected = [reader[0].read() for _ in requests_for(reader[1])], [value(key, LARGE) for key in reader[1]]
+        return replies in (expected, [expected])
+
+    with concurrent.futures.ThreadPoolExecutor(count) as pool:
+        assert all(pool.map(read, readers))
+    assert total([server], "evicted_keys") == 0 and total([server], "used_memory_peak") < PEAK_MAX
+
+
+def test_client_that_never_reads_does_not_stop_large_requests(sandbox):
+    server = sandbox.server(*OPTIONS)
+    first, second = (store(server.client(), prefix, 28, LARGE) for prefix in "ab")
+    send_values_to_disk([server])
+    stalled = server.connect()
+    stalled.send("MGET", *first)
+    wait_until(lambda: "cmdstat_mget" in server.info("commandstats"), "its reply is written")
+    assert REQUESTS["MGET"][1](server.client(), second, LARGE)
+    assert [total([server], name) for name in ("evicted_clients", "evicted_keys")] == [1, 0]
+
+
 def test_replica_and_restart_replay_a_large_transaction(sandbox):
     primary, replica = sandbox.server(*OPTIONS, "--appendonly", "yes", "--auto-aof-rewrite-percentage", 0), sandbox.server(*OPTIONS)
     replica.follow(primary)

@@ -51,6 +51,7 @@ struct disk {
     /* The values of requests that are exempt from the limit only because no other value can leave for them.
      * Otherwise it is negative, by the room that is kept free for replies. The folder's owner sets it. */
     int64_t overdraft_bytes;
+    bool replies_fill_memory; /* it sets this too. A reply keeps a large string even after that has left */
 
     /* damage.c's. */
     struct map damaged;           /* by place */

@@ -100,10 +100,15 @@ static bool overfills(const struct disk *d, size_t bytes) {
            evict_lasting_bytes(ks) + (int64_t)bytes - (int64_t)disk_excess_bytes_max(ks) > ks->disk_limit;
 }
 
+bool large_claim_awaits_replies(const struct keyspace *ks) {
+    const struct large_claim *l = ks->disk && ks->disk->replies_fill_memory ? first_claim(ks->disk) : NULL;
+    return l && l->has_reply && l->at < l->keys.len;
+}
+
 bool large_claims_have_work(const struct disk *d) {
     const struct keyspace *ks = d->keyspace;
     const struct large_claim *l = first_claim(d);
-    if (likely(l == NULL)) return false;
+    if (likely(l == NULL) || large_claim_awaits_replies(ks)) return false;
     bool awaits_others = l->waits_since_ms && llabs(ks->now_ms - l->waits_since_ms) < PATIENCE_MS &&
                          overfills(d, (size_t)d->overdraft_bytes);
     return l->is_reading && l->claim->reads == 1 && !evict_awaits_disk(ks) && !awaits_others;

@@ -103,6 +103,7 @@ struct session {
     struct database *db;      /* selected; borrowed from the keyspace */
     struct resp_writer reply; /* RESP version and all that is not sent yet */
     size_t unsent_memory;     /* of the chunks that its owner has taken from `reply`, without lent bytes */
+    size_t unsent_bytes;      /* in those chunks, with lent ones */
     uint64_t id;
     const struct session_ops *ops;
     struct large_arg *large;                 /* of the command under way; owned by the session's owner */

@@ -39,6 +39,10 @@ _Static_assert(COMPRESSIBLE_BYTES_MIN > EMBSTR_MAX, "a compressed string is raw,
 
 /* --- the heap's shape --- */
 
+#define ORPHAN (UINT32_C(1) << 31) /* in `loans` */
+
+static size_t orphan_bytes;
+
 /* Uses the whole size class: the room is paid for anyway. */
 static size_t heap_cap(size_t wanted) {
     return slab_good_size(HEAP_BYTES(wanted)) - sizeof(struct heap_string);
@@ -51,6 +55,7 @@ static struct heap_string *heap_create(size_t len, size_t wanted_cap, bool zeroe
     heap->cap = cap;
     heap->walk = NULL;
     heap->holders = 1;
+    heap->loans = 0;
     return heap;
 }
 
@@ -71,8 +76,31 @@ void string_heap_hold(struct heap_string *heap) {
 }
 
 void string_heap_release(struct heap_string *heap) {
-    if (!is_shared(heap) || __atomic_sub_fetch(&heap->holders, 1, __ATOMIC_ACQ_REL) == 0)
-        slab_free(heap, HEAP_BYTES(heap->cap));
+    if (is_shared(heap) && __atomic_sub_fetch(&heap->holders, 1, __ATOMIC_ACQ_REL)) return;
+    if (unlikely(heap->loans == ORPHAN)) __atomic_sub_fetch(&orphan_bytes, heap->cap, __ATOMIC_RELAXED);
+    slab_free(heap, HEAP_BYTES(heap->cap));
+}
+
+void string_heap_lend(void *heap) {
+    string_heap_hold(heap);
+    __atomic_add_fetch(&((struct heap_string *)heap)->loans, 1, __ATOMIC_RELAXED);
+}
+
+void string_heap_end_loan(void *heap) {
+    __atomic_sub_fetch(&((struct heap_string *)heap)->loans, 1, __ATOMIC_RELAXED);
+    string_heap_release(heap);
+}
+
+size_t string_orphan_bytes(void) {
+    return __atomic_load_n(&orphan_bytes, __ATOMIC_RELAXED);
+}
+
+/* Before its entry releases it. */
+static void note_if_orphaned(struct heap_string *heap) {
+    uint32_t loans = __atomic_load_n(&heap->loans, __ATOMIC_RELAXED);
+    if (likely(loans == 0) || __atomic_load_n(&heap->holders, __ATOMIC_RELAXED) != loans + 1) return;
+    if (!(__atomic_fetch_or(&heap->loans, ORPHAN, __ATOMIC_RELAXED) & ORPHAN))
+        __atomic_add_fetch(&orphan_bytes, heap->cap, __ATOMIC_RELAXED);
 }
 
 size_t string_heap_memory(const struct heap_string *heap) {
@@ -85,6 +113,7 @@ static void heap_leave(struct heap_string *heap) {
         heap->walk->kept = true;
         heap->walk->copied_bytes += heap->cap;
     } else {
+        note_if_orphaned(heap);
         string_heap_release(heap);
     }
 }

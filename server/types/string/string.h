@@ -26,6 +26,7 @@ struct heap_string {
     size_t len, cap;
     struct string_walk *walk; /* the walk under way (string_walk.h), or NULL; borrowed */
     uint32_t holders;
+    uint32_t loans; /* the holders that are replies; its top bit says that no other is left */
     char bytes[];
 };
 #define STRING_INT_CHARS  24
@@ -67,6 +68,11 @@ struct heap_string *string_heap_try(size_t len);
 /* Any thread may release; the last holder frees. */
 void string_heap_hold(struct heap_string *heap);
 void string_heap_release(struct heap_string *heap);
+/* The same two for a reply. */
+void string_heap_lend(void *heap);
+void string_heap_end_loan(void *heap);
+/* The memory of the strings in this process that only replies still hold. */
+size_t string_orphan_bytes(void);
 size_t string_heap_memory(const struct heap_string *heap);
 /* A new string entry that holds `heap`, too. */
 struct entry *string_create_heap(struct slice key, struct heap_string *heap, int64_t deadline_ms);

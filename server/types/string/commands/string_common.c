@@ -4,13 +4,7 @@
 
 #define LEND_MIN ((size_t)16 << 10)
 
-static void hold(void *heap) {
-    string_heap_hold(heap);
-}
-static void release(void *heap) {
-    string_heap_release(heap);
-}
-static const struct resp_lender lender = {hold, release};
+static const struct resp_lender lender = {string_heap_lend, string_heap_end_loan};
 
 void string_reply_heap(struct resp_writer *reply, struct heap_string *heap, size_t from, size_t len) {
     if (len >= LEND_MIN)
