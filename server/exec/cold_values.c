@@ -384,6 +384,7 @@ const char *cold_values_load(struct exec *x, const struct call *call) {
     exec_trial_before_command(x, call);
     if (error || (ks->trial && ks->trial->stopped)) return error;
     fetch_command(&pass, &words);
+    if (pass.error && ks->trial && ks->trial->may_await_values) exec_trial_stop(x, pass.error);
     if (likely(pass.count == 0) || pass.error) return pass.error;
     if (ks->trial && (ks->trial->may_await_values || ks->trial->failed)) {
         command_each_key(&words, ks->conf.databases, hide_if_cold, (void *)call);

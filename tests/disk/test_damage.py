@@ -6,6 +6,7 @@ import struct
 import types
 
 import pytest
+import redis
 from lib import Deployment, ReplyError, succeeds, wait_until
 from lib.datasets import FAR_MS, fetch_rdb, run_all, run_tool, sharded, small_commands
 from lib.file_deployment import FileDeployment
@@ -703,3 +704,17 @@ def test_a_verification_that_meets_damage_heals_it(sandbox, index):
     status, events = verify(sandbox, servers[0])
     assert (status, events[-1]["result"]) == (0, "equal")
     assert field(servers[index], "disk_repaired_keys") == 2
+
+
+@pytest.mark.parametrize("in_multi", [False, True])
+@pytest.mark.parametrize("call", ["call", "pcall"])
+def test_script_that_meets_a_damaged_value_is_undone(sandbox, call, in_multi):
+    server = sandbox.server(*ALL_COLD)
+    fill(server, range(10))
+    damage(server, name(3))
+    client = server.client()
+    client.rpush("queue", name(3))
+    script = "return redis.%s('GET', redis.call('LPOP', KEYS[1]))" % call
+    with pytest.raises(redis.ResponseError, match="IOERR"):
+        client.pipeline(transaction=in_multi).eval(script, 1, "queue").execute()
+    assert client.lrange("queue", 0, -1) == [name(3)]

@@ -188,8 +188,10 @@ static void on_finished(void *clients, const struct call *call) {
     const char *code = call->reply->error_code;
     if (c == NULL || session_is_held(call->session)) return;          /* it was undone, and will run again */
     if (call->spec->id == CMD_EXEC && call->reply_bytes == 0) return; /* on_refused follows */
-    bool has_failed = call->spec->id != CMD_EXEC && call->reply->error_count != c->errors_before &&
-                      (strcmp(code, "IOERR") == 0 || strcmp(code, "OOM") == 0);
+    bool is_of_disk = call->spec->id == CMD_EXEC
+                          ? strcmp(code, "EXECABORT") == 0 && world_excuses(c->all->world, "IOERR")
+                          : strcmp(code, "IOERR") == 0 || strcmp(code, "OOM") == 0;
+    bool has_failed = call->reply->error_count != c->errors_before && is_of_disk;
     bool has_timed_out = call->flags & CALL_AGAIN && call->reply_bytes == strlen("*-1\r\n");
     note_call(c, call, has_failed ? REFUSED : has_timed_out ? TIMED_OUT : RAN);
 }

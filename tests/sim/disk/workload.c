@@ -130,16 +130,13 @@ static const char *const blocking[] = {
 };
 
 /* The keys in ARGV are not declared. */
-static const char *const scripts_that_write_last[] = {
+static const char *const scripts[] = {
     "EVAL return\tredis.call('get',KEYS[1]) 1 %s",
     "EVAL local\tc=redis.call\treturn{c('get',ARGV[1]),c('lpos',ARGV[2],1),c('hlen',ARGV[3])} 0 %s %l %h",
     "EVAL return\tredis.call('set',ARGV[2],redis.call('get',ARGV[1])or'none') 0 %s %s",
     /* Each value decides which key is read next. */
     "EVAL local\tn=ARGV[1]\tfor\ti=1,5\tdo\tn=(n+redis.call('strlen','s'..n))%%100\tend\treturn\tn 0 %n",
     "EVAL redis.call('select',ARGV[1])return\tredis.call('get',ARGV[2]) 0 %d %s",
-};
-
-static const char *const scripts_that_write_first[] = {
     "EVAL return\t{redis.call('incr','runs'),redis.call('append',ARGV[1],'+'),redis.call('get',ARGV[2])} 0 "
     "%s %s",
     "EVAL redis.call('set',KEYS[1],ARGV[1])redis.call('del',ARGV[2])return\tredis.call('lpop',ARGV[3]) 1 %s "
@@ -211,10 +208,8 @@ static void draw_command(struct drawing *d) {
 static void draw_script(struct drawing *d) {
     if (d->workload.may_block && below(d, 10) == 0)
         expand(d, "EVAL return\tredis.call('sort',ARGV[1],'by','nosort','get','s*') 0 %z");
-    else if (d->workload.reads_fail || below(d, 2))
-        expand(d, ANY(d, scripts_that_write_last));
     else
-        expand(d, ANY(d, scripts_that_write_first));
+        expand(d, ANY(d, scripts));
 }
 
 static void draw_transaction(struct drawing *d) {

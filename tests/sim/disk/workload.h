@@ -9,8 +9,7 @@
 #define SHORT_TTL_MS_MAX   2000 /* all other deadlines lie beyond the end of a world */
 
 struct workload {
-    /* A script that meets an unreadable key stops half way, so then none writes before its last read. */
-    bool reads_fail;
+    bool reads_fail;  /* so no request asks for an encoding, which a repair may change */
     bool writes_fail; /* so a transaction has no scripts, which could fail alone */
     /* Includes the requests that cannot wait for their values: SORT by patterns in a transaction or script,
      * and a script with undeclared keys in a transaction that cannot be repeated. */
