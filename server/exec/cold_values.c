@@ -311,12 +311,16 @@ static void await_values(struct exec *x, struct cold_request *r) {
         return;
     }
     r->wanted_bytes = 0;
-    r->repeats = is_too_large ? REPEATS_MAX : r->repeats + 1;
+    size_t reads = x->keyspace->disk->fetches.count;
     r->claim.is_refused = is_too_large;
     if (is_too_large)
         fetch_release(&r->claim);
     else
         pass_over_awaited(x, FETCH_CLAIM, &r->claim);
+    /* Workers of one queue all wait for its first job, and only the one that began the read gets it. */
+    bool only_joins =
+        r->repeats && r->claim.reads && !r->claim.large && reads == x->keyspace->disk->fetches.count;
+    r->repeats = is_too_large ? REPEATS_MAX : r->repeats + !only_joins;
     set_stage(r, r->claim.reads ? READING : QUEUED); /* it cannot resume before this run has ended */
 }
 

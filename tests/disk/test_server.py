@@ -877,3 +877,17 @@ def test_blocked_reader_notices_that_the_group_of_a_cold_stream_was_set_back(san
     wait_until(lambda: field(client, "disk_keys") == 2, "both streams are on disk")
     client.xadd("b", {"field": TEXT})
     assert [name for name, _ in reader.read()] == [b"a", b"b"]
+
+
+def test_workers_that_compete_for_cold_jobs_block_no_other_client(sandbox):
+    server = sandbox.server(*SMALL, "--maxdisk", "100mb")
+    client, workers = server.client(), [server.connect() for _ in range(100)]
+    fill(client)
+    client.rpush("queue", *range(len(workers)))
+    client.execute_command("CLIENT", "PAUSE", 3600000, "WRITE")
+    for worker in workers:
+        worker.send("EVAL", "return redis.call('GET', 'k' .. redis.call('LPOP', KEYS[1]))", 1, "queue")
+    wait_until(lambda: field(client, "blocked_clients") == len(workers), "all workers wait")
+    client.client_unpause()
+    assert {worker.read() for worker in workers} == set(map(value, range(len(workers))))
+    assert field(client, "disk_blocking_reads") == 0
