@@ -4,6 +4,7 @@
 #include "server/keyspace/background/shadow.h"
 #include "server/keyspace/disk/damage_search.h"
 #include "server/keyspace/disk/large_claims.h"
+#include "server/keyspace/disk/residents.h"
 #include "server/keyspace/disk/room.h"
 #include "server/types/string/string.h"
 #include <sys/param.h>
@@ -98,7 +99,7 @@ static void measure_locks(struct disk_owner *o) {
             struct database *db = keyspace_database(ks, key->db);
             const struct entry *e =
                 db ? database_find(db, key->name, hash_slice(&ks->secret, key->name)).entry : NULL;
-            if (e) o->locked_bytes += spill_memory_of(o->disk, db, e);
+            if (e) o->locked_bytes += disk_movable_bytes(o->disk, db, e);
         }
     }
 }

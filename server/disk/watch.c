@@ -6,7 +6,7 @@
 #include "server/keyspace/background/evict.h"
 #include "server/keyspace/database.h"
 #include "server/keyspace/databases.h"
-#include "server/keyspace/disk/spill.h"
+#include "server/keyspace/disk/residents.h"
 #include <fcntl.h>
 #include <sys/param.h>
 
@@ -24,7 +24,7 @@ struct round {
 static void visit(void *round, void *entry) {
     struct round *r = round;
     const struct entry *e = entry;
-    size_t memory = spill_memory_of(r->disk, r->db, e);
+    size_t memory = disk_movable_bytes(r->disk, r->db, e);
     r->visits++;
     if (memory)
         r->movable_bytes +=

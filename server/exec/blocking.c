@@ -42,7 +42,7 @@ static __attribute__((noinline)) bool begin_attempt(struct exec *x, struct block
     struct fetch_pass cold;
     if (waiting_begin_attempt(state, &cold)) return true;
     if (cold.count == 0) return false;
-    const char *error = fetch_refusal(&cold);
+    const char *error = disk_request_refusal(&cold);
     bool lacks_room = ks->disk->claimed_bytes - large_claim_bytes(ks->disk) > disk_excess_bytes_max(ks) / 2 ||
                       (evict_delays_loading(ks) && disk_excess_error(ks));
     if (error)

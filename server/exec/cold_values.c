@@ -239,8 +239,8 @@ static struct exec_verdict admit(void *cold_requests, struct call *request) {
         spill_named_keys(request);
     struct fetch_pass pass = pass_over(request, FETCH_LOOK, r ? &r->claim : NULL);
     /* A script with too many declared keys fetches them as it does undeclared ones. It may need few. */
-    if (request->spec->acl & ACL_SCRIPTING && fetch_is_too_large(&pass)) pass.count = pass.bytes = 0;
-    const char *error = fetch_refusal(&pass);
+    if (request->spec->acl & ACL_SCRIPTING && disk_request_is_too_large(&pass)) pass.count = pass.bytes = 0;
+    const char *error = disk_request_refusal(&pass);
     if (pass.count && error == NULL && segments_failure(&request->keyspace->disk->file) &&
         disk_excess_error(request->keyspace))
         error = "OOM Values cannot be written to disk, so memory has no room for those on it; see the log";

@@ -4,6 +4,7 @@
 #include "commands/command_ids.h"
 #include "common/resp/resp_parser.h"
 #include "server/exec/cold_values.h"
+#include "server/keyspace/disk/room.h"
 
 #define AHEAD_COMMANDS 256
 #define ANY_DB         (-1)
@@ -40,7 +41,7 @@ const char *replay_values_poll(struct fetch_claim *claim, const struct session *
     struct command_words words = {command_lookup_words(argv, argc), argv, argc, s->db->number};
     if (words.spec) cold_values_pass_over(&pass, s, words);
     /* A transaction that is too large reads its values in turn. */
-    if (pass.count == 0 || pass.error || (words.spec->id == CMD_EXEC && fetch_is_too_large(&pass))) {
+    if (pass.count == 0 || pass.error || (words.spec->id == CMD_EXEC && disk_request_is_too_large(&pass))) {
         if (claim->large) fetch_release(claim);
         claim->is_refused = false;
         return pass.error;

@@ -17,6 +17,7 @@
 #include "server/keyspace/background/evict.h"
 #include "server/keyspace/disk/large_claims.h"
 #include "server/keyspace/disk/record_read.h"
+#include "server/keyspace/disk/room.h"
 #include "server/keyspace/request/waiting.h"
 #include <inttypes.h>
 
@@ -293,12 +294,12 @@ static bool settle_values(struct lock_waiter *w) {
     if (w->values.reads) return false;
     size_t bytes_max = r->values == LOCK_NO_VALUES ? 0 : SIZE_MAX;
     struct fetch_pass pass = fetch_keys(w, FETCH_LOOK, bytes_max);
-    if (r->values == LOCK_VALUES_THAT_FIT && fetch_is_too_large(&pass)) {
+    if (r->values == LOCK_VALUES_THAT_FIT && disk_request_is_too_large(&pass)) {
         bytes_max = w->values.bytes ? 0 : cold_values_budget(ks);
         pass = fetch_keys(w, FETCH_LOOK, bytes_max);
         pass.claim = NULL; /* its refusal was for all the values */
     }
-    if (!is_decided) r->error = fetch_refusal(&pass);
+    if (!is_decided) r->error = disk_request_refusal(&pass);
     if (pass.count == 0 || r->error) return true;
     if (pass.bytes > LARGE_CLAIM_BYTES && !is_decided) large_claim_begin(ks->disk, &w->values);
     if (w->values.large == NULL || pass.error) fetch_release(&w->values);

@@ -43,7 +43,7 @@ struct disk {
     struct map seen;      /* the cold entries that the latest pass has met */
     struct link arrived;  /* fetches whose reads have ended */
     size_t claimed_bytes; /* the sum of `bytes` of all claims */
-    size_t pinned_bytes;  /* of all values that stay only for claims, and of their pins */
+    size_t pinned_bytes;  /* of all values that stay only for claims, and of those claims */
     struct buf error;
 
     /* large_claims.c's. */

@@ -3,12 +3,10 @@
 #include "server/keyspace/disk/fetch.h"
 #include "commands/command_ids.h"
 #include "server/keyspace/databases.h"
+#include "server/keyspace/disk/claim_list.h"
 #include "server/keyspace/disk/damage.h"
-#include "server/keyspace/disk/large_claims.h"
 #include "server/keyspace/disk/record_read.h"
 #include "server/keyspace/disk/residents.h"
-#include "server/keyspace/disk/room.h"
-#include "server/keyspace/disk/spill.h"
 #include "server/value/cold_record.h"
 
 #define PIN_BYTES 128 /* with its place in the map, about */
@@ -41,7 +39,9 @@ bool fetch_is_pinned(const struct disk *d, uint64_t hash) {
 static struct fetch_pin *add_pin(struct disk *d, struct fetch_claim *claim, const struct located *key) {
     const struct entry *e = key->at.entry;
     uintptr_t pins = (uintptr_t)map_get(&d->pinned, HASH_KEY(key->hash));
-    size_t bytes = pins || e == NULL ? 0 : entry_is_cold(e) ? cold_memory(e) : spill_memory_of(d, key->db, e);
+    size_t bytes = pins || e == NULL  ? 0
+                   : entry_is_cold(e) ? cold_memory(e)
+                                      : disk_movable_bytes(d, key->db, e);
     map_put(&d->pinned, HASH_KEY(key->hash), (void *)(pins + 1 + (bytes << PINNED_BYTES_SHIFT)));
     d->pinned_bytes += PIN_BYTES + bytes;
     claim->kept_bytes += PIN_BYTES + (bytes && !entry_is_cold(e) ? bytes : 0);
@@ -72,7 +72,7 @@ void fetch_unpin(struct fetch_claim *claim) {
 
 void fetch_release(struct fetch_claim *claim) {
     fetch_unpin(claim);
-    if (unlikely(claim->large != NULL)) large_claim_end(claim);
+    if (unlikely(claim->large != NULL)) claim_list_destroy(claim);
     claim->reads = 0;
 }
 
@@ -165,7 +165,7 @@ void fetch_key(struct fetch_pass *pass, struct database *db, struct slice name) 
     key.at = database_find(db, name, key.hash);
     bool is_cold = key.at.entry && entry_is_cold(key.at.entry);
     struct fetch_pin *pin = NULL;
-    if (pass->mode == FETCH_CLAIM && (pass->is_portion || !large_claim_takes(pass->claim, db, name, is_cold)))
+    if (pass->mode == FETCH_CLAIM && (pass->is_portion || !claim_list_takes(pass->claim, db, name, is_cold)))
         pin = add_pin(d, pass->claim, &key);
     if (!is_cold) return;
     if (pass->mode == FETCH_BLOCKING && !damage_error(d, key.at.entry)) read_blocking(d, &key);
@@ -179,15 +179,6 @@ void fetch_key(struct fetch_pass *pass, struct database *db, struct slice name) 
         pass->error = error;
     else if (pin)
         await(d, pin, key.at.entry);
-}
-
-bool fetch_is_too_large(const struct fetch_pass *pass) {
-    return pass->count &&
-           (pass->bytes > disk_request_bytes_max(pass->keyspace) || (pass->claim && pass->claim->is_refused));
-}
-
-const char *fetch_refusal(const struct fetch_pass *pass) {
-    return pass->error ? pass->error : fetch_is_too_large(pass) ? DISK_REQUEST_ERROR : NULL;
 }
 
 static bool set_compares(const struct slice *argv, int argc) {

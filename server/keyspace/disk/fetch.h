@@ -47,10 +47,6 @@ void fetch_key(struct fetch_pass *pass, struct database *db, struct slice name);
 void fetch_key_if_may_be_empty(struct fetch_pass *pass, struct database *db, struct slice name);
 /* The keys whose values a command needs. A `db` of -1 stands for all databases. */
 void fetch_command(struct fetch_pass *pass, const struct command_words *command);
-/* After a pass: whether memory cannot hold the values that are still cold. */
-bool fetch_is_too_large(const struct fetch_pass *pass);
-/* After a pass: the error for a client if its values cannot be read or are too large, or NULL. */
-const char *fetch_refusal(const struct fetch_pass *pass);
 
 /* Whether a command needs the values of its keys, and not only their types and deadlines. */
 bool command_needs_values(const struct command_spec *spec, const struct slice *argv, int argc);

@@ -1,4 +1,4 @@
-/* See large_claims.h. A list of keys counts as one of its claim's reads. */
+/* See large_claims.h. */
 #include "server/keyspace/disk/large_claims.h"
 #include "server/keyspace/background/evict.h"
 #include "server/keyspace/disk/room.h"
@@ -8,21 +8,6 @@
 #define PORTION_JOBS 4    /* a portion has the size of so many jobs at most, */
 #define PORTION_KEYS 1024 /* and so many keys */
 #define PATIENCE_MS  1000 /* for the values of other requests, which may be waiting for this one */
-
-struct listed_key {
-    int db;
-    size_t name_len; /* the name follows */
-};
-
-struct large_claim {
-    struct link link;
-    struct fetch_claim *claim;
-    bool is_reading, has_reply;
-    struct buf keys;
-    struct evict_exemption keys_memory;
-    size_t at; /* of the next key */
-    int64_t waits_since_ms;
-};
 
 /* The claim that has its turn, or NULL. */
 static struct large_claim *first_claim(const struct disk *d) {
@@ -46,49 +31,10 @@ size_t large_claim_reply_bytes(const struct disk *d) {
     return l && l->has_reply ? bytes_of(l) - MIN(bytes_of(l), keyspace_assured_working_room(d->keyspace)) : 0;
 }
 
-/* --- the list of keys --- */
-
-static struct large_claim *begin_list(struct fetch_claim *claim) {
-    if (claim->large == NULL) {
-        claim->large = mem_alloc(sizeof(*claim->large));
-        *claim->large = (struct large_claim){.claim = claim};
-        list_append(&claim->disk->large_claims, &claim->large->link);
-    }
-    claim->reads += !claim->large->is_reading;
-    claim->large->is_reading = true;
-    return claim->large;
-}
-
-static void end_list(struct large_claim *l) {
-    buf_deinit(&l->keys);
-    evict_exempt(l->claim->disk->keyspace, &l->keys_memory, 0);
-    l->is_reading = false;
-    l->at = 0;
-}
-
 void large_claim_begin(struct disk *d, struct fetch_claim *claim) {
     if (claim->large == NULL) fetch_release(claim);
     claim->disk = d;
-    begin_list(claim)->has_reply = true;
-}
-
-bool large_claim_takes(struct fetch_claim *claim, const struct database *db, struct slice name,
-                       bool is_cold) {
-    bool is_large =
-        (claim->large && claim->large->is_reading) || (is_cold && claim->bytes > LARGE_CLAIM_BYTES);
-    if (likely(!is_large) || claim->is_refused) return false;
-    struct large_claim *l = begin_list(claim);
-    buf_append(&l->keys, &(struct listed_key){db->number, name.len}, sizeof(struct listed_key));
-    if (name.len) buf_append_slice(&l->keys, name);
-    evict_exempt(db->keyspace, &l->keys_memory, l->keys.cap);
-    return true;
-}
-
-void large_claim_end(struct fetch_claim *claim) {
-    end_list(claim->large);
-    list_remove(&claim->large->link);
-    mem_free(claim->large);
-    claim->large = NULL;
+    claim_list_begin(claim)->has_reply = true;
 }
 
 /* --- pacing --- */
@@ -118,11 +64,9 @@ static void read_portion(struct keyspace *ks, struct large_claim *l) {
     struct fetch_pass pass = {ks, .mode = FETCH_CLAIM, .claim = l->claim, .is_portion = true};
     size_t bytes_max = bytes_of(l) + PORTION_JOBS * disk_job_bytes_max(ks);
     for (int i = 0; i < PORTION_KEYS && l->at < l->keys.len && bytes_of(l) < bytes_max; i++) {
-        struct listed_key key;
-        memcpy(&key, l->keys.ptr + l->at, sizeof(key));
-        struct slice name = {l->keys.ptr + l->at + sizeof(key), key.name_len};
-        l->at += sizeof(key) + name.len;
-        if (ks->databases[key.db]) fetch_key(&pass, ks->databases[key.db], name);
+        struct slice name;
+        struct database *db = claim_list_next(l, &name);
+        if (db) fetch_key(&pass, db, name);
     }
 }
 
@@ -135,7 +79,7 @@ static void refuse(struct large_claim *l) {
 
 static void finish(struct large_claim *l) {
     struct fetch_claim *claim = l->claim;
-    end_list(l);
+    claim_list_end(l);
     claim->reads = 0;
     if (claim->ready) claim->ready(claim);
 }

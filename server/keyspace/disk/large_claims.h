@@ -9,12 +9,10 @@
 #ifndef TORC_DISK_LARGE_CLAIMS_H
 #define TORC_DISK_LARGE_CLAIMS_H
 
-#include "server/keyspace/disk/fetch.h"
+#include "server/keyspace/disk/claim_list.h"
 
-#define LARGE_CLAIM_BYTES ((size_t)4 << 20) /* any claim becomes large once it has read more */
-
-/* Before a client's request claims more than that. It then holds nothing until its turn, and gets room for
- * its reply too. */
+/* Before a client's request claims more than LARGE_CLAIM_BYTES. It then holds nothing until its turn, and
+ * gets room for its reply too. */
 void large_claim_begin(struct disk *d, struct fetch_claim *claim);
 /* The part of `claimed_bytes` that belongs to the claim that has its turn. */
 size_t large_claim_bytes(const struct disk *d);
@@ -22,12 +20,6 @@ size_t large_claim_bytes(const struct disk *d);
 size_t large_claim_reply_bytes(const struct disk *d);
 /* Whether it waits for clients to read their replies. This works without a disk too. */
 bool large_claim_awaits_replies(const struct keyspace *ks);
-
-/* --- for fetch.c --- */
-
-/* True: the key is claimed later, and the claim is not ready until then. */
-bool large_claim_takes(struct fetch_claim *claim, const struct database *db, struct slice name, bool is_cold);
-void large_claim_end(struct fetch_claim *claim);
 
 /* --- for the folder's owner --- */
 

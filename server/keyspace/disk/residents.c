@@ -3,6 +3,7 @@
 #include "server/keyspace/access.h"
 #include "server/keyspace/big_keys.h"
 #include "server/keyspace/databases.h"
+#include "server/keyspace/feed.h"
 #include "server/value/cold_record.h"
 #include <sys/param.h>
 
@@ -66,6 +67,15 @@ static bool deserves_to_stay(const struct disk *d, const struct entry *e) {
 }
 
 /* --- moving --- */
+
+bool disk_value_is_worth_moving(const struct disk *d, const struct entry *e) {
+    return cold_record_suits(e, d->spills_all ? 0 : COLD_VALUE_BYTES_MIN);
+}
+
+size_t disk_movable_bytes(const struct disk *d, const struct database *db, const struct entry *e) {
+    if (!disk_value_is_worth_moving(d, e) || feed_needs_value(db, e)) return 0;
+    return cold_record_memory(e, MIN(COLD_VALUE_BYTES_MAX, d->file.segment_bytes / 2));
+}
 
 static void enqueue(struct disk *d, struct newcomers *q, const struct located *key, size_t memory,
                     uint32_t warmth) {

@@ -39,4 +39,9 @@ bool disk_load_record(struct disk *d, const struct located *key, struct slice re
 /* Replaces the key's value, which takes `memory`, by a cold entry. */
 void disk_send_away(struct disk *d, const struct located *key, struct cold_place place, size_t memory);
 
+/* The memory that this entry takes, or 0 if its value is on disk or has to stay. */
+size_t disk_movable_bytes(const struct disk *d, const struct database *db, const struct entry *e);
+/* The quick part of that test. */
+bool disk_value_is_worth_moving(const struct disk *d, const struct entry *e);
+
 #endif

@@ -1,7 +1,7 @@
 /* See room.h. */
 #include "server/keyspace/disk/room.h"
 #include "server/keyspace/background/evict.h"
-#include "server/keyspace/disk/disk.h"
+#include "server/keyspace/disk/fetch.h"
 #include "server/keyspace/feed.h"
 #include "server/value/cold_record.h"
 #include <sys/param.h>
@@ -90,4 +90,13 @@ size_t disk_request_bytes_max(const struct keyspace *ks) {
 const char *disk_excess_error(const struct keyspace *ks) {
     return evict_lasting_bytes(ks) - (int64_t)disk_excess_bytes_max(ks) > ks->disk_limit ? DISK_REQUEST_ERROR
                                                                                          : NULL;
+}
+
+bool disk_request_is_too_large(const struct fetch_pass *pass) {
+    return pass->count &&
+           (pass->bytes > disk_request_bytes_max(pass->keyspace) || (pass->claim && pass->claim->is_refused));
+}
+
+const char *disk_request_refusal(const struct fetch_pass *pass) {
+    return pass->error ? pass->error : disk_request_is_too_large(pass) ? DISK_REQUEST_ERROR : NULL;
 }

@@ -39,4 +39,10 @@ size_t disk_excess_bytes_max(const struct keyspace *ks);
 /* For a request that fetches while it runs: its error once memory is over the limit by that much, or NULL. */
 const char *disk_excess_error(const struct keyspace *ks);
 
+struct fetch_pass;
+/* After a pass: whether memory cannot hold the values that are still cold. */
+bool disk_request_is_too_large(const struct fetch_pass *pass);
+/* After a pass: the error for a client if its values cannot be read or are too large, or NULL. */
+const char *disk_request_refusal(const struct fetch_pass *pass);
+
 #endif

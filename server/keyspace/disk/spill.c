@@ -12,7 +12,6 @@
 #include "server/keyspace/databases.h"
 #include "server/keyspace/disk/fetch.h"
 #include "server/keyspace/disk/residents.h"
-#include "server/keyspace/feed.h"
 #include "server/keyspace/hiding.h"
 #include "server/value/cold_record.h"
 #include "server/value/in_use.h"
@@ -29,20 +28,6 @@
 #define ROOM_STEPS      64    /* before each blocking read */
 
 /* --- one value --- */
-
-static bool is_worth_it(const struct disk *d, const struct entry *e) {
-    return cold_record_suits(e, d->spills_all ? 0 : COLD_VALUE_BYTES_MIN);
-}
-
-/* Returns the memory that it takes, or 0 if it has to stay. */
-static size_t memory_if_may_leave(const struct disk *d, const struct database *db, const struct entry *e) {
-    if (feed_needs_value(db, e)) return 0;
-    return cold_record_memory(e, MIN(COLD_VALUE_BYTES_MAX, d->file.segment_bytes / 2));
-}
-
-size_t spill_memory_of(const struct disk *d, const struct database *db, const struct entry *e) {
-    return is_worth_it(d, e) ? memory_if_may_leave(d, db, e) : 0;
-}
 
 static bool is_in_use(const struct disk *d, const struct located *key) {
     const struct entry *e = key->at.entry;
@@ -61,7 +46,7 @@ static enum spill_result spill(struct disk *d, const struct located *key) {
     static const enum spill_result results[] = {
         [APPEND_LATER] = SPILL_LATER, [APPEND_NO_INDEX] = SPILL_NO_INDEX, [APPEND_FULL] = SPILL_FULL};
     const struct entry *e = key->at.entry;
-    size_t memory = spill_memory_of(d, key->db, e);
+    size_t memory = disk_movable_bytes(d, key->db, e);
     if (memory == 0) return SPILL_GOES_ON;
     encode_with_hidden(key->at.entry, &d->record);
     struct slice record = buf_slice(&d->record.bytes);
@@ -124,13 +109,13 @@ static void visit(void *disk, void *entry) {
     const struct entry *e = entry;
     s->visited++;
     s->barren++;
-    if (!is_worth_it(d, e)) return;
+    if (!disk_value_is_worth_moving(d, e)) return;
     uint32_t warmth = disk_warmth(d->keyspace, e);
     if (s->seen == 0 || warmth < s->best_warmth) {
         struct located key = {stored_database(d->keyspace, s->at.position),
                               hash_slice(&d->keyspace->secret, entry_key(e)),
                               {entry, {0}}};
-        if (is_in_use(d, &key) || !memory_if_may_leave(d, key.db, e)) return;
+        if (is_in_use(d, &key) || !disk_movable_bytes(d, key.db, e)) return;
         s->best = key_locator_of(&key);
         s->best_warmth = warmth;
         s->best_position = s->at.position;

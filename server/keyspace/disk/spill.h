@@ -13,8 +13,6 @@ enum spill_result {
 };
 /* One short step, between commands. Inside a script no job can end, so it blocks instead of waiting. */
 enum spill_result spill_step(struct disk *d, bool can_wait);
-/* The memory that this entry takes, or 0 if its value is on disk or has to stay. */
-size_t spill_memory_of(const struct disk *d, const struct database *db, const struct entry *e);
 /* For tests: sends the value of this key to disk, if it is small and may leave. */
 void spill_key(struct disk *d, struct database *db, struct slice name);
 /* Once a second. It renews some of the effort that a fruitless search has used up. */
