@@ -176,6 +176,22 @@ def test_client_that_never_reads_does_not_stop_large_requests(sandbox):
     assert [total([server], name) for name in ("evicted_clients", "evicted_keys")] == [1, 0]
 
 
+def test_readers_of_a_replica_do_not_hold_its_stream(sandbox):
+    primary, replica = sandbox.server(), sandbox.server(*OPTIONS)
+    replica.follow(primary)
+    client = primary.client()
+    groups = [store(client, prefix, megabytes, LARGE) for prefix, megabytes in (("a", 28), ("b", 28), ("c", 6))]
+    client.wait(1, 0)
+    send_values_to_disk([replica])
+    readers = [replica.connect(), replica.connect()]
+    for reader, keys in zip(readers, groups):
+        reader.run("CLIENT", "NO-EVICT", "ON")
+        reader.send("MGET", *keys)
+    wait_until(lambda: "cmdstat_mget" in replica.info("commandstats"), "one reply is written")
+    transaction(client, [("APPEND", key, "x") for key in groups[2]])
+    assert client.wait(1, 0) == 1
+
+
 def test_replica_and_restart_replay_a_large_transaction(sandbox):
     primary, replica = sandbox.server(*OPTIONS, "--appendonly", "yes", "--auto-aof-rewrite-percentage", 0), sandbox.server(*OPTIONS)
     replica.follow(primary)

@@ -9,7 +9,7 @@
 struct large_claim {
     struct link link;
     struct fetch_claim *claim;
-    bool is_reading, has_reply;
+    bool is_reading, is_of_client;
     struct buf keys;
     size_t at; /* of the next key */
     int64_t waits_since_ms;

@@ -9,10 +9,10 @@
 #define PORTION_KEYS 1024 /* and so many keys */
 #define PATIENCE_MS  1000 /* for the values of other requests, which may be waiting for this one */
 
-/* The claim that has its turn, or NULL. */
+/* The client's claim that has its turn, or NULL. */
 static struct large_claim *first_claim(const struct disk *d) {
     LIST_EACH(struct large_claim, l, &d->large_claims, link) {
-        if (l->is_reading || !l->claim->is_refused) return l;
+        if (l->is_of_client && (l->is_reading || !l->claim->is_refused)) return l;
     }
     return NULL;
 }
@@ -28,13 +28,13 @@ size_t large_claim_bytes(const struct disk *d) {
 
 size_t large_claim_reply_bytes(const struct disk *d) {
     const struct large_claim *l = first_claim(d);
-    return l && l->has_reply ? bytes_of(l) - MIN(bytes_of(l), keyspace_assured_working_room(d->keyspace)) : 0;
+    return l ? bytes_of(l) - MIN(bytes_of(l), keyspace_assured_working_room(d->keyspace)) : 0;
 }
 
 void large_claim_begin(struct disk *d, struct fetch_claim *claim) {
     if (claim->large == NULL) fetch_release(claim);
     claim->disk = d;
-    claim_list_begin(claim)->has_reply = true;
+    claim_list_begin(claim)->is_of_client = true;
 }
 
 /* --- pacing --- */
@@ -48,16 +48,26 @@ static bool overfills(const struct disk *d, size_t bytes) {
 
 bool large_claim_awaits_replies(const struct keyspace *ks) {
     const struct large_claim *l = ks->disk && ks->disk->replies_fill_memory ? first_claim(ks->disk) : NULL;
-    return l && l->has_reply && l->at < l->keys.len;
+    return l && l->at < l->keys.len;
 }
 
-bool large_claims_have_work(const struct disk *d) {
+static bool can_go_on(const struct disk *d, const struct large_claim *l) {
     const struct keyspace *ks = d->keyspace;
-    const struct large_claim *l = first_claim(d);
-    if (likely(l == NULL) || large_claim_awaits_replies(ks)) return false;
     bool awaits_others = l->waits_since_ms && llabs(ks->now_ms - l->waits_since_ms) < PATIENCE_MS &&
                          overfills(d, (size_t)d->overdraft_bytes);
     return l->is_reading && l->claim->reads == 1 && !evict_awaits_disk(ks) && !awaits_others;
+}
+
+static struct large_claim *next_claim(const struct disk *d) {
+    LIST_EACH(struct large_claim, l, &d->large_claims, link) {
+        if (!l->is_of_client && can_go_on(d, l)) return l;
+    }
+    struct large_claim *l = first_claim(d);
+    return l && can_go_on(d, l) && !large_claim_awaits_replies(d->keyspace) ? l : NULL;
+}
+
+bool large_claims_have_work(const struct disk *d) {
+    return next_claim(d) != NULL;
 }
 
 static void read_portion(struct keyspace *ks, struct large_claim *l) {
@@ -85,8 +95,8 @@ static void finish(struct large_claim *l) {
 }
 
 void large_claims_step(struct disk *d) {
-    if (!large_claims_have_work(d)) return;
-    struct large_claim *l = first_claim(d);
+    struct large_claim *l = next_claim(d);
+    if (l == NULL) return;
     if (l->at == l->keys.len)
         finish(l);
     else if (l->claim->bytes > disk_excess_bytes_max(d->keyspace) && overfills(d, bytes_of(l)))

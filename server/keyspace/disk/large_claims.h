@@ -1,5 +1,5 @@
-/* Claims of many values. They take turns, and read in portions. So other values can leave first, and small
- * claims pass them.
+/* Claims of many values. They read in portions, so other values can leave first, and small claims pass them.
+ * Those of clients take turns. Those of replication and other work of the server wait for no client.
  *
  *      its keys are listed ─► earlier ones are released ─► a portion is claimed ─► ready
  *                                                           ▲                 │

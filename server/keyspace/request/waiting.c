@@ -127,6 +127,7 @@ static void on_fetched(struct fetch_claim *claim) {
         fetch_release(claim);
         waiting_set_retry(state->session->wait, ks->now_ms);
     } else {
+        if (!claim->is_refused) waiting_claim_values(state); /* no attempt does that if its keys are gone */
         waiting_retry_skipped(ks);
     }
 }
@@ -148,6 +149,7 @@ bool waiting_begin_attempt(struct blocked_state *state, struct fetch_pass *cold)
     if (cold->claim && cold->claim->reads) return false;
     name_values(state, cold);
     if (cold->count) return false;
+    if (cold->claim) cold->claim->is_refused = false;
     for (struct key_wait *w = state->waits; w < state->waits + state->wait_count; w++)
         w->seen_changes = w->key->changes;
     if (!state->skips_cold_keys) waiting_claim_values(state); /* anew, so it takes no budget */
