@@ -113,8 +113,11 @@ static void forget_session(void *exec, struct session *s) {
     if (r) destroy_request(r);
 }
 
-static bool is_large(const struct keyspace *ks, size_t bytes) {
-    return bytes > (ks->disk->replies_fill_memory ? WORKING_SMALL_BYTES : LARGE_CLAIM_BYTES);
+/* A client may send a whole pipeline of writes before it reads, so those must not wait for replies. */
+static bool is_large(const struct call *request, size_t bytes) {
+    bool awaits_replies =
+        request->keyspace->disk->replies_fill_memory && !(request->spec->flags & COMMAND_DENYOOM);
+    return bytes > (awaits_replies ? WORKING_SMALL_BYTES : LARGE_CLAIM_BYTES);
 }
 
 static bool has_small_claim(const struct cold_requests *all) {
@@ -198,7 +201,7 @@ static struct exec_verdict hold_for_values(struct cold_requests *all, struct cal
     if (!has_turn && long_replies_hold_fetch(all->exec, request)) return EXEC_TAKE;
     if (r == NULL) r = create_request(all, request->session);
     r->wanted_bytes = 0;
-    if (is_large(request->keyspace, bytes)) large_claim_begin(request->keyspace->disk, &r->claim);
+    if (is_large(request, bytes)) large_claim_begin(request->keyspace->disk, &r->claim);
     if (has_turn || r->claim.large ||
         (list_empty(&all->by_stage[QUEUED]) && budget_allows_more(all, bytes))) {
         pass_over(request, FETCH_CLAIM, &r->claim);
@@ -295,11 +298,11 @@ static struct fetch_pass pass_over_awaited(struct exec *x, enum fetch_mode mode,
 
 /* Its earlier values stay claimed, so each run gets further. If the budget is spent, one script still goes
  * on, and the others give theirs back and queue. */
-static void await_values(struct exec *x, struct cold_request *r) {
+static void await_values(struct exec *x, const struct call *request, struct cold_request *r) {
     struct cold_requests *all = x->cold;
     size_t bytes = pass_over_awaited(x, FETCH_LOOK, NULL).bytes;
     bool is_too_large = r->claim.is_refused || r->claim.bytes + bytes > disk_request_bytes_max(x->keyspace);
-    if (!is_too_large && is_large(x->keyspace, r->claim.bytes + bytes))
+    if (!is_too_large && is_large(request, r->claim.bytes + bytes))
         large_claim_begin(x->keyspace->disk, &r->claim);
     bool fits = is_too_large || r->claim.large || budget_allows_more(all, bytes);
     if (!fits && all->favoured == NULL) all->favoured = r;
@@ -343,7 +346,7 @@ void cold_values_repeat(struct exec *x, struct call *request) {
     if (x->cold->index.until_ms)
         await_index(r);
     else
-        await_values(x, r);
+        await_values(x, request, r);
 }
 
 /* Stops the trial if the command needs documents that are on disk. Returns its error once it has waited for

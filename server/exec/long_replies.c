@@ -44,8 +44,10 @@ static bool may_wait(const struct call *call) {
  * to disk. */
 static bool keeps_many_values(const struct session *s) {
     const struct keyspace *ks = s->db->keyspace;
-    return ks->disk &&
-           s->unsent_bytes + resp_writer_bytes(&s->reply) > MAX(cold_values_budget(ks), KEPT_BYTES_MIN);
+    if (likely(ks->disk == NULL)) return false;
+    size_t most =
+        ks->disk->replies_fill_memory ? WORKING_SMALL_BYTES : MAX(cold_values_budget(ks), KEPT_BYTES_MIN);
+    return s->unsent_bytes + resp_writer_bytes(&s->reply) > most;
 }
 
 /* With less, another chunk is always allowed. So a short read waits for no other client. */
