@@ -247,9 +247,8 @@ static struct exec_verdict admit(void *cold_requests, struct call *request) {
     if (pass.count && error == NULL && segments_failure(&request->keyspace->disk->file) &&
         disk_excess_error(request->keyspace))
         error = "OOM Values cannot be written to disk, so memory has no room for those on it; see the log";
-    bool awaits_script_values = is_waiting(r) && r->repeats;
-    if (error == NULL && (pass.count || awaits_script_values))
-        return hold_for_values(all, request, r, pass.bytes);
+    bool awaits_more = is_waiting(r) && (r->repeats || r->claim.large);
+    if (error == NULL && (pass.count || awaits_more)) return hold_for_values(all, request, r, pass.bytes);
     if (r) {
         r->claim.ready = NULL; /* what was read ahead may still come */
         set_stage(r, RUN);
@@ -269,6 +268,21 @@ void cold_values_read_ahead(struct exec *x, const struct exec_request *request,
     fetch_command(&look, &words);
     if (look.count && look.bytes <= READ_AHEAD_BYTES && budget_allows_more(x->cold, look.bytes))
         fetch_command(&(struct fetch_pass){x->keyspace, .mode = FETCH_CLAIM, .claim = &r->claim}, &words);
+}
+
+bool cold_values_make_room_for_reply(struct exec *x, struct call *request, size_t bytes) {
+    struct keyspace *ks = x->keyspace;
+    if (ks->disk_room != DISK_MAKES_ROOM || bytes > disk_request_bytes_max(ks)) return false;
+    struct cold_request *r = request_of(x->cold, request->session);
+    if (r && r->claim.large && r->claim.large->reply_bytes) return false;
+    if (r == NULL) r = create_request(x->cold, request->session);
+    r->claim.ready = make_ready;
+    large_claim_begin(ks->disk, &r->claim);
+    r->claim.large->reply_bytes = bytes + cold_values_budget(ks); /* other requests go on meanwhile */
+    pass_over(request, FETCH_CLAIM, &r->claim);
+    set_stage(r, READING);
+    hold_session(x, HOOK_COLD_VALUES, request);
+    return true;
 }
 
 /* --- scripts --- */

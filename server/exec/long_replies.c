@@ -11,6 +11,7 @@
 #include "server/exec/cold_values.h"
 #include "server/exec/exec_int.h"
 #include "server/exec/halt.h"
+#include "server/keyspace/disk/room.h"
 #include "server/keyspace/request/wait.h"
 #include "server/keyspace/request/working.h"
 #include <sys/param.h>
@@ -77,6 +78,9 @@ static bool may_grow(void *owner, const struct resp_writer *w, size_t len) {
 
     x->replies.denied_bytes = unnoted + len;
     x->replies.denied_room = room;
+    /* Values fill the memory of a server with a disk, and cannot leave for a read that does not wait. */
+    if (!may_wait(call) && x->keyspace->disk_room == DISK_MAKES_ROOM)
+        room += disk_excess_bytes_max(x->keyspace);
     if (!may_wait(call))
         return total <= room + (call->flags & CALL_IN_EXEC ? x->replies.before_exec_bytes : noted);
     if (noted > SHORT_REPLIES_BYTES) return needed <= room / PIPELINE_SHARE;
@@ -132,7 +136,7 @@ bool long_replies_settle(struct exec *x, struct call *call, size_t output_before
     if (call->reply != &s->reply || s->reply.limit_mb) return true;
     if (s->reply.discards) {
         size_t bytes = take_back(x, call, output_before);
-        is_held = may_wait(call) && hold(x, call, bytes);
+        is_held = may_wait(call) && (hold(x, call, bytes) || cold_values_make_room_for_reply(x, call, bytes));
         if (!is_held) resp_error(call->reply, WORKING_MEMORY_ERROR);
         x->keyspace->working.refusals += !is_held;
     }

@@ -104,6 +104,25 @@ def test_request_for_most_of_the_memory(sandbox, name, shards, size):
     assert shards > 1 or total(servers, "used_memory_peak") < PEAK_MAX  # replies between shards come on top
 
 
+@pytest.mark.parametrize("name", ["MGET", "MULTI-that-returns"])
+def test_long_reply_of_values_that_are_in_memory(sandbox, name):
+    """Other values always fill the memory that the reply could otherwise use."""
+    client = sandbox.server(*OPTIONS).client()
+    store(client, "other", 40, LARGE)
+    keys = store(client, "k", 14, SMALL)
+    for _ in range(4):
+        assert REQUESTS[name][1](client, keys, SMALL)
+        store(client, "other", 10, LARGE)
+
+
+def test_long_reply_of_a_value_that_stays(sandbox):
+    client = sandbox.server(*OPTIONS).client()
+    for _ in range(70):
+        client.rpush("list", *[value("", SMALL)] * 100)
+    store(client, "other", 40, LARGE)
+    assert client.lrange("list", 0, -1) == [value("", SMALL)] * 7000
+
+
 LENGTHS = {"MULTI": lambda c, keys: sum(transaction(c, [("STRLEN", key) for key in keys])),
            "script": lambda c, keys: c.eval(SUM % ("ARGV", "'STRLEN', key"), 0, *keys)}
 

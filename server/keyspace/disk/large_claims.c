@@ -28,7 +28,9 @@ size_t large_claim_bytes(const struct disk *d) {
 
 size_t large_claim_reply_bytes(const struct disk *d) {
     const struct large_claim *l = first_claim(d);
-    return l ? bytes_of(l) - MIN(bytes_of(l), keyspace_assured_working_room(d->keyspace)) : 0;
+    if (likely(l == NULL)) return 0;
+    size_t bytes = MAX(bytes_of(l), l->reserved_bytes);
+    return bytes - MIN(bytes, keyspace_assured_working_room(d->keyspace));
 }
 
 void large_claim_begin(struct disk *d, struct fetch_claim *claim) {
@@ -70,9 +72,13 @@ bool large_claims_have_work(const struct disk *d) {
     return next_claim(d) != NULL;
 }
 
+static size_t portion_bytes(const struct keyspace *ks) {
+    return PORTION_JOBS * disk_job_bytes_max(ks);
+}
+
 static void read_portion(struct keyspace *ks, struct large_claim *l) {
     struct fetch_pass pass = {ks, .mode = FETCH_CLAIM, .claim = l->claim, .is_portion = true};
-    size_t bytes_max = bytes_of(l) + PORTION_JOBS * disk_job_bytes_max(ks);
+    size_t bytes_max = bytes_of(l) + portion_bytes(ks);
     for (int i = 0; i < PORTION_KEYS && l->at < l->keys.len && bytes_of(l) < bytes_max; i++) {
         struct slice name;
         struct database *db = claim_list_next(l, &name);
@@ -97,7 +103,9 @@ static void finish(struct large_claim *l) {
 void large_claims_step(struct disk *d) {
     struct large_claim *l = next_claim(d);
     if (l == NULL) return;
-    if (l->at == l->keys.len)
+    if (l->at == l->keys.len && l->reserved_bytes < l->reply_bytes)
+        l->reserved_bytes += portion_bytes(d->keyspace);
+    else if (l->at == l->keys.len)
         finish(l);
     else if (l->claim->bytes > disk_excess_bytes_max(d->keyspace) && overfills(d, bytes_of(l)))
         refuse(l);
