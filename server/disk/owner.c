@@ -206,7 +206,8 @@ static void work(void *self, struct loop *loop) {
     if (ks->disk_limit != disk_memory_limit(o)) disk_follow_limit(o);
     o->used_limit = d->file.limit;
     if (has_regained_room(o)) o->is_full = false;
-    int64_t slice_us = evict_awaits_disk(ks) ? URGENT_SLICE_US : SLICE_US;
+    bool writers_wait = evict_awaits_disk(ks);
+    int64_t slice_us = writers_wait ? URGENT_SLICE_US : SLICE_US;
     bool cleans = d->cleaning || d->cleaner_due, spills = d->file.limit && disk_must_spill(o);
     struct budget budget = cleans ? budget_for(o->parts.measured, slice_us) : (struct budget){0};
     o->has_work = cleans && cleaner_step(d, &budget);
@@ -224,6 +225,7 @@ static void work(void *self, struct loop *loop) {
     ks->disk_room = guard_machine(o, room_after(o, result));
     if (d->file.limit == 0 && d->file.count == 0 && list_empty(&d->large_claims)) close_file(o);
     disk_count_memory(o);
+    o->has_work |= writers_wait && !evict_awaits_disk(ks); /* they resume in the next turn */
     if (ks->disk_room != DISK_MAKES_ROOM && !ks->evicting && evict_excess(ks)) evict_ask(ks);
     if (loop->measured && (cleans || spills)) loop_note_slice(loop, "disk", begun_us);
 }

@@ -605,6 +605,7 @@ static void run_batch(struct net *net, uint64_t until) {
 }
 
 void net_run(struct net *net, int64_t budget_us) {
+    struct keyspace *ks = net->keyspace;
     uint64_t until =
         budget_us ? clock_cycles() + (uint64_t)((double)budget_us * clock_cycles_per_us()) : UINT64_MAX;
     net->ran = !list_empty(&net->input);
@@ -613,10 +614,16 @@ void net_run(struct net *net, int64_t budget_us) {
     net->parts.resp_pool->fresh_bytes = 0;
     net_exempt_abandoned_output(net);
     while (!list_empty(&net->input)) {
+        struct evict_exemption parsed = {0};
+        int64_t used = ks->account->used;
         fill_batch(net, until);
+        /* A write must not wait for the disk to make room for what is freed while it waits. */
+        if (unlikely(ks->disk != NULL) && ks->account->used > used)
+            evict_exempt(ks, &parsed, (size_t)(ks->account->used - used));
         if (unlikely(net->memory.limited)) net_memory_evict(net); /* before anybody asks who is there */
         if (net->request_count) run_batch(net, until);
         resp_arena_reset(&net->arena);
+        if (unlikely(parsed.bytes)) evict_exempt(ks, &parsed, 0);
         if (clock_cycles() > until) break;
     }
     keep_the_rest(net);

@@ -891,3 +891,13 @@ def test_workers_that_compete_for_cold_jobs_block_no_other_client(sandbox):
     client.client_unpause()
     assert {worker.read() for worker in workers} == set(map(value, range(len(workers))))
     assert field(client, "disk_blocking_reads") == 0
+
+
+def test_pipeline_of_many_short_arguments_goes_on_in_full_memory(sandbox):
+    """Parsed, they take more than the margin below maxmemory."""
+    client = sandbox.server(*SMALL, "--maxdisk", "100mb").client()
+    fill(client)
+    pipeline = client.pipeline(transaction=False)
+    for n in range(1000):
+        pipeline.rpush(n, *"x" * 500)
+    assert pipeline.execute() == [500] * 1000
