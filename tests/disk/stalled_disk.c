@@ -1,5 +1,5 @@
 /* For LD_PRELOAD, with epoll: reads of a file without a name stall while the file "reads-stall" exists in the
- * working folder, and writes while "writes-stall" does. */
+ * working folder, and writes while "writes-stall" does. With "reads-lag", each read takes 150 ms. */
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -12,6 +12,7 @@ static void stall(int fd, const char *sign) {
 
 ssize_t pread(int fd, void *buf, size_t nbytes, off_t offset) {
     stall(fd, "reads-stall");
+    if (access("reads-lag", F_OK) == 0) usleep(150000);
     return syscall(SYS_pread64, fd, buf, nbytes, offset);
 }
 

@@ -2,12 +2,13 @@
 import concurrent.futures
 import contextlib
 import hashlib
+import pathlib
 import threading
 
 import pytest
 import redis
 from lib import wait_until
-from lib.shards import start_shards
+from lib.shards import assert_shards_were_crossed, start_shards
 
 MB = 1 << 20
 MAXMEMORY = 32 * MB
@@ -140,6 +141,20 @@ def test_large_requests_take_turns(sandbox, form, shards):
         assert all(pool.map(read, groups))
     assert total(servers, "evicted_keys") == total(servers, "disk_blocking_reads") == 0
     assert total(servers, "used_memory_peak") < PEAK_MAX or shards > 1  # locked values wait for a slower shard
+
+
+def test_transaction_across_shards_gets_the_time_that_its_reads_take(sandbox):
+    """Each shard takes longer than the time to get the locks, and both take longer than the proxy's timeout."""
+    sandbox.engine = "epoll"
+    library = sandbox.preload_library(pathlib.Path(__file__).with_name("stalled_disk.c"))
+    deployment = start_shards(sandbox, 2, (*OPTIONS, "--maxmemory", "64mb", "--disk-segment-bytes", "4mb"), env={"LD_PRELOAD": library})
+    client, size = deployment.proxy.client(), 1000000
+    keys = store(client, "{a}", 48, size) + store(client, "{b}", 48, size)
+    send_values_to_disk(deployment.servers)
+    for server in deployment.servers:
+        (server.folder / "reads-lag").touch()
+    assert transaction(client, [("SETRANGE", key, 0, "x") for key in keys]) == [size] * len(keys)
+    assert_shards_were_crossed(deployment)
 
 
 def test_requests_for_the_same_values_evict_nothing(sandbox, rng):
