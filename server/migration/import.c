@@ -81,11 +81,12 @@ static bool fits(struct import *im) {
 
 /* The estimate may be too low, and the data may grow meanwhile. */
 static void check_memory(struct import *im) {
-    if (leaves_headroom(im, 0) && may_refuse(im) && puller_exceeds_memory(im->parts->keyspace))
+    if (leaves_headroom(im, 0) && may_refuse(im) &&
+        puller_exceeds_memory(im->parts->keyspace, im->keys_total != 0))
         end_as(im, IMPORT_REFUSED,
                "not enough memory on the target: it reached maxmemory during the copy. %s, or "
                "move fewer slots",
-               limit_advice(im));
+               im->parts->keyspace->disk ? "Raise maxdisk or maxmemory" : limit_advice(im));
 }
 
 /* --- replies --- */

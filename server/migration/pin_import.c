@@ -153,7 +153,7 @@ void pin_import_work(struct pin_import *im) {
         while (wants_request(s))
             request(s);
     }
-    if (im->expected_bytes && may_refuse(im) && puller_exceeds_memory(im->parts->keyspace))
+    if (im->expected_bytes && may_refuse(im) && puller_exceeds_memory(im->parts->keyspace, true))
         fail(im, "has not enough memory: it reached maxmemory during the copy. Raise maxmemory");
 }
 

@@ -138,7 +138,7 @@ bool puller_fits(const struct migration_parts *parts, uint64_t keys, uint64_t by
     return bytes <= available;
 }
 
-bool puller_exceeds_memory(const struct keyspace *ks) {
+bool puller_exceeds_memory(const struct keyspace *ks, bool brings_keys) {
     uint64_t margin = ks->conf.maxmemory_policy == EVICT_NONE ? 0 : ks->conf.maxmemory / EVICTION_MARGIN;
-    return evict_excess(ks) > margin;
+    return evict_excess(ks) > margin || (brings_keys && disk_is_nearly_exhausted(ks));
 }

@@ -54,6 +54,6 @@ struct memory_shortage {
 /* `bytes` is the memory that the keys take with all their values. `keys` is 0 if it is unknown. */
 bool puller_fits(const struct migration_parts *parts, uint64_t keys, uint64_t bytes, int64_t reclaimable,
                  struct memory_shortage *shortage);
-bool puller_exceeds_memory(const struct keyspace *ks);
+bool puller_exceeds_memory(const struct keyspace *ks, bool brings_keys);
 
 #endif

@@ -9,6 +9,7 @@
 #define EXCESS_SHARE   4                 /* of the memory, */
 #define EXCESS_BYTES   ((size_t)4 << 20) /* and this much more */
 #define JOB_BYTES      ((size_t)512 << 10)
+#define RESERVE_BYTES  ((size_t)2 << 20) /* for what arrives until the next check */
 #define DRAWS_MIN      8192
 #define DRAWS_MAX      32768
 #define HITS           32 /* of the largest documents, if those would just fill the memory */
@@ -28,6 +29,11 @@ uint64_t disk_saved_bytes(const struct keyspace *ks) {
 
 bool disk_is_exhausted(const struct keyspace *ks) {
     return ks->disk && ks->disk_room == DISK_HAS_NO_ROOM && evict_lasting_bytes(ks) > ks->disk_limit;
+}
+
+bool disk_is_nearly_exhausted(const struct keyspace *ks) {
+    return ks->disk && ks->disk_room != DISK_FAILS && disk_room_bytes(ks) < RESERVE_BYTES &&
+           evict_lasting_bytes(ks) > ks->disk_limit - ks->disk_limit / DISK_MARGIN_SHARE * 2;
 }
 
 /* A change of what indexes cover: a new one in `a`, or a swap of `a` and `b`. */

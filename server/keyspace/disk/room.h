@@ -22,6 +22,8 @@ uint64_t disk_room_bytes(const struct keyspace *ks);
 uint64_t disk_saved_bytes(const struct keyspace *ks);
 /* Whether memory is over its limit although there is a disk, because that can take nothing more. */
 bool disk_is_exhausted(const struct keyspace *ks);
+/* Whether both are about to be full. */
+bool disk_is_nearly_exhausted(const struct keyspace *ks);
 
 /* Whether memory can hold all keys and all indexed values once a new index of `db` covers these entries. It
  * judges by a sample of the keys. */

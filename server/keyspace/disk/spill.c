@@ -7,6 +7,7 @@
  *
  * The queues also spare most of the search: of all keys, few have their values in memory. */
 #include "server/keyspace/disk/spill.h"
+#include "common/base/slab.h"
 #include "server/keyspace/background/evict.h"
 #include "server/keyspace/background/shadow.h"
 #include "server/keyspace/databases.h"
@@ -14,6 +15,7 @@
 #include "server/keyspace/disk/residents.h"
 #include "server/keyspace/hiding.h"
 #include "server/value/cold_record.h"
+#include "server/value/compressed.h"
 #include "server/value/in_use.h"
 #include "server/value/value_walk.h"
 #include <sys/param.h>
@@ -59,7 +61,10 @@ static enum spill_result spill(struct disk *d, const struct located *key) {
         enum append_result result = segments_append(&d->file, record, hash, false, &place);
         if (result != APPEND_DONE) return results[result];
     }
-    disk_send_away(d, key, place, memory);
+    /* It comes back uncompressed, and may not share its field names again. */
+    if (entry_encoding(e) == ENC_COMPRESSED)
+        memory = slab_good_size(entry_size(e) - entry_payload_size(e) + compressed_len(e));
+    disk_send_away(d, key, place, MAX(memory, record.len));
     return SPILL_GOES_ON;
 }
 
