@@ -181,7 +181,8 @@ static void load_journal(struct server *s) {
     int steps = 0;
     do {
         s->load_more = aof_load_some(&s->aof);
-    } while (s->load_more && (s->loop.measured ? clock_monotonic_us() < until_us : ++steps < LOAD_STEPS));
+    } while (s->load_more && !evict_delays_loading(&s->keyspace) &&
+             (s->loop.measured ? clock_monotonic_us() < until_us : ++steps < LOAD_STEPS));
     compression_file_progressed(&s->compression);
     if (aof_is_loading(&s->aof)) return;
     s->load_more = false;

@@ -901,3 +901,19 @@ def test_pipeline_of_many_short_arguments_goes_on_in_full_memory(sandbox):
     for n in range(1000):
         pipeline.rpush(n, *"x" * 500)
     assert pipeline.execute() == [500] * 1000
+
+
+def test_short_commands_that_build_large_values_replay_within_maxmemory(sandbox):
+    options = ("--maxmemory", "16mb", "--maxdisk", "600mb")
+    primary, replica = sandbox.server(*options, "--appendonly", "yes"), sandbox.server(*options)
+    replica.follow(primary)
+    client = primary.client()
+    client.set("template", value(0) * 1000)
+    replica.pause()
+    for n in range(250):
+        client.copy("template", n)
+    replica.resume()
+    client.wait(1, 0)
+    primary.restart()
+    for reader in replica.client(), primary.client():
+        assert reader.dbsize() == 251 and field(reader, "used_memory_peak") < 64 * MB
