@@ -113,10 +113,10 @@ static void forget_session(void *exec, struct session *s) {
     if (r) destroy_request(r);
 }
 
-/* A client may send a whole pipeline of writes before it reads, so those must not wait for replies. */
+/* A client that sends a whole pipeline before it reads must not wait for its own replies. */
 static bool is_large(const struct call *request, size_t bytes) {
     bool awaits_replies =
-        request->keyspace->disk->replies_fill_memory && !(request->spec->flags & COMMAND_DENYOOM);
+        request->keyspace->disk->replies_fill_memory && !(request->session->flags & SESSION_READS_LATE);
     return bytes > (awaits_replies ? WORKING_SMALL_BYTES : LARGE_CLAIM_BYTES);
 }
 

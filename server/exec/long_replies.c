@@ -24,6 +24,7 @@
 struct held_read {
     struct working_share share; /* holds nothing; runs unless the read waits for its own client */
     size_t bytes;
+    bool is_fetch; /* it waits only because of keeps_many_values */
 };
 
 static bool is_search_query(const struct command_spec *spec) {
@@ -45,7 +46,7 @@ static bool may_wait(const struct call *call) {
  * to disk. */
 static bool keeps_many_values(const struct session *s) {
     const struct keyspace *ks = s->db->keyspace;
-    if (likely(ks->disk == NULL)) return false;
+    if (likely(ks->disk == NULL) || s->flags & SESSION_READS_LATE) return false;
     size_t most =
         ks->disk->replies_fill_memory ? WORKING_SMALL_BYTES : MAX(cold_values_budget(ks), KEPT_BYTES_MIN);
     return s->unsent_bytes + resp_writer_bytes(&s->reply) > most;
@@ -146,8 +147,11 @@ bool long_replies_settle(struct exec *x, struct call *call, size_t output_before
 }
 
 bool long_replies_hold_fetch(struct exec *x, struct call *call) {
-    return session_uses_working_memory(call->session) && !(call->spec->flags & COMMAND_DENYOOM) &&
-           keeps_many_values(call->session) && hold(x, call, 0);
+    struct session *s = call->session;
+    if (s->unsent_bytes == 0) s->flags &= ~(uint64_t)SESSION_READS_LATE;
+    if (!session_uses_working_memory(s) || !keeps_many_values(s) || !hold(x, call, 0)) return false;
+    ((struct held_read *)s->wait->owner)->is_fetch = true;
+    return true;
 }
 
 bool exec_awaits_reader(const struct exec *x, const struct session *s) {
@@ -173,7 +177,7 @@ void long_replies_resume(struct exec *x) {
     WAIT_EACH(w, &x->replies.held) {
         struct held_read *read = w->owner;
         if (!read->share.runs) {
-            if (!has_much_unread(w->session)) wait_resume(w);
+            if (!(read->is_fetch ? keeps_many_values : has_much_unread)(w->session)) wait_resume(w);
             continue;
         }
         if (x->replies.resumed_id) continue;

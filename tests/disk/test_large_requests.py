@@ -199,6 +199,21 @@ def test_unread_replies_evict_nothing(sandbox, name):
     assert total([server], "evicted_keys") == 0 and total([server], "used_memory_peak") < PEAK_MAX
 
 
+EXCHANGES = {"GETSET": lambda pipeline, key, new: pipeline.exists(key).getset(key, new),
+             "GET-and-SET": lambda pipeline, key, new: pipeline.set("new" + key, new).get(key),
+             "script": lambda pipeline, key, new: pipeline.exists(key).eval("return redis.call('GETSET', KEYS[1], ARGV[1])", 1, key, new)}
+
+
+@pytest.mark.parametrize("name", EXCHANGES)
+def test_long_pipeline_does_not_wait_for_its_own_replies(sandbox, name):
+    """Its client reads only after it has sent everything."""
+    client = sandbox.server(*OPTIONS).client()
+    keys, pipeline = store(client, "k", 70, LARGE), client.pipeline(transaction=False)
+    for key in keys:
+        EXCHANGES[name](pipeline, key, bytes(LARGE))
+    assert pipeline.execute()[1::2] == [value(key, LARGE) for key in keys]
+
+
 def test_client_that_never_reads_does_not_stop_large_requests(sandbox):
     server = sandbox.server(*OPTIONS)
     first, second = (store(server.client(), prefix, 28, LARGE) for prefix in "ab")

@@ -55,6 +55,7 @@ enum session_flags {
     SESSION_NAMES_NEXT = 1ull << 34,  /* sent CLIENT CAPA torc-name: see server/receipts/receipts.h */
     SESSION_NAMED = 1ull << 35,       /* its current request has that name */
     SESSION_HALTS_WAITS = 1ull << 36, /* sent torc-halt with VERB_HALT_WAITS */
+    SESSION_READS_LATE = 1ull << 37,  /* it has sent as much ahead as it may, and still reads no reply */
 };
 
 /* What a proxy has said, by CLIENT CAPA, about this server's share of the keys. Any value but the first also
