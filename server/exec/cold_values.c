@@ -132,7 +132,7 @@ static bool has_small_claim(const struct cold_requests *all) {
  */
 static bool budget_allows_more(const struct cold_requests *all, size_t bytes) {
     const struct keyspace *ks = all->exec->keyspace;
-    size_t large = large_claim_bytes(ks->disk);
+    size_t large = large_claims_bytes(ks->disk);
     if (evict_awaits_disk(ks) && ks->disk->fetched.bytes > large + disk_excess_bytes_max(ks)) return false;
     return ks->disk->claimed_bytes - large + bytes <= cold_values_budget(ks) || !has_small_claim(all);
 }

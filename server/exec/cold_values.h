@@ -28,7 +28,7 @@ void cold_values_stop(struct exec *x);
 /* Between commands: releases the values of requests that have run. Returns whether any is left. */
 bool cold_values_step(struct exec *x);
 
-/* How much memory the values of all waiting requests may take together, besides those of one large claim. */
+/* How much memory the values of all waiting requests may take together, besides those of large claims. */
 size_t cold_values_budget(const struct keyspace *ks);
 
 /* For a command of a script or of EXEC, on a server with a disk. Returns its error, or NULL: then its values

@@ -280,7 +280,7 @@ static struct fetch_pass fetch_keys(struct lock_waiter *w, enum fetch_mode mode,
 }
 
 static bool lacks_budget(const struct keyspace *ks) {
-    return ks->disk->claimed_bytes - large_claim_bytes(ks->disk) > cold_values_budget(ks);
+    return ks->disk->claimed_bytes - large_claims_bytes(ks->disk) > cold_values_budget(ks);
 }
 
 /* False: it waits for the disk. Otherwise the request's error says whether all values could be read. A
@@ -342,7 +342,7 @@ static void visit_request(struct lock_queue *q, struct lock_waiter *w) {
 bool lock_request_awaits_disk(const struct lock_request *request) {
     const struct lock_waiter *w = request->waiter;
     const struct disk *d = w && w->awaits_disk ? w->queue->keyspace->disk : NULL;
-    return d && !large_claim_awaits_replies(d->keyspace) &&
+    return d && !(w->values.large && large_claim_awaits_replies(d->keyspace)) &&
            record_reads_age_us(&d->file) < (int64_t)LOCK_STUCK_MS * 1000;
 }
 

@@ -21,6 +21,12 @@ static size_t bytes_of(const struct large_claim *l) {
     return l->claim->bytes + l->claim->kept_bytes;
 }
 
+size_t large_claims_bytes(const struct disk *d) {
+    size_t bytes = 0;
+    LIST_EACH(struct large_claim, l, &d->large_claims, link) bytes += l->claim->bytes;
+    return bytes;
+}
+
 size_t large_claim_bytes(const struct disk *d) {
     const struct large_claim *l = first_claim(d);
     return l ? l->claim->bytes : 0;

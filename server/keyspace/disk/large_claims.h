@@ -14,7 +14,9 @@
 /* Before a client's request claims more than LARGE_CLAIM_BYTES. It then holds nothing until its turn, and
  * gets room for its reply too. */
 void large_claim_begin(struct disk *d, struct fetch_claim *claim);
-/* The part of `claimed_bytes` that belongs to the claim that has its turn. */
+/* The part of `claimed_bytes` that belongs to large claims. */
+size_t large_claims_bytes(const struct disk *d);
+/* The same for the one that has the clients' turn. */
 size_t large_claim_bytes(const struct disk *d);
 /* The memory to keep free for its reply, which may copy all its values. */
 size_t large_claim_reply_bytes(const struct disk *d);
