@@ -199,7 +199,7 @@ start_server {tags {hash torc}} {
         r flushall
         r config set notify-keyspace-events Egh
         set rd [redis_deferring_client]
-        psubscribe $rd {*}
+        psubscribe $rd {__key*}
         r hset h a 1 b 2
         r hexpire h 100 FIELDS 2 a b
         r hpersist h FIELDS 1 a

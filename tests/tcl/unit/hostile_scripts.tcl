@@ -152,16 +152,19 @@ start_server {tags {scripting}} {
     } {} {torc}
 
     test "Garbage that is freed while scripts load is no longer exempt" {
-        r script flush
-        set before [s mem_not_counted_for_evict]
-        r eval_ro {local t = {} for i = 1, 10000 do t[i] = i .. 'x' end} 0
-        set exempt [expr {[s mem_not_counted_for_evict] - $before}]
-        for {set i 0} {[s mem_not_counted_for_evict] - $before > $exempt / 2} {incr i} {
-            assert_lessthan $i 2000
-            catch {r script load "return '$i[string repeat x 4000]' and"}
+        # The idle server may collect it before the first load.
+        for {set i 0; set tries 0} {$i == 0} {incr tries} {
+            assert_lessthan $tries 100
+            r script flush
+            set before [s mem_not_counted_for_evict]
+            r eval_ro {local t = {} for i = 1, 10000 do t[i] = i .. 'x' end} 0
+            set exempt [expr {[s mem_not_counted_for_evict] - $before}]
+            for {} {[s mem_not_counted_for_evict] - $before > $exempt / 2} {incr i} {
+                assert_lessthan $i 2000
+                catch {r script load "return '$i[string repeat x 4000]' and"}
+            }
         }
-        assert_morethan $i 0
-    } {} {torc}
+    } {} {torc cold:measures}
 
     test "Data that a function keeps counts towards maxmemory once scripts pause" {
         r script flush

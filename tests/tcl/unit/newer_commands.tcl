@@ -269,11 +269,11 @@ start_server {tags {torc external:skip}} {
     proc messages_of {classes commands} {
         r config set notify-keyspace-events $classes
         set rd [redis_deferring_client]
-        psubscribe $rd {*}
+        psubscribe $rd {*key*}
         foreach command $commands { r {*}$command }
-        r publish end now
+        r publish end-of-keys now
         set messages {}
-        while {[lindex [set message [$rd read]] 2] ne "end"} {
+        while {[lindex [set message [$rd read]] 2] ne "end-of-keys"} {
             lappend messages "[regsub {^__(\w+)@\d+__} [lindex $message 2] {\1}] [lindex $message 3]"
         }
         $rd close

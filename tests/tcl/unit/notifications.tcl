@@ -12,7 +12,7 @@ start_server {tags {notifications}} {
     }
 
     set rd [redis_deferring_client]
-    psubscribe $rd {*}
+    psubscribe $rd {*key*} ;# not the channel of a deployment's sentinels
 
     # The events that commands cause, as {event key}, up to a message of our own.
     proc events_of {commands} {
@@ -20,12 +20,12 @@ start_server {tags {notifications}} {
         set before [lindex [r config get notify-keyspace-events] 1]
         foreach command $commands { catch { r {*}$command } }
         # Through a proxy, shards can overtake each other. These tags are on three different ones.
-        foreach tag {a b c} { r publish "{$tag}end-of-events" now }
+        foreach tag {a b c} { r publish "{$tag}end-of-key-events" now }
         set ends 0
         set events {}
         while 1 {
             lassign [$rd read] kind pattern channel message
-            if {[string match *end-of-events $channel] && [incr ends] == 3} { return $events }
+            if {[string match *end-of-key-events $channel] && [incr ends] == 3} { return $events }
             if {[regexp {^__keyevent@\d+__:(.*)$} $channel -> event]} { lappend events [list $event $message] }
             if {[regexp {^__keyspace@\d+__:(.*)$} $channel -> key]} { lappend events [list @$key $message] }
         }
@@ -50,7 +50,7 @@ start_server {tags {notifications}} {
         set other [redis_client]
         $other select 3
         $other set k v
-        assert_equal {pmessage * __keyevent@3__:set k} [$rd read]
+        assert_equal {pmessage *key* __keyevent@3__:set k} [$rd read]
         $other flushall
         $other close
     } {0} {singledb:skip}
@@ -110,13 +110,13 @@ start_server {tags {notifications}} {
         r config set notify-keyspace-events Ex
         r flushall
         r set k v px 1
-        assert_match {pmessage \* __keyevent@*__:expired k} [$rd read]
+        assert_match {pmessage \*key\* __keyevent@*__:expired k} [$rd read]
         r debug set-active-expire 0
         r set k v px 1
         after 3
         r get k
         r debug set-active-expire 1
-        assert_match {pmessage \* __keyevent@*__:expired k} [$rd read]
+        assert_match {pmessage \*key\* __keyevent@*__:expired k} [$rd read]
     } {} {needs:debug}
 
     test "Missed keys tell it, when asked for" {
@@ -143,7 +143,7 @@ start_server {tags {notifications}} {
         catch { r set other v }
         r config set maxmemory 0
         r config set maxmemory-policy noeviction
-        assert_match {pmessage \* __keyevent@*__:evicted k} [$rd read]
+        assert_match {pmessage \*key\* __keyevent@*__:evicted k} [$rd read]
     } {} {needs:config-maxmemory}
 
     test "Events of a transaction come with it" {
