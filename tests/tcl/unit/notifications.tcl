@@ -123,7 +123,10 @@ start_server {tags {notifications}} {
         r config set notify-keyspace-events Em
         r flushall
         r set here v
-        assert_equal {{keymiss nothing} {keymiss h}} [events_of {{get nothing} {get here} {hget h f} {set x y}}]
+        set events [events_of {{get nothing} {get here} {hget h f} {set x y}}]
+        # In a deployment, one shard orders all messages, and the events of others may come later.
+        wait_for_condition 500 10 { [llength [lappend events {*}[events_of {}]]] >= 2 } else { fail "only $events" }
+        assert_equal {{keymiss h} {keymiss nothing}} [lsort $events]
         r config set notify-keyspace-events EA
         events_of {{get nothing}}
     } {}
