@@ -159,6 +159,8 @@ class ProxyLaw(Comparison):
         """A random program of the commands without a known violation. Returns how many of its steps began during the move."""
         sample, during_move = Sample(subject, SIZE, KEYS), 0
         rows = [row for row in subject.rows if not any(self.ledger.lists(Case(subject.name, form, name_of(row))) for form in FORMS)]
+        # The sample's entries are older than their duration. Their idempotent ids last only a moment, which a move ends.
+        rows = [row for row in rows if not row.text.startswith("XIDMPRECORD")]
         choices = [(row, sample.steps(row), form) for row in rows for form in FORMS if applies(form, row)]
         self.load(sample)
         slots = {slot_of(key.decode()) for key in self.sides[0].keys} - {slot_of(anchor.decode()) for anchor in forms.ANCHORS}
