@@ -43,8 +43,9 @@ static __attribute__((noinline)) bool begin_attempt(struct exec *x, struct block
     if (waiting_begin_attempt(state, &cold)) return true;
     if (cold.count == 0) return false;
     const char *error = disk_request_refusal(&cold);
-    bool lacks_room = ks->disk->claimed_bytes - large_claim_bytes(ks->disk) > disk_excess_bytes_max(ks) / 2 ||
-                      (evict_delays_loading(ks) && disk_excess_error(ks));
+    bool lacks_room =
+        ks->disk->claimed_bytes - large_claim_client_bytes(ks->disk) > disk_excess_bytes_max(ks) / 2 ||
+        (evict_delays_loading(ks) && disk_excess_error(ks));
     if (error)
         answer_unserved(x, state, error);
     else if (lacks_room && state->skips_cold_keys)

@@ -27,7 +27,7 @@ size_t large_claims_bytes(const struct disk *d) {
     return bytes;
 }
 
-size_t large_claim_bytes(const struct disk *d) {
+size_t large_claim_client_bytes(const struct disk *d) {
     const struct large_claim *l = first_claim(d);
     return l ? l->claim->bytes : 0;
 }

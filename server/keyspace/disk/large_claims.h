@@ -17,7 +17,7 @@ void large_claim_begin(struct disk *d, struct fetch_claim *claim);
 /* The part of `claimed_bytes` that belongs to large claims. */
 size_t large_claims_bytes(const struct disk *d);
 /* The same for the one that has the clients' turn. */
-size_t large_claim_bytes(const struct disk *d);
+size_t large_claim_client_bytes(const struct disk *d);
 /* The memory to keep free for its reply, which may copy all its values. */
 size_t large_claim_reply_bytes(const struct disk *d);
 /* Whether it waits for clients to read their replies. This works without a disk too. */
