@@ -190,8 +190,9 @@ void client_close_if_stalled(struct client *c) {
     if (!is_stuck && needed_bytes <= WORKING_SMALL_BYTES / 2) return;
     struct buf line = {0};
     client_describe(c, &line);
-    log_warning(net->log,
-                "Closing a client that does not read its replies, because 'working-memory' is used up: %s",
+    log_warning(net->log, "Closing a client that does not read its replies, because %s: %s",
+                large_claim_awaits_replies(net->keyspace) ? "they fill 'maxmemory'"
+                                                          : "'working-memory' is used up",
                 buf_cstr(&line));
     buf_deinit(&line);
     net->stats.evicted++;

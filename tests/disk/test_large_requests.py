@@ -223,6 +223,7 @@ def test_client_that_never_reads_does_not_stop_large_requests(sandbox):
     wait_until(lambda: "cmdstat_mget" in server.info("commandstats"), "its reply is written")
     assert REQUESTS["MGET"][1](server.client(), second, LARGE)
     assert [total([server], name) for name in ("evicted_clients", "evicted_keys")] == [1, 0]
+    assert "because they fill 'maxmemory'" in server.log()
 
 
 def test_readers_of_a_replica_do_not_hold_its_stream(sandbox):
