@@ -1,48 +1,16 @@
 """A request works on cold keys if memory could hold its values at all. Other values leave for them."""
 import concurrent.futures
-import contextlib
-import hashlib
 import pathlib
-import threading
+import resource
 
 import pytest
 import redis
-from lib import wait_until
+from lib import ReplyError, wait_until
+from lib.disk_values import LARGE, MAXMEMORY, MB, OPTIONS, SMALL, STAYS, send_values_to_disk, store, total, value, writer_beside
 from lib.shards import assert_shards_were_crossed, start_shards
 
-MB = 1 << 20
-MAXMEMORY = 32 * MB
 PEAK_MAX = MAXMEMORY * 5 // 4 + 12 * MB
-OPTIONS = ("--maxmemory", MAXMEMORY, "--maxdisk", "400mb", "--disk-segment-bytes", "256kb", "--maxmemory-policy", "allkeys-lru",
-           "--busy-reply-threshold", 0)
-LARGE, SMALL, STAYS = 60000, 2000, 2 * MB - 1000
 SUM = "local n = 0 for _, key in ipairs(%s) do n = n + redis.call(%s) end return n"
-
-
-def value(key, size):
-    return hashlib.shake_128(key.encode()).digest(size)
-
-
-def store(client, prefix, megabytes, size):
-    keys = ["%s%d" % (prefix, n) for n in range(megabytes * MB // size)]
-    pipeline = client.pipeline(transaction=False)
-    for key in keys:
-        if len(pipeline.set(key, value(key, size))) * size > MB // 4:
-            pipeline.execute()
-    pipeline.execute()
-    return keys
-
-
-def total(servers, name):
-    return sum(server.info("everything")[name] for server in servers)
-
-
-def send_values_to_disk(servers):
-    for server in servers:
-        client = server.client()
-        client.config_set("disk-spill-all", "yes")
-        wait_until(lambda c=client: c.info("memory")["disk_keys"] == c.dbsize(), "all values are on disk")
-        client.config_set("disk-spill-all", "no")
 
 
 def start(sandbox, shards):
@@ -52,24 +20,6 @@ def start(sandbox, shards):
         return server, [server]
     deployment = start_shards(sandbox, shards, OPTIONS)
     return deployment.proxy, deployment.servers
-
-
-@contextlib.contextmanager
-def writer_beside(client):
-    """Its writes would evict keys, or fail, if the request's values counted as data that cannot leave."""
-    ends = threading.Event()
-
-    def write():
-        while not ends.is_set():
-            store(client, "beside", 1, 20000)
-
-    with concurrent.futures.ThreadPoolExecutor() as pool:
-        writing = pool.submit(write)
-        try:
-            yield
-        finally:
-            ends.set()
-        writing.result()
 
 
 def transaction(client, commands):
@@ -271,3 +221,49 @@ def test_request_is_refused_if_values_that_stay_leave_no_room(sandbox):
         assert REQUESTS["script-that-declares"][1](client, keys, LARGE)
     assert total([server], "evicted_keys") == 0
     assert total([server], "used_memory_peak") < PEAK_MAX
+
+
+def fail_the_disk(server):
+    resource.prlimit(server.pid, resource.RLIMIT_FSIZE, (MB, resource.RLIM_INFINITY))
+
+
+def send_commands(*commands):
+    return lambda server: [server.client().execute_command(*command) for command in commands]
+
+
+# What happens while the request waits, and whether it then runs on its old values; None: it may, or is refused.
+INTERRUPTIONS = {"nothing": (send_commands(), True),
+                 "maxdisk-0": (send_commands(("CONFIG", "SET", "maxmemory", "200mb", "maxdisk", 0)), True),
+                 "snapshot": (send_commands(("BGSAVE",)), True),
+                 "less-memory": (send_commands(("CONFIG", "SET", "maxmemory", "12mb")), False),
+                 "disconnect": (send_commands(("CLIENT", "KILL", "TYPE", "NORMAL")), False),
+                 "failing-disk": (fail_the_disk, None)}
+
+
+@pytest.mark.parametrize("name", INTERRUPTIONS)
+def test_interrupted_request_runs_whole_or_not_at_all(sandbox, name):
+    interrupt, runs = INTERRUPTIONS[name]
+    sandbox.engine = "epoll"
+    server = sandbox.server(*OPTIONS, env={"LD_PRELOAD": sandbox.preload_library(pathlib.Path(__file__).with_name("stalled_disk.c"))})
+    keys, small = store(server.client(), "k", 28, LARGE), store(server.client(), "small", 1, SMALL)[0]
+    send_values_to_disk([server])
+    store(server.client(), "other", 32, LARGE)
+    (server.folder / "reads-lag").touch()
+    connection = server.connect()
+    for command in [("MULTI",), *(("APPEND", key, "x") for key in keys)]:
+        connection.run(*command)
+    connection.send("EXEC")
+    wait_until(lambda: total([server], "disk_fetched_values"), "it has begun to read")
+    assert server.client().get(small) == value(small, SMALL) and "cmdstat_exec" not in server.info("commandstats")
+    interrupt(server)
+    (server.folder / "reads-lag").unlink()
+    try:
+        has_run = connection.read() == [LARGE + 1] * len(keys)
+    except (ReplyError, ConnectionError):
+        has_run = False
+    resource.prlimit(server.pid, resource.RLIMIT_FSIZE, (resource.RLIM_INFINITY,) * 2)
+    wait_until(lambda: server.info("memory")["disk_status"] in ("ok", "off"), "the disk works")
+    client = server.client()
+    client.config_set("maxmemory", "200mb")
+    assert runs in (None, has_run) and total([server], "evicted_keys") == 0
+    assert client.mget(keys) == [value(key, LARGE) + b"x" * has_run for key in keys]
