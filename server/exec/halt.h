@@ -13,7 +13,7 @@
 #include "server/keyspace/request/session.h"
 
 #define HALT_AFTER_MS    100 /* a shared connection does not wait for a lock or a hold of this age */
-#define HALT_FOR_DISK_MS 5   /* nor for a value on disk that takes so long */
+#define HALT_FOR_DISK_MS 5   /* nor for a read or write of values on disk that takes so long */
 
 /* Reads at a replica have no order to keep. */
 static inline bool exec_may_halt(const struct session *s) {

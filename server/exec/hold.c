@@ -171,6 +171,13 @@ static void hold_at_gate(struct exec *x, enum hook_rank rank, struct call *call)
     wait_set_deadline(wait_begin(x->keyspace, call->session, how), call->now_ms + GATE_RETRY_MS, 0);
 }
 
+static int64_t halt_time_ms(enum hook_rank rank, const struct call *call, int64_t held_since_ms) {
+    if (rank == HOOK_SLICED_KEYS) return call->now_ms;
+    if (rank == HOOK_COLD_VALUES) return call->now_ms + HALT_FOR_DISK_MS;
+    bool awaits_disk = rank == HOOK_EVICTION_BACKPRESSURE && call->keyspace->disk;
+    return held_since_ms + (awaits_disk ? HALT_FOR_DISK_MS : HALT_AFTER_MS);
+}
+
 /* At its deadline the request meets the hold again, and halts. */
 void hold_session(struct exec *x, enum hook_rank rank, struct call *call) {
     struct hook_entry *entry = &x->hooks.by_rank[rank];
@@ -180,9 +187,8 @@ void hold_session(struct exec *x, enum hook_rank rank, struct call *call) {
     }
     must(rank == HOOK_CLIENT_PAUSE || hook_set_has(x->hooks.holds, rank));
     if (entry->held_since_ms == 0) entry->held_since_ms = call->now_ms;
-    int64_t halt_ms = rank == HOOK_SLICED_KEYS ? call->now_ms : entry->held_since_ms + HALT_AFTER_MS;
-    if (rank == HOOK_COLD_VALUES) halt_ms = call->now_ms + HALT_FOR_DISK_MS;
-    if (!is_worth_halting(x, rank, call)) halt_ms = INT64_MAX;
+    int64_t halt_ms =
+        is_worth_halting(x, rank, call) ? halt_time_ms(rank, call, entry->held_since_ms) : INT64_MAX;
     if (call->now_ms >= halt_ms && exec_halt(call)) return;
     struct wait how = {WAIT_FOR_HOLD, .queue = &entry->held, .timed_out = wait_resume};
     wait_set_deadline(wait_begin(x->keyspace, call->session, how), halt_ms, 0);
