@@ -418,7 +418,7 @@ static bool choose_by_policy(struct keyspace *ks, struct victim *victim) {
 
 /* Thousands of cold keys must not go for one large value that cannot leave memory. */
 static bool choose(struct keyspace *ks, struct victim *victim) {
-    struct victim resident;
+    struct victim resident = {0};
     if (!choose_by_policy(ks, victim)) return false;
     if (unlikely(entry_is_cold(victim->entry)) && disk_has_room(ks) && large_values_prevail(ks) &&
         choose_resident(ks, &resident))
@@ -464,7 +464,7 @@ int64_t evict_exceeded_ms(const struct keyspace *ks) {
 static enum evict_result make_room(struct keyspace *ks, const size_t *leaving_bytes, size_t keys_max) {
     if (evict_excess(ks) <= (leaving_bytes ? *leaving_bytes : 0)) return EVICT_ROOM;
     if (!may_evict(ks)) return EVICT_FAILED;
-    struct victim victim;
+    struct victim victim = {0};
     while (keys_max--) {
         if (choose(ks, &victim))
             evict(ks, &victim);
