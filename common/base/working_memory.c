@@ -26,10 +26,11 @@ enum working_verdict working_judge(const struct working_memory *memory, const st
         return WORKING_GO;
     bool is_free = fits(memory->bytes, more, room);
     if (!may_wait) return is_free ? WORKING_GO : WORKING_REFUSE;
-    if (!fits(share->bytes, more, room)) return WORKING_REFUSE;
+    size_t most = room + memory->growth_bytes;
+    if (!fits(share->bytes, more, most)) return WORKING_REFUSE;
     if (list_empty(&memory->running) || memory->running.next == &share->link) {
         if (is_free) return WORKING_GO;
-        return fits(memory->bytes - memory->draining_bytes, more, room) ? WORKING_WAIT : WORKING_REFUSE;
+        return fits(memory->bytes - memory->draining_bytes, more, most) ? WORKING_WAIT : WORKING_REFUSE;
     }
     const struct working_share *oldest = LIST_OWNER(memory->running.next, struct working_share, link);
     bool may_pass = is_free && !oldest->waits && fits(memory->running_bytes - oldest->bytes, more, quarter);
@@ -44,6 +45,7 @@ enum working_verdict working_admit(struct working_memory *memory, struct working
         memory->running_bytes += share->bytes;
     }
     enum working_verdict verdict = working_judge(memory, share, more, may_wait);
+    share->wanted_bytes = more;
     share->waits = verdict == WORKING_WAIT;
     memory->refusals += verdict == WORKING_REFUSE;
     return verdict;
@@ -52,6 +54,13 @@ enum working_verdict working_admit(struct working_memory *memory, struct working
 bool working_is_awaited(const struct working_memory *memory) {
     return !list_empty(&memory->running) &&
            LIST_OWNER(memory->running.next, struct working_share, link)->waits;
+}
+
+size_t working_awaited_room(const struct working_memory *memory) {
+    if (!working_is_awaited(memory)) return 0;
+    size_t bytes = memory->bytes - memory->draining_bytes +
+                   LIST_OWNER(memory->running.next, struct working_share, link)->wanted_bytes;
+    return bytes > memory->room(memory) ? bytes : 0;
 }
 
 static void replace_bytes(struct working_memory *memory, size_t before, size_t after) {

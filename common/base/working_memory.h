@@ -19,6 +19,7 @@
 struct working_memory {
     size_t (*room)(const struct working_memory *memory); /* for all holders together; it may vary */
     size_t bytes;                                        /* of all holders */
+    size_t growth_bytes; /* the owner may be able to add so much room while a request waits for it */
     size_t running_bytes;
     size_t draining_bytes; /* the part of `bytes` that returns soon, as replies are read */
     size_t peak_bytes;
@@ -29,6 +30,7 @@ struct working_memory {
 /* What one request or cursor holds. It starts zeroed, and must not move while it runs. */
 struct working_share {
     size_t bytes;
+    size_t wanted_bytes; /* what it has last asked for */
     struct link link;
     bool runs, waits;
 };
@@ -48,8 +50,10 @@ enum working_verdict working_admit(struct working_memory *memory, struct working
 /* The same as a question, which changes nothing. */
 enum working_verdict working_judge(const struct working_memory *memory, const struct working_share *share,
                                    size_t more, bool may_wait);
-/* Whether the oldest request waits for replies to be read. */
+/* Whether the oldest request waits for replies to be read, or for more room. */
 bool working_is_awaited(const struct working_memory *memory);
+/* The room that it needs if reading the replies is not enough, and otherwise 0. */
+size_t working_awaited_room(const struct working_memory *memory);
 /* Records that some unsent replies, which need no share, have changed their size. */
 void working_drain(struct working_memory *memory, size_t before, size_t after);
 /* The bytes that no share holds. For a step that is bounded by a number, and for work within one command. */

@@ -41,7 +41,7 @@ void search_claim_wait(struct search_claim *claim, size_t bytes) {
 bool search_claim_resume(struct search_claim *claim) {
     struct working_memory *memory = claim->memory;
     size_t more = claim->needed_bytes - MIN(claim->needed_bytes, claim->share->bytes);
-    if (claim->needed_bytes > search_memory_attainable(memory))
+    if (claim->needed_bytes > search_memory_attainable(memory) + memory->growth_bytes)
         claim->waits = false; /* to be refused */
     else if (!gives_way(claim, more) && working_admit(memory, claim->share, more, true) != WORKING_WAIT)
         claim->waits = memory->running.next != &claim->share->link &&

@@ -258,8 +258,9 @@ static void keys_restart(struct task *task, struct keyspace *ks) {
 
 static enum working_verdict keys_admit(struct task *task, struct keyspace *ks) {
     if (task->memory.bytes) task_make_room(ks, task, 0);
-    enum working_verdict verdict = working_judge(&ks->working, &task->memory, task->wanted_bytes, true);
-    return task_admit(ks, task, verdict == WORKING_WAIT ? task->wanted_bytes : 0);
+    enum working_verdict verdict =
+        working_judge(&ks->working, &task->memory, task->memory.wanted_bytes, true);
+    return task_admit(ks, task, verdict == WORKING_WAIT ? task->memory.wanted_bytes : 0);
 }
 
 static bool keys_step(struct task *task, struct keyspace *ks) {

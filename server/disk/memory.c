@@ -6,12 +6,14 @@
 #include "server/keyspace/disk/large_claims.h"
 #include "server/keyspace/disk/residents.h"
 #include "server/keyspace/disk/room.h"
+#include "server/keyspace/request/working.h"
 #include "server/types/string/string.h"
 #include <sys/param.h>
 
 #define MARGIN_BYTES_MAX    ((int64_t)32 << 20)
 #define MEMORY_PER_NEWCOMER 512
 #define CLIENT_BYTES_MIN    ((size_t)256 << 20) /* may be exempt, or as much as the limit */
+#define WORKING_KEPT_MS     1000 /* a query that has waited may free its memory, and begin again */
 
 /* --- the limits --- */
 
@@ -45,6 +47,39 @@ void disk_follow_limit(struct disk_owner *o) {
     copies_set_size(&d->copies, MIN((uint64_t)ks->disk_limit, (uint64_t)ks->account->used * 2));
 }
 
+/* --- room for requests --- */
+
+static bool values_can_leave(const struct disk_owner *o) {
+    return o->parts.keyspace->disk_room == DISK_MAKES_ROOM && !o->is_stuck;
+}
+
+static size_t wanted_room(const struct disk_owner *o) {
+    return large_claim_reply_bytes(o->disk) + o->working_bytes;
+}
+
+/* Values leave for a query that waits for working memory, and for a quarter more. Its room is reserved in
+ * steps, because writers wait for each. */
+void disk_reserve_working_memory(struct disk_owner *o) {
+    struct keyspace *ks = o->parts.keyspace;
+    int64_t used = evict_lasting_bytes(ks);
+    ks->working.growth_bytes = values_can_leave(o) && ks->conf.maxmemory ? (size_t)MAX(used, 0) : 0;
+    size_t awaited = working_awaited_room(&ks->working);
+    if (likely(awaited == 0 && o->working_goal_bytes == 0)) return;
+    size_t needed = awaited ? awaited + awaited / 4 : ks->working.bytes;
+    needed -= MIN(needed, keyspace_assured_working_room(ks));
+    if (awaited) {
+        o->working_awaited_ms = ks->now_ms;
+        o->working_goal_bytes = needed;
+    } else if (!values_can_leave(o) || llabs(ks->now_ms - o->working_awaited_ms) > WORKING_KEPT_MS) {
+        o->working_goal_bytes = MIN(o->working_goal_bytes, needed);
+    }
+    size_t step = values_can_leave(o) && used <= ks->disk_limit
+                      ? (size_t)(ks->disk_limit - used) + disk_job_bytes_max(ks)
+                      : 0;
+    o->working_bytes = MIN(o->working_bytes + step, o->working_goal_bytes);
+    disk_count_memory(o);
+}
+
 /* --- exemptions --- */
 
 /* Claimed values are exempt up to a bound. Beyond it writers wait while other values leave for them, but
@@ -54,10 +89,10 @@ void disk_count_memory(struct disk_owner *o) {
     struct keyspace *ks = d->keyspace;
     size_t bounded = MIN(d->claimed_bytes, disk_excess_bytes_max(ks) / 2);
     size_t others = MAX(d->claimed_bytes, o->is_stuck ? d->pinned_bytes + o->locked_bytes : 0) - bounded;
-    bool makes_room = ks->disk_room == DISK_MAKES_ROOM && !o->is_stuck;
-    d->overdraft_bytes = makes_room ? -(int64_t)large_claim_reply_bytes(d) : (int64_t)others;
+    d->overdraft_bytes = values_can_leave(o) ? 0 : others;
+    d->reserved_bytes = values_can_leave(o) ? wanted_room(o) : 0;
     evict_exempt(ks, &o->buffers, d->file.buffer_bytes + damage_search_exempt_bytes(d));
-    evict_exempt(ks, &o->claimed, bounded + (size_t)d->overdraft_bytes + o->client_bytes);
+    evict_exempt(ks, &o->claimed, bounded + d->overdraft_bytes + o->client_bytes - d->reserved_bytes);
 }
 
 /* Other values also make room for the exempt ones. During a full sync, that holds for the buffered writes of
@@ -67,8 +102,7 @@ static bool is_near(struct disk_owner *o, int64_t limit) {
     disk_count_memory(o);
     int64_t exempt = (int64_t)o->claimed.bytes;
     if (ks->shadow) exempt = MAX(exempt, (int64_t)(ks->exempt_bytes - o->buffers.bytes));
-    return evict_lasting_bytes(ks) + exempt + (int64_t)large_claim_reply_bytes(o->disk) >
-           limit - disk_margin_of(limit);
+    return evict_lasting_bytes(ks) + exempt + (int64_t)wanted_room(o) > limit - disk_margin_of(limit);
 }
 
 bool disk_must_spill(struct disk_owner *o) {

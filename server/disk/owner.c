@@ -77,6 +77,7 @@ static void close_file(struct disk_owner *o) {
     forget_residents(o->disk);
     segments_close(&o->disk->file);
     o->parts.keyspace->disk = NULL;
+    o->parts.keyspace->working.growth_bytes = 0;
     o->parts.keyspace->disk_room = DISK_HAS_NO_ROOM;
     log_notice(o->parts.log, "All values are in memory again");
 }
@@ -206,6 +207,7 @@ static void work(void *self, struct loop *loop) {
     if (ks->disk_limit != disk_memory_limit(o)) disk_follow_limit(o);
     o->used_limit = d->file.limit;
     if (has_regained_room(o)) o->is_full = false;
+    disk_reserve_working_memory(o);
     bool writers_wait = evict_awaits_disk(ks);
     int64_t slice_us = writers_wait ? URGENT_SLICE_US : SLICE_US;
     bool cleans = d->cleaning || d->cleaner_due, spills = d->file.limit && disk_must_spill(o);
@@ -234,7 +236,8 @@ static int64_t next_due_us(void *self, const struct loop *loop) {
     struct disk_owner *o = self;
     if (!is_open(o)) return MODULE_IDLE;
     if (o->has_work || has_regained_room(o) || has_fetch_work(o->disk)) return 0;
-    return o->has_requests || !list_empty(&o->disk->large_claims) ? REQUESTS_POLL_US : MODULE_IDLE;
+    return o->has_requests || o->working_goal_bytes || !list_empty(&o->disk->large_claims) ? REQUESTS_POLL_US
+                                                                                           : MODULE_IDLE;
 }
 
 static void tick(void *self, struct loop *loop) {

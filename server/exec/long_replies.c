@@ -23,8 +23,7 @@
 
 struct held_read {
     struct working_share share; /* holds nothing; runs unless the read waits for its own client */
-    size_t bytes;
-    bool is_fetch; /* it waits only because of keeps_many_values */
+    bool is_fetch;              /* it waits only because of keeps_many_values */
 };
 
 static bool is_search_query(const struct command_spec *spec) {
@@ -101,11 +100,11 @@ static bool hold(struct exec *x, struct call *call, size_t bytes) {
     bool waits_for_client = has_much_unread(call->session);
     if (!waits_for_client) {
         if (working_judge(memory, &(struct working_share){0}, bytes, true) == WORKING_REFUSE) return false;
+        if (bytes > memory->room(memory)) return false; /* its own values must stay while others leave */
         if (call->session->id == x->replies.resumed_id && x->replies.is_hopeless) return false;
         if (!(call->session->flags & SESSION_REPLY_SKIP) && exec_halt_wait(call)) return true;
     }
     struct held_read *read = mem_zalloc(sizeof(*read));
-    read->bytes = bytes;
     if (!waits_for_client) working_admit(memory, &read->share, bytes, true);
     wait_begin(
         x->keyspace, call->session,
@@ -181,7 +180,8 @@ void long_replies_resume(struct exec *x) {
             continue;
         }
         if (x->replies.resumed_id) continue;
-        enum working_verdict verdict = working_judge(&ks->working, &read->share, read->bytes, true);
+        enum working_verdict verdict =
+            working_judge(&ks->working, &read->share, read->share.wanted_bytes, true);
         read->share.waits = verdict == WORKING_WAIT;
         if (read->share.waits) continue;
         x->replies.resumed_id = w->session->id;

@@ -48,10 +48,11 @@ struct disk {
 
     /* large_claims.c's. */
     struct link large_claims;
-    /* The values of requests that are exempt from the limit only because no other value can leave for them.
-     * Otherwise it is negative, by the room that is kept free for replies. The folder's owner sets it. */
-    int64_t overdraft_bytes;
-    bool replies_fill_memory; /* it sets this too. A reply keeps a large string even after that has left */
+
+    /* The folder's owner sets these. */
+    size_t overdraft_bytes;   /* values of requests that are exempt only because no other value can leave */
+    size_t reserved_bytes;    /* kept free for replies and working memory; it counts as used */
+    bool replies_fill_memory; /* a reply keeps a large string even after that has left */
 
     /* damage.c's. */
     struct map damaged;           /* by place */

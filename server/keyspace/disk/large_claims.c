@@ -62,7 +62,7 @@ bool large_claim_awaits_replies(const struct keyspace *ks) {
 static bool can_go_on(const struct disk *d, const struct large_claim *l) {
     const struct keyspace *ks = d->keyspace;
     bool awaits_others = l->waits_since_ms && llabs(ks->now_ms - l->waits_since_ms) < PATIENCE_MS &&
-                         overfills(d, (size_t)d->overdraft_bytes);
+                         overfills(d, d->overdraft_bytes);
     return l->is_reading && l->claim->reads == 1 && !evict_awaits_disk(ks) && !awaits_others;
 }
 
@@ -115,7 +115,7 @@ void large_claims_step(struct disk *d) {
         finish(l);
     else if (l->claim->bytes > disk_excess_bytes_max(d->keyspace) && overfills(d, bytes_of(l)))
         refuse(l);
-    else if (l->waits_since_ms == 0 && overfills(d, (size_t)d->overdraft_bytes))
+    else if (l->waits_since_ms == 0 && overfills(d, d->overdraft_bytes))
         l->waits_since_ms = d->keyspace->now_ms;
     else
         read_portion(d->keyspace, l);

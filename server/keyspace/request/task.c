@@ -20,14 +20,13 @@ bool task_make_room(struct keyspace *ks, struct task *task, size_t more) {
         struct task *later = w->owner;
         if (later == task || later->restart == NULL) continue;
         later->restart(later, ks);
-        later->wanted_bytes = room / 3; /* more than it can get beside the older one */
+        later->memory.wanted_bytes = room / 3; /* more than it can get beside the older one */
     }
     return true;
 }
 
 enum working_verdict task_admit(struct keyspace *ks, struct task *task, size_t more) {
     const struct wait *w = task->session->wait;
-    task->wanted_bytes = more;
     return working_admit(&ks->working, &task->memory, more, w && w->owner == task);
 }
 
@@ -38,7 +37,7 @@ static struct wait *next_ready(struct keyspace *ks) {
         struct wait *w = wait_rotate(&ks->tasks);
         const struct task *task = w->owner;
         if (!task->memory.waits ||
-            working_judge(&ks->working, &task->memory, task->wanted_bytes, true) != WORKING_WAIT)
+            working_judge(&ks->working, &task->memory, task->memory.wanted_bytes, true) != WORKING_WAIT)
             return w;
     } while (wait_first(&ks->tasks) != first);
     return NULL;

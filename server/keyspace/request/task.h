@@ -14,8 +14,7 @@ struct keyspace;
 struct task {
     struct session *session;
     struct working_share memory; /* the task releases it before it frees itself */
-    size_t wanted_bytes;
-    bool has_effects; /* otherwise it is restartable (wait.h) */
+    bool has_effects;            /* otherwise it is restartable (wait.h) */
     /* A piece of work of well under a millisecond; true when done: it has replied and must free itself. */
     bool (*step)(struct task *task, struct keyspace *ks);
     /* The wait was cancelled: free without replying. */

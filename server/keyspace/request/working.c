@@ -21,7 +21,7 @@ size_t keyspace_working_room(const struct working_memory *memory) {
     size_t assured = keyspace_assured_working_room(ks);
     if (ks->conf.maxmemory == 0 || ks->conf.maxmemory > ROOM_MAX) return assured;
     int64_t share = (int64_t)ks->conf.maxmemory, used = evict_lasting_bytes(ks);
-    if (ks->disk) used += ks->disk->overdraft_bytes;
+    if (ks->disk) used += (int64_t)ks->disk->overdraft_bytes - (int64_t)ks->disk->reserved_bytes;
     int64_t reachable = num_clamp((int64_t)evict_limit(ks) - used, 0, ROOM_MAX);
     size_t unused = (size_t)num_clamp(share - used, reachable / LENT_SHARE, reachable);
     return unused + assured;

@@ -5,9 +5,11 @@
  * like any other reply. The limit here ends the work on a reply that can never fit, also in a script. */
 #include "server/commands/support/copied.h"
 #include "server/commands/support/help.h"
+#include "server/keyspace/request/working.h"
 #include "server/types/json/commands/bindings.h"
 #include "server/types/json/commands/support.h"
 #include "server/types/json/document.h"
+#include <sys/param.h>
 
 #define MATCH_WORK      4
 #define PATHS_MAX       4096
@@ -36,9 +38,13 @@ struct reading {
     struct json_scratch scratch;
 };
 
+/* Dispatch takes back a client's reply that lacks room, and repeats the read when values have gone to disk.
+ */
 static bool may_reply(struct reading *r, size_t more) {
     size_t bytes = resp_writer_bytes(r->call->reply) - r->start.sealed_bytes - r->start.offset + more;
     if (r->error == NULL && bytes > REPLY_BYTES_MAX) r->error = ERR_REPLY;
+    if (bytes > WORKING_SMALL_BYTES && session_uses_working_memory(r->call->session))
+        bytes -= MIN(bytes, r->call->keyspace->working.growth_bytes);
     if (r->error == NULL && !json_has_room(r->call, bytes, &r->room)) r->error = WORKING_MEMORY_ERROR;
     return r->error == NULL;
 }
@@ -77,7 +83,9 @@ static void take_back_reply(struct reading *r) {
 }
 
 static bool has_room(void *reading, size_t bytes) {
-    return may_reply(reading, bytes);
+    struct reading *r = reading;
+    if (may_reply(r, bytes) && !json_has_room(r->call, bytes, &r->room)) r->error = WORKING_MEMORY_ERROR;
+    return r->error == NULL;
 }
 
 static void reading_begin(struct reading *r, struct call *call) {

@@ -210,7 +210,7 @@ static bool admit(struct query *q, size_t more) {
     if (q->may_wait && task_make_room(q->keyspace, &q->task, more + SPARE_BYTES)) begin_counting(q);
     enum working_verdict verdict =
         working_admit(&q->keyspace->working, &q->task.memory, more + SPARE_BYTES, q->may_wait);
-    q->task.wanted_bytes = verdict == WORKING_GO ? 0 : more + SPARE_BYTES;
+    q->task.memory.wanted_bytes = verdict == WORKING_GO ? 0 : more + SPARE_BYTES;
     q->admitted_bytes = held + more + SPARE_BYTES;
     if (verdict == WORKING_REFUSE) q->error = WORKING_MEMORY_ERROR;
     return verdict == WORKING_GO;
@@ -220,7 +220,7 @@ static bool admit(struct query *q, size_t more) {
 static bool postpone_series(struct query *q) {
     size_t held = hold(q);
     buf_deinit(&q->rows);
-    q->task.wanted_bytes += held - hold(q);
+    q->task.memory.wanted_bytes += held - hold(q);
     return false;
 }
 
@@ -327,7 +327,7 @@ static bool read_range(struct query *q, const struct series *s, const struct ts_
     if (!series_range(s, &range, open, &rows)) q->error = TS_EMPTY_BUCKETS_ERROR;
     *work += rows.decoded_samples + q->rows.len / sizeof(*open);
     if (rows.count <= most) return true;
-    q->task.wanted_bytes = 4 * q->rows.len;
+    q->task.memory.wanted_bytes = 4 * q->rows.len;
     if (q->rows.len > RESULTS_MAX) q->error = RESULTS_ERROR;
     buf_deinit(&q->rows);
     return false;
@@ -379,7 +379,8 @@ static bool read_candidate(struct query *q, const struct database *db, struct sl
 /* True when it has read all series. */
 static bool search(struct query *q, const struct database *db, const struct label_index *index) {
     if (q->version != label_index_version(index)) begin_search(q, index);
-    if (!admit(q, q->task.wanted_bytes > SPARE_BYTES ? q->task.wanted_bytes - SPARE_BYTES : 0)) return false;
+    if (!admit(q, q->task.memory.wanted_bytes > SPARE_BYTES ? q->task.memory.wanted_bytes - SPARE_BYTES : 0))
+        return false;
     for (size_t work = 0; work < SLICE_SAMPLES && !q->error; work += SERIES_COST + 4 * q->matchers.count) {
         struct slice key, rest = q->candidates;
         if (ts_texts_next(&rest, &key)) {
