@@ -21,6 +21,7 @@
 
 #define BUDGET_SHARE     16 /* of the memory */
 #define READ_AHEAD_BYTES ((size_t)1 << 20)
+#define RUN_BYTES_MAX    ((int64_t)1 << 20)
 #define UNUSED_MS        1000
 #define REPEATS_MAX      32 /* then a script reads its further values at once */
 
@@ -51,6 +52,8 @@ struct cold_requests {
     struct link by_stage[STAGES];
     struct awaited_index index;          /* of the running trial */
     const struct cold_request *favoured; /* the one script whose further values may exceed the budget */
+    uint64_t run_id;                     /* the session of this turn's latest requests, */
+    int64_t used_before_run;             /* and the memory before them */
 };
 
 size_t cold_values_budget(const struct keyspace *ks) {
@@ -78,15 +81,15 @@ static bool is_waiting(const struct cold_request *r) {
     return r && r->stage < READY;
 }
 
-static bool is_held_here(const struct cold_request *r) {
+static bool is_held_by(const struct cold_request *r, enum hook_rank rank) {
     const struct wait *w = r->session->wait;
-    return w && w->queue == &r->all->exec->hooks.by_rank[HOOK_COLD_VALUES].held;
+    return w && w->queue == &r->all->exec->hooks.by_rank[rank].held;
 }
 
 static void make_ready(struct fetch_claim *claim) {
     struct cold_request *r = LIST_OWNER(claim, struct cold_request, claim);
     set_stage(r, READY);
-    if (is_held_here(r)) exec_resume_held(r->session);
+    if (is_held_by(r, HOOK_COLD_VALUES)) exec_resume_held(r->session);
 }
 
 static struct cold_request *create_request(struct cold_requests *all, struct session *s) {
@@ -137,10 +140,20 @@ static bool budget_allows_more(const struct cold_requests *all, size_t bytes) {
     return ks->disk->claimed_bytes - large + bytes <= cold_values_budget(ks) || !has_small_claim(all);
 }
 
+static bool is_overdue(const struct cold_request *r) {
+    return r && r->stage == READY && r->claim.pins &&
+           (r->claim.large || r->all->exec->keyspace->now_ms - r->since_ms > UNUSED_MS / 2);
+}
+
+bool cold_values_are_overdue(const struct exec *x, const struct session *s) {
+    return x->cold && is_overdue(request_of(x->cold, s));
+}
+
 bool cold_values_step(struct exec *x) {
     struct cold_requests *all = x->cold;
     const struct keyspace *ks = x->keyspace;
     size_t promised = 0;
+    all->run_id = 0;
     LIST_EACH(struct cold_request, r, &all->by_stage[RUN], link) destroy_request(r);
     LIST_EACH(struct cold_request, r, &all->by_stage[INDEXING], link) {
         if (ks->now_ms >= r->index.until_ms ||
@@ -148,7 +161,9 @@ bool cold_values_step(struct exec *x) {
             make_ready(&r->claim);
     }
     LIST_EACH(struct cold_request, r, &all->by_stage[READY], link) {
-        if (llabs(ks->now_ms - r->since_ms) > UNUSED_MS)
+        if (is_overdue(r) && is_held_by(r, HOOK_EVICTION_BACKPRESSURE))
+            exec_resume_held(r->session);
+        else if (llabs(ks->now_ms - r->since_ms) > UNUSED_MS)
             destroy_request(r);
         else
             promised += r->wanted_bytes;
@@ -230,9 +245,24 @@ static void spill_named_keys(const struct call *request) {
     }
 }
 
+/* The hold for writers begins with the next batch, but short commands such as COPY can build large values.
+ * Each client may add a little, or one long pipeline would starve the others. */
+static bool overruns_batch(struct cold_requests *all, struct call *request) {
+    const struct keyspace *ks = request->keyspace;
+    const struct exec_hook *hold = hook_at(all->exec, HOOK_EVICTION_BACKPRESSURE);
+    if (all->run_id != request->session->id) all->used_before_run = ks->account->used;
+    all->run_id = request->session->id;
+    return ks->account->used - all->used_before_run > RUN_BYTES_MAX && evict_awaits_disk(ks) &&
+           hold->admit(hold->owner, request).action == EXEC_ACTION_HOLD;
+}
+
 static struct exec_verdict admit(void *cold_requests, struct call *request) {
     struct cold_requests *all = cold_requests;
     if (request->flags & CALL_PROBE) return EXEC_PASS;
+    if (overruns_batch(all, request)) {
+        hold_session(all->exec, HOOK_EVICTION_BACKPRESSURE, request);
+        return EXEC_TAKE;
+    }
     struct cold_request *r = request_of(all, request->session);
     if (r && r->stage == RUN) {
         destroy_request(r);
@@ -272,9 +302,12 @@ void cold_values_read_ahead(struct exec *x, const struct exec_request *request,
 
 bool cold_values_make_room_for_reply(struct exec *x, struct call *request, size_t bytes) {
     struct keyspace *ks = x->keyspace;
-    if (ks->disk_room != DISK_MAKES_ROOM || bytes > disk_request_bytes_max(ks)) return false;
+    if (ks->disk_room != DISK_MAKES_ROOM) return false;
     struct cold_request *r = request_of(x->cold, request->session);
-    if (r && r->claim.large && r->claim.large->reply_bytes) return false;
+    /* Writes may have taken the room that was made before. Each attempt asks for more, so they end. */
+    size_t before = r && r->claim.large ? r->claim.large->reply_bytes : 0;
+    if (before > bytes) bytes = before;
+    if (bytes > disk_request_bytes_max(ks) || (before && ks->working.growth_bytes == 0)) return false;
     if (r == NULL) r = create_request(x->cold, request->session);
     r->claim.ready = make_ready;
     large_claim_begin(ks->disk, &r->claim);

@@ -40,8 +40,9 @@ const char *cold_values_load(struct exec *x, const struct call *call);
 /* The keys of a session's request, with those of its queue if it is EXEC. */
 void cold_values_pass_over(struct fetch_pass *pass, const struct session *s, struct command_words words);
 void cold_values_read_ahead(struct exec *x, const struct exec_request *r, const struct command_spec *spec);
-/* For a read whose reply does not fit. True: it is held, and comes again once other values have left. That is
- * tried once. */
+/* Whether values have been read for the session's next request, and cannot be kept much longer. */
+bool cold_values_are_overdue(const struct exec *x, const struct session *s);
+/* For a read whose reply does not fit. True: it is held, and comes again once other values have left. */
 bool cold_values_make_room_for_reply(struct exec *x, struct call *request, size_t bytes);
 bool cold_values_may_repeat(const struct exec *x, const struct call *request);
 /* Whether its request has been undone for values, which stay in memory only until its next run. */

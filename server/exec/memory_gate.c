@@ -16,6 +16,7 @@
 #include "common/base/clock.h"
 #include "common/metrics/latency.h"
 #include "common/service/limits.h"
+#include "server/exec/cold_values.h"
 #include "server/keyspace/background/evict.h"
 #include "server/keyspace/disk/fetch.h"
 #include "server/keyspace/request/unit.h"
@@ -126,12 +127,14 @@ static bool must_wait(void *owner, const struct database *db, const struct comma
     return bytes >= LARGE_WRITE_BYTES;
 }
 
+/* A write passes before its values go back to disk, or it might never find them in memory. */
 static struct exec_verdict hold_writes(void *owner, struct call *call) {
+    if (cold_values_are_overdue(((struct memory_gate *)owner)->exec, call->session)) return EXEC_PASS;
     return exec_hold_commands(call, must_wait, owner);
 }
 
 void memory_gate_register(struct memory_gate *gate, struct exec *x, struct keyspace *ks, bool measured) {
-    *gate = (struct memory_gate){.keyspace = ks, .measured = measured};
+    *gate = (struct memory_gate){.exec = x, .keyspace = ks, .measured = measured};
     exec_add_hook(x, &(struct exec_hook){HOOK_MAXMEMORY, gate, limited, .admit = check});
     exec_add_hook(x, &(struct exec_hook){HOOK_EVICTION_BACKPRESSURE, gate, writes_must_wait, hold_writes,
                                          .holds_blocked = true});

@@ -5,6 +5,7 @@
 #include "server/exec/exec.h"
 
 struct memory_gate {
+    const struct exec *exec;
     struct keyspace *keyspace;
     uint64_t left_excess; /* bytes over maxmemory that the latest command left to the background */
     bool measured;        /* false under simulation, where no clock of the machine may decide anything */

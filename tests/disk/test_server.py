@@ -349,6 +349,22 @@ def test_stalled_writes_hold_only_writers(sandbox):
     assert_values(client, range(2 * KEYS))
 
 
+def test_write_whose_value_was_read_is_not_starved_by_a_later_writer(sandbox):
+    server = stalling_server(sandbox, *SMALL, "--maxdisk", "200mb")
+    client, appender = server.client(), server.connect()
+    fill(client)
+    for sign in ("reads-stall", "writes-stall"):
+        (server.folder / sign).touch()
+    appender.send("APPEND", "k0", "x")
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        writing = pool.submit(fill, server.client(), range(KEYS, 2 * KEYS))
+        wait_until(lambda: field(client, "blocked_clients") == 1, "the later writer waits")
+        (server.folder / "reads-stall").unlink()
+        assert appender.read() == 1001
+        (server.folder / "writes-stall").unlink()
+        writing.result()
+
+
 UNDECLARED = "redis.call('INCR', 'runs') return redis.call('GET', 'cold:' .. redis.call('HGET', 'cold:hash', 'next'))"
 TEXT = b"x" * 100
 WAITERS = {
@@ -903,15 +919,18 @@ def test_pipeline_of_many_short_arguments_goes_on_in_full_memory(sandbox):
     assert pipeline.execute() == [500] * 1000
 
 
-def test_short_commands_that_build_large_values_replay_within_maxmemory(sandbox):
+def test_short_commands_that_build_large_values_stay_within_maxmemory(sandbox):
     options = ("--maxmemory", "16mb", "--maxdisk", "600mb")
     primary, replica = sandbox.server(*options, "--appendonly", "yes"), sandbox.server(*options)
     replica.follow(primary)
     client = primary.client()
     client.set("template", value(0) * 1000)
     replica.pause()
+    pipeline = client.pipeline(transaction=False)
     for n in range(250):
-        client.copy("template", n)
+        pipeline.copy("template", n)
+    pipeline.execute()
+    assert field(client, "used_memory_peak") < 40 * MB
     replica.resume()
     client.wait(1, 0)
     primary.restart()
