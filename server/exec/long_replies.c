@@ -45,7 +45,7 @@ static bool may_wait(const struct call *call) {
  * to disk. */
 static bool keeps_many_values(const struct session *s) {
     const struct keyspace *ks = s->db->keyspace;
-    if (likely(ks->disk == NULL) || s->flags & SESSION_READS_LATE) return false;
+    if (likely(ks->disk == NULL) || (s->flags & SESSION_READS_LATE && !disk_fills_machine(ks))) return false;
     size_t most =
         ks->disk->replies_fill_memory ? WORKING_SMALL_BYTES : MAX(cold_values_budget(ks), KEPT_BYTES_MIN);
     return s->unsent_bytes + resp_writer_bytes(&s->reply) > most;
@@ -147,7 +147,6 @@ bool long_replies_settle(struct exec *x, struct call *call, size_t output_before
 
 bool long_replies_hold_fetch(struct exec *x, struct call *call) {
     struct session *s = call->session;
-    if (s->unsent_bytes == 0) s->flags &= ~(uint64_t)SESSION_READS_LATE;
     if (!session_uses_working_memory(s) || !keeps_many_values(s) || !hold(x, call, 0)) return false;
     ((struct held_read *)s->wait->owner)->is_fetch = true;
     return true;

@@ -313,10 +313,7 @@ static bool may_send_ahead(struct client *c) {
         !exec_awaits_reader(c->net->exec, &c->session))
         return false;
     client_set_ahead_bytes(c, c->query->cap);
-    if (c->net->memory.ahead.bytes < PIPELINES_BYTES + working_free_bytes(&c->net->keyspace->working) / 2)
-        return true;
-    c->session.flags |= SESSION_READS_LATE;
-    return false;
+    return c->net->memory.ahead.bytes < PIPELINES_BYTES + working_free_bytes(&c->net->keyspace->working) / 2;
 }
 
 void client_input_ready(struct client *c) {

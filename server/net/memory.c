@@ -174,7 +174,18 @@ void client_tell_of_replies(struct client *c) {
     buf_deinit(&line);
 }
 
+#define LATE_MS    500
 #define STALLED_MS 5000
+
+/* The server waits for it to read, and it may be waiting to send. */
+static bool is_stuck(const struct client *c) {
+    return exec_awaits_reader(c->net->exec, &c->session) && io_stream_recv_paused(&c->stream);
+}
+
+void client_note_late_reading(struct client *c) {
+    if (net_now_ms(c->net) - c->active_ms >= LATE_MS && is_stuck(c) && !client_is_shared(c))
+        c->session.flags |= SESSION_READS_LATE;
+}
 
 /* A client that reads nothing may keep its replies for as long as no request needs their memory. */
 void client_close_if_stalled(struct client *c) {
@@ -182,12 +193,11 @@ void client_close_if_stalled(struct client *c) {
     const struct session *s = &c->session;
     if (net_now_ms(net) - c->active_ms < STALLED_MS) return;
     if ((s->flags & SESSION_NO_EVICT) || client_is_unlimited(c) || !io_stream_sending(&c->stream)) return;
-    bool is_stuck = exec_awaits_reader(net->exec, s) && io_stream_recv_paused(&c->stream);
     bool is_needed = exec_awaits_working_memory(net->exec) || !working_free_bytes(&net->keyspace->working);
     size_t needed_bytes = large_claim_awaits_replies(net->keyspace) ? s->unsent_bytes
                           : is_needed                               ? (size_t)s->working_kb << 10
                                                                     : 0;
-    if (!is_stuck && needed_bytes <= WORKING_SMALL_BYTES / 2) return;
+    if (!is_stuck(c) && needed_bytes <= WORKING_SMALL_BYTES / 2) return;
     struct buf line = {0};
     client_describe(c, &line);
     log_warning(net->log, "Closing a client that does not read its replies, because %s: %s",

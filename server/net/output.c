@@ -483,6 +483,7 @@ static inline void release_output(struct client *c, struct resp_chunk *end) {
     session_note_replies(c->net->keyspace, &c->session);
     client_memory_changed(c);
     c->active_ms = net_now_ms(c->net);
+    c->session.flags &= ~(uint64_t)SESSION_READS_LATE;
     resume_input(c);
 }
 

@@ -164,6 +164,16 @@ def test_long_pipeline_does_not_wait_for_its_own_replies(sandbox, name):
     assert pipeline.execute()[1::2] == [value(key, LARGE) for key in keys]
 
 
+def test_long_pipeline_of_a_client_that_reads_stays_within_its_room(sandbox):
+    server = sandbox.server(*OPTIONS)
+    keys, connection = store(server.client(), "k", 200, LARGE), server.connect()
+    requests = [("GET", key) for key in keys] + [("EXISTS", bytes(LARGE))] * 1000
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        pool.submit(lambda: [connection.send(*request) for request in requests])
+        assert all(connection.read() == value(key, LARGE) for key in keys)
+    assert total([server], "used_memory_peak") < PEAK_MAX + 96 * MB  # the buffer of its requests doubles
+
+
 def test_client_that_never_reads_does_not_stop_large_requests(sandbox):
     server = sandbox.server(*OPTIONS)
     first, second = (store(server.client(), prefix, 28, LARGE) for prefix in "ab")
@@ -259,7 +269,8 @@ def test_interrupted_request_runs_whole_or_not_at_all(sandbox, name):
     (server.folder / "reads-lag").unlink()
     try:
         has_run = connection.read() == [LARGE + 1] * len(keys)
-    except (ReplyError, ConnectionError):
+    except (ReplyError, ConnectionError) as error:
+        assert name == "disconnect" or "OOM" in str(error)
         has_run = False
     resource.prlimit(server.pid, resource.RLIMIT_FSIZE, (resource.RLIM_INFINITY,) * 2)
     wait_until(lambda: server.info("memory")["disk_status"] in ("ok", "off"), "the disk works")

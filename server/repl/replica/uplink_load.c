@@ -61,9 +61,7 @@ void uplink_begin_loading(struct uplink *u, struct slice id, uint64_t offset) {
 
 /* A sync of values on disk is long, and values make room for the buffered writes only up to maxmemory. */
 static bool sync_buffer_fills_machine(const struct keyspace *ks, uint64_t bytes) {
-    return ks->disk && ks->machine_bytes && bytes > disk_excess_bytes_max(ks) &&
-           ks->account->used - (int64_t)disk_excess_bytes_max(ks) / 2 > ks->disk_limit &&
-           ks->account->used > (int64_t)limits_largest_maxmemory(ks->machine_bytes);
+    return ks->disk && bytes > disk_excess_bytes_max(ks) && disk_fills_machine(ks);
 }
 
 /* Snapshot and stream share the connection, so the stream alone cannot be left unread. The sync begins again
