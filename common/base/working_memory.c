@@ -56,11 +56,12 @@ bool working_is_awaited(const struct working_memory *memory) {
            LIST_OWNER(memory->running.next, struct working_share, link)->waits;
 }
 
-size_t working_awaited_room(const struct working_memory *memory) {
-    if (!working_is_awaited(memory)) return 0;
-    size_t bytes = memory->bytes - memory->draining_bytes +
-                   LIST_OWNER(memory->running.next, struct working_share, link)->wanted_bytes;
-    return bytes > memory->room(memory) ? bytes : 0;
+size_t working_wanted_room(struct working_memory *memory) {
+    if (list_empty(&memory->running)) return 0;
+    struct working_share *oldest = LIST_OWNER(memory->running.next, struct working_share, link);
+    size_t bytes = memory->bytes - memory->draining_bytes + oldest->wanted_bytes;
+    if (oldest->waits && bytes > memory->room(memory)) oldest->wanted_room = bytes + bytes / OTHERS_SHARE;
+    return oldest->wanted_room;
 }
 
 static void replace_bytes(struct working_memory *memory, size_t before, size_t after) {
@@ -90,4 +91,5 @@ void working_park(struct working_memory *memory, struct working_share *share) {
 void working_release(struct working_memory *memory, struct working_share *share) {
     working_park(memory, share);
     working_hold(memory, share, 0);
+    share->wanted_room = 0;
 }

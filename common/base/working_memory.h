@@ -30,7 +30,8 @@ struct working_memory {
 /* What one request or cursor holds. It starts zeroed, and must not move while it runs. */
 struct working_share {
     size_t bytes;
-    size_t wanted_bytes; /* what it has last asked for */
+    size_t wanted_bytes; /* besides those, for its next step */
+    size_t wanted_room;  /* see working_wanted_room */
     struct link link;
     bool runs, waits;
 };
@@ -52,8 +53,8 @@ enum working_verdict working_judge(const struct working_memory *memory, const st
                                    size_t more, bool may_wait);
 /* Whether the oldest request waits for replies to be read, or for more room. */
 bool working_is_awaited(const struct working_memory *memory);
-/* The room that it needs if reading the replies is not enough, and otherwise 0. */
-size_t working_awaited_room(const struct working_memory *memory);
+/* The room that the oldest request has had to wait for, plus a quarter of that; 0: it has had enough. */
+size_t working_wanted_room(struct working_memory *memory);
 /* Records that some unsent replies, which need no share, have changed their size. */
 void working_drain(struct working_memory *memory, size_t before, size_t after);
 /* The bytes that no share holds. For a step that is bounded by a number, and for work within one command. */

@@ -17,6 +17,8 @@ struct search_claim {
     const char *error; /* of a refusal; NULL: WORKING_MEMORY_ERROR */
 
     bool waits;
+    bool lacks_room;       /* it has just been stopped, and the room has to grow */
+    bool has_all_room;     /* that cannot grow any more */
     size_t needed_bytes;   /* when it was last stopped */
     size_t expected_bytes; /* grows with each stop, so that there are few */
 };

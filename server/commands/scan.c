@@ -311,7 +311,7 @@ static void cmd_keys(struct call *call) {
 
     bool to_the_end = (call->flags & CALL_IN_EXEC) || (call->session->flags & SESSION_INTERNAL);
     const struct working_memory *memory = &call->keyspace->working;
-    bool may_have_to_wait = memory->bytes > working_free_bytes(memory);
+    bool may_have_to_wait = memory->growth_bytes || memory->bytes > working_free_bytes(memory);
     if ((database_count(call->db) > KEYS_AT_ONCE_MAX || may_have_to_wait) && !to_the_end) {
         k->feed = (struct feed_listener){.owner = k,
                                          .before = keys_before,

@@ -13,7 +13,6 @@
 #define MARGIN_BYTES_MAX    ((int64_t)32 << 20)
 #define MEMORY_PER_NEWCOMER 512
 #define CLIENT_BYTES_MIN    ((size_t)256 << 20) /* may be exempt, or as much as the limit */
-#define WORKING_KEPT_MS     1000 /* a query that has waited may free its memory, and begin again */
 
 /* --- the limits --- */
 
@@ -57,26 +56,20 @@ static size_t wanted_room(const struct disk_owner *o) {
     return large_claim_reply_bytes(o->disk) + o->working_bytes;
 }
 
-/* Values leave for a query that waits for working memory, and for a quarter more. Its room is reserved in
- * steps, because writers wait for each. */
+/* Tells queries whether values can leave for their working memory, and keeps the room that they wait for
+ * until their replies are read. It is reserved in steps, because writers wait for each. */
 void disk_reserve_working_memory(struct disk_owner *o) {
     struct keyspace *ks = o->parts.keyspace;
     int64_t used = evict_lasting_bytes(ks);
     ks->working.growth_bytes = values_can_leave(o) && ks->conf.maxmemory ? (size_t)MAX(used, 0) : 0;
-    size_t awaited = working_awaited_room(&ks->working);
-    if (likely(awaited == 0 && o->working_goal_bytes == 0)) return;
-    size_t needed = awaited ? awaited + awaited / 4 : ks->working.bytes;
-    needed -= MIN(needed, keyspace_assured_working_room(ks));
-    if (awaited) {
-        o->working_awaited_ms = ks->now_ms;
-        o->working_goal_bytes = needed;
-    } else if (!values_can_leave(o) || llabs(ks->now_ms - o->working_awaited_ms) > WORKING_KEPT_MS) {
-        o->working_goal_bytes = MIN(o->working_goal_bytes, needed);
-    }
-    size_t step = values_can_leave(o) && used <= ks->disk_limit
+    size_t wanted = working_wanted_room(&ks->working);
+    if (likely(wanted == 0 && o->working_bytes == 0)) return;
+    size_t goal = wanted ? wanted : ks->working.bytes;
+    goal -= MIN(goal, keyspace_assured_working_room(ks));
+    size_t step = wanted && values_can_leave(o) && used <= ks->disk_limit
                       ? (size_t)(ks->disk_limit - used) + disk_job_bytes_max(ks)
                       : 0;
-    o->working_bytes = MIN(o->working_bytes + step, o->working_goal_bytes);
+    o->working_bytes = MIN(o->working_bytes + step, goal);
     disk_count_memory(o);
 }
 

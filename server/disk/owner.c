@@ -77,7 +77,7 @@ static void close_file(struct disk_owner *o) {
     forget_residents(o->disk);
     segments_close(&o->disk->file);
     o->parts.keyspace->disk = NULL;
-    o->parts.keyspace->working.growth_bytes = 0;
+    o->parts.keyspace->working.growth_bytes = o->working_bytes = 0;
     o->parts.keyspace->disk_room = DISK_HAS_NO_ROOM;
     log_notice(o->parts.log, "All values are in memory again");
 }
@@ -236,8 +236,10 @@ static int64_t next_due_us(void *self, const struct loop *loop) {
     struct disk_owner *o = self;
     if (!is_open(o)) return MODULE_IDLE;
     if (o->has_work || has_regained_room(o) || has_fetch_work(o->disk)) return 0;
-    return o->has_requests || o->working_goal_bytes || !list_empty(&o->disk->large_claims) ? REQUESTS_POLL_US
-                                                                                           : MODULE_IDLE;
+    return o->has_requests || working_is_awaited(&o->parts.keyspace->working) ||
+                   !list_empty(&o->disk->large_claims)
+               ? REQUESTS_POLL_US
+               : MODULE_IDLE;
 }
 
 static void tick(void *self, struct loop *loop) {

@@ -51,8 +51,6 @@ struct disk_owner {
     size_t measured_client_bytes, measured_reply_bytes;
     int64_t measured_at_bytes; /* of used memory and cold values together; 0: measure again */
     size_t working_bytes;      /* kept free for working memory, beyond its assured room */
-    size_t working_goal_bytes; /* it grows to this */
-    int64_t working_awaited_ms;
     struct disk_watch watch;
     bool is_all_cold;               /* TORC_TEST_ALL_COLD */
     struct evict_exemption buffers; /* they last only as long as a write, a read or a repair */

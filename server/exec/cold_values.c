@@ -307,7 +307,8 @@ bool cold_values_make_room_for_reply(struct exec *x, struct call *request, size_
     /* Writes may have taken the room that was made before. Each attempt asks for more, so they end. */
     size_t before = r && r->claim.large ? r->claim.large->reply_bytes : 0;
     if (before > bytes) bytes = before;
-    if (bytes > disk_request_bytes_max(ks) || (before && ks->working.growth_bytes == 0)) return false;
+    bool values_can_leave = ks->working.growth_bytes != 0;
+    if (bytes > disk_request_bytes_max(ks) || (before && !values_can_leave)) return false;
     if (r == NULL) r = create_request(x->cold, request->session);
     r->claim.ready = make_ready;
     large_claim_begin(ks->disk, &r->claim);

@@ -1,5 +1,6 @@
 """Values always fill the memory of a server with a disk. They leave for a read that needs it as working memory."""
 import concurrent.futures
+import contextlib
 import json
 
 import pytest
@@ -24,8 +25,8 @@ def run_all(client, commands):
 
 
 def prepare_keys(client):
-    run_all(client, [("SET", "long" + text, 1) for text in texts()])
-    return lambda: len(client.keys("long*")) == COUNT
+    run_all(client, [("SET", "long" + text * 8, 1) for text in texts()[::8]])
+    return lambda: len(client.keys("long*")) == COUNT // 8
 
 
 def prepare_document(client):
@@ -41,6 +42,12 @@ def prepare_query(*query):
     return prepare
 
 
+def prepare_indexed_document(client):
+    client.execute_command("FT.CREATE", "index", "ON", "JSON", "SCHEMA", "$.n", "AS", "n", "NUMERIC")
+    client.execute_command("JSON.SET", "document", "$", json.dumps(texts()[:2500]))
+    return lambda: json.loads(client.execute_command("FT.SEARCH", "index", "*", "TIMEOUT", 0)[2][1]) == texts()[:2500]
+
+
 def prepare_series(client):
     run_all(client, [("TS.CREATE", "ts%d" % n, "LABELS", "kind", "load") for n in range(200)])
     for n in range(200):
@@ -49,7 +56,7 @@ def prepare_series(client):
 
 
 # Each needs more than `working-memory`.
-READS = {"KEYS": prepare_keys, "JSON.GET": prepare_document, "TS.MRANGE": prepare_series,
+READS = {"KEYS": prepare_keys, "JSON.GET": prepare_document, "TS.MRANGE": prepare_series, "indexed-JSON": prepare_indexed_document,
          "FT.SEARCH": prepare_query("FT.SEARCH", "index", "*"),
          "FT.AGGREGATE": prepare_query("FT.AGGREGATE", "index", "*", "LOAD", 1, "@text")}
 
@@ -82,7 +89,8 @@ def test_values_leave_for_a_read(sandbox, name, clients):
 @pytest.mark.parametrize("name", READS)
 def test_read_is_refused_if_values_that_stay_leave_no_room(sandbox, name):
     server, is_right = start(sandbox, name)
-    store(server.client(), "stays", 54 if name == "TS.MRANGE" else 38, STAYS)
-    with writer_beside(server.client()), pytest.raises(redis.ResponseError, match="working memory"):
-        is_right()
+    store(server.client(), "stays", 54 if name in ("TS.MRANGE", "indexed-JSON") else 38, STAYS)
+    for beside in contextlib.nullcontext(), writer_beside(server.client()):
+        with beside, pytest.raises(redis.ResponseError, match="needs more working memory"):
+            is_right()
     assert_room_returns_to_values(server)

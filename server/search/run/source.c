@@ -144,7 +144,8 @@ static bool append_value(struct reading *r, struct json_value value) {
         json_append_text(&s->text, value);
     }
     if (s->text.len <= SEARCH_CLAIM_STEP_BYTES) return true;
-    size_t attainable = search_memory_attainable(&s->query->index->keyspace->working);
+    const struct working_memory *memory = &s->query->index->keyspace->working;
+    size_t attainable = search_memory_attainable(memory) + memory->growth_bytes;
     return (s->text.len <= SEARCH_PIPELINE_BYTES_DEFAULT &&
             s->text.len <= attainable / 2) || /* it is copied */
            search_refuse(s->query->error, "The matches of a JSON path exceed the memory limit of a query");

@@ -82,6 +82,7 @@ static void take_back_reply(struct reading *r) {
     pool->fresh_bytes -= bytes < pool->fresh_bytes ? bytes : pool->fresh_bytes;
 }
 
+/* No value leaves for the buffers of a path. */
 static bool has_room(void *reading, size_t bytes) {
     struct reading *r = reading;
     if (may_reply(r, bytes) && !json_has_room(r->call, bytes, &r->room)) r->error = WORKING_MEMORY_ERROR;
