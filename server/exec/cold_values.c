@@ -259,6 +259,13 @@ static bool overruns_batch(struct cold_requests *all, struct call *request) {
 static struct exec_verdict admit(void *cold_requests, struct call *request) {
     struct cold_requests *all = cold_requests;
     if (request->flags & CALL_PROBE) return EXEC_PASS;
+    /* A blocked pop ends with its connection. One that was delayed must not take a later job either. */
+    if (request->session->flags & SESSION_LEFT_IN_HOLD && request->spec->flags & COMMAND_BLOCKING &&
+        request->spec->flags & COMMAND_WRITE) {
+        session_close(request->session, true);
+        return exec_refusal(
+            "ERR The client closed its connection while it waited, so this blocking command has not run");
+    }
     if (overruns_batch(all, request)) {
         hold_session(all->exec, HOOK_EVICTION_BACKPRESSURE, request);
         return EXEC_TAKE;

@@ -56,6 +56,8 @@ enum session_flags {
     SESSION_NAMED = 1ull << 35,       /* its current request has that name */
     SESSION_HALTS_WAITS = 1ull << 36, /* sent torc-halt with VERB_HALT_WAITS */
     SESSION_READS_LATE = 1ull << 37,  /* it has sent as much ahead as it may, and still reads no reply */
+    SESSION_LEFT_IN_HOLD =
+        1ull << 38, /* its connection has ended in a brief hold, and its requests still run */
 };
 
 /* What a proxy has said, by CLIENT CAPA, about this server's share of the keys. Any value but the first also
