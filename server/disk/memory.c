@@ -144,6 +144,9 @@ void disk_exempt_requests(struct disk_owner *o, enum spill_result result) {
         o->client_bytes = MIN(o->client_bytes, measure_clients(o));
     else
         o->client_bytes = 0;
+    /* With a full disk the policy applies, but not for strings that only replies still keep. */
+    if (result == SPILL_FULL || result == SPILL_NO_INDEX)
+        o->client_bytes = MAX(o->client_bytes, string_orphan_bytes());
     o->disk->replies_fill_memory =
         o->client_bytes && o->measured_reply_bytes + string_orphan_bytes() > disk_excess_bytes_max(ks) / 2;
     disk_count_memory(o);

@@ -13,6 +13,7 @@ static bool check_lower_limit(const struct disk_owner *o, uint32_t limit, struct
     /* Records of a quarter of a segment may leave as much of it unused. Tests seal segments even earlier. */
     double needed =
         (double)MIN(segments_occupied(f), (uint64_t)cold.bytes / 3 * 4) * (1 + 1.0 / DISK_MARGIN_SHARE);
+    needed += MIN(needed, f->segment_bytes); /* for values that are read, and leave again */
     if (limit >= MIN(f->limit, o->used_limit) || needed <= (double)capacity) return true;
     double returning = (double)cold.memory * (1 - (double)capacity / needed);
     double lacking = (double)evict_lasting_bytes(ks) + returning -

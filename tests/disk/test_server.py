@@ -122,6 +122,16 @@ def test_lowest_accepted_limits_cost_no_key(sandbox, option):
     assert all(client.get(n) == value(n) * 53 for n in range(600)) and client.dbsize() == 600
 
 
+def test_reads_of_large_strings_from_a_nearly_full_file_cost_no_key(sandbox):
+    client = sandbox.server("--maxmemory", "32mb", "--maxdisk", "400mb", "--maxmemory-policy", "allkeys-lru").client()
+    pipeline = client.pipeline(transaction=False)
+    for n in range(151):
+        client.set(n, value(n) * 1040)
+        pipeline.get(n)
+    assert any(succeeds(client.config_set, "maxdisk", "%dmb" % size) for size in range(100, 200))
+    assert all(pipeline.execute()) and client.dbsize() == 151
+
+
 def test_bad_options_are_refused(sandbox):
     other = sandbox.folder / "other"
     server = sandbox.server("--enable-protected-configs", "yes", "--disk-dir", other)
