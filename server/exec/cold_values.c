@@ -10,6 +10,7 @@
 #include "server/exec/cold_values.h"
 #include "server/exec/exec_int.h"
 #include "server/exec/halt.h"
+#include "server/exec/long_commands.h"
 #include "server/exec/trials.h"
 #include "server/keyspace/background/evict.h"
 #include "server/keyspace/disk/fetch.h"
@@ -328,11 +329,17 @@ bool cold_values_make_room_for_reply(struct exec *x, struct call *request, size_
 
 /* --- scripts --- */
 
-bool cold_values_may_repeat(const struct exec *x, const struct call *request) {
+bool cold_values_want_trial(const struct exec *x, const struct call *request) {
     const struct keyspace *ks = x->keyspace;
     if (!keyspace_has_cold_values(ks) || ks->trial || ks->borrowed || x->running != request->session ||
         call_is_never_held(request) || request->session->flags & SESSION_INTERNAL)
         return false;
+    const struct cold_request *r = request_of(x->cold, request->session);
+    return r == NULL || r->repeats < REPEATS_MAX || !r->claim.is_refused;
+}
+
+bool cold_values_may_repeat(const struct exec *x, const struct call *request) {
+    if (!cold_values_want_trial(x, request)) return false;
     const struct cold_request *r = request_of(x->cold, request->session);
     return r == NULL || r->repeats < REPEATS_MAX;
 }
@@ -437,6 +444,11 @@ static void hide_if_cold(void *call, const struct key_use *use) {
     if (key_entry(&ref)) key_delete(c, &ref);
 }
 
+static const char *stop_at_damage(struct exec *x, const char *error) {
+    if (error && x->keyspace->trial && x->keyspace->trial->stops_at_damage) exec_trial_stop(x, error);
+    return error;
+}
+
 const char *cold_values_load(struct exec *x, const struct call *call) {
     struct keyspace *ks = x->keyspace;
     struct command_words words = {call->spec, call->argv, call->argc, call->db->number};
@@ -446,8 +458,12 @@ const char *cold_values_load(struct exec *x, const struct call *call) {
     exec_trial_before_command(x, call);
     if (error || (ks->trial && ks->trial->stopped)) return error;
     fetch_command(&pass, &words);
-    if (pass.error && ks->trial && ks->trial->may_await_values) exec_trial_stop(x, pass.error);
-    if (likely(pass.count == 0) || pass.error) return pass.error;
+    /* No value can leave during a trial, so work that reads too many at once goes on without one. */
+    if (ks->trial && !ks->trial->may_await_values &&
+        (long_command_may_await_values(call) ||
+         (pass.count && evict_lasting_bytes(ks) - ks->disk_limit > (int64_t)disk_excess_bytes_max(ks) / 2)))
+        exec_trial_forgo_undo(x);
+    if (likely(pass.count == 0) || pass.error) return stop_at_damage(x, pass.error);
     if (ks->trial && (ks->trial->may_await_values || ks->trial->failed)) {
         command_each_key(&words, ks->conf.databases, hide_if_cold, (void *)call);
         return NULL;
@@ -458,7 +474,7 @@ const char *cold_values_load(struct exec *x, const struct call *call) {
     if (!(call->flags & CALL_REPLAYED) && disk_excess_error(ks)) return disk_excess_error(ks);
     pass = (struct fetch_pass){ks, .mode = FETCH_BLOCKING};
     fetch_command(&pass, &words);
-    return pass.error;
+    return stop_at_damage(x, pass.error);
 }
 
 /* --- setup --- */

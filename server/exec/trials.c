@@ -74,13 +74,15 @@ static void begin(struct exec *x, bool is_needed, bool may_repeat) {
     exec_trial_begin(x);
     x->trials.current.may_await_values = may_repeat;
     x->trials.current.is_optional = !is_needed;
+    x->trials.current.stops_at_damage = true;
     if (may_repeat) save_totals(x);
 }
 
 static bool begin_for(struct exec *x, const struct call *call, bool is_needed, bool may_repeat) {
-    may_repeat = may_repeat && unlikely(x->keyspace->disk != NULL) && cold_values_may_repeat(x, call);
-    if (is_needed || may_repeat) begin(x, is_needed, may_repeat);
-    return is_needed || may_repeat;
+    bool meets_disk = unlikely(x->keyspace->disk != NULL) && cold_values_want_trial(x, call);
+    if (is_needed || meets_disk)
+        begin(x, is_needed, meets_disk && may_repeat && cold_values_may_repeat(x, call));
+    return is_needed || meets_disk;
 }
 
 bool exec_trial_begin_for(struct exec *x, const struct call *call, bool may_repeat) {
@@ -106,10 +108,13 @@ void exec_trial_forgo_repeat(struct exec *x) {
     struct trial *t = x->keyspace->trial;
     if (likely(t == NULL)) return;
     t->may_await_values = false;
-    if (t->awaits_disk)
-        t->stopped = true;
-    else if (t->is_optional && !t->failed)
-        exec_trial_end(x);
+    t->stopped |= t->awaits_disk;
+}
+
+void exec_trial_forgo_undo(struct exec *x) {
+    const struct trial *t = x->keyspace->trial;
+    exec_trial_forgo_repeat(x);
+    if (t && t->is_optional && !t->failed) exec_trial_end(x);
 }
 
 static bool uses_cursor(const struct call *call) {
@@ -136,9 +141,9 @@ static bool can_be_undone(const struct call *call) {
 
 void exec_trial_before_command(struct exec *x, const struct call *call) {
     const struct trial *t = x->keyspace->trial;
-    if (t == NULL || !t->may_await_values) return;
+    if (t == NULL || !(t->may_await_values || t->is_optional)) return;
     save_command_counts(x, &x->stats[call->spec->id]);
-    if (!can_be_undone(call)) exec_trial_forgo_repeat(x);
+    if (!can_be_undone(call)) exec_trial_forgo_undo(x);
 }
 
 void exec_trial_stop(struct exec *x, const char *error) {

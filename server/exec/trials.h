@@ -37,9 +37,10 @@ bool exec_trial_begin_for(struct exec *x, const struct call *call, bool may_repe
 bool exec_trial_begin_for_values(struct exec *x, const struct call *call);
 /* Runs a request of one command on such a trial. cold_values_may_repeat must allow that. */
 void exec_trial_run_for_values(struct exec *x, struct call *call, command_handler *handler);
-/* From here on the request cannot be repeated for values on disk. If it awaits some, its trial stops.
- * Otherwise an optional trial ends, and exec_trial_end then does nothing. */
+/* From here on the request cannot be repeated for values on disk. If it awaits some, its trial stops. */
 void exec_trial_forgo_repeat(struct exec *x);
+/* The same. Otherwise an optional trial ends, and exec_trial_end then does nothing. */
+void exec_trial_forgo_undo(struct exec *x);
 /* The same if this command of a script or of EXEC cannot be undone. */
 void exec_trial_before_command(struct exec *x, const struct call *call);
 /* Replaces the call's reply since `mark` with that error, or holds a request that awaits values. */

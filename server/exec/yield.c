@@ -167,8 +167,8 @@ void exec_yield(struct exec *x) {
     const struct call *current = x->current;
     int64_t now_ms = ks->now_ms, slept_ms = ks->slept_ms;
     bool paused = ks->paused;
-    exec_trial_forgo_repeat(x); /* the request's bytes are consumed */
-    ks->paused = true;          /* no key may expire under the script */
+    exec_trial_forgo_undo(x); /* the request's bytes are consumed */
+    ks->paused = true;        /* no key may expire under the script */
     x->running = NULL;
     x->current = NULL;
     fiber_yield(y->fiber);

@@ -708,13 +708,20 @@ def test_a_verification_that_meets_damage_heals_it(sandbox, index):
 
 @pytest.mark.parametrize("in_multi", [False, True])
 @pytest.mark.parametrize("call", ["call", "pcall"])
-def test_script_that_meets_a_damaged_value_is_undone(sandbox, call, in_multi):
+@pytest.mark.parametrize("kind", ["repeated", "out-of-attempts", "function-with-data"])
+def test_script_that_meets_a_damaged_value_is_undone(sandbox, call, in_multi, kind):
     server = sandbox.server(*ALL_COLD)
-    fill(server, range(10))
+    fill(server, range(60))
     damage(server, name(3))
     client = server.client()
     client.rpush("queue", name(3))
     script = "return redis.%s('GET', redis.call('LPOP', KEYS[1]))" % call
+    request = ["EVAL", "for _, key in ipairs(ARGV) do assert(redis.call('GET', key)) end " + script, 1, "queue"]
+    if kind == "out-of-attempts":
+        request += [name(n) for n in range(10, 60)]
+    if kind == "function-with-data":
+        client.function_load("#!lua name=jobs\nlocal runs = 0 redis.register_function('take', function(KEYS) runs = runs + 1 %s end)" % script)
+        request[:2] = "FCALL", "take"
     with pytest.raises(redis.ResponseError, match="IOERR"):
-        client.pipeline(transaction=in_multi).eval(script, 1, "queue").execute()
+        client.pipeline(transaction=in_multi).execute_command(*request).execute()
     assert client.lrange("queue", 0, -1) == [name(3)]

@@ -32,7 +32,8 @@ struct trial {
     bool stopped;          /* … and no further command is to run */
     bool undoing;          /* the steps are running, and leave no new ones */
     bool may_await_values; /* its request can wait for values on disk, and run again */
-    bool is_optional;      /* it has begun only for that, so it may end early */
+    bool stops_at_damage;  /* it is undone if such a value cannot be read */
+    bool is_optional;      /* it has begun only for those two, so it may end early */
     bool awaits_disk;      /* it has failed for such values, or for an index that has yet to read some */
     struct buf awaited;    /* those values' keys */
     struct buf error;      /* why it has stopped; empty if it only lacks keys */
