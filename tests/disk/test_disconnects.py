@@ -55,10 +55,11 @@ def test_writes_that_wait_for_the_disk_run(sandbox, processes):
     entrance, server = processes
     (server.folder / "writes-stall").touch()
     with concurrent.futures.ThreadPoolExecutor() as pool:
-        pool.submit(store, server.client(), "k", 80, LARGE)
+        writing = pool.submit(store, server.client(), "k", 80, LARGE)
         wait_until(lambda: server.info("clients")["blocked_clients"], "writers wait")
         replies = send_and_finish(sandbox, entrance, ["SETBIT bits%d 4000000 1" % n for n in range(100)])
         (server.folder / "writes-stall").unlink()
+        writing.result()
     assert replies.read() == b":0\r\n" * 100
 
 

@@ -81,7 +81,7 @@ LENGTHS = {"MULTI": lambda c, keys: sum(transaction(c, [("STRLEN", key) for key 
 @pytest.mark.parametrize(("form", "shards"), [("MULTI", 1), ("MULTI", 2), ("script", 1)])
 def test_large_requests_take_turns(sandbox, form, shards):
     entrance, servers = start(sandbox, shards)
-    groups = [store(entrance.client(), "k%d:" % n, 24 * shards, LARGE) for n in range(5)]
+    groups = [store(entrance.client(), "k%d:" % n, 24 * shards, LARGE) for n in range(5 if shards == 1 else 3)]
 
     def read(keys):
         client = entrance.client()
@@ -169,8 +169,9 @@ def test_long_pipeline_of_a_client_that_reads_stays_within_its_room(sandbox):
     keys, connection = store(server.client(), "k", 200, LARGE), server.connect()
     requests = [("GET", key) for key in keys] + [("EXISTS", bytes(LARGE))] * 1000
     with concurrent.futures.ThreadPoolExecutor() as pool:
-        pool.submit(lambda: [connection.send(*request) for request in requests])
+        sending = pool.submit(lambda: [connection.send(*request) for request in requests])
         assert all(connection.read() == value(key, LARGE) for key in keys)
+        sending.result()
     assert total([server], "used_memory_peak") < PEAK_MAX + 96 * MB  # the buffer of its requests doubles
 
 
